@@ -1,4 +1,5 @@
-# Envoy asks DoubleDutch whether the fencing token of a request is still good: see docs/concepts/fencing.md. reports is the name of the lock.
+# Makes Envoy verify each request's fencing token with DoubleDutch. The lock is named "reports".
+# See docs/concepts/fencing.md.
 http_filters:
   - name: envoy.filters.http.ext_authz
     typed_config:

@@ -1,4 +1,5 @@
-# Traefik asks DoubleDutch whether the fencing token of a request is still good: see docs/concepts/fencing.md. reports is the name of the lock.
+# Makes Traefik verify each request's fencing token with DoubleDutch. The lock is named "reports".
+# See docs/concepts/fencing.md.
 http:
   middlewares:
     fence:

@@ -1,4 +1,5 @@
-# A holder that comes too late writes nothing: see docs/concepts/fencing.md. It needs psycopg2, and a PostgreSQL with the tables that fenced_report.sh makes.
+# Fenced writes to PostgreSQL: a write with a stale fencing token is rejected. Requires psycopg2
+# and the tables that fenced_report.sh creates. See docs/concepts/fencing.md.
 import psycopg2
 from doubledutch import Client, fence
 
@@ -13,15 +14,15 @@ def save(token, total):
 dd = Client("http://127.0.0.1:7333")
 db = psycopg2.connect("")
 
-with dd.lock("report") as early:
-    pass  # this one will be late
+with dd.lock("report") as old_lease:
+    pass  # this lease ends here, so its fencing token becomes stale
 with dd.lock("report") as lease:
     save(lease.token, 400)
 try:
-    save(early.token, 100)
+    save(old_lease.token, 100)
 except fence.Stale as e:
-    print("late:", e.token < e.newest)
-# → late: True
+    print("stale:", e.token < e.newest)
+# → stale: True
 with db, db.cursor() as sql:
     sql.execute("SELECT total FROM report")
     print(sql.fetchone()[0])

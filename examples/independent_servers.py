@@ -1,23 +1,27 @@
-# A client of several independent servers: see docs/reference/text-api.md.
+# Best-effort locking with independent servers, which every client tries in the same order.
+#
+# This is NOT mutual exclusion: if two clients disagree about which servers are reachable, both get
+# the lock. Choosing a server by hashing the lock name has the same flaw. Use this only where
+# duplicate work is harmless, and run a cluster otherwise. See docs/reference/text-api.md.
 import requests
 
 SERVERS = ["http://127.0.0.1:7331", "http://127.0.0.1:7332", "http://127.0.0.1:7333"]
 
 
-def get_lock(name, lifetime=30):
-    """Returns the server and the key, or None if somebody has the lock there."""
+def get_lock(name, ttl=30):
+    """Return the server and the lock key, or None if the lock is held on that server."""
     for server in SERVERS:
         try:
-            answer = requests.get(f"{server}/getLock/{name}/{lifetime}", timeout=5)
-            answer.raise_for_status()
+            response = requests.get(f"{server}/getLock/{name}/{ttl}", timeout=5)
+            response.raise_for_status()
         except requests.RequestException:
-            continue  # down, or not willing: the next one
-        return None if answer.text == "false" else (server, answer.text)
-    raise RuntimeError("no server answers")
+            continue  # unreachable or failing: try the next server
+        return None if response.text == "false" else (server, response.text)
+    raise RuntimeError("no server is reachable")
 
 
 def release_lock(name, server, key):
-    """Returns whether the lock was still held. If its server is gone, so is the lock."""
+    """Return whether the lock was released. If its server is unreachable, the lock counts as lost."""
     try:
         return requests.get(f"{server}/releaseLock/{name}/{key}", timeout=5).text == "released"
     except requests.RequestException:

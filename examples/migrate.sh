@@ -1,6 +1,6 @@
 #!/bin/sh
-# A schema migration by three replicas that start together: one does it, the others wait for the result. If the one that
-# does it dies, its claim ends by itself and the next replica does it.
+# Three replicas start at the same time. One runs the schema migration, and the others wait for its
+# result. If that replica dies, its task claim expires and another replica takes over.
 set -u
 task=${1:-migrate-42}
 
@@ -9,10 +9,10 @@ replica() {
     case $? in
     0)
         echo "$1 migrates"
-        sleep 0.3 # the migration; one that takes long renews: doubledutch task renew "$task" - --progress "3 of 7 tables"
+        sleep 0.3 # the migration. A long one must renew: doubledutch task renew "$task" - --progress "3 of 7 tables"
         echo "$key" | doubledutch task complete "$task" - --result "schema is at version 42" >/dev/null || exit
         ;;
-    6) ;; # it is done
+    6) ;; # another replica has completed the task
     *) echo "$1 cannot start: the migration failed" >&2; exit 1 ;;
     esac
     echo "$1 starts, $(doubledutch task show --result "$task")"

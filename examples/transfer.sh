@@ -1,7 +1,7 @@
 #!/bin/sh
-# Two transfers between the same two accounts, in opposite directions. Each locks the account that it takes from, and then
-# the other one: that would deadlock. With sessions, the one that would close the circle is refused at once. With both locks
-# acquired as a set there is nothing to refuse: one waits for the other.
+# Two transfers between the same accounts run in opposite directions. Each locks its source account
+# and then its destination, which would deadlock. With sessions, the server detects the cycle and
+# rejects the request that would complete it. Acquiring both locks in one request avoids the problem.
 set -eu
 server=${DOUBLEDUTCH_SERVER:-http://127.0.0.1:7333}
 
@@ -21,10 +21,10 @@ lock "$ab" alice-to-bob accounts/bob 2>/dev/null &
 waits=$!
 until doubledutch show --json accounts/bob | grep -q '"queue_length": 1'; do sleep 0.05; done
 if lock "$ba" bob-to-alice accounts/alice 2>&1; then
-    echo "this should have been refused" >&2
+    echo "expected a deadlock error" >&2
     exit 1
 fi
-curl -sf -X DELETE "$server/v1/sessions/$ba" >/dev/null # it gives up what it has, and begins again later
+curl -sf -X DELETE "$server/v1/sessions/$ba" >/dev/null # release its locks; it can retry later
 wait $waits
 echo "alice-to-bob has both accounts"
 curl -sf -X DELETE "$server/v1/sessions/$ab" >/dev/null
@@ -34,7 +34,7 @@ transfer() { # owner, accounts
     key=$(doubledutch acquire --owner "$1" --wait 30s "$2" 2>/dev/null)
     sleep 0.1 # the transfer
     echo "$1 is done"
-    doubledutch release accounts/alice "$key" >/dev/null # and the other one with it
+    doubledutch release accounts/alice "$key" >/dev/null # releases both locks
 }
 transfer alice-to-bob accounts/alice,accounts/bob & one=$!
 transfer bob-to-alice accounts/bob,accounts/alice & two=$!

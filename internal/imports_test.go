@@ -1,4 +1,5 @@
-// Package internal_test keeps the rooms of the house apart: see ARCHITECTURE.md.
+// Package internal_test enforces repository-wide rules: the import restrictions described in
+// ARCHITECTURE.md, and that log messages are documented.
 package internal_test
 
 import (
@@ -13,57 +14,58 @@ import (
 
 const module = "github.com/doubledutch-lock/doubledutch/"
 
-// A ban says what a package, or with "/..." all packages below it too, must not import, and why.
+// bans lists forbidden imports, each with its reason. A from that ends in "/..." includes
+// subpackages, and a banned that ends in "/" is a prefix.
 var bans = []struct {
 	from, banned, why string
 }{
-	{"client/values", module, "everything reads with it, so it knows nothing else"},
-	{"internal/command", module, "the form of commands is the lowest room; it knows none of the others"},
-	{"internal/command", "net/http", "the log form does not depend on the door"},
+	{"client/values", module, "every layer uses these parsers, so they depend on nothing"},
+	{"internal/command", module, "the command format is the lowest layer"},
+	{"internal/command", "net/http", "the log format is independent of client protocols"},
 	{"internal/command", "os", "encoding does no I/O"},
-	{"internal/audit", module, "it writes lines to a file; others know what happened"},
-	{"internal/backup", module, "the form of a backup file; it does not know what the state means"},
-	{"internal/backup", "os", "whoever calls has the file"},
-	{"internal/backup", "net/http", "the form of a backup file does not depend on the door"},
-	{"internal/locktable/grant", module, "to be sure who holds a lock, nobody has to read anything else"},
-	{"internal/locktable/deadlock", module + "internal/command", "it answers questions about holds and queues, and knows no commands"},
-	{"internal/locktable/deadlock", module + "internal/locktable", "imports go down: the table asks it"},
-	{"internal/locktable/...", module + "internal/node", "imports go down: node feeds the table"},
-	{"internal/locktable/...", module + "internal/server", "imports go down: the table has no door"},
+	{"internal/audit", module, "it only writes the records that callers give it"},
+	{"internal/backup", module, "the backup format treats the state as opaque bytes"},
+	{"internal/backup", "os", "the caller opens the file"},
+	{"internal/backup", "net/http", "the backup format is independent of client protocols"},
+	{"internal/locktable/grant", module, "mutual exclusion must be verifiable from this package alone"},
+	{"internal/locktable/deadlock", module + "internal/command", "it inspects holders and queues, not commands"},
+	{"internal/locktable/deadlock", module + "internal/locktable", "imports go down: the lock table calls it"},
+	{"internal/locktable/...", module + "internal/node", "imports go down: the node applies entries to the lock table"},
+	{"internal/locktable/...", module + "internal/server", "imports go down: the lock table is independent of client protocols"},
 	{"internal/locktable/...", module + "internal/storage", "the table does no I/O"},
 	{"internal/locktable/...", "github.com/hashicorp/raft", "the table does not know where its entries come from"},
 	{"internal/locktable/...", "net", "the table does no I/O"},
 	{"internal/locktable/...", "net/http", "the table does no I/O"},
 	{"internal/locktable/...", "os", "the table does no I/O"},
-	{"internal/locktable/...", "sync", "the table has no goroutines; its owner serialises"},
+	{"internal/locktable/...", "sync", "the table has no goroutines; its caller serializes access"},
 	{"internal/locktable/...", "context", "nothing in the table can wait"},
 	{"internal/locktable/...", "math/rand", "randomness arrives in commands"},
 	{"internal/locktable/...", "math/rand/v2", "randomness arrives in commands"},
 	{"internal/locktable/...", "crypto/rand", "randomness arrives in commands"},
-	{"internal/locktable/...", "log/slog", "the table tells events; others log"},
-	{"internal/frontend/mysql", "net/http", "it has a protocol of its own"},
-	{"internal/frontend/redis", "net/http", "it has a protocol of its own"},
-	{"internal/tracing", module, "whoever has a request or a change gives it to the tracer"},
-	{"internal/console", module, "the page uses the public interface, as every client does"},
-	{"internal/console", "net/http", "it is files; the server serves them"},
-	{"internal/diagnostics", module + "internal/node", "it judges what it is shown; others read the table and the log"},
-	{"internal/diagnostics", "net/http", "findings are the same through every interface"},
-	{"internal/auth/acl", module, "it compares texts, and knows neither tokens nor locks"},
-	{"internal/auth/oidc", module + "internal/", "it says who a caller is, and does not know what for"},
-	{"internal/schedule", module, "slots follow from the calendar alone"},
-	{"internal/schedule", "net/http", "slots are computed, not asked for"},
-	{"internal/locktable/...", module + "internal/schedule", "time zones and cron expressions are no part of the replicated state"},
+	{"internal/locktable/...", "log/slog", "the table returns events, and its caller logs them"},
+	{"internal/frontend/mysql", "net/http", "it implements its own wire protocol"},
+	{"internal/frontend/redis", "net/http", "it implements its own wire protocol"},
+	{"internal/tracing", module, "callers pass requests and events to the tracer"},
+	{"internal/console", module, "the console uses the public HTTP API, like any other client"},
+	{"internal/console", "net/http", "it only embeds files; the server serves them"},
+	{"internal/diagnostics", module + "internal/node", "it analyzes the state that its caller passes in"},
+	{"internal/diagnostics", "net/http", "findings are independent of client protocols"},
+	{"internal/auth/acl", module, "it only matches names against patterns"},
+	{"internal/auth/oidc", module + "internal/", "it authenticates callers; authorization happens elsewhere"},
+	{"internal/schedule", module, "scheduled runs depend only on the time"},
+	{"internal/schedule", "net/http", "schedules are computed without I/O"},
+	{"internal/locktable/...", module + "internal/schedule", "time zones and cron expressions are not part of the replicated state"},
 	{"internal/loadgen", module, "the load generator sees a server from outside, as its users do"},
-	{"internal/loadgen", "net/http", "its client costs more than the server does"},
-	{"internal/storage", module + "internal/locktable", "storage keeps bytes; it does not know what they mean"},
-	{"internal/storage", module + "internal/command", "storage keeps bytes; it does not know what they mean"},
+	{"internal/loadgen", "net/http", "net/http's client would use more CPU than the server under test"},
+	{"internal/storage", module + "internal/locktable", "storage treats entries as opaque bytes"},
+	{"internal/storage", module + "internal/command", "storage treats entries as opaque bytes"},
 	{"internal/storage", module + "internal/node", "imports go down"},
-	{"internal/storage", "net/http", "storage has no door"},
-	{"internal/peer", module + "internal/", "the channel between nodes carries bytes; it does not know what they mean"},
+	{"internal/storage", "net/http", "storage is independent of client protocols"},
+	{"internal/peer", module + "internal/", "the peer transport treats messages as opaque bytes"},
 	{"internal/peer", "net/http", "nodes do not speak HTTP to each other"},
 	{"internal/httpserver/fastpath", module, "it serves any handler"},
 	{"internal/node/...", module + "internal/server", "imports go down: a node can be driven without HTTP"},
-	{"internal/node/...", "net/http", "a node knows no HTTP"},
+	{"internal/node/...", "net/http", "a node is independent of client protocols"},
 	{"internal/service", module + "internal/node/", "the parts of a node are private; Node is its API"},
 	{"internal/server", module + "internal/node/", "the parts of a node are private; Node is its API"},
 	{"internal/cli/...", module + "internal/node/", "the parts of a node are private; Node is its API"},
@@ -77,10 +79,10 @@ var bans = []struct {
 	{"internal/cli/bench", module + "internal/node", "it measures a server from outside"},
 	{"internal/cli/serve", module + "client", "the server does not call its own API"},
 	{"internal/supervise", module, "it runs commands under any lease; it does not know what a lock is"},
-	{"internal/supervise", "net/http", "whoever calls renews"},
+	{"internal/supervise", "net/http", "the caller renews the lease"},
 	{"internal/simulation", module + "internal/server", "the simulation's clients call nodes; sockets would stop its clock"},
-	{"internal/netutil", module + "internal/", "it knows connections, and no protocol"},
-	{"internal/netutil", "net/http", "it knows connections, and no protocol"},
+	{"internal/netutil", module + "internal/", "it handles connections, independently of any protocol"},
+	{"internal/netutil", "net/http", "it handles connections, independently of any protocol"},
 	{"internal/apierr", "net/http", "error codes are the same in every protocol; each frontend maps them"},
 	{"internal/apierr", module + "internal/service", "imports go down: the service returns these errors"},
 	{"internal/apierr", module + "internal/auth", "imports go down: authentication returns these errors"},
@@ -88,31 +90,31 @@ var bans = []struct {
 	{"internal/auth", "net/http", "each frontend extracts credentials from its own protocol"},
 	{"internal/auth", module + "internal/service", "imports go down: the service asks it who the caller is"},
 	{"internal/auth", module + "internal/node", "it needs only the list of access tokens, which it is given"},
-	{"internal/service", "net/http", "it serves the doors of all protocols"},
-	{"internal/service", module + "internal/server", "imports go down: doors come to the desk"},
-	{"internal/service", module + "internal/storage", "the desk asks the node"},
-	{"internal/service", "github.com/hashicorp/raft", "the desk does not know how commands are agreed on"},
-	{"internal/httpserver", module + "internal/locktable", "it knows HTTP, and no locks"},
-	{"internal/httpserver", module + "internal/command", "it knows HTTP, and no locks"},
-	{"internal/httpserver", module + "internal/node", "it asks the desk"},
+	{"internal/service", "net/http", "the service layer is shared by all protocols"},
+	{"internal/service", module + "internal/server", "imports go down: the server calls the service layer"},
+	{"internal/service", module + "internal/storage", "the service layer reaches storage only through the node"},
+	{"internal/service", "github.com/hashicorp/raft", "consensus is hidden behind the node"},
+	{"internal/httpserver", module + "internal/locktable", "it handles HTTP, not lock semantics"},
+	{"internal/httpserver", module + "internal/command", "it handles HTTP, not lock semantics"},
+	{"internal/httpserver", module + "internal/node", "it reaches the node only through the service layer"},
 	{"internal/httpserver", module + "internal/server", "imports go down"},
-	{"internal/httpserver", module + "internal/frontend/", "doors come to it"},
-	{"internal/server", "github.com/hashicorp/raft", "the door does not know how commands are agreed on"},
-	{"internal/server", "github.com/hashicorp/raft-wal", "the door does not know where the log is kept"},
-	{"internal/server", module + "internal/storage", "the door asks the node how the disk is"},
-	{"client/fence", module, "it wraps a database and asks no server"},
-	{"client/fence", "github.com/", "a program that guards its table needs no other module for it"},
-	{"test/external", module, "it runs tests of any language, and does not know what they test"},
-	{"internal/server", "net/http/pprof", "it registers itself on the default mux (H15)"},
-	{"internal/server", "expvar", "it registers itself on the default mux (H15)"},
+	{"internal/httpserver", module + "internal/frontend/", "imports go down: frontends import it"},
+	{"internal/server", "github.com/hashicorp/raft", "consensus is hidden behind the node"},
+	{"internal/server", "github.com/hashicorp/raft-wal", "log storage is hidden behind the node"},
+	{"internal/server", module + "internal/storage", "the server gets the disk status from the node"},
+	{"client/fence", module, "it talks only to the application's database"},
+	{"client/fence", "github.com/", "fencing must not add dependencies to an application"},
+	{"test/external", module, "it runs any external suite, independently of the code under test"},
+	{"internal/server", "net/http/pprof", "it registers debug handlers on the default mux, which must never be exposed"},
+	{"internal/server", "expvar", "it registers debug handlers on the default mux, which must never be exposed"},
 }
 
-func TestRoomsAreKeptApart(t *testing.T) {
+func TestImportBans(t *testing.T) {
 	imports := listImports(t)
 	for _, b := range bans {
-		room, all := strings.CutSuffix(b.from, "/...")
+		dir, all := strings.CutSuffix(b.from, "/...")
 		for pkg, imps := range imports {
-			if pkg != module+room && !(all && strings.HasPrefix(pkg, module+room+"/")) {
+			if pkg != module+dir && !(all && strings.HasPrefix(pkg, module+dir+"/")) {
 				continue
 			}
 			for _, imp := range imps {
@@ -124,44 +126,45 @@ func TestRoomsAreKeptApart(t *testing.T) {
 	}
 }
 
-// TestDoorsKnowTheDeskOnly: the author of a door reads the desk and one example, and no door can break another one.
-func TestDoorsKnowTheDeskOnly(t *testing.T) {
+// Frontends depend only on the service layer and never on each other, so each can be read and
+// changed in isolation.
+func TestFrontendImports(t *testing.T) {
 	allowed := []string{"internal/service", "internal/apierr", "internal/auth", "internal/httpserver", "internal/command", "internal/locktable", "internal/auth/acl", "client/values"}
-	// It has everything, also what only operators ask for.
-	ofV1 := append([]string{"internal/node", "internal/diagnostics", "internal/schedule", "internal/auth/oidc"}, allowed...)
-	doors := 0
+	// The v1 API also serves the operator endpoints.
+	allowedInV1 := append([]string{"internal/node", "internal/diagnostics", "internal/schedule", "internal/auth/oidc"}, allowed...)
+	frontends := 0
 	for pkg, imports := range listImports(t) {
 		rest, ok := strings.CutPrefix(pkg, module+"internal/frontend/")
 		if !ok {
 			continue
 		}
-		doors++
+		frontends++
 		allowed := allowed
 		if rest == "v1" {
-			allowed = ofV1
+			allowed = allowedInV1
 		}
 		own, _, _ := strings.Cut(rest, "/")
 		for _, imp := range imports {
-			room, ours := strings.CutPrefix(imp, module)
-			if ours && !slices.Contains(allowed, room) && !strings.HasPrefix(room+"/", "internal/frontend/"+own+"/") {
-				t.Errorf("the door %s imports %s", rest, room)
+			dir, ours := strings.CutPrefix(imp, module)
+			if ours && !slices.Contains(allowed, dir) && !strings.HasPrefix(dir+"/", "internal/frontend/"+own+"/") {
+				t.Errorf("frontend %s must not import %s", rest, dir)
 			}
 		}
 	}
-	if doors < 2 {
-		t.Errorf("only %d doors were found", doors)
+	if frontends < 2 {
+		t.Errorf("found only %d frontends, want at least 2", frontends)
 	}
 }
 
-// Whoever requires the client gets nothing else.
+// Depending on the Go client must not pull in any other module.
 func TestClientNeedsTheStandardLibraryOnly(t *testing.T) {
 	out, err := exec.Command("go", "list", "-C", "../client", "-m", "all").CombinedOutput()
 	if got := strings.TrimSpace(string(out)); err != nil || got != module+"client" {
-		t.Errorf("the module of the client requires %s (%v)", got, err)
+		t.Errorf("the client module must have no dependencies, but go list printed %s (%v)", got, err)
 	}
 }
 
-func TestEveryRoomIsListed(t *testing.T) {
+func TestEveryPackageHasABan(t *testing.T) {
 	known := map[string]bool{}
 	for _, b := range bans {
 		known[module+strings.TrimSuffix(b.from, "/...")] = true
@@ -169,12 +172,12 @@ func TestEveryRoomIsListed(t *testing.T) {
 	for pkg := range listImports(t) {
 		rest, ok := strings.CutPrefix(pkg, module+"internal/")
 		if ok && !strings.Contains(rest, "/") && !known[pkg] {
-			t.Errorf("no ban is written down for %s; say what it must not know", pkg)
+			t.Errorf("%s has no entry in bans; add the imports that it must not have", pkg)
 		}
 	}
 }
 
-// listImports returns the direct imports of every package of the server and the client, without those of tests.
+// listImports returns the direct, non-test imports of every server and client package.
 func listImports(t *testing.T) map[string][]string {
 	t.Helper()
 	out, err := exec.Command("go", "list", "-json=ImportPath,Imports", "../...", module+"client/...").Output()

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// logLines finds what the program logs at level info and above: each message, and whether it may be worse than info. A message that
-// is put together when it is logged ends in "…".
+// logLines returns every message that the source logs at info level or above, and whether it can be
+// logged above info. A message that is built at run time ends in "…".
 func logLines(t *testing.T) map[string]bool {
 	t.Helper()
 	lines := map[string]bool{}
@@ -45,14 +45,15 @@ func logLines(t *testing.T) map[string]bool {
 	return lines
 }
 
-// logged returns the message if call writes one to a logger, and by which method.
+// logged returns the message and the method name if call is a logger call.
 func logged(t *testing.T, path string, call *ast.CallExpr) (message, by string) {
 	t.Helper()
 	method, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok {
 		return "", ""
 	}
-	at, logs := map[string]int{"Info": 0, "Warn": 0, "Error": 0, "Log": 2}[method.Sel.Name] // where the message stands
+	// index of the message
+	at, logs := map[string]int{"Info": 0, "Warn": 0, "Error": 0, "Log": 2}[method.Sel.Name]
 	if !logs || len(call.Args) <= at {
 		return "", ""
 	}
@@ -68,12 +69,12 @@ func logged(t *testing.T, path string, call *ast.CallExpr) (message, by string) 
 	}
 	message = text(call.Args[at])
 	if message == "" {
-		t.Errorf("%s: the message of a log line cannot be read", path)
+		t.Errorf("%s: a log message does not start with a constant string", path)
 	}
 	return message, method.Sel.Name
 }
 
-// text is a string as far as it is known before it is run.
+// text returns the constant prefix of a string expression.
 func text(e ast.Expr) string {
 	switch x := e.(type) {
 	case *ast.BasicLit:
@@ -81,7 +82,7 @@ func text(e ast.Expr) string {
 		return s
 	case *ast.BinaryExpr:
 		return text(x.X) + "…"
-	case *ast.Ident: // a constant of the same function
+	case *ast.Ident: // a constant declared in the same file
 		if x.Obj != nil {
 			if spec, ok := x.Obj.Decl.(*ast.ValueSpec); ok && len(spec.Values) == 1 {
 				return text(spec.Values[0])
@@ -92,12 +93,12 @@ func text(e ast.Expr) string {
 }
 
 var (
-	// Tables whose first column is headed "Message" list log lines; several may share a row.
+	// A table whose first column is headed "Message" lists log messages, one or more per row.
 	lineTable = regexp.MustCompile(`(?m)^\| Message \|.*\n\|[-|]+\|\n((?:\|.*\n)+)`)
 	quoted    = regexp.MustCompile("`([^`]+)`")
 )
 
-// documentedLines are those of the tables of a page.
+// documentedLines returns the log messages listed in a page's tables.
 func documentedLines(t *testing.T, path string) []string {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -115,14 +116,14 @@ func documentedLines(t *testing.T, path string) []string {
 	return lines
 }
 
-// isLine tells whether a document's line, which may end in "…", is the program's.
+// isLine reports whether a documented message, which may end in "…", matches a logged one.
 func isLine(documented, logged string) bool {
 	before, cut := strings.CutSuffix(documented, "…")
 	return documented == logged || cut && strings.HasPrefix(logged, before)
 }
 
-// TestLogLinesAreDocumented: an operator who meets a warning or an error finds it on the page, and the page tells of no line that is not
-// there. Lines at level info explain themselves.
+// Every warning and error must be in the manual, and every message in the manual must exist. Info
+// messages need not be documented.
 func TestLogLinesAreDocumented(t *testing.T) {
 	lines := logLines(t)
 	if len(lines) < 30 {
@@ -131,7 +132,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 	documented := documentedLines(t, "../docs/reference/log-messages.md")
 	for line, bad := range lines {
 		if bad && !slices.ContainsFunc(documented, func(d string) bool { return isLine(d, line) }) {
-			t.Errorf("the program logs %q, which the page does not explain", line)
+			t.Errorf("the server logs %q, which is missing from docs/reference/log-messages.md", line)
 		}
 	}
 	for _, d := range documented {
@@ -140,7 +141,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 			found = found || isLine(d, line)
 		}
 		if !found {
-			t.Errorf("the page explains %q, which nobody logs", d)
+			t.Errorf("docs/reference/log-messages.md lists %q, which is never logged", d)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestConsole(t *testing.T) {
 	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	defer cancel()
 	cmd := external.CommandWithBrowser(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout",
 		"refresh.test.js", "incident.test.js", "views.test.js")

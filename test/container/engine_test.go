@@ -191,7 +191,7 @@ func curl(t *testing.T, args ...string) string {
 // runManualExamples runs the curl examples at the top of two manual pages against the container.
 func (c *container) runManualExamples() {
 	c.t.Helper()
-	h := &document.House{Address: c.address}
+	h := &document.Runner{Address: c.address}
 	for page, first := range map[string]int{"README.md": 1, "docs/reference/http-api.md": 2} {
 		blocks, err := document.Read(page, document.RunMark)
 		if err != nil {

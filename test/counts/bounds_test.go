@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-// A bound is the most that something may take. It stands a little above what was measured when it was set: what varies with
-// the scheduler or the garbage collector fits in between, one allocation more does not.
+// A bound is the maximum allowed cost of an operation. It is set just above the measured cost: high
+// enough for scheduler and garbage collector noise, but too low for one more allocation.
 //
-// Whoever makes something cheaper lowers its bound in the same commit, so that it stays so. Whoever has to raise one says in
-// the commit what is gained for it.
+// If you make an operation cheaper, lower its bound in the same commit. If you have to raise a
+// bound, explain the benefit in the commit message.
 type bound struct {
 	what string
 	most float64
@@ -19,48 +19,48 @@ type bound struct {
 }
 
 var (
-	seedAcquireAllocs = bound{"a seed acquire, in its handler", 2, "allocations"}
-	seedReleaseAllocs = bound{"a seed release, in its handler", 2, "allocations"}
+	textAcquireAllocs = bound{"a text API acquire, in its handler", 2, "allocations"}
+	textReleaseAllocs = bound{"a text API release, in its handler", 2, "allocations"}
 	v1AcquireAllocs   = bound{"a v1 acquire, in its handler", 6, "allocations"}
 	v1RenewAllocs     = bound{"a v1 renewal, in its handler", 7, "allocations"}
 	v1ReleaseAllocs   = bound{"a v1 release, in its handler", 2, "allocations"}
-	wholeAcquire      = bound{"a seed acquire, from socket to socket", 7.5, "allocations"}
-	wholeRelease      = bound{"a seed release, from socket to socket", 4.5, "allocations"}
+	endToEndAcquire   = bound{"a text API acquire, from socket to socket", 7.5, "allocations"}
+	endToEndRelease   = bound{"a text API release, from socket to socket", 4.5, "allocations"}
 
 	requestReads  = bound{"reading a request", 1.5, "calls"}
-	requestWrites = bound{"writing an answer", 1, "calls"}
-	allCalls      = bound{"a request to a volatile server, with all that the runtime does", 4.5, "calls"}
+	requestWrites = bound{"writing a response", 1, "calls"}
+	allCalls      = bound{"a request to an in-memory server, including the runtime's calls", 4.5, "calls"}
 
-	pairEntries    = bound{"an acquire and a release by one client", 2, "log entries"}
+	cycleEntries   = bound{"an acquire and a release by one client", 2, "log entries"}
 	handOffEntries = bound{"a release that grants to the next in the queue", 1, "log entries"}
 	renewEntries   = bound{"a renewal by one client", 1, "log entries"}
-	batchEntries   = bound{"1,000 commands that came while the log was busy", 2, "log entries"}
-	pairBytes      = bound{"an acquire and a release by one client", 160, "bytes of log entries"}
+	batchEntries   = bound{"1,000 commands submitted while the log was busy", 2, "log entries"}
+	cycleBytes     = bound{"an acquire and a release by one client", 160, "bytes of log entries"}
 	batchBytes     = bound{"an acquire in a batch of 500", 80, "bytes of log entries"}
 
-	entrySyncs   = bound{"an entry of the log", 1, "syncs"}
-	tickSyncs    = bound{"a second in which nothing happens but something could expire", 1, "syncs"}
-	idleSyncs    = bound{"any time in which nothing could expire", 0, "syncs"}
+	entrySyncs   = bound{"a log entry", 1, "syncs"}
+	tickSyncs    = bound{"an idle second while a lease is held", 1, "syncs"}
+	idleSyncs    = bound{"idle time with no leases", 0, "syncs"}
 	entryWritten = bound{"an entry with one acquire or release", 160, "bytes written to the log"}
 
 	heldBytes     = bound{"a held lock, of 100,000", 330, "bytes"}
 	sessionBytes  = bound{"a session that holds nothing, of 100,000", 350, "bytes"}
 	snapshotBytes = bound{"a held lock in a snapshot", 80, "bytes"}
-	leftBytes     = bound{"each of 100,000 names that came, went and were forgotten", 10, "bytes"}
+	leftBytes     = bound{"each of 100,000 released locks, after the retention period", 10, "bytes"}
 	leftTwice     = bound{"each of 100,000 more of them", 1, "bytes"}
 
-	parkedBytes      = bound{"a client that waits, of 1,000", 8_500, "bytes"}
-	parkedGoroutines = bound{"a client that waits, of 1,000", 0.15, "goroutines"}
-	idleBytes        = bound{"a connection that is kept alive, of 1,000", 8_500, "bytes"}
-	idleGoroutines   = bound{"a connection that is kept alive", 1.1, "goroutines"}
+	parkedBytes      = bound{"a waiter, of 1,000", 8_500, "bytes"}
+	parkedGoroutines = bound{"a waiter, of 1,000", 0.15, "goroutines"}
+	idleBytes        = bound{"an idle connection, of 1,000", 8_500, "bytes"}
+	idleGoroutines   = bound{"an idle connection", 1.1, "goroutines"}
 )
 
-// holds fails the test if got is beyond the bound.
-func (b bound) holds(t *testing.T, got float64) {
+// check fails the test if got exceeds the bound.
+func (b bound) check(t *testing.T, got float64) {
 	t.Helper()
 	t.Logf("%s: %.4g %s, at most %s", b.what, got, b.unit, b.number())
 	if got > b.most {
-		t.Errorf("%s takes %.6g %s, at most %s were allowed: make it cheaper, or say in the commit that raises the bound (bounds_test.go) what that buys",
+		t.Errorf("%s: got %.6g %s, want at most %s; reduce the cost, or raise the bound in bounds_test.go and explain why in the commit message",
 			b.what, got, b.unit, b.number())
 	}
 }

@@ -17,20 +17,21 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// logged is a node whose log entries are counted. It lives in a bubble of synctest, where no tick comes unless a test sleeps.
-type logged struct {
+// countingNode is a node that counts its log entries. It runs in a synctest bubble, so there are no
+// clock ticks unless the test sleeps.
+type countingNode struct {
 	*node.Node
 	t *testing.T
 
-	mu      sync.Mutex    // guards what follows
-	entries int           // that were applied
-	bytes   int           // of them
-	busy    chan struct{} // not nil: the log stands still until it is closed
+	mu      sync.Mutex    // guards the fields below
+	entries int           // entries applied
+	bytes   int           // their total size
+	busy    chan struct{} // if not nil, applying blocks until it is closed
 }
 
-func openLogged(t *testing.T) *logged {
+func openCountingNode(t *testing.T) *countingNode {
 	t.Helper()
-	l := &logged{t: t}
+	l := &countingNode{t: t}
 	var err error
 	l.Node, err = node.Open(t.Context(), node.Config{Simulation: &node.Simulation{Applied: l.applied}})
 	if err != nil {
@@ -44,7 +45,7 @@ func openLogged(t *testing.T) *logged {
 	return l
 }
 
-func (l *logged) applied(entry *raft.Log, _ func(func(*locktable.Table))) {
+func (l *countingNode) applied(entry *raft.Log, _ func(func(*locktable.Table))) {
 	l.mu.Lock()
 	l.entries++
 	l.bytes += len(entry.Data)
@@ -55,24 +56,24 @@ func (l *logged) applied(entry *raft.Log, _ func(func(*locktable.Table))) {
 	}
 }
 
-// count returns how many entries, of how many bytes, f brings.
-func (l *logged) count(f func()) (entries, bytes float64) {
+// count returns the number and total size of the entries that f produces.
+func (l *countingNode) count(f func()) (entries, bytes float64) {
 	synctest.Wait()
-	e, b := l.so()
+	e, b := l.totals()
 	f()
 	synctest.Wait()
-	e2, b2 := l.so()
+	e2, b2 := l.totals()
 	return float64(e2 - e), float64(b2 - b)
 }
 
-func (l *logged) so() (entries, bytes int) {
+func (l *countingNode) totals() (entries, bytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.entries, l.bytes
 }
 
-// hold lets the next entry be the last one until the function that it returns is called.
-func (l *logged) hold() (goOn func()) {
+// pause blocks the node after its next entry until resume is called.
+func (l *countingNode) pause() (resume func()) {
 	busy := make(chan struct{})
 	l.set(busy)
 	return func() {
@@ -81,14 +82,14 @@ func (l *logged) hold() (goOn func()) {
 	}
 }
 
-func (l *logged) set(busy chan struct{}) {
+func (l *countingNode) set(busy chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.busy = busy
 }
 
-// acquire waits in the queue if it must, and returns the key.
-func (l *logged) acquire(name string) string {
+// acquire acquires a lock, waiting if necessary, and returns the lock key.
+func (l *countingNode) acquire(name string) string {
 	key := harness.NewKey()
 	a := &command.Acquire{Name: name, Key: key, Ttl: int64(30 * time.Second), Wait: -1}
 	if o, err := l.Acquire(l.t.Context(), a, node.Policy{}); err != nil || o.Code != locktable.Granted {
@@ -97,39 +98,39 @@ func (l *logged) acquire(name string) string {
 	return key
 }
 
-func (l *logged) do(want locktable.Code, c *command.Command) {
+func (l *countingNode) do(want locktable.Code, c *command.Command) {
 	if o, err := l.Propose(l.t.Context(), c); err != nil || o.Code != want {
 		l.t.Errorf("code %d, want %d, %v", o.Code, want, err)
 	}
 }
 
-func (l *logged) release(name, key string) {
+func (l *countingNode) release(name, key string) {
 	l.do(locktable.Released, command.FromRelease(&command.Release{Name: name, Key: key}))
 }
 
 func TestEntriesOfOneClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := openLogged(t)
-		const pairs = 100
+		l := openCountingNode(t)
+		const cycles = 100
 		entries, bytes := l.count(func() {
-			for i := range pairs {
+			for i := range cycles {
 				name := fmt.Sprintf("lock-%08d", i)
 				l.release(name, l.acquire(name))
 			}
 		})
-		pairEntries.holds(t, entries/pairs)
-		pairBytes.holds(t, bytes/pairs)
+		cycleEntries.check(t, entries/cycles)
+		cycleBytes.check(t, bytes/cycles)
 		key := l.acquire("renewed")
 		entries, _ = l.count(func() {
 			l.do(locktable.Renewed, command.FromRenew(&command.Renew{Name: "renewed", Key: key}))
 		})
-		renewEntries.holds(t, entries)
+		renewEntries.check(t, entries)
 	})
 }
 
 func TestEntriesOfAHandOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := openLogged(t)
+		l := openCountingNode(t)
 		const waiters = 20
 		first := l.acquire("db")
 		keys := make(chan string, waiters)
@@ -146,35 +147,35 @@ func TestEntriesOfAHandOff(t *testing.T) {
 			}
 		})
 		all.Wait()
-		handOffEntries.holds(t, entries/waiters)
+		handOffEntries.check(t, entries/waiters)
 	})
 }
 
-// Whoever comes while an entry is on its way to the disk goes into the next one with all others.
+// Commands that arrive while an entry is being written are batched into the next entry.
 func TestEntriesOfManyClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := openLogged(t)
-		entries, _ := l.together(1000)
-		batchEntries.holds(t, entries)
-		entries, bytes := l.together(500)
-		batchBytes.holds(t, bytes/500)
+		l := openCountingNode(t)
+		entries, _ := l.acquireBatch(1000)
+		batchEntries.check(t, entries)
+		entries, bytes := l.acquireBatch(500)
+		batchBytes.check(t, bytes/500)
 		if entries != 1 {
-			t.Errorf("500 commands came in %v entries", entries)
+			t.Errorf("500 commands took %v entries, want 1", entries)
 		}
 	})
 }
 
-// together has n acquires come while the log is busy, and counts the entries that bring them.
-func (l *logged) together(n int) (entries, bytes float64) {
+// acquireBatch submits n acquires while the log is busy, and counts the resulting entries.
+func (l *countingNode) acquireBatch(n int) (entries, bytes float64) {
 	var all sync.WaitGroup
-	goOn := l.hold()
+	resume := l.pause()
 	all.Go(func() { l.acquire(fmt.Sprintf("first-of-%d", n)) })
 	synctest.Wait()
 	for i := range n {
 		all.Go(func() { l.acquire(fmt.Sprintf("lock-%03d-%04d", n, i)) })
 	}
 	return l.count(func() {
-		goOn()
+		resume()
 		all.Wait()
 	})
 }

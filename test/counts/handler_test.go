@@ -20,7 +20,7 @@ import (
 
 const someKey = "CANARYkeyCANARYkeyCANARYkey00001"
 
-// stub is a Backend that does everything at once and allocates nothing.
+// stub is a Backend that responds immediately and does not allocate.
 type stub struct {
 	server.Backend
 	table *locktable.Table
@@ -44,7 +44,7 @@ func (s *stub) Read(_ context.Context, f func(*locktable.Table, locktable.Time))
 	return nil
 }
 
-// discard is a ResponseWriter that costs nothing.
+// discard is a ResponseWriter that does not allocate.
 type discard struct {
 	header http.Header
 	status int
@@ -55,21 +55,21 @@ func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(status int)      { d.status = status }
 func (d *discard) FlushError() error           { return nil }
 
-// What a handler allocates beside net/http, the node and the table.
-func TestHandlersAllocateLittle(t *testing.T) {
+// Counts the handlers' own allocations, excluding net/http, the node and the lock table.
+func TestHandlerAllocations(t *testing.T) {
 	byKey := http.Header{"Lock-Key": {someKey}}
 	for _, c := range []struct {
 		bound
 		method, target, body string
 		header               http.Header
 	}{
-		{seedAcquireAllocs, "GET", "/getLock/my-lock/30", "", nil},
-		{seedReleaseAllocs, "GET", "/releaseLock/my-lock/" + someKey, "", nil},
+		{textAcquireAllocs, "GET", "/getLock/my-lock/30", "", nil},
+		{textReleaseAllocs, "GET", "/releaseLock/my-lock/" + someKey, "", nil},
 		{v1AcquireAllocs, "POST", "/v1/locks/my-lock", `{"ttl":30,"key":"` + someKey + `","owner":"worker-7"}`, http.Header{"Content-Type": {"application/json"}}},
 		{v1RenewAllocs, "POST", "/v1/locks/my-lock/renew", `{"key":"` + someKey + `"}`, http.Header{"Content-Type": {"application/json"}}},
 		{v1ReleaseAllocs, "DELETE", "/v1/locks/my-lock", "", byKey},
 	} {
-		c.holds(t, allocationsOf(t, c.method, c.target, c.body, c.header))
+		c.check(t, allocationsOf(t, c.method, c.target, c.body, c.header))
 	}
 }
 

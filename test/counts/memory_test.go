@@ -15,7 +15,7 @@ import (
 
 const many = 100_000
 
-// memory returns what lives in this process, in bytes.
+// memory returns the size of the live heap and stacks, in bytes.
 func memory() float64 {
 	runtime.GC()
 	runtime.GC()
@@ -24,7 +24,7 @@ func memory() float64 {
 	return float64(m.HeapAlloc + m.StackInuse)
 }
 
-// apply has the table do commands 0 to many-1 in entries of 500, and all of them must come out as wanted.
+// apply applies commands 0 to many-1 in entries of 500, and checks that each outcome is want.
 func apply(t *testing.T, table *locktable.Table, want locktable.Code, cmd func(i int) *command.Command) {
 	t.Helper()
 	const batch = 500
@@ -56,7 +56,7 @@ func TestHeldLocksAreSmall(t *testing.T) {
 	before := memory()
 	table := locktable.New(locktable.DefaultSettings())
 	apply(t, table, locktable.Granted, acquireNumber)
-	heldBytes.holds(t, (memory()-before)/many)
+	heldBytes.check(t, (memory()-before)/many)
 
 	s := table.Snapshot()
 	defer s.Close()
@@ -70,7 +70,7 @@ func TestHeldLocksAreSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	snapshotBytes.holds(t, float64(size)/many)
+	snapshotBytes.check(t, float64(size)/many)
 }
 
 func TestSessionsAreSmall(t *testing.T) {
@@ -79,29 +79,29 @@ func TestSessionsAreSmall(t *testing.T) {
 	apply(t, table, locktable.Opened, func(i int) *command.Command {
 		return command.FromOpenSession(&command.OpenSession{Id: numbered(i), Ttl: int64(time.Hour)})
 	})
-	sessionBytes.holds(t, (memory()-before)/many)
+	sessionBytes.check(t, (memory()-before)/many)
 	runtime.KeepAlive(table)
 }
 
-// Names that come and go leave nothing behind, once what is remembered of them for a while (spent keys, past holds) is
-// forgotten: not the first time, but for the room of maps, and not the second time at all.
-func TestNamesThatGoLeaveNothing(t *testing.T) {
+// Released locks use no memory once their used lock keys and history have expired. The first round
+// may grow the maps, but the second must not.
+func TestReleasedLocksFreeTheirMemory(t *testing.T) {
 	table := locktable.New(locktable.DefaultSettings())
-	forgotten := 1 + max(locktable.HistoryRetention(table.Settings()), time.Duration(table.Settings().GetSpentRetention()))
-	comeAndGo := func(from int) float64 {
+	retention := 1 + max(locktable.HistoryRetention(table.Settings()), time.Duration(table.Settings().GetSpentRetention()))
+	acquireAndRelease := func(from int) float64 {
 		apply(t, table, locktable.Granted, func(i int) *command.Command { return acquireNumber(from + i) })
 		apply(t, table, locktable.Released, func(i int) *command.Command { return releaseNumber(from + i) })
-		table.Apply(table.Now().Add(forgotten), nil)
-		table.Apply(table.Now().Add(forgotten), nil)
+		table.Apply(table.Now().Add(retention), nil)
+		table.Apply(table.Now().Add(retention), nil)
 		if s := table.Stats(); s.Locks+s.Spent+s.History != 0 {
-			t.Fatalf("something is remembered: %+v", s)
+			t.Fatalf("state remains after the retention period: %+v", s)
 		}
 		return memory()
 	}
 	before := memory()
-	once := comeAndGo(0)
-	leftBytes.holds(t, (once-before)/many)
-	twice := comeAndGo(many)
-	leftTwice.holds(t, (twice-once)/many)
+	once := acquireAndRelease(0)
+	leftBytes.check(t, (once-before)/many)
+	twice := acquireAndRelease(many)
+	leftTwice.check(t, (twice-once)/many)
 	runtime.KeepAlive(table)
 }

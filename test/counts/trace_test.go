@@ -16,20 +16,21 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// traced is the real program, every system call of which that matters is written down.
+// traced is a server process running under strace.
 type traced struct {
 	file    string
 	process *harness.Process
 	c       *client
-	calls   []call // set by end
+	calls   []call // set by stop
 }
 
-// The calls that are counted. Those by which the runtime passes its time (nanosleep) depend on the machine.
+// tracedCalls lists the system calls to count. It omits nanosleep, whose frequency depends on the
+// machine.
 const tracedCalls = "read,write,writev,sendto,recvfrom,sendmsg,recvmsg,pwrite64,fsync,fdatasync,sync_file_range,msync,futex,epoll_pwait,epoll_pwait2"
 
 var servesOn = regexp.MustCompile(`serves on (http://\S+)`)
 
-// trace starts the program, on two processors whatever the machine has, and connects a client.
+// trace starts the server with GOMAXPROCS=2 and connects a client.
 func trace(t *testing.T, program string, flags ...string) *traced {
 	t.Helper()
 	tr := &traced{file: filepath.Join(t.TempDir(), "trace")}
@@ -52,7 +53,7 @@ func trace(t *testing.T, program string, flags ...string) *traced {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
 		if m := servesOn.FindStringSubmatch(lines.Text()); m != nil {
-			go func() { // what it says later must not block it
+			go func() { // drain stdout so that the server never blocks on it
 				for lines.Scan() {
 				}
 			}()
@@ -64,15 +65,15 @@ func trace(t *testing.T, program string, flags ...string) *traced {
 			return tr
 		}
 	}
-	t.Fatal("the server does not come up")
+	t.Fatal("the server did not start")
 	return nil
 }
 
-// call is a system call of the server.
+// A call is one system call in the trace.
 type call struct {
-	at     float64 // when it ended, in seconds
+	at     float64 // completion time, in seconds
 	name   string
-	text   string // all of it
+	text   string // the whole strace line
 	result int
 }
 
@@ -82,26 +83,26 @@ var (
 	unfinished = regexp.MustCompile(` *<unfinished \.\.\.>$`)
 )
 
-// mark runs f between two requests whose names can be found in the trace.
+// mark runs f between two marker requests that can be found in the trace.
 func (tr *traced) mark(name string, f func()) {
 	tr.c.get([]byte("/v1/locks/begin-" + name))
 	f()
 	tr.c.get([]byte("/v1/locks/end-" + name))
 }
 
-// end ends the server, with which strace writes the last of its file, and reads that.
-func (tr *traced) end(t *testing.T) {
+// stop stops the server, which makes strace flush its output, and parses the trace.
+func (tr *traced) stop(t *testing.T) {
 	t.Helper()
 	if err := tr.process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if code, err := tr.process.Exit(patience); code != 0 || err != nil {
-		t.Fatalf("the server ended with %d, %v", code, err)
+	if code, err := tr.process.Exit(timeout); code != 0 || err != nil {
+		t.Fatalf("the server exited with %d, %v", code, err)
 	}
 	tr.calls = tr.read(t)
 }
 
-// during returns what the server did between the reading of the first and that of the second request of a mark.
+// during returns the calls between the reads of a mark's two marker requests.
 func (tr *traced) during(t *testing.T, name string) []call {
 	t.Helper()
 	begin, end := find(tr.calls, "/v1/locks/begin-"+name+" "), find(tr.calls, "/v1/locks/end-"+name+" ")
@@ -121,14 +122,14 @@ func find(calls []call, s string) int {
 	return -1
 }
 
-// read reads the trace, with the calls in the order in which they ended.
+// read parses the trace, and returns the calls in order of completion.
 func (tr *traced) read(t *testing.T) (calls []call) {
 	t.Helper()
 	data, err := os.ReadFile(tr.file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	begun := make(map[string]string) // by thread
+	begun := make(map[string]string) // unfinished calls, by thread
 	for line := range strings.Lines(string(data)) {
 		thread, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		stamp, text, _ := strings.Cut(strings.TrimSpace(rest), " ")
@@ -152,18 +153,18 @@ var onLog = regexp.MustCompile(`^\w+\(\d+<[^>]*/log/[^/>]*\.wal>`)
 
 func (c call) isSync() bool { return strings.Contains(c.name, "sync") }
 
-// toLog tells whether the call is on a file of the log.
+// toLog reports whether the call is on a WAL segment.
 func (c call) toLog() bool { return onLog.MatchString(c.text) }
 
 func (c call) isRead() bool { return c.name == "read" || strings.HasPrefix(c.name, "recv") }
 
-// toSocket tells whether it is on a connection.
+// toSocket reports whether the call is on a TCP connection.
 func (c call) toSocket() bool { return strings.Contains(c.text, "<TCP:[") }
 
-// count returns how many calls are such.
-func count(calls []call, such func(call) bool) (n float64) {
+// count returns the number of matching calls.
+func count(calls []call, match func(call) bool) (n float64) {
 	for _, c := range calls {
-		if such(c) {
+		if match(c) {
 			n++
 		}
 	}

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	crowd = 1000 // so many clients come to a door
-	slack = 50   // goroutines of the server that come and go
+	numClients = 1000 // connections to open
+	slack      = 50   // allowance for the server's transient goroutines
 )
 
-// socket is a client that takes no memory of this process: a file descriptor, which blocks.
+// socket is a raw, blocking client socket, which uses no Go memory.
 type socket int
 
-func (d *door) socket(t *testing.T) socket {
+func (d *testServer) socket(t *testing.T) socket {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -40,24 +40,24 @@ func (s socket) send(t *testing.T, path string) {
 	}
 }
 
-// receive reads the answer to its end, which must be the end of a packet.
+// receive reads a response, which must arrive in a single read.
 func (s socket) receive(t *testing.T) {
 	t.Helper()
-	var answer [1024]byte
-	n, err := syscall.Read(int(s), answer[:])
-	if err != nil || !bytes.HasPrefix(answer[:n], []byte("HTTP/1.1 200")) {
-		t.Fatalf("answered %q, %v", answer[:n], err)
+	var response [1024]byte
+	n, err := syscall.Read(int(s), response[:])
+	if err != nil || !bytes.HasPrefix(response[:n], []byte("HTTP/1.1 200")) {
+		t.Fatalf("got response %q, %v", response[:n], err)
 	}
 }
 
-// What a connection takes between two requests, and while it waits for a lock.
+// Measures the memory of an idle keep-alive connection and of a waiter.
 func TestWaitersAreSmall(t *testing.T) {
-	// Each processor keeps stacks in reserve; of many processors that would be much.
+	// Each P caches stacks, which would distort the result on a machine with many CPUs.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	d := openDoor(t)
+	d := startServer(t)
 	d.dial(t).get([]byte("/getLock/db/3600"))
 	before, goroutines := memory(), runtime.NumGoroutine()
-	clients := make([]socket, crowd)
+	clients := make([]socket, numClients)
 	defer func() {
 		for _, c := range clients {
 			_ = syscall.Close(int(c))
@@ -65,23 +65,24 @@ func TestWaitersAreSmall(t *testing.T) {
 	}()
 	for i := range clients {
 		clients[i] = d.socket(t)
-		clients[i].send(t, "/getLock/db") // it is refused
+		clients[i].send(t, "/getLock/db") // fails, because the lock is held
 		clients[i].receive(t)
 	}
-	settle(t, goroutines+crowd+slack)
-	idleBytes.holds(t, (memory()-before)/crowd)
-	idleGoroutines.holds(t, float64(runtime.NumGoroutine()-goroutines)/crowd)
+	settle(t, goroutines+numClients+slack)
+	idleBytes.check(t, (memory()-before)/numClients)
+	idleGoroutines.check(t, float64(runtime.NumGoroutine()-goroutines)/numClients)
 
 	for _, c := range clients {
 		c.send(t, "/getLock/db?timeout=3600")
 	}
-	d.awaitQueue(t, "db", crowd)
-	settle(t, goroutines+int(parkedGoroutines.most*crowd)) // those who came last are in the queue before they let their buffers go
-	parkedBytes.holds(t, (memory()-before)/crowd)
-	parkedGoroutines.holds(t, float64(runtime.NumGoroutine()-goroutines)/crowd)
+	d.awaitQueue(t, "db", numClients)
+	// The last waiters join the queue before they free their buffers.
+	settle(t, goroutines+int(parkedGoroutines.most*numClients))
+	parkedBytes.check(t, (memory()-before)/numClients)
+	parkedGoroutines.check(t, float64(runtime.NumGoroutine()-goroutines)/numClients)
 }
 
-func (d *door) awaitQueue(t *testing.T, name string, n int) {
+func (d *testServer) awaitQueue(t *testing.T, name string, n int) {
 	t.Helper()
 	eventually(t, "a full queue", func() bool {
 		got := 0
@@ -93,22 +94,22 @@ func (d *door) awaitQueue(t *testing.T, name string, n int) {
 	})
 }
 
-// settle waits until no more goroutines run than most, as when all that were busy with requests have ended.
+// settle waits until the number of goroutines has dropped to most.
 func settle(t *testing.T, most int) {
 	t.Helper()
-	eventually(t, "goroutines that end", func() bool { return runtime.NumGoroutine() <= most })
+	eventually(t, "goroutines to exit", func() bool { return runtime.NumGoroutine() <= most })
 }
 
-// eventually looks again and again.
+// eventually polls until done returns true.
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.After(patience); !done(); {
+	for end := time.After(timeout); !done(); {
 		select {
 		case <-tick.C:
 		case <-end:
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("timed out after %v waiting for %s", timeout, what)
 		}
 	}
 }

@@ -8,22 +8,22 @@ import (
 	"strings"
 )
 
-// Block is one runnable piece of a document.
+// Block is a runnable code block in a Markdown document.
 type Block struct {
-	Line     int // of its first line of code, from 1
+	Line     int // 1-based number of the first line of code
 	Language string
 	Code     []string
 }
 
 const (
-	// RunMark is the line before a block that is run, unless it needs more than a server.
+	// RunMark precedes a block that needs only a DoubleDutch server to run.
 	RunMark = "<!-- run -->"
 	fence   = "```"
 	arrow   = "# → "
 	goArrow = "// → "
 )
 
-// Read returns the blocks of a file of the repository that follow the line mark.
+// Read returns the blocks that follow mark in the file at path, relative to the repository root.
 func Read(path, mark string) ([]Block, error) {
 	text, err := os.ReadFile(filepath.Join(Root, path))
 	if err != nil {
@@ -32,7 +32,7 @@ func Read(path, mark string) ([]Block, error) {
 	return Find(string(text), mark)
 }
 
-// Find returns the blocks of a document that follow the line mark.
+// Find returns the blocks that follow mark in text.
 func Find(text, mark string) ([]Block, error) {
 	var found []Block
 	lines := strings.Split(text, "\n")
@@ -45,28 +45,29 @@ func Find(text, mark string) ([]Block, error) {
 			at++
 		}
 		if at == len(lines) || !strings.HasPrefix(lines[at], fence) {
-			return nil, fmt.Errorf("line %d: no block follows the mark", i+1)
+			return nil, fmt.Errorf("line %d: no code block follows the marker", i+1)
 		}
 		b := Block{Line: at + 2, Language: strings.TrimPrefix(lines[at], fence)}
 		for i = at + 1; i < len(lines) && lines[i] != fence; i++ {
 			b.Code = append(b.Code, lines[i])
 		}
 		if i == len(lines) {
-			return nil, fmt.Errorf("line %d: the block does not end", b.Line)
+			return nil, fmt.Errorf("line %d: unterminated code block", b.Line)
 		}
 		found = append(found, b)
 	}
 	return found, nil
 }
 
-// promise is what the lines that belong together say will be printed.
-type promise struct {
-	line int // in the document, of the last of its lines
+// An expectation is the output declared by one or more consecutive arrow comments.
+type expectation struct {
+	line int // document line of the last comment
 	want []string
 }
 
-// promiseOf returns what a line of code promises. alone says that there is nothing else on the line.
-func promiseOf(line string) (want string, alone, found bool) {
+// parseExpectation returns the output that a line's arrow comment declares. alone reports whether
+// the line has only the comment.
+func parseExpectation(line string) (want string, alone, found bool) {
 	before, want, found := strings.Cut(line, arrow)
 	if !found {
 		before, want, found = strings.Cut(line, goArrow)
@@ -78,26 +79,27 @@ func promiseOf(line string) (want string, alone, found bool) {
 	return strings.TrimRight(want, " "), strings.TrimSpace(before) == "", true
 }
 
-// promises returns all promises of the block; a promise that stands alone on its line goes on with the one above it.
-func (b *Block) promises() []promise {
-	var all []promise
+// expectations returns the block's expectations. An arrow comment on a line of its own continues
+// the expectation on the previous line.
+func (b *Block) expectations() []expectation {
+	var all []expectation
 	above := false
 	for i, line := range b.Code {
-		want, alone, found := promiseOf(line)
+		want, alone, found := parseExpectation(line)
 		switch {
 		case found && alone && above:
 			last := &all[len(all)-1]
 			last.want, last.line = append(last.want, want), b.Line+i
 		case found:
-			all = append(all, promise{line: b.Line + i, want: []string{want}})
+			all = append(all, expectation{line: b.Line + i, want: []string{want}})
 		}
 		above = found
 	}
 	return all
 }
 
-// fits tells whether got is what a promise says.
-func fits(want, got []string) bool {
+// matches reports whether got matches want line by line, with "…" as a wildcard.
+func matches(want, got []string) bool {
 	if len(want) != len(got) {
 		return false
 	}
@@ -110,8 +112,8 @@ func fits(want, got []string) bool {
 	return true
 }
 
-// printed splits output into its lines; there are none if nothing but white space was printed.
-func printed(output string) []string {
+// outputLines splits output into lines, ignoring surrounding white space.
+func outputLines(output string) []string {
 	output = strings.TrimSpace(output)
 	if output == "" {
 		return nil

@@ -13,12 +13,12 @@ func TestFindBlocks(t *testing.T) {
 	if err != nil || len(blocks) != 2 || blocks[0].Line != 6 || blocks[1].Language != "python" {
 		t.Fatalf("got %+v, %v", blocks, err)
 	}
-	if p := blocks[0].promises(); len(p) != 1 || len(p[0].want) != 1 || p[0].want[0] != "1" {
-		t.Errorf("got the promises %+v", p)
+	if p := blocks[0].expectations(); len(p) != 1 || len(p[0].want) != 1 || p[0].want[0] != "1" {
+		t.Errorf("got expectations %+v", p)
 	}
 	for _, broken := range []string{RunMark, RunMark + "\ntext", RunMark + "\n```sh\necho"} {
 		if _, err := Find(broken, RunMark); err == nil {
-			t.Errorf("%q has no runnable block", broken)
+			t.Errorf("Find(%q) succeeded, want an error", broken)
 		}
 	}
 }

@@ -1,19 +1,19 @@
-// Package document finds the blocks of documents that are meant to be run, runs them, and compares what comes out with what they promise.
-// Tests use it: those of test/readme, and those of test/fencing for what needs a database.
+// Package document runs the code blocks in Markdown files and checks their output.
 //
-// A block of sh, python or go (a program, or the body of a function with a context ctx and a client c) that follows the line
+// A block of sh, python or go is runnable if it follows the line
 //
 //	<!-- run -->
 //
-// is run against a real server; the blocks of one document run in order on one server and in one directory,
-// each in a shell of its own.
-// "127.0.0.1:7333" stands for that server's address and "bin/doubledutch" for the program; what a block starts itself in the
-// background, on ports 7340 to 7359, ends with it. A comment that begins with an
-// arrow promises output, on the line of a command or below it:
+// A Go block is either a whole program, or a function body with a context ctx and a client c. The
+// blocks of a document run in order, each in its own process, with the same server and working
+// directory. "127.0.0.1:7333" is replaced with that server's address, and doubledutch is on the
+// PATH. A block may start background servers on ports 7340 to 7359; they are killed when it ends.
 //
-//	curl -s http://127.0.0.1:7333/getLock/a     # → false  (somebody has it)
+// A comment that starts with an arrow declares the expected output, on the command's line or below:
 //
-// Words in parentheses, two spaces behind the promise, only explain it. "…" stands for any text within a line. Everything
-// that a block prints must be promised: in a shell block, what was printed since the promise before; in a Python or Go block,
-// all promises (of Go behind //) together, line by line.
+//	curl -s http://127.0.0.1:7333/getLock/a     # → false  (the lock is held)
+//
+// Text in parentheses after two spaces is ignored, and "…" matches any text within a line. All
+// output must be declared. In a shell block, each expectation covers the output since the previous
+// one. In a Python or Go block, the whole output is compared with all expectations, line by line.
 package document

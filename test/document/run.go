@@ -14,37 +14,38 @@ import (
 	"strings"
 )
 
-// ErrSkip says that something that a block needs is not on this machine.
+// ErrSkip means that a tool that the block needs is not installed.
 var ErrSkip = errors.New("SKIP")
 
-// Run runs the block and returns what is wrong with it, or nil.
-func (h *House) Run(b *Block) error {
-	if len(b.promises()) == 0 {
-		return errors.New("the block promises nothing")
+// Run runs the block, and returns an error if it fails or prints unexpected output.
+func (r *Runner) Run(b *Block) error {
+	if len(b.expectations()) == 0 {
+		return errors.New("the block declares no expected output")
 	}
 	switch b.Language {
 	case "sh":
-		return h.runShell(b)
+		return r.runShell(b)
 	case "python":
-		return h.runPython(b)
+		return r.runPython(b)
 	case "go":
-		return h.runGo(b)
+		return r.runGo(b)
 	}
 	return fmt.Errorf("blocks of %q cannot be run", b.Language)
 }
 
-// divider ends the output that belongs to one promise.
-const divider = "=====promised====="
+// divider is printed after each expectation, to split a shell block's output.
+const divider = "=====expectation====="
 
-// runShell runs a block of sh. Each promise is compared with what was printed since the one before.
-func (h *House) runShell(b *Block) error {
+// runShell runs a shell block, and compares each expectation with the output since the previous
+// one.
+func (r *Runner) runShell(b *Block) error {
 	for _, need := range []string{"bash", "curl"} {
 		if _, err := exec.LookPath(need); err != nil {
-			return fmt.Errorf("%w: there is no %s", ErrSkip, need)
+			return fmt.Errorf("%w: %s is not installed", ErrSkip, need)
 		}
 	}
 	ends := map[int]bool{}
-	want := b.promises()
+	want := b.expectations()
 	for _, p := range want {
 		ends[p.line] = true
 	}
@@ -55,43 +56,43 @@ func (h *House) runShell(b *Block) error {
 			script = append(script, `printf '\n`+divider+`\n'`)
 		}
 	}
-	output, err := h.Execute(script, "bash")
+	output, err := r.Execute(script, "bash")
 	got := strings.Split(output, "\n"+divider+"\n")
 	for i, p := range want {
 		if i == len(got)-1 {
 			return fmt.Errorf("line %d was not reached: %w; printed: %q", p.line, err, got[i])
 		}
-		if lines := printed(got[i]); !fits(p.want, lines) {
-			return fmt.Errorf("line %d promises %q, but %q was printed", p.line, p.want, lines)
+		if lines := outputLines(got[i]); !matches(p.want, lines) {
+			return fmt.Errorf("line %d: got %q, want %q", p.line, lines, p.want)
 		}
 	}
-	if rest := printed(got[len(got)-1]); rest != nil {
-		return fmt.Errorf("nobody promised the output %q at the end", rest)
+	if rest := outputLines(got[len(got)-1]); rest != nil {
+		return fmt.Errorf("unexpected output %q after the last expectation", rest)
 	}
 	return err
 }
 
-// pythonClient begins a Python block that uses the client dd and makes none.
+// pythonClient is prepended to a Python block that uses dd without creating a client.
 const pythonClient = `from doubledutch import Client; dd = Client("http://127.0.0.1:7333")`
 
-// runPython runs a block of Python.
-func (h *House) runPython(b *Block) error {
-	if h.Python == "" {
+// runPython runs a Python block.
+func (r *Runner) runPython(b *Block) error {
+	if r.Python == "" {
 		return fmt.Errorf("%w: there is no python3 with the modules that the block needs", ErrSkip)
 	}
 	code := b.Code
 	if all := strings.Join(code, "\n"); strings.Contains(all, "dd.") && !strings.Contains(all, "Client(") {
 		code = append([]string{pythonClient}, code...)
 	}
-	output, err := h.Execute(code, h.Python, "-")
+	output, err := r.Execute(code, r.Python, "-")
 	if err != nil {
 		return err
 	}
-	return b.printedAsPromised(output)
+	return b.checkOutput(output)
 }
 
-// around is the program in which a Go block runs that is none itself.
-const around = `package main
+// goTemplate wraps a Go block that is not a whole program.
+const goTemplate = `package main
 
 import (
 	"context"
@@ -116,8 +117,7 @@ func example(ctx context.Context, c *client.Client) error {
 	return nil
 }`
 
-// program returns a Go block as a program. A block that is none is the body of a function that has a context ctx and a client c, and may
-// return an error.
+// program returns a Go block as a whole program, wrapping it in goTemplate if necessary.
 func (b *Block) program() []string {
 	code := strings.Join(b.Code, "\n")
 	if strings.HasPrefix(code, "package ") {
@@ -129,18 +129,18 @@ func (b *Block) program() []string {
 			imports += strconv.Quote(name) + "; "
 		}
 	}
-	return []string{fmt.Sprintf(around, imports, code)}
+	return []string{fmt.Sprintf(goTemplate, imports, code)}
 }
 
-// runGo builds a block as if it were a package of the module of the test that runs, and runs it.
-func (h *House) runGo(b *Block) error {
+// runGo builds a block as a package of the calling test's module, and runs it.
+func (r *Runner) runGo(b *Block) error {
 	dir, err := os.MkdirTemp("", "doubledutch-block")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	source, overlay, built := filepath.Join(dir, "main.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "block")
-	if err := os.WriteFile(source, []byte(h.inPlace(b.program())), 0o600); err != nil {
+	if err := os.WriteFile(source, []byte(r.substitute(b.program())), 0o600); err != nil {
 		return err
 	}
 	here, err := filepath.Abs("block")
@@ -157,27 +157,27 @@ func (h *House) runGo(b *Block) error {
 	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", built, "./block").CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w: %s", err, out)
 	}
-	output, err := h.Execute(nil, built)
+	output, err := r.Execute(nil, built)
 	if err != nil {
 		return err
 	}
-	return b.printedAsPromised(output)
+	return b.checkOutput(output)
 }
 
-// printedAsPromised compares all that a block printed with all its promises together.
-func (b *Block) printedAsPromised(output string) error {
+// checkOutput compares a block's whole output with all its expectations.
+func (b *Block) checkOutput(output string) error {
 	var want []string
-	for _, p := range b.promises() {
+	for _, p := range b.expectations() {
 		want = append(want, p.want...)
 	}
-	if lines := printed(output); !fits(want, lines) {
-		return fmt.Errorf("the block promises %q, but %q was printed", want, lines)
+	if lines := outputLines(output); !matches(want, lines) {
+		return fmt.Errorf("got %q, want %q", lines, want)
 	}
 	return nil
 }
 
-// ownLoopback is an address for servers that a block starts itself, on ports 7340 to 7359: other runs of these tests on
-// this machine have another one. (Beyond Linux there is only one.)
+// ownLoopback returns a per-process loopback address for the servers that blocks start on ports
+// 7340 to 7359, so that concurrent test runs do not collide. Only Linux has more than one.
 func ownLoopback() string {
 	if runtime.GOOS != "linux" {
 		return "127.0.0.1"
@@ -186,35 +186,35 @@ func ownLoopback() string {
 	return fmt.Sprintf("127.%d.%d.1", 1+pid%250, pid/250%250)
 }
 
-// inPlace returns a script with what stands for the server and the program replaced.
-func (h *House) inPlace(script []string) string {
+// substitute replaces the documented addresses and binary path in script with the test's own.
+func (r *Runner) substitute(script []string) string {
 	text := strings.Join(script, "\n") + "\n"
-	text = strings.ReplaceAll(text, "127.0.0.1:7333", h.Address)
+	text = strings.ReplaceAll(text, "127.0.0.1:7333", r.Address)
 	text = strings.ReplaceAll(text, "cluster certs ", "cluster certs --host "+ownLoopback()+" ")
 	text = strings.ReplaceAll(text, "127.0.0.1:734", ownLoopback()+":734")
 	text = strings.ReplaceAll(text, "127.0.0.1:735", ownLoopback()+":735")
-	return strings.ReplaceAll(text, "bin/doubledutch", h.Program)
+	return strings.ReplaceAll(text, "bin/doubledutch", r.Program)
 }
 
-// Execute feeds a script to a program and returns its standard
-// output. The error has what it said on standard error.
-func (h *House) Execute(script []string, argv ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+// Execute runs argv with script on standard input, and returns its standard output. An error
+// includes the standard error output.
+func (r *Runner) Execute(script []string, argv ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Stdin = strings.NewReader(h.inPlace(script))
-	cmd.Dir = h.dir
+	cmd.Stdin = strings.NewReader(r.substitute(script))
+	cmd.Dir = r.dir
 	client, err := filepath.Abs(filepath.Join(Root, "clients", "python"))
 	if err != nil {
 		return "", err
 	}
-	cmd.Env = append(Environment(), "DOUBLEDUTCH_SERVER=http://"+h.Address, "PYTHONPATH="+client, "PYTHONDONTWRITEBYTECODE=1")
-	cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(h.Program)+string(filepath.ListSeparator)+os.Getenv("PATH"))
-	cmd.Env = append(cmd.Env, h.Env...)
-	var out, complaints bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaints
+	cmd.Env = append(Environment(), "DOUBLEDUTCH_SERVER=http://"+r.Address, "PYTHONPATH="+client, "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(r.Program)+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	cmd.Env = append(cmd.Env, r.Env...)
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return out.String(), fmt.Errorf("%s: %w: %s", argv[0], err, complaints.String())
+		return out.String(), fmt.Errorf("%s: %w: %s", argv[0], err, stderr.String())
 	}
 	return out.String(), nil
 }

@@ -1,6 +1,7 @@
 //go:build linux
 
-// Package external runs tests that are written in other languages, so that each of them counts among the tests of this repository.
+// Package external runs test suites written in other languages, and reports each of their tests as
+// a Go subtest.
 package external
 
 import (
@@ -13,23 +14,24 @@ import (
 	"time"
 )
 
-// Patience is a deadline that only something that hangs will miss.
-const Patience = 20 * time.Minute
+// Timeout is generous, so that only a hang exceeds it.
+const Timeout = 20 * time.Minute
 
-// Outcome is a line that the tests print when one of them has ended.
+// Outcome is the JSON line that a suite prints for each finished test.
 type Outcome struct {
 	Test    string  `json:"test"`
-	Outcome string  `json:"outcome"` // ok, failed, skipped; end after the last
+	Outcome string  `json:"outcome"` // ok, failed or skipped; "end" after the last test
 	Text    string  `json:"text"`
 	Seconds float64 `json:"seconds"`
 }
 
-// Run runs a command that prints a line of JSON for each of its tests, makes a test of each line, and returns those that passed. It wants
-// so many at least: tests that were lost would otherwise not be missed.
+// Run runs a command that prints one Outcome per line, reports each as a subtest, and returns those
+// that passed. It fails if fewer than least passed, which catches tests that silently stopped
+// running.
 func Run(t *testing.T, cmd *exec.Cmd, least int) []Outcome {
 	t.Helper()
-	var complaints bytes.Buffer
-	cmd.Stderr = &complaints
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -39,22 +41,23 @@ func Run(t *testing.T, cmd *exec.Cmd, least int) []Outcome {
 	}
 	passed, ended := report(t, bufio.NewScanner(out))
 	if err := cmd.Wait(); err != nil || !ended {
-		t.Errorf("The tests did not come to a good end: %v\n%s", err, complaints.String())
+		t.Errorf("the suite did not finish cleanly: %v\n%s", err, stderr.String())
 	}
 	if len(passed) < least {
-		t.Errorf("only %d tests passed, of at least %d", len(passed), least)
+		t.Errorf("%d tests passed, want at least %d", len(passed), least)
 	}
 	return passed
 }
 
-// report tells what came of the tests, and returns those that passed, and whether they came to their end.
+// report turns outcomes into subtests. It returns those that passed, and whether the suite
+// finished.
 func report(t *testing.T, lines *bufio.Scanner) (passed []Outcome, ended bool) {
 	t.Helper()
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		var o Outcome
 		if err := json.Unmarshal(lines.Bytes(), &o); err != nil {
-			t.Errorf("a line cannot be read: %v: %s", err, lines.Text())
+			t.Errorf("cannot parse outcome: %v: %s", err, lines.Text())
 			continue
 		}
 		if o.Outcome == "end" {

@@ -7,15 +7,16 @@ import (
 	"os/exec"
 )
 
-// CommandWithBrowser is exec.CommandContext for tests that start Chromium. They get a network of their own, which has only loopback: Chromium
-// gives up its requests whenever an address of the machine comes or goes, and other tests make and remove networks meanwhile. Where this user
-// may not have such a network, those tests make none either.
+// CommandWithBrowser is exec.CommandContext for tests that start Chromium. It runs the command in a
+// new network namespace, because Chromium aborts its requests whenever a host address changes, and
+// other tests create and delete interfaces. Without permission to create a namespace, it runs the
+// command directly; those other tests cannot run then either.
 func CommandWithBrowser(ctx context.Context, program string, args ...string) *exec.Cmd {
-	apart := func(argv ...string) *exec.Cmd {
+	isolated := func(argv ...string) *exec.Cmd {
 		return exec.CommandContext(ctx, "unshare", append([]string{"--net", "sh", "-c", `ip link set lo up && exec "$@"`, "sh"}, argv...)...)
 	}
-	if apart("true").Run() != nil {
+	if isolated("true").Run() != nil {
 		return exec.CommandContext(ctx, program, args...)
 	}
-	return apart(append([]string{program}, args...)...)
+	return isolated(append([]string{program}, args...)...)
 }

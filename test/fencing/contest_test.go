@@ -11,24 +11,25 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/fence"
 )
 
-// errStale is what the recipes without a helper end with.
+// errStale is returned by the recipes that do not use package fence.
 var errStale = errors.New("stale")
 
-func refused(err error) bool { return errors.Is(err, errStale) || errors.Is(err, fence.ErrStale) }
+func isRejected(err error) bool { return errors.Is(err, errStale) || errors.Is(err, fence.ErrStale) }
 
-// writer is one transaction of a recipe, which writes a total with a token. within, unless it is nil, is called before the commit.
-type writer func(ctx context.Context, token, total int, within func()) error
+// A writer runs one transaction of a recipe, writing a total with a fencing token. If beforeCommit
+// is not nil, it is called just before the commit.
+type writer func(ctx context.Context, token, total int, beforeCommit func()) error
 
-// contest lets two sessions meet on a total that a recipe protects.
+// A contest runs two concurrent database sessions against a total that a recipe protects.
 type contest struct {
 	*sql.DB
-	total   string // reads the total
-	blocked string // counts the sessions of this test that wait for a lock; empty where nobody can be asked
-	remove  string // removes the row of the total
+	total   string // query that reads the total
+	blocked string // query that counts this test's blocked sessions; empty if unsupported
+	remove  string // statement that deletes the total's row
 
-	create writer // inserts that row; nil where the recipe needs it to be there
-	hold   writer // writes, and can be held up
-	write  writer // the recipe under test; within is nil
+	create writer // inserts that row; nil if the recipe requires it to exist
+	hold   writer // writes, and can be paused before the commit
+	write  writer // the recipe under test; beforeCommit is always nil
 }
 
 func (c *contest) want(t *testing.T, want int) {
@@ -40,68 +41,68 @@ func (c *contest) want(t *testing.T, want int) {
 	}
 }
 
-// play plays everything that can happen between a holder and the next one.
-func (c *contest) play(t *testing.T) {
+// run checks each interleaving of an old and a new holder.
+func (c *contest) run(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	ok(t, c.write(ctx, 33, 100, nil))
-	ok(t, c.write(ctx, 33, 100, nil)) // nothing changes, and the holder is not refused
+	ok(t, c.write(ctx, 33, 100, nil)) // the same holder may write the same value again
 	ok(t, c.write(ctx, 34, 200, nil))
-	if err := c.write(ctx, 33, 100, nil); !refused(err) {
-		t.Errorf("a late writer: %v", err)
+	if err := c.write(ctx, 33, 100, nil); !isRejected(err) {
+		t.Errorf("stale write: got %v, want a rejection", err)
 	}
 	c.want(t, 200)
 
-	first, second := c.meet(t, ctx, c.hold, 36, 35)
+	first, second := c.overlap(t, ctx, c.hold, 36, 35)
 	ok(t, first)
-	if !refused(second) {
-		t.Errorf("a late writer, while the newer holder writes: %v", second)
+	if !isRejected(second) {
+		t.Errorf("stale write during the new holder's transaction: got %v, want a rejection", second)
 	}
 	c.want(t, 36)
 
-	first, second = c.meet(t, ctx, c.hold, 37, 38)
+	first, second = c.overlap(t, ctx, c.hold, 37, 38)
 	ok(t, errors.Join(first, second))
-	c.want(t, 38+secondly)
-	first, second = c.meet(t, ctx, c.hold, 38, 38)
+	c.want(t, 38+secondOffset)
+	first, second = c.overlap(t, ctx, c.hold, 38, 38)
 	ok(t, errors.Join(first, second))
-	c.want(t, 38+secondly)
+	c.want(t, 38+secondOffset)
 	if c.create == nil {
 		return
 	}
 	for _, newer := range []int{38, 39} {
-		exec(t, c.DB, c.remove) // The second one begins when the row is not there yet.
-		first, second = c.meet(t, ctx, c.create, 38, newer)
+		exec(t, c.DB, c.remove) // The second writer starts before the row exists.
+		first, second = c.overlap(t, ctx, c.create, 38, newer)
 		ok(t, errors.Join(first, second))
-		c.want(t, newer+secondly)
+		c.want(t, newer+secondOffset)
 	}
 }
 
-// secondly is added to the token to make the total of the second writer.
-const secondly = 1000
+// secondOffset is added to the second writer's total, to show whose write came last.
+const secondOffset = 1000
 
-// meet has the recipe write with the second token while a transaction with the first one is open.
-func (c *contest) meet(t *testing.T, ctx context.Context, hold writer, first, second int) (err1, err2 error) {
+// overlap runs the recipe with the second fencing token while a transaction with the first is open.
+func (c *contest) overlap(t *testing.T, ctx context.Context, hold writer, first, second int) (err1, err2 error) {
 	t.Helper()
-	inside, goOn, ended, came := make(chan struct{}), make(chan struct{}), make(chan error, 1), make(chan error, 1)
+	inside, resume, ended, secondDone := make(chan struct{}), make(chan struct{}), make(chan error, 1), make(chan error, 1)
 	go func() {
 		ended <- hold(ctx, first, first, func() {
 			close(inside)
-			<-goOn
+			<-resume
 		})
 	}()
 	select {
 	case <-inside:
 	case err := <-ended:
-		t.Fatalf("the first writer did not get through: %v", err)
+		t.Fatalf("the first writer failed: %v", err)
 	}
-	go func() { came <- c.write(ctx, second, second+secondly, nil) }()
+	go func() { secondDone <- c.write(ctx, second, second+secondOffset, nil) }()
 	c.awaitBlocked(t, ctx)
-	close(goOn)
-	return <-ended, <-came
+	close(resume)
+	return <-ended, <-secondDone
 }
 
-// awaitBlocked returns when a session of this test waits for a lock in the database.
+// awaitBlocked waits until one of this test's sessions is blocked on a database lock.
 func (c *contest) awaitBlocked(t *testing.T, ctx context.Context) {
 	t.Helper()
 	if c.blocked == "" {
@@ -112,7 +113,7 @@ func (c *contest) awaitBlocked(t *testing.T, ctx context.Context) {
 	for {
 		var n int
 		if err := c.QueryRowContext(ctx, c.blocked).Scan(&n); err != nil {
-			t.Fatalf("the second writer did not have to wait: %v", err)
+			t.Fatalf("the second writer did not block: %v", err)
 		}
 		if n > 0 {
 			return
@@ -121,14 +122,14 @@ func (c *contest) awaitBlocked(t *testing.T, ctx context.Context) {
 	}
 }
 
-// again repeats what the database asks to repeat. Whoever is in within has to be called once.
-func again(conflict func(error) bool, write writer) writer {
-	return func(ctx context.Context, token, total int, within func()) error {
-		if within != nil {
-			within = sync.OnceFunc(within)
+// withRetry retries a writer after serialization conflicts, and calls beforeCommit only once.
+func withRetry(conflict func(error) bool, write writer) writer {
+	return func(ctx context.Context, token, total int, beforeCommit func()) error {
+		if beforeCommit != nil {
+			beforeCommit = sync.OnceFunc(beforeCommit)
 		}
 		for {
-			if err := write(ctx, token, total, within); err == nil || !conflict(err) || ctx.Err() != nil {
+			if err := write(ctx, token, total, beforeCommit); err == nil || !conflict(err) || ctx.Err() != nil {
 				return err
 			}
 		}

@@ -1,6 +1,6 @@
-// Package fencing shows with real programs that the recipes of docs/concepts/fencing.md and the package client/fence keep late writers out:
-// PostgreSQL, MariaDB, SQLite, Redis, nginx, and an object store with conditional writes. It is a module of its own, so that their drivers
-// are no dependencies of the product. There is no code here but tests.
+// Package fencing checks that the recipes in docs/concepts/fencing.md and package client/fence
+// reject stale writers. It uses real PostgreSQL, MariaDB, SQLite, Redis and nginx, and a fake
+// object store. It is a separate module so that the drivers are not dependencies of the server.
 //
-// Programs that are not installed skip their tests, but not where CI=true.
+// A test is skipped if its server is not installed, except in CI, where it fails.
 package fencing

@@ -14,33 +14,33 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/fence"
 )
 
-// databases are those that the package fence knows.
+// databases lists the databases that package fence supports.
 var databases = []struct {
 	name  string
 	fence fence.Fence
 	open  func(t *testing.T) *sql.DB
-	mark  func(n int) string // a parameter
-	id    string             // a column that counts
+	mark  func(n int) string // returns the placeholder for parameter n
+	id    string             // an auto-increment column
 }{
 	{"PostgreSQL", fence.PostgreSQL, openPostgres, func(n int) string { return "$" + strconv.Itoa(n) }, "id serial PRIMARY KEY"},
 	{"MariaDB", fence.MySQL, openMariaDB, func(int) string { return "?" }, "id INTEGER AUTO_INCREMENT PRIMARY KEY"},
 	{"SQLite", fence.SQLite, openSQLite, func(int) string { return "?" }, "id INTEGER PRIMARY KEY AUTOINCREMENT"},
 }
 
-// store is a register in a database, behind a fence, that remembers every write to it.
+// A store is a fenced table that records every write.
 type store struct {
 	*sql.DB
 	fence  fence.Fence
 	insert string
 }
 
-// onEach runs a test on each database.
+// onEach runs test as a subtest for each database.
 func onEach(t *testing.T, test func(t *testing.T, s *store)) {
 	for _, d := range databases {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			s := &store{d.open(t), d.fence, "INSERT INTO writes (token, value) VALUES (" + d.mark(1) + ", " + d.mark(2) + ")"}
-			for range 2 { // the second changes nothing
+			for range 2 { // Create is idempotent
 				if err := s.fence.Create(t.Context(), s.DB); err != nil {
 					t.Fatal(err)
 				}
@@ -63,7 +63,7 @@ func (s *store) inserting(ctx context.Context, token uint64, value string) func(
 	}
 }
 
-// values returns what was written, in order.
+// values returns the values and fencing tokens that were written, in order.
 func (s *store) values(t *testing.T) (values string, tokens []uint64) {
 	t.Helper()
 	rows, err := s.QueryContext(t.Context(), "SELECT token, value FROM writes ORDER BY id")
@@ -89,11 +89,11 @@ func (s *store) values(t *testing.T) (values string, tokens []uint64) {
 func (s *store) want(t *testing.T, want string) {
 	t.Helper()
 	if got, _ := s.values(t); got != want {
-		t.Errorf("written is %q, want %q", got, want)
+		t.Errorf("got writes %q, want %q", got, want)
 	}
 }
 
-func isStale(t *testing.T, err error, newest uint64) {
+func wantStale(t *testing.T, err error, newest uint64) {
 	t.Helper()
 	var stale *fence.StaleError
 	if !errors.Is(err, fence.ErrStale) || !errors.As(err, &stale) || stale.Newest != newest {
@@ -108,23 +108,23 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-func TestOlderTokenIsRefused(t *testing.T) {
+func TestStaleTokenIsRejected(t *testing.T) {
 	onEach(t, func(t *testing.T, s *store) {
 		ctx := t.Context()
 		ok(t, s.write(ctx, "r", 33, "a"))
 		ok(t, s.write(ctx, "r", 33, "b"))
 		ok(t, s.write(ctx, "r", 34, "c"))
-		isStale(t, s.write(ctx, "r", 33, "late"), 34)
+		wantStale(t, s.write(ctx, "r", 33, "late"), 34)
 		ok(t, s.write(ctx, "r", 34, "d"))
 		ok(t, s.write(ctx, "other", 1, "e"))
 		ok(t, s.fence.Advance(ctx, s.DB, "r", 1<<53-1))
-		isStale(t, s.write(ctx, "r", 34, "late"), 1<<53-1)
+		wantStale(t, s.write(ctx, "r", 34, "late"), 1<<53-1)
 		s.want(t, "a b c d e")
 	})
 }
 
-// Names are told apart byte by byte, however the database compares text.
-func TestResourcesAreToldApart(t *testing.T) {
+// Resource names are compared byte by byte, regardless of the database's collation.
+func TestResourceNamesAreComparedExactly(t *testing.T) {
 	onEach(t, func(t *testing.T, s *store) {
 		names := []string{"a", "A", "a ", " a", "á", "a\u0301", "a/b", "a'b", `a"b\`, "%", "ß", "ss", strings.Repeat("x", 512), strings.Repeat("x", 511)}
 		for i, name := range names {
@@ -145,11 +145,11 @@ func TestNothingIsWrittenAfterAnError(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		s.want(t, "")
-		ok(t, s.write(ctx, "r", 1, "b")) // the token 50 has not been seen either
+		ok(t, s.write(ctx, "r", 1, "b")) // the fence did not advance to 50 either
 
 		func() {
 			defer func() { _ = recover() }()
-			_ = s.fence.Tx(ctx, s.DB, "r", 51, func(*sql.Tx) error { panic("as a program does") })
+			_ = s.fence.Tx(ctx, s.DB, "r", 51, func(*sql.Tx) error { panic("application panic") })
 		}()
 		ok(t, s.write(ctx, "r", 1, "c"))
 		s.want(t, "b c")
@@ -162,32 +162,33 @@ func TestNothingIsWrittenAfterAnError(t *testing.T) {
 	})
 }
 
-// meet begins a transaction with the token first, and one with the token second while it lasts. It returns their errors.
-func meet(t *testing.T, s *store, first, second uint64, end error) (err1, err2 error) {
+// overlap starts a transaction with the first fencing token and, while it is open, another with the
+// second. The first transaction's callback returns end. overlap returns both errors.
+func overlap(t *testing.T, s *store, first, second uint64, end error) (err1, err2 error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	inside, goOn, came := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	inside, resume, secondDone := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	go func() {
 		<-inside
-		came <- s.write(ctx, "r", second, "second")
+		secondDone <- s.write(ctx, "r", second, "second")
 	}()
 	err1 = s.fence.Tx(ctx, s.DB, "r", first, func(tx *sql.Tx) error {
 		close(inside)
 		go func() {
-			// As long as the first is inside, the second gets nowhere.
+			// The second transaction must block while the first is open.
 			select {
-			case err := <-came:
+			case err := <-secondDone:
 				t.Errorf("the second did not wait: %v", err)
-				came <- err
+				secondDone <- err
 			case <-time.After(100 * time.Millisecond):
 			}
-			close(goOn)
+			close(resume)
 		}()
-		<-goOn
+		<-resume
 		return errors.Join(s.inserting(ctx, first, "first")(tx), end)
 	})
-	return err1, <-came
+	return err1, <-secondDone
 }
 
 func TestConcurrentTransactions(t *testing.T) {
@@ -205,24 +206,24 @@ func TestConcurrentTransactions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onEach(t, func(t *testing.T, s *store) {
-				ok(t, s.fence.Advance(t.Context(), s.DB, "r", 1)) // otherwise they would meet at the insertion of the row
-				err1, err2 := meet(t, s, c.first, c.second, c.end)
+				ok(t, s.fence.Advance(t.Context(), s.DB, "r", 1)) // create the fence's row first
+				err1, err2 := overlap(t, s, c.first, c.second, c.end)
 				if !errors.Is(err1, c.end) {
 					t.Errorf("the first: %v", err1)
 				}
 				if c.stale {
-					isStale(t, err2, c.first)
+					wantStale(t, err2, c.first)
 				} else {
 					ok(t, err2)
 				}
 				s.want(t, c.want)
 			})
 		})
-		t.Run(name+", for the first time", func(t *testing.T) {
+		t.Run(name+", on a new fence", func(t *testing.T) {
 			onEach(t, func(t *testing.T, s *store) {
-				_, err2 := meet(t, s, c.first, c.second, c.end)
+				_, err2 := overlap(t, s, c.first, c.second, c.end)
 				if c.stale {
-					isStale(t, err2, c.first)
+					wantStale(t, err2, c.first)
 				} else {
 					ok(t, err2)
 				}
@@ -232,13 +233,13 @@ func TestConcurrentTransactions(t *testing.T) {
 	}
 }
 
-// A transaction that began to read before the newer holder came does not get through either, whatever it saw.
-func TestOldSnapshotsAreRefused(t *testing.T) {
+// A stale transaction is rejected even if its snapshot predates the newer holder's write.
+func TestStaleTokenIsRejectedWithOldSnapshot(t *testing.T) {
 	onEach(t, func(t *testing.T, s *store) {
 		ctx := t.Context()
 		for i, level := range []sql.IsolationLevel{sql.LevelReadCommitted, sql.LevelRepeatableRead, sql.LevelSerializable} {
 			if s.fence == fence.SQLite && level != sql.LevelSerializable {
-				continue // it has no other
+				continue // SQLite has only this level
 			}
 			token := uint64(10 * (i + 1))
 			ok(t, s.fence.Advance(ctx, s.DB, "r", token))
@@ -250,30 +251,30 @@ func TestOldSnapshotsAreRefused(t *testing.T) {
 			ok(t, tx.QueryRowContext(ctx, "SELECT COUNT(*) FROM writes").Scan(&n))
 			ok(t, rollBackOn(tx, func() error { return s.fence.Advance(ctx, s.DB, "r", token+1) }))
 			if err := s.fence.Take(ctx, tx, "r", token); err == nil {
-				t.Errorf("%v: an older token got through", level)
+				t.Errorf("%v: a stale fencing token was accepted", level)
 			}
 			_ = tx.Rollback()
 		}
 	})
 }
 
-// rollBackOn rolls tx back if f fails or cannot go on because of it.
+// rollBackOn runs f, and rolls tx back if f appears to be blocked by it.
 func rollBackOn(tx *sql.Tx, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(patience / 2):
+	case <-time.After(timeout / 2):
 		return errors.Join(errors.New("the newer holder had to wait for a transaction that only reads"), tx.Rollback(), <-done)
 	}
 }
 
-// Many writers with many tokens: in the order of the writes no token is older than one before it.
-func TestStorm(t *testing.T) {
+// With many concurrent writers, the fencing tokens of accepted writes never decrease.
+func TestAcceptedTokensNeverDecrease(t *testing.T) {
 	onEach(t, func(t *testing.T, s *store) {
 		const writers, each, grants = 6, 25, 40
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		var all sync.WaitGroup
 		for w := range writers {
@@ -297,7 +298,7 @@ func TestStorm(t *testing.T) {
 			newest = token
 		}
 		if len(tokens) == 0 || len(tokens) == writers*each {
-			t.Errorf("%d of %d writes got through", len(tokens), writers*each)
+			t.Errorf("%d of %d writes were accepted, want some but not all", len(tokens), writers*each)
 		}
 	})
 }

@@ -10,13 +10,13 @@ import (
 	_ "github.com/go-sql-driver/mysql"
 )
 
-// startMariaDB brings up a MariaDB of its own on a socket in its directory.
+// startMariaDB starts a private MariaDB server on a Unix socket.
 func startMariaDB(install, mariadbd string) (err error) {
-	if maria.place, err = newPlace("mysql"); err != nil {
+	if maria.sandbox, err = newSandbox("mysql"); err != nil {
 		return err
 	}
-	data := filepath.Join(maria.place.dir, "data")
-	if err := maria.place.run(install, "--no-defaults", "--datadir="+data, "--auth-root-authentication-method=normal", "--skip-test-db"); err != nil {
+	data := filepath.Join(maria.sandbox.dir, "data")
+	if err := maria.sandbox.run(install, "--no-defaults", "--datadir="+data, "--auth-root-authentication-method=normal", "--skip-test-db"); err != nil {
 		return err
 	}
 	ready := func() error {
@@ -26,19 +26,19 @@ func startMariaDB(install, mariadbd string) (err error) {
 		}
 		return errors.Join(db.Ping(), db.Close())
 	}
-	maria.proc, err = maria.place.start(ready, mariadbd, "--no-defaults", "--datadir="+data, "--socket="+mariaSocket(), "--skip-networking",
-		"--innodb-flush-log-at-trx-commit=0", "--pid-file="+filepath.Join(maria.place.dir, "pid"))
+	maria.proc, err = maria.sandbox.start(ready, mariadbd, "--no-defaults", "--datadir="+data, "--socket="+mariaSocket(), "--skip-networking",
+		"--innodb-flush-log-at-trx-commit=0", "--pid-file="+filepath.Join(maria.sandbox.dir, "pid"))
 	return err
 }
 
-func mariaSocket() string { return filepath.Join(maria.place.dir, "socket") }
+func mariaSocket() string { return filepath.Join(maria.sandbox.dir, "socket") }
 
 func mariaDSN(name string) string { return "root@unix(" + mariaSocket() + ")/" + name }
 
-// openMariaDB returns an empty database of a real MariaDB.
+// openMariaDB returns a new, empty MariaDB database.
 func openMariaDB(t *testing.T) *sql.DB { return openMariaDBWith(t, "") }
 
-// openMariaDBWith has settings for the driver, too.
+// openMariaDBWith is openMariaDB with driver settings.
 func openMariaDBWith(t *testing.T, settings string) *sql.DB {
 	t.Helper()
 	install, mariadbd := find(t, "mariadb-install-db", "mariadb-server"), find(t, "mariadbd", "mariadb-server")

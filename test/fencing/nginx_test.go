@@ -17,14 +17,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
 )
 
-// innocent is a service that knows nothing of tokens. It counts what reaches it, and answers what it was sent.
-type innocent struct {
+// upstream is a service that is unaware of fencing. It counts requests and echoes them.
+type upstream struct {
 	*httptest.Server
 	reached atomic.Int64
 }
 
-func newInnocent(t *testing.T) *innocent {
-	s := &innocent{}
+func newUpstream(t *testing.T) *upstream {
+	s := &upstream{}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.reached.Add(1)
 		body, _ := io.ReadAll(r.Body)
@@ -36,16 +36,17 @@ func newInnocent(t *testing.T) *innocent {
 
 func address(url string) string { return strings.TrimPrefix(url, "http://") }
 
-// startNginx runs an nginx with the configuration of the page, and returns a client that reaches it whatever host it asks for.
+// startNginx starts nginx with the documented configuration, and returns a client that connects to
+// it for every host name.
 func startNginx(t *testing.T, dd, service string) *http.Client {
 	t.Helper()
 	program := find(t, "nginx", "nginx")
-	p, err := newPlace("www-data")
+	p, err := newSandbox("www-data")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.remove)
-	socket := filepath.Join(p.dir, "door")
+	socket := filepath.Join(p.dir, "socket")
 	server := strings.NewReplacer("127.0.0.1:8080", "unix:"+socket, "127.0.0.1:8081", address(service), "127.0.0.1:7333", address(dd)).
 		Replace(recipe(t, page, "nginx"))
 	temp := ""
@@ -54,7 +55,7 @@ func startNginx(t *testing.T, dd, service string) *http.Client {
 	}
 	config := "daemon off;\nmaster_process off;\npid " + p.dir + "/pid;\nerror_log stderr;\nevents {}\nhttp {\naccess_log off;\n" + temp + server + "}\n"
 	file := filepath.Join(p.dir, "nginx.conf")
-	if err := os.WriteFile(file, []byte(config), 0o644); err != nil { //nolint:gosec // its reader is another user
+	if err := os.WriteFile(file, []byte(config), 0o644); err != nil { //nolint:gosec // nginx runs as another user
 		t.Fatal(err)
 	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -79,9 +80,9 @@ func startNginx(t *testing.T, dd, service string) *http.Client {
 
 func TestRecipeNginx(t *testing.T) {
 	t.Parallel()
-	dd, service := ddtest.Start(t), newInnocent(t)
+	dd, service := ddtest.Start(t), newUpstream(t)
 	c := startNginx(t, dd.URL(), service.URL)
-	ask := func(token uint64, header ...string) (int, string) {
+	send := func(token uint64, header ...string) (int, string) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://reports.example/a%2Fb?name=other", strings.NewReader("body"))
 		if err != nil {
@@ -101,36 +102,36 @@ func TestRecipeNginx(t *testing.T) {
 		body, _ := io.ReadAll(res.Body)
 		return res.StatusCode, string(body)
 	}
-	passes := func(token uint64) {
+	wantForwarded := func(token uint64) {
 		t.Helper()
 		before := service.reached.Load()
-		status, body := ask(token)
+		status, body := send(token)
 		if status != http.StatusOK || body != "POST /a/b body" || service.reached.Load() != before+1 {
 			t.Errorf("token %d: %d %q", token, status, body)
 		}
 	}
-	refused := func(want int, token uint64, header ...string) {
+	wantRejected := func(want int, token uint64, header ...string) {
 		t.Helper()
 		before := service.reached.Load()
-		if status, body := ask(token, header...); status != want || service.reached.Load() != before {
+		if status, body := send(token, header...); status != want || service.reached.Load() != before {
 			t.Errorf("token %d: %d %q, want %d", token, status, body, want)
 		}
 	}
 	old := dd.Take("reports")
-	passes(old.Token)
+	wantForwarded(old.Token)
 	dd.Expire("reports")
-	refused(http.StatusForbidden, old.Token)
+	wantRejected(http.StatusForbidden, old.Token)
 	mine := dd.Take("reports")
-	refused(http.StatusForbidden, old.Token)
-	passes(mine.Token)
-	refused(http.StatusUnauthorized, 0)
+	wantRejected(http.StatusForbidden, old.Token)
+	wantForwarded(mine.Token)
+	wantRejected(http.StatusUnauthorized, 0)
 	other := dd.Take("other")
-	refused(http.StatusForbidden, other.Token)
-	refused(http.StatusForbidden, other.Token, "Lock-Name", "other")
+	wantRejected(http.StatusForbidden, other.Token)
+	wantRejected(http.StatusForbidden, other.Token, "Lock-Name", "other")
 	mine.Release()
-	refused(http.StatusForbidden, mine.Token)
+	wantRejected(http.StatusForbidden, mine.Token)
 	dd.Kill(0)
-	refused(http.StatusInternalServerError, mine.Token)
+	wantRejected(http.StatusInternalServerError, mine.Token)
 	dd.Revive(0)
-	passes(dd.Take("reports").Token)
+	wantForwarded(dd.Take("reports").Token)
 }

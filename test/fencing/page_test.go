@@ -12,7 +12,7 @@ const page = "docs/concepts/fencing.md"
 
 var marked = regexp.MustCompile("(?ms)^<!-- ([a-z][^\n]*) -->\n+```[a-z]+\n(.*?)^```$")
 
-// block is a marked block of a page.
+// A block is a code block that follows a <!-- mark --> comment in a Markdown page.
 type block struct{ mark, text string }
 
 func findBlocks(t *testing.T, path string) []block {
@@ -28,7 +28,7 @@ func findBlocks(t *testing.T, path string) []block {
 	return found
 }
 
-// recipe returns a block of a page. It is what the tests run.
+// recipe returns the code block with the given mark, so that tests run exactly what is documented.
 func recipe(t *testing.T, page, mark string) string {
 	t.Helper()
 	for _, b := range findBlocks(t, page) {
@@ -40,7 +40,7 @@ func recipe(t *testing.T, page, mark string) string {
 	return ""
 }
 
-// example returns a file to which the page sends its reader.
+// example returns the contents of a file in examples/.
 func example(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../examples", file))
@@ -50,8 +50,8 @@ func example(t *testing.T, file string) string {
 	return string(text)
 }
 
-// What the pages show of a Go file stands there to the letter, and so is compiled and tested.
-func TestPagesShowWhatIsTested(t *testing.T) {
+// A code block marked "from FILE" must appear verbatim in FILE, where it is compiled and tested.
+func TestDocumentedCodeMatchesSource(t *testing.T) {
 	for path, least := range map[string]int{page: 2, "docs/guides/testing-your-application.md": 2} {
 		shown := 0
 		for _, m := range findBlocks(t, path) {
@@ -65,11 +65,11 @@ func TestPagesShowWhatIsTested(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !strings.Contains(string(source), m.text) {
-				t.Errorf("%s does not have what %s shows of it:\n%s", file, path, m.text)
+				t.Errorf("%s does not contain the code that %s quotes from it:\n%s", file, path, m.text)
 			}
 		}
 		if shown < least {
-			t.Errorf("%s shows only %d pieces of files", path, shown)
+			t.Errorf("%s quotes only %d source files", path, shown)
 		}
 	}
 }

@@ -14,21 +14,21 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
-// shared is a server that the tests of this package have in common. It is started when the first of them needs it.
+// shared is a database server shared by all tests in this package. It is started on first use.
 type shared struct {
-	once  sync.Once
-	place *place
-	proc  *process
-	err   error
-	with  syscall.Signal // to stop it
+	once    sync.Once
+	sandbox *sandbox
+	proc    *process
+	err     error
+	with    syscall.Signal // stops the server
 }
 
 func (s *shared) stop() {
 	if s.proc != nil {
 		s.proc.stop(s.with)
 	}
-	if s.place != nil {
-		s.place.remove()
+	if s.sandbox != nil {
+		s.sandbox.remove()
 	}
 }
 
@@ -45,13 +45,13 @@ func runTests(m *testing.M) int {
 	return m.Run()
 }
 
-// startPostgres brings up a PostgreSQL of its own on a socket in its directory.
+// startPostgres starts a private PostgreSQL server on a Unix socket.
 func startPostgres(initdb, postgres string) (err error) {
-	if pg.place, err = newPlace("postgres"); err != nil {
+	if pg.sandbox, err = newSandbox("postgres"); err != nil {
 		return err
 	}
-	data := filepath.Join(pg.place.dir, "data")
-	if err := pg.place.run(initdb, "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"); err != nil {
+	data := filepath.Join(pg.sandbox.dir, "data")
+	if err := pg.sandbox.run(initdb, "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"); err != nil {
 		return err
 	}
 	ready := func() error {
@@ -61,22 +61,22 @@ func startPostgres(initdb, postgres string) (err error) {
 		}
 		return errors.Join(db.Ping(), db.Close())
 	}
-	pg.proc, err = pg.place.start(ready, postgres, "-D", data, "-k", pg.place.dir, "-h", "", "-c", "fsync=off", "-c", "max_connections=200")
+	pg.proc, err = pg.sandbox.start(ready, postgres, "-D", data, "-k", pg.sandbox.dir, "-h", "", "-c", "fsync=off", "-c", "max_connections=200")
 	return err
 }
 
 func postgresURL(schema string) string {
-	q := url.Values{"host": {pg.place.dir}, "user": {"postgres"}, "database": {"postgres"}, "sslmode": {"disable"}}
+	q := url.Values{"host": {pg.sandbox.dir}, "user": {"postgres"}, "database": {"postgres"}, "sslmode": {"disable"}}
 	if schema != "" {
 		q.Set("search_path", schema)
-		q.Set("application_name", schema) // so that a test knows its own connections
+		q.Set("application_name", schema) // identifies the test's connections
 	}
 	return "postgres:///?" + q.Encode()
 }
 
 var schemas counter
 
-// counter gives out numbers.
+// counter generates unique numbers.
 type counter struct {
 	mu sync.Mutex // guards n
 	n  int
@@ -89,7 +89,7 @@ func (c *counter) next() int {
 	return c.n
 }
 
-// openPostgres returns an empty schema of a real PostgreSQL.
+// openPostgres returns a connection to a new, empty PostgreSQL schema.
 func openPostgres(t *testing.T) *sql.DB {
 	t.Helper()
 	initdb, postgres := find(t, "initdb", "postgresql"), find(t, "postgres", "postgresql")

@@ -18,16 +18,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// patience is a deadline that only something that hangs will miss.
-const patience = time.Minute
+// timeout is generous, so that only a hang exceeds it.
+const timeout = time.Minute
 
-// find returns the path of a program, or skips the test; in CI it fails instead.
+// find returns the path of an executable. If it is missing, the test is skipped, or fails in CI.
 func find(t *testing.T, program, debian string) string {
 	t.Helper()
 	if path, err := osexec.LookPath(program); err == nil {
 		return path
 	}
-	// Debian keeps the programs of PostgreSQL by version, and those of servers out of the path of users.
+	// Debian installs PostgreSQL's binaries and other servers outside of the default PATH.
 	var found []string
 	for _, pattern := range []string{"/usr/lib/postgresql/*/bin/", "/usr/sbin/"} {
 		some, _ := filepath.Glob(pattern + program)
@@ -40,7 +40,8 @@ func find(t *testing.T, program, debian string) string {
 	return ""
 }
 
-// unprivileged returns who runs a server that refuses to be root, or nil if this is no root.
+// unprivileged returns an account for servers that refuse to run as root, or nil if the tests are
+// not running as root.
 func unprivileged(names ...string) *syscall.Credential {
 	if os.Geteuid() != 0 {
 		return nil
@@ -59,28 +60,29 @@ func unprivileged(names ...string) *syscall.Credential {
 	return &syscall.Credential{Uid: 65534, Gid: 65534}
 }
 
-// place is a directory for a server and its sockets, whose paths must be short, and the account that it belongs to.
-type place struct {
+// A sandbox is a server's directory and the account that owns it. The path is short because it
+// contains Unix sockets.
+type sandbox struct {
 	dir string
 	as  *syscall.Credential
 }
 
-func newPlace(accounts ...string) (*place, error) {
+func newSandbox(accounts ...string) (*sandbox, error) {
 	dir, err := os.MkdirTemp("", "ddfence")
 	if err != nil {
 		return nil, err
 	}
-	p := &place{dir, unprivileged(accounts...)}
+	p := &sandbox{dir, unprivileged(accounts...)}
 	if p.as != nil {
 		err = os.Chown(dir, int(p.as.Uid), int(p.as.Gid))
 	}
 	return p, err
 }
 
-func (p *place) remove() { _ = os.RemoveAll(p.dir) }
+func (p *sandbox) remove() { _ = os.RemoveAll(p.dir) }
 
-// command prepares a program of the account, which does not outlive this process.
-func (p *place) command(program string, args ...string) *osexec.Cmd {
+// command returns a command that runs as the sandbox's account and dies with this process.
+func (p *sandbox) command(program string, args ...string) *osexec.Cmd {
 	cmd := osexec.Command(program, args...)
 	cmd.Dir = p.dir
 	cmd.Env = environment("HOME="+p.dir, "LC_ALL=C")
@@ -88,10 +90,10 @@ func (p *place) command(program string, args ...string) *osexec.Cmd {
 	return cmd
 }
 
-// run runs a program to its end.
-func (p *place) run(program string, args ...string) error {
+// run runs a command to completion.
+func (p *sandbox) run(program string, args ...string) error {
 	cmd := p.command(program, args...)
-	kill := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+	kill := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	defer kill.Stop()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", program, err, out)
@@ -99,7 +101,8 @@ func (p *place) run(program string, args ...string) error {
 	return nil
 }
 
-// environment is that of the tests without what would lead clients and servers elsewhere.
+// environment returns the process environment without the variables that would redirect database
+// clients and servers, plus more.
 func environment(more ...string) []string {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "PG") || strings.HasPrefix(v, "MYSQL") || strings.HasPrefix(v, "HOME=") || strings.HasPrefix(v, "LC_ALL=")
@@ -107,35 +110,35 @@ func environment(more ...string) []string {
 	return append(env, more...)
 }
 
-// process is a server that runs until it is stopped.
+// A process is a running server.
 type process struct {
-	cmd   *osexec.Cmd
-	said  harness.Output
-	ended chan struct{}
-	err   error // why it ended; set before ended is closed
+	cmd    *osexec.Cmd
+	output harness.Output
+	ended  chan struct{}
+	err    error // the result of Wait; set before ended is closed
 }
 
-// start runs a server and returns when ready says so. The process is a child of one thread, which Pdeathsig would take for its
-// parent, so that thread lives as long as the process.
-func (p *place) start(ready func() error, program string, args ...string) (*process, error) {
+// start starts a server and waits until ready succeeds. Pdeathsig fires when the parent thread
+// exits, so the goroutine stays locked to its thread for the life of the process.
+func (p *sandbox) start(ready func() error, program string, args ...string) (*process, error) {
 	s := &process{cmd: p.command(program, args...), ended: make(chan struct{})}
-	s.cmd.Stdout, s.cmd.Stderr = &s.said, &s.said
-	began := make(chan error, 1)
+	s.cmd.Stdout, s.cmd.Stderr = &s.output, &s.output
+	started := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
 		err := s.cmd.Start()
-		began <- err
+		started <- err
 		if err == nil {
 			s.err = s.cmd.Wait()
 		}
 		close(s.ended)
 	}()
-	if err := <-began; err != nil {
+	if err := <-started; err != nil {
 		return nil, err
 	}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	give := time.After(patience)
+	deadline := time.After(timeout)
 	for {
 		err := ready()
 		if err == nil {
@@ -144,20 +147,20 @@ func (p *place) start(ready func() error, program string, args ...string) (*proc
 		select {
 		case <-tick.C:
 		case <-s.ended:
-			return nil, fmt.Errorf("%s ended: %w: %s", program, s.err, s.said.String())
-		case <-give:
+			return nil, fmt.Errorf("%s ended: %w: %s", program, s.err, s.output.String())
+		case <-deadline:
 			s.stop(syscall.SIGKILL)
-			return nil, fmt.Errorf("%s did not come up: %w: %s", program, err, s.said.String())
+			return nil, fmt.Errorf("%s did not start: %w: %s", program, err, s.output.String())
 		}
 	}
 }
 
-// stop ends the process, with force if it does not end by itself.
+// stop sends a signal, and kills the process if it does not exit in time.
 func (s *process) stop(with syscall.Signal) {
 	_ = s.cmd.Process.Signal(with)
 	select {
 	case <-s.ended:
-	case <-time.After(patience / 2):
+	case <-time.After(timeout / 2):
 		_ = s.cmd.Process.Kill()
 		<-s.ended
 	}

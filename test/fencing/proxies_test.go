@@ -13,16 +13,16 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-// Envoy itself cannot be had here. But its schema can: every member of the filters has to be one that Envoy knows, with a value
-// that it takes. What it then asks is tested in internal/server.
+// This test validates the filters against Envoy's protobuf schema instead of running Envoy. The
+// requests that Envoy would send are tested with the forward-auth handler.
 func TestRecipeEnvoy(t *testing.T) {
 	t.Parallel()
 	var config struct {
 		Filters []map[string]any `yaml:"http_filters"`
 	}
-	ok(t, strictly(example(t, "fence_envoy.yaml"), &config))
+	ok(t, decodeStrict(example(t, "fence_envoy.yaml"), &config))
 	if len(config.Filters) != 2 {
-		t.Fatalf("there are %d filters", len(config.Filters))
+		t.Fatalf("got %d filters, want 2", len(config.Filters))
 	}
 	var filters []*manager.HttpFilter
 	for _, f := range config.Filters {
@@ -41,17 +41,17 @@ func TestRecipeEnvoy(t *testing.T) {
 	ok(t, a.ValidateAll())
 	h := a.GetHttpService()
 	if h.GetPathPrefix() != "/v1/forward-auth" || a.GetFailureModeAllow() {
-		t.Errorf("it asks at %q, and lets through what it cannot check: %v", h.GetPathPrefix(), a.GetFailureModeAllow())
+		t.Errorf("got path_prefix %q and failure_mode_allow %v, want /v1/forward-auth and false", h.GetPathPrefix(), a.GetFailureModeAllow())
 	}
 	if p := a.GetAllowedHeaders().GetPatterns(); len(p) != 1 || p[0].GetExact() != "lock-token" {
-		t.Errorf("it passes on %v", p)
+		t.Errorf("got allowed headers %v, want only lock-token", p)
 	}
 	if n := h.GetAuthorizationRequest().GetHeadersToAdd(); len(n) != 1 || n[0].GetKey() != "lock-name" || n[0].GetValue() != "reports" {
-		t.Errorf("it adds %v", n)
+		t.Errorf("got added headers %v, want only lock-name: reports", n)
 	}
 }
 
-// traefik is what the page uses of Traefik's dynamic configuration, by the names in its reference.
+// traefik is the subset of Traefik's dynamic configuration that the example uses.
 type traefik struct {
 	HTTP struct {
 		Middlewares map[string]struct {
@@ -75,15 +75,15 @@ type traefik struct {
 func TestRecipeTraefik(t *testing.T) {
 	t.Parallel()
 	var config traefik
-	ok(t, strictly(example(t, "fence_traefik.yaml"), &config))
+	ok(t, decodeStrict(example(t, "fence_traefik.yaml"), &config))
 	for name, r := range config.HTTP.Routers {
-		if _, there := config.HTTP.Services[r.Service]; !there || r.Rule == "" || len(r.Middlewares) != 1 {
+		if _, exists := config.HTTP.Services[r.Service]; !exists || r.Rule == "" || len(r.Middlewares) != 1 {
 			t.Errorf("the router %s is %+v", name, r)
 			continue
 		}
 		ask, err := url.Parse(config.HTTP.Middlewares[r.Middlewares[0]].ForwardAuth.Address)
 		if err != nil || ask.Path != "/v1/forward-auth" || ask.Query().Get("name") != "reports" {
-			t.Errorf("it asks at %v, %v", ask, err)
+			t.Errorf("got address %v (%v), want /v1/forward-auth?name=reports", ask, err)
 		}
 	}
 	if len(config.HTTP.Routers) == 0 {
@@ -91,8 +91,8 @@ func TestRecipeTraefik(t *testing.T) {
 	}
 }
 
-// strictly reads YAML, all of whose members must be known.
-func strictly(text string, into any) error {
+// decodeStrict decodes YAML and rejects unknown fields.
+func decodeStrict(text string, into any) error {
 	d := yaml.NewDecoder(bytes.NewReader([]byte(text)))
 	d.KnownFields(true)
 	return d.Decode(into)

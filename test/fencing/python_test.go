@@ -16,7 +16,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// saveInMariaDB writes a total with the fence of the Python client. PostgreSQL has its turn with the whole programs, SQLite with the tests of the client.
+// saveInMariaDB writes a total through the Python client's fence. PostgreSQL is covered by the
+// example scripts, and SQLite by the client's own tests.
 const saveInMariaDB = `
 import sys
 import MySQLdb
@@ -27,7 +28,7 @@ with fence.MYSQL.transaction(db, "report", int(token)) as cursor:
     cursor.execute("INSERT INTO report VALUES (1, %s) ON DUPLICATE KEY UPDATE total = %s", (total, total))
 `
 
-// A Python program meets a holder that uses the Go package, on the same fence.
+// The Python module and the Go package can contend for the same fence.
 func TestPythonFenceInMariaDB(t *testing.T) {
 	t.Parallel()
 	python := document.Python("MySQLdb")
@@ -51,10 +52,10 @@ func TestPythonFenceInMariaDB(t *testing.T) {
 		}
 		return nil
 	}
-	hold := func(ctx context.Context, token, total int, within func()) error {
+	hold := func(ctx context.Context, token, total int, beforeCommit func()) error {
 		return fence.MySQL.Tx(ctx, db, "report", uint64(token), func(tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "INSERT INTO report VALUES (1, ?) ON DUPLICATE KEY UPDATE total = ?", total, total)
-			within()
+			beforeCommit()
 			return err
 		})
 	}
@@ -62,5 +63,5 @@ func TestPythonFenceInMariaDB(t *testing.T) {
 		DB: db, total: "SELECT total FROM report WHERE day = 1", remove: "DELETE FROM report", blocked: mariaBlocked,
 		create: hold, hold: hold, write: write,
 	}
-	c.play(t)
+	c.run(t)
 }

@@ -20,23 +20,23 @@ import (
 
 const (
 	postgresBlocked = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND application_name = current_setting('application_name')"
-	// A statement that is being carried out has nothing to do but wait. (information_schema.innodb_trx knows more, but shows nothing new to
-	// those who ask more often than ten times a second.)
+	// These statements are trivial, so one that is still running is blocked. innodb_trx would be
+	// more precise, but it is not refreshed when polled more than ten times a second.
 	mariaBlocked = "SELECT count(*) FROM information_schema.processlist WHERE db = DATABASE() AND id <> CONNECTION_ID() AND info RLIKE '^(SELECT|INSERT|UPDATE)'"
 )
 
-// system is a database with the isolation that a program may have.
+// A system is a database with a particular isolation level and driver settings.
 type system struct {
 	name    string
 	open    func(t *testing.T, settings string) *sql.DB
-	setting string // of the connection
+	setting string // driver settings
 	level   sql.IsolationLevel
 	blocked string
 	fence   fence.Fence
-	dialect *strings.Replacer // what the page says about this database
+	dialect *strings.Replacer // applies the manual's notes for this database
 }
 
-// systems are the databases of the page, each with its default first.
+// systems returns the documented databases, each with its default configuration first.
 func systems() []system {
 	postgres := system{"PostgreSQL", func(t *testing.T, _ string) *sql.DB { return openPostgres(t) }, "", 0, postgresBlocked, fence.PostgreSQL, strings.NewReplacer()}
 	maria := system{"MariaDB", openMariaDBWith, "", 0, mariaBlocked, fence.MySQL, strings.NewReplacer("resource VARCHAR(512)", "resource VARBINARY(512)")}
@@ -51,7 +51,8 @@ func systems() []system {
 		with(postgres, "serializable", sql.LevelSerializable, ""),
 		maria,
 		with(maria, "rows found are counted", 0, "clientFoundRows=true"),
-		with(maria, "snapshot isolation", 0, "innodb_snapshot_isolation=ON"), // the default since 11.6
+		// the default since 11.6
+		with(maria, "snapshot isolation", 0, "innodb_snapshot_isolation=ON"),
 		with(maria, "read committed", sql.LevelReadCommitted, ""),
 		with(maria, "serializable", sql.LevelSerializable, ""),
 		lite,
@@ -59,7 +60,7 @@ func systems() []system {
 	}
 }
 
-// conflict tells whether the database wants the transaction to be begun again.
+// conflict reports whether err means that the transaction should be retried.
 func conflict(err error) bool {
 	var p *pgconn.PgError
 	var m *mysql.MySQLError
@@ -68,14 +69,14 @@ func conflict(err error) bool {
 	case errors.As(err, &p):
 		return p.Code == "40001"
 	case errors.As(err, &m):
-		return m.Number == 1020 || m.Number == 1213 // the record has changed since the last read; a deadlock
+		return m.Number == 1020 || m.Number == 1213 // ER_CHECKREAD, ER_LOCK_DEADLOCK
 	case errors.As(err, &l):
-		return l.Code()&0xff == 5 // busy
+		return l.Code()&0xff == 5 // SQLITE_BUSY
 	}
 	return false
 }
 
-// atLevel begins transactions with an isolation level.
+// atLevel starts every transaction at a fixed isolation level.
 type atLevel struct {
 	*sql.DB
 	level sql.IsolationLevel
@@ -85,7 +86,7 @@ func (d atLevel) BeginTx(ctx context.Context, _ *sql.TxOptions) (*sql.Tx, error)
 	return d.DB.BeginTx(ctx, &sql.TxOptions{Isolation: d.level})
 }
 
-// statements takes a block apart that is one transaction, without its first and last statement.
+// statements returns the statements between BEGIN and COMMIT in a block.
 func statements(t *testing.T, block string) []string {
 	t.Helper()
 	block = regexp.MustCompile("(?m)--.*$").ReplaceAllString(block, "")
@@ -101,15 +102,15 @@ func statements(t *testing.T, block string) []string {
 	return all[1 : len(all)-1]
 }
 
-// transaction does what a block of a page says, with another token and another total than those printed there. A SELECT reads the newest
-// token, and the reader of the page is told what to do if it is greater.
+// transaction returns a writer that runs the documented statements, substituting the fencing token
+// and the total. As the manual instructs, it aborts if a SELECT returns a newer fencing token.
 func transaction(db fence.DB, steps []string, printedToken, printedTotal string) writer {
-	return func(ctx context.Context, token, total int, within func()) error {
+	return func(ctx context.Context, token, total int, beforeCommit func()) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = tx.Rollback() }() // does nothing after the commit
+		defer func() { _ = tx.Rollback() }() // a no-op after Commit
 		filled := strings.NewReplacer(printedToken, strconv.Itoa(token), printedTotal, strconv.Itoa(total))
 		for _, step := range steps {
 			step = filled.Replace(step)
@@ -127,21 +128,21 @@ func transaction(db fence.DB, steps []string, printedToken, printedTotal string)
 				return errStale
 			}
 		}
-		if within != nil {
-			within()
+		if beforeCommit != nil {
+			beforeCommit()
 		}
 		return tx.Commit()
 	}
 }
 
 const (
-	theTotal  = "SELECT total FROM reports WHERE month = '2026-11'"
-	noTotal   = "DELETE FROM reports WHERE month = '2026-11'"
-	setTotal  = "UPDATE reports SET total = 200 WHERE month = '2026-11'"
-	makeTotal = "INSERT INTO reports VALUES ('2026-11', 200)"
+	selectTotal = "SELECT total FROM reports WHERE month = '2026-11'"
+	deleteTotal = "DELETE FROM reports WHERE month = '2026-11'"
+	setTotal    = "UPDATE reports SET total = 200 WHERE month = '2026-11'"
+	insertTotal = "INSERT INTO reports VALUES ('2026-11', 200)"
 )
 
-// onSystems runs a test with the table of the recipes on each of these databases.
+// onSystems runs test on each system of the given kinds, with the recipes' table in place.
 func onSystems(t *testing.T, kinds []fence.Fence, test func(t *testing.T, s system, db atLevel)) {
 	for _, s := range systems() {
 		if !slices.Contains(kinds, s.fence) {
@@ -158,7 +159,7 @@ func onSystems(t *testing.T, kinds []fence.Fence, test func(t *testing.T, s syst
 
 var all = []fence.Fence{fence.PostgreSQL, fence.MySQL, fence.SQLite}
 
-func TestRecipeByHand(t *testing.T) {
+func TestRecipePlainSQL(t *testing.T) {
 	onSystems(t, all, func(t *testing.T, s system, db atLevel) {
 		for part := range strings.SplitSeq(strings.TrimSpace(recipe(t, page, "sql fence")), "\n") {
 			exec(t, db.DB, s.dialect.Replace(part))
@@ -166,15 +167,15 @@ func TestRecipeByHand(t *testing.T) {
 		steps := statements(t, s.dialect.Replace(recipe(t, page, "sql write")))
 		creating := append([]string(nil), steps...)
 		if creating[2] != setTotal {
-			t.Fatalf("the block writes otherwise: %q", creating[2])
+			t.Fatalf("unexpected write statement in the recipe: %q", creating[2])
 		}
-		creating[2] = makeTotal
-		write := again(conflict, transaction(db, steps, "34", "200"))
+		creating[2] = insertTotal
+		write := withRetry(conflict, transaction(db, steps, "34", "200"))
 		c := &contest{
-			DB: db.DB, total: theTotal, remove: noTotal, blocked: s.blocked,
-			create: again(conflict, transaction(db, creating, "34", "200")), hold: write, write: write,
+			DB: db.DB, total: selectTotal, remove: deleteTotal, blocked: s.blocked,
+			create: withRetry(conflict, transaction(db, creating, "34", "200")), hold: write, write: write,
 		}
-		c.play(t)
+		c.run(t)
 	})
 }
 
@@ -182,19 +183,19 @@ func TestPackageFence(t *testing.T) {
 	onSystems(t, all, func(t *testing.T, s system, db atLevel) {
 		ok(t, s.fence.Create(t.Context(), db.DB))
 		doing := func(change string) writer {
-			return again(conflict, func(ctx context.Context, token, total int, within func()) error {
+			return withRetry(conflict, func(ctx context.Context, token, total int, beforeCommit func()) error {
 				return s.fence.Tx(ctx, db, "reports", uint64(token), func(tx *sql.Tx) error {
 					_, err := tx.ExecContext(ctx, strings.Replace(change, "200", strconv.Itoa(total), 1))
-					if within != nil {
-						within()
+					if beforeCommit != nil {
+						beforeCommit()
 					}
 					return err
 				})
 			})
 		}
 		write := doing(setTotal)
-		c := &contest{DB: db.DB, total: theTotal, remove: noTotal, blocked: s.blocked, create: doing(makeTotal), hold: write, write: write}
-		c.play(t)
+		c := &contest{DB: db.DB, total: selectTotal, remove: deleteTotal, blocked: s.blocked, create: doing(insertTotal), hold: write, write: write}
+		c.run(t)
 	})
 }
 
@@ -202,7 +203,7 @@ func TestRecipeRow(t *testing.T) {
 	onSystems(t, []fence.Fence{fence.PostgreSQL, fence.SQLite}, func(t *testing.T, s system, db atLevel) {
 		exec(t, db.DB, "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT, token BIGINT)")
 		block := recipe(t, page, "sql row")
-		write := again(conflict, func(ctx context.Context, token, total int, within func()) error {
+		write := withRetry(conflict, func(ctx context.Context, token, total int, beforeCommit func()) error {
 			tx, err := db.BeginTx(ctx, nil)
 			if err != nil {
 				return err
@@ -215,8 +216,8 @@ func TestRecipeRow(t *testing.T) {
 			if n, err := res.RowsAffected(); n == 0 {
 				return errors.Join(errStale, err)
 			}
-			if within != nil {
-				within()
+			if beforeCommit != nil {
+				beforeCommit()
 			}
 			return tx.Commit()
 		})
@@ -224,7 +225,7 @@ func TestRecipeRow(t *testing.T) {
 			DB: db.DB, total: "SELECT balance FROM accounts WHERE id = 7", remove: "DELETE FROM accounts", blocked: s.blocked,
 			create: write, hold: write, write: write,
 		}
-		c.play(t)
+		c.run(t)
 	})
 }
 
@@ -233,27 +234,27 @@ func TestRecipeTrigger(t *testing.T) {
 		exec(t, db.DB, recipe(t, page, "sql fence"), example(t, "take_fence.sql"))
 		steps := statements(t, recipe(t, page, "postgresql triggered"))
 		named := func(write writer) writer {
-			return func(ctx context.Context, token, total int, within func()) error {
-				err := write(ctx, token, total, within)
+			return func(ctx context.Context, token, total int, beforeCommit func()) error {
+				err := write(ctx, token, total, beforeCommit)
 				if isState(err, "DD001") {
 					return errors.Join(errStale, err)
 				}
 				return err
 			}
 		}
-		write := again(conflict, named(transaction(db, steps, "34", "200")))
+		write := withRetry(conflict, named(transaction(db, steps, "34", "200")))
 		c := &contest{
-			DB: db.DB, total: theTotal, remove: "SELECT take_fence('reports', 38); " + noTotal, blocked: s.blocked,
-			create: again(conflict, named(transaction(db, []string{steps[0], makeTotal}, "34", "200"))), hold: write, write: write,
+			DB: db.DB, total: selectTotal, remove: "SELECT take_fence('reports', 38); " + deleteTotal, blocked: s.blocked,
+			create: withRetry(conflict, named(transaction(db, []string{steps[0], insertTotal}, "34", "200"))), hold: write, write: write,
 		}
-		c.play(t)
+		c.run(t)
 
-		for _, write := range []string{setTotal, noTotal, makeTotal, "TRUNCATE reports", "WITH f AS (SELECT take_fence('reports', 99)) UPDATE reports SET total = 0 FROM f"} {
+		for _, write := range []string{setTotal, deleteTotal, insertTotal, "TRUNCATE reports", "WITH f AS (SELECT take_fence('reports', 99)) UPDATE reports SET total = 0 FROM f"} {
 			if _, err := db.ExecContext(t.Context(), write); !isState(err, "DD000") {
 				t.Errorf("%s, without the fence: %v", write, err)
 			}
 		}
-		c.want(t, 39+secondly)
+		c.want(t, 39+secondOffset)
 	})
 }
 
@@ -262,7 +263,7 @@ func isState(err error, state string) bool {
 	return errors.As(err, &e) && e.Code == state
 }
 
-// A token of one lock is none of another, whatever their names have in common.
+// Taking one lock's fence does not permit writes under another lock with a similar name.
 func TestRecipeTriggerNames(t *testing.T) {
 	t.Parallel()
 	db := openPostgres(t)

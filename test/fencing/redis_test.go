@@ -13,11 +13,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// startRedis runs a Redis of its own on a socket until the end of the test.
+// startRedis starts a private Redis server on a Unix socket for the duration of the test.
 func startRedis(t *testing.T) *redis.Client {
 	t.Helper()
 	program := find(t, "redis-server", "redis-server")
-	p, err := newPlace("redis")
+	p, err := newSandbox("redis")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,21 +51,21 @@ func TestRecipeRedis(t *testing.T) {
 	stale := func(err error) {
 		t.Helper()
 		if err == nil || !strings.HasPrefix(err.Error(), "STALE ") {
-			t.Errorf("the late writer: %v", err)
+			t.Errorf("stale write: got %v, want a rejection", err)
 		}
 	}
 	ok(t, write(9, "a"))
 	ok(t, write(10, "b"))
-	stale(write(9, "late")) // as text 9 would be greater
+	stale(write(9, "late")) // a string comparison would accept this
 	ok(t, write(10, "c"))
 	want("c")
 	ok(t, write(int64(1)<<53-2, "d"))
 	ok(t, write(int64(1)<<53-1, "e"))
-	stale(write(int64(1)<<53-2, "late")) // the greatest tokens are told apart
+	stale(write(int64(1)<<53-2, "late")) // no precision is lost near the maximum
 	want("e")
 }
 
-// Many write at once: what stays is what the newest of them wrote.
+// After many concurrent writes, the value is the one with the highest fencing token.
 func TestRecipeRedisUnderContention(t *testing.T) {
 	t.Parallel()
 	c := startRedis(t)
@@ -75,7 +75,7 @@ func TestRecipeRedisUnderContention(t *testing.T) {
 	const tokens = 200
 	for _, token := range rand.New(rand.NewPCG(1, 1)).Perm(tokens) {
 		all.Go(func() {
-			for range 2 { // the second time as the same holder
+			for range 2 { // the same holder writes twice
 				err := script.Run(t.Context(), c, []string{"{reports}:value", "{reports}:fence"}, token, token).Err()
 				if err != nil && strings.HasPrefix(err.Error(), "STALE ") {
 					late.Add(1)
@@ -92,6 +92,6 @@ func TestRecipeRedisUnderContention(t *testing.T) {
 		}
 	}
 	if late.Load() == 0 {
-		t.Error("nobody was late")
+		t.Error("no write was rejected as stale")
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/fence"
 )
 
-// register is a number in a database that clients read, increase and write back, each under a lock. When nobody writes over what
-// somebody else wrote, it counts the writes.
+// A register is a database counter that clients increment with a read-modify-write under a lock. It
+// equals the number of accepted writes unless an update was lost.
 type register struct {
 	*store
 	fenced bool
 
-	mu             sync.Mutex // guards what follows
+	mu             sync.Mutex // guards the fields below
 	writes, stales int
 }
 
@@ -29,7 +29,7 @@ func openRegister(t *testing.T, s *store, fenced bool) *register {
 	return &register{store: s, fenced: fenced}
 }
 
-// begin makes the token known before anything is read.
+// begin advances the fence before the read.
 func (r *register) begin(ctx context.Context, token uint64) error {
 	if !r.fenced {
 		return nil
@@ -65,8 +65,9 @@ func (r *register) write(ctx context.Context, token uint64, value int) error {
 	return err
 }
 
-// increase is what each client does. In between it may stand still, and does not notice what becomes of its lock.
-func (r *register) increase(ctx context.Context, c *client.Client, standStill func() error) error {
+// increment performs one read-modify-write. It calls pause between the read and the write, and
+// ignores the loss of its lease.
+func (r *register) increment(ctx context.Context, c *client.Client, pause func() error) error {
 	lease, err := c.Lock(ctx, "register")
 	if err != nil {
 		return err
@@ -78,7 +79,7 @@ func (r *register) increase(ctx context.Context, c *client.Client, standStill fu
 	if err != nil {
 		return err
 	}
-	if err := standStill(); err != nil {
+	if err := pause(); err != nil {
 		return err
 	}
 	if err := r.write(ctx, lease.Token(), value+1); err != nil {
@@ -90,11 +91,12 @@ func (r *register) increase(ctx context.Context, c *client.Client, standStill fu
 	return nil
 }
 
-// play lets clients increase the register, a third of them after having stood still for longer than their lease.
-func (r *register) play(t *testing.T) {
+// run has several clients increment the register. A third of the increments pause until their lease
+// has expired.
+func (r *register) run(t *testing.T) {
 	t.Helper()
 	const clients, times = 4, 6
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	s := ddtest.Start(t)
 	connect := func() *client.Client {
@@ -105,23 +107,23 @@ func (r *register) play(t *testing.T) {
 		t.Cleanup(func() { _ = c.Close() })
 		return c
 	}
-	moving := func() error { return nil }
-	frozen, finished := make(chan chan<- error), make(chan error, clients)
-	standing := func() error {
-		thawed := make(chan error)
-		frozen <- thawed
-		return <-thawed
+	noPause := func() error { return nil }
+	paused, finished := make(chan chan<- error), make(chan error, clients)
+	longPause := func() error {
+		resumed := make(chan error)
+		paused <- resumed
+		return <-resumed
 	}
 	for range clients {
 		c := connect()
 		go func() {
 			var errs []error
 			for i := range times {
-				behave := moving
+				pause := noPause
 				if i%3 == 1 {
-					behave = standing
+					pause = longPause
 				}
-				errs = append(errs, r.increase(ctx, c, behave))
+				errs = append(errs, r.increment(ctx, c, pause))
 			}
 			finished <- errors.Join(errs...)
 		}()
@@ -129,20 +131,21 @@ func (r *register) play(t *testing.T) {
 	other := connect()
 	for left := clients; left > 0; {
 		select {
-		case thawed := <-frozen: // it has the lock
+		case resumed := <-paused: // a client paused while holding the lock
 			s.Expire("register")
-			go func() { thawed <- r.increase(ctx, other, moving) }() // it may have to wait for one that stands still, too
+			// In a goroutine, because this increment may queue behind another paused client.
+			go func() { resumed <- r.increment(ctx, other, noPause) }()
 		case err := <-finished:
 			ok(t, err)
 			left--
 		}
 	}
 	if want := clients * times / 3; r.fenced && r.stales != want {
-		t.Errorf("%d late writes were refused, of %d", r.stales, want)
+		t.Errorf("%d stale writes were rejected, want %d", r.stales, want)
 	}
 }
 
-// lost returns how many acknowledged writes somebody has written over without having seen them.
+// lost returns the number of lost updates.
 func (r *register) lost(t *testing.T) int {
 	t.Helper()
 	value, err := r.read(t.Context())
@@ -153,20 +156,20 @@ func (r *register) lost(t *testing.T) int {
 func TestFencedRegister(t *testing.T) {
 	onEach(t, func(t *testing.T, s *store) {
 		r := openRegister(t, s, true)
-		r.play(t)
+		r.run(t)
 		if lost := r.lost(t); lost != 0 || r.writes == 0 {
 			t.Errorf("of %d writes %d are lost", r.writes, lost)
 		}
 	})
 }
 
-// Without the fence the same clients write over each other, so the test above can fail.
+// Without the fence, the same workload loses updates. This shows that TestFencedRegister can fail.
 func TestRegisterWithoutAFence(t *testing.T) {
 	onEach(t, func(t *testing.T, s *store) {
 		r := openRegister(t, s, false)
-		r.play(t)
+		r.run(t)
 		if lost := r.lost(t); lost == 0 {
-			t.Errorf("of %d writes none is lost, although late ones were let through", r.writes)
+			t.Errorf("none of %d writes was lost, although stale writes were accepted", r.writes)
 		}
 	})
 }

@@ -15,7 +15,8 @@ import (
 	"testing"
 )
 
-// put replaces the content of an object, unless somebody with a newer token has written it. Its first line is the token.
+// put replaces an object's content, unless it was written with a newer fencing token. The first
+// line of the object is the fencing token.
 func put(ctx context.Context, c *http.Client, object string, token uint64, change func(old []byte) []byte) error {
 	for {
 		etag, seen, old, err := get(ctx, c, object)
@@ -26,7 +27,7 @@ func put(ctx context.Context, c *http.Client, object string, token uint64, chang
 			return fmt.Errorf("%w: %d, the object has %d", errStale, token, seen)
 		}
 		condition, value := "If-Match", etag
-		if etag == "" { // there is none yet
+		if etag == "" { // the object does not exist yet
 			condition, value = "If-None-Match", "*"
 		}
 		body := fmt.Appendf(nil, "%d\n%s", token, change(old))
@@ -38,14 +39,14 @@ func put(ctx context.Context, c *http.Client, object string, token uint64, chang
 		case http.StatusOK:
 			return nil
 		case http.StatusPreconditionFailed, http.StatusConflict, http.StatusNotFound:
-			// Somebody wrote or removed it in between: look again who that was.
+			// Another client changed or deleted the object. Read it again and recheck the fence.
 		default:
 			return fmt.Errorf("put: status %d", status)
 		}
 	}
 }
 
-// get reads an object. Without one, etag is empty.
+// get reads an object. If it does not exist, etag is empty.
 func get(ctx context.Context, c *http.Client, object string) (etag string, token uint64, content []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, object, nil)
 	if err != nil {
@@ -72,7 +73,7 @@ func get(ctx context.Context, c *http.Client, object string) (etag string, token
 	return res.Header.Get("Etag"), token, content, err
 }
 
-// send writes an object on a condition.
+// send performs a conditional PUT.
 func send(ctx context.Context, c *http.Client, object string, body []byte, condition, value string) (status int, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, object, bytes.NewReader(body))
 	if err != nil {
@@ -86,14 +87,14 @@ func send(ctx context.Context, c *http.Client, object string, body []byte, condi
 	return res.StatusCode, res.Body.Close()
 }
 
-// bucket is an object store with the conditions of S3.
+// bucket is a fake object store with S3's conditional writes.
 type bucket struct {
-	mu      sync.Mutex // guards all below
+	mu      sync.Mutex // guards the fields below
 	objects map[string][]byte
-	before  func() // called once, before the next write is carried out
+	before  func() // called once, before the next PUT is applied
 }
 
-// etag is that of the content, as in S3: equal contents have equal ones, whatever their metadata.
+// etag hashes only the content, as S3 does.
 func etag(body []byte) string {
 	sum := md5.Sum(body)
 	return `"` + hex.EncodeToString(sum[:]) + `"`
@@ -112,10 +113,10 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	o, there := b.objects[r.URL.Path]
+	o, exists := b.objects[r.URL.Path]
 	switch r.Method {
 	case http.MethodGet:
-		if !there {
+		if !exists {
 			w.WriteHeader(http.StatusNotFound)
 			return
 		}
@@ -124,9 +125,9 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case http.MethodPut:
 		match := r.Header.Get("If-Match")
 		switch {
-		case match != "" && !there:
+		case match != "" && !exists:
 			w.WriteHeader(http.StatusNotFound)
-		case match != "" && match != etag(o), r.Header.Get("If-None-Match") == "*" && there:
+		case match != "" && match != etag(o), r.Header.Get("If-None-Match") == "*" && exists:
 			w.WriteHeader(http.StatusPreconditionFailed)
 		default:
 			b.objects[r.URL.Path] = body
@@ -157,7 +158,7 @@ func TestRecipeObject(t *testing.T) {
 			t.Errorf("the object is %q (%v), want %q", content, err, text)
 		}
 	}
-	// meanwhile has the write of one token come between the reading and the writing of the next one.
+	// meanwhile injects a write between the next writer's GET and PUT.
 	meanwhile := func(token uint64, text string) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -166,27 +167,27 @@ func TestRecipeObject(t *testing.T) {
 	ok(t, write(33, "a"))
 	ok(t, write(34, "b"))
 	if err := write(33, "late"); !errors.Is(err, errStale) {
-		t.Errorf("the late writer: %v", err)
+		t.Errorf("stale write: got %v, want a rejection", err)
 	}
 	want("b")
 	meanwhile(36, "d")
 	if err := write(35, "late"); !errors.Is(err, errStale) {
-		t.Errorf("the late writer, at the same time: %v", err)
+		t.Errorf("concurrent stale write: got %v, want a rejection", err)
 	}
 	want("d")
 	meanwhile(36, "e")
 	ok(t, write(37, "f"))
 	want("f")
-	meanwhile(39, "f") // nothing new, but for the token
+	meanwhile(39, "f") // same content, newer fencing token
 	if err := write(38, "late"); !errors.Is(err, errStale) {
-		t.Errorf("the late writer, of what looks the same: %v", err)
+		t.Errorf("stale write after a rewrite of the same content: got %v, want a rejection", err)
 	}
 	want("f")
 
-	url += "2" // that nobody has written yet
+	url += "2" // an object that does not exist yet
 	meanwhile(2, "x")
 	if err := write(1, "late"); !errors.Is(err, errStale) {
-		t.Errorf("the late writer of the first object: %v", err)
+		t.Errorf("stale write that creates the object: got %v, want a rejection", err)
 	}
 	want("x")
 	b.mu.Lock()

@@ -8,10 +8,10 @@ import (
 	_ "modernc.org/sqlite"
 )
 
-// openSQLite returns a new database, whose writers wait for each other.
+// openSQLite returns a new database in which writers wait for each other.
 func openSQLite(t *testing.T) *sql.DB { return openSQLiteWith(t, "") }
 
-// openSQLiteWith has settings for the driver, too.
+// openSQLiteWith is openSQLite with driver settings.
 func openSQLiteWith(t *testing.T, settings string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "db")+"?_pragma=busy_timeout(60000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&"+settings)

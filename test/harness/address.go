@@ -6,8 +6,8 @@ import (
 	"net"
 )
 
-// FreeAddresses returns n addresses of this machine for servers that are yet to start. They are below the ports that outgoing connections get,
-// any of which might take one meanwhile.
+// FreeAddresses returns n unused loopback addresses. The ports are below the ephemeral range, so an
+// outgoing connection cannot take one before the server listens on it.
 func FreeAddresses(n int) []string {
 	var addresses []string
 	for range 1000 + n {
@@ -18,8 +18,8 @@ func FreeAddresses(n int) []string {
 		if err != nil {
 			continue
 		}
-		defer func() { _ = l.Close() }() // not sooner, or it might be found twice
+		defer func() { _ = l.Close() }() // held until the end, to avoid duplicates
 		addresses = append(addresses, l.Addr().String())
 	}
-	panic("no address is free")
+	panic("no free port found")
 }

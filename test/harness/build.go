@@ -8,29 +8,31 @@ import (
 	"path/filepath"
 )
 
-// builtVariable names a directory in which make test has built the program for all packages.
+// builtVariable is the environment variable that names a directory of prebuilt binaries. make test
+// sets it, so that the binary is built once for all packages.
 const builtVariable = "BUILT_DOUBLEDUTCH"
 
-// Build puts the program as it is shipped into the file named to. All that builds here is for tests two directories below the root.
-func Build(to string) error { return place("doubledutch", to, "0") }
+// Build builds the doubledutch binary, without cgo, at the path to. All build functions assume that
+// the calling test is two directories below the repository root.
+func Build(to string) error { return linkOrBuild("doubledutch", to, "0") }
 
-// BuildRaced does so with the program under the race detector, or as it is shipped where there is no C compiler for that.
+// BuildRaced is Build with the race detector. Without a C compiler, it falls back to Build.
 func BuildRaced(to string) error {
 	for _, compiler := range []string{"gcc", "clang"} {
 		if _, err := exec.LookPath(compiler); err == nil {
-			return place("doubledutch-raced", to, "1", "-race")
+			return linkOrBuild("doubledutch-raced", to, "1", "-race")
 		}
 	}
 	return Build(to)
 }
 
-// BuildFor builds the program as it is shipped for another system or processor.
+// BuildFor cross-compiles the binary for another operating system or architecture.
 func BuildFor(system, arch, to string) error {
 	return build(to, []string{"CGO_ENABLED=0", "GOOS=" + system, "GOARCH=" + arch})
 }
 
-// place links to the program that is built under this name, or builds it.
-func place(name, to, cgo string, flags ...string) error {
+// linkOrBuild links to the prebuilt binary with the given name, or builds one if there is none.
+func linkOrBuild(name, to, cgo string, flags ...string) error {
 	built := filepath.Join(os.Getenv(builtVariable), name)
 	if _, err := os.Stat(built); err == nil && filepath.IsAbs(built) {
 		return os.Symlink(built, to)
@@ -51,13 +53,13 @@ func build(to string, env []string, flags ...string) error {
 	return nil
 }
 
-// KeyAlphabet is what keys and session ids are made of, KeyLength of them.
+// The alphabet and length of lock keys and session IDs.
 const (
 	KeyAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	KeyLength   = 32
 )
 
-// NewKey returns a key, or id of a session, as a client makes one.
+// NewKey returns a random lock key or session ID.
 func NewKey() string {
 	var b [KeyLength]byte
 	_, _ = rand.Read(b[:]) // never fails

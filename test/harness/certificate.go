@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// Certificate makes a self-signed certificate for a host name and 127.0.0.1, valid for a day. Both results are PEM.
+// Certificate returns a PEM-encoded self-signed certificate and private key for name and 127.0.0.1,
+// valid for a day.
 func Certificate(serial int64, name string) (cert, key []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"syscall"
 )
 
-// SmallDisk mounts a file system in memory of so many bytes on dir. It needs the right to mount.
+// SmallDisk mounts a tmpfs of size bytes on dir. It requires permission to mount.
 func SmallDisk(dir string, size int) (unmount func() error, err error) {
 	err = syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_NOSUID|syscall.MS_NODEV, fmt.Sprintf("size=%d,mode=700", size))
 	if err != nil {
-		return nil, fmt.Errorf("no file system can be mounted here: %w", err)
+		return nil, fmt.Errorf("cannot mount a tmpfs: %w", err)
 	}
 	return func() error {
 		err := syscall.Unmount(dir, 0)
@@ -25,7 +25,7 @@ func SmallDisk(dir string, size int) (unmount func() error, err error) {
 	}, nil
 }
 
-// Fill uses up all space of the disk, and returns what gives it back.
+// Fill fills the file system that contains disk, and returns a function that frees the space.
 func Fill(disk string) (free func() error, err error) {
 	path := filepath.Join(disk, "ballast")
 	f, err := os.Create(path)

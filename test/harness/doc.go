@@ -1,5 +1,6 @@
 //go:build linux
 
-// Package harness is what tests share that run the real program from outside: building it, starting and ending processes, disks that
-// are too small, and strace to make system calls fail. It fails no test by itself: its functions return errors and reasons.
+// Package harness supports black-box tests of the doubledutch binary. It builds the binary, manages
+// processes, creates small file systems, and injects system call faults with strace. Its functions
+// return errors instead of failing the test.
 package harness

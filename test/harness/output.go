@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Output collects what a process prints, and can be read while it does. The zero value is empty and ready.
+// Output collects a process's output. It is safe for concurrent use, and the zero value is ready.
 type Output struct {
 	mu  sync.Mutex // guards buf
 	buf bytes.Buffer
@@ -17,7 +17,7 @@ func (o *Output) Write(p []byte) (int, error) {
 	return o.buf.Write(p)
 }
 
-// String returns what was printed so far.
+// String returns the output so far.
 func (o *Output) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -14,26 +14,28 @@ import (
 	"time"
 )
 
-// Process is a program that runs or has ended. Safe for concurrent use.
+// Process is a running or exited child process. It is safe for concurrent use.
 type Process struct {
 	cmd     *exec.Cmd
 	wrapped bool
-	ended   chan struct{} // closed when it is gone
+	ended   chan struct{} // closed when the process has exited
 }
 
-// Command says what to start.
+// Command describes a process to start.
 type Command struct {
 	Argv []string
-	// Wrap is a program that runs Argv and ends as it does, such as strace with its flags.
+	// Wrap is an optional wrapper command, such as strace, that runs Argv and exits with its
+	// status.
 	Wrap           []string
-	Env            []string // beside this process's own
+	Env            []string // added to this process's environment
 	Stdout, Stderr io.Writer
 }
 
-// outputDelay is how long output is awaited after the end of a process whose children hold it open.
+// outputDelay limits how long Wait blocks on output pipes that an exited process's children hold
+// open.
 const outputDelay = 30 * time.Second
 
-// Start starts c in a process group of its own.
+// Start starts c in a new process group.
 func Start(c Command) (*Process, error) {
 	argv := append(append([]string{}, c.Wrap...), c.Argv...)
 	p := &Process{cmd: exec.Command(argv[0], argv[1:]...), wrapped: len(c.Wrap) > 0, ended: make(chan struct{})}
@@ -51,10 +53,10 @@ func Start(c Command) (*Process, error) {
 	return p, nil
 }
 
-// Ended is closed when the process is gone and its output read.
+// Ended returns a channel that is closed when the process has exited and its output has been read.
 func (p *Process) Ended() <-chan struct{} { return p.ended }
 
-// IsGone tells whether the process has ended.
+// IsGone reports whether the process has exited.
 func (p *Process) IsGone() bool {
 	select {
 	case <-p.ended:
@@ -64,7 +66,8 @@ func (p *Process) IsGone() bool {
 	}
 }
 
-// Pid returns the process id, of the wrapped program if it is wrapped. Then there is an error until that runs.
+// Pid returns the process ID. With a wrapper, it returns the ID of the wrapped process, or an error
+// if that has not started yet.
 func (p *Process) Pid() (int, error) {
 	pid := p.cmd.Process.Pid
 	if !p.wrapped {
@@ -76,12 +79,12 @@ func (p *Process) Pid() (int, error) {
 	}
 	child, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil {
-		return 0, fmt.Errorf("the wrapped program does not run: %w", err)
+		return 0, fmt.Errorf("the wrapped process is not running: %w", err)
 	}
 	return child, nil
 }
 
-// Signal sends a signal to the process, or to the program that is wrapped in it.
+// Signal sends sig to the process that Pid identifies.
 func (p *Process) Signal(sig syscall.Signal) error {
 	pid, err := p.Pid()
 	if err != nil {
@@ -90,16 +93,16 @@ func (p *Process) Signal(sig syscall.Signal) error {
 	return syscall.Kill(pid, sig)
 }
 
-// KillAll kills the process with all that it has started, and returns when it is gone.
+// KillAll kills the process group and waits for the process to exit.
 func (p *Process) KillAll() {
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	<-p.ended
 }
 
-// ErrStillRuns is returned by Exit.
-var ErrStillRuns = errors.New("the process still runs")
+// ErrStillRuns is returned by Exit when it times out.
+var ErrStillRuns = errors.New("the process is still running")
 
-// Exit waits for the end of the process, so long at most, and returns its exit code, or minus the signal that ended it.
+// Exit waits up to within for the process to exit, and returns its Code.
 func (p *Process) Exit(within time.Duration) (int, error) {
 	select {
 	case <-p.ended:
@@ -109,7 +112,7 @@ func (p *Process) Exit(within time.Duration) (int, error) {
 	return p.Code(), nil
 }
 
-// Code returns the exit code of a process that has ended, or minus the signal that ended it.
+// Code returns an exited process's exit code, or the negated number of the signal that killed it.
 func (p *Process) Code() int {
 	state := p.cmd.ProcessState
 	if w, ok := state.Sys().(syscall.WaitStatus); ok && w.Signaled() {

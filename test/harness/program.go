@@ -5,10 +5,10 @@ import (
 	"syscall"
 )
 
-// WriteProgram writes a script that can be executed at once. What another goroutine started meanwhile would have the file open, and the system
-// executes no file that somebody may write.
+// WriteProgram writes an executable script. It holds ForkLock, because a process forked during the
+// write would inherit the descriptor, and executing the script would then fail with ETXTBSY.
 func WriteProgram(path, text string) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	return os.WriteFile(path, []byte(text), 0o700) //nolint:gosec // it is to be executed
+	return os.WriteFile(path, []byte(text), 0o700) //nolint:gosec // the script must be executable
 }

@@ -8,12 +8,12 @@ import (
 	"sync"
 )
 
-// CannotTrace says why strace cannot be used to inject into system calls, or "" if it can.
+// CannotTrace returns the reason why strace cannot inject faults on this machine, or "" if it can.
 var CannotTrace = sync.OnceValue(func() string {
 	if _, err := exec.LookPath("strace"); err != nil {
 		return "strace is not installed"
 	}
-	// With the injection, cat cannot read its file.
+	// If injection works, cat fails.
 	cmd := exec.Command("strace", "-qq", "-o", os.DevNull, "-e", "trace=read", "-e", "inject=read:error=EIO:when=1+", "cat", os.DevNull)
 	if err := cmd.Run(); err == nil {
 		return "strace does not inject errors here"
@@ -23,8 +23,8 @@ var CannotTrace = sync.OnceValue(func() string {
 	return ""
 })
 
-// TraceSyncs returns the command that runs a program so that its syncs are injected into and written to the file. strace counts
-// for each thread and for each of the two calls alone, so `when` counts the syncs of one thread.
+// TraceSyncs returns a wrapper command that logs fsync and fdatasync calls to file, and applies an
+// strace inject expression to them. strace evaluates "when" separately per thread and system call.
 func TraceSyncs(file, inject string) []string {
 	return []string{
 		"strace", "-f", "-qq", "-ttt", "-T", "-o", file, "-e", "signal=none",

@@ -8,18 +8,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Terminal opens a pseudo terminal: the side at which a person would sit, and the one that programs see.
-func Terminal() (person, program *os.File, err error) {
-	person, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+// Terminal opens a pseudoterminal. The test uses the master side, and the process under test uses
+// the tty.
+func Terminal() (master, tty *os.File, err error) {
+	master, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer func() {
 		if err != nil {
-			_ = person.Close()
+			_ = master.Close()
 		}
 	}()
-	conn, err := person.SyscallConn()
+	conn, err := master.SyscallConn()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -33,6 +34,6 @@ func Terminal() (person, program *os.File, err error) {
 	if err = errors.Join(err, failed); err != nil {
 		return nil, nil, err
 	}
-	program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	return person, program, err
+	tty, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	return master, tty, err
 }

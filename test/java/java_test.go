@@ -63,7 +63,7 @@ func (w *workspace) repository() string { return filepath.Join(w.dir, "m2") }
 // maven runs Maven in dir and returns its output.
 func (w *workspace) maven(t *testing.T, dir string, args ...string) (string, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "mvn", append([]string{"--batch-mode", "--no-transfer-progress", "-Dmaven.repo.local=" + w.repository()}, args...)...)
 	cmd.Dir = dir

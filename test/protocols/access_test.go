@@ -195,7 +195,7 @@ func (c *sharedCluster) checkIsolation(secret string) {
 // awaitRevoked waits until every node rejects the secret through every protocol.
 func (c *sharedCluster) awaitRevoked(team, secret string) {
 	c.t.Helper()
-	deadline := time.Now().Add(document.Patience)
+	deadline := time.Now().Add(document.Timeout)
 	for protocol, acquire := range acquirers {
 		for i, host := range c.hosts {
 			for n := 0; ; n++ {

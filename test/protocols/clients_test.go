@@ -103,7 +103,7 @@ func (c client) run(t *testing.T, host string) []external.Outcome {
 	if _, err := os.Stat("clients/java/target/jars"); err != nil && c.argv[0] == "java" {
 		prereq.Missing(t, c.name+": run make protocol-clients")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, c.argv[0], append(c.argv[1:len(c.argv):len(c.argv)], host, ports[c.protocol])...)
 	cmd.Dir = "clients"
@@ -223,7 +223,7 @@ func (s *server) await(t *testing.T, ready func() error) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(document.Patience)
+	deadline := time.After(document.Timeout)
 	for {
 		err := ready()
 		if err == nil {

@@ -64,7 +64,7 @@ type mysqlConnection struct {
 
 func (n mysqlNode) connect(t *testing.T) *mysqlConnection {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	cmd := exec.CommandContext(ctx, "mariadb", "--no-defaults", "--host="+n.host, "--port="+ports["MySQL"], "--user=worker", "--batch", "--unbuffered",
 		"--skip-column-names", "--force", "--skip-reconnect", "--skip-print-query-on-error")
 	in, err := cmd.StdinPipe()

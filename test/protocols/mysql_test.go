@@ -38,7 +38,7 @@ func TestMySQLManual(t *testing.T) {
 	}
 	const apiKey = "the-key-of-this-test"
 	host := serve(t, "--api-key", apiKey)
-	h := &document.House{Address: addressOf(host, "HTTP"), Program: program, Python: interpreter}
+	h := &document.Runner{Address: addressOf(host, "HTTP"), Program: program, Python: interpreter}
 	for _, b := range blocks {
 		for i, line := range b.Code {
 			b.Code[i] = strings.ReplaceAll(line, "127.0.0.1", host)

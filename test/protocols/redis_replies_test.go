@@ -231,7 +231,7 @@ func (w *respConn) send(commands ...[]string) {
 
 func (w *respConn) reply() string {
 	w.t.Helper()
-	_ = w.conn.SetReadDeadline(time.Now().Add(external.Patience))
+	_ = w.conn.SetReadDeadline(time.Now().Add(external.Timeout))
 	line, err := w.in.ReadString('\n')
 	if err != nil {
 		w.t.Fatal(err)

@@ -103,7 +103,7 @@ func TestRelay(t *testing.T) {
 
 // run gives all programs their turns, and waits until they have exited.
 func (r *relay) run() {
-	ctx, cancel := context.WithTimeout(r.Context(), 3*document.Patience)
+	ctx, cancel := context.WithTimeout(r.Context(), 3*document.Timeout)
 	defer cancel()
 	lines := make(chan line, 2*len(r.participants)) // a program waits for a reply after each line
 	for i, p := range r.participants {

@@ -51,7 +51,7 @@ func TestPythonClient(t *testing.T) {
 	if err := harness.Build(binary); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, interpreter, "-m", "tests")
 	cmd.Dir = client

@@ -1,3 +1,3 @@
-// Package readme runs what the documents tell their readers to type, and compares what comes out with what they promise; package
-// document says how. There is no code here but tests.
+// Package readme runs the examples in the README, the manual and examples/, and checks their output
+// and the manual's links. Package document describes the format of runnable blocks.
 package readme

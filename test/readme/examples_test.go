@@ -16,8 +16,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// example runs a script of examples/ against a server of its own, and returns the lines that it printed, sorted: who is first
-// is not known before.
+// example runs a script from examples/ against a new server. It returns the output lines sorted,
+// because their order is not deterministic.
 func example(t *testing.T, script string, needs ...string) []string {
 	t.Helper()
 	for _, need := range append(needs, "sh") {
@@ -26,7 +26,7 @@ func example(t *testing.T, script string, needs ...string) []string {
 		}
 	}
 	h := startServer(t)
-	ctx, cancel := context.WithTimeout(t.Context(), document.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), document.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", filepath.Join("..", "..", "examples", script))
 	for _, v := range document.Environment() {
@@ -45,8 +45,8 @@ func example(t *testing.T, script string, needs ...string) []string {
 	return lines
 }
 
-// having counts the lines with a text.
-func having(lines []string, text string) (n int) {
+// countLines returns the number of lines that contain text.
+func countLines(lines []string, text string) (n int) {
 	for _, l := range lines {
 		if strings.Contains(l, text) {
 			n++
@@ -58,16 +58,16 @@ func having(lines []string, text string) (n int) {
 func TestExampleMigrate(t *testing.T) {
 	t.Parallel()
 	lines := example(t, "migrate.sh")
-	if len(lines) != 4 || having(lines, "migrates") != 1 || having(lines, "starts, schema is at version 42") != 3 {
-		t.Errorf("it printed\n%s", strings.Join(lines, "\n"))
+	if len(lines) != 4 || countLines(lines, "migrates") != 1 || countLines(lines, "starts, schema is at version 42") != 3 {
+		t.Errorf("unexpected output:\n%s", strings.Join(lines, "\n"))
 	}
 }
 
 func TestExampleNightly(t *testing.T) {
 	t.Parallel()
 	lines := example(t, "nightly.sh")
-	if len(lines) != 5 || having(lines, "runs the job") != 1 || having(lines, "has nothing to do") != 4 {
-		t.Errorf("it printed\n%s", strings.Join(lines, "\n"))
+	if len(lines) != 5 || countLines(lines, "runs the job") != 1 || countLines(lines, "has nothing to do") != 4 {
+		t.Errorf("unexpected output:\n%s", strings.Join(lines, "\n"))
 	}
 }
 

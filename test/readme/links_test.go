@@ -16,7 +16,7 @@ var (
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 )
 
-// anchors are the names that a page's headings have as targets of links.
+// anchors returns the anchors that GitHub generates for a page's headings.
 func anchors(text string) map[string]bool {
 	found := map[string]bool{}
 	for _, h := range heading.FindAllStringSubmatch(text, -1) {
@@ -34,8 +34,8 @@ func anchors(text string) map[string]bool {
 	return found
 }
 
-// TestLinksLeadSomewhere follows every link of the documents that stays in the repository.
-func TestLinksLeadSomewhere(t *testing.T) {
+// TestLinks checks the target and the anchor of every relative link in the Markdown files.
+func TestLinks(t *testing.T) {
 	const root = "../.."
 	var pages []string
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "clients/*/*.md"} {
@@ -54,7 +54,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
 			path, anchor, _ := strings.Cut(m[1], "#")
 			if strings.Contains(path, ":") {
-				continue // elsewhere
+				continue // an external link
 			}
 			target := page
 			if path != "" {
@@ -63,7 +63,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			followed++
 			there, err := os.Stat(target)
 			if err != nil {
-				t.Errorf("%s: %s is not there", page, m[1])
+				t.Errorf("%s: the target of %s does not exist", page, m[1])
 				continue
 			}
 			if anchor == "" || there.IsDir() {
@@ -79,6 +79,6 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		}
 	}
 	if followed < 30 {
-		t.Fatalf("only %d links were followed", followed)
+		t.Fatalf("checked only %d links, want at least 30", followed)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// program is the built binary.
+// program is the path of the built binary.
 var program string
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
@@ -35,8 +35,8 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// documents are the files whose blocks are run, with how many there are of each language at least: a mark that was lost
-// would otherwise not be missed.
+// documents lists the files with runnable blocks, and the minimum number of blocks per language.
+// The minimum catches a run marker that was removed by accident.
 var documents = []struct {
 	path   string
 	blocks map[string]int
@@ -62,7 +62,7 @@ var documents = []struct {
 	{"docs/clients/python.md", map[string]int{"python": 11}},
 }
 
-func TestDocumentsAreTrue(t *testing.T) {
+func TestDocumentedExamples(t *testing.T) {
 	for _, d := range documents {
 		t.Run(strings.ReplaceAll(d.path, "/", "_"), func(t *testing.T) {
 			t.Parallel()
@@ -72,39 +72,39 @@ func TestDocumentsAreTrue(t *testing.T) {
 }
 
 // startServer is document.Start with the built binary.
-func startServer(t *testing.T) *document.House {
+func startServer(t *testing.T) *document.Runner {
 	t.Helper()
 	return document.Start(t, program)
 }
 
-// TestUntruthIsFound shows that a document that promises something wrong fails.
-func TestUntruthIsFound(t *testing.T) {
+// TestWrongExamplesFail checks that the runner detects incorrect examples.
+func TestWrongExamplesFail(t *testing.T) {
 	t.Parallel()
 	h := startServer(t)
-	for _, lie := range []struct{ name, language, code, complaint string }{
-		{"another answer", "sh", "curl -s http://127.0.0.1:7333/releaseLock/a/b  # → released", `but ["false"] was printed`},
-		{"only the second is wrong", "sh", "echo a # → a\necho b # → c", `line 2 promises ["c"]`},
-		{"more lines", "sh", "printf 'a\\nb\\n'\n# → a", "promises"},
-		{"fewer lines", "sh", "echo a\n# → a\n# → b", "promises"},
-		{"output before", "sh", "echo x\necho a # → a", "promises"},
-		{"output behind", "sh", "echo a # → a\necho b", "nobody promised"},
+	for _, tc := range []struct{ name, language, code, wantErr string }{
+		{"wrong output", "sh", "curl -s http://127.0.0.1:7333/releaseLock/a/b  # → released", `got ["false"]`},
+		{"only the second is wrong", "sh", "echo a # → a\necho b # → c", `line 2: got ["b"], want ["c"]`},
+		{"more lines", "sh", "printf 'a\\nb\\n'\n# → a", ", want ["},
+		{"fewer lines", "sh", "echo a\n# → a\n# → b", ", want ["},
+		{"output before", "sh", "echo x\necho a # → a", ", want ["},
+		{"output after", "sh", "echo a # → a\necho b", "unexpected output"},
 		{"failing command", "sh", "false\necho a # → a", "line 2 was not reached"},
 		{"failing end", "sh", "echo a # → a\nfalse", "exit status 1"},
-		{"no promise", "sh", "echo a", "promises nothing"},
-		{"wildcard within a line only", "sh", "printf 'a\\nb\\n'\n# → a…", "promises"},
-		{"python", "python", "print(1)  # → 2", `but ["1"] was printed`},
+		{"no expectation", "sh", "echo a", "no expected output"},
+		{"wildcard within a line only", "sh", "printf 'a\\nb\\n'\n# → a…", ", want ["},
+		{"python", "python", "print(1)  # → 2", `got ["1"]`},
 		{"python fails", "python", "print(1)  # → 1\nraise SystemExit(3)", "exit status 3"},
-		{"go", "go", "package main\nfunc main() { print() } // → 2", `but [] was printed`},
+		{"go", "go", "package main\nfunc main() { print() } // → 2", `got []`},
 		{"go does not build", "go", "package main\nfunc main() { x } // → 2", "undefined: x"},
 		{"another language", "sql", "SELECT 1; # → 1", "cannot be run"},
 	} {
-		t.Run(lie.name, func(t *testing.T) {
-			err := h.Run(&document.Block{Line: 1, Language: lie.language, Code: strings.Split(lie.code, "\n")})
+		t.Run(tc.name, func(t *testing.T) {
+			err := h.Run(&document.Block{Line: 1, Language: tc.language, Code: strings.Split(tc.code, "\n")})
 			if errors.Is(err, document.ErrSkip) {
 				prereq.Missing(t, err)
 			}
-			if err == nil || !strings.Contains(err.Error(), lie.complaint) {
-				t.Errorf("got %v, want a complaint that says %q", err, lie.complaint)
+			if err == nil || !strings.Contains(err.Error(), tc.wantErr) {
+				t.Errorf("got %v, want an error containing %q", err, tc.wantErr)
 			}
 		})
 	}

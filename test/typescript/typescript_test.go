@@ -27,7 +27,7 @@ func TestTypeScriptClient(t *testing.T) {
 	if err := harness.Build(binary); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), external.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	defer cancel()
 	cmd := external.CommandWithBrowser(ctx, node, "test/run.mjs", "--lines")
 	cmd.Dir = client

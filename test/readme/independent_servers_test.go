@@ -13,16 +13,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// dialects say where a client is, how it is used, and what runs it.
+// dialects describes how to call and run each example client.
 var dialects = map[string]struct {
 	file         string
-	get, release string // with the name; with name, server and key
-	run          func(h *document.House, code []string) (string, error)
+	get, release string // format strings, taking (name) and (name, server, key)
+	run          func(h *document.Runner, code []string) (string, error)
 }{
 	"python": {
 		file: "independent_servers.py",
 		get:  `got = get_lock("%s"); print(*(got or ["false"]))`, release: `print(str(release_lock("%s", "%s", "%s")).lower())`,
-		run: func(h *document.House, code []string) (string, error) {
+		run: func(h *document.Runner, code []string) (string, error) {
 			if h.Python == "" {
 				return "", fmt.Errorf("%w: there is no python3 with the module requests", document.ErrSkip)
 			}
@@ -32,17 +32,18 @@ var dialects = map[string]struct {
 	"sh": {
 		file: "independent_servers.sh",
 		get:  `get_lock "%s"`, release: `release_lock "%s" "%s" "%s" | sed s/released/true/`,
-		run: func(h *document.House, code []string) (string, error) { return h.Execute(code, "sh") },
+		run: func(h *document.Runner, code []string) (string, error) { return h.Execute(code, "sh") },
 	},
 }
 
-// TestEfficiencyMode plays with three independent servers what docs/reference/text-api.md says, the warning included.
-func TestEfficiencyMode(t *testing.T) {
+// TestIndependentServers checks the behaviour that docs/reference/text-api.md describes for
+// independent servers, including the lack of mutual exclusion.
+func TestIndependentServers(t *testing.T) {
 	t.Parallel()
 	for language, d := range dialects {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
-			stop, h := make([]func(), 3), (*document.House)(nil)
+			stop, h := make([]func(), 3), (*document.Runner)(nil)
 			var at [3]string
 			for i := range at {
 				h, stop[i] = document.StartStoppable(t, program)
@@ -52,7 +53,8 @@ func TestEfficiencyMode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// do runs one more line behind the client, whose list has the servers in that order.
+			// do appends a line to the example client and runs it with the servers in the given
+			// order.
 			do := func(line string, order ...int) string {
 				t.Helper()
 				code := string(client)
@@ -79,26 +81,27 @@ func TestEfficiencyMode(t *testing.T) {
 				t.Fatalf("the first client got %q %q", first, key)
 			}
 			if server, _ := get(0, 1, 2); server != "false" {
-				t.Errorf("the second client, who sees the same, got the lock at %s", server)
+				t.Errorf("a second client with the same server list got the lock at %s", server)
 			}
-			// The work is saved. But this is no exclusion: a client that does not reach the first server has it too.
+			// There is no mutual exclusion: a client that tries another server first also gets the
+			// lock.
 			if server, key := get(2, 0, 1); server != at[2] || len(key) != 32 {
-				t.Errorf("a client with another view got %q %q", server, key)
+				t.Errorf("a client with a different server order got %q %q", server, key)
 			}
 			stop[0]()
 			second, other := get(0, 1, 2)
 			if second != at[1] || len(other) != 32 {
-				t.Errorf("after the end of the first server the second client got %q %q", second, other)
+				t.Errorf("after the first server stopped, the second client got %q %q", second, other)
 			}
 			if got := do(fmt.Sprintf(d.release, "job", first, key), 0, 1, 2); got != "false" {
-				t.Errorf("release at a server that is gone: %q", got)
+				t.Errorf("release on a stopped server: got %q, want false", got)
 			}
 			if got := do(fmt.Sprintf(d.release, "job", second, other), 0, 1, 2); got != "true" {
-				t.Errorf("release at the second server: %q", got)
+				t.Errorf("release on the second server: got %q, want true", got)
 			}
 			stop[1]()
 			if server, _ := get(0, 1, 2); server != "false" {
-				t.Errorf("at the third server, where it is held, the lock was got: %s", server)
+				t.Errorf("acquired the lock on %s, although it is held on the third server", server)
 			}
 		})
 	}

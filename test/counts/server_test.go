@@ -18,17 +18,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// patience bounds what only something that hangs will miss.
-const patience = 2 * time.Minute
+// timeout is generous, so that only a hang exceeds it.
+const timeout = 2 * time.Minute
 
-// door is a volatile server in this process, so that its memory can be looked at.
-type door struct {
+// testServer is an in-memory server that runs in this process, so its heap can be measured.
+type testServer struct {
 	node     *node.Node
 	endpoint *loadgen.Endpoint
 	port     int
 }
 
-func openDoor(t *testing.T) *door {
+func startServer(t *testing.T) *testServer {
 	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
@@ -45,7 +45,7 @@ func openDoor(t *testing.T) *door {
 	go func() { served <- s.Serve() }()
 	t.Cleanup(func() {
 		n.StopWaiting()
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		for _, err := range []error{s.Shutdown(ctx), <-served, n.Close()} {
 			if err != nil {
@@ -57,15 +57,15 @@ func openDoor(t *testing.T) *door {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &door{node: n, endpoint: e, port: s.Addr().(*net.TCPAddr).Port}
+	return &testServer{node: n, endpoint: e, port: s.Addr().(*net.TCPAddr).Port}
 }
 
-func (d *door) dial(t *testing.T) *client {
+func (d *testServer) dial(t *testing.T) *client {
 	t.Helper()
 	return dial(t, d.endpoint)
 }
 
-// client is a connection that allocates nothing with its requests.
+// client is a connection that sends requests without allocating.
 type client struct {
 	t    *testing.T
 	conn *loadgen.Conn
@@ -74,7 +74,7 @@ type client struct {
 
 func dial(t *testing.T, e *loadgen.Endpoint) *client {
 	t.Helper()
-	c, err := e.Dial(context.Background(), patience)
+	c, err := e.Dial(context.Background(), timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func dial(t *testing.T, e *loadgen.Endpoint) *client {
 
 const tail = " HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
-// get asks by the seed interface. The answer is good until the next request.
+// get sends a GET request. The returned body is valid until the next request.
 func (c *client) get(path ...[]byte) []byte {
 	c.write(path...)
 	a, err := c.conn.Do(c.out, false)
@@ -102,35 +102,35 @@ func (c *client) write(path ...[]byte) {
 	c.out = append(c.out, tail...)
 }
 
-// Whole requests: the system's and net/http's part, the handler, the log, the table and the answer. On one processor and on two, since
-// batches and pools differ.
-func TestRequestsAllocateLittle(t *testing.T) {
+// Counts allocations from socket to socket: HTTP, the handler, the log, the lock table and the
+// response. It runs with one and two CPUs, because batching and pools behave differently.
+func TestEndToEndAllocations(t *testing.T) {
 	for _, procs := range []int{1, 2} {
 		t.Run(fmt.Sprintf("GOMAXPROCS=%d", procs), func(t *testing.T) {
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(procs))
-			p := newPairs(openDoor(t).dial(t), 1000)
-			p.acquire() // fills the pools
+			p := newCycles(startServer(t).dial(t), 1000)
+			p.acquire() // warm up the pools
 			p.release()
 			acquire, release := math.MaxFloat64, math.MaxFloat64
-			for range 3 { // the least of them: a garbage collection empties the pools
+			for range 3 { // take the minimum, because a GC empties the pools
 				acquire = min(acquire, p.allocations(p.acquire))
 				release = min(release, p.allocations(p.release))
 			}
-			wholeAcquire.holds(t, acquire)
-			wholeRelease.holds(t, release)
+			endToEndAcquire.check(t, acquire)
+			endToEndRelease.check(t, release)
 		})
 	}
 }
 
-// pairs takes locks and gives them back, by one connection, without an allocation of its own.
-type pairs struct {
+// cycles acquires and releases locks on one connection without allocating.
+type cycles struct {
 	c     *client
 	names []string
 	keys  [][]byte
 }
 
-func newPairs(c *client, n int) *pairs {
-	p := &pairs{c: c}
+func newCycles(c *client, n int) *cycles {
+	p := &cycles{c: c}
 	for i := range n {
 		p.names = append(p.names, fmt.Sprintf("/getLock/lock-%d", i))
 		p.keys = append(p.keys, make([]byte, harness.KeyLength))
@@ -138,7 +138,7 @@ func newPairs(c *client, n int) *pairs {
 	return p
 }
 
-func (p *pairs) acquire() {
+func (p *cycles) acquire() {
 	for i, name := range p.names {
 		if n := copy(p.keys[i], p.c.get([]byte(name))); n != harness.KeyLength {
 			p.c.t.Fatalf("%s was not granted", name)
@@ -146,7 +146,7 @@ func (p *pairs) acquire() {
 	}
 }
 
-func (p *pairs) release() {
+func (p *cycles) release() {
 	for i, name := range p.names {
 		if got := p.c.get([]byte("/releaseLock"), []byte(name[len("/getLock"):]), []byte("/"), p.keys[i]); string(got) != "released" {
 			p.c.t.Fatalf("%s was not released: %s", name, got)
@@ -154,8 +154,8 @@ func (p *pairs) release() {
 	}
 }
 
-// allocations returns how many the whole process makes for each of the pairs while f runs.
-func (p *pairs) allocations(f func()) float64 {
+// allocations returns the process's allocations per lock while f runs.
+func (p *cycles) allocations(f func()) float64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()

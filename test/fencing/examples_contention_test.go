@@ -15,8 +15,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/document"
 )
 
-// piece returns what a pattern finds in a file of the repository.
-func piece(t *testing.T, path, pattern string) string {
+// extract returns the first submatch of pattern in a repository file.
+func extract(t *testing.T, path, pattern string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../..", path))
 	if err != nil {
@@ -29,8 +29,8 @@ func piece(t *testing.T, path, pattern string) string {
 	return string(found[1])
 }
 
-// The whole programs of the examples meet a holder that uses the package, on the same fence.
-func TestWholeProgramsUnderContention(t *testing.T) {
+// The example scripts and the Go package can contend for the same fence.
+func TestExampleScriptsUnderContention(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := func(name, text string) string {
@@ -38,8 +38,8 @@ func TestWholeProgramsUnderContention(t *testing.T) {
 		ok(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
-	sqlFile := file("save.sql", piece(t, "examples/fenced_report.sh", `cat > save\.sql <<'SQL'\n(.*?)\nSQL\n`))
-	pythonFile := file("save.py", "import sys\n"+piece(t, "examples/fenced_report.py", "(import psycopg2.*?)\ndd = Client")+
+	sqlFile := file("save.sql", extract(t, "examples/fenced_report.sh", `cat > save\.sql <<'SQL'\n(.*?)\nSQL\n`))
+	pythonFile := file("save.py", "import sys\n"+extract(t, "examples/fenced_report.py", "(import psycopg2.*?)\ndd = Client")+
 		"db = psycopg2.connect('')\nsave(int(sys.argv[1]), int(sys.argv[2]))\n")
 	psql, python := find(t, "psql", "postgresql"), document.Python("psycopg2")
 	if python == "" && os.Getenv("TEST_TIER") != "" {
@@ -47,7 +47,7 @@ func TestWholeProgramsUnderContention(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		program string
-		late    string // what a late writer prints
+		late    string // the output of a rejected writer
 		command func(token, total string) []string
 	}{
 		"psql": {psql, "no rows returned", func(token, total string) []string {
@@ -66,7 +66,7 @@ func TestWholeProgramsUnderContention(t *testing.T) {
 			exec(t, db, fence.PostgreSQL.Schema(), "INSERT INTO doubledutch_fence VALUES ('report', 0)", "CREATE TABLE report (day date PRIMARY KEY, total int NOT NULL)")
 			write := func(ctx context.Context, token, total int, _ func()) error {
 				cmd := osexec.CommandContext(ctx, c.program, c.command(strconv.Itoa(token), strconv.Itoa(total))...)
-				cmd.Env = environment("PGHOST="+pg.place.dir, "PGUSER=postgres", "PGDATABASE=postgres", "PGSSLMODE=disable", "PGAPPNAME="+schema,
+				cmd.Env = environment("PGHOST="+pg.sandbox.dir, "PGUSER=postgres", "PGDATABASE=postgres", "PGSSLMODE=disable", "PGAPPNAME="+schema,
 					"PGOPTIONS=-c search_path="+schema, "PYTHONPATH=../../clients/python", "PYTHONDONTWRITEBYTECODE=1")
 				out, err := cmd.CombinedOutput()
 				if err != nil && regexp.MustCompile(c.late).Match(out) {
@@ -76,10 +76,10 @@ func TestWholeProgramsUnderContention(t *testing.T) {
 				}
 				return nil
 			}
-			hold := func(ctx context.Context, token, total int, within func()) error {
+			hold := func(ctx context.Context, token, total int, beforeCommit func()) error {
 				return fence.Tx(ctx, db, "report", uint64(token), func(tx *sql.Tx) error {
 					_, err := tx.ExecContext(ctx, "INSERT INTO report VALUES ('2026-11-24', $1) ON CONFLICT (day) DO UPDATE SET total = EXCLUDED.total", total)
-					within()
+					beforeCommit()
 					return err
 				})
 			}
@@ -87,7 +87,7 @@ func TestWholeProgramsUnderContention(t *testing.T) {
 				DB: db, total: "SELECT total FROM report WHERE day = '2026-11-24'", remove: "DELETE FROM report", blocked: postgresBlocked,
 				create: hold, hold: hold, write: write,
 			}
-			c.play(t)
+			c.run(t)
 		})
 	}
 }

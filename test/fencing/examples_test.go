@@ -11,8 +11,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// TestWholePrograms runs the programs that guard a table, those of the examples, in a database of its own.
-func TestWholePrograms(t *testing.T) {
+// TestExampleScripts runs examples/fenced_report.* against a new database.
+func TestExampleScripts(t *testing.T) {
 	t.Parallel()
 	find(t, "psql", "postgresql")
 	db := openPostgres(t)
@@ -25,9 +25,9 @@ func TestWholePrograms(t *testing.T) {
 	if h.Python = document.Python("psycopg2"); h.Python == "" && os.Getenv("TEST_TIER") != "" {
 		t.Error("there is no python3 with the module psycopg2; .ci/run has to install it")
 	}
-	h.Env = append(h.Env, "PGHOST="+pg.place.dir, "PGDATABASE=whole", "PGUSER=postgres", "PGSSLMODE=disable")
+	h.Env = append(h.Env, "PGHOST="+pg.sandbox.dir, "PGDATABASE=whole", "PGUSER=postgres", "PGSSLMODE=disable")
 	for _, e := range []struct{ language, file string }{{"sh", "fenced_report.sh"}, {"python", "fenced_report.py"}} {
-		code := strings.Split(strings.ReplaceAll(example(t, e.file), "\ndoubledutch run", "\nbin/doubledutch run"), "\n")
+		code := strings.Split(example(t, e.file), "\n")
 		if err := h.Run(&document.Block{Line: 1, Language: e.language, Code: code}); err != nil && !errors.Is(err, document.ErrSkip) {
 			t.Errorf("%s: %v", e.file, err)
 		}

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Three in the morning: the nightly job hangs and holds its lock, and others wait for it. Somebody finds out who holds it
-# and why, asks, breaks, and sees what happened.
+# Walks through an incident: a nightly job hangs while it holds a lock, and other workers queue up.
+# An operator finds the holder, asks it to release, force-releases the lock and reviews the history.
 #
-# It needs a server (DOUBLEDUTCH_SERVER, default http://127.0.0.1:7333) and the program (BIN, default doubledutch), and uses
-# a lock of its own (LOCK).
+# Environment: DOUBLEDUTCH_SERVER (default http://127.0.0.1:7333), BIN (the binary, default
+# doubledutch) and LOCK (the lock name, by default a new one).
 set -euo pipefail
 
 BIN=${BIN:-doubledutch}
@@ -14,7 +14,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
 say() { printf '\n# %s\n' "$*"; }
 run() { printf '$ doubledutch %s\n' "$*"; "$BIN" "$@"; }
 
-# queue OWNER lets somebody wait for the lock in the background, and returns when he stands in the queue.
+# queue OWNER starts a waiter in the background, and returns once it is in the queue.
 queue() {
   local before
   before=$(queued)
@@ -23,7 +23,7 @@ queue() {
 }
 queued() { "$BIN" show --json "$LOCK" | grep -o '"queue_length": [0-9]*' | grep -o '[0-9]*$'; }
 
-# granted OWNER waits until he has the lock, for a minute at most.
+# granted OWNER waits up to a minute for that waiter to acquire the lock.
 granted() {
   local i
   for i in $(seq 600); do
@@ -34,37 +34,37 @@ granted() {
   return 1
 }
 
-say "In the evening, worker-3 takes the lock and begins. Then it hangs."
+say "worker-3 acquires the lock, starts the job and hangs."
 "$BIN" acquire "$LOCK" --owner worker-3 --metadata "nightly run" --ttl 8h >"$work/worker-3"
 queue worker-7
 queue worker-8
 
-say "At three: who holds it, since when, and who waits?"
+say "Find the holder and the waiters."
 run show "$LOCK"
 
-say "Ask first. A holder that is well hears of it when it renews."
-run ask "$LOCK" --owner ops --reason "the backup has to begin" --within 30s
+say "Ask the holder to release. A healthy holder sees the request when it renews."
+run ask "$LOCK" --owner ops --reason "the backup needs to start" --within 30s
 run renew "$LOCK" "$(cat "$work/worker-3")" | sed "s/$(cat "$work/worker-3")/KEY/"
-then=$(date -u +%FT%T.%NZ)
+asked_at=$(date -u +%FT%T.%NZ)
 
-say "Nothing happens, its machine does not answer and has been switched off: break the hold."
-run break "$LOCK" --owner ops --reason "worker-3 hangs, its machine is off" --yes
+say "worker-3 does not release the lock. Shut down its host, then force-release the lock."
+run break "$LOCK" --owner ops --reason "worker-3 hung, host shut down" --yes
 granted worker-7
 echo "worker-7 has the lock."
 
-say "Should worker-3 come back, it is told why."
+say "If worker-3 comes back, its renewal fails with the reason."
 "$BIN" renew "$LOCK" - <"$work/worker-3" 2>&1 || echo "(exit code $?)"
 
-say "worker-7 has done its part. worker-9 is to go on, and not worker-8, who came first."
+say "worker-7 finishes and hands the lock over to worker-9, ahead of worker-8."
 queue worker-9
 run handover "$LOCK" --to worker-9 --key-file "$work/worker-7"
 granted worker-9
 
-say "In the morning: who had it in the night, and how did that end?"
+say "Review who held the lock, and how each lease ended."
 run history "$LOCK"
 
-say "And who had it when the backup should have begun?"
-run history "$LOCK" --at "$then"
+say "Find who held the lock when the backup was due."
+run history "$LOCK" --at "$asked_at"
 
 "$BIN" release "$LOCK" - <"$work/worker-9" >/dev/null
 granted worker-8
