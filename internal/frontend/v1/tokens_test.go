@@ -287,7 +287,8 @@ func TestSessionQuotaAndEndingSessions(t *testing.T) {
 	srv.OK("POST", "/v1/sessions", "", web...)
 }
 
-func TestVerifyCountsAgainstTheRequestQuota(t *testing.T) {
+// A resource that checks fencing tokens must keep working when its request quota is exhausted.
+func TestPostVerifyIsExemptFromTheRequestQuota(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, b *servertest.Bubble) {
 		token := servertest.NewToken("web", "web", "look:*")
 		token.MaxRequests = 1
@@ -296,7 +297,7 @@ func TestVerifyCountsAgainstTheRequestQuota(t *testing.T) {
 		}
 		conn := b.Dial()
 		defer conn.Close()
-		for _, want := range []int{200, 429} {
+		for _, want := range []int{200, 200} {
 			r := servertest.RoundTrip(t, conn, "POST /v1/verify?name=a&token=1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer web\r\n\r\n")
 			if r.Status != want {
 				t.Errorf("got %d %s, want %d", r.Status, r.Body, want)

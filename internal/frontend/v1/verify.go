@@ -89,12 +89,6 @@ func (s *Frontend) verifyToken(c *call) error {
 
 // verify sets the valid field of each element, in a single linearizable read.
 func (s *Frontend) verify(c *call, asked []fence) error {
-	// The HTTP layer throttles GET and HEAD, but this is a read whatever the method.
-	if m := c.R.Method; m != http.MethodGet && m != http.MethodHead {
-		if err := s.svc.Throttle(c.Caller()); err != nil {
-			return err
-		}
-	}
 	err := s.svc.Check(c, func(set *command.Settings) error {
 		for i := range asked {
 			if err := locktable.CheckName(set, asked[i].name); err != nil {
