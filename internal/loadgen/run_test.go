@@ -314,14 +314,14 @@ func TestUnresponsiveServerTimesOut(t *testing.T) {
 func TestConnectionsFailOverToNextEndpoint(t *testing.T) {
 	t.Parallel()
 	h := startServer(t)
-	var refused atomic.Int64
+	var requests atomic.Int64
 	bad := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		refused.Add(1)
+		requests.Add(1)
 		panic(http.ErrAbortHandler)
 	}))
 	defer bad.Close()
 	r := run(t, plan(t, loadgen.Hold, bad.URL, h.url), loadgen.Options{})
-	if refused.Load() == 0 || r.Phases[2].Operations < 40 || r.Left != 0 {
+	if requests.Load() == 0 || r.Phases[2].Operations < 40 || r.Left != 0 {
 		t.Errorf("got %+v, want most locks acquired and released at the second endpoint", r)
 	}
 	h.checkEmpty()
@@ -362,8 +362,8 @@ func (h *testServer) breakOne() {
 		return
 	}
 	path := "/v1/locks/" + strings.ReplaceAll(list.Locks[0].Name, " ", "%20") + "/holders?reason=test"
-	var answer any
-	h.get(http.MethodDelete, path, &answer)
+	var response any
+	h.get(http.MethodDelete, path, &response)
 }
 
 func TestInvalidPlansAreRejected(t *testing.T) {
