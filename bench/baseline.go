@@ -13,46 +13,18 @@ import (
 	"runtime"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
-// The yardstick is the least that a lock server can be in Go: a goroutine for each connection, a mutex and a map. It keeps nothing, no lock expires,
-// and it understands no more of HTTP and of Redis' protocol than the clients here send. What it takes on a machine says how fast that machine is,
-// just then, for this work.
-func yardstick() *System {
-	return &System{
-		Name: "a bare Go server", Durable: "no", Settings: "a goroutine for each connection, a mutex and a map; HTTP, but no deadlines, no log, no tokens ([yardstick.go](../bench/yardstick.go))",
-		start: func(ctx context.Context, h *host) (*service, error) {
-			s, err := startBaseline(h)
-			if err != nil {
-				return nil, err
-			}
-			return h.await(ctx, s)
-		},
-	}
-}
-
-// yardstickRedis is the same for clients of Redis.
-func yardstickRedis() *System {
-	return &System{
-		Name: "a bare Go server as Redis", Durable: "no", Settings: "the same server in Redis' protocol; client as for Redis",
-		start: func(ctx context.Context, h *host) (*service, error) {
-			s, err := startBaseline(h)
-			if err != nil {
-				return nil, err
-			}
-			s.dial = dialRedis(s.redis...)
-			return h.await(ctx, s)
-		},
-	}
-}
+// The baseline is the cheapest lock server that Go allows: a goroutine per connection, a mutex and
+// a map. It stores nothing, has no TTLs, and understands only the requests that the minimal clients
+// send. It shows how much of DoubleDutch's CPU time any Go server would need on the same machine.
 
 // baselineEnv makes this program act as the baseline server, at the address that it holds.
 const baselineEnv = "DOUBLEDUTCH_BENCH_YARDSTICK"
 
-func startBaseline(h *host) (*service, error) {
+func startBaseline(ctx context.Context, h *host) (*service, error) {
 	at, err := address()
 	if err != nil {
 		return nil, err
@@ -64,9 +36,9 @@ func startBaseline(h *host) (*service, error) {
 	if err := h.start("", "env", baselineEnv+"="+at, self); err != nil {
 		return nil, err
 	}
-	s := &service{version: runtime.Version(), at: "http://" + at, redis: []string{at}}
-	s.dial = func(ctx context.Context, _ int) (client, error) { return dialText(ctx, s.at) }
-	return s, nil
+	s := &service{version: runtime.Version(), urls: []string{"http://" + at}, redis: []string{at}}
+	s.dial = connectText(s, 0)
+	return h.await(ctx, s)
 }
 
 // maybeServeBaseline runs the baseline server, and never returns, if baselineEnv is set.
@@ -167,34 +139,18 @@ func parseRESP(b []byte, args [][]byte) (_ [][]byte, n int) {
 	return args, n
 }
 
-// redis answers SET with NX, and the scripts of bsm/redislock, which it tells apart by the number of their arguments.
+// redis handles SET NX and the release script, and replies OK to all other commands.
 func (t *table) redis(args [][]byte, out []byte) []byte {
-	done := true
-	switch string(bytes.ToUpper(args[0])) {
-	case "HELLO":
-		return append(out, "-ERR unknown command 'HELLO'\r\n"...)
+	switch string(args[0]) {
 	case "SET":
-		done = t.try(string(args[1]), string(args[2]))
-	case "EVALSHA", "EVAL":
-		name, key := string(args[3]), string(args[4])
-		switch len(args) {
-		case 5:
-			done = t.release(name, key)
-		case 6:
-			done = t.holds(name, key)
-		default:
-			if done = t.try(name, key); done {
-				return append(out, "+OK\r\n"...)
-			}
+		if !t.try(string(args[1]), string(args[2])) {
 			return append(out, "$-1\r\n"...)
 		}
-		if done {
+	case "EVALSHA":
+		if t.release(string(args[3]), string(args[4])) {
 			return append(out, ":1\r\n"...)
 		}
 		return append(out, ":0\r\n"...)
-	}
-	if !done {
-		return append(out, "$-1\r\n"...)
 	}
 	return append(out, "+OK\r\n"...)
 }
@@ -220,14 +176,6 @@ func (t *table) try(name, key string) bool {
 	}
 	t.locks[name] = &lock{key: key}
 	return true
-}
-
-// holds tells whether the lock is taken under the key.
-func (t *table) holds(name, key string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	l := t.locks[name]
-	return l != nil && l.key == key
 }
 
 // take waits for the lock and returns its lock key.
@@ -270,16 +218,15 @@ type textClient struct {
 	out  []byte
 }
 
-func dialText(ctx context.Context, at string) (client, error) {
-	e, err := loadgen.NewEndpoint(at, nil)
-	if err != nil {
-		return nil, err
+// connectText gives each client its own connection to the node's text API.
+func connectText(s *service, node int) dialFunc {
+	return func(ctx context.Context, _ int) (client, error) {
+		conn, err := dialHTTP(ctx, s.urls[node])
+		if err != nil {
+			return nil, err
+		}
+		return &textClient{conn: conn}, nil
 	}
-	c, err := e.Dial(ctx, time.Minute)
-	if err != nil {
-		return nil, err
-	}
-	return &textClient{conn: c}, nil
 }
 
 func (c *textClient) get(parts ...string) (string, error) {

@@ -6,25 +6,15 @@ import (
 	ddclient "github.com/doubledutch-lock/doubledutch/client"
 )
 
-// doubledutchGoClient is one durable node, used through the Go client. Like the figures of the
-// other systems, its figures include the overhead of a full client library.
-func doubledutchGoClient() *System {
-	return &System{
-		Name: "DoubleDutch, Go client", Ours: true, Durable: "yes", Settings: "one node, by the package `client`",
-		start: func(ctx context.Context, h *host) (*service, error) {
-			s, err := startDoubledutch(ctx, h, 1)
-			if err != nil {
-				return nil, err
-			}
-			s.dial = func(context.Context, int) (client, error) {
-				c, err := ddclient.New([]string{s.at})
-				if err != nil {
-					return nil, err
-				}
-				return &goClient{c}, nil
-			}
-			return h.await(ctx, s)
-		},
+// connectGoClient creates clients of the Go library. Like the figures of the other systems, theirs
+// include the overhead of a full client library.
+func connectGoClient(s *service, node int) dialFunc {
+	return func(context.Context, int) (client, error) {
+		c, err := ddclient.New([]string{s.urls[node]})
+		if err != nil {
+			return nil, err
+		}
+		return &goClient{c}, nil
 	}
 }
 

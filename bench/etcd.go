@@ -15,16 +15,21 @@ import (
 
 func etcdOne() *System {
 	return &System{
-		Name: "etcd, one node", Durable: "yes", Settings: "defaults; clientv3 with concurrency.Mutex, a session for each client",
+		Name: "etcd, one node", Durable: "yes", Settings: "defaults; clientv3 with concurrency.Mutex, one session per client",
 		start: func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 1) },
 	}
 }
 
 func etcdThree() *System {
 	return &System{
-		Name: "etcd, three nodes", Durable: "yes, on two of three", Settings: "defaults; client as above, clients spread over the nodes",
+		Name: "etcd, three nodes", Durable: "yes, on a quorum", Settings: "defaults; same client, spread over the nodes",
 		start: func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 3) },
 	}
+}
+
+// buildEtcd builds the version of etcd that go.mod pins. Distributions package much older ones.
+func buildEtcd(ctx context.Context, root, shared string) error {
+	return build(ctx, filepath.Join(root, "bench"), "go.etcd.io/etcd/server/v3", filepath.Join(shared, "etcd"))
 }
 
 func startEtcd(ctx context.Context, h *host, nodes int) (*service, error) {

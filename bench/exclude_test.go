@@ -29,11 +29,22 @@ func TestLocksExclude(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := build(t.Context(), "..", shared); err != nil {
+	err := build(t.Context(), "..", "./cmd/doubledutch", shared+"/doubledutch")
+	if err := errors.Join(err, buildEtcd(t.Context(), "..", shared)); err != nil {
 		t.Fatal(err)
 	}
+	minimal := func(name string, connect connectFunc) *System {
+		return &System{Name: name, start: func(ctx context.Context, h *host) (*service, error) {
+			s, err := startBaseline(ctx, h)
+			if err == nil {
+				s.dial = connect(s, 0)
+			}
+			return s, err
+		}}
+	}
+	all := append(systems(), minimal("baseline, RESP", connectRESP), minimal("baseline, text API", connectText))
 	skipped := 0
-	for _, s := range systems() {
+	for _, s := range all {
 		t.Run(s.Name, func(t *testing.T) {
 			if missing := s.missing(); len(missing) > 0 {
 				skipped++
@@ -68,7 +79,7 @@ func TestLocksExclude(t *testing.T) {
 			}
 		})
 	}
-	t.Logf("%d of %d systems were skipped", skipped, len(systems()))
+	t.Logf("%d of %d systems were skipped", skipped, len(all))
 }
 
 // exclude makes every client acquire one lock the given number of times, and returns an error if

@@ -167,7 +167,7 @@ func port(address string) string {
 }
 
 // startTimeout is how long a server may take to become usable.
-const startTimeout = 90 * time.Second
+const startTimeout = 45 * time.Second
 
 // await waits until a client can acquire and release a lock, and returns s.
 func (h *host) await(ctx context.Context, s *service) (*service, error) {

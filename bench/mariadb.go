@@ -11,7 +11,7 @@ import (
 
 func mariadb() *System {
 	return &System{
-		Name: "MariaDB, GET_LOCK", Durable: "no", Settings: "`max_connections=500`; go-sql-driver/mysql with interpolateParams, a connection for each client",
+		Name: "MariaDB, GET_LOCK", Durable: "no", Settings: "`max_connections=500`; go-sql-driver/mysql with interpolateParams, one connection per client",
 		programs: []string{"mariadbd", "mariadb-install-db"}, packages: []string{"mariadb-server"}, start: startMariadb,
 	}
 }

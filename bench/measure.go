@@ -18,8 +18,8 @@ type cycleRun struct {
 	PerSecond float64 `json:"per_second"`
 	ServerCPU float64 `json:"server_cpu_us"` // per cycle
 	ClientCPU float64 `json:"client_cpu_us"` // per cycle
-	P50       float64 `json:"acquire_p50_ms"`
-	P99       float64 `json:"acquire_p99_ms"`
+	P50       float64 `json:"p50_ms"`        // of the acquire; in readsAt, of the read
+	P99       float64 `json:"p99_ms"`
 }
 
 // handoffRun is one measurement of a lock that passes among many waiters.
@@ -38,6 +38,19 @@ type bench struct {
 	service *service
 	warmUp  time.Duration
 	time    time.Duration
+}
+
+// through returns a copy of b that creates its clients with dial.
+func (b bench) through(dial dialFunc) *bench {
+	s := *b.service
+	s.dial, b.service = dial, &s
+	return &b
+}
+
+// scaled returns a copy of b whose warm-up and measurement last n times as long.
+func (b bench) scaled(n time.Duration) *bench {
+	b.warmUp, b.time = n*b.warmUp, n*b.time
+	return &b
 }
 
 // maxDials is the number of clients that connect concurrently.
@@ -169,7 +182,7 @@ func (b *bench) cycles(ctx context.Context, n int) (*cycleRun, error) {
 func runCycles(ctx context.Context, c client, id int, w *window, r *record) error {
 	for n := 0; !w.over.Load(); n++ {
 		begun := time.Now()
-		lock, err := c.lock(ctx, fmt.Sprintf("pair-%d-%d", id, n%namesPerClient))
+		lock, err := c.lock(ctx, fmt.Sprintf("cycle-%d-%d", id, n%namesPerClient))
 		if err != nil {
 			return fmt.Errorf("lock: %w", err)
 		}

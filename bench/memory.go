@@ -27,8 +27,9 @@ type waitRun struct {
 }
 
 const (
-	holders      = 16
-	acquireLimit = 6 * time.Second
+	holders = 16
+	// acquirePeriods limits the time for acquiring the locks, in durations of a measurement.
+	acquirePeriods = 4
 )
 
 // hold makes a few clients acquire many locks, and renew them if the system needs that. It does not
@@ -42,7 +43,7 @@ func (b *bench) hold(ctx context.Context, locks int) (*holdRun, error) {
 	before := b.host.memory()
 	taken := make([][]held, holders)
 	took, err := each(clients, func(i int, c client) error {
-		for n, end := 0, time.Now().Add(acquireLimit); n < locks/holders && time.Now().Before(end); n++ {
+		for n, end := 0, time.Now().Add(acquirePeriods*b.time); n < locks/holders && time.Now().Before(end); n++ {
 			l, err := c.lock(ctx, holdName(i, n))
 			if err != nil {
 				return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,31 +17,32 @@ var peerMarks = marks{
 	end:   "<!-- bench-peers: end -->",
 }
 
-// publish writes the page's part and the plots.
-func publish(root string, r *results) error {
-	if err := rewritePage(root, peerMarks, r.text()); err != nil {
+// The generated files, relative to the root of the repository.
+const (
+	pagePath = "docs/reference/performance.md"
+	plotsDir = "docs/plots"
+)
+
+// publish writes the plots, and puts text between the marks of the performance page. If o.out has
+// no page yet, it starts from the one in o.root.
+func publish(o *options, m marks, text string, plots map[string]string) error {
+	old, err := os.ReadFile(filepath.Join(o.out, pagePath))
+	if errors.Is(err, os.ErrNotExist) {
+		old, err = os.ReadFile(filepath.Join(o.root, pagePath))
+	}
+	if err != nil {
 		return err
 	}
-	for name, svg := range r.plots() {
-		if err := os.WriteFile(filepath.Join(root, "docs", "plots", name), []byte(svg), 0o644); err != nil {
+	page, err := m.replaceBetween(string(old), text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", pagePath, err)
+	}
+	for name, svg := range plots {
+		if err := writeFile(filepath.Join(o.out, plotsDir, name), svg); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// rewritePage puts text between the marks of docs/reference/performance.md.
-func rewritePage(root string, m marks, text string) error {
-	page := filepath.Join(root, "docs", "reference", "performance.md")
-	old, err := os.ReadFile(page)
-	if err != nil {
-		return err
-	}
-	new, err := m.replaceBetween(string(old), text)
-	if err != nil {
-		return fmt.Errorf("%s: %w", page, err)
-	}
-	return os.WriteFile(page, []byte(new), 0o644)
+	return writeFile(filepath.Join(o.out, pagePath), page)
 }
 
 // replaceBetween replaces the text between the marks.
@@ -48,63 +50,54 @@ func (m marks) replaceBetween(page, text string) (string, error) {
 	before, rest, ok1 := strings.Cut(page, m.begin)
 	_, after, ok2 := strings.Cut(rest, m.end)
 	if !ok1 || !ok2 {
-		return "", fmt.Errorf("the lines %q and %q are not there", m.begin, m.end)
+		return "", fmt.Errorf("the marks %q and %q are missing", m.begin, m.end)
 	}
 	return before + m.begin + "\n\n" + strings.TrimSpace(text) + "\n\n" + m.end + after, nil
 }
 
-// text is the part of the page.
+// text returns the generated section of the page.
 func (r *results) text() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
-	p("Measured on %s: %d cores (%s), Linux %s, %s; load before the run %.1f. 4 KiB appended and synced took %.0f µs. Each figure is the",
-		r.Date, r.Machine.Cores, r.Machine.CPU, r.Machine.Kernel, r.Machine.Go, r.Machine.Load, r.Machine.SyncUS)
-	p("median of %d rounds of %g s, in which the systems took turns. The clients run on the same cores; CPU is that of all processes of a", r.Rounds, r.Seconds)
-	p("system, without its clients. All figures: [peers.json](../plots/peers.json).\n")
-	r.plainTable(p)
+	r.Machine.describe(p, r.Date)
+	rounds := fmt.Sprintf("%d rounds", r.Rounds)
+	if r.PeerRounds != r.Rounds {
+		rounds += fmt.Sprintf(" (%d in the tables that include other systems than Redis)", r.PeerRounds)
+	}
+	p("Throughput, latency and CPU figures are medians of %s. A measurement lasts %g s, or twice as long with a shared connection.", rounds, r.Seconds)
+	p("The raw results are in [peers.json](../plots/peers.json).\n")
+	r.ratioTables(p)
 	r.cyclesTable(p)
 	r.handoffTable(p)
 	r.holdTable(p)
 	r.settingsTable(p)
-	r.failureList(p)
+	listFailures(p, r.Failures)
 	return b.String()
 }
 
+// printer appends a formatted line to the page.
 type printer func(format string, args ...any)
 
-// clientCounts returns the numbers of clients that were measured, in order.
-func (r *results) clientCounts() (counts []int) {
-	for _, s := range r.Systems {
-		if len(s.Cycles) == 0 {
-			continue
-		}
-		seen := map[int]bool{}
-		for _, run := range s.Cycles {
-			if !seen[run.Clients] {
-				seen[run.Clients] = true
-				counts = append(counts, run.Clients)
-			}
-		}
-		return counts
-	}
-	return nil
+func (m machine) describe(p printer, date string) {
+	p("Measured on %s, on %d cores (%s) with Linux %s and %s. The load average before the run was %.1f.", date, m.Cores, m.CPU, m.Kernel, m.Go, m.Load)
+	p("Appending and syncing 4 KiB took %.0f µs.", m.SyncUS)
 }
 
 // compared is the number of clients for which the tables show CPU time and latency.
 const compared = 64
 
 func (r *results) cyclesTable(p printer) {
-	counts := r.clientCounts()
 	var names []string
-	for _, n := range counts {
+	for _, n := range clientCounts {
 		names = append(names, strconv.Itoa(n))
 	}
-	p("**Acquire and release of a free lock** (a pair):\n")
-	p("| system | kept on disk | pairs/s with %s clients | server CPU, µs/pair at %d | acquire p50 / p99, ms |", strings.Join(names, " / "), compared)
+	p("### Acquire and release\n")
+	p("Cycles on uncontended locks, with one connection per client. CPU time and latency are for %d clients.\n", compared)
+	p("| System | Durable | Cycles/s with %s clients | Server CPU per cycle, µs | Acquire p50 / p99, ms |", strings.Join(names, " / "))
 	p("|---|---|---|---|---|")
 	for _, s := range r.Systems {
 		var rates []string
-		for _, n := range counts {
+		for _, n := range clientCounts {
 			rates = append(rates, rate(s.cycles(n)))
 		}
 		at := s.cycles(compared)
@@ -114,14 +107,16 @@ func (r *results) cyclesTable(p printer) {
 		}
 		p("| %s | %s | %s | %s | %s / %s |", s.title(), s.Durable, strings.Join(rates, " / "), digits(at.ServerCPU), digits(at.P50), digits(at.P99))
 	}
-	p("\n![pairs per second by the number of clients](../plots/pairs.svg)\n")
-	p("![server CPU of a pair](../plots/cpu.svg)\n")
+	p("\n![Cycles per second by number of clients](../plots/cycles.svg)\n")
+	p("![Server CPU per cycle](../plots/cpu.svg)\n")
 }
 
 func (r *results) handoffTable(p printer) {
-	p("**Hand-off** of one lock among %d waiters, from when the holder begins to release it to when another client knows that it has it. If", r.Handoff)
-	p("the former holder takes it again at once, that is no hand-off, but the last column counts it.\n")
-	p("| system | hand-offs/s | p50 / p99, ms | server CPU, µs | most / least served client |")
+	p("### Hand-off\n")
+	p("%d clients compete for one lock. A hand-off lasts from the start of a release until another client has the lock. Fairness is the", handoffClients)
+	p("number of grants to the most successful client divided by the number to the least successful one, so 1 is ideal. A slow system")
+	p("makes only a few grants per client in one measurement, which inflates its figure even if it is perfectly fair.\n")
+	p("| System | Hand-offs/s | p50 / p99, ms | Server CPU per hand-off, µs | Fairness |")
 	p("|---|---|---|---|---|")
 	for _, s := range r.Systems {
 		h := s.handoff()
@@ -129,23 +124,25 @@ func (r *results) handoffTable(p printer) {
 			p("| %s | - | - | - | - |", s.title())
 			continue
 		}
-		fairness := "one got none"
+		fairness := "a client starved"
 		if h.Least > 0 {
 			fairness = fmt.Sprintf("%.2f", float64(h.Most)/float64(h.Least))
 		}
 		p("| %s | %s | %s / %s | %s | %s |", s.title(), thousands(h.PerSecond), digits(h.P50), digits(h.P99), digits(h.ServerCPU), fairness)
 	}
-	p("\n![hand-off](../plots/handoff.svg)\n")
+	p("\n![Hand-off latency](../plots/handoff.svg)\n")
 }
 
 func (r *results) holdTable(p printer) {
-	p("**Holding** locks, taken by %d clients (for at most %s), and **waiting**: %d clients, each with a connection, for one lock:\n", holders, acquireLimit, r.Waiters)
-	p("| system | bytes for each lock | renewals/s (server CPU, µs) | KiB for each waiting client | server CPU while all wait, %% of a core |")
+	p("### Held locks and waiters\n")
+	p("%d clients acquire up to %s locks within %g s and renew them. Separately, %d clients wait for one lock. Memory is the growth of", holders, thousands(heldLocks), acquirePeriods*r.Seconds, waiterCount)
+	p("the server processes in a single run, so it is coarse; \"n/a\" means that the client does not renew locks explicitly.\n")
+	p("| System | Bytes per lock | Renewals/s (server CPU, µs) | KiB per waiter | Server CPU while all wait, %% of a core |")
 	p("|---|---|---|---|---|")
 	for _, s := range r.Systems {
 		bytes, renewals, waiting, cpu := "-", "-", "-", "-"
 		if h := s.Hold; h != nil {
-			bytes, renewals = positive(h.Bytes), "by the client"
+			bytes, renewals = positive(h.Bytes), "n/a"
 			if h.Renewals > 0 {
 				renewals = fmt.Sprintf("%s (%s)", thousands(h.Renewals), digits(h.RenewCPU))
 			}
@@ -159,8 +156,9 @@ func (r *results) holdTable(p printer) {
 }
 
 func (r *results) settingsTable(p printer) {
-	p("Versions and settings; what is not named is the default:\n")
-	p("| system | version | settings |")
+	p("### Versions and settings\n")
+	p("Settings that are not listed have their default values.\n")
+	p("| System | Version | Settings |")
 	p("|---|---|---|")
 	for _, s := range r.Systems {
 		p("| %s | %s | %s |", s.Name, orDash(s.Version), s.Settings)
@@ -168,12 +166,9 @@ func (r *results) settingsTable(p printer) {
 	p("")
 }
 
-func (r *results) failureList(p printer) {
-	for _, s := range r.Systems {
-		for _, f := range s.Failures {
-			first, _, _ := strings.Cut(f, "\n")
-			p("Failed, %s: %s.\n", s.Name, first)
-		}
+func listFailures(p printer, failures []string) {
+	for _, f := range failures {
+		p("Not measured: %s.\n", f)
 	}
 }
 
@@ -192,7 +187,8 @@ func rate(p *cycleRun) string {
 	return thousands(p.PerSecond)
 }
 
-// positive formats a memory figure, or returns a dash if the server shrank during the measurement.
+// positive formats a figure, or returns a dash if it was not measured or is negative, as when a
+// server shrinks during a memory measurement.
 func positive(n float64) string {
 	if n <= 0 {
 		return "-"

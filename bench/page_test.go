@@ -1,18 +1,21 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"io"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func sample() *results {
-	r := &results{Date: "2026-01-02", Machine: machine{CPU: "x", Cores: 2, SyncUS: 150}, Rounds: 2, Seconds: 1, Handoff: 32, Waiters: 100}
+	r := &results{Date: "2026-01-02", Machine: machine{CPU: "x", Cores: 2, SyncUS: 150}, Rounds: 3, PeerRounds: 3, Seconds: 1}
 	for i, s := range systems() {
 		o := &systemResult{System: s, Version: "1." + s.Name}
 		for round := range 3 {
@@ -26,15 +29,14 @@ func sample() *results {
 		}
 		r.Systems = append(r.Systems, o)
 	}
-	r.Systems[13].Failures = []string{"it broke\nwith a log"}
+	r.Failures = []string{"Nothing: it broke"}
 	r.Systems = append(r.Systems, &systemResult{System: &System{Name: "Nothing"}})
-	r.PlainSyncs = []float64{100, 200, 300}
-	for i, s := range plainSystems() {
-		o := &systemResult{System: s, Handoffs: []handoffRun{{P50: 0.5}}}
-		for _, n := range []int{1, 64} {
-			o.Cycles = append(o.Cycles, cycleRun{Clients: n, PerSecond: 2000, ServerCPU: float64(10 * (i + 1))})
+	for i, s := range ratioSetups() {
+		for k, w := range s.workloads {
+			if s.name != baseline {
+				r.addRatioRun(s.name, w, cycleRun{PerSecond: float64(1000*(i+1) + 100*k), ServerCPU: float64(10 * (i + 1)), P50: float64(k), P99: 9})
+			}
 		}
-		r.Plain = append(r.Plain, o)
 	}
 	return r
 }
@@ -42,15 +44,18 @@ func sample() *results {
 func TestPageShowsMeasurements(t *testing.T) {
 	text := sample().text()
 	for _, want := range []string{
-		"| **DoubleDutch, volatile** | no | 1,001 / 64,001 | 20.0 | 1.00 / 2.00 |",
-		"| Nothing |  | - / - | - | - |",
-		"| **DoubleDutch, volatile** | 1,234 | 0.05 / 0.20 | 0.00 | one got none |",
-		"| ZooKeeper, one node | - | by the client | 2.00 | 0.00 |",
+		"| **DoubleDutch, in memory** | no | 1,001 / - / 64,001 | 20.0 | 1.00 / 2.00 |",
+		"| Nothing |  | - / - / - | - | - |",
+		"| **DoubleDutch, in memory** | 1,234 | 0.05 / 0.20 | 0.00 | a client starved |",
+		"| ZooKeeper, one node | - | n/a | 2.00 | 0.00 |",
 		"| ZooKeeper, one node | 1.ZooKeeper, one node |",
-		"Failed, ZooKeeper, one node: it broke.",
-		"| HTTP, volatile | 5.0 (1.9) | 5.0 (1.2) |",
-		"| Redis' protocol, durable | 1.2 (1.8) | 1.2 |",
-		"a pair takes 1.2 (1.2) times as long as two bare appends with their syncs. A hand-off takes (p50) 2.5 (1.6) times as long",
+		"Not measured: Nothing: it broke.",
+		"| In memory | 2,000 | 1,000 | 2.00 | 2.00 |",
+		"| One durable node | 4,000 | 5,000 | 0.80 | 0.80 |",
+		"| Three nodes, at a follower | 6,100 | 5,000 | 1.22 | 1.20 |",
+		"| Durable, text API | 0.80 | 0.80 |",
+		"| Baseline, text API | - | - |",
+		"| Redis `GET` | 2.00 / 9.00 | 3.00 / 9.00 | 1.50 |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not have %q:\n%s", want, text)
@@ -80,7 +85,7 @@ func TestPageHasMarks(t *testing.T) {
 
 func TestPlotsAreSVG(t *testing.T) {
 	plots := sample().plots()
-	plots["empty.svg"] = (&results{}).plots()["pairs.svg"]
+	plots["empty.svg"] = (&results{}).plots()["cycles.svg"]
 	if len(plots) != 4 {
 		t.Errorf("got %d plots, want 4", len(plots))
 	}
@@ -126,20 +131,34 @@ func TestNumberFormatsAndScales(t *testing.T) {
 	}
 }
 
-func TestChoose(t *testing.T) {
+func TestChooseSkipsMissingSystems(t *testing.T) {
 	there := &System{Name: "there", programs: []string{"sh"}}
-	absent := &System{Name: "Absent", programs: []string{"sh", "no-such-program"}, packages: []string{"b", "a", "b"}}
+	absent := &System{Name: "Absent", programs: []string{"sh", "no-such-program"}, packages: []string{"absent-server"}}
 	all := []*System{there, absent}
-	if _, err := choose(all, &options{}); err == nil || !strings.Contains(err.Error(), "apt-get install --no-install-recommends a b (") {
-		t.Errorf("what is missing: %v", err)
+	chosen, missing := choose(all, "")
+	if len(chosen) != 1 || chosen[0] != there || len(missing) != 1 || !strings.Contains(missing[0].Error(), "absent-server") {
+		t.Errorf("got %v and %v, want the installed system and the other's package", chosen, missing)
 	}
-	for _, o := range []*options{{partial: true}, {only: "x, THERE"}} {
-		if got, err := choose(all, o); err != nil || len(got) != 1 || got[0] != there {
-			t.Errorf("%+v: %v, %v", o, got, err)
+	if chosen, missing := choose(all, "x, THERE"); len(chosen) != 1 || len(missing) != 0 {
+		t.Errorf("got %v and %v, want only the requested system", chosen, missing)
+	}
+}
+
+// The baseline stands in for a working system, which also exercises the minimal clients.
+func TestFailedSystemLeavesOtherResults(t *testing.T) {
+	broken := func(context.Context, *host) (*service, error) { return nil, errors.New("it broke\nwith a log") }
+	o := &options{rounds: 2, time: 5 * time.Millisecond, limit: time.Hour}
+	r := &results{Systems: []*systemResult{{System: &System{Name: "peer", start: broken}}}}
+	workloads := []workload{pipelined, respOne, textOne}
+	r.measureRatios(t.Context(), o, t.TempDir(), []setup{{"first", broken, workloads}, {baseline, startBaseline, workloads}})
+	r.measurePeers(t.Context(), o, t.TempDir())
+	if want := []string{"first, minimal clients: it broke", "peer: it broke"}; !slices.Equal(r.Failures, want) {
+		t.Errorf("got failures %q, want %q", r.Failures, want)
+	}
+	for _, w := range workloads {
+		if got := len(r.Ratios[baseline+": "+w.name]); got != o.rounds {
+			t.Errorf("%s: got %d runs, want %d", w.name, got, o.rounds)
 		}
-	}
-	if _, err := choose(all, &options{only: "absent", partial: true}); err == nil {
-		t.Error("nothing was chosen, and nothing said")
 	}
 }
 
@@ -158,7 +177,7 @@ func TestRenderRewritesPageAndPlots(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := run(t.Context(), &options{render: true, out: dir}); err != nil {
+	if err := comparePeers(t.Context(), &options{render: true, out: dir}); err != nil {
 		t.Fatal(err)
 	}
 	page, err := os.ReadFile(dir + "/docs/reference/performance.md")

@@ -16,7 +16,7 @@ func (r *results) plots() map[string]string {
 	var cpu, handoffs []bar
 	for _, s := range r.Systems {
 		l := curve{name: s.Name, ours: s.Ours}
-		for _, n := range r.clientCounts() {
+		for _, n := range clientCounts {
 			if p := s.cycles(n); p != nil && p.PerSecond > 0 {
 				l.x, l.y = append(l.x, float64(n)), append(l.y, p.PerSecond)
 			}
@@ -32,8 +32,8 @@ func (r *results) plots() map[string]string {
 		}
 	}
 	return map[string]string{
-		"pairs.svg":   lines("Acquire and release of a free lock: pairs per second", "clients", rates),
-		"cpu.svg":     bars(fmt.Sprintf("Server CPU for a pair, with %d clients (µs, less is better)", compared), cpu),
-		"handoff.svg": bars(fmt.Sprintf("Hand-off among %d waiters: p50 (bar) and p99 (mark), ms, less is better", r.Handoff), handoffs),
+		"cycles.svg":  lines("Acquire/release cycles per second", "clients", rates),
+		"cpu.svg":     bars(fmt.Sprintf("Server CPU per cycle with %d clients, µs (lower is better)", compared), cpu),
+		"handoff.svg": bars(fmt.Sprintf("Hand-off among %d waiters: p50 (bar) and p99 (whisker), ms (lower is better)", handoffClients), handoffs),
 	}
 }

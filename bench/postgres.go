@@ -11,7 +11,7 @@ import (
 
 func postgres() *System {
 	return &System{
-		Name: "PostgreSQL, advisory locks", Durable: "no", Settings: "`max_connections=500`, `max_locks_per_transaction=256`; pgx, pg_advisory_lock of the name's hash, a connection for each client",
+		Name: "PostgreSQL, advisory locks", Durable: "no", Settings: "`max_connections=500`, `max_locks_per_transaction=256`; pgx, pg_advisory_lock of the name's hash, one connection per client",
 		programs: []string{"postgres", "initdb"}, packages: []string{"postgresql"}, start: startPostgres,
 	}
 }

@@ -1,236 +1,315 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"os"
+	"net/http"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// What a lock costs beside Redis. Both get the plainest clients that there can be, so that the servers differ and nothing else: a SET with NX and the
-// usual script in Redis' protocol, two GETs in HTTP.
+// The ratios compare servers through identical minimal clients, so that only the server differs.
+// Over the Redis protocol, a cycle is SET NX PX and the usual compare-and-delete script.
 
+// The servers that the ratios compare.
 const (
-	plainRedis       = "Redis"
-	plainRedisSynced = "Redis with a sync for each write"
+	redisInMemory = "Redis in memory"
+	redisSynced   = "Redis durable"
+	oursInMemory  = "DoubleDutch in memory"
+	oursDurable   = "DoubleDutch durable"
+	oursCluster   = "DoubleDutch cluster"
+	baseline      = "baseline"
 )
 
-// comparison is one line of the table. server and beside are names of plainSystems.
-type comparison struct {
-	what, server, beside string
-	targets              [2]float64 // with compared clients, and with one; 0: there is none
+// setup is a server and the workloads to run against it.
+type setup struct {
+	name      string
+	start     startFunc
+	workloads []workload
 }
 
-var comparisons = []comparison{
-	{"Redis' protocol, volatile", "volatile, as Redis", plainRedis, [2]float64{1.7, 1.2}},
-	{"HTTP, volatile", "volatile", plainRedis, [2]float64{1.9, 1.2}},
-	{"Redis' protocol, durable", "durable, as Redis", plainRedisSynced, [2]float64{1.8, 0}},
-	{"HTTP, durable", "durable", plainRedisSynced, [2]float64{1.7, 0}},
-	{"a bare Go server, Redis' protocol", "bare, as Redis", plainRedis, [2]float64{}},
-	{"a bare Go server, HTTP", "bare", plainRedis, [2]float64{}},
+// workload is one measurement of a running server.
+type workload struct {
+	name string
+	run  func(context.Context, *bench) (*cycleRun, error)
 }
 
-// What one client of a durable server waits for, in syncs of the disk, and how many pairs the Go client does for each one by plain HTTP.
-const pairTarget, handoffTarget, goTarget = 1.2, 1.6, 0.8
+// connectFunc returns the dial function for one node of a service.
+type connectFunc func(s *service, node int) dialFunc
 
-const plainGo = "durable, Go client"
+// The workloads. Those that name no node use the leader.
+var (
+	pipelined         = pipelinedAt("leader", 0)
+	pipelinedFollower = pipelinedAt("follower", 1)
 
-// plainSystems are the servers of the comparisons, with their plain clients.
-func plainSystems() []*System {
-	ours := func(flags ...string) func(context.Context, *host) (*service, error) {
-		return func(ctx context.Context, h *host) (*service, error) { return startDoubledutch(ctx, h, 1, flags...) }
-	}
-	bare := func(_ context.Context, h *host) (*service, error) { return startBaseline(h) }
-	redis := func(flags ...string) func(context.Context, *host) (*service, error) {
-		return func(ctx context.Context, h *host) (*service, error) { return startRedis(ctx, h, flags...) }
-	}
-	return []*System{
-		plain(plainRedis, true, redis("--appendonly", "no")), plain("bare, as Redis", true, bare), plain("bare", false, bare),
-		plain("volatile, as Redis", true, ours("--volatile")), plain("volatile", false, ours("--volatile")),
-		plain(plainRedisSynced, true, redis("--appendonly", "yes", "--appendfsync", "always")),
-		plain("durable, as Redis", true, ours()), plain("durable", false, ours()),
-		{Name: plainGo, start: doubledutchGoClient().start},
+	respMany, respOne = cyclesOver("RESP", connectRESP, compared), cyclesOver("RESP", connectRESP, 1)
+	textMany, textOne = cyclesOver("text API", connectText, compared), cyclesOver("text API", connectText, 1)
+	httpMany          = cyclesOver("HTTP API", connectHTTP, compared)
+
+	respReadLeader, respReadFollower = readsAt("RESP, leader", connectRESP, 0), readsAt("RESP, follower", connectRESP, 1)
+	httpReadLeader, httpReadFollower = readsAt("HTTP API, leader", connectHTTP, 0), readsAt("HTTP API, follower", connectHTTP, 1)
+)
+
+// ratioSetups returns the setups, each DoubleDutch server next to the Redis that it is compared
+// with.
+func ratioSetups() []setup {
+	resp := []workload{pipelined, respMany, respOne}
+	both := []workload{pipelined, respMany, respOne, textMany, textOne}
+	return []setup{
+		{redisInMemory, redisVolatile().start, resp},
+		{oursInMemory, doubledutch{nodes: 1, volatile: true}.start, both},
+		{baseline, startBaseline, []workload{respMany, respOne, textMany, textOne}},
+		{oursDurable, doubledutch{nodes: 1}.start, both},
+		{redisSynced, redisDurable().start, resp},
+		{oursCluster, doubledutch{nodes: 3}.start, []workload{
+			pipelined, pipelinedFollower, respReadLeader, respReadFollower, httpReadLeader, httpReadFollower,
+		}},
 	}
 }
 
-// plain is a system that is asked by plain clients.
-func plain(name string, asRedis bool, start func(context.Context, *host) (*service, error)) *System {
-	return &System{Name: name, start: func(ctx context.Context, h *host) (*service, error) {
-		s, err := start(ctx, h)
-		if err != nil {
-			return nil, err
-		}
-		s.dial = func(ctx context.Context, _ int) (client, error) {
-			if asRedis {
-				return dialWords(ctx, s.redis[0])
-			}
-			return dialText(ctx, s.at)
-		}
-		return h.await(ctx, s)
+// cyclesOver runs cycles with one connection per client.
+func cyclesOver(protocol string, connect connectFunc, clients int) workload {
+	return workload{fmt.Sprintf("%s, %d connections", protocol, clients), func(ctx context.Context, b *bench) (*cycleRun, error) {
+		return b.through(connect(b.service, 0)).cycles(ctx, clients)
 	}}
 }
 
-// measurePlain gives every plain system its turns.
-func measurePlain(ctx context.Context, o *options, r *results, shared string) error {
-	r.Plain, r.PlainSyncs, r.PlainDate = nil, nil, time.Now().UTC().Format(time.DateOnly)
-	for _, s := range plainSystems() {
-		if !wanted(s, o.only) {
-			continue
+// pipelinedAt runs cycles with many tasks on one connection, to the node that is offset positions
+// after the leader.
+func pipelinedAt(role string, offset int) workload {
+	return workload{"pipelined, " + role, func(ctx context.Context, b *bench) (*cycleRun, error) {
+		node, err := b.service.afterLeader(ctx, offset)
+		if err != nil {
+			return nil, err
 		}
-		r.Plain = append(r.Plain, &systemResult{System: s})
-	}
-	few := *o
-	few.clients = []int{1, compared}
-	for round := range o.rounds {
-		for _, s := range r.Plain {
-			if ctx.Err() != nil {
-				return errors.New("interrupted")
+		conn, err := dialPipeline(ctx, b.service.redis[node])
+		if err != nil {
+			return nil, err
+		}
+		defer conn.close()
+		return b.through(conn.newTask).scaled(2).cycles(ctx, compared)
+	}}
+}
+
+// readable is a held lock that its client can read back.
+type readable interface {
+	// read returns an error unless the server shows the lock as held.
+	read() error
+}
+
+// readsAt measures the latency of a read that directly follows an acquire on the same connection,
+// at the node that is offset positions after the leader.
+func readsAt(name string, connect connectFunc, offset int) workload {
+	return workload{"read after write, " + name, func(ctx context.Context, b *bench) (*cycleRun, error) {
+		node, err := b.service.afterLeader(ctx, offset)
+		if err != nil {
+			return nil, err
+		}
+		c, err := connect(b.service, node)(ctx, 0)
+		if err != nil {
+			return nil, err
+		}
+		defer c.close()
+		r := newRecords(1)[0]
+		for end := time.Now().Add(b.time); r.n == 0 || time.Now().Before(end); {
+			lock, err := c.lock(ctx, "read-after-write")
+			if err != nil {
+				return nil, err
 			}
-			fmt.Fprintf(os.Stderr, "plain clients, round %d of %d  %s\n", round+1, o.rounds, s.Name)
-			r.PlainSyncs = append(r.PlainSyncs, syncTime(shared))
-			s.noteFailure(s.turn(ctx, &few, shared, func(ctx context.Context, b *bench) error { return s.speed(ctx, &few, b) }))
+			begun := time.Now()
+			err = lock.(readable).read()
+			r.add(time.Since(begun))
+			if err := errors.Join(err, lock.unlock(ctx)); err != nil {
+				return nil, err
+			}
 		}
-	}
-	return nil
+		return &cycleRun{Clients: 1, P50: milliseconds(r.times.ValueAtQuantile(50)), P99: milliseconds(r.times.ValueAtQuantile(99))}, nil
+	}}
 }
 
-// plain returns what was measured of a plain system; nil: nothing.
-func (r *results) plain(name string) *systemResult {
-	for _, s := range r.Plain {
-		if s.Name == name {
-			return s
-		}
+// afterLeader returns the index of the node that is offset positions after the leader.
+func (s *service) afterLeader(ctx context.Context, offset int) (int, error) {
+	if len(s.redis) == 1 {
+		return 0, nil
 	}
-	return nil
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.urls[0]+"/v1/cluster", nil)
+	if err != nil {
+		return 0, err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var cluster struct{ Leader string }
+	if err := json.NewDecoder(resp.Body).Decode(&cluster); err != nil {
+		return 0, err
+	}
+	leader, err := strconv.Atoi(strings.TrimPrefix(cluster.Leader, "n"))
+	if err != nil {
+		return 0, fmt.Errorf("the cluster reports the leader %q", cluster.Leader)
+	}
+	return (leader + offset) % len(s.redis), nil
 }
 
-func (r *results) plainTable(p printer) {
-	if len(r.Plain) == 0 {
-		return
-	}
-	p("**The price of a lock**: server CPU for an acquire and a release, as a multiple of what Redis takes in the same run. All servers get the same plain")
-	p("clients. *Durable* is compared with a Redis that syncs each write. Measured on %s.\n", r.PlainDate)
-	p("| | with %d clients (target) | with one (target) |", compared)
-	p("|---|---|---|")
-	for _, c := range comparisons {
-		var cells [2]string
-		for i, clients := range []int{compared, 1} {
-			cells[i] = withTarget(r.multiple(c, clients), c.targets[i])
+// measureRatios runs the setups in turn, round by round. A setup is dropped after its first
+// failure.
+func (r *results) measureRatios(ctx context.Context, o *options, shared string, setups []setup) {
+	failed := map[string]bool{}
+	for round := range o.rounds {
+		for _, s := range setups {
+			if ctx.Err() != nil || failed[s.name] || !wanted(s.name, o.only) {
+				continue
+			}
+			progress("minimal clients, round %d: %s", round+1, s.name)
+			err := withSystem(ctx, o, shared, s.start, func(ctx context.Context, b *bench) error {
+				for _, w := range s.workloads {
+					run, err := w.run(ctx, b)
+					if err != nil {
+						return fmt.Errorf("%s: %w", w.name, err)
+					}
+					r.addRatioRun(s.name, w, *run)
+				}
+				return nil
+			})
+			if err != nil {
+				failed[s.name] = true
+				r.fail(fmt.Errorf("%s, minimal clients: %w", s.name, err))
+			}
 		}
-		p("| %s | %s | %s |", c.what, cells[0], cells[1])
+	}
+}
+
+func (r *results) addRatioRun(server string, w workload, run cycleRun) {
+	if r.Ratios == nil {
+		r.Ratios = map[string][]cycleRun{}
+	}
+	key := server + ": " + w.name
+	r.Ratios[key] = append(r.Ratios[key], run)
+}
+
+// medians returns the medians of a workload on a server. They are zero if it was not measured.
+func (r *results) medians(server string, w workload) cycleRun {
+	return medianRun(r.Ratios[server+": "+w.name])
+}
+
+// printRatios prints only the comparison with Redis.
+func printRatios(ctx context.Context, o *options) error {
+	return measureAndPrint(ctx, o, ratioSetups(), (*results).ratioTables)
+}
+
+// printBeside prints the server CPU per cycle of this source tree and of another binary.
+func printBeside(ctx context.Context, o *options) error {
+	other, err := filepath.Abs(o.beside)
+	if err != nil {
+		return err
+	}
+	workloads := []workload{httpMany, respMany}
+	setups := []setup{
+		{oursInMemory, doubledutch{nodes: 1, volatile: true}.start, workloads},
+		{"other " + oursInMemory, doubledutch{nodes: 1, volatile: true, binary: other}.start, workloads},
+		{oursDurable, doubledutch{nodes: 1}.start, workloads},
+		{"other " + oursDurable, doubledutch{nodes: 1, binary: other}.start, workloads},
+	}
+	return measureAndPrint(ctx, o, setups, func(r *results, p printer) {
+		p("| Server CPU per cycle | This source tree, µs | %s, µs | Ratio |\n|---|---|---|---|", filepath.Base(other))
+		for _, server := range []string{oursInMemory, oursDurable} {
+			for _, w := range workloads {
+				a, b := r.medians(server, w).ServerCPU, r.medians("other "+server, w).ServerCPU
+				p("| %s: %s | %s | %s | %s |", server, w.name, positive(a), positive(b), ratio(a, b))
+			}
+		}
+	})
+}
+
+// measureAndPrint measures the setups and prints tables to standard output. It writes no files.
+func measureAndPrint(ctx context.Context, o *options, setups []setup, tables func(*results, printer)) error {
+	return withBinary(ctx, o, func(shared string) error {
+		r := &results{}
+		r.measureRatios(ctx, o, shared, setups)
+		tables(r, func(format string, args ...any) { fmt.Printf(format+"\n", args...) })
+		if len(r.Failures) > 0 {
+			return errors.New(strings.Join(r.Failures, "; "))
+		}
+		return ctx.Err()
+	})
+}
+
+func (r *results) ratioTables(p printer) {
+	r.pipelinedTable(p)
+	r.cpuTable(p)
+	r.readTable(p)
+}
+
+func (r *results) pipelinedTable(p printer) {
+	p("### Redis clients that share one connection\n")
+	p("Acquire/release cycles per second for %d tasks that pipeline their commands over one connection. The first row is compared with", compared)
+	p("Redis without persistence, and the others with one Redis server with `appendfsync always`.\n")
+	p("| DoubleDutch | Cycles/s | Redis, cycles/s | Throughput relative to Redis | Server CPU relative to Redis |\n|---|---|---|---|---|")
+	for _, row := range []struct {
+		title, server, redis string
+		workload             workload
+	}{
+		{"In memory", oursInMemory, redisInMemory, pipelined},
+		{"One durable node", oursDurable, redisSynced, pipelined},
+		{"Three nodes, at the leader", oursCluster, redisSynced, pipelined},
+		{"Three nodes, at a follower", oursCluster, redisSynced, pipelinedFollower},
+	} {
+		a, b := r.medians(row.server, row.workload), r.medians(row.redis, pipelined)
+		p("| %s | %s | %s | %s | %s |", row.title, positive(a.PerSecond), positive(b.PerSecond),
+			ratio(a.PerSecond, b.PerSecond), ratio(a.ServerCPU, b.ServerCPU))
 	}
 	p("")
-	sync := median(r.PlainSyncs)
-	durable := r.plain("durable")
-	if durable == nil || sync == 0 {
-		return
-	}
-	if one, h := durable.cycles(1), durable.handoff(); one != nil && one.PerSecond > 0 && h != nil {
-		p("One client of a durable server: a pair takes %s times as long as two bare appends with their syncs. A hand-off takes (p50) %s times as long as one.\n",
-			withTarget(1e6/one.PerSecond/(2*sync), pairTarget), withTarget(h.P50*1000/sync, handoffTarget))
-	}
-	if byGo := r.plain(plainGo); byGo != nil && byGo.cycles(compared) != nil && durable.cycles(compared) != nil {
-		p("%d users of the Go client do %s times as many pairs a second as plain HTTP, with the clients on the same two cores as the server.\n", compared,
-			withTarget(byGo.cycles(compared).PerSecond/durable.cycles(compared).PerSecond, goTarget))
-	}
 }
 
-// multiple is how much more CPU one server takes than the other; 0: that is not known.
-func (r *results) multiple(c comparison, clients int) float64 {
-	a, b := r.plain(c.server), r.plain(c.beside)
-	if a == nil || b == nil || a.cycles(clients) == nil || b.cycles(clients) == nil || b.cycles(clients).ServerCPU == 0 {
-		return 0
+func (r *results) cpuTable(p printer) {
+	p("### Server CPU relative to Redis\n")
+	p("Server CPU time per cycle with one connection per task, as a multiple of Redis's. Durable servers are compared with Redis with")
+	p("`appendfsync always`. The baseline is a [minimal Go server](../../bench/baseline.go) that has only a mutex and a map.\n")
+	p("| Server | %d connections | 1 connection |\n|---|---|---|", compared)
+	for _, row := range []struct {
+		title, server, redis string
+		many, one            workload
+	}{
+		{"In memory, Redis protocol", oursInMemory, redisInMemory, respMany, respOne},
+		{"In memory, text API", oursInMemory, redisInMemory, textMany, textOne},
+		{"Durable, Redis protocol", oursDurable, redisSynced, respMany, respOne},
+		{"Durable, text API", oursDurable, redisSynced, textMany, textOne},
+		{"Baseline, Redis protocol", baseline, redisInMemory, respMany, respOne},
+		{"Baseline, text API", baseline, redisInMemory, textMany, textOne},
+	} {
+		p("| %s | %s | %s |", row.title,
+			ratio(r.medians(row.server, row.many).ServerCPU, r.medians(row.redis, respMany).ServerCPU),
+			ratio(r.medians(row.server, row.one).ServerCPU, r.medians(row.redis, respOne).ServerCPU))
 	}
-	return a.cycles(clients).ServerCPU / b.cycles(clients).ServerCPU
+	p("")
 }
 
-func withTarget(n, target float64) string {
-	switch {
-	case n == 0:
+func (r *results) readTable(p printer) {
+	p("### Reads at a follower\n")
+	p("Latency of a linearizable read that directly follows an acquire on the same connection, in a three-node cluster.\n")
+	p("| Read | At the leader: p50 / p99, ms | At a follower: p50 / p99, ms | Follower relative to leader, p50 |\n|---|---|---|---|")
+	for _, row := range []struct {
+		title            string
+		leader, follower workload
+	}{
+		{"Redis `GET`", respReadLeader, respReadFollower},
+		{"`GET /v1/locks/NAME`", httpReadLeader, httpReadFollower},
+	} {
+		l, f := r.medians(oursCluster, row.leader), r.medians(oursCluster, row.follower)
+		p("| %s | %s / %s | %s / %s | %s |", row.title, positive(l.P50), positive(l.P99), positive(f.P50), positive(f.P99), ratio(f.P50, l.P50))
+	}
+	p("")
+}
+
+// ratio formats a divided by b, or returns a dash if either was not measured.
+func ratio(a, b float64) string {
+	if a == 0 || b == 0 {
 		return "-"
-	case target == 0:
-		return fmt.Sprintf("%.1f", n)
 	}
-	return fmt.Sprintf("%.1f (%.1f)", n, target)
-}
-
-// wordsClient speaks Redis' protocol on one connection.
-type wordsClient struct {
-	conn    net.Conn
-	in      *bufio.Reader
-	out     []byte
-	release string // the script, as the server calls it
-}
-
-const releaseScript = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end`
-
-func dialWords(ctx context.Context, at string) (client, error) {
-	nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", at)
-	if err != nil {
-		return nil, err
-	}
-	c := &wordsClient{conn: nc, in: bufio.NewReader(nc)}
-	if c.release, err = c.do("SCRIPT", "LOAD", releaseScript); err != nil {
-		_ = nc.Close()
-		return nil, err
-	}
-	return c, nil
-}
-
-// do returns the answer to a command: a text, a number, or "" for none.
-func (c *wordsClient) do(args ...string) (string, error) {
-	c.out = append(strconv.AppendInt(append(c.out[:0], '*'), int64(len(args)), 10), "\r\n"...)
-	for _, w := range args {
-		c.out = append(strconv.AppendInt(append(c.out, '$'), int64(len(w)), 10), "\r\n"...)
-		c.out = append(append(c.out, w...), "\r\n"...)
-	}
-	if _, err := c.conn.Write(c.out); err != nil {
-		return "", err
-	}
-	line, err := c.in.ReadString('\n')
-	if err != nil {
-		return "", err
-	}
-	switch line = strings.TrimSpace(line); {
-	case line == "$-1":
-		return "", nil
-	case line[0] == '$':
-		line, err = c.in.ReadString('\n')
-		return strings.TrimSpace(line), err
-	case line[0] == '-':
-		return "", fmt.Errorf("refused: %s", line)
-	}
-	return line[1:], nil
-}
-
-func (c *wordsClient) lock(_ context.Context, name string) (held, error) {
-	h := &wordsHeld{c, name, rand.Text()}
-	for {
-		body, err := c.do("SET", name, h.key, "NX", "PX", "30000")
-		if err != nil || body != "" {
-			return h, err
-		}
-		time.Sleep(pollInterval)
-	}
-}
-
-func (c *wordsClient) close() { _ = c.conn.Close() }
-
-type wordsHeld struct {
-	c         *wordsClient
-	name, key string
-}
-
-func (h *wordsHeld) unlock(context.Context) error {
-	body, err := h.c.do("EVALSHA", h.c.release, "1", h.name, h.key)
-	if err == nil && body != "1" {
-		err = fmt.Errorf("not released: %q", body)
-	}
-	return err
+	return digits(a / b)
 }

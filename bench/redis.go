@@ -10,7 +10,7 @@ import (
 
 func redisVolatile() *System {
 	return &System{
-		Name: "Redis, no persistence", Durable: "no", Settings: "`--save '' --appendonly no`; go-redis with bsm/redislock, which asks again each 10 ms",
+		Name: "Redis, no persistence", Durable: "no", Settings: "`--save '' --appendonly no`; go-redis with bsm/redislock, polling every 10 ms",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) { return startRedis(ctx, h, "--appendonly", "no") },
 	}
@@ -18,7 +18,7 @@ func redisVolatile() *System {
 
 func redisDurable() *System {
 	return &System{
-		Name: "Redis, appendfsync always", Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; client as above",
+		Name: "Redis, appendfsync always", Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; same client",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) {
 			return startRedis(ctx, h, "--appendonly", "yes", "--appendfsync", "always")
@@ -35,8 +35,9 @@ func startRedis(ctx context.Context, h *host, flags ...string) (*service, error)
 	if err := h.start("", append(args, flags...)...); err != nil {
 		return nil, err
 	}
-	s, err := h.await(ctx, &service{redis: []string{at}, dial: dialRedis(at)})
-	if err != nil {
+	s := &service{redis: []string{at}}
+	s.dial = connectRedislock(s, 0)
+	if _, err := h.await(ctx, s); err != nil {
 		return nil, err
 	}
 	r := redis.NewClient(&redis.Options{Addr: at})
@@ -46,26 +47,10 @@ func startRedis(ctx context.Context, h *host, flags ...string) (*service, error)
 	return s, err
 }
 
-// doubledutchRedis is DoubleDutch used through the same client as Redis, with only the address
-// changed.
-func doubledutchRedis(name, durable string, nodes int, flags ...string) *System {
-	return &System{
-		Name: "DoubleDutch as Redis, " + name, Ours: true, Durable: durable, Settings: "as above, through `--redis-listen`; client as for Redis",
-		start: func(ctx context.Context, h *host) (*service, error) {
-			s, err := startDoubledutch(ctx, h, nodes, flags...)
-			if err != nil {
-				return nil, err
-			}
-			s.dial = dialRedis(s.redis...)
-			return h.await(ctx, s)
-		},
-	}
-}
-
-// dialRedis returns a dial function that spreads its clients over the addresses.
-func dialRedis(at ...string) func(context.Context, int) (client, error) {
-	return func(_ context.Context, id int) (client, error) {
-		r := redis.NewClient(&redis.Options{Addr: at[id%len(at)], PoolSize: 1, ReadTimeout: time.Minute})
+// connectRedislock creates the same clients for Redis and for DoubleDutch.
+func connectRedislock(s *service, node int) dialFunc {
+	return func(context.Context, int) (client, error) {
+		r := redis.NewClient(&redis.Options{Addr: s.redis[node], PoolSize: 1, ReadTimeout: time.Minute})
 		return &redisClient{r, redislock.New(r)}, nil
 	}
 }

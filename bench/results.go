@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,17 +12,17 @@ import (
 
 // results holds all figures of a run.
 type results struct {
-	Date    string          `json:"date"`
-	Machine machine         `json:"machine"`
-	Rounds  int             `json:"rounds"`
-	Seconds float64         `json:"seconds"` // of each measurement
-	Handoff int             `json:"handoff_clients"`
-	Waiters int             `json:"waiters"`
+	Date    string  `json:"date"`
+	Machine machine `json:"machine"`
+	Seconds float64 `json:"seconds"` // of each measurement
+	// Ratios holds the runs with minimal clients, one per round, by server and workload.
+	Ratios map[string][]cycleRun `json:"ratios,omitempty"`
+	Rounds int                   `json:"rounds"`
+	// Systems holds the runs with the usual client libraries.
 	Systems []*systemResult `json:"systems"`
-	// The servers that plain clients compare (plain.go), when that was, and how long the disk took before each turn, in microseconds.
-	Plain      []*systemResult `json:"plain,omitempty"`
-	PlainDate  string          `json:"plain_date,omitempty"`
-	PlainSyncs []float64       `json:"plain_syncs_us,omitempty"`
+	// PeerRounds is less than Rounds if the time limit was reached.
+	PeerRounds int      `json:"peer_rounds"`
+	Failures   []string `json:"failures,omitempty"`
 }
 
 // machine describes the machine that ran the benchmark.
@@ -38,17 +39,15 @@ type machine struct {
 type systemResult struct {
 	*System
 	Version  string       `json:"version"`
-	Cycles   []cycleRun   `json:"pairs"`
+	Cycles   []cycleRun   `json:"cycles"`
 	Handoffs []handoffRun `json:"handoffs"`
 	Hold     *holdRun     `json:"hold,omitempty"`
 	Wait     *waitRun     `json:"wait,omitempty"`
-	Failures []string     `json:"failures,omitempty"`
 }
 
 func newResults(o *options, chosen []*System, dir string) *results {
 	r := &results{
 		Date: time.Now().UTC().Format(time.DateOnly), Machine: thisMachine(dir), Rounds: o.rounds, Seconds: o.time.Seconds(),
-		Handoff: o.handoff, Waiters: o.waiters,
 	}
 	for _, s := range chosen {
 		r.Systems = append(r.Systems, &systemResult{System: s})
@@ -97,17 +96,22 @@ func syncTime(dir string) float64 {
 
 // cycles returns the medians for this number of clients, or nil if there are no measurements.
 func (s *systemResult) cycles(clients int) *cycleRun {
-	var rate, server, own, p50, p99 []float64
-	for _, p := range s.Cycles {
-		if p.Clients == clients {
-			rate, server, own = append(rate, p.PerSecond), append(server, p.ServerCPU), append(own, p.ClientCPU)
-			p50, p99 = append(p50, p.P50), append(p99, p.P99)
-		}
-	}
-	if len(rate) == 0 {
+	runs := slices.DeleteFunc(slices.Clone(s.Cycles), func(r cycleRun) bool { return r.Clients != clients })
+	if len(runs) == 0 {
 		return nil
 	}
-	return &cycleRun{Clients: clients, PerSecond: median(rate), ServerCPU: median(server), ClientCPU: median(own), P50: median(p50), P99: median(p99)}
+	m := medianRun(runs)
+	return &m
+}
+
+// medianRun returns the median of each figure.
+func medianRun(runs []cycleRun) cycleRun {
+	var rate, server, own, p50, p99 []float64
+	for _, r := range runs {
+		rate, server, own = append(rate, r.PerSecond), append(server, r.ServerCPU), append(own, r.ClientCPU)
+		p50, p99 = append(p50, r.P50), append(p99, r.P99)
+	}
+	return cycleRun{PerSecond: median(rate), ServerCPU: median(server), ClientCPU: median(own), P50: median(p50), P99: median(p99)}
 }
 
 // handoff returns the medians, with the grants per client summed over all rounds, or nil if there

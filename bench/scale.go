@@ -2,10 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 )
 
@@ -13,101 +10,90 @@ import (
 type scaleResults struct {
 	Date    string       `json:"date"`
 	Machine machine      `json:"machine"`
-	Version string       `json:"version"`
 	Table   []tablePoint `json:"table"` // the lock table alone
 	Held    []heldPoint  `json:"held"`  // a durable server with many held locks
 	Waiting []waitRun    `json:"waiting"`
 	// Shared sessions, and lock names that were used once.
 	Sessions []sessionPoint `json:"sessions"`
 	Names    []namesPoint   `json:"names"`
+	Failures []string       `json:"failures,omitempty"`
 }
 
 // The sizes at which each load is measured.
 var (
 	heldSizes    = []int{1_000, 10_000, 100_000, 1_000_000}
-	waitSizes    = []int{10, 100, 1_000, 10_000}
+	waitSizes    = []int{100, 1_000, 10_000}
 	sessionSizes = []int{1_000, 10_000, 100_000}
-	nameSizes    = []int{200_000, 600_000, 1_000_000} // cumulative, on one server
+	nameSizes    = []int{1_000, 100_000, 300_000} // cumulative, on one server
 )
 
 // scale runs the scale benchmark and updates the performance page.
 func scale(ctx context.Context, o *options) error {
-	figures := filepath.Join(o.out, "docs", "plots", "scale.json")
-	var r scaleResults
+	r := &scaleResults{}
 	if o.render {
-		text, err := os.ReadFile(figures)
-		if err != nil {
+		if err := readResults(o, "scale.json", r); err != nil {
 			return err
 		}
-		if err := json.Unmarshal(text, &r); err != nil {
-			return err
-		}
-		return r.publish(o.out)
+		return publish(o, scaleMarks, r.text(), r.plots())
 	}
-	shared, err := os.MkdirTemp("", "bench-scale")
+	err := withBinary(ctx, o, func(shared string) error {
+		r.Date, r.Machine = time.Now().UTC().Format(time.DateOnly), thisMachine(shared)
+		r.measure(ctx, o, shared)
+		return ctx.Err()
+	})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(shared) }()
-	if err := buildOne(ctx, shared, ours(ctx, o.root)); err != nil {
+	if err := saveResults(o, "scale.json", r); err != nil {
 		return err
 	}
-	r.Date, r.Machine = time.Now().UTC().Format(time.DateOnly), thisMachine(shared)
-	if err := r.measure(ctx, o, shared); err != nil {
-		return err
-	}
-	if err := writeFigures(figures, &r); err != nil {
-		return err
-	}
-	return r.publish(o.out)
+	progress("done, with %d failures", len(r.Failures))
+	return publish(o, scaleMarks, r.text(), r.plots())
 }
 
-func (r *scaleResults) measure(ctx context.Context, o *options, shared string) (err error) {
-	begun := time.Now()
-	say := func(format string, args ...any) {
-		fmt.Fprintf(os.Stderr, "%5s  %s\n", time.Since(begun).Round(time.Second), fmt.Sprintf(format, args...))
-	}
-	say("the table alone")
-	if r.Table, err = measureTable(ctx, o.root); err != nil {
-		return err
-	}
-	for _, n := range upTo(heldSizes, o.most) {
-		say("%d held locks", n)
-		err := onServer(ctx, o, shared, func(s *scaleServer) error {
-			p, err := s.held(ctx, n)
-			r.Held, r.Version = append(r.Held, p), s.service.version
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("%d held locks: %w", n, err)
+// measure runs each load on a new server. A failure is recorded and does not affect the other
+// loads.
+func (r *scaleResults) measure(ctx context.Context, o *options, shared string) {
+	step := func(what string, work func(*scaleServer) error) {
+		progress("%s", what)
+		if err := onServer(ctx, o, shared, work); err != nil {
+			r.Failures = append(r.Failures, logFailure(fmt.Errorf("%s: %w", what, err)))
 		}
 	}
+	progress("the lock table alone")
+	var err error
+	if r.Table, err = measureTable(ctx, o); err != nil {
+		r.Failures = append(r.Failures, logFailure(err))
+	}
+	sizes := upTo(heldSizes, o.most)
+	for _, n := range sizes {
+		step(fmt.Sprint(n, " held locks"), func(s *scaleServer) error {
+			p, err := s.held(ctx, n, n == sizes[len(sizes)-1])
+			if err == nil {
+				r.Held = append(r.Held, p)
+			}
+			return err
+		})
+	}
 	for _, n := range upTo(waitSizes, o.most) {
-		say("%d waiters", n)
-		err := onServer(ctx, o, shared, func(s *scaleServer) error {
+		step(fmt.Sprint(n, " waiters"), func(s *scaleServer) error {
 			w, err := s.wait(ctx, n)
 			if err == nil {
 				r.Waiting = append(r.Waiting, *w)
 			}
 			return err
 		})
-		if err != nil {
-			return fmt.Errorf("%d waiters: %w", n, err)
-		}
 	}
 	for _, n := range upTo(sessionSizes, o.most) {
-		say("%d sessions", n)
-		err := onServer(ctx, o, shared, func(s *scaleServer) error {
+		step(fmt.Sprint(n, " sessions"), func(s *scaleServer) error {
 			p, err := s.sessions(n)
-			r.Sessions = append(r.Sessions, p)
+			if err == nil {
+				r.Sessions = append(r.Sessions, p)
+			}
 			return err
 		})
-		if err != nil {
-			return fmt.Errorf("%d sessions: %w", n, err)
-		}
 	}
-	say("names that come and go")
-	return onServer(ctx, o, shared, func(s *scaleServer) error {
+	step("lock names that are used once", func(s *scaleServer) (err error) {
 		r.Names, err = s.names(upTo(nameSizes, o.most))
 		return err
 	})

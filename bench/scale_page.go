@@ -2,8 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -13,29 +11,39 @@ var scaleMarks = marks{
 	end:   "<!-- bench-scale: end -->",
 }
 
-// publish writes the page's part and the plots.
-func (r *scaleResults) publish(root string) error {
-	if err := rewritePage(root, scaleMarks, r.text()); err != nil {
-		return err
-	}
-	for name, svg := range r.plots() {
-		if err := os.WriteFile(filepath.Join(root, "docs", "plots", name), []byte(svg), 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
+// text returns the generated section of the page.
 func (r *scaleResults) text() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
-	p("Measured on %s with version %s: %d cores (%s), Linux %s, %s; load before the run %.1f. 4 KiB appended and synced took %.0f µs. One run, one", r.Date,
-		orDash(r.Version), r.Machine.Cores, r.Machine.CPU, r.Machine.Kernel, r.Machine.Go, r.Machine.Load, r.Machine.SyncUS)
-	p("durable node, %d connections, the clients on the same cores. All figures, also of waiting clients, sessions and names that come and go: [scale.json](../plots/scale.json).\n", scaleConns)
+	r.Machine.describe(p, r.Date)
+	p("Each figure is a single measurement of one durable node with %d connections. The raw results are in [scale.json](../plots/scale.json).\n", scaleConns)
 	r.lockTableTable(p)
 	r.heldTable(p)
 	r.snapshotTable(p)
+	r.footprintTables(p)
+	listFailures(p, r.Failures)
 	return b.String()
+}
+
+func (r *scaleResults) footprintTables(p printer) {
+	p("### Waiters\n")
+	p("Clients that wait for one lock, each on its own connection.\n")
+	p("| Waiters | KiB of memory per waiter | Server CPU while all wait, %% of a core | Time to serve all, s |\n|---|---|---|---|")
+	for _, w := range r.Waiting {
+		p("| %s | %s | %s | %s |", thousands(float64(w.Waiters)), positive(w.Bytes/1024), digits(w.CPU*100), digits(w.DrainSec))
+	}
+	p("\n### Sessions\n")
+	p("| Sessions | Opened/s (server CPU, µs) | Renewals/s (µs) | Bytes of memory per session |\n|---|---|---|---|")
+	for _, s := range r.Sessions {
+		p("| %s | %s | %s | %s |", thousands(float64(s.Sessions)), s.Open, s.Renew, positive(s.Bytes))
+	}
+	p("\n### Short-lived lock names\n")
+	p("The size of one server after each of this many lock names has been acquired and released once.\n")
+	p("| Lock names | Cycles/s (server CPU, µs) | Memory, MiB | Data directory, MiB |\n|---|---|---|---|")
+	for _, n := range r.Names {
+		p("| %s | %s | %d | %d |", thousands(float64(n.Names)), n.Cycle, n.Memory>>20, n.Disk>>20)
+	}
+	p("")
 }
 
 // ops returns the lock table operations in the order in which they were measured.
@@ -51,8 +59,9 @@ func (r *scaleResults) ops() (ops []string) {
 }
 
 func (r *scaleResults) lockTableTable(p printer) {
-	p("**The lock table alone**: ns for one operation, by the number of locks that are held:\n")
-	header, rule := "| operation |", "|---|"
+	p("### The lock table alone\n")
+	p("Nanoseconds per operation, without network or disk, by the number of held locks.\n")
+	header, rule := "| Operation |", "|---|"
 	for _, n := range heldSizes {
 		header, rule = header+" "+thousands(float64(n))+" |", rule+"---|"
 	}
@@ -70,27 +79,29 @@ func (r *scaleResults) lockTableTable(p printer) {
 		}
 		p("%s", row)
 	}
-	p("\n![cost of an operation of the lock table by the number of locks held](../plots/scale-table.svg)\n")
+	p("\n![Time per lock table operation by number of held locks](../plots/scale-table.svg)\n")
 }
 
 func (r *scaleResults) heldTable(p printer) {
-	p("**Held locks**: a server takes them, renews them for a while, and does pairs of other names. A restart is after SIGTERM, a recovery after")
-	p("kill -9, each until the first lock is granted.\n")
-	p("| locks | taken/s (server CPU, µs) | renewals/s (µs) | pairs/s (µs) | bytes of memory for each | restart / recovery, s | newest snapshot |")
+	p("### Held locks\n")
+	p("The server grants the locks, renews them for a while, and then runs cycles on other locks. The last columns are the time from a start")
+	p("until the first grant, after SIGTERM and after SIGKILL, and the size of the newest snapshot.\n")
+	p("| Locks | Acquires/s (server CPU, µs) | Renewals/s (µs) | Cycles/s (µs) | Bytes of memory per lock | Restart / crash recovery, s | Snapshot |")
 	p("|---|---|---|---|---|---|---|")
 	for _, h := range r.Held {
-		snapshot := "none was due"
+		snapshot := "none written"
 		if h.SnapshotBytes > 0 {
 			snapshot = thousands(float64(h.SnapshotBytes)) + " bytes"
 		}
 		p("| %s | %s | %s | %s | %s | %.2f / %.2f | %s |", thousands(float64(h.Locks)), h.Take, h.Renew, h.Cycle, digits(h.Bytes), h.Restart, h.Recover, snapshot)
 	}
-	p("\n![server CPU of a request by the number of locks held](../plots/scale-held.svg)\n")
+	p("\n![Server CPU per operation by number of held locks](../plots/scale-held.svg)\n")
 }
 
 func (r *scaleResults) snapshotTable(p printer) {
-	p("**Snapshots**: the longest pair of one client while the server writes a snapshot, and in the same time without one. %d others renew locks meanwhile.\n", scaleConns)
-	p("| locks | snapshots | one takes, s | longest pair: median (most), ms | without a snapshot |")
+	p("### Snapshots\n")
+	p("The longest cycle of one client during each snapshot, and during equally long periods without one, while %d connections renew locks.\n", scaleConns)
+	p("| Locks | Snapshots | Duration of one, s | Longest cycle during a snapshot: median (max), ms | Without a snapshot |")
 	p("|---|---|---|---|---|")
 	for _, h := range r.Held {
 		if x := h.Snapshotting; x != nil {
@@ -123,7 +134,7 @@ func (r *scaleResults) plots() map[string]string {
 		}
 		table = append(table, c)
 	}
-	take, renew, cycle := curve{name: "acquire"}, curve{name: "renewal"}, curve{name: "pair of other names"}
+	take, renew, cycle := curve{name: "acquire"}, curve{name: "renewal"}, curve{name: "cycle on another lock"}
 	for _, h := range r.Held {
 		for _, c := range []struct {
 			*curve
@@ -133,7 +144,7 @@ func (r *scaleResults) plots() map[string]string {
 		}
 	}
 	return map[string]string{
-		"scale-table.svg": lines("The lock table alone: ns for an operation", "locks held", table),
-		"scale-held.svg":  lines("Server CPU for a request, µs", "locks held", []curve{take, renew, cycle}),
+		"scale-table.svg": lines("The lock table alone: ns per operation", "held locks", table),
+		"scale-held.svg":  lines("Server CPU per operation, µs", "held locks", []curve{take, renew, cycle}),
 	}
 }

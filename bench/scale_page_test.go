@@ -14,7 +14,7 @@ import (
 
 func scaleSample() *scaleResults {
 	c := cost{PerSecond: 12345.6, ServerCPU: 34.5}
-	r := &scaleResults{Date: "2026-01-02", Version: "v1", Waiting: []waitRun{{Waiters: 10_000, Bytes: 26_000, CPU: .04, DrainSec: 4.5}}}
+	r := &scaleResults{Date: "2026-01-02", Waiting: []waitRun{{Waiters: 10_000, Bytes: 26_000, CPU: .04, DrainSec: 4.5}}}
 	for i, n := range heldSizes {
 		r.Table = append(r.Table, tablePoint{"renew", n, 1000}, tablePoint{"hand-off", n, 2000 + float64(i)})
 		r.Held = append(r.Held, heldPoint{Locks: n, Take: c, Renew: c, Cycle: c, Bytes: 900, Restart: 1.5, Recover: 2.5, Snapshots: i, SnapshotBytes: int64(i) * 77_000_000})
@@ -30,7 +30,9 @@ func TestScalePageAndPlots(t *testing.T) {
 	text := r.text()
 	for _, want := range []string{
 		"| renew | 1,000 | 1,000 | 1,000 | 1,000 |", "| hand-off | 2,000 | 2,001 | 2,002 | 2,003 |", "| 1,000,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | 231,000,000 bytes |",
-		"| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | none was due |", "| 1,000,000 | 3 | 2.00 | 20.0 (30.0) | 16.0 (16.0) |",
+		"| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | none written |",
+		"| 10,000 | 25.4 | 4.00 | 4.50 |", "| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 400 |", "| 1,000 | 12,346 (34.5) | 50 | 100 |",
+		"| 1,000,000 | 3 | 2.00 | 20.0 (30.0) | 16.0 (16.0) |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)

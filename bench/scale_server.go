@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -36,16 +35,12 @@ func (s *scaleServer) start(ctx context.Context) error {
 			return err
 		}
 		s.address = a
-		version, err := s.host.prepare(ctx, "", program, "version")
-		if err != nil {
-			return err
-		}
 		e, err := loadgen.NewEndpoint("http://"+a, nil)
 		if err != nil {
 			return err
 		}
 		s.endpoint = e
-		s.service = &service{version: strings.TrimPrefix(version, "doubledutch "), at: e.URL, dial: func(ctx context.Context, _ int) (client, error) { return s.dialOne(ctx) }}
+		s.service = &service{dial: func(ctx context.Context, _ int) (client, error) { return s.dialOne(ctx) }}
 	}
 	args := append([]string{program, "serve", "--listen", s.address, "--data-dir", s.data(), "--log-level", "error", "--quiet"}, s.flags...)
 	err := s.host.start("", args...)

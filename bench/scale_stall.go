@@ -63,12 +63,12 @@ func (s *scaleServer) probeCycles(ctx context.Context, work func() error) (cycle
 
 func ms(d time.Duration) float64 { return float64(d) / 1e6 }
 
-// The effect of snapshots is measured from stallsFrom locks upwards, for stallsTime. stallsLog is
-// the log size that triggers a snapshot, chosen so that one occurs every few seconds.
+// The effect of snapshots is observed for stallsPeriods times the duration of a measurement.
+// stallsLog is the amount of Raft log that triggers a snapshot, chosen so that one is written every
+// few seconds.
 const (
-	stallsFrom = 100_000
-	stallsLog  = "12MiB"
-	stallsTime = 45 * time.Second
+	stallsPeriods = 24
+	stallsLog     = "6MiB"
 )
 
 // snapshotStalls holds the probe's longest cycle during each snapshot, and during each equally long
@@ -84,7 +84,7 @@ func (s *scaleServer) probeSnapshots(ctx context.Context, n int) (*snapshotStall
 	seen := s.snapshotTimes()
 	begun := time.Now()
 	cycles, err := s.probeCycles(ctx, func() error {
-		_, err := s.during(stallsTime, n, renewOne)
+		_, err := s.during(stallsPeriods*s.time, n, renewOne)
 		return err
 	})
 	snapshots := seen()

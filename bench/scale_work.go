@@ -19,7 +19,7 @@ type heldPoint struct {
 	Locks int  `json:"locks"`
 	Take  cost `json:"take"`
 	Renew cost `json:"renew"`
-	Cycle cost `json:"pair"` // on other locks
+	Cycle cost `json:"cycle"` // on other locks
 	// process memory per lock, including the garbage collector's headroom
 	Bytes float64 `json:"bytes"`
 	// The time from a start until the first grant, after SIGTERM and after SIGKILL.
@@ -35,7 +35,8 @@ type heldPoint struct {
 	Snapshotting *snapshotStalls `json:"beside_snapshots,omitempty"`
 }
 
-func (s *scaleServer) held(ctx context.Context, n int) (p heldPoint, err error) {
+// held measures a server with n held locks, and optionally the effect of snapshots on latency.
+func (s *scaleServer) held(ctx context.Context, n int, withSnapshots bool) (p heldPoint, err error) {
 	p.Locks = n
 	before := s.host.memory()
 	seen := s.watchSnapshots()
@@ -63,10 +64,10 @@ func (s *scaleServer) held(ctx context.Context, n int) (p heldPoint, err error) 
 	if p.Restart, err = s.restart(ctx, syscall.SIGTERM); err != nil {
 		return p, err
 	}
-	if n >= stallsFrom {
+	if withSnapshots {
 		s.flags = []string{"--snapshot-size", stallsLog}
 	}
-	if p.Recover, err = s.restart(ctx, syscall.SIGKILL); err != nil || n < stallsFrom {
+	if p.Recover, err = s.restart(ctx, syscall.SIGKILL); err != nil || !withSnapshots {
 		return p, err
 	}
 	p.Snapshotting, err = s.probeSnapshots(ctx, n)
@@ -164,7 +165,7 @@ func (s *scaleServer) sessions(n int) (p sessionPoint, err error) {
 // namesPoint is the server's footprint after this many lock names have been used once each.
 type namesPoint struct {
 	Names  int   `json:"names"`
-	Cycle  cost  `json:"pair"`
+	Cycle  cost  `json:"cycle"`
 	Memory int64 `json:"memory"` // of the whole process, in bytes
 	Disk   int64 `json:"disk"`
 }
@@ -194,9 +195,15 @@ type tablePoint struct {
 var tableLine = regexp.MustCompile(`(?m)^BenchmarkScale/([^/]+)/held=(\d+)(?:-\d+)?\s+\d+\s+([\d.]+) ns/op`)
 
 // measureTable runs the lock table's Go benchmarks.
-func measureTable(ctx context.Context, root string) (points []tablePoint, err error) {
-	cmd := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "^BenchmarkScale$", "-benchtime", "0.5s", "./internal/locktable")
-	cmd.Dir, cmd.Stderr = root, os.Stderr
+func measureTable(ctx context.Context, o *options) (points []tablePoint, err error) {
+	var sizes []string
+	for _, n := range upTo(heldSizes, o.most) {
+		sizes = append(sizes, strconv.Itoa(n))
+	}
+	pattern := "^BenchmarkScale$/./^held=(" + strings.Join(sizes, "|") + ")$"
+	cmd := exec.CommandContext(ctx, "go", "test", "-trimpath", "-vet=off", "-run", "^$", "-bench", pattern, "-benchtime", (o.time / 3).String(), "./internal/locktable")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Dir, cmd.Stderr = o.root, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go test -bench: %w: %s", err, out)

@@ -9,21 +9,27 @@ import (
 type System struct {
 	Name     string `json:"name"`
 	Ours     bool   `json:"ours"`
-	Durable  string `json:"kept"` // whether a granted lock is on disk
+	Durable  string `json:"durable"` // whether a granted lock is on disk
 	Settings string `json:"settings"`
 
 	programs []string // required to start it
 	packages []string // the Debian packages that provide the programs
-	start    func(ctx context.Context, h *host) (*service, error)
+	start    startFunc
+	jit      bool // its runtime needs a long warm-up
 }
+
+// startFunc starts a system on h, and returns once it grants locks.
+type startFunc func(ctx context.Context, h *host) (*service, error)
+
+// dialFunc creates client number id.
+type dialFunc func(ctx context.Context, id int) (client, error)
 
 // service is a running system.
 type service struct {
 	version string
-	at      string   // the base URL of the first node, for systems that serve HTTP
+	urls    []string // the nodes' base URLs, for systems that serve HTTP
 	redis   []string // the nodes' Redis protocol addresses
-	// dial creates client number id.
-	dial func(ctx context.Context, id int) (client, error)
+	dial    dialFunc
 }
 
 // client is one user of a system. It is not safe for concurrent use.
@@ -45,10 +51,17 @@ type renewable interface {
 
 // systems returns the systems to compare, in the order of the tables.
 func systems() []*System {
+	inMemory, oneNode, threeNodes := doubledutch{nodes: 1, volatile: true}, doubledutch{nodes: 1}, doubledutch{nodes: 3}
+	const minimal, asRedis = "minimal clients of the HTTP API", "the same clients as for Redis"
 	return []*System{
-		doubledutchVolatile(), doubledutchDurable(), doubledutchGoClient(), doubledutchThree(),
-		doubledutchRedis("volatile", "no", 1, "--volatile"), doubledutchRedis("one node", "yes", 1), doubledutchRedis("three nodes", "yes, on two of three", 3),
-		redisVolatile(), redisDurable(), etcdOne(), etcdThree(), postgres(), mariadb(), zookeeper(), yardstick(), yardstickRedis(),
+		inMemory.system("DoubleDutch, in memory", minimal, connectHTTP),
+		oneNode.system("DoubleDutch, one node", minimal, connectHTTP),
+		oneNode.system("DoubleDutch, Go client", "the Go client", connectGoClient),
+		threeNodes.system("DoubleDutch, three nodes", minimal, connectHTTP),
+		inMemory.system("DoubleDutch as Redis, in memory", asRedis, connectRedislock),
+		oneNode.system("DoubleDutch as Redis, one node", asRedis, connectRedislock),
+		threeNodes.system("DoubleDutch as Redis, three nodes", asRedis, connectRedislock),
+		redisVolatile(), redisDurable(), etcdOne(), etcdThree(), postgres(), mariadb(), zookeeper(),
 	}
 }
 

@@ -16,8 +16,8 @@ const zookeeperJar = "/usr/share/java/zookeeper.jar"
 
 func zookeeper() *System {
 	return &System{
-		Name: "ZooKeeper, one node", Durable: "yes", Settings: "defaults, `-Xmx1g`; go-zookeeper/zk with zk.Lock, a session for each client",
-		programs: []string{"java", "/usr/share/zookeeper/bin/zkServer.sh"}, packages: []string{"zookeeper"}, start: startZookeeper,
+		Name: "ZooKeeper, one node", Durable: "yes", Settings: "defaults, `-Xmx1g`; go-zookeeper/zk with zk.Lock, one session per client; an additional warm-up for the JIT compiler",
+		programs: []string{"java", "/usr/share/zookeeper/bin/zkServer.sh"}, packages: []string{"zookeeper"}, start: startZookeeper, jit: true,
 	}
 }
 
