@@ -31,7 +31,7 @@ func everyCommand() []*Command {
 	}
 }
 
-// everyKind has those commands, too, that need a later version.
+// everyKind is everyCommand plus the commands of later versions.
 func everyKind() []*Command {
 	key := strings.Repeat("k", 32)
 	return append(everyCommand(),
@@ -84,11 +84,11 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// An entry asks for no newer server than its commands need.
-func TestNeedsOfEveryKind(t *testing.T) {
+// An entry requires the lowest version that supports its commands.
+func TestRequiredVersionOfEveryCommand(t *testing.T) {
 	for _, c := range everyCommand() {
 		if got := Current.Of(c); got != 1 {
-			t.Errorf("%T needs version %d, expected 1", c.GetOp(), got)
+			t.Errorf("%T: got version %d, want 1", c.GetOp(), got)
 		}
 	}
 	kinds := slices.DeleteFunc(everyKind(), func(c *Command) bool { return Current.Of(c) > 4 })
@@ -100,7 +100,7 @@ func TestNeedsOfEveryKind(t *testing.T) {
 	}
 	for _, c := range newer {
 		if got := Current.Of(c); got != 2 {
-			t.Errorf("%v needs version %d, expected 2", c, got)
+			t.Errorf("%v: got version %d, want 2", c, got)
 		}
 		if e := NewEntry(1, 2, append(everyCommand(), c)); e.GetVersion() != 2 {
 			t.Errorf("an entry with %v has version %d", c, e.GetVersion())
@@ -108,12 +108,12 @@ func TestNeedsOfEveryKind(t *testing.T) {
 	}
 	for _, c := range append(kinds[len(kinds)-4:len(kinds)-2:len(kinds)-2], FromRenew(&Renew{RequestId: 1})) {
 		if got := Current.Of(c); got != 3 {
-			t.Errorf("%v needs version %d, expected 3", c, got)
+			t.Errorf("%v: got version %d, want 3", c, got)
 		}
 	}
 	for _, c := range append(kinds[len(kinds)-2:], FromAcquire(&Acquire{Take: 2}), FromAcquire(&Acquire{Set: []*SetMember{{Name: "a", Take: 2}}})) {
 		if got := Current.Of(c); got != 4 {
-			t.Errorf("%v needs version %d, expected 4", c, got)
+			t.Errorf("%v: got version %d, want 4", c, got)
 		}
 	}
 	if e := NewEntry(1, 2, nil); e.GetVersion() != 1 {
@@ -136,8 +136,8 @@ func TestEveryKindOfCommandIsCovered(t *testing.T) {
 	}
 }
 
-// T24: whatever a newer server may have written is refused, never skipped, at every level of the entry.
-func TestNewerEntriesAreNotUnderstood(t *testing.T) {
+// Unknown data from a newer node is rejected, never skipped, at every depth of an entry.
+func TestNewerEntriesAreRejected(t *testing.T) {
 	unknown := protowire.AppendVarint(protowire.AppendTag(nil, 999, protowire.VarintType), 1)
 	withUnknown := func(m proto.Message) { m.ProtoReflect().SetUnknown(unknown) }
 	for name, change := range map[string]func(*Entry){
@@ -174,7 +174,7 @@ func TestNewerEntriesAreNotUnderstood(t *testing.T) {
 	}
 }
 
-func TestOversizedAndBrokenEntriesAreNotUnderstood(t *testing.T) {
+func TestOversizedAndCorruptEntriesAreRejected(t *testing.T) {
 	for name, data := range map[string][]byte{
 		"oversized": make([]byte, MaxEntryBytes+1),
 		"broken":    {0x0a},
@@ -186,7 +186,7 @@ func TestOversizedAndBrokenEntriesAreNotUnderstood(t *testing.T) {
 	}
 }
 
-func TestCheckFindsWhatCannotBeWritten(t *testing.T) {
+func TestCheckRejectsUnencodableCommands(t *testing.T) {
 	bad := []*Command{
 		{},
 		FromAcquire(&Acquire{Name: "\xff"}),
@@ -211,12 +211,12 @@ func TestCheckFindsWhatCannotBeWritten(t *testing.T) {
 	}
 	for _, c := range bad {
 		if Check(c) == nil {
-			t.Errorf("%v passes", c)
+			t.Errorf("%v was accepted, want an error", c)
 		}
 	}
 }
 
-// FuzzDecode: whatever the bytes, Decode does not panic, and what it accepts means the same after another round.
+// FuzzDecode checks that Decode never panics, and that accepted input survives a round trip.
 func FuzzDecode(f *testing.F) {
 	f.Add(mustEncode(f, everyCommand()...))
 	f.Add(mustEncode(f))

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// record is p in protobuf.
+// record returns p as a protobuf message.
 func (p *PlainLock) record() *Record {
 	return &Record{Kind: &Record_Lock{Lock: &LockRecord{
 		Name: p.Name, Slots: p.Slots, Holders: []*Claim{{
@@ -35,7 +35,7 @@ var (
 	canonical = proto.MarshalOptions{Deterministic: true}
 )
 
-// What is written by hand is what protobuf writes, to the byte, and is read back.
+// The hand-written encoding matches protobuf byte for byte, and decodes to the same value.
 func TestPlainLockIsProtobuf(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := plainLocks.Draw(t, "lock")
@@ -56,7 +56,7 @@ func TestPlainLockIsProtobuf(t *testing.T) {
 	})
 }
 
-// A lock with anything else is not plain.
+// A lock record with any other field is not parsed as a PlainLock.
 func TestOtherRecordsAreNotPlain(t *testing.T) {
 	plain := PlainLock{Name: "a", Key: [plainKeyLen]byte([]byte("0123456789abcdefghijABCDEFGHIJxy")), Seq: 3, Token: 7, TTL: 5, Deadline: 9}
 	for what, change := range map[string]func(*LockRecord){
@@ -82,15 +82,15 @@ func TestOtherRecordsAreNotPlain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p, ok := ParsePlainLock(raw); ok {
-			t.Errorf("a lock with %s passes for plain: %+v", what, p)
+			t.Errorf("a lock with %s parsed as a PlainLock: %+v", what, p)
 		}
 	}
 	if _, ok := ParsePlainLock(nil); ok {
-		t.Error("nothing passes for a plain lock")
+		t.Error("empty input parsed as a PlainLock")
 	}
 }
 
-// Whatever is taken for plain is what protobuf reads there, and how it writes it.
+// Any input that parses as a PlainLock has the same meaning and encoding in protobuf.
 func FuzzParsePlainLock(f *testing.F) {
 	plain := PlainLock{Name: "a", Slots: 2, Key: [plainKeyLen]byte([]byte("0123456789abcdefghijABCDEFGHIJxy")), Seq: 300, Token: 7, TTL: 5, RequestId: 1}
 	raw, err := canonical.Marshal(plain.record())
@@ -106,13 +106,13 @@ func FuzzParsePlainLock(f *testing.F) {
 		}
 		var r Record
 		if err := proto.Unmarshal(raw, &r); err != nil {
-			return // not UTF-8: who calls looks at texts
+			return // invalid UTF-8, which the caller checks
 		}
 		if !proto.Equal(&r, p.record()) {
 			t.Fatalf("%x is read as %+v, protobuf reads %v", raw, p, &r)
 		}
 		if again, err := canonical.Marshal(&r); err != nil || !bytes.Equal(again, raw) {
-			t.Fatalf("%x is taken for plain, protobuf writes %x (%v)", raw, again, err)
+			t.Fatalf("%x parsed as a PlainLock, but protobuf encodes it as %x (%v)", raw, again, err)
 		}
 	})
 }

@@ -22,7 +22,7 @@ import (
 // To extend the format:
 //
 //  1. Increment Version, unless the current version is unreleased, and mark each new field with
-//     the option [(added_in) = N]. TestSchemaKeepsWhatWasReleased fails until you do.
+//     the option [(added_in) = N]. TestReleasedSchemaIsUnchanged fails until you do.
 //  2. Make every new effect, default and snapshot record depend on Table.Level. New limits in
 //     Settings are 0 below their version, and CheckSettings must allow that.
 //  3. Run "make golden" when the version is complete. Keep the older golden files: every later

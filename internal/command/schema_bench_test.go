@@ -2,7 +2,8 @@ package command
 
 import "testing"
 
-// What every proposal pays for the version gate, twice: when it is taken on and when its entry is made.
+// BenchmarkOf measures the version check, which runs twice per proposal: on admission and when its
+// entry is built.
 func BenchmarkOf(b *testing.B) {
 	c := FromAcquire(&Acquire{Name: "a", Key: "01234567890123456789012345678901", Ttl: 1})
 	r := FromRelease(&Release{Name: "a"})

@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/golden"
 )
 
-// schemaLines describes everything that came with a version up to the given one and that a log or snapshot may hold.
+// schemaLines describes everything that a log or snapshot of the given version can contain.
 func schemaLines(version uint32) []string {
 	d := describer{version: version, seen: map[protoreflect.FullName]bool{}}
 	d.message((&Entry{}).ProtoReflect().Descriptor())
@@ -69,7 +69,8 @@ func (d *describer) enum(e protoreflect.EnumDescriptor) {
 	}
 }
 
-// renamed maps the names in released schemas to the current ones. Names are not part of the encoding.
+// renamed maps the names in released schemas to the current ones. Names are not part of the
+// encoding.
 var renamed = strings.NewReplacer(
 	".attachment ", ".request_id ",
 	"Access.access ", "AccessToken.access_token ",
@@ -79,9 +80,9 @@ var renamed = strings.NewReplacer(
 	"_access ", "_access_token ",
 )
 
-// Nothing of what was released changes, and whatever is added is listed in since with the version it comes with. Without
-// that, a new field would be written while an older member takes it for damage.
-func TestSchemaKeepsWhatWasReleased(t *testing.T) {
+// Released fields never change, and each new one has an added_in version. Otherwise it could be
+// written while an older node would treat it as corruption.
+func TestReleasedSchemaIsUnchanged(t *testing.T) {
 	if golden.Updating() {
 		golden.Write(t, Version, "schema.txt", []byte(strings.Join(schemaLines(Version), "\n")+"\n"))
 	}
@@ -108,7 +109,8 @@ func TestSchemaKeepsWhatWasReleased(t *testing.T) {
 	}
 }
 
-// A made-up future: version 2 brought metadata, a kind of command, a setting and a mode; version 3 more.
+// future is an invented schema. Its version 2 adds metadata, a command, a setting and a mode, and
+// version 3 adds more.
 var future = NewSchema(3, map[protoreflect.FullName]uint32{
 	"doubledutch.command.Acquire.metadata":         2,
 	"doubledutch.command.Acquire.slots":            3,
@@ -119,7 +121,7 @@ var future = NewSchema(3, map[protoreflect.FullName]uint32{
 	"doubledutch.command.SomethingElse.unheard_of": 9,
 })
 
-func TestVersionThatACommandNeeds(t *testing.T) {
+func TestCommandVersion(t *testing.T) {
 	for _, c := range []struct {
 		cmd  *Command
 		want uint32
@@ -146,7 +148,7 @@ func TestVersionThatACommandNeeds(t *testing.T) {
 	}
 }
 
-func TestEntrySaysWhatItNeeds(t *testing.T) {
+func TestEntryDeclaresItsVersion(t *testing.T) {
 	plain, news := FromRelease(&Release{Name: "db"}), FromEndSession(&EndSession{})
 	if e := future.NewEntry(1, 1, []*Command{plain, plain}); e.GetVersion() != 1 {
 		t.Errorf("version %d", e.GetVersion())
@@ -165,7 +167,7 @@ func TestEntrySaysWhatItNeeds(t *testing.T) {
 	if _, err := NewSchema(1, nil).Decode(data); !errors.Is(err, ErrNotUnderstood) || !strings.Contains(err.Error(), "run a newer server") {
 		t.Errorf("version 1 says %v", err)
 	}
-	// An entry that claims to need less would be skipped over by nobody's check.
+	// An entry that understates its version would bypass the check.
 	e.Version = 1
 	if data, err = Encode(e); err != nil {
 		t.Fatal(err)
@@ -181,7 +183,7 @@ func TestEntrySaysWhatItNeeds(t *testing.T) {
 	}
 }
 
-func TestTrimLeavesWhatTheLevelKnows(t *testing.T) {
+func TestTrimDropsNewerFields(t *testing.T) {
 	for level, want := range map[uint32]*Settings{
 		1: {MaxLocks: 1},
 		2: {MaxLocks: 1, MaxTextBytes: 3},
@@ -195,8 +197,8 @@ func TestTrimLeavesWhatTheLevelKnows(t *testing.T) {
 	}
 }
 
-// Whatever a command gets in later versions, in whatever depth, is looked at by those who check: texts, since a text that is
-// not UTF-8 fails a whole entry, and fields that are not known.
+// Validation must reach every field at every depth, both for invalid UTF-8, which would fail a
+// whole entry, and for unknown fields.
 func TestChecksReachEveryField(t *testing.T) {
 	ops := (&Command{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
 	for i := range ops.Len() {
@@ -218,18 +220,18 @@ func TestChecksReachEveryField(t *testing.T) {
 			default:
 				enter(m, last).SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 999, protowire.VarintType), 1))
 				if checkKnown(c) == nil {
-					t.Errorf("an unknown field in %s is not noticed", last.FullName())
+					t.Errorf("an unknown field in %s was not detected", last.FullName())
 				}
 				return
 			}
 			if Check(c) == nil {
-				t.Errorf("a bad text in %s is not noticed", last.FullName())
+				t.Errorf("invalid UTF-8 in %s was not detected", last.FullName())
 			}
 		})
 	}
 }
 
-// enter returns the message in a field, or a new one at the end of the list in it.
+// enter returns the message in a field, or appends one if the field is a list.
 func enter(m protoreflect.Message, f protoreflect.FieldDescriptor) protoreflect.Message {
 	if f.IsList() {
 		return m.Mutable(f).List().AppendMutable().Message()
@@ -237,7 +239,7 @@ func enter(m protoreflect.Message, f protoreflect.FieldDescriptor) protoreflect.
 	return m.Mutable(f).Message()
 }
 
-func TestRequestsSayTheOldestVersionThatDoes(t *testing.T) {
+func TestRequestsUseLowestVersion(t *testing.T) {
 	r := &PeerRequest{Op: &PeerRequest_Hello{Hello: &Hello{}}}
 	data, err := EncodeRequest(r)
 	if err != nil {
@@ -255,8 +257,9 @@ func TestRequestsSayTheOldestVersionThatDoes(t *testing.T) {
 	}
 }
 
-// Locks that are taken and released in the plainest way need version 1, unless something that they are made of came later.
-func TestOfPlainLocks(t *testing.T) {
+// A plain acquire or release needs version 1, unless the schema assigns one of its fields a later
+// one.
+func TestVersionOfPlainCommands(t *testing.T) {
 	acquire := FromAcquire(&Acquire{Name: "a", Key: "k", Ttl: 1, Mode: Mode_SHARED})
 	release := FromRelease(&Release{Name: "a", Key: "k"})
 	withSet := FromAcquire(&Acquire{Set: []*SetMember{{Name: "a"}}})

@@ -22,7 +22,7 @@ func removeAccess(name string) *command.Command {
 	return command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name})
 }
 
-// accessCommands are for the golden log: chance does not bring them.
+// accessCommands returns access token commands for the golden log, which the generator lacks.
 func accessCommands() []*command.Command {
 	return []*command.Command{
 		putAccess("ci", "lock:web/*"), putAccess("ops", "admin"), putAccess("ci", "look:*"), removeAccess("ops"), removeAccess("ops"), putAccess("", "admin"),
@@ -31,7 +31,7 @@ func accessCommands() []*command.Command {
 	}
 }
 
-// access is what the model says to a command about accesses, or nil.
+// accessCommand returns the model's outcome for an access token command, or nil for other commands.
 func (m *model) accessCommand(c *command.Command) *Outcome {
 	if m.access == nil {
 		m.access = map[string]bool{}
@@ -78,13 +78,13 @@ func TestAccess(t *testing.T) {
 	}
 	table.Apply(2, []*command.Command{removeAccess("ci")})
 	if len(before) != 1 || len(table.AccessToken().All) != 0 {
-		t.Error("a list that was given out has changed, or the access is still there")
+		t.Error("a returned list was modified, or the access token still exists")
 	}
 	for i := range MaxAccessTokens + 1 {
 		out, _ = table.Apply(3, []*command.Command{putAccess(strconv.Itoa(i), "admin")})
 	}
 	if out[0].Code != Invalid || len(table.AccessToken().All) != MaxAccessTokens {
-		t.Errorf("%v with %d accesses", out[0].Code, len(table.AccessToken().All))
+		t.Errorf("got %v with %d access tokens", out[0].Code, len(table.AccessToken().All))
 	}
 }
 
@@ -116,7 +116,7 @@ func TestCheckAccess(t *testing.T) {
 	}
 }
 
-// The identity that the server knows stands beside the owner wherever that is told.
+// The verified identity is reported wherever the owner is.
 func TestIdentity(t *testing.T) {
 	table := New(DefaultSettings())
 	table.Apply(0, []*command.Command{command.FromRaise(&command.Raise{Version: 3})})
@@ -142,6 +142,6 @@ func TestIdentity(t *testing.T) {
 	}
 	out, _ = table.Apply(2, []*command.Command{command.FromHandOver(&command.HandOver{Name: "db", Key: pad("a"), To: "ben"})})
 	if out[0].Code != NoSuccessor {
-		t.Errorf("handed over to somebody else: %v", out[0])
+		t.Errorf("handed over to the wrong owner: %v", out[0])
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// benchSettings let a million locks in.
+// benchSettings allows a million locks.
 func benchSettings() *command.Settings {
 	s := testSettings()
 	s.MaxLocks, s.MaxSpent, s.MaxWaitersPerLock = 1<<21, 1<<16, 1<<16
@@ -48,7 +48,8 @@ func hold(tb testing.TB, n int) *Table {
 	return t
 }
 
-// BenchmarkApply measures one command per operation, or a pair where the name says so. The commands are made beforehand.
+// BenchmarkApply measures one command per operation, or two for the pair benchmarks. The commands
+// are built in advance.
 func BenchmarkApply(b *testing.B) {
 	b.Run("AcquireReleasePair", benchPair)
 	b.Run("AcquireReleasePair/names=250000", func(b *testing.B) { benchNames(b, false) })
@@ -71,7 +72,7 @@ func benchPair(b *testing.B) {
 	now := Time(0)
 	for i := 0; b.Loop(); i++ {
 		if i%n == 0 {
-			now = now.Add(2 * time.Hour) // the spent keys of the last round are forgotten
+			now = now.Add(2 * time.Hour) // expires the previous round's spent keys
 		}
 		t.Apply(now, acquires[i%n])
 		if outs, _ := t.Apply(now, releases[i%n]); outs[0].Code != Released {
@@ -80,8 +81,8 @@ func benchPair(b *testing.B) {
 	}
 }
 
-// benchNames is benchPair with 250,000 names that come one after the other, without past holds, or with as many as can be
-// remembered, so that each that comes drives another one out.
+// benchNames is benchPair cycling through 250,000 names. The history is either disabled or full, so
+// that each new record evicts an old one.
 func benchNames(b *testing.B, remembered bool) {
 	const n = 250_000
 	t := New(benchSettings())
@@ -95,7 +96,7 @@ func benchNames(b *testing.B, remembered bool) {
 		t.Apply(0, []*command.Command{command.FromRaise(&command.Raise{Version: 2})})
 	}
 	pair := func(i int) {
-		// The keys are forgotten before they come again, the past holds are not.
+		// Spent keys expire before they are reused, but history records do not.
 		t.Apply(t.Now()+1, acquires[i%n])
 		if outs, _ := t.Apply(t.Now(), releases[i%n]); outs[0].Code != Released {
 			b.Fatal(showOutcome(outs[0]))
@@ -109,7 +110,7 @@ func benchNames(b *testing.B, remembered bool) {
 		pair(i)
 	}
 	if remembered != (t.Stats().History == defaultMaxHistory) {
-		b.Fatalf("%d past holds", t.Stats().History)
+		b.Fatalf("%d history records", t.Stats().History)
 	}
 }
 
@@ -128,7 +129,8 @@ func benchRenew(b *testing.B) {
 	}
 }
 
-// benchHandOff releases a lock to the first of 100 waiters and queues the old holder again under a new key.
+// benchHandOff releases a lock to the first of 100 waiters and queues the old holder again under a
+// new key.
 func benchHandOff(b *testing.B) {
 	const n = 1 << 17
 	t := newTable(benchSettings())
@@ -143,14 +145,14 @@ func benchHandOff(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		// A key comes round again after more keys than are remembered as spent.
+		// A key is reused only after it has been evicted from the spent keys.
 		if outs, _ := t.Apply(t.Now()+1, entries[i%n]); outs[0].Code != Released || outs[1].Code != Waiting {
 			b.Fatal(showOutcome(outs[0]), showOutcome(outs[1]))
 		}
 	}
 }
 
-// benchExpire lets 10,000 holds expire in one entry; an operation is one expiry.
+// benchExpire expires 10,000 leases in one entry. An operation is one expiry.
 func benchExpire(b *testing.B) {
 	const n = 10_000
 	b.ReportAllocs()
@@ -164,7 +166,7 @@ func benchExpire(b *testing.B) {
 	}
 }
 
-// BenchmarkMemory reports the heap that a held lock takes.
+// BenchmarkMemory reports the heap bytes per held lock.
 func BenchmarkMemory(b *testing.B) {
 	for _, n := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprintf("held=%d", n), func(b *testing.B) {
@@ -186,7 +188,7 @@ func heapBytes() uint64 {
 	return m.HeapAlloc
 }
 
-// BenchmarkSnapshot measures beginning a snapshot (what Apply has to wait for), writing it and reading it back.
+// BenchmarkSnapshot measures starting a snapshot, which blocks Apply, writing it and restoring it.
 func BenchmarkSnapshot(b *testing.B) {
 	t := hold(b, 100_000)
 	b.Run("Begin/held=100000", func(b *testing.B) {
@@ -217,8 +219,8 @@ func BenchmarkSnapshot(b *testing.B) {
 	})
 }
 
-// BenchmarkQueue measures joining a queue behind 10,000 others, and giving the place up: by one who holds nothing, who can close
-// no cycle, and by a session that holds a lock for which somebody waits, so that the question has to be asked.
+// BenchmarkQueue measures joining and leaving a queue of 10,000 waiters, both for a client that
+// holds nothing and for a session that holds a contended lock and so needs deadlock detection.
 func BenchmarkQueue(b *testing.B) {
 	for _, c := range []struct {
 		name                              string
@@ -276,7 +278,7 @@ func benchQueue(b *testing.B, waiters int, inSessions, holding, asks bool) {
 	}
 }
 
-// BenchmarkCycle measures the refusal of one who would close a cycle of a thousand.
+// BenchmarkCycle measures rejecting an acquire that would close a cycle of 1,000 sessions.
 func BenchmarkCycle(b *testing.B) {
 	const n = 1000
 	t := longCycle(b, n)

@@ -12,8 +12,9 @@ func claimCommand(name, key string, wait time.Duration) *command.Command {
 	return command.FromClaimTask(&command.ClaimTask{Name: name, Key: key, Ttl: int64(time.Hour), Wait: int64(wait), MaxAttempts: 1})
 }
 
-// BenchmarkTasks measures a claim and its end, the end of a task for which 10,000 wait, and 10,000 waits that run out while
-// nobody who waits may have the task (which must not look at all of them each time); an operation of the last two is one waiter.
+// BenchmarkTasks measures claiming and finishing a task, finishing a task with 10,000 waiters, and
+// timing out 10,000 ineligible waiters, which must not rescan the queue each time. In the last two,
+// an operation is one waiter.
 func BenchmarkTasks(b *testing.B) {
 	b.Run("ClaimFinishPair", func(b *testing.B) {
 		const n = 4096
@@ -28,7 +29,7 @@ func BenchmarkTasks(b *testing.B) {
 		now := Time(0)
 		for i := 0; b.Loop(); i++ {
 			if i%n == 0 {
-				now = now.Add(2 * time.Hour) // the spent keys of the last round are forgotten
+				now = now.Add(2 * time.Hour) // expires the previous round's spent keys
 			}
 			t.Apply(now, claims[i%n])
 			if outs, _ := t.Apply(now, ends[i%n]); outs[0].Code != Finished {

@@ -7,12 +7,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// TestCalendarPartSaysWhatTheTableSays asks both about every moment from the part's beginning on, and once more after the
-// table has changed.
-func TestCalendarPartSaysWhatTheTableSays(t *testing.T) {
+// A copy from CalendarSince converts times as the table does, from its start time on, and is
+// not affected by later changes to the table.
+func TestCalendarSinceMatchesTable(t *testing.T) {
 	table := New(DefaultSettings())
 	if _, ok := table.CalendarSince(0).At(5); ok {
-		t.Error("a part of nothing knows something")
+		t.Error("an empty copy returned a wall clock time")
 	}
 	read := func(now Time, wall time.Duration, force bool) {
 		c := &command.Calendar{At: int64(wall), Force: force}
@@ -26,7 +26,7 @@ func TestCalendarPartSaysWhatTheTableSays(t *testing.T) {
 		for at := from; at <= 40; at++ {
 			want, known := table.Calendar(at)
 			if got, ok := part.At(at); got != want || ok != known {
-				t.Fatalf("from %d on, the calendar at %d is %d, %v; want %d, %v", from, at, got, ok, want, known)
+				t.Fatalf("from %d on, the wall clock at %d is %d, %v; want %d, %v", from, at, got, ok, want, known)
 			}
 		}
 	}
@@ -34,6 +34,6 @@ func TestCalendarPartSaysWhatTheTableSays(t *testing.T) {
 	want, _ := before.At(30)
 	read(30, 9*time.Hour, true)
 	if got, _ := before.At(30); got != want {
-		t.Errorf("a part changed with its table: %d, want %d", got, want)
+		t.Errorf("the copy changed with its table: got %d, want %d", got, want)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/deadlock"
 )
 
-// deadlockWorld is a table with open sessions of owners "o0", "o1", …
+// deadlockWorld returns a table with open sessions whose owners are "o0", "o1" and so on.
 func deadlockWorld(tb testing.TB, s *command.Settings, sessions int) *Table {
 	tb.Helper()
 	t := newTable(s)
@@ -29,7 +29,8 @@ func sessionAcquire(session int, name, key string, wait time.Duration) *command.
 	return command.FromAcquire(&command.Acquire{Name: name, Key: key, Session: sessionID(session), Wait: int64(wait)})
 }
 
-// longCycle returns a table in which the last of n sessions need only wait for the lock of the first to close a cycle.
+// longCycle returns a table with a chain of n sessions, which becomes a cycle if the last one waits
+// for the first one's lock.
 func longCycle(tb testing.TB, n int) *Table {
 	tb.Helper()
 	table := deadlockWorld(tb, benchSettings(), n)
@@ -45,7 +46,8 @@ func longCycle(tb testing.TB, n int) *Table {
 	return table
 }
 
-// TestLongCycle closes a cycle of 1,000 sessions, and of one less.
+// TestLongCycle closes a cycle of 1,000 sessions, and then checks the same chain with a link
+// missing.
 func TestLongCycle(t *testing.T) {
 	const n = 1000
 	table := longCycle(t, n)
@@ -70,8 +72,9 @@ func TestLongCycle(t *testing.T) {
 	}
 }
 
-// TestTooMuchToSee hides a cycle behind a crowd: up to deadlock.MaxVisits it is found, beyond it the asker gets a place, not a long pause.
-func TestTooMuchToSee(t *testing.T) {
+// A cycle is found within deadlock.MaxVisits. Beyond that, the search stops and the request is
+// queued.
+func TestDeadlockSearchIsBounded(t *testing.T) {
 	for _, c := range []struct {
 		crowd int
 		want  Code
@@ -83,7 +86,7 @@ func TestTooMuchToSee(t *testing.T) {
 			key++
 			outs, _ := table.Apply(0, []*command.Command{sessionAcquire(session, name, benchKey(key), wait)})
 			if outs[0].Code != want {
-				t.Fatalf("a crowd of %d: %s", c.crowd, showOutcome(outs[0]))
+				t.Fatalf("with %d other claims: got %s", c.crowd, showOutcome(outs[0]))
 			}
 		}
 		one, other := c.crowd, c.crowd+1
@@ -101,7 +104,8 @@ func TestTooMuchToSee(t *testing.T) {
 	}
 }
 
-// dense draws commands of sessions that hold and wait all the time, over more locks than the general generator.
+// dense generates commands for sessions that constantly hold and wait, over more locks than
+// generator uses.
 type dense struct {
 	rng   *rand.Rand
 	w     *world
@@ -160,8 +164,8 @@ func (d *dense) command() *command.Command {
 	return command.FromAcquire(a)
 }
 
-// TestRandomDeadlocks compares table, model and judge where sessions hold and wait all the time: every refusal is true, told by
-// a shortest cycle, and nobody is ever left for ever.
+// TestRandomDeadlocks compares the table, the model and the history checker under heavy contention.
+// Every reported deadlock must be real and name a shortest cycle, and no waiter may be stuck.
 func TestRandomDeadlocks(t *testing.T) {
 	t.Parallel()
 	runs := 300
@@ -171,7 +175,7 @@ func TestRandomDeadlocks(t *testing.T) {
 	seed, lengths, waits := testSeed(t), map[int]int{}, 0
 	for run := range runs {
 		s := testSettings()
-		w := &world{t: newTable(s), m: newModel(s), j: newJudge(s)}
+		w := &world{t: newTable(s), m: newModel(s), j: newHistoryChecker(s)}
 		d := &dense{rng: rand.New(rand.NewSource(seed + int64(run))), w: w, trees: run%2 == 1}
 		if d.trees {
 			w.j = nil
@@ -199,6 +203,6 @@ func TestRandomDeadlocks(t *testing.T) {
 	}
 	t.Logf("deadlocks by length: %v; %d acquires that wait", lengths, waits)
 	if !testing.Short() && (lengths[1] < 200 || lengths[2] < 200 || lengths[3] < 50 || waits < 1000) {
-		t.Error("the run exercised too little")
+		t.Error("low coverage")
 	}
 }

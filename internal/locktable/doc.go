@@ -90,8 +90,8 @@
 // An Acquire with a head start is queued as if it had arrived that much earlier. It is granted at
 // once if that makes it the head of its queues and it fits beside the holders. No waiter is
 // overtaken by a request that arrives more than its head start later, so nothing starves. Holders
-// and lock delays are unaffected, and waiters from before level 5 cannot be overtaken. A retry keeps
-// its position, whatever head start it names. Tasks and polling clients have no head start.
+// and lock delays are unaffected, and waiters from before level 5 cannot be overtaken. A retry
+// keeps its position, whatever head start it names. Tasks and polling clients have no head start.
 //
 // The head start is ignored if the session already waits for a lock. It is dropped if the request
 // would overtake a waiter and then never be granted, or if the search for such a deadlock gives up.
@@ -152,26 +152,26 @@
 //
 // # Subtree locks
 //
-// A lock or a member of a set may be a tree: a read-write lock whose name ends in a slash, and which
-// covers every longer name that starts with it. Being a tree is part of a lock's kind, and is fixed
-// while the lock is in use or delayed. Two locks are related if one is a tree that covers the other.
-// Claims on related locks conflict unless both are shared or both belong to one shared session.
-// Permits count as exclusive while they are held. Tasks are never covered.
+// A lock or a member of a set may be a tree: a read-write lock whose name ends in a slash, and
+// which covers every longer name that starts with it. Being a tree is part of a lock's kind, and is
+// fixed while the lock is in use or delayed. Two locks are related if one is a tree that covers the
+// other. Claims on related locks conflict unless both are shared or both belong to one shared
+// session. Permits count as exclusive while they are held. Tasks are never covered.
 //
 // A grant also requires that no related lock has a conflicting lease, a conflicting waiter of lower
-// rank, or a lock delay. So a tree waits for the holders below it, later requests wait behind it, and a
-// waiter for one file does not delay its siblings. When such an obstacle ends, the pending queues are
-// served first, and then the waiters that have become eligible, in rank order.
+// rank, or a lock delay. So a tree waits for the holders below it, later requests wait behind it,
+// and a waiter for one file does not delay its siblings. When such an obstacle ends, the pending
+// queues are served first, and then the waiters that have become eligible, in rank order.
 //
-// A session that waits for no lock is granted a single lock ahead of all waiters if no lease or delay
-// is in the way, and it either holds a covering tree (exclusively, or shared for a shared request), or
-// has a lease below a covering tree that conflicts with the first waiter for that tree. This applies
-// only on arrival.
+// A session that waits for no lock is granted a single lock ahead of all waiters if no lease or
+// delay is in the way, and it either holds a covering tree (exclusively, or shared for a shared
+// request), or has a lease below a covering tree that conflicts with the first waiter for that
+// tree. This applies only on arrival.
 //
-// Each claim has its own key and fencing token, and releasing a tree leaves the leases below it. Ask and
-// Break act on the exact name. A set cannot contain related locks, and a pool or a polling client cannot
-// request a tree. A tree cannot have a limit, and neither it nor a lock below it can be handed over.
-// MaxTreeWaiters, MaxLocksBelow and MaxWaitersBelow bound the work of one command.
+// Each claim has its own key and fencing token, and releasing a tree leaves the leases below it.
+// Ask and Break act on the exact name. A set cannot contain related locks, and a pool or a polling
+// client cannot request a tree. A tree cannot have a limit, and neither it nor a lock below it can
+// be handed over. MaxTreeWaiters, MaxLocksBelow and MaxWaitersBelow bound the work of one command.
 //
 // # Deadlocks
 //
@@ -180,7 +180,8 @@
 // session would be left, and would wait for itself through other sessions that are left. A waiter
 // waits for the conflicting holders (of a semaphore: if too few permits are free), and for earlier
 // waiters that conflict with it or belong to a set. A waiter that is granted together with an
-// earlier one adds no edges. On or below a tree, a waiter also waits for all earlier waiters and for its blockers on related locks. Outcome.Cycle is a shortest cycle.
+// earlier one adds no edges. On or below a tree, a waiter also waits for all earlier waiters and
+// for its blockers on related locks. Outcome.Cycle is a shortest cycle.
 //
 // A session represents one thread of work: with two waiters it waits for both, and waiting for a
 // lock in both modes is a deadlock. Waits for tasks, lock delays, paused limits, timeouts and TTLs
@@ -275,8 +276,8 @@
 //
 // The rejections of ClaimTask are checked in this order: Invalid, the sequence number, a known key,
 // NotClaimable for the key that finished, KeySpent, KeyInUse, NoSession or SessionPrivate,
-// TooManyKeys, SlotPassed, TooManyTasks, Outdated, NotClaimable, TooManyWaiters, TooManyKeys (of the table),
-// TooMuchText.
+// TooManyKeys, SlotPassed, TooManyTasks, Outdated, NotClaimable, TooManyWaiters, TooManyKeys (of
+// the table), TooMuchText.
 //
 // # Schedules
 //
@@ -292,16 +293,17 @@
 //
 // # Revisions
 //
-// A claim may name a revision instead of a schedule. The task remembers the revision of the newest run
-// that has started, even if that run fails or its claim is revoked, until the record is deleted. A
-// lower revision is Outdated. An equal one, or none, is a claim on the current run. A higher one starts
-// a new run with all its attempts, or waits if an attempt is running, which is never interrupted. A
-// retry with another revision is KeyInUse.
+// A claim may name a revision instead of a schedule. The task remembers the revision of the newest
+// run that has started, even if that run fails or its claim is revoked, until the record is
+// deleted. A lower revision is Outdated. An equal one, or none, is a claim on the current run. A
+// higher one starts a new run with all its attempts, or waits if an attempt is running, which is
+// never interrupted. A retry with another revision is KeyInUse.
 //
-// When a run ends, waiters with a higher revision stay queued. Whenever the task is not running, the
-// first live waiter with the highest such revision starts its run, without a retry delay. Only then are
-// the waiters with lower revisions dismissed (EventTaskOutdated), without spending their keys, so if the
-// newest waiter gives up earlier, the next newest runs. Waiters without a revision keep waiting.
+// When a run ends, waiters with a higher revision stay queued. Whenever the task is not running,
+// the first live waiter with the highest such revision starts its run, without a retry delay. Only
+// then are the waiters with lower revisions dismissed (EventTaskOutdated), without spending their
+// keys, so if the newest waiter gives up earlier, the next newest runs. Waiters without a revision
+// keep waiting.
 //
 // # Limits and quotas
 //

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// grant acquires a free lock and returns the token.
+// grantOnce acquires a free lock and returns its fencing token.
 func grantOnce(t *testing.T, tb *Table, n int) uint64 {
 	t.Helper()
 	out, _ := tb.Apply(tb.Now(), []*command.Command{command.FromAcquire(&command.Acquire{
@@ -22,7 +22,7 @@ func grantOnce(t *testing.T, tb *Table, n int) uint64 {
 	return out[0].Token
 }
 
-// TestBumpEpoch: whatever number of grants a backup has missed, up to half an epoch, the next token after a restore is greater.
+// The first fencing token after a restore exceeds all that the backup missed, up to half an epoch.
 func TestBumpEpoch(t *testing.T) {
 	const epoch, half = 1 << epochBits, 1 << (epochBits - 1)
 	for _, tt := range []struct{ last, least, want uint64 }{
@@ -55,8 +55,8 @@ func TestBumpEpoch(t *testing.T) {
 	}
 }
 
-// TestBumpEpochAtTheEnd: rather no restore than a token that another reader would round.
-func TestBumpEpochAtTheEnd(t *testing.T) {
+// A restore fails rather than produce a fencing token that a JSON reader would round.
+func TestBumpEpochFailsAtMaximum(t *testing.T) {
 	for _, tt := range []struct{ last, least uint64 }{
 		{MaxEpoch << epochBits, 0}, {maxToken - 1, 0}, {(MaxEpoch-1)<<epochBits + 1<<(epochBits-1), 0}, {0, MaxEpoch + 1}, {0, 1 << 63},
 	} {
@@ -68,8 +68,8 @@ func TestBumpEpochAtTheEnd(t *testing.T) {
 	}
 }
 
-// TestBumpEpochKeepsHolds: what is held keeps its token, and a repeated acquire is told the old one; a snapshot keeps the epoch.
-func TestBumpEpochKeepsHolds(t *testing.T) {
+// Existing leases keep their fencing tokens, in retries too, and the epoch survives a snapshot.
+func TestBumpEpochKeepsLeases(t *testing.T) {
 	tb := newTable(testSettings())
 	first := grantOnce(t, tb, 1)
 	if _, err := tb.BumpEpoch(0); err != nil {
@@ -80,15 +80,15 @@ func TestBumpEpochKeepsHolds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again := grantOnce(t, tb, 1); again != first {
-		t.Errorf("the hold has token %d, had %d", again, first)
+		t.Errorf("the lease has token %d, had %d", again, first)
 	}
 	if next := grantOnce(t, tb, 2); next != 1<<epochBits+1 {
 		t.Errorf("the next token is %d", next)
 	}
 }
 
-// TestEpochRunsOver: a counter that has run full goes on in the next epoch.
-func TestEpochRunsOver(t *testing.T) {
+// A counter that overflows continues in the next epoch.
+func TestCounterOverflowStartsNextEpoch(t *testing.T) {
 	tb := newTable(testSettings())
 	tb.grants.SkipTokens(1<<epochBits - 1)
 	if got := grantOnce(t, tb, 1); got != 1<<epochBits {
@@ -99,8 +99,8 @@ func TestEpochRunsOver(t *testing.T) {
 	}
 }
 
-// TestRenewAll: every hold and session lasts its whole lifetime from the restore, since its holder may have renewed it after the
-// backup; every place has its grace, but no longer wait.
+// After a restore, every lease and session gets its full TTL, because it may have been renewed
+// after the backup. Waiters get a new grace period, but their timeouts are unchanged.
 func TestRenewAll(t *testing.T) {
 	tb := newTable(testSettings())
 	at := func(now time.Duration, want Code, c *command.Command) {
@@ -123,7 +123,7 @@ func TestRenewAll(t *testing.T) {
 	if err := tb.CheckInvariants(); err != nil {
 		t.Fatal(err)
 	}
-	// A snapshot that had begun shows the time before.
+	// A snapshot that is already in progress keeps the old deadlines.
 	var before bytes.Buffer
 	for {
 		b, err := running.Next(1)
@@ -161,7 +161,7 @@ func TestRenewAll(t *testing.T) {
 	}
 }
 
-// TestRenewAllSets: a set has one lifetime, whatever the number of its locks.
+// A set has one TTL, however many locks it has.
 func TestRenewAllSets(t *testing.T) {
 	table := newTable(testSettings())
 	apply(t, table, "acquire k1 set=a,b ttl=10", "acquire k2 set=a,b ttl=10 wait=-1")

@@ -14,18 +14,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// exploreDepth is how many entries in a row TestExplore tries in every order (at least 7).
+// exploreDepth is the length of the entry sequences that TestExplore enumerates.
 const exploreDepth = 7
 
 // move is one entry of the exhaustive explorer.
 type move struct {
 	name    string
 	advance time.Duration
-	due     bool // go to the next deadline
+	due     bool // advance to the next deadline
 	cmds    []*command.Command
 }
 
-// lockMoves are what two clients can do with one lock: each has a private key and a session with another one.
+// lockMoves returns the moves of two clients on one lock. Each has a private key, and a session
+// with a second key.
 func lockMoves(tb testing.TB) []move {
 	tb.Helper()
 	return append(parseMoves(tb, []string{
@@ -35,7 +36,7 @@ func lockMoves(tb testing.TB) []move {
 	}), move{name: "1s", advance: time.Second}, move{name: "due", due: true})
 }
 
-// taskMoves are what they can do with one task.
+// taskMoves returns the moves of two clients on one task.
 func taskMoves(tb testing.TB) []move {
 	tb.Helper()
 	return append(parseMoves(tb, []string{
@@ -46,8 +47,8 @@ func taskMoves(tb testing.TB) []move {
 	}), move{name: "1s", advance: time.Second}, move{name: "due", due: true})
 }
 
-// movesOfMany are what two sessions and a private client can do with two locks, where they hold and wait.
-func movesOfMany(tb testing.TB) []move {
+// multiLockMoves returns the moves of two sessions and a private client on two locks.
+func multiLockMoves(tb testing.TB) []move {
 	tb.Helper()
 	return append(parseMoves(tb, []string{
 		"acquire a1 x session=s1 wait=-1", "acquire a2 y session=s1 wait=-1", "acquire a3 y session=s1 shared wait=2",
@@ -70,7 +71,7 @@ func parseMoves(tb testing.TB, lines []string) []move {
 	return out
 }
 
-// TestExplore goes through all orders of moves of two clients with one lock.
+// TestExplore tries every order of lockMoves.
 func TestExplore(t *testing.T) {
 	depth := exploreDepth
 	if testing.Short() {
@@ -79,7 +80,7 @@ func TestExplore(t *testing.T) {
 	explore(t, lockMoves(t), depth)
 }
 
-// TestExploreTasks does so with the moves around a task.
+// TestExploreTasks tries every order of taskMoves.
 func TestExploreTasks(t *testing.T) {
 	depth := exploreDepth - 2
 	if testing.Short() {
@@ -88,16 +89,16 @@ func TestExploreTasks(t *testing.T) {
 	explore(t, taskMoves(t), depth)
 }
 
-// TestExploreMany does so with two locks, with sets, and with sessions that hold and wait.
-func TestExploreMany(t *testing.T) {
+// TestExploreMultiLock tries every order of multiLockMoves, which include sets and deadlocks.
+func TestExploreMultiLock(t *testing.T) {
 	depth := 4
 	if testing.Short() {
 		depth = 3
 	}
-	explore(t, movesOfMany(t), depth)
+	explore(t, multiLockMoves(t), depth)
 }
 
-// TestExploreOperator does so, less deep, with asking, breaking and handing over.
+// TestExploreOperator adds release requests, breaks and handovers, at a lower depth.
 func TestExploreOperator(t *testing.T) {
 	depth := exploreDepth - 2
 	if testing.Short() {
@@ -111,7 +112,8 @@ func TestExploreOperator(t *testing.T) {
 	}), move{name: "1s", advance: time.Second}, move{name: "due", due: true}), depth)
 }
 
-// explore goes breadth-first through all orders of moves, once through each state, and compares with the model.
+// explore searches all orders of moves breadth-first, visits each state once, and compares the
+// table with the model.
 func explore(t *testing.T, moves []move, depth int) {
 	t.Helper()
 	t.Parallel()
@@ -124,7 +126,7 @@ func explore(t *testing.T, moves []move, depth int) {
 		for range runtime.GOMAXPROCS(0) {
 			all.Go(func() {
 				for n := turn.Add(1) - 1; n < int64(len(frontier)) && !t.Failed(); n = turn.Add(1) - 1 {
-					reached[n] = walkOn(t, moves, frontier[n])
+					reached[n] = successors(t, moves, frontier[n])
 				}
 			})
 		}
@@ -150,8 +152,8 @@ func explore(t *testing.T, moves []move, depth int) {
 	}
 }
 
-// walkOn returns the states to which one more move leads from a path.
-func walkOn(t *testing.T, moves []move, path []byte) []string {
+// successors returns the states that are one move beyond path.
+func successors(t *testing.T, moves []move, path []byte) []string {
 	states := make([]string, len(moves))
 	for i := range moves {
 		longer := append(slices.Clone(path), byte(i))
@@ -172,8 +174,8 @@ func pathNames(all []move, path []byte) string {
 	return strings.Join(names, "; ")
 }
 
-// walk runs a path and compares the last step, a quarter of the time on a table restored from a snapshot; the steps before were
-// compared when they were the last.
+// walk runs a path and compares only its last step, because shorter paths cover the others. A
+// quarter of the walks restore the table from a snapshot first.
 func walk(all []move, path []byte) (string, error) {
 	s := testSettings()
 	w := &world{t: newTable(s), m: newModel(s)}
@@ -209,7 +211,8 @@ func walk(all []move, path []byte) (string, error) {
 	return w.m.canonical(), nil
 }
 
-// canonical describes the state up to a shift of time and of the counters, under which all rules are the same.
+// canonical encodes the state with times and counters normalized, since no rule depends on their
+// absolute values.
 func (m *model) canonical() string {
 	var seqs, tokens, grants []uint64
 	for _, c := range m.claims {
@@ -258,7 +261,7 @@ func (m *model) canonical() string {
 		fmt.Fprintf(&b, " %d %v %d;", rel(x.at), x.ran, rel(x.lastRun))
 	}
 	if len(m.tasks) > 0 {
-		fmt.Fprintf(&b, "%d;", min(m.now, 4*Time(time.Second))) // where the slot is
+		fmt.Fprintf(&b, "%d;", min(m.now, 4*Time(time.Second))) // position within the slot
 	}
 	for _, s := range m.spent {
 		b.WriteString(s.key[:2])

@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// byteChooser draws from fuzz input: one byte for each choice, zeros at the end.
+// byteChooser makes each choice from one byte of fuzz input, and returns zeros when that runs out.
 type byteChooser struct{ data []byte }
 
 func (c *byteChooser) Intn(n int) int {
@@ -24,7 +24,8 @@ func (c *byteChooser) Intn(n int) int {
 	return int(b) % n
 }
 
-// FuzzApply turns bytes into commands and compares table, model and judge after each entry.
+// FuzzApply turns bytes into commands, and checks the table against the model and the history
+// checker after each entry.
 func FuzzApply(f *testing.F) {
 	rng := rand.New(rand.NewSource(1))
 	for range 8 {
@@ -46,7 +47,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// snapshotSeeds are snapshots of random tables.
+// snapshotSeeds returns snapshots of random tables.
 func snapshotSeeds(f *testing.F) [][]byte {
 	f.Helper()
 	var out [][]byte
@@ -66,7 +67,8 @@ func snapshotSeeds(f *testing.F) [][]byte {
 	return out
 }
 
-// FuzzRestore reads any bytes: it never panics, and what it accepts is sound and is written out as the same bytes.
+// FuzzRestore checks that Restore never panics, and that any input it accepts is a valid table that
+// encodes to the same bytes.
 func FuzzRestore(f *testing.F) {
 	for _, s := range snapshotSeeds(f) {
 		f.Add(s)
@@ -95,12 +97,13 @@ func checkRestore(t *testing.T, data []byte) {
 		}
 		t.Fatalf("accepted %d bytes, written out as %d other bytes", len(data), len(again))
 	}
-	// A sound table goes on working: it must not panic. (Counters at their very end may be written in a forged snapshot.)
+	// The restored table must keep working without a panic. Its counters may overflow, because a
+	// forged snapshot can set them to their maximum.
 	at, _ := r.NextDeadline()
 	r.Apply(at, nil)
 }
 
-// FuzzRestoreSealed does the same with snapshots whose checksum is right, whatever their records say.
+// FuzzRestoreSealed is FuzzRestore with a valid checksum, so that arbitrary records are decoded.
 func FuzzRestoreSealed(f *testing.F) {
 	for _, s := range snapshotSeeds(f) {
 		if body, ok := unseal(s); ok {
@@ -112,7 +115,7 @@ func FuzzRestoreSealed(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) { checkRestore(t, seal(body)) })
 }
 
-// records splits a snapshot into its records, as far as they can be read.
+// records decodes a snapshot's records up to the first error.
 func records(data []byte) []*command.Record {
 	var out []*command.Record
 	for len(data) > 0 {
@@ -130,7 +133,7 @@ func records(data []byte) []*command.Record {
 	return out
 }
 
-// unseal takes the trailer off a snapshot.
+// unseal removes a snapshot's trailer.
 func unseal(data []byte) ([]byte, bool) {
 	rs := records(data)
 	if len(rs) == 0 || rs[len(rs)-1].GetTrailer() == nil {
@@ -140,7 +143,7 @@ func unseal(data []byte) ([]byte, bool) {
 	return data[:len(data)-size-len(binary.AppendUvarint(nil, uint64(size)))], true
 }
 
-// seal puts a fitting trailer behind the records of body.
+// seal appends a valid trailer to body.
 func seal(body []byte) []byte {
 	var tr command.SnapshotTrailer
 	for _, r := range records(body) {
@@ -170,7 +173,7 @@ func seal(body []byte) []byte {
 	return append(binary.AppendUvarint(bytes.Clone(body), uint64(len(b))), b...)
 }
 
-// TestSeal shows that sealing is the inverse of unsealing: otherwise FuzzRestoreSealed would test nothing.
+// TestSeal checks that seal is the inverse of unseal, which FuzzRestoreSealed relies on.
 func TestSeal(t *testing.T) {
 	w := newWorld(rand.New(rand.NewSource(1)), false)
 	for range 30 {
@@ -184,6 +187,6 @@ func TestSeal(t *testing.T) {
 	}
 	body, ok := unseal(data)
 	if !ok || !bytes.Equal(seal(body), data) {
-		t.Fatal("the test's idea of a snapshot's frame is not the table's")
+		t.Fatal("seal and the table disagree on the snapshot format")
 	}
 }

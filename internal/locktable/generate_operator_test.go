@@ -7,7 +7,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// operator draws one of the commands of asking, breaking, handing over and the calendar.
+// operator generates a release request, break, handover or clock reading.
 func (g *generator) operator() *command.Command {
 	switch g.c.Intn(8) {
 	case 0, 1:
@@ -28,7 +28,7 @@ func (g *generator) reason() string {
 	return pick(g.c, []string{"", "why", "so", "a\nb", "\x00", "0123456789abcdef!"})
 }
 
-// heldLock draws a lock, mostly one that is held.
+// heldLock picks a lock, usually one that is held.
 func (g *generator) heldLock() string {
 	if c := g.claim(2); c != nil {
 		return c.lock
@@ -49,7 +49,7 @@ func (g *generator) breakHolds() *command.Command {
 func (g *generator) handOver() *command.Command {
 	name, key, session := g.target()
 	h := &command.HandOver{Name: name, Key: key, To: g.text()}
-	if g.c.Intn(4) > 0 { // aim at a lock that is held and waited for
+	if g.c.Intn(4) > 0 { // prefer a lock that has a holder and waiters
 		for _, c := range g.m.claims {
 			if ws := g.m.waiters(c.lock); c.held && len(ws) > 0 && g.m.effectiveOwner(pick(g.c, ws)) != "" {
 				h.Name, h.Key, session = c.lock, c.key, c.session
@@ -75,7 +75,7 @@ func (g *generator) calendar() *command.Command {
 	return command.FromCalendar(c)
 }
 
-// configureMemory changes the limits of memory, one of which leaves room for it.
+// configureMemory changes the history limits.
 func (g *generator) configureMemory() *command.Command {
 	s := smallSettings()
 	s.MaxTextBytes = pick(g.c, []uint64{60, 120, 400, 400})

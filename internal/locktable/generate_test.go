@@ -11,22 +11,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// chooser draws numbers: from a seeded generator for bulk, from rapid for shrinking, from bytes for fuzzing.
+// chooser is a source of random choices: a seeded generator, rapid (for shrinking) or fuzz input.
 type chooser interface {
 	Intn(n int) int
 }
 
-// generator makes commands over a small universe, so that keys, locks and deadlines collide all the time. It looks at the
-// model to aim: at keys that hold, at deadlines to the nanosecond.
+// generator produces commands over a few keys and locks, so that they often collide. It inspects
+// the model to target current holders and exact deadlines.
 type generator struct {
 	c       chooser
 	m       *model
-	log     []*command.Command // all commands so far, for re-delivery
+	log     []*command.Command // all commands so far, for duplicates
 	request uint64
-	limits  bool // set and removed
+	limits  bool // generate PutLimit and RemoveLimit
 	trees   bool // the locks are treeLocks
-	plain   bool // nothing of version 2, for a table of level 1
-	tasks   int  // how many of a hundred commands are about tasks
+	plain   bool // generate only version 1 commands
+	tasks   int  // percentage of task commands
 }
 
 const (
@@ -48,7 +48,7 @@ func names(prefix string, n int) []string {
 	return out
 }
 
-// smallSettings are limits that are hit often.
+// smallSettings returns limits that are often reached.
 func smallSettings() *command.Settings {
 	s := proto.CloneOf(testSettings())
 	s.MaxTtl, s.MaxWait, s.MaxLockDelay = int64(20*time.Second), int64(20*time.Second), int64(10*time.Second)
@@ -69,7 +69,7 @@ func (g *generator) locks() []string {
 	return testLocks
 }
 
-// now draws the reading of the next entry's clock.
+// now picks the next entry's timestamp.
 func (g *generator) now() Time {
 	now := g.m.now
 	switch n := g.c.Intn(64); {
@@ -92,9 +92,9 @@ func (g *generator) now() Time {
 	}
 }
 
-// entry draws the commands of one entry.
+// entry generates the commands of one entry.
 func (g *generator) entry() []*command.Command {
-	if g.limits && g.c.Intn(300) == 0 { // alone, because the judge learns of new sessions only after an entry
+	if g.limits && g.c.Intn(300) == 0 { // alone: the checker sees new sessions only after an entry
 		return []*command.Command{command.FromEndSessions(&command.EndSessions{})}
 	}
 	n := 1
@@ -152,7 +152,7 @@ func (g *generator) command() *command.Command {
 	}
 }
 
-// duration draws 1 to n seconds, and now and then something that is not allowed.
+// duration picks 1 to n seconds, or occasionally an invalid value.
 func (g *generator) duration(n, seldom int) int64 {
 	if g.c.Intn(seldom) == 0 {
 		return pick(g.c, []int64{0, -1, int64(21 * time.Second)})
@@ -186,7 +186,7 @@ func (g *generator) session() string {
 	return pick(g.c, testSessions)
 }
 
-// number draws a request number: none, the next one, or one near it.
+// number picks a sequence number: none, the next one, or one near it.
 func (g *generator) number() uint64 {
 	switch g.c.Intn(4) {
 	case 0:
@@ -248,7 +248,7 @@ func (g *generator) acquire() *command.Command {
 	return command.FromAcquire(a)
 }
 
-// asSet makes a the acquire of a set.
+// asSet turns a into a multi-lock acquire.
 func (g *generator) asSet(a *command.Acquire) {
 	a.Name, a.Mode, a.Slots, a.Take, a.Per = "", 0, 0, 0, 0
 	for _, name := range testLocks {
@@ -277,7 +277,7 @@ func (g *generator) asSet(a *command.Acquire) {
 	}
 }
 
-// asPool makes the acquire a of a set one of a pool.
+// asPool turns the multi-lock acquire a into a pool request.
 func (g *generator) asPool(a *command.Acquire) {
 	a.Enough = uint32(1 + g.c.Intn(len(a.GetSet())-1))
 	for _, m := range a.GetSet() {
@@ -287,7 +287,7 @@ func (g *generator) asPool(a *command.Acquire) {
 	}
 }
 
-// claim draws a claim of the model once in n times.
+// claim picks one of the model's claims, with probability 1/n.
 func (g *generator) claim(n int) *mClaim {
 	if len(g.m.claims) == 0 || g.c.Intn(n) > 0 {
 		return nil
@@ -295,7 +295,7 @@ func (g *generator) claim(n int) *mClaim {
 	return pick(g.c, g.m.claims)
 }
 
-// like makes a the same request as c, mostly.
+// like usually turns a into a retry of the request that created c.
 func (g *generator) like(a *command.Acquire, c *mClaim) {
 	a.Key, a.Session, a.Mode, a.Slots, a.Ttl, a.Set = c.key, c.session, c.mode, c.slots, int64(c.ttl), nil
 	a.Take, a.Per, a.Enough, a.Tree = c.takes(), int64(c.per), uint32(c.enough), c.tree && c.group == nil
@@ -326,14 +326,14 @@ func (g *generator) like(a *command.Acquire, c *mClaim) {
 	}
 }
 
-// target draws a key and the lock that it stands for, or any other lock.
+// target picks a key, and either its lock or another one.
 func (g *generator) target() (name, key, session string) {
 	name, key = pick(g.c, testLocks), g.key()
 	if g.c.Intn(4) > 0 && len(g.m.claims) > 0 {
 		c := pick(g.c, g.m.claims)
 		key, session = c.key, c.session
 		if g.c.Intn(6) > 0 {
-			name = strings.TrimPrefix(c.lock, mTaskMark) // of a task, the lock that is called like it
+			name = strings.TrimPrefix(c.lock, mTaskMark) // for a task, the lock with the same name
 		} else if c.group != nil && g.c.Intn(2) == 0 {
 			name = ""
 		}
@@ -345,7 +345,7 @@ func (g *generator) release() *command.Command {
 	name, key, session := g.target()
 	r := &command.Release{Name: name, Key: key}
 	if g.c.Intn(12) == 0 {
-		r.Name = "" // whatever the key stands for
+		r.Name = "" // by key only
 	}
 	if g.limits && g.c.Intn(3) == 0 {
 		r.Used = proto.Uint32(uint32(g.c.Intn(6)))
@@ -413,7 +413,7 @@ func (g *generator) configure() *command.Command {
 	return command.FromConfigure(&command.Configure{Settings: s})
 }
 
-// limitCommand sets the limit of a lock, mostly of the semaphore, or removes it.
+// limitCommand sets or removes a limit, usually on the semaphore.
 func (g *generator) limitCommand() *command.Command {
 	name := pick(g.c, []string{"a", "b", "b", "c", "c", "c", "c", "."})
 	if g.trees {

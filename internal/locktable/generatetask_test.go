@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// Commands about tasks, for the random tests. One of the tasks is called like a lock.
+// testTasks are the task names of the random tests. One is also the name of a lock.
 
 var testTasks = []string{"a", "t", "u"}
 
@@ -81,7 +81,7 @@ func (g *generator) claimTask() *command.Command {
 	return command.FromClaimTask(a)
 }
 
-// schedule names a slot of 3 seconds that mostly contains the present.
+// schedule sets a 3-second slot that usually contains the current time.
 func (g *generator) schedule(a *command.ClaimTask) {
 	const slot = int64(3 * time.Second)
 	a.SlotStart = max(g.m.wall(), 0) / slot * slot
@@ -98,7 +98,7 @@ func (g *generator) schedule(a *command.ClaimTask) {
 	}
 }
 
-// aim draws a task, and mostly the key that has the claim on it, that had it, or that waits for it.
+// aim picks a task, and usually the key of its current worker, a former worker or a waiter.
 func (g *generator) aim() (name, key, session string) {
 	name, key = pick(g.c, testTasks), g.key()
 	if c := g.claim(1); c != nil && g.m.onTask(c) {

@@ -12,7 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// minScripts is the number of golden scripts below which something went missing.
+// minScripts guards against running too few scripts because of a wrong path.
 const minScripts = 100
 
 func scripts(tb testing.TB) []string {
@@ -22,7 +22,7 @@ func scripts(tb testing.TB) []string {
 		tb.Fatal(err)
 	}
 	if len(files) < minScripts {
-		tb.Fatalf("%d golden scripts, expected at least %d", len(files), minScripts)
+		tb.Fatalf("got %d golden scripts, want at least %d", len(files), minScripts)
 	}
 	return files
 }
@@ -34,7 +34,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestGoldenRestored runs each script on a table that is written out and read back after every step.
+// TestGoldenRestored runs each script with a snapshot and restore after every step.
 func TestGoldenRestored(t *testing.T) {
 	for _, f := range scripts(t) {
 		t.Run(scriptName(f), func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestGoldenRestored(t *testing.T) {
 	}
 }
 
-// TestGoldenModel runs each script against the naive model, so that scripts and model judge each other.
+// TestGoldenModel runs each script against the model, so that scripts and model check each other.
 func TestGoldenModel(t *testing.T) {
 	for _, f := range scripts(t) {
 		t.Run(scriptName(f), func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestGoldenModel(t *testing.T) {
 	}
 }
 
-// TestGoldenComments insists that each script says in words which rule it shows.
+// TestGoldenComments checks that each script starts with a comment that states its rule.
 func TestGoldenComments(t *testing.T) {
 	for _, f := range scripts(t) {
 		data, err := os.ReadFile(f)
@@ -80,8 +80,8 @@ func scriptName(file string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(filepath.ToSlash(file), "testdata/"), ".script")
 }
 
-// scriptLevel returns the level at which a script starts: the one that introduced the subject of its
-// directory, so that the scripts keep checking the behaviour of that level.
+// scriptLevel returns the level at which a script starts: the one that introduced the subject of
+// its directory, so that the scripts keep checking the behaviour of that level.
 func scriptLevel(file string) uint32 {
 	switch filepath.Base(filepath.Dir(file)) {
 	case "txn", "operate", "usage", "priority", "revisions", "trees":
@@ -99,7 +99,8 @@ type logEntry struct {
 	cmds []*command.Command
 }
 
-// newTableScript returns a script on a fresh table that checks invariants after each entry and keeps the log for replays.
+// newTableScript returns a script runner on a new table. It checks the invariants after each entry
+// and records the log for replay.
 func newTableScript(level uint32) *script {
 	var log []logEntry
 	begin := func() *Table {

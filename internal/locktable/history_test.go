@@ -29,15 +29,14 @@ func remembering(s *command.Settings) *Table {
 	return t
 }
 
-// TestBusyLockKeepsOthersPast: a lock that is used all the time drives out its own past holds, and takes no more room in memory
-// for it; those of a quiet lock stay.
-func TestBusyLockKeepsOthersPast(t *testing.T) {
+// A busy lock evicts only its own history records, and its memory use does not grow.
+func TestBusyLockEvictsOnlyItsOwnHistory(t *testing.T) {
 	table := remembering(benchSettings())
 	churn(t, table, 0, "quiet")
 	for i := range 10_000 {
 		churn(t, table, 1+i, "busy")
 		if n := len(table.past.list); n > 2*table.past.n+1024 {
-			t.Fatalf("%d past holds in memory, %d remembered", n, table.past.n)
+			t.Fatalf("%d history records in memory, %d remembered", n, table.past.n)
 		}
 	}
 	if h := table.History("quiet", 10); len(h) != 1 || h[0].Token != 1 {
@@ -45,11 +44,11 @@ func TestBusyLockKeepsOthersPast(t *testing.T) {
 	}
 	h := table.History("busy", 1000)
 	if len(h) != defaultMaxHistoryPerLock {
-		t.Fatalf("%d past holds of the busy lock", len(h))
+		t.Fatalf("%d history records of the busy lock", len(h))
 	}
 	for i, p := range h {
 		if want := uint64(10_001 - i); p.Token != want {
-			t.Errorf("the past hold %d has token %d, expected %d", i, p.Token, want)
+			t.Errorf("history record %d: got token %d, want %d", i, p.Token, want)
 		}
 	}
 	if err := table.CheckInvariants(); err != nil {
@@ -57,9 +56,9 @@ func TestBusyLockKeepsOthersPast(t *testing.T) {
 	}
 }
 
-// TestPastInSnapshots takes a snapshot of many past holds in small chunks while others come and go, so that the list is
-// rearranged several times: it shows the state at its beginning.
-func TestPastInSnapshots(t *testing.T) {
+// An incremental snapshot has the history as of its start, even if the history is compacted several
+// times meanwhile.
+func TestHistoryInIncrementalSnapshot(t *testing.T) {
 	s := benchSettings()
 	s.MaxHistory = 5000
 	table := remembering(s)
@@ -98,12 +97,12 @@ func TestPastInSnapshots(t *testing.T) {
 		t.Error("the snapshot does not show the state at its beginning")
 	}
 	if n := restored.Stats().History; n != 4100+defaultMaxHistoryPerLock {
-		t.Errorf("%d past holds restored", n)
+		t.Errorf("%d history records restored", n)
 	}
 }
 
-// TestManyReadings: of too many readings of the calendar, those go that changed it least.
-func TestManyReadings(t *testing.T) {
+// When there are too many clock readings, those with the smallest corrections are dropped.
+func TestClockReadingsAreBounded(t *testing.T) {
 	table := newTable(testSettings())
 	wall := int64(time.Hour)
 	want := map[Time]int64{}
@@ -115,7 +114,7 @@ func TestManyReadings(t *testing.T) {
 		table.Apply(Time(i)*Time(time.Second), []*command.Command{command.FromCalendar(&command.Calendar{At: wall})})
 		want[table.Now()] = wall
 		if got, ok := table.Calendar(table.Now()); !ok || got != wall {
-			t.Fatalf("the calendar shows %d instead of %d", got, wall)
+			t.Fatalf("the wall clock shows %d instead of %d", got, wall)
 		}
 	}
 	if n := len(table.calendar); n != maxReadings {
@@ -128,31 +127,31 @@ func TestManyReadings(t *testing.T) {
 	for at := Time(0); at <= table.Now(); at += Time(time.Second) {
 		got, ok := table.Calendar(at)
 		if off := want[at] - got; !ok || off < 0 || off > 10*wallClockTolerance {
-			t.Errorf("at %d the calendar is remembered %d ns off", at, off)
+			t.Errorf("at %d the stored wall clock is off by %d ns", at, off)
 		}
 		if got < last {
-			t.Errorf("the calendar goes back to %d at %d", got, at)
+			t.Errorf("the wall clock goes back to %d at %d", got, at)
 		}
 		last = got
 	}
 }
 
-// TestCalendarEnds: the calendar has an end, and does not wrap round.
-func TestCalendarEnds(t *testing.T) {
+// The wall clock saturates instead of overflowing.
+func TestWallClockSaturates(t *testing.T) {
 	table := newTable(testSettings())
 	table.Apply(0, []*command.Command{command.FromCalendar(&command.Calendar{At: maxCalendar})})
 	last := int64(0)
 	for _, at := range []Time{0, 1, Never / 2, Never - 1, Never} {
 		wall, ok := table.Calendar(at)
 		if !ok || wall < last || wall < maxCalendar {
-			t.Errorf("at %d the calendar shows %d", at, wall)
+			t.Errorf("at %d the wall clock shows %d", at, wall)
 		}
 		last = wall
 	}
 }
 
-// TestExpectedIsBounded: a wait is never expected to be negative, however long holds took and however many wait.
-func TestExpectedIsBounded(t *testing.T) {
+// An expected wait does not overflow, however long the leases or the queue.
+func TestExpectedWaitDoesNotOverflow(t *testing.T) {
 	s := benchSettings()
 	s.MaxTtl = int64(maxDuration)
 	table := remembering(s)
@@ -177,11 +176,11 @@ func TestExpectedIsBounded(t *testing.T) {
 	}
 }
 
-// TestSettingsOfVersion2: 0 stands for the default, and settings that are the same but for that allow the same.
+// A zero in a version 2 setting is equivalent to its default.
 func TestSettingsOfVersion2(t *testing.T) {
 	plain, full := DefaultSettings(), withDefaults(DefaultSettings())
 	if !SameSettings(plain, full) || !SameSettings(full, plain) {
-		t.Error("0 does not stand for the default")
+		t.Error("0 is not equivalent to the default")
 	}
 	if command.Current.Of(command.FromConfigure(&command.Configure{Settings: plain})) != 1 {
 		t.Error("the default settings need version 2")

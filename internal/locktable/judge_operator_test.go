@@ -8,123 +8,123 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// How the judge looks at asking, breaking, handing over, past holds and the calendar. It expects of the memory what the
-// settings promise, as long as it can tell from outside.
-type jOperator struct {
-	level         uint32 // of the table, before the present entry
-	late          bool   // it was raised after sessions may have come to wait for each other
+// chkOperator is the checker's state for release requests, breaks, handovers, the lease history and
+// the wall clock. It checks retention only as far as that is observable.
+type chkOperator struct {
+	level         uint32 // the table's level before the current entry
+	late          bool   // the level was raised when a deadlock may already have existed
 	limits        *command.Settings
-	handed        map[string]string // locks that were handed over and have yet to be granted, to whom
-	owners        map[Key]string    // of places
+	handed        map[string]string // successor by lock, for handovers not yet granted
+	owners        map[Key]string    // of waiters
 	sessionOwners map[string]map[string]bool
-	groups        map[jGroupID]*jGroup
-	past          []*jPast // oldest first, of all locks
+	groups        map[chkGroupID]*chkGroup
+	past          []*chkRecord // oldest first, of all locks
 	asks          map[string]*AskInfo
 	brokenKeys    map[string]bool
-	walls         []jWall
+	walls         []chkWall
 	forced        bool
 
-	broken, handedOver, asked, judged, readings int
+	broken, handedOver, asked, checkedRecords, readings int
 }
 
-type jGroupID struct {
+type chkGroupID struct {
 	lock  string
 	token uint64
 }
 
-// jGroup is a counted hold.
-type jGroup struct {
+// chkGroup is a reentrant lease.
+type chkGroup struct {
 	grants   []Time
-	known    bool // begun while past holds were remembered
-	counts   bool // an end was not a taking back
-	takeBack bool // an end may have been one
+	known    bool // granted while the history was enabled
+	counts   bool // at least one key was delivered
+	takeBack bool // a key may have been revoked as undelivered
 }
 
-type jPast struct {
+type chkRecord struct {
 	lock            string
 	token           uint64
 	grants          []Time
 	ended           Time
 	how             EventKind
 	by, reason      string
-	sure            bool // it began with the first of grants
-	must            bool // it has to be remembered
+	sure            bool // its start is known to be the first grant
+	must            bool // the table must still have it
 	text            int
-	younger, ofLock int // how many past holds came after it
+	younger, ofLock int // later records, in total and of the same lock
 	youngerText     int
 }
 
-// jMemory is how many past holds the judge remembers itself.
-const jMemory = 30
+// chkHistoryLimit is the number of history records that the checker tracks.
+const chkHistoryLimit = 30
 
-// jWall is what the calendar showed at the end of an entry.
-type jWall struct {
+// chkWall is the wall clock time at the end of an entry.
+type chkWall struct {
 	now   Time
 	wall  int64
 	valid bool
 }
 
-func (j *judge) newOperator(s *command.Settings) {
-	j.jOperator = jOperator{
-		level: command.Version, limits: s, owners: map[Key]string{}, sessionOwners: map[string]map[string]bool{}, groups: map[jGroupID]*jGroup{},
+func (hc *historyChecker) newOperator(s *command.Settings) {
+	hc.chkOperator = chkOperator{
+		level: command.Version, limits: s, owners: map[Key]string{}, sessionOwners: map[string]map[string]bool{}, groups: map[chkGroupID]*chkGroup{},
 		asks: map[string]*AskInfo{}, brokenKeys: map[string]bool{}, handed: map[string]string{},
 	}
 }
 
-// begun notes a grant.
-func (j *judge) begun(e Event) {
-	id := jGroupID{e.Lock, e.Token}
-	g := j.groups[id]
+// begun records a grant.
+func (hc *historyChecker) begun(e Event) {
+	id := chkGroupID{e.Lock, e.Token}
+	g := hc.groups[id]
 	if g == nil {
-		g = &jGroup{known: j.keepsHistory()}
-		j.groups[id] = g
+		g = &chkGroup{known: hc.keepsHistory()}
+		hc.groups[id] = g
 	}
-	g.grants = append(g.grants, j.now)
+	g.grants = append(g.grants, hc.now)
 }
 
-// successor tells whether a grant is what a hand-over was for.
-func (j *judge) successor(e Event) bool {
-	by, ok := j.handed[e.Lock]
+// successor reports whether a grant completes a handover.
+func (hc *historyChecker) successor(e Event) bool {
+	by, ok := hc.handed[e.Lock]
 	if !ok {
 		return false
 	}
-	at := slices.Index(j.queues[e.Lock], e.Key)
+	at := slices.Index(hc.queues[e.Lock], e.Key)
 	if at < 0 {
 		return false
 	}
-	for _, k := range j.queues[e.Lock][:at] {
-		if j.owners[k] == by {
-			return false // another one of that owner came before
+	for _, k := range hc.queues[e.Lock][:at] {
+		if hc.owners[k] == by {
+			return false // an earlier waiter has the same owner
 		}
 	}
-	return j.isOwner(e, by)
+	return hc.isOwner(e, by)
 }
 
-func (j *judge) isOwner(e Event, owner string) bool {
+func (hc *historyChecker) isOwner(e Event, owner string) bool {
 	session := ""
-	if p := j.place[jKey{e.Key, e.Lock}]; p != nil {
+	if p := hc.place[chkKey{e.Key, e.Lock}]; p != nil {
 		session = p.session
 	}
-	return e.Owner == owner || e.Owner == "" && j.sessionOwners[session][owner]
+	return e.Owner == owner || e.Owner == "" && hc.sessionOwners[session][owner]
 }
 
-// ordered judges the end of a hold that somebody ordered.
-func (j *judge) ordered(e Event, h *jHold, cmds []*command.Command) error {
+// ordered checks a lease that was ended by a command such as a break.
+func (hc *historyChecker) ordered(e Event, h *chkLease, cmds []*command.Command) error {
 	if e.Kind == EventBroken {
-		j.broken++
-		j.brokenKeys[e.Key.Reveal()] = true
+		hc.broken++
+		hc.brokenKeys[e.Key.Reveal()] = true
 		for _, c := range cmds {
 			if b := c.GetBreak(); b != nil && (b.GetName() == e.Lock || e.Set > 1) && b.GetUpToToken() >= h.token && b.GetOwner() == e.By && b.GetReason() == e.Reason {
 				return nil
 			}
 		}
-		return fmt.Errorf("broken by nobody")
+		return fmt.Errorf("broken without a Break")
 	}
-	j.handedOver++
-	j.handed[e.Lock] = e.By
-	for _, o := range j.live {
+	hc.handedOver++
+	hc.handed[e.Lock] = e.By
+	for _, o := range hc.live {
 		if o.lock == e.Lock {
-			return fmt.Errorf("handed over while another holds")
+			return fmt.Errorf("handed over while there was another holder")
 		}
 	}
 	for _, c := range cmds {
@@ -132,17 +132,17 @@ func (j *judge) ordered(e Event, h *jHold, cmds []*command.Command) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("handed over by nobody")
+	return fmt.Errorf("handed over without a command")
 }
 
-// over notes the end of a hold, delivered or perhaps not.
-func (j *judge) over(e Event, delivered bool) {
-	id := jGroupID{e.Lock, e.Token}
-	g := j.groups[id]
-	g.counts = g.counts || delivered && j.keepsHistory()
+// over records the end of a lease, which may have been undelivered.
+func (hc *historyChecker) over(e Event, delivered bool) {
+	id := chkGroupID{e.Lock, e.Token}
+	g := hc.groups[id]
+	g.counts = g.counts || delivered && hc.keepsHistory()
 	g.takeBack = g.takeBack || !delivered
 	left := 0
-	for _, h := range j.live {
+	for _, h := range hc.live {
 		if h.lock == e.Lock {
 			left++
 		}
@@ -151,161 +151,161 @@ func (j *judge) over(e Event, delivered bool) {
 		}
 	}
 	if left == 0 {
-		delete(j.asks, e.Lock)
+		delete(hc.asks, e.Lock)
 	}
-	delete(j.groups, id)
+	delete(hc.groups, id)
 	text := len(e.Lock) + len(e.By) + len(e.Reason) + 3 + mPermitText(e.Permits.Take) // an owner has up to 3 bytes
-	for _, p := range j.past {
+	for _, p := range hc.past {
 		p.younger++
 		p.youngerText += text
 		if p.lock == e.Lock {
 			p.ofLock++
 		}
 	}
-	j.past = append(j.past, &jPast{
-		lock: e.Lock, token: e.Token, grants: g.grants, ended: j.now, how: e.Kind, by: e.By, reason: e.Reason,
-		sure: g.known && !g.takeBack, must: j.keepsHistory() && g.counts, text: text,
+	hc.past = append(hc.past, &chkRecord{
+		lock: e.Lock, token: e.Token, grants: g.grants, ended: hc.now, how: e.Kind, by: e.By, reason: e.Reason,
+		sure: g.known && !g.takeBack, must: hc.keepsHistory() && g.counts, text: text,
 	})
-	j.past = j.past[max(0, len(j.past)-jMemory):]
-	j.expectLess()
+	hc.past = hc.past[max(0, len(hc.past)-chkHistoryLimit):]
+	hc.expectLess()
 }
 
-// expectLess notes which past holds the limits allow to be forgotten.
-func (j *judge) expectLess() {
-	s := j.limits
-	for _, p := range j.past {
+// expectLess marks the history records that the limits allow the table to drop.
+func (hc *historyChecker) expectLess() {
+	s := hc.limits
+	for _, p := range hc.past {
 		if p.younger >= int(mOr(s.GetMaxHistory(), 100_000)) || p.ofLock >= int(mOr(s.GetMaxHistoryPerLock(), 32)) ||
-			uint64(p.youngerText+p.text) > s.GetMaxTextBytes()/8 || int64(j.now-p.ended) >= mOr(s.GetHistoryRetention(), int64(7*24*time.Hour)) {
+			uint64(p.youngerText+p.text) > s.GetMaxTextBytes()/8 || int64(hc.now-p.ended) >= mOr(s.GetHistoryRetention(), int64(7*24*time.Hour)) {
 			p.must = false
 		}
 	}
-	for i := range j.walls {
-		w := &j.walls[i]
-		w.valid = w.valid && int64(j.now-w.now) < mOr(s.GetHistoryRetention(), int64(7*24*time.Hour))
+	for i := range hc.walls {
+		w := &hc.walls[i]
+		w.valid = w.valid && int64(hc.now-w.now) < mOr(s.GetHistoryRetention(), int64(7*24*time.Hour))
 	}
 }
 
-func (j *judge) askedOf(e Event) error {
-	j.asked++
-	if !j.tokenLive(e.Lock, e.Token) {
-		return fmt.Errorf("asked somebody who does not hold")
+func (hc *historyChecker) askedOf(e Event) error {
+	hc.asked++
+	if !hc.tokenLive(e.Lock, e.Token) {
+		return fmt.Errorf("a release request was accepted for a free lock")
 	}
-	j.asks[e.Lock] = &AskInfo{Owner: e.By, Reason: e.Reason, At: j.now, Until: e.Deadline}
+	hc.asks[e.Lock] = &AskInfo{Owner: e.By, Reason: e.Reason, At: hc.now, Until: e.Deadline}
 	return nil
 }
 
-// operatorCommands looks at the commands of an entry after its events.
-func (j *judge) operatorCommands(cmds []*command.Command, outs []Outcome) error {
-	j.forced = false
-	j.expectLess() // by the limits as they were when the clock moved
+// operatorCommands processes an entry's commands, after its events.
+func (hc *historyChecker) operatorCommands(cmds []*command.Command, outs []Outcome) error {
+	hc.forced = false
+	hc.expectLess() // under the limits in force when the clock advanced
 	for i, c := range cmds {
 		if s := c.GetConfigure().GetSettings(); s != nil && outs[i].Code == Done {
-			j.limits = s
-			j.expectLess()
+			hc.limits = s
+			hc.expectLess()
 		}
-		j.forced = j.forced || c.GetCalendar().GetForce()
+		hc.forced = hc.forced || c.GetCalendar().GetForce()
 		key := c.GetRenew().GetKey() + c.GetRelease().GetKey() + c.GetAcquire().GetKey() + c.GetClaimTask().GetKey() +
 			c.GetHandOver().GetKey() + c.GetRenewSession().GetId()
-		if outs[i].Code == Broken && !j.brokenKeys[key] {
-			return fmt.Errorf("%v: told that its hold was broken", c)
+		if outs[i].Code == Broken && !hc.brokenKeys[key] {
+			return fmt.Errorf("%v: the lease was wrongly reported as broken", c)
 		}
 	}
-	j.expectLess()
-	for lock, a := range j.asks {
-		if a.Until <= j.now {
-			delete(j.asks, lock)
+	hc.expectLess()
+	for lock, a := range hc.asks {
+		if a.Until <= hc.now {
+			delete(hc.asks, lock)
 		}
 	}
 	if len(cmds) == 1 && outs[0].Code == Renewed && cmds[0].GetRenew() != nil && cmds[0].GetRenew().GetRequest() == 0 {
-		if want := j.askOf(cmds[0].GetRenew().GetKey()); !sameAsk(outs[0].Ask, want) {
-			return fmt.Errorf("%v: told of %+v instead of %+v", cmds[0], outs[0].Ask, want)
+		if want := hc.askOf(cmds[0].GetRenew().GetKey()); !sameAsk(outs[0].Ask, want) {
+			return fmt.Errorf("%v: got %+v, want %+v", cmds[0], outs[0].Ask, want)
 		}
 	}
-	if len(j.handed) > 0 {
-		return fmt.Errorf("handed over to nobody: %v", j.handed)
+	if len(hc.handed) > 0 {
+		return fmt.Errorf("handed over, but not granted: %v", hc.handed)
 	}
 	for _, c := range cmds {
-		j.level = max(j.level, c.GetRaise().GetVersion())
+		hc.level = max(hc.level, c.GetRaise().GetVersion())
 	}
 	return nil
 }
 
-// askOf returns what is asked of the holders of the first lock of a key of which anything is.
-func (j *judge) askOf(key string) *AskInfo {
+// askOf returns the first release request on any of key's locks.
+func (hc *historyChecker) askOf(key string) *AskInfo {
 	var locks []string
-	for x := range j.live {
-		if x.key.Reveal() == key && j.asks[x.lock] != nil {
+	for x := range hc.live {
+		if x.key.Reveal() == key && hc.asks[x.lock] != nil {
 			locks = append(locks, x.lock)
 		}
 	}
 	if len(locks) == 0 {
 		return nil
 	}
-	return j.asks[slices.Min(locks)]
+	return hc.asks[slices.Min(locks)]
 }
 
-// keepsHistory tells whether the table remembers past holds.
-func (j *judge) keepsHistory() bool { return j.level >= 2 }
+// keepsHistory reports whether the table records past leases.
+func (hc *historyChecker) keepsHistory() bool { return hc.level >= 2 }
 
-// memory compares what the table remembers with what the judge saw.
-func (j *judge) memory(t *Table) error {
+// memory compares the table's history with the leases that the checker saw.
+func (hc *historyChecker) memory(t *Table) error {
 	for _, lock := range testLocks {
-		if err := j.history(lock, t.History(lock, 100)); err != nil {
-			return fmt.Errorf("past holds of %q: %w", lock, err)
+		if err := hc.history(lock, t.History(lock, 100)); err != nil {
+			return fmt.Errorf("history records of %q: %w", lock, err)
 		}
 	}
-	return j.calendar(t)
+	return hc.calendar(t)
 }
 
-func (j *judge) history(lock string, hs []PastHold) error {
-	for i := len(j.past) - 1; i >= 0; i-- {
-		p := j.past[i]
+func (hc *historyChecker) history(lock string, hs []PastHold) error {
+	for i := len(hc.past) - 1; i >= 0; i-- {
+		p := hc.past[i]
 		switch {
 		case p.lock != lock:
 		case len(hs) > 0 && p.is(hs[0]):
 			hs = hs[1:]
-			j.judged++
+			hc.checkedRecords++
 		case p.must:
 			return fmt.Errorf("forgot token %d that ended at %d as %d", p.token, p.ended, p.how)
 		}
 	}
-	if len(hs) > 0 && len(j.past) < jMemory {
-		return fmt.Errorf("remembers what never was: %+v", hs[0])
+	if len(hs) > 0 && len(hc.past) < chkHistoryLimit {
+		return fmt.Errorf("the history has a lease that never existed: %+v", hs[0])
 	}
 	return nil
 }
 
-func (p *jPast) is(h PastHold) bool {
+func (p *chkRecord) is(h PastHold) bool {
 	if h.Token != p.token || h.Ended != p.ended || h.How != p.how || h.By != p.by || h.Reason != p.reason {
 		return false
 	}
 	return h.Since == p.grants[0] || !p.sure && slices.Contains(p.grants, h.Since)
 }
 
-func (j *judge) calendar(t *Table) error {
-	wall, ok := t.Calendar(j.now)
-	if n := len(j.walls); n > 0 {
-		last := j.walls[n-1]
+func (hc *historyChecker) calendar(t *Table) error {
+	wall, ok := t.Calendar(hc.now)
+	if n := len(hc.walls); n > 0 {
+		last := hc.walls[n-1]
 		switch {
 		case !ok:
-			return fmt.Errorf("the calendar is lost")
-		case wall-last.wall < int64(j.now-last.now) && !j.forced:
-			return fmt.Errorf("the calendar goes back, from %d at %d to %d at %d", last.wall, last.now, wall, j.now)
-		case wall-last.wall != int64(j.now-last.now):
-			j.readings++
+			return fmt.Errorf("the wall clock is lost")
+		case wall-last.wall < int64(hc.now-last.now) && !hc.forced:
+			return fmt.Errorf("the wall clock goes back, from %d at %d to %d at %d", last.wall, last.now, wall, hc.now)
+		case wall-last.wall != int64(hc.now-last.now):
+			hc.readings++
 		}
-		if last.now == j.now {
-			j.walls = j.walls[:n-1]
+		if last.now == hc.now {
+			hc.walls = hc.walls[:n-1]
 		}
 	}
-	for _, w := range j.walls {
+	for _, w := range hc.walls {
 		if then, ok := t.Calendar(w.now); w.valid && (!ok || then != w.wall) {
-			return fmt.Errorf("the calendar showed %d at %d and is remembered as %d", w.wall, w.now, then)
+			return fmt.Errorf("the wall clock showed %d at %d and is remembered as %d", w.wall, w.now, then)
 		}
 	}
 	if ok {
-		j.walls = append(j.walls, jWall{j.now, wall, true})
-		j.walls = j.walls[max(0, len(j.walls)-20):]
+		hc.walls = append(hc.walls, chkWall{hc.now, wall, true})
+		hc.walls = hc.walls[max(0, len(hc.walls)-20):]
 	}
 	return nil
 }

@@ -2,67 +2,67 @@ package locktable
 
 import "fmt"
 
-// How the judge looks at pools.
+// chkPools is the checker's state for pools.
 
-type jPools struct {
-	enough    map[Key]int     // how many locks of its set a key waits for; 0: all
-	settling  map[Key]int     // keys that left some of their queues in this entry, and how many locks they must get for it
-	loose     map[string]bool // sessions that got a lock of a pool while they waited for something else
+type chkPools struct {
+	enough    map[Key]int     // number of locks that a key needs; 0 means all
+	settling  map[Key]int     // locks due to each key that left a queue in this entry
+	loose     map[string]bool // sessions granted a pool lock while waiting for another lock
 	poolWaits int
 }
 
-// withdrawn notes that a key has left the queue of one lock of its pool.
-func (j *judge) withdrawn(e Event) error {
-	me := jKey{e.Key, e.Lock}
-	p := j.place[me]
+// withdrawn records that a key has left the queue of one lock of its pool.
+func (hc *historyChecker) withdrawn(e Event) error {
+	me := chkKey{e.Key, e.Lock}
+	p := hc.place[me]
 	if p == nil || p.enough == 0 {
-		return fmt.Errorf("it had no place for a pool")
+		return fmt.Errorf("the key was not waiting for a pool")
 	}
 	if e.Reason != "" { // the limit became too low, and the pool keeps waiting for its other locks
-		j.unqueue(me)
-		for other, q := range j.place {
+		hc.unqueue(me)
+		for other, q := range hc.place {
 			if other.key == e.Key {
 				q.set--
 			}
 		}
 		return nil
 	}
-	if _, known := j.settling[e.Key]; !known {
-		j.settling[e.Key] = p.enough
-		j.poolWaits++
-		for other, q := range j.place {
+	if _, known := hc.settling[e.Key]; !known {
+		hc.settling[e.Key] = p.enough
+		hc.poolWaits++
+		for other, q := range hc.place {
 			if p.session != "" && q.session == p.session && other.key != e.Key {
-				j.loose[p.session] = true
+				hc.loose[p.session] = true
 			}
 		}
 	}
-	j.unqueue(me)
+	hc.unqueue(me)
 	return nil
 }
 
-// ofPool counts the hold me, if it is one of a pool.
-func (j *judge) ofPool(me jKey) {
-	if _, ok := j.settling[me.key]; ok {
-		j.settling[me.key]--
+// ofPool counts the lease me if it belongs to a pool request.
+func (hc *historyChecker) ofPool(me chkKey) {
+	if _, ok := hc.settling[me.key]; ok {
+		hc.settling[me.key]--
 	}
 }
 
-// settledPools checks that whoever left a queue for it got as many locks as were enough, and no more.
-func (j *judge) settledPools() error {
-	for k, missing := range j.settling {
+// settledPools checks that each key that left a queue got exactly the number of locks it needed.
+func (hc *historyChecker) settledPools() error {
+	for k, missing := range hc.settling {
 		if missing != 0 {
 			return fmt.Errorf("a pool lacks %d locks", missing)
 		}
-		delete(j.settling, k)
+		delete(hc.settling, k)
 	}
 	return nil
 }
 
-// isLoose tells whether a session has anything that got the lock of a pool while it waited for something else: nobody could know which lock
-// it would be, so that there may be a deadlock.
-func (j *judge) isLoose() bool {
-	for _, h := range j.live {
-		if j.loose[h.session] {
+// isLoose reports whether a session that got a pool lock while waiting for another lock still has
+// claims. Deadlock detection cannot predict which pool lock is granted, so a deadlock is possible.
+func (hc *historyChecker) isLoose() bool {
+	for _, h := range hc.live {
+		if hc.loose[h.session] {
 			return true
 		}
 	}

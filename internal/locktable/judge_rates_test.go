@@ -7,58 +7,59 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// How the judge looks at rates: over any time as long as that of the rate, no more permits are granted than there are.
+// chkRate checks a rate limit: no window may contain more permits than the limit.
 
-type jRate struct {
+type chkRate struct {
 	per  time.Duration
-	uses []jUse
+	uses []chkUse
 }
 
-type jUse struct {
+type chkUse struct {
 	key   Key
 	token uint64
 	at    Time
 	n     uint64
 }
 
-// atATime is p as it counts among those who hold the lock at the same time: permits of a rate do not.
-func atATime(p Permits) Permits {
+// concurrentPermits returns the part of p that counts against concurrent holders, which excludes
+// rate limit permits.
+func concurrentPermits(p Permits) Permits {
 	if p.Per > 0 {
 		return Permits{Per: p.Per}
 	}
 	return p
 }
 
-func (j *judge) rated(e Event) error {
+func (hc *historyChecker) rated(e Event) error {
 	if e.Permits.Per == 0 {
-		delete(j.rates, e.Lock)
+		delete(hc.rates, e.Lock)
 		return nil
 	}
-	if j.rates == nil {
-		j.rates = map[string]*jRate{}
+	if hc.rates == nil {
+		hc.rates = map[string]*chkRate{}
 	}
-	r := j.rates[e.Lock]
+	r := hc.rates[e.Lock]
 	if r == nil || r.per != e.Permits.Per {
-		r = &jRate{per: e.Permits.Per}
-		j.rates[e.Lock] = r
+		r = &chkRate{per: e.Permits.Per}
+		hc.rates[e.Lock] = r
 	}
-	r.uses = append(r.uses, jUse{e.Key, e.Token, j.now, uint64(e.Permits.Take)})
+	r.uses = append(r.uses, chkUse{e.Key, e.Token, hc.now, uint64(e.Permits.Take)})
 	sum := uint64(0)
 	for _, u := range r.uses {
-		if u.at.Add(r.per) > j.now {
+		if u.at.Add(r.per) > hc.now {
 			sum += u.n
 		}
 	}
 	if sum > uint64(e.Slots) {
 		return fmt.Errorf("S1: %q granted %d permits within %s, and has %d", e.Lock, sum, r.per, e.Slots)
 	}
-	j.rateGrants++
+	hc.rateGrants++
 	return nil
 }
 
-// reallyUsed notes how many permits were used of the hold that has ended.
-func (j *judge) reallyUsed(e Event, cmds []*command.Command, takenBack bool) {
-	r := j.rates[e.Lock]
+// applyUsage records the actual usage of a lease that has ended.
+func (hc *historyChecker) applyUsage(e Event, cmds []*command.Command, takenBack bool) {
+	r := hc.rates[e.Lock]
 	if r == nil {
 		return
 	}
@@ -67,7 +68,7 @@ func (j *judge) reallyUsed(e Event, cmds []*command.Command, takenBack bool) {
 		if u.token != e.Token {
 			continue
 		}
-		if takenBack { // a release in the same entry may have found nothing any more
+		if takenBack { // a release in the same entry may have come too late
 			u.n = 0
 			continue
 		}
@@ -79,8 +80,8 @@ func (j *judge) reallyUsed(e Event, cmds []*command.Command, takenBack bool) {
 	}
 }
 
-// lower applies a usage report that may be for lock. The judge tracks a lower bound of the usage.
-func (u *jUse) lower(r *command.Release, lock string) {
+// lower applies a usage report that may be for lock. The checker tracks a lower bound of the usage.
+func (u *chkUse) lower(r *command.Release, lock string) {
 	if r.Used != nil {
 		u.n = min(u.n, uint64(r.GetUsed()))
 	}
@@ -92,8 +93,8 @@ func (u *jUse) lower(r *command.Release, lock string) {
 }
 
 // lateUsage applies a usage report to the earlier leases of its key.
-func (j *judge) lateUsage(r *command.Release) {
-	for lock, rate := range j.rates {
+func (hc *historyChecker) lateUsage(r *command.Release) {
+	for lock, rate := range hc.rates {
 		for i := range rate.uses {
 			if u := &rate.uses[i]; u.key.Reveal() == r.GetKey() {
 				u.lower(r, lock)

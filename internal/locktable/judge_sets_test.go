@@ -10,49 +10,49 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// How the judge looks at sets and deadlocks: from the history alone.
+// This file checks sets and deadlocks, using only the observed history.
 
-// jKey is one lock of a key.
-type jKey struct {
+// chkKey is one lock of a key.
+type chkKey struct {
 	key  Key
 	lock string
 }
 
 // queued inserts a new waiter into its queue, and returns its rank.
-func (j *judge) queued(e Event) (rank Time) {
-	q, at := j.queues[e.Lock], len(j.queues[e.Lock])
-	if rank = j.now - Time(e.HeadStart); j.level < 5 {
+func (hc *historyChecker) queued(e Event) (rank Time) {
+	q, at := hc.queues[e.Lock], len(hc.queues[e.Lock])
+	if rank = hc.now - Time(e.HeadStart); hc.level < 5 {
 		rank = math.MinInt64
 	}
-	if i := slices.IndexFunc(q, func(k Key) bool { return j.place[jKey{k, e.Lock}].rank > rank }); i >= 0 {
+	if i := slices.IndexFunc(q, func(k Key) bool { return hc.place[chkKey{k, e.Lock}].rank > rank }); i >= 0 {
 		at = i
 	}
-	session := j.sessionOf[e.Key]
+	session := hc.sessionOf[e.Key]
 	for i, k := range q {
-		p := j.place[jKey{k, e.Lock}]
-		if e.Waited > 0 && p.since > j.now-3*Time(e.Waited) && p.set == 0 && p.weight < 2 {
+		p := hc.place[chkKey{k, e.Lock}]
+		if e.Waited > 0 && p.since > hc.now-3*Time(e.Waited) && p.set == 0 && p.weight < 2 {
 			at, rank = i, p.rank
 			break
 		}
-		if j.level >= 2 && session != "" && p.session == session && p.mode == e.Mode && e.Slots == 0 && e.Set == 0 && p.enough == 0 {
+		if hc.level >= 2 && session != "" && p.session == session && p.mode == e.Mode && e.Slots == 0 && e.Set == 0 && p.enough == 0 {
 			at, rank = i+1, p.rank
 		}
 	}
-	j.queues[e.Lock] = slices.Insert(slices.Clone(q), at, e.Key)
+	hc.queues[e.Lock] = slices.Insert(slices.Clone(q), at, e.Key)
 	return rank
 }
 
 // mayOvertake reports whether the key of e has a head start that puts it before all waiters.
-func (j *judge) mayOvertake(e Event, cmds []*command.Command) bool {
-	head := j.place[jKey{j.queues[e.Lock][0], e.Lock}]
+func (hc *historyChecker) mayOvertake(e Event, cmds []*command.Command) bool {
+	head := hc.place[chkKey{hc.queues[e.Lock][0], e.Lock}]
 	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
-		return c.GetAcquire().GetKey() == e.Key.Reveal() && j.now-Time(c.GetAcquire().GetHeadStart()) < head.rank
+		return c.GetAcquire().GetKey() == e.Key.Reveal() && hc.now-Time(c.GetAcquire().GetHeadStart()) < head.rank
 	})
 }
 
-// holdOf returns one of the holds of a key, or nil.
-func (j *judge) holdOf(k Key) *jHold {
-	for x, h := range j.live {
+// holdOf returns one of k's leases, or nil.
+func (hc *historyChecker) holdOf(k Key) *chkLease {
+	for x, h := range hc.live {
 		if x.key == k {
 			return h
 		}
@@ -60,17 +60,18 @@ func (j *judge) holdOf(k Key) *jHold {
 	return nil
 }
 
-// renewHolds notes the new deadline of all holds of a key.
-func (j *judge) renewHolds(k Key, deadline Time) {
-	for x, h := range j.live {
+// renewHolds sets the deadline of all k's leases.
+func (hc *historyChecker) renewHolds(k Key, deadline Time) {
+	for x, h := range hc.live {
 		if x.key == k {
 			h.deadline = deadline
 		}
 	}
 }
 
-// allOrNothing checks that a set holds all its locks with one token, or waits for all of them, and that no other key is on two.
-func (j *judge) allOrNothing() error {
+// allOrNothing checks that a set either holds all its locks with one fencing token or waits for all
+// of them, and that no other key has two locks.
+func (hc *historyChecker) allOrNothing() error {
 	type state struct {
 		held, waits, set int
 		token            uint64
@@ -87,14 +88,14 @@ func (j *judge) allOrNothing() error {
 		}
 		return s, nil
 	}
-	for x, h := range j.live {
+	for x, h := range hc.live {
 		s, err := of(x.key, h.set, h.token)
 		if err != nil {
 			return err
 		}
 		s.held++
 	}
-	for x, p := range j.place {
+	for x, p := range hc.place {
 		s, err := of(x.key, p.set, 0)
 		if err != nil {
 			return err
@@ -109,8 +110,8 @@ func (j *judge) allOrNothing() error {
 	return nil
 }
 
-// jClaim is a hold or place in what the judge plays on.
-type jClaim struct {
+// chkClaim is a lease or waiter in the checker's deadlock simulation.
+type chkClaim struct {
 	key    Key
 	who    string
 	lock   string
@@ -120,38 +121,39 @@ type jClaim struct {
 	set    int
 	shared bool // in a shared session
 	held   bool
-	enough int // of a place for a pool
+	enough int // locks that a pool waiter needs
 }
 
-// onLocks returns all holds of locks, and the places in the order of their queues.
-func (j *judge) onLocks() []*jClaim {
-	var out []*jClaim
+// onLocks returns all leases on locks, and all waiters in queue order.
+func (hc *historyChecker) onLocks() []*chkClaim {
+	var out []*chkClaim
 	who := func(session string, k Key) string {
 		if session == "" {
 			return k.Reveal()
 		}
 		return session
 	}
-	for x, h := range j.live {
-		if strings.HasPrefix(x.lock, jTaskMark) {
+	for x, h := range hc.live {
+		if strings.HasPrefix(x.lock, chkTaskMark) {
 			continue
 		}
-		out = append(out, &jClaim{x.key, who(h.session, x.key), x.lock, h.mode, h.slots, h.permits.Take, h.set, h.session != "", true, 0})
+		out = append(out, &chkClaim{x.key, who(h.session, x.key), x.lock, h.mode, h.slots, h.permits.Take, h.set, h.session != "", true, 0})
 	}
-	for _, lock := range slices.Sorted(maps.Keys(j.queues)) {
-		if strings.HasPrefix(lock, jTaskMark) {
+	for _, lock := range slices.Sorted(maps.Keys(hc.queues)) {
+		if strings.HasPrefix(lock, chkTaskMark) {
 			continue
 		}
-		for _, k := range j.queues[lock] {
-			p := j.place[jKey{k, lock}]
-			out = append(out, &jClaim{k, who(p.session, k), lock, p.mode, p.slots, p.take, p.set, p.session != "", false, p.enough})
+		for _, k := range hc.queues[lock] {
+			p := hc.place[chkKey{k, lock}]
+			out = append(out, &chkClaim{k, who(p.session, k), lock, p.mode, p.slots, p.take, p.set, p.session != "", false, p.enough})
 		}
 	}
 	return out
 }
 
-// leftOver lets everybody go who waits for nothing, and grants what falls free, until nothing moves, and returns what is left.
-func leftOver(cs []*jClaim) []*jClaim {
+// leftOver repeatedly ends the sessions that are not waiting and grants the freed locks. It returns
+// the claims that remain.
+func leftOver(cs []*chkClaim) []*chkClaim {
 	for moved := true; moved; {
 		moved = false
 		waits := map[string]bool{}
@@ -159,7 +161,7 @@ func leftOver(cs []*jClaim) []*jClaim {
 			waits[c.who] = waits[c.who] || !c.held
 		}
 		n := len(cs)
-		cs = slices.DeleteFunc(cs, func(c *jClaim) bool { return !waits[c.who] })
+		cs = slices.DeleteFunc(cs, func(c *chkClaim) bool { return !waits[c.who] })
 		moved = len(cs) < n
 		for _, c := range cs {
 			if c.held || !canHave(cs, c) {
@@ -167,7 +169,7 @@ func leftOver(cs []*jClaim) []*jClaim {
 			}
 			moved = true
 			if c.enough > 0 { // whichever locks it gets
-				cs = slices.DeleteFunc(cs, func(x *jClaim) bool { return x.key == c.key })
+				cs = slices.DeleteFunc(cs, func(x *chkClaim) bool { return x.key == c.key })
 				break
 			}
 			give(cs, c)
@@ -176,8 +178,9 @@ func leftOver(cs []*jClaim) []*jClaim {
 	return cs
 }
 
-// canHave tells whether c, on all its locks or on enough of them, is the first who waits and conflicts with no holder.
-func canHave(cs []*jClaim, c *jClaim) bool {
+// canHave reports whether c is the first waiter, and conflicts with no holder, on enough of its
+// locks.
+func canHave(cs []*chkClaim, c *chkClaim) bool {
 	yes, no := 0, 0
 	for _, x := range cs {
 		if x.key != c.key || x.held {
@@ -192,7 +195,7 @@ func canHave(cs []*jClaim, c *jClaim) bool {
 	return no == 0 || c.enough > 0 && yes >= c.enough
 }
 
-func canHaveOne(cs []*jClaim, x *jClaim) bool {
+func canHaveOne(cs []*chkClaim, x *chkClaim) bool {
 	taken, before := uint32(0), false
 	for _, y := range cs {
 		switch {
@@ -212,8 +215,8 @@ func canHaveOne(cs []*jClaim, x *jClaim) bool {
 	return x.slots == 0 || taken+x.take <= x.slots
 }
 
-// give makes c a holder on all its locks, and with it the places of its session there in the same mode.
-func give(cs []*jClaim, c *jClaim) {
+// give grants c all its locks, together with its session's waiters in the same mode.
+func give(cs []*chkClaim, c *chkClaim) {
 	for _, x := range cs {
 		if x.key == c.key {
 			x.held = true
@@ -226,30 +229,31 @@ func give(cs []*jClaim, c *jClaim) {
 	}
 }
 
-// progress checks that nobody waits for ever.
-func (j *judge) progress() error {
-	if j.level < 2 || j.late || !j.mayWaitForEver() || j.isLoose() {
+// progress checks that no waiter is stuck.
+func (hc *historyChecker) progress() error {
+	if hc.level < 2 || hc.late || !hc.mayWaitForEver() || hc.isLoose() {
 		return nil
 	}
-	if left := leftOver(j.onLocks()); len(left) > 0 {
-		return fmt.Errorf("%d claims wait for each other, one of them on %q", len(left), left[0].lock)
+	if left := leftOver(hc.onLocks()); len(left) > 0 {
+		return fmt.Errorf("%d claims are deadlocked, including one on %q", len(left), left[0].lock)
 	}
 	return nil
 }
 
-// mayWaitForEver is false if no shared session waits and has anything else: then nobody does.
-func (j *judge) mayWaitForEver() bool {
-	for _, p := range j.place {
+// mayWaitForEver reports whether a shared session waits while it has another claim, which any
+// deadlock requires.
+func (hc *historyChecker) mayWaitForEver() bool {
+	for _, p := range hc.place {
 		if p.session == "" {
 			continue
 		}
 		n := 0
-		for _, q := range j.place {
+		for _, q := range hc.place {
 			if q.session == p.session {
 				n++
 			}
 		}
-		for _, h := range j.live {
+		for _, h := range hc.live {
 			if h.session == p.session {
 				n++
 			}
@@ -261,46 +265,46 @@ func (j *judge) mayWaitForEver() bool {
 	return false
 }
 
-// refused checks that a session that was refused would have waited for ever.
-func (j *judge) refused(a *command.Acquire, o Outcome) error {
-	j.deadlocks++
+// refused checks that a reported deadlock is real.
+func (hc *historyChecker) refused(a *command.Acquire, o Outcome) error {
+	hc.deadlocks++
 	if o.Cycle == nil || len(o.Cycle.Waits) == 0 {
 		if a.GetRequest() > 0 {
-			return nil // an old answer
+			return nil // a stored reply
 		}
 		return fmt.Errorf("a deadlock without a cycle")
 	}
 	key, _ := ParseKey(a.GetKey())
-	cs := j.onLocks()
+	cs := hc.onLocks()
 	members := a.GetSet()
 	if members == nil {
 		members = []*command.SetMember{{Name: a.GetName(), Mode: a.GetMode(), Slots: a.GetSlots(), Take: a.GetTake()}}
 	}
 	for _, m := range members {
-		if slices.ContainsFunc(cs, func(c *jClaim) bool {
+		if slices.ContainsFunc(cs, func(c *chkClaim) bool {
 			return a.GetSet() != nil && a.GetEnough() == 0 && c.lock == m.GetName() && c.who == a.GetSession()
 		}) {
-			return nil // a set that names a lock of its own session
+			return nil // the set includes a lock of its own session
 		}
-		cs = append(cs, &jClaim{
-			key: key, who: a.GetSession(), lock: m.GetName(), mode: m.GetMode(), slots: j.slotsOf(m.GetName(), m.GetSlots()), take: mTake(m.GetTake()), set: len(a.GetSet()), shared: true,
+		cs = append(cs, &chkClaim{
+			key: key, who: a.GetSession(), lock: m.GetName(), mode: m.GetMode(), slots: hc.slotsOf(m.GetName(), m.GetSlots()), take: mTake(m.GetTake()), set: len(a.GetSet()), shared: true,
 			enough: int(a.GetEnough()),
 		})
 	}
-	if !slices.ContainsFunc(leftOver(cs), func(c *jClaim) bool { return c.who == a.GetSession() }) {
-		return fmt.Errorf("a deadlock that is none")
+	if !slices.ContainsFunc(leftOver(cs), func(c *chkClaim) bool { return c.who == a.GetSession() }) {
+		return fmt.Errorf("a deadlock was reported, but there is none")
 	}
 	return nil
 }
 
-// slotsOf returns how many permits a lock has by what its users were told, or else what somebody says.
-func (j *judge) slotsOf(lock string, said uint32) uint32 {
-	for _, h := range j.live {
+// slotsOf returns the lock's slot count as last reported, or else said.
+func (hc *historyChecker) slotsOf(lock string, said uint32) uint32 {
+	for _, h := range hc.live {
 		if h.lock == lock {
 			return h.slots
 		}
 	}
-	for _, p := range j.place {
+	for _, p := range hc.place {
 		if p.lock == lock {
 			return p.slots
 		}
@@ -308,31 +312,33 @@ func (j *judge) slotsOf(lock string, said uint32) uint32 {
 	return said
 }
 
-// sameSlots notes that the lock of a grant has so many permits now. Whatever was taken before, no more are from now on.
-func (j *judge) sameSlots(e Event) {
-	for _, h := range j.live {
+// sameSlots records the slot count that a grant reports. It limits new grants but not existing
+// leases.
+func (hc *historyChecker) sameSlots(e Event) {
+	for _, h := range hc.live {
 		if h.lock == e.Lock && e.Slots > 0 {
 			h.slots, h.over = e.Slots, false
 		}
 	}
 }
 
-// resized notes a limit; 0: that there is none any more, and the lock keeps as many permits as it has or as are taken.
-func (j *judge) resized(lock string, slots uint32) {
+// resized records a new limit. With 0, the limit is removed, and the lock keeps its slots or the
+// permits in use, whichever is greater.
+func (hc *historyChecker) resized(lock string, slots uint32) {
 	taken := uint32(0)
-	for _, h := range j.live {
+	for _, h := range hc.live {
 		if h.lock == lock {
 			taken += h.permits.Take
 		}
 	}
-	for _, h := range j.live {
+	for _, h := range hc.live {
 		if h.lock == lock && slots > 0 {
 			h.slots, h.over = slots, taken > slots
 		} else if h.lock == lock {
 			h.slots, h.over = max(h.slots, taken), false
 		}
 	}
-	for _, p := range j.place {
+	for _, p := range hc.place {
 		if p.lock == lock && slots > 0 {
 			p.slots = slots
 		} else if p.lock == lock {

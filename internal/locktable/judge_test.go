@@ -8,21 +8,21 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// judge checks the promises S1, S3, S4, S5, S8, S9, S10, S11 and S12 on what a table says: commands, outcomes and events. It
-// knows neither the table's nor the model's state, only the history.
-type judge struct {
-	now, before Time // clock of this entry and of the one before
+// historyChecker checks S1, S3 to S5 and S8 to S12 against a table's commands, outcomes and events.
+// It has no access to the state of the table or the model.
+type historyChecker struct {
+	now, before Time // times of the current and previous entries
 	lastToken   uint64
-	live        map[jKey]*jHold
+	live        map[chkKey]*chkLease
 	queues      map[string][]Key
-	place       map[jKey]*jPlace
+	place       map[chkKey]*chkWaiter
 	sessionOf   map[Key]string
-	sessions    map[string]*jSession
+	sessions    map[string]*chkSession
 	opening     map[string]Time // sessions that this entry opens
-	spent       []jSpent
+	spent       []chkSpent
 	retention   time.Duration
 	maxSpent    int
-	grants      int // how often each kind of thing was seen, so that a run can show that it saw enough
+	grants      int // coverage counters
 	reentrant   int
 	expired     int
 	timedOut    int
@@ -32,13 +32,13 @@ type judge struct {
 	setWaits    int
 	deadlocks   int
 	rateGrants  int
-	jOperator
-	jTasks
-	rates map[string]*jRate
-	jPools
+	chkOperator
+	chkTasks
+	rates map[string]*chkRate
+	chkPools
 }
 
-type jHold struct {
+type chkLease struct {
 	lock     string
 	mode     Mode
 	slots    uint32
@@ -48,99 +48,100 @@ type jHold struct {
 	session  string
 	set      int
 	permits  Permits
-	over     bool // there were more permits when it was granted
+	over     bool // granted under a higher limit
 }
 
-type jPlace struct {
+type chkWaiter struct {
 	session   string
 	lock      string
 	waitUntil Time
 	mode      Mode
 	slots     uint32
 	set       int
-	take      uint32 // of what those have who hold it at a time
+	take      uint32 // permits that count against concurrent holders
 	weight    uint32
 	since     Time
 	enough    int  // of a pool
 	rank      Time // arrival minus head start, or that of a neighbour
 }
 
-type jSession struct{ deadline Time }
+type chkSession struct{ deadline Time }
 
-type jSpent struct {
+type chkSpent struct {
 	key Key
 	at  Time
 }
 
-func newJudge(s *command.Settings) *judge {
-	j := &judge{
-		live: map[jKey]*jHold{}, queues: map[string][]Key{}, place: map[jKey]*jPlace{}, sessionOf: map[Key]string{},
-		sessions: map[string]*jSession{}, retention: time.Duration(Never), maxSpent: 1 << 30,
-		jTasks: jTasks{tasks: map[string]*jTask{}, claims: map[Key]*command.ClaimTask{}},
-		jPools: jPools{enough: map[Key]int{}, settling: map[Key]int{}, loose: map[string]bool{}},
+func newHistoryChecker(s *command.Settings) *historyChecker {
+	hc := &historyChecker{
+		live: map[chkKey]*chkLease{}, queues: map[string][]Key{}, place: map[chkKey]*chkWaiter{}, sessionOf: map[Key]string{},
+		sessions: map[string]*chkSession{}, retention: time.Duration(Never), maxSpent: 1 << 30,
+		chkTasks: chkTasks{tasks: map[string]*chkTask{}, claims: map[Key]*command.ClaimTask{}},
+		chkPools: chkPools{enough: map[Key]int{}, settling: map[Key]int{}, loose: map[string]bool{}},
 	}
-	j.settings(s)
-	j.newOperator(s)
-	return j
+	hc.settings(s)
+	hc.newOperator(s)
+	return hc
 }
 
-// settings notes the smallest memory for spent keys that ever was set: what must be remembered even so.
-func (j *judge) settings(s *command.Settings) {
-	j.retention, j.maxSpent = min(j.retention, time.Duration(s.GetSpentRetention())), min(j.maxSpent, int(s.GetMaxSpent()))
+// settings tracks the lowest limits on spent keys so far, which bound what the table must remember.
+func (hc *historyChecker) settings(s *command.Settings) {
+	hc.retention, hc.maxSpent = min(hc.retention, time.Duration(s.GetSpentRetention())), min(hc.maxSpent, int(s.GetMaxSpent()))
 }
 
-// entry judges one entry.
-func (j *judge) entry(now Time, cmds []*command.Command, outs []Outcome, events []Event) error {
-	j.before = j.now
-	j.now = max(j.now, now)
-	j.announce(cmds, outs)
+// entry checks one entry.
+func (hc *historyChecker) entry(now Time, cmds []*command.Command, outs []Outcome, events []Event) error {
+	hc.before = hc.now
+	hc.now = max(hc.now, now)
+	hc.announce(cmds, outs)
 	for i, c := range cmds {
 		if c.GetEndSession() != nil && outs[i].Code == Ended {
-			j.spend(Key{}) // the id of the session
+			hc.spend(Key{}) // the session ID
 		}
 	}
 	for _, e := range events {
-		if err := j.event(e, cmds); err != nil {
+		if err := hc.event(e, cmds); err != nil {
 			return fmt.Errorf("event %q: %w", showEvent(e), err)
 		}
 	}
 	for i, c := range cmds {
-		if outs[i].Now != j.now {
-			return fmt.Errorf("the outcome's clock is %d, not %d", outs[i].Now, j.now)
+		if outs[i].Now != hc.now {
+			return fmt.Errorf("got outcome time %d, want %d", outs[i].Now, hc.now)
 		}
-		if err := j.outcome(c, outs[i], events); err != nil {
+		if err := hc.outcome(c, outs[i], events); err != nil {
 			return fmt.Errorf("%v: %q: %w", c, showOutcome(outs[i]), err)
 		}
 	}
 	if len(cmds) == 1 && outs[0].Code == Deadlock {
-		if err := j.refused(cmds[0].GetAcquire(), outs[0]); err != nil {
+		if err := hc.refused(cmds[0].GetAcquire(), outs[0]); err != nil {
 			return fmt.Errorf("%v: %q: %w", cmds[0], showOutcome(outs[0]), err)
 		}
 	}
-	if err := j.deadSessions(); err != nil {
+	if err := hc.deadSessions(); err != nil {
 		return err
 	}
-	if err := j.allOrNothing(); err != nil {
+	if err := hc.allOrNothing(); err != nil {
 		return err
 	}
-	if err := j.settledPools(); err != nil {
+	if err := hc.settledPools(); err != nil {
 		return err
 	}
-	if err := j.progress(); err != nil {
+	if err := hc.progress(); err != nil {
 		return err
 	}
-	if err := j.operatorCommands(cmds, outs); err != nil {
+	if err := hc.operatorCommands(cmds, outs); err != nil {
 		return err
 	}
-	return j.exclusion()
+	return hc.exclusion()
 }
 
-// announce notes what the entry's commands say about keys and sessions before its events are judged.
-func (j *judge) announce(cmds []*command.Command, outs []Outcome) {
-	j.opening = map[string]Time{}
+// announce records the keys and sessions in an entry's commands, before its events are checked.
+func (hc *historyChecker) announce(cmds []*command.Command, outs []Outcome) {
+	hc.opening = map[string]Time{}
 	for i, c := range cmds {
 		if c.GetConfigure() != nil && outs[i].Code == Done {
-			j.settings(c.GetConfigure().GetSettings()) // what they let go may come back in this entry already
+			// keys that these limits drop can be reused in this entry
+			hc.settings(c.GetConfigure().GetSettings())
 		}
 		if a := c.GetAcquire(); a != nil {
 			k, ok := ParseKey(a.GetKey())
@@ -148,142 +149,142 @@ func (j *judge) announce(cmds []*command.Command, outs []Outcome) {
 				continue
 			}
 			if outs[i].Code == Granted || outs[i].Code == Waiting {
-				j.sessionOf[k] = a.GetSession()
-				j.enough[k] = int(a.GetEnough())
+				hc.sessionOf[k] = a.GetSession()
+				hc.enough[k] = int(a.GetEnough())
 			}
 		}
-		j.announceClaim(c.GetClaimTask(), outs[i])
+		hc.announceClaim(c.GetClaimTask(), outs[i])
 		if r := c.GetRelease(); r != nil && outs[i].Released > 0 {
-			j.lateUsage(r)
+			hc.lateUsage(r)
 		}
 		if o := c.GetOpenSession(); o != nil && outs[i].Code == Opened {
-			j.opening[o.GetId()] = outs[i].Deadline
-			if j.sessionOwners[o.GetId()] == nil {
-				j.sessionOwners[o.GetId()] = map[string]bool{}
+			hc.opening[o.GetId()] = outs[i].Deadline
+			if hc.sessionOwners[o.GetId()] == nil {
+				hc.sessionOwners[o.GetId()] = map[string]bool{}
 			}
-			j.sessionOwners[o.GetId()][o.GetOwner()] = true
+			hc.sessionOwners[o.GetId()][o.GetOwner()] = true
 		}
 	}
 }
 
-func (j *judge) event(e Event, cmds []*command.Command) error {
+func (hc *historyChecker) event(e Event, cmds []*command.Command) error {
 	if e.Kind == EventLimitSet || e.Kind == EventLimitRemoved {
-		return nil // outcome looks at the command
+		return nil // checked by outcome
 	}
 	if e.Kind == EventReset {
-		delete(j.rates, e.Lock)
+		delete(hc.rates, e.Lock)
 		return nil
 	}
 	if e.Kind == EventWithdrawn {
-		return j.withdrawn(e)
+		return hc.withdrawn(e)
 	}
 	if e.Task != nil || e.Kind >= EventTaskClaimed {
-		return j.taskEvent(e, cmds)
+		return hc.taskEvent(e, cmds)
 	}
 	switch e.Kind {
 	case EventQueued:
-		rank := j.queued(e)
-		j.owners[e.Key] = e.Owner
-		j.place[jKey{e.Key, e.Lock}] = &jPlace{
-			lock: e.Lock, waitUntil: Never, session: j.sessionOf[e.Key], mode: e.Mode, slots: e.Slots, set: e.Set, take: atATime(e.Permits).Take, weight: e.Permits.Take,
-			since: j.now - Time(e.Waited+e.HeadStart), rank: rank, enough: j.enough[e.Key],
+		rank := hc.queued(e)
+		hc.owners[e.Key] = e.Owner
+		hc.place[chkKey{e.Key, e.Lock}] = &chkWaiter{
+			lock: e.Lock, waitUntil: Never, session: hc.sessionOf[e.Key], mode: e.Mode, slots: e.Slots, set: e.Set, take: concurrentPermits(e.Permits).Take, weight: e.Permits.Take,
+			since: hc.now - Time(e.Waited+e.HeadStart), rank: rank, enough: hc.enough[e.Key],
 		}
 		return nil
 	case EventGranted:
-		return j.granted(e, cmds)
+		return hc.granted(e, cmds)
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
-		return j.ended(e, cmds)
+		return hc.ended(e, cmds)
 	case EventAsked:
-		return j.askedOf(e)
+		return hc.askedOf(e)
 	case EventCancelled, EventTimedOut:
-		return j.left(e, cmds)
+		return hc.left(e, cmds)
 	case EventSuperseded:
-		if j.place[jKey{e.Key, e.Lock}] == nil {
-			return fmt.Errorf("S10: a key was superseded that has no place")
+		if hc.place[chkKey{e.Key, e.Lock}] == nil {
+			return fmt.Errorf("S10: superseded a key that was not waiting")
 		}
 		return nil
 	case EventSessionExpired:
-		s := j.sessions[e.Key.Reveal()]
-		if s == nil || s.deadline > j.now && (len(cmds) != 1 || cmds[0].GetEndSessions() == nil) {
+		s := hc.sessions[e.Key.Reveal()]
+		if s == nil || s.deadline > hc.now && (len(cmds) != 1 || cmds[0].GetEndSessions() == nil) {
 			return fmt.Errorf("S5: the session was alive")
 		}
-		delete(j.sessions, e.Key.Reveal())
-		j.spend(e.Key)
+		delete(hc.sessions, e.Key.Reveal())
+		hc.spend(e.Key)
 		return nil
 	}
 	return fmt.Errorf("unknown kind")
 }
 
-// alive tells whether the session of a waiting key, if it is a shared one, has yet to end.
-func (j *judge) alive(k jKey) bool {
-	s := j.sessions[j.place[k].session]
-	return s == nil || s.deadline > j.now
+// alive reports whether a waiter's shared session, if any, is still open.
+func (hc *historyChecker) alive(k chkKey) bool {
+	s := hc.sessions[hc.place[k].session]
+	return s == nil || s.deadline > hc.now
 }
 
-func (j *judge) granted(e Event, cmds []*command.Command) error {
-	j.grants++
-	me := jKey{e.Key, e.Lock}
-	if j.live[me] != nil {
-		return fmt.Errorf("S10: granted although it held already")
+func (hc *historyChecker) granted(e Event, cmds []*command.Command) error {
+	hc.grants++
+	me := chkKey{e.Key, e.Lock}
+	if hc.live[me] != nil {
+		return fmt.Errorf("S10: granted to a key that already holds the lock")
 	}
-	if err := j.tokenRises(e); err != nil {
+	if err := hc.tokenRises(e); err != nil {
 		return err
 	}
-	successor := j.successor(e)
-	if by, ok := j.handed[e.Lock]; ok && !successor {
+	successor := hc.successor(e)
+	if by, ok := hc.handed[e.Lock]; ok && !successor {
 		return fmt.Errorf("handed over to %q, granted to %q", by, e.Owner)
 	}
-	delete(j.handed, e.Lock)
-	reentrant := e.Token < j.lastToken || e.Token == j.lastToken && j.tokenLive(e.Lock, e.Token)
-	q := j.queues[e.Lock]
+	delete(hc.handed, e.Lock)
+	reentrant := e.Token < hc.lastToken || e.Token == hc.lastToken && hc.tokenLive(e.Lock, e.Token)
+	q := hc.queues[e.Lock]
 	at := slices.Index(q, e.Key)
 	switch {
 	case at > 0 && successor:
-		j.queues[e.Lock] = slices.Delete(slices.Clone(q), at, at+1)
-	case at > 0 && !reentrant && slices.ContainsFunc(q[:at], func(k Key) bool { return j.alive(jKey{k, e.Lock}) }):
+		hc.queues[e.Lock] = slices.Delete(slices.Clone(q), at, at+1)
+	case at > 0 && !reentrant && slices.ContainsFunc(q[:at], func(k Key) bool { return hc.alive(chkKey{k, e.Lock}) }):
 		return fmt.Errorf("S8: granted from position %d", at+1)
-	case at >= 0 && !j.alive(me):
+	case at >= 0 && !hc.alive(me):
 		return fmt.Errorf("S11: granted to a dead session")
-	case at < 0 && len(q) > 0 && !reentrant && !j.mayOvertake(e, cmds):
+	case at < 0 && len(q) > 0 && !reentrant && !hc.mayOvertake(e, cmds):
 		return fmt.Errorf("S8: barged past %d waiters", len(q))
 	case at < 0 && !acquiredBy(cmds, e.Key):
 		return fmt.Errorf("S9: granted to a key that neither waited nor asked")
 	case at >= 0:
-		if p := j.place[me]; p.waitUntil <= j.before {
+		if p := hc.place[me]; p.waitUntil <= hc.before {
 			return fmt.Errorf("S9: granted after its wait had ended")
 		}
 		if e.Set > 0 {
-			j.setWaits++
+			hc.setWaits++
 		}
-		j.queues[e.Lock] = slices.Delete(slices.Clone(q), at, at+1)
+		hc.queues[e.Lock] = slices.Delete(slices.Clone(q), at, at+1)
 	}
 	if e.Set > 0 {
-		j.setGrants++
+		hc.setGrants++
 	}
-	session := j.sessionOf[e.Key]
-	if p := j.place[me]; p != nil {
+	session := hc.sessionOf[e.Key]
+	if p := hc.place[me]; p != nil {
 		session = p.session
 	}
-	if session != "" && j.sessions[session] == nil && j.opening[session] == 0 {
+	if session != "" && hc.sessions[session] == nil && hc.opening[session] == 0 {
 		return fmt.Errorf("S11: granted to a dead session")
 	}
-	if j.stillSpent(e.Key) {
+	if hc.stillSpent(e.Key) {
 		return fmt.Errorf("S10: a spent key was granted")
 	}
-	j.lastToken = max(j.lastToken, e.Token)
-	delete(j.place, me)
-	j.live[me] = &jHold{e.Lock, e.Mode, e.Slots, e.Token, e.Deadline, j.now, session, e.Set, atATime(e.Permits), false}
-	j.ofPool(me)
-	j.sameSlots(e)
-	if err := j.rated(e); err != nil {
+	hc.lastToken = max(hc.lastToken, e.Token)
+	delete(hc.place, me)
+	hc.live[me] = &chkLease{e.Lock, e.Mode, e.Slots, e.Token, e.Deadline, hc.now, session, e.Set, concurrentPermits(e.Permits), false}
+	hc.ofPool(me)
+	hc.sameSlots(e)
+	if err := hc.rated(e); err != nil {
 		return err
 	}
-	j.begun(e)
-	return j.exclusion()
+	hc.begun(e)
+	return hc.exclusion()
 }
 
-func (j *judge) tokenLive(lock string, token uint64) bool {
-	for _, h := range j.live {
+func (hc *historyChecker) tokenLive(lock string, token uint64) bool {
+	for _, h := range hc.live {
 		if h.lock == lock && h.token == token {
 			return true
 		}
@@ -291,80 +292,80 @@ func (j *judge) tokenLive(lock string, token uint64) bool {
 	return false
 }
 
-// tokenRises checks S3: a new token, or that of the same session's present hold.
-func (j *judge) tokenRises(e Event) error {
-	if e.Token > j.lastToken {
+// tokenRises checks S3: a grant has a higher fencing token, or that of its session's current lease.
+func (hc *historyChecker) tokenRises(e Event) error {
+	if e.Token > hc.lastToken {
 		return nil
 	}
-	session := j.sessionOf[e.Key]
-	if p := j.place[jKey{e.Key, e.Lock}]; p != nil {
+	session := hc.sessionOf[e.Key]
+	if p := hc.place[chkKey{e.Key, e.Lock}]; p != nil {
 		session = p.session
 	}
-	if h := j.holdOf(e.Key); h != nil && h.set > 1 && h.set == e.Set && h.token == e.Token && e.Token == j.lastToken {
+	if h := hc.holdOf(e.Key); h != nil && h.set > 1 && h.set == e.Set && h.token == e.Token && e.Token == hc.lastToken {
 		return nil // another lock of the set
 	}
-	for _, h := range j.live {
+	for _, h := range hc.live {
 		if h.lock == e.Lock && h.token == e.Token && h.mode == e.Mode && h.session != "" && h.session == session {
-			j.reentrant++
+			hc.reentrant++
 			return nil
 		}
 	}
-	return fmt.Errorf("S3: token %d after %d", e.Token, j.lastToken)
+	return fmt.Errorf("S3: token %d after %d", e.Token, hc.lastToken)
 }
 
 func acquiredBy(cmds []*command.Command, k Key) bool {
 	return slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetAcquire().GetKey() == k.Reveal() })
 }
 
-// ended checks that a hold ends for a reason: its time, or a command that may end it.
-func (j *judge) ended(e Event, cmds []*command.Command) error {
-	me := jKey{e.Key, e.Lock}
-	h := j.live[me]
+// ended checks that a lease ended because of its deadline or a command.
+func (hc *historyChecker) ended(e Event, cmds []*command.Command) error {
+	me := chkKey{e.Key, e.Lock}
+	h := hc.live[me]
 	if h == nil || h.lock != e.Lock || h.token != e.Token {
-		return fmt.Errorf("S4: ended a hold that did not exist")
+		return fmt.Errorf("S4: ended a lease that did not exist")
 	}
-	if e.HeldFor != j.now.Sub(h.since) {
-		return fmt.Errorf("held for %d, not %d", e.HeldFor, j.now.Sub(h.since))
+	if e.HeldFor != hc.now.Sub(h.since) {
+		return fmt.Errorf("got hold time %d, want %d", e.HeldFor, hc.now.Sub(h.since))
 	}
-	delete(j.live, me)
+	delete(hc.live, me)
 	session := h.session
 	if e.Kind == EventBroken || e.Kind == EventHandedOver {
-		j.spend(e.Key)
-		j.over(e, true)
-		return j.ordered(e, h, cmds)
+		hc.spend(e.Key)
+		hc.over(e, true)
+		return hc.ordered(e, h, cmds)
 	}
 	if e.Kind == EventExpired {
-		j.over(e, true)
-		j.expired++
-		if d := j.deadlineOf(h, session); d > j.now {
-			return fmt.Errorf("S5: expired %d ns early", d-j.now)
+		hc.over(e, true)
+		hc.expired++
+		if d := hc.deadlineOf(h, session); d > hc.now {
+			return fmt.Errorf("S5: expired %d ns early", d-hc.now)
 		}
-		j.spend(e.Key)
+		hc.spend(e.Key)
 		return nil
 	}
-	byRelease, byAbandon := j.releasedBy(cmds, e.Key, e.Lock, session, h.set)
+	byRelease, byAbandon := hc.releasedBy(cmds, e.Key, e.Lock, session, h.set)
 	if !byRelease && !byAbandon {
-		return fmt.Errorf("S4: released by nobody")
+		return fmt.Errorf("S4: released without a command")
 	}
 	if byRelease && !byAbandon {
-		j.spend(e.Key)
+		hc.spend(e.Key)
 	}
-	j.over(e, !byAbandon)
-	j.reallyUsed(e, cmds, byAbandon)
+	hc.over(e, !byAbandon)
+	hc.applyUsage(e, cmds, byAbandon)
 	return nil
 }
 
-func (j *judge) deadlineOf(h *jHold, session string) Time {
+func (hc *historyChecker) deadlineOf(h *chkLease, session string) Time {
 	if session == "" {
 		return h.deadline
 	}
-	if s := j.sessions[session]; s != nil {
+	if s := hc.sessions[session]; s != nil {
 		return s.deadline
 	}
 	return 0
 }
 
-func (j *judge) releasedBy(cmds []*command.Command, k Key, lock, session string, set int) (release, abandon bool) {
+func (hc *historyChecker) releasedBy(cmds []*command.Command, k Key, lock, session string, set int) (release, abandon bool) {
 	for _, c := range cmds {
 		key := k.Reveal()
 		r, e := c.GetRelease(), c.GetEndSession()
@@ -375,34 +376,34 @@ func (j *judge) releasedBy(cmds []*command.Command, k Key, lock, session string,
 	return release, abandon
 }
 
-func (j *judge) left(e Event, cmds []*command.Command) error {
-	me := jKey{e.Key, e.Lock}
-	p := j.place[me]
+func (hc *historyChecker) left(e Event, cmds []*command.Command) error {
+	me := chkKey{e.Key, e.Lock}
+	p := hc.place[me]
 	if p == nil {
-		return fmt.Errorf("it had no place")
+		return fmt.Errorf("the key was not waiting")
 	}
 	if e.Kind == EventTimedOut {
-		j.timedOut++
-		if p.waitUntil > j.now && !gaveUp(cmds, e) {
+		hc.timedOut++
+		if p.waitUntil > hc.now && !gaveUp(cmds, e) {
 			return fmt.Errorf("timed out early")
 		}
 		if e.Holder == nil {
-			return fmt.Errorf("timed out without a word on the holder")
+			return fmt.Errorf("the timeout does not describe the holder")
 		}
 	} else {
-		j.cancelled++
-		j.spend(Key{}) // a place given up may have spent its key, which takes room in the memory
+		hc.cancelled++
+		hc.spend(Key{}) // a cancelled waiter may have used a spent key slot
 	}
-	j.unqueue(me)
+	hc.unqueue(me)
 	return nil
 }
 
-func (j *judge) unqueue(me jKey) {
-	j.queues[me.lock] = slices.DeleteFunc(slices.Clone(j.queues[me.lock]), func(k Key) bool { return k == me.key })
-	delete(j.place, me)
+func (hc *historyChecker) unqueue(me chkKey) {
+	hc.queues[me.lock] = slices.DeleteFunc(slices.Clone(hc.queues[me.lock]), func(k Key) bool { return k == me.key })
+	delete(hc.place, me)
 }
 
-// gaveUp tells whether one of cmds asks for the key again without a wait.
+// gaveUp reports whether one of cmds retries the key without a wait.
 func gaveUp(cmds []*command.Command, e Event) bool {
 	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
 		a := c.GetAcquire()

@@ -8,80 +8,80 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// How the judge looks at outcomes and at the state that follows from the history.
+// This file checks outcomes, and the state that the observed history implies.
 
-// outcome judges the answer to one command after the entry's events.
-func (j *judge) outcome(c *command.Command, o Outcome, events []Event) error {
-	if err := j.taskOutcome(c, o, events); err != nil {
+// outcome checks one command's outcome, after the entry's events.
+func (hc *historyChecker) outcome(c *command.Command, o Outcome, events []Event) error {
+	if err := hc.taskOutcome(c, o, events); err != nil {
 		return err
 	}
 	switch op := c.GetOp().(type) {
 	case *command.Command_PutLimit:
 		if o.Code == Done {
-			j.resized(op.PutLimit.GetName(), o.Slots)
-			delete(j.rates, op.PutLimit.GetName()) // what comes back by another time is another rate
+			hc.resized(op.PutLimit.GetName(), o.Slots)
+			delete(hc.rates, op.PutLimit.GetName()) // a new window starts a new rate limit
 		}
 	case *command.Command_RemoveLimit:
 		if o.Code == Done {
-			j.resized(op.RemoveLimit.GetName(), 0)
+			hc.resized(op.RemoveLimit.GetName(), 0)
 		}
 	case *command.Command_Acquire:
-		return j.acquired(op.Acquire, o, events)
+		return hc.acquired(op.Acquire, o, events)
 	case *command.Command_Renew:
-		if s := j.sessions[op.Renew.GetSession()]; s != nil && o.Code == Renewed && op.Renew.GetRequest() != 0 {
-			// Perhaps an old answer, to a question about a key that stands for something else by now.
+		if s := hc.sessions[op.Renew.GetSession()]; s != nil && o.Code == Renewed && op.Renew.GetRequest() != 0 {
+			// This may be a stored reply for a key that has since been reused.
 			s.deadline = o.Deadline
 		} else if k, ok := ParseKey(op.Renew.GetKey()); ok && o.Code == Renewed {
-			return j.renewed(k, op.Renew.GetName(), o, events, op.Renew.GetRequest() != 0)
+			return hc.renewed(k, op.Renew.GetName(), o, events, op.Renew.GetRequest() != 0)
 		}
 	case *command.Command_RenewSession:
-		if s := j.sessions[op.RenewSession.GetId()]; s != nil && o.Code == Renewed {
+		if s := hc.sessions[op.RenewSession.GetId()]; s != nil && o.Code == Renewed {
 			s.deadline = o.Deadline
 		} else if k, ok := ParseKey(op.RenewSession.GetId()); ok && o.Code == Renewed {
-			j.renewHolds(k, o.Deadline)
+			hc.renewHolds(k, o.Deadline)
 		}
 	case *command.Command_EndSession:
 		if o.Code == Ended {
-			delete(j.sessions, op.EndSession.GetId())
+			delete(hc.sessions, op.EndSession.GetId())
 		}
 	case *command.Command_OpenSession:
-		if o.Code == Opened && j.sessions[op.OpenSession.GetId()] == nil {
-			j.sessions[op.OpenSession.GetId()] = &jSession{o.Deadline}
+		if o.Code == Opened && hc.sessions[op.OpenSession.GetId()] == nil {
+			hc.sessions[op.OpenSession.GetId()] = &chkSession{o.Deadline}
 		}
 	}
 	return nil
 }
 
-func (j *judge) acquired(a *command.Acquire, o Outcome, events []Event) error {
+func (hc *historyChecker) acquired(a *command.Acquire, o Outcome, events []Event) error {
 	k, _ := ParseKey(a.GetKey())
-	h := j.holdOf(k)
+	h := hc.holdOf(k)
 	switch o.Code {
 	case Granted:
 		if h == nil && !mentions(events, k) {
 			return fmt.Errorf("granted without an event")
 		}
 		if h != nil && h.token != o.Token && !mentions(events, k) {
-			return fmt.Errorf("S10: token %d, the hold has %d", o.Token, h.token)
+			return fmt.Errorf("S10: got token %d, the lease has %d", o.Token, h.token)
 		}
 		if h != nil && !mentions(events, k) {
-			j.duplicates++
+			hc.duplicates++
 		}
-		if o.Deadline < j.now {
-			return fmt.Errorf("granted until the past")
+		if o.Deadline < hc.now {
+			return fmt.Errorf("granted with a deadline in the past")
 		}
 	case Waiting:
-		for x, p := range j.place {
+		for x, p := range hc.place {
 			if x.key != k {
 				continue
 			}
 			p.waitUntil = Never
 			if a.GetWait() >= 0 {
-				p.waitUntil = j.now.Add(time.Duration(a.GetWait()))
+				p.waitUntil = hc.now.Add(time.Duration(a.GetWait()))
 			}
 		}
 	case Held:
 		if h != nil && !mentions(events, k) && a.GetRequest() == 0 {
-			return fmt.Errorf("S10: refused a key that holds")
+			return fmt.Errorf("S10: rejected a key that holds the lock")
 		}
 	}
 	return nil
@@ -91,57 +91,58 @@ func mentions(events []Event, k Key) bool {
 	return slices.ContainsFunc(events, func(e Event) bool { return e.Key == k })
 }
 
-func (j *judge) renewed(k Key, lock string, o Outcome, events []Event, numbered bool) error {
-	h := j.holdOf(k)
-	session := j.sessionOf[k]
+func (hc *historyChecker) renewed(k Key, lock string, o Outcome, events []Event, numbered bool) error {
+	h := hc.holdOf(k)
+	session := hc.sessionOf[k]
 	if h != nil {
 		session = h.session
 	}
-	if s := j.sessions[session]; s != nil {
+	if s := hc.sessions[session]; s != nil {
 		s.deadline = o.Deadline
 	}
 	if h == nil || h.lock != lock && h.set == 0 && lock != "" {
 		if !mentions(events, k) && !numbered {
-			return fmt.Errorf("S4: renewed what was not held")
+			return fmt.Errorf("S4: renewed a lease that did not exist")
 		}
 		return nil
 	}
-	j.renewHolds(k, o.Deadline)
+	hc.renewHolds(k, o.Deadline)
 	return nil
 }
 
-// deadSessions checks S11: a session that is over has neither holds nor places.
-func (j *judge) deadSessions() error {
-	for _, h := range j.live {
-		if h.session != "" && j.sessions[h.session] == nil {
+// deadSessions checks S11: an ended session has no leases or waiters.
+func (hc *historyChecker) deadSessions() error {
+	for _, h := range hc.live {
+		if h.session != "" && hc.sessions[h.session] == nil {
 			return fmt.Errorf("S11: a dead session still holds %q", h.lock)
 		}
 	}
-	for _, p := range j.place {
-		if p.session != "" && j.sessions[p.session] == nil {
+	for _, p := range hc.place {
+		if p.session != "" && hc.sessions[p.session] == nil {
 			return fmt.Errorf("S11: a dead session still waits for %q", p.lock)
 		}
 	}
 	return nil
 }
 
-func (j *judge) spend(k Key) { j.spent = append(j.spent, jSpent{k, j.now}) }
+func (hc *historyChecker) spend(k Key) { hc.spent = append(hc.spent, chkSpent{k, hc.now}) }
 
-// stillSpent tells whether k must be remembered as spent. It errs on the side of no: a place given up spends a key too.
-func (j *judge) stillSpent(k Key) bool {
-	for i := len(j.spent) - 1; i >= 0 && len(j.spent)-i <= j.maxSpent/4; i-- {
-		if j.spent[i].key == k {
-			return j.now.Sub(j.spent[i].at) < j.retention
+// stillSpent reports whether the table must still remember k as spent. It errs towards false,
+// because cancelled waiters also use spent key slots.
+func (hc *historyChecker) stillSpent(k Key) bool {
+	for i := len(hc.spent) - 1; i >= 0 && len(hc.spent)-i <= hc.maxSpent/4; i-- {
+		if hc.spent[i].key == k {
+			return hc.now.Sub(hc.spent[i].at) < hc.retention
 		}
 	}
 	return false
 }
 
 // exclusion checks S1.
-func (j *judge) exclusion() error {
-	for k, a := range j.live {
+func (hc *historyChecker) exclusion() error {
+	for k, a := range hc.live {
 		taken := a.permits.Take
-		for l, b := range j.live {
+		for l, b := range hc.live {
 			if b.lock != a.lock || k == l { // another lock, or itself
 				continue
 			}
@@ -159,7 +160,7 @@ func (j *judge) exclusion() error {
 			}
 		}
 		if a.slots > 0 && taken > a.slots && !a.over {
-			return fmt.Errorf("S1: %q has more permits taken than there are", a.lock)
+			return fmt.Errorf("S1: %q has more permits in use than slots", a.lock)
 		}
 	}
 	return nil

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Deadlocks in the naive model, by brute force: on a copy of the model everybody who waits for nothing ends, again and again,
-// by the model's own rules of granting. Who is left then would be left for ever.
+// The model detects deadlocks by brute force. On a copy, it repeatedly ends all sessions that are
+// not waiting and applies its usual grant rules. Any waiter that remains is deadlocked.
 
-// mEdge says that somebody waits for somebody.
+// mEdge is an edge of the wait-for graph.
 type mEdge struct {
 	from, to string
 	wait     Wait
 }
 
-// who is the session of c, shared or private.
+// who returns c's session, shared or private.
 func (c *mClaim) who() string {
 	if c.session != "" {
 		return c.session
@@ -22,7 +22,7 @@ func (c *mClaim) who() string {
 	return c.key
 }
 
-// copied returns a model with copies of the claims, in which no time passes and nothing is blocked.
+// copied returns a copy of the model's claims, without deadlines or lock delays.
 func (m *model) copied() *model {
 	d := &model{settings: m.settings, mOperator: mOperator{level: m.level}, token: m.token, grants: m.grants, now: -1, mRates: mRates{endless: true}}
 	for _, s := range m.sessions {
@@ -31,7 +31,7 @@ func (m *model) copied() *model {
 	twins := map[*mClaim]*mClaim{}
 	for _, c := range m.claims {
 		if m.onTask(c) {
-			continue // waiting for tasks does not count
+			continue // task waiters are not part of deadlock detection
 		}
 		if c.per > 0 && d.rate(c.lock) == nil {
 			d.rates = append(d.rates, &mRate{lock: c.lock, slots: c.slots, per: c.per})
@@ -50,8 +50,8 @@ func (m *model) copied() *model {
 	return d
 }
 
-// playOn lets everybody end who waits for nothing, until nobody is left or all who are left wait.
-func (m *model) playOn() {
+// reduce ends sessions that are not waiting, until only waiting sessions remain.
+func (m *model) reduce() {
 	m.look(m.locks()...)
 	for {
 		i := slices.IndexFunc(m.claims, func(c *mClaim) bool { return !m.waits(c.who()) })
@@ -68,14 +68,14 @@ func (m *model) waits(who string) bool {
 	return slices.ContainsFunc(m.claims, func(c *mClaim) bool { return c.who() == who && !c.held })
 }
 
-// stuck returns who would be left for ever, as things are.
+// stuck returns the claims that would never end.
 func (m *model) stuck() []*mClaim {
 	d := m.copied()
-	d.playOn()
+	d.reduce()
 	return d.claims
 }
 
-// deadlock returns the cycle that would be closed if these claims, of one session, joined their queues, or nil.
+// deadlock returns the cycle that queueing these claims of one session would close, or nil.
 func (m *model) deadlock(session string, wants []*mClaim) *Chain {
 	if session == "" {
 		return nil
@@ -124,7 +124,7 @@ func (m *model) hasEarlierTwin(c *mClaim) bool {
 	return false
 }
 
-// against returns whoever keeps the waiting c from its lock: holders, and those before it in the queue.
+// against returns the holders and earlier waiters that block the waiter c.
 func (m *model) against(c *mClaim) []*mClaim {
 	conflict := func(b *mClaim) bool { return b.slots > 0 || b.mode == Exclusive || c.mode == Exclusive }
 	var out []*mClaim
@@ -146,13 +146,13 @@ func (m *model) against(c *mClaim) []*mClaim {
 	return append(out, m.blockers(c)...)
 }
 
-// mGraph is who waits for whom, and who asked.
+// mGraph is a wait-for graph and the requesting session.
 type mGraph struct {
 	asker string
 	edges []mEdge
 }
 
-// cycle returns a shortest cycle through the asker, or nil.
+// cycle returns a shortest cycle through the requester, or nil.
 func (g *mGraph) cycle() *Chain {
 	type path struct {
 		at    string
@@ -176,7 +176,7 @@ func (g *mGraph) cycle() *Chain {
 	return nil
 }
 
-// has tells whether the steps are a way from the asker back to it.
+// has reports whether c is a cycle through the requester.
 func (g *mGraph) has(c *Chain) bool {
 	at := map[string]bool{g.asker: true}
 	for _, w := range c.Waits {
@@ -191,7 +191,7 @@ func (g *mGraph) has(c *Chain) bool {
 	return at[g.asker]
 }
 
-// checkCycles checks that the cycles of the present entry's refusals lead from the asker back to it.
+// checkCycles checks that each cycle reported in this entry exists in the model's graph.
 func (m *model) checkCycles(outs []Outcome) error {
 	i := 0
 	for _, o := range outs {
@@ -199,26 +199,26 @@ func (m *model) checkCycles(outs []Outcome) error {
 			continue
 		}
 		if i == len(m.graphs) {
-			return fmt.Errorf("a cycle that the model does not know: %s", showChain(o.Cycle))
+			return fmt.Errorf("the model has no such cycle: %s", showChain(o.Cycle))
 		}
 		g := m.graphs[i]
 		i++
 		if g != nil && !g.has(o.Cycle) {
-			return fmt.Errorf("no cycle: %s\nwho waits for whom: %+v", showChain(o.Cycle), g.edges)
+			return fmt.Errorf("no cycle: %s\nwait-for graph: %+v", showChain(o.Cycle), g.edges)
 		}
 	}
 	return nil
 }
 
-// checkProgress checks that nobody is left for ever: whoever would close a cycle is refused.
+// checkProgress checks that no waiter is deadlocked.
 func (m *model) checkProgress() error {
 	if slices.ContainsFunc(m.claims, func(c *mClaim) bool { return m.loose[c.session] }) {
-		return nil // nobody could know which lock its session would get
+		return nil // the lock that a pool request gets is unpredictable
 	}
 	for _, c := range m.claims {
 		if !c.held && c.session != "" && len(m.claimsOf(c.session)) > 1 {
 			if left := m.stuck(); len(left) > 0 {
-				return fmt.Errorf("%d claims wait for each other, %s on %s among them", len(left), left[0].key, left[0].lock)
+				return fmt.Errorf("%d claims are deadlocked, including %s on %s", len(left), left[0].key, left[0].lock)
 			}
 			return nil
 		}
@@ -226,15 +226,15 @@ func (m *model) checkProgress() error {
 	return nil
 }
 
-// reducedWith returns what would be left for ever if these claims joined their queues.
+// reducedWith returns the claims that would never end if wants were queued.
 func (m *model) reducedWith(wants []*mClaim) *model {
 	asked := m.copied()
 	for _, c := range wants {
-		asked.standInLine(c)
+		asked.enqueue(c)
 		asked.claims = append(asked.claims, c)
 	}
 	end := asked.copied()
 	end.allTrees = append(m.trees(), asked.trees()...)
-	end.playOn()
+	end.reduce()
 	return end
 }

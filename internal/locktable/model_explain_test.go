@@ -2,7 +2,7 @@ package locktable
 
 import "slices"
 
-// Explain follows those who wait.
+// Explain models Table.Explain.
 func (m *model) Explain(lock string, limit int) Explanation {
 	var e Explanation
 	var been []string // sessions
@@ -55,7 +55,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 	}
 }
 
-// waitingFor returns the place through which the session of a holder or waiter waits, or nil.
+// waitingFor returns a waiter of c's session, or nil.
 func (m *model) waitingFor(c *mClaim) *mClaim {
 	if !c.held {
 		return c

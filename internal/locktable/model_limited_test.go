@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// Limits in the naive model.
+// mLimit is a limit set by an operator.
 
 type mLimit struct {
 	lock   string
@@ -150,7 +150,7 @@ func (m *model) resize(lock string, slots uint32) {
 // mEvicted stands for the table's explanation of an eviction.
 const mEvicted = "the limit is too low"
 
-// limited returns a as it stands where limits count and not what a says.
+// limited returns a with its slots replaced by the operator's limits.
 func (m *model) limited(a *command.Acquire) *command.Acquire {
 	a = proto.CloneOf(a)
 	for _, l := range m.limits {
@@ -172,8 +172,8 @@ func (m *model) limited(a *command.Acquire) *command.Acquire {
 	return a
 }
 
-// checkFit refuses what can never be granted.
-func (m *model) checkFit(lock string, w mWanted) *Outcome {
+// checkFit rejects a request that can never be granted.
+func (m *model) checkFit(lock string, w mLockSpec) *Outcome {
 	slots, per, fixed := m.kind(lock)
 	o := Outcome{}
 	switch {

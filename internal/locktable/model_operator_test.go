@@ -8,16 +8,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// Asking, breaking, handing over, past holds, expected waits and the calendar of the naive model.
+// This file models release requests, breaks, handovers, the history, expected waits and the wall
+// clock.
 
-// mOperator is what a model knows since version 2.
+// mOperator is the model's state that version 2 added.
 type mOperator struct {
-	level uint32 // as of Table
+	level uint32 // as in Table
 	asks  []mAsk
 	past  []mPast  // oldest first
-	ended []mEnded // delivered keys of counted holds that go on
-	order mOrder   // behind the holds that are being ended
-	// Whom the lock is handed over to.
+	ended []mEnded // ended keys of reentrant leases that are still held
+	order mOrder   // the command that is ending leases
+	// The waiter that the lock is being handed over to.
 	successor *mClaim
 }
 
@@ -80,8 +81,6 @@ func (m *model) okOrder(owner, reason string) bool {
 	return m.okText(owner, "") && len(reason) <= int(mOr(m.settings.GetMaxResult(), 16384))
 }
 
-// --- asking ---
-
 func (m *model) ask(a *command.Ask) Outcome {
 	if !m.okName(a.GetName()) || !m.okOrder(a.GetOwner(), a.GetReason()) || a.GetWithin() < int64(time.Millisecond) || a.GetWithin() > m.settings.GetMaxWait() {
 		return mInvalid
@@ -121,8 +120,6 @@ func (m *model) askInfo(lock string) *AskInfo {
 	return nil
 }
 
-// --- breaking and handing over ---
-
 func (m *model) breakHolds(b *command.Break) Outcome {
 	if !m.okName(b.GetName()) || !m.okOrder(b.GetOwner(), b.GetReason()) || b.GetUpToToken() == 0 {
 		return mInvalid
@@ -155,7 +152,7 @@ func (m *model) handOver(h *command.HandOver) Outcome {
 	for _, x := range m.claims {
 		twin := x.lock == w.lock && x.mode == w.mode && x.slots == 0 && x.group == nil
 		if x != w && !x.held && !m.onTask(x) && w.session != "" && x.session == w.session && !twin {
-			return Outcome{Code: NoSuccessor} // it waits elsewhere too
+			return Outcome{Code: NoSuccessor} // it also waits for other locks
 		}
 	}
 	if c.group != nil || w.group != nil {
@@ -175,15 +172,15 @@ func (m *model) effectiveOwner(c *mClaim) string {
 	return c.sessionOwner
 }
 
-// ownerTold is effectiveOwner, as the level has it.
-func (m *model) ownerTold(c *mClaim) string {
+// reportedOwner returns the owner that is reported at the current level.
+func (m *model) reportedOwner(c *mClaim) string {
 	if m.level < 2 {
 		return c.owner
 	}
 	return m.effectiveOwner(c)
 }
 
-// notHeld is the outcome for a key that does not hold.
+// notHeld returns the outcome for a key without a lease.
 func (m *model) notHeld(key string) Outcome { return m.unlessBroken(key, NotHeld) }
 
 func (m *model) unlessBroken(key string, code Code) Outcome {
@@ -202,9 +199,7 @@ func (m *model) unlessBroken(key string, code Code) Outcome {
 	return Outcome{Code: code}
 }
 
-// --- past holds ---
-
-// rememberHold notes the end of c, which is no claim any more.
+// rememberHold adds c, which has been removed, to the history.
 func (m *model) rememberHold(c *mClaim, kind EventKind, delivered bool) {
 	if len(m.holders(c.lock)) == 0 {
 		m.unask(c.lock)
@@ -263,7 +258,7 @@ func (m *model) pruneHistory() {
 	}
 }
 
-// forgetReasons forgets the oldest reasons of broken keys when they take too much room.
+// forgetReasons drops the oldest break reasons while they exceed their budget.
 func (m *model) forgetReasons() {
 	for {
 		text := 0
@@ -298,7 +293,7 @@ func (m *model) History(lock string, limit int) []PastHold {
 	return out[:min(limit, len(out))]
 }
 
-// expect says how long a place may take.
+// expect estimates the wait at a queue position.
 func (m *model) expect(lock string, place int, take uint32) time.Duration {
 	if m.paused(lock) {
 		return 0
@@ -350,15 +345,13 @@ func (m *model) Expected(lock string) (time.Duration, bool) {
 	return m.expectedForNewcomer(lock, 1), true
 }
 
-// expectedForNewcomer says how long one who joins the queue may wait.
+// expectedForNewcomer estimates the wait of a new waiter.
 func (m *model) expectedForNewcomer(lock string, take uint32) time.Duration {
 	if m.rate(lock) == nil && len(m.holders(lock))+len(m.waiters(lock)) == 0 && m.block(lock) == nil {
 		return 0
 	}
 	return m.expect(lock, len(m.waiters(lock))+1, take)
 }
-
-// --- the calendar ---
 
 func (m *model) readCalendar(c *command.Calendar) Outcome {
 	if c.GetAt() < 0 || c.GetAt() > 2*100*366*24*3600*1e9 {

@@ -7,12 +7,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// Permits by weight and with numbers in the naive model.
+// This file models weighted and numbered permits.
 
-// mTake is how many permits somebody asks for who says n.
+// mTake returns the number of permits for a requested take of n.
 func mTake(n uint32) uint32 { return max(1, n) }
 
-// freeNumbers returns the lowest numbers of permits that nobody has, if c is to be told any.
+// freeNumbers returns the lowest free permit numbers, if c gets any.
 func (m *model) freeNumbers(c *mClaim) []uint32 {
 	if m.level < 4 || c.slots == 0 || c.per > 0 || c.take > 1000 {
 		return nil
@@ -42,7 +42,7 @@ func (m *model) taken(lock string) uint64 {
 	return n
 }
 
-// permitsOf is what others are told about the permits of c.
+// permitsOf returns c's permits as shown to other clients.
 func (c *mClaim) permitsOf() Permits {
 	if c.slots == 0 {
 		return Permits{}
@@ -50,7 +50,7 @@ func (c *mClaim) permitsOf() Permits {
 	return Permits{c.take, c.per, grant.ToNumbers(c.permits)}
 }
 
-// allPermits is what its client is told about them.
+// allPermits returns c's permits as shown to its own client.
 func (c *mClaim) allPermits() Permits {
 	if c.group == nil {
 		return c.permitsOf()
@@ -67,7 +67,7 @@ func (c *mClaim) allPermits() Permits {
 	return Permits{Numbers: grant.ToNumbers(list)}
 }
 
-// mPermitText is what so many permits take of the room for texts.
+// mPermitText returns the text bytes charged for take permits.
 func mPermitText(take uint32) int {
 	if take < 2 || take > 1000 {
 		return 0
@@ -83,8 +83,8 @@ func (m *model) mismatch(lock string) Outcome {
 	return o
 }
 
-// mWanted is what an acquire says about one lock.
-type mWanted interface {
+// mLockSpec is the part of an acquire that concerns one lock.
+type mLockSpec interface {
 	GetMode() command.Mode
 	GetSlots() uint32
 	GetTake() uint32
@@ -92,7 +92,7 @@ type mWanted interface {
 	GetTree() bool
 }
 
-func (m *model) okKind(w mWanted) bool {
+func (m *model) okKind(w mLockSpec) bool {
 	shared := w.GetMode() == Shared && w.GetSlots() == 0
 	most := m.settings.GetMaxSlots()
 	if w.GetPer() != 0 {
@@ -104,7 +104,7 @@ func (m *model) okKind(w mWanted) bool {
 	return (w.GetMode() == Exclusive || shared) && w.GetSlots() <= most && (w.GetSlots() == 0 || w.GetTake() <= w.GetSlots())
 }
 
-// takes is what an acquire like that of c says.
+// takes returns the Take field of a retry of c.
 func (c *mClaim) takes() uint32 {
 	if c.take == 1 {
 		return 0
@@ -112,7 +112,7 @@ func (c *mClaim) takes() uint32 {
 	return c.take
 }
 
-// sameSlots tells whether a repeated request may say these slots of c.
+// sameSlots reports whether a retry of c may use this slot count.
 func (m *model) sameSlots(c *mClaim, slots uint32) bool {
 	return c.slots == slots || m.level >= 4 && c.slots > 0
 }

@@ -7,9 +7,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// Pools in the naive model: sets of which some locks are enough.
+// This file models pools: sets that need only some of their locks.
 
-// mWorst returns the greatest of what f says of the locks of c, or, of a pool, of the best that are enough.
+// mWorst returns the maximum of f over c's locks. For a pool, it considers only the best locks, as
+// many as c needs.
 func mWorst[T cmp.Ordered](c *mClaim, f func(*mClaim) T) T {
 	var all []T
 	for _, x := range c.all() {
@@ -22,7 +23,7 @@ func mWorst[T cmp.Ordered](c *mClaim, f func(*mClaim) T) T {
 	return all[len(all)-1]
 }
 
-// freeOf returns what a gets at once, by name, or nil.
+// freeOf returns the locks that a can get immediately, sorted by name, or nil.
 func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 	enough := int(a.GetEnough())
 	if enough == 0 {
@@ -40,7 +41,7 @@ func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 	return mSorted(free[:enough])
 }
 
-// gotOfPool tells whether c has what a asked for.
+// gotOfPool reports whether c is a valid grant of the pool request a.
 func (m *model) gotOfPool(c *mClaim, a *command.Acquire) bool {
 	if len(c.all()) != int(a.GetEnough()) || a.GetEnough() == 1 && c.group != nil {
 		return false
@@ -55,7 +56,7 @@ func (m *model) gotOfPool(c *mClaim, a *command.Acquire) bool {
 	return true
 }
 
-// soonest returns the lock of the pool for which a would wait the shortest time.
+// soonest returns the pool's lock with the shortest expected wait.
 func (m *model) soonest(a *command.Acquire) string {
 	set := mSorted(a.GetSet())
 	slices.SortStableFunc(set, func(x, y *command.SetMember) int {
@@ -69,7 +70,8 @@ func (m *model) soonest(a *command.Acquire) string {
 	return set[0].GetName()
 }
 
-// settle takes c out of the queues of those locks that it does not get, and returns what is left of it.
+// settle removes c from the queues of the locks that it does not get, and returns its remaining
+// claim.
 func (m *model) settle(c *mClaim) *mClaim {
 	var got []*mClaim
 	for _, x := range c.group {

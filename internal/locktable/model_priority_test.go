@@ -54,8 +54,8 @@ func (m *model) overtakes(wants []*mClaim) bool {
 	return false
 }
 
-// checkQueues checks that queues are sorted by rank, that sets have the same order in all queues, and
-// that no waiter could be granted.
+// checkQueues checks that queues are sorted by rank, that sets have the same order in all queues,
+// and that no waiter could be granted.
 func (m *model) checkQueues() error {
 	for _, lock := range m.locks() {
 		q := m.waiters(lock)

@@ -9,11 +9,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// Rates in the naive model: each permit that was taken counts until its time is over.
+// mRates is the model's state for rate limits. Each permit counts until its window has passed.
 
 type mRates struct {
 	rates   []*mRate // of locks whose kind is fixed
-	endless bool     // no time passes, but all of it will
+	endless bool     // treat all permits as returned, for deadlock detection
 }
 
 type mRate struct {
@@ -21,7 +21,7 @@ type mRate struct {
 	slots uint32
 	per   time.Duration
 	seq   uint64
-	uses  []mUse // by time; those of one moment are one
+	uses  []mUse // sorted by time, with equal times merged
 }
 
 type mUse struct {
@@ -29,7 +29,7 @@ type mUse struct {
 	n    uint64
 }
 
-// rate returns the rate that lock is, or nil.
+// rate returns the lock's rate limit, or nil.
 func (m *model) rate(lock string) *mRate {
 	for _, r := range m.rates {
 		users := len(m.holders(lock)) + len(m.waiters(lock))
@@ -40,7 +40,7 @@ func (m *model) rate(lock string) *mRate {
 	return nil
 }
 
-// kind returns how many permits a lock has, after how long they come back, and whether another number would be a mismatch.
+// kind returns a lock's slot count and window, and whether other values would be a mismatch.
 func (m *model) kind(lock string) (slots uint32, per time.Duration, fixed bool) {
 	if r := m.rate(lock); r != nil {
 		return r.slots, r.per, true
@@ -51,16 +51,17 @@ func (m *model) kind(lock string) (slots uint32, per time.Duration, fixed bool) 
 	return m.limit(lock), 0, m.limit(lock) > 0
 }
 
-// known tells whether there is anything to remember about a lock.
+// known reports whether the lock has any state.
 func (m *model) known(lock string) bool {
 	_, _, fixed := m.kind(lock)
 	return fixed || m.block(lock) != nil
 }
 
-// setRate makes lock a rate, or none.
+// setRate sets or removes the lock's rate limit.
 func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 	if !m.known(lock) {
-		m.rates = slices.DeleteFunc(m.rates, func(r *mRate) bool { return r.lock == lock }) // that of an earlier lock
+		// left over from an earlier lock
+		m.rates = slices.DeleteFunc(m.rates, func(r *mRate) bool { return r.lock == lock })
 	}
 	i := slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == lock })
 	switch {
@@ -80,7 +81,7 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 	}
 }
 
-// fix has the new claim c say of what kind its lock is if nothing else does.
+// fix lets the new claim c determine its lock's kind, if that is still open.
 func (m *model) fix(c *mClaim) {
 	if _, _, fixed := m.kind(c.lock); !fixed {
 		m.setRate(c.lock, c.slots, c.per)
@@ -89,7 +90,7 @@ func (m *model) fix(c *mClaim) {
 
 func (r *mRate) next() Time { return r.uses[0].from.Add(r.per) }
 
-// over takes back what is over.
+// over returns the permits whose window has passed.
 func (m *model) over(r *mRate) {
 	r.uses = slices.DeleteFunc(r.uses, func(u mUse) bool { return u.from.Add(r.per) <= m.now })
 }
@@ -99,7 +100,8 @@ func (m *model) comeBack(r *mRate) {
 	m.look(r.lock)
 }
 
-// use has c take its permits of a rate. They count from the end of the present thousandth of its time.
+// use charges c's permits to its rate limit. They count from the end of the current bucket, which
+// is 1/1000 of the window.
 func (m *model) use(c *mClaim) {
 	if c.per == 0 || m.endless {
 		return
@@ -120,8 +122,8 @@ func (m *model) use(c *mClaim) {
 	r.uses[i].n += uint64(c.take)
 }
 
-// reallyUsed has the hold c have used n permits of a rate.
-func (m *model) reallyUsed(c *mClaim, n uint32) {
+// applyUsage corrects the usage of the lease c to n permits.
+func (m *model) applyUsage(c *mClaim, n uint32) {
 	r := m.rate(c.lock)
 	if r == nil || !c.held {
 		return
@@ -134,7 +136,7 @@ func (m *model) reallyUsed(c *mClaim, n uint32) {
 	r.uses = slices.DeleteFunc(r.uses, func(u mUse) bool { return u.n == 0 })
 }
 
-// expectRate says how long it takes until so many permits can have been taken.
+// expectRate estimates the wait until need permits have been available.
 func (m *model) expectRate(r *mRate, need int) time.Duration {
 	var wait time.Duration
 	for need > int(r.slots) {
@@ -232,7 +234,7 @@ func (m *model) redeem(key string, used map[string]uint32) (recorded int) {
 			if slices.ContainsFunc(r.uses, func(u mUse) bool { return u.from == p.from }) {
 				recorded = 1
 			}
-			m.reallyUsed(p.mClaim, n)
+			m.applyUsage(p.mClaim, n)
 			touched = append(touched, p.lock)
 		}
 	}

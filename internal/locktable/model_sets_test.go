@@ -9,9 +9,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// Sets of locks in the naive model: one claim per lock, which share a key and know each other.
+// This file models sets as one claim per lock. The claims share a key and refer to each other.
 
-// all returns the claims of c's key, in the order of the names of their locks.
+// all returns the claims of c's key, sorted by lock name.
 func (c *mClaim) all() []*mClaim {
 	if c.group == nil {
 		return []*mClaim{c}
@@ -27,7 +27,7 @@ func (c *mClaim) locks() []string {
 	return out
 }
 
-// shown is what outcomes tell of mode and slots.
+// shown returns the mode and slots that outcomes report.
 func (c *mClaim) shown() (Mode, uint32) {
 	if c.group != nil {
 		return 0, 0
@@ -41,14 +41,14 @@ func (m *model) setRequestID(c *mClaim, n uint64) {
 	}
 }
 
-// tell emits an event for each lock of c.
-func (m *model) tell(kind EventKind, c *mClaim) {
+// emitEach emits an event for each of c's locks.
+func (m *model) emitEach(kind EventKind, c *mClaim) {
 	for _, x := range c.all() {
 		m.event(kind, x)
 	}
 }
 
-// claimOn returns the claim of key if it is (also) on that lock, or if no lock is named.
+// claimOn returns key's claim if it includes lock, or if lock is empty.
 func (m *model) claimOn(key, lock string) *mClaim {
 	c := m.claim(key)
 	if c == nil || lock != "" && !slices.Contains(c.locks(), lock) {
@@ -67,7 +67,7 @@ func mSorted(set []*command.SetMember) []*command.SetMember {
 	return out
 }
 
-// okLocks checks what an acquire says about its lock or locks.
+// okLocks validates the locks of an acquire.
 func (m *model) okLocks(a *command.Acquire) bool {
 	if a.GetSet() == nil {
 		return m.okName(a.GetName()) && m.okKind(a) && mValidTree(a.GetName(), a) && a.GetEnough() == 0
@@ -94,7 +94,7 @@ func (m *model) okLocks(a *command.Acquire) bool {
 	return true
 }
 
-// sameRequest tells whether a asks for what c is.
+// sameRequest reports whether a is a retry of c.
 func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 	if a.GetEnough() > 0 && c.held && c.session == a.GetSession() {
 		return m.gotOfPool(c, a)
@@ -123,7 +123,8 @@ func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 	return true
 }
 
-// setText is what the names of a set take: all of them with its first claim, the first with each other.
+// setText returns the text bytes charged for a set's names: all names for its first claim, and the
+// first name for each other claim.
 func (m *model) setText(c *mClaim) int {
 	switch {
 	case c.group == nil:
@@ -139,12 +140,12 @@ func (m *model) setText(c *mClaim) int {
 }
 
 // atOnce reports whether the newcomer would be granted the lock now.
-func (m *model) atOnce(lock string, w mWanted) bool {
+func (m *model) atOnce(lock string, w mLockSpec) bool {
 	return !slices.ContainsFunc(m.waiters(lock), func(c *mClaim) bool { return !m.newcomer.rank.before(c.rank) }) &&
 		m.eligible(lock, w.GetMode(), w.GetSlots(), w.GetTake()) && m.blockers(m.asNewcomer(lock, w)) == nil
 }
 
-// ofSession returns the first hold, or else the first place, of the session on a lock.
+// ofSession returns the session's first lease on a lock, or else its first waiter.
 func (m *model) ofSession(session, lock string) *mClaim {
 	for _, cs := range [][]*mClaim{m.holders(lock), m.waiters(lock)} {
 		for _, c := range cs {
@@ -156,7 +157,8 @@ func (m *model) ofSession(session, lock string) *mClaim {
 	return nil
 }
 
-// forEachBlocker returns the lock that keeps a from being granted at once; of a pool, that which it may get first.
+// forEachBlocker returns the lock that prevents granting a immediately. For a pool, it is the one
+// expected to be free first.
 func (m *model) forEachBlocker(a *command.Acquire) string {
 	if a.GetSet() == nil {
 		return a.GetName()
@@ -173,7 +175,7 @@ func (m *model) forEachBlocker(a *command.Acquire) string {
 }
 
 // specOf returns what a requests of one of its locks.
-func specOf(a *command.Acquire, lock string) mWanted {
+func specOf(a *command.Acquire, lock string) mLockSpec {
 	for _, x := range a.GetSet() {
 		if x.GetName() == lock {
 			return x
@@ -198,12 +200,12 @@ func (m *model) heldOutcome(a *command.Acquire) Outcome {
 	return o
 }
 
-// expectPlace says how long the place c may take: as long as on the worst of its locks.
+// expectPlace estimates the wait of c, which is that of its slowest lock.
 func (m *model) expectPlace(c *mClaim) time.Duration {
 	return mWorst(c, func(x *mClaim) time.Duration { return m.expect(x.lock, m.position(x), x.take) })
 }
 
-// askOfHold returns what is asked of the holders of the first lock of c of which anything is.
+// askOfHold returns the first release request on any of c's locks.
 func (m *model) askOfHold(c *mClaim) *AskInfo {
 	for _, lock := range c.locks() {
 		if a := m.askInfo(lock); a != nil {
@@ -213,7 +215,7 @@ func (m *model) askOfHold(c *mClaim) *AskInfo {
 	return nil
 }
 
-// enterSet answers an acquire of a set with a fresh key.
+// enterSet handles a multi-lock acquire with a new key.
 func (m *model) enterSet(a *command.Acquire) Outcome {
 	set, session := mSorted(a.GetSet()), a.GetSession()
 	var own *mClaim
@@ -263,7 +265,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 			seq = m.nextSeq()
 		}
 		c.seq = seq
-		m.standInLine(c)
+		m.enqueue(c)
 		m.claims = append(m.claims, c)
 	}
 	m.attach(group[0], a)
@@ -271,7 +273,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 		m.grantSet(group[0])
 		return m.granted(group[0])
 	}
-	m.tell(EventQueued, group[0])
+	m.emitEach(EventQueued, group[0])
 	return m.waiting(group[0])
 }
 
@@ -323,7 +325,7 @@ func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free
 	return TooMuchText, text > m.settings.GetMaxTextBytes()
 }
 
-// grantSet grants all locks of c, and what its session waits for there in the same mode.
+// grantSet grants all of c's locks, and its session's waiters in the same mode.
 func (m *model) grantSet(c *mClaim) {
 	m.token++
 	for _, x := range c.all() {
@@ -338,8 +340,8 @@ func (m *model) grantSet(c *mClaim) {
 	}
 }
 
-// look serves the queues of these locks and those that their grants affect, and then the waiters that
-// a related lock no longer blocks.
+// look serves the queues of these locks and those that their grants affect, and then the waiters
+// that a related lock no longer blocks.
 func (m *model) look(locks ...string) {
 	var list []string
 	put := func(locks ...string) {
@@ -384,7 +386,7 @@ func (m *model) grantWaiter(c *mClaim) {
 	}
 }
 
-// head is the first in the queue who is alive.
+// head returns the first waiter whose session is alive.
 func (m *model) head(lock string) *mClaim {
 	for _, c := range m.waiters(lock) {
 		if s := m.session(c.session); s == nil || s.deadline > m.now {
@@ -394,9 +396,9 @@ func (m *model) head(lock string) *mClaim {
 	return nil
 }
 
-// standInLine inserts c into its queue: before a later waiter if its client has been polling, behind
+// enqueue inserts c into its queue: before a later waiter if its client has been polling, behind
 // its session's last waiter in the same mode, or else by rank.
-func (m *model) standInLine(c *mClaim) {
+func (m *model) enqueue(c *mClaim) {
 	all := m.waiters(c.lock)
 	at := len(all)
 	if i := slices.IndexFunc(all, func(x *mClaim) bool { return c.rank.before(x.rank) }); i >= 0 {
@@ -416,7 +418,7 @@ func (m *model) standInLine(c *mClaim) {
 	}
 }
 
-// canHave tells whether c, with its set, is the head of its queues, or of enough of them, and eligible.
+// canHave reports whether c is eligible and at the head of enough of its queues.
 func (m *model) canHave(c *mClaim) bool {
 	n := 0
 	for _, x := range c.all() {

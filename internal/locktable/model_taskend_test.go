@@ -7,9 +7,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// How attempts and runs end in the naive model, and what it tells about tasks.
+// This file models the end of attempts and runs, and the views of tasks.
 
-// endAttempt is called after the claim c on a task has gone.
+// endAttempt is called after the task claim c has been removed.
 func (m *model) endAttempt(c *mClaim, kind EventKind) {
 	x := m.taskOf(c)
 	x.owner, x.meta, x.ended = m.effectiveOwner(c), c.meta, m.now
@@ -50,7 +50,7 @@ func (m *model) runEnds(x *mTask, status TaskStatus) {
 	m.until(x, at)
 }
 
-// lookTask does what has become possible.
+// lookTask applies the state changes and grants that have become possible.
 func (m *model) lookTask(x *mTask) {
 	if x == nil || x.status == TaskRunning {
 		return
@@ -103,7 +103,7 @@ func (m *model) taskTimer(x *mTask) {
 	m.forgetTask(x)
 }
 
-// forgetTask forgets what is known of x. Those who wait for it wait for a new task of that name.
+// forgetTask deletes x's record. Its waiters then wait for a new task with that name.
 func (m *model) forgetTask(x *mTask) {
 	gone := &mClaim{lock: mTaskMark + x.name, token: x.token, owner: x.owner, meta: x.meta, since: m.now}
 	if c := m.claimant(x); c != nil {
@@ -246,14 +246,12 @@ func (m *model) settleTask(s *command.SettleTask) Outcome {
 	return Outcome{Code: Done, Task: i}
 }
 
-// --- telling ---
-
 func (m *model) taskEvent(kind EventKind, c *mClaim) {
 	e := Event{Kind: kind, Lock: c.lock[len(mTaskMark):], RequestID: c.requestID, Token: c.token, Owner: m.effectiveOwner(c), Metadata: c.meta}
 	e.Key, _ = ParseKey(c.key)
 	switch kind {
 	case EventTaskClaimed:
-		e.TTL, e.Deadline = m.lifetime(c)
+		e.TTL, e.Deadline = m.ttlAndDeadline(c)
 		e.Waited = c.waited
 	case EventTaskAnswered, EventTaskCancelled, EventTaskOutdated:
 		e.Waited = m.now.Sub(c.queued)
@@ -279,7 +277,7 @@ func (m *model) taskInfo(x *mTask) *TaskInfo {
 	}
 	if c := m.claimant(x); c != nil {
 		i.Owner, i.Metadata = m.effectiveOwner(c), c.meta
-		i.TTL, i.Deadline = m.lifetime(c)
+		i.TTL, i.Deadline = m.ttlAndDeadline(c)
 	}
 	switch x.status {
 	case TaskRunning:
@@ -297,7 +295,7 @@ func (m *model) taskInfo(x *mTask) *TaskInfo {
 	return i
 }
 
-// Task shows a task as Table.Task does.
+// Task models Table.Task.
 func (m *model) Task(name string) (TaskInfo, bool) {
 	if x := m.task(name); x != nil {
 		return *m.taskInfo(x), true

@@ -10,8 +10,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// Tasks, schedules and the calendar in the naive model. Claims on tasks are among the model's claims; their lock is the task's
-// name behind a mark that no lock's name can have.
+// This file models tasks and schedules. A task claim is an ordinary claim on a lock whose name
+// starts with mTaskMark, which no valid name contains.
 
 const mTaskMark = "\x00"
 
@@ -56,9 +56,7 @@ func (m *model) claimant(x *mTask) *mClaim {
 
 func (m *model) waitersFor(x *mTask) []*mClaim { return m.waiters(mTaskMark + x.name) }
 
-// --- the calendar ---
-
-// wall is what the calendar shows, or cluster time if it is not known.
+// wall returns the wall clock time, or cluster time if that is unknown.
 func (m *model) wall() int64 {
 	if wall, ok := m.Calendar(m.now); ok {
 		return wall
@@ -70,15 +68,13 @@ func (m *model) inSlot(a *command.ClaimTask) bool {
 	return len(m.anchors) > 0 && a.GetSlotStart() <= m.wall() && m.wall() < a.GetSlotEnd()
 }
 
-// whenWall tells when the calendar will show at.
+// whenWall converts a wall clock time to cluster time.
 func (m *model) whenWall(at int64) Time {
 	if at <= m.wall() {
 		return m.now
 	}
 	return m.now.Add(time.Duration(at - m.wall()))
 }
-
-// --- claiming ---
 
 func (m *model) okClaim(a *command.ClaimTask) bool {
 	like := &command.Acquire{
@@ -130,7 +126,7 @@ func (m *model) claimTask(a *command.ClaimTask) Outcome {
 		return o
 	case r == nil:
 		o := m.claimKey(a)
-		if o.Code != SlotPassed { // the gateway asks again with another slot
+		if o.Code != SlotPassed { // the gateway retries with another slot
 			m.remember(s, mReply{a.GetRequest(), "claim", a.GetKey(), o.Code, 0})
 		}
 		return o
@@ -156,7 +152,7 @@ func (m *model) claimKey(a *command.ClaimTask) Outcome {
 	case c != nil && (c.lock != mTaskMark+a.GetName() || c.session != a.GetSession() || c.asked.GetRevision() != a.GetRevision()):
 		return Outcome{Code: KeyInUse}
 	case c != nil && c.held:
-		if c.requestID != a.GetRequestId() { // else nobody has been told yet
+		if c.requestID != a.GetRequestId() { // otherwise the client has not seen the grant yet
 			c.requestID = 0
 		}
 		return m.claimed(c)
@@ -247,7 +243,7 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 	return Outcome{Code: Waiting, Position: m.position(c), Task: m.tellTask(x.name)}
 }
 
-// entitled tells whether by the claim's own word there may be another attempt.
+// entitled reports whether a's own limits allow another attempt.
 func (m *model) entitled(x *mTask, a *command.ClaimTask) bool {
 	return a.GetMaxAttempts() == 0 || a.GetMaxAttempts() > x.attempts
 }
@@ -281,7 +277,7 @@ func (m *model) beginAttempt(x *mTask, c *mClaim) {
 	}
 }
 
-// until sets when something happens to x by itself.
+// until sets x's deadline.
 func (m *model) until(x *mTask, at Time) {
 	x.at, x.timer = at, 0
 	if at > m.now && at != Never {

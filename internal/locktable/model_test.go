@@ -8,8 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// model says the rules of doc.go again, as naively as possible: slices in order of arrival, linear scans, no heap, no
-// index, nothing incremental. It is the oracle of the random tests and shares no code with Table but the value types.
+// model is a naive implementation of the rules in doc.go, with slices and linear scans instead of
+// heaps and indexes. It is the oracle of the random tests, and shares only value types with Table.
 type model struct {
 	now      Time
 	token    uint64
@@ -22,28 +22,28 @@ type model struct {
 	spent    []mSpent // oldest first
 	tasks    []*mTask // by name
 	anchors  []mAnchor
-	ending   *mSession // the session whose claims are going
+	ending   *mSession // the session whose claims are being removed
 	events   []Event
-	graphs   []*mGraph // of the deadlocks of the present entry; nil: its own lock
+	graphs   []*mGraph // one per deadlock in this entry; nil for a self-deadlock
 	mOperator
-	access map[string]bool // names of tokens
+	access map[string]bool // access token names
 	limits []mLimit
 	mRates
 	receipts []mReceipt
 	allTrees []string        // of a reduced copy: the trees before the reduction
 	newcomer mClaim          // session, rank and head start of the acquire being decided
-	loose    map[string]bool // sessions that got a lock of a pool while they waited for something else
+	loose    map[string]bool // sessions granted a pool lock while waiting for another lock
 }
 
-// mClaim is a key with a place or a hold.
+// mClaim is a lease or a waiter.
 type mClaim struct {
 	key, session     string // session "" is private
 	lock             string
 	mode             Mode
 	slots, take      uint32
 	per              time.Duration
-	from             Time     // of a hold of a rate: since when its permits count
-	permits          []uint32 // the numbers of those that it has
+	from             Time     // rate limit lease: when its permits start to count
+	permits          []uint32 // permit numbers
 	owner, meta      string
 	sessionOwner     string
 	seq              uint64
@@ -53,7 +53,7 @@ type mClaim struct {
 	queued, since    Time
 	waited           time.Duration
 	ttl, delay       time.Duration
-	deadline         Time // private hold
+	deadline         Time // lease in a private session
 	waitUntil, grace Time // waiter
 	requestID        uint64
 	pos              int // waiter: orders the queue
@@ -61,8 +61,8 @@ type mClaim struct {
 	rank             mRank              // of a waiter
 	headStart        time.Duration      // of a waiter
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
-	enough           int                // of a place for a pool: how many of them it waits for; 0: all
-	asked            *command.ClaimTask // of a claim on a task
+	enough           int                // pool waiter: the number of locks it needs; 0 means all
+	asked            *command.ClaimTask // task claim: the request
 }
 
 type mSession struct {
@@ -93,7 +93,7 @@ type mBlock struct {
 type mSpent struct {
 	key    string
 	at     Time
-	broken bool // and it is still known why
+	broken bool // its break reason is still stored
 	mOrder
 }
 
@@ -103,7 +103,7 @@ func newModel(s *command.Settings) *model {
 
 func (m *model) Now() Time { return m.now }
 
-// Apply does what Table.Apply promises.
+// Apply models Table.Apply.
 func (m *model) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	m.now = max(m.now, now)
 	m.events, m.graphs = nil, nil
@@ -150,7 +150,7 @@ func (m *model) run(c *command.Command) Outcome {
 			return mInvalid
 		}
 		if m.session(r.GetId()) == nil {
-			return m.renewSession(r) // only shared sessions remember numbers
+			return m.renewSession(r) // only shared sessions store replies
 		}
 		return m.numbered(r.GetId(), r.GetRequest(), "renew session", r.GetId(), func() Outcome { return m.renewSession(r) })
 	case *command.Command_Abandon:
@@ -189,8 +189,6 @@ func (m *model) run(c *command.Command) Outcome {
 	}
 	return m.runOperator(c)
 }
-
-// --- looking things up ---
 
 func (m *model) claim(key string) *mClaim {
 	for _, c := range m.claims {
@@ -269,7 +267,7 @@ func (m *model) locks() []string {
 
 func (m *model) position(c *mClaim) int { return slices.Index(m.waiters(c.lock), c) + 1 }
 
-func (m *model) lifetime(c *mClaim) (time.Duration, Time) {
+func (m *model) ttlAndDeadline(c *mClaim) (time.Duration, Time) {
 	if s := m.session(c.session); s != nil {
 		return s.ttl, s.deadline
 	}
@@ -284,8 +282,6 @@ func (m *model) nextSeq() uint64 {
 	m.seq++
 	return m.seq
 }
-
-// --- deadlines ---
 
 type mDeadline struct {
 	at   Time
@@ -303,7 +299,7 @@ func (m *model) earliest() (mDeadline, bool) {
 	}
 	for _, c := range m.claims {
 		switch {
-		case m.claim(c.key) != c: // the first of a set stands for it
+		case m.claim(c.key) != c: // a set's first claim represents it
 		case !c.held:
 			consider(min(c.waitUntil, c.grace), c.seq, func() { m.endWait(c) })
 		case c.session == "":
@@ -332,7 +328,7 @@ func (m *model) earliest() (mDeadline, bool) {
 	return first, found
 }
 
-// NextDeadline tells when something is due next.
+// NextDeadline models Table.NextDeadline.
 func (m *model) NextDeadline() (Time, bool) {
 	d, ok := m.earliest()
 	return d.at, ok
@@ -361,12 +357,12 @@ func (m *model) endWait(c *mClaim) {
 	if c.waitUntil <= c.grace {
 		m.timedOut(c)
 	} else {
-		m.tell(EventCancelled, c)
+		m.emitEach(EventCancelled, c)
 	}
 	m.look(c.locks()...)
 }
 
-// timedOut tells that the wait of c, which is gone, ran out.
+// timedOut emits the timeout event for c, which has been removed.
 func (m *model) timedOut(c *mClaim) {
 	for _, x := range c.all() {
 		e := m.event(EventTimedOut, x)

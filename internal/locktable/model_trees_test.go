@@ -92,7 +92,7 @@ func (m *model) blockedBy(claims ...*mClaim) *Blocker {
 		for _, b := range m.blockers(c) {
 			d := &Blocker{Name: b.lock, Owner: m.effectiveOwner(b), Token: b.token, Queued: b.key != "" && !b.held}
 			if !d.Queued {
-				_, d.Deadline = m.lifetime(b)
+				_, d.Deadline = m.ttlAndDeadline(b)
 			}
 			return d
 		}
@@ -101,7 +101,7 @@ func (m *model) blockedBy(claims ...*mClaim) *Blocker {
 }
 
 // asNewcomer returns the claim that m.newcomer would have on a lock.
-func (m *model) asNewcomer(lock string, w mWanted) *mClaim {
+func (m *model) asNewcomer(lock string, w mLockSpec) *mClaim {
 	c := m.newcomer
 	c.lock, c.mode, c.tree = lock, w.GetMode(), w.GetTree()
 	if m.known(lock) {
@@ -134,7 +134,8 @@ func (m *model) mayPass(a *command.Acquire) bool {
 	return false
 }
 
-// firstUnblocked returns the waiter of lowest rank that is the head of its queues and can be granted.
+// firstUnblocked returns the waiter of lowest rank that is the head of its queues and can be
+// granted.
 func (m *model) firstUnblocked() *mClaim {
 	var eligible []*mClaim
 	for _, c := range m.claims {
@@ -157,7 +158,7 @@ func (m *model) firstUnblocked() *mClaim {
 	return slices.MinFunc(eligible, mByRank)
 }
 
-func mValidTree(name string, w mWanted) bool {
+func mValidTree(name string, w mLockSpec) bool {
 	return !w.GetTree() || strings.HasSuffix(name, "/") && strings.Count(name, "/") <= 32 && w.GetSlots() == 0 && w.GetTake() < 2
 }
 

@@ -54,7 +54,7 @@ func (m *model) version(name string) (v LockVersion) {
 		return v
 	}
 	v.Token = holders[0].token
-	_, v.Deadline = m.lifetime(holders[0])
+	_, v.Deadline = m.ttlAndDeadline(holders[0])
 	return v
 }
 
@@ -260,7 +260,7 @@ func (m *model) acquireInTxn(x *command.Txn, l *command.TxnLock) {
 	c := m.newClaim(a, l.GetName(), a)
 	m.fix(c)
 	c.seq = m.nextSeq()
-	m.standInLine(c)
+	m.enqueue(c)
 	m.claims = append(m.claims, c)
 	m.attach(c, a)
 	m.settings = limits

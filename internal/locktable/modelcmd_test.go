@@ -11,8 +11,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// The commands of the naive model.
-
 func (m *model) okTTL(ttl int64, zero bool) bool {
 	return ttl >= 0 && ttl <= m.settings.GetMaxTtl() && (zero || ttl > 0)
 }
@@ -34,7 +32,7 @@ func (m *model) okName(name string) bool {
 	return true
 }
 
-// mInvalid refuses a command; the wording is the table's business.
+// mInvalid rejects a command. The tests do not compare the wording.
 var mInvalid = Outcome{Code: Invalid, Detail: "a rule was broken"}
 
 func okKey(s string) bool {
@@ -62,7 +60,7 @@ func (m *model) okAsked(a *command.Acquire) bool {
 	return alone && a.GetAsked() > 0 && a.GetAsked() <= m.settings.GetMaxWait() && a.GetWait() > 0 && a.GetWait() <= int64(time.Second)
 }
 
-// numbered runs f at most once for a request number of a shared session.
+// numbered runs f at most once per sequence number of a shared session.
 func (m *model) numbered(session string, request uint64, op, key string, f func() Outcome) Outcome {
 	s := m.session(session)
 	if request == 0 {
@@ -89,7 +87,7 @@ func (m *model) numbered(session string, request uint64, op, key string, f func(
 	}
 }
 
-// reply looks for what is remembered of a request. The outcome is Done if the request may go on.
+// reply looks up a stored reply. The outcome is Done if the request can proceed.
 func (m *model) reply(s *mSession, request uint64, op, key string) (*mReply, Outcome) {
 	for i, r := range s.replies {
 		if r.request != request {
@@ -147,7 +145,8 @@ func (m *model) acquire(a *command.Acquire) Outcome {
 	if m.claim(a.GetKey()) == nil && m.isSpent(a.GetKey()) {
 		return m.unlessBroken(a.GetKey(), KeySpent)
 	}
-	// The key answers for itself, or it was taken back without being spent. A wrong duplicate changes nothing.
+	// Either the key's state determines the outcome, or it was revoked without being spent. A
+	// mismatched duplicate changes nothing.
 	o = m.acquireKey(a)
 	if o.Code != KeyInUse {
 		r.code = o.Code
@@ -186,13 +185,13 @@ func (m *model) noSession(id string) Outcome {
 	return Outcome{Code: NoSession}
 }
 
-// again answers an acquire whose key is known.
+// again handles an acquire whose key is known.
 func (m *model) again(c *mClaim, a *command.Acquire) Outcome {
 	if !m.sameRequest(c, a) {
 		return Outcome{Code: KeyInUse}
 	}
 	if c.held {
-		if c.requestID != a.GetRequestId() { // else nobody has been told yet
+		if c.requestID != a.GetRequestId() { // otherwise the client has not seen the grant yet
 			m.setRequestID(c, 0)
 		}
 		return m.granted(c)
@@ -224,7 +223,7 @@ func (m *model) attach(c *mClaim, a *command.Acquire) {
 func (m *model) granted(c *mClaim) Outcome {
 	o := Outcome{Code: Granted, Permits: c.allPermits(), Members: c.members(), Token: c.token, Waited: c.waited}
 	o.Mode, o.Slots = c.shown()
-	o.TTL, o.Deadline = m.lifetime(c)
+	o.TTL, o.Deadline = m.ttlAndDeadline(c)
 	return o
 }
 
@@ -234,7 +233,7 @@ func (m *model) waiting(c *mClaim) Outcome {
 	return o
 }
 
-// textWith counts the bytes of all texts, as if the lock existed.
+// textWith returns the total text bytes, as if the lock existed.
 func (m *model) textWith(lock string) uint64 {
 	n := 0
 	names := m.locks()
@@ -275,7 +274,7 @@ func (m *model) textWith(lock string) uint64 {
 	return uint64(n)
 }
 
-// enter answers an acquire with a fresh key.
+// enter handles an acquire with a new key.
 func (m *model) enter(a *command.Acquire) Outcome {
 	a = m.limited(a)
 	m.arrive(a.GetSession(), time.Duration(a.GetHeadStart()))
@@ -315,7 +314,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	}
 	m.fix(c)
 	c.seq = m.nextSeq()
-	m.standInLine(c)
+	m.enqueue(c)
 	m.claims = append(m.claims, c)
 	m.attach(c, a)
 	if free {
@@ -326,7 +325,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	return m.waiting(c)
 }
 
-func (m *model) newClaim(a *command.Acquire, lock string, w mWanted) *mClaim {
+func (m *model) newClaim(a *command.Acquire, lock string, w mLockSpec) *mClaim {
 	c := &mClaim{
 		key: a.GetKey(), session: a.GetSession(), lock: lock, mode: w.GetMode(), slots: w.GetSlots(), take: mTake(w.GetTake()), owner: a.GetOwner(),
 		per: time.Duration(w.GetPer()), tree: w.GetTree(), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
@@ -354,7 +353,7 @@ func (m *model) releaseCommand(r *command.Release) Outcome {
 		}
 		for _, x := range c.all() {
 			if n, reported := used[x.lock]; reported {
-				m.reallyUsed(x, n)
+				m.applyUsage(x, n)
 			}
 		}
 		return Outcome{Code: Released, Released: m.endClaims([]*mClaim{c}, EventReleased, nil)}
@@ -386,7 +385,7 @@ func (m *model) renew(r *command.Renew) Outcome {
 }
 
 func (m *model) renewClaim(c *mClaim, ttl int64) Outcome {
-	m.setRequestID(c, 0) // its client knows of the hold
+	m.setRequestID(c, 0) // the client knows about the lease
 	var o Outcome
 	if s := m.session(c.session); s != nil {
 		o = m.renewLease(&s.ttl, &s.deadline, ttl)
@@ -445,12 +444,12 @@ func (m *model) abandon(a *command.Abandon) Outcome {
 		m.taskEvent(EventTaskCancelled, c)
 	} else if c.held {
 		for _, x := range c.all() {
-			m.reallyUsed(x, 0)
+			m.applyUsage(x, 0)
 			m.event(EventReleased, x)
 			m.rememberHold(x, EventReleased, false)
 		}
 	} else {
-		m.tell(EventCancelled, c)
+		m.emitEach(EventCancelled, c)
 	}
 	m.look(c.locks()...)
 	return Outcome{Code: Done}

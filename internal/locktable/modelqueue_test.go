@@ -5,8 +5,6 @@ import (
 	"time"
 )
 
-// Holds, queues and spent keys of the naive model.
-
 func (m *model) drop(c *mClaim) {
 	m.claims = slices.DeleteFunc(m.claims, func(x *mClaim) bool { return x.key == c.key })
 }
@@ -14,13 +12,13 @@ func (m *model) drop(c *mClaim) {
 func (m *model) event(kind EventKind, c *mClaim) *Event {
 	key, _ := ParseKey(c.key)
 	e := Event{
-		Kind: kind, Tree: c.tree, Lock: c.lock, Key: key, Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Owner: m.ownerTold(c), Metadata: c.meta,
+		Kind: kind, Tree: c.tree, Lock: c.lock, Key: key, Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Owner: m.reportedOwner(c), Metadata: c.meta,
 		RequestID: c.requestID, Set: len(c.group),
 	}
 	switch kind {
 	case EventGranted:
 		e.Waited = c.waited
-		e.TTL, e.Deadline = m.lifetime(c)
+		e.TTL, e.Deadline = m.ttlAndDeadline(c)
 	case EventQueued, EventCancelled, EventTimedOut, EventWithdrawn:
 		if e.Waited = m.now.Sub(c.queued); kind == EventQueued {
 			e.HeadStart = c.headStart
@@ -38,7 +36,7 @@ func (m *model) endSession(s *mSession, kind EventKind) int {
 	return m.endClaims(m.claimsOf(s.id), kind, s)
 }
 
-// endClaims ends the claims of one session in one step: first all of them go, then the queues are looked at.
+// endClaims removes all claims of one session, and only then serves their queues.
 func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 	released := 0
 	m.ending = s
@@ -72,7 +70,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 				m.rememberHold(x, kind, true)
 			}
 		} else {
-			m.tell(EventCancelled, c)
+			m.emitEach(EventCancelled, c)
 		}
 		touched = append(touched, c.locks()...)
 		for _, x := range c.all() {
@@ -93,7 +91,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 	return released
 }
 
-// noteSpent makes the session of c remember, as long as it remembers the acquire at all, that its key is spent.
+// noteSpent marks c's key as spent in its session's stored reply, if there is one.
 func (m *model) noteSpent(c *mClaim) {
 	if s := m.session(c.session); s != nil {
 		for i := range s.replies {
@@ -113,10 +111,10 @@ func (m *model) blockUntil(lock string, until Time) {
 	b.until = max(b.until, until)
 }
 
-// eligible tells whether a claim of this kind could hold lock beside its present holders.
+// eligible reports whether such a claim is compatible with the lock's current holders.
 func (m *model) eligible(lock string, mode Mode, slots, take uint32) bool {
 	if r := m.rate(lock); r != nil && m.endless {
-		return true // what is taken comes back
+		return true // permits always return
 	}
 	if m.block(lock) != nil || m.paused(lock) {
 		return false
@@ -131,7 +129,7 @@ func (m *model) eligible(lock string, mode Mode, slots, take uint32) bool {
 	return !slices.ContainsFunc(holders, func(h *mClaim) bool { return h.mode == Exclusive })
 }
 
-// ownHold returns a hold of the same session on the same readers-writer lock.
+// ownHold returns the session's lease on a readers-writer lock.
 func (m *model) ownHold(session, lock string) *mClaim {
 	if session == "" {
 		return nil
@@ -144,7 +142,7 @@ func (m *model) ownHold(session, lock string) *mClaim {
 	return nil
 }
 
-// grantWithTwins grants a waiter and then the other places that its session has in the same mode.
+// grantWithTwins grants a waiter, and then its session's other waiters in the same mode.
 func (m *model) grantWithTwins(c *mClaim) {
 	m.grant(c)
 	if c.session == "" || c.slots > 0 {
@@ -167,7 +165,7 @@ func (m *model) grant(c *mClaim) {
 	m.makeHolder(c, c.token)
 }
 
-// makeHolder makes a holder of c.
+// makeHolder turns c into a lease.
 func (m *model) makeHolder(c *mClaim, token uint64) {
 	m.grants++
 	c.permits = m.freeNumbers(c)
@@ -180,7 +178,7 @@ func (m *model) makeHolder(c *mClaim, token uint64) {
 	m.event(EventGranted, c)
 }
 
-// holder tells a refused client about the lock.
+// holder describes the lock for a failed acquire.
 func (m *model) holder(lock string) *Holder {
 	hs := m.holders(lock)
 	h := &Holder{Holders: len(hs), Waiters: len(m.waiters(lock)), Taken: m.taken(lock), Paused: m.paused(lock)}
@@ -192,12 +190,10 @@ func (m *model) holder(lock string) *Holder {
 		return h
 	}
 	f := hs[0]
-	h.Owner, h.Metadata, h.Mode, h.Token, h.Since = m.ownerTold(f), f.meta, f.mode, f.token, f.since
-	_, h.Deadline = m.lifetime(f)
+	h.Owner, h.Metadata, h.Mode, h.Token, h.Since = m.reportedOwner(f), f.meta, f.mode, f.token, f.since
+	_, h.Deadline = m.ttlAndDeadline(f)
 	return h
 }
-
-// --- spent keys ---
 
 func (m *model) spend(s mSpent) {
 	s.at = m.now

@@ -2,9 +2,9 @@ package locktable
 
 import "slices"
 
-// The views of the naive model.
+// This file models the table's views.
 
-// Lock shows a lock as Table.Lock does.
+// Lock models Table.Lock.
 func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	hs, ws, b := m.holders(name), m.waiters(name), m.block(name)
 	if !m.known(name) {
@@ -17,15 +17,15 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	l.Slots, l.Per, _ = m.kind(name)
 	l.Tree, l.BlockedBy = m.isTree(name), m.blockerOfName(name)
 	for _, c := range hs {
-		h := HolderInfo{Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Slots: c.slots, Token: c.token, Since: c.since, Set: len(c.group), Permits: c.permitsOf()}
+		h := HolderInfo{Owner: m.reportedOwner(c), Metadata: c.meta, Mode: c.mode, Slots: c.slots, Token: c.token, Since: c.since, Set: len(c.group), Permits: c.permitsOf()}
 		h.LockDelay = c.delay
-		h.TTL, h.Deadline = m.lifetime(c)
+		h.TTL, h.Deadline = m.ttlAndDeadline(c)
 		l.Holders = append(l.Holders, h)
 	}
 	l.Ask, l.Expected = m.askInfo(name), m.expectedForNewcomer(name, 1)
 	for i, c := range ws {
 		l.Waiters = append(l.Waiters, WaiterInfo{
-			Owner: m.ownerTold(c), Metadata: c.meta, Mode: c.mode, Position: i + 1, Since: c.queued, WaitUntil: c.waitUntil,
+			Owner: m.reportedOwner(c), Metadata: c.meta, Mode: c.mode, Position: i + 1, Since: c.queued, WaitUntil: c.waitUntil,
 			Options: Options{LockDelay: c.delay, HeadStart: c.headStart}, BlockedBy: m.blockedBy(c), Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
 		})
 	}
@@ -34,7 +34,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	return l, true
 }
 
-// Session shows a session as Table.Session does.
+// Session models Table.Session.
 func (m *model) Session(id Key, limit int) (SessionInfo, bool) {
 	var info SessionInfo
 	claims := m.claimsOf(id.Reveal())
@@ -67,12 +67,12 @@ func (m *model) Session(id Key, limit int) (SessionInfo, bool) {
 	return info, true
 }
 
-// Stats counts as Table.Stats does.
+// Stats models Table.Stats.
 func (m *model) Stats() Stats {
 	st := Stats{Locks: len(m.locks()), Sessions: len(m.sessions), Spent: len(m.spent), LastToken: m.token, History: len(m.past)}
 	for _, b := range m.blocks {
 		if !slices.Contains(m.locks(), b.lock) {
-			st.Locks++ // nobody holds it or waits for it, but there is something to remember about it
+			st.Locks++ // idle, but it still has state
 		}
 	}
 	for _, l := range m.limits {

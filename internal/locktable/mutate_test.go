@@ -11,8 +11,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// TestRestoreMutated changes one field of one record of a good snapshot, or the records' order, and seals it again: the
-// table refuses it, or reads a sound state that it writes out in the same bytes. Never a panic.
+// TestRestoreMutated changes one field of a valid snapshot, or the order of its records, and fixes
+// the checksum. Restore must not panic, and must either fail or return a valid table that encodes
+// to the same bytes.
 func TestRestoreMutated(t *testing.T) {
 	t.Parallel()
 	rounds := 20_000
@@ -40,7 +41,7 @@ func TestRestoreMutated(t *testing.T) {
 		for _, r := range rs {
 			b, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 			if err != nil {
-				continue // no UTF-8
+				continue // invalid UTF-8
 			}
 			body = append(binary.AppendUvarint(body, uint64(len(b))), b...)
 		}
@@ -114,7 +115,7 @@ func mutateList(rng *rand.Rand, l protoreflect.List) {
 	}
 }
 
-// mutateTexts changes a list of texts or numbers.
+// mutateTexts changes a list of strings or numbers.
 func mutateTexts(rng *rand.Rand, f protoreflect.FieldDescriptor, l protoreflect.List) {
 	n := l.Len()
 	switch i := rng.Intn(4); {

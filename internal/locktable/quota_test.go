@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// quotaCommands are for the golden log: chance brings no identities.
+// quotaCommands returns commands with identities for the golden log, which the generator lacks.
 func quotaCommands() []*command.Command {
 	a := proto.CloneOf(putAccess("web", "lock:*").GetPutAccessToken().GetAccessToken())
 	a.MaxLocks, a.MaxWaiting = 3, 1
@@ -19,8 +19,15 @@ func quotaCommands() []*command.Command {
 		lock, key, identity string
 		wait                int64
 	}{
-		{"share1", "s1", "web ann", 0}, {"share2", "s2", "web", 0}, {"share1", "s3", "web ben", -1}, {"share3", "s4", "web", 0}, // the last is one too many
-		{"share4", "s5", "ops", 0}, {"share4", "s6", "ops", -1}, {"share4", "s7", "ops", -1}, // others have no limit
+		// the last exceeds the quota
+		{"share1", "s1", "web ann", 0},
+		{"share2", "s2", "web", 0},
+		{"share1", "s3", "web ben", -1},
+		{"share3", "s4", "web", 0},
+		// no quota
+		{"share4", "s5", "ops", 0},
+		{"share4", "s6", "ops", -1},
+		{"share4", "s7", "ops", -1},
 	} {
 		cmds = append(cmds, command.FromAcquire(&command.Acquire{Name: x.lock, Key: pad(x.key), Ttl: 1e9, Wait: x.wait, Owner: Verified(x.identity, "")}))
 	}
@@ -35,8 +42,8 @@ func codesOf(out []Outcome) string {
 	return b.String()
 }
 
-// Those with one token cannot take more of the table than it allows, and get their share back with each lock that they give back.
-func TestShares(t *testing.T) {
+// The clients of one access token cannot exceed its quotas, and each release frees quota.
+func TestLockAndWaiterQuotas(t *testing.T) {
 	table := New(DefaultSettings())
 	table.Apply(0, []*command.Command{command.FromRaise(&command.Raise{Version: 3})})
 	out, _ := table.Apply(1, quotaCommands())
@@ -69,7 +76,7 @@ func TestShares(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := Restore(bytes.NewReader(snapshot)) // which checks the invariants
+	again, err := Restore(bytes.NewReader(snapshot)) // also checks the invariants
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,15 +85,15 @@ func TestShares(t *testing.T) {
 			t.Error(out)
 		}
 	}
-	table.Apply(1e12, nil) // everything expires, also what is granted by that
+	table.Apply(1e12, nil) // everything expires, including the resulting grants
 	table.Apply(2e12, nil)
 	if err := table.CheckInvariants(); err != nil || table.usage["web"] != (quotaUsage{tasks: 1}) {
 		t.Error(err, table.usage)
 	}
 }
 
-// quotaTable returns a table with an access token "web" that has all quotas set to 2, and a function
-// that runs a script as that access token and checks the last outcome.
+// quotaTable returns a table with an access token "web" that has all quotas set to 2, and a
+// function that runs a script as that access token and checks the last outcome.
 func quotaTable(t *testing.T) (*Table, func(script string, want Code)) {
 	table := newTable(testSettings())
 	a := proto.CloneOf(putAccess("web", "lock:*").GetPutAccessToken().GetAccessToken())

@@ -10,11 +10,11 @@ import (
 
 func sameAsk(a, b *AskInfo) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// sameOperatorViews compares past holds, expected waits, chains and the calendar.
+// sameOperatorViews compares the history, expected waits, wait chains and the wall clock.
 func (w *world) sameOperatorViews() error {
 	for _, name := range w.locks() {
 		if a, b := w.t.History(name, 3), w.m.History(name, 3); !slices.Equal(a, b) {
-			return fmt.Errorf("past holds of %q: %+v, the model says %+v", name, a, b)
+			return fmt.Errorf("history records of %q: %+v, the model says %+v", name, a, b)
 		}
 		a, aok := w.t.Expected(name)
 		b, bok := w.m.Expected(name)
@@ -37,7 +37,7 @@ func (w *world) sameOperatorViews() error {
 	return nil
 }
 
-// plainBytes checks that a table of level 1 is written as a server of version 1 writes it.
+// plainBytes checks that a level 1 table is encoded as version 1 encoded it.
 func (w *world) plainBytes() error {
 	for _, r := range w.snaps {
 		r.s.Close()
@@ -52,13 +52,13 @@ func (w *world) plainBytes() error {
 			return fmt.Errorf("the snapshot has version %d, the model says %d", h.GetVersion(), w.m.level)
 		}
 		if w.m.level == 1 && newer(r) {
-			return fmt.Errorf("nothing of version 2 was used, but the snapshot has %v", r)
+			return fmt.Errorf("no version 2 feature was used, but the snapshot has %v", r)
 		}
 	}
 	return nil
 }
 
-// newer tells whether a record has anything that version 1 does not know.
+// newer reports whether a record has a field that version 1 lacks.
 func newer(r *command.Record) bool {
 	if r.GetHistory() != nil || r.GetBroken() != nil || len(r.GetHeader().GetCalendar()) > 0 || r.GetLock().GetAsk() != nil {
 		return true

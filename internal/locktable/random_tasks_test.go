@@ -2,8 +2,6 @@ package locktable
 
 import "fmt"
 
-// How random runs compare tasks with the model.
-
 // sameTasks compares all tasks, listed in pages of two.
 func (w *world) sameTasks() error {
 	var all []TaskInfo

@@ -22,10 +22,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// stepsFlag is the number of entries that TestRandom compares with the model. LOCKTABLE_SEED gives others.
+// stepsFlag is the number of entries that TestRandom checks. Set LOCKTABLE_SEED to vary them.
 var stepsFlag = flag.Int("locktable.steps", 400_000, "how many entries TestRandom compares with the model")
 
-// TestMain has the tests collect their garbage less often, which takes a third off their CPU: they leave much and keep little.
+// TestMain makes garbage collection less frequent, which saves a third of the tests' CPU time.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() == "" {
@@ -34,19 +34,19 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// world runs a table, the naive model and the judge side by side.
+// world runs a table, the model and the history checker side by side.
 type world struct {
 	t     *Table
 	m     *model
-	j     *judge
+	j     *historyChecker
 	g     *generator
 	log   []logEntry
 	steps int
 	snaps []*runningSnapshot
 	full  bool // keep the log and hash after every entry
 	hash  [][32]byte
-	first uint32 // 1: it began at level 1
-	late  bool   // and was raised to level 2
+	first uint32 // 1 if the run started at level 1
+	late  bool   // a deadlock may exist that the table could not reject
 }
 
 // runningSnapshot is a snapshot that is taken in chunks while entries are applied.
@@ -59,24 +59,24 @@ type runningSnapshot struct {
 func newWorld(c chooser, full bool) *world {
 	s := smallSettings()
 	m := newModel(s)
-	return &world{t: newTable(s), m: m, j: newJudge(s), g: &generator{c: c, m: m, tasks: 20}, full: full}
+	return &world{t: newTable(s), m: m, j: newHistoryChecker(s), g: &generator{c: c, m: m, tasks: 20}, full: full}
 }
 
-// plain makes w one of level 1, in which nothing of version 2 is used. It must be new.
+// plain restricts a new world to level 1.
 func (w *world) plain() {
 	s := smallSettings()
 	command.Current.Trim(s, 1)
-	w.t, w.m, w.j, w.first = New(s), newModel(s), newJudge(s), 1
+	w.t, w.m, w.j, w.first = New(s), newModel(s), newHistoryChecker(s), 1
 	w.m.level, w.j.level, w.g.m, w.g.plain = 1, 1, w.m, true
 }
 
-// raise goes to level 2. From level 1 there may be sessions that wait for each other for ever.
+// raise moves to level 2. Deadlocks from level 1 may remain.
 func (w *world) raise() error {
 	w.g.plain, w.late = false, true
 	return w.apply(w.g.now(), []*command.Command{command.FromRaise(&command.Raise{Version: command.Version})})
 }
 
-// step applies one random entry to all and compares.
+// step applies one random entry and compares the results.
 func (w *world) step() error {
 	now, cmds := w.g.now(), w.g.entry()
 	if err := w.apply(now, cmds); err != nil {
@@ -89,7 +89,7 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	w.steps++
 	outs, events := w.t.Apply(now, cmds)
 	if slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetPutLimit() != nil }) {
-		w.late = true // with fewer permits, sessions may come to wait for each other
+		w.late = true // a lower limit can cause a deadlock
 	}
 	mouts, mevents := w.m.Apply(now, cmds)
 	if err := sameOutcomes(outs, mouts); err != nil {
@@ -125,7 +125,7 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	return w.sometimes()
 }
 
-// checkHistory passes an entry to the judge. Runs with subtree locks have none.
+// checkHistory passes an entry to the history checker. Runs with subtree locks have none.
 func (w *world) checkHistory(now Time, cmds []*command.Command, outs []Outcome, events []Event) error {
 	if w.j == nil {
 		return nil
@@ -149,7 +149,7 @@ func (w *world) locks() []string {
 	return testLocks
 }
 
-// sometimes does what is too costly for every step.
+// sometimes runs the checks that are too expensive for every step.
 func (w *world) sometimes() error {
 	if w.steps%8 == 0 {
 		if err := w.sameViews(); err != nil {
@@ -158,7 +158,7 @@ func (w *world) sometimes() error {
 	}
 	if len(w.snaps) > 0 {
 		if w.steps%64 == 22 {
-			w.beginSnapshot() // a second one, some records behind the first
+			w.beginSnapshot() // a second, overlapping snapshot
 		}
 		return w.snapshotChunks()
 	}
@@ -190,8 +190,8 @@ func (w *world) snapshotChunks() (err error) {
 	return err
 }
 
-// chunk encodes the record that was collected some commands ago, collects the next one, and says whether there was none. The
-// whole must show the state at the beginning.
+// chunk encodes the previously collected record, collects the next one, and reports whether the
+// snapshot is complete. The result must be the state at its start.
 func (r *runningSnapshot) chunk() (done bool, err error) {
 	b, err := r.s.Encode()
 	if err != nil {
@@ -292,7 +292,8 @@ func (w *world) sameListing() error {
 }
 
 func sameLock(a, b LockInfo) bool {
-	kindless := a.NumHolders+a.NumWaiters == 0 && !a.Limited && a.Taken == 0 // what slots it shows does not matter
+	// its slot count is irrelevant
+	kindless := a.NumHolders+a.NumWaiters == 0 && !a.Limited && a.Taken == 0
 	return a.Name == b.Name && (a.Slots == b.Slots || kindless) && a.Taken == b.Taken && (a.Per == b.Per || kindless) && a.Limited == b.Limited && a.Paused == b.Paused && a.BlockedUntil == b.BlockedUntil && slices.Equal(a.Holders, b.Holders) &&
 		(len(a.Waiters)+len(b.Waiters) == 0 || reflect.DeepEqual(a.Waiters, b.Waiters)) && a.Tree == b.Tree &&
 		reflect.DeepEqual(a.BlockedBy, b.BlockedBy) && a.NumHolders == b.NumHolders && a.NumWaiters == b.NumWaiters &&
@@ -389,7 +390,7 @@ func (w *world) replay() error {
 	return nil
 }
 
-// testSeed is fixed, so that a run is repeatable; LOCKTABLE_SEED sets another.
+// testSeed returns LOCKTABLE_SEED, or a fixed seed so that runs are repeatable.
 func testSeed(tb testing.TB) int64 {
 	tb.Helper()
 	seed, err := strconv.ParseInt(cmpOr(os.Getenv("LOCKTABLE_SEED"), "1"), 10, 64)
@@ -406,7 +407,7 @@ func cmpOr(a, b string) string {
 	return b
 }
 
-// TestRandom compares the table with the model and the judge over many random entries.
+// TestRandom checks the table against the model and the history checker over many random entries.
 func TestRandom(t *testing.T) {
 	t.Parallel()
 	steps, perRun := *stepsFlag, 1000
@@ -414,7 +415,7 @@ func TestRandom(t *testing.T) {
 		steps = 50_000
 	}
 	seed, start, done := testSeed(t), time.Now(), 0
-	var seen judge
+	var seen historyChecker
 	for run := 0; done < steps; run++ {
 		w := newWorld(rand.New(rand.NewSource(seed+int64(run))), run%50 == 0)
 		if run%8 == 1 {
@@ -423,7 +424,7 @@ func TestRandom(t *testing.T) {
 		w.g.limits = run%4 == 2
 		raiseAt := 0
 		if run%16 == 9 {
-			raiseAt = perRun / 2 // the level is raised in the middle of it
+			raiseAt = perRun / 2 // raise the level halfway through
 		}
 		for step := range perRun {
 			if step == raiseAt && raiseAt > 0 {
@@ -444,25 +445,26 @@ func TestRandom(t *testing.T) {
 		done += w.steps
 		seen.add(w.j)
 	}
-	t.Logf("%d checked steps in %.1f s: %d grants (%d re-entrant), %d expiries, %d waits run out, %d places cancelled, %d repeated grants, %d locks granted with a set (%d after a wait), %d of a pool after a wait, %d deadlocks",
+	t.Logf("%d checked steps in %.1f s: %d grants (%d reentrant), %d expiries, %d timeouts, %d cancellations, %d repeated grants, %d locks granted with a set (%d after a wait), %d of a pool after a wait, %d deadlocks",
 		done, time.Since(start).Seconds(), seen.grants, seen.reentrant, seen.expired, seen.timedOut, seen.cancelled, seen.duplicates,
 		seen.setGrants, seen.setWaits, seen.poolWaits, seen.deadlocks)
-	t.Logf("%d holds broken, %d handed over, %d asks, %d past holds judged, %d readings of the calendar", seen.broken, seen.handedOver,
-		seen.asked, seen.judged, seen.readings)
-	t.Logf("tasks: %d claims, %d finished, %d lost (%d unknown then), %d who waited were answered",
+	t.Logf("%d leases broken, %d handed over, %d asks, %d history records checked, %d clock readings", seen.broken, seen.handedOver,
+		seen.asked, seen.checkedRecords, seen.readings)
+	t.Logf("tasks: %d claims, %d finished, %d lost (%d unknown then), %d waiters answered",
 		seen.claimed, seen.finished, seen.lost, seen.unknown, seen.answered)
 	for _, n := range []int{
 		seen.grants, seen.reentrant, seen.expired, seen.timedOut, seen.cancelled, seen.duplicates, seen.setGrants, seen.setWaits,
-		2 * seen.deadlocks, seen.broken, seen.handedOver, seen.asked, seen.judged, seen.readings, seen.claimed, seen.answered,
+		2 * seen.deadlocks, seen.broken, seen.handedOver, seen.asked, seen.checkedRecords, seen.readings, seen.claimed, seen.answered,
 		seen.finished, seen.lost, seen.unknown, 2 * seen.poolWaits,
 	} {
 		if n < done/1000 {
-			t.Errorf("the run exercised too little: %d of something in %d steps", n, done)
+			t.Errorf("low coverage: a counter reached only %d in %d steps", n, done)
 		}
 	}
 }
 
-// TestRandomRevisions is like TestRandom with mostly task commands, so that waiters become outdated.
+// TestRandomRevisions is like TestRandom with mostly task commands, so that waiters become
+// outdated.
 func TestRandomRevisions(t *testing.T) {
 	t.Parallel()
 	runs, outdated := 60, 0
@@ -484,7 +486,7 @@ func TestRandomRevisions(t *testing.T) {
 	}
 }
 
-func (j *judge) add(o *judge) {
+func (j *historyChecker) add(o *historyChecker) {
 	j.grants += o.grants
 	j.reentrant += o.reentrant
 	j.expired += o.expired
@@ -498,7 +500,7 @@ func (j *judge) add(o *judge) {
 	j.broken += o.broken
 	j.handedOver += o.handedOver
 	j.asked += o.asked
-	j.judged += o.judged
+	j.checkedRecords += o.checkedRecords
 	j.readings += o.readings
 	j.claimed += o.claimed
 	j.answered += o.answered
@@ -512,7 +514,7 @@ type rapidChooser struct{ t *rapid.T }
 
 func (c rapidChooser) Intn(n int) int { return rapid.IntRange(0, n-1).Draw(c.t, "n") }
 
-// TestRapid is the state machine test for small failures: rapid shrinks them.
+// TestRapid runs the random test under rapid, which shrinks failures.
 func TestRapid(t *testing.T) { rapid.Check(t, rapidRun) }
 
 func rapidRun(t *rapid.T) {
@@ -540,8 +542,9 @@ func rapidRun(t *rapid.T) {
 	}
 }
 
-// TestSameHashes feeds the same entries to two tables at different GOMAXPROCS: state, outcomes and events are the same (S14, T12).
-func TestSameHashes(t *testing.T) {
+// TestDeterminism checks determinism (S14): the same entries give the same state, outcomes and
+// events at different GOMAXPROCS.
+func TestDeterminism(t *testing.T) {
 	w := newWorld(rand.New(rand.NewSource(testSeed(t))), true)
 	for range 2000 {
 		if err := w.step(); err != nil {
@@ -560,12 +563,12 @@ func TestSameHashes(t *testing.T) {
 			}
 			said = append(said, showEvents(events))
 			if twin.Hash() != w.hash[i] {
-				t.Fatalf("GOMAXPROCS=%d: another hash after entry %d", procs, i)
+				t.Fatalf("GOMAXPROCS=%d: the hash differs after entry %d", procs, i)
 			}
 		}
 		runtime.GOMAXPROCS(old)
 		if first != nil && !reflect.DeepEqual(first, said) {
-			t.Fatalf("GOMAXPROCS=%d says something else", procs)
+			t.Fatalf("GOMAXPROCS=%d: the results differ", procs)
 		}
 		first = said
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// TestLargeSnapshotsStayAlike: a snapshot with several records of spent keys and of past holds, which the golden files lack, has the bytes that
-// the commits f74830e and 18548d9 wrote. A difference means that a server cannot start on older data.
-func TestLargeSnapshotsStayAlike(t *testing.T) {
+// A snapshot with several records of spent keys and history, which the golden files lack, must
+// match the bytes that earlier releases wrote. Otherwise a node could not start on their data.
+func TestLargeSnapshotEncodingIsStable(t *testing.T) {
 	for version, want := range map[uint32]string{
 		2: "4da3f94dcc655f3f663305426b8cd0f1193d3d9e83c2e7511a92825af0a41cfe",
 		3: "caa6e14b2fe3e0f4925b4d7d9e6c5372468c7205d44b3c6fa502a05cfb1b9176",
@@ -29,7 +29,7 @@ func TestLargeSnapshotsStayAlike(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprintf("%x", sha256.Sum256(data)); got != want {
-			t.Errorf("version %d: %d spent keys and %d past holds are written as %s", version, table.spent.n, table.past.n, got)
+			t.Errorf("version %d: %d spent keys and %d history records are written as %s", version, table.spent.n, table.past.n, got)
 		}
 		if _, err := snapshotRestore(table); err != nil {
 			t.Error(err)

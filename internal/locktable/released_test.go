@@ -17,35 +17,35 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/golden"
 )
 
-// The log of a released version: entries as they stood in a log, each with its length (varint) before it. In hashes.txt
-// there is a line for each of them, with what a table of that version said and became.
+// The golden files of a released version. The log has varint-length-prefixed entries, and
+// hashes.txt has one line per entry, with that version's results and state.
 const (
 	releasedLog      = "log.bin"
 	releasedHashes   = "hashes.txt"
 	releasedSnapshot = "snapshot.bin"
 )
 
-// The log goes on until it has all there is.
+// The log is extended until it covers everything.
 const (
 	leastReleased = 600
 	mostReleased  = 4500
 )
 
-// replayer feeds a table with entries and writes down what comes of each.
+// replayer applies entries to a table and records the results.
 type replayer struct {
 	table   *Table
-	answers hash.Hash // of everything that the table has said so far
+	answers hash.Hash // of all outcomes and events so far
 }
 
 func newReplayer() *replayer {
 	return &replayer{table: New(DefaultSettings()), answers: sha256.New()}
 }
 
-// apply applies an entry and returns its line.
+// apply applies an entry and returns its line of hashes.txt.
 func (r *replayer) apply(e *command.Entry) string {
 	outs, events := r.table.Apply(Time(e.GetTime()), e.GetCommands())
 	for i := range outs {
-		if tellOutcome(r.answers, &outs[i]); r.table.level >= 5 {
+		if writeOutcome(r.answers, &outs[i]); r.table.level >= 5 {
 			o := &outs[i]
 			_, _ = fmt.Fprintln(r.answers, o.Locks, o.Permits.Numbers.List(), o.HeadStart, o.BlockedBy, o.Members, revisionIn(o.Task))
 		}
@@ -64,8 +64,8 @@ func revisionIn(x *TaskInfo) uint64 {
 	return x.Revision
 }
 
-// tellOutcome writes the fields that version 1 had; those of later versions are told where they have a value.
-func tellOutcome(w io.Writer, o *Outcome) {
+// writeOutcome writes the fields of version 1, and later fields only if they are set.
+func writeOutcome(w io.Writer, o *Outcome) {
 	_, _ = fmt.Fprintln(w, "outcome", o.Code, o.Mode, o.Slots, o.Token, int64(o.TTL), o.Deadline, int64(o.Waited), o.Position,
 		o.Released, o.Now, o.Detail != "")
 	tellHolder(w, o.Holder)
@@ -83,8 +83,8 @@ func tellEvent(w io.Writer, e *Event) {
 	tellHolder(w, e.Holder)
 }
 
-// TestReleasedLogs: what a released version has written gives the same locks, answers and snapshots today. A difference means
-// that servers of the two versions in one cluster would disagree; if it is wanted, it has to begin with a new level.
+// The log of each released version must produce the same state, outcomes and snapshots today, or a
+// mixed cluster would diverge. An intended change needs a new level.
 func TestReleasedLogs(t *testing.T) {
 	if golden.Updating() {
 		writeReleased(t)
@@ -112,14 +112,14 @@ func TestReleasedLogs(t *testing.T) {
 					fromSnapshot.Apply(Time(e.GetTime()), e.GetCommands())
 				case whole.table.Hash() == start:
 					reached = true
-					writesAlike(t, whole.table, snapshot)
+					checkSameEncoding(t, whole.table, snapshot)
 				}
 			}
 			if !reached {
-				t.Error("the snapshot is of a state that the log does not lead to")
+				t.Error("the snapshot matches no state of the log")
 			}
 			if fromSnapshot.Hash() != whole.table.Hash() {
-				t.Error("the table from the snapshot went another way than the one from the whole log")
+				t.Error("the restored table diverged from the one that applied the whole log")
 			}
 			if err := whole.table.CheckInvariants(); err != nil {
 				t.Error(err)
@@ -128,15 +128,16 @@ func TestReleasedLogs(t *testing.T) {
 	}
 }
 
-// writesAlike checks that today's code writes the table as the older version did, which may have to read it.
-func writesAlike(t *testing.T, table *Table, snapshot []byte) {
+// checkSameEncoding checks that the table is encoded as the older version did, which may have to
+// read it.
+func checkSameEncoding(t *testing.T, table *Table, snapshot []byte) {
 	t.Helper()
 	written, err := snapshotBytes(table, 100)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(written, snapshot) {
-		t.Error("the same state is written in another form")
+		t.Error("the same state has a different encoding")
 	}
 }
 
@@ -161,7 +162,7 @@ func readEntries(t *testing.T, data []byte) []*command.Entry {
 	}
 }
 
-// writeReleased makes the golden files of the present version.
+// writeReleased writes the golden files of the current version.
 func writeReleased(t *testing.T) {
 	var entries []*command.Entry
 	for seed := int64(1); entries == nil; seed++ {
@@ -182,7 +183,7 @@ func writeReleased(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(written) > len(snapshot) { // the richest state
+		if len(written) > len(snapshot) { // keep the largest
 			snapshot = written
 		}
 	}
@@ -191,7 +192,7 @@ func writeReleased(t *testing.T) {
 	golden.Write(t, command.Version, releasedSnapshot, snapshot)
 }
 
-// completeLog returns a log that has everything, or nil if that would take too long.
+// completeLog returns a log with full coverage, or nil if this seed needs too many entries.
 func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	seen := newCoverage(command.Version)
 	m := newModel(DefaultSettings())
@@ -238,8 +239,8 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	return entries, nil
 }
 
-// level5Script has cases of level 5 that random commands rarely produce. It leaves no claims behind.
-// Each line is an entry, and $LAST is the newest fencing token.
+// level5Script has cases of level 5 that random commands rarely produce. It leaves no claims
+// behind. Each line is an entry, and $LAST is the newest fencing token.
 const level5Script = `task claim r1 rev ttl=1 revision=2; task claim r2 rev ttl=1 revision=1
 task claim r2 rev ttl=1 wait=1 revision=3; task claim r3 rev ttl=1 wait=1 revision=4; task finish r1 rev; task finish r3 rev
 txn x x.acquire=t1 x.metadata=m; txn x x.token=99 x.release=1; conditional x metadata=m
@@ -254,7 +255,8 @@ configure max-waiters=1 max-holders=1 max-keys=1 max-replies=1; session open s9 
 acquire h1 h shared session=s9 request=2; acquire h2 h shared ttl=1; acquire h3 i session=s9 request=3; release h1 session=s9 request=1
 acquire h4 h ttl=1 wait=1 owner=bob; acquire h5 h ttl=1 wait=1; hand-over h1 h to=bob; release h4; session end s9`
 
-// ties are what chance does not bring: a wait that ends together with the grace, and deadlines of the same moment.
+// ties returns entries with equal deadlines, such as a timeout and a grace period, which the
+// generator rarely produces.
 func ties() []logEntry {
 	grace := Time(smallSettings().GetWaiterGrace())
 	acquire := func(lock, key string, ttl, wait Time) *command.Command {
@@ -269,7 +271,8 @@ func ties() []logEntry {
 	}
 }
 
-// writable leaves out the commands that no server would write, and makes the room for texts so small that it gets full.
+// writable drops the commands that a node would never propose, and lowers the text limit so that it
+// is reached.
 func writable(cmds []*command.Command) []*command.Command {
 	var out []*command.Command
 	for _, c := range cmds {
@@ -283,10 +286,10 @@ func writable(cmds []*command.Command) []*command.Command {
 	return out
 }
 
-// coverage tells which kinds of commands, outcomes and events of version 1 have yet to come.
+// coverage is the set of commands, outcomes and events that have not occurred yet.
 type coverage map[string]bool
 
-// lastOf are the last outcome and kind of event of each version.
+// lastOf has the last outcome code and event kind of each version.
 var lastOf = map[uint32]struct {
 	code Code
 	kind EventKind
@@ -320,7 +323,7 @@ func newCoverage(version uint32) coverage {
 		}
 	}
 	for code := Invalid; code <= lastOf[version].code; code++ {
-		if code != Cancelled { // Apply never answers so
+		if code != Cancelled { // Apply never returns it
 			c[fmt.Sprint("code ", code)] = true
 		}
 	}
@@ -355,8 +358,8 @@ func (c coverage) missing() []string {
 	return out
 }
 
-// What the golden files are worth: they have every kind of command, outcome and event that there was.
-func TestReleasedLogsLackNothing(t *testing.T) {
+// The golden logs cover every kind of command, outcome and event of their versions.
+func TestReleasedLogsCoverEverything(t *testing.T) {
 	for _, v := range golden.Versions(t) {
 		seen := newCoverage(v)
 		r := newReplayer()
@@ -370,8 +373,8 @@ func TestReleasedLogsLackNothing(t *testing.T) {
 	}
 }
 
-// TestNextLogLacksNothing: a log of the present version that `make golden` would write has every kind of command, outcome and event.
-func TestNextLogLacksNothing(t *testing.T) {
+// The log that `make golden` would write covers every kind of command, outcome and event.
+func TestNextLogCoversEverything(t *testing.T) {
 	for seed := int64(1); seed <= 5; seed++ {
 		_, missing := completeLog(seed)
 		if missing == nil {

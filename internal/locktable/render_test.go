@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// How scripts show outcomes, events and locks.
+// This file formats outcomes, events and locks for golden scripts.
 
-// secs shows nanoseconds as seconds, exactly.
+// secs formats nanoseconds as seconds, without rounding.
 func secs(ns int64) string {
 	sign := ""
 	if ns < 0 {
@@ -61,7 +61,7 @@ func showOutcome(o Outcome) string {
 		if o.Task != nil {
 			return fmt.Sprintf("claimed token=%d until=%s attempt=%d%s\n", o.Token, secs(int64(o.Deadline)), o.Task.Attempts, waited(int64(o.Waited)))
 		}
-		got := kind(o.Mode, o.Slots) + permitsTold(o.Permits)
+		got := kind(o.Mode, o.Slots) + outcomePermits(o.Permits)
 		if o.Locks != "" {
 			got += " locks=" + strings.ReplaceAll(o.Locks, "\n", ",")
 		}
@@ -114,7 +114,8 @@ func showOutcome(o Outcome) string {
 	return codeWords[o.Code] + "\n"
 }
 
-// showChain tells who waits for whom: "ann waits for x held by bob (token 2), bob waits for y behind cat".
+// showChain formats a wait chain, such as "ann waits for x held by bob (token 2), bob waits for y
+// behind cat".
 func showChain(c *Chain) string {
 	var steps []string
 	for _, w := range c.Waits {
@@ -275,7 +276,7 @@ func (s *script) showSession(id string) string {
 	return b.String()
 }
 
-// permits tells how many permits somebody takes, if several, and which.
+// permits formats the permit numbers, and their count if it is above 1.
 func permits(p Permits) string {
 	s := ""
 	if p.Take > 1 {
@@ -290,8 +291,8 @@ func permits(p Permits) string {
 	return s
 }
 
-// permitsTold is permits for an outcome, which has those of each lock of a set.
-func permitsTold(p Permits) string {
+// outcomePermits is permits for an outcome, which covers all locks of a set.
+func outcomePermits(p Permits) string {
 	if p.Take > 0 || p.Numbers == "" {
 		return permits(p)
 	}

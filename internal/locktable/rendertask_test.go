@@ -10,8 +10,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// How scripts say and show tasks: "task claim KEY NAME", "task finish", "task fail", "task renew", "task forget"
-// and "task settle".
+// This file parses and formats the task steps of golden scripts: "task claim KEY NAME", "task
+// finish", "task fail", "task renew", "task forget" and "task settle".
 
 func init() {
 	maps.Copy(codeWords, map[Code]string{
@@ -58,7 +58,7 @@ var statusWords = map[TaskStatus]string{
 	0: "unknown", TaskOpen: "open", TaskRunning: "running", TaskDone: "done", TaskFailed: "failed", TaskUnknown: "in-doubt",
 }
 
-// showTask shows what there is to know about a task, except who has it.
+// showTask formats a task, except for its worker.
 func showTask(x TaskInfo) string {
 	if x.Status == 0 {
 		return " no record"
@@ -144,7 +144,7 @@ func showTaskStats(st Stats) string {
 	return fmt.Sprintf("tasks=%d running=%d task-waiters=%d\n", st.Tasks, st.Running, st.TaskWaiters)
 }
 
-// repeatsTask is repeats for the commands of tasks.
+// repeatsTask is repeats for task commands.
 func repeatsTask(e Event, c *command.Command, o Outcome) bool {
 	key := e.Key.Reveal()
 	switch e.Kind {

@@ -8,8 +8,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// BenchmarkScale measures what one command costs while so many locks are held. The cost must not grow with them, but for what the
-// caches of the processor no longer hold.
+// BenchmarkScale measures one command as the number of held locks grows. Apart from CPU cache
+// misses, the cost must stay constant.
 func BenchmarkScale(b *testing.B) {
 	sizes := []int{1_000, 10_000, 100_000, 1_000_000}
 	for _, op := range []struct {
@@ -27,7 +27,8 @@ func BenchmarkScale(b *testing.B) {
 	}
 }
 
-// scaleRound is how many commands are made beforehand. Their keys are forgotten before they come again.
+// scaleRound is the number of prebuilt commands. Their spent keys are evicted before they are
+// reused.
 const scaleRound = 1 << 16
 
 func scalePairs(b *testing.B, t *Table, _ int) {
@@ -50,7 +51,7 @@ func scalePairs(b *testing.B, t *Table, _ int) {
 	}
 }
 
-// forgetSpent lets so many other keys end that none of before is remembered.
+// forgetSpent evicts all spent keys by spending new ones.
 func forgetSpent(b *testing.B, t *Table) {
 	b.Helper()
 	most := int(t.Settings().GetMaxSpent())
@@ -63,7 +64,7 @@ func forgetSpent(b *testing.B, t *Table) {
 func scaleRenewals(b *testing.B, t *Table, held int) {
 	renewals := make([][]*command.Command, scaleRound)
 	for i := range renewals {
-		n := i * 7919 % held // neighbours do not follow each other
+		n := i * 7919 % held // avoid sequential access
 		renewals[i] = []*command.Command{command.FromRenew(&command.Renew{Name: fmt.Sprintf("lock-%08d", n), Key: benchKey(n)})}
 	}
 	for i := 0; b.Loop(); i++ {
@@ -73,7 +74,7 @@ func scaleRenewals(b *testing.B, t *Table, held int) {
 	}
 }
 
-// scaleHandOffs lets one lock go round: a release, and the same client queues up again.
+// scaleHandOffs passes one lock around: each client releases it and queues again.
 func scaleHandOffs(b *testing.B, t *Table, _ int) {
 	const waiters = 32
 	key := func(i int) string { return benchKey(1<<30 + i) }
@@ -100,8 +101,8 @@ func scaleSnapshots(b *testing.B, t *Table, _ int) {
 	}
 }
 
-// BenchmarkCrowd measures what it costs to answer one client while so many others are about the same locks, or have as many locks. It must not
-// grow with them: nobody else is served meanwhile.
+// BenchmarkCrowd measures one request on locks with many waiters, or in a session with many locks.
+// The cost must stay constant, because the table serves nobody else meanwhile.
 func BenchmarkCrowd(b *testing.B) {
 	for _, n := range []int{10, 100, 1_000, 10_000} {
 		b.Run(fmt.Sprintf("poll a set of 64/waiting=%d", n), func(b *testing.B) { crowdPolls(b, n) })
@@ -109,7 +110,8 @@ func BenchmarkCrowd(b *testing.B) {
 	}
 }
 
-// crowdPolls has the one in the middle of the queues ask where it stands. Some before it have given up.
+// crowdPolls polls the position of a waiter in the middle of its queues, after some earlier waiters
+// have cancelled.
 func crowdPolls(b *testing.B, n int) {
 	t := newTable(benchSettings())
 	var set []*command.SetMember
@@ -133,7 +135,8 @@ func crowdPolls(b *testing.B, n int) {
 	}
 }
 
-// crowdExplains asks for whom the holder of a lock waits, whose session has n others and waits for the last one.
+// crowdExplains explains a lock whose holder's session has n other locks and waits for the last
+// one.
 func crowdExplains(b *testing.B, n int) {
 	t := newTable(benchSettings())
 	session := benchKey(1 << 30)

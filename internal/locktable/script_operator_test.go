@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// The words of scripts about asking, breaking, handing over, past holds and the calendar.
+// operatorCommand parses the steps for release requests, breaks, handovers and the wall clock.
 
 func (p *options) operatorCommand(verb string, word func(int) string) *command.Command {
 	switch verb {
@@ -31,10 +31,10 @@ func (p *options) operatorCommand(verb string, word func(int) string) *command.C
 	return nil
 }
 
-// text reads a text in which "~" stands for a space.
+// text returns a string option, with "~" standing for a space.
 func (p *options) text(name string) string { return strings.ReplaceAll(p.take(name), "~", " ") }
 
-// look shows a view.
+// look formats a view.
 func (s *script) look(word string, args []string) (string, error) {
 	limit := 100
 	if len(args) > 1 {

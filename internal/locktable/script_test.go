@@ -14,11 +14,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// A golden script is a file of testdata. Lines that begin with "#" are for the reader; a line that begins with ">" is a
-// step; the lines below a step are what must come of it. Keys are short names, padded to 32 characters. Times are seconds
-// of cluster time. A step may hold several commands, parted by ";": they come in one entry.
+// A golden script is a file in testdata. Lines that start with "#" are comments. A line that starts
+// with ">" is a step, and the lines below it are its expected output. Keys are short names, padded
+// to 32 characters. Times are seconds of cluster time. Commands separated by ";" share one entry.
 //
-// Events that only repeat the answer to a command of the same step are left out ("> echo on" shows them).
+//  Events that only repeat an outcome of the same step are omitted, unless the script has "> echo
+// on".
 
 // subject is what a script runs against: a Table, or the naive model.
 type subject interface {
@@ -118,7 +119,7 @@ func (s *script) entry(cmds []*command.Command) (string, error) {
 	return b.String(), s.onEntry(now, cmds)
 }
 
-// repeats tells whether e says no more than the answer to one of cmds.
+// repeats reports whether e only repeats the outcome of one of cmds.
 func repeats(e Event, cmds []*command.Command, outs []Outcome) bool {
 	same := map[Code]EventKind{Granted: EventGranted, Waiting: EventQueued, Released: EventReleased}
 	for i, c := range cmds {
@@ -145,7 +146,7 @@ func pad(name string) string {
 
 func unpad(k Key) string { return strings.TrimRight(k.Reveal(), "x") }
 
-// parseCommand reads one command: a verb, then its words, then name=value pairs.
+// parseCommand parses a verb, its arguments and its name=value options.
 func parseCommand(f []string) (*command.Command, error) {
 	if len(f) == 0 {
 		return nil, errors.New("empty command")
@@ -201,7 +202,7 @@ func (p *options) number(name string) uint64 {
 	return n
 }
 
-// seconds reads a number of seconds, or a Go duration.
+// seconds parses a number of seconds or a Go duration.
 func (p *options) seconds(name string) int64 {
 	v := p.take(name)
 	if v == "" {
@@ -287,8 +288,8 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 	return p.taskCommand(verb, word)
 }
 
-// members reads the locks of a set: names parted by commas, each with ":shared" or ":" and a number of slots behind it, if any, as "2"
-// or "1of2".
+// members parses a comma-separated set of locks. Each name can end in ":shared", or in a slot count
+// such as ":2" or ":1of2".
 func (p *options) members(text string) []*command.SetMember {
 	if text == "" {
 		return nil
@@ -318,7 +319,7 @@ func (p *options) members(text string) []*command.SetMember {
 	return out
 }
 
-// settings are the defaults with what the script changes.
+// settings returns the defaults with the script's changes.
 func (p *options) settings() *command.Settings {
 	s := proto.CloneOf(testSettings())
 	for name, f := range map[string]*int64{
@@ -346,7 +347,8 @@ func (p *options) settings() *command.Settings {
 	return s
 }
 
-// testSettings are the settings that scripts start with, written out so that a change of the defaults changes no script.
+// testSettings returns the initial settings of scripts. They are spelled out so that scripts do not
+// depend on the defaults.
 func testSettings() *command.Settings {
 	h := int64(time.Hour)
 	return &command.Settings{
@@ -356,7 +358,7 @@ func testSettings() *command.Settings {
 	}
 }
 
-// snapshotRestore writes t out and reads it back, and insists on the same state.
+// snapshotRestore restores a snapshot of t, and checks that the state is the same.
 func snapshotRestore(t *Table) (*Table, error) {
 	data, err := snapshotBytes(t, 3)
 	if err != nil {

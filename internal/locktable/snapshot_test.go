@@ -8,8 +8,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// A snapshot may take long, since whoever reads a backup sets its pace. It keeps images of what it has yet to write, and of nothing that has come since.
-func TestSnapshotKeepsNothingOfWhatComesLater(t *testing.T) {
+// A snapshot can run for a long time, because a backup's reader sets its pace. It must copy only
+// the objects that it has yet to write, not those created after it started.
+func TestSnapshotIgnoresNewerObjects(t *testing.T) {
 	table := newTable(testSettings())
 	table.Apply(0, []*command.Command{acquireCommand("old", benchKey(0), 0)})
 	s := table.Snapshot()
@@ -27,9 +28,9 @@ func TestSnapshotKeepsNothingOfWhatComesLater(t *testing.T) {
 		})
 	}
 	if n := kept(); n != 0 {
-		t.Errorf("it keeps %d images", n)
+		t.Errorf("the snapshot has %d copies", n)
 	}
 	if table.Apply(11, []*command.Command{command.FromRelease(&command.Release{Key: benchKey(0)})}); kept() != 1 {
-		t.Errorf("it keeps %d images of a lock that it has yet to write", kept())
+		t.Errorf("the snapshot has %d copies of a lock that it has yet to write", kept())
 	}
 }

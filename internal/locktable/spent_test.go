@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// TestSpentKeysGoInOrder: the oldest keys are forgotten first, also where one chunk ends and the next begins, and a snapshot keeps its own.
-func TestSpentKeysGoInOrder(t *testing.T) {
+// The oldest spent keys are dropped first, also across chunk boundaries, and a running snapshot
+// keeps its own view.
+func TestSpentKeysAreEvictedInOrder(t *testing.T) {
 	const most = 2*spentChunkLen + 7
 	var s spentKeys
 	var want []spentKey

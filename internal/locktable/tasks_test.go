@@ -24,7 +24,7 @@ func apply(tb testing.TB, t *Table, lines ...string) []Outcome {
 	return all
 }
 
-// TestSnapshotVersion: a snapshot has the version of the table's level, whatever was used of it.
+// A snapshot's version is the table's level, whichever features were used.
 func TestSnapshotVersion(t *testing.T) {
 	x := New(testSettings())
 	apply(t, x, "session open s1 ttl=60", "acquire k1 a session=s1 request=1", "acquire k2 a ttl=9 wait=9", "release k1 a")
@@ -52,8 +52,8 @@ func restored(tb testing.TB, t *Table) *Table {
 	return n
 }
 
-// TestSnapshotOfVersionOneHasNothingNewer: what a header says of its version is not believed against the records.
-func TestSnapshotOfVersionOneHasNothingNewer(t *testing.T) {
+// A snapshot whose records are newer than its header's version is rejected.
+func TestSnapshotCannotUnderstateItsVersion(t *testing.T) {
 	for _, lines := range [][]string{
 		{"task claim k1 a ttl=9"},
 		{"calendar at=1000"},
@@ -100,7 +100,7 @@ func TestTaskListing(t *testing.T) {
 			got = append(got, x.Name)
 		}
 		if s := strings.Join(got, " "); s != c.want {
-			t.Errorf("prefix %q after %q limit %d: %q, expected %q", c.prefix, c.after, c.limit, s, c.want)
+			t.Errorf("prefix %q after %q limit %d: got %q, want %q", c.prefix, c.after, c.limit, s, c.want)
 		}
 	}
 	if len(table.Locks("", "", 10, 1)) != 0 {
@@ -108,7 +108,7 @@ func TestTaskListing(t *testing.T) {
 	}
 }
 
-// TestTaskKeysAreNotShown formats all that the table says about tasks and finds neither a claimant's nor a finisher's key in it.
+// No view, outcome or event of a task reveals a worker's key.
 func TestTaskKeysAreNotShown(t *testing.T) {
 	table := newTable(testSettings())
 	outs := apply(t, table, "task claim secret1 t ttl=9", "task claim secret2 t ttl=9 wait=9", "task fail secret1 t", "task renew secret2 t progress=x")
@@ -119,7 +119,7 @@ func TestTaskKeysAreNotShown(t *testing.T) {
 	}
 }
 
-// TestKeyInfoOfTasks tells the owner of a key that it stands for a task.
+// KeyInfo reports that a key belongs to a task.
 func TestKeyInfoOfTasks(t *testing.T) {
 	table := newTable(testSettings())
 	apply(t, table, "task claim k1 t ttl=9", "task claim k2 t ttl=9 wait=9", "acquire k3 t ttl=9")
@@ -134,8 +134,8 @@ func TestKeyInfoOfTasks(t *testing.T) {
 	}
 }
 
-// TestRenewAllTasks: after a restore from a backup claims on tasks last their whole lifetime, like holds, and a snapshot that had
-// begun shows the time before.
+// After a restore, task claims get their full TTL, as leases do. A snapshot that is already in
+// progress keeps the old deadlines.
 func TestRenewAllTasks(t *testing.T) {
 	table := newTable(testSettings())
 	apply(t, table, "task claim k1 t ttl=10", "task claim k2 t ttl=5 wait=-1")
@@ -160,17 +160,17 @@ func TestRenewAllTasks(t *testing.T) {
 	}
 }
 
-// TestDefaultsOfTasks: settings without a word on tasks stand for the defaults, and too large ones are refused.
+// Unset task settings use the defaults, and values that are too large are rejected.
 func TestDefaultsOfTasks(t *testing.T) {
 	s := testSettings()
 	if MaxTasks(s) != 1_000_000 || MaxResult(s) != 16<<10 {
 		t.Errorf("defaults are %d and %d", MaxTasks(s), MaxResult(s))
 	}
 	if CheckTaskText(s, strings.Repeat("x", 16<<10)) != nil || CheckTaskText(s, strings.Repeat("x", 16<<10+1)) == nil {
-		t.Error("the default of max_result is not what it should be")
+		t.Error("max_result has the wrong default")
 	}
 	if CheckTaskText(s, "a\nb\tc") != nil || CheckTaskText(s, "a\x00") == nil || CheckTaskText(s, "\xff") == nil {
-		t.Error("texts are not checked as they should be")
+		t.Error("strings are not validated correctly")
 	}
 	for _, change := range []func(*command.Settings){
 		func(s *command.Settings) { s.MaxTasks = 1<<30 + 1 }, func(s *command.Settings) { s.MaxResult = maxStringLimit + 1 },
@@ -178,7 +178,7 @@ func TestDefaultsOfTasks(t *testing.T) {
 		s := testSettings()
 		change(s)
 		if CheckSettings(s) == nil {
-			t.Errorf("%v passes", s)
+			t.Errorf("%v was accepted, want an error", s)
 		}
 	}
 }

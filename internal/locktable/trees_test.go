@@ -32,8 +32,9 @@ func (g *generator) intoTrees(a *command.Acquire) {
 	}
 }
 
-// TestRandomTrees compares the table with the model on subtree locks, mixed with sets, pools, limits,
-// head starts, lock delays, polling and transactions. The table is restored from a snapshot regularly.
+// TestRandomTrees compares the table with the model on subtree locks, mixed with sets, pools,
+// limits, head starts, lock delays, polling and transactions. The table is restored from a snapshot
+// regularly.
 func TestRandomTrees(t *testing.T) {
 	t.Parallel()
 	runs := 150

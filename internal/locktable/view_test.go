@@ -35,12 +35,12 @@ func TestListing(t *testing.T) {
 			got = append(got, l.Name)
 		}
 		if s := strings.Join(got, " "); s != c.want {
-			t.Errorf("prefix %q after %q limit %d: %q, expected %q", c.prefix, c.after, c.limit, s, c.want)
+			t.Errorf("prefix %q after %q limit %d: got %q, want %q", c.prefix, c.after, c.limit, s, c.want)
 		}
 	}
 }
 
-// TestLockLimit lists at most so many holders and waiters, and counts them all.
+// Table.Lock lists a limited number of holders and waiters, but counts them all.
 func TestLockLimit(t *testing.T) {
 	table := newTable(testSettings())
 	for i := range 9 {
@@ -56,7 +56,7 @@ func TestLockLimit(t *testing.T) {
 	}
 }
 
-// TestKeysAreNotShown formats all that the table says and finds no key in it.
+// No view, outcome or event reveals a lock key.
 func TestKeysAreNotShown(t *testing.T) {
 	table := newTable(testSettings())
 	secret := benchKey(424242)
@@ -79,7 +79,7 @@ func TestKeysAreNotShown(t *testing.T) {
 	}
 }
 
-// TestNewest is about the newest of the holds that last, wherever it is among them.
+// Newest returns the most recently granted lease, wherever it is in the holder list.
 func TestNewest(t *testing.T) {
 	table := newTable(testSettings())
 	acquire := func(key int, session string, ttl int64) {
@@ -97,7 +97,7 @@ func TestNewest(t *testing.T) {
 	acquire(1, benchKey(9), 0)
 	want(0, 1)
 	acquire(2, "", 5e9)
-	acquire(3, benchKey(9), 0) // again, with the token of its first hold
+	acquire(3, benchKey(9), 0) // reentrant, with the first lease's fencing token
 	want(0, 2)
 	want(5e9-1, 2)
 	want(5e9, 1)

@@ -47,20 +47,20 @@ func TestCron(t *testing.T) {
 		{"0 2 * * *", "Europe/Zurich", "2026-11-24T01:00:00Z", "2026-11-24T01:00:00Z", "2026-11-25T01:00:00Z"},
 		{"30 4 1 * *", "", "2026-11-24T12:00:00Z", "2026-11-01T04:30:00Z", "2026-12-01T04:30:00Z"},
 		{"0 0 29 2 *", "", "2026-11-24T12:00:00Z", "2024-02-29T00:00:00Z", "2028-02-29T00:00:00Z"},
-		// Either day, as crontab(5) has it: the 1st, and every Monday.
+		// As in crontab(5), either day field can match: the 1st, and every Monday.
 		{"0 0 1 * MON", "", "2026-12-01T12:00:00Z", "2026-12-01T00:00:00Z", "2026-12-07T00:00:00Z"},
-		// A field that begins with * does not count as restricted: Mondays with an odd date, and odd dates that are Mondays.
+		// A field that starts with * is unrestricted, so both must match: Mondays with an odd date.
 		{"0 0 */2 * MON", "", "2026-11-24T12:00:00Z", "2026-11-23T00:00:00Z", "2026-12-07T00:00:00Z"},
 		{"0 0 1-7 * */7", "", "2026-11-24T12:00:00Z", "2026-11-01T00:00:00Z", "2026-12-06T00:00:00Z"},
 		{"*/20 9-17 * * MON-FRI", "America/New_York", "2026-11-24T14:45:00Z", "2026-11-24T14:40:00Z", "2026-11-24T15:00:00Z"},
-		// The clocks go back from 3:00 to 2:00 on 2026-10-25 (1:00 UTC), and 2:30 comes twice.
+		// Daylight saving time ends on 2026-10-25 (1:00 UTC), and 2:30 occurs twice.
 		{"30 2 * * *", "Europe/Zurich", "2026-10-25T12:00:00Z", "2026-10-25T00:30:00Z", "2026-10-26T01:30:00Z"},
 		{"0 1-5 * * *", "Europe/Zurich", "2026-10-25T01:30:00Z", "2026-10-25T00:00:00Z", "2026-10-25T02:00:00Z"},
-		// What runs every few minutes, or in every hour, goes on meanwhile.
+		// Jobs that run every few minutes, or every hour, continue through the repeated hour.
 		{"*/15 1-5 * * *", "Europe/Zurich", "2026-10-25T01:05:00Z", "2026-10-25T01:00:00Z", "2026-10-25T01:15:00Z"},
 		{"0 0-23 * * *", "Europe/Zurich", "2026-10-25T01:30:00Z", "2026-10-25T01:00:00Z", "2026-10-25T02:00:00Z"},
 		{"0 * * * *", "Europe/Zurich", "2026-10-25T01:30:00Z", "2026-10-25T01:00:00Z", "2026-10-25T02:00:00Z"},
-		// They go forward from 2:00 to 3:00 on 2026-03-29 (1:00 UTC), and 2:30 does not come.
+		// Daylight saving time starts on 2026-03-29 (1:00 UTC), and 2:30 is skipped.
 		{"30 2 * * *", "Europe/Zurich", "2026-03-29T12:00:00Z", "2026-03-29T01:00:00Z", "2026-03-30T00:30:00Z"},
 		{"*/15 2 * * *", "Europe/Zurich", "2026-03-29T12:00:00Z", "2026-03-28T01:45:00Z", "2026-03-30T00:00:00Z"},
 	} {
@@ -76,9 +76,9 @@ func TestCron(t *testing.T) {
 	}
 }
 
-// All moments of a slot have the same slot, slots follow each other without gap, and no day has two of a daily job, or none, across
-// the changes of the clocks.
-func TestSlotsTileTheCalendar(t *testing.T) {
+// Slots cover all time without gaps or overlaps, and a daily job has exactly one per day, even
+// across daylight saving changes.
+func TestSlotsHaveNoGapsOrOverlaps(t *testing.T) {
 	for _, c := range []struct {
 		expression, zone string
 		least, most      time.Duration

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// recorder is an observer that writes down who gets and who loses a lock.
+// recorder is an observer that records grants and ended leases.
 type recorder []string
 
 func (d *recorder) add(what string, c *Claim) {
@@ -32,8 +32,8 @@ func request(key string, ttl time.Duration) *Request {
 	return &Request{Key: Key([]byte(fmt.Sprintf("%032s", key))), TTL: ttl}
 }
 
-// One holder at a time, in the order in which they came, and nobody beyond its deadline.
-func TestOneAfterTheOther(t *testing.T) {
+// A lock has one holder at a time, in order of arrival, and no lease outlasts its deadline.
+func TestGrantsAreExclusiveAndFIFO(t *testing.T) {
 	var d recorder
 	table := New(&d)
 	forever := WaitDeadlines{Until: Never, Grace: Never}
@@ -58,7 +58,7 @@ func TestOneAfterTheOther(t *testing.T) {
 	}
 }
 
-// Whatever a caller does wrong, there is no second holder.
+// No misuse of the API can create a second holder.
 func TestNoSecondHolder(t *testing.T) {
 	for name, wrong := range map[string]func(table *Table, held, waiter *Claim){
 		"granting a lock that is held": func(table *Table, held, _ *Claim) {

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The index finds what a plain map finds, also when most hashes meet.
+// The index agrees with a map, even when most hashes collide.
 func TestKeyIndex(t *testing.T) {
 	for _, mask := range []uint64{0, 3, ^uint64(0)} {
 		t.Run(fmt.Sprintf("mask=%x", mask), func(t *testing.T) {
@@ -26,12 +26,12 @@ func TestKeyIndex(t *testing.T) {
 						want[k] = c
 					}
 					if x.n != len(want) {
-						t.Fatalf("%d keys, %d expected", x.n, len(want))
+						t.Fatalf("got %d keys, want %d", x.n, len(want))
 					}
 					for i := range 21 {
 						k := Key([]byte(fmt.Sprintf("%032d", i)))
 						if x.get(k) != want[k] {
-							t.Fatalf("key %d: %p, %p expected", i, x.get(k), want[k])
+							t.Fatalf("key %d: got %p, want %p", i, x.get(k), want[k])
 						}
 					}
 				}

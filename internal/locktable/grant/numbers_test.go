@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The lowest free numbers are found as somebody finds them who looks at each.
+// The lowest free permit numbers agree with a linear scan.
 func TestLowestFreeNumbers(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
 	var f freeList
@@ -42,7 +42,7 @@ func TestLowestFreeNumbers(t *testing.T) {
 			held = append(held, got)
 		}
 		if f.count() != len(taken) {
-			t.Fatalf("step %d: %d numbers, expected %d", step, f.count(), len(taken))
+			t.Fatalf("step %d: got %d numbers, want %d", step, f.count(), len(taken))
 		}
 		if step%100 == 0 {
 			var g freeList
@@ -52,14 +52,14 @@ func TestLowestFreeNumbers(t *testing.T) {
 				}
 			}
 			if !f.same(&g) {
-				t.Fatalf("step %d: numbers that are read back are others", step)
+				t.Fatalf("step %d: the numbers changed in a round trip", step)
 			}
 		}
 	}
 }
 
-// BenchmarkPermit takes one permit and gives another one back while 100,000 are held: of locks with three each, and of one with a
-// million.
+// BenchmarkPermit acquires and releases one permit while 100,000 are held, on locks with three
+// slots and on one lock with a million.
 func BenchmarkPermit(b *testing.B) {
 	for _, slots := range []uint32{3, 1_000_000} {
 		b.Run(fmt.Sprint("slots=", slots), func(b *testing.B) {
@@ -91,7 +91,7 @@ func BenchmarkPermit(b *testing.B) {
 	}
 }
 
-// silent is an observer that is told everything and does nothing.
+// silent is an observer that ignores all events.
 type silent struct{ recorder }
 
 func (*silent) Granted(*Claim)                {}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// moving is something whose deadline was moved. It counts how often it is asked for it.
+// moving is a timer owner whose deadline has changed. It counts the reads of its deadline.
 type moving struct {
 	at    Time
 	id    uint64
@@ -20,7 +20,7 @@ func (m *moving) Due() Time {
 func (m *moving) TieBreak() uint64  { return m.id }
 func (m *moving) heapIndex() *int32 { return &m.where }
 
-// armed returns n new things, armed at time 0.
+// armed returns n new timers, armed at time 0.
 func armed(ts *timers, n int, asked *int, at func(i int) Time) []*moving {
 	all := make([]*moving, n)
 	for i := range all {
@@ -30,8 +30,8 @@ func armed(ts *timers, n int, asked *int, at func(i int) Time) []*moving {
 	return all
 }
 
-// A million renewals that are found out at once are put in order by many calls, and none of them is lost by that.
-func TestTimersPutInOrderBySteps(t *testing.T) {
+// Reordering a million renewed timers is spread over many calls, and loses none of them.
+func TestTimersReorderIncrementally(t *testing.T) {
 	const n, limit = 10_000, 100
 	asked := 0
 	var ts timers
@@ -62,16 +62,17 @@ func TestTimersPutInOrderBySteps(t *testing.T) {
 	}
 	for i := range all {
 		if got := ts.pop(2 * n); got != all[i] {
-			t.Fatalf("%v was due, not %v", got, all[i])
+			t.Fatalf("got %v due, want %v", got, all[i])
 		}
 	}
 	if at, ok := ts.next(math.MaxInt); ok || ts.pop(math.MaxInt64) != nil {
-		t.Errorf("%v is due of nothing", at)
+		t.Errorf("got %v due from an empty timer heap", at)
 	}
 }
 
-// Where a million hold since the same moment, and the first is never renewed, the others do not come to the top with it.
-func TestRenewedTimersLeaveTheRest(t *testing.T) {
+// If a million leases have the same start and the first is never renewed, the others are not
+// reordered with it.
+func TestExpiryDoesNotReorderRenewedTimers(t *testing.T) {
 	const n, life = 10_000, 30
 	asked := 0
 	var ts timers
@@ -84,6 +85,6 @@ func TestRenewedTimersLeaveTheRest(t *testing.T) {
 	}
 	asked = 0
 	if due := ts.pop(life); due != all[0] || ts.pop(life) != nil || asked > 2 {
-		t.Errorf("%v is due, after a look at %d deadlines", due, asked)
+		t.Errorf("got %v due after reading %d deadlines", due, asked)
 	}
 }
