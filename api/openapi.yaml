@@ -4129,6 +4129,14 @@ components:
           description: |-
             Seconds for which the lock stays unavailable if this lease expires or is force-released.
             A normal release has no delay.
+        head_start:
+          type: number
+          minimum: 0
+          maximum: 316224000
+          default: 0
+          description: |-
+            Priority: the request is queued as if it had arrived this many seconds earlier. It never
+            interrupts a holder.
     LockOptions:
       type: object
       description: The acquire options that apply to one lock.
@@ -4203,6 +4211,8 @@ components:
           type: integer
           minimum: 1
           description: The number of waiters.
+        head_start:
+          $ref: "#/components/schemas/HeadStart"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         waited:
@@ -4290,6 +4300,8 @@ components:
           type: number
           minimum: 0
           description: Seconds until the wait times out. Absent if it has no timeout.
+        head_start:
+          $ref: "#/components/schemas/HeadStart"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
     Finding:
@@ -4436,6 +4448,8 @@ components:
               type: number
               minimum: 0
               description: Seconds until the wait times out. Absent if it has no timeout.
+            head_start:
+              $ref: "#/components/schemas/HeadStart"
             expected_wait:
               $ref: "#/components/schemas/ExpectedWait"
         consistency:
@@ -4461,6 +4475,12 @@ components:
       type: number
       minimum: 0
       description: Seconds until the lock delay ends.
+    HeadStart:
+      type: number
+      exclusiveMinimum: 0
+      description: |-
+        The head start that applies to the waiter, in seconds. Absent if it has none, or if the
+        server ignored it because the session was already waiting or to avoid a deadlock.
     ExpectedWait:
       type: number
       minimum: 0
@@ -4648,6 +4668,8 @@ components:
           description: The queue position, starting at 1.
         since:
           $ref: "#/components/schemas/Since"
+        head_start:
+          $ref: "#/components/schemas/HeadStart"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         asked:
@@ -4772,6 +4794,8 @@ components:
           type: integer
           minimum: 1
           description: The length of the longest queue.
+        head_start:
+          $ref: "#/components/schemas/HeadStart"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         waited:
@@ -5080,6 +5104,8 @@ components:
         waited:
           type: number
           minimum: 0
+        head_start:
+          $ref: "#/components/schemas/HeadStart"
         held_for:
           type: number
           minimum: 0

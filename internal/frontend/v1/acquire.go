@@ -34,6 +34,7 @@ var leaseOptions = []field[acquireBody]{
 	bind("owner", readString, func(b *acquireBody) *string { return &b.owner }),
 	bind("metadata", readString, func(b *acquireBody) *string { return &b.metadata }),
 	bind("lock_delay", readDelay, func(b *acquireBody) *time.Duration { return &b.lockDelay }),
+	bind("head_start", readDelay, func(b *acquireBody) *time.Duration { return &b.headStart }),
 }
 
 // The fields of the two acquire requests, and of an element of "names" or "any".
@@ -50,10 +51,10 @@ var (
 )
 
 // acquireBody is the body of either acquire request. A zero value means that the field is absent:
-// clients cannot send zero, except for wait and lock_delay, where zero is the default.
+// clients cannot send zero, except where zero is the default.
 type acquireBody struct {
-	ttl, wait, poll, lockDelay    time.Duration
-	key, session, owner, metadata string
+	ttl, wait, poll, lockDelay, headStart time.Duration
+	key, session, owner, metadata         string
 
 	lock command.SetMember // the options of a single-lock request
 
@@ -133,7 +134,7 @@ func (s *Frontend) start(c *call, b *acquireBody, a *command.Acquire) (err error
 		return err
 	}
 	a.Key, a.Session, a.Owner, a.Metadata = b.key, b.session, b.owner, b.metadata
-	a.Ttl, a.Wait, a.LockDelay = int64(b.ttl), int64(b.wait), int64(b.lockDelay)
+	a.Ttl, a.Wait, a.LockDelay, a.HeadStart = int64(b.ttl), int64(b.wait), int64(b.lockDelay), int64(b.headStart)
 	if a.Request, err = sequenceNumberWithKey(c, b.session, b.key); err != nil {
 		return err
 	}

@@ -249,6 +249,7 @@ func appendEventDetails(b []byte, e *node.StampedEvent) []byte {
 			b = appendMillis(b, f.name, f.d)
 		}
 	}
+	b = appendHeadStart(b, e.HeadStart)
 	b = appendText(b, "by", locktable.Spoken(e.By))
 	b = appendText(b, "reason", e.Reason)
 	if e.Task != nil {

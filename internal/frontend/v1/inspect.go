@@ -103,6 +103,7 @@ func (l *lockDetails) appendOwnKey(b []byte) []byte {
 		return append(b, '}')
 	}
 	b = appendNumber(b, `,"place":{"position":`, k.Position)
+	b = appendHeadStart(b, k.HeadStart)
 	b = appendSince(append(b, ','), k.Since, &l.clock)
 	if k.Deadline != locktable.Never {
 		b = appendMillis(b, `,"gives_up_in":`, k.Deadline.Sub(l.clock.now))

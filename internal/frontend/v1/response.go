@@ -27,9 +27,18 @@ func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte 
 	b = appendString(b, `,"key":`, a.GetKey())
 	b = appendNumber(b, `,"waiting":true,"position":`, out.Position)
 	b = appendNumber(b, `,"queue_length":`, out.Holder.Waiters)
+	b = appendHeadStart(b, out.HeadStart)
 	b = appendExpected(b, out.Expected)
 	b = appendMillis(b, `,"waited":`, out.Waited)
 	return append(appendGrace(b, out), '}')
+}
+
+// appendHeadStart appends the head start that applies to a waiter, if there is one.
+func appendHeadStart(b []byte, d time.Duration) []byte {
+	if d == 0 {
+		return b
+	}
+	return appendSeconds(b, `,"head_start":`, d)
 }
 
 // appendGrace appends how long the queue position is kept without another request.
@@ -131,6 +140,7 @@ func appendWaiter(b []byte, w *locktable.WaiterInfo, clock *wallClock) []byte {
 		b = appendMillis(b, `,"gives_up_in":`, w.WaitUntil.Sub(clock.now))
 	}
 	b = appendPermits(b, w.Permits)
+	b = appendHeadStart(b, w.HeadStart)
 	b = appendExpected(b, w.Expected)
 	return append(appendEnough(appendSetSize(b, w.Set), w.Enough), '}')
 }
@@ -181,6 +191,7 @@ func appendSessionKey(b []byte, k *locktable.KeyInfo, clock *wallClock) []byte {
 		b = appendNumber(b, `,"token":`, k.Token)
 	} else {
 		b = appendNumber(b, `,"position":`, k.Position)
+		b = appendHeadStart(b, k.HeadStart)
 	}
 	b = append(b, ',')
 	b = appendSince(b, k.Since, clock)
