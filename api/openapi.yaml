@@ -4819,6 +4819,11 @@ components:
     TaskStatus:
       type: string
       enum: [open, running, done, failed, unknown]
+    Revision:
+      type: integer
+      minimum: 1
+      maximum: 9007199254740991
+      description: The highest revision of the task that has started. Absent if there is none.
     ClaimableIn:
       type: number
       minimum: 0
@@ -4896,6 +4901,11 @@ components:
           description: |-
             The minimum interval in seconds between the end of one run and the start of the next,
             regardless of the schedule.
+        revision:
+          $ref: "#/components/schemas/Revision"
+          description: |-
+            Orders the runs of the task, as a build number does: a higher revision starts a new run,
+            and a lower one is `outdated`. Not allowed with `every`, `cron` or `at_least`.
         key:
           $ref: "#/components/schemas/Key"
           description: |-
@@ -4911,6 +4921,7 @@ components:
       oneOf:
         - $ref: "#/components/schemas/Claimed"
         - $ref: "#/components/schemas/Task"
+        - $ref: "#/components/schemas/Outdated"
     Claimed:
       type: object
       required: [name, status, key, token, attempt, ttl, expires_in, waited]
@@ -4928,6 +4939,8 @@ components:
           type: integer
           minimum: 1
           description: The number of this attempt within the run, starting at 1.
+        revision:
+          $ref: "#/components/schemas/Revision"
         ttl:
           $ref: "#/components/schemas/TTL"
         expires_in:
@@ -4949,6 +4962,32 @@ components:
         ttl: 60
         expires_in: 60
         waited: 0
+    Outdated:
+      type: object
+      description: The response to a claim whose `revision` is lower than the task's.
+      required: [name, status, attempt, revision, queue_length]
+      properties:
+        name:
+          type: string
+        status:
+          type: string
+          const: outdated
+        attempt:
+          type: integer
+          minimum: 0
+          description: The number of attempts started for the task's revision.
+        revision:
+          $ref: "#/components/schemas/Revision"
+        queue_length:
+          type: integer
+          minimum: 0
+          description: The number of waiters.
+      example:
+        name: deploy/prod
+        status: outdated
+        attempt: 1
+        revision: 108
+        queue_length: 0
     Task:
       type: object
       required: [name, status, attempt, queue_length]
@@ -4961,6 +5000,8 @@ components:
           type: integer
           minimum: 0
           description: The number of attempts started in this run, including a running one.
+        revision:
+          $ref: "#/components/schemas/Revision"
         skipped:
           type: boolean
           const: true
@@ -5052,6 +5093,8 @@ components:
         attempt:
           type: integer
           minimum: 0
+        revision:
+          $ref: "#/components/schemas/Revision"
         token:
           $ref: "#/components/schemas/Token"
     Event:
@@ -5126,6 +5169,8 @@ components:
         attempt:
           type: integer
           minimum: 0
+        revision:
+          $ref: "#/components/schemas/Revision"
         progress:
           type: string
         result:

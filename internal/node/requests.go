@@ -48,6 +48,7 @@ func (n *Node) ProposeAll(ctx context.Context, batch []Proposal) {
 //   - Held, if the lock is taken or the wait has timed out. Waited says how long it took.
 //   - Cancelled, also if a later request with the same lock key has taken over the queue position.
 //   - NotClaimable, if a task has finished or did not become free in time.
+//   - Outdated, if a higher revision of the task has started.
 //   - Waiting, at the end of a long poll.
 //
 // If ctx ends first, the error wraps ctx.Err(), and the queue position or a late grant is abandoned

@@ -265,6 +265,7 @@ func appendEventDetails(b []byte, e *node.StampedEvent) []byte {
 func appendEventTask(b []byte, t *locktable.TaskInfo) []byte {
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
+	b = appendRevision(b, t)
 	b = appendText(b, "progress", t.Progress)
 	return appendText(b, textName(t), t.Text)
 }

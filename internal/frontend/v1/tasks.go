@@ -142,12 +142,12 @@ func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, policy service.Po
 		return nil
 	case locktable.Waiting:
 		return s.respondClaimWaiting(c, a, policy, out)
-	case locktable.NotClaimable:
+	case locktable.NotClaimable, locktable.Outdated:
 		if out.Task == nil || out.Task.Status == 0 {
 			return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
 		}
-		clock := s.wallClockSince(out.Now, 0)
-		c.Buf = append(appendTask(c.Buf[:0], out.Task, &clock, true), '}')
+		c.Buf, _ = s.appendUnclaimed(c.Buf[:0], a, out)
+		c.Buf = append(c.Buf, '}')
 		return c.JSON(http.StatusOK)
 	}
 	return apierr.FromOutcome(out)
@@ -156,9 +156,8 @@ func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, policy service.Po
 // respondClaimWaiting writes the response to a long poll that ended without a grant. The task may
 // have finished by now.
 func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy service.Policy, out *locktable.Outcome) error {
-	clock := s.wallClockSince(out.Now, 0)
-	b := appendTask(c.Buf[:0], out.Task, &clock, true)
-	if out.Task.Status < locktable.TaskDone {
+	b, final := s.appendUnclaimed(c.Buf[:0], a, out)
+	if !final {
 		b = appendString(b, `,"waiting":true,"key":`, a.GetKey())
 		b = appendNumber(b, `,"position":`, out.Position)
 		b = appendGrace(b, out)
@@ -166,6 +165,22 @@ func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy ser
 	c.Buf = append(b, '}')
 	c.DeliverPosition(s.svc, a, policy, http.StatusOK)
 	return nil
+}
+
+// appendUnclaimed appends the task as it concerns a claim that was not granted, without the closing
+// brace. final is true if the claim has nothing left to wait for.
+//
+// A claim never gets the result of another revision. The outcome can describe one if the request
+// was replayed, or if this node's table lags behind the leader's.
+func (s *Frontend) appendUnclaimed(b []byte, a *command.ClaimTask, out *locktable.Outcome) (_ []byte, final bool) {
+	task, clock := *out.Task, s.wallClockSince(out.Now, 0)
+	switch revision := a.GetRevision(); {
+	case revision > 0 && revision < task.Revision:
+		return appendOutdated(b, &task), true
+	case revision > task.Revision && task.Status >= locktable.TaskDone:
+		task.Status, task.Text, task.ClaimableAt = locktable.TaskOpen, "", out.Now
+	}
+	return appendTask(b, &task, &clock, true), task.Status >= locktable.TaskDone
 }
 
 // taskNow returns this node's view of the task.

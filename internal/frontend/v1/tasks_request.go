@@ -19,6 +19,7 @@ type claimBody struct {
 	ttl, wait, poll, keep, retryDelay, atLeast, every time.Duration
 	key, session, owner, metadata, cron, zone         string
 	maxAttempts                                       uint32
+	revision                                          uint64
 	atMostOnce, keepSet, zoneSet                      bool
 }
 
@@ -42,6 +43,7 @@ var claimFields = []field[claimBody]{
 		return err
 	}},
 	bind("at_least", readDelay, func(b *claimBody) *time.Duration { return &b.atLeast }),
+	bind("revision", readRevision, func(b *claimBody) *uint64 { return &b.revision }),
 	bind("key", readKey, func(b *claimBody) *string { return &b.key }),
 	bind("session", readKey, func(b *claimBody) *string { return &b.session }),
 	bind("owner", readString, func(b *claimBody) *string { return &b.owner }),
@@ -49,9 +51,10 @@ var claimFields = []field[claimBody]{
 }
 
 var (
-	errBool  = errors.New("must be true or false")
-	errEmpty = errors.New("must not be empty")
-	errToken = errors.New("must be a fencing token: a whole number from 1 to 9007199254740991")
+	errBool     = errors.New("must be true or false")
+	errEmpty    = errors.New("must not be empty")
+	errRevision = errors.New("must be a whole number from 1 to 9007199254740991")
+	errToken    = errors.New("must be a fencing token: a whole number from 1 to 9007199254740991")
 )
 
 func readBool(v jsontext.Value) (bool, error) {
@@ -79,6 +82,15 @@ func readToken(v jsontext.Value) (uint64, error) {
 	return parseToken(string(v))
 }
 
+// readRevision reads the revision of a task, which has the same range as a fencing token.
+func readRevision(v jsontext.Value) (uint64, error) {
+	n, err := readToken(v)
+	if err != nil {
+		return 0, errRevision
+	}
+	return n, nil
+}
+
 func parseToken(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil || n == 0 || n > maxToken || !service.Digits(s) {
@@ -97,6 +109,12 @@ func (b *claimBody) command() (*command.ClaimTask, error) {
 		return nil, errExclusive("every", "cron")
 	case b.zoneSet && b.cron == "":
 		return nil, errRequires("zone", "cron")
+	case b.revision != 0 && b.every != 0:
+		return nil, errExclusive("every", "revision")
+	case b.revision != 0 && b.cron != "":
+		return nil, errExclusive("cron", "revision")
+	case b.revision != 0 && b.atLeast != 0:
+		return nil, errExclusive("at_least", "revision")
 	}
 	keep := int64(-1) // forever
 	if b.keepSet && b.keep >= 0 {
@@ -105,6 +123,7 @@ func (b *claimBody) command() (*command.ClaimTask, error) {
 	return &command.ClaimTask{
 		Key: b.key, Session: b.session, Ttl: int64(b.ttl), Wait: int64(b.wait), Keep: keep, MaxAttempts: b.maxAttempts,
 		RetryDelay: int64(b.retryDelay), AtMostOnce: b.atMostOnce, AtLeast: int64(b.atLeast), Owner: b.owner, Metadata: b.metadata,
+		Revision: b.revision,
 	}, nil
 }
 

@@ -100,6 +100,7 @@ func appendClaim(b []byte, a *command.ClaimTask, out *locktable.Outcome) []byte 
 	b = appendString(b, `,"status":"claimed","key":`, a.GetKey())
 	b = appendNumber(b, `,"token":`, out.Token)
 	b = appendNumber(b, `,"attempt":`, max(out.Task.Attempts, 1))
+	b = appendRevision(b, out.Task)
 	b = appendLease(b, out)
 	b = appendMillis(b, `,"waited":`, out.Waited)
 	b = appendText(b, "error", out.Task.Text)
@@ -112,6 +113,7 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	b = appendString(b, `{"name":`, t.Name)
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
+	b = appendRevision(b, t)
 	if isSkipped(t) {
 		b = append(b, `,"skipped":true`...)
 	}
@@ -138,10 +140,27 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	return appendNumber(b, `,"queue_length":`, t.Waiters)
 }
 
+// appendOutdated appends the response to a claim whose revision is lower than the task's, without
+// its closing brace.
+func appendOutdated(b []byte, t *locktable.TaskInfo) []byte {
+	b = appendString(b, `{"name":`, t.Name)
+	b = appendNumber(b, `,"status":"outdated","attempt":`, t.Attempts)
+	return appendNumber(appendRevision(b, t), `,"queue_length":`, t.Waiters)
+}
+
+// appendRevision appends the task's revision, if it has one.
+func appendRevision(b []byte, t *locktable.TaskInfo) []byte {
+	if t.Revision == 0 {
+		return b
+	}
+	return appendNumber(b, `,"revision":`, t.Revision)
+}
+
 // appendTaskBriefly appends the task's state to a problem document.
 func appendTaskBriefly(b []byte, t *locktable.TaskInfo) []byte {
 	b = appendString(b, `,"task":{"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
+	b = appendRevision(b, t)
 	if t.Token > 0 {
 		b = appendNumber(b, `,"token":`, t.Token)
 	}

@@ -3,6 +3,7 @@ package waiter
 import (
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
@@ -86,7 +87,9 @@ func (w *waiter) resolveFrom(t *locktable.Table) {
 			Locks: locktable.JoinNames(append([]string{info.Lock}, info.Names[min(1, len(info.Names)):]...)),
 		})
 	case known && !info.Held && mine: // still waiting
-	case !known && task != nil && task.Status >= locktable.TaskDone:
+	case !known && task != nil && w.revision() > 0 && w.revision() < task.Revision:
+		w.resolve(locktable.Outcome{Code: locktable.Outdated, Task: task, Now: t.Now()})
+	case !known && task != nil && task.Status >= locktable.TaskDone && w.revision() <= task.Revision:
 		w.resolve(locktable.Outcome{Code: locktable.NotClaimable, Task: task, Now: t.Now()})
 	default:
 		w.resolve(locktable.Outcome{Code: locktable.Cancelled, Now: t.Now()})
@@ -101,6 +104,12 @@ func (w *waiter) lookUp(t *locktable.Table) (info locktable.KeyInfo, known bool)
 		return info, false
 	}
 	return info, known
+}
+
+// revision returns the task revision that w waits for, or 0.
+func (w *waiter) revision() uint64 {
+	claim, _ := w.request.(*command.ClaimTask)
+	return claim.GetRevision()
 }
 
 // taskInfo returns the state of the task that w waits for, or nil.
