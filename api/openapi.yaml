@@ -701,7 +701,7 @@ paths:
             - `held`: the lock is unavailable and the wait, if any, timed out. `holder` describes
               the holder, and `blocked_for` a lock delay. Both are absent if the lock is paused, or
               if this is a replayed request and the lock is free by now.
-            - `mode_mismatch`: the lock is in use with different `slots` or `per`, or the session
+            - `mode_mismatch`: the lock is in use with different `slots`, `per` or `tree`, or the session
               holds it in the other mode.
             - `too_few_slots`: `take` exceeds the lock's limit, possibly because the limit was
               lowered during the wait.
@@ -4150,6 +4150,12 @@ components:
           $ref: "#/components/schemas/Per"
         take:
           $ref: "#/components/schemas/Take"
+        tree:
+          type: boolean
+          default: false
+          description: |-
+            Makes the lock a subtree lock, which also covers every longer name that starts with its
+            name. The name must end with `/`. Not allowed with `slots`, `take` or `per`, or in a pool.
     Acquire:
       type: object
       allOf:
@@ -4172,6 +4178,8 @@ components:
           $ref: "#/components/schemas/ExpiresIn"
         mode:
           $ref: "#/components/schemas/Mode"
+        tree:
+          $ref: "#/components/schemas/Tree"
         slots:
           $ref: "#/components/schemas/Slots"
         per:
@@ -4198,6 +4206,8 @@ components:
       properties:
         name:
           type: string
+        tree:
+          $ref: "#/components/schemas/Tree"
         key:
           $ref: "#/components/schemas/Key"
         waiting:
@@ -4213,6 +4223,8 @@ components:
           description: The number of waiters.
         head_start:
           $ref: "#/components/schemas/HeadStart"
+        blocked_by:
+          $ref: "#/components/schemas/BlockedBy"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         waited:
@@ -4302,6 +4314,8 @@ components:
           description: Seconds until the wait times out. Absent if it has no timeout.
         head_start:
           $ref: "#/components/schemas/HeadStart"
+        blocked_by:
+          $ref: "#/components/schemas/BlockedBy"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
     Finding:
@@ -4360,6 +4374,8 @@ components:
           type: string
         held:
           type: boolean
+        tree:
+          $ref: "#/components/schemas/Tree"
         slots:
           $ref: "#/components/schemas/CurrentSlots"
         per:
@@ -4390,6 +4406,9 @@ components:
             $ref: "#/components/schemas/Waiter"
         blocked_for:
           $ref: "#/components/schemas/BlockedFor"
+        blocked_by:
+          $ref: "#/components/schemas/BlockedBy"
+          description: What would block a new exclusive request because of a subtree lock.
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
           description: |-
@@ -4450,6 +4469,8 @@ components:
               description: Seconds until the wait times out. Absent if it has no timeout.
             head_start:
               $ref: "#/components/schemas/HeadStart"
+            blocked_by:
+              $ref: "#/components/schemas/BlockedBy"
             expected_wait:
               $ref: "#/components/schemas/ExpectedWait"
         consistency:
@@ -4481,6 +4502,32 @@ components:
       description: |-
         The head start that applies to the waiter, in seconds. Absent if it has none, or if the
         server ignored it because the session was already waiting or to avoid a deadlock.
+    Tree:
+      type: boolean
+      const: true
+      description: Present for a subtree lock.
+    BlockedBy:
+      type: object
+      description: |-
+        The first conflicting lease, waiter or lock delay on another lock, where one of the two locks
+        is a subtree lock that covers the other. It is empty if the caller may not read that lock.
+      properties:
+        name:
+          type: string
+          description: The other lock.
+        identity:
+          $ref: "#/components/schemas/Identity"
+        owner:
+          $ref: "#/components/schemas/Owner"
+        token:
+          $ref: "#/components/schemas/Token"
+          description: The fencing token, for a lease.
+        queued:
+          type: boolean
+          const: true
+          description: Present for a waiter.
+        blocked_for:
+          $ref: "#/components/schemas/BlockedFor"
     ExpectedWait:
       type: number
       minimum: 0
@@ -4524,6 +4571,11 @@ components:
         waits_for:
           type: string
           description: The lock.
+        via:
+          type: string
+          description: |-
+            The lock that `held_by` holds or waits for, if it is not `waits_for` itself but a subtree
+            lock above it or a lock below it.
         held_by:
           type: string
           description: |-
@@ -4652,6 +4704,8 @@ components:
           const: true
           description: |-
             Present if the key claims or waits for a task instead of a lock. `mode` is then absent.
+        tree:
+          $ref: "#/components/schemas/Tree"
         slots:
           $ref: "#/components/schemas/Slots"
         per:
@@ -4670,6 +4724,8 @@ components:
           $ref: "#/components/schemas/Since"
         head_start:
           $ref: "#/components/schemas/HeadStart"
+        blocked_by:
+          $ref: "#/components/schemas/BlockedBy"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         asked:
@@ -4737,6 +4793,8 @@ components:
                 type: string
               mode:
                 $ref: "#/components/schemas/Mode"
+              tree:
+                $ref: "#/components/schemas/Tree"
               slots:
                 $ref: "#/components/schemas/Slots"
               per:
@@ -4775,6 +4833,8 @@ components:
                 type: string
               mode:
                 $ref: "#/components/schemas/Mode"
+              tree:
+                $ref: "#/components/schemas/Tree"
               slots:
                 $ref: "#/components/schemas/Slots"
               per:
@@ -4796,6 +4856,8 @@ components:
           description: The length of the longest queue.
         head_start:
           $ref: "#/components/schemas/HeadStart"
+        blocked_by:
+          $ref: "#/components/schemas/BlockedBy"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
         waited:
@@ -5124,6 +5186,8 @@ components:
           $ref: "#/components/schemas/Token"
         mode:
           $ref: "#/components/schemas/Mode"
+        tree:
+          $ref: "#/components/schemas/Tree"
         slots:
           $ref: "#/components/schemas/CurrentSlots"
         per:
@@ -5354,8 +5418,8 @@ components:
           type: integer
           minimum: 0
           description: |-
-            With `held`, the number of holders. It is 0 if the lock is delayed, paused or free by
-            now.
+            With `held`, the number of holders. It is 0 if the lock is delayed, paused, blocked by
+            a subtree lock, or free by now.
         usage_recorded:
           type: boolean
           const: true
@@ -5391,6 +5455,8 @@ components:
             $ref: "#/components/schemas/Wait"
         task:
           $ref: "#/components/schemas/TaskBriefly"
+        blocked_by:
+          $ref: "#/components/schemas/BlockedBy"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
           description: With `held`, the estimated wait for a new request in seconds, if it is known.

@@ -92,6 +92,8 @@ func HeldDetail(name string, out *locktable.Outcome) string {
 	case blocked > 0:
 		return fmt.Sprintf("%s has no holder, but a lock delay blocks it for another %s seconds because its last lease was not released.",
 			lock, seconds(blocked.Truncate(time.Millisecond)))
+	case out.BlockedBy != nil && (h.Holders == 0 || h.Taken < uint64(h.Slots) || h.Mode == locktable.Shared):
+		return lock + " is blocked by " + describeBlocker(name, out.BlockedBy) + "."
 	case h.Per > 0:
 		return fmt.Sprintf("%s is rate limited: %d of %d permits%s are used%s.", lock, h.Taken, h.Slots, perWindow(h.Per), queuedAhead(h))
 	case h.Holders == 0 && h.Waiters > 0:
@@ -104,6 +106,27 @@ func HeldDetail(name string, out *locktable.Outcome) string {
 		return fmt.Sprintf("%s was still held by another client when the wait timed out after %s seconds.", lock, seconds(out.Waited.Truncate(time.Millisecond)))
 	}
 	return lock + " is held by another client."
+}
+
+// describeBlocker describes what blocks the named lock because of a subtree lock. The name may be
+// empty.
+func describeBlocker(name string, b *locktable.Blocker) string {
+	other := "the related lock " + Quote(b.Name)
+	switch {
+	case b.Name == "":
+		return "a subtree lock that you may not read"
+	case locktable.Covers(b.Name, name):
+		other = "subtree lock " + Quote(b.Name)
+	case name != "":
+		other = "lock " + Quote(b.Name) + " in its subtree"
+	}
+	switch {
+	case b.Queued:
+		return other + ", for which " + ownerName(b.Owner) + " queued earlier"
+	case b.Token > 0:
+		return other + ", which " + ownerName(b.Owner) + " holds"
+	}
+	return "a lock delay on " + other
 }
 
 func queuedAhead(h *locktable.Holder) string {
@@ -131,6 +154,8 @@ func deadlockDetail(c *locktable.Chain) string {
 		switch {
 		case w.Lock == "":
 			steps = append(steps, "a client waits for a lock that you may not read")
+		case w.Via != "":
+			steps = append(steps, fmt.Sprintf("%s waits for %q, blocked by %s on %q", ownerName(w.Owner), w.Lock, ownerName(w.HeldBy), w.Via))
 		case w.Queued:
 			steps = append(steps, fmt.Sprintf("%s waits for %q, queued behind %s", ownerName(w.Owner), w.Lock, ownerName(w.HeldBy)))
 		default:

@@ -95,7 +95,10 @@ func (a *analysis) deadlocks() {
 	}
 	a.add(Deadlock, 900+float64(n), text, "Acquire these locks in the same order everywhere, or in one multi-lock acquire.", Figure{"deadlocks", float64(n)})
 	for _, w := range a.trouble.Cycle {
-		a.found[len(a.found)-1].Others = append(a.found[len(a.found)-1].Others, w.Lock)
+		f := &a.found[len(a.found)-1]
+		if f.Others = append(f.Others, w.Lock); w.Via != "" {
+			f.Others = append(f.Others, w.Via)
+		}
 	}
 }
 
@@ -162,8 +165,11 @@ func (a *analysis) queue() {
 		text += fmt.Sprintf(" A client that joins the queue now may wait %s.", FormatDuration(e))
 		figures = append(figures, Figure{"expected_wait", e.Seconds()})
 	}
-	a.add(LongQueue, 300+float64(min(n, 9999))/100, text,
-		"Hold the lock for less time, split it into several locks, or make it a semaphore (slots).", figures...)
+	advice := "Hold the lock for less time, split it into several locks, or make it a semaphore (slots)."
+	if a.lock.NumHolders == 0 && a.lock.BlockedBy != nil {
+		advice = "The lock has no holder, but a subtree lock blocks it. Check the lock that blocked_by names."
+	}
+	a.add(LongQueue, 300+float64(min(n, 9999))/100, text, advice, figures...)
 }
 
 func (a *analysis) polls() {
@@ -196,7 +202,11 @@ func (a *analysis) percentile99() (time.Duration, bool) {
 func Chain(waits []locktable.Wait) string {
 	var steps []string
 	for _, w := range waits {
-		steps = append(steps, fmt.Sprintf("%s waits for %q, held by %s", Owner(w.Owner), w.Lock, Owner(w.HeldBy)))
+		cause := "held by " + Owner(w.HeldBy)
+		if w.Via != "" {
+			cause = fmt.Sprintf("blocked by %s on %q", Owner(w.HeldBy), w.Via)
+		}
+		steps = append(steps, fmt.Sprintf("%s waits for %q, %s", Owner(w.Owner), w.Lock, cause))
 	}
 	return strings.Join(steps, "; ")
 }

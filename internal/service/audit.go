@@ -187,7 +187,7 @@ func auditEventOf(c *command.Command) *AuditEvent {
 	case *command.Command_PutLimit:
 		return &AuditEvent{Action: ActionPutLimit, Name: op.PutLimit.GetName(), Detail: describeLimit(op.PutLimit)}
 	case *command.Command_ResetLock:
-		return &AuditEvent{Action: ActionResetLimit, Name: resetTarget(op.ResetLock)}
+		return &AuditEvent{Action: ActionResetLimit, Name: target(op.ResetLock.GetName(), op.ResetLock.GetPrefix())}
 	case *command.Command_EndSessions:
 		return &AuditEvent{Action: ActionEndSessions, Name: op.EndSessions.GetAccessToken()}
 	case *command.Command_RemoveLimit:

@@ -73,7 +73,7 @@ func requiredFor(c *command.Command) (acl.Permission, []string) {
 	case *command.Command_PutLimit:
 		return acl.Break, one(op.PutLimit.GetName())
 	case *command.Command_ResetLock:
-		return acl.Break, []string{resetTarget(op.ResetLock)}
+		return acl.Break, []string{target(op.ResetLock.GetName(), op.ResetLock.GetPrefix())}
 	case *command.Command_RemoveLimit:
 		return acl.Break, one(op.RemoveLimit.GetName())
 	}
@@ -87,11 +87,11 @@ func requiredToAcquire(a Queued) (acl.Permission, []string) {
 	}
 	l := a.(*command.Acquire)
 	if len(l.GetSet()) == 0 {
-		return acl.Lock, []string{l.GetName()}
+		return acl.Lock, []string{target(l.GetName(), l.GetTree())}
 	}
 	names := make([]string, len(l.GetSet()))
 	for i, m := range l.GetSet() {
-		names[i] = m.GetName()
+		names[i] = target(m.GetName(), m.GetTree())
 	}
 	return acl.Lock, names
 }
@@ -126,11 +126,12 @@ func (s *Service) stampOwner(caller auth.Caller, owner string) (string, error) {
 	return locktable.Verified(identity, owner), nil
 }
 
-// resetTarget returns the lock that r resets, or "prefix*". A permission's name cannot contain "*",
-// so only a permission on the whole prefix matches the latter.
-func resetTarget(r *command.ResetLock) string {
-	if r.GetPrefix() {
-		return r.GetName() + "*"
+// target returns the name on which a command needs a permission: name itself or, if the command
+// affects all names with that prefix, "name*". A permission's name cannot contain "*", so only a
+// permission on the whole prefix matches the latter.
+func target(name string, prefix bool) string {
+	if prefix {
+		return name + "*"
 	}
-	return r.GetName()
+	return name
 }

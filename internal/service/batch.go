@@ -45,6 +45,8 @@ func (s *Service) proposeAll(c Client, batch []Proposal) {
 			if _, rejected := errors.AsType[*apierr.Error](p.Err); !rejected {
 				p.Err = BackendError(ctx, p.Err)
 			}
+		} else {
+			s.redact(c.Caller(), &p.Outcome)
 		}
 	}
 }

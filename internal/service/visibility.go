@@ -48,14 +48,25 @@ func (s *Service) HideWaits(caller auth.Caller, waits []locktable.Wait) []lockta
 	for i, w := range waits {
 		if !canRead(w.Lock) {
 			w = locktable.Wait{Queued: w.Queued}
+		} else if w.Via != "" && !canRead(w.Via) {
+			w = locktable.Wait{Owner: w.Owner, Lock: w.Lock, Queued: w.Queued}
 		}
 		seen[i] = w
 	}
 	return seen
 }
 
-// redactCycle applies HideWaits to the deadlock cycle of an outcome.
-func (s *Service) redactCycle(caller auth.Caller, out *locktable.Outcome) {
+// HideBlocker returns b, which may be nil, or an empty blocker if the caller may not read b's lock.
+func (s *Service) HideBlocker(caller auth.Caller, b *locktable.Blocker) *locktable.Blocker {
+	if b == nil || s.Allows(caller, acl.Read, b.Name) {
+		return b
+	}
+	return &locktable.Blocker{}
+}
+
+// redact hides the other locks that an outcome mentions, unless the caller may read them.
+func (s *Service) redact(caller auth.Caller, out *locktable.Outcome) {
+	out.BlockedBy = s.HideBlocker(caller, out.BlockedBy)
 	if out.Cycle != nil {
 		out.Cycle = &locktable.Chain{Waits: s.HideWaits(caller, out.Cycle.Waits)}
 	}

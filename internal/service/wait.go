@@ -130,7 +130,7 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 	if err != nil && got {
 		r.svc.backend.Abandon(r.a, r.policy)
 	}
-	r.svc.redactCycle(r.client.Caller(), out)
+	r.svc.redact(r.client.Caller(), out)
 	return err
 }
 

@@ -178,15 +178,17 @@ func lockToken(c *client, name string) (value, error) {
 	return value{}, nil
 }
 
-// holder returns the ID of the connection that holds the lock, or NULL.
+// holder returns the ID of the connection that holds the lock, or NULL. A name that a subtree lock
+// blocks is held through another protocol.
 func (c *client) holder(name string) (value, error) {
 	var id value
 	err := c.svc.ReadLock(c.conn, name, func(t *locktable.Table, now locktable.Time) {
-		l, ok := t.Lock(name, 1)
-		if !ok || len(l.Holders) == 0 || l.Holders[0].Deadline <= now {
-			return
+		switch l := t.Summary(name); {
+		case l.Holders > 0 && l.Deadline > now:
+			id = intValue(connectionIn(l.Metadata))
+		case l.BlockedBy.Queued || l.BlockedBy.Deadline > now:
+			id = intValue(otherProtocolID)
 		}
-		id = intValue(connectionIn(l.Holders[0].Metadata))
 	})
 	return id, err
 }

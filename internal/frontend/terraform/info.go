@@ -112,12 +112,15 @@ func formatError(b []byte, r *apierr.Error) (body []byte, contentType []string) 
 	if r.Held != nil && r.Held.Holder != nil && r.Held.Holder.Holders > 0 {
 		i = holderOf(r.Held)
 		created = created.Add(-r.Held.Now.Sub(r.Held.Holder.Since))
+	} else if r.Held != nil && r.Held.BlockedBy != nil {
+		by := r.Held.BlockedBy
+		i = &lockInfo{ID: "(blocked by " + cmp.Or(by.Name, "a subtree lock") + ")", Who: locktable.Spoken(by.Owner)}
 	}
 	if i.Created == "" {
 		i.Created = created.UTC().Format(time.RFC3339)
 	}
 	i.Info = r.Detail
-	if r.Held != nil && r.Held.Holder != nil {
+	if r.Held != nil && r.Held.Holder != nil && r.Held.Holder.Deadline > r.Held.Now {
 		i.Info += " The lease expires in " + r.Held.Holder.Deadline.Sub(r.Held.Now).Round(time.Second).String() + "."
 	}
 	text, err := json.Marshal(i)

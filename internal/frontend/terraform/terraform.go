@@ -61,6 +61,9 @@ func (h *handler) lock(c *httpserver.Call) error {
 	if err != nil {
 		return err
 	}
+	if out.Code == locktable.Held && out.BlockedBy != nil {
+		return &apierr.Error{Code: apierr.CodeHeld, Held: &out, Detail: apierr.HeldDetail(a.GetName(), &out)}
+	}
 	if out.Code != locktable.Granted {
 		return h.svc.KeyError(c, a.GetKey(), &out)
 	}

@@ -23,6 +23,7 @@ var lockOptions = []field[command.SetMember]{
 	bind("slots", readSlots, func(m *command.SetMember) *uint32 { return &m.Slots }),
 	bind("take", readSlots, func(m *command.SetMember) *uint32 { return &m.Take }),
 	bind("per", readPer, func(m *command.SetMember) *int64 { return &m.Per }),
+	bind("tree", readBool, func(m *command.SetMember) *bool { return &m.Tree }),
 }
 
 var leaseOptions = []field[acquireBody]{
@@ -73,7 +74,9 @@ func (s *Frontend) acquireLock(c *call) error {
 	if err := checkLockOptions(l); err != nil {
 		return err
 	}
-	return s.start(c, &body, &command.Acquire{Name: c.Params[0], Mode: l.GetMode(), Slots: l.GetSlots(), Take: l.GetTake(), Per: l.GetPer()})
+	return s.start(c, &body, &command.Acquire{
+		Name: c.Params[0], Mode: l.GetMode(), Slots: l.GetSlots(), Take: l.GetTake(), Per: l.GetPer(), Tree: l.GetTree(),
+	})
 }
 
 // acquireSet handles POST /v1/locks.
@@ -92,6 +95,8 @@ func (s *Frontend) acquireSet(c *call) error {
 		return errRequires("count", "any")
 	case int(body.count) > len(body.any):
 		return apierr.InvalidField("count", fmt.Sprintf(`The field "count" is %d, but "any" lists only %d locks.`, body.count, len(body.any)))
+	case slices.ContainsFunc(body.any, (*command.SetMember).GetTree):
+		return apierr.InvalidField("any", `A pool cannot contain a subtree lock. To acquire all of the locks, list them in "names".`)
 	case body.any != nil:
 		a.Set = body.any
 		if count := max(1, body.count); int(count) < len(body.any) { // otherwise it needs them all
@@ -104,6 +109,8 @@ func (s *Frontend) acquireSet(c *call) error {
 // checkLockOptions rejects options of one lock that contradict each other.
 func checkLockOptions(m *command.SetMember) error {
 	switch {
+	case m.GetTree() && (m.GetSlots() > 0 || m.GetTake() > 1 || m.GetPer() > 0):
+		return apierr.InvalidField("tree", `The field "tree" cannot be combined with "slots", "take" or "per": a subtree lock has no permits.`)
 	case m.GetPer() > 0 && m.GetSlots() == 0:
 		return errRequires("per", "slots")
 	case m.GetSlots() > 0 && m.GetMode() == locktable.Shared:

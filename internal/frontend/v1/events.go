@@ -228,7 +228,7 @@ func appendEvent(b []byte, e *node.StampedEvent) []byte {
 		b = appendNumber(b, `,"token":`, e.Token)
 	}
 	if e.Task == nil {
-		b = appendPermits(appendKind(b, e.Mode, e.Slots, e.Permits.Per), e.Permits)
+		b = appendPermits(appendKind(appendTree(b, e.Tree), e.Mode, e.Slots, e.Permits.Per), e.Permits)
 	}
 	if e.Kind == locktable.EventLimitSet && e.Slots == 0 { // paused
 		b = appendSlots(b, 0, e.Permits.Per)

@@ -1,6 +1,7 @@
 package v1_test
 
 import (
+	"net/url"
 	"testing"
 	"time"
 
@@ -36,7 +37,7 @@ func enqueue(srv *servertest.Server, name string, n int, fields string) <-chan *
 	})
 	got := make(chan *servertest.Response, 1)
 	go func() {
-		a, err := srv.Request(srv.T.Context(), "POST", "/v1/locks/"+name, `{"wait":60,"key":"`+key(n)+`",`+fields+`}`)
+		a, err := srv.Request(srv.T.Context(), "POST", "/v1/locks/"+url.PathEscape(name), `{"wait":60,"key":"`+key(n)+`",`+fields+`}`)
 		if err != nil {
 			a = &servertest.Response{Body: err.Error()}
 		}

@@ -27,6 +27,7 @@ func (s *Frontend) showHolds(c *call) error {
 		b = appendLease(b, &locktable.Outcome{TTL: info.TTL, Deadline: info.Deadline, Now: clock.now})
 	}
 	b = append(b, `,"locks":[`...)
+	info.BlockedBy = s.svc.HideBlocker(c.Caller(), info.BlockedBy)
 	b = appendSessionKey(b, &info, &clock)
 	c.Buf = append(b, `]}`...)
 	return c.JSON(http.StatusOK)

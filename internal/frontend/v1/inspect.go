@@ -26,7 +26,7 @@ type lockDetails struct {
 func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.Time, trouble *diagnostics.Trouble) {
 	var ok bool
 	if l.lock, ok = t.Lock(name, maxShown); !ok {
-		l.lock = locktable.LockInfo{Name: name}
+		l.lock = locktable.LockInfo{Name: name, BlockedBy: t.BlockedBy(name)}
 	}
 	l.clock = wallClockOf(t, now, oldest(&l.lock, now))
 	l.chain = t.Explain(name, maxChain)
@@ -43,6 +43,10 @@ func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.T
 func (s *Frontend) hide(c *call, l *lockDetails) {
 	l.chain.Waits = s.svc.HideWaits(c.Caller(), l.chain.Waits)
 	l.found = s.visible(c, l.found)
+	s.hideBlockers(c, &l.lock)
+	if l.mine != nil {
+		l.mine.BlockedBy = s.svc.HideBlocker(c.Caller(), l.mine.BlockedBy)
+	}
 }
 
 // append appends the lock without its closing brace.
@@ -80,6 +84,7 @@ func appendChain(b []byte, e *locktable.Explanation) []byte {
 func appendWait(b []byte, w *locktable.Wait) []byte {
 	b = appendString(b, `{"owner":`, locktable.Spoken(w.Owner))
 	b = appendString(b, `,"waits_for":`, w.Lock)
+	b = appendText(b, "via", w.Via)
 	b = appendString(b, `,"held_by":`, locktable.Spoken(w.HeldBy))
 	if w.Token > 0 {
 		b = appendNumber(b, `,"token":`, w.Token)
@@ -104,6 +109,7 @@ func (l *lockDetails) appendOwnKey(b []byte) []byte {
 	}
 	b = appendNumber(b, `,"place":{"position":`, k.Position)
 	b = appendHeadStart(b, k.HeadStart)
+	b = appendBlocker(b, k.BlockedBy, l.clock.now)
 	b = appendSince(append(b, ','), k.Since, &l.clock)
 	if k.Deadline != locktable.Never {
 		b = appendMillis(b, `,"gives_up_in":`, k.Deadline.Sub(l.clock.now))

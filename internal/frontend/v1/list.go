@@ -114,6 +114,7 @@ func (s *Frontend) listLocks(c *call) error {
 			if left < q.limit {
 				b = append(b, ',')
 			}
+			s.hideBlockers(c, &page[i])
 			b = appendLock(b, &page[i], &clock)
 			left--
 		}

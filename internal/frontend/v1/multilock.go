@@ -119,7 +119,7 @@ func appendSetNames(b []byte, before string, set []*command.SetMember, all lockt
 				slots, per = effective.Locks[i].Slots, effective.Locks[i].Per
 			}
 		}
-		b = appendKind(b, m.GetMode(), slots, per)
+		b = appendTree(appendKind(b, m.GetMode(), slots, per), m.GetTree())
 		return append(appendPermits(b, locktable.Permits{Take: m.GetTake(), Numbers: permits[m.GetName()]}), '}')
 	})
 }

@@ -71,6 +71,7 @@ func appendHeldBy(b []byte, out *locktable.Outcome, clock *wallClock) []byte {
 	case apierr.BlockedFor(out) > 0:
 		b = appendMillis(b, `,"blocked_for":`, apierr.BlockedFor(out))
 	}
+	b = appendBlocker(b, out.BlockedBy, out.Now)
 	b = appendUsage(b, h.Slots, h.Per, h.Taken, h.Paused)
 	b = appendNumber(b, `,"holder_count":`, h.Holders)
 	b = appendNumber(b, `,"queue_length":`, h.Waiters)

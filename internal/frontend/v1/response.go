@@ -12,6 +12,7 @@ func appendGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 	b = appendString(b, `,"key":`, a.GetKey())
 	b = appendNumber(b, `,"token":`, out.Token)
 	b = appendLease(b, out)
+	b = appendTree(b, a.GetTree())
 	b = appendPermits(appendKind(b, a.GetMode(), slotsIn(a, out), out.Permits.Per), out.Permits)
 	b = appendMillis(b, `,"waited":`, out.Waited)
 	return append(b, '}')
@@ -22,12 +23,13 @@ func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte 
 	if len(a.GetSet()) > 0 {
 		b = appendSetNames(b, `{"names":`, a.GetSet(), "", nil)
 	} else {
-		b = appendString(b, `{"name":`, a.GetName())
+		b = appendTree(appendString(b, `{"name":`, a.GetName()), a.GetTree())
 	}
 	b = appendString(b, `,"key":`, a.GetKey())
 	b = appendNumber(b, `,"waiting":true,"position":`, out.Position)
 	b = appendNumber(b, `,"queue_length":`, out.Holder.Waiters)
 	b = appendHeadStart(b, out.HeadStart)
+	b = appendBlocker(b, out.BlockedBy, out.Now)
 	b = appendExpected(b, out.Expected)
 	b = appendMillis(b, `,"waited":`, out.Waited)
 	return append(appendGrace(b, out), '}')
@@ -88,6 +90,7 @@ func appendSince(b []byte, since locktable.Time, clock *wallClock) []byte {
 func appendLock(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
 	b = appendString(b, `{"name":`, l.Name)
 	b = appendBool(b, `,"held":`, l.NumHolders > 0)
+	b = appendTree(b, l.Tree)
 	b = appendUsage(b, l.Slots, l.Per, l.Taken, l.Paused)
 	if l.Limited {
 		b = append(b, `,"limited":true`...)
@@ -98,6 +101,7 @@ func appendLock(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
 	if l.BlockedUntil > clock.now {
 		b = appendMillis(b, `,"blocked_for":`, l.BlockedUntil.Sub(clock.now))
 	}
+	b = appendBlocker(b, l.BlockedBy, clock.now)
 	b = appendExpected(b, l.Expected)
 	b = appendAsked(b, l.Ask, clock)
 	return append(b, '}')
@@ -141,6 +145,7 @@ func appendWaiter(b []byte, w *locktable.WaiterInfo, clock *wallClock) []byte {
 	}
 	b = appendPermits(b, w.Permits)
 	b = appendHeadStart(b, w.HeadStart)
+	b = appendBlocker(b, w.BlockedBy, clock.now)
 	b = appendExpected(b, w.Expected)
 	return append(appendEnough(appendSetSize(b, w.Set), w.Enough), '}')
 }
@@ -182,7 +187,7 @@ func appendSessionKey(b []byte, k *locktable.KeyInfo, clock *wallClock) []byte {
 	if k.Task {
 		b = append(b, `,"task":true`...)
 	} else {
-		b = appendKind(b, k.Mode, k.Slots, k.Permits.Per)
+		b = appendTree(appendKind(b, k.Mode, k.Slots, k.Permits.Per), k.Tree)
 		if len(k.Names) == 0 { // the permits of a multi-lock lease are per lock
 			b = appendPermits(b, k.Permits)
 		}
@@ -192,6 +197,7 @@ func appendSessionKey(b []byte, k *locktable.KeyInfo, clock *wallClock) []byte {
 	} else {
 		b = appendNumber(b, `,"position":`, k.Position)
 		b = appendHeadStart(b, k.HeadStart)
+		b = appendBlocker(b, k.BlockedBy, clock.now)
 	}
 	b = append(b, ',')
 	b = appendSince(b, k.Since, clock)

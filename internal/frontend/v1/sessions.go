@@ -132,6 +132,10 @@ func (s *Frontend) showSession(c *call) error {
 	if !found {
 		return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoSession})
 	}
+	for i := range info.Keys {
+		k := &info.Keys[i]
+		k.BlockedBy = s.svc.HideBlocker(c.Caller(), k.BlockedBy)
+	}
 	c.Buf = appendSession(c.Buf[:0], c.Params[0], &info, &clock)
 	return c.JSON(http.StatusOK)
 }

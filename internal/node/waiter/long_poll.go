@@ -70,6 +70,7 @@ func (m *Manager) endLongPoll(w *waiter, out *locktable.Outcome) {
 			return // this node has not applied the acquire yet, or another request got the grant
 		}
 		out.Position, out.Expected, out.Waited = info.Position, info.Expected, out.Now.Sub(info.Since)
+		out.BlockedBy = info.BlockedBy
 		out.Holder = &locktable.Holder{Waiters: longestQueue(t, &info)}
 	})
 	if cancelled {
