@@ -166,7 +166,12 @@ func (a *analysis) queue() {
 		figures = append(figures, Figure{"expected_wait", e.Seconds()})
 	}
 	advice := "Hold the lock for less time, split it into several locks, or make it a semaphore (slots)."
-	if a.lock.NumHolders == 0 && a.lock.BlockedBy != nil {
+	switch {
+	case a.lock.Paused:
+		advice = `The lock is paused by a limit of 0. Raise it with "doubledutch limit set".`
+	case a.lock.Per > 0:
+		advice = "The rate limit is exhausted. Reduce the demand or the weights, report actual usage, or raise the limit."
+	case a.lock.NumHolders == 0 && a.lock.BlockedBy != nil:
 		advice = "The lock has no holder, but a subtree lock blocks it. Check the lock that blocked_by names."
 	}
 	a.add(LongQueue, 300+float64(min(n, 9999))/100, text, advice, figures...)

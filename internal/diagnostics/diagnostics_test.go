@@ -74,6 +74,8 @@ func TestAnalyze(t *testing.T) {
 			},
 			"deadlock lost_lease polling", `x waits for "a", held by y; y waits for "b", held by x.`,
 		},
+		{"rate limit", &locktable.LockInfo{Name: "a", NumWaiters: 5, Per: time.Minute}, nil, Trouble{}, "long_queue", "rate limit is exhausted"},
+		{"paused", &locktable.LockInfo{Name: "a", NumWaiters: 5, Paused: true}, nil, Trouble{}, "long_queue", "paused by a limit of 0"},
 		{"few polls", &locktable.LockInfo{Name: "a"}, nil, Trouble{Polls: 19}, "", ""},
 	} {
 		found := Analyze(c.lock, c.past, &c.trouble, now)
