@@ -179,6 +179,7 @@ func (m *model) txnOverLimit(x *command.Txn, acquires []*command.TxnLock) Code {
 		}
 		if startsLease(l) && l.GetAcquire().GetSession() != "" {
 			sessions++
+			text += len(sessionOwner(x))
 		}
 		if claims++; l.GetRelease() > 0 {
 			old := m.holders(l.GetName())[0]
@@ -248,7 +249,7 @@ func (m *model) acquireInTxn(x *command.Txn, l *command.TxnLock) {
 
 	a := txnAcquire(x, l)
 	if session := l.GetAcquire().GetSession(); session != "" {
-		m.openSession(&command.OpenSession{Id: session, Ttl: a.GetTtl()})
+		m.openSession(&command.OpenSession{Id: session, Ttl: a.GetTtl(), Owner: sessionOwner(x)})
 		a.Session, a.Ttl = session, 0
 	}
 	if l.GetRelease() == 0 {

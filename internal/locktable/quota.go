@@ -76,9 +76,9 @@ func (t *Table) checkQuota(r *grant.Request, ws []grant.LockRequest, waiting boo
 	return nil
 }
 
-// checkSessionQuota checks that the access token in a verified owner may open another session.
-func (t *Table) checkSessionQuota(verifiedOwner string) *Outcome {
-	if a, q := t.quotaOf(verifiedOwner); a.GetMaxSessions() > 0 && q.sessions >= int(a.GetMaxSessions()) {
+// checkSessionQuota checks that the access token in a verified owner may open n more sessions.
+func (t *Table) checkSessionQuota(verifiedOwner string, n int) *Outcome {
+	if a, q := t.quotaOf(verifiedOwner); n > 0 && a.GetMaxSessions() > 0 && q.sessions+n > int(a.GetMaxSessions()) {
 		return t.reject(ShareUsed, "", "access token %q has %d sessions; its quota (max_sessions) is %d", a.GetName(), q.sessions, a.GetMaxSessions())
 	}
 	return nil

@@ -150,3 +150,19 @@ func TestSessionAndTaskQuotas(t *testing.T) {
 	expect("task claim c t2 ttl=1 @web", Granted)
 	expect("task forget t1; task claim d t3 ttl=1 @web", Granted)
 }
+
+// The sessions that a Txn opens belong to its access token, like those of OpenSession.
+func TestTxnSessionsCountAgainstTheQuota(t *testing.T) {
+	table, expect := quotaTable(t)
+	expect("session open s1 ttl=9 @web", Opened)
+	expect("txn a b identity=web a.acquire=k1 a.session=s2 b.acquire=k2 b.session=s3", ShareUsed)
+	expect("txn a identity=web a.acquire=k1 a.session=s2", Done)
+	expect("session open s3 ttl=9 @web", ShareUsed)
+	expect("txn b identity=web b.acquire=k2 b.session=s3", ShareUsed)
+	expect("txn a identity=web a.token=1 a.acquire=k3 a.session=s2", Done) // reentry opens none
+	expect("txn a identity=web a.token=1 a.holders=2 a.release=2", Done)
+	expect("txn b identity=web b.acquire=k2 b.session=s3", Done)
+
+	table.Apply(0, []*command.Command{command.FromEndSessions(&command.EndSessions{AccessToken: "web"})})
+	expect("session renew s3", NoSession)
+}

@@ -38,9 +38,8 @@ func (t *Table) openSession(o *command.OpenSession) Outcome {
 		return Outcome{Code: KeySpent}
 	case t.grants.Find(id) != nil:
 		return *t.reject(KeyInUse, "", "this session ID is in use as a lock key; use a new ID")
-
 	}
-	if rejected := cmp.Or(t.checkNewSessions(1), t.checkTextSpace(len(o.GetOwner())+len(o.GetMetadata())), t.checkSessionQuota(o.GetOwner())); rejected != nil {
+	if rejected := cmp.Or(t.checkNewSessions(1), t.checkTextSpace(len(o.GetOwner())+len(o.GetMetadata())), t.checkSessionQuota(o.GetOwner(), 1)); rejected != nil {
 		return *rejected
 	}
 	s := t.grants.OpenSession(id, time.Duration(o.GetTtl()), grant.Attrs{

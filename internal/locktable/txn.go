@@ -222,6 +222,7 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 		}
 		if session != "" {
 			u.sessions++
+			u.text += len(sessionOwner(x))
 		}
 	case Mode(holder.Mode()) != Exclusive:
 		return Outcome{Code: ModeMismatch}, true
@@ -265,11 +266,15 @@ func identityOf(owner string) string {
 	return identity
 }
 
+// sessionOwner returns the owner of the sessions that x opens. It consists of the identity alone,
+// which makes them count against the access token's quota; the leases carry the owner's name.
+func sessionOwner(x *command.Txn) string { return Verified(identityOf(x.GetOwner()), "") }
+
 func (t *Table) checkTxnCapacity(owner string, u txnUsage) *Outcome {
 	if o := cmp.Or(t.checkNewLocks(u.locks), t.checkNewSessions(u.sessions), t.checkNewClaims(u.claims)); o != nil {
 		return o
 	}
-	quota := t.checkQuota(&grant.Request{Attrs: grant.Attrs{Owner: owner}}, u.quota, false)
+	quota := cmp.Or(t.checkQuota(&grant.Request{Attrs: grant.Attrs{Owner: owner}}, u.quota, false), t.checkSessionQuota(owner, u.sessions))
 	if u.text <= 0 {
 		return quota
 	}
@@ -317,7 +322,8 @@ func (t *Table) acquireInTxn(x *command.Txn, l *command.TxnLock, holders []*gran
 	r.Attrs.Owner, r.Attrs.Metadata = a.GetOwner(), a.GetMetadata()
 	if session != "" {
 		if r.Session = t.grants.Session(session); r.Session == nil {
-			r.Session = t.grants.OpenSession(Key([]byte(session)), r.TTL, grant.Attrs{UserData: &sessionState{opened: t.Now()}})
+			r.Session = t.grants.OpenSession(Key([]byte(session)), r.TTL, grant.Attrs{Owner: sessionOwner(x), UserData: &sessionState{opened: t.Now()}})
+			t.countSession(r.Session, 1)
 		}
 		r.TTL = 0
 	}
