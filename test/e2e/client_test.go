@@ -16,12 +16,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// newClient returns an HTTP client with its own connections and no time-out.
+// newClient returns an HTTP client with its own connection pool and no timeout.
 func newClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000, DisableCompression: true}}
 }
 
-// reply is an answer, or the reason why there is none. received is when it was read to its end.
+// A reply is a response or a transport error. received is when the body was fully read.
 type reply struct {
 	status         int
 	header         http.Header
@@ -30,7 +30,7 @@ type reply struct {
 	sent, received time.Time
 }
 
-// ok tells whether the server said that it did what was asked.
+// ok reports whether the request succeeded.
 func (r reply) ok() bool { return r.err == nil && r.status == http.StatusOK }
 
 func (r reply) String() string {
@@ -40,7 +40,7 @@ func (r reply) String() string {
 	return fmt.Sprintf("%d %s", r.status, r.body)
 }
 
-// do sends a request and never fails the test. What it learns that may not contain a key goes to the archive.
+// do sends a request without failing the test, and records the response for the leak check.
 func (s *server) do(ctx context.Context, method, path, body string, header ...string) reply {
 	req, err := http.NewRequestWithContext(ctx, method, s.base+path, strings.NewReader(body))
 	if err != nil {
@@ -64,20 +64,20 @@ func (s *server) do(ctx context.Context, method, path, body string, header ...st
 	defer func() { _ = resp.Body.Close() }()
 	b, err := io.ReadAll(resp.Body)
 	r.received, r.status, r.header, r.body, r.err = time.Now(), resp.StatusCode, resp.Header, string(b), err
-	s.file(method+" "+path, r)
+	s.record(method+" "+path, r)
 	return r
 }
 
-// file puts what an answer says into the archive.
-func (s *server) file(request string, r reply) {
+// record passes error responses and metrics to the leak detector.
+func (s *server) record(request string, r reply) {
 	where := s.t.Name() + ": " + request[:min(len(request), 40)]
 	switch {
 	case r.status == http.StatusConflict:
-		evidence.add(fromRefusal, where, []byte(r.body))
+		detector.add(fromConflict, where, []byte(r.body))
 	case r.status >= http.StatusBadRequest:
-		evidence.add(fromError, where, []byte(r.body))
+		detector.add(fromError, where, []byte(r.body))
 	case strings.HasPrefix(request, "GET /metrics"):
-		evidence.add(fromMetrics, where, []byte(r.body))
+		detector.add(fromMetrics, where, []byte(r.body))
 	}
 }
 
@@ -92,17 +92,17 @@ func (s *server) post(path string, body any) reply {
 func encode(body any) string {
 	b, err := json.Marshal(body)
 	if err != nil {
-		panic(err) // only of what a test wrote
+		panic(err) // a bug in the test
 	}
 	return string(b)
 }
 
-// decode reads the body of an answer that must be a success.
+// decode parses a successful response, and fails the test on any other.
 func decode[T any](t *testing.T, r reply) T {
 	t.Helper()
 	var v T
 	if !r.ok() {
-		t.Fatalf("no success: %v", r)
+		t.Fatalf("got %v, want 200", r)
 	}
 	if err := json.Unmarshal([]byte(r.body), &v); err != nil {
 		t.Fatalf("%v: %s", err, r.body)
@@ -110,7 +110,7 @@ func decode[T any](t *testing.T, r reply) T {
 	return v
 }
 
-// request is the body of an acquire. Every client says who it is, so that the sweep has something to find.
+// request is the body of an acquire. Owner and Metadata carry canaries for the leak check.
 type request struct {
 	Key      string  `json:"key,omitempty"`
 	TTL      float64 `json:"ttl,omitempty"`
@@ -120,7 +120,7 @@ type request struct {
 	Metadata string  `json:"metadata,omitempty"`
 }
 
-// grant is the answer to an acquire.
+// grant is the response to a successful acquire.
 type grant struct {
 	Name      string
 	Key       string
@@ -130,7 +130,7 @@ type grant struct {
 	Waited    float64
 }
 
-// token returns the fencing token of a grant, or 0 if r is none.
+// token returns the fencing token, or 0 if r is not a grant.
 func (r reply) token() uint64 {
 	var g grant
 	if !r.ok() || json.Unmarshal([]byte(r.body), &g) != nil {
@@ -139,7 +139,7 @@ func (r reply) token() uint64 {
 	return g.Token
 }
 
-// lockView is what everybody may know of a lock.
+// lockView is the response of GET /v1/locks/{name}.
 type lockView struct {
 	Held        bool
 	Holders     []holderView
@@ -157,7 +157,7 @@ type holderView struct {
 	ExpiresIn       float64 `json:"expires_in"`
 }
 
-// holdsView is what a key stands for.
+// holdsView is the response of GET /v1/holds.
 type holdsView struct {
 	Held      bool
 	TTL       float64
@@ -170,19 +170,19 @@ type holdsView struct {
 	}
 }
 
-// problem is the body of a refusal.
+// problem is the body of an error response.
 type problem struct {
 	Code        string
 	Detail      string
 	QueueLength int `json:"queue_length"`
 }
 
-// problemOf reads a refusal, which must have the status.
+// problemOf parses an error response, which must have the given status.
 func problemOf(t *testing.T, r reply, status int) problem {
 	t.Helper()
 	var p problem
 	if r.err != nil || r.status != status {
-		t.Fatalf("want status %d: %v", status, r)
+		t.Fatalf("got %v, want status %d", r, status)
 	}
 	if err := json.Unmarshal([]byte(r.body), &p); err != nil {
 		t.Fatalf("%v: %s", err, r.body)
@@ -192,7 +192,7 @@ func problemOf(t *testing.T, r reply, status int) problem {
 
 func lockPath(name string) string { return "/v1/locks/" + url.PathEscape(name) }
 
-// tryAcquire asks for a lock and tells what came of it.
+// tryAcquire sends an acquire and returns the reply.
 func (s *server) tryAcquire(ctx context.Context, name string, q request) reply {
 	if q.Owner == "" {
 		q.Owner = canaryOwner
@@ -201,18 +201,18 @@ func (s *server) tryAcquire(ctx context.Context, name string, q request) reply {
 	r := s.do(ctx, http.MethodPost, lockPath(name), encode(q))
 	var g grant
 	if r.ok() && q.Key == "" && json.Unmarshal([]byte(r.body), &g) == nil {
-		evidence.secret(g.Key)
+		detector.secret(g.Key)
 	}
 	return r
 }
 
-// acquire takes a lock that must be free.
+// acquire acquires a lock, and fails the test if it cannot.
 func (s *server) acquire(name string, q request) grant {
 	s.t.Helper()
 	return decode[grant](s.t, s.tryAcquire(context.Background(), name, q))
 }
 
-// tryRelease gives a hold or place up and tells what came of it.
+// tryRelease releases a lease or cancels a wait, and returns the reply.
 func (s *server) tryRelease(name, key string) reply {
 	return s.do(context.Background(), http.MethodDelete, lockPath(name), "", "Lock-Key", key)
 }
@@ -229,29 +229,29 @@ func (s *server) show(name string) lockView {
 	return decode[lockView](s.t, s.get(lockPath(name)))
 }
 
-// holds asks what a key stands for; the answer is 404 if it is nothing.
+// holds looks up a lock key. The status is 404 if it neither holds nor waits for a lock.
 func (s *server) holds(key string) reply { return s.get("/v1/holds", "Lock-Key", key) }
 
-// awaitQueue returns when n clients wait for the lock.
+// awaitQueue waits until the lock has n waiters.
 func (s *server) awaitQueue(name string, n int, within time.Duration) {
 	s.t.Helper()
-	eventually(s.t, within, fmt.Sprintf("%d clients wait", n), func() bool { return s.show(name).QueueLength == n })
+	eventually(s.t, within, fmt.Sprintf("the queue has %d waiters", n), func() bool { return s.show(name).QueueLength == n })
 }
 
-// seedGet speaks the seed interface: the body is all there is.
-func (s *server) seedGet(path string) string {
+// textGet sends a text API request and returns the body.
+func (s *server) textGet(path string) string {
 	s.t.Helper()
 	r := s.get(path)
 	if !r.ok() {
 		s.t.Fatalf("%s: %v", path, r)
 	}
 	if len(r.body) == harness.KeyLength {
-		evidence.secret(r.body)
+		detector.secret(r.body)
 	}
 	return r.body
 }
 
-// metric reads one number without labels from /metrics.
+// metric returns the value of a series from /metrics.
 func (s *server) metric(name string) float64 {
 	s.t.Helper()
 	for line := range strings.Lines(s.get("/metrics").body) {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// inParallel calls f for 0 to n-1 from a number of clients.
+// inParallel calls f(0) to f(n-1) from the given number of goroutines.
 func inParallel(clients, n int, f func(i int)) {
 	var next atomic.Int64
 	var group sync.WaitGroup
@@ -33,9 +33,9 @@ func TestTenThousandLocksSurviveKill(t *testing.T) {
 	keys, tokens := make([]string, locks), make([]uint64, locks)
 	s := start(t, options{level: "info"})
 	inParallel(clients, locks, func(i int) {
-		if i%2 == 0 { // half by the seed interface, half by v1
+		if i%2 == 0 { // alternate between the text API and v1
 			keys[i] = s.get("/getLock/" + name(i) + "/3600").body
-			evidence.secret(keys[i])
+			detector.secret(keys[i])
 			return
 		}
 		keys[i] = newKey()
@@ -67,7 +67,7 @@ func TestTenThousandLocksSurviveKill(t *testing.T) {
 	}
 	inParallel(clients, locks, func(i int) {
 		if got := s.get("/releaseLock/" + name(i) + "/" + keys[i]).body; got != "released" {
-			t.Errorf("lock %d does not release: %q", i, got)
+			t.Errorf("lock %d was not released: %q", i, got)
 		}
 	})
 	last := uint64(locks)
@@ -80,65 +80,65 @@ func TestTenThousandLocksSurviveKill(t *testing.T) {
 	}
 }
 
-// parked is a client that waits with a key of its own.
-type parked struct {
-	key    string
-	answer chan reply
-	leave  context.CancelFunc
+// A waiter is a pending acquire request with a client-supplied lock key.
+type waiter struct {
+	key      string
+	response chan reply
+	cancel   context.CancelFunc
 }
 
-// park sends a client to wait for the lock.
-func (s *server) park(name string, q request) *parked {
+// startWaiter sends an acquire in the background.
+func (s *server) startWaiter(name string, q request) *waiter {
 	if q.Key == "" {
 		q.Key = newKey()
 	}
-	ctx, leave := context.WithCancel(context.Background())
-	s.t.Cleanup(leave)
-	p := &parked{key: q.Key, answer: make(chan reply, 1), leave: leave}
-	go func() { p.answer <- s.tryAcquire(ctx, name, q) }()
+	ctx, cancel := context.WithCancel(context.Background())
+	s.t.Cleanup(cancel)
+	p := &waiter{key: q.Key, response: make(chan reply, 1), cancel: cancel}
+	go func() { p.response <- s.tryAcquire(ctx, name, q) }()
 	return p
 }
 
-// parkInOrder parks n clients, each when the one before it has its place.
-func (s *server) parkInOrder(name string, n int, q request) []*parked {
+// startWaiters queues n waiters, one at a time so that their order is known.
+func (s *server) startWaiters(name string, n int, q request) []*waiter {
 	s.t.Helper()
-	var all []*parked
+	var all []*waiter
 	for i := range n {
-		all = append(all, s.park(name, q))
+		all = append(all, s.startWaiter(name, q))
 		s.awaitQueue(name, i+1, soon)
 	}
 	return all
 }
 
-// result waits for the end of the wait.
-func (p *parked) result(t *testing.T, within time.Duration) reply {
+// result waits for the response.
+func (p *waiter) result(t *testing.T, within time.Duration) reply {
 	t.Helper()
 	select {
-	case r := <-p.answer:
+	case r := <-p.response:
 		return r
 	case <-time.After(within):
-		t.Fatalf("a waiter has no answer after %v", within)
+		t.Fatalf("a waiter got no response within %v", within)
 		return reply{}
 	}
 }
 
-func TestPlacesSurviveKill(t *testing.T) {
+func TestQueuePositionsSurviveKill(t *testing.T) {
 	t.Parallel()
 	const name, waiters = canaryName + "Places", 6
 	s := start(t, options{})
 	holder := s.acquire(name, request{Key: newKey(), TTL: 600})
-	queue := s.parkInOrder(name, waiters, request{TTL: 600, Wait: 120})
+	queue := s.startWaiters(name, waiters, request{TTL: 600, Wait: 120})
 	s.kill()
 	for i, p := range queue {
 		if r := p.result(t, soon); r.ok() {
-			t.Fatalf("waiter %d was told %v while the lock was held", i, r)
+			t.Fatalf("waiter %d got %v while the lock was held", i, r)
 		}
 	}
 
 	s = s.restart()
-	again := make([]*parked, waiters)
-	for i := waiters - 1; i >= 0; i-- { // the last in the queue comes back first
-		again[i] = s.park(name, request{Key: queue[i].key, TTL: 600, Wait: 120})
+	again := make([]*waiter, waiters)
+	for i := waiters - 1; i >= 0; i-- { // reconnect in reverse order
+		again[i] = s.startWaiter(name, request{Key: queue[i].key, TTL: 600, Wait: 120})
 	}
 	s.awaitQueue(name, waiters, soon)
 	if g := s.acquire(name, request{Key: holder.Key, TTL: 600}); g.Token != holder.Token {
@@ -181,7 +181,7 @@ func TestSessionsSurviveKill(t *testing.T) {
 		}
 	}](t, s.get("/v1/sessions/"+id))
 	if view.Owner != canaryOwner || view.ExpiresIn <= 0 || len(view.Locks) != len(granted) {
-		t.Fatalf("the session came back as %+v", view)
+		t.Fatalf("the session was restored as %+v", view)
 	}
 	for i, l := range view.Locks {
 		if !l.Held || l.Token != granted[i].Token {
@@ -190,6 +190,6 @@ func TestSessionsSurviveKill(t *testing.T) {
 	}
 	ended := decode[struct{ Released int }](t, s.do(context.Background(), "DELETE", "/v1/sessions/"+id, ""))
 	if ended.Released != len(granted) {
-		t.Errorf("the end of the session released %d", ended.Released)
+		t.Errorf("closing the session released %d locks, want 3", ended.Released)
 	}
 }

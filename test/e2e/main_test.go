@@ -13,19 +13,19 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// minParallel is how many tests run at once at least: most of them wait for most of their time.
+// minParallel is the minimum test parallelism. These tests mostly wait, so it can exceed the CPUs.
 const minParallel = 5
 
 var (
-	// plainBinary is the program, and racedBinary the same under the race detector where that is possible.
+	// The server binary, without and (where available) with the race detector.
 	plainBinary, racedBinary string
-	// scratch is a directory of this run, removed at its end.
+	// scratch is a temporary directory for the whole run.
 	scratch string
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv(jumperEnv) != "" {
-		os.Exit(jump(os.Args[1:]))
+	if os.Getenv(clockOffsetEnv) != "" {
+		os.Exit(runWithShiftedClock(os.Args[1:]))
 	}
 	flag.Parse()
 	os.Exit(run(m))
@@ -48,14 +48,14 @@ func run(m *testing.M) int {
 		return 1
 	}
 	code := m.Run()
-	if leaks := evidence.search(); len(leaks) > 0 {
-		fmt.Fprintf(os.Stderr, "FAIL: the sweep of everything that the servers said found %d leaks:\n", len(leaks))
+	if leaks := detector.search(); len(leaks) > 0 {
+		fmt.Fprintf(os.Stderr, "FAIL: found %d leaks or crashes in the servers' output:\n", len(leaks))
 		for _, l := range leaks[:min(len(leaks), 20)] {
 			fmt.Fprintln(os.Stderr, "  "+l)
 		}
 		return 1
 	}
-	fmt.Println(evidence.summary())
+	fmt.Println(detector.summary())
 	return code
 }
 
@@ -71,7 +71,7 @@ func buildAll() error {
 	return harness.BuildRaced(racedBinary)
 }
 
-// skipIfShort leaves a slow test to the race tier.
+// skipIfShort skips a slow test under -short. make test-race runs it.
 func skipIfShort(t *testing.T, reason string) {
 	t.Helper()
 	if testing.Short() {

@@ -8,7 +8,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// smallDisk mounts a file system in memory of so many bytes.
+// smallDisk mounts a tmpfs of size bytes and returns its path.
 func smallDisk(t *testing.T, size int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -16,7 +16,7 @@ func smallDisk(t *testing.T, size int) string {
 	if err != nil {
 		t.Skipf("SKIP: %v", err)
 	}
-	t.Cleanup(func() { // runs after the servers have ended
+	t.Cleanup(func() { // runs after the servers have exited
 		if err := unmount(); err != nil {
 			t.Errorf("unmount: %v", err)
 		}
@@ -24,7 +24,7 @@ func smallDisk(t *testing.T, size int) string {
 	return dir
 }
 
-// fill uses up all space of the disk, and returns what gives it back.
+// fill fills the file system, and returns a function that frees the space.
 func fill(t *testing.T, disk string) (free func()) {
 	t.Helper()
 	empty, err := harness.Fill(disk)

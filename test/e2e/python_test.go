@@ -11,7 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// python returns an interpreter that has the module requests.
+// python returns an interpreter that can import requests.
 func python(t *testing.T) string {
 	t.Helper()
 	for _, name := range []string{"/usr/bin/python3", "python3"} {
@@ -23,7 +23,7 @@ func python(t *testing.T) string {
 	return ""
 }
 
-// runPython runs a script that ends with an error when something is not as it should be. It prints the keys that it got.
+// runPython runs a script that makes its own assertions and prints the lock keys that it received.
 func runPython(t *testing.T, s *server, script string) {
 	t.Helper()
 	cmd := exec.Command(python(t), "-c", script)
@@ -33,8 +33,8 @@ func runPython(t *testing.T, s *server, script string) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	keys := 0
-	for i := 0; i+harness.KeyLength < len(out); i += harness.KeyLength + 1 { // one key a line
-		evidence.secret(string(out[i : i+harness.KeyLength]))
+	for i := 0; i+harness.KeyLength < len(out); i += harness.KeyLength + 1 { // one per line
+		detector.secret(string(out[i : i+harness.KeyLength]))
 		keys++
 	}
 	if keys == 0 {
@@ -42,7 +42,7 @@ func runPython(t *testing.T, s *server, script string) {
 	}
 }
 
-const seedScript = `
+const textAPIScript = `
 import os, threading, time, requests
 server, name = os.environ["SERVER"], os.environ["NAME"] + "Python"
 
@@ -135,12 +135,12 @@ print(r.text)
 assert r.status_code == 200 and len(r.text) == 32, r.text
 `
 
-func TestSeedConversationWithPython(t *testing.T) {
+func TestTextAPIWithPython(t *testing.T) {
 	t.Parallel()
-	runPython(t, start(t, options{}), seedScript)
+	runPython(t, start(t, options{}), textAPIScript)
 }
 
-func TestClassicConversationWithPython(t *testing.T) {
+func TestClassicAPIWithPython(t *testing.T) {
 	t.Parallel()
 	runPython(t, start(t, options{apiKey: canaryAPIKey}), classicScript)
 }

@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// runProgram runs a verb to its end and returns its exit code, or minus the signal that ended it, and what it printed.
+// runProgram runs a doubledutch command, and returns its exit code (or the negated signal number)
+// and its output.
 func runProgram(t *testing.T, wrap []string, args ...string) (code int, text string) {
 	t.Helper()
 	argv := append(append([]string{}, wrap...), append([]string{plainBinary}, args...)...)
@@ -23,15 +24,15 @@ func runProgram(t *testing.T, wrap []string, args ...string) (code int, text str
 	if cmd.ProcessState == nil {
 		t.Fatal(err)
 	}
-	evidence.add(fromOutput, t.Name()+": "+args[0], out.Bytes())
+	detector.add(fromOutput, t.Name()+": "+args[0], out.Bytes())
 	if w, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && w.Signaled() {
 		return -int(w.Signal()), out.String()
 	}
 	return cmd.ProcessState.ExitCode(), out.String()
 }
 
-// TestKillAtEachSyncOfARestore: whenever a restore is interrupted, what it leaves is either nothing, or refused, or everything. No
-// server ever starts on half of it, as if every lock were free.
+// An interrupted restore leaves an empty directory, a directory that the server refuses to open, or
+// a complete restore. A server never starts with partial state, in which held locks would be free.
 func TestKillAtEachSyncOfARestore(t *testing.T) {
 	t.Parallel()
 	needStrace(t)
@@ -43,9 +44,10 @@ func TestKillAtEachSyncOfARestore(t *testing.T) {
 		t.Fatalf("%d %s", code, text)
 	}
 	s.kill()
-	const missed, nothing, refused, everything = "not hit", "nothing", "refused", "everything"
+	const missed, nothing, rejected, everything = "not hit", "nothing", "refused", "everything"
 	seen := map[string]int{}
-	// Syncs are counted for each thread, so that it depends on how the work is spread over them which are hit. The end always is.
+	// strace counts fsyncs per thread, so which ones are hit depends on scheduling. Killing at exit
+	// always covers the complete restore.
 	atTheEnd := []string{"strace", "-f", "-qq", "-o", "/dev/null", "-e", "signal=none", "-e", "trace=exit_group", "-e", "inject=exit_group:signal=SIGKILL"}
 	for n := 1; seen[everything] == 0; n++ {
 		_, wrap := traceSyncs(t, fmt.Sprintf("signal=SIGKILL:when=%d", n))
@@ -61,11 +63,11 @@ func TestKillAtEachSyncOfARestore(t *testing.T) {
 		if code != -int(syscall.SIGKILL) {
 			t.Fatalf("N=%d: ended with %d: %s", n, code, text)
 		}
-		// To restore again says what is there.
+		// A second restore reveals the directory's state.
 		what := nothing
 		switch code, text := runProgram(t, nil, "restore", file, "--data-dir", dir); {
 		case code == 1 && strings.Contains(text, "a restore was interrupted"):
-			what = refused
+			what = rejected
 		case code == 1 && strings.Contains(text, "holds data already"):
 			what = everything
 		case code != 0:
@@ -75,20 +77,20 @@ func TestKillAtEachSyncOfARestore(t *testing.T) {
 		seen[what]++
 		after := launch(t, options{dir: dir})
 		switch up := after.comesUp(); {
-		case what == refused && up:
+		case what == rejected && up:
 			t.Errorf("N=%d: a server started on half a restore", n)
-		case what == refused:
+		case what == rejected:
 		case !up:
 			t.Errorf("N=%d: no server starts on %s", n, what)
 		default:
 			if again := after.acquire(canaryName+"restored", request{Key: key, TTL: 3600}).Token; again != token {
-				t.Errorf("N=%d: the hold has token %d, had %d", n, again, token)
+				t.Errorf("N=%d: the lease has fencing token %d, want %d", n, again, token)
 			}
 			after.kill()
 		}
 	}
-	t.Logf("after the kills there was: %v", seen)
-	if seen[refused] < 4 {
-		t.Errorf("the kills have not hit enough: %v", seen)
+	t.Logf("directory states after the kills: %v", seen)
+	if seen[rejected] < 4 {
+		t.Errorf("too few kills hit a restore in progress: %v", seen)
 	}
 }

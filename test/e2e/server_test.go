@@ -16,27 +16,28 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// Deadlines that only something that hangs will miss.
+// The deadlines are generous, so that only a hang exceeds them.
 const (
 	startWithin = 60 * time.Second
 	soon        = 30 * time.Second
 	pollEvery   = 5 * time.Millisecond
 )
 
-// options say how a server is started. The zero value is a durable server in a new directory, at log level debug.
+// options configure a server. The zero value is a durable server with a new data directory and
+// debug logging.
 type options struct {
-	dir      string   // data directory; "": a new one
-	volatile bool     // no directory at all
-	args     []string // further flags of serve
-	level    string   // log level; "": debug
-	env      []string // further variables
-	wrap     []string // a command that runs the server, such as strace with its flags
-	raced    bool     // under the race detector, for who has many things to do at once; it takes three times the processor
+	dir      string   // data directory; the default is a new one
+	volatile bool     // run in memory
+	args     []string // extra flags for serve
+	level    string   // log level; the default is debug
+	env      []string // extra environment variables
+	wrap     []string // wrapper command, such as strace
+	raced    bool     // use the race detector, which triples the CPU cost
 	client   *http.Client
 	apiKey   string
 }
 
-// server is one process, running or ended.
+// A server is a running or exited server process.
 type server struct {
 	t        *testing.T
 	options  options
@@ -47,7 +48,7 @@ type server struct {
 	client   *http.Client
 }
 
-// start starts a server and waits until it can be used.
+// start starts a server and waits until it is ready.
 func start(t *testing.T, o options) *server {
 	t.Helper()
 	s := launch(t, o)
@@ -55,7 +56,7 @@ func start(t *testing.T, o options) *server {
 	return s
 }
 
-// launch starts a server and does not wait for anything.
+// launch starts a server without waiting for it.
 func launch(t *testing.T, o options) *server {
 	t.Helper()
 	if o.dir == "" && !o.volatile {
@@ -97,12 +98,12 @@ func (s *server) argv() []string {
 	return append(argv, o.args...)
 }
 
-// clean makes sure that nothing is left running, and shows what the server said if the test failed.
+// clean kills the server, and logs its output if the test failed.
 func (s *server) clean() {
 	s.process.KillAll()
 	s.client.CloseIdleConnections()
 	if s.t.Failed() {
-		s.t.Logf("standard output:\n%s\nstandard error, its end:\n%s", s.out, tail(s.err.String(), 3000))
+		s.t.Logf("standard output:\n%s\nend of standard error:\n%s", s.out, tail(s.err.String(), 3000))
 	}
 }
 
@@ -110,15 +111,15 @@ func tail(text string, most int) string { return text[max(0, len(text)-most):] }
 
 var servesOn = regexp.MustCompile(`serves on (https?://\S+)`)
 
-// awaitUp returns when the start-up block is printed and the server says that it is ready.
+// awaitUp waits until the server has printed its address and is ready.
 func (s *server) awaitUp() {
 	s.t.Helper()
 	if !s.comesUp() {
-		s.t.Fatalf("the server ended while it started (%d)", s.exit(soon))
+		s.t.Fatalf("the server exited with %d during startup", s.exit(soon))
 	}
 }
 
-// comesUp waits until the server is ready (true) or has ended (false).
+// comesUp waits until the server is ready or has exited, and reports whether it is ready.
 func (s *server) comesUp() bool {
 	s.t.Helper()
 	up := false
@@ -136,16 +137,16 @@ func (s *server) comesUp() bool {
 
 func (s *server) isGone() bool { return s.process.IsGone() }
 
-// host is the address without the scheme.
+// host returns the server's host and port.
 func (s *server) host() string {
 	_, host, _ := strings.Cut(s.base, "://")
 	return host
 }
 
-// pid returns the server's own process id, also when it runs under another program.
+// pid returns the server's process ID, not its wrapper's.
 func (s *server) pid() (pid int) {
 	s.t.Helper()
-	eventually(s.t, soon, "the server shows up", func() bool {
+	eventually(s.t, soon, "the server process exists", func() bool {
 		var err error
 		pid, err = s.process.Pid()
 		return err == nil
@@ -161,7 +162,7 @@ func (s *server) signal(sig syscall.Signal) {
 	}
 }
 
-// exit waits for the end of the process and returns its exit code, or minus the signal that ended it.
+// exit waits for the process to exit, and returns its exit code or the negated signal number.
 func (s *server) exit(within time.Duration) int {
 	s.t.Helper()
 	code, err := s.process.Exit(within)
@@ -171,23 +172,23 @@ func (s *server) exit(within time.Duration) int {
 	return code
 }
 
-// kill ends the server as a power cut would, except that the kernel keeps what was written.
+// kill sends SIGKILL. Unlike a power failure, this preserves the page cache.
 func (s *server) kill() {
 	s.t.Helper()
 	s.signal(syscall.SIGKILL)
 	s.exit(soon)
 }
 
-// stop ends the server in peace and expects that it goes well.
+// stop sends SIGTERM, and fails the test unless the server exits cleanly.
 func (s *server) stop() {
 	s.t.Helper()
 	s.signal(syscall.SIGTERM)
 	if code := s.exit(soon); code != 0 {
-		s.t.Fatalf("the server ended with %d after SIGTERM", code)
+		s.t.Fatalf("the server exited with %d after SIGTERM", code)
 	}
 }
 
-// restart starts a server like s on the directory that s has left behind, without what it was wrapped in.
+// restart starts a new server with the same options, but without the wrapper and environment.
 func (s *server) restart() *server {
 	s.t.Helper()
 	o := s.options
@@ -195,7 +196,7 @@ func (s *server) restart() *server {
 	return start(s.t, o)
 }
 
-// eventually polls until done, and fails the test when that takes longer than within.
+// eventually polls until done returns true, and fails the test if that takes longer than within.
 func eventually(t *testing.T, within time.Duration, what string, done func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), within)
@@ -206,7 +207,7 @@ func eventually(t *testing.T, within time.Duration, what string, done func() boo
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("not within %v: %s", within, what)
+			t.Fatalf("timed out after %v waiting until %s", within, what)
 		}
 	}
 }

@@ -23,42 +23,42 @@ func needStrace(t *testing.T) {
 	}
 }
 
-// syncTrace is a running strace that watches and tampers with all syncs of a server.
+// syncTrace is the strace log of a server's fsync calls.
 type syncTrace struct{ file string }
 
-// traceSyncs returns the command that runs a server so that its syncs are injected into. strace counts for each thread
-// and for each of the two calls alone, so `when` counts the syncs of one thread; syncs tells which one of all it was.
+// traceSyncs returns a trace and the wrapper command that writes it. See harness.TraceSyncs.
 func traceSyncs(t *testing.T, inject string) (*syncTrace, []string) {
 	t.Helper()
 	tr := &syncTrace{file: filepath.Join(t.TempDir(), "trace")}
 	return tr, harness.TraceSyncs(tr.file, inject)
 }
 
-// aSync is one line of the trace.
-type aSync struct {
-	began    time.Time
+// A syncCall is one fsync or fdatasync call in the trace.
+type syncCall struct {
+	started  time.Time
 	took     time.Duration
 	injected bool
 }
 
 var (
 	syncLine = regexp.MustCompile(`^(\d+) +(\d+)\.(\d{6}) f(?:data)?sync\(\d+(.*)$`)
-	// resumed ends a call of the thread that another thread's line has interrupted.
+	// resumed matches the second half of a call that another thread's output interrupted.
 	resumed = regexp.MustCompile(`^(\d+) .*<\.\.\. f(?:data)?sync resumed>(.*)$`)
 )
 
-// tampered finds what strace has done something to. A call that was delayed until the process ended has no result.
+// tampered matches a call that strace injected into. A call that was delayed until the process
+// exited has no result.
 var tampered = regexp.MustCompile(`INJECTED|DELAYED|= \?|<unfinished`)
 
-// syncs reads the trace. How long an interrupted call took is not read.
-func (tr *syncTrace) syncs(t *testing.T) []aSync {
+// syncs parses the trace. It does not record the duration of interrupted calls.
+func (tr *syncTrace) syncs(t *testing.T) []syncCall {
 	t.Helper()
 	text, err := os.ReadFile(tr.file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []aSync
-	last := map[string]int{} // of each thread
+	var all []syncCall
+	last := map[string]int{} // each thread's latest call
 	for line := range strings.Lines(string(text)) {
 		if m := resumed.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
 			if i, known := last[m[1]]; known {
@@ -71,7 +71,7 @@ func (tr *syncTrace) syncs(t *testing.T) []aSync {
 		}
 		sec, _ := strconv.ParseInt(m[2], 10, 64)
 		usec, _ := strconv.ParseInt(m[3], 10, 64)
-		s := aSync{began: time.Unix(sec, usec*1000), injected: tampered.MatchString(m[4])}
+		s := syncCall{started: time.Unix(sec, usec*1000), injected: tampered.MatchString(m[4])}
 		last[m[1]] = len(all)
 		if i := strings.LastIndex(m[4], "<0."); i >= 0 {
 			f, _ := strconv.ParseFloat(strings.TrimRight(m[4][i+1:], ">"), 64)

@@ -13,11 +13,12 @@ import (
 	"time"
 )
 
-// TestExpiryReachesWaiters measures how late a waiter learns of an expiry. Being early is a mistake; the lateness is only
-// reported, because it says more about the machine than about the server, unless it is beyond all reason.
+// TestExpiryReachesWaiters measures how soon a waiter is granted an expired lock. An early grant
+// fails the test. Lateness depends mostly on the machine, so it is only logged unless it is
+// extreme.
 func TestExpiryReachesWaiters(t *testing.T) {
 	t.Parallel()
-	const samples, ttl, beyondReason = 20, 250 * time.Millisecond, 2 * time.Second
+	const samples, ttl, maxLateness = 20, 250 * time.Millisecond, 2 * time.Second
 	s := start(t, options{})
 	var late []time.Duration
 	for i := range samples {
@@ -28,37 +29,37 @@ func TestExpiryReachesWaiters(t *testing.T) {
 			t.Fatal(hold, next)
 		}
 		if d := next.received.Sub(hold.sent); d < ttl {
-			t.Errorf("granted %v after the lock was asked for with a ttl of %v", d, ttl)
+			t.Errorf("granted %v after the lock was requested with a ttl of %v", d, ttl)
 		}
-		late = append(late, next.received.Sub(hold.sent)-ttl) // the two requests' own time counted in
+		late = append(late, next.received.Sub(hold.sent)-ttl) // includes the requests' latency
 	}
 	slices.Sort(late)
-	t.Logf("a waiter learned of an expiry at most this much after it was due: p50 %v, p95 %v, worst %v (target on an idle machine: 20ms)",
+	t.Logf("a waiter learned of an expiry at most this much after it was due: p50 %v, p95 %v, worst %v",
 		late[samples/2], late[samples*95/100], late[samples-1])
-	if worst := late[samples-1]; worst > beyondReason {
+	if worst := late[samples-1]; worst > maxLateness {
 		t.Errorf("a waiter learned of an expiry %v too late", worst)
 	}
 }
 
-// TestRenewalHoldsOff renews a short hold for many of its lifetimes, while somebody waits for it to expire.
-func TestRenewalHoldsOff(t *testing.T) {
+// TestRenewalPreventsExpiry renews a short lease for several TTLs while another client waits.
+func TestRenewalPreventsExpiry(t *testing.T) {
 	t.Parallel()
 	const name, ttl = canaryName + "Renewed", 600 * time.Millisecond
 	s := start(t, options{})
 	first := s.tryAcquire(context.Background(), name, request{TTL: ttl.Seconds()})
 	g := decode[grant](t, first)
-	p := s.park(name, request{TTL: 600, Wait: 60})
+	p := s.startWaiter(name, request{TTL: 600, Wait: 60})
 	tick := time.NewTicker(ttl / 6)
 	defer tick.Stop()
-	sent := first.sent // of the last request that was acknowledged
+	sent := first.sent // when the last acknowledged request was sent
 	for range 15 {
 		<-tick.C
 		r := s.post(lockPath(name)+"/renew", map[string]any{"key": g.Key})
 		if !r.ok() {
 			if d := r.received.Sub(sent); d < ttl {
-				t.Errorf("lost %v after the renewal before was sent, with a ttl of %v", d, ttl)
+				t.Errorf("lost %v after the previous renewal was sent, with a ttl of %v", d, ttl)
 			}
-			break // this machine has slept through the lifetime
+			break // the machine stalled for longer than the TTL
 		}
 		sent = r.sent
 	}
@@ -68,8 +69,8 @@ func TestRenewalHoldsOff(t *testing.T) {
 	}
 }
 
-// TestOtherMonotonicClock restarts a server where the monotonic clock reads something else, as after a reboot: a time
-// namespace that is ten days ahead. Leases neither end nor grow by that.
+// TestOtherMonotonicClock simulates a reboot by restarting the server in a time namespace whose
+// monotonic clock is ten days ahead. Leases must neither expire nor lengthen.
 func TestOtherMonotonicClock(t *testing.T) {
 	t.Parallel()
 	const tenDays = "864000"
@@ -78,7 +79,7 @@ func TestOtherMonotonicClock(t *testing.T) {
 		t.Skipf("SKIP: no time namespaces here: %v: %s", err, out)
 	}
 	s := start(t, options{})
-	began := time.Now()
+	started := time.Now()
 	g := s.acquire(canaryName, request{Key: newKey(), TTL: 600})
 	for _, w := range [][]string{wrap, nil} {
 		s.kill()
@@ -92,13 +93,13 @@ func TestOtherMonotonicClock(t *testing.T) {
 		if !view.Held || view.Holders[0].Token != g.Token {
 			t.Fatalf("under %v: %+v", w, view)
 		}
-		if left := view.Holders[0].ExpiresIn; left > 600 || left < 600-time.Since(began).Seconds() {
+		if left := view.Holders[0].ExpiresIn; left > 600 || left < 600-time.Since(started).Seconds() {
 			t.Errorf("under %v: expires in %v s", w, left)
 		}
 	}
 }
 
-// shifted tells whether a process runs in a time namespace that is not ours.
+// shifted reports whether a process runs in the shifted time namespace.
 func shifted(t *testing.T, pid int) bool {
 	t.Helper()
 	offsets, err := os.ReadFile(fmt.Sprintf("/proc/%d/timens_offsets", pid))

@@ -14,10 +14,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// certificate is a self-made one for 127.0.0.1, in two files.
+// certificate holds the paths of a self-signed certificate for 127.0.0.1 and its private key.
 type certificate struct{ cert, key string }
 
-// write makes a new pair with the serial number and replaces the files by it.
+// write replaces the files with a new key pair, and returns a pool that trusts it.
 func (c certificate) write(t *testing.T, serial int64) *x509.CertPool {
 	t.Helper()
 	cert, key, err := harness.Certificate(serial, "localhost")
@@ -33,7 +33,7 @@ func (c certificate) write(t *testing.T, serial int64) *x509.CertPool {
 	return pool
 }
 
-// replace puts a whole new file in the place of an old one.
+// replace atomically replaces a file.
 func replace(t *testing.T, path string, data []byte) {
 	t.Helper()
 	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
@@ -67,13 +67,13 @@ func TestTLSWithCurl(t *testing.T) {
 	for flag, version := range map[string]string{"--http1.1": "1.1", "--http2": "2"} {
 		path := "/Lock/" + canaryName + "TLS" + strings.ReplaceAll(version, ".", "_")
 		status, body := curl(t, "--cacert", c.cert, flag, s.base+strings.Replace(path, "/Lock/", "/getLock/", 1))
-		if status != http.StatusOK || !seedBody("KEY", body) {
+		if status != http.StatusOK || !bodyMatches("KEY", body) {
 			t.Errorf("%s: %d %q", flag, status, body)
 		}
-		status, answer := curl(t, "--cacert", c.cert, flag, "-o", os.DevNull, "-w", "\n--status--%{http_code}%{stderr}",
+		status, response := curl(t, "--cacert", c.cert, flag, "-o", os.DevNull, "-w", "\n--status--%{http_code}%{stderr}",
 			s.base+strings.Replace(path, "/Lock/", "/releaseLock/", 1)+"/"+body)
 		if status != http.StatusOK {
-			t.Errorf("%s: %d %q", flag, status, answer)
+			t.Errorf("%s: %d %q", flag, status, response)
 		}
 		resp, err := s.client.Get(s.base + "/healthz")
 		if err != nil {
@@ -81,16 +81,16 @@ func TestTLSWithCurl(t *testing.T) {
 		}
 		_ = resp.Body.Close()
 		if resp.ProtoMajor != 2 {
-			t.Errorf("a client that can speak HTTP/2 was answered in %s", resp.Proto)
+			t.Errorf("a client that can speak HTTP/2 got a response in %s", resp.Proto)
 		}
 	}
-	// Without TLS there is nothing to be had.
+	// Plain HTTP is rejected.
 	if status, body := curl(t, strings.Replace(s.base, "https:", "http:", 1)+"/getLock/"+canaryName); status != http.StatusBadRequest {
 		t.Errorf("plain HTTP: %d %q", status, body)
 	}
 }
 
-// serial connects and returns the serial number of the certificate that it is shown.
+// serial returns the serial number of the server's certificate, or 0 if the handshake fails.
 func serial(t *testing.T, s *server, config *tls.Config) int64 {
 	t.Helper()
 	conn, err := tls.Dial("tcp", s.host(), config)
@@ -107,21 +107,21 @@ func TestCertificateIsReplaced(t *testing.T) {
 	if got := serial(t, s, &tls.Config{RootCAs: pool}); got != 1 {
 		t.Fatalf("the serial number is %d", got)
 	}
-	replace(t, c.cert, []byte("half a certificate")) // what does not load is not used
-	s.awaitSerial("the bad certificate is complained about", func() bool { return strings.Contains(s.err.String(), "keeping the old one") }, pool)
+	replace(t, c.cert, []byte("half a certificate")) // an invalid file is ignored
+	s.awaitSerial("the invalid certificate is logged", func() bool { return strings.Contains(s.err.String(), "keeping the old one") }, pool)
 	if got := serial(t, s, &tls.Config{RootCAs: pool}); got != 1 {
 		t.Errorf("after a bad certificate, the serial number is %d", got)
 	}
 	next := c.write(t, 2)
-	s.awaitSerial("the new certificate is shown", func() bool { return serial(t, s, &tls.Config{RootCAs: next}) == 2 }, pool)
-	if r := s.get("/getLock/" + canaryName); !r.ok() { // a connection from before, or a new one that must fail
+	s.awaitSerial("the new certificate is served", func() bool { return serial(t, s, &tls.Config{RootCAs: next}) == 2 }, pool)
+	if r := s.get("/getLock/" + canaryName); !r.ok() { // succeeds only on an existing connection
 		t.Logf("with the old certificate: %v", r.err)
 	} else {
-		evidence.secret(r.body)
+		detector.secret(r.body)
 	}
 }
 
-// awaitSerial keeps connecting, since the files are looked at when somebody connects, until done.
+// awaitSerial polls done and connects each time, because handshakes trigger the certificate reload.
 func (s *server) awaitSerial(what string, done func() bool, pool *x509.CertPool) {
 	s.t.Helper()
 	eventually(s.t, soon, what, func() bool {

@@ -12,55 +12,55 @@ import (
 	"time"
 )
 
-// fate is what a client knows of something that it asked for.
-type fate int
+// ackState is what a client knows about a lease or a session.
+type ackState int
 
 const (
-	unknown fate = iota // asked, and not answered: either is right
-	acked               // answered
-	undone              // its end was answered
-	undoing             // its end was asked, and not answered
+	unknown   ackState = iota // requested, with no response: it may or may not exist
+	acked                     // acknowledged
+	released                  // its release was acknowledged
+	releasing                 // its release was requested, with no response
 )
 
-// claim is one hold of the workload.
-type claim struct {
+// A lease is one lock that the workload acquired.
+type lease struct {
 	name, key string
 	session   string
-	state     fate
+	state     ackState
 	token     uint64
-	// The lifetime that was acknowledged last; a renewal that was not answered may have made it longer.
+	// The last acknowledged TTL. An unacknowledged renewal may have extended it.
 	ttl     float64
-	renewed time.Time // sent
+	renewed time.Time // when that request was sent
 }
 
-// line is one queue of the workload: a holder and those who wait behind it, in the order in which they were seen to.
-type line struct {
+// A lockQueue is a holder and its waiters, in the order in which they were observed.
+type lockQueue struct {
 	name    string
-	holder  claim
-	waiters []*inLine
+	holder  lease
+	waiters []*queuedWaiter
 }
 
-type inLine struct {
-	*parked
-	seen bool // a GET has shown the place
+type queuedWaiter struct {
+	*waiter
+	seen bool // a GET has shown it in the queue
 }
 
-// workload is what clients do until the server dies, and what they were told.
+// A workload sends requests until the server dies, and records the responses.
 type workload struct {
 	s *server
 
-	mu       sync.Mutex // guards what follows
-	claims   []*claim
-	sessions map[string]fate
-	lines    []*line
+	mu       sync.Mutex // guards the fields below
+	leases   []*lease
+	sessions map[string]ackState
+	queues   []*lockQueue
 	highest  uint64
-	acks     []reply // everything that changed something and was acknowledged
+	acks     []reply // every acknowledged write
 	over     atomic.Bool
 }
 
 // drive runs the workload until the server is gone or limit has passed.
 func drive(s *server, limit time.Duration) *workload {
-	w := &workload{s: s, sessions: map[string]fate{}}
+	w := &workload{s: s, sessions: map[string]ackState{}}
 	stop := time.AfterFunc(limit, func() { w.over.Store(true) })
 	defer stop.Stop()
 	var group sync.WaitGroup
@@ -68,18 +68,18 @@ func drive(s *server, limit time.Duration) *workload {
 		group.Go(func() { w.until(func(n int) bool { return w.single(fmt.Sprintf("%s-%d-%d", canaryName, i, n), n) }) })
 	}
 	group.Go(func() { w.until(w.inSession) })
-	group.Go(func() { w.until(w.waitInLine) })
+	group.Go(func() { w.until(w.buildQueue) })
 	group.Wait()
 	return w
 }
 
-// until repeats step until it was not answered.
+// until repeats step until it fails or the workload is over.
 func (w *workload) until(step func(n int) bool) {
 	for n := 0; !w.over.Load() && step(n); n++ {
 	}
 }
 
-// note keeps an acknowledgement and returns whether r is one.
+// note records r if it is an acknowledgement, and reports whether it is.
 func (w *workload) note(r reply) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -91,9 +91,9 @@ func (w *workload) note(r reply) bool {
 }
 
 // take acquires a lock for c.
-func (w *workload) take(c *claim) bool {
+func (w *workload) take(c *lease) bool {
 	w.mu.Lock()
-	w.claims = append(w.claims, c)
+	w.leases = append(w.leases, c)
 	w.mu.Unlock()
 	q := request{Key: c.key, Session: c.session}
 	if c.session == "" {
@@ -107,9 +107,9 @@ func (w *workload) take(c *claim) bool {
 	return true
 }
 
-// single takes a lock and then renews, releases or keeps it.
+// single acquires a lock, and then renews, releases or keeps it.
 func (w *workload) single(name string, n int) bool {
-	c := &claim{name: name, key: newKey(), ttl: 600}
+	c := &lease{name: name, key: newKey(), ttl: 600}
 	if !w.take(c) {
 		return false
 	}
@@ -121,16 +121,16 @@ func (w *workload) single(name string, n int) bool {
 		}
 		c.ttl, c.renewed = 1200, r.sent
 	case 2:
-		c.state = undoing
+		c.state = releasing
 		if !w.note(w.s.tryRelease(name, c.key)) {
 			return false
 		}
-		c.state = undone
+		c.state = released
 	}
 	return true
 }
 
-// inSession opens a session, takes two locks in it, renews it, and ends every other one.
+// inSession opens a session, acquires two locks in it and renews it. For odd n, it also closes it.
 func (w *workload) inSession(n int) bool {
 	id := newKey()
 	w.setSession(id, unknown)
@@ -138,9 +138,9 @@ func (w *workload) inSession(n int) bool {
 		return false
 	}
 	w.setSession(id, acked)
-	var mine []*claim
+	var mine []*lease
 	for i := range 2 {
-		c := &claim{name: fmt.Sprintf("%s-s%d-%d", canaryName, n, i), key: newKey(), session: id}
+		c := &lease{name: fmt.Sprintf("%s-s%d-%d", canaryName, n, i), key: newKey(), session: id}
 		if !w.take(c) {
 			return false
 		}
@@ -152,56 +152,57 @@ func (w *workload) inSession(n int) bool {
 	if n%2 == 0 {
 		return true
 	}
-	w.setSession(id, undoing)
+	w.setSession(id, releasing)
 	for _, c := range mine {
-		c.state = undoing
+		c.state = releasing
 	}
 	if !w.note(w.s.do(context.Background(), http.MethodDelete, "/v1/sessions/"+id, "")) {
 		return false
 	}
-	w.setSession(id, undone)
+	w.setSession(id, released)
 	for _, c := range mine {
-		c.state = undone
+		c.state = released
 	}
 	return true
 }
 
-func (w *workload) setSession(id string, f fate) {
+func (w *workload) setSession(id string, f ackState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sessions[id] = f
 }
 
-// waitInLine builds a queue of three behind a holder, and hands every other one on to its head.
-func (w *workload) waitInLine(n int) bool {
-	l := &line{name: fmt.Sprintf("%s-q%d", canaryName, n)}
-	l.holder = claim{name: l.name, key: newKey(), ttl: 600}
+// buildQueue queues three waiters behind a holder. For odd n, the holder then releases the lock.
+func (w *workload) buildQueue(n int) bool {
+	l := &lockQueue{name: fmt.Sprintf("%s-q%d", canaryName, n)}
+	l.holder = lease{name: l.name, key: newKey(), ttl: 600}
 	if !w.take(&l.holder) {
 		return false
 	}
 	w.mu.Lock()
-	w.lines = append(w.lines, l)
+	w.queues = append(w.queues, l)
 	w.mu.Unlock()
 	for i := range 3 {
-		p := &inLine{parked: w.s.park(l.name, request{TTL: 600, Wait: 300})}
+		p := &queuedWaiter{waiter: w.s.startWaiter(l.name, request{TTL: 600, Wait: 300})}
 		l.waiters = append(l.waiters, p)
-		if p.seen = w.sees(l.name, i+1); !p.seen {
+		if p.seen = w.observeQueue(l.name, i+1); !p.seen {
 			return false
 		}
 	}
 	if n%2 == 0 {
 		return true
 	}
-	l.holder.state = undoing
+	l.holder.state = releasing
 	if !w.note(w.s.tryRelease(l.name, l.holder.key)) {
 		return false
 	}
-	l.holder.state = undone
+	l.holder.state = released
 	return true
 }
 
-// sees polls until n wait for the lock; false means that the server is gone.
-func (w *workload) sees(name string, n int) bool {
+// observeQueue polls until the lock has n waiters. It returns false if the server is gone or the
+// workload is over.
+func (w *workload) observeQueue(name string, n int) bool {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
 	for ; !w.over.Load(); <-tick.C {
@@ -216,60 +217,60 @@ func (w *workload) sees(name string, n int) bool {
 	return false
 }
 
-// verify compares what a server found on its disk with what the clients were told before. Those who waited come back at
-// once, the last in line first, since their places are not kept for long.
+// verify checks a restarted server against the recorded responses. The waiters reconnect first,
+// because their grace period is short, and in reverse order.
 func (w *workload) verify(t *testing.T, s *server) {
 	t.Helper()
-	again := make([][]*parked, len(w.lines))
-	for i, l := range w.lines {
-		again[i] = make([]*parked, len(l.waiters))
+	again := make([][]*waiter, len(w.queues))
+	for i, l := range w.queues {
+		again[i] = make([]*waiter, len(l.waiters))
 		for j := len(l.waiters) - 1; j >= 0; j-- {
-			again[i][j] = s.park(l.name, request{Key: l.waiters[j].key, TTL: 600, Wait: 300})
+			again[i][j] = s.startWaiter(l.name, request{Key: l.waiters[j].key, TTL: 600, Wait: 300})
 		}
 	}
-	for _, c := range w.claims {
-		w.verifyClaim(t, s, c)
+	for _, c := range w.leases {
+		w.verifyLease(t, s, c)
 	}
 	for id, f := range w.sessions {
 		r := s.get("/v1/sessions/" + id)
-		if f == acked && r.status != http.StatusOK || f == undone && r.status != http.StatusNotFound {
+		if f == acked && r.status != http.StatusOK || f == released && r.status != http.StatusNotFound {
 			t.Errorf("a session whose state was %d is now: %d", f, r.status)
 		}
 	}
-	for i, l := range w.lines {
-		w.verifyLine(t, s, l, again[i])
+	for i, l := range w.queues {
+		w.verifyQueue(t, s, l, again[i])
 	}
 	if g := s.acquire(canaryName+"After", request{}); g.Token <= w.highest {
-		t.Errorf("after token %d was handed out, a new grant has %d", w.highest, g.Token)
+		t.Errorf("after token %d was issued, a new grant has %d", w.highest, g.Token)
 	}
 }
 
-// verifyClaim looks at one hold.
-func (w *workload) verifyClaim(t *testing.T, s *server, c *claim) {
+// verifyLease checks one lease.
+func (w *workload) verifyLease(t *testing.T, s *server, c *lease) {
 	t.Helper()
 	r := s.holds(c.key)
 	switch {
 	case c.state == acked && !r.ok():
-		t.Errorf("the acknowledged hold with token %d is gone: %v", c.token, r.status)
-	case c.state == undone && r.status != http.StatusNotFound:
-		t.Errorf("the acknowledged release of token %d is undone: %v", c.token, r)
+		t.Errorf("the acknowledged lease with token %d is gone: %v", c.token, r.status)
+	case c.state == released && r.status != http.StatusNotFound:
+		t.Errorf("the acknowledged release of token %d was lost: %v", c.token, r)
 	}
 	if c.state != acked || !r.ok() {
 		return
 	}
 	h := decode[holdsView](t, r)
 	if !h.Held || len(h.Locks) != 1 || h.Locks[0].Name != c.name || h.Locks[0].Token != c.token {
-		t.Errorf("the hold with token %d came back as %+v", c.token, h)
+		t.Errorf("the lease with token %d was restored as %+v", c.token, h)
 	}
 	if least := c.ttl - time.Since(c.renewed).Seconds() - 0.002; h.ExpiresIn < least {
-		t.Errorf("token %d expires in %v s, before the %v s that were promised", c.token, h.ExpiresIn, least)
+		t.Errorf("token %d expires in %v s, want at least %v s", c.token, h.ExpiresIn, least)
 	}
 }
 
-// verifyLine expects that the places of those who came back have not changed, and that they are served in that order.
-func (w *workload) verifyLine(t *testing.T, s *server, l *line, again []*parked) {
+// verifyQueue checks that the waiters kept their positions and are granted the lock in order.
+func (w *workload) verifyQueue(t *testing.T, s *server, l *lockQueue, again []*waiter) {
 	t.Helper()
-	before := map[string]uint64{} // the tokens of those whose grant was acknowledged
+	before := map[string]uint64{} // fencing tokens of grants acknowledged before the restart
 	for i, p := range l.waiters {
 		if r := p.result(t, soon); r.ok() {
 			before[p.key] = r.token()
@@ -280,7 +281,7 @@ func (w *workload) verifyLine(t *testing.T, s *server, l *line, again []*parked)
 		}
 		h := decode[holdsView](t, s.holds(p.key))
 		if !h.Held && (h.Locks[0].Position < 1 || h.Locks[0].Position > i+1) {
-			t.Errorf("a waiter in place %d came back in place %d", i+1, h.Locks[0].Position)
+			t.Errorf("the waiter at position %d was restored at position %d", i+1, h.Locks[0].Position)
 		}
 	}
 	if r := s.tryRelease(l.name, l.holder.key); l.holder.state == acked && !r.ok() {
@@ -290,7 +291,7 @@ func (w *workload) verifyLine(t *testing.T, s *server, l *line, again []*parked)
 	for i, p := range again {
 		g := decode[grant](t, p.result(t, soon))
 		if l.waiters[i].seen && g.Token <= last {
-			t.Errorf("the waiter in place %d has token %d after %d", i+1, g.Token, last)
+			t.Errorf("the waiter at position %d has token %d after %d", i+1, g.Token, last)
 		}
 		if want := before[p.key]; want != 0 && want != g.Token {
 			t.Errorf("the acknowledged grant with token %d is now one with %d", want, g.Token)

@@ -15,35 +15,36 @@ import (
 	"time"
 )
 
-// TestKillAtEachSync kills a server that has locks from before when one of its threads calls fdatasync or fsync for the
-// N-th time, for N from 1 to 60, while clients work with it. What they were told before is true after the restart.
+// TestKillAtEachSync runs a workload on a server with existing locks, and kills the server when one
+// of its threads makes its Nth fsync, for N from 1 to 60. Everything that was acknowledged must
+// survive the restart.
 func TestKillAtEachSync(t *testing.T) {
 	t.Parallel()
 	needStrace(t)
-	old := makeOld(t)
+	old := newFixture(t)
 	hits := sweep(t, 60, func(t *testing.T, n int) syncHit { return killAtSync(t, n, old) })
 	starting, running, acks := countHits(t, hits)
 	if starting+running < 55 || running < 40 || acks < 200 {
-		t.Errorf("the sweep has not hit enough: %d during the start, %d at work, %d acknowledgements", starting, running, acks)
+		t.Errorf("too few kills: %d during startup, %d while serving, %d acknowledgements", starting, running, acks)
 	}
 	for _, h := range hits {
 		if h.n == 1 && !h.starting {
-			t.Error("N=1 did not hit the start")
+			t.Error("N=1 did not kill the server during startup")
 		}
 	}
 }
 
-// TestKillAtEachSyncOfTheFirstStart does the same to servers whose data directory does not exist yet.
+// TestKillAtEachSyncOfTheFirstStart is TestKillAtEachSync with a new data directory.
 func TestKillAtEachSyncOfTheFirstStart(t *testing.T) {
 	t.Parallel()
 	needStrace(t)
-	hits := sweep(t, 30, func(t *testing.T, n int) syncHit { return killAtSync(t, n, oldData{}) })
+	hits := sweep(t, 30, func(t *testing.T, n int) syncHit { return killAtSync(t, n, fixture{}) })
 	if starting, running, _ := countHits(t, hits); starting < 10 || starting+running < 25 {
-		t.Errorf("the sweep has not hit enough: %d during the start, %d at work", starting, running)
+		t.Errorf("too few kills: %d during startup, %d while serving", starting, running)
 	}
 }
 
-// sweepWorkers is how many servers are killed at a time.
+// sweepWorkers is the number of subtests that run concurrently.
 const sweepWorkers = 3
 
 // sweep runs f as a subtest for N from 1 to last.
@@ -72,16 +73,16 @@ func sweep(t *testing.T, last int, f func(t *testing.T, n int) syncHit) []syncHi
 	return hits
 }
 
-// syncHit says where a kill has hit.
+// A syncHit records when a server was killed.
 type syncHit struct {
-	n        int  // the number given to strace
-	killed   bool // the server died of it
-	starting bool // before it could be used
-	sync     int  // which sync of all threads it was
-	acks     int  // how many changes had been acknowledged
+	n        int  // the per-thread count passed to strace
+	killed   bool // the injection killed the server
+	starting bool // it was not ready yet
+	sync     int  // the fsync count across all threads
+	acks     int  // writes acknowledged before the kill
 }
 
-func killAtSync(t *testing.T, n int, old oldData) syncHit {
+func killAtSync(t *testing.T, n int, old fixture) syncHit {
 	trace, wrap := traceSyncs(t, fmt.Sprintf("signal=SIGKILL:when=%d", n))
 	o := options{wrap: wrap, dir: old.copy(t)}
 	s := launch(t, o)
@@ -92,22 +93,22 @@ func killAtSync(t *testing.T, n int, old oldData) syncHit {
 	}
 	if hit.killed = !w.over.Load(); hit.killed {
 		if code := s.exit(soon); code != -int(syscall.SIGKILL) {
-			t.Errorf("the server ended with %d", code)
+			t.Errorf("the server exited with %d", code)
 		}
 	} else {
 		s.kill()
 	}
 	hit.sync, hit.acks = len(trace.syncs(t)), len(w.acks)
-	w.claims = append(w.claims, old.claims...)
+	w.leases = append(w.leases, old.leases...)
 	w.highest = max(w.highest, old.highest)
 	w.verify(t, s.restart())
 	return hit
 }
 
-// countHits makes sense of a sweep.
+// countHits counts the kills during and after startup, and the acknowledged writes.
 func countHits(t *testing.T, hits []syncHit) (starting, running, acks int) {
 	t.Helper()
-	var places []int
+	var positions []int
 	for _, h := range hits {
 		acks += h.acks
 		switch {
@@ -119,29 +120,29 @@ func countHits(t *testing.T, hits []syncHit) (starting, running, acks int) {
 		default:
 			running++
 		}
-		places = append(places, h.sync)
+		positions = append(positions, h.sync)
 	}
-	slices.Sort(places)
-	t.Logf("killed %d times during the start and %d times at work, after %d acknowledgements in all; counted over all threads, at the syncs %v",
-		starting, running, acks, slices.Compact(places))
+	slices.Sort(positions)
+	t.Logf("killed %d times during startup and %d times while serving, after %d acknowledgements in all; counted over all threads, at the syncs %v",
+		starting, running, acks, slices.Compact(positions))
 	return starting, running, acks
 }
 
-// oldData is the data directory of a server that was used and stopped, and what it promised.
-type oldData struct {
-	dir     string // "": there is none
-	claims  []*claim
+// A fixture is a stopped server's data directory and the leases that it must contain.
+type fixture struct {
+	dir     string // "" for no directory
+	leases  []*lease
 	highest uint64
 }
 
-func makeOld(t *testing.T) oldData {
+func newFixture(t *testing.T) fixture {
 	t.Helper()
 	s := start(t, options{})
-	old := oldData{dir: s.dir}
+	old := fixture{dir: s.dir}
 	for i := range 5 {
-		c := &claim{name: fmt.Sprintf("%sOld%d", canaryName, i), key: newKey(), state: acked, ttl: 3600, renewed: time.Now()}
+		c := &lease{name: fmt.Sprintf("%sOld%d", canaryName, i), key: newKey(), state: acked, ttl: 3600, renewed: time.Now()}
 		c.token = s.acquire(c.name, request{Key: c.key, TTL: c.ttl}).Token
-		old.claims = append(old.claims, c)
+		old.leases = append(old.leases, c)
 		old.highest = c.token
 	}
 	s.stop()
@@ -149,7 +150,7 @@ func makeOld(t *testing.T) oldData {
 }
 
 // copy returns a copy of the directory, or "" if there is none.
-func (old oldData) copy(t *testing.T) string {
+func (old fixture) copy(t *testing.T) string {
 	t.Helper()
 	if old.dir == "" {
 		return ""
@@ -157,7 +158,7 @@ func (old oldData) copy(t *testing.T) string {
 	return copyDir(t, old.dir)
 }
 
-// copyDir copies a data directory. The zeros at the end of its files become holes.
+// copyDir copies a data directory, turning trailing zeros into sparse regions.
 func copyDir(t *testing.T, from string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "data")

@@ -4,8 +4,8 @@ package e2e
 
 import "testing"
 
-// TestAThousandThreads: the threads of one process connect, and each asks for a lock of its own when all are ready. Python runs one of them at a
-// time, so that some ask long after they have connected.
+// A thousand Python threads connect, wait at a barrier, and then each acquire a different lock.
+// Because of the GIL, some send their request long after connecting.
 func TestAThousandThreads(t *testing.T) {
 	skipIfShort(t, "starts a thousand threads")
 	t.Parallel()

@@ -15,15 +15,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The jumper runs a program whose wall clock can be moved. A program asks the time of day without a system call, from a
-// page that the kernel maps into it, unless that page is missing. So the jumper hides the page when the program starts, stops at each
-// system call of its threads, and corrects what clock_gettime says of CLOCK_REALTIME. The monotonic clock stays as it is.
+// This file implements a ptrace wrapper that shifts a process's wall clock:
+//
+//  1. It hides the vDSO at exec, which forces clock_gettime to make a real system call.
+//  2. It stops every thread at each system call.
+//  3. It adds an offset to each CLOCK_REALTIME result. The monotonic clock is unchanged.
 
-// jumperEnv, when set, makes this test binary a jumper. It names a file with the seconds to add, which is read each time.
-const jumperEnv = "E2E_JUMPER"
+// clockOffsetEnv, if set, makes the test binary act as the wrapper. It names a file that contains
+// the offset in seconds, which is reread on every call.
+const clockOffsetEnv = "E2E_CLOCK_OFFSET_FILE"
 
 const (
-	auxIgnore, auxVDSO      = 1, 33  // kinds of entries of the auxiliary vector
+	auxIgnore, auxVDSO      = 1, 33  // AT_IGNORE, AT_SYSINFO_EHDR
 	syscallEntry            = 1      // ptrace_syscall_info.op
 	ptraceGetSyscallInfo    = 0x420e // PTRACE_GET_SYSCALL_INFO
 	syscallStop             = syscall.SIGTRAP | 0x80
@@ -31,7 +34,7 @@ const (
 	wordSize, timespecBytes = 8, 16
 )
 
-// syscallInfo is struct ptrace_syscall_info of a stop at the entry.
+// syscallInfo is struct ptrace_syscall_info at a syscall-entry stop.
 type syscallInfo struct {
 	Op     uint8
 	_      [3]byte
@@ -41,34 +44,34 @@ type syscallInfo struct {
 	Args   [6]uint64
 }
 
-type jumper struct {
+type clockShifter struct {
 	offsetFile string
 	last       int64
-	// Where each thread that is inside clock_gettime(CLOCK_REALTIME) wants the answer.
-	asked map[int]uintptr
-	known map[int]bool
+	// The result address of each thread's current clock_gettime(CLOCK_REALTIME) call.
+	pending map[int]uintptr
+	known   map[int]bool
 }
 
-// jump runs argv and returns its exit code.
-func jump(argv []string) int {
-	runtime.LockOSThread() // only the thread that traces may do so
-	j := &jumper{offsetFile: os.Getenv(jumperEnv), asked: map[int]uintptr{}, known: map[int]bool{}}
+// runWithShiftedClock runs argv and returns its exit code.
+func runWithShiftedClock(argv []string) int {
+	runtime.LockOSThread() // ptrace calls must come from the tracing thread
+	j := &clockShifter{offsetFile: os.Getenv(clockOffsetEnv), pending: map[int]uintptr{}, known: map[int]bool{}}
 	pid, err := syscall.ForkExec(argv[0], argv, &syscall.ProcAttr{
 		Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Ptrace: true},
 	})
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "jumper:", err)
+		fmt.Fprintln(os.Stderr, "clock shifter:", err)
 		return 1
 	}
 	code, err := j.run(pid)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "jumper:", err)
+		fmt.Fprintln(os.Stderr, "clock shifter:", err)
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	return code
 }
 
-func (j *jumper) run(pid int) (int, error) {
+func (j *clockShifter) run(pid int) (int, error) {
 	var ws syscall.WaitStatus
 	if _, err := syscall.Wait4(pid, &ws, 0, nil); err != nil {
 		return 1, err
@@ -78,7 +81,7 @@ func (j *jumper) run(pid int) (int, error) {
 		return 1, err
 	}
 	if err := hideVDSO(pid); err != nil {
-		return 1, fmt.Errorf("hide the page of the clock: %w", err)
+		return 1, fmt.Errorf("hide the vDSO: %w", err)
 	}
 	j.known[pid] = true
 	if err := syscall.PtraceSyscall(pid, 0); err != nil {
@@ -98,26 +101,26 @@ func (j *jumper) run(pid int) (int, error) {
 		case tid == pid && ws.Signaled():
 			return 128 + int(ws.Signal()), nil
 		case ws.Stopped():
-			// A thread that was killed meanwhile cannot be continued; its end is reported next.
+			// This fails if the thread was just killed. Its exit is reported next.
 			_ = syscall.PtraceSyscall(tid, int(j.stopped(tid, ws)))
 		}
 	}
 }
 
-// stopped looks at a thread that stands still, and returns the signal that it is to get.
-func (j *jumper) stopped(tid int, ws syscall.WaitStatus) syscall.Signal {
+// stopped handles a ptrace stop, and returns the signal to deliver to the thread.
+func (j *clockShifter) stopped(tid int, ws syscall.WaitStatus) syscall.Signal {
 	switch sig := ws.StopSignal(); {
 	case sig == syscallStop:
 		j.atSyscall(tid)
 		return 0
 	case sig == syscall.SIGTRAP:
-		if ws.TrapCause() == unix.PTRACE_EVENT_EXEC { // as a server does it at its start
+		if ws.TrapCause() == unix.PTRACE_EVENT_EXEC { // the server re-executes itself
 			if err := hideVDSO(tid); err != nil {
-				fmt.Fprintln(os.Stderr, "jumper: hide the page of the clock again:", err)
+				fmt.Fprintln(os.Stderr, "clock shifter: hide the vDSO after exec:", err)
 			}
 		}
 		return 0
-	case sig == syscall.SIGSTOP && !j.known[tid]: // a new thread reports so
+	case sig == syscall.SIGSTOP && !j.known[tid]: // a new thread's initial stop
 		j.known[tid] = true
 		return 0
 	default:
@@ -125,7 +128,7 @@ func (j *jumper) stopped(tid int, ws syscall.WaitStatus) syscall.Signal {
 	}
 }
 
-func (j *jumper) atSyscall(tid int) {
+func (j *clockShifter) atSyscall(tid int) {
 	var info syscallInfo
 	_, _, errno := syscall.Syscall6(syscall.SYS_PTRACE, ptraceGetSyscallInfo, uintptr(tid), unsafe.Sizeof(info), uintptr(unsafe.Pointer(&info)), 0, 0)
 	if errno != 0 {
@@ -133,18 +136,18 @@ func (j *jumper) atSyscall(tid int) {
 	}
 	if info.Op == syscallEntry {
 		if info.Nr == syscall.SYS_CLOCK_GETTIME && info.Args[0] == clockRealtime {
-			j.asked[tid] = uintptr(info.Args[1])
+			j.pending[tid] = uintptr(info.Args[1])
 		}
 		return
 	}
-	if at, ok := j.asked[tid]; ok {
-		delete(j.asked, tid)
-		j.correct(tid, at)
+	if at, ok := j.pending[tid]; ok {
+		delete(j.pending, tid)
+		j.shift(tid, at)
 	}
 }
 
-// correct adds the offset to the time that the kernel has written.
-func (j *jumper) correct(tid int, at uintptr) {
+// shift adds the offset to the timespec that the kernel wrote.
+func (j *clockShifter) shift(tid int, at uintptr) {
 	var spec [timespecBytes]byte
 	if _, err := syscall.PtracePeekData(tid, at, spec[:]); err != nil {
 		return
@@ -154,8 +157,8 @@ func (j *jumper) correct(tid int, at uintptr) {
 	_, _ = syscall.PtracePokeData(tid, at, spec[:])
 }
 
-// offset returns the seconds to add. While the file is being written, they are as before.
-func (j *jumper) offset() int64 {
+// offset returns the offset in seconds, or the previous one if the file cannot be parsed.
+func (j *clockShifter) offset() int64 {
 	text, err := os.ReadFile(j.offsetFile)
 	if n, bad := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && bad == nil {
 		j.last = n
@@ -163,10 +166,10 @@ func (j *jumper) offset() int64 {
 	return j.last
 }
 
-// hideVDSO makes the program, which has not run yet, believe that the kernel offers no clock page. Above the arguments and the
-// environment on its stack is the auxiliary vector that tells of it.
+// hideVDSO removes the vDSO from the auxiliary vector of a process that has just been executed. The
+// vector is on the stack, after the arguments and the environment.
 func hideVDSO(pid int) error {
-	var info syscallInfo // at a stop that is not one of a system call, ip and sp are there as well
+	var info syscallInfo // IP and SP are valid at any stop
 	_, _, errno := syscall.Syscall6(syscall.SYS_PTRACE, ptraceGetSyscallInfo, uintptr(pid), unsafe.Sizeof(info), uintptr(unsafe.Pointer(&info)), 0, 0)
 	if errno != 0 {
 		return errno
@@ -178,10 +181,10 @@ func hideVDSO(pid int) error {
 		at += wordSize
 		return binary.NativeEndian.Uint64(b[:]), err
 	}
-	if _, err := word(); err != nil { // the number of arguments
+	if _, err := word(); err != nil { // argc
 		return err
 	}
-	for range 2 { // the arguments, then the environment
+	for range 2 { // argv, then envp
 		for {
 			if w, err := word(); err != nil {
 				return err
@@ -193,7 +196,7 @@ func hideVDSO(pid int) error {
 	for {
 		kind, err := word()
 		if err != nil || kind == 0 {
-			return fmt.Errorf("the auxiliary vector tells of no page: %w", err)
+			return fmt.Errorf("the auxiliary vector has no vDSO entry: %w", err)
 		}
 		if kind == auxVDSO {
 			ignore := binary.NativeEndian.AppendUint64(nil, auxIgnore)
@@ -206,7 +209,7 @@ func hideVDSO(pid int) error {
 	}
 }
 
-// loggedTime returns the time of day that the server has put in front of its last whole line of log.
+// loggedTime returns the timestamp of the server's last complete log line.
 func (s *server) loggedTime() time.Time {
 	s.t.Helper()
 	text := s.err.bytes()

@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// curl asks with the command that the README shows, and returns the status and the body to the last byte.
+// curl runs curl, and returns the status and the exact body.
 func curl(t *testing.T, flags ...string) (status int, body string) {
 	t.Helper()
 	const mark = "\n--status--"
@@ -29,7 +29,7 @@ func curl(t *testing.T, flags ...string) (status int, body string) {
 		t.Fatalf("curl %v: %s", flags, out)
 	}
 	if len(body) == harness.KeyLength {
-		evidence.secret(body)
+		detector.secret(body)
 	}
 	return status, body
 }
@@ -41,20 +41,20 @@ func needCurl(t *testing.T) {
 	}
 }
 
-// seedTurn is one question to the seed interface.
-type seedTurn struct {
+// A textStep is a text API request and its expected response.
+type textStep struct {
 	path   string
 	status int
-	body   string // "KEY": any key, which is remembered; "SENTENCE": one sentence; otherwise the exact text
+	body   string // the exact body, or "KEY" for any lock key, or "SENTENCE" for an error message
 }
 
-func TestSeedConversationWithCurl(t *testing.T) {
+func TestTextAPIWithCurl(t *testing.T) {
 	t.Parallel()
 	needCurl(t)
 	s := start(t, options{})
 	const n = canaryName + "Seed"
 	key := ""
-	for _, turn := range []seedTurn{
+	for _, step := range []textStep{
 		{"/getLock/" + n, 200, "KEY"},
 		{"/getLock/" + n, 200, "false"},
 		{"/getLock/" + n + "/60", 200, "false"},
@@ -74,24 +74,24 @@ func TestSeedConversationWithCurl(t *testing.T) {
 		{"/getLock/" + n + "?timeout=abc", 400, "SENTENCE"},
 		{"/getLock/%01", 400, "SENTENCE"},
 		{"/getLock/" + strings.Repeat("x", 513), 400, "SENTENCE"},
-		{"/getLock/" + n + "/2.5", 200, "KEY"}, // so none of the above took it
+		{"/getLock/" + n + "/2.5", 200, "KEY"}, // so none of the above acquired it
 		{"/releaseLock/" + n + "/LAST", 200, "released"},
 		{"/getLock/a%2Fb%20" + n, 200, "KEY"},
 		{"/getLock/a%2fb%20" + n, 200, "false"},
 		{"/releaseLock/a%2Fb%20" + n + "/LAST", 200, "released"},
 	} {
-		path := strings.ReplaceAll(turn.path, "LAST", key)
+		path := strings.ReplaceAll(step.path, "LAST", key)
 		status, body := curl(t, "--path-as-is", s.base+path)
-		if status != turn.status || !seedBody(turn.body, body) {
-			t.Errorf("%s: %d %q, want %d %s", turn.path, status, body, turn.status, turn.body)
+		if status != step.status || !bodyMatches(step.body, body) {
+			t.Errorf("%s: %d %q, want %d %s", step.path, status, body, step.status, step.body)
 		}
-		if turn.body == "KEY" {
+		if step.body == "KEY" {
 			key = body
 		}
 	}
 }
 
-func seedBody(want, got string) bool {
+func bodyMatches(want, got string) bool {
 	switch want {
 	case "KEY":
 		return len(got) == harness.KeyLength && strings.Trim(got, harness.KeyAlphabet) == ""
@@ -101,7 +101,7 @@ func seedBody(want, got string) bool {
 	return got == want
 }
 
-func TestSeedOnlyGetActs(t *testing.T) {
+func TestTextAPIAllowsOnlyGET(t *testing.T) {
 	t.Parallel()
 	needCurl(t)
 	s := start(t, options{})
@@ -115,62 +115,62 @@ func TestSeedOnlyGetActs(t *testing.T) {
 		t.Errorf("HEAD: %d", status)
 	}
 	r := s.get("/getLock/" + canaryName + "Methods")
-	if !seedBody("KEY", r.body) {
-		t.Errorf("the lock was taken by a method that must not act: %v", r)
+	if !bodyMatches("KEY", r.body) {
+		t.Errorf("a method other than GET acquired the lock: %v", r)
 	}
-	evidence.secret(r.body)
+	detector.secret(r.body)
 	if got := r.header.Get("Cache-Control"); got != "no-store" {
 		t.Errorf("Cache-Control: %q", got)
 	}
 }
 
-func TestSeedTimes(t *testing.T) {
+func TestTextAPITimeoutAndTTL(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{})
 	const n = "/getLock/" + canaryName + "Times"
-	const lifetime = 700 * time.Millisecond
+	const ttl = 700 * time.Millisecond
 
-	began := time.Now()
-	first := s.seedGet(n + "/0.7")
-	if got := s.seedGet(n + "?timeout=0.2"); got != "false" || time.Since(began) < 200*time.Millisecond {
-		t.Errorf("a timeout of 0.2 s gave %q after %v", got, time.Since(began))
+	started := time.Now()
+	first := s.textGet(n + "/0.7")
+	if got := s.textGet(n + "?timeout=0.2"); got != "false" || time.Since(started) < 200*time.Millisecond {
+		t.Errorf("a timeout of 0.2 s gave %q after %v", got, time.Since(started))
 	}
-	second := s.seedGet(n + "?timeout=20")
-	if took := time.Since(began); took < lifetime || !seedBody("KEY", second) || second == first {
-		t.Errorf("a waiter got %q after %v; the lifetime before was %v", second, took, lifetime)
+	second := s.textGet(n + "?timeout=20")
+	if took := time.Since(started); took < ttl || !bodyMatches("KEY", second) || second == first {
+		t.Errorf("a waiter got %q after %v; the previous holder's TTL was %v", second, took, ttl)
 	}
-	if got := s.seedGet("/releaseLock/" + canaryName + "Times/" + first); got != "false" {
-		t.Errorf("an expired key releases: %q", got)
+	if got := s.textGet("/releaseLock/" + canaryName + "Times/" + first); got != "false" {
+		t.Errorf("release with an expired lock key: got %q, want false", got)
 	}
-	waiter := make(chan string)
-	go func() { waiter <- s.get(n + "?timeout=-1").body }()
+	pending := make(chan string)
+	go func() { pending <- s.get(n + "?timeout=-1").body }()
 	s.awaitQueue(canaryName+"Times", 1, soon)
-	if got := s.seedGet("/releaseLock/" + canaryName + "Times/" + second); got != "released" {
+	if got := s.textGet("/releaseLock/" + canaryName + "Times/" + second); got != "released" {
 		t.Errorf("release: %q", got)
 	}
-	third := <-waiter
-	evidence.secret(third)
-	if !seedBody("KEY", third) {
+	third := <-pending
+	detector.secret(third)
+	if !bodyMatches("KEY", third) {
 		t.Errorf("the waiter got %q", third)
 	}
 }
 
-func TestSixtyClientsOneKey(t *testing.T) {
+func TestOneOfSixtyClientsWins(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{raced: true})
 	const clients = 60
-	answers := make([]string, clients)
+	responses := make([]string, clients)
 	ready, ahead := make(chan struct{}), make(chan struct{}, clients)
 	var group sync.WaitGroup
 	for i := range clients {
 		group.Go(func() {
 			one := *s
-			one.client = newClient() // a connection of its own
+			one.client = newClient() // a separate connection
 			defer one.client.CloseIdleConnections()
 			_ = one.get("/healthz")
 			ahead <- struct{}{}
 			<-ready
-			answers[i] = one.get("/getLock/" + canaryName + "Sixty").body
+			responses[i] = one.get("/getLock/" + canaryName + "Sixty").body
 		})
 	}
 	for range clients {
@@ -179,16 +179,16 @@ func TestSixtyClientsOneKey(t *testing.T) {
 	close(ready)
 	group.Wait()
 	keys := 0
-	for i, a := range answers {
+	for i, a := range responses {
 		switch {
-		case seedBody("KEY", a):
+		case bodyMatches("KEY", a):
 			keys++
-			evidence.secret(a)
+			detector.secret(a)
 		case a != "false":
 			t.Errorf("client %d got %q", i, a)
 		}
 	}
 	if keys != 1 {
-		t.Errorf("%d clients got a key", keys)
+		t.Errorf("%d clients acquired the lock, want 1", keys)
 	}
 }

@@ -15,26 +15,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// Those who wait are told to come back, and have their places when they do.
-func TestGracefulStopKeepsPlaces(t *testing.T) {
+// On shutdown, waiters get a 503, and they keep their queue positions when they reconnect.
+func TestGracefulStopKeepsQueuePositions(t *testing.T) {
 	t.Parallel()
 	const name, waiters = canaryName + "Graceful", 5
 	s := start(t, options{raced: true})
 	holder := s.acquire(name, request{Key: newKey(), TTL: 600})
-	queue := s.parkInOrder(name, waiters, request{TTL: 600, Wait: 300})
+	queue := s.startWaiters(name, waiters, request{TTL: 600, Wait: 300})
 	s.stop()
 	for i, p := range queue {
 		r := p.result(t, soon)
 		if q := problemOf(t, r, http.StatusServiceUnavailable); q.Code != "unavailable" || r.header.Get("Retry-After") == "" {
-			t.Errorf("waiter %d was told %v, Retry-After %q", i, r, r.header.Get("Retry-After"))
+			t.Errorf("waiter %d got %v, Retry-After %q", i, r, r.header.Get("Retry-After"))
 		}
 	}
 
 	s = s.restart()
-	s.awaitQueue(name, waiters, soon) // nobody has come back yet
-	again := make([]*parked, waiters)
+	s.awaitQueue(name, waiters, soon) // before any waiter has reconnected
+	again := make([]*waiter, waiters)
 	for i := waiters - 1; i >= 0; i-- {
-		again[i] = s.park(name, request{Key: queue[i].key, TTL: 600, Wait: 300})
+		again[i] = s.startWaiter(name, request{Key: queue[i].key, TTL: 600, Wait: 300})
 	}
 	s.release(name, holder.Key)
 	last := holder.Token
@@ -48,28 +48,28 @@ func TestGracefulStopKeepsPlaces(t *testing.T) {
 	}
 }
 
-// The clients of the seed interface have no key to come back with: they are told, and leave nothing behind.
-func TestGracefulStopOfSeedWaiters(t *testing.T) {
+// Text API waiters have no lock key to reconnect with, so they get a 503 and leave the queue.
+func TestGracefulStopDropsTextAPIWaiters(t *testing.T) {
 	t.Parallel()
 	const name = canaryName + "SeedStop"
 	s := start(t, options{})
-	key := s.seedGet("/getLock/" + name + "/600")
-	answer := make(chan reply, 1)
-	go func() { answer <- s.get("/getLock/" + name + "?timeout=300") }()
+	key := s.textGet("/getLock/" + name + "/600")
+	response := make(chan reply, 1)
+	go func() { response <- s.get("/getLock/" + name + "?timeout=300") }()
 	s.awaitQueue(name, 1, soon)
 	s.stop()
-	r := <-answer
+	r := <-response
 	if r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") == "" || !strings.HasSuffix(r.body, ".") {
-		t.Errorf("a waiter was told %v", r)
+		t.Errorf("a waiter got %v", r)
 	}
 	s = s.restart()
 	s.awaitQueue(name, 0, soon)
-	if got := s.seedGet("/releaseLock/" + name + "/" + key); got != "released" {
+	if got := s.textGet("/releaseLock/" + name + "/" + key); got != "released" {
 		t.Errorf("release: %q", got)
 	}
 }
 
-// Under load, SIGTERM ends the server with 0, and everything that was acknowledged is there afterwards.
+// Under load, SIGTERM makes the server exit with 0, and every acknowledged write survives.
 func TestGracefulStopUnderLoad(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{raced: true})
@@ -84,13 +84,13 @@ func TestGracefulStopUnderLoad(t *testing.T) {
 	w.verify(t, s.restart())
 }
 
-// awaitRequests returns when the server has logged so many requests.
+// awaitRequests waits until the server has logged n requests.
 func (s *server) awaitRequests(n int) {
 	s.t.Helper()
 	eventually(s.t, soon, fmt.Sprintf("%d requests", n), func() bool { return strings.Count(s.err.String(), `"msg":"request"`) >= n })
 }
 
-// halfRequest sends the first half of a request, so that the server has something in flight, and waits until it has it.
+// halfRequest sends an incomplete request, and waits until the server has accepted its connection.
 func (s *server) halfRequest() net.Conn {
 	s.t.Helper()
 	before := s.metric("doubledutch_connections")
@@ -119,8 +119,8 @@ func (s *server) awaitLog(text string) {
 	eventually(s.t, soon, "the log says "+text, func() bool { return strings.Contains(s.err.String(), text) })
 }
 
-// A request that is in flight at SIGTERM is finished.
-func TestInFlightIsFinished(t *testing.T) {
+// A request that is in flight at SIGTERM completes.
+func TestGracefulStopCompletesInFlightRequests(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{raced: true})
 	conn := s.halfRequest()
@@ -137,23 +137,23 @@ func TestInFlightIsFinished(t *testing.T) {
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if code := s.exit(soon); code != exitcode.OK {
-		t.Errorf("the server ended with %d", code)
+		t.Errorf("the server exited with %d", code)
 	}
 	s = s.restart()
 	if held := s.show(canaryName + "Half").Held; held != (resp.StatusCode == http.StatusOK) || resp.StatusCode != http.StatusOK {
-		t.Errorf("the request in flight was answered with %d; held after the restart: %v", resp.StatusCode, held)
+		t.Errorf("the in-flight request got status %d; held after the restart: %v", resp.StatusCode, held)
 	}
 }
 
-func TestSecondSignalEndsAtOnce(t *testing.T) {
+func TestSecondSignalExitsImmediately(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{args: []string{"--shutdown-timeout", "10m"}})
-	s.halfRequest() // keeps the first one waiting
+	s.halfRequest() // blocks the graceful shutdown
 	s.signal(syscall.SIGTERM)
 	s.awaitLog(`"msg":"stopping"`)
 	s.signal(syscall.SIGINT)
 	if code := s.exit(5 * time.Second); code != exitcode.Interrupted {
-		t.Errorf("the server ended with %d, want %d", code, exitcode.Interrupted)
+		t.Errorf("the server exited with %d, want %d", code, exitcode.Interrupted)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestShutdownTimeout(t *testing.T) {
 	s.halfRequest()
 	s.signal(syscall.SIGTERM)
 	if code := s.exit(10 * time.Second); code != exitcode.OK && code != exitcode.Failure {
-		t.Errorf("the server ended with %d", code)
+		t.Errorf("the server exited with %d", code)
 	}
 	s = s.restart()
 	if view := s.show(canaryName); !view.Held || view.Holders[0].Token != g.Token {

@@ -13,11 +13,13 @@ import (
 	"testing"
 )
 
-// The wall clock decides nothing. These tests hold that against the source: the lock table and the commands know no
-// clock at all, and the node uses its own only for differences, which Go takes from the monotonic clock.
+// These tests inspect the source to check that lease timing never depends on the wall clock. The
+// lock table and the commands read no clock at all. The node uses its clock only for durations and
+// deadlines, which Go computes from the monotonic clock.
 
-// parseRoom returns the files of a package, without its tests.
-func parseRoom(t *testing.T, dir string) (*token.FileSet, []*ast.File) {
+// parseTree parses the non-test Go files in dir and its subdirectories, except test helper
+// packages.
+func parseTree(t *testing.T, dir string) (*token.FileSet, []*ast.File) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
@@ -31,7 +33,7 @@ func parseRoom(t *testing.T, dir string) (*token.FileSet, []*ast.File) {
 		}
 		f, err := parser.ParseFile(set, path, nil, 0)
 		if os.IsNotExist(err) {
-			continue // somebody is working on it
+			continue // deleted since it was listed
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -44,7 +46,7 @@ func parseRoom(t *testing.T, dir string) (*token.FileSet, []*ast.File) {
 	return set, files
 }
 
-// selectors calls f for each x.Name in the files.
+// selectors calls f for each selector expression. pkg is set if the operand is an imported package.
 func selectors(files []*ast.File, f func(s *ast.SelectorExpr, pkg string)) {
 	for _, file := range files {
 		ast.Inspect(file, func(n ast.Node) bool {
@@ -60,7 +62,7 @@ func selectors(files []*ast.File, f func(s *ast.SelectorExpr, pkg string)) {
 	}
 }
 
-// imports tells whether the file imports a package whose path ends with name, under its own name.
+// imports reports whether the file has an unaliased import of a package with the given name.
 func imports(file *ast.File, name string) bool {
 	for _, i := range file.Imports {
 		path, _ := strconv.Unquote(i.Path.Value)
@@ -71,16 +73,16 @@ func imports(file *ast.File, name string) bool {
 	return false
 }
 
-// clockReaders are the functions of package time that look at a clock or wait for one.
+// clockReaders are the functions of package time that read or wait for a clock.
 var clockReaders = map[string]bool{
 	"Now": true, "Since": true, "Until": true, "After": true, "AfterFunc": true, "Tick": true, "NewTicker": true,
 	"NewTimer": true, "Sleep": true,
 }
 
-func TestTheTableHasNoClock(t *testing.T) {
+func TestLockTableReadsNoClock(t *testing.T) {
 	t.Parallel()
 	for _, dir := range []string{"../../internal/locktable", "../../internal/command"} {
-		set, files := parseRoom(t, dir)
+		set, files := parseTree(t, dir)
 		durations := 0
 		selectors(files, func(s *ast.SelectorExpr, pkg string) {
 			if pkg == "time" && clockReaders[s.Sel.Name] {
@@ -91,19 +93,21 @@ func TestTheTableHasNoClock(t *testing.T) {
 			}
 		})
 		if dir == "../../internal/locktable" && durations == 0 {
-			t.Error("the lock table uses no time at all; the test looks at the wrong files")
+			t.Error("the lock table uses no time at all; the test is reading the wrong files")
 		}
 	}
 }
 
-// wallClockUses are the methods of time.Time that give away the wall clock, or drop the monotonic reading.
+// wallClockUses are the methods of time.Time that expose the wall clock or strip the monotonic
+// reading.
 var wallClockUses = map[string]bool{
 	"Unix": true, "UnixMilli": true, "UnixMicro": true, "UnixNano": true, "Date": true, "Clock": true, "UTC": true, "Local": true, "In": true, "Hour": true, "Weekday": true, "YearDay": true,
 	"Round": true, "MarshalBinary": true, "MarshalJSON": true, "MarshalText": true, "AddDate": true,
 }
 
-// A reading of the clock may be made in these places of the node only: each is the start of a difference.
-var readsInNode = map[string]string{
+// nowAllowed lists the files that may keep the result of time.Now, and what for. Elsewhere, the
+// result may only be passed to time.Since in the same function.
+var nowAllowed = map[string]string{
 	"raft_logger.go":    "complaints that repeat themselves are told once in a while",
 	"log_clock.go":      "the leader's clock counts from when it became the leader",
 	"log_stall.go":      "how long an entry is on its way",
@@ -127,33 +131,35 @@ var readsInNode = map[string]string{
 	"wait_unheard.go": "until when a grant waits for its client",
 }
 
-// forPeople are the files that may look at the wall clock: the calendar, and what raft's metrics say of the age of an entry.
-var forPeople = map[string]bool{"log_calendar.go": true, "raft_encoding.go": true}
+// wallClockAllowed lists the files that may use the wall clock: the cluster's wall clock, which
+// only schedules and displayed times depend on, and the append time in Raft's metrics.
+var wallClockAllowed = map[string]bool{"log_calendar.go": true, "raft_encoding.go": true}
 
-func TestTheNodeUsesDifferencesOnly(t *testing.T) {
+func TestNodeUsesMonotonicTimeOnly(t *testing.T) {
 	t.Parallel()
-	set, files := parseRoom(t, "../../internal/node")
+	set, files := parseTree(t, "../../internal/node")
 	deadlines := 0
 	selectors(files, func(s *ast.SelectorExpr, pkg string) {
 		at := set.Position(s.Pos())
 		switch {
-		case pkg == "time" && (s.Sel.Name == "Unix" || s.Sel.Name == "Date" || s.Sel.Name == "Parse") && !forPeople[filepath.Base(at.Filename)]:
-			t.Errorf("%s: time.%s makes a time without a monotonic reading", at, s.Sel.Name)
-		case pkg == "" && wallClockUses[s.Sel.Name] && !forPeople[filepath.Base(at.Filename)]:
-			t.Errorf("%s: %s looks at the wall clock", at, s.Sel.Name)
+		case pkg == "time" && (s.Sel.Name == "Unix" || s.Sel.Name == "Date" || s.Sel.Name == "Parse") && !wallClockAllowed[filepath.Base(at.Filename)]:
+			t.Errorf("%s: time.%s creates a time without a monotonic reading", at, s.Sel.Name)
+		case pkg == "" && wallClockUses[s.Sel.Name] && !wallClockAllowed[filepath.Base(at.Filename)]:
+			t.Errorf("%s: %s exposes the wall clock", at, s.Sel.Name)
 		case pkg == "time" && s.Sel.Name == "Now":
 			deadlines++
-			if readsInNode[filepath.Base(at.Filename)] == "" && !onlySince(files, s) {
-				t.Errorf("%s: time.Now is used for something else than a difference", at)
+			if nowAllowed[filepath.Base(at.Filename)] == "" && !onlySince(files, s) {
+				t.Errorf("%s: time.Now is not passed only to time.Since; if it starts a duration or a deadline, add the file to nowAllowed", at)
 			}
 		}
 	})
 	if deadlines == 0 {
-		t.Error("no reading of the clock was found")
+		t.Error("found no call to time.Now; the test is reading the wrong files")
 	}
 }
 
-// onlySince tells whether the reading is put in a variable that is only passed to time.Since.
+// onlySince reports whether a time.Now result is assigned to a variable that is only passed to
+// time.Since.
 func onlySince(files []*ast.File, now *ast.SelectorExpr) bool {
 	for _, file := range files {
 		if now.Pos() < file.Pos() || now.Pos() > file.End() {
@@ -171,11 +177,11 @@ func onlySince(files []*ast.File, now *ast.SelectorExpr) bool {
 func sinceOf(f *ast.FuncDecl, now *ast.SelectorExpr) bool {
 	name := ""
 	uses, since := 0, 0
-	var look func(n ast.Node) bool
-	look = func(n ast.Node) bool {
+	var visit func(n ast.Node) bool
+	visit = func(n ast.Node) bool {
 		switch x := n.(type) {
 		case *ast.SelectorExpr:
-			ast.Inspect(x.X, look) // the name behind the dot is no variable
+			ast.Inspect(x.X, visit) // skip the field or method name
 			return false
 		case *ast.AssignStmt:
 			if call, ok := x.Rhs[0].(*ast.CallExpr); ok && call.Fun == ast.Expr(now) {
@@ -196,7 +202,7 @@ func sinceOf(f *ast.FuncDecl, now *ast.SelectorExpr) bool {
 		}
 		return true
 	}
-	ast.Inspect(f, look)
-	// Each use but the assignment itself is an argument of Since.
+	ast.Inspect(f, visit)
+	// Every use except the assignment must be an argument of time.Since.
 	return since > 0 && uses <= since+1
 }

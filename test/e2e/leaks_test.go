@@ -11,35 +11,37 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// What clients say of themselves. It is shown to whoever inspects the lock or is refused because of it, and nowhere else.
+// Canary values that must not leak. The owner and metadata may appear only when a client inspects a
+// lock or is rejected because it is held. The API key may never appear.
 const (
 	canaryOwner    = "CanaryOwnerQ7x"
 	canaryMetadata = "CanaryMetadataK3v"
 	canaryAPIKey   = "CanaryApiKeyZ9w8Y7v6U5t4"
-	// Every name of a lock begins like this. Names may be logged, but are no labels of metrics.
+	// canaryName prefixes every lock name. Names may be logged, but must not appear in metrics.
 	canaryName = "CanaryName"
 )
 
-// newKey returns a key, or id of a session, as a client makes one.
+// newKey returns a new lock key or session ID, and registers it as a secret.
 func newKey() string {
 	key := harness.NewKey()
-	evidence.secret(key)
+	detector.secret(key)
 	return key
 }
 
-// kind says where a piece of evidence comes from.
+// kind is the source of a piece of captured text.
 type kind int
 
 const (
-	fromOutput  kind = iota // what a server printed
-	fromError               // the body of an answer of 400 and more
-	fromRefusal             // the body of a 409 that tells about the holder
+	fromOutput   kind = iota // a server's stdout or stderr
+	fromError                // the body of a 4xx or 5xx response
+	fromConflict             // the body of a 409, which describes the holder
 	fromMetrics
 )
 
-// archive keeps all that the servers said and all that they must not say. Safe for concurrent use.
-type archive struct {
-	mu      sync.Mutex // guards what follows
+// A leakDetector collects the servers' output and the secrets that it must not contain. It is safe
+// for concurrent use.
+type leakDetector struct {
+	mu      sync.Mutex // guards the fields below
 	secrets map[string]bool
 	pieces  []piece
 	outputs []*capture
@@ -51,29 +53,29 @@ type piece struct {
 	text  []byte
 }
 
-var evidence = &archive{secrets: map[string]bool{}}
+var detector = &leakDetector{secrets: map[string]bool{}}
 
-// secret registers a key.
-func (a *archive) secret(key string) {
+// secret registers a lock key or session ID.
+func (a *leakDetector) secret(key string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.secrets[key] = true
 }
 
-func (a *archive) add(k kind, where string, text []byte) {
+func (a *leakDetector) add(k kind, where string, text []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.pieces = append(a.pieces, piece{k, where, text})
 }
 
-func (a *archive) watch(c *capture) {
+func (a *leakDetector) watch(c *capture) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.outputs = append(a.outputs, c)
 }
 
-// search returns one line for every thing that was said and should not have been.
-func (a *archive) search() []string {
+// search returns a description of each leak, panic and data race in the captured text.
+func (a *leakDetector) search() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.outputs {
@@ -87,16 +89,16 @@ func (a *archive) search() []string {
 	return leaks
 }
 
-func (a *archive) searchLocked(p piece) []string {
+func (a *leakDetector) searchLocked(p piece) []string {
 	var leaks []string
 	found := func(what string) { leaks = append(leaks, p.where+": "+what) }
 	if a.hasSecretLocked(p.text) {
-		found("a key or session id")
+		found("a lock key or session ID")
 	}
 	for text, allowed := range map[string]bool{
 		canaryAPIKey:         false,
-		canaryOwner:          p.kind == fromRefusal,
-		canaryMetadata:       p.kind == fromRefusal,
+		canaryOwner:          p.kind == fromConflict,
+		canaryMetadata:       p.kind == fromConflict,
 		canaryName:           p.kind != fromMetrics,
 		"WARNING: DATA RACE": false,
 		"panic: ":            false,
@@ -112,8 +114,8 @@ func (a *archive) searchLocked(p piece) []string {
 	return leaks
 }
 
-// hasSecretLocked slides over every run of letters and digits that is long enough for a key.
-func (a *archive) hasSecretLocked(text []byte) bool {
+// hasSecretLocked looks up every key-sized alphanumeric substring of text.
+func (a *leakDetector) hasSecretLocked(text []byte) bool {
 	run := 0
 	for i, c := range text {
 		if strings.IndexByte(harness.KeyAlphabet, c) < 0 {
@@ -127,17 +129,17 @@ func (a *archive) hasSecretLocked(text []byte) bool {
 	return false
 }
 
-func (a *archive) summary() string {
+func (a *leakDetector) summary() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	size := 0
 	for _, p := range a.pieces {
 		size += len(p.text)
 	}
-	return fmt.Sprintf("canary sweep: %d keys and 4 texts in %d pieces of evidence (%d KiB): 0 hits", len(a.secrets), len(a.pieces), size>>10)
+	return fmt.Sprintf("leak check: none of %d secrets and 4 canaries found in %d captured texts (%d KiB)", len(a.secrets), len(a.pieces), size>>10)
 }
 
-// capture keeps what a process prints. Safe for concurrent use.
+// capture records a process's output. It is safe for concurrent use.
 type capture struct {
 	where string
 
@@ -147,7 +149,7 @@ type capture struct {
 
 func newCapture(where string) *capture {
 	c := &capture{where: where}
-	evidence.watch(c)
+	detector.watch(c)
 	return c
 }
 

@@ -15,15 +15,15 @@ import (
 	"time"
 )
 
-// keepsAnswering fails the test unless the server still does its work.
-func (s *server) keepsAnswering() {
+// checkAlive fails the test unless the server can still grant and release a lock.
+func (s *server) checkAlive() {
 	s.t.Helper()
 	g := s.acquire(canaryName+"Alive", request{})
 	s.release(canaryName+"Alive", g.Key)
 }
 
-// say sends raw bytes on a connection of its own, closes its half of it, and returns all that comes back.
-func (s *server) say(raw string) string {
+// sendRaw writes raw to a new connection, half-closes it, and returns everything that it receives.
+func (s *server) sendRaw(raw string) string {
 	s.t.Helper()
 	conn := s.dial()
 	_ = conn.SetDeadline(time.Now().Add(soon))
@@ -33,15 +33,15 @@ func (s *server) say(raw string) string {
 			_ = half.CloseWrite()
 		}
 	}()
-	answer, _ := io.ReadAll(conn)
-	evidence.add(fromError, s.t.Name()+": raw", answer)
-	return string(answer)
+	response, _ := io.ReadAll(conn)
+	detector.add(fromError, s.t.Name()+": raw", response)
+	return string(response)
 }
 
-// noSuccess stands for every answer, and none, but one that says that something was done.
+// noSuccess matches anything but a 2xx response, including no response.
 const noSuccess = "anything but a success"
 
-func TestNonsense(t *testing.T) {
+func TestMalformedRequests(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{})
 	const n = canaryName + "Nonsense"
@@ -75,17 +75,17 @@ func TestNonsense(t *testing.T) {
 		"broken HTTP/2":          {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + strings.Repeat("\xff", 3000), ""},
 		"debug page":             {"GET /debug/pprof/ HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", "HTTP/1.1 404"},
 	} {
-		answer := s.say(c.raw)
-		if c.want == noSuccess && !strings.HasPrefix(answer, "HTTP/1.1 2") {
+		response := s.sendRaw(c.raw)
+		if c.want == noSuccess && !strings.HasPrefix(response, "HTTP/1.1 2") {
 			continue
 		}
-		if !strings.HasPrefix(answer, c.want) {
-			t.Errorf("%s: %.100q, want %s", name, answer, c.want)
+		if !strings.HasPrefix(response, c.want) {
+			t.Errorf("%s: %.100q, want %s", name, response, c.want)
 		}
-		s.keepsAnswering()
+		s.checkAlive()
 	}
 	if s.show(n).Held {
-		t.Error("nonsense has taken the lock")
+		t.Error("a malformed request acquired the lock")
 	}
 }
 
@@ -109,10 +109,11 @@ func TestRandomBytes(t *testing.T) {
 		})
 	}
 	group.Wait()
-	s.keepsAnswering()
+	s.checkAlive()
 }
 
-// While connections are scarce, slow senders of headers and bodies are cut off, and nobody else notices.
+// When connections are scarce, clients that send headers or bodies slowly are disconnected, and
+// other clients are unaffected.
 func TestSlowSenders(t *testing.T) {
 	skipIfShort(t, "waits for real timeouts")
 	t.Parallel()
@@ -125,13 +126,13 @@ func TestSlowSenders(t *testing.T) {
 			if _, err := io.WriteString(conn, begin); err != nil {
 				t.Fatal(err)
 			}
-			group.Go(func() { dripUntilCut(t, conn) })
+			group.Go(func() { dripUntilClosed(t, conn) })
 		}
 	}
 	done := make(chan struct{})
 	go func() { group.Wait(); close(done) }()
 	for open := true; open; {
-		s.keepsAnswering()
+		s.checkAlive()
 		select {
 		case <-done:
 			open = false
@@ -142,41 +143,41 @@ func TestSlowSenders(t *testing.T) {
 	eventually(t, soon, "all connections are closed", func() bool { return s.metric("doubledutch_connections") <= 1 })
 }
 
-// dripUntilCut sends a byte now and then until the server closes the connection.
-func dripUntilCut(t *testing.T, conn net.Conn) {
-	began := time.Now()
-	cut := make(chan struct{})
+// dripUntilClosed sends one byte at a time until the server closes the connection.
+func dripUntilClosed(t *testing.T, conn net.Conn) {
+	started := time.Now()
+	closed := make(chan struct{})
 	go func() {
 		_, _ = io.Copy(io.Discard, conn)
-		close(cut)
+		close(closed)
 	}()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {
-		case <-cut:
+		case <-closed:
 			_ = conn.Close()
 			return
 		case <-tick.C:
 			_, _ = io.WriteString(conn, "x")
-			if time.Since(began) > time.Minute {
-				t.Error("a slow sender was not cut off in a minute")
+			if time.Since(started) > time.Minute {
+				t.Error("a slow sender was not disconnected within a minute")
 				_ = conn.Close()
 			}
 		}
 	}
 }
 
-// Beyond --max-connections, newcomers are told so and sent away; those who are in are served.
+// Beyond --max-connections, new connections are rejected, and existing ones are still served.
 func TestTooManyConnections(t *testing.T) {
 	skipIfShort(t, "floods the server with connections")
 	t.Parallel()
 	const most, attempts, clients = 300, 3_000, 50
 	s := start(t, options{args: []string{"--max-connections", fmt.Sprint(most)}})
 	var in []net.Conn
-	for len(in) < most-1 { // and that of s.client
+	for len(in) < most-1 { // s.client uses the last one
 		conn := s.dial()
-		if !asks(t, conn) {
+		if !isServed(t, conn) {
 			t.Fatalf("connection %d is not served", len(in))
 		}
 		in = append(in, conn)
@@ -184,12 +185,12 @@ func TestTooManyConnections(t *testing.T) {
 	if n := s.metric("doubledutch_connections"); n != most {
 		t.Fatalf("%v connections are open", n)
 	}
-	// Who is in is served all the time. (And stays in: on a slow machine the flood lasts longer than a silent connection, and so would a round
-	// that asks one after the other.)
-	askAll := func(when string) {
-		s.get("/healthz") // or a newcomer would get the place of s.client
+	// Existing connections are served throughout. Probing them concurrently also keeps them from
+	// reaching the idle timeout on a slow machine.
+	probeAll := func(when string) {
+		s.get("/healthz") // keeps s.client's connection open
 		inParallel(10, len(in), func(i int) {
-			if !asks(t, in[i]) {
+			if !isServed(t, in[i]) {
 				t.Errorf("connection %d is not served %s", i, when)
 			}
 		})
@@ -202,7 +203,7 @@ func TestTooManyConnections(t *testing.T) {
 			case <-over:
 				return
 			default:
-				askAll("during the flood")
+				probeAll("during the flood")
 			}
 		}
 	})
@@ -212,32 +213,32 @@ func TestTooManyConnections(t *testing.T) {
 			t.Error(err)
 			return
 		}
-		if answer := farewell(t, conn); answer != "" && !polite(answer) {
-			t.Errorf("a connection too many was told %q", answer)
+		if response := readRejection(t, conn); response != "" && !isRetryable503(response) {
+			t.Errorf("an excess connection got %q", response)
 		}
 	})
 	close(over)
 	rounds.Wait()
 	if n := s.metric(`doubledutch_connections_refused_total{bound="total"}`); n < attempts {
-		t.Errorf("only %v connections were refused", n)
+		t.Errorf("only %v connections were rejected", n)
 	}
-	// In a flood, not everybody is told why; afterwards, newcomers are.
-	eventually(t, soon, "a newcomer is told that there are too many", func() bool { return polite(farewell(t, s.dial())) })
-	askAll("after the flood")
+	// During a flood, some connections are closed without a 503. Afterwards, the 503 is sent again.
+	eventually(t, soon, "a new connection gets a 503", func() bool { return isRetryable503(readRejection(t, s.dial())) })
+	probeAll("after the flood")
 	for _, conn := range in {
 		if err := conn.Close(); err != nil {
 			t.Error(err)
 		}
 	}
-	eventually(t, soon, "a newcomer is served", func() bool {
+	eventually(t, soon, "a new connection is served", func() bool {
 		conn := s.dial()
 		defer func() { _ = conn.Close() }()
-		return asks(t, conn)
+		return isServed(t, conn)
 	})
 }
 
-// asks sends a request and tells whether it is answered.
-func asks(t *testing.T, conn net.Conn) bool {
+// isServed sends a health check on conn and reports whether it succeeds.
+func isServed(t *testing.T, conn net.Conn) bool {
 	t.Helper()
 	_ = conn.SetDeadline(time.Now().Add(soon))
 	if _, err := io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
@@ -251,17 +252,18 @@ func asks(t *testing.T, conn net.Conn) bool {
 	return err == nil && resp.StatusCode == http.StatusOK && string(body) == "ok"
 }
 
-// farewell returns what the server says before it closes the connection.
-func farewell(t *testing.T, conn net.Conn) string {
+// readRejection sends a request, and returns what the server writes before closing the connection.
+func readRejection(t *testing.T, conn net.Conn) string {
 	_ = conn.SetDeadline(time.Now().Add(soon))
-	_, _ = io.WriteString(conn, "GET /getLock/x HTTP/1.1\r\nHost: localhost\r\n\r\n") // it may be closed already
-	answer, _ := io.ReadAll(conn)
+	// may already be closed
+	_, _ = io.WriteString(conn, "GET /getLock/x HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	response, _ := io.ReadAll(conn)
 	if err := conn.Close(); err != nil {
 		t.Error(err)
 	}
-	return string(answer)
+	return string(response)
 }
 
-func polite(answer string) bool {
-	return strings.HasPrefix(answer, "HTTP/1.1 503 ") && strings.Contains(answer, "Retry-After: ")
+func isRetryable503(response string) bool {
+	return strings.HasPrefix(response, "HTTP/1.1 503 ") && strings.Contains(response, "Retry-After: ")
 }

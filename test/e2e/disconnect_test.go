@@ -10,57 +10,56 @@ import (
 	"time"
 )
 
-// leavesWithin is what a client that hangs up may still be seen in the queue. The promise is a second; the rest is for
-// machines that stall.
+// leavesWithin is how long a disconnected client may stay in the queue: the guaranteed second, plus
+// slack for a loaded machine.
 const leavesWithin = time.Second + 4*time.Second
 
-func TestHangUpLeavesTheQueue(t *testing.T) {
+func TestDisconnectLeavesTheQueue(t *testing.T) {
 	t.Parallel()
 	const name = canaryName + "HangUp"
 	s := start(t, options{})
 	holder := s.acquire(name, request{TTL: 600})
-	first := s.park(name, request{TTL: 600, Wait: 300})
+	first := s.startWaiter(name, request{TTL: 600, Wait: 300})
 	s.awaitQueue(name, 1, soon)
-	second := s.park(name, request{TTL: 600, Wait: 300})
+	second := s.startWaiter(name, request{TTL: 600, Wait: 300})
 	s.awaitQueue(name, 2, soon)
 
-	first.leave() // closes its connection
+	first.cancel() // closes its connection
 	gone := time.Now()
 	s.awaitQueue(name, 1, leavesWithin)
 	t.Logf("left the queue after %v", time.Since(gone))
 	s.release(name, holder.Key)
 	g := decode[grant](t, second.result(t, soon))
 	if g.Token != holder.Token+1 {
-		t.Errorf("the next in line has token %d, not the one after %d", g.Token, holder.Token)
+		t.Errorf("the next waiter has fencing token %d, not the one after %d", g.Token, holder.Token)
 	}
 	if r := s.holds(first.key); r.ok() {
-		t.Errorf("the one that left holds %s", r.body)
+		t.Errorf("the disconnected waiter still has %s", r.body)
 	}
-	// The key of a place that was given up may be used again.
+	// The lock key of a cancelled wait can be reused.
 	s.release(name, g.Key)
 	s.release(name, s.acquire(name, request{Key: first.key}).Key)
 }
 
-// A client that closes only its sending half has left as well, for all that the server can know. It must not be told that
-// something was done for it.
-func TestHalfClosedWaiterIsToldNoSuccess(t *testing.T) {
+// The server cannot distinguish a half-close from a disconnect, so it must not report success.
+func TestHalfClosedWaiterGetsNoSuccess(t *testing.T) {
 	t.Parallel()
 	const name = canaryName + "HalfClosed"
 	s := start(t, options{})
 	s.acquire(name, request{TTL: 600})
 	for name, raw := range map[string]string{
-		"seed": "GET /getLock/" + name + "?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n",
+		"text": "GET /getLock/" + name + "?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n",
 		"v1":   "POST " + lockPath(name) + " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 12\r\n\r\n{\"wait\": 60}",
 	} {
-		if answer := s.say(raw); strings.HasPrefix(answer, "HTTP/1.1 2") && !strings.HasSuffix(answer, "\r\n\r\nfalse") {
-			t.Errorf("%s: %q", name, answer)
+		if response := s.sendRaw(raw); strings.HasPrefix(response, "HTTP/1.1 2") && !strings.HasSuffix(response, "\r\n\r\nfalse") {
+			t.Errorf("%s: %q", name, response)
 		}
 	}
 	s.awaitQueue(name, 0, leavesWithin)
 }
 
-// A body that nobody asked for does not hide that the client hangs up.
-func TestHangUpAfterUselessBody(t *testing.T) {
+// An unread request body does not prevent the server from noticing a disconnect.
+func TestDisconnectWithUnreadBody(t *testing.T) {
 	t.Parallel()
 	const name = canaryName + "UselessBody"
 	s := start(t, options{})
@@ -98,34 +97,34 @@ func TestKilledClientLeavesTheQueue(t *testing.T) {
 	}
 }
 
-func TestFiveHundredHangUps(t *testing.T) {
+func TestFiveHundredDisconnects(t *testing.T) {
 	t.Parallel()
 	const name, clients = canaryName + "Crowd", 500
 	s := start(t, options{})
 	holder := s.acquire(name, request{TTL: 600})
 	before := s.metric("go_goroutines")
-	var crowd []*parked
+	var waiters []*waiter
 	for range clients {
-		crowd = append(crowd, s.park(name, request{TTL: 600, Wait: -1}))
+		waiters = append(waiters, s.startWaiter(name, request{TTL: 600, Wait: -1}))
 	}
 	s.awaitQueue(name, clients, soon)
-	eventually(t, soon, "most of them wait without a goroutine", func() bool { return s.metric("go_goroutines") < before+clients/2 })
-	for _, p := range crowd {
-		p.leave()
+	eventually(t, soon, "most waiters are parked without a goroutine", func() bool { return s.metric("go_goroutines") < before+clients/2 })
+	for _, p := range waiters {
+		p.cancel()
 	}
 	s.awaitQueue(name, 0, leavesWithin)
 	s.client.CloseIdleConnections()
 	eventually(t, soon, "the goroutines are gone", func() bool { return s.metric("go_goroutines") <= before+20 })
 	s.release(name, holder.Key)
 	if s.show(name).Held {
-		t.Error("one of those who left was granted")
+		t.Error("a disconnected waiter was granted the lock")
 	}
 	if n := s.metric("doubledutch_cancellations_total"); n != clients {
-		t.Errorf("%v places were cancelled, not %d", n, clients)
+		t.Errorf("%v waits were cancelled, want %d", n, clients)
 	}
-	for _, p := range crowd {
+	for _, p := range waiters {
 		if r := p.result(t, soon); r.err == nil {
-			t.Fatalf("one of those who left was answered: %v", r)
+			t.Fatalf("a disconnected waiter got a response: %v", r)
 		}
 	}
 }

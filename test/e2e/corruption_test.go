@@ -16,15 +16,15 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
 
-// refuses starts a server that must not come up, and returns what it says.
-func refuses(t *testing.T, dir string, code int) string {
+// failsToStart starts a server that must exit with code, and returns its standard error.
+func failsToStart(t *testing.T, dir string, code int) string {
 	t.Helper()
 	s := launch(t, options{dir: dir})
 	if s.comesUp() {
-		t.Fatal("the server came up")
+		t.Fatal("the server started, want a startup failure")
 	}
 	if got := s.exit(soon); got != code {
-		t.Errorf("the server ended with %d, want %d", got, code)
+		t.Errorf("the server exited with %d, want %d", got, code)
 	}
 	text := s.err.String()
 	if !strings.Contains(text, "cannot start") {
@@ -33,7 +33,7 @@ func refuses(t *testing.T, dir string, code int) string {
 	return text
 }
 
-// flip changes one bit in the middle of what a file says.
+// flip flips one bit in the middle of a file's data, ignoring trailing zeros.
 func flip(t *testing.T, path string) {
 	t.Helper()
 	data, err := os.ReadFile(path)
@@ -42,7 +42,7 @@ func flip(t *testing.T, path string) {
 	}
 	used := len(bytes.TrimRight(data, "\x00"))
 	if used == 0 {
-		used = len(data) // a file of zeros
+		used = len(data) // the file is all zeros
 	}
 	data[used/2] ^= 0x10
 	if err := os.WriteFile(path, data, 0o600); err != nil {
@@ -50,7 +50,7 @@ func flip(t *testing.T, path string) {
 	}
 }
 
-// filesOf lists the files in a data directory, by their path inside it.
+// filesOf returns the relative paths of the files in dir.
 func filesOf(t *testing.T, dir string) []string {
 	t.Helper()
 	var files []string
@@ -67,84 +67,84 @@ func filesOf(t *testing.T, dir string) []string {
 	return files
 }
 
-// A flipped bit in what the server needs makes it refuse to start; where a second copy exists or nothing depends on the
-// file, it starts with all locks.
+// A flipped bit in an essential file prevents startup. If the file is redundant or nonessential,
+// the server starts with all its locks.
 func TestFlippedBit(t *testing.T) {
 	t.Parallel()
-	old := makeOld(t)
-	heals := func(file string) bool {
+	old := newFixture(t)
+	recoverable := func(file string) bool {
 		switch dir, name := filepath.Split(file); {
 		case name == "LOCK", name == "clean", dir == "reserve/", file == "log/meta":
 			return true
 		}
 		return false
 	}
-	refused, healed := 0, 0
+	rejected, recovered := 0, 0
 	for _, file := range filesOf(t, old.dir) {
 		dir := old.copy(t)
 		flip(t, filepath.Join(dir, file))
-		if heals(file) {
-			healed++
-			w := &workload{claims: old.claims, highest: old.highest}
+		if recoverable(file) {
+			recovered++
+			w := &workload{leases: old.leases, highest: old.highest}
 			w.verify(t, start(t, options{dir: dir}))
 			continue
 		}
-		refused++
-		text := refuses(t, dir, exitcode.StorageDamaged)
+		rejected++
+		text := failsToStart(t, dir, exitcode.StorageDamaged)
 		if !strings.Contains(text, filepath.Join(dir, file)) || !strings.Contains(text, "doubledutch restore") {
-			t.Errorf("%s: the message does not say which file is damaged and what to do: %s", file, text)
+			t.Errorf("%s: the message does not say which file is corrupt and what to do: %s", file, text)
 		}
 	}
-	if refused < 2 || healed < 4 {
-		t.Errorf("only %d files were refused and %d healed", refused, healed)
+	if rejected < 2 || recovered < 4 {
+		t.Errorf("%d corruptions prevented startup and %d were recovered, want at least 2 and 4", rejected, recovered)
 	}
 }
 
-// Both copies of what is kept twice are needed no more than one.
-func TestBothCopiesDamaged(t *testing.T) {
+// The WAL meta file holds two copies of its data. Corrupting both prevents startup.
+func TestBothMetaCopiesCorrupt(t *testing.T) {
 	t.Parallel()
-	dir := makeOld(t).dir
+	dir := newFixture(t).dir
 	path := filepath.Join(dir, "log", "meta")
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, at := range []int{40, len(data)/2 + 40} { // inside what each copy says
+	for _, at := range []int{40, len(data)/2 + 40} { // one offset inside each copy
 		data[at] ^= 1
 	}
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if text := refuses(t, dir, exitcode.StorageDamaged); !strings.Contains(text, path) {
+	if text := failsToStart(t, dir, exitcode.StorageDamaged); !strings.Contains(text, path) {
 		t.Errorf("the message does not name the file: %s", text)
 	}
 }
 
-// A log that is cut off after a clean stop is damage; the missing file of a log is too.
-func TestCutLog(t *testing.T) {
+// After a clean shutdown, a truncated or missing WAL segment is corruption.
+func TestTruncatedWAL(t *testing.T) {
 	t.Parallel()
-	old := makeOld(t)
-	for name, harm := range map[string]func(string) error{
-		"cut":     cutInHalf,
-		"emptied": func(path string) error { return os.Truncate(path, 0) },
-		"missing": os.Remove,
+	old := newFixture(t)
+	for name, corrupt := range map[string]func(string) error{
+		"truncated": truncateHalf,
+		"emptied":   func(path string) error { return os.Truncate(path, 0) },
+		"missing":   os.Remove,
 	} {
 		dir := old.copy(t)
 		segments, err := filepath.Glob(filepath.Join(dir, "log", "*.wal"))
 		if err != nil || len(segments) == 0 {
 			t.Fatalf("%v: %v", segments, err)
 		}
-		if err := harm(segments[0]); err != nil {
+		if err := corrupt(segments[0]); err != nil {
 			t.Fatal(err)
 		}
-		if text := refuses(t, dir, exitcode.StorageDamaged); !strings.Contains(text, dir) {
-			t.Errorf("%s: the message does not name the place: %s", name, text)
+		if text := failsToStart(t, dir, exitcode.StorageDamaged); !strings.Contains(text, dir) {
+			t.Errorf("%s: the message does not name the directory: %s", name, text)
 		}
 	}
 }
 
-// cutInHalf cuts off half of what is written in a file.
-func cutInHalf(path string) error {
+// truncateHalf truncates a file to half of its data, ignoring trailing zeros.
+func truncateHalf(path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -152,11 +152,11 @@ func cutInHalf(path string) error {
 	return os.Truncate(path, int64(len(bytes.TrimRight(data, "\x00"))/2))
 }
 
-// What a power cut leaves of the last batch is dropped, and everything that was acknowledged is there.
-func TestTornTailHeals(t *testing.T) {
+// A torn write at the end of the WAL is dropped, and all acknowledged writes survive.
+func TestTornTailIsDropped(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{})
-	w := &workload{s: s, sessions: map[string]fate{}}
+	w := &workload{s: s, sessions: map[string]ackState{}}
 	for n := range 30 {
 		w.single(fmt.Sprintf("%sTorn%d", canaryName, n), n)
 	}
@@ -171,7 +171,7 @@ func TestTornTailHeals(t *testing.T) {
 	}
 	end := len(bytes.TrimRight(data, "\x00"))
 	end = (end + 7) / 8 * 8
-	// The beginning of an entry of 2000 bytes of which one sector arrived.
+	// A 2000-byte entry of which only the first sector was written.
 	torn := append([]byte{1, 0, 0, 0, 0xd0, 0x07, 0, 0}, bytes.Repeat([]byte{0xa5}, 400)...)
 	copy(data[end:], torn)
 	if err := os.WriteFile(segments[0], data, 0o600); err != nil {
@@ -184,19 +184,19 @@ func TestTornTailHeals(t *testing.T) {
 	w.verify(t, s)
 }
 
-func TestSecondServerIsRefused(t *testing.T) {
+func TestDataDirInUseIsRejected(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{})
-	text := refuses(t, s.dir, exitcode.DataDirInUse)
+	text := failsToStart(t, s.dir, exitcode.DataDirInUse)
 	if !strings.Contains(text, "in use by another process") || !strings.Contains(text, fmt.Sprint(s.pid())) {
-		t.Errorf("the message does not say who has the directory: %s", text)
+		t.Errorf("the message does not name the process that uses the directory: %s", text)
 	}
-	s.acquire(canaryName, request{}) // the first is not disturbed
+	s.acquire(canaryName, request{}) // the first server is unaffected
 }
 
-func TestNewerFormatIsRefused(t *testing.T) {
+func TestNewerFormatIsRejected(t *testing.T) {
 	t.Parallel()
-	dir := makeOld(t).dir
+	dir := newFixture(t).dir
 	path := filepath.Join(dir, "format")
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -207,33 +207,34 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	if err := os.WriteFile(path, fmt.Appendf(nil, "%scheck %08x\n", body, sum), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if text := refuses(t, dir, exitcode.StorageDamaged); !strings.Contains(text, "newer version") {
+	if text := failsToStart(t, dir, exitcode.StorageDamaged); !strings.Contains(text, "newer version") {
 		t.Errorf("the message does not say that a newer version is needed: %s", text)
 	}
 }
 
-func TestForeignDirectoryIsRefused(t *testing.T) {
+func TestUnrelatedDirectoryIsRejected(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "thesis.txt"), []byte("my work"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if text := refuses(t, dir, exitcode.Failure); !strings.Contains(text, "choose an empty directory") {
+	if text := failsToStart(t, dir, exitcode.Failure); !strings.Contains(text, "choose an empty directory") {
 		t.Errorf("the message does not say what to do: %s", text)
 	}
 	if info, err := os.Stat(filepath.Join(dir, "thesis.txt")); err != nil || info.Mode().Perm() != 0o644 {
-		t.Errorf("the foreign file was touched: %v, %v", info, err)
+		t.Errorf("the unrelated file was modified: %v, %v", info, err)
 	}
 }
 
-// Everything is private, whatever the umask is, and stays so over a restart.
+// The data directory is accessible only to its owner regardless of the umask, both while the server
+// runs and after it stops.
 func TestPermissions(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{wrap: []string{"sh", "-c", `umask 0; "$@" & trap 'kill $!' TERM; wait`, "sh"}})
 	s.acquire(canaryName, request{})
 	checkPermissions(t, s.dir)
 	s.signal(syscall.SIGTERM)
-	eventually(t, soon, "the server leaves its mark of a clean stop", func() bool {
+	eventually(t, soon, "the server writes its clean-shutdown marker", func() bool {
 		_, err := os.Stat(filepath.Join(s.dir, "clean"))
 		return err == nil
 	})
