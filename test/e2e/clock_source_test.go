@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -21,16 +22,22 @@ import (
 // packages.
 func parseTree(t *testing.T, dir string) (*token.FileSet, []*ast.File) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	var paths []string
+	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() && (strings.HasSuffix(path, "test") || e.Name() == "testdata") {
+			return filepath.SkipDir
+		}
+		if strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
+			paths = append(paths, path)
+		}
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	set := token.NewFileSet()
 	var files []*ast.File
 	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
-			continue
-		}
 		f, err := parser.ParseFile(set, path, nil, 0)
 		if os.IsNotExist(err) {
 			continue // deleted since it was listed
@@ -108,47 +115,47 @@ var wallClockUses = map[string]bool{
 // nowAllowed lists the files that may keep the result of time.Now, and what for. Elsewhere, the
 // result may only be passed to time.Since in the same function.
 var nowAllowed = map[string]string{
-	"raft_logger.go":    "complaints that repeat themselves are told once in a while",
-	"log_clock.go":      "the leader's clock counts from when it became the leader",
-	"log_stall.go":      "how long an entry is on its way",
-	"log_leadership.go": "how long raft has refused to let its leader lead, and when a hand-over failed",
-	"apply.go":          "how long ago anything was applied",
-	"log_forward.go":    "how long a batch is on its way to the leader",
-	"apply_age.go":      "since when the table is complete",
-	// For people to read.
-	"apply_backup.go": "when a backup was made",
-	// The calendar of the cluster is for people and schedules; no lifetime depends on it.
-	"log_calendar.go": "the wall clock that the calendar follows",
-	// A deadline on the monotonic clock, which outlives the function that set it.
-	"wait.go":         "until when taking back is tried again, and since when a client waits",
-	"log_proposer.go": "the same",
-	"member_watch.go": "when the missing members were named",
-	"raft_entries.go": "until when a message may take",
-	"raft_missing.go": "since when a leader is missed, and until when an election may take",
-	// Only raft's metrics use it.
-	"log_alone.go":    "when an entry was appended",
-	"wait_slice.go":   "until when a request stays whose place another one has",
-	"wait_unheard.go": "until when a grant waits for its client",
+	"cluster/clock.go":               "the start of the leader's term",
+	"cluster/cluster.go":             "the origin for durations",
+	"cluster/rpc.go":                 "request deadlines",
+	"fsm/backup.go":                  "a backup's creation time, for display",
+	"fsm/fsm.go":                     "the origin for the age of the last applied entry",
+	"membership/failure_detector.go": "leader and election timeouts",
+	"membership/monitor.go":          "how long members have been missing",
+	"membership/transfer.go":         "backoff after a failed leadership transfer",
+	"raftutil/backoff.go":            "retry backoff",
+	"raftutil/logger.go":             "log rate limiting",
+	"raftutil/single_node.go":        "an entry's append time, for Raft's metrics",
+	"raftutil/transport.go":          "RPC deadlines",
+	"replication/forward.go":         "the latency of a forwarded batch",
+	"replication/leader.go":          "commit latency, and how long the leader has been stalled",
+	"replication/queue.go":           "retry deadlines",
+	"replication/replicator.go":      "the source of the cluster's wall clock, and the origin for staleness",
+	"replication/request.go":         "retry deadlines",
+	"waiter/manager.go":              "the keepalive interval",
+	"waiter/undelivered.go":          "grace periods of disconnected waiters",
 }
 
 // wallClockAllowed lists the files that may use the wall clock: the cluster's wall clock, which
 // only schedules and displayed times depend on, and the append time in Raft's metrics.
-var wallClockAllowed = map[string]bool{"log_calendar.go": true, "raft_encoding.go": true}
+var wallClockAllowed = map[string]bool{"replication/wall_clock.go": true, "raftutil/encoding.go": true}
 
 func TestNodeUsesMonotonicTimeOnly(t *testing.T) {
 	t.Parallel()
-	set, files := parseTree(t, "../../internal/node")
+	const root = "../../internal/node/"
+	set, files := parseTree(t, root)
 	deadlines := 0
 	selectors(files, func(s *ast.SelectorExpr, pkg string) {
 		at := set.Position(s.Pos())
+		file := strings.TrimPrefix(at.Filename, root)
 		switch {
-		case pkg == "time" && (s.Sel.Name == "Unix" || s.Sel.Name == "Date" || s.Sel.Name == "Parse") && !wallClockAllowed[filepath.Base(at.Filename)]:
+		case pkg == "time" && (s.Sel.Name == "Unix" || s.Sel.Name == "Date" || s.Sel.Name == "Parse") && !wallClockAllowed[file]:
 			t.Errorf("%s: time.%s creates a time without a monotonic reading", at, s.Sel.Name)
-		case pkg == "" && wallClockUses[s.Sel.Name] && !wallClockAllowed[filepath.Base(at.Filename)]:
+		case pkg == "" && wallClockUses[s.Sel.Name] && !wallClockAllowed[file]:
 			t.Errorf("%s: %s exposes the wall clock", at, s.Sel.Name)
 		case pkg == "time" && s.Sel.Name == "Now":
 			deadlines++
-			if nowAllowed[filepath.Base(at.Filename)] == "" && !onlySince(files, s) {
+			if nowAllowed[file] == "" && !onlySince(files, s) {
 				t.Errorf("%s: time.Now is not passed only to time.Since; if it starts a duration or a deadline, add the file to nowAllowed", at)
 			}
 		}

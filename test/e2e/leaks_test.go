@@ -96,16 +96,17 @@ func (a *leakDetector) searchLocked(p piece) []string {
 		found("a lock key or session ID")
 	}
 	for text, allowed := range map[string]bool{
-		canaryAPIKey:         false,
-		canaryOwner:          p.kind == fromConflict,
-		canaryMetadata:       p.kind == fromConflict,
-		canaryName:           p.kind != fromMetrics,
-		"WARNING: DATA RACE": false,
-		"panic: ":            false,
-		"fatal error: ":      false,
-		"http: superfluous":  false,
-		"a handler panicked": false,
-		"inside the server":  false,
+		canaryAPIKey:             false,
+		canaryOwner:              p.kind == fromConflict,
+		canaryMetadata:           p.kind == fromConflict,
+		canaryName:               p.kind != fromMetrics,
+		"WARNING: DATA RACE":     false,
+		"panic: ":                false,
+		"fatal error: ":          false,
+		"http: superfluous":      false,
+		"handler panicked":       false,
+		"with an internal error": false,
+		"Internal server error":  false,
 	} {
 		if !allowed && bytes.Contains(p.text, []byte(text)) {
 			found(text)
