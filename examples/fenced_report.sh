@@ -1,5 +1,6 @@
 # A nightly job writes its total to PostgreSQL, and a write with a stale fencing token is rejected.
-# psql takes its connection settings from PGHOST, PGDATABASE and so on. See docs/concepts/fencing.md.
+# psql takes its connection settings from PGHOST, PGDATABASE and so on. See
+# docs/concepts/fencing.md.
 #
 # doubledutch_fence is the same table that the client libraries create.
 psql -q <<'SQL'

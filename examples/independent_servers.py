@@ -21,7 +21,7 @@ def get_lock(name, ttl=30):
 
 
 def release_lock(name, server, key):
-    """Return whether the lock was released. If its server is unreachable, the lock counts as lost."""
+    """Return whether the lock was released. An unreachable server counts as a lost lock."""
     try:
         return requests.get(f"{server}/releaseLock/{name}/{key}", timeout=5).text == "released"
     except requests.RequestException:

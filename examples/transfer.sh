@@ -1,7 +1,8 @@
 #!/bin/sh
 # Two transfers between the same accounts run in opposite directions. Each locks its source account
 # and then its destination, which would deadlock. With sessions, the server detects the cycle and
-# rejects the request that would complete it. Acquiring both locks in one request avoids the problem.
+# rejects the request that would complete it. Acquiring both locks in one request avoids the
+# problem.
 set -eu
 server=${DOUBLEDUTCH_SERVER:-http://127.0.0.1:7333}
 

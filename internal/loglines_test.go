@@ -24,6 +24,9 @@ func logLines(t *testing.T) map[string]bool {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
+			if filepath.ToSlash(path) == "node/raftutil/logger.go" {
+				return nil // forwards the Raft library's messages, which are documented as a group
+			}
 			file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
 			if err != nil {
 				return err

@@ -132,6 +132,8 @@ var nowAllowed = map[string]string{
 	"replication/queue.go":           "retry deadlines",
 	"replication/replicator.go":      "the source of the cluster's wall clock, and the origin for staleness",
 	"replication/request.go":         "retry deadlines",
+	"replication/staleness.go":       "the age of the local state",
+	"waiter/acquire.go":              "how long a request has waited",
 	"waiter/manager.go":              "the keepalive interval",
 	"waiter/undelivered.go":          "grace periods of disconnected waiters",
 }

@@ -124,7 +124,7 @@ func (p *waiter) result(t *testing.T, within time.Duration) reply {
 
 func TestQueuePositionsSurviveKill(t *testing.T) {
 	t.Parallel()
-	const name, waiters = canaryName + "Places", 6
+	const name, waiters = canaryName + "Positions", 6
 	s := start(t, options{})
 	holder := s.acquire(name, request{Key: newKey(), TTL: 600})
 	queue := s.startWaiters(name, waiters, request{TTL: 600, Wait: 120})

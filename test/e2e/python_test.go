@@ -68,15 +68,15 @@ print(second)
 assert time.monotonic() - start >= 0.5
 assert len(first) == 32 and len(second) == 32 and first != second, (first, second)
 
-answers = []
-waiting = threading.Thread(target=lambda: answers.append(requests.get(f"{server}/getLock/{name}/9?timeout=30").text))
+responses = []
+waiting = threading.Thread(target=lambda: responses.append(requests.get(f"{server}/getLock/{name}/9?timeout=30").text))
 waiting.start()
 while requests.get(f"{server}/v1/locks/{name}").json()["queue_length"] == 0:
     time.sleep(0.01)
 assert requests.get(f"{server}/releaseLock/{name}/{second}").text == "released"
 waiting.join()
-print(answers[0])
-assert len(answers[0]) == 32, answers
+print(responses[0])
+assert len(responses[0]) == 32, responses
 
 for wrong in ["0", "-1", "inf", "abc", "1e3"]:
     r = requests.get(f"{server}/getLock/{name}Other/{wrong}")

@@ -44,7 +44,7 @@ func TestKillAtEachSyncOfARestore(t *testing.T) {
 		t.Fatalf("%d %s", code, text)
 	}
 	s.kill()
-	const missed, nothing, rejected, everything = "not hit", "nothing", "refused", "everything"
+	const missed, nothing, rejected, everything = "not hit", "nothing", "rejected", "everything"
 	seen := map[string]int{}
 	// strace counts fsyncs per thread, so which ones are hit depends on scheduling. Killing at exit
 	// always covers the complete restore.

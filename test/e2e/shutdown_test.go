@@ -51,7 +51,7 @@ func TestGracefulStopKeepsQueuePositions(t *testing.T) {
 // Text API waiters have no lock key to reconnect with, so they get a 503 and leave the queue.
 func TestGracefulStopDropsTextAPIWaiters(t *testing.T) {
 	t.Parallel()
-	const name = canaryName + "SeedStop"
+	const name = canaryName + "TextStop"
 	s := start(t, options{})
 	key := s.textGet("/getLock/" + name + "/600")
 	response := make(chan reply, 1)

@@ -52,7 +52,7 @@ func TestTextAPIWithCurl(t *testing.T) {
 	t.Parallel()
 	needCurl(t)
 	s := start(t, options{})
-	const n = canaryName + "Seed"
+	const n = canaryName + "Text"
 	key := ""
 	for _, step := range []textStep{
 		{"/getLock/" + n, 200, "KEY"},

@@ -13,7 +13,7 @@ func TestAThousandThreads(t *testing.T) {
 import http.client, os, threading, urllib.parse
 server, name = urllib.parse.urlsplit(os.environ["SERVER"]), os.environ["NAME"] + "Crowd"
 threads = 1000
-ready, answers = threading.Barrier(threads), {}
+ready, responses = threading.Barrier(threads), {}
 
 def take(i):
     try:
@@ -21,15 +21,15 @@ def take(i):
         connection.connect()
         ready.wait()
         connection.request("GET", f"/getLock/{name}{i}")
-        answers[i] = connection.getresponse().read().decode()
+        responses[i] = connection.getresponse().read().decode()
     except Exception as e:
-        answers[i] = repr(e)
+        responses[i] = repr(e)
 
-all_of_them = [threading.Thread(target=take, args=(i,)) for i in range(threads)]
-for t in all_of_them: t.start()
-for t in all_of_them: t.join()
-failed = {i: a for i, a in answers.items() if len(a) != 32}
-assert len(answers) == threads and not failed, f"{len(failed)} failed: {list(failed.values())[:3]}"
-print("\n".join(answers.values()))
+workers = [threading.Thread(target=take, args=(i,)) for i in range(threads)]
+for t in workers: t.start()
+for t in workers: t.join()
+failed = {i: a for i, a in responses.items() if len(a) != 32}
+assert len(responses) == threads and not failed, f"{len(failed)} failed: {list(failed.values())[:3]}"
+print("\n".join(responses.values()))
 `)
 }

@@ -11,8 +11,8 @@ func TestExampleTransfer(t *testing.T) {
 	t.Parallel()
 	lines := example(t, "transfer.sh", "curl")
 	text := strings.Join(lines, "\n")
-	refused := countLines(lines, "the request would cause a deadlock; bob-to-alice waits for accounts/alice, held by alice-to-bob; alice-to-bob waits for accounts/bob, held by bob-to-alice")
-	if len(lines) != 6 || refused != 1 || countLines(lines, "alice-to-bob has both") != 1 || countLines(lines, "is done") != 2 {
+	rejected := countLines(lines, "the request would cause a deadlock; bob-to-alice waits for accounts/alice, held by alice-to-bob; alice-to-bob waits for accounts/bob, held by bob-to-alice")
+	if len(lines) != 6 || rejected != 1 || countLines(lines, "alice-to-bob has both") != 1 || countLines(lines, "is done") != 2 {
 		t.Errorf("unexpected output:\n%s", text)
 	}
 }
