@@ -24,6 +24,7 @@ type acquireBody struct {
 	Owner     string  `json:"owner,omitempty"`
 	Metadata  string  `json:"metadata,omitempty"`
 	LockDelay seconds `json:"lock_delay,omitempty"`
+	HeadStart seconds `json:"head_start,omitempty"`
 }
 
 // lockKind says how one lock is used. The pointers distinguish an unset option from an invalid 0.
@@ -126,6 +127,12 @@ func InSession(s *Session) LockOption { return lockOption(func(o *lockOptions) {
 // that notices late has time to stop. It does not apply after a release. The maximum is one hour.
 func LockDelay(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) { o.body.LockDelay = inSeconds(d) })
+}
+
+// HeadStart gives the request priority: it is queued as if it had arrived d earlier. It does not
+// preempt a holder, or overtake a client that has waited longer than d. The maximum is ten years.
+func HeadStart(d time.Duration) LockOption {
+	return lockOption(func(o *lockOptions) { o.body.HeadStart = inSeconds(d) })
 }
 
 // OnPlace calls f each time the server reports the waiter's queue position: first after about a

@@ -40,6 +40,7 @@ type Waiter struct {
 	Waited                time.Duration
 	GivesUpIn             time.Duration // remaining wait; 0 if the client waits without limit
 	ExpectedWait          time.Duration
+	HeadStart             time.Duration // the head start that is in effect
 }
 
 // UnmarshalJSON decodes a waiter from the HTTP API.
@@ -50,9 +51,11 @@ func (w *Waiter) UnmarshalJSON(b []byte) error {
 		*plain
 		Waited       seconds
 		GivesUpIn    seconds `json:"gives_up_in"`
+		HeadStart    seconds `json:"head_start"`
 		ExpectedWait seconds `json:"expected_wait"`
 	}{plain: (*plain)(w)}
 	err := json.Unmarshal(b, &x)
+	w.HeadStart = x.HeadStart.duration()
 	w.Waited, w.GivesUpIn, w.ExpectedWait = x.Waited.duration(), x.GivesUpIn.duration(), x.ExpectedWait.duration()
 	return err
 }

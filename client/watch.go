@@ -36,6 +36,7 @@ type Event struct {
 	Owner, Metadata string
 	Set             int           // number of locks acquired together, if more than one
 	Waited, HeldFor time.Duration // time spent in the queue, and holding the lock
+	HeadStart       time.Duration // the head start that is in effect, for a queued event
 	By, Reason      string        // who broke, asked for or received the lock, and why
 	Within          time.Duration // how soon the holders are asked to release the lock
 
@@ -207,12 +208,13 @@ func readEvent(id, kind, data string) (Event, error) {
 	e := Event{}
 	w := struct {
 		*plain
-		Waited  seconds
-		HeldFor seconds `json:"held_for"`
-		Within  seconds
+		Waited    seconds
+		HeldFor   seconds `json:"held_for"`
+		Within    seconds
+		HeadStart seconds `json:"head_start"`
 	}{plain: (*plain)(&e)}
 	err := json.Unmarshal([]byte(data), &w)
-	e.ID, e.Kind, e.Data = id, kind, data
+	e.ID, e.Kind, e.Data, e.HeadStart = id, kind, data, w.HeadStart.duration()
 	e.Waited, e.HeldFor, e.Within = w.Waited.duration(), w.HeldFor.duration(), w.Within.duration()
 	return e, err
 }

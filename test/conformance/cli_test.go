@@ -24,6 +24,7 @@ func init() {
 			return inProcess((&cliDriver{env: env}).handle)
 		},
 		exempt: map[string]string{
+			"priority/campaign":                "elect runs until it is stopped; test/cli covers it",
 			"close/":                           "a command has no client to close",
 			"network/dead pooled":              "connections do not outlive a command",
 			"environment/API key is withheld":  "the variable is the default of --api-key, so it applies to any --server",
@@ -87,8 +88,7 @@ func (d *cliDriver) handle(r request) reply {
 	case "release":
 		return d.release(r)
 	case "inspect":
-		got, _ := d.runWithRetry(cliHandle[cliClient](d, r["client"]), "show", "--", r["name"].(string))
-		return got.reply(reply{"held": got.stdout["held"]})
+		return d.inspect(r)
 	case "once":
 		return d.once(r)
 	case "open_session", "end_session":
@@ -182,7 +182,7 @@ func (d *cliDriver) acquire(r request) reply {
 			if !ownOptions {
 				args = append(args, "--"+field+"="+flagValue(v))
 			}
-		case "count", "ttl", "key", "owner", "metadata", "lock_delay":
+		case "count", "ttl", "key", "owner", "metadata", "lock_delay", "head_start":
 			args = append(args, "--"+strings.ReplaceAll(field, "_", "-")+"="+flagValue(v))
 		default:
 			return reply{"error": "unsupported"}
@@ -228,6 +228,15 @@ func (d *cliDriver) release(r request) reply {
 		d.run(l.client, "release", "--", l.names[0], l.key)
 	}
 	return got.reply(reply{})
+}
+
+func (d *cliDriver) inspect(r request) reply {
+	got, _ := d.runWithRetry(cliHandle[cliClient](d, r["client"]), "show", "--", r["name"].(string))
+	headStarts := []float64{}
+	for _, waiter := range convert[[]reply](got.stdout["queue"]) {
+		headStarts = append(headStarts, convert[float64](waiter["head_start"]))
+	}
+	return got.reply(reply{"held": got.stdout["held"], "head_starts": headStarts})
 }
 
 func (d *cliDriver) once(r request) reply {

@@ -30,6 +30,7 @@ var errUnsupported = errors.New("unsupported by the driver")
 // goLockOptions translates the acquire options of the driver protocol.
 var goLockOptions = map[string]func(v any) client.LockOption{
 	"count":      func(v any) client.LockOption { return client.Count(convert[int](v)) },
+	"head_start": func(v any) client.LockOption { return client.HeadStart(duration(v)) },
 	"key":        func(v any) client.LockOption { return client.Key(v.(string)) },
 	"lock_delay": func(v any) client.LockOption { return client.LockDelay(duration(v)) },
 	"metadata":   func(v any) client.LockOption { return client.Metadata(v.(string)) },
@@ -115,6 +116,13 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 		return lookUp[*client.Client](d, pop(r, "client")).Close()
 	case "acquire":
 		return d.acquire(ctx, r, result)
+	case "campaign":
+		c, handle := lookUp[*client.Client](d, pop(r, "client")), pop(r, "lease")
+		term, err := c.Campaign(ctx, pop(r, "name").(string), "", client.HeadStart(duration(pop(r, "head_start"))))
+		if err == nil {
+			d.handles.Store(handle, term.Lease)
+		}
+		return err
 	case "check":
 		return lookUp[*client.Lease](d, pop(r, "lease")).Err()
 	case "release":
@@ -136,7 +144,11 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 	case "inspect":
 		info, err := lookUp[*client.Client](d, pop(r, "client")).Get(ctx, pop(r, "name").(string))
 		if err == nil {
-			result["held"] = info.Held
+			headStarts := []float64{}
+			for _, waiter := range info.Queue {
+				headStarts = append(headStarts, waiter.HeadStart.Seconds())
+			}
+			result["held"], result["head_starts"] = info.Held, headStarts
 		}
 		return err
 	case "once":

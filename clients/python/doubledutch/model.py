@@ -31,6 +31,8 @@ class Waiter:
     metadata: str
     shared: bool
     since: str
+    head_start: float = 0.0
+    """The head start that is in effect, in seconds."""
 
 
 @dataclass(frozen=True)
@@ -52,11 +54,15 @@ def lock_state(fields: dict[str, Any]) -> LockState:
         Holder(h["token"], h.get("owner", ""), h.get("metadata", ""), h["mode"] == "shared", h["since"], float(h["expires_in"]))
         for h in fields["holders"]
     ]
-    queue = [
-        Waiter(w["position"], w.get("owner", ""), w.get("metadata", ""), w["mode"] == "shared", w["since"])
-        for w in fields["queue"]
-    ]
+    queue = [_waiter(w) for w in fields["queue"]]
     return LockState(fields["name"], fields["held"], holders, fields["holder_count"], queue, fields["queue_length"], fields)
+
+
+def _waiter(w: dict[str, Any]) -> Waiter:
+    return Waiter(
+        w["position"], w.get("owner", ""), w.get("metadata", ""), w["mode"] == "shared", w["since"],
+        float(w.get("head_start", 0)),
+    )  # fmt: skip
 
 
 MISSED = "missed"

@@ -37,6 +37,8 @@ class HoldOptions(TypedDict, total=False):
     """A description that is shown in listings and the console."""
     lock_delay: float | None
     """How long the lock stays unavailable if this lease expires or is broken."""
+    head_start: float | None
+    """Priority: the request is queued as if it had arrived this much earlier."""
 
 
 class WaitOptions(TypedDict, total=False):
@@ -71,7 +73,7 @@ class LockOptions(TryOptions, WaitOptions, total=False):
     """Options of `Client.lock`."""
 
 
-DURATIONS = ("ttl", "wait", "per", "lock_delay")
+DURATIONS = ("ttl", "wait", "per", "lock_delay", "head_start")
 
 _PER_LOCK = frozenset(field.name for field in dataclasses.fields(Want)) - {"name"}
 _PER_REQUEST = HoldOptions.__annotations__.keys() - _PER_LOCK

@@ -98,6 +98,9 @@ class Driver:
         self._handles[lease] = held
         return {"token": held.token, "locks": [{"name": name, "permits": held.permits_of(name)} for name in held.names]}
 
+    async def op_campaign(self, client: str, lease: str, name: str, head_start: float) -> None:
+        self._handles[lease] = await self._call(self._handles[client].campaign, name, head_start=head_start)
+
     async def op_check(self, lease: str, client: str = "") -> None:
         self._handles[lease].check()
 
@@ -117,7 +120,8 @@ class Driver:
         return await self.op_release(session)
 
     async def op_inspect(self, client: str, name: str) -> Json:
-        return {"held": (await self._call(self._handles[client].show, name)).held}
+        state = await self._call(self._handles[client].show, name)
+        return {"held": state.held, "head_starts": [waiter.head_start for waiter in state.queue]}
 
     async def op_once(self, client: str, name: str, result: Any) -> Json:
         async def coroutine() -> Any:

@@ -12,6 +12,7 @@ import type {
 	LockOptions,
 	OwnerOptions,
 	PoolWant,
+	PriorityOptions,
 	TryAnyOptions,
 	TryOptions,
 	TTLOptions,
@@ -61,7 +62,7 @@ export interface Leader {
 }
 
 /** The options of `campaign`. */
-export type CampaignOptions = OwnerOptions & TTLOptions & WaitOptions & { readonly signal?: AbortSignal; readonly value?: string };
+export type CampaignOptions = OwnerOptions & PriorityOptions & TTLOptions & WaitOptions & { readonly signal?: AbortSignal; readonly value?: string };
 
 /** The options of read-only requests. */
 export interface AskingOptions {

@@ -52,6 +52,8 @@ export interface LockEvent extends EventBase {
 	readonly slots: number;
 	readonly waitedMs: number;
 	readonly heldForMs: number;
+	/** For `queued`: the head start that is in effect. */
+	readonly headStartMs: number;
 	/** The owner who broke the lock, asked for it, or received it in a handover. */
 	readonly by: string;
 	readonly reason: string;
@@ -226,6 +228,7 @@ function eventOf(kind: string, id: string, m: Fields): Event {
 		slots: m.number("slots"),
 		waitedMs: m.ms("waited"),
 		heldForMs: m.ms("held_for"),
+		headStartMs: m.ms("head_start"),
 		by: m.text("by"),
 		reason: m.text("reason"),
 	};

@@ -34,6 +34,8 @@ export interface Waiter {
 	readonly position: number;
 	readonly since: Date | undefined;
 	readonly waitedMs: number;
+	/** The head start that is in effect. */
+	readonly headStartMs: number;
 	/** The remaining wait; 0 if it is unlimited. */
 	readonly givesUpInMs: number;
 	/** An estimate based on earlier leases; 0 if there is none. */
@@ -183,6 +185,7 @@ function waiterOf(m: Fields): Waiter {
 		position: m.number("position"),
 		since: m.date("since"),
 		waitedMs: m.ms("waited"),
+		headStartMs: m.ms("head_start"),
 		givesUpInMs: m.ms("gives_up_in"),
 		expectedWaitMs: m.ms("expected_wait"),
 	};

@@ -63,8 +63,17 @@ export type Kind =
 	| ({ readonly shared?: false } & SlotOptions)
 	| { readonly shared: true; readonly slots?: undefined; readonly take?: undefined; readonly per?: undefined };
 
+/** Options of acquires and campaigns. */
+export interface PriorityOptions {
+	/**
+	 * Priority: the request is queued as if it had arrived this much earlier. It does not preempt a
+	 * holder.
+	 */
+	readonly headStart?: Duration;
+}
+
 /** Options of every acquire. */
-export interface HoldOptions extends OwnerOptions {
+export interface HoldOptions extends OwnerOptions, PriorityOptions {
 	/**
 	 * Cancels the acquire, and releases in the background anything that it obtained. It has no
 	 * effect on a lease that was already returned.
@@ -114,10 +123,11 @@ export type Want = string | ({ readonly name: string } & Kind);
 export type PoolWant = string | ({ readonly name: string } & SlotOptions);
 
 /** Returns the request fields for the options that apply to an acquire as a whole. */
-export function requestFieldsOf({ ttl, lockDelay, owner, metadata }: AcquireOptions): object {
+export function requestFieldsOf({ ttl, lockDelay, headStart, owner, metadata }: AcquireOptions): object {
 	return {
 		...(ttl !== undefined && { ttl: milliseconds("ttl", ttl) / 1000 }),
 		...(lockDelay !== undefined && { lock_delay: milliseconds("lockDelay", lockDelay) / 1000 }),
+		...(headStart !== undefined && { head_start: milliseconds("headStart", headStart) / 1000 }),
 		...(owner !== undefined && { owner }),
 		...(metadata && { metadata }),
 	};

@@ -24,6 +24,7 @@ const DURATIONS: Readonly<Record<string, string>> = {
 	ttl: "ttl",
 	wait: "wait",
 	lock_delay: "lockDelay",
+	head_start: "headStart",
 	try_timeout: "tryTimeout",
 	retry_timeout: "retryTimeout",
 };
@@ -85,6 +86,9 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 		leases.set(handle, lease);
 		return { token: lease.token, locks: lease.names.map((name) => ({ name, permits: lease.permitsOf(name) })) };
 	},
+	async campaign(client, { lease, name, ...fields }) {
+		leases.set(lease, await get(clients, client).campaign(name as string, optionsOf(fields)));
+	},
 	check(_, { lease, ...others }) {
 		rejectOthers(others);
 		get(leases, lease).check();
@@ -108,7 +112,8 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 	},
 	async inspect(client, { name, ...others }) {
 		rejectOthers(others);
-		return { held: (await get(clients, client).get(name as string)).held };
+		const { held, queue } = await get(clients, client).get(name as string);
+		return { held, head_starts: queue.map((waiter) => waiter.headStartMs / 1000) };
 	},
 	async once(client, { name, result, ...others }) {
 		rejectOthers(others);

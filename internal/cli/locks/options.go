@@ -31,6 +31,7 @@ type Options struct {
 	Take      perLockCount     `placeholder:"[NAME=]N" help:"Weight of the request: the number of permits to take (default: 1)."`
 	Per       perLockWindow    `placeholder:"[NAME=]DURATION" help:"Use the lock as a rate limit: grant at most --slots permits in any window of this length."`
 	LockDelay cmdutil.Duration `placeholder:"DURATION" help:"Keep the lock unavailable for this long if the lease expires or is broken."`
+	HeadStart cmdutil.Duration `placeholder:"DURATION" help:"Priority: queue the request as if it had arrived this much earlier."`
 	Owner     string           `placeholder:"TEXT" help:"Name of the holder, as shown to other clients (default: user@host)."`
 
 	names []string // the requested locks; set by Resolve
@@ -80,6 +81,8 @@ func (o *Options) Resolve(name string, s *cmdutil.Sources) (err error) {
 		return errors.New("--any and --shared contradict each other: the locks of a pool are acquired in exclusive mode")
 	case !o.HasLock() && (o.Shared || o.Exclusive || o.Slots.get("") > 0 || o.LockDelay > 0):
 		return errors.New("--shared, --exclusive, --slots and --lock-delay are about a lock, but no lock is named")
+	case !o.HasLock() && o.HeadStart > 0 && s.From["head-start"] == cmdutil.FromCommandLine:
+		return errors.New("--head-start needs a lock name; the queue of a task has no priorities")
 	}
 	return o.checkEachLock(s)
 }
@@ -158,7 +161,7 @@ func (o *Options) isShared(name string) bool {
 
 // clientOptions translates the flags into options of the Go client.
 func (o *Options) clientOptions() []dd.LockOption {
-	options := []dd.LockOption{dd.Owner(cmp.Or(o.Owner, DefaultOwner())), dd.LockDelay(o.LockDelay.Value())}
+	options := []dd.LockOption{dd.Owner(cmp.Or(o.Owner, DefaultOwner())), dd.LockDelay(o.LockDelay.Value()), dd.HeadStart(o.HeadStart.Value())}
 	if len(o.names) == 1 && !o.IsPool() {
 		return append(options, o.lockOptions(o.names[0])...)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"time"
 
@@ -54,11 +55,12 @@ func (h *holderResponse) since() string {
 type waiterResponse struct {
 	cmdutil.Caller
 	permitsResponse
-	Metadata string   `json:"metadata"`
-	Mode     string   `json:"mode"`
-	Position int      `json:"position"`
-	Waited   float64  `json:"waited"`        // seconds
-	Expected *float64 `json:"expected_wait"` // seconds
+	Metadata  string   `json:"metadata"`
+	Mode      string   `json:"mode"`
+	Position  int      `json:"position"`
+	Waited    float64  `json:"waited"`        // seconds
+	Expected  *float64 `json:"expected_wait"` // seconds
+	HeadStart float64  `json:"head_start"`    // seconds
 }
 
 // ShowCmd shows the holders and waiters of a lock.
@@ -119,10 +121,9 @@ func printLock(w io.Writer, l *lockResponse, mine bool) error {
 	if len(l.Queue) > 0 {
 		t.Flush()
 		t.Line("")
-		t.Row("WAITER", "MODE", "POSITION", "WAITING FOR", "EXPECTED", "METADATA")
-	}
-	for _, q := range l.Queue {
-		t.Row(cmdutil.Cell(q.Label()), l.mode(q.Mode, &q.permitsResponse), strconv.Itoa(q.Position), cmdutil.FormatSeconds(q.Waited), estimate(q.Expected), cmdutil.Cell(q.Metadata))
+		for _, row := range l.queueRows() {
+			t.Row(row...)
+		}
 	}
 	t.More(l.QueueLength - len(l.Queue))
 	t.Flush()
@@ -133,6 +134,38 @@ func printLock(w io.Writer, l *lockResponse, mine bool) error {
 		t.Line(cmdutil.Printable(text))
 	}
 	return t.Done()
+}
+
+// queueRows returns the table of waiters, starting with its heading. A column that few waiters have
+// a value for appears only if one of them does.
+func (l *lockResponse) queueRows() [][]string {
+	rows := [][]string{{"WAITER", "MODE", "POSITION", "WAITING FOR", "EXPECTED", "METADATA"}}
+	for _, q := range l.Queue {
+		rows = append(rows, []string{
+			cmdutil.Cell(q.Label()), l.mode(q.Mode, &q.permitsResponse), strconv.Itoa(q.Position),
+			cmdutil.FormatSeconds(q.Waited), estimate(q.Expected), cmdutil.Cell(q.Metadata),
+		})
+	}
+	optional := func(heading string, cell func(waiterResponse) string) {
+		if !slices.ContainsFunc(l.Queue, func(q waiterResponse) bool { return cell(q) != "" }) {
+			return
+		}
+		at := len(rows[0]) - 1 // the metadata stays last
+		rows[0] = slices.Insert(rows[0], at, heading)
+		for i, q := range l.Queue {
+			rows[i+1] = slices.Insert(rows[i+1], at, cmdutil.Cell(cell(q)))
+		}
+	}
+	optional("HEAD START", func(q waiterResponse) string { return headStartText(q.HeadStart) })
+	return rows
+}
+
+// headStartText formats a head start, or returns "" if there is none.
+func headStartText(seconds float64) string {
+	if seconds == 0 {
+		return ""
+	}
+	return cmdutil.FormatSeconds(seconds)
 }
 
 // mode returns the MODE cell of a holder or waiter.

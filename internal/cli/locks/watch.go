@@ -101,6 +101,7 @@ func eventLine(e *dd.Event) string {
 	for _, x := range []struct{ name, text string }{
 		{"owner", (&cmdutil.Caller{Owner: e.Owner, Identity: e.Identity}).Label()},
 		{"metadata", e.Metadata},
+		{"head_start", headStartText(e.HeadStart.Seconds())},
 		{"status", e.Status},
 		{"progress", e.Progress},
 		{"result", e.Result},

@@ -6,6 +6,7 @@ import io.github.doubledutch.HeldException;
 import io.github.doubledutch.Lease;
 import io.github.doubledutch.LeaseLostException;
 import io.github.doubledutch.LockRequest;
+import io.github.doubledutch.LockState;
 import io.github.doubledutch.RefusedException;
 import io.github.doubledutch.Session;
 import io.github.doubledutch.UnavailableException;
@@ -42,6 +43,7 @@ public final class Driver {
 			"key", (request, value) -> request.key((String) value),
 			"owner", (request, value) -> request.owner((String) value),
 			"metadata", (request, value) -> request.metadata((String) value),
+			"head_start", (request, value) -> request.headStart(duration(value)),
 			"lock_delay", (request, value) -> request.lockDelay(duration(value)));
 
 	private static final Map<Object, Object> HANDLES = new ConcurrentHashMap<>();
@@ -83,17 +85,24 @@ public final class Driver {
 			case "connect" -> connect(request);
 			case "close" -> client(request).close();
 			case "acquire" -> acquire(request, reply);
+			case "campaign" -> HANDLES.put(request.remove("lease"),
+					client(request).campaign((String) request.remove("name"), "", duration(request.remove("head_start"))));
 			case "check" -> ((Lease) HANDLES.get(request.remove("lease"))).check();
 			case "release" -> release(request);
 			case "open_session" -> HANDLES.put(request.remove("session"), client(request).session());
 			case "end_session" -> ((Session) HANDLES.get(request.remove("session"))).close();
-			case "inspect" -> reply.put("held", client(request).show((String) request.remove("name")).held());
+			case "inspect" -> inspect(client(request).show((String) request.remove("name")), reply);
 			case "once" -> {
 				Object result = request.remove("result");
 				reply.put("result", client(request).once((String) request.remove("name"), claim -> result).result());
 			}
 			default -> throw new UnsupportedOperationException(op);
 		}
+	}
+
+	private static void inspect(LockState state, Map<String, Object> reply) {
+		reply.put("held", state.held());
+		reply.put("head_starts", state.queue().stream().map(waiter -> state.headStart(waiter).toMillis() / 1000d).toList());
 	}
 
 	private static void connect(Map<String, Object> request) {

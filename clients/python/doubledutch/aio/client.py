@@ -73,14 +73,15 @@ class Client(BaseClient["Once"]):
 
     def campaign(
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
+        head_start: float | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
     ) -> Opening[Lease]:  # fmt: skip
         """Waits until this client is elected leader, retrying through any outage.
 
         Leaving the `async with` block resigns. `value` is published to clients that look up the
-        leader.
+        leader. A candidate with a `head_start` is queued as if it had arrived that much earlier.
         """
-        options = LockOptions(ttl=ttl, owner=owner, metadata=value, on_lost=on_lost, on_wait=on_wait)
+        options = LockOptions(ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait)
         acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout = float("inf")
         return self._open(acquisition)

@@ -156,7 +156,16 @@ public final class DoubleDutch implements AutoCloseable {
 	 * @param value the information that the leader publishes, such as its address
 	 */
 	public Lease campaign(String election, String value) {
-		return request(election).ttl(Duration.ofSeconds(10)).metadata(value).retryForever().lock();
+		return candidacy(election, value).lock();
+	}
+
+	/** Campaigns with {@linkplain LockRequest#headStart priority} over other candidates. */
+	public Lease campaign(String election, String value, Duration headStart) {
+		return candidacy(election, value).headStart(headStart).lock();
+	}
+
+	private LockRequest candidacy(String election, String value) {
+		return request(election).ttl(Duration.ofSeconds(10)).metadata(value).retryForever();
 	}
 
 	/** Returns the current leader. Its metadata is the value that it campaigned with. */

@@ -134,6 +134,14 @@ public final class LockRequest {
 	}
 
 	/**
+	 * Gives the request priority: it is queued as if it had arrived this much earlier. It does not
+	 * preempt a holder.
+	 */
+	public LockRequest headStart(Duration time) {
+		return option("head_start", Seconds.of("headStart", time));
+	}
+
+	/**
 	 * Uses your own lock key, from {@link DoubleDutch#newKey}. Repeating the request with the same
 	 * key resumes the same lease or queue position, even after the application restarts. For that
 	 * reason the client does not clean up after a failed acquire or at shutdown; call

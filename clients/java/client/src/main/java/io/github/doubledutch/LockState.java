@@ -1,6 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.wire.JsonObject;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 
@@ -17,6 +18,17 @@ public record LockState(String name, boolean held, List<Holder> holders, long ho
 	 * @param position the queue position; 1 is next
 	 */
 	public record Waiter(String owner, String metadata, long position) {}
+
+	/** Returns the head start that is in effect for a waiter in {@link #queue}, or zero. */
+	public Duration headStart(Waiter waiter) {
+		return Seconds.duration(fieldsOf(waiter), "head_start");
+	}
+
+	private JsonObject fieldsOf(Waiter waiter) {
+		int index = queue.indexOf(waiter);
+		List<JsonObject> waiters = new JsonObject(more).objects("queue");
+		return index >= 0 && index < waiters.size() ? waiters.get(index) : JsonObject.NONE;
+	}
 
 	static LockState of(JsonObject json) {
 		List<Waiter> queue = json.objects("queue").stream()
