@@ -21,6 +21,8 @@ type Claim struct {
 
 	// Attempt is the number of this attempt within the current run, starting at 1.
 	Attempt int
+	// Revision is the revision of the current run, or 0 if it has none.
+	Revision uint64
 	// LastError is the error of the previous attempt, if there was one.
 	LastError string
 	// SlotStart and SlotEnd are the period of the scheduled run, by the cluster's wall clock. They

@@ -21,6 +21,9 @@ type Done struct {
 	// LeftOut reports that the scheduled run was skipped because it was too late to start; Result
 	// has the details. See [StartWithin].
 	LeftOut bool
+	// OutdatedBy is the higher revision that has already started, if this call's [Revision] was
+	// not run for that reason. The other fields are then empty.
+	OutdatedBy uint64
 	// Attempt, Owner and Token are the number, owner and fencing token of the successful attempt.
 	Attempt int
 	Owner   string
@@ -57,8 +60,8 @@ func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Cont
 }
 
 // Claim claims a task like [Client.Once], but leaves the work to the caller, who must end the claim
-// with [Claim.Complete] or [Claim.Fail]. If the task is already done, Claim returns its result
-// instead of a claim.
+// with [Claim.Complete] or [Claim.Fail]. If the task is already done or the [Revision] is outdated,
+// Claim returns a [Done] instead of a claim.
 func (c *Client) Claim(ctx context.Context, name string, options ...TaskOption) (*Claim, *Done, error) {
 	o := newTaskOptions(options)
 	claim, done, err := c.claimOrSkip(ctx, name, o)
@@ -237,11 +240,14 @@ func (c *Client) pollTask(ctx context.Context, name string, o *taskOptions, body
 		if json.Unmarshal(body, &a) != nil {
 			return false
 		}
-		return a.Status == "claimed" && a.Key == b.Key || a.Waiting || isTaskStatus(a.Status)
+		return a.Status == "claimed" && a.Key == b.Key || a.Waiting || a.Status == statusOutdated || isTaskStatus(a.Status)
 	})
 	o.storeResponse(res.response)
 	return a, res
 }
+
+// statusOutdated is the response to a claim whose revision is lower than the task's.
+const statusOutdated = "outdated"
 
 // isTaskStatus reports whether status is one of the states of a task.
 func isTaskStatus(status string) bool {
@@ -262,6 +268,8 @@ func (a *taskResponse) outcome() (*Done, error) {
 			Result: a.Result, LeftOut: strings.HasPrefix(a.Result, skippedPrefix),
 			Attempt: a.TaskInfo.Attempt, Owner: a.Owner, Token: a.TaskInfo.Token, Ended: a.Ended,
 		}, nil
+	case statusOutdated:
+		return &Done{OutdatedBy: a.Revision}, nil
 	case TaskFailed:
 		return nil, both(ErrFailed, errors.New(a.Error))
 	case TaskUnknown:
@@ -275,7 +283,7 @@ func (a *taskResponse) outcome() (*Done, error) {
 func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
 	claim := &Claim{
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
-		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End,
+		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision,
 	}
 	claim.renewer = c.newRenewer(callerCtx, claim)
 	claim.renewer.renew = claim.renew

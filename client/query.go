@@ -154,8 +154,9 @@ const (
 type TaskInfo struct {
 	Name        string
 	Status      string
-	Attempt     int // number of attempts started
-	MaxAttempts int // 0 for no limit
+	Attempt     int    // number of attempts started
+	Revision    uint64 // the highest revision that has started; 0 if there is none
+	MaxAttempts int    // 0 for no limit
 	AtMostOnce  bool
 	Token       uint64        // fencing token of the latest attempt
 	Since       time.Time     // when the latest attempt started

@@ -18,6 +18,7 @@ type taskOptions struct {
 	every       time.Duration
 	cron, zone  string
 	atLeast     time.Duration
+	revision    *uint64       // nil: none
 	startWithin time.Duration // 0: no limit, except for the first run of a cron task
 }
 
@@ -75,6 +76,13 @@ func StartWithin(d time.Duration) TaskOption {
 // regardless of the schedule.
 func AtLeast(d time.Duration) TaskOption { return taskOption(func(o *taskOptions) { o.atLeast = d }) }
 
+// Revision orders the runs of a task by a number from 1 to 2^53-1, such as a build number, so that
+// the newest wins. A higher revision than the task's starts a new run, once the current attempt has
+// ended. A lower one is not run, and [Done.OutdatedBy] reports the task's revision. The server
+// remembers that revision for as long as it keeps the record ([Keep]). Revision cannot be combined
+// with [Every], [Cron] or [AtLeast].
+func Revision(n uint64) TaskOption { return taskOption(func(o *taskOptions) { o.revision = &n }) }
+
 type claimBody struct {
 	TTL         seconds  `json:"ttl,omitempty"`
 	Wait        seconds  `json:"wait,omitempty"`
@@ -87,6 +95,7 @@ type claimBody struct {
 	Cron        string   `json:"cron,omitempty"`
 	Zone        string   `json:"zone,omitempty"`
 	AtLeast     seconds  `json:"at_least,omitempty"`
+	Revision    *uint64  `json:"revision,omitempty"`
 	Key         string   `json:"key"`
 	Session     string   `json:"session,omitempty"`
 	Owner       string   `json:"owner,omitempty"`
@@ -97,7 +106,7 @@ func (o *taskOptions) body(owner string) claimBody {
 	b := claimBody{
 		TTL: inSeconds(o.ttl), MaxAttempts: o.maxAttempts, RetryDelay: inSeconds(o.retryDelay), AtMostOnce: o.atMostOnce,
 		Every: inSeconds(o.every), Cron: o.cron, Zone: o.zone, AtLeast: inSeconds(o.atLeast), Key: o.key, Session: o.sessionID,
-		Owner: o.owner, Metadata: o.metadata,
+		Owner: o.owner, Metadata: o.metadata, Revision: o.revision,
 	}
 	if o.keep >= 0 {
 		keep := inSeconds(o.keep)

@@ -43,6 +43,7 @@ type Event struct {
 	// For task events.
 	Status                  string
 	Attempt                 int
+	Revision                uint64
 	Progress, Result, Error string
 
 	Identity string // the owner's authenticated identity; empty without access tokens

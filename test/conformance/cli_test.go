@@ -241,12 +241,21 @@ func (d *cliDriver) inspect(r request) reply {
 
 func (d *cliDriver) once(r request) reply {
 	c, name := cliHandle[cliClient](d, r["client"]), r["name"].(string)
-	got := d.run(c, "task", "claim", "--", name)
+	args := []string{"task", "claim", "--wait=forever"}
+	for _, field := range []string{"revision", "every"} {
+		if v := r[field]; v != nil {
+			args = append(args, "--"+field+"="+flagValue(v))
+		}
+	}
+	got := d.run(c, append(args, "--", name)...)
 	switch got.code {
 	case exitcode.OK:
 		got = d.run(c, "task", "complete", "--result="+r["result"].(string), "--", name, got.stdout["key"].(string))
-		return got.reply(reply{"result": r["result"]})
+		return got.reply(reply{"result": r["result"], "ran": true})
 	case exitcode.TaskDone:
+		if got.stdout["status"] == "outdated" {
+			return reply{"outdated_by": got.stdout["revision"]}
+		}
 		return reply{"result": got.stdout["result"]}
 	}
 	return got.reply(nil)

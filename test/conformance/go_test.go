@@ -152,16 +152,33 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 		}
 		return err
 	case "once":
-		text := pop(r, "result").(string)
-		run := func(context.Context, *client.Claim) (string, error) { return text, nil }
-		done, err := lookUp[*client.Client](d, pop(r, "client")).Once(ctx, pop(r, "name").(string), run)
-		if err == nil {
-			result["result"] = done.Result
-		}
-		return err
+		return d.once(ctx, r, result)
 	default:
 		return fmt.Errorf("%w: op %v", errUnsupported, op)
 	}
+}
+
+func (d *goDriver) once(ctx context.Context, r request, result reply) error {
+	var options []client.TaskOption
+	if v := pop(r, "revision"); v != nil {
+		options = append(options, client.Revision(convert[uint64](v)))
+	}
+	if v := pop(r, "every"); v != nil {
+		options = append(options, client.Every(duration(v)))
+	}
+	text := pop(r, "result").(string)
+	run := func(context.Context, *client.Claim) (string, error) {
+		result["ran"] = true
+		return text, nil
+	}
+	done, err := lookUp[*client.Client](d, pop(r, "client")).Once(ctx, pop(r, "name").(string), run, options...)
+	if err != nil {
+		return err
+	}
+	if result["result"] = done.Result; done.OutdatedBy > 0 {
+		result["outdated_by"] = done.OutdatedBy
+	}
+	return nil
 }
 
 func (d *goDriver) connect(r request) error {

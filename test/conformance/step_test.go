@@ -89,11 +89,19 @@ func (r *run) perform(step request, want any) (got reply) {
 		return r.http(http.MethodPut, "/v1/limits/"+name, step)
 	case "rival":
 		return r.http(http.MethodPost, "/v1/locks/"+name, request{"ttl": 600})
+	case "claim":
+		return r.http(http.MethodPost, "/v1/tasks/"+name, request{"ttl": 600, "key": step["key"], "revision": step["revision"]})
+	case "complete":
+		return r.http(http.MethodPost, "/v1/tasks/"+name+"/complete", request{"key": step["key"]})
 	case "break":
 		return r.http(http.MethodDelete, "/v1/locks/"+name+"/holders?reason=test", nil)
-	case "state":
+	case "state", "task_state":
+		path := "/v1/locks/"
+		if step["op"] == "task_state" {
+			path = "/v1/tasks/"
+		}
 		eventually(hang/4, func() bool {
-			got = r.http(http.MethodGet, "/v1/locks/"+name, nil)
+			got = r.http(http.MethodGet, path+name, nil)
 			return matches(got, want)
 		})
 		return got
@@ -115,6 +123,9 @@ func (r *run) perform(step request, want any) (got reply) {
 		return r.await(r.pending[step["lease"]])
 	default:
 		lease, background := step["lease"], pop(step, "background")
+		if step["op"] == "once" {
+			delete(step, "lease") // only "await" needs the handle
+		}
 		result := r.start(step)
 		if background == nil {
 			return r.await(result)

@@ -75,6 +75,7 @@ class BaseClient(Generic[OnceT]):
         zone: str | None = None,
         at_least: float | None = None,
         start_within: float | None = None,
+        revision: int | None = None,
         ttl: float | None = None,
         metadata: str | None = None,
         on_lost: Callable[[Any], object] | None = None,
@@ -101,6 +102,9 @@ class BaseClient(Generic[OnceT]):
         - `start_within`: skip a run that would start this long after its scheduled time; calls then
           return None. By default a run may start until the next one is due, but the first run of a
           cron task must start within 15 minutes.
+        - `revision`: a number that orders the runs, such as a build number. A higher revision than
+          the task's starts a new run. A lower one is not run: calls return None, and
+          `Done.outdated_by` is the task's revision. Not allowed with a schedule or `at_least`.
         - `ttl`: the TTL of the task claim.
         - `metadata`: a description that is shown in listings and the console.
         - `on_lost`: called with the claim if it is lost. The threaded client calls it in another
@@ -114,7 +118,7 @@ class BaseClient(Generic[OnceT]):
         `once(…).run(function, …)` calls an undecorated function and returns a Done, which also says
         whether this caller ran it.
         """
-        policy = TaskPolicy(keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within)
+        policy = TaskPolicy(keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within, revision)
         return self._make_once(TaskOptions(name, policy, ttl, wait, metadata, on_lost, on_wait))
 
     def _make_once(self, task_options: TaskOptions) -> OnceT:

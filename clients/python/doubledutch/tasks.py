@@ -34,6 +34,7 @@ class TaskPolicy:
     zone: str | None = None
     at_least: float | None = None
     start_within: float | None = None
+    revision: int | None = None
 
     def __post_init__(self) -> None:
         times = {name: getattr(self, name) for name in ("keep", "retry_delay", "every", "at_least", "start_within")}
@@ -46,7 +47,7 @@ class TaskPolicy:
     def fields(self) -> dict[str, Any]:
         fields: dict[str, Any] = {
             "keep": self.keep, "max_attempts": self.max_attempts, "retry_delay": self.retry_delay, "every": self.every,
-            "cron": self.cron, "zone": self.zone, "at_least": self.at_least,
+            "cron": self.cron, "zone": self.zone, "at_least": self.at_least, "revision": self.revision,
         }  # fmt: skip
         if self.at_most_once:
             fields["at_most_once"] = True
@@ -66,6 +67,8 @@ class Done:
     token: int
     left_out: str = ""
     """Why this scheduled run was skipped, or "" if it was not. See `start_within`."""
+    outdated_by: int | None = None
+    """The higher revision that has already started, if this `revision` was therefore not run."""
 
 
 SKIPPED_PREFIX = "not run: the run of "
@@ -158,6 +161,8 @@ def outcome(name: str, fields: dict[str, Any]) -> Done:
         late = text if text.startswith(SKIPPED_PREFIX) else ""
         result = None if late else decode_result(text)
         return Done(result, False, fields.get("attempt", 0), fields.get("owner", ""), fields.get("token", 0), late)
+    if status == "outdated":
+        return Done(None, False, 0, "", 0, outdated_by=fields["revision"])
     if status == "failed":
         error = str(fields.get("error", ""))
         raise TaskFailed(f"the task {name!r} failed and has no attempts left: {error}", error)

@@ -123,12 +123,19 @@ class Driver:
         state = await self._call(self._handles[client].show, name)
         return {"held": state.held, "head_starts": [waiter.head_start for waiter in state.queue]}
 
-    async def op_once(self, client: str, name: str, result: Any) -> Json:
-        async def coroutine() -> Any:
+    async def op_once(self, client: str, name: str, result: Any, revision: Any = None, every: Any = None) -> Json:
+        reply: Json = {}
+
+        def function() -> Any:
+            reply["ran"] = True
             return result
 
-        done = await self._call(self._handles[client].once(name).run, coroutine if self._is_async else lambda: result)
-        return {"result": done.result}
+        async def coroutine() -> Any:
+            return function()
+
+        once = self._handles[client].once(name, revision=revision, every=every)
+        done = await self._call(once.run, coroutine if self._is_async else function)
+        return {**reply, "result": done.result, "outdated_by": done.outdated_by}
 
 
 async def main() -> None:

@@ -72,6 +72,8 @@ export interface TaskEvent extends EventBase {
 		| "task_forgotten";
 	readonly status: TaskStatus;
 	readonly attempt: number;
+	/** 0 if the task has no revision. */
+	readonly revision: number;
 	readonly progress: string;
 	readonly result: string;
 	readonly error: string;
@@ -216,6 +218,7 @@ function eventOf(kind: string, id: string, m: Fields): Event {
 			kind: kind as TaskEvent["kind"],
 			status: m.text("status") as TaskStatus,
 			attempt: m.number("attempt"),
+			revision: m.number("revision"),
 			progress: m.text("progress"),
 			result: m.text("result"),
 			error: m.text("error"),

@@ -130,6 +130,8 @@ export interface TaskInfo {
 	readonly name: string;
 	readonly status: TaskStatus;
 	readonly attempt: number;
+	/** The highest revision that has started; 0 if there is none. */
+	readonly revision: number;
 	/** 0 means unlimited. */
 	readonly maxAttempts: number;
 	readonly atMostOnce: boolean;
@@ -256,6 +258,7 @@ export function taskInfoOf(m: Fields): TaskInfo {
 		name: m.text("name"),
 		status: m.text("status") as TaskStatus,
 		attempt: m.number("attempt"),
+		revision: m.number("revision"),
 		maxAttempts: m.number("max_attempts"),
 		atMostOnce: m.flag("at_most_once"),
 		token: m.number("token"),

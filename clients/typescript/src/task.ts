@@ -17,7 +17,7 @@ import { type Fields, having } from "./fields.js";
 import { checkedKey, type OwnerOptions, type TTLOptions, type WaitOptions } from "./options.js";
 import { meansLost } from "./problem.js";
 import { either } from "./signals.js";
-import { checkName, type Duration, makeKey, milliseconds, quote } from "./values.js";
+import { checkName, type Duration, makeKey, milliseconds, quote, shown } from "./values.js";
 import { Waiting } from "./waiting.js";
 
 /** When a task is due: once only, or once per scheduled time. */
@@ -58,6 +58,12 @@ export type OnceOptions = OwnerOptions &
 		readonly startWithin?: Duration;
 		/** The minimum interval between the end of one run and the start of the next. */
 		readonly atLeast?: Duration;
+		/**
+		 * A positive integer that orders the runs, such as a build number. A higher revision than
+		 * the task's starts a new run, and a lower one is not run (see `Done.outdatedBy`). Not
+		 * allowed with a schedule or `atLeast`.
+		 */
+		readonly revision?: number;
 	};
 
 /**
@@ -83,6 +89,11 @@ export interface Done<T> {
 	readonly mine: boolean;
 	/** The run was skipped because it was too late (see `startWithin`), so there is no result. */
 	readonly isLeftOut?: boolean;
+	/**
+	 * The higher revision that has already started, if this `revision` was not run for that reason.
+	 * There is no result then.
+	 */
+	readonly outdatedBy?: number;
 	/** The number of the attempt that succeeded. */
 	readonly attempt: number;
 	readonly owner: string;
@@ -163,6 +174,10 @@ export async function once(
 	checkName(name);
 	if (o.startWithin !== undefined && o.every === undefined && o.cron === undefined) {
 		throw invalid("invalid_field", "startWithin needs a schedule: every or cron.");
+	}
+	// NaN would be sent as null, and the task would then run without a revision.
+	if (o.revision !== undefined && !(Number.isSafeInteger(o.revision) && o.revision > 0)) {
+		throw invalid("invalid_field", `revision must be a positive integer, got ${shown(o.revision)}.`);
 	}
 	const ttl = o.ttl === undefined ? DEFAULT_TTL : milliseconds("ttl", o.ttl);
 	const waiting = new Waiting(core.platform, ttl, o.wait === undefined ? Infinity : milliseconds("wait", o.wait));
@@ -300,6 +315,9 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 			return claim;
 		} else {
 			if (result.uncertain) cleanUp(result.settled);
+			if (fields.text("status") === "outdated") {
+				return { result: undefined, mine: false, outdatedBy: fields.number("revision"), attempt: 0, owner: "", token: 0 };
+			}
 			return outcomeOf(taskInfoOf(fields), describeTask(name));
 		}
 	}
@@ -318,6 +336,7 @@ function bodyOf(o: OnceOptions): object {
 		...seconds("every", "every"),
 		...seconds("atLeast", "at_least"),
 		...(o.maxAttempts !== undefined && { max_attempts: o.maxAttempts }),
+		...(o.revision !== undefined && { revision: o.revision }),
 		...(o.atMostOnce && { at_most_once: true }),
 		...(o.cron !== undefined && { cron: o.cron }),
 		...(o.zone !== undefined && { zone: o.zone }),

@@ -18,11 +18,12 @@ const ERRORS = [
 	[Unsupported, "unsupported"],
 ] as const;
 
-const PLAIN = ["name", "slots", "take", "count", "key", "owner", "metadata"];
+const PLAIN = ["name", "slots", "take", "count", "key", "owner", "metadata", "revision"];
 const DURATIONS: Readonly<Record<string, string>> = {
 	per: "per",
 	ttl: "ttl",
 	wait: "wait",
+	every: "every",
 	lock_delay: "lockDelay",
 	head_start: "headStart",
 	try_timeout: "tryTimeout",
@@ -115,9 +116,14 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 		const { held, queue } = await get(clients, client).get(name as string);
 		return { held, head_starts: queue.map((waiter) => waiter.headStartMs / 1000) };
 	},
-	async once(client, { name, result, ...others }) {
-		rejectOthers(others);
-		return { result: (await get(clients, client).once(name as string, () => result as string)).result };
+	async once(client, { name, result, ...fields }) {
+		const reply: Json = {};
+		const work = () => {
+			reply["ran"] = true;
+			return result as string;
+		};
+		const done = await get(clients, client).once(name as string, work, optionsOf(fields));
+		return { ...reply, result: done.result, outdated_by: done.outdatedBy };
 	},
 };
 

@@ -20,7 +20,8 @@ const (
 	NotHeld = 4
 	// Unavailable means that the server is unreachable, not ready or overloaded.
 	Unavailable = 5
-	// TaskDone means that the task was not claimed because it is done.
+	// TaskDone means that the task was not claimed because it is done, or because a newer
+	// revision has started.
 	TaskDone = 6
 	// TaskFailed means that the task was not claimed because it has failed or its outcome is
 	// unknown.
@@ -75,7 +76,7 @@ var Meanings = []struct {
 	{Held, "acquire, task claim: held by another client, or the wait timed out"},
 	{NotHeld, "the lock key does not hold the lock; ask, break: the lock is not held"},
 	{Unavailable, "the server is unreachable, not ready or overloaded"},
-	{TaskDone, "task claim: the task is done"},
+	{TaskDone, "task claim: the task is done, or the revision is outdated"},
 	{TaskFailed, "task claim: the task has failed, or its outcome is unknown"},
 	{StorageFailed, "serve, backup, restore: a write or sync to disk failed"},
 	{StorageHung, "serve: the disk stalled for longer than --hang-timeout"},

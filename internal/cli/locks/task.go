@@ -31,6 +31,7 @@ type taskResponse struct {
 	Key         string   `json:"key"`
 	Token       uint64   `json:"token"`
 	Attempt     int      `json:"attempt"`
+	Revision    uint64   `json:"revision"`
 	Metadata    string   `json:"metadata"`
 	Progress    string   `json:"progress"`
 	Result      string   `json:"result"`
@@ -61,7 +62,7 @@ func (a *taskResponse) asExit() error {
 	switch a.Status {
 	case "claimed":
 		return nil
-	case "done":
+	case "done", "outdated":
 		return exitcode.With(exitcode.TaskDone, errors.New(text))
 	case "failed", "unknown":
 		return exitcode.With(exitcode.TaskFailed, errors.New(text))
@@ -90,6 +91,8 @@ func (a *taskResponse) summary() string {
 			return "the task is done" + who
 		}
 		return "the task is done" + who + ": " + a.Result
+	case "outdated":
+		return OutdatedText(a.Revision)
 	case "failed":
 		return fmt.Sprintf("the task has failed after %d attempts: %s", a.Attempt, cmdutil.Cell(a.Error))
 	case "unknown":
@@ -105,6 +108,19 @@ func (a *taskResponse) summary() string {
 		return text
 	}
 	return "the task is " + a.Status
+}
+
+// OutdatedText explains that a claim was not granted because of the given newer revision.
+func OutdatedText(newer uint64) string {
+	return fmt.Sprintf("this revision is outdated: revision %d of the task has already started", newer)
+}
+
+// revisionText formats a revision, or returns "" if there is none.
+func revisionText(revision uint64) string {
+	if revision == 0 {
+		return ""
+	}
+	return strconv.FormatUint(revision, 10)
 }
 
 type taskShowCmd struct {
@@ -141,6 +157,7 @@ func printTask(w io.Writer, a *taskResponse) error {
 	t.Line("")
 	for _, row := range [][2]string{
 		{"STATUS", a.state()},
+		{"REVISION", revisionText(a.Revision)},
 		{"ATTEMPT", strconv.Itoa(a.Attempt)},
 		{"TOKEN", strconv.FormatUint(a.Token, 10)},
 		{"OWNER", a.Label()},
@@ -175,10 +192,13 @@ func (*taskLsCmd) Help() string {
 
 func (t *taskLsCmd) Run(c *cmdutil.Console) error {
 	tab := cmdutil.NewTable(c.Out, 0, 3)
-	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING")
+	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING", "REVISION")
 	return list(&t.ClientFlags, c, "tasks", prefixQuery(t.Prefix), 0, tab, (*taskResponse).cells)
 }
 
 func (a *taskResponse) cells() []string {
-	return []string{cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()), strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength)}
+	return []string{
+		cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()),
+		strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength), cmdutil.Cell(revisionText(a.Revision)),
+	}
 }

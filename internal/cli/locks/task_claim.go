@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
@@ -28,8 +29,8 @@ type taskClaimCmd struct {
 
 func (*taskClaimCmd) Help() string {
 	return `On success, prints the claim's lock key on standard output. Otherwise the exit code is 3
-if another client is running the task or it cannot start yet, 6 if it is done, and 7 if it has
-failed or its outcome is unknown.
+if another client is running the task or it cannot start yet, 6 if it is done or --revision is
+outdated, and 7 if it has failed or its outcome is unknown.
 
 Examples:
 
@@ -40,6 +41,9 @@ Examples:
 func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 	if err := t.CheckSchedule(); err != nil {
 		return exitcode.With(exitcode.Usage, err)
+	}
+	if t.Revision != nil && t.AtLeast > 0 {
+		return exitcode.With(exitcode.Usage, errors.New("--revision and --at-least contradict each other; use only one of them"))
 	}
 	key, err := cmdutil.ParseLockKey(t.Key.Reveal())
 	if err != nil {

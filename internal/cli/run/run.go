@@ -57,6 +57,7 @@ Examples:
     doubledutch run --any phone/a,phone/b -- sh -c './test-on "$DOUBLEDUTCH_LOCK"'
     doubledutch run llm/requests,llm/tokens --take llm/tokens=2000 -- ./summarize
     doubledutch run --once migrate-42 -- ./migrate
+    doubledutch run --once deploy/prod --revision "$BUILD_NUMBER" -- ./deploy
     doubledutch run nightly --cron "30 2 * * *" --start-within 2h --if-busy=skip -- ./nightly-job
 
 The command's environment:
@@ -98,6 +99,10 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 		return errors.New("--nonblock and --if-busy contradict each other; use only one of them")
 	case r.Once == "" && r.Scheduled() && r.IsPool():
 		return errors.New("a scheduled task cannot be named after a pool; pass its name with --once")
+	case r.Revision != nil && r.Once == "":
+		return errors.New("--revision needs a task; name it with --once, and omit the lock name")
+	case r.Revision != nil && r.HasLock():
+		return errors.New("--revision and a lock contradict each other, because outdated revisions would queue for the lock; to hold a lock too, nest a second run")
 	case !r.HasLock() && task == "":
 		return errors.New("name a lock, or a task with --once")
 	case task == "" && (r.MaxAttempts > 0 || r.Keep != -1):

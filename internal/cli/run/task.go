@@ -43,6 +43,9 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 		return cmdutil.ErrInterrupted
 	case !claimed && err != nil:
 		return j.acquireError(err)
+	case !claimed && done.OutdatedBy > 0:
+		j.print(locks.OutdatedText(done.OutdatedBy) + "; skipped")
+		return nil
 	case !claimed && done.LeftOut:
 		j.printSkipped(done.Result)
 		return nil
@@ -65,9 +68,10 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 }
 
 // rollBackAttempt undoes an attempt whose command never started. The only way to do that is to
-// delete the task, so it is done only for the first attempt, which has no history to lose.
+// delete the task, so it is done only for the first attempt, which has no history to lose. A task
+// with a revision is never deleted, because outdated revisions could then run.
 func (j *job) rollBackAttempt(ctx context.Context) {
-	if j.claim.Attempt > 1 {
+	if j.claim.Attempt > 1 || j.claim.Revision > 0 {
 		return
 	}
 	path := cmdutil.Name(j.claim.Name()).Path("tasks") + "?token=" + strconv.FormatUint(j.claim.Token(), 10)

@@ -1,6 +1,7 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.github.doubledutch.DeadlockException;
+import io.github.doubledutch.Done;
 import io.github.doubledutch.DoubleDutch;
 import io.github.doubledutch.HeldException;
 import io.github.doubledutch.Lease;
@@ -9,6 +10,7 @@ import io.github.doubledutch.LockRequest;
 import io.github.doubledutch.LockState;
 import io.github.doubledutch.RefusedException;
 import io.github.doubledutch.Session;
+import io.github.doubledutch.TaskRequest;
 import io.github.doubledutch.UnavailableException;
 import io.github.doubledutch.UnknownOutcomeException;
 import io.github.doubledutch.wire.Json;
@@ -92,10 +94,7 @@ public final class Driver {
 			case "open_session" -> HANDLES.put(request.remove("session"), client(request).session());
 			case "end_session" -> ((Session) HANDLES.get(request.remove("session"))).close();
 			case "inspect" -> inspect(client(request).show((String) request.remove("name")), reply);
-			case "once" -> {
-				Object result = request.remove("result");
-				reply.put("result", client(request).once((String) request.remove("name"), claim -> result).result());
-			}
+			case "once" -> once(request, reply);
 			default -> throw new UnsupportedOperationException(op);
 		}
 	}
@@ -103,6 +102,19 @@ public final class Driver {
 	private static void inspect(LockState state, Map<String, Object> reply) {
 		reply.put("held", state.held());
 		reply.put("head_starts", state.queue().stream().map(waiter -> state.headStart(waiter).toMillis() / 1000d).toList());
+	}
+
+	private static void once(Map<String, Object> request, Map<String, Object> reply) {
+		TaskRequest task = client(request).task((String) request.remove("name"));
+		if (request.remove("revision") instanceof Number revision) task.revision(revision.longValue());
+		if (request.containsKey("every")) task.every(duration(request.remove("every")));
+		Object result = request.remove("result");
+		Done done = task.once(claim -> {
+			reply.put("ran", true);
+			return result;
+		});
+		reply.put("result", done.result());
+		done.outdatedBy().ifPresent(newer -> reply.put("outdated_by", newer));
 	}
 
 	private static void connect(Map<String, Object> request) {

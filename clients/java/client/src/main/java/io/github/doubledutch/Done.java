@@ -1,5 +1,7 @@
 package io.github.doubledutch;
 
+import java.util.OptionalLong;
+
 /**
  * The outcome of a task.
  *
@@ -9,7 +11,20 @@ package io.github.doubledutch;
  * @param attempt the number of the attempt that succeeded, starting at 1
  * @param owner the owner of that attempt
  * @param token the fencing token of that attempt
- * @param leftOut why this scheduled run was skipped (see {@link TaskRequest#startWithin}), or "" if
- *     it ran
+ * @param leftOut why this run was skipped (see {@link TaskRequest#startWithin} and
+ *     {@link TaskRequest#revision}), or "" if it ran
  */
-public record Done(Object result, boolean mine, int attempt, String owner, long token, String leftOut) {}
+public record Done(Object result, boolean mine, int attempt, String owner, long token, String leftOut) {
+	// The revision is part of leftOut, because a new component would break record patterns.
+	private static final String OUTDATED_PREFIX = "outdated by revision ";
+
+	static Done outdated(long newer) {
+		return new Done(null, false, 0, "", 0, OUTDATED_PREFIX + newer);
+	}
+
+	/** Returns the higher revision that has already started, if that is why the work was not run. */
+	public OptionalLong outdatedBy() {
+		if (!leftOut.startsWith(OUTDATED_PREFIX)) return OptionalLong.empty();
+		return OptionalLong.of(Long.parseLong(leftOut.substring(OUTDATED_PREFIX.length())));
+	}
+}

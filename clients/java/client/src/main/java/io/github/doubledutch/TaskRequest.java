@@ -84,6 +84,15 @@ public final class TaskRequest {
 		return this;
 	}
 
+	/**
+	 * Orders the runs by a positive number, such as a build number, so that the newest wins. A
+	 * higher revision than the task's starts a new run, and a lower one is not run (see
+	 * {@link Done#outdatedBy}). Not allowed with a schedule or {@link #atLeast}.
+	 */
+	public TaskRequest revision(long number) {
+		return option("revision", number);
+	}
+
 	/** Sets the TTL of the claim: how long other clients wait if this process dies. */
 	public TaskRequest ttl(Duration duration) {
 		claimOptions.ttl = Seconds.positive("ttl", duration);
@@ -129,7 +138,7 @@ public final class TaskRequest {
 		});
 	}
 
-	/** once(Work)} # Like {@link #once(Work)}, in the background. */
+	/** Like {@link #once(Work)}, in the background. */
 	public CompletableFuture<Done> onceAsync(Work<?> work) {
 		TaskRunner task = task();
 		return Background.start(() -> task.once(work), done -> {});

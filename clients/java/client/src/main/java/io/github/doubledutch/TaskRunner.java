@@ -144,6 +144,9 @@ record TaskRunner(ClientContext context, Target target, AcquireOptions options, 
 				return new Done(isSkipped ? null : result(text), false, (int) state.integer("attempt"), state.text("owner"),
 						state.integer("token"), isSkipped ? text : "");
 			}
+			case "outdated" -> {
+				return Done.outdated(state.integer("revision"));
+			}
 			case "failed" -> throw new TaskFailedException(task + " has failed and has no attempts left: " + state.text("error"),
 					state.text("error"));
 			case "unknown" -> throw new TaskUnknownException(task + " may run at most once, and " + owner
