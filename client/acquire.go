@@ -199,7 +199,7 @@ func (a *acquisition) request() *request {
 
 func (a *acquisition) reportPlace(g *granted) {
 	if a.o.onPlace != nil {
-		a.o.onPlace(Place{Position: g.Position, QueueLength: g.QueueLength, ExpectedWait: g.ExpectedWait.duration()})
+		a.o.onPlace(Place{Position: g.Position, QueueLength: g.QueueLength, ExpectedWait: g.ExpectedWait.duration(), BlockedBy: g.BlockedBy})
 	}
 }
 

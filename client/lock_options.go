@@ -33,6 +33,7 @@ type lockKind struct {
 	Slots *int     `json:"slots,omitempty"`
 	Take  *int     `json:"take,omitempty"`
 	Per   *seconds `json:"per,omitempty"`
+	Tree  bool     `json:"tree,omitempty"`
 }
 
 const modeShared = "shared"
@@ -77,8 +78,13 @@ func Per(d time.Duration) LockOption {
 	return lockOption(func(o *lockOptions) { o.body.Per = new(inSeconds(d)) })
 }
 
-// For gives one lock of a multi-lock or pool request its own [Shared], [Slots], [Take] and [Per]
-// options. For that lock they replace the request-wide ones, which apply to every other lock.
+// Tree acquires a subtree lock, which also covers every longer name that starts with its name. The
+// name must end with "/". A subtree lock can be [Shared], but has no permits and cannot be part of
+// a pool.
+func Tree() LockOption { return lockOption(func(o *lockOptions) { o.body.Tree = true }) }
+
+// For gives one lock of a multi-lock or pool request its own [Shared], [Tree], [Slots], [Take] and
+// [Per] options. For that lock they replace the request-wide ones, which apply to every other lock.
 //
 //	c.LockAll(ctx, []string{"requests", "tokens"}, client.For("tokens", client.Take(2000)))
 func For(name string, options ...LockOption) LockOption {
@@ -105,7 +111,7 @@ func forEach(names []string, options ...LockOption) LockOption {
 		kind := own.body.lockKind
 		own.body.lockKind = lockKind{}
 		if !reflect.ValueOf(own).IsZero() {
-			o.err = reject("For(%s) accepts only Shared, Slots, Take and Per", quoteNames(names))
+			o.err = reject("For(%s) accepts only Shared, Tree, Slots, Take and Per", quoteNames(names))
 		}
 		if o.perLock == nil {
 			o.perLock = map[string]lockKind{}
@@ -144,6 +150,7 @@ type Place struct {
 	Position     int           // 1 is next
 	QueueLength  int           // number of waiters
 	ExpectedWait time.Duration // estimated from earlier leases; 0 if there is no estimate
+	BlockedBy    *Blocker      // what the request waits for because of a subtree lock, if anything
 }
 
 // kindOf returns the options that apply to the named lock.

@@ -23,6 +23,7 @@ type Problem struct {
 	QueueLength  int           // number of waiters
 	Waited       time.Duration // how long this request waited in the queue
 	BlockedFor   time.Duration // remaining lock delay
+	BlockedBy    *Blocker      `json:"blocked_by,omitempty"` // set if a subtree lock is in the way
 	ExpectedWait time.Duration // estimated from earlier leases; 0 if unknown
 	Name         string        // which lock of a multi-lock request is concerned, if known
 

@@ -14,13 +14,15 @@ import (
 // acknowledged before the read began.
 type LockInfo struct {
 	Name         string
-	Held         bool
-	Slots        int // number of permits, for a semaphore or rate limit
+	Held         bool // the lock has a holder; see also BlockedFor and BlockedBy
+	Tree         bool // the lock is in use as a subtree lock
+	Slots        int  // number of permits, for a semaphore or rate limit
 	Holders      []Holder
 	HolderCount  int // total; Holders may be truncated
 	Queue        []Waiter
 	QueueLength  int           // total; Queue may be truncated
 	BlockedFor   time.Duration // remaining lock delay
+	BlockedBy    *Blocker      `json:"blocked_by,omitempty"` // what would block a new exclusive request because of a subtree lock
 	ExpectedWait time.Duration // estimated wait for a new waiter, from earlier leases; 0 if unknown
 	Asked        *Ask          // the pending request to release the lock, if any
 
@@ -41,6 +43,7 @@ type Waiter struct {
 	GivesUpIn             time.Duration // remaining wait; 0 if the client waits without limit
 	ExpectedWait          time.Duration
 	HeadStart             time.Duration // the head start that is in effect
+	BlockedBy             *Blocker      `json:"blocked_by,omitempty"`
 }
 
 // UnmarshalJSON decodes a waiter from the HTTP API.

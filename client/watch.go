@@ -32,6 +32,7 @@ type Event struct {
 
 	Token           uint64
 	Mode            string
+	Tree            bool // the lock is a subtree lock
 	Slots           int
 	Owner, Metadata string
 	Set             int           // number of locks acquired together, if more than one

@@ -49,6 +49,17 @@ func (h *Holder) UnmarshalJSON(b []byte) error {
 	return err
 }
 
+// Blocker is a lease, a waiter or a lock delay that blocks a request from another lock: a subtree
+// lock above the requested name, or a lock below a requested subtree. All its fields are empty if
+// the client has no permission to read that lock.
+type Blocker struct {
+	Name     string // the other lock
+	Owner    string
+	Identity string // the authenticated identity; empty without access tokens
+	Token    uint64 // the fencing token of a lease; 0 for a waiter or a lock delay
+	Queued   bool   // Owner does not hold the lock, but has queued for it earlier
+}
+
 // WaitStep is one edge of a wait-for chain: Owner waits for the lock WaitsFor, which HeldBy holds.
 type WaitStep struct {
 	Owner    string `json:"owner"`
@@ -57,6 +68,9 @@ type WaitStep struct {
 	Token    uint64 `json:"token"`
 	// Queued means that HeldBy does not hold the lock, but is ahead of Owner in its queue.
 	Queued bool `json:"queued"`
+	// Via is the lock that HeldBy holds or waits for, if that is a subtree lock above WaitsFor or a
+	// lock below it.
+	Via string `json:"via,omitempty"`
 }
 
 // granted is the response to an acquire, a renewal or the opening of a session.
@@ -72,10 +86,11 @@ type granted struct {
 	Names       []grantedLock `json:"names"` // of a multi-lock or pool request
 
 	// For a request that is still waiting.
-	Waiting      bool    `json:"waiting"`
-	Position     int     `json:"position"`
-	QueueLength  int     `json:"queue_length"`
-	ExpectedWait seconds `json:"expected_wait"`
+	Waiting      bool     `json:"waiting"`
+	Position     int      `json:"position"`
+	QueueLength  int      `json:"queue_length"`
+	ExpectedWait seconds  `json:"expected_wait"`
+	BlockedBy    *Blocker `json:"blocked_by"`
 }
 
 // read decodes a response into g, discarding what an earlier attempt left there.

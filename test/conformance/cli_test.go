@@ -131,14 +131,14 @@ func (c commandResult) reply(success reply) reply {
 	case strings.Contains(c.stderr, "may have taken effect"):
 		kind = "unknown"
 	}
-	return reply{"error": cmp.Or(kind, "other"), "message": c.stderr}
+	return reply{"error": cmp.Or(kind, "other"), "message": c.stderr, "blocked_by": c.blocker()}
 }
 
 func flagValue(v any) string {
 	if number, ok := v.(float64); ok {
 		return strconv.FormatFloat(number, 'f', -1, 64)
 	}
-	return v.(string)
+	return fmt.Sprint(v)
 }
 
 // cliLockFlags returns the flags for the options that each lock of a request can have for itself.
@@ -150,6 +150,9 @@ func cliLockFlags(name string, options request) (flags []string) {
 	}
 	if options["mode"] == "shared" {
 		flags = append(flags, "--shared-on="+name)
+	}
+	if options["tree"] == true {
+		flags = append(flags, "--tree-on="+name)
 	}
 	return flags
 }
@@ -178,7 +181,7 @@ func (d *cliDriver) acquire(r request) reply {
 			args = append(args, "--session="+cliHandle[cliSession](d, v).id)
 		case "wait":
 			args = append(args, "--wait="+strings.Replace(flagValue(v), "-1", "forever", 1))
-		case "mode", "slots", "take", "per":
+		case "mode", "tree", "slots", "take", "per":
 			if !ownOptions {
 				args = append(args, "--"+field+"="+flagValue(v))
 			}
@@ -236,7 +239,18 @@ func (d *cliDriver) inspect(r request) reply {
 	for _, waiter := range convert[[]reply](got.stdout["queue"]) {
 		headStarts = append(headStarts, convert[float64](waiter["head_start"]))
 	}
-	return got.reply(reply{"held": got.stdout["held"], "head_starts": headStarts})
+	return got.reply(reply{
+		"held": got.stdout["held"], "tree": got.stdout["tree"] == true, "head_starts": headStarts, "blocked_by": got.blocker(),
+	})
+}
+
+// blocker returns the blocked_by of the command's output, or nil.
+func (c commandResult) blocker() reply {
+	by, ok := c.stdout["blocked_by"].(reply)
+	if !ok {
+		return nil
+	}
+	return reply{"name": by["name"], "owner": by["owner"], "queued": by["queued"] == true}
 }
 
 func (d *cliDriver) once(r request) reply {

@@ -39,6 +39,7 @@ var goLockOptions = map[string]func(v any) client.LockOption{
 	"per":        func(v any) client.LockOption { return client.Per(duration(v)) },
 	"slots":      func(v any) client.LockOption { return client.Slots(convert[int](v)) },
 	"take":       func(v any) client.LockOption { return client.Take(convert[int](v)) },
+	"tree":       func(any) client.LockOption { return client.Tree() },
 	"ttl":        func(v any) client.LockOption { return client.TTL(duration(v)) },
 }
 
@@ -67,12 +68,22 @@ func serveGoDriver() {
 			result := reply{"id": r["id"]}
 			if err := d.handle(context.Background(), r, result); err != nil {
 				result["error"], result["message"] = goErrorKind(err), err.Error()
+				if p, ok := errors.AsType[*client.Problem](err); ok {
+					result["blocked_by"] = goBlocker(p.BlockedBy)
+				}
 			}
 			stdout.Lock()
 			defer stdout.Unlock()
 			_ = json.NewEncoder(os.Stdout).Encode(result)
 		}()
 	}
+}
+
+func goBlocker(b *client.Blocker) reply {
+	if b == nil {
+		return nil
+	}
+	return reply{"name": b.Name, "owner": b.Owner, "queued": b.Queued}
 }
 
 func goErrorKind(err error) string {
@@ -148,7 +159,8 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 			for _, waiter := range info.Queue {
 				headStarts = append(headStarts, waiter.HeadStart.Seconds())
 			}
-			result["held"], result["head_starts"] = info.Held, headStarts
+			result["held"], result["tree"], result["head_starts"] = info.Held, info.Tree, headStarts
+			result["blocked_by"] = goBlocker(info.BlockedBy)
 		}
 		return err
 	case "once":

@@ -34,6 +34,7 @@ type run struct {
 func (r *run) step(label string, step request) {
 	label += " " + fmt.Sprintf("%.300s", string(convert[json.RawMessage](step)))
 	want, says, within, permits := pop(step, "want"), pop(step, "says"), pop(step, "within"), pop(step, "permits")
+	blocker := pop(step, "blocked_by")
 	start := time.Now()
 	got := r.perform(step, want)
 
@@ -44,6 +45,9 @@ func (r *run) step(label string, step request) {
 		}
 	} else if got["error"] != nil || want != nil && !matches(got, want) {
 		r.t.Fatalf("%s:\ngot %.600v, want success and %v", label, fmt.Sprint(got), want)
+	}
+	if blocker != nil && !matches(got["blocked_by"], blocker) {
+		r.t.Fatalf("%s:\ngot %.600v, want it to be blocked by %v", label, fmt.Sprint(got), blocker)
 	}
 	for _, lock := range convert[[]reply](got["locks"]) {
 		if permits != nil && !matches(lock["permits"], permits) {

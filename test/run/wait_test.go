@@ -109,6 +109,14 @@ func TestNestedRuns(t *testing.T) {
 		{"--slots 1 --per 0.1 rate", "run --slots 1 --per 0.1 rate -- echo started", 0, "started"},
 		{"a", "run --once a -- echo started", 0, "started"},
 		{"a", "run b -- echo started", 0, "started"},
+		{"--tree t/", "run t/x -- echo started", 1, itself},
+		{"t/x", "run --tree t/ -- echo started", 1, itself},
+		{"--tree-on t/ b,t/", "run --tree t/x/ -- echo started", 1, itself},
+		{"-s --tree t/", "run t/x -- echo started", 1, itself},
+		{"--tree t/", "run --any t/x,t/y -- echo started", 1, itself},
+		{"--tree t/", "run --any t/x,u/x -- echo started", 0, "started"},
+		{"-s --tree t/", "run -s t/x -- echo started", 0, "started"},
+		{"t/", "run t/x -- echo started", 0, "started"},
 	} {
 		runScript(t, address, tt.outer, program+" "+tt.inner).ends(tt.code, tt.want)
 	}

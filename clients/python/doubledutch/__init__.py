@@ -28,7 +28,7 @@ from .errors import (
 )
 from .events import Events
 from .lease import Claim, Lease, Session
-from .model import Event, Holder, LockState, Waiter
+from .model import Blocker, Event, Holder, LockState, Waiter
 from .options import LockOptions
 from .protocol import Want, new_key
 from .tasks import Done
@@ -36,6 +36,7 @@ from .tasks import Done
 __version__ = "0.1.0"
 
 __all__ = [
+    "Blocker",
     "Claim",
     "Client",
     "Deadlock",

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
+from .model import Blocker, blocker_of
+
 
 @dataclass(frozen=True)
 class Problem:
@@ -59,11 +61,16 @@ class Held(Refused):
         holder: dict[str, Any] | None = self.problem.more.get("holder")
         return holder
 
+    @property
+    def blocked_by(self) -> Blocker | None:
+        """What is in the way because of a subtree lock, if anything."""
+        return blocker_of(self.problem.more)
+
 
 def _describe_holder(problem: Problem, names: tuple[str, ...]) -> str:
-    """Describes why the lock is not available. Returns "" if the response does not say."""
+    """Describes why the lock is not available. Returns "" to use the server's text instead."""
     name, holder = problem.more.get("name"), problem.more.get("holder") or {}
-    if not names and not name:
+    if not (names or name) or "blocked_by" in problem.more:
         return ""
     what = f"the lock {name or names[0]!r}" if name or len(names) == 1 else f"one of the locks {', '.join(map(repr, names))}"
     if holder:

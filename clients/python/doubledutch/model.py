@@ -23,6 +23,28 @@ class Holder:
 
 
 @dataclass(frozen=True)
+class Blocker:
+    """A lease, a waiter or a lock delay that blocks a request from another lock.
+
+    That lock is a subtree lock above the requested name, or a lock below a requested subtree. All
+    fields are empty if the client has no permission to read it.
+    """
+
+    name: str
+    owner: str
+    token: int | None
+    """The fencing token of a lease; None for a waiter or a lock delay."""
+    queued: bool
+    """Whether the owner is a waiter that has queued earlier."""
+
+
+def blocker_of(fields: dict[str, Any]) -> Blocker | None:
+    """Returns the blocker that a lock, a waiter or an error response names, if any."""
+    by = fields.get("blocked_by")
+    return None if by is None else Blocker(by.get("name", ""), by.get("owner", ""), by.get("token"), by.get("queued", False))
+
+
+@dataclass(frozen=True)
 class Waiter:
     """A waiter in a lock's queue. Position 1 is next."""
 
@@ -33,6 +55,7 @@ class Waiter:
     since: str
     head_start: float = 0.0
     """The head start that is in effect, in seconds."""
+    blocked_by: Blocker | None = None
 
 
 @dataclass(frozen=True)
@@ -48,6 +71,16 @@ class LockState:
     raw: dict[str, Any] = field(repr=False)
     """The complete JSON response."""
 
+    @property
+    def tree(self) -> bool:
+        """Whether the lock is in use as a subtree lock."""
+        return bool(self.raw.get("tree"))
+
+    @property
+    def blocked_by(self) -> Blocker | None:
+        """What would block a new exclusive request because of a subtree lock, even if not `held`."""
+        return blocker_of(self.raw)
+
 
 def lock_state(fields: dict[str, Any]) -> LockState:
     holders = [
@@ -61,7 +94,7 @@ def lock_state(fields: dict[str, Any]) -> LockState:
 def _waiter(w: dict[str, Any]) -> Waiter:
     return Waiter(
         w["position"], w.get("owner", ""), w.get("metadata", ""), w["mode"] == "shared", w["since"],
-        float(w.get("head_start", 0)),
+        float(w.get("head_start", 0)), blocker_of(w),
     )  # fmt: skip
 
 

@@ -23,6 +23,10 @@ class HoldOptions(TypedDict, total=False):
 
     shared: bool
     """Acquire a read lock, which other readers may hold at the same time."""
+    tree: bool
+    """Acquire a subtree lock, which also covers every longer name that starts with its name. The
+    name must end with "/". Not allowed with `slots`, `take` or `per`, or in a pool.
+    """
     slots: int | None
     """The total number of permits, which makes the lock a semaphore. All clients must pass the same
     value, unless an operator has set a limit on the lock.

@@ -47,10 +47,12 @@ class Want:
     slots: int | None = None
     take: int | None = None
     per: float | None = None
+    tree: bool = False
 
     def members(self) -> Json:
         fields = {
             "name": self.name, "mode": "shared" if self.shared else None, "slots": self.slots, "take": self.take, "per": self.per,
+            "tree": self.tree or None,
         }  # fmt: skip
         return {name: value for name, value in fields.items() if value is not None}
 

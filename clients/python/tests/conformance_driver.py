@@ -46,6 +46,10 @@ def wants(elements: list[Any]) -> list[Any]:
     return [e if isinstance(e, str) else doubledutch.Want(**supported(e, doubledutch.Want)) for e in elements]
 
 
+def blocker(by: doubledutch.Blocker | None) -> Json | None:
+    return None if by is None else {"name": by.name, "owner": by.owner, "queued": by.queued}
+
+
 class Driver:
     """Each `op_` method handles one operation, and takes the request's fields as arguments."""
 
@@ -64,6 +68,8 @@ class Driver:
             reply.update(await operation(**request) or {})
         except Exception as error:
             reply.update(error=next((name for kind, name in ERRORS if isinstance(error, kind)), "other"), message=str(error))
+            if isinstance(error, doubledutch.Held):
+                reply["blocked_by"] = blocker(error.blocked_by)
         print(json.dumps(reply), flush=True)
 
     async def _call(self, method: Callable[..., Any], *args: Any, **options: Any) -> Any:
@@ -121,7 +127,8 @@ class Driver:
 
     async def op_inspect(self, client: str, name: str) -> Json:
         state = await self._call(self._handles[client].show, name)
-        return {"held": state.held, "head_starts": [waiter.head_start for waiter in state.queue]}
+        head_starts = [waiter.head_start for waiter in state.queue]
+        return {"held": state.held, "tree": state.tree, "head_starts": head_starts, "blocked_by": blocker(state.blocked_by)}
 
     async def op_once(self, client: str, name: str, result: Any, revision: Any = None, every: Any = None) -> Json:
         reply: Json = {}

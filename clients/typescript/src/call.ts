@@ -395,7 +395,7 @@ export function rejectionOf(what: string, problem: Problem): DoubleDutchError {
 
 function heldBy(problem: Problem): string {
 	const { holder, holderCount, lock } = problem;
-	if (!holder) return messageOf(problem);
+	if (!holder || problem.blockedBy) return messageOf(problem);
 	const others = holderCount > 1 ? ` and ${String(holderCount - 1)} more` : "";
 	const why = holder.metadata && ` (${holder.metadata.slice(0, 200)})`;
 	return `${lock ? quote(lock) : "it"} is held by ${holder.owner || "an unnamed client"}${why}${others}.`;

@@ -1,4 +1,4 @@
-import type { Holder, WaitStep } from "./info.js";
+import type { Blocker, Holder, WaitStep } from "./info.js";
 import type { Problem } from "./problem.js";
 
 /**
@@ -27,10 +27,13 @@ export class HeldError extends DoubleDutchError {
 	override readonly name = "HeldError";
 	/** The first holder, or `undefined` if the server reported none. */
 	readonly holder: Holder | undefined;
+	/** What is in the way because of a subtree lock, if anything. */
+	readonly blockedBy: Blocker | undefined;
 
 	constructor(message: string, problem: Problem) {
 		super(problem.code, message, problem);
 		this.holder = problem.holder;
+		this.blockedBy = problem.blockedBy;
 	}
 }
 

@@ -49,6 +49,8 @@ interface EventBase {
 export interface LockEvent extends EventBase {
 	readonly kind: "granted" | "released" | "expired" | "revoked" | "handed_over" | "queued" | "cancelled" | "timed_out" | "asked";
 	readonly mode: "exclusive" | "shared";
+	/** The lock is a subtree lock. */
+	readonly tree: boolean;
 	readonly slots: number;
 	readonly waitedMs: number;
 	readonly heldForMs: number;
@@ -228,6 +230,7 @@ function eventOf(kind: string, id: string, m: Fields): Event {
 		...base,
 		kind: kind as LockEvent["kind"],
 		mode: m.text("mode") === "shared" ? "shared" : "exclusive",
+		tree: m.flag("tree"),
 		slots: m.number("slots"),
 		waitedMs: m.ms("waited"),
 		heldForMs: m.ms("held_for"),

@@ -23,6 +23,21 @@ export interface Holder {
 	readonly set: number;
 }
 
+/**
+ * A lease, a waiter or a lock delay that blocks a request from another lock: a subtree lock above
+ * the requested name, or a lock below a requested subtree. All fields are empty if the client has no
+ * permission to read that lock.
+ */
+export interface Blocker {
+	/** The other lock. */
+	readonly name: string;
+	readonly owner: string;
+	/** The fencing token of a lease; 0 for a waiter or a lock delay. */
+	readonly token: number;
+	/** `owner` does not hold the lock, but has queued for it earlier. */
+	readonly queued: boolean;
+}
+
 /** A waiter in a lock's queue. */
 export interface Waiter {
 	readonly owner: string;
@@ -36,6 +51,7 @@ export interface Waiter {
 	readonly waitedMs: number;
 	/** The head start that is in effect. */
 	readonly headStartMs: number;
+	readonly blockedBy: Blocker | undefined;
 	/** The remaining wait; 0 if it is unlimited. */
 	readonly givesUpInMs: number;
 	/** An estimate based on earlier leases; 0 if there is none. */
@@ -48,6 +64,8 @@ export interface WaitStep {
 	readonly waitsFor: string;
 	readonly heldBy: string;
 	readonly token: number;
+	/** The lock of `heldBy`, if that is a subtree lock above `waitsFor` or a lock below it. */
+	readonly via?: string;
 	/** `heldBy` does not hold the lock, but is ahead of `owner` in its queue. */
 	readonly queued: boolean;
 }
@@ -66,7 +84,10 @@ export interface Ask {
 /** The state of a lock. It reflects every write that was acknowledged before the read started. */
 export interface LockInfo {
 	readonly name: string;
+	/** The lock has a holder. Without one, a lock delay or `blockedBy` may still block it. */
 	readonly held: boolean;
+	/** The lock is in use as a subtree lock. */
+	readonly tree: boolean;
 	/** The total number of permits; 0 for a mutex or read-write lock. */
 	readonly slots: number;
 	/** The number of permits in use. */
@@ -83,6 +104,8 @@ export interface LockInfo {
 	readonly queueLength: number;
 	/** The remaining lock delay. */
 	readonly blockedForMs: number;
+	/** What would block a new exclusive request because of a subtree lock. */
+	readonly blockedBy: Blocker | undefined;
 	/** The estimated wait for a new request; 0 if there is no estimate. */
 	readonly expectedWaitMs: number;
 	/** The pending request to release the lock, if any. */
@@ -178,6 +201,12 @@ export function holderOf(m: Fields): Holder {
 	};
 }
 
+/** Returns the blocker that a lock, a waiter or an error response names, if any. */
+export function blockerOf(m: Fields): Blocker | undefined {
+	const by = m.object("blocked_by");
+	return by && { name: by.text("name"), owner: by.text("owner"), token: by.number("token"), queued: by.flag("queued") };
+}
+
 function waiterOf(m: Fields): Waiter {
 	return {
 		owner: m.text("owner"),
@@ -188,6 +217,7 @@ function waiterOf(m: Fields): Waiter {
 		since: m.date("since"),
 		waitedMs: m.ms("waited"),
 		headStartMs: m.ms("head_start"),
+		blockedBy: blockerOf(m),
 		givesUpInMs: m.ms("gives_up_in"),
 		expectedWaitMs: m.ms("expected_wait"),
 	};
@@ -198,6 +228,7 @@ export function waitStepOf(m: Fields): WaitStep {
 		owner: m.text("owner"),
 		waitsFor: m.text("waits_for"),
 		heldBy: m.text("held_by"),
+		...(m.has("via") && { via: m.text("via") }),
 		token: m.number("token"),
 		queued: m.flag("queued"),
 	};
@@ -218,6 +249,7 @@ export function lockInfoOf(m: Fields): LockInfo {
 	return {
 		name: m.text("name"),
 		held: m.flag("held"),
+		tree: m.flag("tree"),
 		slots: m.number("slots"),
 		taken: m.number("taken"),
 		perMs: m.ms("per"),
@@ -227,6 +259,7 @@ export function lockInfoOf(m: Fields): LockInfo {
 		queue: m.objects("queue").map(waiterOf),
 		queueLength: m.number("queue_length"),
 		blockedForMs: m.ms("blocked_for"),
+		blockedBy: blockerOf(m),
 		expectedWaitMs: m.ms("expected_wait"),
 		asked: asked && askOf(asked),
 		waitsFor: m.objects("waits_for").map(waitStepOf),

@@ -58,10 +58,19 @@ export interface SlotOptions {
 	readonly per?: Duration | undefined;
 }
 
+/** Options of locks that are not part of a pool. */
+export interface TreeOptions {
+	/**
+	 * Acquires a subtree lock, which also covers every longer name that starts with its name. The
+	 * name must end with `/`. Not allowed with `slots`, `take` or `per`.
+	 */
+	readonly tree?: boolean;
+}
+
 /** The mode of a lock: exclusive, shared with other readers, a semaphore, or a rate limit. */
 export type Kind =
-	| ({ readonly shared?: false } & SlotOptions)
-	| { readonly shared: true; readonly slots?: undefined; readonly take?: undefined; readonly per?: undefined };
+	| ({ readonly shared?: false } & SlotOptions & TreeOptions)
+	| ({ readonly shared: true; readonly slots?: undefined; readonly take?: undefined; readonly per?: undefined } & TreeOptions);
 
 /** Options of acquires and campaigns. */
 export interface PriorityOptions {
@@ -93,7 +102,7 @@ export type SessionTryOptions = HoldOptions & Kind;
 /** The options of `session.lock`. The session's TTL applies. */
 export type SessionLockOptions = HoldOptions & Kind & WaitOptions;
 /** The options of `session.lockAll`. The mode applies to locks given as plain names. */
-export type SessionLockAllOptions = HoldOptions & WaitOptions & SlotOptions & { readonly shared?: boolean };
+export type SessionLockAllOptions = HoldOptions & WaitOptions & SlotOptions & TreeOptions & { readonly shared?: boolean };
 /** The options of `client.tryLock`. */
 export type TryOptions = SessionTryOptions & TTLOptions;
 /** The options of `client.lock`. */
@@ -141,7 +150,7 @@ export function wantedOf(want: Want | null, o: AcquireOptions): { readonly name:
 }
 
 /** Returns the request fields for a lock's mode. */
-export function kindOf({ shared, slots, take, per }: { readonly shared?: boolean } & SlotOptions): object {
+export function kindOf({ shared, tree, slots, take, per }: { readonly shared?: boolean } & SlotOptions & TreeOptions): object {
 	for (const [name, value] of Object.entries({ slots, take })) {
 		if (value === undefined) continue;
 		if (shared) throw invalid("invalid_field", `${name} cannot be combined with shared.`);
@@ -149,6 +158,7 @@ export function kindOf({ shared, slots, take, per }: { readonly shared?: boolean
 	}
 	return {
 		...(shared && { mode: "shared" }),
+		...(tree && { tree }),
 		...(slots !== undefined && { slots }),
 		...(take !== undefined && { take }),
 		...(per !== undefined && { per: milliseconds("per", per) / 1000 }),

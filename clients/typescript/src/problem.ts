@@ -1,4 +1,4 @@
-import { type Holder, holderOf, type WaitStep, waitStepOf } from "./info.js";
+import { type Blocker, blockerOf, type Holder, holderOf, type WaitStep, waitStepOf } from "./info.js";
 import { Fields } from "./fields.js";
 import type { WireReply } from "./platform.js";
 
@@ -20,6 +20,8 @@ export interface Problem {
 	readonly queueLength: number;
 	/** The remaining lock delay. */
 	readonly blockedForMs: number;
+	/** For code `held`: what is in the way because of a subtree lock, if anything. */
+	readonly blockedBy?: Blocker | undefined;
 	/** An estimate based on earlier leases; 0 if there is none. */
 	readonly expectedWaitMs: number;
 	/** For code `deadlock`: the cycle of sessions that wait for each other. */
@@ -62,6 +64,7 @@ export function problemOf(reply: WireReply, body: string): Problem {
 		holderCount: m.number("holder_count"),
 		queueLength: m.number("queue_length"),
 		blockedForMs: m.ms("blocked_for"),
+		blockedBy: blockerOf(m),
 		expectedWaitMs: m.ms("expected_wait"),
 		cycle: m.objects("cycle").map(waitStepOf),
 		by: m.text("by"),

@@ -18,7 +18,7 @@ const ERRORS = [
 	[Unsupported, "unsupported"],
 ] as const;
 
-const PLAIN = ["name", "slots", "take", "count", "key", "owner", "metadata", "revision"];
+const PLAIN = ["name", "tree", "slots", "take", "count", "key", "owner", "metadata", "revision"];
 const DURATIONS: Readonly<Record<string, string>> = {
 	per: "per",
 	ttl: "ttl",
@@ -113,8 +113,8 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 	},
 	async inspect(client, { name, ...others }) {
 		rejectOthers(others);
-		const { held, queue } = await get(clients, client).get(name as string);
-		return { held, head_starts: queue.map((waiter) => waiter.headStartMs / 1000) };
+		const { held, tree, queue, blockedBy } = await get(clients, client).get(name as string);
+		return { held, tree, blocked_by: blockedBy, head_starts: queue.map((waiter) => waiter.headStartMs / 1000) };
 	},
 	async once(client, { name, result, ...fields }) {
 		const reply: Json = {};
@@ -134,7 +134,7 @@ async function handle({ id, op, client, ...fields }: Json): Promise<Json> {
 		return { id, ...((await operation(client, fields)) as Json | undefined) };
 	} catch (error) {
 		const [, name = "other"] = ERRORS.find(([kind]) => error instanceof kind) ?? [];
-		return { id, error: name, message: String(error) };
+		return { id, error: name, message: String(error), blocked_by: error instanceof dd.HeldError ? error.blockedBy : undefined };
 	}
 }
 

@@ -147,6 +147,7 @@ func problemText(p *dd.Problem) string {
 		if p.ExpectedWait > 0 {
 			text += " Expected wait: " + FormatSeconds(p.ExpectedWait.Seconds()) + "."
 		}
+	case p.BlockedBy != nil: // the server's text names the cause, which need not be a holder
 	case p.Holder != nil || p.BlockedFor > 0:
 		return heldText(p)
 	case len(p.Cycle) > 0:
@@ -203,6 +204,9 @@ func deadlockText(cycle []dd.WaitStep) string {
 		how := "held by"
 		if w.Queued {
 			how = "behind"
+		}
+		if w.Via != "" {
+			how = "blocked on " + Cell(w.Via) + " by"
 		}
 		text += fmt.Sprintf("; %s waits for %s, %s %s", Cell(w.Owner), Cell(w.WaitsFor), how, Cell(w.HeldBy))
 	}

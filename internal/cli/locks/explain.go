@@ -84,6 +84,8 @@ func waitStepText(w *dd.WaitStep) string {
 	switch {
 	case w.WaitsFor == "":
 		return "a client waits for a lock that you have no permission to read"
+	case w.Via != "":
+		return fmt.Sprintf("%s, blocked on %q by %s", text, w.Via, cmdutil.OwnerName(w.HeldBy))
 	case w.Queued:
 		return text + ", behind " + cmdutil.OwnerName(w.HeldBy) + " in the queue"
 	case w.Token == 0:

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
@@ -150,6 +151,9 @@ func (l *lockResponse) cells() []string {
 		mode = fmt.Sprintf("%d of %d%s", l.taken(), l.Slots, windowText(l.Per))
 	} else if len(l.Holders) > 0 {
 		mode = cmdutil.Cell(l.Holders[0].Mode)
+	}
+	if l.Tree {
+		mode = strings.TrimPrefix(mode+" tree", "- ")
 	}
 	if len(l.Holders) == 0 {
 		return []string{cmdutil.Cell(l.Name), "-", mode, "-", "-", "-", waiting}

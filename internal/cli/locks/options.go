@@ -27,6 +27,8 @@ type Options struct {
 	Shared    bool             `short:"s" help:"Acquire in shared (read) mode, alongside other shared holders."`
 	Exclusive bool             `short:"x" aliases:"e" help:"Acquire in exclusive (write) mode. This is the default."`
 	SharedOn  repeated         `predictor:"lock" placeholder:"NAME" help:"Acquire this lock of a list in shared mode, and the others in exclusive mode. Can be repeated."`
+	Tree      bool             `help:"Acquire a subtree lock, which covers every name that starts with the lock's name. The name must end with a slash."`
+	TreeOn    repeated         `predictor:"lock" placeholder:"NAME" help:"Acquire only this lock of a list as a subtree lock. Can be repeated."`
 	Slots     perLockCount     `placeholder:"[NAME=]N" help:"Use the lock as a semaphore with N permits. Not needed if an operator has set a limit."`
 	Take      perLockCount     `placeholder:"[NAME=]N" help:"Weight of the request: the number of permits to take (default: 1)."`
 	Per       perLockWindow    `placeholder:"[NAME=]DURATION" help:"Use the lock as a rate limit: grant at most --slots permits in any window of this length."`
@@ -79,6 +81,8 @@ func (o *Options) Resolve(name string, s *cmdutil.Sources) (err error) {
 		return errors.New("--slots and --take must be at least 1")
 	case o.IsPool() && (o.Shared || len(o.SharedOn.values) > 0):
 		return errors.New("--any and --shared contradict each other: the locks of a pool are acquired in exclusive mode")
+	case !o.HasLock() && o.Tree && s.From["tree"] == cmdutil.FromCommandLine:
+		return errors.New("--tree needs a lock name; a task cannot cover other names")
 	case !o.HasLock() && (o.Shared || o.Exclusive || o.Slots.get("") > 0 || o.LockDelay > 0):
 		return errors.New("--shared, --exclusive, --slots and --lock-delay are about a lock, but no lock is named")
 	case !o.HasLock() && o.HeadStart > 0 && s.From["head-start"] == cmdutil.FromCommandLine:
@@ -114,7 +118,13 @@ func (o *Options) checkEachLock(s *cmdutil.Sources) error {
 	for _, flag := range []struct {
 		name  string
 		locks []string
-	}{{"shared-on", o.SharedOn.values}, {"slots", o.Slots.names()}, {"take", o.Take.names()}, {"per", o.Per.names()}} {
+	}{
+		{"shared-on", o.SharedOn.values},
+		{"tree-on", o.TreeOn.values},
+		{"slots", o.Slots.names()},
+		{"take", o.Take.names()},
+		{"per", o.Per.names()},
+	} {
 		// The environment and the configuration file may describe locks of other invocations.
 		for _, name := range flag.locks {
 			if s.From[flag.name] == cmdutil.FromCommandLine && !slices.Contains(o.names, name) {
@@ -124,6 +134,12 @@ func (o *Options) checkEachLock(s *cmdutil.Sources) error {
 	}
 	for _, name := range o.names {
 		switch slots, take := o.Slots.get(name), o.Take.get(name); {
+		case o.isTree(name) && o.IsPool():
+			return errors.New("--any and --tree contradict each other: a pool cannot contain subtree locks")
+		case o.isTree(name) && !strings.HasSuffix(name, "/"):
+			return fmt.Errorf("the name of a subtree lock must end with a slash; write %q, or select the subtree locks of a list with --tree-on", name+"/")
+		case o.isTree(name) && (slots > 0 || take > 1 || o.Per.get(name) > 0):
+			return fmt.Errorf("--slots, --take and --per do not apply to %q: a subtree lock has no permits", name)
 		case slots > 0 && o.isShared(name):
 			return fmt.Errorf("--slots and --shared contradict each other for lock %q: a semaphore has no shared mode", name)
 		case slots > 0 && take > slots:
@@ -159,6 +175,10 @@ func (o *Options) isShared(name string) bool {
 	return o.Shared || slices.Contains(o.SharedOn.values, name)
 }
 
+func (o *Options) isTree(name string) bool {
+	return o.Tree || slices.Contains(o.TreeOn.values, name)
+}
+
 // clientOptions translates the flags into options of the Go client.
 func (o *Options) clientOptions() []dd.LockOption {
 	options := []dd.LockOption{dd.Owner(cmp.Or(o.Owner, DefaultOwner())), dd.LockDelay(o.LockDelay.Value()), dd.HeadStart(o.HeadStart.Value())}
@@ -179,6 +199,9 @@ func (o *Options) lockOptions(name string) []dd.LockOption {
 	var options []dd.LockOption
 	if o.isShared(name) {
 		options = append(options, dd.Shared())
+	}
+	if o.isTree(name) {
+		options = append(options, dd.Tree())
 	}
 	if n := o.Slots.get(name); n > 0 {
 		options = append(options, dd.Slots(int(n)))

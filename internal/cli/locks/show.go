@@ -8,17 +8,20 @@ import (
 	"strconv"
 	"time"
 
+	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
 // lockResponse is a lock in the HTTP API.
 type lockResponse struct {
 	Name        string           `json:"name"`
+	Tree        bool             `json:"tree"`
 	Slots       uint32           `json:"slots"`
 	Per         float64          `json:"per"`     // seconds
 	Limited     bool             `json:"limited"` // an operator has set Slots
 	Taken       uint64           `json:"taken"`
 	BlockedFor  float64          `json:"blocked_for"` // seconds
+	BlockedBy   *dd.Blocker      `json:"blocked_by"`
 	Holders     []holderResponse `json:"holders"`
 	HolderCount int              `json:"holder_count"`
 	Queue       []waiterResponse `json:"queue"`
@@ -55,12 +58,13 @@ func (h *holderResponse) since() string {
 type waiterResponse struct {
 	cmdutil.Caller
 	permitsResponse
-	Metadata  string   `json:"metadata"`
-	Mode      string   `json:"mode"`
-	Position  int      `json:"position"`
-	Waited    float64  `json:"waited"`        // seconds
-	Expected  *float64 `json:"expected_wait"` // seconds
-	HeadStart float64  `json:"head_start"`    // seconds
+	Metadata  string      `json:"metadata"`
+	Mode      string      `json:"mode"`
+	Position  int         `json:"position"`
+	Waited    float64     `json:"waited"`        // seconds
+	Expected  *float64    `json:"expected_wait"` // seconds
+	HeadStart float64     `json:"head_start"`    // seconds
+	BlockedBy *dd.Blocker `json:"blocked_by"`
 }
 
 // ShowCmd shows the holders and waiters of a lock.
@@ -108,7 +112,11 @@ func warnIfList(c *cmdutil.Console, name cmdutil.Name) {
 // caller has passed a lock key.
 func printLock(w io.Writer, l *lockResponse, mine bool) error {
 	t := cmdutil.NewTable(w, 0, cmdutil.LastColumn)
-	t.Line(cmdutil.Cell(l.Name) + ": " + l.state())
+	state := cmdutil.Printable(l.state())
+	if l.Tree {
+		state += " (subtree lock)"
+	}
+	t.Line(cmdutil.Cell(l.Name) + ": " + state)
 	if len(l.Holders) > 0 {
 		t.Line("")
 		t.Row("HOLDER", "MODE", "TOKEN", "SINCE", "HELD FOR", "EXPIRES IN", "METADATA")
@@ -157,6 +165,7 @@ func (l *lockResponse) queueRows() [][]string {
 		}
 	}
 	optional("HEAD START", func(q waiterResponse) string { return headStartText(q.HeadStart) })
+	optional("BLOCKED BY", func(q waiterResponse) string { return blockerName(q.BlockedBy) })
 	return rows
 }
 
@@ -181,6 +190,8 @@ func (l *lockResponse) state() string {
 	switch {
 	case l.paused():
 		return fmt.Sprintf("paused (limit 0), %d taken, %d waiting", l.taken(), l.QueueLength)
+	case l.HolderCount == 0 && l.BlockedBy != nil:
+		return fmt.Sprintf("blocked by %s, %d waiting", blockerText(l.BlockedBy), l.QueueLength)
 	case l.Slots > 0:
 		return fmt.Sprintf("%s, %d waiting", l.usage(), l.QueueLength)
 	case l.HolderCount > 0:

@@ -65,9 +65,13 @@ func (r *Request) blockedByOuterRun(ctx context.Context) string {
 	}
 	spare := len(r.Options.names) - r.Options.needed()
 	for _, name := range r.Options.names {
-		if r.conflicts(ctx, name, keys) {
+		held := name
+		if !r.conflicts(ctx, name, keys) {
+			held = r.relatedConflict(ctx, name, keys)
+		}
+		if held != "" {
 			if spare--; spare < 0 {
-				return name
+				return held
 			}
 		}
 	}
@@ -88,12 +92,15 @@ func (r *Request) conflicts(ctx context.Context, name string, keys []string) boo
 			if permits += weight; permits > uint64(l.Slots) {
 				return true
 			}
-		case !r.Options.isShared(name) || len(l.Holders) == 0 || l.Holders[0].Mode != "shared":
+		case !r.Options.isShared(name) || !l.heldShared():
 			return true
 		}
 	}
 	return false
 }
+
+// heldShared reports whether the lock is held in shared mode.
+func (l *lockResponse) heldShared() bool { return len(l.Holders) > 0 && l.Holders[0].Mode == "shared" }
 
 // status describes the first requested lock that is not available.
 func (r *Request) status(ctx context.Context) WaitStatus {
@@ -107,8 +114,12 @@ func (r *Request) status(ctx context.Context) WaitStatus {
 		if r.Options.IsPool() {
 			subject = fmt.Sprintf("%d of %d locks, such as %q", r.Options.needed(), len(r.Options.names), name)
 		}
-		status = l.waitStatus(subject, r.position.Load())
-		if !l.available(uint64(max(1, r.Options.Take.get(name)))) {
+		position := r.position.Load()
+		if position != nil && (len(r.Options.names) == 1 || position.BlockedBy == nil) {
+			l.BlockedBy = position.BlockedBy // the lock's own blocker may be queued behind this request
+		}
+		status = l.waitStatus(subject, position)
+		if l.BlockedBy != nil || !l.available(uint64(max(1, r.Options.Take.get(name)))) {
 			break
 		}
 	}
@@ -138,6 +149,9 @@ func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus
 	switch {
 	case l.paused():
 		text += ": paused by an operator (limit 0)"
+		fingerprint = text
+	case l.BlockedBy != nil:
+		text += ": blocked by " + blockerText(l.BlockedBy)
 		fingerprint = text
 	case l.Per > 0:
 		text += ": rate limit reached, " + l.usage()

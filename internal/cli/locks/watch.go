@@ -98,6 +98,9 @@ func eventLine(e *dd.Event) string {
 	if e.Token != 0 {
 		words = append(words, "token "+strconv.FormatUint(e.Token, 10))
 	}
+	if e.Tree {
+		words = append(words, "tree")
+	}
 	for _, x := range []struct{ name, text string }{
 		{"owner", (&cmdutil.Caller{Owner: e.Owner, Identity: e.Identity}).Label()},
 		{"metadata", e.Metadata},

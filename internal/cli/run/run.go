@@ -54,6 +54,7 @@ Examples:
     doubledutch run -n backups -- rsync -a /data /mnt/backup || echo "another backup is running"
     doubledutch run -w 60 -E 75 accounts/alice,accounts/bob -- ./transfer
     doubledutch run --slots 3 --ttl 10s gpu -- ./render scene-17
+    doubledutch run --tree tenants/42/ -- ./migrate
     doubledutch run --any phone/a,phone/b -- sh -c './test-on "$DOUBLEDUTCH_LOCK"'
     doubledutch run llm/requests,llm/tokens --take llm/tokens=2000 -- ./summarize
     doubledutch run --once migrate-42 -- ./migrate

@@ -1,5 +1,6 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.doubledutch.Blocker;
 import io.github.doubledutch.DeadlockException;
 import io.github.doubledutch.Done;
 import io.github.doubledutch.DoubleDutch;
@@ -34,6 +35,7 @@ public final class Driver {
 	/** The acquire options that apply to individual locks. */
 	private static final Map<String, BiConsumer<LockRequest, Object>> LOCK_OPTIONS = Map.of(
 			"mode", (request, value) -> request.shared(),
+			"tree", (request, value) -> request.tree(),
 			"slots", (request, value) -> request.slots(integer(value)),
 			"take", (request, value) -> request.take(integer(value)),
 			"per", (request, value) -> request.per(duration(value)));
@@ -67,6 +69,7 @@ public final class Driver {
 		} catch (RuntimeException | Error e) {
 			reply.put("error", errorKind(e));
 			reply.put("message", e.toString());
+			if (e instanceof HeldException held) held.blockedBy().ifPresent(by -> putBlocker(by, reply));
 		}
 		return reply;
 	}
@@ -101,7 +104,13 @@ public final class Driver {
 
 	private static void inspect(LockState state, Map<String, Object> reply) {
 		reply.put("held", state.held());
+		reply.put("tree", state.tree());
+		state.blockedBy().ifPresent(by -> putBlocker(by, reply));
 		reply.put("head_starts", state.queue().stream().map(waiter -> state.headStart(waiter).toMillis() / 1000d).toList());
+	}
+
+	private static void putBlocker(Blocker by, Map<String, Object> reply) {
+		reply.put("blocked_by", Map.of("name", by.name(), "owner", by.owner(), "queued", by.queued()));
 	}
 
 	private static void once(Map<String, Object> request, Map<String, Object> reply) {

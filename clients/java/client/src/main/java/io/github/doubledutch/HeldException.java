@@ -15,15 +15,21 @@ public final class HeldException extends RefusedException {
 	}
 
 	/**
-	 * Returns the holder, or the first of several. It is empty if the lock is in its lock delay, or
-	 * was free again by the time the server responded.
+	 * Returns the holder, or the first of several. It is empty if the lock is in its lock delay, is
+	 * only {@linkplain #blockedBy blocked}, or was free again by the time the server responded.
 	 */
 	public Optional<Holder> holder() {
 		return problem().map(problem -> problem.body().object("holder")).filter(holder -> !holder.all().isEmpty())
 				.map(Holder::of);
 	}
 
+	/** Returns what is in the way because of a subtree lock. */
+	public Optional<Blocker> blockedBy() {
+		return problem().flatMap(problem -> Blocker.in(problem.body()));
+	}
+
 	private static String describe(JsonObject json, List<String> names) {
+		if (json.has("blocked_by")) return json.text("detail"); // the cause need not be a holder
 		List<String> contended = json.has("name") ? List.of(json.text("name")) : names;
 		String subject = (contended.size() > 1 ? "one of the locks " : "the lock ")
 				+ contended.stream().map(Names::quote).collect(Collectors.joining(", "));

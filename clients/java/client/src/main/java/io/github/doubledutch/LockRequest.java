@@ -20,8 +20,9 @@ import java.util.function.Consumer;
  * }
  * }</pre>
  *
- * <p>{@link #shared}, {@link #slots}, {@link #take} and {@link #per} apply to the locks named by
- * the preceding {@code request} or {@link #and} call. All other options apply to the whole request.
+ * <p>{@link #shared}, {@link #tree}, {@link #slots}, {@link #take} and {@link #per} apply to the
+ * locks named by the preceding {@code request} or {@link #and} call. All other options apply to the
+ * whole request.
  *
  * <p>A request can be sent more than once. It is not safe for concurrent use.
  */
@@ -69,6 +70,14 @@ public final class LockRequest {
 	/** Requests a shared (read) lock. An exclusive (write) request waits for all shared holders. */
 	public LockRequest shared() {
 		return lockOption("mode", "shared");
+	}
+
+	/**
+	 * Requests a subtree lock, which also covers every longer name that starts with its name. The
+	 * name must end with "/". A subtree lock has no permits, and cannot be part of a pool.
+	 */
+	public LockRequest tree() {
+		return lockOption("tree", true);
 	}
 
 	/**

@@ -4,6 +4,7 @@ import io.github.doubledutch.wire.JsonObject;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 
 /**
  * The state of a lock. The lists of holders and waiters may be truncated; the counts are exact.
@@ -19,15 +20,24 @@ public record LockState(String name, boolean held, List<Holder> holders, long ho
 	 */
 	public record Waiter(String owner, String metadata, long position) {}
 
-	/** Returns the head start that is in effect for a waiter in {@link #queue}, or zero. */
-	public Duration headStart(Waiter waiter) {
-		return Seconds.duration(fieldsOf(waiter), "head_start");
+	/** Returns whether the lock is in use as a subtree lock. */
+	public boolean tree() {
+		return new JsonObject(more).flag("tree");
 	}
 
-	private JsonObject fieldsOf(Waiter waiter) {
+	/**
+	 * Returns what would block a new exclusive request because of a subtree lock. A lock can be
+	 * blocked without being {@link #held}.
+	 */
+	public Optional<Blocker> blockedBy() {
+		return Blocker.in(new JsonObject(more));
+	}
+
+	/** Returns the head start that is in effect for a waiter in {@link #queue}, or zero. */
+	public Duration headStart(Waiter waiter) {
 		int index = queue.indexOf(waiter);
 		List<JsonObject> waiters = new JsonObject(more).objects("queue");
-		return index >= 0 && index < waiters.size() ? waiters.get(index) : JsonObject.NONE;
+		return index >= 0 && index < waiters.size() ? Seconds.duration(waiters.get(index), "head_start") : Duration.ZERO;
 	}
 
 	static LockState of(JsonObject json) {

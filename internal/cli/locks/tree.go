@@ -1,0 +1,78 @@
+package locks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// covers reports whether a subtree lock with the name tree would cover name.
+func covers(tree, name string) bool {
+	return name != tree && strings.HasSuffix(tree, "/") && strings.HasPrefix(name, tree)
+}
+
+// blockerName returns the name of a blocker's lock, or "" if b is nil.
+func blockerName(b *dd.Blocker) string {
+	if b == nil {
+		return ""
+	}
+	return cmp.Or(b.Name, "(hidden)")
+}
+
+// blockerText describes a blocker, to follow "blocked by".
+func blockerText(b *dd.Blocker) string {
+	owner := cmdutil.OwnerName((&cmdutil.Caller{Owner: b.Owner, Identity: b.Identity}).Label())
+	switch {
+	case b.Name == "":
+		return "a lock that you have no permission to read"
+	case b.Queued:
+		return fmt.Sprintf("%q (requested earlier by %s)", b.Name, owner)
+	case b.Token == 0:
+		return fmt.Sprintf("a lock delay on %q", b.Name)
+	}
+	return fmt.Sprintf("%q (held by %s)", b.Name, owner)
+}
+
+// relatedConflict returns a lock that one of the lock keys holds, and that blocks the named lock
+// because one of the two is a subtree lock that covers the other. It returns "" if there is none.
+func (r *Request) relatedConflict(ctx context.Context, name string, keys []string) string {
+	if !strings.Contains(name, "/") {
+		return ""
+	}
+	for _, key := range keys {
+		for _, other := range locksOfKey(ctx, r.Server, key) {
+			above, below := covers(other, name), r.Options.isTree(name) && covers(name, other)
+			if !above && !below {
+				continue
+			}
+			l, err := getLock(ctx, r.Server, other, key)
+			if err == nil && l.Hold != nil && (below || l.Tree) && !(r.Options.isShared(name) && l.heldShared()) {
+				return other
+			}
+		}
+	}
+	return ""
+}
+
+// locksOfKey returns the names of the locks that a lock key holds or waits for. It returns nil if
+// the server does not report any.
+func locksOfKey(ctx context.Context, server *cmdutil.Client, key string) []string {
+	var holds struct {
+		Locks []struct {
+			Name  string
+			Names []string
+		}
+	}
+	got, err := server.Do(ctx, cmdutil.Request{Path: "/v1/holds", Key: key})
+	if err != nil || cmdutil.Decode(got, &holds) != nil || len(holds.Locks) == 0 {
+		return nil
+	}
+	if lease := holds.Locks[0]; len(lease.Names) > 0 {
+		return lease.Names
+	}
+	return []string{holds.Locks[0].Name}
+}
