@@ -32,15 +32,15 @@ func DecodeRequest(data []byte) (*PeerRequest, error) {
 		return nil, fmt.Errorf("%w: %w", ErrNotUnderstood, err)
 	}
 	if r.GetVersion() < 1 || r.GetVersion() > PeerVersion {
-		return nil, fmt.Errorf("%w: a request of peer protocol %d, this server speaks up to %d", ErrNotUnderstood, r.GetVersion(), PeerVersion)
+		return nil, fmt.Errorf("%w: the request uses peer protocol version %d, but this node supports only 1 to %d; upgrade this node", ErrNotUnderstood, r.GetVersion(), PeerVersion)
 	}
 	if f := r.GetForward(); f != nil {
 		if len(f.GetCommands()) > MaxCommandsPerEntry {
-			return nil, fmt.Errorf("%w: %d commands at once", ErrNotUnderstood, len(f.GetCommands()))
+			return nil, fmt.Errorf("%w: the request forwards %d commands, but the limit is %d", ErrNotUnderstood, len(f.GetCommands()), MaxCommandsPerEntry)
 		}
 		for _, c := range f.GetCommands() {
 			if err := checkKnown(c); err != nil {
-				return nil, fmt.Errorf("%w: a command %w", ErrNotUnderstood, err)
+				return nil, fmt.Errorf("%w: a forwarded command %w", ErrNotUnderstood, err)
 			}
 		}
 	}
