@@ -39,8 +39,8 @@ func runExitingApp(how, url string) {
 	if kind == "waits" {
 		// OnPlace is called between two long polls. Delay "ready" until the next poll is in
 		// progress, so that the server sees the connection close.
-		said := func() { fmt.Println("ready") }
-		_, err = c.Lock(ctx, "x", client.OnPlace(func(client.Place) { time.AfterFunc(time.Second/2, said) }))
+		printReady := func() { fmt.Println("ready") }
+		_, err = c.Lock(ctx, "x", client.OnPlace(func(client.Place) { time.AfterFunc(time.Second/2, printReady) }))
 		fmt.Println(err)
 		return
 	}

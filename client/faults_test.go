@@ -192,10 +192,10 @@ func TestUndeliveredGrantIsReleased(t *testing.T) {
 // Retries are idempotent across endpoints, and duplicated requests are harmless.
 func TestLostResponsesAndDuplicatesAreHarmless(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
-		answers := 0
+		requests := 0
 		b.net.set(func(_ string, req *http.Request) fault {
-			answers++
-			return fault{lost: answers <= 2, again: 5 * time.Second}
+			requests++
+			return fault{lost: requests <= 2, again: 5 * time.Second}
 		})
 		c := b.client()
 		l := b.lock(c, "x", TTL(20*time.Second))

@@ -114,27 +114,27 @@ func TestOnceRecordsFailures(t *testing.T) {
 func TestRetryOfFirstCronRunIsNotSkipped(t *testing.T) {
 	begun := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
 	claim := `{"name":"n","key":"k","status":"claimed","attempt":2,"token":2,"ttl":30,"expires_in":30,"waited":0,"slot":{"start":"` + begun + `","end":"2126-11-24T00:00:00Z"}}`
-	answers := map[string]string{
+	bodies := map[string]string{
 		"GET /v1/tasks/n":           `{"code":"no_task","status":404}`,
 		"POST /v1/tasks/n":          claim,
 		"POST /v1/tasks/n/complete": `{"status":"done"}`,
 	}
 	c := dial(t, "http://locks.example", client.WithHTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 		asked := r.Method + " " + r.URL.Path
-		answer := answers[asked]
+		reply := bodies[asked]
 		if r.Body != nil {
 			var body struct{ Key string }
 			if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
 				t.Error(err)
 			}
-			answer = strings.Replace(answer, `"key":"k"`, `"key":"`+body.Key+`"`, 1)
+			reply = strings.Replace(reply, `"key":"k"`, `"key":"`+body.Key+`"`, 1)
 		}
 		status := http.StatusOK
-		if strings.Contains(answer, "no_task") {
+		if strings.Contains(reply, "no_task") {
 			status = http.StatusNotFound
-			answers[asked] = `{"name":"n","status":"running","attempt":2,"since":"` + time.Now().UTC().Format(time.RFC3339) + `"}`
+			bodies[asked] = `{"name":"n","status":"running","attempt":2,"since":"` + time.Now().UTC().Format(time.RFC3339) + `"}`
 		}
-		return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(answer)), Request: r}, nil
+		return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(reply)), Request: r}, nil
 	})}))
 	done, err := c.Once(t.Context(), "n", func(context.Context, *client.Claim) (string, error) { return "it ran", nil }, client.Cron("30 2 * * *", ""))
 	if err != nil || !done.Mine || done.Result != "it ran" {

@@ -18,9 +18,9 @@ func TestPoolWaiterRenewsGrantedLock(t *testing.T) {
 	phones := []string{"phone/a", "phone/b"}
 	a, b := must[*client.Lease](t)(c.LockAny(ctx, phones)), must[*client.Lease](t)(c.LockAny(ctx, phones))
 	next, placed := make(chan *client.Lease, 1), make(chan struct{})
-	told := sync.OnceFunc(func() { close(placed) })
+	notify := sync.OnceFunc(func() { close(placed) })
 	go func() {
-		l, err := c.LockAny(ctx, phones, client.TTL(time.Minute), client.OnPlace(func(client.Place) { told() }))
+		l, err := c.LockAny(ctx, phones, client.TTL(time.Minute), client.OnPlace(func(client.Place) { notify() }))
 		if err != nil {
 			t.Error(err)
 		}

@@ -95,13 +95,13 @@ func TestForeignErrorPagesAreDescribed(t *testing.T) {
 func TestClaim(t *testing.T) {
 	t.Parallel()
 	c, ctx := open(t), within(t)
-	var answer json.RawMessage
-	claim, done, err := c.Claim(ctx, "job", client.Answer(&answer))
-	if err != nil || done != nil || !strings.Contains(string(answer), claim.Key()) {
+	var raw json.RawMessage
+	claim, done, err := c.Claim(ctx, "job", client.Answer(&raw))
+	if err != nil || done != nil || !strings.Contains(string(raw), claim.Key()) {
 		t.Fatal(claim, done, err)
 	}
-	if _, _, err := c.Claim(ctx, "job", client.Wait(0), client.Answer(&answer)); !errors.Is(err, client.ErrHeld) || !strings.Contains(string(answer), `"running"`) {
-		t.Errorf("%v, %s", err, answer)
+	if _, _, err := c.Claim(ctx, "job", client.Wait(0), client.Answer(&raw)); !errors.Is(err, client.ErrHeld) || !strings.Contains(string(raw), `"running"`) {
+		t.Errorf("%v, %s", err, raw)
 	}
 	waits, stop := context.WithCancel(ctx)
 	go func() {
@@ -109,8 +109,8 @@ func TestClaim(t *testing.T) {
 		}
 		stop()
 	}()
-	if _, _, err := c.Claim(waits, "job", client.Answer(&answer)); !errors.Is(err, context.Canceled) || answer != nil {
-		t.Errorf("%v, %s", err, answer)
+	if _, _, err := c.Claim(waits, "job", client.Answer(&raw)); !errors.Is(err, context.Canceled) || raw != nil {
+		t.Errorf("%v, %s", err, raw)
 	}
 	if err := claim.Fail(ctx, errors.New("disk")); err != nil {
 		t.Error(err)

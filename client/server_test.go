@@ -57,14 +57,14 @@ func serve() (url string, stop func()) {
 			cmd.Env = append(cmd.Env, v)
 		}
 	}
-	said, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
 	if err != nil {
 		panic(err)
 	}
-	lines := bufio.NewScanner(said)
+	lines := bufio.NewScanner(stdout)
 	for url == "" && lines.Scan() {
 		_, url, _ = strings.Cut(lines.Text(), " serves on ")
 	}

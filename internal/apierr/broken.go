@@ -21,7 +21,7 @@ func BrokenIn(t *locktable.Table, key locktable.Key) *BrokenBy {
 
 // Err returns a CodeBroken error that includes the operator and the reason.
 func (b *BrokenBy) Err() error {
-	r := New(CodeBroken, Sentence(brokenPrefix+" by "+cmp.Or(locktable.Spoken(b.By), "an operator")+": "+b.Reason))
+	r := New(CodeBroken, Sentence(brokenPrefix+" by "+cmp.Or(locktable.DisplayOwner(b.By), "an operator")+": "+b.Reason))
 	r.Broken = b
 	return r
 }

@@ -168,7 +168,9 @@ func deadlockDetail(c *locktable.Chain) string {
 	return "Deadlock detected: " + strings.Join(steps, "; ") + "."
 }
 
-func ownerName(owner string) string { return cmp.Or(locktable.Spoken(owner), "an unnamed client") }
+func ownerName(owner string) string {
+	return cmp.Or(locktable.DisplayOwner(owner), "an unnamed client")
+}
 
 // OutcomeCodes yields each rejection code of the lock table with its API error code.
 func OutcomeCodes() iter.Seq2[locktable.Code, Code] {

@@ -23,7 +23,7 @@ func from(i *issuertest.Issuer, name, claim, value string, permissions ...string
 }
 
 func TestOIDCAuthentication(t *testing.T) {
-	issuer, stranger := issuertest.New(t), issuertest.New(t)
+	issuer, untrusted := issuertest.New(t), issuertest.New(t)
 	srv := servertest.Start(t, func(c *server.Config) { c.APIKey, c.IssuerCA = servertest.CanaryAPIKey, issuer.CA })
 	bearer := func(claims map[string]any) []string {
 		return []string{"Authorization", "Bearer " + issuer.Sign(t, claims)}
@@ -49,7 +49,7 @@ func TestOIDCAuthentication(t *testing.T) {
 		`its claim repository is \"evil/web\"`:           {"repository": "evil/web"},
 		`its claim repository is missing`:                {},
 		`it expired at`:                                  {"repository": "acme/web", "exp": time.Now().Unix() - 1},
-		`its issuer is \"` + stranger.URL:                {"iss": stranger.URL},
+		`its issuer is \"` + untrusted.URL:               {"iss": untrusted.URL},
 	} {
 		if a := srv.Get("/v1/locks?prefix=none", bearer(claims)...); a.Status != 401 || !strings.Contains(a.Body, says) {
 			t.Errorf("%s: %d %s", says, a.Status, a.Body)
@@ -76,9 +76,9 @@ func TestOIDCAuthentication(t *testing.T) {
 	}
 	srv.RemoveToken("d-app")
 	srv.RemoveToken("c-web-main")
-	srv.PutToken(from(stranger, "c-down", "sub", "*", "lock:*"))
-	stranger.Close()
-	if a := srv.Get("/v1/locks?prefix=none", "Authorization", "Bearer "+stranger.Sign(t, map[string]any{"sub": "x"})); a.Status != 503 || !strings.Contains(a.Body, "cannot be reached") {
+	srv.PutToken(from(untrusted, "c-down", "sub", "*", "lock:*"))
+	untrusted.Close()
+	if a := srv.Get("/v1/locks?prefix=none", "Authorization", "Bearer "+untrusted.Sign(t, map[string]any{"sub": "x"})); a.Status != 503 || !strings.Contains(a.Body, "cannot be reached") {
 		t.Errorf("unexpected result: %d %s", a.Status, a.Body)
 	}
 
@@ -108,7 +108,7 @@ func BenchmarkCachedOIDCToken(b *testing.B) {
 		b.Fatal(err)
 	}
 	token := issuer.Sign(b, map[string]any{"sub": "repo:acme/web", "more": strings.Repeat("x", 1000)})
-	a := auth.New(n.AccessToken)
+	a := auth.New(n.AccessTokens)
 	a.SetIssuers(issuers)
 	b.ReportAllocs()
 	for b.Loop() {

@@ -70,13 +70,13 @@ func (h *Header) encode() ([]byte, error) {
 func parseHeader(line []byte) (Header, error) {
 	var h Header
 	if err := json.Unmarshal(line, &h); err != nil {
-		return h, damaged("cannot parse the header: %v", err)
+		return h, corruptf("cannot parse the header: %v", err)
 	}
 	if err := h.check(); err != nil {
-		return h, damaged("invalid header: %v", err)
+		return h, corruptf("invalid header: %v", err)
 	}
 	if again, err := json.Marshal(&h); err != nil || !bytes.Equal(again, line) {
-		return h, damaged("the header has unknown fields or is not canonically encoded")
+		return h, corruptf("the header has unknown fields or is not canonically encoded")
 	}
 	return h, nil
 }
@@ -115,6 +115,6 @@ func isID(s string) bool {
 	return true
 }
 
-func damaged(format string, args ...any) error {
+func corruptf(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }

@@ -53,7 +53,7 @@ func (r *Reader) readVersion() error {
 	n, numErr := strconv.ParseUint(text, 10, 16)
 	switch {
 	case !ok || err != nil || numErr != nil || strconv.FormatUint(n, 10) != text || n == 0:
-		return damaged("the file is not a DoubleDutch backup")
+		return corruptf("the file is not a DoubleDutch backup")
 	case n > Version:
 		return fmt.Errorf("%w (format %d; this binary reads up to %d): restore it with a newer binary", ErrNewer, n, Version)
 	}
@@ -72,7 +72,7 @@ func (r *Reader) line(maxLen int) ([]byte, error) {
 			r.count(append(line, c))
 			return line, nil
 		case len(line) == maxLen:
-			return line, damaged("a line is too long")
+			return line, corruptf("a line is too long")
 		}
 		line = append(line, c)
 	}
@@ -87,7 +87,7 @@ func (r *Reader) count(p []byte) {
 // readError converts an error that occurred before the end of the backup.
 func readError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return damaged("the file is truncated")
+		return corruptf("the file is truncated")
 	}
 	return fmt.Errorf("read the backup: %w", err)
 }
@@ -117,7 +117,7 @@ func (r *Reader) next() error {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > maxChunk {
-		return damaged("a chunk of %d bytes exceeds the maximum size", n)
+		return corruptf("a chunk of %d bytes exceeds the maximum size", n)
 	}
 	if n == 0 {
 		return r.end()
@@ -148,10 +148,10 @@ func (r *Reader) end() error {
 		return err
 	}
 	if binary.BigEndian.Uint64(length[:]) != at || !bytes.Equal(want, sum[:]) {
-		return damaged("checksum mismatch")
+		return corruptf("checksum mismatch")
 	}
 	if _, err := r.in.ReadByte(); err == nil {
-		return damaged("unexpected data after the checksum")
+		return corruptf("unexpected data after the checksum")
 	} else if !errors.Is(err, io.EOF) {
 		return readError(err)
 	}

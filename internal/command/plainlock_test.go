@@ -26,7 +26,7 @@ var (
 		p := PlainLock{
 			Name:  rapid.OneOf(rapid.StringN(0, 20, 20), rapid.StringN(100, 200, 600)).Draw(t, "name"),
 			Slots: uint32(plainNumber.Draw(t, "slots")), Mode: Mode(rapid.IntRange(0, 1).Draw(t, "mode")),
-			Seq: plainNumber.Draw(t, "seq"), Token: plainNumber.Draw(t, "token"), RequestId: plainNumber.Draw(t, "attachment"),
+			Seq: plainNumber.Draw(t, "seq"), Token: plainNumber.Draw(t, "token"), RequestId: plainNumber.Draw(t, "requestID"),
 			Since: plainTime.Draw(t, "since"), TTL: plainTime.Draw(t, "ttl"), Deadline: plainTime.Draw(t, "deadline"),
 		}
 		copy(p.Key[:], rapid.StringMatching("[0-9A-Za-z]{32}").Draw(t, "key"))

@@ -246,7 +246,7 @@ func TestRequestsUseLowestVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := DecodeRequest(data); err != nil || got.GetVersion() != 1 {
-		t.Errorf("version %d, error %v: a node of the first version has to answer while it is upgraded", got.GetVersion(), err)
+		t.Errorf("version %d, error %v: want version 1, which old nodes accept during a rolling upgrade", got.GetVersion(), err)
 	}
 	r.Version = PeerVersion + 1
 	if data, err = proto.Marshal(r); err != nil {

@@ -218,7 +218,7 @@ func Chain(waits []locktable.Wait) string {
 
 // Owner formats an owner, which may be empty, for use in a sentence.
 func Owner(owner string) string {
-	if name := locktable.Spoken(owner); name != "" {
+	if name := locktable.DisplayOwner(owner); name != "" {
 		return name
 	}
 	return "an unnamed client"

@@ -51,7 +51,7 @@ func (r *Recorder) Applied(cmds []*command.Command, out []locktable.Outcome, eve
 	for i := range out {
 		if code := out[i].Code; i < len(cmds) && (code == locktable.Held || code == locktable.Deadlock) {
 			if a := cmds[i].GetAcquire(); a != nil {
-				r.refused(a, &out[i])
+				r.recordRejection(a, &out[i])
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func (r *Recorder) Applied(cmds []*command.Command, out []locktable.Outcome, eve
 	}
 }
 
-func (r *Recorder) refused(a *command.Acquire, out *locktable.Outcome) {
+func (r *Recorder) recordRejection(a *command.Acquire, out *locktable.Outcome) {
 	name := a.GetName()
 	if name == "" && len(a.GetSet()) > 0 {
 		name = a.GetSet()[0].GetName()

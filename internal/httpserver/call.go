@@ -83,9 +83,9 @@ func (c *Call) Respond(status int, contentType []string, body []byte) error {
 		body = append(body, '\n')
 	}
 	if w, ok := c.W.(interface {
-		Answer(status int, contentType string, body []byte)
+		Respond(status int, contentType string, body []byte)
 	}); ok { // the fast path, which never serves HEAD
-		w.Answer(status, contentType[0], body)
+		w.Respond(status, contentType[0], body)
 		return nil
 	}
 	h := c.W.Header()

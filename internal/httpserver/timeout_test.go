@@ -134,17 +134,17 @@ func endsWithin(t *testing.T, ln *servertest.Bubble, sent string) (time.Duration
 func TestSlowClientsTimeOut(t *testing.T) {
 	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
 		for _, c := range []struct {
-			what, sent, answer string
-			after              time.Duration
+			what, sent, response string
+			after                time.Duration
 		}{
 			{"nothing", "", "", httpserver.IdleTimeout},
 			{"half a header", "GET /getLock/a HTTP/1.1\r\nHost: loc", "", httpserver.IdleTimeout},
 			{"half a body", "POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{", "HTTP/1.1 408 ", httpserver.IdleTimeout},
 			{"an answered request", "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200 OK", httpserver.IdleTimeout},
 		} {
-			took, answer := endsWithin(t, ln, c.sent)
-			if took < c.after || took > c.after+time.Second || !strings.HasPrefix(answer, c.answer) {
-				t.Errorf("%s: after %v %q, want %v %q", c.what, took, answer, c.after, c.answer)
+			took, response := endsWithin(t, ln, c.sent)
+			if took < c.after || took > c.after+time.Second || !strings.HasPrefix(response, c.response) {
+				t.Errorf("%s: after %v %q, want %v %q", c.what, took, response, c.after, c.response)
 			}
 		}
 	})

@@ -142,9 +142,9 @@ func TestHalfCloseKeepsAnImmediateGrant(t *testing.T) {
 	conn := dialTCP(t, srv)
 	_, _ = io.WriteString(conn, "GET /getLock/half HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	_ = conn.CloseWrite()
-	answer, err := io.ReadAll(conn)
-	if err != nil || !strings.HasPrefix(string(answer), "HTTP/1.1 200 OK") {
-		t.Fatalf("got %q, %v, want a 200 response", answer, err)
+	response, err := io.ReadAll(conn)
+	if err != nil || !strings.HasPrefix(string(response), "HTTP/1.1 200 OK") {
+		t.Fatalf("got %q, %v, want a 200 response", response, err)
 	}
 	if n := srv.Backend.Abandoned.Load(); n != 0 {
 		t.Errorf("got %d abandoned grants", n)

@@ -134,8 +134,8 @@ func (t *Table) removeAccess(r *command.RemoveAccessToken) Outcome {
 	return Outcome{Code: Done}
 }
 
-// AccessToken returns all access tokens.
-func (t *Table) AccessToken() *AccessTokens { return t.access }
+// AccessTokens returns all access tokens.
+func (t *Table) AccessTokens() *AccessTokens { return t.access }
 
 // restoreAccess restores the access tokens from a snapshot header.
 func (r *restorer) restoreAccess(h *command.SnapshotHeader) error {

@@ -64,7 +64,7 @@ func TestAccess(t *testing.T) {
 	if !slices.Equal(codes, []Code{Done, Done, Done, Done, NotHeld, Invalid, AccessChanged, AccessChanged}) {
 		t.Errorf("outcomes: %v", codes)
 	}
-	before := table.AccessToken().All
+	before := table.AccessTokens().All
 	snapshot, err := snapshotBytes(table, 10)
 	if err != nil {
 		t.Fatal(err)
@@ -73,18 +73,18 @@ func TestAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a := again.AccessToken().All; len(a) != 1 || a[0].GetName() != "ci" || a[0].GetRights()[0] != "look:*" || again.Hash() != table.Hash() {
+	if a := again.AccessTokens().All; len(a) != 1 || a[0].GetName() != "ci" || a[0].GetRights()[0] != "look:*" || again.Hash() != table.Hash() {
 		t.Errorf("after a snapshot: %v", a)
 	}
 	table.Apply(2, []*command.Command{removeAccess("ci")})
-	if len(before) != 1 || len(table.AccessToken().All) != 0 {
+	if len(before) != 1 || len(table.AccessTokens().All) != 0 {
 		t.Error("a returned list was modified, or the access token still exists")
 	}
 	for i := range MaxAccessTokens + 1 {
 		out, _ = table.Apply(3, []*command.Command{putAccess(strconv.Itoa(i), "admin")})
 	}
-	if out[0].Code != Invalid || len(table.AccessToken().All) != MaxAccessTokens {
-		t.Errorf("got %v with %d access tokens", out[0].Code, len(table.AccessToken().All))
+	if out[0].Code != Invalid || len(table.AccessTokens().All) != MaxAccessTokens {
+		t.Errorf("got %v with %d access tokens", out[0].Code, len(table.AccessTokens().All))
 	}
 }
 
@@ -95,7 +95,7 @@ func TestCheckAccess(t *testing.T) {
 	if err := CheckAccessToken(good()); err != nil {
 		t.Error(err)
 	}
-	for says, change := range map[string]func(a *command.AccessToken){
+	for wantText, change := range map[string]func(a *command.AccessToken){
 		"1 to 100 bytes":           func(a *command.AccessToken) { a.Name = strings.Repeat("x", 101) },
 		"a space":                  func(a *command.AccessToken) { a.Name = "a/b" },
 		"1 to 100 permissions":     func(a *command.AccessToken) { a.Rights = nil },
@@ -110,8 +110,8 @@ func TestCheckAccess(t *testing.T) {
 	} {
 		a := good()
 		change(a)
-		if err := CheckAccessToken(a); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", says, err)
+		if err := CheckAccessToken(a); err == nil || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("%s: %v", wantText, err)
 		}
 	}
 }
@@ -133,12 +133,12 @@ func TestIdentity(t *testing.T) {
 		t.Errorf("bad identities: %v, %v", out[5], out[6])
 	}
 	l, _ := table.Lock("db", 10)
-	verifiedOwner := []string{l.Holders[0].Owner}
+	owners := []string{l.Holders[0].Owner}
 	for _, w := range l.Waiters {
-		verifiedOwner = append(verifiedOwner, w.Owner)
+		owners = append(owners, w.Owner)
 	}
-	if want := []string{Verified("ops", "ben"), Verified("web", "ann"), Verified("ci", "ann"), Verified("ci", "cid")}; !slices.Equal(verifiedOwner, want) {
-		t.Errorf("told %q, expected %q", verifiedOwner, want)
+	if want := []string{Verified("ops", "ben"), Verified("web", "ann"), Verified("ci", "ann"), Verified("ci", "cid")}; !slices.Equal(owners, want) {
+		t.Errorf("got owners %q, want %q", owners, want)
 	}
 	out, _ = table.Apply(2, []*command.Command{command.FromHandOver(&command.HandOver{Name: "db", Key: pad("a"), To: "ben"})})
 	if out[0].Code != NoSuccessor {

@@ -54,8 +54,8 @@ func (t *Table) noSession(id string) Outcome {
 	return Outcome{Code: NoSession}
 }
 
-// retry handles a request whose key already has the claim c. If the request no longer wants to wait,
-// the waiter leaves and giveUp provides the outcome.
+// retry handles a request whose key already has the claim c. If the request no longer wants to
+// wait, the waiter leaves and giveUp provides the outcome.
 func (t *Table) retry(c *grant.Claim, a claimRequest, giveUp func() Outcome) Outcome {
 	switch {
 	case !c.Waiting():
@@ -72,8 +72,8 @@ func (t *Table) retry(c *grant.Claim, a claimRequest, giveUp func() Outcome) Out
 	return t.waitingOutcome(c, t.position(c))
 }
 
-// delivered records that the client knows about its lease c, because it sent another request for it.
-// The same request ID proves nothing: the node may have proposed one request twice.
+// delivered records that the client knows about its lease c, because it sent another request for
+// it. The same request ID proves nothing: the node may have proposed one request twice.
 func (t *Table) delivered(c *grant.Claim, requestID uint64) {
 	if c.RequestID() != requestID {
 		t.grants.SetRequestID(c, 0)

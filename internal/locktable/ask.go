@@ -17,10 +17,10 @@ type releaseRequest struct {
 	grant.HeapIndex
 }
 
-// Due implements grant.Alarm.
+// Due implements grant.Timer.
 func (a *releaseRequest) Due() Time { return a.until }
 
-// TieBreak implements grant.Alarm. The order in which requests expire does not matter.
+// TieBreak implements grant.Timer. The order in which requests expire does not matter.
 func (a *releaseRequest) TieBreak() uint64 { return 0 }
 
 func (a *releaseRequest) textBytes() uint64 { return uint64(len(a.owner) + len(a.reason)) }

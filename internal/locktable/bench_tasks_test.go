@@ -37,7 +37,7 @@ func BenchmarkTasks(b *testing.B) {
 			}
 		}
 	})
-	b.Run("Answer/waiters=10000", func(b *testing.B) { benchTaskWaiters(b, false) })
+	b.Run("EndWaits/waiters=10000", func(b *testing.B) { benchTaskWaiters(b, false) })
 	b.Run("RunOut/waiters=10000", func(b *testing.B) { benchTaskWaiters(b, true) })
 }
 

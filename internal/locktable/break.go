@@ -65,7 +65,7 @@ func (t *Table) Broken(k Key) (by, reason string, ok bool) {
 func (o *cause) detail() string {
 	by := "by an operator"
 	if o.by != "" {
-		by = "by " + Spoken(o.by)
+		by = "by " + DisplayOwner(o.by)
 	}
 	if o.reason == "" {
 		return by

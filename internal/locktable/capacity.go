@@ -6,15 +6,16 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// This file checks requests against the server's limits, and keeps the counters that the checks need.
+// This file checks requests against the server's limits, and keeps the counters that the checks
+// need.
 
 // MaxFanOut limits the total size of the sets that can hold one lock at the same time, whether they
 // hold it or wait for it. One release or break on that lock can start or end them all, on all their
 // locks. Sets of two locks cannot reach this limit with the default settings.
 const MaxFanOut = 80_000
 
-// checkLocksFit checks that each lock can ever be granted as requested, and that the table has space
-// for those that are new. It indexes the new trees among ws.
+// checkLocksFit checks that each lock can ever be granted as requested, and that the table has
+// space for those that are new. It indexes the new trees among ws.
 func (t *Table) checkLocksFit(ws []grant.LockRequest) *Outcome {
 	unknown := 0
 	for _, w := range ws {

@@ -34,10 +34,10 @@ type chkGroupID struct {
 
 // chkGroup is a reentrant lease.
 type chkGroup struct {
-	grants   []Time
-	known    bool // granted while the history was enabled
-	counts   bool // at least one key was delivered
-	takeBack bool // a key may have been revoked as undelivered
+	grants       []Time
+	known        bool // granted while the history was enabled
+	counts       bool // at least one key was delivered
+	mayBeRevoked bool // a key may have been revoked as undelivered
 }
 
 type chkRecord struct {
@@ -47,7 +47,7 @@ type chkRecord struct {
 	ended           Time
 	how             EventKind
 	by, reason      string
-	sure            bool // its start is known to be the first grant
+	startKnown      bool // its start is known to be the first grant
 	must            bool // the table must still have it
 	text            int
 	younger, ofLock int // later records, in total and of the same lock
@@ -71,8 +71,8 @@ func (hc *historyChecker) newOperator(s *command.Settings) {
 	}
 }
 
-// begun records a grant.
-func (hc *historyChecker) begun(e Event) {
+// recordGrant records a grant.
+func (hc *historyChecker) recordGrant(e Event) {
 	id := chkGroupID{e.Lock, e.Token}
 	g := hc.groups[id]
 	if g == nil {
@@ -108,8 +108,8 @@ func (hc *historyChecker) isOwner(e Event, owner string) bool {
 	return e.Owner == owner || e.Owner == "" && hc.sessionOwners[session][owner]
 }
 
-// ordered checks a lease that was ended by a command such as a break.
-func (hc *historyChecker) ordered(e Event, h *chkLease, cmds []*command.Command) error {
+// checkForcedEnd checks a lease that was ended by a command such as a break.
+func (hc *historyChecker) checkForcedEnd(e Event, h *chkLease, cmds []*command.Command) error {
 	if e.Kind == EventBroken {
 		hc.broken++
 		hc.brokenKeys[e.Key.Reveal()] = true
@@ -135,12 +135,12 @@ func (hc *historyChecker) ordered(e Event, h *chkLease, cmds []*command.Command)
 	return fmt.Errorf("handed over without a command")
 }
 
-// over records the end of a lease, which may have been undelivered.
-func (hc *historyChecker) over(e Event, delivered bool) {
+// recordEnd records the end of a lease, which may have been undelivered.
+func (hc *historyChecker) recordEnd(e Event, delivered bool) {
 	id := chkGroupID{e.Lock, e.Token}
 	g := hc.groups[id]
 	g.counts = g.counts || delivered && hc.keepsHistory()
-	g.takeBack = g.takeBack || !delivered
+	g.mayBeRevoked = g.mayBeRevoked || !delivered
 	left := 0
 	for _, h := range hc.live {
 		if h.lock == e.Lock {
@@ -164,14 +164,14 @@ func (hc *historyChecker) over(e Event, delivered bool) {
 	}
 	hc.past = append(hc.past, &chkRecord{
 		lock: e.Lock, token: e.Token, grants: g.grants, ended: hc.now, how: e.Kind, by: e.By, reason: e.Reason,
-		sure: g.known && !g.takeBack, must: hc.keepsHistory() && g.counts, text: text,
+		startKnown: g.known && !g.mayBeRevoked, must: hc.keepsHistory() && g.counts, text: text,
 	})
 	hc.past = hc.past[max(0, len(hc.past)-chkHistoryLimit):]
-	hc.expectLess()
+	hc.markDroppable()
 }
 
-// expectLess marks the history records that the limits allow the table to drop.
-func (hc *historyChecker) expectLess() {
+// markDroppable marks the history records that the limits allow the table to drop.
+func (hc *historyChecker) markDroppable() {
 	s := hc.limits
 	for _, p := range hc.past {
 		if p.younger >= int(mOr(s.GetMaxHistory(), 100_000)) || p.ofLock >= int(mOr(s.GetMaxHistoryPerLock(), 32)) ||
@@ -185,7 +185,7 @@ func (hc *historyChecker) expectLess() {
 	}
 }
 
-func (hc *historyChecker) askedOf(e Event) error {
+func (hc *historyChecker) checkAskEvent(e Event) error {
 	hc.asked++
 	if !hc.tokenLive(e.Lock, e.Token) {
 		return fmt.Errorf("a release request was accepted for a free lock")
@@ -197,11 +197,11 @@ func (hc *historyChecker) askedOf(e Event) error {
 // operatorCommands processes an entry's commands, after its events.
 func (hc *historyChecker) operatorCommands(cmds []*command.Command, outs []Outcome) error {
 	hc.forced = false
-	hc.expectLess() // under the limits in force when the clock advanced
+	hc.markDroppable() // under the limits in force when the clock advanced
 	for i, c := range cmds {
 		if s := c.GetConfigure().GetSettings(); s != nil && outs[i].Code == Done {
 			hc.limits = s
-			hc.expectLess()
+			hc.markDroppable()
 		}
 		hc.forced = hc.forced || c.GetCalendar().GetForce()
 		key := c.GetRenew().GetKey() + c.GetRelease().GetKey() + c.GetAcquire().GetKey() + c.GetClaimTask().GetKey() +
@@ -210,7 +210,7 @@ func (hc *historyChecker) operatorCommands(cmds []*command.Command, outs []Outco
 			return fmt.Errorf("%v: the lease was wrongly reported as broken", c)
 		}
 	}
-	hc.expectLess()
+	hc.markDroppable()
 	for lock, a := range hc.asks {
 		if a.Until <= hc.now {
 			delete(hc.asks, lock)
@@ -247,8 +247,8 @@ func (hc *historyChecker) askOf(key string) *AskInfo {
 // keepsHistory reports whether the table records past leases.
 func (hc *historyChecker) keepsHistory() bool { return hc.level >= 2 }
 
-// memory compares the table's history with the leases that the checker saw.
-func (hc *historyChecker) memory(t *Table) error {
+// checkStoredHistory compares the table's history with the leases that the checker saw.
+func (hc *historyChecker) checkStoredHistory(t *Table) error {
 	for _, lock := range testLocks {
 		if err := hc.history(lock, t.History(lock, 100)); err != nil {
 			return fmt.Errorf("history records of %q: %w", lock, err)
@@ -279,7 +279,7 @@ func (p *chkRecord) is(h PastHold) bool {
 	if h.Token != p.token || h.Ended != p.ended || h.How != p.how || h.By != p.by || h.Reason != p.reason {
 		return false
 	}
-	return h.Since == p.grants[0] || !p.sure && slices.Contains(p.grants, h.Since)
+	return h.Since == p.grants[0] || !p.startKnown && slices.Contains(p.grants, h.Since)
 }
 
 func (hc *historyChecker) calendar(t *Table) error {

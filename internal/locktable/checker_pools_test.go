@@ -58,9 +58,10 @@ func (hc *historyChecker) settledPools() error {
 	return nil
 }
 
-// isLoose reports whether a session that got a pool lock while waiting for another lock still has
-// claims. Deadlock detection cannot predict which pool lock is granted, so a deadlock is possible.
-func (hc *historyChecker) isLoose() bool {
+// mayDeadlock reports whether a session that got a pool lock while waiting for another lock still
+// has claims. Deadlock detection cannot predict which pool lock is granted, so a deadlock is
+// possible.
+func (hc *historyChecker) mayDeadlock() bool {
 	for _, h := range hc.live {
 		if hc.loose[h.session] {
 			return true

@@ -30,7 +30,7 @@ func concurrentPermits(p Permits) Permits {
 	return p
 }
 
-func (hc *historyChecker) rated(e Event) error {
+func (hc *historyChecker) checkRate(e Event) error {
 	if e.Permits.Per == 0 {
 		delete(hc.rates, e.Lock)
 		return nil
@@ -58,7 +58,7 @@ func (hc *historyChecker) rated(e Event) error {
 }
 
 // applyUsage records the actual usage of a lease that has ended.
-func (hc *historyChecker) applyUsage(e Event, cmds []*command.Command, takenBack bool) {
+func (hc *historyChecker) applyUsage(e Event, cmds []*command.Command, revoked bool) {
 	r := hc.rates[e.Lock]
 	if r == nil {
 		return
@@ -68,7 +68,7 @@ func (hc *historyChecker) applyUsage(e Event, cmds []*command.Command, takenBack
 		if u.token != e.Token {
 			continue
 		}
-		if takenBack { // a release in the same entry may have come too late
+		if revoked { // a release in the same entry may have come too late
 			u.n = 0
 			continue
 		}

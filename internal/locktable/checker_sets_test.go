@@ -151,9 +151,9 @@ func (hc *historyChecker) onLocks() []*chkClaim {
 	return out
 }
 
-// leftOver repeatedly ends the sessions that are not waiting and grants the freed locks. It returns
-// the claims that remain.
-func leftOver(cs []*chkClaim) []*chkClaim {
+// remainingClaims repeatedly ends the sessions that are not waiting and grants the freed locks. It
+// returns the claims that remain.
+func remainingClaims(cs []*chkClaim) []*chkClaim {
 	for moved := true; moved; {
 		moved = false
 		waits := map[string]bool{}
@@ -172,7 +172,7 @@ func leftOver(cs []*chkClaim) []*chkClaim {
 				cs = slices.DeleteFunc(cs, func(x *chkClaim) bool { return x.key == c.key })
 				break
 			}
-			give(cs, c)
+			grantAll(cs, c)
 		}
 	}
 	return cs
@@ -181,18 +181,18 @@ func leftOver(cs []*chkClaim) []*chkClaim {
 // canHave reports whether c is the first waiter, and conflicts with no holder, on enough of its
 // locks.
 func canHave(cs []*chkClaim, c *chkClaim) bool {
-	yes, no := 0, 0
+	available, missing := 0, 0
 	for _, x := range cs {
 		if x.key != c.key || x.held {
 			continue
 		}
 		if canHaveOne(cs, x) {
-			yes++
+			available++
 		} else {
-			no++
+			missing++
 		}
 	}
-	return no == 0 || c.enough > 0 && yes >= c.enough
+	return missing == 0 || c.enough > 0 && available >= c.enough
 }
 
 func canHaveOne(cs []*chkClaim, x *chkClaim) bool {
@@ -215,8 +215,8 @@ func canHaveOne(cs []*chkClaim, x *chkClaim) bool {
 	return x.slots == 0 || taken+x.take <= x.slots
 }
 
-// give grants c all its locks, together with its session's waiters in the same mode.
-func give(cs []*chkClaim, c *chkClaim) {
+// grantAll grants c all its locks, together with its session's waiters in the same mode.
+func grantAll(cs []*chkClaim, c *chkClaim) {
 	for _, x := range cs {
 		if x.key == c.key {
 			x.held = true
@@ -231,10 +231,10 @@ func give(cs []*chkClaim, c *chkClaim) {
 
 // progress checks that no waiter is stuck.
 func (hc *historyChecker) progress() error {
-	if hc.level < 2 || hc.late || !hc.mayWaitForEver() || hc.isLoose() {
+	if hc.level < 2 || hc.late || !hc.mayWaitForEver() || hc.mayDeadlock() {
 		return nil
 	}
-	if left := leftOver(hc.onLocks()); len(left) > 0 {
+	if left := remainingClaims(hc.onLocks()); len(left) > 0 {
 		return fmt.Errorf("%d claims are deadlocked, including one on %q", len(left), left[0].lock)
 	}
 	return nil
@@ -265,8 +265,8 @@ func (hc *historyChecker) mayWaitForEver() bool {
 	return false
 }
 
-// refused checks that a reported deadlock is real.
-func (hc *historyChecker) refused(a *command.Acquire, o Outcome) error {
+// checkDeadlock checks that a reported deadlock is real.
+func (hc *historyChecker) checkDeadlock(a *command.Acquire, o Outcome) error {
 	hc.deadlocks++
 	if o.Cycle == nil || len(o.Cycle.Waits) == 0 {
 		if a.GetRequest() > 0 {
@@ -291,14 +291,14 @@ func (hc *historyChecker) refused(a *command.Acquire, o Outcome) error {
 			enough: int(a.GetEnough()),
 		})
 	}
-	if !slices.ContainsFunc(leftOver(cs), func(c *chkClaim) bool { return c.who == a.GetSession() }) {
+	if !slices.ContainsFunc(remainingClaims(cs), func(c *chkClaim) bool { return c.who == a.GetSession() }) {
 		return fmt.Errorf("a deadlock was reported, but there is none")
 	}
 	return nil
 }
 
-// slotsOf returns the lock's slot count as last reported, or else said.
-func (hc *historyChecker) slotsOf(lock string, said uint32) uint32 {
+// slotsOf returns the lock's slot count as last reported, or else fallback.
+func (hc *historyChecker) slotsOf(lock string, fallback uint32) uint32 {
 	for _, h := range hc.live {
 		if h.lock == lock {
 			return h.slots
@@ -309,7 +309,7 @@ func (hc *historyChecker) slotsOf(lock string, said uint32) uint32 {
 			return p.slots
 		}
 	}
-	return said
+	return fallback
 }
 
 // sameSlots records the slot count that a grant reports. It limits new grants but not existing

@@ -20,7 +20,7 @@ type chkTasks struct {
 	tasks  map[string]*chkTask
 	claims map[Key]*command.ClaimTask // each key's request
 
-	claimed, answered, finished, lost, unknown, outdated int
+	claimed, waitsEnded, finished, lost, unknown, outdated int
 }
 
 // chkTask is a task's state according to the observed history.
@@ -56,9 +56,9 @@ func (hc *historyChecker) announceClaim(a *command.ClaimTask, o Outcome) {
 	hc.sessionOf[k] = a.GetSession()
 }
 
-// askedFor returns the key's request in this entry. If there are several, the checker cannot tell
-// which one applied, and returns one without restrictions.
-func (hc *historyChecker) askedFor(e Event, cmds []*command.Command) *command.ClaimTask {
+// claimCommandOf returns the key's request in this entry. If there are several, the checker cannot
+// tell which one applied, and returns one without restrictions.
+func (hc *historyChecker) claimCommandOf(e Event, cmds []*command.Command) *command.ClaimTask {
 	var found *command.ClaimTask
 	for _, c := range cmds {
 		if a := c.GetClaimTask(); a != nil && a.GetKey() == e.Key.Reveal() && a.GetName() == e.Lock {
@@ -82,7 +82,7 @@ func (hc *historyChecker) taskEvent(e Event, cmds []*command.Command) error {
 	switch e.Kind {
 	case EventTaskQueued:
 		hc.queues[q] = append(hc.queues[q], e.Key)
-		hc.claims[e.Key] = hc.askedFor(e, cmds)
+		hc.claims[e.Key] = hc.claimCommandOf(e, cmds)
 		hc.place[chkKey{e.Key, chkTaskMark + e.Lock}] = &chkWaiter{lock: q, waitUntil: Never, session: hc.sessionOf[e.Key]}
 	case EventTaskClaimed:
 		if err := hc.taskClaimed(x, e, cmds); err != nil {
@@ -110,7 +110,7 @@ func (hc *historyChecker) taskEvent(e Event, cmds []*command.Command) error {
 		return fmt.Errorf("unknown kind")
 	}
 	if n := len(hc.queues[q]); n != e.Task.Waiters {
-		return fmt.Errorf("S9: got %d waiters, the history says %d", e.Task.Waiters, n)
+		return fmt.Errorf("S9: got %d waiters, the history has %d", e.Task.Waiters, n)
 	}
 	return hc.record(e.Task)
 }
@@ -133,7 +133,7 @@ func (hc *historyChecker) record(i *TaskInfo) error {
 func (hc *historyChecker) taskClaimed(x *chkTask, e Event, cmds []*command.Command) error {
 	hc.claimed++
 	if hc.place[chkKey{e.Key, chkTaskMark + e.Lock}] == nil {
-		hc.claims[e.Key] = hc.askedFor(e, cmds)
+		hc.claims[e.Key] = hc.claimCommandOf(e, cmds)
 	}
 	a := hc.claims[e.Key]
 	if a.GetMaxAttempts() == ambiguous {
@@ -149,14 +149,14 @@ func (hc *historyChecker) taskClaimed(x *chkTask, e Event, cmds []*command.Comma
 	case hc.stillSpent(e.Key):
 		return fmt.Errorf("S10: a spent key was given the claim")
 	case hc.place[chkKey{e.Key, chkTaskMark + e.Lock}] == nil && !slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetClaimTask().GetKey() == e.Key.Reveal() }):
-		return fmt.Errorf("S9: claimed by a key that neither waited nor asked")
+		return fmt.Errorf("S9: claimed by a key that neither waited nor requested it")
 	}
 	newRun := x.forgotten || e.Task.SlotEnd != 0 && (!x.scheduled || e.Task.SlotStart > x.slotStart)
 	if r := a.GetRevision(); e.Task.Revision < x.revision || r > 0 && r != e.Task.Revision {
 		return fmt.Errorf("revision %d was claimed as %d after %d", r, e.Task.Revision, x.revision)
 	}
 	newRun = newRun || e.Task.Revision > x.revision
-	if err := hc.mayBegin(x, a, newRun); err != nil {
+	if err := hc.checkAttemptStart(x, a, newRun); err != nil {
 		return err
 	}
 	if err := hc.firstEligible(x, e, newRun); err != nil {
@@ -171,7 +171,7 @@ func (hc *historyChecker) taskClaimed(x *chkTask, e Event, cmds []*command.Comma
 	x.attempts++
 	x.revision = e.Task.Revision
 	if e.Task.Attempts != x.attempts || e.Task.Status != TaskRunning || e.Task.MaxAttempts != a.GetMaxAttempts() {
-		return fmt.Errorf("S12: attempt %d, the history says %d", e.Task.Attempts, x.attempts)
+		return fmt.Errorf("S12: attempt %d, the history has %d", e.Task.Attempts, x.attempts)
 	}
 	session := hc.sessionOf[e.Key]
 	if session != "" && hc.sessions[session] == nil && hc.opening[session] == 0 {
@@ -185,8 +185,8 @@ func (hc *historyChecker) taskClaimed(x *chkTask, e Event, cmds []*command.Comma
 	return hc.exclusion() // S12a
 }
 
-// mayBegin checks that an attempt starts neither after the task has ended nor too early.
-func (hc *historyChecker) mayBegin(x *chkTask, a *command.ClaimTask, newRun bool) error {
+// checkAttemptStart checks that an attempt starts neither after the task has ended nor too early.
+func (hc *historyChecker) checkAttemptStart(x *chkTask, a *command.ClaimTask, newRun bool) error {
 	switch {
 	case x.forgotten:
 		return nil
@@ -244,9 +244,9 @@ func (hc *historyChecker) leftTask(x *chkTask, e Event, cmds []*command.Command)
 			return fmt.Errorf("revision %d is outdated, but the highest one claimed is %d", a.GetRevision(), x.revision)
 		}
 	} else if e.Kind == EventTaskAnswered {
-		hc.answered++
+		hc.waitsEnded++
 		if p.waitUntil > hc.now && !gaveUp && !over {
-			return fmt.Errorf("S9: answered early")
+			return fmt.Errorf("S9: the wait ended early")
 		}
 	} else {
 		hc.spend(Key{})
@@ -262,7 +262,7 @@ func (hc *historyChecker) attemptEnded(x *chkTask, e Event, cmds []*command.Comm
 		return fmt.Errorf("S12b: an attempt ended by a key without the claim")
 	}
 	if e.HeldFor != hc.now.Sub(h.since) {
-		return fmt.Errorf("it took %d, not %d", e.HeldFor, hc.now.Sub(h.since))
+		return fmt.Errorf("got hold time %d, want %d", e.HeldFor, hc.now.Sub(h.since))
 	}
 	delete(hc.live, chkKey{e.Key, chkTaskMark + e.Lock})
 	if err := hc.endReason(x, h, e, cmds); err != nil {
@@ -352,8 +352,8 @@ func (hc *historyChecker) taskForgotten(x *chkTask, e Event, cmds []*command.Com
 	}
 	keep := x.terms.GetKeep()
 	byTime := x.ran && x.status >= TaskDone && keep >= 0 && x.lastRun.Add(time.Duration(max(keep, x.terms.GetAtLeast()))) <= hc.now
-	takenBack := x.status == TaskOpen && x.attempts == 0 && x.revision == 0
-	if x.forgotten || !byOrder && !byTime && !takenBack {
+	revoked := x.status == TaskOpen && x.attempts == 0 && x.revision == 0
+	if x.forgotten || !byOrder && !byTime && !revoked {
 		return fmt.Errorf("S12: forgotten too early (status %d)", x.status)
 	}
 	*x = chkTask{forgotten: true}

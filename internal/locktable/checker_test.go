@@ -113,7 +113,7 @@ func (hc *historyChecker) entry(now Time, cmds []*command.Command, outs []Outcom
 		}
 	}
 	if len(cmds) == 1 && outs[0].Code == Deadlock {
-		if err := hc.refused(cmds[0].GetAcquire(), outs[0]); err != nil {
+		if err := hc.checkDeadlock(cmds[0].GetAcquire(), outs[0]); err != nil {
 			return fmt.Errorf("%v: %q: %w", cmds[0], showOutcome(outs[0]), err)
 		}
 	}
@@ -195,7 +195,7 @@ func (hc *historyChecker) event(e Event, cmds []*command.Command) error {
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
 		return hc.ended(e, cmds)
 	case EventAsked:
-		return hc.askedOf(e)
+		return hc.checkAskEvent(e)
 	case EventCancelled, EventTimedOut:
 		return hc.left(e, cmds)
 	case EventSuperseded:
@@ -248,7 +248,7 @@ func (hc *historyChecker) granted(e Event, cmds []*command.Command) error {
 	case at < 0 && len(q) > 0 && !reentrant && !hc.mayOvertake(e, cmds):
 		return fmt.Errorf("S8: barged past %d waiters", len(q))
 	case at < 0 && !acquiredBy(cmds, e.Key):
-		return fmt.Errorf("S9: granted to a key that neither waited nor asked")
+		return fmt.Errorf("S9: granted to a key that neither waited nor requested it")
 	case at >= 0:
 		if p := hc.place[me]; p.waitUntil <= hc.before {
 			return fmt.Errorf("S9: granted after its wait had ended")
@@ -276,10 +276,10 @@ func (hc *historyChecker) granted(e Event, cmds []*command.Command) error {
 	hc.live[me] = &chkLease{e.Lock, e.Mode, e.Slots, e.Token, e.Deadline, hc.now, session, e.Set, concurrentPermits(e.Permits), false}
 	hc.ofPool(me)
 	hc.sameSlots(e)
-	if err := hc.rated(e); err != nil {
+	if err := hc.checkRate(e); err != nil {
 		return err
 	}
-	hc.begun(e)
+	hc.recordGrant(e)
 	return hc.exclusion()
 }
 
@@ -331,11 +331,11 @@ func (hc *historyChecker) ended(e Event, cmds []*command.Command) error {
 	session := h.session
 	if e.Kind == EventBroken || e.Kind == EventHandedOver {
 		hc.spend(e.Key)
-		hc.over(e, true)
-		return hc.ordered(e, h, cmds)
+		hc.recordEnd(e, true)
+		return hc.checkForcedEnd(e, h, cmds)
 	}
 	if e.Kind == EventExpired {
-		hc.over(e, true)
+		hc.recordEnd(e, true)
 		hc.expired++
 		if d := hc.deadlineOf(h, session); d > hc.now {
 			return fmt.Errorf("S5: expired %d ns early", d-hc.now)
@@ -350,7 +350,7 @@ func (hc *historyChecker) ended(e Event, cmds []*command.Command) error {
 	if byRelease && !byAbandon {
 		hc.spend(e.Key)
 	}
-	hc.over(e, !byAbandon)
+	hc.recordEnd(e, !byAbandon)
 	hc.applyUsage(e, cmds, byAbandon)
 	return nil
 }

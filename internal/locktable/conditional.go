@@ -9,8 +9,8 @@ import (
 )
 
 // A Conditional releases or renews a lease that it identifies by lock name, metadata and identity,
-// so that a frontend whose clients have no lock key need not read the table first. Only a lease on a
-// single lock in a private session can match.
+// so that a frontend whose clients have no lock key need not read the table first. Only a lease on
+// a single lock in a private session can match.
 //
 // Without a match, the outcome is that of IfFree if there is one. Otherwise it is NotHeld if the
 // lock has neither a holder nor a lock delay, and Held if it has.

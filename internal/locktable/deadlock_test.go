@@ -59,7 +59,7 @@ func TestLongCycle(t *testing.T) {
 		a := (n - 1 + i) % n
 		want := Wait{Owner: fmt.Sprintf("o%d", a), Lock: fmt.Sprintf("l%04d", (a+1)%n), HeldBy: fmt.Sprintf("o%d", (a+1)%n), Token: uint64((a+1)%n + 1)}
 		if w != want {
-			t.Fatalf("step %d: %+v, expected %+v", i, w, want)
+			t.Fatalf("step %d: %+v, want %+v", i, w, want)
 		}
 	}
 	// Without one of its links there is no cycle.

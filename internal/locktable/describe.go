@@ -19,8 +19,8 @@ func (t *Table) held(w grant.LockRequest, r *grant.Request) Outcome {
 	return o
 }
 
-// heldSet returns the outcome Held for the first lock that blocks a set, or else for its first lock.
-// For a pool it prefers the lock with the shortest expected wait.
+// heldSet returns the outcome Held for the first lock that blocks a set, or else for its first
+// lock. For a pool it prefers the lock with the shortest expected wait.
 func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, enough int) Outcome {
 	if enough > 0 {
 		slices.SortStableFunc(ws, func(a, b grant.LockRequest) int {

@@ -12,7 +12,7 @@ package locktable
 //     `make search` runs them for longer, and TestRapid shrinks failures. Runs with subtree locks
 //     use only the model.
 //   - Exhaustive tests (explore_test.go) try every sequence of up to 7 moves by two clients.
-//   - Corruption tests (mutate_test.go, fuzz_test.go) use damaged snapshots and random bytes. Fuzz
+//   - Corruption tests (mutate_test.go, fuzz_test.go) use corrupt snapshots and random bytes. Fuzz
 //     with -fuzzminimizetime=20x, because Go's default spends a minute on each interesting input.
 //
 // Write a script's expected output by hand, from the rules: there is deliberately no flag to update

@@ -98,8 +98,8 @@ func (g *generator) schedule(a *command.ClaimTask) {
 	}
 }
 
-// aim picks a task, and usually the key of its current worker, a former worker or a waiter.
-func (g *generator) aim() (name, key, session string) {
+// pickTask picks a task, and usually the key of its current worker, a former worker or a waiter.
+func (g *generator) pickTask() (name, key, session string) {
 	name, key = pick(g.c, testTasks), g.key()
 	if c := g.claim(1); c != nil && g.m.onTask(c) {
 		key, session = c.key, c.session
@@ -122,7 +122,7 @@ func (g *generator) aim() (name, key, session string) {
 func (g *generator) result() string { return pick(g.c, []string{"", "ok", "no", "good"}) }
 
 func (g *generator) finishTask() *command.Command {
-	name, key, session := g.aim()
+	name, key, session := g.pickTask()
 	f := &command.FinishTask{Name: name, Key: key, Failed: g.c.Intn(2) == 0, Text: g.result()}
 	if g.c.Intn(60) == 0 {
 		f.Text = "too long a text"
@@ -136,7 +136,7 @@ func (g *generator) finishTask() *command.Command {
 }
 
 func (g *generator) renewTask() *command.Command {
-	name, key, session := g.aim()
+	name, key, session := g.pickTask()
 	r := &command.RenewTask{Name: name, Key: key, Ttl: g.sometimes(g.duration(8, 30))}
 	if g.c.Intn(2) == 0 {
 		r.Progress = proto.String(g.result())

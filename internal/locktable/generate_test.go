@@ -153,8 +153,8 @@ func (g *generator) command() *command.Command {
 }
 
 // duration picks 1 to n seconds, or occasionally an invalid value.
-func (g *generator) duration(n, seldom int) int64 {
-	if g.c.Intn(seldom) == 0 {
+func (g *generator) duration(n, invalidOneIn int) int64 {
+	if g.c.Intn(invalidOneIn) == 0 {
 		return pick(g.c, []int64{0, -1, int64(21 * time.Second)})
 	}
 	return int64(1+g.c.Intn(n)) * int64(time.Second)
@@ -240,7 +240,7 @@ func (g *generator) acquire() *command.Command {
 		g.intoTrees(a)
 	}
 	if c := g.claim(6); c != nil {
-		g.like(a, c)
+		g.makeRetry(a, c)
 	}
 	if g.c.Intn(200) == 0 {
 		a.Name = pick(g.c, []string{"", ".", "..", "a\n", "\xff", "d", "e/f"})
@@ -295,8 +295,8 @@ func (g *generator) claim(n int) *mClaim {
 	return pick(g.c, g.m.claims)
 }
 
-// like usually turns a into a retry of the request that created c.
-func (g *generator) like(a *command.Acquire, c *mClaim) {
+// makeRetry usually turns a into a retry of the request that created c.
+func (g *generator) makeRetry(a *command.Acquire, c *mClaim) {
 	a.Key, a.Session, a.Mode, a.Slots, a.Ttl, a.Set = c.key, c.session, c.mode, c.slots, int64(c.ttl), nil
 	a.Take, a.Per, a.Enough, a.Tree = c.takes(), int64(c.per), uint32(c.enough), c.tree && c.group == nil
 	a.Name = strings.TrimPrefix(c.lock, mTaskMark)

@@ -71,7 +71,7 @@ func TestGoldenComments(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !strings.HasPrefix(string(data), "# ") || !strings.Contains(string(data), "\n> ") {
-			t.Errorf("%s: a script begins with a comment and has steps", f)
+			t.Errorf("%s: a script must start with a comment and have steps", f)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func scriptLevel(file string) uint32 {
 		return 5
 	case "permits", "limited", "rates", "pools":
 		return 4
-	case "sets", "deadlock", "asking", "breaking", "handover", "history", "calendar", "tasks", "schedules":
+	case "sets", "deadlock", "release-requests", "breaking", "handover", "history", "wall-clock", "tasks", "schedules":
 		return 2
 	}
 	return 1
@@ -103,24 +103,24 @@ type logEntry struct {
 // and records the log for replay.
 func newTableScript(level uint32) *script {
 	var log []logEntry
-	begin := func() *Table {
+	start := func() *Table {
 		t := New(testSettings())
 		t.raiseLevel(level)
 		return t
 	}
-	s := &script{subject: begin()}
+	s := &script{subject: start()}
 	s.onEntry = func(now Time, cmds []*command.Command) error {
 		log = append(log, logEntry{now, cmds})
 		return s.subject.(*Table).CheckInvariants()
 	}
 	s.restore = func(x subject) (subject, error) { return snapshotRestore(x.(*Table)) }
 	s.replay = func() error {
-		twin := begin()
+		twin := start()
 		for _, e := range log {
 			twin.Apply(e.now, e.cmds)
 		}
 		if twin.Hash() != s.subject.(*Table).Hash() {
-			return errors.New("a replay of the log gives another hash")
+			return errors.New("replaying the log gives a different hash")
 		}
 		return nil
 	}
@@ -157,7 +157,7 @@ func runScriptWith(t *testing.T, file string, s *script, after func() error) {
 		err = errors.Join(err, after())
 		got := strings.FieldsFunc(out, func(r rune) bool { return r == '\n' })
 		if err != nil || !slices.Equal(got, want) {
-			t.Fatalf("%s:%d: %s%s\n--- expected\n%s\n--- got\n%s", file, at, step, errText(err), strings.Join(want, "\n"), strings.Join(got, "\n"))
+			t.Fatalf("%s:%d: %s%s\n--- want\n%s\n--- got\n%s", file, at, step, errText(err), strings.Join(want, "\n"), strings.Join(got, "\n"))
 		}
 	}
 	if err := s.replay(); err != nil {

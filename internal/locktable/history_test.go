@@ -23,7 +23,7 @@ func churn(tb testing.TB, t *Table, key int, name string) {
 	}
 }
 
-func remembering(s *command.Settings) *Table {
+func newTableWithClock(s *command.Settings) *Table {
 	t := newTable(s)
 	t.Apply(0, []*command.Command{command.FromCalendar(&command.Calendar{At: int64(time.Hour)})})
 	return t
@@ -31,7 +31,7 @@ func remembering(s *command.Settings) *Table {
 
 // A busy lock evicts only its own history records, and its memory use does not grow.
 func TestBusyLockEvictsOnlyItsOwnHistory(t *testing.T) {
-	table := remembering(benchSettings())
+	table := newTableWithClock(benchSettings())
 	churn(t, table, 0, "quiet")
 	for i := range 10_000 {
 		churn(t, table, 1+i, "busy")
@@ -61,7 +61,7 @@ func TestBusyLockEvictsOnlyItsOwnHistory(t *testing.T) {
 func TestHistoryInIncrementalSnapshot(t *testing.T) {
 	s := benchSettings()
 	s.MaxHistory = 5000
-	table := remembering(s)
+	table := newTableWithClock(s)
 	key := 0
 	use := func(n int) {
 		for range n {
@@ -94,7 +94,7 @@ func TestHistoryInIncrementalSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if restored.Hash() != hash {
-		t.Error("the snapshot does not show the state at its beginning")
+		t.Error("the snapshot does not show the state at its start")
 	}
 	if n := restored.Stats().History; n != 4100+defaultMaxHistoryPerLock {
 		t.Errorf("%d history records restored", n)
@@ -154,7 +154,7 @@ func TestWallClockSaturates(t *testing.T) {
 func TestExpectedWaitDoesNotOverflow(t *testing.T) {
 	s := benchSettings()
 	s.MaxTtl = int64(maxDuration)
-	table := remembering(s)
+	table := newTableWithClock(s)
 	acquire := func(name string, key int, slots uint32) *command.Command {
 		return command.FromAcquire(&command.Acquire{
 			Name: name, Key: benchKey(key), Ttl: int64(maxDuration), Wait: -1, Slots: slots, Owner: "ann",

@@ -15,20 +15,20 @@ import (
 func (t *Table) CheckInvariants() error {
 	c := checker{t: t, counters: newCounters()}
 	var manual []*grant.Lock
-	var alarms []grant.Alarm
+	var callerTimers []grant.Timer
 	t.tasks.Scan(func(name string, x *task) bool {
 		c.must(name == x.name(), "task %q is indexed under %q", x.name(), name)
 		manual = append(manual, x.lock)
 		if x.seq != 0 {
-			alarms = append(alarms, x)
+			callerTimers = append(callerTimers, x)
 		}
 		c.task(x)
 		return true
 	})
 	for _, a := range t.asks {
-		alarms = append(alarms, a)
+		callerTimers = append(callerTimers, a)
 	}
-	err := t.grants.Check(manual, alarms, c.lock)
+	err := t.grants.Check(manual, callerTimers, c.lock)
 	t.grants.Sessions("", func(s *grant.Session) bool {
 		c.session(s)
 		return true

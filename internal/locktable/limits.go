@@ -156,8 +156,8 @@ func (t *Table) checkFit(w grant.LockRequest) *Outcome {
 	return nil
 }
 
-// exceedsLimit reports whether w takes more permits than the lock's limit. A paused lock accepts any
-// request, because its next size is unknown.
+// exceedsLimit reports whether w takes more permits than the lock's limit. A paused lock accepts
+// any request, because its next size is unknown.
 func exceedsLimit(w grant.LockRequest) bool {
 	return w.Slots > 0 && w.Take > w.Slots && !w.Lock.Paused()
 }
@@ -182,8 +182,8 @@ func kindOfRequest(w grant.LockRequest) string {
 	return "an ordinary lock"
 }
 
-// Limits lists up to limit locks that have an operator's limit and whose names start with prefix and
-// sort after the name after, in byte order. It omits holders and waiters.
+// Limits lists up to limit locks that have an operator's limit and whose names start with prefix
+// and sort after the name after, in byte order. It omits holders and waiters.
 func (t *Table) Limits(prefix, after string, limit int) []LockInfo {
 	return t.listLocks(t.limited.Ascend, prefix, after, limit, 0)
 }

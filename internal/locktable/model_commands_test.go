@@ -45,7 +45,7 @@ func (m *model) okAcquire(a *command.Acquire) bool {
 	switch {
 	case !m.okLocks(a), !okKey(a.GetKey()), shared && !okKey(a.GetSession()), a.GetKey() == a.GetSession():
 	case shared && a.GetTtl() != 0, !shared && !m.okTTL(a.GetTtl(), false), !shared && a.GetRequest() != 0:
-	case a.GetWait() > m.settings.GetMaxWait(), a.GetAsked() != 0 && !m.okAsked(a):
+	case a.GetWait() > m.settings.GetMaxWait(), a.GetAsked() != 0 && !m.okPolling(a):
 	case a.GetHeadStart() < 0, a.GetHeadStart() > int64(3660*24*time.Hour), (a.GetHeadStart() > 0 || a.GetTree()) && a.GetAsked() != 0:
 	case a.GetLockDelay() < 0, a.GetLockDelay() > m.settings.GetMaxLockDelay():
 	case !m.okText(a.GetOwner(), a.GetMetadata()):
@@ -55,7 +55,7 @@ func (m *model) okAcquire(a *command.Acquire) bool {
 	return false
 }
 
-func (m *model) okAsked(a *command.Acquire) bool {
+func (m *model) okPolling(a *command.Acquire) bool {
 	alone := a.GetSession() == "" && a.GetSet() == nil && a.GetMode() == Exclusive && a.GetTake() < 2
 	return alone && a.GetAsked() > 0 && a.GetAsked() <= m.settings.GetMaxWait() && a.GetWait() > 0 && a.GetWait() <= int64(time.Second)
 }
@@ -134,7 +134,7 @@ func (m *model) acquire(a *command.Acquire) Outcome {
 		return o
 	}
 	if r.code == Held {
-		return m.refusedAsHeld(a)
+		return m.heldOnRetry(a)
 	}
 	if r.code == KeySpent || r.code == Broken {
 		return m.unlessBroken(a.GetKey(), r.code)
@@ -164,7 +164,7 @@ func (m *model) acquireKey(a *command.Acquire) Outcome {
 
 func (m *model) grantKey(a *command.Acquire) Outcome {
 	if c := m.claim(a.GetKey()); c != nil {
-		return m.again(c, a)
+		return m.retriedAcquire(c, a)
 	}
 	if m.isSpent(a.GetKey()) {
 		return m.unlessBroken(a.GetKey(), KeySpent)
@@ -185,8 +185,8 @@ func (m *model) noSession(id string) Outcome {
 	return Outcome{Code: NoSession}
 }
 
-// again handles an acquire whose key is known.
-func (m *model) again(c *mClaim, a *command.Acquire) Outcome {
+// retriedAcquire handles an acquire whose key is known.
+func (m *model) retriedAcquire(c *mClaim, a *command.Acquire) Outcome {
 	if !m.sameRequest(c, a) {
 		return Outcome{Code: KeyInUse}
 	}
@@ -199,8 +199,8 @@ func (m *model) again(c *mClaim, a *command.Acquire) Outcome {
 	if a.GetWait() == 0 {
 		m.drop(c)
 		m.timedOut(c)
-		m.look(c.locks()...)
-		return m.refusedAsHeld(a)
+		m.serve(c.locks()...)
+		return m.heldOnRetry(a)
 	}
 	if c.requestID != a.GetRequestId() {
 		m.event(EventSuperseded, c)
@@ -228,7 +228,7 @@ func (m *model) granted(c *mClaim) Outcome {
 }
 
 func (m *model) waiting(c *mClaim) Outcome {
-	o := Outcome{Code: Waiting, Position: m.worstPosition(c), Expected: m.expectPlace(c), HeadStart: c.headStart, BlockedBy: m.blockedBy(c.all()...)}
+	o := Outcome{Code: Waiting, Position: m.worstPosition(c), Expected: m.expectedWaitOf(c), HeadStart: c.headStart, BlockedBy: m.blockedBy(c.all()...)}
 	o.Mode, o.Slots = c.shown()
 	return o
 }
@@ -284,7 +284,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	lock := a.GetName()
 	holders, waiters := m.holders(lock), m.waiters(lock)
 	own := m.ownHold(a.GetSession(), lock)
-	free := own != nil || m.atOnce(lock, a) || m.mayPass(a)
+	free := own != nil || m.grantableNow(lock, a) || m.mayPass(a)
 	session := a.GetSession()
 	switch {
 	case session != "" && len(m.claimsOf(session)) >= int(m.settings.GetMaxKeysPerSession()):
@@ -299,7 +299,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 		return m.heldOutcome(a)
 	case !free && len(waiters) >= int(m.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
-	case free && len(holders) >= int(m.settings.GetMaxHoldersPerLock()), m.crowded(lock):
+	case free && len(holders) >= int(m.settings.GetMaxHoldersPerLock()), m.claimLimitReached(lock):
 		return Outcome{Code: TooManyHolders}
 	case len(m.claims) >= int(m.settings.GetMaxClaims()):
 		return Outcome{Code: TooManyKeys}
@@ -312,7 +312,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
-	m.fix(c)
+	m.fixKind(c)
 	c.seq = m.nextSeq()
 	m.enqueue(c)
 	m.claims = append(m.claims, c)
@@ -371,8 +371,8 @@ func (m *model) endSessions() Outcome {
 	return Outcome{Code: Ended, Released: len(all)}
 }
 
-// crowded reports whether holders and waiters together have reached their limit.
-func (m *model) crowded(lock string) bool {
+// claimLimitReached reports whether holders and waiters together have reached their limit.
+func (m *model) claimLimitReached(lock string) bool {
 	return m.level >= 5 && len(m.holders(lock))+len(m.waiters(lock)) >= int(m.settings.GetMaxHoldersPerLock()+m.settings.GetMaxWaitersPerLock())
 }
 
@@ -451,7 +451,7 @@ func (m *model) abandon(a *command.Abandon) Outcome {
 	} else {
 		m.emitEach(EventCancelled, c)
 	}
-	m.look(c.locks()...)
+	m.serve(c.locks()...)
 	return Outcome{Code: Done}
 }
 

@@ -22,8 +22,8 @@ func (c *mClaim) who() string {
 	return c.key
 }
 
-// copied returns a copy of the model's claims, without deadlines or lock delays.
-func (m *model) copied() *model {
+// cloneClaims returns a copy of the model's claims, without deadlines or lock delays.
+func (m *model) cloneClaims() *model {
 	d := &model{settings: m.settings, mOperator: mOperator{level: m.level}, token: m.token, grants: m.grants, now: -1, mRates: mRates{endless: true}}
 	for _, s := range m.sessions {
 		d.sessions = append(d.sessions, &mSession{id: s.id, owner: s.owner})
@@ -52,7 +52,7 @@ func (m *model) copied() *model {
 
 // reduce ends sessions that are not waiting, until only waiting sessions remain.
 func (m *model) reduce() {
-	m.look(m.locks()...)
+	m.serve(m.locks()...)
 	for {
 		i := slices.IndexFunc(m.claims, func(c *mClaim) bool { return !m.waits(c.who()) })
 		if i < 0 {
@@ -60,7 +60,7 @@ func (m *model) reduce() {
 		}
 		who := m.claims[i].who()
 		m.claims = slices.DeleteFunc(m.claims, func(c *mClaim) bool { return c.who() == who })
-		m.look(m.locks()...)
+		m.serve(m.locks()...)
 	}
 }
 
@@ -70,7 +70,7 @@ func (m *model) waits(who string) bool {
 
 // stuck returns the claims that would never end.
 func (m *model) stuck() []*mClaim {
-	d := m.copied()
+	d := m.cloneClaims()
 	d.reduce()
 	return d.claims
 }
@@ -93,7 +93,7 @@ func (m *model) deadlock(session string, wants []*mClaim) *Chain {
 		if c.held || end.hasEarlierTwin(c) {
 			continue
 		}
-		for _, b := range end.against(c) {
+		for _, b := range end.blockersOf(c) {
 			w := Wait{Owner: end.effectiveOwner(c), Lock: c.lock, HeldBy: end.effectiveOwner(b), Queued: !held[[2]string{b.key, b.lock}]}
 			if b.lock != c.lock {
 				w.Via = b.lock
@@ -124,8 +124,8 @@ func (m *model) hasEarlierTwin(c *mClaim) bool {
 	return false
 }
 
-// against returns the holders and earlier waiters that block the waiter c.
-func (m *model) against(c *mClaim) []*mClaim {
+// blockersOf returns the holders and earlier waiters that block the waiter c.
+func (m *model) blockersOf(c *mClaim) []*mClaim {
 	conflict := func(b *mClaim) bool { return b.slots > 0 || b.mode == Exclusive || c.mode == Exclusive }
 	var out []*mClaim
 	if !m.eligible(c.lock, c.mode, c.slots, c.take) {
@@ -228,12 +228,12 @@ func (m *model) checkProgress() error {
 
 // reducedWith returns the claims that would never end if wants were queued.
 func (m *model) reducedWith(wants []*mClaim) *model {
-	asked := m.copied()
+	asked := m.cloneClaims()
 	for _, c := range wants {
 		asked.enqueue(c)
 		asked.claims = append(asked.claims, c)
 	}
-	end := asked.copied()
+	end := asked.cloneClaims()
 	end.allTrees = append(m.trees(), asked.trees()...)
 	end.reduce()
 	return end

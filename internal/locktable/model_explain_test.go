@@ -5,7 +5,7 @@ import "slices"
 // Explain models Table.Explain.
 func (m *model) Explain(lock string, limit int) Explanation {
 	var e Explanation
-	var been []string // sessions
+	var visited []string // sessions
 	if len(m.holders(lock)) == 0 {
 		return e
 	}
@@ -15,7 +15,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 		if w == nil {
 			return e
 		}
-		if who.session != "" && slices.Contains(been, who.session) {
+		if who.session != "" && slices.Contains(visited, who.session) {
 			e.Loop = true
 			return e
 		}
@@ -23,7 +23,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 			e.More = true
 			return e
 		}
-		been = append(been, who.session)
+		visited = append(visited, who.session)
 		for _, x := range w.all() {
 			if m.waiters(x.lock)[0] != x || !m.eligible(x.lock, x.mode, x.slots, x.take) || m.blockers(x) != nil {
 				w = x

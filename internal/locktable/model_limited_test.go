@@ -144,7 +144,7 @@ func (m *model) resize(lock string, slots uint32) {
 			touched = append(touched, c.locks()...)
 		}
 	}
-	m.look(touched...)
+	m.serve(touched...)
 }
 
 // mEvicted stands for the table's explanation of an eviction.

@@ -17,12 +17,12 @@ type mOperator struct {
 	asks  []mAsk
 	past  []mPast  // oldest first
 	ended []mEnded // ended keys of reentrant leases that are still held
-	order mOrder   // the command that is ending leases
+	cause mCause   // the command that is ending leases
 	// The waiter that the lock is being handed over to.
 	successor *mClaim
 }
 
-type mOrder struct{ by, reason string }
+type mCause struct{ by, reason string }
 
 type mAsk struct {
 	lock, owner, reason string
@@ -72,7 +72,7 @@ func mOr[T int64 | uint32](n, d T) T {
 	return n
 }
 
-func (m *model) okOrder(owner, reason string) bool {
+func (m *model) okCause(owner, reason string) bool {
 	for _, r := range reason {
 		if unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' {
 			return false
@@ -82,7 +82,7 @@ func (m *model) okOrder(owner, reason string) bool {
 }
 
 func (m *model) ask(a *command.Ask) Outcome {
-	if !m.okName(a.GetName()) || !m.okOrder(a.GetOwner(), a.GetReason()) || a.GetWithin() < int64(time.Millisecond) || a.GetWithin() > m.settings.GetMaxWait() {
+	if !m.okName(a.GetName()) || !m.okCause(a.GetOwner(), a.GetReason()) || a.GetWithin() < int64(time.Millisecond) || a.GetWithin() > m.settings.GetMaxWait() {
 		return mInvalid
 	}
 	lock := a.GetName()
@@ -121,7 +121,7 @@ func (m *model) askInfo(lock string) *AskInfo {
 }
 
 func (m *model) breakHolds(b *command.Break) Outcome {
-	if !m.okName(b.GetName()) || !m.okOrder(b.GetOwner(), b.GetReason()) || b.GetUpToToken() == 0 {
+	if !m.okName(b.GetName()) || !m.okCause(b.GetOwner(), b.GetReason()) || b.GetUpToToken() == 0 {
 		return mInvalid
 	}
 	var hit []*mClaim
@@ -133,9 +133,9 @@ func (m *model) breakHolds(b *command.Break) Outcome {
 	if len(hit) == 0 {
 		return Outcome{Code: NotHeld}
 	}
-	m.order = mOrder{b.GetOwner(), b.GetReason()}
+	m.cause = mCause{b.GetOwner(), b.GetReason()}
 	n := m.endClaims(hit, EventBroken, nil)
-	m.order = mOrder{}
+	m.cause = mCause{}
 	return Outcome{Code: Released, Released: n}
 }
 
@@ -158,10 +158,10 @@ func (m *model) handOver(h *command.HandOver) Outcome {
 	if c.group != nil || w.group != nil {
 		return Outcome{Code: NoSuccessor}
 	}
-	m.order = mOrder{by: h.GetTo()}
+	m.cause = mCause{by: h.GetTo()}
 	m.successor = w
 	m.endClaims([]*mClaim{c}, EventHandedOver, nil)
-	m.order = mOrder{}
+	m.cause = mCause{}
 	return Outcome{Code: Released, Released: 1}
 }
 
@@ -229,7 +229,7 @@ func (m *model) rememberHold(c *mClaim, kind EventKind, delivered bool) {
 	}
 	p := mPast{c.lock, PastHold{
 		Owner: m.effectiveOwner(c), Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Since: first.since, Ended: m.now, Waited: first.waited, How: kind,
-		By: m.order.by, Reason: m.order.reason,
+		By: m.cause.by, Reason: m.cause.reason,
 	}}
 	m.ended = slices.DeleteFunc(m.ended, func(e mEnded) bool { return e.lock == c.lock && e.token == c.token })
 	m.past = append(m.past, p)
@@ -269,7 +269,7 @@ func (m *model) forgetReasons() {
 			return
 		}
 		i := slices.IndexFunc(m.spent, func(s mSpent) bool { return s.broken })
-		m.spent[i].broken, m.spent[i].mOrder = false, mOrder{}
+		m.spent[i].broken, m.spent[i].mCause = false, mCause{}
 	}
 }
 

@@ -31,7 +31,7 @@ func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 	}
 	var free []*command.SetMember
 	for _, x := range a.GetSet() {
-		if m.atOnce(x.GetName(), x) {
+		if m.grantableNow(x.GetName(), x) {
 			free = append(free, x)
 		}
 	}
@@ -41,8 +41,8 @@ func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 	return mSorted(free[:enough])
 }
 
-// gotOfPool reports whether c is a valid grant of the pool request a.
-func (m *model) gotOfPool(c *mClaim, a *command.Acquire) bool {
+// isValidPoolGrant reports whether c is a valid grant of the pool request a.
+func (m *model) isValidPoolGrant(c *mClaim, a *command.Acquire) bool {
 	if len(c.all()) != int(a.GetEnough()) || a.GetEnough() == 1 && c.group != nil {
 		return false
 	}
@@ -63,7 +63,7 @@ func (m *model) soonest(a *command.Acquire) string {
 		return cmp.Compare(m.expectedForNewcomer(x.GetName(), mTake(x.GetTake())), m.expectedForNewcomer(y.GetName(), mTake(y.GetTake())))
 	})
 	for _, x := range set {
-		if !m.atOnce(x.GetName(), x) {
+		if !m.grantableNow(x.GetName(), x) {
 			return x.GetName()
 		}
 	}

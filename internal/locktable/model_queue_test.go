@@ -25,7 +25,7 @@ func (m *model) event(kind EventKind, c *mClaim) *Event {
 		}
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
 		e.HeldFor = m.now.Sub(c.since)
-		e.By, e.Reason = m.order.by, m.order.reason
+		e.By, e.Reason = m.cause.by, m.cause.reason
 	}
 	m.events = append(m.events, e)
 	return &m.events[len(m.events)-1]
@@ -53,7 +53,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 			continue
 		}
 		m.drop(c)
-		m.spend(mSpent{key: c.key, broken: kind == EventBroken, mOrder: m.order})
+		m.spend(mSpent{key: c.key, broken: kind == EventBroken, mCause: m.cause})
 		m.noteSpent(c)
 		if m.onTask(c) && c.held {
 			released++
@@ -87,7 +87,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
 		m.successor = nil
 		m.grantWithTwins(w)
 	}
-	m.look(touched...)
+	m.serve(touched...)
 	return released
 }
 
@@ -198,7 +198,7 @@ func (m *model) holder(lock string) *Holder {
 func (m *model) spend(s mSpent) {
 	s.at = m.now
 	if !s.broken {
-		s.mOrder = mOrder{}
+		s.mCause = mCause{}
 	}
 	m.spent = append(m.spent, s)
 	m.forgetSpent()

@@ -72,7 +72,7 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 	case i >= 0:
 		r := m.rates[i]
 		r.slots, r.per = slots, per
-		m.over(r)
+		m.expireUses(r)
 		for _, c := range m.claims {
 			if c.lock == lock {
 				c.per = per
@@ -81,8 +81,8 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 	}
 }
 
-// fix lets the new claim c determine its lock's kind, if that is still open.
-func (m *model) fix(c *mClaim) {
+// fixKind lets the new claim c determine its lock's kind, if that is still open.
+func (m *model) fixKind(c *mClaim) {
 	if _, _, fixed := m.kind(c.lock); !fixed {
 		m.setRate(c.lock, c.slots, c.per)
 	}
@@ -90,14 +90,14 @@ func (m *model) fix(c *mClaim) {
 
 func (r *mRate) next() Time { return r.uses[0].from.Add(r.per) }
 
-// over returns the permits whose window has passed.
-func (m *model) over(r *mRate) {
+// expireUses frees the permits whose window has passed.
+func (m *model) expireUses(r *mRate) {
 	r.uses = slices.DeleteFunc(r.uses, func(u mUse) bool { return u.from.Add(r.per) <= m.now })
 }
 
-func (m *model) comeBack(r *mRate) {
-	m.over(r)
-	m.look(r.lock)
+func (m *model) returnPermits(r *mRate) {
+	m.expireUses(r)
+	m.serve(r.lock)
 }
 
 // use charges c's permits to its rate limit. They count from the end of the current bucket, which
@@ -240,7 +240,7 @@ func (m *model) redeem(key string, used map[string]uint32) (recorded int) {
 	}
 	m.receipts = slices.DeleteFunc(m.receipts, func(p mReceipt) bool { return p.key == key })
 	slices.Sort(touched)
-	m.look(touched...)
+	m.serve(touched...)
 	return recorded
 }
 
@@ -276,6 +276,6 @@ func (m *model) resetLock(r *command.ResetLock) Outcome {
 		}
 		m.blocks = slices.DeleteFunc(m.blocks, func(b *mBlock) bool { return b.lock == name && r.GetLockDelay() })
 	}
-	m.look(names...)
+	m.serve(names...)
 	return Outcome{Code: Done, Released: len(names)}
 }

@@ -97,7 +97,7 @@ func (m *model) okLocks(a *command.Acquire) bool {
 // sameRequest reports whether a is a retry of c.
 func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 	if a.GetEnough() > 0 && c.held && c.session == a.GetSession() {
-		return m.gotOfPool(c, a)
+		return m.isValidPoolGrant(c, a)
 	}
 	if c.enough != int(a.GetEnough()) {
 		return false
@@ -139,8 +139,8 @@ func (m *model) setText(c *mClaim) int {
 	return n
 }
 
-// atOnce reports whether the newcomer would be granted the lock now.
-func (m *model) atOnce(lock string, w mLockSpec) bool {
+// grantableNow reports whether the newcomer would be granted the lock now.
+func (m *model) grantableNow(lock string, w mLockSpec) bool {
 	return !slices.ContainsFunc(m.waiters(lock), func(c *mClaim) bool { return !m.newcomer.rank.before(c.rank) }) &&
 		m.eligible(lock, w.GetMode(), w.GetSlots(), w.GetTake()) && m.blockers(m.asNewcomer(lock, w)) == nil
 }
@@ -167,7 +167,7 @@ func (m *model) forEachBlocker(a *command.Acquire) string {
 		return m.soonest(a)
 	}
 	for _, x := range mSorted(a.GetSet()) {
-		if !m.atOnce(x.GetName(), x) || m.ofSession(a.GetSession(), x.GetName()) != nil {
+		if !m.grantableNow(x.GetName(), x) || m.ofSession(a.GetSession(), x.GetName()) != nil {
 			return x.GetName()
 		}
 	}
@@ -184,8 +184,8 @@ func specOf(a *command.Acquire, lock string) mLockSpec {
 	return a
 }
 
-// refusedAsHeld returns the outcome Held for a retry.
-func (m *model) refusedAsHeld(a *command.Acquire) Outcome {
+// heldOnRetry returns the outcome Held for a retry.
+func (m *model) heldOnRetry(a *command.Acquire) Outcome {
 	m.arrive(a.GetSession(), 0)
 	return m.heldOutcome(m.limited(a))
 }
@@ -200,8 +200,8 @@ func (m *model) heldOutcome(a *command.Acquire) Outcome {
 	return o
 }
 
-// expectPlace estimates the wait of c, which is that of its slowest lock.
-func (m *model) expectPlace(c *mClaim) time.Duration {
+// expectedWaitOf estimates the wait of c, which is that of its slowest lock.
+func (m *model) expectedWaitOf(c *mClaim) time.Duration {
 	return mWorst(c, func(x *mClaim) time.Duration { return m.expect(x.lock, m.position(x), x.take) })
 }
 
@@ -229,7 +229,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 	if session != "" && len(m.claimsOf(session))+len(set) > int(m.settings.GetMaxKeysPerSession()) {
 		return Outcome{Code: TooManyKeys}
 	}
-	if o, refused := m.checkSetFits(set); refused {
+	if o, rejected := m.checkSetFits(set); rejected {
 		return o
 	}
 	if !free && a.GetWait() == 0 {
@@ -261,7 +261,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 	}
 	seq := uint64(0)
 	for _, c := range group {
-		if m.fix(c); seq == 0 {
+		if m.fixKind(c); seq == 0 {
 			seq = m.nextSeq()
 		}
 		c.seq = seq
@@ -306,7 +306,7 @@ func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free
 		if !free && len(m.waiters(x.GetName())) >= int(m.settings.GetMaxWaitersPerLock()) {
 			return TooManyWaiters, true
 		}
-		if free && len(m.holders(x.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) || m.crowded(x.GetName()) {
+		if free && len(m.holders(x.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) || m.claimLimitReached(x.GetName()) {
 			return TooManyHolders, true
 		}
 	}
@@ -340,9 +340,9 @@ func (m *model) grantSet(c *mClaim) {
 	}
 }
 
-// look serves the queues of these locks and those that their grants affect, and then the waiters
+// serve serves the queues of these locks and those that their grants affect, and then the waiters
 // that a related lock no longer blocks.
-func (m *model) look(locks ...string) {
+func (m *model) serve(locks ...string) {
 	var list []string
 	put := func(locks ...string) {
 		for _, l := range locks {
@@ -363,7 +363,7 @@ func (m *model) look(locks ...string) {
 		l := list[0]
 		list = list[1:]
 		if name, ok := strings.CutPrefix(l, mTaskMark); ok {
-			m.lookTask(m.task(name))
+			m.serveTask(m.task(name))
 			continue
 		}
 		for c := m.head(l); c != nil && m.canHave(c); c = m.head(l) {

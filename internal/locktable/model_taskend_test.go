@@ -45,13 +45,13 @@ func (m *model) runEnds(x *mTask, status TaskStatus) {
 	}
 	at := max(m.now.Add(time.Duration(x.terms.GetKeep())), m.now.Add(time.Duration(x.terms.GetAtLeast())))
 	if x.slotEnd != 0 {
-		at = max(at, m.whenWall(x.slotEnd))
+		at = max(at, m.wallToCluster(x.slotEnd))
 	}
 	m.until(x, at)
 }
 
-// lookTask applies the state changes and grants that have become possible.
-func (m *model) lookTask(x *mTask) {
+// serveTask applies the state changes and grants that have become possible.
+func (m *model) serveTask(x *mTask) {
 	if x == nil || x.status == TaskRunning {
 		return
 	}
@@ -80,7 +80,7 @@ func (m *model) lookTask(x *mTask) {
 	}
 	for _, c := range m.waitersFor(x) {
 		s := m.session(c.session)
-		if (s == nil || s.deadline > m.now) && m.entitled(x, c.asked) {
+		if (s == nil || s.deadline > m.now) && m.mayAttempt(x, c.asked) {
 			m.beginAttempt(x, c)
 			return
 		}
@@ -93,11 +93,11 @@ func (m *model) lookTask(x *mTask) {
 func (m *model) taskTimer(x *mTask) {
 	x.timer = 0
 	if x.status == TaskOpen {
-		m.lookTask(x)
+		m.serveTask(x)
 		return
 	}
 	if x.slotEnd != 0 && m.wall() < x.slotEnd {
-		m.until(x, m.whenWall(x.slotEnd))
+		m.until(x, m.wallToCluster(x.slotEnd))
 		return
 	}
 	m.forgetTask(x)
@@ -138,7 +138,7 @@ func (m *model) byClaimant(name, key, session string, request uint64, op string,
 		return f(x, c)
 	})
 	if o.Task == nil && (o.Code == NotClaimant || o.Code == Finished || o.Code == Renewed) {
-		o.Task = m.tellTask(name)
+		o.Task = m.describeTask(name)
 	}
 	return o
 }
@@ -167,7 +167,7 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 		m.spend(mSpent{key: c.key})
 		m.noteSpent(c)
 		o := Outcome{Code: Finished, Task: m.taskInfo(x)}
-		m.lookTask(x)
+		m.serveTask(x)
 		return o
 	})
 }
@@ -209,7 +209,7 @@ func (m *model) forgetTaskCommand(f *command.ForgetTask) Outcome {
 		return Outcome{Code: TaskChanged, Task: m.taskInfo(x)}
 	}
 	m.forgetTask(x)
-	m.lookTask(m.task(f.GetName()))
+	m.serveTask(m.task(f.GetName()))
 	return Outcome{Code: Done}
 }
 
@@ -241,7 +241,7 @@ func (m *model) settleTask(s *command.SettleTask) Outcome {
 	i := m.taskInfo(x)
 	m.events = append(m.events, Event{Kind: EventTaskSettled, Lock: x.name, Token: x.token, Owner: x.owner, Metadata: x.meta, Task: i})
 	if want != TaskOpen {
-		m.lookTask(x)
+		m.serveTask(x)
 	}
 	return Outcome{Code: Done, Task: i}
 }
@@ -262,7 +262,7 @@ func (m *model) taskEvent(kind EventKind, c *mClaim) {
 	m.events = append(m.events, e)
 }
 
-func (m *model) tellTask(name string) *TaskInfo {
+func (m *model) describeTask(name string) *TaskInfo {
 	if x := m.task(name); x != nil {
 		return m.taskInfo(x)
 	}
@@ -286,7 +286,7 @@ func (m *model) taskInfo(x *mTask) *TaskInfo {
 	default:
 		i.KeepUntil, i.ClaimableAt = x.at, Never
 		if x.slotEnd != 0 {
-			i.ClaimableAt = m.whenWall(x.slotEnd)
+			i.ClaimableAt = m.wallToCluster(x.slotEnd)
 			if x.ran {
 				i.ClaimableAt = max(i.ClaimableAt, x.lastRun.Add(time.Duration(x.terms.GetAtLeast())))
 			}

@@ -68,8 +68,8 @@ func (m *model) inSlot(a *command.ClaimTask) bool {
 	return len(m.anchors) > 0 && a.GetSlotStart() <= m.wall() && m.wall() < a.GetSlotEnd()
 }
 
-// whenWall converts a wall clock time to cluster time.
-func (m *model) whenWall(at int64) Time {
+// wallToCluster converts a wall clock time to cluster time.
+func (m *model) wallToCluster(at int64) Time {
 	if at <= m.wall() {
 		return m.now
 	}
@@ -77,13 +77,13 @@ func (m *model) whenWall(at int64) Time {
 }
 
 func (m *model) okClaim(a *command.ClaimTask) bool {
-	like := &command.Acquire{
+	makeRetry := &command.Acquire{
 		Name: a.GetName(), Key: a.GetKey(), Session: a.GetSession(), Ttl: a.GetTtl(), Wait: a.GetWait(), Owner: a.GetOwner(),
 		Metadata: a.GetMetadata(), Request: a.GetRequest(),
 	}
 	long := int64(100 * 366 * 24 * time.Hour)
 	switch {
-	case !m.okAcquire(like), a.GetKeep() > long:
+	case !m.okAcquire(makeRetry), a.GetKeep() > long:
 	case a.GetRevision() >= 1<<53, a.GetRevision() > 0 && (a.GetSlotEnd() != 0 || a.GetAtLeast() != 0):
 	case a.GetRetryDelay() < 0, a.GetRetryDelay() > long, a.GetAtLeast() < 0, a.GetAtLeast() > long:
 	case a.GetSlotStart() < 0, a.GetSlotEnd() < 0, a.GetSlotStart() >= a.GetSlotEnd() && a.GetSlotEnd()+a.GetSlotStart() != 0:
@@ -101,7 +101,7 @@ func (m *model) okResult(text string) bool {
 	return len(text) <= most && utf8.ValidString(text)
 }
 
-func (m *model) mostTasks() int {
+func (m *model) maxTasks() int {
 	if n := int(m.settings.GetMaxTasks()); n > 0 {
 		return n
 	}
@@ -131,9 +131,9 @@ func (m *model) claimTask(a *command.ClaimTask) Outcome {
 		}
 		return o
 	case r.code == NotClaimable || (r.code == KeySpent || r.code == Broken) && x != nil && x.finisher == a.GetKey():
-		return Outcome{Code: NotClaimable, Task: m.tellTask(a.GetName())}
+		return Outcome{Code: NotClaimable, Task: m.describeTask(a.GetName())}
 	case r.code == Outdated:
-		return Outcome{Code: Outdated, Task: m.tellTask(a.GetName())}
+		return Outcome{Code: Outdated, Task: m.describeTask(a.GetName())}
 	case r.code == KeySpent || r.code == Broken:
 		return m.unlessBroken(a.GetKey(), r.code)
 	case r.code != Granted && r.code != Waiting:
@@ -159,16 +159,16 @@ func (m *model) claimKey(a *command.ClaimTask) Outcome {
 	case c != nil && a.GetWait() == 0:
 		m.drop(c)
 		m.taskEvent(EventTaskAnswered, c)
-		m.look(c.lock)
-		return Outcome{Code: NotClaimable, Task: m.tellTask(a.GetName())}
+		m.serve(c.lock)
+		return Outcome{Code: NotClaimable, Task: m.describeTask(a.GetName())}
 	case c != nil:
 		if c.requestID != a.GetRequestId() {
 			m.taskEvent(EventSuperseded, c)
 		}
 		m.attach(c, &command.Acquire{RequestId: a.GetRequestId(), Wait: a.GetWait()})
-		return Outcome{Code: Waiting, Position: m.position(c), Task: m.tellTask(a.GetName())}
+		return Outcome{Code: Waiting, Position: m.position(c), Task: m.describeTask(a.GetName())}
 	case x != nil && x.finisher == a.GetKey():
-		return Outcome{Code: NotClaimable, Task: m.tellTask(a.GetName())}
+		return Outcome{Code: NotClaimable, Task: m.describeTask(a.GetName())}
 	case m.isSpent(a.GetKey()):
 		return m.unlessBroken(a.GetKey(), KeySpent)
 	case m.session(a.GetKey()) != nil:
@@ -186,31 +186,31 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 	if scheduled && !m.inSlot(a) {
 		return Outcome{Code: SlotPassed}
 	}
-	if x == nil && len(m.tasks) >= m.mostTasks() {
+	if x == nil && len(m.tasks) >= m.maxTasks() {
 		return Outcome{Code: TooManyTasks}
 	}
 	if x != nil && a.GetRevision() > 0 && a.GetRevision() < x.revision {
-		return Outcome{Code: Outdated, Task: m.tellTask(x.name)}
+		return Outcome{Code: Outdated, Task: m.describeTask(x.name)}
 	}
 	newRun := x != nil && x.status != TaskRunning && scheduled && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
 	if newRun && x.ran {
 		if again := x.lastRun.Add(time.Duration(max(a.GetAtLeast(), x.terms.GetAtLeast()))); again > m.now {
-			o := Outcome{Code: NotClaimable, Task: m.tellTask(x.name)}
+			o := Outcome{Code: NotClaimable, Task: m.describeTask(x.name)}
 			o.Task.ClaimableAt = again
 			return o
 		}
 	}
-	free := x == nil || newRun || x.status != TaskRunning && a.GetRevision() > x.revision || x.status == TaskOpen && x.at <= m.now && m.entitled(x, a)
+	free := x == nil || newRun || x.status != TaskRunning && a.GetRevision() > x.revision || x.status == TaskOpen && x.at <= m.now && m.mayAttempt(x, a)
 	text := m.textWith("") + uint64(len(a.GetOwner())+len(a.GetMetadata()))
 	if x == nil {
 		text += uint64(len(a.GetName()) + 32)
 	}
 	switch {
 	case !free && (a.GetWait() == 0 || x.status != TaskRunning && x.status != TaskOpen):
-		return Outcome{Code: NotClaimable, Task: m.tellTask(x.name)}
+		return Outcome{Code: NotClaimable, Task: m.describeTask(x.name)}
 	case !free && len(m.waitersFor(x)) >= int(m.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
-	case !free && m.crowded(mTaskMark+x.name):
+	case !free && m.claimLimitReached(mTaskMark+x.name):
 		return Outcome{Code: TooManyHolders}
 	case len(m.claims) >= int(m.settings.GetMaxClaims()):
 		return Outcome{Code: TooManyKeys}
@@ -240,11 +240,11 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 		return m.claimed(c)
 	}
 	m.taskEvent(EventTaskQueued, c)
-	return Outcome{Code: Waiting, Position: m.position(c), Task: m.tellTask(x.name)}
+	return Outcome{Code: Waiting, Position: m.position(c), Task: m.describeTask(x.name)}
 }
 
-// entitled reports whether a's own limits allow another attempt.
-func (m *model) entitled(x *mTask, a *command.ClaimTask) bool {
+// mayAttempt reports whether a's own limits allow another attempt.
+func (m *model) mayAttempt(x *mTask, a *command.ClaimTask) bool {
 	return a.GetMaxAttempts() == 0 || a.GetMaxAttempts() > x.attempts
 }
 

@@ -94,7 +94,7 @@ type mSpent struct {
 	key    string
 	at     Time
 	broken bool // its break reason is still stored
-	mOrder
+	mCause
 }
 
 func newModel(s *command.Settings) *model {
@@ -317,7 +317,7 @@ func (m *model) earliest() (mDeadline, bool) {
 	}
 	for _, r := range m.rates {
 		if len(r.uses) > 0 {
-			consider(r.next(), r.seq, func() { m.comeBack(r) })
+			consider(r.next(), r.seq, func() { m.returnPermits(r) })
 		}
 	}
 	for _, x := range m.tasks {
@@ -351,7 +351,7 @@ func (m *model) endWait(c *mClaim) {
 			kind = EventTaskAnswered
 		}
 		m.taskEvent(kind, c)
-		m.look(c.lock)
+		m.serve(c.lock)
 		return
 	}
 	if c.waitUntil <= c.grace {
@@ -359,7 +359,7 @@ func (m *model) endWait(c *mClaim) {
 	} else {
 		m.emitEach(EventCancelled, c)
 	}
-	m.look(c.locks()...)
+	m.serve(c.locks()...)
 }
 
 // timedOut emits the timeout event for c, which has been removed.
@@ -372,5 +372,5 @@ func (m *model) timedOut(c *mClaim) {
 
 func (m *model) unblock(b *mBlock) {
 	m.blocks = slices.DeleteFunc(m.blocks, func(x *mBlock) bool { return x == b })
-	m.look(b.lock)
+	m.serve(b.lock)
 }

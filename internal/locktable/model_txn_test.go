@@ -64,7 +64,7 @@ func (m *model) okTxn(x *command.Txn) bool {
 		switch {
 		case i > 0 && l.GetName() <= x.GetLocks()[i-1].GetName():
 			return false
-		case !m.okTTL(l.GetRenewTtl(), true), !m.okOrder(x.GetOwner(), l.GetForceReason()):
+		case !m.okTTL(l.GetRenewTtl(), true), !m.okCause(x.GetOwner(), l.GetForceReason()):
 			return false
 		case l.GetRelease() > l.GetHolders(), l.GetRenewTtl() > 0 && l.GetRelease() == l.GetHolders():
 			return false
@@ -149,8 +149,8 @@ func (m *model) rejectTxnLock(x *command.Txn, l *command.TxnLock) *Outcome {
 		return &Outcome{Code: KeyInUse}
 	case m.checkFit(name, a) != nil:
 		return m.checkFit(name, a)
-	case len(holders) == 0 && !m.atOnce(name, a):
-		return new(m.refusedAsHeld(a))
+	case len(holders) == 0 && !m.grantableNow(name, a):
+		return new(m.heldOnRetry(a))
 	case len(holders) == 0:
 	case holders[0].mode != Exclusive:
 		return &Outcome{Code: ModeMismatch}
@@ -227,10 +227,10 @@ func (m *model) applyTxn(x *command.Txn) Outcome {
 			}
 		}
 		if l.GetForceReason() != "" {
-			kind, m.order = EventBroken, mOrder{x.GetOwner(), l.GetForceReason()}
+			kind, m.cause = EventBroken, mCause{x.GetOwner(), l.GetForceReason()}
 		}
 		m.endClaims(live, kind, nil)
-		m.order = mOrder{}
+		m.cause = mCause{}
 		for _, c := range released {
 			if s := m.session(c.session); s != nil && len(m.claimsOf(s.id)) == 0 {
 				m.endSession(s, EventReleased)
@@ -259,13 +259,13 @@ func (m *model) acquireInTxn(x *command.Txn, l *command.TxnLock) {
 	old, a := m.holders(l.GetName())[0], m.limited(a)
 	m.arrive("", 0)
 	c := m.newClaim(a, l.GetName(), a)
-	m.fix(c)
+	m.fixKind(c)
 	c.seq = m.nextSeq()
 	m.enqueue(c)
 	m.claims = append(m.claims, c)
 	m.attach(c, a)
 	m.settings = limits
-	m.order, m.successor = mOrder{by: strings.TrimPrefix(x.GetOwner(), mIdentity(x.GetOwner())+"\x1f")}, c
+	m.cause, m.successor = mCause{by: strings.TrimPrefix(x.GetOwner(), mIdentity(x.GetOwner())+"\x1f")}, c
 	m.endClaims([]*mClaim{old}, EventHandedOver, nil)
-	m.order = mOrder{}
+	m.cause = mCause{}
 }

@@ -58,7 +58,7 @@ func (m *model) Session(id Key, limit int) (SessionInfo, bool) {
 		}
 		if !c.held {
 			k.Position = m.worstPosition(c)
-			k.Expected = m.expectPlace(c)
+			k.Expected = m.expectedWaitOf(c)
 		} else {
 			k.Ask = m.askOfHold(c)
 		}

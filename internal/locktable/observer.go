@@ -129,8 +129,8 @@ func (t observer) SessionEnded(s *grant.Session) { t.spend(s.Key()) }
 // Serve handles a task that has lost its claimant or a waiter.
 func (t observer) Serve(l *grant.Lock) { t.serveTask(l) }
 
-// Fire handles the alarms of tasks and release requests.
-func (t observer) Fire(a grant.Alarm) {
+// Fire handles the callerTimers of tasks and release requests.
+func (t observer) Fire(a grant.Timer) {
 	switch x := a.(type) {
 	case *task:
 		t.fireTask(x)

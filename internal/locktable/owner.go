@@ -52,8 +52,8 @@ func effectiveOwner(own, session string) string {
 	return Verified(identity, owner)
 }
 
-// Spoken formats a verified owner for display, as "owner (identity)". It omits empty parts.
-func Spoken(verifiedOwner string) string {
+// DisplayOwner formats a verified owner for display, as "owner (identity)". It omits empty parts.
+func DisplayOwner(verifiedOwner string) string {
 	identity, owner := SplitOwner(verifiedOwner)
 	switch {
 	case identity == "":

@@ -8,9 +8,9 @@ import (
 // MaxHeadStart is the longest head start.
 const MaxHeadStart = 10 * 366 * day
 
-// overtakes reports whether the head start of r may let the draft pass other waiters. If passing them
-// could cause a deadlock, it drops the head start from r and returns false, so that the request is
-// handled like any other.
+// overtakes reports whether the head start of r may let the draft pass other waiters. If passing
+// them could cause a deadlock, it drops the head start from r and returns false, so that the
+// request is handled like any other.
 //
 // Overtaking can close a cycle even if the requester holds nothing: by waiting for several permits
 // at the head of a queue, it can block a waiter that one of the holders needs.

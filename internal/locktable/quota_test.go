@@ -34,6 +34,8 @@ func quotaCommands() []*command.Command {
 	return cmds
 }
 
+// codesOf abbreviates each outcome to a letter: granted, waiting, share used (the quota is
+// exceeded), released or done.
 func codesOf(out []Outcome) string {
 	var b strings.Builder
 	for _, o := range out {
@@ -48,7 +50,7 @@ func TestLockAndWaiterQuotas(t *testing.T) {
 	table.Apply(0, []*command.Command{command.FromRaise(&command.Raise{Version: 3})})
 	out, _ := table.Apply(1, quotaCommands())
 	if got := codesOf(out); got != "dggwsgww" {
-		t.Fatal(got)
+		t.Fatalf("got outcomes %s, want dggwsgww", got)
 	}
 	set := func(key string, wait int64, names ...string) *command.Command {
 		a := &command.Acquire{Key: pad(key), Ttl: 1e9, Wait: wait, Owner: Verified("web", "")}
@@ -62,12 +64,12 @@ func TestLockAndWaiterQuotas(t *testing.T) {
 	}
 	task := command.FromClaimTask(&command.ClaimTask{Name: "t", Key: pad("t1"), Ttl: 1e9, Owner: Verified("web", "")})
 	out, _ = table.Apply(2, []*command.Command{
-		release("share2", "s2"), set("u1", 0, "u", "v"), release("share1", "s1"), // s3 has share1 now
+		release("share2", "s2"), set("u1", 0, "u", "v"), release("share1", "s1"), // s3 now holds share1
 		set("u2", 0, "u", "v"), task, release("share1", "s3"), task,
 		set("u3", -1, "u", "w"),
 	})
 	if got := codesOf(out); got != "rsrgsrgs" {
-		t.Error(got)
+		t.Errorf("got outcomes %s, want rsrgsrgs", got)
 	}
 	if err := table.CheckInvariants(); err != nil {
 		t.Error(err)
@@ -76,13 +78,13 @@ func TestLockAndWaiterQuotas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := Restore(bytes.NewReader(snapshot)) // also checks the invariants
+	restored, err := Restore(bytes.NewReader(snapshot)) // also checks the invariants
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, table := range []*Table{table, again} {
+	for _, table := range []*Table{table, restored} {
 		if out, _ := table.Apply(3, []*command.Command{set("u4", 0, "x")}); codesOf(out) != "s" {
-			t.Error(out)
+			t.Errorf("got %+v, want ShareUsed", out)
 		}
 	}
 	table.Apply(1e12, nil) // everything expires, including the resulting grants

@@ -14,16 +14,16 @@ func sameAsk(a, b *AskInfo) bool { return a == b || a != nil && b != nil && *a =
 func (w *world) sameOperatorViews() error {
 	for _, name := range w.locks() {
 		if a, b := w.t.History(name, 3), w.m.History(name, 3); !slices.Equal(a, b) {
-			return fmt.Errorf("history records of %q: %+v, the model says %+v", name, a, b)
+			return fmt.Errorf("history records of %q: %+v, the model has %+v", name, a, b)
 		}
 		a, aok := w.t.Expected(name)
 		b, bok := w.m.Expected(name)
 		if a != b || aok != bok {
-			return fmt.Errorf("expected wait for %q: %v %v, the model says %v %v", name, a, aok, b, bok)
+			return fmt.Errorf("expected wait for %q: %v %v, the model has %v %v", name, a, aok, b, bok)
 		}
 		for _, limit := range []int{1, 2, 10} {
 			if a, b := w.t.Explain(name, limit), w.m.Explain(name, limit); !reflect.DeepEqual(a, b) {
-				return fmt.Errorf("chain of %q: %+v, the model says %+v", name, a, b)
+				return fmt.Errorf("chain of %q: %+v, the model has %+v", name, a, b)
 			}
 		}
 	}
@@ -31,7 +31,7 @@ func (w *world) sameOperatorViews() error {
 		a, aok := w.t.Calendar(at)
 		b, bok := w.m.Calendar(at)
 		if a != b || aok != bok {
-			return fmt.Errorf("calendar at %d: %d %v, the model says %d %v", at, a, aok, b, bok)
+			return fmt.Errorf("calendar at %d: %d %v, the model has %d %v", at, a, aok, b, bok)
 		}
 	}
 	return nil
@@ -49,7 +49,7 @@ func (w *world) plainBytes() error {
 	}
 	for _, r := range records(data) {
 		if h := r.GetHeader(); h != nil && h.GetVersion() != w.m.level {
-			return fmt.Errorf("the snapshot has version %d, the model says %d", h.GetVersion(), w.m.level)
+			return fmt.Errorf("the snapshot has version %d, the model has %d", h.GetVersion(), w.m.level)
 		}
 		if w.m.level == 1 && newer(r) {
 			return fmt.Errorf("no version 2 feature was used, but the snapshot has %v", r)

@@ -25,7 +25,7 @@ func (w *world) sameTasks() error {
 
 func sameTask(a, b *TaskInfo) error {
 	if (a == nil) != (b == nil) || a != nil && *a != *b {
-		return fmt.Errorf("task %+v\nthe model says %+v", a, b)
+		return fmt.Errorf("task %+v\nthe model has %+v", a, b)
 	}
 	return nil
 }

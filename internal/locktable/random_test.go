@@ -116,7 +116,7 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	}
 	at, ok := w.t.NextDeadline()
 	if mat, mok := w.m.NextDeadline(); at != mat && mok || ok != mok {
-		return fmt.Errorf("next deadline %v %v, the model says %v %v", at, ok, mat, mok)
+		return fmt.Errorf("next deadline %v %v, the model has %v %v", at, ok, mat, mok)
 	}
 	if w.full {
 		w.log = append(w.log, logEntry{now, cmds})
@@ -136,7 +136,7 @@ func (w *world) checkHistory(now Time, cmds []*command.Command, outs []Outcome, 
 	}
 	reads := func(c *command.Command) bool { return c.GetCalendar() != nil }
 	if len(events) > 0 || w.steps%8 == 0 || slices.ContainsFunc(cmds, reads) {
-		return w.j.memory(w.t)
+		return w.j.checkStoredHistory(w.t)
 	}
 	return nil
 }
@@ -210,23 +210,23 @@ func (r *runningSnapshot) chunk() (done bool, err error) {
 		return true, fmt.Errorf("restore of a snapshot taken during commands: %w", err)
 	}
 	if n.Hash() != r.hash {
-		return true, errors.New("a snapshot taken during commands does not show the state at its beginning")
+		return true, errors.New("a snapshot taken during commands does not show the state at its start")
 	}
 	return true, n.CheckInvariants()
 }
 
 func (w *world) sameViews() error {
 	if a, b := w.t.Stats(), w.m.Stats(); a != b {
-		return fmt.Errorf("stats %+v, the model says %+v", a, b)
+		return fmt.Errorf("stats %+v, the model has %+v", a, b)
 	}
 	for _, name := range w.locks() {
 		if a, b := w.t.BlockedBy(name), w.m.blockerOfName(name); !reflect.DeepEqual(a, b) {
-			return fmt.Errorf("%q is blocked by %+v, the model says %+v", name, a, b)
+			return fmt.Errorf("%q is blocked by %+v, the model has %+v", name, a, b)
 		}
 		a, aok := w.t.Lock(name, 3)
 		b, bok := w.m.Lock(name, 3)
 		if aok != bok || !sameLock(a, b) {
-			return fmt.Errorf("lock %+v %v, the model says %+v %v", a, aok, b, bok)
+			return fmt.Errorf("lock %+v %v, the model has %+v %v", a, aok, b, bok)
 		}
 	}
 	if a, b := w.t.receipts.byID.Len(), len(w.m.receipts); a != b {
@@ -244,7 +244,7 @@ func (w *world) sameViews() error {
 		b, bok := w.m.Session(k, 4)
 		if aok != bok || a.Private != b.Private || a.TTL != b.TTL || a.Owner != b.Owner || a.NumKeys != b.NumKeys ||
 			!slices.EqualFunc(a.Keys, b.Keys, sameKey) {
-			return fmt.Errorf("session %+v %v, the model says %+v %v", a, aok, b, bok)
+			return fmt.Errorf("session %+v %v, the model has %+v %v", a, aok, b, bok)
 		}
 	}
 	return nil
@@ -286,7 +286,7 @@ func (w *world) sameListing() error {
 	}
 	slices.Sort(want)
 	if !slices.Equal(all, want) {
-		return fmt.Errorf("listing %q, the model says %q", all, want)
+		return fmt.Errorf("listing %q, the model has %q", all, want)
 	}
 	return nil
 }
@@ -311,30 +311,30 @@ func sameOutcomes(a, b []Outcome) error {
 			return fmt.Errorf("outcome %d %s%w", i, showOutcome(x), err)
 		}
 		if !reflect.DeepEqual(x.BlockedBy, y.BlockedBy) {
-			return fmt.Errorf("outcome %d: blocked by %+v, the model says %+v", i, x.BlockedBy, y.BlockedBy)
+			return fmt.Errorf("outcome %d: blocked by %+v, the model has %+v", i, x.BlockedBy, y.BlockedBy)
 		}
 		x.BlockedBy, y.BlockedBy = nil, nil
 		if !reflect.DeepEqual(x.Members, y.Members) {
-			return fmt.Errorf("outcome %d: got members %+v, the model says %+v", i, x.Members, y.Members)
+			return fmt.Errorf("outcome %d: got members %+v, the model has %+v", i, x.Members, y.Members)
 		}
 		x.Task, y.Task, x.Members, y.Members = nil, nil, nil, nil
 		if x.Detail != "" && x.Code != Invalid && x.Code != Broken { // TestRejectionsNameTheirCause checks these
 			x.Detail, x.Locks = "", ""
 		}
 		if (x.Detail == "") != (y.Detail == "") || x.Code == Broken && x.Detail != y.Detail || (hx == nil) != (hy == nil) || hx != nil && *hx != *hy {
-			return fmt.Errorf("outcome %d %+v %+v\nthe model says %+v %+v", i, x, hx, y, hy)
+			return fmt.Errorf("outcome %d %+v %+v\nthe model has %+v %+v", i, x, hx, y, hy)
 		}
 		if cx, cy := x.Cycle, y.Cycle; (cx == nil) != (cy == nil) || cx != nil && len(cx.Waits) != len(cy.Waits) {
-			return fmt.Errorf("outcome %d %+v %+v\nthe model says %+v %+v", i, x, cx, y, cy)
+			return fmt.Errorf("outcome %d %+v %+v\nthe model has %+v %+v", i, x, cx, y, cy)
 		}
 		if !sameAsk(x.Ask, y.Ask) {
-			return fmt.Errorf("outcome %d %+v %+v\nthe model says %+v %+v", i, x, x.Ask, y, y.Ask)
+			return fmt.Errorf("outcome %d %+v %+v\nthe model has %+v %+v", i, x, x.Ask, y, y.Ask)
 		}
 		x.Ask, y.Ask = nil, nil
 		x.Holder, y.Holder, x.Detail, y.Detail = nil, nil, "", ""
 		x.Cycle, y.Cycle = nil, nil
 		if x != y {
-			return fmt.Errorf("outcome %d %+v\nthe model says %+v", i, x, y)
+			return fmt.Errorf("outcome %d %+v\nthe model has %+v", i, x, y)
 		}
 	}
 	return nil
@@ -342,7 +342,7 @@ func sameOutcomes(a, b []Outcome) error {
 
 func sameEvents(a, b []Event) error {
 	if len(a) != len(b) {
-		return fmt.Errorf("events %s, the model says %s", showEvents(a), showEvents(b))
+		return fmt.Errorf("events %s, the model has %s", showEvents(a), showEvents(b))
 	}
 	for i := range a {
 		x, y := a[i], b[i]
@@ -359,7 +359,7 @@ func sameEvents(a, b []Event) error {
 			x.Reason = mEvicted
 		}
 		if x != y || (hx == nil) != (hy == nil) || hx != nil && *hx != *hy {
-			return fmt.Errorf("event %d %+v %+v\nthe model says %+v %+v", i, x, hx, y, hy)
+			return fmt.Errorf("event %d %+v %+v\nthe model has %+v %+v", i, x, hx, y, hy)
 		}
 	}
 	return nil
@@ -393,18 +393,11 @@ func (w *world) replay() error {
 // testSeed returns LOCKTABLE_SEED, or a fixed seed so that runs are repeatable.
 func testSeed(tb testing.TB) int64 {
 	tb.Helper()
-	seed, err := strconv.ParseInt(cmpOr(os.Getenv("LOCKTABLE_SEED"), "1"), 10, 64)
+	seed, err := strconv.ParseInt(cmp.Or(os.Getenv("LOCKTABLE_SEED"), "1"), 10, 64)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	return seed
-}
-
-func cmpOr(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }
 
 // TestRandom checks the table against the model and the history checker over many random entries.
@@ -450,11 +443,11 @@ func TestRandom(t *testing.T) {
 		seen.setGrants, seen.setWaits, seen.poolWaits, seen.deadlocks)
 	t.Logf("%d leases broken, %d handed over, %d asks, %d history records checked, %d clock readings", seen.broken, seen.handedOver,
 		seen.asked, seen.checkedRecords, seen.readings)
-	t.Logf("tasks: %d claims, %d finished, %d lost (%d unknown then), %d waiters answered",
-		seen.claimed, seen.finished, seen.lost, seen.unknown, seen.answered)
+	t.Logf("tasks: %d claims, %d finished, %d lost (%d unknown then), %d waits ended",
+		seen.claimed, seen.finished, seen.lost, seen.unknown, seen.waitsEnded)
 	for _, n := range []int{
 		seen.grants, seen.reentrant, seen.expired, seen.timedOut, seen.cancelled, seen.duplicates, seen.setGrants, seen.setWaits,
-		2 * seen.deadlocks, seen.broken, seen.handedOver, seen.asked, seen.checkedRecords, seen.readings, seen.claimed, seen.answered,
+		2 * seen.deadlocks, seen.broken, seen.handedOver, seen.asked, seen.checkedRecords, seen.readings, seen.claimed, seen.waitsEnded,
 		seen.finished, seen.lost, seen.unknown, 2 * seen.poolWaits,
 	} {
 		if n < done/1000 {
@@ -503,7 +496,7 @@ func (j *historyChecker) add(o *historyChecker) {
 	j.checkedRecords += o.checkedRecords
 	j.readings += o.readings
 	j.claimed += o.claimed
-	j.answered += o.answered
+	j.waitsEnded += o.waitsEnded
 	j.finished += o.finished
 	j.lost += o.lost
 	j.unknown += o.unknown
@@ -554,22 +547,22 @@ func TestDeterminism(t *testing.T) {
 	var first []string
 	for _, procs := range []int{1, 4} {
 		old := runtime.GOMAXPROCS(procs)
-		var said []string
+		var output []string
 		twin := newTable(smallSettings())
 		for i, e := range w.log {
 			outs, events := twin.Apply(e.now, e.cmds)
 			for _, o := range outs {
-				said = append(said, showOutcome(o))
+				output = append(output, showOutcome(o))
 			}
-			said = append(said, showEvents(events))
+			output = append(output, showEvents(events))
 			if twin.Hash() != w.hash[i] {
 				t.Fatalf("GOMAXPROCS=%d: the hash differs after entry %d", procs, i)
 			}
 		}
 		runtime.GOMAXPROCS(old)
-		if first != nil && !reflect.DeepEqual(first, said) {
+		if first != nil && !reflect.DeepEqual(first, output) {
 			t.Fatalf("GOMAXPROCS=%d: the results differ", procs)
 		}
-		first = said
+		first = output
 	}
 }

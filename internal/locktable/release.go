@@ -65,8 +65,8 @@ func releaseCall(r *command.Release) request {
 	return request{number: r.GetRequest(), op: opRelease, key: r.GetKey()}
 }
 
-// releaseUnknown handles a Release whose key has no claim. It may be a retry, or report the usage of
-// a lease that was lost.
+// releaseUnknown handles a Release whose key has no claim. It may be a retry, or report the usage
+// of a lease that was lost.
 func (t *Table) releaseUnknown(r *command.Release) Outcome {
 	recorded, err := t.redeemReceipts(r)
 	if err != nil {

@@ -34,27 +34,27 @@ const (
 // replayer applies entries to a table and records the results.
 type replayer struct {
 	table   *Table
-	answers hash.Hash // of all outcomes and events so far
+	results hash.Hash // of all outcomes and events so far
 }
 
 func newReplayer() *replayer {
-	return &replayer{table: New(DefaultSettings()), answers: sha256.New()}
+	return &replayer{table: New(DefaultSettings()), results: sha256.New()}
 }
 
 // apply applies an entry and returns its line of hashes.txt.
 func (r *replayer) apply(e *command.Entry) string {
 	outs, events := r.table.Apply(Time(e.GetTime()), e.GetCommands())
 	for i := range outs {
-		if writeOutcome(r.answers, &outs[i]); r.table.level >= 5 {
+		if writeOutcome(r.results, &outs[i]); r.table.level >= 5 {
 			o := &outs[i]
-			_, _ = fmt.Fprintln(r.answers, o.Locks, o.Permits.Numbers.List(), o.HeadStart, o.BlockedBy, o.Members, revisionIn(o.Task))
+			_, _ = fmt.Fprintln(r.results, o.Locks, o.Permits.Numbers.List(), o.HeadStart, o.BlockedBy, o.Members, revisionIn(o.Task))
 		}
 	}
 	for i := range events {
-		tellEvent(r.answers, &events[i])
+		writeEvent(r.results, &events[i])
 	}
 	state := r.table.Hash()
-	return fmt.Sprintf("%x %x", state[:8], r.answers.Sum(nil)[:8])
+	return fmt.Sprintf("%x %x", state[:8], r.results.Sum(nil)[:8])
 }
 
 func revisionIn(x *TaskInfo) uint64 {
@@ -68,19 +68,19 @@ func revisionIn(x *TaskInfo) uint64 {
 func writeOutcome(w io.Writer, o *Outcome) {
 	_, _ = fmt.Fprintln(w, "outcome", o.Code, o.Mode, o.Slots, o.Token, int64(o.TTL), o.Deadline, int64(o.Waited), o.Position,
 		o.Released, o.Now, o.Detail != "")
-	tellHolder(w, o.Holder)
+	writeHolder(w, o.Holder)
 }
 
-func tellHolder(w io.Writer, h *Holder) {
+func writeHolder(w io.Writer, h *Holder) {
 	if h != nil {
 		_, _ = fmt.Fprintf(w, "holder %q %q %d %d %d %d %d %d\n", h.Owner, h.Metadata, h.Mode, h.Token, h.Since, h.Deadline, h.Holders, h.Waiters)
 	}
 }
 
-func tellEvent(w io.Writer, e *Event) {
+func writeEvent(w io.Writer, e *Event) {
 	_, _ = fmt.Fprintf(w, "event %d %q %s %d %d %d %d %q %q %d %d %d %d\n", e.Kind, e.Lock, e.Key.Reveal(), e.RequestID, e.Mode,
 		e.Slots, e.Token, e.Owner, e.Metadata, e.TTL, e.Deadline, e.Waited, e.HeldFor)
-	tellHolder(w, e.Holder)
+	writeHolder(w, e.Holder)
 }
 
 // The log of each released version must produce the same state, outcomes and snapshots today, or a
@@ -105,7 +105,7 @@ func TestReleasedLogs(t *testing.T) {
 			start, reached := fromSnapshot.Hash(), false
 			for i, e := range entries {
 				if got := whole.apply(e); got != lines[i] {
-					t.Fatalf("entry %d (%v): state and answers are %s, and were %s in version %d", i, e, got, lines[i], v)
+					t.Fatalf("entry %d (%v): got state and result hashes %s, want %s as in version %d", i, e, got, lines[i], v)
 				}
 				switch {
 				case reached:

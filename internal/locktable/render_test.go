@@ -177,7 +177,7 @@ func showEvent(e Event) string {
 	case EventTimedOut:
 		return fmt.Sprintf("timed-out %s%s%s\n", what, waited(int64(e.Waited)), expected(e.Expected))
 	case EventBroken, EventHandedOver, EventAsked:
-		return showOrder(e)
+		return showEventCause(e)
 	case EventSuperseded:
 		return fmt.Sprintf("superseded %s via=%d\n", what, e.RequestID)
 	case EventLimitSet:

@@ -42,7 +42,7 @@ func (r *restorer) restoreRaw(raw []byte) error {
 		return bad("%w", err)
 	}
 	if !r.isCanonical(&rec, raw) {
-		return r.refuse(raw)
+		return r.rejectRecord(raw)
 	}
 	return r.restoreRecord(&rec)
 }
@@ -54,9 +54,9 @@ func (r *restorer) isCanonical(rec *command.Record, raw []byte) bool {
 	return err == nil && bytes.Equal(again, raw)
 }
 
-// refuse returns the error for a record that is not canonical: it either has fields of a newer
-// version or is encoded differently.
-func (r *restorer) refuse(raw []byte) error {
+// rejectRecord returns the error for a record that is not canonical: it either has fields of a
+// newer version or is encoded differently.
+func (r *restorer) rejectRecord(raw []byte) error {
 	var rec command.Record
 	if err := proto.Unmarshal(raw, &rec); err != nil {
 		return bad("%w", err)

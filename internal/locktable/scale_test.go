@@ -102,7 +102,7 @@ func scaleSnapshots(b *testing.B, t *Table, _ int) {
 }
 
 // BenchmarkCrowd measures one request on locks with many waiters, or in a session with many locks.
-// The cost must stay constant, because the table serves nobody else meanwhile.
+// The cost must stay constant, because the table serves no other command meanwhile.
 func BenchmarkCrowd(b *testing.B) {
 	for _, n := range []int{10, 100, 1_000, 10_000} {
 		b.Run(fmt.Sprintf("poll a set of 64/waiting=%d", n), func(b *testing.B) { crowdPolls(b, n) })

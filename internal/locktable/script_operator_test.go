@@ -34,8 +34,8 @@ func (p *options) operatorCommand(verb string, word func(int) string) *command.C
 // text returns a string option, with "~" standing for a space.
 func (p *options) text(name string) string { return strings.ReplaceAll(p.take(name), "~", " ") }
 
-// look formats a view.
-func (s *script) look(word string, args []string) (string, error) {
+// view formats the result of a read-only step.
+func (s *script) view(word string, args []string) (string, error) {
 	limit := 100
 	if len(args) > 1 {
 		var err error
@@ -71,7 +71,7 @@ func showHistory(hs []PastHold) string {
 			EventReleased: "released", EventExpired: "expired", EventBroken: "broken", EventHandedOver: "handed-over",
 		}[h.How]
 		fmt.Fprintf(&b, "%s%s token=%d from=%s to=%s%s%s%s", how, named(h.Owner, ""), h.Token, secs(int64(h.Since)), secs(int64(h.Ended)),
-			waited(int64(h.Waited)), kind(h.Mode, h.Slots)+permits(h.Permits), order2(h.By, h.Reason))
+			waited(int64(h.Waited)), kind(h.Mode, h.Slots)+permits(h.Permits), showCause(h.By, h.Reason))
 		if h.SinceWall != 0 || h.EndedWall != 0 {
 			fmt.Fprintf(&b, " calendar=%s-%s", secs(h.SinceWall), secs(h.EndedWall))
 		}
@@ -80,7 +80,7 @@ func showHistory(hs []PastHold) string {
 	return b.String()
 }
 
-func order2(by, reason string) string {
+func showCause(by, reason string) string {
 	s := ""
 	if by != "" {
 		s = " order=" + by
@@ -126,11 +126,11 @@ func asked(a *AskInfo) string {
 	if a == nil {
 		return ""
 	}
-	return fmt.Sprintf(" asked%s until=%s", order2(a.Owner, a.Reason), secs(int64(a.Until)))
+	return fmt.Sprintf(" asked%s until=%s", showCause(a.Owner, a.Reason), secs(int64(a.Until)))
 }
 
-func showOrder(e Event) string {
-	order := order2(e.By, e.Reason)
+func showEventCause(e Event) string {
+	order := showCause(e.By, e.Reason)
 	switch e.Kind {
 	case EventBroken:
 		return fmt.Sprintf("broken %s %s token=%d held=%s%s\n", unpad(e.Key), e.Lock, e.Token, secs(int64(e.HeldFor)), order)

@@ -73,7 +73,7 @@ func (s *script) step(line string) (string, error) {
 	case "show":
 		return s.show(rest), nil
 	case "history", "expect", "explain", "wall":
-		return s.look(word, strings.Fields(rest))
+		return s.view(word, strings.Fields(rest))
 	case "stats":
 		st := s.subject.Stats()
 		history := ""
@@ -369,7 +369,7 @@ func snapshotRestore(t *Table) (*Table, error) {
 		return nil, err
 	}
 	if n.Hash() != t.Hash() {
-		return nil, errors.New("the restored table has another hash")
+		return nil, errors.New("the restored table has a different hash")
 	}
 	return n, n.CheckInvariants()
 }

@@ -125,8 +125,8 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 	return nil
 }
 
-// lockRequests resolves the locks of a set, in name order. A pool skips the locks whose limit is too
-// low for it, provided that enough remain.
+// lockRequests resolves the locks of a set, in name order. A pool skips the locks whose limit is
+// too low for it, provided that enough remain.
 func (t *Table) lockRequests(a *command.Acquire) []grant.LockRequest {
 	ws := make([]grant.LockRequest, 0, len(a.GetSet()))
 	for _, m := range ByName(a.GetSet()) {

@@ -30,9 +30,9 @@ type task struct {
 	at  Time
 	seq uint64 // the timer's sequence number; 0 if it is not armed
 	grant.HeapIndex
-	// These flags keep serveTask from searching the queue again each time a waiter leaves. passedOver
-	// means that the current status has been applied to all waiters. mayHaveNewer means that a waiter
-	// may have a higher revision than the task.
+	// These flags keep serveTask from searching the queue again each time a waiter leaves.
+	// passedOver means that the current status has been applied to all waiters. mayHaveNewer means
+	// that a waiter may have a higher revision than the task.
 	passedOver, mayHaveNewer bool
 	// The key that last finished an attempt (zero if none), and its verdict.
 	finisher       Key
@@ -51,10 +51,10 @@ type taskTerms struct {
 
 const noRun Time = -1
 
-// Due implements grant.Alarm.
+// Due implements grant.Timer.
 func (x *task) Due() Time { return x.at }
 
-// TieBreak implements grant.Alarm.
+// TieBreak implements grant.Timer.
 func (x *task) TieBreak() uint64 { return x.seq }
 
 func (x *task) name() string { return x.lock.Name() }
@@ -242,7 +242,7 @@ func (t *Table) leftTask(c *grant.Claim, h grant.EndReason) {
 	t.emitClaim(c, kind).Waited = t.Now().Sub(c.Since())
 }
 
-// serveTask answers the waiters of a task whose run has ended, or grants the claim to the first
+// serveTask dismisses the waiters of a task whose run has ended, or grants the claim to the first
 // eligible one. It may walk the whole queue, but only once per attempt or retry delay.
 func (t *Table) serveTask(l *grant.Lock) {
 	x := t.taskOf(l)

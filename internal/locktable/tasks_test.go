@@ -37,7 +37,7 @@ func TestSnapshotVersion(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := records(data)[0].GetHeader().GetVersion(); got != want || again.Level() != want {
-				t.Errorf("%s: version %d, level %d, expected %d", line, got, again.Level(), want)
+				t.Errorf("%s: version %d, level %d, want %d", line, got, again.Level(), want)
 			}
 		}
 	}
@@ -113,9 +113,9 @@ func TestTaskKeysAreNotShown(t *testing.T) {
 	table := newTable(testSettings())
 	outs := apply(t, table, "task claim secret1 t ttl=9", "task claim secret2 t ttl=9 wait=9", "task fail secret1 t", "task renew secret2 t progress=x")
 	one, _ := table.Task("t")
-	said := fmt.Sprintf("%v %+v %+v %+v %#v", outs, *outs[2].Task, one, table.Tasks("", "", 9), one)
-	if strings.Contains(said, "secret") {
-		t.Errorf("a key is shown: %s", said)
+	output := fmt.Sprintf("%v %+v %+v %+v %#v", outs, *outs[2].Task, one, table.Tasks("", "", 9), one)
+	if strings.Contains(output, "secret") {
+		t.Errorf("the output reveals a lock key: %s", output)
 	}
 }
 

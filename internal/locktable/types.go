@@ -156,7 +156,8 @@ type Outcome struct {
 	// Detail is a lower-case clause with the cause of a rejection. It is always set for Invalid,
 	// and from level 5 for most others. For Broken, it names the operator and the reason.
 	Detail string
-	// Cycle is the deadlock, starting and ending at the requester. It is nil for a replayed request.
+	// Cycle is the deadlock, starting and ending at the requester. It is nil for a replayed
+	// request.
 	Cycle *Chain
 	// Ask is the pending request to release the lock, after a renewal by key or private session ID.
 	Ask *AskInfo
@@ -317,7 +318,8 @@ const (
 	EventTaskClaimed
 	// EventTaskQueued means that Key now waits for the task.
 	EventTaskQueued
-	// EventTaskAnswered means that a wait for the task is over: the run ended or the wait timed out.
+	// EventTaskAnswered means that a wait for the task is over: the run ended or the wait timed
+	// out.
 	EventTaskAnswered
 	// EventTaskCancelled means that a waiter for the task lost its queue position.
 	EventTaskCancelled
@@ -328,7 +330,8 @@ const (
 	EventTaskFailed
 	// EventTaskLost means that the claimant's session ended before the attempt did.
 	EventTaskLost
-	// EventTaskTakenBack means that an undelivered claim was revoked. It is not counted as an attempt.
+	// EventTaskTakenBack means that an undelivered claim was revoked. It is not counted as an
+	// attempt.
 	EventTaskTakenBack
 	// EventTaskSettled means that an operator resolved the task.
 	EventTaskSettled
@@ -382,6 +385,7 @@ type Event struct {
 	By, Reason string
 	// Task is the state of the task after a task event; for EventTaskForgotten, before it.
 	Task *TaskInfo
-	// Set is the number of locks in the key's set, each of which has its own event; 0 without a set.
+	// Set is the number of locks in the key's set, each of which has its own event; 0 without a
+	// set.
 	Set int
 }

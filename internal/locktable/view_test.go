@@ -70,9 +70,9 @@ func TestKeysAreNotShown(t *testing.T) {
 	l, _ := table.Lock("db", 3)
 	id, _ := ParseKey(pad("s1"))
 	s, _ := table.Session(id, 100)
-	said := fmt.Sprintf("%v %+v %#v %v %+v %#v %+v %+v", outs, outs, outs, events, events, events, l, s)
-	if strings.Contains(said, secret[:31]) {
-		t.Errorf("a key is shown: %s", said)
+	output := fmt.Sprintf("%v %+v %#v %v %+v %#v %+v %+v", outs, outs, outs, events, events, events, l, s)
+	if strings.Contains(output, secret[:31]) {
+		t.Errorf("the output reveals a lock key: %s", output)
 	}
 	if !slices.ContainsFunc(events, func(e Event) bool { return e.Key.Reveal() == secret }) {
 		t.Error("the event does not carry its key")

@@ -38,7 +38,7 @@ func fillFiles(tb testing.TB, t *Table, n int, want Code) {
 }
 
 // BenchmarkWorstCase measures the most expensive single commands that the default limits allow. The
-// table serves nobody else meanwhile, so each should stay around 100 ms or less. Run it with
+// table serves no other command meanwhile, so each should stay around 100 ms or less. Run it with
 // -benchtime 1x: the setup takes much longer than the command.
 func BenchmarkWorstCase(b *testing.B) {
 	const sets = MaxFanOut / defaultMaxSet

@@ -25,8 +25,8 @@ type Certificate struct {
 	mu      sync.Mutex
 	current *tls.Certificate
 	clients *x509.CertPool
-	seen    fileStamps
-	refused fileStamps // the files' last state, if it failed to load
+	loaded  fileStamps
+	failed  fileStamps // the files' last state, if it failed to load
 	checked time.Time
 }
 
@@ -96,8 +96,8 @@ func (c *Certificate) refreshLocked() {
 	if err != nil {
 		stamps = fileStamps{}
 	}
-	if err == nil && stamps == c.seen {
-		c.refused = stamps
+	if err == nil && stamps == c.loaded {
+		c.failed = stamps
 		return
 	}
 	if err == nil {
@@ -107,10 +107,10 @@ func (c *Certificate) refreshLocked() {
 		c.log.Info("reloaded the TLS certificate")
 		return
 	}
-	if stamps != c.refused {
+	if stamps != c.failed {
 		c.log.Error("failed to reload the TLS certificate; keeping the old one", "error", err)
 	}
-	c.refused = stamps
+	c.failed = stamps
 }
 
 // Reload reads the files now, even if they appear unchanged. On error, the old certificate stays in
@@ -137,7 +137,7 @@ func (c *Certificate) load(stamps fileStamps) error {
 			return fmt.Errorf("load client CAs: %w", err)
 		}
 	}
-	c.current, c.clients, c.seen, c.refused = &pair, clients, stamps, stamps
+	c.current, c.clients, c.loaded, c.failed = &pair, clients, stamps, stamps
 	return nil
 }
 

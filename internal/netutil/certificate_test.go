@@ -83,7 +83,7 @@ func TestCertificateIsReloaded(t *testing.T) {
 		}
 		for range 2 {
 			time.Sleep(time.Second)
-			expectServed("second", "beside a missing file")
+			expectServed("second", "with a missing file")
 		}
 		expectErrorsLogged(1)
 		if err := os.Rename(p.cert+".old", p.cert); err != nil {
@@ -94,21 +94,21 @@ func TestCertificateIsReloaded(t *testing.T) {
 		}
 		for range 3 {
 			time.Sleep(time.Second)
-			expectServed("second", "beside a broken file")
+			expectServed("second", "with an invalid file")
 		}
 		expectErrorsLogged(2)
 		if c.Reload() == nil {
-			t.Error("a broken file was read")
+			t.Error("Reload accepted an invalid file")
 		}
 		if err := os.Remove(p.cert); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		expectServed("second", "beside a missing file")
+		expectServed("second", "with a missing file")
 		p.write("third")
 		if err := c.Reload(); err != nil {
 			t.Error(err)
 		}
-		expectServed("third", "when told to read")
+		expectServed("third", "after Reload")
 	})
 }

@@ -84,7 +84,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 			return c, nil
 		}
 		l.limiter.counter.Refused(v == perIPExceeded)
-		l.refuse(conn, v == perIPExceeded)
+		l.sendRejection(conn, v == perIPExceeded)
 	}
 }
 
@@ -156,10 +156,10 @@ func origin(a net.Addr) netip.Prefix {
 	return p
 }
 
-// refuse sends a rejection and closes the connection. Closing a socket with unread data resets it
-// and discards the response, so refuse first drains the connection for a moment. Only a few
+// sendRejection sends a rejection and closes the connection. Closing a socket with unread data
+// resets it and discards the response, so it first drains the connection for a moment. Only a few
 // connections get this treatment at a time; the rest are closed at once.
-func (l *limitedListener) refuse(conn net.Conn, perIPExceeded bool) {
+func (l *limitedListener) sendRejection(conn net.Conn, perIPExceeded bool) {
 	if l.reject == nil {
 		_ = conn.Close()
 		return

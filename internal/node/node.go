@@ -28,7 +28,7 @@ type Node struct {
 	parts     Components
 	assembled atomic.Bool // parts is set
 	open      atomic.Bool // the node serves clients
-	topics    sync.Map    // func(message []byte) bool by topic; see Answer
+	topics    sync.Map    // func(message []byte) bool by topic; see HandleTopic
 
 	draining  chan struct{} // closed by StopWaiting
 	stop      chan struct{} // closed to end the background goroutines
@@ -138,7 +138,7 @@ func (n *Node) assemble(store *storage.Store) {
 		Engine: p.Engine, FSM: p.FSM, Cluster: p.Cluster, Replicator: p.Replicator,
 		ParkAfter: c.Crowd, Logger: c.Logger, Draining: n.draining,
 	})
-	n.Answer(replication.AccessTopic, p.Replicator.HandleAccessChange)
+	n.HandleTopic(replication.AccessTopic, p.Replicator.HandleAccessChange)
 	n.assembled.Store(true)
 }
 

@@ -33,7 +33,7 @@ func TestNoRequestIsServedBeforeOpen(t *testing.T) {
 			checkClosed(t, n)
 			continue
 		}
-		if _, err := n.Propose(t.Context(), command.FromPoll(&command.Poll{})); err != nil || n.AccessToken() == nil || !n.Status().Ready {
+		if _, err := n.Propose(t.Context(), command.FromPoll(&command.Poll{})); err != nil || n.AccessTokens() == nil || !n.Status().Ready {
 			t.Errorf("once it is open: %v, %+v", err, n.Status())
 		}
 		if err := n.Close(); err != nil {
@@ -56,7 +56,7 @@ func checkClosed(t *testing.T, n *node.Node) {
 			t.Errorf("request %d ended with %v", i, err)
 		}
 	}
-	if n.AccessToken() != nil || n.Members(t.Context()) != nil || n.Status().Ready {
+	if n.AccessTokens() != nil || n.Members(t.Context()) != nil || n.Status().Ready {
 		t.Errorf("the node exposes access tokens or members, or is ready: %+v", n.Status())
 	}
 }

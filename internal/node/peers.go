@@ -72,12 +72,14 @@ func (n *Node) handleAsLeader(ctx context.Context, from cluster.Peer, req *comma
 	return &resp
 }
 
-// Answer registers the handler for messages that other nodes send with Call. It returns whether it
-// has done what the message asks for.
+// HandleTopic registers the handler for messages that other nodes send with Call. It returns
+// whether it has done what the message asks for.
 //
 // Frontends use messages for things that concern one connection rather than the replicated state.
 // Messages are neither stored nor resent, and nodes without a handler ignore them.
-func (n *Node) Answer(topic string, handle func(message []byte) bool) { n.topics.Store(topic, handle) }
+func (n *Node) HandleTopic(topic string, handle func(message []byte) bool) {
+	n.topics.Store(topic, handle)
+}
 
 // Call sends a message to all other nodes concurrently. It returns true as soon as a handler does,
 // and false when all have responded or ctx ends.

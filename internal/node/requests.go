@@ -148,19 +148,19 @@ func (n *Node) Backup(ctx context.Context, version string) (io.ReadCloser, error
 	return p.FSM.Backup(fsm.Origin{ClusterID: p.Store.ClusterID(), Node: p.Store.Name(), ServerVersion: version})
 }
 
-// AccessToken returns this node's copy of the access tokens, or nil before the node is open.
-func (n *Node) AccessToken() *locktable.AccessTokens {
+// AccessTokens returns this node's copy of the access tokens, or nil before the node is open.
+func (n *Node) AccessTokens() *locktable.AccessTokens {
 	if !n.open.Load() {
 		return nil
 	}
 	return n.parts.FSM.AccessTokens()
 }
 
-// SettleAccess returns when all earlier changes to access tokens are effective on every reachable
-// node. Call it before confirming such a change.
-func (n *Node) SettleAccess(ctx context.Context) {
+// SyncAccessTokens returns when all earlier changes to access tokens are effective on every
+// reachable node. Call it before confirming such a change.
+func (n *Node) SyncAccessTokens(ctx context.Context) {
 	if n.open.Load() {
-		n.parts.Replicator.SettleAccess(ctx)
+		n.parts.Replicator.SyncAccessTokens(ctx)
 	}
 }
 

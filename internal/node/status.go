@@ -123,8 +123,9 @@ func (n *Node) Level() uint32 {
 	return n.parts.FSM.Level()
 }
 
-// Seat returns this node's position among the members, sorted by name, or 0 if it is not known.
-func (n *Node) Seat() int {
+// MemberIndex returns this node's position among the members, sorted by name, or 0 if it is not
+// known.
+func (n *Node) MemberIndex() int {
 	if !n.assembled.Load() {
 		return 0
 	}

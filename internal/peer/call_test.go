@@ -241,8 +241,8 @@ func TestJoinerBecomesMember(t *testing.T) {
 	}
 }
 
-// A member can reach a node without a cluster only through Meet, and can never reach a node of
-// another cluster.
+// A member can reach a node without a cluster only through CallForJoin, and can never reach a node
+// of another cluster.
 func TestMeetReachesOnlyUnjoinedNodes(t *testing.T) {
 	froms := make(chan Identity, 1)
 	lone := start(t, "n2", as(Identity{Name: "n2", Instance: "i2"}), handling(func(_ context.Context, from Identity, request []byte) ([]byte, error) {
@@ -254,18 +254,18 @@ func TestMeetReachesOnlyUnjoinedNodes(t *testing.T) {
 	if _, err := a.Call(testContext(t), lone.Addr(), nil); !errors.Is(err, ErrRefused) {
 		t.Errorf("call: %v", err)
 	}
-	response, err := a.Meet(testContext(t), lone.Addr(), []byte("hello"))
+	response, err := a.CallForJoin(testContext(t), lone.Addr(), []byte("hello"))
 	if err != nil || string(response) != "hello" {
 		t.Fatalf("response %q, error %v", response, err)
 	}
 	if from := <-froms; from != ident("n1") {
 		t.Errorf("from %+v", from)
 	}
-	if _, err := a.Meet(testContext(t), foreign.Addr(), nil); !errors.Is(err, ErrRefused) {
+	if _, err := a.CallForJoin(testContext(t), foreign.Addr(), nil); !errors.Is(err, ErrRefused) {
 		t.Errorf("another cluster: %v", err)
 	}
 	for _, addr := range []string{"169.254.169.254:80", "[fe80::1]:80", "0.0.0.0:80"} {
-		if _, err := start(t, "n1", withoutConnecting(true)).Meet(testContext(t), addr, nil); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "cannot have this address") {
+		if _, err := start(t, "n1", withoutConnecting(true)).CallForJoin(testContext(t), addr, nil); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "cannot have this address") {
 			t.Errorf("%s: got %v, want the address to be rejected", addr, err)
 		}
 	}

@@ -193,9 +193,9 @@ func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 	return nil, unreachable(addr, err)
 }
 
-// Meet is like Call, but uses a dedicated connection of kind Join, so it can reach a node that has
-// not joined a cluster yet.
-func (p *Peer) Meet(ctx context.Context, addr string, request []byte) ([]byte, error) {
+// CallForJoin is like Call, but uses a dedicated connection of kind Join, so it can reach a node
+// that has not joined a cluster yet.
+func (p *Peer) CallForJoin(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	c, err := p.dialCounted(ctx, addr, Join)
 	if err != nil {
 		return nil, err

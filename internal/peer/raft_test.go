@@ -78,7 +78,7 @@ func TestRaftElectsAndReplicates(t *testing.T) {
 	delete(nodes, first)
 	apply(t, nodes, "b")
 	second := leaderOf(t, nodes)
-	if got := mustCall(t, peers[second], string(addressOf(members, other(names, first, second))), "x"); got != "x" {
+	if got := mustCall(t, peers[second], string(addressOf(members, thirdNode(names, first, second))), "x"); got != "x" {
 		t.Errorf("call alongside Raft traffic: got %q, want x", got)
 	}
 }
@@ -125,7 +125,8 @@ func apply(t *testing.T, nodes map[string]*raftNode, prefix string) {
 	}
 }
 
-func other(names []string, a, b string) string {
+// thirdNode returns the name that is neither a nor b.
+func thirdNode(names []string, a, b string) string {
 	for _, n := range names {
 		if n != a && n != b {
 			return n

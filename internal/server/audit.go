@@ -39,8 +39,8 @@ func (s *Server) audited(frontends []httpserver.Frontend) []httpserver.Frontend 
 // and for operations in the server log. The latter keeps the server log readable when a Redis
 // client overwrites keys, since each overwrite is a force-release.
 const (
-	refusedEach, refusedAll = 10, 60
-	loggedAll               = 600
+	rejectedPerCaller, rejectedTotal = 10, 60
+	loggedAll                        = 600
 )
 
 // auditor implements service.Audit. It writes administrative operations that may have taken effect
@@ -53,7 +53,7 @@ type auditor struct {
 
 // openAudit sets up the auditor and opens the --audit-log file.
 func (s *Server) openAudit() (err error) {
-	s.audit = &auditor{server: s, rejected: audit.NewThrottle(refusedEach, refusedAll), logged: audit.NewThrottle(loggedAll, loggedAll)}
+	s.audit = &auditor{server: s, rejected: audit.NewThrottle(rejectedPerCaller, rejectedTotal), logged: audit.NewThrottle(loggedAll, loggedAll)}
 	if s.config.AuditLog == "" {
 		return nil
 	}

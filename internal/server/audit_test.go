@@ -224,11 +224,11 @@ func TestAuditLogThatCannotBeOpened(t *testing.T) {
 // Denied requests are cheap to send, so without a limit they could fill the disk.
 func TestDeniedRequestsAreThrottledInTheAuditLog(t *testing.T) {
 	a := servertest.StartAudited(t)
-	for range server.RefusedEach + 5 {
+	for range server.RejectedPerCaller + 5 {
 		a.Want(403, "*", "DELETE", "/v1/locks/db/holders?reason=x", "", servertest.Bearer(servertest.WebSecret)...)
 	}
-	if n := len(a.Lines()); n != server.RefusedEach {
-		t.Errorf("%d lines, want %d", n, server.RefusedEach)
+	if n := len(a.Lines()); n != server.RejectedPerCaller {
+		t.Errorf("%d lines, want %d", n, server.RejectedPerCaller)
 	}
 	a.Want(200, "*", "POST", "/v1/cluster/calendar", "", servertest.Bearer(servertest.CanaryAPIKey)...)
 	a.WantLastLine(audit.Line{Action: "set_calendar", Who: "api key", Protocol: "http", Outcome: "done", LeftOut: 5})

@@ -64,10 +64,10 @@ func TestAuthMatrix(t *testing.T) {
 			missing = http.StatusBadRequest
 		}
 		for _, c := range []struct {
-			what   string
-			path   string
-			header []string
-			refuse int // 0 if the request is allowed
+			what       string
+			path       string
+			header     []string
+			wantStatus int // 0 if the request is allowed
 		}{
 			{"nothing", path, nil, missing},
 			{"empty bearer", path, []string{"Authorization", "Bearer "}, missing},
@@ -85,11 +85,11 @@ func TestAuthMatrix(t *testing.T) {
 			{"right query", withQuery(path, "auth="+servertest.CanaryAPIKey), nil, choose(inQuery, 0, missing)},
 		} {
 			if open {
-				c.refuse = 0
+				c.wantStatus = 0
 			}
 			got := send(c.path, c.header...)
-			if c.refuse == 0 && (got == 401 || got == 403) || c.refuse != 0 && got != c.refuse {
-				t.Errorf("%s %s with %s: %d, want %d", rt.Method, rt.Pattern, c.what, got, c.refuse)
+			if c.wantStatus == 0 && (got == 401 || got == 403) || c.wantStatus != 0 && got != c.wantStatus {
+				t.Errorf("%s %s with %s: %d, want %d", rt.Method, rt.Pattern, c.what, got, c.wantStatus)
 			}
 		}
 	}

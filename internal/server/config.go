@@ -215,7 +215,7 @@ func (s *Server) warnInsecure(risk string) {
 // risk returns the current risk of listening on the network. Until the node knows its access
 // tokens, it admits no anonymous clients.
 func (s *Server) risk() string {
-	known := s.backend.AccessToken()
+	known := s.backend.AccessTokens()
 	return riskOf(s.cert != nil, s.svc.HasAPIKey() || known == nil || len(known.All) > 0)
 }
 

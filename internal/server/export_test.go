@@ -10,8 +10,8 @@ import (
 
 // Constants for the external tests.
 const (
-	LimitsStep  = limitsStep
-	RefusedEach = refusedEach
+	LimitsStep        = limitsStep
+	RejectedPerCaller = rejectedPerCaller
 )
 
 // RouteTable returns the routes of all HTTP frontends.

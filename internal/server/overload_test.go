@@ -29,7 +29,7 @@ func TestConnectionLimit(t *testing.T) {
 		"/healthz":   "200 ok", // an orchestrator would restart a server that fails its probes
 		"/readyz":    "200 ok",
 	} {
-		res, body := answerOf(t, srv.Raw("GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n"))
+		res, body := parseResponse(t, srv.Raw("GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n"))
 		if got := fmt.Sprint(res.StatusCode, " ", strings.TrimSpace(body)); got != want || !res.Close || (res.StatusCode == 503) != (res.Header.Get("Retry-After") != "") {
 			t.Errorf("%s: %s %v", path, got, res.Header)
 		}
@@ -48,8 +48,8 @@ func TestConnectionLimit(t *testing.T) {
 	servertest.RoundTrip(t, srv.Dial(), "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
 }
 
-// answerOf parses a raw response.
-func answerOf(t *testing.T, text string) (*http.Response, string) {
+// parseResponse parses a raw response.
+func parseResponse(t *testing.T, text string) (*http.Response, string) {
 	t.Helper()
 	res, err := http.ReadResponse(bufio.NewReader(strings.NewReader(text)), nil)
 	if err != nil {

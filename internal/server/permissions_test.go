@@ -111,11 +111,11 @@ func startRequest(srv *servertest.Server, method, path, body string, headers []s
 	if res.StatusCode < 400 {
 		return res.StatusCode, ""
 	}
-	said, err := io.ReadAll(res.Body)
+	text, err := io.ReadAll(res.Body)
 	if err != nil {
 		srv.T.Fatal(err)
 	}
-	return res.StatusCode, string(said)
+	return res.StatusCode, string(text)
 }
 
 // TestPermissionMatrix tries every route with every permission, on the route's name and on another.
@@ -149,11 +149,11 @@ func TestPermissionMatrix(t *testing.T) {
 				path += "?reason=r"
 			}
 			headers = append(headers, "Authorization", "Bearer "+secret, "Lock-Name", "a", "Lock-Token", "1")
-			status, said := startRequest(srv, rt.Method, path, body, headers)
+			status, text := startRequest(srv, rt.Method, path, body, headers)
 			if status == http.StatusUnauthorized {
 				t.Errorf("%s: %s was not authenticated", name, secret)
 			}
-			return status != http.StatusForbidden || !strings.Contains(said, "Permission denied")
+			return status != http.StatusForbidden || !strings.Contains(text, "Permission denied")
 		}
 		for _, perm := range all {
 			may := rule == "anyone" || strings.Contains(rule, perm)

@@ -17,7 +17,7 @@ import (
 // notCaughtUp is a Backend whose node does not know its access tokens yet.
 type notCaughtUp struct{ server.Backend }
 
-func (notCaughtUp) AccessToken() *locktable.AccessTokens { return nil }
+func (notCaughtUp) AccessTokens() *locktable.AccessTokens { return nil }
 
 // A node that does not know whether access tokens exist must not treat anonymous callers as
 // administrators.

@@ -36,7 +36,7 @@ func (unhealthy) Members(context.Context) []node.MemberStatus {
 	return []node.MemberStatus{{Name: "n1", Reachable: true, AppliedIndex: 9}, {Name: "n2"}}
 }
 
-func (unhealthy) AccessToken() *locktable.AccessTokens { return &locktable.AccessTokens{} }
+func (unhealthy) AccessTokens() *locktable.AccessTokens { return &locktable.AccessTokens{} }
 
 func (unhealthy) Read(context.Context, func(*locktable.Table, locktable.Time)) error {
 	return errUnhealthy

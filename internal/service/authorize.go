@@ -24,7 +24,7 @@ func (s *Service) authorize(caller auth.Caller, owner *string, required func() (
 		if err != nil {
 			return err
 		}
-		if stamped != *owner { // a resubmitted command may still be read by the log
+		if stamped != *owner { // do not write to a resubmitted command: the Raft log may be reading it
 			*owner = stamped
 		}
 	}

@@ -16,7 +16,7 @@ type tokenBackend struct {
 	access locktable.AccessTokens
 }
 
-func (l *tokenBackend) AccessToken() *locktable.AccessTokens { return &l.access }
+func (l *tokenBackend) AccessTokens() *locktable.AccessTokens { return &l.access }
 
 // BenchmarkCheck measures what access control adds to an HTTP acquire: authentication,
 // authorization and stamping the owner. Compare it with the cost of an acquire/release cycle in

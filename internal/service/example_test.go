@@ -31,7 +31,7 @@ func (t *lineFrontend) serve(c *service.Conn) {
 	defer s.ReleaseAll()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		start, words := time.Now(), append(strings.Fields(lines.Text()), "", "", "")
-		text, grant, err := t.answer(c, s, words)
+		text, grant, err := t.execute(c, s, words)
 		if errors.Is(err, apierr.ErrGone) {
 			return
 		}
@@ -52,8 +52,8 @@ func (t *lineFrontend) serve(c *service.Conn) {
 	}
 }
 
-// answer executes one request and returns the response. A non-nil grant must be sent with Deliver.
-func (t *lineFrontend) answer(c *service.Conn, s *service.Session, words []string) (text string, grant service.Queued, err error) {
+// execute executes one request and returns the response. A non-nil grant must be sent with Deliver.
+func (t *lineFrontend) execute(c *service.Conn, s *service.Session, words []string) (text string, grant service.Queued, err error) {
 	name, value := words[1], words[2]
 	switch words[0] {
 	case "auth":

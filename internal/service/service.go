@@ -41,9 +41,9 @@ type Backend interface {
 	// Events returns a reader of the events that want accepts, starting after the given ID or, if
 	// it is nil, now.
 	Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error)
-	// AccessToken returns this node's view of the access tokens, or nil until the node has caught
+	// AccessTokens returns this node's view of the access tokens, or nil until the node has caught
 	// up with the cluster. It does not block.
-	AccessToken() *locktable.AccessTokens
+	AccessTokens() *locktable.AccessTokens
 }
 
 // Client is the service's view of the client of a request. It has two implementations,
@@ -76,7 +76,7 @@ type Service struct {
 // New returns a service without an API key. It calls undelivered for each grant that is revoked
 // because its response could not be written.
 func New(b Backend, undelivered func()) *Service {
-	s := &Service{Authenticator: auth.New(b.AccessToken), backend: b, undelivered: undelivered}
+	s := &Service{Authenticator: auth.New(b.AccessTokens), backend: b, undelivered: undelivered}
 	s.settings.Store(&settingsCopy{settings: &command.Settings{}}) // rejects everything, which forces a refresh
 	return s
 }

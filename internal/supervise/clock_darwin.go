@@ -7,13 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func now() instant { return read(unix.CLOCK_MONOTONIC) } // keeps running during sleep
+func now() instant { return readClock(unix.CLOCK_MONOTONIC) } // keeps running during sleep
 
 // uncountedSuspend returns the total time that the system has been suspended, which the lease's
 // clock does not count.
-func uncountedSuspend() time.Duration { return time.Duration(now() - read(unix.CLOCK_UPTIME_RAW)) }
+func uncountedSuspend() time.Duration { return time.Duration(now() - readClock(unix.CLOCK_UPTIME_RAW)) }
 
-func read(clock int32) instant {
+func readClock(clock int32) instant {
 	var t unix.Timespec
 	if err := unix.ClockGettime(clock, &t); err != nil {
 		panic(fmt.Sprintf("clock_gettime: %v", err)) // available since macOS 10.12

@@ -20,7 +20,7 @@ import (
 )
 
 // rest calls the HTTP API, and returns the status and the decoded response.
-func (r *server) rest(method, path, body string) (status int, answer map[string]any) {
+func (r *server) rest(method, path, body string) (status int, response map[string]any) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, r.url+path, strings.NewReader(body))
@@ -36,8 +36,8 @@ func (r *server) rest(method, path, body string) (status int, answer map[string]
 		return 0, nil // the server may have been killed
 	}
 	defer func() { _ = res.Body.Close() }()
-	_ = json.NewDecoder(res.Body).Decode(&answer)
-	return res.StatusCode, answer
+	_ = json.NewDecoder(res.Body).Decode(&response)
+	return res.StatusCode, response
 }
 
 // acquire acquires a lock with the given lock key, and returns the fencing token.

@@ -75,12 +75,12 @@ func TestKeyThatCannotBePrinted(t *testing.T) {
 
 // Once the key or secret is printed, a failure to write to standard error is not an error.
 func TestBrokenStderrIsNotAFailure(t *testing.T) {
-	for command, answer := range map[string]string{
+	for command, response := range map[string]string{
 		"acquire db":                     grant,
 		"task claim db":                  `{"status":"claimed","attempt":1,` + grant[1:],
 		"token create db --allow lock:*": `{"name":"db","rights":["lock:*"],"secret":"` + aKey + `"}`,
 	} {
-		url, requests := fakeServer(t, respondWith(200, jsonType, answer))
+		url, requests := fakeServer(t, respondWith(200, jsonType, response))
 		for what, broken := range brokenOutputs(t) {
 			cmd := doubledutch(t, append(strings.Fields(command), "--server", url)...).command(t.Context())
 			var out bytes.Buffer

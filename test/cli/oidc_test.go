@@ -52,11 +52,11 @@ func (r *server) overRedis(config *tls.Config, lines ...string) string {
 	if _, err := io.WriteString(c, strings.Join(append(lines, "QUIT"), "\r\n")+"\r\n"); err != nil {
 		r.t.Fatal(err)
 	}
-	answers, err := io.ReadAll(c)
+	responses, err := io.ReadAll(c)
 	if err != nil {
 		r.t.Error(err)
 	}
-	return strings.ReplaceAll(strings.TrimSuffix(string(answers), "+OK\r\n"), "\r\n", "|")
+	return strings.ReplaceAll(strings.TrimSuffix(string(responses), "+OK\r\n"), "\r\n", "|")
 }
 
 // port returns the address of a protocol's port from the banner.

@@ -90,23 +90,23 @@ func TestAcquireSeveralLocks(t *testing.T) {
 
 func TestElection(t *testing.T) {
 	s := startServer(t, doubledutch(t, "--volatile"))
-	s.client("leader", "office").check(exitcode.NotHeld, `election "office" has no leader`)
+	s.client("leader", "scheduler").check(exitcode.NotHeld, `election "scheduler" has no leader`)
 	var out harness.Output
-	watching := s.client("leader", "office", "--watch").command(t.Context())
+	watching := s.client("leader", "scheduler", "--watch").command(t.Context())
 	watching.Stdout = &out
 	if err := watching.Start(); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, func() bool { return strings.HasPrefix(out.String(), "-\n") })
-	campaign := s.client("elect", "office", "--owner", "one", "--value", "here", "--ttl", "5s").command(t.Context())
+	campaign := s.client("elect", "scheduler", "--owner", "one", "--value", "here", "--ttl", "5s").command(t.Context())
 	var token, stderr bytes.Buffer
 	campaign.Stdout, campaign.Stderr = &token, &stderr
 	if err := campaign.Start(); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, func() bool { return strings.Contains(out.String(), "\tone\there\n") })
-	s.client("leader", "office").check(exitcode.OK, "\tone\there\n")
-	if got := s.client("leader", "office", "--json").check(exitcode.OK, `"owner": "one"`); strings.Contains(got.out, "take") || strings.Contains(got.out, "permits") {
+	s.client("leader", "scheduler").check(exitcode.OK, "\tone\there\n")
+	if got := s.client("leader", "scheduler", "--json").check(exitcode.OK, `"owner": "one"`); strings.Contains(got.out, "take") || strings.Contains(got.out, "permits") {
 		t.Errorf("leader --json has fields of a semaphore: %s", got.out)
 	}
 	if err := campaign.Process.Signal(os.Interrupt); err != nil {
@@ -143,12 +143,12 @@ func TestElectionSurvivesARestart(t *testing.T) {
 			}
 			w.Header().Set("Content-Type", problemType)
 			w.WriteHeader(404)
-			_, _ = io.WriteString(w, `{"code":"not_held","detail":"It is over."}`)
+			_, _ = io.WriteString(w, `{"code":"not_held","detail":"The lease has expired."}`)
 			return
 		}
-		_, _ = io.WriteString(w, `{"name":"office","key":"`+r.Header.Get(requestKeyHeader)+`","token":7,"ttl":0.3,"expires_in":30}`)
+		_, _ = io.WriteString(w, `{"name":"scheduler","key":"`+r.Header.Get(requestKeyHeader)+`","token":7,"ttl":0.3,"expires_in":30}`)
 	})
-	r := doubledutch(t, "elect", "office", "--ttl", "0.3s", "--server", url).check(exitcode.NotHeld, "It is over.")
+	r := doubledutch(t, "elect", "scheduler", "--ttl", "0.3s", "--server", url).check(exitcode.NotHeld, "The lease has expired.")
 	if r.out != "7\n" || renewals.Load() != 3 {
 		t.Errorf("unexpected output %q after %d renewals", r.out, renewals.Load())
 	}
@@ -157,7 +157,7 @@ func TestElectionSurvivesARestart(t *testing.T) {
 func TestElectExitsWhenLeadershipIsLost(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
-	campaign := s.client("elect", "office", "--ttl", "0.3s").command(t.Context())
+	campaign := s.client("elect", "scheduler", "--ttl", "0.3s").command(t.Context())
 	var out harness.Output
 	campaign.Stdout = &out
 	if err := campaign.Start(); err != nil {
@@ -194,7 +194,7 @@ func TestWatch(t *testing.T) {
 		return strings.Contains(locks.String(), `granted  db`) && strings.Contains(tasks.String(), `"event":"task_claimed","data":{"name":"t`)
 	})
 	if strings.Contains(locks.String(), "task_") || !strings.Contains(locks.String(), `owner="me"`) {
-		t.Errorf("the watch of locks printed %s", locks.String())
+		t.Errorf("watching locks printed %s", locks.String())
 	}
 	s.client("watch", "--prefix").check(exitcode.Usage, "--prefix needs a name")
 }

@@ -20,7 +20,7 @@ import (
 
 const (
 	root = "../.."
-	// patience is a deadline that only a hanging process misses.
+	// hangTimeout is a deadline that only a hanging process misses.
 	hangTimeout = 10 * time.Minute
 )
 

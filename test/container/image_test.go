@@ -93,7 +93,8 @@ func (e *engine) testContents(t *testing.T) {
 	}
 }
 
-// testVolumeOutlivesContainer checks that locks survive when a container is replaced by another with the same volume.
+// testVolumeOutlivesContainer checks that locks survive when a container is replaced by another
+// with the same volume.
 func (e *engine) testVolumeOutlivesContainer(t *testing.T) {
 	c := e.run(t, "kept")
 	status, err := os.ReadFile("/proc/" + c.do(t, "inspect", "--format={{.State.Pid}}", c.id) + "/status")

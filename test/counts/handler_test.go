@@ -37,7 +37,7 @@ func (s *stub) Acquire(_ context.Context, a node.Queued, _ node.Policy) (locktab
 	return locktable.Outcome{Code: locktable.Granted, Token: 1, TTL: time.Duration(a.(*command.Acquire).GetTtl())}, nil
 }
 
-func (s *stub) AccessToken() *locktable.AccessTokens { return s.table.AccessToken() }
+func (s *stub) AccessTokens() *locktable.AccessTokens { return s.table.AccessTokens() }
 
 func (s *stub) Read(_ context.Context, f func(*locktable.Table, locktable.Time)) error {
 	f(s.table, 0)

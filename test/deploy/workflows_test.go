@@ -13,7 +13,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// actionlint is not a tool in a go.mod, because it needs an older YAML library than the other tools.
+// actionlint is not a tool in a go.mod, because it needs an older YAML library than the other
+// tools.
 const actionlint = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"
 
 // TestActionlint checks the workflows, and the action's metadata against the manual's example.

@@ -34,8 +34,9 @@ func setUpWine(t *testing.T) {
 	installRandomDLL(t, filepath.Join(dir, "drive_c", "windows", "system32", "bcryptprimitives.dll"))
 }
 
-// installRandomDLL provides the DLL from which Go reads random bytes, which Wine lacks before version
-// 9. The DLL forwards to an older API.
+// installRandomDLL provides the DLL from which Go reads random bytes, which Wine lacks before
+// version
+//  9. The DLL forwards to an older API.
 func installRandomDLL(t *testing.T, library string) {
 	t.Helper()
 	if _, err := os.Stat(library); !errors.Is(err, os.ErrNotExist) {

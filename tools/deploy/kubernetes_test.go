@@ -90,8 +90,8 @@ func (all objects) add(t *testing.T, file, text string) {
 	}
 }
 
-// forManifestsAndChart runs a test on the plain manifests, and on the chart with its optional features
-// enabled.
+// forManifestsAndChart runs a test on the plain manifests, and on the chart with its optional
+// features enabled.
 func forManifestsAndChart(t *testing.T, test func(t *testing.T, all objects)) {
 	t.Helper()
 	t.Run("manifests", func(t *testing.T) { test(t, read(t)) })

@@ -82,8 +82,9 @@ func (r *release) image(binaries map[string]string) error {
 	return r.write("doubledutch_"+r.version+"_image.tar", func(w io.Writer) error { return writeTar(w, files, r.date) })
 }
 
-// dockerEntry describes an image for manifest.json, which Docker's classic image store reads instead
-// of the OCI index. That store has no multi-platform images, so each architecture needs its own tag.
+// dockerEntry describes an image for manifest.json, which Docker's classic image store reads
+// instead of the OCI index. That store has no multi-platform images, so each architecture needs its
+// own tag.
 func dockerEntry(img v1.Image, tag string) (tarball.Descriptor, error) {
 	manifest, err := img.Manifest()
 	if err != nil {

@@ -7,8 +7,8 @@
 //   - An unknown key or a bad signature triggers a refresh, at most once every few seconds, so that
 //     forged tokens cannot make the server flood the issuer.
 //   - Keys that are in use are refreshed every ten minutes, so a withdrawn key stops working soon.
-//   - A verified token stays valid until the issuer withdraws its key. [Signature.Stands] checks
-//     this.
+//   - A verified token stays valid until the issuer withdraws its key. See
+//     [Signature.KeyIsCurrent].
 //   - If the issuer is unreachable, its last known keys stay valid. They are persisted across
 //     restarts.
 package oidc

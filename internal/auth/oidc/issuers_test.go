@@ -132,8 +132,8 @@ func sign(t testing.TB, with jose.SigningKey, others map[string]any) string {
 
 func trusted(issuer string) bool { return issuer == address }
 
-// expectVerify checks that verifying the token fails with an error that contains want, or succeeds if want
-// is empty.
+// expectVerify checks that verifying the token fails with an error that contains want, or succeeds
+// if want is empty.
 func expectVerify(t *testing.T, s *Issuers, token, want string) {
 	t.Helper()
 	got, err := s.Verify(token, trusted)

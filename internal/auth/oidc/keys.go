@@ -101,8 +101,8 @@ type Signature struct {
 	key *jose.JSONWebKey
 }
 
-// KeyIsCurrent reports whether the issuer still publishes the key, as far as is known. It returns true
-// for the zero value. It is cheap and never blocks.
+// KeyIsCurrent reports whether the issuer still publishes the key, as far as is known. It returns
+// true for the zero value. It is cheap and never blocks.
 func (s Signature) KeyIsCurrent() bool {
 	if s.by == nil {
 		return true

@@ -69,8 +69,8 @@ func (t *Token) isValid(now time.Time) error {
 	return nil
 }
 
-// Matches reports whether a claim, or any element of a list claim, matches one of values. A value that
-// ends in "*" matches by prefix. Nested claims are addressed by path, as in
+// Matches reports whether a claim, or any element of a list claim, matches one of values. A value
+// that ends in "*" matches by prefix. Nested claims are addressed by path, as in
 // kubernetes.io/serviceaccount/name.
 func (t *Token) Matches(claim string, values []string) bool {
 	return slices.ContainsFunc(t.texts(claim), func(has string) bool {

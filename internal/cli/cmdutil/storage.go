@@ -13,7 +13,7 @@ import (
 // StorageExitCode returns the exit code for a failure of the node or its storage.
 func StorageExitCode(err error) int {
 	var failed *storage.FailedError
-	var damaged *storage.CorruptError
+	var corrupt *storage.CorruptError
 	switch {
 	case errors.Is(err, node.ErrRemoved):
 		return exitcode.Removed
@@ -21,7 +21,7 @@ func StorageExitCode(err error) int {
 		return exitcode.DataDirInUse
 	case errors.Is(err, storage.ErrHung):
 		return exitcode.StorageHung
-	case errors.As(err, &damaged), errors.Is(err, storage.ErrNewer), errors.Is(err, command.ErrNotUnderstood),
+	case errors.As(err, &corrupt), errors.Is(err, storage.ErrNewer), errors.Is(err, command.ErrNotUnderstood),
 		errors.Is(err, locktable.ErrBadSnapshot):
 		return exitcode.StorageDamaged
 	case errors.As(err, &failed):

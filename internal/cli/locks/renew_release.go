@@ -151,7 +151,8 @@ func (r *ReleaseCmd) release(ctx context.Context, server *cmdutil.Client, key st
 			r.Used.byName[name] = n
 		}
 	}
-	// The server ignores a report for a semaphore. That is an error, but must not keep the lock held.
+	// The server ignores a report for a semaphore. That is an error, but must not keep the lock
+	// held.
 	var ignored error
 	for _, name := range r.Used.names() {
 		if l, err := getLock(ctx, server, name, ""); err == nil && l.hasPermits() && l.Per == 0 {

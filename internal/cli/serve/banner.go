@@ -45,7 +45,7 @@ type staleReader interface {
 // readState reads the local state. A linearizable read could block, if a peer has just failed.
 func (b *banner) readState(r staleReader) {
 	r.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
-		b.stats, b.clock, b.tokens = t.Stats(), time.Duration(t.Now()), len(t.AccessToken().All)
+		b.stats, b.clock, b.tokens = t.Stats(), time.Duration(t.Now()), len(t.AccessTokens().All)
 	})
 }
 

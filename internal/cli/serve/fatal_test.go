@@ -27,7 +27,7 @@ func TestStorageCodes(t *testing.T) {
 		{fmt.Errorf("x: %w", command.ErrNotUnderstood), exitcode.StorageDamaged},
 		{fmt.Errorf("x: %w", storage.ErrNewer), exitcode.StorageDamaged},
 		{fmt.Errorf("x: %w", locktable.ErrBadSnapshot), exitcode.StorageDamaged},
-		{fmt.Errorf("%w; start it anew", node.ErrRemoved), exitcode.Removed},
+		{fmt.Errorf("%w; start it again", node.ErrRemoved), exitcode.Removed},
 		{errors.New("x"), exitcode.Failure},
 	} {
 		if got := exitcode.Of(startError(tt.err)); got != tt.want {

@@ -26,19 +26,19 @@ type Frontend struct {
 // New returns a Frontend for a node of the cluster.
 func New(cluster Cluster) *Frontend {
 	f := &Frontend{cluster: cluster, clients: make(map[uint32]*client), last: rand.Uint32()}
-	cluster.Answer(killTopic, f.killLocal)
+	cluster.HandleTopic(killTopic, f.killLocal)
 	return f
 }
 
-// register assigns c a connection ID that is unique across the cluster: the node's seat in the top
+// register assigns c a connection ID that is unique across the cluster: the node's index in the top
 // byte, and a counter in the rest.
 func (f *Frontend) register(c *client) {
-	seat := uint32(f.cluster.Seat()&0x7f) << 24
+	index := uint32(f.cluster.MemberIndex()&0x7f) << 24
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for c.id&0xffffff == 0 || f.clients[c.id] != nil {
 		f.last++
-		c.id = seat | f.last&0xffffff
+		c.id = index | f.last&0xffffff
 	}
 	f.clients[c.id] = c
 }

@@ -13,13 +13,13 @@ import (
 
 // Cluster lets the frontends on different nodes reach each other. *node.Node implements it.
 type Cluster interface {
-	// Seat returns this node's position among the cluster's members.
-	Seat() int
+	// MemberIndex returns this node's position among the cluster's members.
+	MemberIndex() int
 	// Call sends message to the other nodes until one of them handles it, and reports whether any
 	// did.
 	Call(ctx context.Context, topic string, message []byte) bool
-	// Answer registers f as the handler for other nodes' messages on topic.
-	Answer(topic string, f func(message []byte) bool)
+	// HandleTopic registers f as the handler for other nodes' messages on topic.
+	HandleTopic(topic string, f func(message []byte) bool)
 }
 
 const killTopic = "mysql-kill"

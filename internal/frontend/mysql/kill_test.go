@@ -14,9 +14,9 @@ import (
 // singleNode is a Cluster without other nodes.
 type singleNode struct{}
 
-func (singleNode) Seat() int                                 { return 0 }
+func (singleNode) MemberIndex() int                          { return 0 }
 func (singleNode) Call(context.Context, string, []byte) bool { return false }
-func (singleNode) Answer(string, func([]byte) bool)          {}
+func (singleNode) HandleTopic(string, func([]byte) bool)     {}
 
 // auditRecorder is an audit log that records the outcome of each event.
 type auditRecorder struct{ ended []error }

@@ -91,8 +91,8 @@ func holderOf(out *locktable.Outcome) *lockInfo {
 	if i, ok := parseMetadata(h.Metadata); ok {
 		return i
 	}
-	who := locktable.Spoken(h.Owner)
-	return &lockInfo{ID: "(held by " + cmp.Or(who, "somebody") + ", not by Terraform)", Who: who}
+	who := locktable.DisplayOwner(h.Owner)
+	return &lockInfo{ID: "(held by " + cmp.Or(who, "an unnamed client") + ", not by Terraform)", Who: who}
 }
 
 // parseMetadata decodes the result of lockInfo.metadata.
@@ -114,7 +114,7 @@ func formatError(b []byte, r *apierr.Error) (body []byte, contentType []string) 
 		created = created.Add(-r.Held.Now.Sub(r.Held.Holder.Since))
 	} else if r.Held != nil && r.Held.BlockedBy != nil {
 		by := r.Held.BlockedBy
-		i = &lockInfo{ID: "(blocked by " + cmp.Or(by.Name, "a subtree lock") + ")", Who: locktable.Spoken(by.Owner)}
+		i = &lockInfo{ID: "(blocked by " + cmp.Or(by.Name, "a subtree lock") + ")", Who: locktable.DisplayOwner(by.Owner)}
 	}
 	if i.Created == "" {
 		i.Created = created.UTC().Format(time.RFC3339)

@@ -150,14 +150,14 @@ func TestOtherMethodsAreNotAllowed(t *testing.T) {
 func TestSixtyClientsOneKey(t *testing.T) {
 	srv := servertest.Start(t)
 	var wg sync.WaitGroup
-	answers := make(chan string, 60)
+	responses := make(chan string, 60)
 	for range 60 {
-		wg.Go(func() { answers <- srv.Get("/getLock/contended").Body })
+		wg.Go(func() { responses <- srv.Get("/getLock/contended").Body })
 	}
 	wg.Wait()
-	close(answers)
+	close(responses)
 	keys, no := 0, 0
-	for a := range answers {
+	for a := range responses {
 		switch {
 		case servertest.KeyPattern.MatchString(a):
 			keys++

@@ -102,7 +102,7 @@ func TestStateHash(t *testing.T) {
 	}
 	for _, path := range []string{"/v1/cluster", "/v1/cluster?state_hash=false"} {
 		if a := srv.Want(200, "*", "GET", path, ""); strings.Contains(a.Body, "sha256") {
-			t.Errorf("%s answers with a hash", path)
+			t.Errorf("the response of %s contains a hash", path)
 		}
 	}
 	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/cluster?state_hash=yes", "")

@@ -250,7 +250,7 @@ func appendEventDetails(b []byte, e *node.StampedEvent) []byte {
 		}
 	}
 	b = appendHeadStart(b, e.HeadStart)
-	b = appendText(b, "by", locktable.Spoken(e.By))
+	b = appendText(b, "by", locktable.DisplayOwner(e.By))
 	b = appendText(b, "reason", e.Reason)
 	if e.Task != nil {
 		b = appendEventTask(b, e.Task)

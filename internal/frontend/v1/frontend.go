@@ -28,8 +28,9 @@ type Backend interface {
 	// and does not call f if the node has no table yet. f must be fast and must not keep a
 	// reference to the table.
 	ReadStale(f func(t *locktable.Table, index uint64, age time.Duration))
-	// SettleAccess returns once all earlier changes to access tokens are in effect on every node.
-	SettleAccess(ctx context.Context)
+	// SyncAccessTokens returns once all earlier changes to access tokens are in effect on every
+	// node.
+	SyncAccessTokens(ctx context.Context)
 	// Events returns the events that want accepts, starting after the given ID or, if it is nil,
 	// now. want must be fast.
 	Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error)

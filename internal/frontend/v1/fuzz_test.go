@@ -39,10 +39,10 @@ func FuzzAcquireBody(f *testing.F) {
 	e := servertest.NewEcho(f)
 	f.Fuzz(func(t *testing.T, body string) {
 		e.LastAcquire, e.LastRelease = nil, nil
-		status, answer, _ := e.Serve("POST", "/v1/locks/a", body)
+		status, response, _ := e.Serve("POST", "/v1/locks/a", body)
 		if status != http.StatusOK {
-			if e.LastAcquire != nil || status < 400 || status >= 500 || !json.Valid([]byte(answer)) {
-				t.Fatalf("%q: %d %q; the backend got %v", body, status, answer, e.LastAcquire)
+			if e.LastAcquire != nil || status < 400 || status >= 500 || !json.Valid([]byte(response)) {
+				t.Fatalf("%q: %d %q; the backend got %v", body, status, response, e.LastAcquire)
 			}
 			return
 		}
@@ -111,13 +111,13 @@ func FuzzClaimBody(f *testing.F) {
 			return // schedules need a wall clock, which Echo lacks
 		}
 		e.LastClaim = nil
-		status, answer, _ := e.Serve("POST", "/v1/tasks/a", body)
-		if !json.Valid([]byte(answer)) {
-			t.Fatalf("%q: %q", body, answer)
+		status, response, _ := e.Serve("POST", "/v1/tasks/a", body)
+		if !json.Valid([]byte(response)) {
+			t.Fatalf("%q: %q", body, response)
 		}
 		if status != http.StatusOK {
 			if e.LastClaim != nil || status < 400 || status >= 500 {
-				t.Fatalf("%q: %d %q; the backend got %v", body, status, answer, e.LastClaim)
+				t.Fatalf("%q: %d %q; the backend got %v", body, status, response, e.LastClaim)
 			}
 			return
 		}
@@ -171,10 +171,10 @@ func FuzzOperatorBodies(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body string) {
 		for _, path := range []string{"/v1/locks/a/ask", "/v1/locks/a/handover"} {
 			e.LastCommand = nil
-			status, answer, _ := e.Serve("POST", path, body)
+			status, response, _ := e.Serve("POST", path, body)
 			if status != http.StatusOK {
-				if e.LastCommand != nil || status < 400 || status >= 500 || !json.Valid([]byte(answer)) {
-					t.Fatalf("%s %q: %d %q; the backend got %v", path, body, status, answer, e.LastCommand)
+				if e.LastCommand != nil || status < 400 || status >= 500 || !json.Valid([]byte(response)) {
+					t.Fatalf("%s %q: %d %q; the backend got %v", path, body, status, response, e.LastCommand)
 				}
 				continue
 			}
@@ -214,13 +214,13 @@ func FuzzBreakQuery(f *testing.F) {
 	e := servertest.NewEcho(f)
 	f.Fuzz(func(t *testing.T, query string) {
 		e.LastCommand = nil
-		status, answer, ok := e.Serve("DELETE", "/v1/locks/a/holders?"+query, "")
+		status, response, ok := e.Serve("DELETE", "/v1/locks/a/holders?"+query, "")
 		if !ok {
 			return
 		}
 		if status != http.StatusOK {
-			if e.LastCommand != nil || status < 400 || status >= 500 || !json.Valid([]byte(answer)) {
-				t.Fatalf("%q: %d %q; the backend got %v", query, status, answer, e.LastCommand)
+			if e.LastCommand != nil || status < 400 || status >= 500 || !json.Valid([]byte(response)) {
+				t.Fatalf("%q: %d %q; the backend got %v", query, status, response, e.LastCommand)
 			}
 		} else {
 			v, err := url.ParseQuery(query)
@@ -229,8 +229,8 @@ func FuzzBreakQuery(f *testing.F) {
 				t.Fatalf("%q: the backend got %v", query, b)
 			}
 		}
-		if status, answer, _ := e.Serve("GET", "/v1/locks/a/history?"+query, ""); status >= 500 || !json.Valid([]byte(answer)) {
-			t.Fatalf("%q: %d %q", query, status, answer)
+		if status, response, _ := e.Serve("GET", "/v1/locks/a/history?"+query, ""); status >= 500 || !json.Valid([]byte(response)) {
+			t.Fatalf("%q: %d %q", query, status, response)
 		}
 	})
 }

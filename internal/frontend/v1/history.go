@@ -141,6 +141,6 @@ func appendPastHold(b []byte, p *locktable.PastHold, clock *wallClock) []byte {
 	b = appendMillis(b, `,"held_for":`, p.Ended.Sub(p.Since))
 	b = appendMillis(b, `,"waited":`, p.Waited)
 	b = appendString(b, `,"end":`, endNames[p.How])
-	b = appendText(b, "by", locktable.Spoken(p.By))
+	b = appendText(b, "by", locktable.DisplayOwner(p.By))
 	return append(appendText(b, "reason", p.Reason), '}')
 }

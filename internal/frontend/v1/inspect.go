@@ -82,10 +82,10 @@ func appendChain(b []byte, e *locktable.Explanation) []byte {
 }
 
 func appendWait(b []byte, w *locktable.Wait) []byte {
-	b = appendString(b, `{"owner":`, locktable.Spoken(w.Owner))
+	b = appendString(b, `{"owner":`, locktable.DisplayOwner(w.Owner))
 	b = appendString(b, `,"waits_for":`, w.Lock)
 	b = appendText(b, "via", w.Via)
-	b = appendString(b, `,"held_by":`, locktable.Spoken(w.HeldBy))
+	b = appendString(b, `,"held_by":`, locktable.DisplayOwner(w.HeldBy))
 	if w.Token > 0 {
 		b = appendNumber(b, `,"token":`, w.Token)
 	}

@@ -73,12 +73,12 @@ func TestTimestampsUseTheClusterWallClock(t *testing.T) {
 	srv.Hold("a", 1, `"session":"`+key(9)+`"`)
 	srv.OK("POST", "/v1/locks/a/ask", `{"reason":"why"}`)
 	setCalendar(srv, time.Date(2009, 1, 1, 0, 0, 0, 0, time.UTC))
-	answers := []*servertest.Response{
+	responses := []*servertest.Response{
 		srv.Get("/v1/locks/a"), srv.Get("/v1/locks/a?consistency=stale"), srv.Get("/v1/locks"), srv.Get("/v1/locks?consistency=stale"), srv.Get("/v1/sessions/" + key(9)),
 		srv.Get("/v1/holds", "Lock-Key", key(1)), srv.Get("/v1/locks/a", "Lock-Key", key(1)), srv.Do("POST", "/v1/locks/a", ""),
 		srv.Do("POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`"}`), srv.Get("/v1/locks/a/history"),
 	}
-	for i, a := range answers {
+	for i, a := range responses {
 		if !strings.Contains(a.Body, `"since":"2001-01-01T00:00:0`) || strings.Contains(a.Body, `"since":"2009`) || strings.Contains(a.Body, `"since":"202`) {
 			t.Errorf("response %d does not use the cluster's wall clock: %s", i, a.Body)
 		}
@@ -149,11 +149,11 @@ func TestExpectedWait(t *testing.T) {
 	mine, _ := part(t, m, "place")["expected_wait"].(float64)
 	next, _ := m["expected_wait"].(float64)
 	p := srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "")
-	told, _ := p["expected_wait"].(float64)
+	rejected, _ := p["expected_wait"].(float64)
 	// The remainder of the current lease is unknown, so each estimate has a range of one lease.
-	for what, c := range map[string]struct{ got, places float64 }{"own position": {mine, 1}, "new request": {next, 2}, "rejected request": {told, 2}} {
-		if held < 0.3 || c.got < c.places*held-0.002 || c.got > (c.places+1)*held+0.002 {
-			t.Errorf("%s: got an estimate of %v s, with leases of %v s and %v waiters ahead", what, c.got, held, c.places)
+	for what, c := range map[string]struct{ got, position float64 }{"own position": {mine, 1}, "new request": {next, 2}, "rejected request": {rejected, 2}} {
+		if held < 0.3 || c.got < c.position*held-0.002 || c.got > (c.position+1)*held+0.002 {
+			t.Errorf("%s: got an estimate of %v s, with leases of %v s and %v waiters ahead", what, c.got, held, c.position)
 		}
 	}
 	if q := parts(t, m, "queue"); q[1]["expected_wait"] != part(t, m, "place")["expected_wait"] {

@@ -42,7 +42,7 @@ func TestAskIsReportedToTheHolder(t *testing.T) {
 	}
 	held := parts(t, srv.OK("GET", "/v1/holds", "", "Lock-Key", key(1)), "locks")
 	if part(t, held[0], "asked")["owner"] != "ops" {
-		t.Errorf("the key: got %v", held)
+		t.Errorf("lookup by lock key: got %v", held)
 	}
 	if n := srv.Metric("asks_total"); n != 1 {
 		t.Errorf("%v asks are counted, want 1", n)
@@ -156,11 +156,11 @@ func TestHandOver(t *testing.T) {
 		t.Errorf("unexpected history: %v", past)
 	}
 	if n := srv.Metric("hand_overs_total"); n != 1 {
-		t.Errorf("%v are counted, want 1", n)
+		t.Errorf("got %v handovers, want 1", n)
 	}
 	srv.OK("DELETE", "/v1/locks/a", "", "Lock-Key", key(3))
 	if a := <-other; a.Status != 200 {
-		t.Errorf("the other got %d %s", a.Status, a.Body)
+		t.Errorf("the other waiter got %d %s", a.Status, a.Body)
 	}
 }
 

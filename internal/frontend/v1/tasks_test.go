@@ -60,7 +60,7 @@ func TestTaskLifecycle(t *testing.T) {
 // A waiter gets the result, or the claim if the first attempt fails.
 func TestTaskWaiters(t *testing.T) {
 	srv := servertest.Start(t)
-	answers := make(chan *servertest.Response, 2)
+	responses := make(chan *servertest.Response, 2)
 	for i, end := range []string{"fail", "complete"} {
 		claim := fmt.Sprintf(`{"key":"%s","wait":-1}`, key(2*i+1))
 		srv.OK("POST", "/v1/tasks/t", fmt.Sprintf(`{"key":"%s"}`, key(2*i)))
@@ -69,11 +69,11 @@ func TestTaskWaiters(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			answers <- a
+			responses <- a
 		}()
 		srv.Await("a waiter", func(tb *locktable.Table) bool { x, _ := tb.Task("t"); return x.Waiters == 1 })
 		srv.OK("POST", "/v1/tasks/t/"+end, `{"key":"`+key(2*i)+`"}`)
-		a := <-answers
+		a := <-responses
 		want := map[string]string{"fail": "claimed", "complete": "done"}[end]
 		if m := a.JSON(t); m["status"] != want {
 			t.Errorf("after %s: %v, want %s", end, m, want)

@@ -56,7 +56,7 @@ func (s *Frontend) allTokens(c *call) ([]*command.AccessToken, error) {
 
 func (s *Frontend) tokenList(c *call) (list *locktable.AccessTokens, err error) {
 	list = &locktable.AccessTokens{}
-	err = s.svc.Read(c, func(t *locktable.Table, _ locktable.Time) { list = t.AccessToken() })
+	err = s.svc.Read(c, func(t *locktable.Table, _ locktable.Time) { list = t.AccessTokens() })
 	return list, err
 }
 
@@ -246,7 +246,7 @@ func (s *Frontend) replaceToken(c *call, action, name, secret string, change fun
 	case out.Code != locktable.Done:
 		return apierr.FromOutcome(&out)
 	}
-	s.backend.SettleAccess(c.Context())
+	s.backend.SyncAccessTokens(c.Context())
 	if a == nil {
 		return respond(c, `{"revoked":true}`)
 	}

@@ -100,15 +100,15 @@ func TestResponsesContainNoHashes(t *testing.T) {
 // On a server without an API key, the first access token turns authentication on.
 func TestServerWithoutKeyKeepsAnAdministrator(t *testing.T) {
 	srv := servertest.Start(t)
-	refused := func(method, path, body, says string, headers []string) {
+	wantRejected := func(method, path, body, want string, headers []string) {
 		t.Helper()
 		p := srv.Problem(409, apierr.CodeRefused, method, path, body, headers...)
-		if s, _ := p["detail"].(string); !strings.Contains(s, says) || !strings.Contains(s, "start the server with an API key") {
+		if s, _ := p["detail"].(string); !strings.Contains(s, want) || !strings.Contains(s, "start the server with an API key") {
 			t.Errorf("%s %s %s: got %s", method, path, body, s)
 		}
 	}
 	for _, fields := range []string{`"rights":["lock:*"]`, `"rights":["admin"],"expires_in":60`, `"rights":["admin"],"certificate":"ops"`} {
-		refused("POST", "/v1/tokens/ann", "{"+fields+"}", "needs the admin permission, a secret", nil)
+		wantRejected("POST", "/v1/tokens/ann", "{"+fields+"}", "needs the admin permission, a secret", nil)
 	}
 	if self := srv.OK("GET", "/v1/tokens/self", ""); !equal(self["rights"], "admin") {
 		t.Errorf("unexpected /v1/tokens/self without authentication: %v", self)
@@ -116,32 +116,32 @@ func TestServerWithoutKeyKeepsAnAdministrator(t *testing.T) {
 	ann := bearer(createToken(srv, "ann", `"rights":["admin"]`, nil))
 	srv.Problem(401, apierr.CodeUnauthorized, "GET", "/v1/locks", "")
 	createToken(srv, "web", `"rights":["lock:web/*"]`, ann)
-	refused("DELETE", "/v1/tokens/ann", "", "First create another access token", ann)
-	refused("POST", "/v1/tokens/ann/change", `{"rights":["lock:*"]}`, "First create another access token", ann)
-	refused("POST", "/v1/tokens/ann/change", `{"expires_in":60}`, "First create another access token", ann)
+	wantRejected("DELETE", "/v1/tokens/ann", "", "First create another access token", ann)
+	wantRejected("POST", "/v1/tokens/ann/change", `{"rights":["lock:*"]}`, "First create another access token", ann)
+	wantRejected("POST", "/v1/tokens/ann/change", `{"expires_in":60}`, "First create another access token", ann)
 	srv.OK("DELETE", "/v1/tokens/web", "", ann...)
 	ann = bearer(srv.OK("POST", "/v1/tokens/ann/rotate", "", ann...)["secret"])
 	bob := bearer(createToken(srv, "bob", `"rights":["look:*","admin"]`, ann))
 	srv.OK("DELETE", "/v1/tokens/ann", "", ann...)
-	refused("DELETE", "/v1/tokens/bob", "", "First create another access token", bob)
+	wantRejected("DELETE", "/v1/tokens/bob", "", "First create another access token", bob)
 }
 
 // Several clients create the same access token concurrently.
-func TestOnlyOneCreatesAName(t *testing.T) {
+func TestConcurrentCreatesOfOneToken(t *testing.T) {
 	srv := servertest.Start(t, servertest.WithAPIKey)
-	answers := make([]*servertest.Response, 8)
+	responses := make([]*servertest.Response, 8)
 	var all sync.WaitGroup
-	for i := range answers {
+	for i := range responses {
 		all.Go(func() {
 			a, err := srv.Request(t.Context(), "POST", "/v1/tokens/a", `{"rights":["look:*"]}`, bearer(servertest.CanaryAPIKey)...)
 			if err != nil {
 				a = &servertest.Response{Body: err.Error()}
 			}
-			answers[i] = a
+			responses[i] = a
 		})
 	}
 	all.Wait()
-	created := slices.DeleteFunc(answers, func(a *servertest.Response) bool { return a.Status == 409 })
+	created := slices.DeleteFunc(responses, func(a *servertest.Response) bool { return a.Status == 409 })
 	if len(created) != 1 || created[0].Status != 200 {
 		t.Fatalf("%d requests succeeded, want 1", len(created))
 	}
@@ -259,7 +259,7 @@ func TestIdentityIsNextToTheOwner(t *testing.T) {
 	srv.Want(202, "*", "POST", "/v1/locks/a", `{"key":"`+key(2)+`","wait":60,"poll":0.001,`+bob+`}`, web...)
 	lock := srv.OK("GET", "/v1/locks/a", "", web...)
 	is("a holder", parts(t, lock, "holders")[0])
-	is("a waiting client", parts(t, lock, "queue")[0])
+	is("a waiter", parts(t, lock, "queue")[0])
 	is("an ask", part(t, lock, "asked"))
 	is("a holder in a list", parts(t, parts(t, srv.OK("GET", "/v1/locks", "", web...), "locks")[0], "holders")[0])
 	is("a holder in a problem document", part(t, srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/a", "", web...), "holder"))

@@ -19,8 +19,8 @@ const (
 	restTimeout = time.Second
 	// deadlineStep is added to each deadline, so that it need not be reset for every request.
 	deadlineStep = time.Second
-	// firstRequestGrace is how long a new connection has to send its first request after the listener
-	// closes.
+	// firstRequestGrace is how long a new connection has to send its first request after the
+	// listener closes.
 	firstRequestGrace = time.Second
 )
 
@@ -92,7 +92,8 @@ func newConn(l *Listener, nc net.Conn, ctx context.Context) *conn {
 func (c *conn) serve(resume func()) {
 	handed, parked := false, false
 	defer func() {
-		// The handler has already logged its panic. As with net/http, a panic ends only its own connection.
+		// The handler has already logged its panic. As with net/http, a panic ends only its own
+		// connection.
 		_ = recover()
 		switch {
 		case parked:
@@ -146,7 +147,8 @@ func (c *conn) park() {
 	begin(func() { c.serve(respond) })
 }
 
-// minRequestBytes is how many bytes must follow a response before net/http treats them as a new request.
+// minRequestBytes is how many bytes must follow a response before net/http treats them as a new
+// request.
 const minRequestBytes = 4
 
 // skipLineEnds skips the line endings that some clients send after a POST body, as many as net/http
@@ -214,8 +216,8 @@ func (c *conn) plainRead() (err error) {
 	return err
 }
 
-// closeIfIdle closes the connection if it is idle. A connection that has not sent a request yet gets
-// firstRequestGrace to send one. It may be called from any goroutine.
+// closeIfIdle closes the connection if it is idle. A connection that has not sent a request yet
+// gets firstRequestGrace to send one. It may be called from any goroutine.
 func (c *conn) closeIfIdle() {
 	switch {
 	case c.state.CompareAndSwap(idle, gone):

@@ -40,13 +40,13 @@ func writeEcho(w http.ResponseWriter, path, text string) {
 	h := w.Header()
 	if strings.Contains(path, "whole") {
 		if strings.Contains(path, "more") {
-			h.Set("X-Said", "more")
+			h.Set("X-Note", "more")
 		}
-		echoWithAnswer(w, text)
+		echoWithRespond(w, text)
 		return
 	}
 	h.Set("Content-Type", "text/plain")
-	h.Set("X-Said", "one\r\nline")
+	h.Set("X-Note", "one\r\nline")
 	switch {
 	case strings.Contains(path, "close"):
 		h.Set("Connection", "close")
@@ -69,11 +69,11 @@ func writeEcho(w http.ResponseWriter, path, text string) {
 	_, _ = io.WriteString(w, text[len(text)/2:])
 }
 
-// echoWithAnswer responds with a single Answer call.
-func echoWithAnswer(w http.ResponseWriter, text string) {
+// echoWithRespond responds with a single Respond call.
+func echoWithRespond(w http.ResponseWriter, text string) {
 	const status, kind = http.StatusConflict, "text/whole"
 	if w, ok := w.(*response); ok {
-		w.Answer(status, kind, []byte(text))
+		w.Respond(status, kind, []byte(text))
 		return
 	}
 	w.Header().Set("Content-Type", kind)
@@ -386,11 +386,11 @@ func TestSlowlorisIsHandedOver(t *testing.T) {
 func TestShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipes()
-		answering, goOn := make(chan struct{}), make(chan struct{})
+		responding, goOn := make(chan struct{}), make(chan struct{})
 		l := Listen(ln, Config{
 			Serve: func(w http.ResponseWriter, r *http.Request) bool {
 				if r.Method == http.MethodPost {
-					close(answering)
+					close(responding)
 					<-goOn
 				}
 				echo(w, r)
@@ -403,7 +403,7 @@ func TestShutdown(t *testing.T) {
 		roundTrip(t, silent, acquireText)
 		responses := make(chan *http.Response, 1)
 		go func() { responses <- roundTrip(t, busy, acquireV1) }()
-		<-answering
+		<-responding
 		synctest.Wait()
 		ended := make(chan error, 1)
 		go func() { ended <- l.Shutdown(context.Background()) }()
@@ -418,7 +418,7 @@ func TestShutdown(t *testing.T) {
 		}
 		select {
 		case err := <-ended:
-			t.Errorf("ended before the last answer: %v", err)
+			t.Errorf("ended before the last response: %v", err)
 		default:
 		}
 		close(goOn)

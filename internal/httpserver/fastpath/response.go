@@ -13,7 +13,7 @@ import (
 type response struct {
 	c        *conn
 	header   http.Header
-	kind     string // the Content-Type passed to Answer
+	kind     string // the Content-Type passed to Respond
 	status   int    // 0 until it is set
 	body     []byte
 	declared int  // the Content-Length that the handler set, or -1
@@ -74,9 +74,9 @@ func (w *response) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Answer sets the status, Content-Type and body of the response in one call. It is a cheaper
+// Respond sets the status, Content-Type and body of the response in one call. It is a cheaper
 // alternative to WriteHeader and Write, and may be called only once.
-func (w *response) Answer(status int, contentType string, body []byte) {
+func (w *response) Respond(status int, contentType string, body []byte) {
 	w.kind, w.status, w.declared = contentType, status, len(body)
 	w.body = append(w.body[:0], body...)
 }
@@ -92,7 +92,7 @@ func (w *response) FlushError() error {
 
 // Park defers the response, so that a waiting request needs no goroutine. After the handler has
 // returned, begin is called with a resume function. That function must be called once, on a new
-// goroutine, and calls answer to write the response. The request's header and body are no longer
+// goroutine, and calls respond to write the response. The request's header and body are no longer
 // available by then.
 func (w *response) Park(begin func(func()), respond func()) { w.onPark, w.respond = begin, respond }
 

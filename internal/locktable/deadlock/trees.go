@@ -3,8 +3,8 @@ package deadlock
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
 // A claim that blocks a waiter through a subtree lock does so until its process ends: a lease
-// obviously, and an earlier waiter because it will be granted first. Only a pool stops blocking when
-// it is granted, because it is assumed to keep none of its locks.
+// obviously, and an earlier waiter because it will be granted first. Only a pool stops blocking
+// when it is granted, because it is assumed to keep none of its locks.
 
 // related reports whether l is a tree or is covered by one, including the trees of the draft.
 func (r *reduction) related(l *grant.Lock) bool {

@@ -9,8 +9,8 @@ import (
 
 // Check verifies the table's invariants: no leases conflict, no eligible waiter is left waiting,
 // and all lists, counters, indexes and timers agree. The caller passes its manual locks and armed
-// alarms. visit is called for each lock. Check takes time linear in the state.
-func (t *Table) Check(manual []*Lock, alarms []Alarm, visit func(l *Lock)) error {
+// callerTimers. visit is called for each lock. Check takes time linear in the state.
+func (t *Table) Check(manual []*Lock, callerTimers []Timer, visit func(l *Lock)) error {
 	c := checker{t: t, seqs: make([]uint64, 0, t.keys.n+t.sessions.Len()), inSession: make(map[*Claim]bool)}
 	t.locks.Scan(func(name string, l *Lock) bool {
 		c.of = name
@@ -32,7 +32,7 @@ func (t *Table) Check(manual []*Lock, alarms []Alarm, visit func(l *Lock)) error
 		return true
 	})
 	c.of = "the table"
-	for _, a := range alarms {
+	for _, a := range callerTimers {
 		c.timer(a)
 		if n := a.TieBreak(); n != 0 {
 			c.seq(n)
@@ -277,7 +277,7 @@ func (c *checker) session(s *Session) {
 	c.inSessions += n
 }
 
-func (c *checker) timer(x Alarm) {
+func (c *checker) timer(x Timer) {
 	c.timers++
 	i := int(*x.heapIndex())
 	ok := i > 0 && i <= c.t.timers.items.n && c.t.timers.items.at(i-1).what == x
@@ -286,7 +286,7 @@ func (c *checker) timer(x Alarm) {
 }
 
 // timerIf checks that x has a timer exactly if has is true.
-func (c *checker) timerIf(has bool, x Alarm) {
+func (c *checker) timerIf(has bool, x Timer) {
 	if has {
 		c.timer(x)
 		return

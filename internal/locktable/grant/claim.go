@@ -139,7 +139,7 @@ func (c *Claim) TTL() time.Duration { return c.ttl }
 // Deadline returns when a private lease expires, or when a waiter's grace period ends.
 func (c *Claim) Deadline() Time { return c.deadline }
 
-// Due implements Alarm. For a waiter it is the earlier of the timeout and the end of the grace
+// Due implements Timer. For a waiter it is the earlier of the timeout and the end of the grace
 // period.
 func (c *Claim) Due() Time {
 	if c.Waiting() {
@@ -148,7 +148,7 @@ func (c *Claim) Due() Time {
 	return c.deadline
 }
 
-// TieBreak implements Alarm.
+// TieBreak implements Timer.
 func (c *Claim) TieBreak() uint64  { return c.seq }
 func (c *Claim) heapIndex() *int32 { return c.timer.heapIndex() }
 

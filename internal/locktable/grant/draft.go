@@ -12,8 +12,8 @@ func (t *Table) Draft(w LockRequest, r *Request) *Claim {
 	return c
 }
 
-// DraftSet is like Draft for a set or pool that has to wait. It omits the locks that are unknown and
-// unrelated to trees, because they cannot block anything.
+// DraftSet is like Draft for a set or pool that has to wait. It omits the locks that are unknown
+// and unrelated to trees, because they cannot block anything.
 func (t *Table) DraftSet(ws []LockRequest, enough int, r *Request) *Claim {
 	set := &set{enough: enough}
 	for _, w := range ws {

@@ -27,7 +27,7 @@ func (*recorder) Reshape(_ *Claim, f func())        { f() }
 func (*recorder) SessionEnds(*Session, EndReason)   {}
 func (*recorder) SessionEnded(*Session)             {}
 func (*recorder) Serve(*Lock)                       {}
-func (*recorder) Fire(Alarm)                        {}
+func (*recorder) Fire(Timer)                        {}
 func request(key string, ttl time.Duration) *Request {
 	return &Request{Key: Key([]byte(fmt.Sprintf("%032s", key))), TTL: ttl}
 }
@@ -67,10 +67,10 @@ func TestNoSecondHolder(t *testing.T) {
 		"re-entering with another session": func(table *Table, held, _ *Claim) {
 			table.Reenter(held, request("c", 10))
 		},
-		"handing over what somebody else holds": func(table *Table, _, waiter *Claim) {
+		"handing over to a waiter for another lock": func(table *Table, _, waiter *Claim) {
 			table.HandOver(table.Grant(LockRequest{Name: "other"}, request("c", 10)), waiter)
 		},
-		"taking it for one that nobody knows": func(table *Table, _, _ *Claim) {
+		"granting an existing lock as a new one": func(table *Table, _, _ *Claim) {
 			table.Grant(LockRequest{Name: "db"}, request("c", 10))
 		},
 		"queueing for a permit of it": func(table *Table, held, _ *Claim) {

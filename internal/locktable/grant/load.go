@@ -11,7 +11,7 @@ type Loader struct {
 	t *Table
 	// claims collects each session's claims, which Done links in sequence order.
 	claims map[*Session][]*Claim
-	trees  []*Lock // indexed by Done
+	trees  []*Lock // subtree locks, which Done indexes
 }
 
 // Load returns a Loader for t, which must be empty.
@@ -20,9 +20,9 @@ func (t *Table) Load(now Time, lastToken, lastSeq uint64) *Loader {
 	return &Loader{t: t, claims: make(map[*Session][]*Claim)}
 }
 
-// Session adds a shared session. It does not copy the strings in n.
-func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, n Attrs) *Session {
-	s := &Session{id: id.Reveal(), key: id, seq: seq, ttl: ttl, deadline: deadline, attrs: n}
+// Session adds a shared session. It does not copy the strings in attrs.
+func (l *Loader) Session(id Key, seq uint64, ttl time.Duration, deadline Time, attrs Attrs) *Session {
+	s := &Session{id: id.Reveal(), key: id, seq: seq, ttl: ttl, deadline: deadline, attrs: attrs}
 	l.t.sessions.Set(s.id, s)
 	l.t.timers.arm(s, l.t.now)
 	return s

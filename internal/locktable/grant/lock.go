@@ -161,10 +161,10 @@ type lockDelay struct {
 	timer HeapIndex
 }
 
-// Due implements Alarm.
+// Due implements Timer.
 func (d *lockDelay) Due() Time { return d.until }
 
-// TieBreak implements Alarm.
+// TieBreak implements Timer.
 func (d *lockDelay) TieBreak() uint64  { return d.seq }
 func (d *lockDelay) heapIndex() *int32 { return d.timer.heapIndex() }
 

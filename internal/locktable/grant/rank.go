@@ -41,8 +41,9 @@ func (t *Table) arrivalRank(headStart time.Duration) Rank {
 	return Rank{t.now.Add(-headStart), math.MaxUint64}
 }
 
-// firstAfter returns the first waiter of l that ranks after rank, or nil. It searches from both ends
-// and from the previous insertion, which is adjacent if many requests have the same head start.
+// firstAfter returns the first waiter of l that ranks after rank, or nil. It searches from both
+// ends and from the previous insertion, which is adjacent if many requests have the same head
+// start.
 func (t *Table) firstAfter(l *Lock, rank Rank) *Claim {
 	front := l.waiters.head
 	if front == nil || !rank.Before(front.prev.Rank()) {

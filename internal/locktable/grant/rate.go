@@ -31,10 +31,10 @@ const (
 	noBucket Time = -1
 )
 
-// Due implements Alarm. It is when the oldest bucket leaves the window.
+// Due implements Timer. It is when the oldest bucket leaves the window.
 func (r *rate) Due() Time { return r.uses[0].From.Add(r.per) }
 
-// TieBreak implements Alarm.
+// TieBreak implements Timer.
 func (r *rate) TieBreak() uint64  { return r.seq }
 func (r *rate) heapIndex() *int32 { return r.timer.heapIndex() }
 

@@ -37,8 +37,8 @@ func (t *Table) markPending(l *Lock) {
 	}
 }
 
-// ServePending examines the queues of all pending locks, and then the woken waiters. A grant can mark further locks, but only
-// by removing a waiter, so the loop terminates.
+// ServePending examines the queues of all pending locks, and then the woken waiters. A grant can
+// mark further locks, but only by removing a waiter, so the loop terminates.
 func (t *Table) ServePending() {
 	for i := 0; i < len(t.pending) || t.grantWoken(); i++ {
 		l := t.pending[i]
@@ -85,7 +85,8 @@ func (t *Table) isFirstAlive(m *Claim) bool { return t.firstAlive(m.lock) == m }
 
 func (c *Claim) alive(now Time) bool { return c.session == nil || c.session.deadline > now }
 
-// eligibleIf is like eligible, with isHead deciding whether a member of a set is the head of its queue.
+// eligibleIf is like eligible, with isHead deciding whether a member of a set is the head of its
+// queue.
 func (t *Table) eligibleIf(w *Claim, isHead func(*Claim) bool) bool {
 	s := w.set()
 	if s == nil {

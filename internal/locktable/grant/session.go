@@ -52,10 +52,10 @@ func (s *Session) Keys() int { return s.keys }
 // NumWaiting returns the number of waiters for locks that are not manual.
 func (s *Session) NumWaiting() int { return s.waiting }
 
-// Due implements Alarm.
+// Due implements Timer.
 func (s *Session) Due() Time { return s.deadline }
 
-// TieBreak implements Alarm.
+// TieBreak implements Timer.
 func (s *Session) TieBreak() uint64  { return s.seq }
 func (s *Session) heapIndex() *int32 { return s.timer.heapIndex() }
 
@@ -144,9 +144,9 @@ func (s *Session) HoldOn(l *Lock) *Claim {
 }
 
 // OpenSession creates a shared session. The ID must be unused.
-func (t *Table) OpenSession(id Key, ttl time.Duration, n Attrs) *Session {
-	n.Owner, n.Metadata = strings.Clone(n.Owner), strings.Clone(n.Metadata)
-	s := &Session{id: id.Reveal(), key: id, seq: t.NextSeq(), ttl: ttl, deadline: t.now.Add(ttl), attrs: n}
+func (t *Table) OpenSession(id Key, ttl time.Duration, attrs Attrs) *Session {
+	attrs.Owner, attrs.Metadata = strings.Clone(attrs.Owner), strings.Clone(attrs.Metadata)
+	s := &Session{id: id.Reveal(), key: id, seq: t.NextSeq(), ttl: ttl, deadline: t.now.Add(ttl), attrs: attrs}
 	t.sessions.Set(s.id, s)
 	t.timers.arm(s, t.now)
 	return s
@@ -188,20 +188,20 @@ func (t *Table) RenewAll(l *Lock, grace Time) {
 	}
 }
 
-// EndSession ends s, its leases (with reason h) and its waiters, and returns the number of keys
-// that held a lease. No queue is served until all its claims have ended, so nothing is granted to
-// the ending session.
-func (t *Table) EndSession(s *Session, h EndReason) (ended int) {
+// EndSession ends s, its leases (for the given reason) and its waiters, and returns the number of
+// keys that held a lease. No queue is served until all its claims have ended, so nothing is granted
+// to the ending session.
+func (t *Table) EndSession(s *Session, reason EndReason) (ended int) {
 	t.observer.ChangingSession(s)
 	t.timers.disarm(s)
 	t.sessions.Delete(s.id)
-	t.observer.SessionEnds(s, h)
+	t.observer.SessionEnds(s, reason)
 	for _, c := range s.all() {
 		t.markAllPending(c)
 		if c.Waiting() {
 			t.end(c, Cancelled, true)
 		} else {
-			t.end(c, h, true)
+			t.end(c, reason, true)
 			ended++
 		}
 	}

@@ -70,9 +70,9 @@ type Observer interface {
 	// Serve is called when a manual lock has lost a holder or a waiter. It may call GrantManual and
 	// RemoveManual.
 	Serve(l *Lock)
-	// Fire is called when one of the caller's alarms is due and has been disarmed. It may modify
-	// the table.
-	Fire(a Alarm)
+	// Fire is called when one of the caller's callerTimers is due and has been disarmed. It may
+	// modify the table.
+	Fire(a Timer)
 }
 
 // Now returns the table's clock.
@@ -147,13 +147,13 @@ func (t *Table) nextToken() uint64 {
 	return t.lastToken
 }
 
-// NextSeq returns a new sequence number. The caller uses it for its alarms.
+// NextSeq returns a new sequence number. The caller uses it for its callerTimers.
 func (t *Table) NextSeq() uint64 {
 	t.lastSeq++
 	return t.lastSeq
 }
 
-// Expire fires all alarms that are due, ordered by deadline and then by TieBreak.
+// Expire fires all callerTimers that are due, ordered by deadline and then by TieBreak.
 func (t *Table) Expire() {
 	for x := t.timers.pop(t.now); x != nil; x = t.timers.pop(t.now) {
 		switch x := x.(type) {
@@ -187,10 +187,10 @@ func (t *Table) expireClaim(c *Claim) {
 }
 
 // Arm schedules or reschedules a to fire at a.Due().
-func (t *Table) Arm(a Alarm) { t.timers.arm(a, t.now) }
+func (t *Table) Arm(a Timer) { t.timers.arm(a, t.now) }
 
 // Disarm cancels a.
-func (t *Table) Disarm(a Alarm) { t.timers.disarm(a) }
+func (t *Table) Disarm(a Timer) { t.timers.disarm(a) }
 
 // NextDeadline returns the earliest deadline, or false if nothing can expire.
 func (t *Table) NextDeadline() (Time, bool) { return t.timers.next(math.MaxInt) }

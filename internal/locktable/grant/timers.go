@@ -2,9 +2,9 @@ package grant
 
 import "container/heap"
 
-// Alarm is anything with a deadline: a claim, a shared session, a lock delay, a rate-limit window,
+// Timer is anything with a deadline: a claim, a shared session, a lock delay, a rate-limit window,
 // or a type of the caller that embeds HeapIndex.
-type Alarm interface {
+type Timer interface {
 	// Due returns the current deadline.
 	Due() Time
 	// TieBreak orders equal deadlines; the smaller value fires first.
@@ -27,12 +27,12 @@ type timers struct{ items timerHeap }
 
 type timer struct {
 	at   Time
-	what Alarm
+	what Timer
 }
 
 // arm ensures that x fires at x.Due(). Postponed deadlines are not all left until they reach the
 // top, because after a restore a million equal ones would be re-sorted in one step.
-func (t *timers) arm(x Alarm, now Time) {
+func (t *timers) arm(x Timer, now Time) {
 	if i := int(*x.heapIndex()); i > 0 {
 		if due, item := x.Due(), t.items.at(i-1); due < item.at || item.at-now <= due-item.at {
 			item.at = due
@@ -46,7 +46,7 @@ func (t *timers) arm(x Alarm, now Time) {
 }
 
 // disarm removes x if it is armed.
-func (t *timers) disarm(x Alarm) {
+func (t *timers) disarm(x Timer) {
 	if i := *x.heapIndex(); i > 0 {
 		t.remove(int(i - 1))
 	}
@@ -91,7 +91,7 @@ func (t *timers) isExact() bool {
 }
 
 // pop removes and returns the earliest alarm if it is due by now, and otherwise returns nil.
-func (t *timers) pop(now Time) Alarm {
+func (t *timers) pop(now Time) Timer {
 	for t.items.n > 0 && t.items.at(0).at <= now {
 		if t.isExact() {
 			what := t.items.at(0).what

@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// A tree (subtree lock) covers every longer name that starts with its name. Two locks are related if
-// one is a tree that covers the other. This file makes claims on related locks exclude each other:
+// A tree (subtree lock) covers every longer name that starts with its name. Two locks are related
+// if one is a tree that covers the other. This file makes claims on related locks exclude each
+// other:
 //
-//   - Looking up from a lock takes one map lookup per slash in its name. While there are no trees, it
-//     takes a single comparison.
+//   - Looking up from a lock takes one map lookup per slash in its name. While there are no trees,
+//     it takes a single comparison.
 //   - Looking down from a tree uses its subtree index, which is built when the tree is created and
 //     updated by every change below it.
 //   - When a claim or delay ends, the waiters on related locks that it may have blocked are woken.

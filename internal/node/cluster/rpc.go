@@ -54,7 +54,7 @@ func (c *Cluster) CallOutsider(addr string, req *command.PeerRequest) (*command.
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), outsiderTimeout)
 	defer cancel()
-	return roundTrip(ctx, t.Meet, addr, req)
+	return roundTrip(ctx, t.CallForJoin, addr, req)
 }
 
 // CallLeader is like Call, for the current leader. It gives up after RequestTimeout, or as soon as

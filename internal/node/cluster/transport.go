@@ -53,8 +53,8 @@ type Transport interface {
 
 // outsiderTransport is a Transport that can reach nodes which belong to no cluster yet.
 type outsiderTransport interface {
-	// Meet is like Call, but does not require the other node to have this node's cluster ID.
-	Meet(ctx context.Context, addr string, request []byte) ([]byte, error)
+	// CallForJoin is like Call, but does not require the other node to have this node's cluster ID.
+	CallForJoin(ctx context.Context, addr string, request []byte) ([]byte, error)
 }
 
 // ListenTCP returns a Config.Listen function for the real network. It sets the callbacks of c.
@@ -98,8 +98,8 @@ func (t *tcpTransport) Call(ctx context.Context, addr string, request []byte) ([
 	return translateError(t.Peer.Call(ctx, addr, request))
 }
 
-func (t *tcpTransport) Meet(ctx context.Context, addr string, request []byte) ([]byte, error) {
-	return translateError(t.Peer.Meet(ctx, addr, request))
+func (t *tcpTransport) CallForJoin(ctx context.Context, addr string, request []byte) ([]byte, error) {
+	return translateError(t.Peer.CallForJoin(ctx, addr, request))
 }
 
 func translateError(response []byte, err error) ([]byte, error) {

@@ -164,7 +164,7 @@ func (f *FSM) publish() {
 	f.now.Store(int64(f.table.Now()))
 	f.level.Store(f.table.Level())
 	f.waiterGrace.Store(f.table.Settings().GetWaiterGrace())
-	if tokens := f.table.AccessToken(); f.accessTokens.Load() != tokens {
+	if tokens := f.table.AccessTokens(); f.accessTokens.Load() != tokens {
 		f.accessTokens.Store(tokens)
 	}
 	next, ok := f.table.NextCheck()

@@ -98,11 +98,11 @@ func TestSnapshotIsConsistentDuringApply(t *testing.T) {
 
 // Raft would silently fall back to an older snapshot.
 func TestInvalidSnapshotIsFatal(t *testing.T) {
-	var told error
-	f := New(Options{Schema: command.Current, Fatal: func(err error) { told = err }})
+	var fatalErr error
+	f := New(Options{Schema: command.Current, Fatal: func(err error) { fatalErr = err }})
 	bad := io.NopCloser(strings.NewReader(snapshotMagic + "12345678 and no table"))
-	if err := f.Restore(bad); !errors.Is(err, locktable.ErrBadSnapshot) || !errors.Is(told, locktable.ErrBadSnapshot) {
-		t.Errorf("got error %v and fatal error %v", err, told)
+	if err := f.Restore(bad); !errors.Is(err, locktable.ErrBadSnapshot) || !errors.Is(fatalErr, locktable.ErrBadSnapshot) {
+		t.Errorf("got error %v and fatal error %v", err, fatalErr)
 	}
 }
 

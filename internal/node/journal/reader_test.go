@@ -84,14 +84,14 @@ func TestNextEndsOnTimeoutCancelAndShutdown(t *testing.T) {
 		if _, err := r.Next(ctx, 1, time.Second); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		told := make(chan error, 1)
+		result := make(chan error, 1)
 		go func() {
 			_, err := r.Next(t.Context(), 1, time.Hour)
-			told <- err
+			result <- err
 		}()
 		synctest.Wait()
 		f[0].StopWaiting()
-		if err := <-told; !errors.Is(err, node.ErrStopping) {
+		if err := <-result; !errors.Is(err, node.ErrStopping) {
 			t.Error(err)
 		}
 	})

@@ -20,8 +20,8 @@ func TestQuorumLossLogsUnreachableMembers(t *testing.T) {
 		c := OpenTrio(t)
 		left := c.Followers()[0].Store.Name()
 		leader, _ := c.Leader()
-		// says kills the given members and reports whether a warning names exactly them.
-		says := func(missing ...string) bool {
+		// reportsNoQuorum kills the given members and reports whether a warning names exactly them.
+		reportsNoQuorum := func(missing ...string) bool {
 			for i, name := range missing {
 				c.Kill(c.Addrs[name])
 				missing[i] += " at " + c.Addrs[name]
@@ -31,11 +31,11 @@ func TestQuorumLossLogsUnreachableMembers(t *testing.T) {
 			return strings.Contains(c.Logs.String(), "no quorum") &&
 				strings.Contains(c.Logs.String(), `missing="[`+strings.Join(missing, " ")+`]"`)
 		}
-		if says(leader) {
-			t.Errorf("said while there was a quorum:\n%s", c.Logs.String())
+		if reportsNoQuorum(leader) {
+			t.Errorf("logged the loss of the quorum while there was one:\n%s", c.Logs.String())
 		}
 		others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(name string) bool { return name == left })
-		if !says(others...) {
+		if !reportsNoQuorum(others...) {
 			t.Errorf("%s does not log as unreachable: %v:\n%s", left, others, c.Logs.String())
 		}
 	})

@@ -12,9 +12,9 @@ import (
 func TestRemovalReportNeedsConfirmation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r unconfirmedReport
-		for i, said := range []struct{ removed, true bool }{{true, false}, {false, false}, {true, false}, {true, true}} {
-			if got := r.confirm(said.removed, cluster.LAN.Election); got != said.true {
-				t.Errorf("check %d: %v", i, got)
+		for i, c := range []struct{ removed, want bool }{{true, false}, {false, false}, {true, false}, {true, true}} {
+			if got := r.confirm(c.removed, cluster.LAN.Election); got != c.want {
+				t.Errorf("check %d: got %v, want %v", i, got, c.want)
 			}
 			time.Sleep(monitorInterval)
 		}

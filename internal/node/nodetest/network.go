@@ -109,7 +109,7 @@ func (l *link) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 	return l.call(ctx, addr, request, l.hooks.Self().ClusterID == "")
 }
 
-func (l *link) Meet(ctx context.Context, addr string, request []byte) ([]byte, error) {
+func (l *link) CallForJoin(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	return l.call(ctx, addr, request, true)
 }
 

@@ -26,12 +26,12 @@ const AccessTopic = "access"
 // How long a change waits for nodes that do not respond.
 const accessTimeout = time.Second
 
-// SettleAccess returns when all earlier changes to access tokens are effective on every reachable
-// node. Without a quorum it returns early: no node can serve clients then, and the next leader
-// enforces the change.
-func (r *Replicator) SettleAccess(ctx context.Context) {
+// SyncAccessTokens returns when all earlier changes to access tokens are effective on every
+// reachable node. Without a quorum it returns early: no node can serve clients then, and the next
+// leader enforces the change.
+func (r *Replicator) SyncAccessTokens(ctx context.Context) {
 	var version uint64
-	err := r.Read(ctx, func(t *locktable.Table, _ locktable.Time) { version = t.AccessToken().Seen() })
+	err := r.Read(ctx, func(t *locktable.Table, _ locktable.Time) { version = t.AccessTokens().Seen() })
 	if err != nil || r.cluster.IsSingleServer() {
 		return
 	}

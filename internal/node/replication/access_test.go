@@ -32,7 +32,7 @@ func addAccessToken(t *testing.T, n *Node, name string) {
 	if err != nil || out.Code != locktable.Done {
 		t.Fatal(out, err)
 	}
-	n.SettleAccess(t.Context())
+	n.SyncAccessTokens(t.Context())
 }
 
 func TestSettledAccessChangeIsOnAllNodes(t *testing.T) {
@@ -43,7 +43,7 @@ func TestSettledAccessChangeIsOnAllNodes(t *testing.T) {
 			start := time.Now()
 			addAccessToken(t, through, string(rune('a'+i)))
 			for name, n := range c.Nodes {
-				if known := len(n.AccessToken().All); known != i+2 {
+				if known := len(n.AccessTokens().All); known != i+2 {
 					t.Errorf("%s has %d of %d access tokens", name, known, i+2)
 				}
 			}
@@ -102,7 +102,7 @@ func TestLeaderRejectsOutdatedAuthorization(t *testing.T) {
 		if took := time.Since(start); took > replication.AccessTimeout {
 			t.Errorf("the change took %v", took)
 		}
-		if len(f.AccessToken().All) != 1 {
+		if len(f.AccessTokens().All) != 1 {
 			t.Fatal("the node knows what the waiter got no result")
 		}
 		got := StartWaiter(t.Context(), f, "b")
@@ -111,7 +111,7 @@ func TestLeaderRejectsOutdatedAuthorization(t *testing.T) {
 		if a := Receive(t, got); !errors.Is(a.Err, node.ErrUnavailable) {
 			t.Errorf("got code %d, error %v", a.Out.Code, a.Err)
 		}
-		if len(f.AccessToken().All) != 2 {
+		if len(f.AccessTokens().All) != 2 {
 			t.Error("the node does not have the new access token yet")
 		}
 		MustAcquire(t, f, AcquireCmd("db", "c", 0), locktable.Granted)

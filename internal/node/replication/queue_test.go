@@ -49,6 +49,6 @@ func TestQueueIsBusyUntilBackgroundCommandFinishes(t *testing.T) {
 	}
 	q.close()
 	if err := q.putBackground(command.FromAbandon(&command.Abandon{}), time.Hour); err == nil || !q.isIdle() {
-		t.Errorf("after one command that was done and one that was refused (%v), idle: %v", err, q.isIdle())
+		t.Errorf("after one completed and one rejected command (%v), idle: %v", err, q.isIdle())
 	}
 }

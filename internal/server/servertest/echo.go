@@ -101,7 +101,7 @@ func (e *Echo) Read(_ context.Context, f func(*locktable.Table, locktable.Time))
 func (e *Echo) ReadStale(f func(*locktable.Table, uint64, time.Duration)) { f(e.table, 0, 0) }
 
 // AccessToken implements server.Backend.
-func (e *Echo) AccessToken() *locktable.AccessTokens { return e.table.AccessToken() }
+func (e *Echo) AccessTokens() *locktable.AccessTokens { return e.table.AccessTokens() }
 
 // Status implements server.Backend.
 func (*Echo) Status() node.Status { return node.Status{Ready: true} }

@@ -2,7 +2,8 @@
 
 It is for test suites that use tables and locks on one connection.
 
-usage: relay.py HOST PORT MARIADB OURS, where the last two are commands that serve on this port of 127.0.0.11 and 127.0.0.12
+usage: relay.py HOST PORT MARIADB OURS
+The last two are commands that serve on this port of 127.0.0.11 and 127.0.0.12.
 """
 
 import asyncio
@@ -25,7 +26,7 @@ async def packet(source: asyncio.StreamReader) -> bytes:
 
 
 def common(greeting: bytes, other: bytes) -> bytes:
-    """Returns the handshake with the capabilities that both servers have, plus multi-statements for MariaDB."""
+    """Returns the handshake with the capabilities of both servers, plus multi-statements."""
     result = bytearray(greeting)
     here, there = (g.index(0, 5) + 1 + 4 + 8 + 1 for g in (greeting, other))
     for i in (0, 1, 5, 6):
@@ -77,8 +78,8 @@ async def serve(client: asyncio.StreamReader, to_client: asyncio.StreamWriter, p
         login = await packet(client)
         for _, to in ends:
             to.write(login)
-        said = [await packet(source) for source, _ in ends]
-        to_client.write(said[0] if said[1][4] == 0 else said[1])
+        greetings = [await packet(source) for source, _ in ends]
+        to_client.write(greetings[0] if greetings[1][4] == 0 else greetings[1])
         tasks = [asyncio.create_task(t) for t in (requests(), replies(ends[0][0], False), replies(ends[1][0], True))]
         _, rest = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         for task in rest:

@@ -49,7 +49,7 @@ def rows(name: str) -> list[list[str]]:
 
 
 def servers(protocol: str, program: str) -> dict[str, str]:
-    """Returns the commands that start both servers, with placeholders for {host}, {port} and the directory {data}."""
+    """Returns the commands that start both servers, with {host}, {port} and {data} to fill in."""
     protocol, _, tables = protocol.partition(" with ")
     flag, real, options = {
         "Redis": ("--redis-listen", "redis-server", "--bind {host} --port {port} --save '' --notify-keyspace-events Egx"),
@@ -72,7 +72,10 @@ def servers(protocol: str, program: str) -> dict[str, str]:
 
 
 def run(suite: Suite, directory: Path, name: str, server: str, tools: Path) -> dict[str, bool]:
-    """Returns whether each test passed, or nothing after a timeout. A test that is reported twice must pass both times."""
+    """Returns whether each test passed, or nothing after a timeout.
+
+    A test that is reported twice must pass both times.
+    """
     with tempfile.TemporaryDirectory() as stand_ins:
         for imitated in ("redis-server", "valkey-server", "mysql-server"):
             path = Path(stand_ins, imitated)

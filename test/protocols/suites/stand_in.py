@@ -1,7 +1,8 @@
-"""Replaces redis-server and valkey-server, which some suites start themselves, and starts the server for all others.
+"""Starts the server under test in place of redis-server, valkey-server or mysql-server.
 
-It accepts their arguments, or a configuration on standard input. It runs $SUITE_SERVER, after filling in {host}, {port}
-and {data}, and forwards connections from the Unix socket.
+Some suites start those programs themselves, so this script accepts their arguments, or a
+configuration on standard input. It runs $SUITE_SERVER, after filling in {host}, {port} and {data},
+and forwards connections from the Unix socket.
 """
 
 import asyncio

@@ -1,4 +1,5 @@
-// Takes part in TestRelay with redlock and ioredis. The lock has a TTL, and outlives the connection.
+// Takes part in TestRelay with redlock and ioredis. The lock has a TTL, and outlives the
+// connection.
 import Redis from "ioredis";
 import Redlock from "redlock";
 import { createInterface } from "node:readline";

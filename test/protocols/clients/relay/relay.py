@@ -1,4 +1,4 @@
-"""Takes part in TestRelay with GET_LOCK and PyMySQL. A broken connection is the only sign of a lost lock."""
+"""The GET_LOCK client of TestRelay. A broken connection is the only sign of a lost lock."""
 
 import itertools
 import sys

@@ -10,12 +10,12 @@ import redis.clients.jedis.RedisClient;
 import redis.clients.jedis.exceptions.JedisException;
 import redis.clients.jedis.params.SetParams;
 
-/** Takes part in TestRelay with SET NX PX and Jedis. The lock has a TTL, and outlives the connection. */
+/** The Jedis client of TestRelay. Its SET NX PX lock has a TTL, and outlives the connection. */
 final class Relay {
 	private static final int TTL = 5_000;
 	private static final int TIMEOUT = 2_000; // Jedis's default request timeout
 	private static final String DELETE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
-	private static final Scanner ANSWERS = new Scanner(System.in);
+	private static final Scanner STDIN = new Scanner(System.in);
 
 	private final List<String> nodes;
 	private RedisClient redis;
@@ -34,7 +34,7 @@ final class Relay {
 
 	private static String say(String word) {
 		System.out.println(word);
-		return ANSWERS.hasNextLine() ? ANSWERS.nextLine() : "";
+		return STDIN.hasNextLine() ? STDIN.nextLine() : "";
 	}
 
 	private void turn() throws InterruptedException {
@@ -54,7 +54,7 @@ final class Relay {
 		redis = RedisClient.create(nodes.get(0), 6379);
 	}
 
-	/** Retries a request, failing over to another node, until it succeeds or the lock may have expired. */
+	/** Retries a request, with failover, until it succeeds or the lock may have expired. */
 	private <T> T retry(long until, Function<RedisClient, T> request) {
 		while (System.currentTimeMillis() < until) {
 			try {

@@ -9,7 +9,7 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.provider.redis.spring.RedisLockProvider;
 import org.springframework.data.redis.connection.lettuce.LettuceConnectionFactory;
 
-/** ShedLock, which lets a scheduled task run on one machine at a time, through Spring and Lettuce. */
+/** Tests ShedLock, which runs a scheduled task on one machine at a time, with Lettuce. */
 final class ShedLock {
 	private ShedLock() {}
 
