@@ -23,7 +23,7 @@ func FuzzConfigFile(f *testing.F) {
 			t.Fatal(err)
 		}
 		if _, err := readConfig(path, model); err != nil && !strings.Contains(err.Error(), path) {
-			t.Errorf("%q is refused without the name of the file: %v", text, err)
+			t.Errorf("%q is rejected without the name of the file: %v", text, err)
 		}
 	})
 }

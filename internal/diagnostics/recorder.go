@@ -57,7 +57,7 @@ func (r *Recorder) Applied(cmds []*command.Command, out []locktable.Outcome, eve
 	}
 	for i := range events {
 		if events[i].Kind == locktable.EventExpired {
-			r.expired(&events[i])
+			r.recordExpiry(&events[i])
 		}
 	}
 }
@@ -80,14 +80,14 @@ func (r *Recorder) recordRejection(a *command.Acquire, out *locktable.Outcome) {
 	})
 }
 
-func (r *Recorder) expired(e *locktable.Event) {
+func (r *Recorder) recordExpiry(e *locktable.Event) {
 	r.update(e.Lock, func(rec *record, period int64) {
 		rec.lost.add(period)
 		rec.trouble.LostOwner, rec.trouble.LostTTL, rec.trouble.LostFor = e.Owner, e.TTL, e.HeldFor
 	})
 }
 
-func (r *Recorder) update(name string, what func(rec *record, period int64)) {
+func (r *Recorder) update(name string, change func(rec *record, period int64)) {
 	period := periodOf(r.now())
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,7 +100,7 @@ func (r *Recorder) update(name string, what func(rec *record, period int64)) {
 		r.locks[name] = rec
 	}
 	rec.newest = period
-	what(rec, period)
+	change(rec, period)
 }
 
 // evictLocked evicts the locks whose last problem is oldest, and reports whether it evicted any.
@@ -176,20 +176,20 @@ type window struct {
 }
 
 func (w *window) add(period int64) {
-	w.forget(period)
+	w.advance(period)
 	w.counts[period%periods]++
 }
 
 func (w *window) sum(period int64) (n int) {
-	w.forget(period)
+	w.advance(period)
 	for _, c := range w.counts {
 		n += c
 	}
 	return n
 }
 
-// forget resets the counts of the periods that have started since the last call.
-func (w *window) forget(period int64) {
+// advance resets the counts of the periods that have started since the last call.
+func (w *window) advance(period int64) {
 	for p := max(w.newest+1, period-periods+1); p <= period; p++ {
 		w.counts[p%periods] = 0
 	}

@@ -130,7 +130,7 @@ func TestBackupUnderLoad(t *testing.T) {
 
 	info, err := os.Stat(file)
 	if err != nil || info.Mode().Perm() != 0o600 || info.Size() != report.Bytes || report.Holds < 2 || report.Waiters != 2 || report.Sessions != 1 {
-		t.Errorf("%v, %v, said %+v", info, err, report)
+		t.Errorf("%v, %v, report %+v", info, err, report)
 	}
 	doubledutch(t, "restore", "--check", file).check(exitcode.OK, "a valid backup of")
 	n := startServer(t, doubledutch(t, "--data-dir", restored(t, file)))

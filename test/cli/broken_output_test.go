@@ -62,7 +62,7 @@ func TestKeyThatCannotBePrinted(t *testing.T) {
 				t.Errorf("%s, %v: the lock was not released", what, args)
 			}
 			if !strings.Contains(stderr.String(), "has been released") {
-				t.Errorf("%s, %v: it said %s", what, args, stderr.String())
+				t.Errorf("%s, %v: got stderr %s", what, args, stderr.String())
 			}
 		}
 	}

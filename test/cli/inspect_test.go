@@ -75,8 +75,8 @@ func TestAsk(t *testing.T) {
 		t.Errorf("the body was %s", req.body)
 	}
 	doubledutch(t, "ask", "db", "--server", url).check(exitcode.Usage, "--reason")
-	url, _ = fakeServer(t, respondWith(404, problemType, `{"code":"not_held","detail":"Nobody holds this lock."}`))
-	doubledutch(t, "ask", "db", "--reason", "x", "--server", url).check(exitcode.NotHeld, "Nobody holds this lock.")
+	url, _ = fakeServer(t, respondWith(404, problemType, `{"code":"not_held","detail":"The lock is not held."}`))
+	doubledutch(t, "ask", "db", "--reason", "x", "--server", url).check(exitcode.NotHeld, "The lock is not held.")
 }
 
 // breakable starts a fake server with one lease to break.
@@ -136,7 +136,7 @@ func TestHandover(t *testing.T) {
 	}
 	doubledutch(t, "handover", "db", "--to", "x", "--api-key", "a", "--api-key-file", "b", "--key", aKey, "--server", url).check(exitcode.Usage, "contradict each other")
 	for body, code := range map[string]int{
-		`{"code":"no_successor","detail":"Nobody of that owner waits."}`:                exitcode.Failure,
+		`{"code":"no_successor","detail":"No waiter has that owner."}`:                  exitcode.Failure,
 		`{"code":"broken","detail":"The hold of this key was ended by ops: it hangs."}`: exitcode.NotHeld,
 	} {
 		url, _ = fakeServer(t, respondWith(409, problemType, body))

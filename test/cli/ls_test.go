@@ -71,7 +71,7 @@ func TestLsStreamsPages(t *testing.T) {
 			}
 			var again strings.Builder
 			if err := cmdutil.PrintRawJSON(&again, []byte(all)); err != nil || again.String() != all+"\n" {
-				t.Errorf("%v: %.200s is not indented as other answers", err, all)
+				t.Errorf("%v: %.200s is not indented like other responses", err, all)
 			}
 			continue
 		}

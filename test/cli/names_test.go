@@ -25,8 +25,8 @@ func TestFailoverBetweenAddresses(t *testing.T) {
 		}
 	}
 	// A request that may have taken effect is not retried on another server.
-	broken, requests := fakeServer(t, respondWith(500, problemType, `{"code":"unknown","detail":"Nobody knows."}`))
-	doubledutch(t, "release", "db", aKey, "--server", broken+","+broken+"/again").check(exitcode.Failure, "Nobody knows.")
+	broken, requests := fakeServer(t, respondWith(500, problemType, `{"code":"unknown","detail":"The outcome is unknown."}`))
+	doubledutch(t, "release", "db", aKey, "--server", broken+","+broken+"/again").check(exitcode.Failure, "The outcome is unknown.")
 	if len(requests) != 1 {
 		t.Errorf("got %d requests, want 1", len(requests))
 	}

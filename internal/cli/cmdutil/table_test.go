@@ -20,7 +20,7 @@ func TestTablesFitATerminal(t *testing.T) {
 		total += w
 	}
 	if total > 80 {
-		t.Errorf("it is %d columns wide:\n%q", total, fitting)
+		t.Errorf("got a width of %d, want at most 80:\n%q", total, fitting)
 	}
 	var text []string
 	for _, cells := range fitting {
@@ -30,10 +30,10 @@ func TestTablesFitATerminal(t *testing.T) {
 		t.Errorf("got the last column %q", got)
 	}
 	if name := fitting[1][0]; !strings.HasPrefix(long, strings.TrimSuffix(name, "…")) || utf8.RuneCountInString(name) < minColumn {
-		t.Errorf("the name became %q", name)
+		t.Errorf("got name %q, want a truncated prefix of %q", name, long)
 	}
 	if rows[1][0] != long {
-		t.Error("the rows were changed")
+		t.Error("fit modified its input")
 	}
 	for _, same := range [][][]string{fit(rows, []int{0}, 0), fit(rows, nil, 80), fit(rows, []int{0, 1, LastColumn}, 1000)} {
 		if same[1][0] != long || len(same) != len(rows) {

@@ -73,11 +73,11 @@ func formatReal(f float64) string {
 	if f == 0 {
 		return "0"
 	}
-	const farLeft, farRight = -15, 14
+	const minPlainExponent, maxPlainExponent = -15, 14
 	s := strconv.FormatFloat(f, 'e', -1, 64)
 	digits, power, _ := strings.Cut(s, "e")
 	exponent, _ := strconv.Atoi(power)
-	if exponent >= farLeft && (exponent <= farRight || f != math.Trunc(f)) {
+	if exponent >= minPlainExponent && (exponent <= maxPlainExponent || f != math.Trunc(f)) {
 		return strconv.FormatFloat(f, 'f', -1, 64)
 	}
 	return digits + "e" + strconv.Itoa(exponent)

@@ -16,7 +16,7 @@ type tx struct {
 	c           *client
 	keys        map[string]*key // the keys that it has used
 	declared    []string        // keys that it is likely to use, which the next read fetches too
-	prefetched  map[string]*key // the result of that
+	prefetched  map[string]*key // declared keys that have been read but not used yet
 	reads       int             // how often it has read the lock table
 	listed      int             // keys that its listings have returned
 	replyBudget int             // bytes that its scripts may still return
