@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/client"
+
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
@@ -65,6 +67,29 @@ func TestAttemptCountsOnlyIfTheCommandStarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	again().ends(0, "attempt 1")
+}
+
+func TestRevisionIsKeptIfTheCommandDidNotStart(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	c, path := newClient(t, address), write(t, "echo deployed\n")
+	claim, _, err := c.Claim(t.Context(), "job", client.Revision(5))
+	if err != nil {
+		t.Fatal(err)
+	}
+	waits := start(t, nil, nil, "run", "--once", "job", "--revision", "6", "--server", address, "--", path)
+	eventually(t, "run waits for the task", func() bool {
+		info, err := c.Task(t.Context(), "job")
+		return err == nil && info.QueueLength == 1
+	})
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	if err := claim.Complete(t.Context(), ""); err != nil {
+		t.Fatal(err)
+	}
+	waits.ends(127, "there is no file")
+	start(t, nil, nil, "run", "--once", "job", "--revision", "4", "--server", address, "--", "true").ends(0, "outdated: revision 6")
 }
 
 // Without a writable temporary directory, the command still gets its key file.
