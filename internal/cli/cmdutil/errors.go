@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -127,10 +128,17 @@ func causes(err error) (all []string) {
 	return all
 }
 
+// hostMismatch matches the messages of x509.HostnameError, which trusting another CA does not fix.
+var hostMismatch = regexp.MustCompile(`x509: (certificate is valid for|certificate is not valid for any names|cannot validate certificate for)`)
+
 // addFlagHints adds the relevant flags to the advice in an error message of the Go client.
 func addFlagHints(text string) string {
 	if strings.HasPrefix(text, "cannot verify the TLS certificate") {
-		text += " (see --ca-cert)"
+		hint := " (see --ca-cert)"
+		if hostMismatch.MatchString(text) {
+			hint = `; use a host name that the certificate lists, or reissue it with "doubledutch cluster certs --host"`
+		}
+		text += hint
 	}
 	return strings.NewReplacer(
 		"is the server running?", `is the server running? Start one with "doubledutch serve", or pass its address with --server`,
