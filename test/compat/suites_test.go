@@ -3,101 +3,159 @@
 package compat
 
 import (
-	"encoding/json"
+	"context"
+	"maps"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// TestPreviousSuitesPassAgainstCurrentServer runs the previous release's clients and black-box
+// suiteTimeout is a deadline that only a hung suite misses.
+const suiteTimeout = 12 * time.Minute
+
+// A suite is a test suite of the previous release.
+type suite struct {
+	dir     string   // relative to the root of the previous release
+	setup   []string // optional command that installs the suite's dependencies
+	command []string
+	parse   func(output string) results
+	// atLeast is the minimum number of tests that must pass. It detects a suite that skips its
+	// tests, for example because it does not find the server binary.
+	atLeast int
+}
+
+// suites leaves out tests that say nothing about the server's public interface, and tests that
+// depend on the machine's speed. The other tiers run the current versions of those.
+var suites = []suite{
+	goSuite("test/e2e", 25,
+		// Storage internals under injected faults.
+		"TestKillAtEachSync", "TestFailedSync", "TestHangingDisk", "TestFullDisk", "TestFlippedBit",
+		"TestSnapshot",
+		// Clock jumps, which need a tracer or a time namespace.
+		"TestWallClockJumps", "TestOtherMonotonicClock",
+		// Load and floods.
+		"TestAThousandThreads", "TestTenThousandLocksSurviveKill", "TestFiveHundredHangUps",
+		"TestRandomBytes", "TestTooManyConnections", "TestGracefulStopUnderLoad",
+		// Checks of the previous release's own source code.
+		"TestTheTableHasNoClock", "TestTheNodeUsesDifferencesOnly",
+	),
+	goSuite("test/run", 20,
+		// These require the command to be killed within a fraction of a second of a deadline.
+		"TestNetworkIsCut", "TestNetworkOfAnotherMachineIsCut", "TestServerIsFrozen",
+		"TestWrapperIsStopped", "TestGuardianIsStoppedAndNetworkIsCut", "TestJudgeSeesLateHearts",
+	),
+	goSuite("client", 100),
+
+	// The remaining Python and TypeScript tests use a fake server, or test packaging, browsers and
+	// how the client handles the end of its process.
+	{
+		dir: "clients/python",
+		command: []string{
+			"python3", "-B", "-m", "tests", "tests.test_server", "tests.test_tasks", "tests.test_limits",
+			"tests.test_cluster", "tests.test_aio.ServerTest", "tests.test_giving_back.KeyTest",
+		},
+		parse:   parseOutcomes,
+		atLeast: 40,
+	},
+	{
+		dir:     "clients/typescript",
+		setup:   []string{"npm", "ci", "--ignore-scripts", "--loglevel=error"},
+		command: []string{"node", "test/run.mjs", "--lines", "server", "limits", "meeting", "rolling", "wire"},
+		parse:   parseOutcomes,
+		atLeast: 30,
+	},
+}
+
+// goSuite returns the Go package in dir without the tests whose names start with one of skip.
+func goSuite(dir string, atLeast int, skip ...string) suite {
+	command := []string{"go", "test", "-json", "-short", "-count=1", "-vet=off"}
+	if len(skip) > 0 {
+		command = append(command, "-skip=^"+strings.Join(skip, "|^"))
+	}
+	return suite{dir: dir, command: command, parse: parseGoTest, atLeast: atLeast}
+}
+
+// TestPreviousSuitesPassAgainstCurrentServer runs the previous release's client and black-box
 // tests with the current binary in place of their own.
 func TestPreviousSuitesPassAgainstCurrentServer(t *testing.T) {
-	binaries := filepath.Dir(current.binary)
-	if err := os.Symlink(current.binary, filepath.Join(binaries, "doubledutch-raced")); err != nil {
+	for _, tool := range []string{"curl", "node", "npm", "python3"} {
+		prereq.Tool(t, tool)
+	}
+	// A shell starts background jobs with SIGINT ignored, and the suites, which send that signal,
+	// would inherit this. Installing a handler restores the default action for child processes.
+	if signal.Ignored(os.Interrupt) {
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	}
+	// Without this link, the suites would build their own server with the race detector.
+	if err := os.Symlink(current.binary, current.binary+"-raced"); err != nil {
 		t.Fatal(err)
 	}
-	mustRun(t, previous.root, "make", "python-tools")
-	mustRun(t, previous.root, "npm", "ci", "--prefix", "clients/typescript", "--ignore-scripts", "--loglevel=error")
-	expected := expectedFailures(t)
+	applyPatches(t)
 
-	for _, suite := range []struct{ dir, pattern string }{
-		{"client", "."},
-		{"test/e2e", "."},
-		{"test/run", "."},
-		{"test/python", "^TestPythonClient$"},
-		{"test/typescript", "."},
-	} {
-		t.Run(suite.dir, func(t *testing.T) {
+	for _, s := range suites {
+		t.Run(s.dir, func(t *testing.T) {
 			t.Parallel()
-			cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-short", "-count=1", "-vet=off",
-				"-timeout=20m", "-run", suite.pattern, ".")
-			cmd.Dir = filepath.Join(previous.root, suite.dir)
-			cmd.Env = append(os.Environ(), "BUILT_DOUBLEDUTCH="+binaries)
-			out, err := cmd.Output()
-			results := parseResults(string(out))
-			if len(results.passed) < 10 || (err != nil && len(results.failed) == 0) {
-				t.Fatalf("%d tests passed: %v\n%s", len(results.passed), err, results.output[""])
-			}
-			for _, name := range results.failed {
-				if !expected[suite.dir+" "+name] {
-					t.Errorf("%s %s failed:\n%s", suite.dir, name, results.output[name])
+			expected := expectedFailures(t, s.dir)
+			r := s.run(t)
+			for _, name := range slices.Sorted(maps.Keys(r.failed)) {
+				if !slices.Contains(expected, name) {
+					t.Errorf("%s failed:\n%s", name, r.failed[name])
 				}
 			}
-			t.Logf("%d passed, %d failed", len(results.passed), len(results.failed))
+			for _, name := range expected {
+				if _, failed := r.failed[name]; !failed {
+					t.Errorf("%s did not fail: remove it from expected-failures.txt", name)
+				}
+			}
+			t.Logf("%d passed, %d failed", r.passed, len(r.failed))
 		})
 	}
 }
 
-// expectedFailures reads the tests of the previous release that assert something outside the
-// compatibility promise.
-func expectedFailures(t *testing.T) map[string]bool {
+// run runs the suite. It fails t if the suite as a whole is broken, but not for a failed test.
+func (s suite) run(t *testing.T) results {
+	t.Helper()
+	dir := filepath.Join(previous.root, s.dir)
+	if s.setup != nil {
+		mustRun(t, dir, s.setup...)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), suiteTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, s.command[0], s.command[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(),
+		"BUILT_DOUBLEDUTCH="+filepath.Dir(current.binary), "DOUBLEDUTCH_PROGRAM="+current.binary)
+	cmd.WaitDelay = 10 * time.Second // a leftover child process may keep the pipes open
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	r := s.parse(string(out))
+	if !r.finished || r.passed < s.atLeast || (err != nil && len(r.failed) == 0) {
+		t.Errorf("%d tests passed, want at least %d; finished: %v; error: %v\n%s%s",
+			r.passed, s.atLeast, r.finished, err, r.other, &stderr)
+	}
+	return r
+}
+
+// expectedFailures returns the tests that expected-failures.txt lists for the suite in dir.
+func expectedFailures(t *testing.T, dir string) []string {
 	t.Helper()
 	text, err := os.ReadFile("expected-failures.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := map[string]bool{}
+	var names []string
 	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
-			names[line] = true
+		if name, ok := strings.CutPrefix(strings.TrimSpace(line), dir+" "); ok {
+			names = append(names, name)
 		}
 	}
 	return names
-}
-
-type results struct {
-	// failed omits tests that have a failed subtest.
-	passed, failed []string
-	// output is keyed by test name. The key "" has the output of the package and the compiler.
-	output map[string]string
-}
-
-// parseResults reads the output of "go test -json".
-func parseResults(stream string) results {
-	r := results{output: map[string]string{}}
-	hasFailedSubtest := map[string]bool{}
-	for line := range strings.Lines(stream) {
-		var event struct{ Action, Test, Output string }
-		if json.Unmarshal([]byte(line), &event) != nil {
-			event.Output = line
-		}
-		r.output[event.Test] += event.Output
-		switch {
-		case event.Test == "":
-		case event.Action == "pass":
-			r.passed = append(r.passed, event.Test)
-		case event.Action == "fail":
-			if !hasFailedSubtest[event.Test] {
-				r.failed = append(r.failed, event.Test)
-			}
-			for i, c := range event.Test {
-				if c == '/' {
-					hasFailedSubtest[event.Test[:i]] = true
-				}
-			}
-		}
-	}
-	return r
 }
