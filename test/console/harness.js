@@ -65,7 +65,8 @@ export class Server {
 
 	/**
 	 * Sends an API request and returns the JSON response, with the HTTP status in the field "http".
-	 * @param {string} method @param {string} path @param {object} [body] @param {Record<string, string>} [headers]
+	 * @param {string} method @param {string} path
+	 * @param {object} [body] @param {Record<string, string>} [headers]
 	 */
 	async request(method, path, body, headers = {}) {
 		const response = await fetch(this.url + path, { method, headers: { "Content-Type": "application/json", ...headers }, body: body && JSON.stringify(body) });
@@ -83,7 +84,10 @@ export class Server {
 	}
 }
 
-/** Starts a server for one test. @param {import("node:test").TestContext} t @param {string[]} flags */
+/**
+ * Starts a server for one test.
+ * @param {import("node:test").TestContext} t @param {string[]} flags
+ */
 export async function serve(t, ...flags) {
 	const server = new Server("--volatile", ...flags);
 	addCleanup(t, () => server.stop("SIGKILL"));

@@ -78,7 +78,7 @@ class LockState:
 
     @property
     def blocked_by(self) -> Blocker | None:
-        """What would block a new exclusive request because of a subtree lock, even if not `held`."""
+        """What blocks a new exclusive request because of a subtree lock, even if not `held`."""
         return blocker_of(self.raw)
 
 

@@ -25,8 +25,8 @@ export interface Holder {
 
 /**
  * A lease, a waiter or a lock delay that blocks a request from another lock: a subtree lock above
- * the requested name, or a lock below a requested subtree. All fields are empty if the client has no
- * permission to read that lock.
+ * the requested name, or a lock below a requested subtree. All fields are empty if the client has
+ * no permission to read that lock.
  */
 export interface Blocker {
 	/** The other lock. */

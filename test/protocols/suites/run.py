@@ -2,9 +2,9 @@
 
 usage: run.py PROGRAM SUITES [NAME ...]
 
-PROGRAM is the built doubledutch, SUITES a directory with checkouts of the libraries. suites.txt lists them and their commands.
-Each run has its own network namespace. A test that passes with the reference server must pass with ours, unless differs.txt
-gives a reason.
+PROGRAM is the built doubledutch, SUITES a directory with checkouts of the libraries. suites.txt
+lists them and their commands. Each run has its own network namespace. A test that passes with the
+reference server must pass with ours, unless differs.txt gives a reason.
 """
 
 import os

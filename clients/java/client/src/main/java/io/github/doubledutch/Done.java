@@ -22,7 +22,7 @@ public record Done(Object result, boolean mine, int attempt, String owner, long 
 		return new Done(null, false, 0, "", 0, OUTDATED_PREFIX + newer);
 	}
 
-	/** Returns the higher revision that has already started, if that is why the work was not run. */
+	/** Returns the higher revision that started earlier, if that is why the work was skipped. */
 	public OptionalLong outdatedBy() {
 		if (!leftOut.startsWith(OUTDATED_PREFIX)) return OptionalLong.empty();
 		return OptionalLong.of(Long.parseLong(leftOut.substring(OUTDATED_PREFIX.length())));
