@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -74,10 +76,7 @@ func (w *world) call(ctx context.Context, m *machine, call func(context.Context,
 
 func (w *world) acquire(ctx context.Context, m *machine, a *command.Acquire, s node.Policy) (response, *process) {
 	return w.call(ctx, m, func(ctx context.Context, n *node.Node) response {
-		mine := &command.Acquire{
-			Name: a.Name, Key: a.Key, Session: a.Session, Ttl: a.Ttl, Wait: a.Wait, Mode: a.Mode, Slots: a.Slots, Take: a.Take, Per: a.Per, Owner: a.Owner,
-			LockDelay: a.LockDelay, Request: a.Request, Set: a.Set, Enough: a.Enough,
-		}
+		mine := proto.CloneOf(a)
 		o, err := n.Acquire(ctx, mine, s)
 		return response{out: o, err: err, requestID: mine.GetRequestId()}
 	})

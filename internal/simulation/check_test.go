@@ -33,6 +33,7 @@ func (w *world) check() {
 		w.checkQueues(reads[lock], cs)
 	}
 	w.checkSessions()
+	w.checkTrees(byLock)
 	w.checkTasks(byLock)
 	w.checkLinear(byLock, reads)
 }
@@ -264,7 +265,8 @@ func isReentered(cs []*keyUse, c *keyUse) bool {
 }
 
 // checkQueues checks S8 from the clients' side. A waiter that a read has shown is granted the lock
-// before those behind it and before later arrivals, unless it has left the queue.
+// before those behind it and before later arrivals, unless it has left the queue. Arrivals with a
+// head start are left to the oracle, because only the oracle knows their cluster time.
 func (w *world) checkQueues(reads []*read, cs []*keyUse) {
 	keys := map[string]*keyUse{}
 	for _, c := range cs {
@@ -282,7 +284,7 @@ func (w *world) checkQueues(reads []*read, cs []*keyUse) {
 				}
 			}
 			for _, late := range cs {
-				if late.token != 0 && late.first.After(r.end) && late.token < first.token && !w.handed(late) && !isReentered(cs, late) {
+				if late.token != 0 && !late.hasHeadStart && late.first.After(r.end) && late.token < first.token && !w.handed(late) && !isReentered(cs, late) {
 					w.violated("S8", "%s waited for %s before %s came, and was granted after it", first.key, r.lock, late.key)
 				}
 			}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -57,7 +59,7 @@ func (c *client) run() {
 	for time.Now().Before(c.end) {
 		switch n := c.rand.IntN(17); {
 		case n >= 14:
-			c.useTask()
+			c.runTask(&taskUse{name: c.task()})
 		case n >= 12:
 			c.useSet()
 		case n >= 10:
@@ -82,7 +84,7 @@ func (c *client) use(lock string, mode command.Mode, slots uint32) {
 	m := &keyUse{lock: lock, key: c.key(), mode: mode, slots: slots, first: time.Now()}
 	c.oracle.history.begin(m)
 	ttl := c.duration(time.Second, 5*time.Second)
-	a := &command.Acquire{Name: lock, Key: m.key, Ttl: int64(ttl), Mode: mode, Slots: slots, Owner: m.key}
+	a := &command.Acquire{Name: lock, Key: m.key, Ttl: int64(ttl), Mode: mode, Slots: slots, Owner: m.key, Tree: isTree(lock)}
 	switch n := c.rand.IntN(10); {
 	case n < 7:
 		a.Wait = int64(c.duration(200*time.Millisecond, 12*time.Second))
@@ -98,6 +100,10 @@ func (c *client) use(lock string, mode command.Mode, slots uint32) {
 func (c *client) acquireWithRetries(m *keyUse, a *command.Acquire) bool {
 	until := time.Now().Add(max(0, time.Duration(a.Wait)))
 	giveUp := until.Add(c.duration(3*time.Second, 20*time.Second))
+	a.HeadStart = c.headStart()
+	for _, x := range m.all() {
+		x.hasHeadStart = a.HeadStart > 0
+	}
 	policy := c.choosePolicy(m, a)
 	for tries := 0; time.Now().Before(giveUp); tries++ {
 		hangUp := c.hangsUp(a)
@@ -155,14 +161,19 @@ func (c *client) choosePolicy(m *keyUse, a *command.Acquire) node.Policy {
 // withRemainingWait returns a copy of a for the rest of the wait. Delayed copies of a may still be
 // sent.
 func withRemainingWait(a *command.Acquire, until time.Time) *command.Acquire {
-	wait := a.Wait
-	if wait > 0 {
-		wait = int64(max(0, time.Until(until)))
+	a = proto.CloneOf(a)
+	if a.Wait > 0 {
+		a.Wait = int64(max(0, time.Until(until)))
 	}
-	return &command.Acquire{
-		Name: a.Name, Key: a.Key, Session: a.Session, Ttl: a.Ttl, Wait: wait, Mode: a.Mode, Slots: a.Slots, Owner: a.Owner,
-		LockDelay: a.LockDelay, Request: a.Request, Set: a.Set, Enough: a.Enough,
+	return a
+}
+
+// headStart returns a head start for a fifth of the requests, and otherwise 0.
+func (c *client) headStart() int64 {
+	if !c.chance(20) {
+		return 0
 	}
+	return int64(c.duration(time.Millisecond, 10*time.Second))
 }
 
 // hangsUp returns the time after which the client will hang up, or 0.

@@ -24,8 +24,8 @@
 //   - Membership: nodes leave and join, and leadership is transferred. Snapshots are taken every 20
 //     to 200 entries.
 //   - Clients: they retry through random nodes, hang up, disappear, renew late and release twice.
-//     They use locks, multi-locks, pools, semaphores, rate limits, tasks and long polls, and take
-//     locks in opposite orders.
+//     They use locks, multi-locks, pools, semaphores, rate limits, subtree locks, head starts,
+//     tasks with and without revisions, and long polls, and take locks in opposite orders.
 //   - Operators: they break locks, settle tasks and change limits, sometimes twice.
 //
 // scenarios_test.go adds scripted faults that random runs rarely produce.

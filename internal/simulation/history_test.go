@@ -32,16 +32,17 @@ type attempt struct {
 
 // keyUse is everything that clients know about one lock key and one lock.
 type keyUse struct {
-	lock      string
-	key       string
-	session   *session // nil for a private session
-	mode      command.Mode
-	slots     uint32
-	first     time.Time // when the first request was sent
-	others    []*keyUse // the other locks of a multi-lock; set only on its first lock
-	ofSet     bool
-	task      *taskUse // nil for a lock
-	longPolls bool     // its client long polls
+	lock         string
+	key          string
+	session      *session // nil for a private session
+	mode         command.Mode
+	slots        uint32
+	first        time.Time // when the first request was sent
+	others       []*keyUse // the other locks of a multi-lock; set only on its first lock
+	ofSet        bool
+	task         *taskUse // nil for a lock
+	longPolls    bool     // its client long polls
+	hasHeadStart bool
 
 	mu       sync.Mutex // guards all below
 	attempts []*attempt

@@ -9,7 +9,7 @@ import (
 )
 
 // checkEntry checks the effects of an entry: fencing tokens grow (S3), a lock key has one lease
-// (S4, S10), queues are FIFO (S8), a session ends as a whole (S11), and leases expire in time (L3).
+// (S4, S10), queues keep their order (S8), a session ends as a whole (S11), and leases expire in time (L3).
 // oc.mu is held.
 func (oc *oracle) checkEntry(i int, cmds []*command.Command, outs []locktable.Outcome, events []locktable.Event) {
 	for k, c := range cmds {
@@ -46,7 +46,8 @@ func (oc *oracle) log(i int, c *command.Command, o locktable.Outcome) {
 	case c.GetAcquire() != nil:
 		a := c.GetAcquire()
 		for _, name := range namesOf(a) {
-			oc.key(a.GetKey(), name, a.GetSession()).asked = oc.clock
+			f := oc.key(a.GetKey(), name, a.GetSession())
+			f.asked, f.mode, f.headStart = oc.clock, a.GetMode(), time.Duration(a.GetHeadStart())
 		}
 		if a.GetEnough() > 0 {
 			oc.enough[a.GetKey()] = int(a.GetEnough())
@@ -79,7 +80,7 @@ func (oc *oracle) event(i int, e locktable.Event) {
 	}
 	switch e.Kind {
 	case locktable.EventQueued:
-		oc.queues[e.Lock] = oc.enqueue(queue, f)
+		oc.queues[e.Lock] = oc.enqueue(i, queue, f, e.HeadStart)
 		f.queued = append(f.queued, at)
 	case locktable.EventGranted:
 		oc.granted(i, f, e, position)
@@ -114,6 +115,10 @@ func (oc *oracle) granted(i int, f *keyRecord, e locktable.Event, position int) 
 	}
 	oc.lastToken = max(oc.lastToken, e.Token)
 	queue := oc.queues[e.Lock]
+	if position < 0 {
+		f.rank = oc.clock.Add(-f.headStart)
+	}
+	oc.checkTreeGrant(i, f, e)
 	to, handed := oc.handing[e.Lock]
 	delete(oc.handing, e.Lock)
 	switch {
@@ -124,7 +129,7 @@ func (oc *oracle) granted(i int, f *keyRecord, e locktable.Event, position int) 
 	case position > 0 && !oc.reentered(f, e) && !oc.allOverdue(queue[:position], e.Lock):
 		oc.world.violated("S8", "entry %d grants %s to the waiter at position %d", oc.entries[i].index, e.Lock, position+1)
 	// deadlines fire before commands run, so no waiter has expired
-	case position < 0 && len(queue) > 0 && !oc.reentered(f, e):
+	case position < 0 && len(queue) > 0 && !oc.reentered(f, e) && f.rank >= oc.keys[keyAndLock{queue[0], e.Lock}].rank:
 		oc.world.violated("S8", "entry %d grants %s to a new request ahead of %d waiters", oc.entries[i].index, e.Lock, len(queue))
 	}
 	if position >= 0 {

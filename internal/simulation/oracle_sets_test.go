@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"math"
 	"slices"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -34,14 +36,27 @@ func (oc *oracle) recordRenewal(i int, key string, l *logged, o locktable.Outcom
 	}
 }
 
-// enqueue adds a waiter at the end of the queue, or behind the last waiter of its session.
-func (oc *oracle) enqueue(queue []string, f *keyRecord) []string {
-	at := len(queue)
-	for k, key := range queue {
-		if o := oc.keys[keyAndLock{key, f.lock}]; f.session != "" && o != nil && o.session == f.session {
-			at = k + 1
+// enqueue adds a waiter behind the last waiter of its session, or else in the order of ranks.
+// headStart is the head start that the lock table has applied.
+func (oc *oracle) enqueue(i int, queue []string, f *keyRecord, headStart time.Duration) []string {
+	if headStart != 0 && headStart != f.headStart {
+		oc.world.violated("S8", "entry %d gives %s a head start of %v instead of %v", oc.entries[i].index, f.key, headStart, f.headStart)
+	}
+	if f.rank = oc.clock.Add(-headStart); oc.table.Level() < 5 {
+		f.rank = math.MinInt64 // cannot be overtaken
+	}
+	waiter := func(key string) *keyRecord { return oc.keys[keyAndLock{key, f.lock}] }
+	for k, key := range slices.Backward(queue) {
+		if o := waiter(key); f.session != "" && o.session == f.session {
+			f.rank = o.rank
+			return slices.Insert(queue, k+1, f.key)
 		}
 	}
+	at := slices.IndexFunc(queue, func(key string) bool { return waiter(key).rank > f.rank })
+	if at < 0 {
+		return append(queue, f.key)
+	}
+	oc.world.count.add("waiters overtaken", len(queue)-at)
 	return slices.Insert(queue, at, f.key)
 }
 

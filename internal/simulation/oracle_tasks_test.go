@@ -18,6 +18,8 @@ type taskRecord struct {
 	attempts uint32
 	over     locktable.TaskStatus // 0 if it can be claimed
 	text     string
+	revision uint64
+	waiters  []*keyRecord
 }
 
 // logTask records a task command. oc.mu is held.
@@ -25,7 +27,8 @@ func (oc *oracle) logTask(i int, c *command.Command, l *logged, o locktable.Outc
 	switch {
 	case c.GetClaimTask() != nil:
 		a := c.GetClaimTask()
-		oc.key(a.GetKey(), taskLock(a.GetName()), a.GetSession()).asked = oc.clock
+		f := oc.key(a.GetKey(), taskLock(a.GetName()), a.GetSession())
+		f.asked, f.revision = oc.clock, a.GetRevision()
 		oc.acquires[a.GetRequestId()] = append(oc.acquires[a.GetRequestId()], l)
 	case c.GetRenewTask() != nil:
 		r := c.GetRenewTask()
@@ -48,13 +51,23 @@ func (oc *oracle) taskEvent(i int, cmds []*command.Command, e locktable.Event) {
 	}
 	key := e.Key.Reveal()
 	f := oc.keys[keyAndLock{key, taskLock(e.Lock)}]
+	if e.Kind.EndsWait() {
+		x.waiters = slices.DeleteFunc(x.waiters, func(o *keyRecord) bool { return o == f })
+	}
 	switch e.Kind {
 	case locktable.EventTaskClaimed:
+		oc.revisionClaimed(i, x, f)
 		oc.taskClaimed(i, x, f, e)
 	case locktable.EventTaskDone, locktable.EventTaskFailed, locktable.EventTaskLost, locktable.EventTaskTakenBack:
 		oc.attemptEnded(i, x, f, e)
 	case locktable.EventTaskQueued:
 		f.queued = append(f.queued, oc.entries[i].first)
+		x.waiters = append(x.waiters, f)
+	case locktable.EventTaskOutdated:
+		oc.world.count.add("waiters outdated", 1)
+		if f.revision >= x.revision {
+			oc.world.violated("S12", "entry %d dismisses revision %d of task %s, which is at %d", oc.entries[i].index, f.revision, e.Lock, x.revision)
+		}
 	case locktable.EventTaskAnswered, locktable.EventTaskCancelled:
 		f.dropped = append(f.dropped, oc.entries[i].first)
 	case locktable.EventTaskSettled:
@@ -70,7 +83,7 @@ func (oc *oracle) taskEvent(i int, cmds []*command.Command, e locktable.Event) {
 			oc.world.violated("S12", "entry %d forgets task %s", oc.entries[i].index, e.Lock)
 		}
 		oc.world.count.add("tasks forgotten", 1)
-		*x = taskRecord{token: x.token}
+		*x = taskRecord{token: x.token, waiters: x.waiters}
 	}
 }
 

@@ -91,6 +91,13 @@ type keyRecord struct {
 	extendedEntry int
 	asked         locktable.Time // when the last acquire was applied
 	ttl           time.Duration
+
+	// As requested.
+	mode      command.Mode
+	headStart time.Duration
+	revision  uint64
+
+	rank locktable.Time // of its latest queue position: the arrival time minus the head start
 }
 
 // grant is one lease.

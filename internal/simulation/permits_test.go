@@ -63,6 +63,7 @@ func (p *permits) use(c *client) {
 			Name: c.semaphoreName(), Key: c.key(), Ttl: int64(ttl), Slots: requestedPermits, Take: uint32(1 + c.rand.IntN(4)), Wait: int64(c.duration(0, 8*time.Second)),
 		}
 		a.Owner = a.Key
+		a.HeadStart = c.headStart()
 		ctx, cancel := within(time.Duration(a.Wait) + clientTimeout)
 		r, _ := c.acquire(ctx, c.pick(), a, node.Policy{})
 		cancel()

@@ -42,6 +42,7 @@ func (p *pools) use(c *client) {
 		c.sleep(0, time.Second)
 		a := &command.Acquire{Key: c.key(), Ttl: int64(c.duration(2*time.Second, 6*time.Second)), Wait: int64(c.duration(0, 15*time.Second))}
 		a.Owner = a.Key
+		a.HeadStart = c.headStart()
 		generation := c.lock("", 1)
 		for i := range poolSize {
 			a.Set = append(a.Set, &command.SetMember{Name: "sp" + strconv.Itoa(i) + generation})

@@ -85,6 +85,7 @@ var minPerHour = map[string]int{
 	"sets granted at once": 20, "sets granted from the queue": 20, "deadlocks rejected": 3, "leases broken": 5, "leases handed over": 5,
 	"claims": 60, "claims lost": 10, "claims retried": 10, "claims from the queue": 5, "tasks done": 20, "tasks settled": 1,
 	"reports retried": 5, "long polls": 40, "semaphore leases": 40, "rate limit permits": 1000, "locks of a pool": 300, "limits set": 5,
+	"waiters overtaken": 50, "trees granted from the queue": 20, "revisions started": 50, "waiters outdated": 5,
 }
 
 // Events that must occur at least once across all seeds.
@@ -179,6 +180,12 @@ func (w *world) simulate() {
 	users.Go(w.newClient(51).readLocks)
 	users.Go(w.newClient(52).readTasks)
 	users.Go(w.newClient(53).operate)
+	for i := range treeUsers {
+		users.Go(w.newClient(90 + i).useTrees)
+	}
+	for i := range revisionUsers {
+		users.Go(w.newClient(95 + i).deployRevisions)
+	}
 	users.Go(w.nemesis)
 	var p permits
 	p.begin(w, &users)

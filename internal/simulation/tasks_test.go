@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -19,6 +21,7 @@ const (
 // taskUse is a client's attempt at a task.
 type taskUse struct {
 	name           string
+	revision       uint64 // 0 if it has none
 	text           string
 	done, reported bool // the reported result, and whether it was reported
 }
@@ -46,16 +49,15 @@ func taskOptions(task string) (most uint32, once bool) {
 // at-most-once (o).
 func (c *client) task() string { return c.lock([]string{"k", "k", "t", "o"}[c.rand.IntN(4)], 2) }
 
-// useTask claims a task, works, and reports the result or disappears.
-func (c *client) useTask() {
-	x := &taskUse{name: c.task()}
+// runTask claims a task, works, and reports the result or disappears.
+func (c *client) runTask(x *taskUse) {
 	m := &keyUse{lock: taskLock(x.name), key: c.key(), first: time.Now(), task: x}
 	c.oracle.history.begin(m)
 	ttl := c.duration(time.Second, 4*time.Second)
 	most, once := taskOptions(x.name)
 	a := &command.ClaimTask{
 		Name: x.name, Key: m.key, Ttl: int64(ttl), Owner: m.key, MaxAttempts: most, AtMostOnce: once, Keep: -1,
-		RetryDelay: int64(c.duration(0, 2*time.Second)),
+		RetryDelay: int64(c.duration(0, 2*time.Second)), Revision: x.revision,
 	}
 	if !strings.HasPrefix(x.name, permanentPrefix) {
 		a.Keep = int64(taskRetention)
@@ -102,15 +104,13 @@ func (c *client) claimOnce(ctx context.Context, m *keyUse, a *command.ClaimTask,
 	r := &attempt{op: opAcquire, copied: copied, sent: time.Now(), wait: time.Duration(a.Wait)}
 	m.touch(c.world)
 	r.response, r.process = c.call(ctx, c.pick(), func(ctx context.Context, n *node.Node) response {
-		mine := &command.ClaimTask{
-			Name: a.Name, Key: a.Key, Ttl: a.Ttl, Wait: a.Wait, Owner: a.Owner, MaxAttempts: a.MaxAttempts, AtMostOnce: a.AtMostOnce,
-			Keep: a.Keep, RetryDelay: a.RetryDelay,
-		}
+		mine := proto.CloneOf(a)
 		o, err := n.Acquire(ctx, mine, node.Policy{})
 		return response{out: o, err: err, requestID: mine.GetRequestId()}
 	})
 	c.finish(m, r)
 	c.saw(a.Name, r)
+	c.checkRevisionOutcome(m.task, r)
 	if !copied && c.chance(8) {
 		late := c.duration(200*time.Millisecond, 6*time.Second)
 		other := c.world.newClient(c.id<<8 + c.keys + 1000)
@@ -173,6 +173,7 @@ func (c *client) report(m *keyUse, done bool) {
 		switch {
 		case good && acked:
 			c.count.add("reports retried", 1)
+		case m.task.revision > 0: // a newer revision may have replaced the record of this report
 		case !good && acked && done && remembered(r.responded), !good && done && r.responded.Before(validUntil):
 			c.violated("S12", "the report of task %s with token %d got code %d (acknowledged before: %v)", m.task.name, m.token,
 				r.out.Code, acked)

@@ -1,0 +1,48 @@
+package simulation
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+const revisionUsers = 3
+
+// deployRevisions claims one task with revisions that grow over time, but arrive out of order.
+func (c *client) deployRevisions() {
+	for time.Now().Before(c.end) {
+		revision := 1 + uint64(time.Since(c.started)/(4*time.Second)) + c.rand.Uint64N(4)
+		c.runTask(&taskUse{name: c.lock("v", 1), revision: revision})
+		c.sleep(500*time.Millisecond, 4*time.Second)
+	}
+}
+
+// checkRevisionOutcome checks that the response to a claim is about the claim's own revision.
+func (c *client) checkRevisionOutcome(x *taskUse, r *attempt) {
+	if x.revision == 0 || r.err != nil || r.out.Task == nil {
+		return
+	}
+	switch task := r.out.Task; {
+	case r.out.Code == locktable.Outdated && task.Revision <= x.revision,
+		r.out.Code == locktable.Granted && task.Revision != x.revision,
+		r.out.Code == locktable.NotClaimable && task.Status == locktable.TaskDone && task.Revision < x.revision:
+		c.violated("S12", "a claim of revision %d of task %s got code %d with status %d and revision %d",
+			x.revision, x.name, r.out.Code, task.Status, task.Revision)
+	}
+}
+
+// revisionClaimed checks that the claim f has the highest revision of all that have started or are
+// waiting, and starts a new run if that revision is new. oc.mu is held.
+func (oc *oracle) revisionClaimed(i int, x *taskRecord, f *keyRecord) {
+	highest := x.revision
+	for _, waiter := range x.waiters {
+		highest = max(highest, waiter.revision)
+	}
+	if f.revision < highest {
+		oc.world.violated("S12", "entry %d starts revision %d of %s instead of %d", oc.entries[i].index, f.revision, f.lock, highest)
+	}
+	if f.revision > x.revision {
+		x.revision, x.over, x.attempts = f.revision, 0, 0
+		oc.world.count.add("revisions started", 1)
+	}
+}

@@ -1,0 +1,85 @@
+package simulation
+
+import (
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+const treeUsers = 3
+
+// treePaths are the locks of one hierarchy, relative to its root.
+var treePaths = []string{"/", "/a", "/b/", "/b/c", "/b/d"}
+
+// isTree reports whether clients use the lock as a subtree lock.
+func isTree(lock string) bool { return strings.HasSuffix(lock, "/") }
+
+// relatedLocks returns the subtree locks that cover lock, and the locks that lock covers.
+func relatedLocks(lock string) (related []string) {
+	root, _, ok := strings.Cut(lock, "/")
+	if !ok {
+		return nil
+	}
+	for _, path := range treePaths {
+		if other := root + path; other != lock && (isTree(other) && strings.HasPrefix(lock, other) || isTree(lock) && strings.HasPrefix(other, lock)) {
+			related = append(related, other)
+		}
+	}
+	return related
+}
+
+func modesConflict(a, b command.Mode) bool {
+	return a != command.Mode_SHARED || b != command.Mode_SHARED
+}
+
+// useTrees uses random locks of the current hierarchy until the simulation ends.
+func (c *client) useTrees() {
+	for time.Now().Before(c.end) {
+		mode := command.Mode_EXCLUSIVE
+		if c.chance(30) {
+			mode = command.Mode_SHARED
+		}
+		c.use(c.lock("h", 1)+treePaths[c.rand.IntN(len(treePaths))], mode, 0)
+		c.sleep(10*time.Millisecond, 1500*time.Millisecond)
+	}
+}
+
+// checkTreeGrant checks that no related lock has a conflicting holder (S1), or a conflicting waiter
+// that ranks before f (S8). oc.mu is held.
+func (oc *oracle) checkTreeGrant(i int, f *keyRecord, e locktable.Event) {
+	if e.Tree && e.Waited > 0 {
+		oc.world.count.add("trees granted from the queue", 1)
+	}
+	for _, lock := range relatedLocks(e.Lock) {
+		for _, o := range oc.holders[lock] {
+			if modesConflict(f.mode, o.mode) {
+				oc.world.violated("S1", "entry %d grants %s while %s holds %s", oc.entries[i].index, e.Lock, o.key, lock)
+			}
+		}
+		for _, key := range oc.queues[lock] {
+			if o := oc.keys[keyAndLock{key, lock}]; modesConflict(f.mode, o.mode) && o.rank < f.rank {
+				oc.world.violated("S8", "entry %d grants %s ahead of %s, which waits for %s", oc.entries[i].index, e.Lock, key, lock)
+			}
+		}
+	}
+}
+
+// checkTrees checks S2 from the clients' side: of two conflicting leases on related locks, the one
+// with the lower fencing token ended before the other was acknowledged.
+func (w *world) checkTrees(byLock map[string][]*keyUse) {
+	wasValid := func(c *keyUse) bool { return !c.ack.IsZero() && c.ends().After(c.ack) }
+	for lock, uses := range byLock {
+		for _, other := range relatedLocks(lock) {
+			for _, a := range uses {
+				for _, b := range byLock[other] {
+					if wasValid(a) && wasValid(b) && modesConflict(a.mode, b.mode) && a.token < b.token && a.ends().After(b.ack) {
+						w.violated("S2", "%s is held with token %d until %v, and %s with token %d from %v",
+							lock, a.token, a.ends().Sub(w.started), other, b.token, b.ack.Sub(w.started))
+					}
+				}
+			}
+		}
+	}
+}
