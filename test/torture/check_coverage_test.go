@@ -11,6 +11,7 @@ type coverage struct {
 	reads, waits, renewals                   int
 	elections, faults, kinds                 int
 	written, late                            int
+	urgent, trees, revisions, outdated       int
 }
 
 // measureCoverage counts the events in the history so far.
@@ -20,6 +21,7 @@ func measureCoverage(h *history, load *workload) *coverage {
 	s.written, s.late = load.fence.counts()
 	known := indexHistory(ops)
 	for _, o := range ops {
+		s.countPolicies(o)
 		switch f := o.outcome(); {
 		case o.Replay:
 			s.replays++
@@ -51,6 +53,21 @@ func measureCoverage(h *history, load *workload) *coverage {
 	return s
 }
 
+// countPolicies counts a successful use of a head start, a subtree lock or a revision.
+func (s *coverage) countPolicies(o *op) {
+	switch {
+	case o.Replay || o.outcome() != done:
+	case o.TaskStatus == "claimed":
+		s.revisions++
+	case o.TaskStatus == "outdated":
+		s.outdated++
+	case o.Kind == acquire && isTree(o.Lock):
+		s.trees++
+	case o.HeadStart > 0:
+		s.urgent++
+	}
+}
+
 // expired reports whether a lease certainly expired: it was never released, and the lock was later
 // granted to another client.
 func expired(l *keyHistory, ops []*op) bool {
@@ -69,10 +86,11 @@ func (s *coverage) String() string {
 	return fmt.Sprintf(`%d requests (%d without a response, %d replayed), %d acquires retried
 %d grants, %d retries that returned the same grant, %d from the queue (of %d waits), %d expiries, %d renewals, %d reads
 %d writes accepted by the fenced resource, %d late writes rejected
+%d grants with a head start, %d of subtree locks, %d revisions claimed, %d outdated
 %d elections, %d effective faults of %d kinds`,
 		s.ops, s.unanswered, s.replays, s.retried,
 		s.grants, s.sameGrant, s.queueGrants, s.waits, s.expiries, s.renewals, s.reads,
-		s.written, s.late, s.elections, s.faults, s.kinds)
+		s.written, s.late, s.urgent, s.trees, s.revisions, s.outdated, s.elections, s.faults, s.kinds)
 }
 
 // minimum is the rate at which a run must exercise something.
@@ -103,6 +121,10 @@ func (s *coverage) shortfalls(minutes float64) []string {
 		{"retries that returned the same grant", s.sameGrant, 20},
 		{"replayed requests", s.replays, 10},
 		{"late writes rejected", s.late, 1},
+		{"grants with a head start", s.urgent, 5},
+		{"grants of subtree locks", s.trees, 3},
+		{"revisions claimed", s.revisions, 3},
+		{"outdated claims", s.outdated, 1},
 		{"effective faults", s.faults, 27},
 	}...)
 }

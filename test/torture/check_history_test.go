@@ -31,6 +31,8 @@ func checkHistory(h *history) []string {
 	checkTokens(h.ops, known, v)
 	checkSameGrant(known, v)
 	checkOrder(known, v)
+	checkHeadStarts(h.ops, known, v)
+	checkRevisions(h.ops, v)
 	checkReads(known, v)
 	checkHolders(h.ops, known, v)
 	checkTTLs(h.ops, v)
@@ -40,7 +42,7 @@ func checkHistory(h *history) []string {
 }
 
 func (o *op) String() string {
-	s := fmt.Sprintf("%s %s by %s at %s (%s to %s)", o.Kind, o.Lock, cmp.Or(o.Owner, o.Client), o.Node, at(o.Call), at(o.Return))
+	s := fmt.Sprintf("%s %s by %s at %s (%s to %s)", o.Kind, cmp.Or(o.Lock, o.Task), cmp.Or(o.Owner, o.Client), o.Node, at(o.Call), at(o.Return))
 	switch {
 	case o.Replay:
 		s = "replayed " + s
@@ -51,7 +53,8 @@ func (o *op) String() string {
 }
 
 // checkExclusion (S2, S5) checks that no lock was granted while an earlier lease on it was valid.
-// Fencing tokens give the order of the grants.
+// A lease on a subtree lock counts for every lock below it. Fencing tokens give the order of the
+// grants.
 func checkExclusion(known *historyIndex, v *violations) {
 	perLock := map[string][]*keyHistory{}
 	for _, l := range known.byKey {
@@ -60,6 +63,9 @@ func checkExclusion(known *historyIndex, v *violations) {
 		}
 	}
 	for lock, list := range perLock {
+		if !isTree(lock) {
+			list = slices.Concat(list, perLock[treeOf(lock)])
+		}
 		slices.SortFunc(list, func(a, b *keyHistory) int { return cmp.Compare(a.token(), b.token()) })
 		var next *keyHistory // of the later grants, the one whose response arrived first
 		for i := len(list) - 1; i >= 0; i-- {
@@ -149,7 +155,7 @@ func checkSameGrant(known *historyIndex, v *violations) {
 }
 
 // checkOrder (S8) checks that a waiter who was seen in a queue is granted the lock before any
-// client that requested it later.
+// client that requested it later without a greater head start.
 func checkOrder(known *historyIndex, v *violations) {
 	for lock, ops := range known.locks {
 		seen := map[*keyHistory]int64{} // when each waiter was first seen in the queue
@@ -171,7 +177,7 @@ func checkOrder(known *historyIndex, v *violations) {
 				continue
 			}
 			for _, later := range acquires {
-				if later.acquires[0].Call > when && later.token() < w.token() {
+				if a := later.acquires[0]; a.Call > when && a.HeadStart <= w.acquires[0].HeadStart && later.token() < w.token() {
 					v.add("S8", "%s: %s asked at %s and has token %d; %s was seen waiting at %s and has token %d",
 						lock, later.owner, at(later.acquires[0].Call), later.token(), w.owner, at(when), w.token())
 				}
@@ -248,6 +254,7 @@ func checkResponses(h *history, v *violations) {
 	bad := impairments(h.events)
 	for _, o := range h.ops {
 		switch {
+		case o.tooNew():
 		case o.Status == 500, strings.HasPrefix(o.Err, "not JSON"), o.Status != 0 && o.Status < 429 && !expectedCodes[o.Code]:
 			v.add("S15", "unexpected response: %v", o)
 		case strings.HasSuffix(o.Err, errNoResponse.Error()) && !overlaps(bad[o.Node], o.Call, o.Return):
@@ -259,6 +266,7 @@ func checkResponses(h *history, v *violations) {
 // expectedCodes are the error codes that a correct client can receive.
 var expectedCodes = map[string]bool{
 	"": true, "held": true, "cancelled": true, "key_spent": true, "not_held": true, "no_session": true, "request_too_old": true,
+	"not_claimant": true,
 }
 
 type span struct{ from, to int64 }

@@ -152,7 +152,7 @@ func (v *historyIndex) rejection(o *op, q *step, hidden bool) bool {
 	case o.Session == "" && o.Wait == 0 && l != nil:
 		q.kind, q.key, q.token = seenHeld, l.key, o.HolderToken
 		return l.key != o.Key
-	case hidden:
+	case hidden, treeOf(o.Lock) != "": // a related lock may be the cause
 		return false
 	}
 	q.kind, q.token = denied, 0

@@ -65,11 +65,44 @@ func grantedAtOnce(o *op, seconds float64) *op {
 	return o
 }
 
+func onLock(lock string, o *op) *op {
+	o.Lock = lock
+	return o
+}
+
+func withHeadStart(o *op) *op {
+	o.HeadStart = urgent.Seconds()
+	return o
+}
+
+// claimedAs returns a claim of a revision, and its response.
+func claimedAs(key string, revision uint64, status string, taskRevision, token uint64) *op {
+	return &op{Kind: claim, Task: "t", Key: key, Revision: revision, Status: 200, TaskStatus: status, TaskRevision: taskRevision, Token: token}
+}
+
+// overtaken returns a history in which "b" is seen waiting, and then late is granted the lock first.
+func overtaken(late *op) []*op {
+	return []*op{readBack(10, 20, "", 0, "ob"), waited(acquired("b", 0, 5000, 3), 6), late}
+}
+
 var checkerCases = []struct {
 	property string
 	ops      []*op
 	wrong    bool
 }{
+	{"S2", []*op{onLock("t/", acquired("a", 0, 1, 1)), onLock("t/0", acquired("b", 10, 20, 2))}, true},
+	{"S2", []*op{onLock("t/0", acquired("a", 0, 1, 1)), onLock("t/", acquired("b", 10, 20, 2))}, true},
+	{"S2", []*op{onLock("t/0", acquired("a", 0, 1, 1)), onLock("t/1", acquired("b", 10, 20, 2))}, false},
+	{"S8", overtaken(acquired("c", 100, 200, 2)), true},
+	{"S8", overtaken(withHeadStart(acquired("c", 100, 200, 2))), false},
+	{"S8", []*op{withHeadStart(acquired("a", 0, 1, 1)), lost(acquired("b", 2, 9, 0)), withHeadStart(lost(acquired("c", 3, 9, 0))), readBack(4, 5, "oa", 1, "ob", "oc")}, true},
+	{"S8", []*op{withHeadStart(acquired("a", 0, 1, 1)), lost(acquired("b", 2, 9, 0)), withHeadStart(lost(acquired("c", 3, 9, 0))), readBack(4, 5, "oa", 1, "oc", "ob")}, false},
+	{"S12", []*op{claimedAs("a", 5, "claimed", 5, 1), claimedAs("b", 4, "claimed", 4, 2)}, true},
+	{"S12", []*op{claimedAs("a", 5, "claimed", 5, 1), claimedAs("b", 4, "outdated", 5, 0)}, false},
+	{"S12", []*op{claimedAs("a", 5, "outdated", 5, 0)}, true},
+	{"S12", []*op{claimedAs("a", 6, "done", 5, 1)}, true},
+	{"S12", []*op{claimedAs("a", 5, "claimed", 5, 1), claimedAs("b", 5, "claimed", 5, 2)}, false},
+	{"S12", []*op{claimedAs("a", 5, "claimed", 5, 1), {Kind: complete, Key: "a", Status: 200}, claimedAs("b", 5, "claimed", 5, 2)}, true},
 	{"S2", []*op{acquired("a", 0, 1, 1), acquired("b", 1000, 1900, 2)}, true},
 	{"S2", []*op{acquired("a", 0, 1, 1), acquired("b", 1000, 2001, 2)}, false},
 	{"S2", []*op{acquired("a", 0, 1, 1), released("a", 500, 2500), acquired("b", 400, 600, 2)}, false},

@@ -45,10 +45,8 @@ func (ic *interceptor) pass(ctx context.Context, o *op, send func()) {
 	case chance < 0.31:
 		ic.lost.Add(1)
 		send()
-		*o = op{
-			Client: o.Client, Node: o.Node, Kind: o.Kind, Lock: o.Lock, Key: o.Key, Owner: o.Owner, Session: o.Session,
-			Number: o.Number, TTL: o.TTL, Wait: o.Wait, Call: o.Call, Err: errLost.Error(),
-		}
+		*o = *o.withoutResponse()
+		o.Err = errLost.Error()
 	case chance < 0.41:
 		ic.doubled.Add(1)
 		ic.duplicate(o, 0)
@@ -79,10 +77,8 @@ func pause(ctx context.Context, d time.Duration) {
 // duplicate sends a copy of o after a delay. Half of the copies disconnect without waiting for the
 // response.
 func (ic *interceptor) duplicate(o *op, after time.Duration) {
-	dup := &op{
-		Client: "interceptor", Node: o.Node, Kind: o.Kind, Lock: o.Lock, Key: o.Key, Owner: o.Owner, Session: o.Session,
-		Number: o.Number, TTL: o.TTL, Wait: o.Wait, Replay: true,
-	}
+	dup := o.withoutResponse()
+	dup.Client, dup.Replay = "interceptor", true
 	if rand.IntN(2) == 0 {
 		dup.Node = ic.clients.endpoints.names[rand.IntN(len(ic.clients.endpoints.names))]
 	}

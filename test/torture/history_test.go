@@ -22,21 +22,26 @@ const (
 	openSession  = "open"
 	renewSession = "keep"
 	endSession   = "end"
+	claim        = "claim"
+	complete     = "complete"
 )
 
 // op is one HTTP request and its response. Times are in nanoseconds since the start of the run.
 type op struct {
-	N       int     `json:"n"`
-	Client  string  `json:"client"`
-	Node    string  `json:"node"`
-	Kind    string  `json:"kind"`
-	Lock    string  `json:"lock,omitempty"`
-	Key     string  `json:"key,omitempty"`   // the lock key
-	Owner   string  `json:"owner,omitempty"` // unique for each lock key
-	Session string  `json:"session,omitempty"`
-	Number  uint64  `json:"number,omitempty"` // the Idempotency-Key header
-	TTL     float64 `json:"ttl,omitempty"`    // as requested
-	Wait    float64 `json:"wait,omitempty"`
+	N         int     `json:"n"`
+	Client    string  `json:"client"`
+	Node      string  `json:"node"`
+	Kind      string  `json:"kind"`
+	Lock      string  `json:"lock,omitempty"`
+	Key       string  `json:"key,omitempty"`   // the lock key
+	Owner     string  `json:"owner,omitempty"` // unique for each lock key
+	Session   string  `json:"session,omitempty"`
+	Number    uint64  `json:"number,omitempty"` // the Idempotency-Key header
+	TTL       float64 `json:"ttl,omitempty"`    // as requested
+	Wait      float64 `json:"wait,omitempty"`
+	HeadStart float64 `json:"head_start,omitempty"`
+	Task      string  `json:"task,omitempty"`
+	Revision  uint64  `json:"revision,omitempty"`
 	// Replay marks a duplicate that the interceptor sent. The client did not see its response.
 	Replay bool `json:"replay,omitempty"`
 
@@ -55,6 +60,28 @@ type op struct {
 	HolderOwner string   `json:"holder_owner,omitempty"`
 	HolderToken uint64   `json:"holder_token,omitempty"`
 	Queue       []string `json:"queue,omitempty"` // the waiters' owners
+	// Set by a claim.
+	TaskStatus   string `json:"task_status,omitempty"`
+	TaskRevision uint64 `json:"task_revision,omitempty"`
+}
+
+// withoutResponse returns a copy of the request in o.
+func (o *op) withoutResponse() *op {
+	return &op{
+		Client: o.Client, Node: o.Node, Kind: o.Kind, Lock: o.Lock, Key: o.Key, Owner: o.Owner, Session: o.Session,
+		Number: o.Number, TTL: o.TTL, Wait: o.Wait, HeadStart: o.HeadStart, Task: o.Task, Revision: o.Revision, Call: o.Call,
+	}
+}
+
+// needsVersion5 reports whether o uses a feature of cluster version 5.
+func (o *op) needsVersion5() bool {
+	return o.HeadStart > 0 || o.Revision > 0 || o.Kind == acquire && isTree(o.Lock)
+}
+
+// tooNew reports whether o was rejected because an upgrade is still in progress. An old node does
+// not know the field at all.
+func (o *op) tooNew() bool {
+	return o.needsVersion5() && (o.rejectedWith("not_yet_supported") || o.rejectedWith("invalid_field"))
 }
 
 // outcome is what a client can conclude about the effect of an op.

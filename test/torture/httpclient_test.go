@@ -106,6 +106,12 @@ func (o *op) request() (method, path, body string) {
 		} else {
 			fields["ttl"] = o.TTL
 		}
+		if o.HeadStart > 0 {
+			fields["head_start"] = o.HeadStart
+		}
+		if isTree(o.Lock) {
+			fields["tree"] = true
+		}
 		return http.MethodPost, lock, encode(fields)
 	case renew:
 		fields := map[string]any{"key": o.Key}
@@ -117,6 +123,11 @@ func (o *op) request() (method, path, body string) {
 		return http.MethodDelete, lock, ""
 	case read:
 		return http.MethodGet, lock, ""
+	case claim:
+		fields := map[string]any{"key": o.Key, "owner": o.Owner, "ttl": o.TTL, "wait": o.Wait, "revision": o.Revision}
+		return http.MethodPost, "/v1/tasks/" + o.Task, encode(fields)
+	case complete:
+		return http.MethodPost, "/v1/tasks/" + o.Task + "/complete", encode(map[string]any{"key": o.Key})
 	case openSession:
 		return http.MethodPost, "/v1/sessions", encode(map[string]any{"id": o.Session, "ttl": o.TTL, "owner": o.Owner})
 	case renewSession:
@@ -167,13 +178,17 @@ func (o *op) parseResponse(body []byte) {
 			Owner string
 			Token uint64
 		}
-		Queue []struct{ Owner string }
+		Queue    []struct{ Owner string }
+		Status   any // of a task, or a number in an error
+		Revision uint64
 	}
 	if err := json.Unmarshal(body, &a); err != nil {
 		o.Status, o.Err = 0, "not JSON: "+string(body[:min(len(body), 100)])
 		return
 	}
 	o.Code, o.Token, o.Expires, o.Waited, o.Held = a.Code, a.Token, a.Expires, a.Waited, a.Held
+	o.TaskStatus, _ = a.Status.(string)
+	o.TaskRevision = a.Revision
 	if a.Holder != nil {
 		o.HolderOwner, o.HolderToken = a.Holder.Owner, a.Holder.Token
 	}

@@ -68,6 +68,12 @@ func startLoad(c *clients, s size, seed uint64) *workload {
 	for i := range s.sessions {
 		begin(fmt.Sprintf("s%d", i), (*worker).inSession)
 	}
+	for i := range treeClients {
+		begin(fmt.Sprintf("t%d", i), (*worker).inTree)
+	}
+	for i := range deployClients {
+		begin(fmt.Sprintf("d%d", i), (*worker).deploy)
+	}
 	return l
 }
 
@@ -169,6 +175,9 @@ func (w *worker) readLock(lock string) {
 // queue waits for a lock, and uses it on success.
 func (w *worker) queue(lock string) {
 	h := w.newLease(lock, 2*time.Second, nil)
+	if w.rand.IntN(6) == 0 {
+		h.headStart = urgent
+	}
 	wait := time.Duration(1000+w.rand.IntN(5000)) * time.Millisecond
 	if w.rand.IntN(10) == 0 {
 		w.hangUp(h, wait)

@@ -19,6 +19,7 @@ type lease struct {
 	session          *session
 	number           uint64 // the sequence number of its acquire
 	ttl              time.Duration
+	headStart        time.Duration
 	token            uint64
 	until            int64 // in history time
 }
@@ -59,7 +60,7 @@ func (w *worker) op(kind string, h *lease) *op {
 		o.Session = h.session.id
 	}
 	if kind == acquire {
-		o.TTL, o.Number = h.ttl.Seconds(), h.number
+		o.TTL, o.Number, o.HeadStart = h.ttl.Seconds(), h.number, h.headStart.Seconds()
 	}
 	return o
 }
@@ -80,7 +81,7 @@ const retryTimeout = 20 * time.Second
 func (w *worker) retry(newOp func() *op) (o *op, ok bool) {
 	for until := w.history.now() + int64(retryTimeout); ; {
 		o = w.do(context.Background(), newOp())
-		if o.outcome() == done || o.outcome() == failed && !o.Unsent && o.Status < 429 {
+		if o.outcome() == done || o.tooNew() || o.outcome() == failed && !o.Unsent && o.Status < 429 {
 			return o, true
 		}
 		if w.history.now() > until {
@@ -159,8 +160,19 @@ func (w *worker) valid(h *lease, spare time.Duration) bool {
 	return w.history.now()+int64(spare) < h.until
 }
 
-// write writes to the resource that the lock protects.
-func (w *worker) write(h *lease) { w.load.fence.write(w.history, h) }
+// write writes to the resource that the lock protects. The holder of a subtree lock writes to the
+// resources of all locks below it.
+func (w *worker) write(h *lease) {
+	if !isTree(h.lock) {
+		w.load.fence.write(w.history, h)
+		return
+	}
+	for i := range treeLeaves {
+		leaf := *h
+		leaf.lock += fmt.Sprint(i)
+		w.load.fence.write(w.history, &leaf)
+	}
+}
 
 // fence is a resource that remembers the highest fencing token of each lock. It is safe for
 // concurrent use.
