@@ -72,6 +72,14 @@ test("a semaphore's permits are shown", async (t) => {
 	await page.getByRole("table", { name: "Queue" }).getByRole("cell", { name: "2 permits" }).waitFor();
 });
 
+test("a waiter's head start is shown", async (t) => {
+	const server = await serve(t);
+	await server.acquire("deploy", { owner: "running", ttl: 600 });
+	void server.acquire("deploy", { owner: "hotfix", wait: 600, head_start: 3600 }).catch(() => {});
+	const page = await open(t, server.url + "/#/lock/deploy");
+	await page.getByRole("row", { name: /^1 hotfix .* head start of 1h00m$/ }).waitFor();
+});
+
 test("the lock list is paginated and can be searched by name, prefix and owner", async (t) => {
 	const server = await serve(t);
 	for (let i = 0; i < 60; i++) await server.acquire("job-" + String(i).padStart(2, "0"), { owner: i === 42 ? "ada" : "bob", ttl: 600 });

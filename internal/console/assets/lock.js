@@ -50,9 +50,9 @@ export function lockView(root, name, signal) {
  */
 const overdue = (l) => l.attention?.some((f) => f.kind === "long_hold") ?? false;
 
-/** @param {string | undefined} metadata @param {string | number | undefined} set */
-function notes(metadata, set) {
-  const text = [metadata && visible(metadata), set].filter(Boolean).join("; ");
+/** @param {string | undefined} metadata @param {(string | number | undefined)[]} facts */
+function notes(metadata, ...facts) {
+  const text = [metadata && visible(metadata), ...facts].filter(Boolean).join("; ");
   return text ? h("span", { class: "wrap" }, text) : "–";
 }
 
@@ -69,7 +69,8 @@ function queueTable(l) {
   return h("div", {}, table("Queue", ["Position", "Client", "Mode", "Waiting since", "Estimated wait", "Times out in", "Notes"], l.queue.map((w) => [
     w.position, ownerCell(w), formatMode(w, l), timestamp(w.since), w.expected_wait === undefined || overdue(l) ? "unknown" : "~" + duration(w.expected_wait),
     w.gives_up_in === undefined ? "never" : ticking(w.gives_up_in, -1),
-    notes(w.metadata, w.set && (w.count ? `requests ${w.count} of ${w.set} locks` : `requests ${w.set} locks at once`)),
+    notes(w.metadata, w.set && (w.count ? `requests ${w.count} of ${w.set} locks` : `requests ${w.set} locks at once`),
+      w.head_start && `head start of ${duration(w.head_start)}`),
   ])), l.queue.length < l.queue_length && h("p", { class: "dim" }, `and ${(l.queue_length - l.queue.length).toLocaleString()} more`));
 }
 

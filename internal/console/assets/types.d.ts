@@ -6,7 +6,7 @@ export interface Holder {
 }
 export interface Waiter {
   identity?: string; owner?: string; metadata?: string; mode: string; take?: number; position: number; since: string; waited?: number; gives_up_in?: number;
-  expected_wait?: number; set?: number; count?: number;
+  expected_wait?: number; set?: number; count?: number; head_start?: number;
 }
 export interface Wait { owner: string; waits_for: string; held_by: string; token?: number; queued?: boolean }
 export interface Finding { kind: string; lock?: string; text: string; advice: string; figures: Record<string, number> }
