@@ -80,6 +80,26 @@ test("a waiter's head start is shown", async (t) => {
 	await page.getByRole("row", { name: /^1 hotfix .* head start of 1h00m$/ }).waitFor();
 });
 
+test("a subtree lock and the waiters that it blocks are shown", async (t) => {
+	const server = await serve(t);
+	await server.acquire("tenants/42/", { owner: "migration", ttl: 600, tree: true });
+	void server.acquire("tenants/42/invoices", { owner: "billing", wait: 600 }).catch(() => {});
+	const page = await open(t, server.url);
+	await page.getByRole("row", { name: "tenants/42/ subtree migration" }).waitFor();
+	await page.getByRole("link", { name: "tenants/42/invoices" }).click();
+	await page.getByText("Blocked", { exact: true }).waitFor();
+	await page.getByRole("cell", { name: /, which migration holds$/ }).getByRole("link", { name: "tenants/42/" }).click();
+	await page.getByText("it covers every name that starts with tenants/42/").waitFor();
+});
+
+test("a task's revision is shown", async (t) => {
+	const server = await serve(t);
+	await server.request("POST", "/v1/tasks/deploy", { owner: "ci", ttl: 600, revision: 108 });
+	const page = await open(t, server.url + "/#/tasks");
+	await page.getByRole("row", { name: "deploy running 108 1 ci" }).getByRole("link").click();
+	await page.getByRole("definition").getByText("108", { exact: true }).waitFor();
+});
+
 test("the lock list is paginated and can be searched by name, prefix and owner", async (t) => {
 	const server = await serve(t);
 	for (let i = 0; i < 60; i++) await server.acquire("job-" + String(i).padStart(2, "0"), { owner: i === 42 ? "ada" : "bob", ttl: 600 });
@@ -112,7 +132,7 @@ test("tasks and elections are shown", async (t) => {
 	t.after(() => waiting.abort());
 	const candidate = fetch(server.url + "/v1/locks/leader", { method: "POST", signal: waiting.signal, headers: { "Content-Type": "application/json" }, body: JSON.stringify({ owner: "node-b", wait: -1 }) }).catch(() => {});
 	const page = await open(t, server.url + "/#/tasks");
-	await page.getByRole("row", { name: /report open: awaiting retry 1 of 3 cron-1/ }).waitFor();
+	await page.getByRole("row", { name: /report open: awaiting retry – 1 of 3 cron-1/ }).waitFor();
 	await page.getByRole("link", { name: "report" }).click();
 	await page.getByText("disk <b>full</b>").waitFor();
 	await page.getByRole("heading", { name: "report" }).waitFor();

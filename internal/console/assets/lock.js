@@ -32,16 +32,36 @@ export function lockView(root, name, signal) {
     lock = l;
     actions.hidden = !l.held;
     replace(state, h("p", {},
-      h("strong", { class: l.held ? "" : "good" }, l.held ? "Held" : l.blocked_for ? "In lock delay after a lost lease" : "Free"),
+      h("strong", { class: l.held || l.blocked_by ? "" : "good" }, status(l)),
       l.held && ` by ${count(l.holder_count, "client")}`, `, ${count(l.queue_length, "waiter")}`, l.slots && `, ${permitUsage(l)}`, ".",
       l.expected_wait !== undefined && !overdue(l) && ` Estimated wait for a new waiter: ${duration(l.expected_wait)}.`,
-      l.age !== undefined && ` This node has no leader, so this data may be ${Math.ceil(l.age)} s old.`));
+      l.age !== undefined && ` This node has no leader, so this data may be ${Math.ceil(l.age)} s old.`),
+    l.tree && h("p", { class: "wrap" }, `This is a subtree lock: it covers every name that starts with ${visible(l.name)}.`),
+    l.blocked_by && h("p", { class: "wrap" }, "A new exclusive request would be blocked by ", blocker(l.blocked_by, "state"), "."));
     replace(attention, l.attention && findingList(l.attention, false));
     replace(holders, l.held && holderTable(l), l.asked && h("p", { class: "warn wrap" }, `${visible(owner(l.asked))} asked the holder to release the lock: ${visible(l.asked.reason)}`));
     replace(chain, l.waits_for && waitChain(l));
     replace(queue, l.queue_length > 0 && h("h2", {}, "Queue"), l.queue_length > 0 && queueTable(l));
     await history(signal);
   });
+}
+
+/** @param {Lock} l */
+function status(l) {
+  if (l.held) return "Held";
+  if (l.blocked_for) return "In lock delay after a lost lease";
+  return l.blocked_by ? "Blocked" : "Free";
+}
+
+/**
+ * Describes what blocks a request because of a subtree lock, with a link to the other lock.
+ * @param {import("./types.js").Blocker} by
+ * @param {string} place distinguishes the link from others to the same lock
+ */
+function blocker(by, place) {
+  if (!by.name) return h("span", {}, "a subtree lock that you have no permission to read");
+  const cause = by.queued ? `${visible(owner(by))} waits for` : by.token ? `${visible(owner(by))} holds` : "is in lock delay";
+  return h("span", { class: "wrap" }, lockLink(by.name, place), ", which " + cause);
 }
 
 /**
@@ -66,11 +86,13 @@ function holderTable(l) {
 
 /** @param {Lock} l */
 function queueTable(l) {
-  return h("div", {}, table("Queue", ["Position", "Client", "Mode", "Waiting since", "Estimated wait", "Times out in", "Notes"], l.queue.map((w) => [
+  const blocked = l.queue.some((w) => w.blocked_by);
+  return h("div", {}, table("Queue", ["Position", "Client", "Mode", "Waiting since", "Estimated wait", "Times out in", "Notes", ...blocked ? ["Blocked by"] : []], l.queue.map((w) => [
     w.position, ownerCell(w), formatMode(w, l), timestamp(w.since), w.expected_wait === undefined || overdue(l) ? "unknown" : "~" + duration(w.expected_wait),
     w.gives_up_in === undefined ? "never" : ticking(w.gives_up_in, -1),
     notes(w.metadata, w.set && (w.count ? `requests ${w.count} of ${w.set} locks` : `requests ${w.set} locks at once`),
       w.head_start && `head start of ${duration(w.head_start)}`),
+    ...blocked ? [w.blocked_by ? blocker(w.blocked_by, "waiter" + w.position) : "–"] : [],
   ])), l.queue.length < l.queue_length && h("p", { class: "dim" }, `and ${(l.queue_length - l.queue.length).toLocaleString()} more`));
 }
 
@@ -84,6 +106,7 @@ function waitChain(l) {
   return h("div", {}, h("h2", {}, "The holder is waiting for another lock"),
     h("ul", { class: "chain" }, box(first), waits.flatMap((w, i) => [
       h("li", { class: "dim" }, "waits for"), h("li", { class: "what" }, w.waits_for ? lockLink(w.waits_for, "chain" + i) : "a lock that you have no permission to read"),
+      ...w.via ? [h("li", { class: "dim" }, "blocked by"), h("li", { class: "what" }, lockLink(w.via, "via" + i))] : [],
       h("li", { class: "dim" }, w.queued ? "behind" : "held by"), box(w.held_by, l.waits_in_circle && i === waits.length - 1),
     ])),
     l.waits_in_circle && h("p", { class: "bad" }, "These clients are deadlocked. None can proceed until one of them stops waiting or you force-release its lock."));

@@ -100,8 +100,8 @@ function lockTable(locks) {
   return table("Locks", ["Lock", "Holder", "Mode", "Held for", "Expires in", "Waiters"], locks.map((l) => {
     const first = l.holders[0];
     return [
-      lockLink(l.name),
-      first ? ownerCell(first, l.holder_count > 1 ? ` and ${l.holder_count - 1} more` : "") : "none",
+      l.tree ? h("span", {}, lockLink(l.name), " ", h("span", { class: "tag" }, "subtree")) : lockLink(l.name),
+      first ? ownerCell(first, l.holder_count > 1 ? ` and ${l.holder_count - 1} more` : "") : l.blocked_by ? "none (blocked)" : "none",
       l.slots ? permitUsage(l) : first ? formatMode(first, l) : "–",
       first ? ticking(first.held_for) : "–",
       first ? ticking(first.expires_in, -1) : "–",

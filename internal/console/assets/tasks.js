@@ -36,8 +36,8 @@ export function tasksView(root, _parameter, signal) {
     const { tasks, cursor: more } = /** @type {{tasks: Task[], cursor?: string}} */ (
       await request("v1/tasks?limit=50" + (cursor ? "&cursor=" + encodeURIComponent(cursor) : ""), { signal }));
     replace(list, tasks.length === 0 ? h("p", { class: "card" }, "There are no tasks.")
-      : table("Tasks", ["Task", "Status", "Attempt", "Owner", "Started", "Ended", "Next run"], tasks.map((t) => [
-        link(t), status(t), t.max_attempts ? `${t.attempt} of ${t.max_attempts}` : t.attempt, t.since ? ownerCell(t) : "–", t.since ? timestamp(t.since) : "–", t.ended ? timestamp(t.ended) : "–", next(t)])));
+      : table("Tasks", ["Task", "Status", "Revision", "Attempt", "Owner", "Started", "Ended", "Next run"], tasks.map((t) => [
+        link(t), status(t), t.revision ?? "–", t.max_attempts ? `${t.attempt} of ${t.max_attempts}` : t.attempt, t.since ? ownerCell(t) : "–", t.since ? timestamp(t.since) : "–", t.ended ? timestamp(t.ended) : "–", next(t)])));
     replace(buttons,
       pages.length > 1 && h("button", { "data-key": "back", onclick: () => { pages = pages.slice(0, -1); refresh(); } }, "Back"),
       more && h("button", { "data-key": "more", onclick: () => { pages = [...pages, more]; refresh(); } }, "Next page"));
@@ -52,7 +52,7 @@ export function taskView(root, name, signal) {
     const t = /** @type {Task} */ (await request(resourcePath("tasks", name), { signal }));
     /** @type {[string, import("./dom.js").Child][]} */
     const rows = [
-      ["Status", status(t)], ["Attempt", t.max_attempts ? `${t.attempt} of ${t.max_attempts}` : t.attempt],
+      ["Status", status(t)], ["Revision", t.revision], ["Attempt", t.max_attempts ? `${t.attempt} of ${t.max_attempts}` : t.attempt],
       ["Owner", t.since && visible(owner(t))], ["Started", t.since && timestamp(t.since)], ["Ended", t.ended && timestamp(t.ended)],
       ["Task claim expires in", t.expires_in !== undefined && ticking(t.expires_in, -1)], ["Progress", t.progress && visible(t.progress)],
       ["Result", t.result && visible(t.result)], ["Error", t.error && visible(t.error)],

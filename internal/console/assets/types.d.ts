@@ -6,13 +6,14 @@ export interface Holder {
 }
 export interface Waiter {
   identity?: string; owner?: string; metadata?: string; mode: string; take?: number; position: number; since: string; waited?: number; gives_up_in?: number;
-  expected_wait?: number; set?: number; count?: number; head_start?: number;
+  expected_wait?: number; set?: number; count?: number; head_start?: number; blocked_by?: Blocker;
 }
-export interface Wait { owner: string; waits_for: string; held_by: string; token?: number; queued?: boolean }
+export interface Blocker { name?: string; identity?: string; owner?: string; token?: number; queued?: boolean }
+export interface Wait { owner: string; waits_for: string; via?: string; held_by: string; token?: number; queued?: boolean }
 export interface Finding { kind: string; lock?: string; text: string; advice: string; figures: Record<string, number> }
 export interface Lock {
   name: string; held: boolean; slots?: number; taken?: number; per?: number; limited?: boolean; holder_count: number; holders: Holder[]; queue_length: number; queue: Waiter[];
-  blocked_for?: number; expected_wait?: number; waits_for?: Wait[]; waits_in_circle?: boolean; attention?: Finding[];
+  tree?: boolean; blocked_by?: Blocker; blocked_for?: number; expected_wait?: number; waits_for?: Wait[]; waits_in_circle?: boolean; attention?: Finding[];
   asked?: { identity?: string; owner?: string; reason: string; due_in: number }; age?: number;
 }
 export interface PastLease {
@@ -20,7 +21,7 @@ export interface PastLease {
 }
 export interface History { name: string; holders: Holder[]; holds: PastLease[]; remembered_since?: string }
 export interface Task {
-  name: string; status: string; attempt: number; max_attempts?: number; since?: string; identity?: string; owner?: string; progress?: string; result?: string;
+  name: string; status: string; attempt: number; revision?: number; max_attempts?: number; since?: string; identity?: string; owner?: string; progress?: string; result?: string;
   error?: string; expires_in?: number; ended?: string; claimable_in?: number; slot?: { start: string; end: string }; queue_length: number;
 }
 export interface Member {
