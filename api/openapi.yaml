@@ -743,6 +743,8 @@ paths:
           $ref: "#/components/responses/TooMany"
         "500":
           $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
         "503":
           $ref: "#/components/responses/Unavailable"
         "507":

@@ -248,3 +248,19 @@ func TestPreparedStatementSizeLimit(t *testing.T) {
 		t.Errorf("preparing after a close: got %q, want OK", again)
 	}
 }
+
+func TestNameBelowSubtreeLockIsInUse(t *testing.T) {
+	h := newFixture(t, "ann", utf8mb4)
+	tree := &command.Acquire{Name: "a/", Tree: true, Key: service.NewKey(), Ttl: int64(time.Hour)}
+	if out, err := h.node.Acquire(t.Context(), tree, node.Policy{}); err != nil || out.Code != locktable.Granted {
+		t.Fatal(out, err)
+	}
+	h.expect("SELECT GET_LOCK('a/x', 0.001)", "0")
+	h.expect("SELECT IS_FREE_LOCK('a/x')", "0")
+	h.expect("SELECT IS_USED_LOCK('a/x')", "4294967295")
+	h.expect("SELECT IS_FREE_LOCK('ab')", "1")
+	if _, err := h.node.Propose(t.Context(), command.FromRelease(&command.Release{Key: tree.GetKey()})); err != nil {
+		t.Fatal(err)
+	}
+	h.expect("SELECT GET_LOCK('a/x', 0)", "1")
+}

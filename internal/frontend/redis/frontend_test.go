@@ -218,3 +218,26 @@ func TestKeyBelowSubtreeLockLooksHeld(t *testing.T) {
 		}
 	})
 }
+
+// A request with a head start overtakes a poller, which gets the lock afterwards.
+func TestPollerQueuesBehindAHeadStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		holder := s.holdNatively("db", 0)
+		urgent := &command.Acquire{Name: "db", Key: service.NewKey(), Ttl: int64(time.Minute), Wait: int64(time.Minute), HeadStart: int64(time.Hour)}
+		c := s.connect()
+		c.send(setNXCommand("db", "x")) // waits briefly in the queue
+		synctest.Wait()
+		s.apply(command.FromAcquire(urgent), locktable.Waiting)
+		s.release("db", holder)
+		if got := c.reply(); got != "$-1" {
+			t.Errorf("with an urgent waiter ahead: got %s, want $-1", got)
+		}
+		c.send(setNXCommand("db", "x"))
+		synctest.Wait()
+		s.release("db", urgent.GetKey())
+		if got := c.reply(); got != "+OK" {
+			t.Errorf("after the urgent lease: got %s, want +OK", got)
+		}
+	})
+}

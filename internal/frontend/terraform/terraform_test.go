@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
@@ -238,5 +239,17 @@ func TestBadRequests(t *testing.T) {
 	r.want(200, "UNLOCK", "long", `{"ID":"`+long+`","Who":"`+long+`"}`)
 	if r.lock("prod").NumHolders != 0 {
 		t.Error("a rejected request acquired the lock")
+	}
+}
+
+func TestConflictNamesTheSubtreeLock(t *testing.T) {
+	r := start(t, "")
+	tree := &command.Acquire{Name: "envs/", Tree: true, Key: node.NewKey(), Ttl: int64(time.Hour), Owner: "freeze"}
+	if out, err := r.node.Acquire(t.Context(), tree, node.Policy{}); err != nil || out.Code != locktable.Granted {
+		t.Fatal(out, err)
+	}
+	const info = `Lock "envs/prod" is blocked by subtree lock "envs/", which freeze holds.`
+	if got := r.want(409, "LOCK", "envs%2Fprod", one); got["ID"] != "(blocked by envs/)" || got["Who"] != "freeze" || got["Info"] != info {
+		t.Errorf("got %v, want the subtree lock and its holder", got)
 	}
 }

@@ -285,3 +285,26 @@ type bufferSink struct {
 }
 
 func (s *bufferSink) Write(p []byte) (int, error) { return s.Buffer.Write(p) }
+
+// A waiter that has lost its position must not take the result of another revision for its own.
+func TestSnapshotResolvesWaitersByRevision(t *testing.T) {
+	table := locktable.New(locktable.DefaultSettings())
+	table.Apply(1, []*command.Command{
+		command.FromRaise(&command.Raise{Version: 5}),
+		command.FromClaimTask(&command.ClaimTask{Name: "t", Key: keyOf("x"), Ttl: int64(time.Minute), Keep: -1, Revision: 5}),
+		command.FromFinishTask(&command.FinishTask{Name: "t", Key: keyOf("x")}),
+	})
+	key, _ := locktable.ParseKey(keyOf("lost"))
+	for revision, want := range map[uint64]locktable.Code{
+		0: locktable.NotClaimable, 4: locktable.Outdated, 5: locktable.NotClaimable, 6: locktable.Cancelled,
+	} {
+		w := &waiter{
+			request: &command.ClaimTask{Revision: revision}, key: key, requestID: 1, task: "t",
+			queuedAt: 1, result: make(chan *locktable.Outcome, 1),
+		}
+		w.resolveFrom(table)
+		if got := (<-w.result).Code; got != want {
+			t.Errorf("revision %d: got code %d, want %d", revision, got, want)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package v1_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+// acquiresAt is a backend that sends acquires and claims to another node.
+type acquiresAt struct {
+	server.Backend
+	node *node.Node
+}
+
+func (b acquiresAt) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
+	return b.node.Acquire(ctx, a, p)
+}
+
+func (b acquiresAt) AcquireOrPark(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, *node.Parked, error) {
+	return b.node.AcquireOrPark(ctx, a, p)
+}
+
+func TestVersion5FieldsGet501BeforeTheUpgrade(t *testing.T) {
+	mixed := nodetest.OpenCluster(t, nodetest.AtVersion(5), nodetest.AtVersion(4), nodetest.AtVersion(4))
+	srv := servertest.Start(t)
+	srv.UseBackend(acquiresAt{srv.Backend, mixed.Nodes["n1"].Node})
+	for _, request := range [][2]string{
+		{"/v1/locks/a", `{"head_start":1}`},
+		{"/v1/locks/a", `{"head_start":1,"wait":60}`},
+		{"/v1/locks", `{"any":["a","b"],"head_start":1}`},
+		{"/v1/tasks/a", `{"revision":1}`},
+		{"/v1/locks/a%2F", `{"tree":true}`},
+		{"/v1/locks", `{"names":["b",{"name":"a/","tree":true}]}`},
+	} {
+		srv.Problem(501, apierr.CodeNotYetSupported, "POST", request[0], request[1])
+	}
+}
