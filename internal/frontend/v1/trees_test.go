@@ -110,7 +110,7 @@ func TestTreeNeedsAPrefixPermission(t *testing.T) {
 func TestBlockedByHidesUnreadableLocks(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.AddToken("admin", "admin")
-	srv.AddToken("team", "lock:a/b/*")
+	srv.AddToken("team", "lock:a/b/*", "lock:c")
 	admin, team := bearer("admin"), append(bearer("team"), "Lock-Key", key(2))
 	srv.OK("POST", "/v1/sessions", `{"id":"`+key(101)+`","ttl":600,"owner":"hidden"}`, admin...)
 	srv.OK("POST", "/v1/locks/a%2F", `{"tree":true,"session":"`+key(101)+`"}`, admin...)
@@ -129,4 +129,8 @@ func TestBlockedByHidesUnreadableLocks(t *testing.T) {
 			t.Errorf("got %s, want an empty blocked_by and no mention of the tree", body)
 		}
 	}
+
+	srv.OK("POST", "/v1/locks/c", `{"session":"`+key(102)+`"}`, team...)
+	wantFields(t, parts(t, srv.OK("GET", "/v1/locks/c", "", admin...), "waits_for")[0], "waits_for=a/b/x via=a/")
+	wantFields(t, parts(t, srv.OK("GET", "/v1/locks/c", "", team...), "waits_for")[0], "waits_for=a/b/x via=<nil> held_by= token=<nil>")
 }
