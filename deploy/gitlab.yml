@@ -12,6 +12,8 @@ spec:
       description: What to do with processes that the script leaves running, such as a build daemon
       options: [wait, kill, leave]
       default: wait
+    head-start: {description: "Priority: queue the job as if it had arrived this much earlier", default: ""}
+    revision: {description: "Build number. Skip the script if a newer build has started. The lock input then names a task", default: ""}
     timeout: {description: Timeout of the job. Its OIDC token is valid for as long, default: 1h}
     audience: {description: Audience that the server expects in OIDC tokens, default: doubledutch}
     version: {description: Version of doubledutch to install if it is not on the PATH, default: latest}
@@ -27,6 +29,8 @@ spec:
     WITH_LOCK_WAIT: "$[[ inputs.wait ]]"
     WITH_LOCK_TTL: "$[[ inputs.ttl ]]"
     WITH_LOCK_LEFTOVER: "$[[ inputs.leftover ]]"
+    WITH_LOCK_HEAD_START: "$[[ inputs.head-start ]]"
+    WITH_LOCK_REVISION: "$[[ inputs.revision ]]"
     WITH_LOCK_VERSION: "$[[ inputs.version ]]"
     WITH_LOCK_COMMANDS: {value: "$[[ inputs.script ]]", expand: false}
   script:
@@ -39,6 +43,8 @@ spec:
         -*) set -- --lock="$WITH_LOCK_NAME" ;;
         *) set -- "$WITH_LOCK_NAME" ;;
       esac
+      if [ -n "${WITH_LOCK_REVISION:-}" ]; then set -- --once="$WITH_LOCK_NAME" --revision="$WITH_LOCK_REVISION"; fi
+      if [ -n "${WITH_LOCK_HEAD_START:-}" ]; then set -- "$@" --head-start="$WITH_LOCK_HEAD_START"; fi
       # As in a plain job: bash if the image has it, errexit, and pipefail if the shell supports it.
       doubledutch run "$@" --verbose --wait="$WITH_LOCK_WAIT" --ttl="$WITH_LOCK_TTL" \
         --leftover="${WITH_LOCK_LEFTOVER:-wait}" --reason="${CI_JOB_URL:-GitLab job}" \

@@ -8,6 +8,8 @@ inputs:
   wait: {description: How long to wait for the lock, default: forever}
   ttl: {description: TTL of the lease. Other jobs wait this long if the runner dies, default: 1m}
   leftover: {description: "What to do with processes that the script leaves running, such as a build daemon: wait, kill or leave", default: wait}
+  head-start: {description: "Priority: queue the job as if it had arrived this much earlier", default: ""}
+  revision: {description: "Build number. Skip the script if a newer build has started. The lock input then names a task", default: ""}
   audience: {description: Audience that the server expects in OIDC tokens, default: doubledutch}
   version: {description: Version of doubledutch to install if it is not on the PATH, default: latest}
 runs:
@@ -21,6 +23,8 @@ runs:
         WITH_LOCK_WAIT: ${{ inputs.wait }}
         WITH_LOCK_TTL: ${{ inputs.ttl }}
         WITH_LOCK_LEFTOVER: ${{ inputs.leftover }}
+        WITH_LOCK_HEAD_START: ${{ inputs.head-start }}
+        WITH_LOCK_REVISION: ${{ inputs.revision }}
         WITH_LOCK_AUDIENCE: ${{ inputs.audience }}
         WITH_LOCK_VERSION: ${{ inputs.version }}
       run: |
@@ -58,6 +62,8 @@ runs:
           -*) flags=(--lock="$WITH_LOCK_NAME") ;;
           *) flags=("$WITH_LOCK_NAME") ;;
         esac
+        if [ -n "${WITH_LOCK_REVISION:-}" ]; then flags=(--once="$WITH_LOCK_NAME" --revision="$WITH_LOCK_REVISION"); fi
+        if [ -n "${WITH_LOCK_HEAD_START:-}" ]; then flags+=(--head-start="$WITH_LOCK_HEAD_START"); fi
         # To cancel a step, the runner signals only this process, so it has to become doubledutch.
         exec doubledutch run "${flags[@]}" --verbose \
           --wait="$WITH_LOCK_WAIT" --ttl="$WITH_LOCK_TTL" --leftover="$WITH_LOCK_LEFTOVER" \

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -77,6 +78,49 @@ func TestCIJobs(t *testing.T) {
 	}
 }
 
+func TestCIJobsSkipOutdatedRevisions(t *testing.T) {
+	for _, p := range []platform{gitHub, gitLab} {
+		s := startCIServer(t)
+		for _, c := range []struct {
+			revision string
+			deploys  bool
+		}{{"7", true}, {"6", false}, {"8", true}} {
+			job, output := s.start(p, inputs{"revision": c.revision})
+			code, err := job.Exit(hangTimeout)
+			if err != nil || code != 0 || strings.Contains(output.String(), "deployed under") != c.deploys {
+				t.Errorf("%s, revision %s: got exit code %d (%v):\n%s", p.name, c.revision, code, err, output)
+			}
+		}
+	}
+}
+
+func TestCIJobWithHeadStartGoesFirst(t *testing.T) {
+	for _, p := range []platform{gitHub, gitLab} {
+		s := startCIServer(t)
+		key := strings.TrimSpace(s.cli("acquire", "--ttl", "1h", "web/deploy"))
+		var jobs []*harness.Process
+		for i, given := range []inputs{
+			{p.scriptInput: "echo routine >>order"},
+			{p.scriptInput: "echo hotfix >>order", "head-start": "1h"},
+		} {
+			job, _ := s.start(p, given)
+			jobs = append(jobs, job)
+			eventually(t, "the job queues", func() bool {
+				return strings.Contains(s.cli("show", "web/deploy"), fmt.Sprint(i+1, " waiting"))
+			})
+		}
+		s.cli("release", "web/deploy", key)
+		for _, job := range jobs {
+			if _, err := job.Exit(hangTimeout); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := mustRead(t, filepath.Join(s.dir, "order")); got != "hotfix\nroutine\n" {
+			t.Errorf("%s: the jobs ran in the order %q", p.name, got)
+		}
+	}
+}
+
 // To cancel a step, GitHub's runner sends SIGINT to the step's process only.
 func TestCancelledGitHubStepGivesUpTheLock(t *testing.T) {
 	s := startCIServer(t)
@@ -133,7 +177,7 @@ func startCIServer(t *testing.T) *ciServer {
 		t.Fatal(err)
 	}
 	eventually(t, "the server is ready", func() bool { return exec.Command(program, "ping", "--server", s.url).Run() == nil })
-	s.cli("token", "create", "ci", "--allow", "lock:*", "--issuer", s.issuer.URL, "--claim", "repository=acme/web")
+	s.cli("token", "create", "ci", "--allow", "lock:*", "--allow", "task:*", "--issuer", s.issuer.URL, "--claim", "repository=acme/web")
 	return s
 }
 
@@ -141,9 +185,11 @@ func (s *ciServer) cli(args ...string) string {
 	s.t.Helper()
 	cmd := exec.Command(program, args...)
 	cmd.Env = append(os.Environ(), "DOUBLEDUTCH_SERVER="+s.url, "DOUBLEDUTCH_API_KEY="+adminKey)
-	out, err := cmd.CombinedOutput()
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
 	if err != nil {
-		s.t.Fatalf("%v: %v\n%s", args, err, out)
+		s.t.Fatalf("%v: %v\n%s", args, err, &stderr)
 	}
 	return string(out)
 }

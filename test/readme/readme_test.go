@@ -43,6 +43,9 @@ var documents = []struct {
 }{
 	{"README.md", map[string]int{"sh": 2, "python": 1}},
 	{"docs/getting-started/quickstart.md", map[string]int{"sh": 4}},
+	{"docs/guides/deployments.md", map[string]int{"sh": 1}},
+	{"docs/guides/priority.md", map[string]int{"sh": 1}},
+	{"docs/guides/subtree-locks.md", map[string]int{"sh": 1}},
 	{"docs/guides/cron.md", map[string]int{"sh": 1}},
 	{"docs/guides/multiple-locks.md", map[string]int{"sh": 2}},
 	{"docs/guides/rate-limiting.md", map[string]int{"sh": 3, "python": 1}},
