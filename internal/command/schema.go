@@ -37,6 +37,10 @@ var Current = newSchema(Version, declaredSince)
 
 // Schema computes which format version a command requires. It is immutable.
 type Schema struct {
+	// newestField is the highest version of any field. It exceeds version only if a test imitates
+	// an older release.
+	newestField uint32
+
 	version uint32
 	// ops returns the versioned fields of Command, indexed by field number. It is computed lazily
 	// because descriptors are not available while package variables are initialised.
@@ -67,7 +71,11 @@ func declaredSince(d protoreflect.Descriptor) uint32 {
 // NewSchema returns a hypothetical schema for tests of rolling upgrades. The map replaces the
 // options in command.proto: it gives the version of each field or enum value by its full name.
 func NewSchema(version uint32, since map[protoreflect.FullName]uint32) *Schema {
-	return newSchema(version, func(d protoreflect.Descriptor) uint32 { return since[d.FullName()] })
+	s := newSchema(version, func(d protoreflect.Descriptor) uint32 { return since[d.FullName()] })
+	for _, v := range since {
+		s.newestField = max(s.newestField, v)
+	}
+	return s
 }
 
 func newSchema(version uint32, since sinceFunc) *Schema {
@@ -80,7 +88,7 @@ func newSchema(version uint32, since sinceFunc) *Schema {
 		}
 		return ops
 	})
-	return &Schema{version: version, ops: ops, since: since}
+	return &Schema{version: version, newestField: version, ops: ops, since: since}
 }
 
 // versionedFields returns the versioned fields of m. No message contains itself.
@@ -131,7 +139,7 @@ func (s *Schema) Of(c *Command) uint32 {
 // Fits reports whether c requires at most the given version. It is cheaper than Of if that is the
 // newest version, as it usually is.
 func (s *Schema) Fits(c *Command, version uint32) bool {
-	return version >= s.version && c.GetRaise() == nil || s.Of(c) <= version
+	return version >= s.newestField && c.GetRaise() == nil || s.Of(c) <= version
 }
 
 // required returns the version that the field requires, given that it is set in m.
