@@ -88,7 +88,7 @@ func (hc *historyChecker) taskEvent(e Event, cmds []*command.Command) error {
 		if err := hc.taskClaimed(x, e, cmds); err != nil {
 			return err
 		}
-	case EventTaskAnswered, EventTaskCancelled, EventTaskOutdated:
+	case EventTaskWaitEnded, EventTaskCancelled, EventTaskOutdated:
 		if err := hc.leftTask(x, e, cmds); err != nil {
 			return err
 		}
@@ -243,7 +243,7 @@ func (hc *historyChecker) leftTask(x *chkTask, e Event, cmds []*command.Command)
 		if a.GetMaxAttempts() != ambiguous && (a.GetRevision() == 0 || a.GetRevision() >= x.revision) {
 			return fmt.Errorf("revision %d is outdated, but the highest one claimed is %d", a.GetRevision(), x.revision)
 		}
-	} else if e.Kind == EventTaskAnswered {
+	} else if e.Kind == EventTaskWaitEnded {
 		hc.waitsEnded++
 		if p.waitUntil > hc.now && !gaveUp && !over {
 			return fmt.Errorf("S9: the wait ended early")

@@ -252,7 +252,7 @@
 // and the request may wait. A known key is a retry, as for Acquire. The key that finished last gets
 // NotClaimable.
 //
-// When a run ends (done, failed or unknown), its waiters get EventTaskAnswered and their keys are
+// When a run ends (done, failed or unknown), its waiters get EventTaskWaitEnded and their keys are
 // not spent; the same happens on a timeout. When the task becomes claimable, the first waiter
 // claims it, skipping waiters whose own MaxAttempts are used up. The terms of a claim apply once it
 // is granted.

@@ -60,7 +60,7 @@ func (m *model) serveTask(x *mTask) {
 		switch r, s := c.asked.GetRevision(), m.session(c.session); {
 		case r <= x.revision && x.status != TaskOpen:
 			m.drop(c)
-			m.taskEvent(EventTaskAnswered, c)
+			m.taskEvent(EventTaskWaitEnded, c)
 		case r > x.revision && (s == nil || s.deadline > m.now) && (newest == nil || r > newest.asked.GetRevision()):
 			newest = c
 		}
@@ -253,7 +253,7 @@ func (m *model) taskEvent(kind EventKind, c *mClaim) {
 	case EventTaskClaimed:
 		e.TTL, e.Deadline = m.ttlAndDeadline(c)
 		e.Waited = c.waited
-	case EventTaskAnswered, EventTaskCancelled, EventTaskOutdated:
+	case EventTaskWaitEnded, EventTaskCancelled, EventTaskOutdated:
 		e.Waited = m.now.Sub(c.queued)
 	case EventTaskDone, EventTaskFailed, EventTaskLost, EventTaskTakenBack, EventTaskForgotten:
 		e.HeldFor = m.now.Sub(c.since)

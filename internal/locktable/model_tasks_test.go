@@ -158,7 +158,7 @@ func (m *model) claimKey(a *command.ClaimTask) Outcome {
 		return m.claimed(c)
 	case c != nil && a.GetWait() == 0:
 		m.drop(c)
-		m.taskEvent(EventTaskAnswered, c)
+		m.taskEvent(EventTaskWaitEnded, c)
 		m.serve(c.lock)
 		return Outcome{Code: NotClaimable, Task: m.describeTask(a.GetName())}
 	case c != nil:

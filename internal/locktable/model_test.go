@@ -348,7 +348,7 @@ func (m *model) endWait(c *mClaim) {
 	if m.onTask(c) {
 		kind := EventTaskCancelled
 		if c.waitUntil <= c.grace {
-			kind = EventTaskAnswered
+			kind = EventTaskWaitEnded
 		}
 		m.taskEvent(kind, c)
 		m.serve(c.lock)

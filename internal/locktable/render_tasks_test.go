@@ -108,7 +108,7 @@ func showTask(x TaskInfo) string {
 }
 
 var taskEventWords = map[EventKind]string{
-	EventTaskClaimed: "claimed", EventTaskQueued: "task-queued", EventTaskAnswered: "answered", EventTaskCancelled: "task-cancelled",
+	EventTaskClaimed: "claimed", EventTaskQueued: "task-queued", EventTaskWaitEnded: "answered", EventTaskCancelled: "task-cancelled",
 	EventTaskProgress: "progress", EventTaskDone: "done", EventTaskFailed: "failed", EventTaskLost: "lost",
 	EventTaskTakenBack: "taken-back", EventTaskSettled: "settled", EventTaskForgotten: "forgotten", EventSuperseded: "superseded",
 	EventTaskOutdated: "outdated",
@@ -148,7 +148,7 @@ func showTaskStats(st Stats) string {
 func repeatsTask(e Event, c *command.Command, o Outcome) bool {
 	key := e.Key.Reveal()
 	switch e.Kind {
-	case EventTaskClaimed, EventTaskQueued, EventTaskAnswered:
+	case EventTaskClaimed, EventTaskQueued, EventTaskWaitEnded:
 		return c.GetClaimTask().GetKey() == key
 	case EventTaskDone, EventTaskFailed:
 		return o.Code == Finished && c.GetFinishTask().GetKey() == key

@@ -235,7 +235,7 @@ func (t *Table) leftTask(c *grant.Claim, h grant.EndReason) {
 	kind := EventTaskCancelled
 	switch h {
 	case grant.TimedOut:
-		kind = EventTaskAnswered
+		kind = EventTaskWaitEnded
 	case grant.Outdated:
 		kind = EventTaskOutdated
 	}

@@ -318,9 +318,9 @@ const (
 	EventTaskClaimed
 	// EventTaskQueued means that Key now waits for the task.
 	EventTaskQueued
-	// EventTaskAnswered means that a wait for the task is over: the run ended or the wait timed
+	// EventTaskWaitEnded means that a wait for the task is over: the run ended or the wait timed
 	// out.
-	EventTaskAnswered
+	EventTaskWaitEnded
 	// EventTaskCancelled means that a waiter for the task lost its queue position.
 	EventTaskCancelled
 	// EventTaskProgress means that the claimant reported progress.

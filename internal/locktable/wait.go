@@ -4,7 +4,7 @@ package locktable
 func (k EventKind) EndsWait() bool {
 	switch k {
 	case EventGranted, EventTimedOut, EventCancelled, EventSuperseded,
-		EventTaskClaimed, EventTaskAnswered, EventTaskCancelled, EventTaskOutdated:
+		EventTaskClaimed, EventTaskWaitEnded, EventTaskCancelled, EventTaskOutdated:
 		return true
 	}
 	return false
@@ -21,7 +21,7 @@ func WaitOutcome(now Time, events []Event) Outcome {
 	events = events[:n]
 	o := Outcome{Mode: e.Mode, Slots: e.Slots, Permits: e.Permits, Waited: e.Waited, Locks: e.Lock, Now: now, Task: e.Task}
 	switch e.Kind {
-	case EventTaskAnswered:
+	case EventTaskWaitEnded:
 		o.Code = NotClaimable
 	case EventTaskOutdated:
 		o.Code = Outdated

@@ -68,7 +68,7 @@ func (oc *oracle) taskEvent(i int, cmds []*command.Command, e locktable.Event) {
 		if f.revision >= x.revision {
 			oc.world.violated("S12", "entry %d dismisses revision %d of task %s, which is at %d", oc.entries[i].index, f.revision, e.Lock, x.revision)
 		}
-	case locktable.EventTaskAnswered, locktable.EventTaskCancelled:
+	case locktable.EventTaskWaitEnded, locktable.EventTaskCancelled:
 		f.dropped = append(f.dropped, oc.entries[i].first)
 	case locktable.EventTaskSettled:
 		oc.world.count.add("tasks settled", 1)

@@ -105,7 +105,7 @@ func TestTaskResultInSameEntryIsDelivered(t *testing.T) {
 		p := &waiter{key: key, requestID: 7, task: "t"}
 		w.add(p)
 		w.deliver(5, []locktable.Event{{
-			Kind: locktable.EventTaskAnswered, Lock: "t", Key: key, RequestID: 7, Task: &locktable.TaskInfo{Name: "t", Status: status},
+			Kind: locktable.EventTaskWaitEnded, Lock: "t", Key: key, RequestID: 7, Task: &locktable.TaskInfo{Name: "t", Status: status},
 		}})
 		w.markQueued(p, 5, func(func(*locktable.Table)) {})
 		if got := len(p.result) > 0; got != delivered {
