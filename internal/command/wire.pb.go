@@ -459,7 +459,7 @@ func (x *PeerResponse) GetReadIndex() *ReadIndexAt {
 	return nil
 }
 
-func (x *PeerResponse) GetHello() *Greeting {
+func (x *PeerResponse) GetHello() *HelloResponse {
 	if x != nil {
 		if x, ok := x.Op.(*PeerResponse_Hello); ok {
 			return x.Hello
@@ -486,7 +486,7 @@ func (x *PeerResponse) GetChange() *Changed {
 	return nil
 }
 
-func (x *PeerResponse) GetTell() *Told {
+func (x *PeerResponse) GetTell() *TellResponse {
 	if x != nil {
 		if x, ok := x.Op.(*PeerResponse_Tell); ok {
 			return x.Tell
@@ -504,7 +504,7 @@ func (x *PeerResponse) GetAdopt() *Adopted {
 	return nil
 }
 
-func (x *PeerResponse) GetMessage() *Heard {
+func (x *PeerResponse) GetMessage() *MessageResponse {
 	if x != nil {
 		if x, ok := x.Op.(*PeerResponse_Message); ok {
 			return x.Message
@@ -533,7 +533,7 @@ type PeerResponse_ReadIndex struct {
 }
 
 type PeerResponse_Hello struct {
-	Hello *Greeting `protobuf:"bytes,3,opt,name=hello,proto3,oneof"`
+	Hello *HelloResponse `protobuf:"bytes,3,opt,name=hello,proto3,oneof"`
 }
 
 type PeerResponse_Join struct {
@@ -545,7 +545,7 @@ type PeerResponse_Change struct {
 }
 
 type PeerResponse_Tell struct {
-	Tell *Told `protobuf:"bytes,6,opt,name=tell,proto3,oneof"`
+	Tell *TellResponse `protobuf:"bytes,6,opt,name=tell,proto3,oneof"`
 }
 
 type PeerResponse_Adopt struct {
@@ -553,7 +553,7 @@ type PeerResponse_Adopt struct {
 }
 
 type PeerResponse_Message struct {
-	Message *Heard `protobuf:"bytes,8,opt,name=message,proto3,oneof"`
+	Message *MessageResponse `protobuf:"bytes,8,opt,name=message,proto3,oneof"`
 }
 
 func (*PeerResponse_Forwarded) isPeerResponse_Op() {}
@@ -685,7 +685,7 @@ func (x *Message) GetBody() []byte {
 	return nil
 }
 
-type Heard struct {
+type MessageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the receiver acted on the message.
 	Done          bool `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
@@ -693,20 +693,20 @@ type Heard struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Heard) Reset() {
-	*x = Heard{}
+func (x *MessageResponse) Reset() {
+	*x = MessageResponse{}
 	mi := &file_internal_command_wire_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Heard) String() string {
+func (x *MessageResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Heard) ProtoMessage() {}
+func (*MessageResponse) ProtoMessage() {}
 
-func (x *Heard) ProtoReflect() protoreflect.Message {
+func (x *MessageResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_wire_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -718,12 +718,12 @@ func (x *Heard) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Heard.ProtoReflect.Descriptor instead.
-func (*Heard) Descriptor() ([]byte, []int) {
+// Deprecated: Use MessageResponse.ProtoReflect.Descriptor instead.
+func (*MessageResponse) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{4}
 }
 
-func (x *Heard) GetDone() bool {
+func (x *MessageResponse) GetDone() bool {
 	if x != nil {
 		return x.Done
 	}
@@ -1771,7 +1771,7 @@ func (*Hello) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{15}
 }
 
-type Greeting struct {
+type HelloResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
@@ -1800,20 +1800,20 @@ type Greeting struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Greeting) Reset() {
-	*x = Greeting{}
+func (x *HelloResponse) Reset() {
+	*x = HelloResponse{}
 	mi := &file_internal_command_wire_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Greeting) String() string {
+func (x *HelloResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Greeting) ProtoMessage() {}
+func (*HelloResponse) ProtoMessage() {}
 
-func (x *Greeting) ProtoReflect() protoreflect.Message {
+func (x *HelloResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_wire_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1825,117 +1825,117 @@ func (x *Greeting) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Greeting.ProtoReflect.Descriptor instead.
-func (*Greeting) Descriptor() ([]byte, []int) {
+// Deprecated: Use HelloResponse.ProtoReflect.Descriptor instead.
+func (*HelloResponse) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{16}
 }
 
-func (x *Greeting) GetClusterId() string {
+func (x *HelloResponse) GetClusterId() string {
 	if x != nil {
 		return x.ClusterId
 	}
 	return ""
 }
 
-func (x *Greeting) GetName() string {
+func (x *HelloResponse) GetName() string {
 	if x != nil {
 		return x.Name
 	}
 	return ""
 }
 
-func (x *Greeting) GetInstance() string {
+func (x *HelloResponse) GetInstance() string {
 	if x != nil {
 		return x.Instance
 	}
 	return ""
 }
 
-func (x *Greeting) GetMember() bool {
+func (x *HelloResponse) GetMember() bool {
 	if x != nil {
 		return x.Member
 	}
 	return false
 }
 
-func (x *Greeting) GetLeader() string {
+func (x *HelloResponse) GetLeader() string {
 	if x != nil {
 		return x.Leader
 	}
 	return ""
 }
 
-func (x *Greeting) GetMembers() []*Member {
+func (x *HelloResponse) GetMembers() []*Member {
 	if x != nil {
 		return x.Members
 	}
 	return nil
 }
 
-func (x *Greeting) GetAppliedIndex() uint64 {
+func (x *HelloResponse) GetAppliedIndex() uint64 {
 	if x != nil {
 		return x.AppliedIndex
 	}
 	return 0
 }
 
-func (x *Greeting) GetLastContact() int64 {
+func (x *HelloResponse) GetLastContact() int64 {
 	if x != nil {
 		return x.LastContact
 	}
 	return 0
 }
 
-func (x *Greeting) GetDiskFull() bool {
+func (x *HelloResponse) GetDiskFull() bool {
 	if x != nil {
 		return x.DiskFull
 	}
 	return false
 }
 
-func (x *Greeting) GetVersion() string {
+func (x *HelloResponse) GetVersion() string {
 	if x != nil {
 		return x.Version
 	}
 	return ""
 }
 
-func (x *Greeting) GetLogVersion() uint32 {
+func (x *HelloResponse) GetLogVersion() uint32 {
 	if x != nil {
 		return x.LogVersion
 	}
 	return 0
 }
 
-func (x *Greeting) GetWaiting() bool {
+func (x *HelloResponse) GetWaiting() bool {
 	if x != nil {
 		return x.Waiting
 	}
 	return false
 }
 
-func (x *Greeting) GetTerm() uint64 {
+func (x *HelloResponse) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
 	}
 	return 0
 }
 
-func (x *Greeting) GetMissesLeader() bool {
+func (x *HelloResponse) GetMissesLeader() bool {
 	if x != nil {
 		return x.MissesLeader
 	}
 	return false
 }
 
-func (x *Greeting) GetLastIndex() uint64 {
+func (x *HelloResponse) GetLastIndex() uint64 {
 	if x != nil {
 		return x.LastIndex
 	}
 	return 0
 }
 
-func (x *Greeting) GetLastTerm() uint64 {
+func (x *HelloResponse) GetLastTerm() uint64 {
 	if x != nil {
 		return x.LastTerm
 	}
@@ -2312,26 +2312,26 @@ func (x *Fate) GetOutcome() *WireOutcome {
 	return nil
 }
 
-type Told struct {
+type TellResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Told) Reset() {
-	*x = Told{}
+func (x *TellResponse) Reset() {
+	*x = TellResponse{}
 	mi := &file_internal_command_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Told) String() string {
+func (x *TellResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Told) ProtoMessage() {}
+func (*TellResponse) ProtoMessage() {}
 
-func (x *Told) ProtoReflect() protoreflect.Message {
+func (x *TellResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2343,8 +2343,8 @@ func (x *Told) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Told.ProtoReflect.Descriptor instead.
-func (*Told) Descriptor() ([]byte, []int) {
+// Deprecated: Use TellResponse.ProtoReflect.Descriptor instead.
+func (*TellResponse) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{24}
 }
 
@@ -2463,17 +2463,17 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x04tell\x18\a \x01(\v2\x19.doubledutch.command.TellH\x00R\x04tell\x122\n" +
 	"\x05adopt\x18\b \x01(\v2\x1a.doubledutch.command.AdoptH\x00R\x05adopt\x128\n" +
 	"\amessage\x18\t \x01(\v2\x1c.doubledutch.command.MessageH\x00R\amessageB\x04\n" +
-	"\x02op\"\x8e\x04\n" +
+	"\x02op\"\xa5\x04\n" +
 	"\fPeerResponse\x12>\n" +
 	"\tforwarded\x18\x01 \x01(\v2\x1e.doubledutch.command.ForwardedH\x00R\tforwarded\x12A\n" +
 	"\n" +
-	"read_index\x18\x02 \x01(\v2 .doubledutch.command.ReadIndexAtH\x00R\treadIndex\x125\n" +
-	"\x05hello\x18\x03 \x01(\v2\x1d.doubledutch.command.GreetingH\x00R\x05hello\x121\n" +
+	"read_index\x18\x02 \x01(\v2 .doubledutch.command.ReadIndexAtH\x00R\treadIndex\x12:\n" +
+	"\x05hello\x18\x03 \x01(\v2\".doubledutch.command.HelloResponseH\x00R\x05hello\x121\n" +
 	"\x04join\x18\x04 \x01(\v2\x1b.doubledutch.command.JoinedH\x00R\x04join\x126\n" +
-	"\x06change\x18\x05 \x01(\v2\x1c.doubledutch.command.ChangedH\x00R\x06change\x12/\n" +
-	"\x04tell\x18\x06 \x01(\v2\x19.doubledutch.command.ToldH\x00R\x04tell\x124\n" +
-	"\x05adopt\x18\a \x01(\v2\x1c.doubledutch.command.AdoptedH\x00R\x05adopt\x126\n" +
-	"\amessage\x18\b \x01(\v2\x1a.doubledutch.command.HeardH\x00R\amessage\x124\n" +
+	"\x06change\x18\x05 \x01(\v2\x1c.doubledutch.command.ChangedH\x00R\x06change\x127\n" +
+	"\x04tell\x18\x06 \x01(\v2!.doubledutch.command.TellResponseH\x00R\x04tell\x124\n" +
+	"\x05adopt\x18\a \x01(\v2\x1c.doubledutch.command.AdoptedH\x00R\x05adopt\x12@\n" +
+	"\amessage\x18\b \x01(\v2$.doubledutch.command.MessageResponseH\x00R\amessage\x124\n" +
 	"\x05error\x18\x0f \x01(\v2\x1e.doubledutch.command.PeerErrorR\x05errorB\x04\n" +
 	"\x02op\"\xb7\x01\n" +
 	"\tPeerError\x127\n" +
@@ -2488,8 +2488,8 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\aUNKNOWN\x10\x03\"3\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
-	"\x04body\x18\x02 \x01(\fR\x04body\"\x1b\n" +
-	"\x05Heard\x12\x12\n" +
+	"\x04body\x18\x02 \x01(\fR\x04body\"%\n" +
+	"\x0fMessageResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\bR\x04done\"[\n" +
 	"\aForward\x128\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1c.doubledutch.command.CommandR\bcommands\x12\x16\n" +
@@ -2599,8 +2599,8 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1b\n" +
 	"\tleader_id\x18\x04 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\"\a\n" +
-	"\x05Hello\"\xef\x03\n" +
-	"\bGreeting\x12\x1d\n" +
+	"\x05Hello\"\xf4\x03\n" +
+	"\rHelloResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -2651,8 +2651,8 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\x06R\trequestId\x12:\n" +
-	"\aoutcome\x18\x03 \x01(\v2 .doubledutch.command.WireOutcomeR\aoutcome\"\x06\n" +
-	"\x04Told\"V\n" +
+	"\aoutcome\x18\x03 \x01(\v2 .doubledutch.command.WireOutcomeR\aoutcome\"\x0e\n" +
+	"\fTellResponse\"V\n" +
 	"\x05Adopt\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -2682,7 +2682,7 @@ var file_internal_command_wire_proto_goTypes = []any{
 	(*PeerResponse)(nil),     // 4: doubledutch.command.PeerResponse
 	(*PeerError)(nil),        // 5: doubledutch.command.PeerError
 	(*Message)(nil),          // 6: doubledutch.command.Message
-	(*Heard)(nil),            // 7: doubledutch.command.Heard
+	(*MessageResponse)(nil),  // 7: doubledutch.command.MessageResponse
 	(*Forward)(nil),          // 8: doubledutch.command.Forward
 	(*Forwarded)(nil),        // 9: doubledutch.command.Forwarded
 	(*WireOutcome)(nil),      // 10: doubledutch.command.WireOutcome
@@ -2694,7 +2694,7 @@ var file_internal_command_wire_proto_goTypes = []any{
 	(*ReadIndex)(nil),        // 16: doubledutch.command.ReadIndex
 	(*ReadIndexAt)(nil),      // 17: doubledutch.command.ReadIndexAt
 	(*Hello)(nil),            // 18: doubledutch.command.Hello
-	(*Greeting)(nil),         // 19: doubledutch.command.Greeting
+	(*HelloResponse)(nil),    // 19: doubledutch.command.HelloResponse
 	(*Member)(nil),           // 20: doubledutch.command.Member
 	(*Join)(nil),             // 21: doubledutch.command.Join
 	(*Joined)(nil),           // 22: doubledutch.command.Joined
@@ -2702,7 +2702,7 @@ var file_internal_command_wire_proto_goTypes = []any{
 	(*Changed)(nil),          // 24: doubledutch.command.Changed
 	(*Tell)(nil),             // 25: doubledutch.command.Tell
 	(*Fate)(nil),             // 26: doubledutch.command.Fate
-	(*Told)(nil),             // 27: doubledutch.command.Told
+	(*TellResponse)(nil),     // 27: doubledutch.command.TellResponse
 	(*Adopt)(nil),            // 28: doubledutch.command.Adopt
 	(*Adopted)(nil),          // 29: doubledutch.command.Adopted
 	(*Command)(nil),          // 30: doubledutch.command.Command
@@ -2720,12 +2720,12 @@ var file_internal_command_wire_proto_depIdxs = []int32{
 	6,  // 7: doubledutch.command.PeerRequest.message:type_name -> doubledutch.command.Message
 	9,  // 8: doubledutch.command.PeerResponse.forwarded:type_name -> doubledutch.command.Forwarded
 	17, // 9: doubledutch.command.PeerResponse.read_index:type_name -> doubledutch.command.ReadIndexAt
-	19, // 10: doubledutch.command.PeerResponse.hello:type_name -> doubledutch.command.Greeting
+	19, // 10: doubledutch.command.PeerResponse.hello:type_name -> doubledutch.command.HelloResponse
 	22, // 11: doubledutch.command.PeerResponse.join:type_name -> doubledutch.command.Joined
 	24, // 12: doubledutch.command.PeerResponse.change:type_name -> doubledutch.command.Changed
-	27, // 13: doubledutch.command.PeerResponse.tell:type_name -> doubledutch.command.Told
+	27, // 13: doubledutch.command.PeerResponse.tell:type_name -> doubledutch.command.TellResponse
 	29, // 14: doubledutch.command.PeerResponse.adopt:type_name -> doubledutch.command.Adopted
-	7,  // 15: doubledutch.command.PeerResponse.message:type_name -> doubledutch.command.Heard
+	7,  // 15: doubledutch.command.PeerResponse.message:type_name -> doubledutch.command.MessageResponse
 	5,  // 16: doubledutch.command.PeerResponse.error:type_name -> doubledutch.command.PeerError
 	0,  // 17: doubledutch.command.PeerError.code:type_name -> doubledutch.command.PeerError.Code
 	30, // 18: doubledutch.command.Forward.commands:type_name -> doubledutch.command.Command
@@ -2739,7 +2739,7 @@ var file_internal_command_wire_proto_depIdxs = []int32{
 	32, // 26: doubledutch.command.WireOutcome.members:type_name -> doubledutch.command.SetMember
 	13, // 27: doubledutch.command.WireOutcome.blocked_by:type_name -> doubledutch.command.WireBlocker
 	31, // 28: doubledutch.command.WireHolder.mode:type_name -> doubledutch.command.Mode
-	20, // 29: doubledutch.command.Greeting.members:type_name -> doubledutch.command.Member
+	20, // 29: doubledutch.command.HelloResponse.members:type_name -> doubledutch.command.Member
 	20, // 30: doubledutch.command.Join.member:type_name -> doubledutch.command.Member
 	2,  // 31: doubledutch.command.Change.kind:type_name -> doubledutch.command.Change.Kind
 	26, // 32: doubledutch.command.Tell.fates:type_name -> doubledutch.command.Fate

@@ -24,11 +24,11 @@ func (n *Node) handlePeer(ctx context.Context, from cluster.Peer, req *command.P
 		resp.Op = &command.PeerResponse_Adopt{Adopt: &command.Adopted{}}
 	case *command.PeerRequest_Tell:
 		p.Waiters.HandleResults(op.Tell.GetFates())
-		resp.Op = &command.PeerResponse_Tell{Tell: &command.Told{}}
+		resp.Op = &command.PeerResponse_Tell{Tell: &command.TellResponse{}}
 	case *command.PeerRequest_Message:
 		handle, ok := n.topics.Load(op.Message.GetTopic())
 		done := ok && handle.(func([]byte) bool)(op.Message.GetBody())
-		resp.Op = &command.PeerResponse_Message{Message: &command.Heard{Done: done}}
+		resp.Op = &command.PeerResponse_Message{Message: &command.MessageResponse{Done: done}}
 	default:
 		return n.handleAsLeader(ctx, from, req)
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // checkEntry checks the effects of an entry: fencing tokens grow (S3), a lock key has one lease
-// (S4, S10), queues keep their order (S8), a session ends as a whole (S11), and leases expire in time (L3).
-// oc.mu is held.
+// (S4, S10), queues keep their order (S8), a session ends as a whole (S11), and leases expire in
+// time (L3). oc.mu is held.
 func (oc *oracle) checkEntry(i int, cmds []*command.Command, outs []locktable.Outcome, events []locktable.Event) {
 	for k, c := range cmds {
 		oc.log(i, c, outs[k])

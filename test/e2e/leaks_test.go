@@ -102,7 +102,7 @@ func (a *leakDetector) searchLocked(p piece) []string {
 		canaryName:               p.kind != fromMetrics,
 		"WARNING: DATA RACE":     false,
 		"panic: ":                false,
-		"fatal error: ":          false,
+		"\nfatal error: ":        false,
 		"http: superfluous":      false,
 		"handler panicked":       false,
 		"with an internal error": false,

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// checkHeadStarts (S8) checks that no queue has an ordinary waiter in front of an urgent one, unless
-// the ordinary waiter may date from before the upgrade.
+// checkHeadStarts (S8) checks that no queue has an ordinary waiter in front of an urgent one,
+// unless the ordinary waiter may date from before the upgrade.
 func checkHeadStarts(ops []*op, known *historyIndex, v *violations) {
 	upgraded := int64(never)
 	for _, o := range ops {
@@ -30,8 +30,8 @@ func checkHeadStarts(ops []*op, known *historyIndex, v *violations) {
 	}
 }
 
-// checkRevisions (S12) checks that every response to a claim is about the claim's own revision, that
-// the revisions of a task never fall, and that a completed revision does not run again.
+// checkRevisions (S12) checks that every response to a claim is about the claim's own revision,
+// that the revisions of a task never fall, and that a completed revision does not run again.
 func checkRevisions(ops []*op, v *violations) {
 	claimed, completed := map[string][]*op{}, map[string]bool{}
 	for _, o := range ops {

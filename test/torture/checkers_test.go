@@ -80,7 +80,8 @@ func claimedAs(key string, revision uint64, status string, taskRevision, token u
 	return &op{Kind: claim, Task: "t", Key: key, Revision: revision, Status: 200, TaskStatus: status, TaskRevision: taskRevision, Token: token}
 }
 
-// overtaken returns a history in which "b" is seen waiting, and then late is granted the lock first.
+// overtaken returns a history in which "b" is seen waiting, and then late is granted the lock
+// first.
 func overtaken(late *op) []*op {
 	return []*op{readBack(10, 20, "", 0, "ob"), waited(acquired("b", 0, 5000, 3), 6), late}
 }

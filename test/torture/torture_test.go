@@ -301,7 +301,7 @@ func (r *testRun) checkAll(load *workload) *linearizability {
 	}
 	for _, n := range r.c.nodes {
 		log, _ := os.ReadFile(filepath.Join(r.dir, n.name+".log"))
-		for _, bad := range []string{"panic: ", "\nfatal error: ", "DATA RACE", "a handler panicked", "failed inside the server"} {
+		for _, bad := range []string{"panic: ", "\nfatal error: ", "DATA RACE", "handler panicked", "with an internal error"} {
 			if strings.Contains(string(log), bad) {
 				t.Errorf("the log of %s contains %q", n.name, bad)
 			}

@@ -14,8 +14,8 @@ import (
 const (
 	treeClients, treeLeaves = 5, 3
 	deployClients           = 4
-	// urgent is the only head start in use. It exceeds every wait, so the checkers know the order of
-	// a queue without knowing the cluster time.
+	// urgent is the only head start in use. It exceeds every wait, so the checkers know the order
+	// of a queue without knowing the cluster time.
 	urgent = time.Hour
 )
 

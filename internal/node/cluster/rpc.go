@@ -89,7 +89,7 @@ func (c *Cluster) watchCall(ctx context.Context, addr string, deadline time.Time
 }
 
 // Hello asks the node at addr for its identity and status.
-func (c *Cluster) Hello(ctx context.Context, addr string) (*command.Greeting, error) {
+func (c *Cluster) Hello(ctx context.Context, addr string) (*command.HelloResponse, error) {
 	resp, err := c.Call(ctx, addr, HelloRequest())
 	if err != nil {
 		return nil, err

@@ -89,7 +89,7 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 
 // probeFounder returns the status of a member of the new cluster, or nil if it does not respond. It
 // fails if that node has another name, or belongs to a cluster that does not list this node.
-func (m *Manager) probeFounder(ctx context.Context, name, addr string) (*command.Greeting, error) {
+func (m *Manager) probeFounder(ctx context.Context, name, addr string) (*command.HelloResponse, error) {
 	if name == m.opts.Store.Name() {
 		return m.Greeting(), nil
 	}
@@ -107,7 +107,7 @@ func (m *Manager) probeFounder(ctx context.Context, name, addr string) (*command
 	return g, nil
 }
 
-func wrongNode(addr string, g *command.Greeting, want string) error {
+func wrongNode(addr string, g *command.HelloResponse, want string) error {
 	return nodeerr.Refusef("the node at %s is named %s, not %s", addr, g.GetName(), want)
 }
 

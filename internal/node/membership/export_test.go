@@ -18,11 +18,11 @@ const (
 
 var ErrMemberChanged = errMemberChanged
 
-func (m *Manager) AddMember(member *command.Member) error   { return m.addMember(member, firstLevel) }
-func (m *Manager) UpdateVoter(s raft.Server) error          { return m.updateVoter(s, s.Address) }
-func (m *Manager) TransferTo(s raft.Server) error           { return m.transferTo(s) }
-func (m *Manager) IsBestCandidate() bool                    { return m.isBestCandidate() }
-func (m *Manager) IsAuthoritative(g *command.Greeting) bool { return m.isAuthoritative(g) }
+func (m *Manager) AddMember(member *command.Member) error        { return m.addMember(member, firstLevel) }
+func (m *Manager) UpdateVoter(s raft.Server) error               { return m.updateVoter(s, s.Address) }
+func (m *Manager) TransferTo(s raft.Server) error                { return m.transferTo(s) }
+func (m *Manager) IsBestCandidate() bool                         { return m.isBestCandidate() }
+func (m *Manager) IsAuthoritative(g *command.HelloResponse) bool { return m.isAuthoritative(g) }
 
 func (m *Manager) CommitLevel(ctx context.Context, asked []Status, level uint32, term uint64) error {
 	return m.commitLevel(ctx, asked, level, term)

@@ -153,10 +153,10 @@ func (m *Manager) isBestCandidate() bool {
 	failure := m.failure.Load()
 	lastIndex, lastTerm := m.engine.LastEntry()
 	others := m.votersExcept(m.cluster.ID())
-	greetings := make(chan *command.Greeting, len(others))
+	greetings := make(chan *command.HelloResponse, len(others))
 	for _, s := range others {
 		go func() {
-			var g *command.Greeting // stays nil without a response
+			var g *command.HelloResponse // stays nil without a response
 			if s.ID != failure.leader {
 				g, _ = m.probe(s.Address, m.electionTimeout/4)
 			}

@@ -257,7 +257,8 @@ func TestSingleServerRaisesClusterVersionAtStartup(t *testing.T) {
 	}
 }
 
-// Waiters from before cluster version 5 keep their order and cannot be overtaken. Later waiters can.
+// Waiters from before cluster version 5 keep their order and cannot be overtaken. Later waiters
+// can.
 func TestWaitersKeepTheirOrderAcrossVersion5(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := OpenCluster(t, AtVersion(5), AtVersion(5), AtVersion(4))

@@ -91,7 +91,7 @@ func (m *Manager) othersReportRemoval() bool {
 // isAuthoritative reports whether the sender of g would know of this node if it were a member. The
 // leader would, and so would a node that has applied this node's whole log. A lagging follower may
 // not have heard of it yet.
-func (m *Manager) isAuthoritative(g *command.Greeting) bool {
+func (m *Manager) isAuthoritative(g *command.HelloResponse) bool {
 	return g.GetLastContact() == 0 ||
 		m.cluster.HasMember(m.cluster.ID()) && g.GetAppliedIndex() >= m.engine.Raft().LastIndex()
 }

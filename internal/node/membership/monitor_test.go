@@ -70,7 +70,7 @@ func TestLaggingFollowerIsNotAuthoritative(t *testing.T) {
 			contact time.Duration
 			may     bool
 		}{{0, 0, true}, {last - 1, 1, false}, {last, 1, true}} {
-			if got := n.Membership.IsAuthoritative(&command.Greeting{AppliedIndex: g.applied, LastContact: int64(g.contact)}); got != g.may {
+			if got := n.Membership.IsAuthoritative(&command.HelloResponse{AppliedIndex: g.applied, LastContact: int64(g.contact)}); got != g.may {
 				t.Errorf("applied %d, heard %v ago: %v", g.applied, g.contact, got)
 			}
 		}

@@ -96,6 +96,6 @@ func (m *Manager) checkNonVoter(s raft.Server) (caughtUp bool) {
 }
 
 // isCaughtUp reports whether the sender of g has applied nearly as much as this node.
-func (m *Manager) isCaughtUp(g *command.Greeting) bool {
+func (m *Manager) isCaughtUp(g *command.HelloResponse) bool {
 	return g.GetAppliedIndex() > 0 && g.GetAppliedIndex()+maxPromotionLag >= m.opts.FSM.AppliedIndex()
 }

@@ -16,9 +16,9 @@ import (
 const probeTimeout = time.Second
 
 // Greeting returns this node's identity and status, as sent to other nodes.
-func (m *Manager) Greeting() *command.Greeting {
+func (m *Manager) Greeting() *command.HelloResponse {
 	self := m.cluster.Self()
-	g := &command.Greeting{
+	g := &command.HelloResponse{
 		ClusterId: m.opts.Store.ClusterID(), Name: self.Name, Instance: self.Instance, DiskFull: m.opts.Store.Full(),
 		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(),
 	}
@@ -47,7 +47,7 @@ func toMember(s raft.Server) *command.Member {
 	return &command.Member{Name: name, Instance: instance, Address: string(s.Address), Voter: s.Suffrage == raft.Voter}
 }
 
-// identity is a *command.Greeting, *command.Member or *command.Adopt.
+// identity is a *command.HelloResponse, *command.Member or *command.Adopt.
 type identity interface {
 	GetName() string
 	GetInstance() string
@@ -56,12 +56,12 @@ type identity interface {
 func serverID(i identity) raft.ServerID { return raftutil.ServerID(i.GetName(), i.GetInstance()) }
 
 // listsSelf reports whether the sender of g has this node, with this data directory, as a member.
-func (m *Manager) listsSelf(g *command.Greeting) bool {
+func (m *Manager) listsSelf(g *command.HelloResponse) bool {
 	return slices.ContainsFunc(g.GetMembers(), func(member *command.Member) bool { return serverID(member) == m.cluster.ID() })
 }
 
 // probe asks the node at addr for its status.
-func (m *Manager) probe(addr raft.ServerAddress, timeout time.Duration) (*command.Greeting, error) {
+func (m *Manager) probe(addr raft.ServerAddress, timeout time.Duration) (*command.HelloResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return m.cluster.Hello(ctx, string(addr))
@@ -129,7 +129,7 @@ func (m *Manager) Members(ctx context.Context) []Status {
 	return members
 }
 
-func (s *Status) fill(g *command.Greeting) {
+func (s *Status) fill(g *command.HelloResponse) {
 	s.Reachable, s.AppliedIndex, s.DiskFull = true, g.GetAppliedIndex(), g.GetDiskFull()
 	s.Version, s.Knows = g.GetVersion(), max(g.GetLogVersion(), firstLevel)
 	s.LastContact = time.Duration(g.GetLastContact())
