@@ -107,12 +107,14 @@ test-release: ## test the packages, the image, the manifests and the other platf
 test-all: ## run every tier
 	@for tier in test test-race test-clients test-compat test-release; do $(MAKE) --no-print-directory $$tier; done
 
-PLATFORMS ?= linux/arm64 darwin/arm64 darwin/amd64 windows/amd64
-platforms: ## build and vet for each of PLATFORMS
+# Each platform recompiles everything, so the release tier takes only one per operating system.
+PLATFORMS ?= darwin/arm64 windows/amd64
+VET_PLATFORMS ?= false
+platforms: ## build for each of PLATFORMS; VET_PLATFORMS=true also vets all packages and tests
 	@for p in $(PLATFORMS); do \
 		echo "$$p"; export GOOS=$${p%/*} GOARCH=$${p#*/}; \
 		$(GO) build -o /dev/null ./cmd/doubledutch; \
-		$(GO) vet $(ALL); \
+		if $(VET_PLATFORMS); then $(GO) vet $(ALL); fi; \
 	done
 
 TIMES ?= 300
@@ -150,6 +152,8 @@ protocol-suites: build ## run third-party libraries' own test suites, checked ou
 night: SEED := $(shell date +%s)
 night: MINUTES := 60
 night: FUZZTIME := 10000x
+night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
+night: export VET_PLATFORMS := true
 night: fuzz search simulate torture test-release ## run all long searches with new seeds (SEED=N repeats them), and the release tier
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends

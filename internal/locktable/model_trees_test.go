@@ -89,7 +89,8 @@ func (m *model) blockers(c *mClaim) (all []*mClaim) {
 // blockedBy describes the first blocker of the first of claims that has one, or returns nil.
 func (m *model) blockedBy(claims ...*mClaim) *Blocker {
 	for _, c := range claims {
-		for _, b := range m.blockers(c) {
+		if blockers := m.blockers(c); len(blockers) > 0 {
+			b := blockers[0]
 			d := &Blocker{Name: b.lock, Owner: m.effectiveOwner(b), Token: b.token, Queued: b.key != "" && !b.held}
 			if !d.Queued {
 				_, d.Deadline = m.ttlAndDeadline(b)
