@@ -201,8 +201,8 @@ func TestFenceRejectsStaleTokens(t *testing.T) {
 // A run that has exercised nothing must fail.
 func TestEmptyRunMissesAllMinimums(t *testing.T) {
 	inj := &injector{tally: map[string]*tally{"kill -9": {tried: 3}}}
-	if all := append((&coverage{}).shortfalls(2), inj.shortfalls()...); len(all) != 10 {
-		t.Errorf("got shortfalls %q, want 10", all)
+	if all := append((&coverage{}).shortfalls(2), inj.shortfalls()...); len(all) != 14 {
+		t.Errorf("got shortfalls %q, want 14", all)
 	}
 	if all := (&redisWorkload{}).shortfalls(1); len(all) != 6 {
 		t.Errorf("got Redis shortfalls %q, want 6", all)
