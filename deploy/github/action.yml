@@ -8,8 +8,8 @@ inputs:
   wait: {description: How long to wait for the lock, default: forever}
   ttl: {description: TTL of the lease. Other jobs wait this long if the runner dies, default: 1m}
   leftover: {description: "What to do with processes that the script leaves running, such as a build daemon: wait, kill or leave", default: wait}
-  head-start: {description: "Priority: queue the job as if it had arrived this much earlier", default: ""}
-  revision: {description: "Build number. Skip the script if a newer build has started. The lock input then names a task", default: ""}
+  head-start: {description: "Priority: queue the job as if it had arrived this much earlier"}
+  revision: {description: "Build number. Skip the script if a newer build has started. The lock input then names a task"}
   audience: {description: Audience that the server expects in OIDC tokens, default: doubledutch}
   version: {description: Version of doubledutch to install if it is not on the PATH, default: latest}
 runs:

@@ -240,6 +240,12 @@ func gitHubStep(s *ciServer, overrides inputs) harness.Command {
 	given := workflow.Jobs["deploy"].Steps[1].With
 	maps.Copy(given, overrides)
 
+	for name, input := range action.Inputs {
+		if _, ok := given[name]; !ok && input.Default == nil && !input.Required {
+			given[name] = ""
+		}
+	}
+
 	step := action.Runs.Steps[0]
 	env := []string{
 		"ACTIONS_ID_TOKEN_REQUEST_TOKEN=job", "ACTIONS_ID_TOKEN_REQUEST_URL=" + tokenService.URL + "/?api-version=2.0",
@@ -286,7 +292,10 @@ func jobVariable(t *testing.T, name, value string) string {
 	return name + "=" + value
 }
 
-type declaredInputs map[string]struct{ Default *string }
+type declaredInputs map[string]struct {
+	Default  *string
+	Required bool // GitHub only; in GitLab, an input without a default is required
+}
 
 var inputReference = regexp.MustCompile(`\$(?:\{\{|\[\[) inputs\.([\w-]+) (?:\}\}|\]\])`)
 
