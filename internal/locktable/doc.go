@@ -196,9 +196,10 @@
 // # Ask, break and hand-over
 //
 // Ask requests that the holders release a lock. They see the request when they renew by key or
-// private session ID; a set sees that of its first lock that has one. Only the newest request is
-// kept, and a retry emits no event. It ends when its time is over or the lock has no holder. Its
-// strings count as text. Without a holder, the outcome is NotHeld.
+// private session ID. If several locks of a set have a request, the holder sees the first lock's.
+// Only the newest request is kept, and a retry emits no event. A request ends at its deadline or
+// when the lock has no holder, and its strings count against the text limit. Without a holder, the
+// outcome is NotHeld.
 //
 // Break ends all leases up to a fencing token as if they had expired, sets on all their locks, and
 // leaves shared sessions open. Without such a lease it is NotHeld. Later commands with a broken key

@@ -65,8 +65,8 @@ func (t *Table) Queue(w LockRequest, r *Request, p WaitDeadlines, together bool)
 	return c
 }
 
-// joinQueue inserts c into its queue. A waiter that is not placed by its own rank takes that of its
-// neighbour, so that the queue stays sorted.
+// joinQueue inserts c into its queue. A waiter that is not placed by its own rank takes its
+// neighbour's rank, so that the queue stays sorted.
 func (t *Table) joinQueue(c *Claim, together bool) {
 	x, next := c.ensureExtra(), t.pollerPosition(c)
 	switch other := c.lastOfSession(); {
