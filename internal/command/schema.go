@@ -18,6 +18,7 @@ import (
 //	3  access tokens, identities, renewal of grants that have not been delivered yet
 //	4  weighted and numbered permits, operator limits, rate limits, pools
 //	5  head starts, task revisions, subtree locks, paused limits, quotas for idle rate limits
+//	6  task schedules and run history, one rule for passing a waiting subtree lock, more quotas
 //
 // To extend the format:
 //
@@ -27,7 +28,7 @@ import (
 //     Settings are 0 below their version, and CheckSettings must allow that.
 //  3. Run "make golden" when the version is complete. Keep the older golden files: every later
 //     release must replay them with the same hashes, outcomes and bytes.
-const Version = 5
+const Version = 6
 
 // raiseSince is the lowest version that a Raise can name.
 const raiseSince = 2
