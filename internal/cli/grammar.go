@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"fmt"
+	"cmp"
 	"os"
 	"reflect"
 	"slices"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/admin"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/bench"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
@@ -22,39 +21,49 @@ import (
 type grammar struct {
 	Config configFile `placeholder:"FILE" help:"JSON file with flag values, keyed by flag name and optionally grouped by command."`
 
-	Serve      serve.Cmd         `cmd:"" help:"Run the lock server."`
-	Run        run.Cmd           `cmd:"" help:"Run a command while holding a lock, or once across all hosts."`
-	Acquire    locks.AcquireCmd  `cmd:"" help:"Acquire a lock and print its lock key."`
-	Renew      locks.RenewCmd    `cmd:"" help:"Renew a lease, which restarts its TTL."`
-	Release    locks.ReleaseCmd  `cmd:"" help:"Release a lock, or leave its queue."`
-	Ls         locks.LsCmd       `cmd:"" help:"List locks that have holders or waiters."`
-	Show       locks.ShowCmd     `cmd:"" help:"Show the holders and waiters of a lock."`
-	Watch      locks.WatchCmd    `cmd:"" help:"Stream lock or task events."`
-	Verify     locks.VerifyCmd   `cmd:"" help:"Check whether a fencing token is still valid."`
-	Task       locks.TaskCmd     `cmd:"" help:"Manage tasks that run once, or once per scheduled time."`
-	Elect      locks.ElectCmd    `cmd:"" help:"Campaign in a leader election, and lead until interrupted."`
-	Leader     locks.LeaderCmd   `cmd:"" help:"Show the leader of an election."`
-	History    locks.HistoryCmd  `cmd:"" help:"Show the past holders of a lock."`
-	Ask        locks.AskCmd      `cmd:"" help:"Ask the holders of a lock to release it."`
-	Break      locks.BreakCmd    `cmd:"" help:"Force-release a lock that another client holds."`
-	Handover   locks.HandoverCmd `cmd:"" help:"Hand a lock over to a specific waiter."`
-	Limit      locks.LimitCmd    `cmd:"" help:"Manage concurrency limits and rate limits."`
-	Token      admin.TokenCmd    `cmd:"" help:"Manage access tokens."`
-	Ping       admin.PingCmd     `cmd:"" help:"Check whether the server is ready."`
-	Cluster    admin.ClusterCmd  `cmd:"" help:"Manage cluster membership, leadership and certificates."`
-	Bench      bench.Cmd         `cmd:"" help:"Benchmark a server."`
-	Backup     admin.BackupCmd   `cmd:"" help:"Back up a running server or the data directory of a stopped one."`
-	Restore    admin.RestoreCmd  `cmd:"" help:"Create the data directory of a new cluster from a backup."`
-	Version    versionCmd        `cmd:"" help:"Print the version."`
-	Completion completionCmd     `cmd:"" help:"Print the completion script for a shell."`
-	Man        manCmd            `cmd:"" hidden:"" help:"Write the manual pages to a directory."`
+	Serve   serve.Cmd        `cmd:"" group:"everyday" help:"Run the lock server."`
+	Run     run.Cmd          `cmd:"" group:"everyday" help:"Run a command while holding a lock, or once across all hosts."`
+	Acquire locks.AcquireCmd `cmd:"" group:"everyday" help:"Acquire a lock and print its lock key."`
+	Renew   locks.RenewCmd   `cmd:"" group:"everyday" help:"Renew a lease, which restarts its TTL."`
+	Release locks.ReleaseCmd `cmd:"" group:"everyday" help:"Release a lock, or leave its queue."`
+	Task    locks.TaskCmd    `cmd:"" group:"everyday" help:"Manage tasks that run once, or once per scheduled time."`
+
+	Ls      locks.LsCmd      `cmd:"" group:"inspect" help:"List locks that have holders or waiters."`
+	Show    locks.ShowCmd    `cmd:"" group:"inspect" help:"Show the holders and waiters of a lock."`
+	Watch   locks.WatchCmd   `cmd:"" group:"inspect" help:"Stream lock or task events."`
+	History locks.HistoryCmd `cmd:"" group:"inspect" help:"Show the past holders of a lock."`
+	Verify  locks.VerifyCmd  `cmd:"" group:"inspect" help:"Check whether a fencing token is still valid."`
+
+	Ask      locks.AskCmd      `cmd:"" group:"intervene" help:"Ask the holders of a lock to release it."`
+	Handover locks.HandoverCmd `cmd:"" group:"intervene" help:"Hand a lock over to a specific waiter."`
+	Break    locks.BreakCmd    `cmd:"" group:"intervene" help:"Force-release a lock that another client holds."`
+
+	Elect  locks.ElectCmd  `cmd:"" group:"elections" help:"Campaign in a leader election, and lead until interrupted."`
+	Leader locks.LeaderCmd `cmd:"" group:"elections" help:"Show the leader of an election."`
+
+	Ping    admin.PingCmd    `cmd:"" group:"operate" help:"Check whether the server is ready."`
+	Cluster admin.ClusterCmd `cmd:"" group:"operate" help:"Manage cluster membership, leadership and certificates."`
+	Token   admin.TokenCmd   `cmd:"" group:"operate" help:"Manage access tokens."`
+	Limit   locks.LimitCmd   `cmd:"" group:"operate" help:"Manage concurrency limits and rate limits."`
+	Backup  admin.BackupCmd  `cmd:"" group:"operate" help:"Back up a running server or the data directory of a stopped one."`
+	Restore admin.RestoreCmd `cmd:"" group:"operate" help:"Create the data directory of a new cluster from a backup."`
+	Bench   bench.Cmd        `cmd:"" group:"operate" help:"Benchmark a server."`
+
+	Version    versionCmd    `cmd:"" group:"other" help:"Print the version."`
+	Completion completionCmd `cmd:"" group:"other" help:"Print the completion script for a shell."`
+
+	Man       manCmd       `cmd:"" group:"other" hidden:"" help:"Write the manual pages to a directory."`
+	ExitCodes exitCodesCmd `cmd:"" group:"other" hidden:"" name:"exit-codes" help:"List the exit codes of all commands."`
 }
 
 // commandField returns the field of grammar for the named command.
 func commandField(name string) (reflect.StructField, bool) {
-	f, found := reflect.TypeFor[grammar]().FieldByNameFunc(func(field string) bool { return strings.ToLower(field) == name })
-	_, is := f.Tag.Lookup("cmd")
-	return f, found && is
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[grammar]()) {
+		if _, is := f.Tag.Lookup("cmd"); is && name == cmp.Or(f.Tag.Get("name"), strings.ToLower(f.Name)) {
+			return f, true
+		}
+	}
+	return reflect.StructField{}, false
 }
 
 // grammarFor returns the part of the grammar that args need, because building the parser for all
@@ -81,33 +90,9 @@ func grammarFor(args []string) any {
 
 // newParser returns a parser that fills g, which is a *grammar or a result of grammarFor.
 func newParser(g any, c *cmdutil.Console) *kong.Kong {
-	return kong.Must(g, append(
+	return kong.Must(g, slices.Concat(
 		cmdutil.ParserOptions(),
-		kong.Name("doubledutch"),
-		kong.Description(description()),
-		kong.Writers(c.Out, c.Err),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoAppDescFormat: true, WrapUpperBound: 100}),
-		serve.Vars(),
+		helpOptions(),
+		[]kong.Option{kong.Name("doubledutch"), kong.Writers(c.Out, c.Err), serve.Vars()},
 	)...)
-}
-
-// description returns the introduction of "doubledutch --help".
-func description() string {
-	var b strings.Builder
-	b.WriteString(`DoubleDutch is a distributed lock service. Every lock is a lease, which expires unless it is renewed.
-
-    doubledutch serve                          start a server in this directory
-    KEY=$(doubledutch acquire --wait 1m db)    acquire the lock "db", waiting up to a minute
-    doubledutch release db "$KEY"              release it
-    doubledutch run db -- ./migrate            hold it while a command runs
-
-Flags can also be set with environment variables, or in the file named by --config. The command
-line takes precedence over the environment, and the environment over the file.
-
-Exit codes:
-`)
-	for _, m := range exitcode.Meanings {
-		_, _ = fmt.Fprintf(&b, "  %3d  %s\n", m.Code, m.Text)
-	}
-	return strings.TrimRight(b.String(), "\n")
 }

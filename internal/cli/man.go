@@ -80,6 +80,8 @@ func manPage(n *kong.Node) string {
 	}
 	if n.Type != kong.ApplicationNode {
 		b.WriteString(".SH SEE ALSO\n.BR doubledutch (1)\n")
+	} else {
+		b.WriteString(".SH EXIT STATUS\n" + manText(allExitCodes()))
 	}
 	return b.String()
 }

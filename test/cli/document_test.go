@@ -23,14 +23,10 @@ func TestManualListsCommandsFlagsAndCodes(t *testing.T) {
 	}
 	out := doubledutch(t, "serve", "--help").check(exitcode.OK, "--data-dir").out
 	flags := 0
-	for line := range strings.Lines(out) {
-		words := strings.Fields(line)
-		if len(words) == 0 || !strings.HasPrefix(line, "      --") {
-			continue
-		}
+	for _, m := range regexp.MustCompile(`(?m)^ {2,6}(--[a-z-]+)`).FindAllStringSubmatch(out, -1) {
 		flags++
-		if flag, _, _ := strings.Cut(words[0], "="); !strings.Contains(book, flag) {
-			t.Errorf("no page explains %s", flag)
+		if !strings.Contains(book, m[1]) {
+			t.Errorf("no page explains %s", m[1])
 		}
 	}
 	if flags < 20 {
@@ -41,7 +37,10 @@ func TestManualListsCommandsFlagsAndCodes(t *testing.T) {
 			t.Errorf("no page explains exit code %d", m.Code)
 		}
 	}
-	_, list, _ := strings.Cut(doubledutch(t, "--help").check(exitcode.OK, "Commands:").out, "Commands:\n")
+	var list string
+	for _, parent := range []string{"", "task", "limit", "token", "cluster", "bench"} {
+		list += doubledutch(t, strings.Fields(parent+" --help")...).check(exitcode.OK, "Usage:").out
+	}
 	commands := 0
 	for _, m := range regexp.MustCompile(`(?m)^  (\w+(?: \w+)?)  `).FindAllStringSubmatch(list, -1) {
 		commands++

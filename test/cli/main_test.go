@@ -206,10 +206,13 @@ func TestUsageErrors(t *testing.T) {
 }
 
 func TestHelpListsTheExitCodes(t *testing.T) {
-	r := doubledutch(t, "--help").run()
+	doubledutch(t, "--help").check(exitcode.OK, "doubledutch help exit-codes")
+	doubledutch(t, "run", "--help").check(exitcode.OK, "123  the lease was lost")
+	doubledutch(t, "serve", "--help").check(exitcode.OK, "14  this node was removed")
+	r := doubledutch(t, "help", "exit-codes").run()
 	for _, m := range exitcode.Meanings {
 		if !strings.Contains(r.out, m.Text) {
-			t.Errorf("--help does not say %q", m.Text)
+			t.Errorf("help exit-codes does not say %q", m.Text)
 		}
 	}
 }

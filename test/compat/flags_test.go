@@ -25,18 +25,29 @@ func TestCLIKeepsCommandsFlagsAndDefaults(t *testing.T) {
 // cliSurface reads commands, exit codes, flags, environment variables and defaults from --help.
 func cliSurface(t *testing.T, tr tree) surface {
 	s := surface{}
-	intro, commands, _ := strings.Cut(mustRun(t, tr.root, tr.binary, "--help"), "\nFlags:")
-	for _, m := range exitCodeLine.FindAllStringSubmatch(intro, -1) {
+	help := mustRun(t, tr.root, tr.binary, "--help")
+	topic, _ := run(tr.root, tr.binary, "help", "exit-codes") // c19b3751 has the list in --help
+	for _, m := range exitCodeLine.FindAllStringSubmatch(help+topic, -1) {
 		s.add("exit code %s", m[1])
 	}
-	for _, m := range commandLine.FindAllStringSubmatch(commands, -1) {
+	addCommands(t, s, tr, help)
+	return s
+}
+
+// addCommands adds the commands that a help page lists, with their flags and subcommands.
+func addCommands(t *testing.T, s surface, tr tree, help string) {
+	for _, m := range commandLine.FindAllStringSubmatch(help, -1) {
 		command := m[1]
 		s.add("command %s", command)
-		argv := append([]string{tr.binary}, strings.Fields(command+" --help")...)
-		_, flags, _ := strings.Cut(mustRun(t, tr.root, argv...), "\nFlags:")
+		page := mustRun(t, tr.root, append([]string{tr.binary}, strings.Fields(command+" --help")...)...)
+		if strings.HasPrefix(page, "Usage: doubledutch "+command+" <command>") {
+			_, subcommands, _ := strings.Cut(page, "\nFlags:")
+			addCommands(t, s, tr, subcommands)
+			continue
+		}
+		_, flags, _ := strings.Cut(page, "\nFlags:")
 		addFlags(s, command, flags)
 	}
-	return s
 }
 
 func addFlags(s surface, command, help string) {

@@ -18,8 +18,8 @@ import (
 
 // ClientFlags are the flags of all commands that call a server and print its response.
 type ClientFlags struct {
-	ServerFlags
-	JSON bool `name:"json" help:"Print the response as JSON."`
+	ServerFlags `group:"connection"`
+	JSON        bool `name:"json" help:"Print the response as JSON."`
 }
 
 // ServerFlags select the server and the credentials.

@@ -18,24 +18,24 @@ import (
 type Cmd struct {
 	Name     string           `arg:"" optional:"" predictor:"lock" help:"Name of the lock, or a comma-separated list of locks to acquire atomically. Optional with --once."`
 	Command  cmdutil.NonEmpty `short:"c" placeholder:"LINE" help:"Run this line with the shell, instead of a command after --."`
-	Nonblock bool             `short:"n" aliases:"nb" help:"Do not wait. Equivalent to --if-busy=fail."`
+	Nonblock bool             `group:"waiting" short:"n" aliases:"nb" help:"Do not wait. Equivalent to --if-busy=fail."`
 	// Wait is nil if it was not given. --if-busy then decides whether to wait forever or not at
 	// all.
-	Wait             *cmdutil.WaitDuration `short:"w" placeholder:"SECONDS" help:"Maximum time to wait for the lock or the task, such as 30, 5m or forever (default: no limit)."`
-	IfBusy           string                `enum:"wait,skip,fail" default:"wait" help:"What to do if the lock is not available: wait, skip (exit with 0) or fail. With --wait, skip and fail apply after that time."`
-	ConflictExitCode uint8                 `short:"E" default:"1" placeholder:"CODE" help:"Exit code if the lock is not available (default ${default})."`
-	locks.Options
+	Wait             *cmdutil.WaitDuration `group:"waiting" short:"w" placeholder:"SECONDS" help:"Maximum time to wait for the lock or the task, such as 30, 5m or forever (default: no limit)."`
+	IfBusy           string                `group:"waiting" enum:"wait,skip,fail" default:"wait" help:"What to do if the lock is not available: wait, skip (exit with 0) or fail. With --wait, skip and fail apply after that time."`
+	ConflictExitCode uint8                 `group:"waiting" short:"E" default:"1" placeholder:"CODE" help:"Exit code if the lock is not available (default ${default})."`
+	locks.Options    `group:"lock"`
 
-	Once cmdutil.NonEmpty `placeholder:"NAME" help:"Run the command as the task NAME: on one host at a time, and never again after it has succeeded. With --every or --cron, the default is the lock name."`
-	locks.TaskFlags
+	Once            cmdutil.NonEmpty `group:"task" placeholder:"NAME" help:"Run the command as the task NAME: on one host at a time, and never again after it has succeeded. With --every or --cron, the default is the lock name."`
+	locks.TaskFlags `group:"task"`
 
-	TTL      cmdutil.PositiveDuration `name:"ttl" default:"30s" placeholder:"DURATION" help:"TTL of the lease: how long the lock stays held if this host fails (default ${default})."`
-	Grace    *cmdutil.Duration        `placeholder:"DURATION" help:"Time between SIGTERM and SIGKILL if the lease cannot be renewed (default: a sixth of --ttl)."`
-	OnLost   string                   `enum:"kill,signal,warn" default:"kill" help:"What to do if the lease cannot be renewed: kill (SIGTERM, then SIGKILL before it expires), signal (SIGTERM only) or warn."`
-	Leftover string                   `enum:"wait,kill,leave" default:"wait" help:"What to do with processes that outlive the command: wait for them, kill them, or leave those that are outside its process group."`
-	Reason   string                   `placeholder:"TEXT" help:"Why the lock is held, as shown to other clients (default: the name of the command)."`
-	Verbose  bool                     `help:"Report each step on standard error."`
-	cmdutil.ServerFlags
+	TTL                 cmdutil.PositiveDuration `group:"supervision" name:"ttl" default:"30s" placeholder:"DURATION" help:"TTL of the lease: how long the lock stays held if this host fails (default ${default})."`
+	Grace               *cmdutil.Duration        `group:"supervision" placeholder:"DURATION" help:"Time between SIGTERM and SIGKILL if the lease cannot be renewed (default: a sixth of --ttl)."`
+	OnLost              string                   `group:"supervision" enum:"kill,signal,warn" default:"kill" help:"What to do if the lease cannot be renewed: kill (SIGTERM, then SIGKILL before it expires), signal (SIGTERM only) or warn."`
+	Leftover            string                   `group:"supervision" enum:"wait,kill,leave" default:"wait" help:"What to do with processes that outlive the command: wait for them, kill them, or leave those that are outside its process group."`
+	Reason              string                   `group:"supervision" placeholder:"TEXT" help:"Why the lock is held, as shown to other clients (default: the name of the command)."`
+	Verbose             bool                     `help:"Report each step on standard error."`
+	cmdutil.ServerFlags `group:"connection"`
 
 	lineGiven bool // -c is on the command line, not in the environment or the configuration file
 }
@@ -44,9 +44,9 @@ func (*Cmd) Help() string {
 	return `    doubledutch run NAME [flags] -- COMMAND
 
 The command runs without a shell and inherits the standard streams, and run exits with its exit
-code. The lock is released when the command and all its descendants have exited. If the lease cannot
-be renewed, they are killed before another client can acquire the lock. The short flags match those
-of flock(1).
+code, or with 1 if the lock is not available. The lock is released when the command and all its
+descendants have exited. If the lease cannot be renewed, they are killed before another client can
+acquire the lock. The short flags match those of flock(1).
 
 Examples:
 

@@ -16,40 +16,40 @@ import (
 // Cmd runs the server.
 type Cmd struct {
 	Listen  string `default:"127.0.0.1:7333" placeholder:"ADDRESS" help:"Address and port to listen on (default ${default}). Port 0 selects a free port."`
-	DataDir string `default:"doubledutch-data" type:"file-name" placeholder:"DIR" help:"Data directory (default ${default}). It is created if it does not exist."`
+	DataDir string `group:"storage" default:"doubledutch-data" type:"file-name" placeholder:"DIR" help:"Data directory (default ${default}). It is created if it does not exist."`
 
-	Volatile bool `help:"In-memory mode: keep no data on disk, so nothing survives a restart."`
-	Quiet    bool `help:"Do not print the start-up banner."`
-	cmdutil.APIKeyFlags
-	clusterFlags
-	frontendFlags
-	ServerName string `placeholder:"NAME" help:"Server name that the classic API reports (default DoubleDutch/VERSION)."`
+	Volatile            bool `group:"storage" help:"In-memory mode: keep no data on disk, so nothing survives a restart."`
+	Quiet               bool `help:"Do not print the start-up banner."`
+	cmdutil.APIKeyFlags `group:"security"`
+	clusterFlags        `group:"cluster"`
+	frontendFlags       `group:"protocols"`
+	ServerName          string `group:"protocols" placeholder:"NAME" help:"Server name that the classic API reports (default DoubleDutch/VERSION)."`
 
-	TLSCert     string   `name:"tls-cert" type:"file-name" placeholder:"FILE" help:"PEM file with the certificate for the client port. It is reloaded when it changes."`
-	TLSKey      string   `name:"tls-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of --tls-cert."`
-	TLSClientCA string   `name:"tls-client-ca" type:"file-name" placeholder:"FILE" help:"PEM file with the CAs whose client certificates can authenticate as an access token."`
-	IssuerCA    string   `name:"issuer-ca" type:"file-name" placeholder:"FILE" help:"PEM file with additional CAs to trust when connecting to OIDC issuers, such as the CA of a Kubernetes cluster."`
-	AuditLog    string   `type:"file-name" placeholder:"FILE" help:"Append a JSON line to this file for each break, handover, and change to access tokens or membership."`
-	Insecure    bool     `help:"Allow listening on a non-loopback address without TLS or authentication."`
-	AllowedHost []string `placeholder:"NAME" help:"Host name that browsers may use for a server without an API key. Can be repeated. IP addresses, localhost and the names in the certificate are always allowed. When the server listens on loopback, the Host check applies to all clients, not only to browsers."`
+	TLSCert     string   `group:"security" name:"tls-cert" type:"file-name" placeholder:"FILE" help:"PEM file with the certificate for the client port. It is reloaded when it changes."`
+	TLSKey      string   `group:"security" name:"tls-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of --tls-cert."`
+	TLSClientCA string   `group:"security" name:"tls-client-ca" type:"file-name" placeholder:"FILE" help:"PEM file with the CAs whose client certificates can authenticate as an access token."`
+	IssuerCA    string   `group:"security" name:"issuer-ca" type:"file-name" placeholder:"FILE" help:"PEM file with additional CAs to trust when connecting to OIDC issuers, such as the CA of a Kubernetes cluster."`
+	AuditLog    string   `group:"security" type:"file-name" placeholder:"FILE" help:"Append a JSON line to this file for each break, handover, and change to access tokens or membership."`
+	Insecure    bool     `group:"security" help:"Allow listening on a non-loopback address without TLS or authentication."`
+	AllowedHost []string `group:"security" placeholder:"NAME" help:"Host name that browsers may use for a server without an API key. Can be repeated. IP addresses, localhost and the names in the certificate are always allowed. When the server listens on loopback, the Host check applies to all clients, not only to browsers."`
 
-	MaxConnections      int `default:"20000" placeholder:"N" help:"Maximum number of concurrent connections (default ${default})."`
-	MaxConnectionsPerIP int `name:"max-connections-per-ip" placeholder:"N" help:"Maximum number of concurrent connections from one IP address (default: 200 once three quarters of --max-connections are in use, otherwise unlimited)."`
+	MaxConnections      int `group:"limits" default:"20000" placeholder:"N" help:"Maximum number of concurrent connections (default ${default})."`
+	MaxConnectionsPerIP int `group:"limits" name:"max-connections-per-ip" placeholder:"N" help:"Maximum number of concurrent connections from one IP address (default: 200 once three quarters of --max-connections are in use, otherwise unlimited)."`
 
-	MaxTTL            cmdutil.Duration `name:"max-ttl" default:"${max_ttl}" placeholder:"DURATION" help:"Maximum TTL that a client may request (default ${default})."`
-	MaxLocks          uint32           `default:"${max_locks}" placeholder:"N" help:"Maximum number of locks in use (default ${default})."`
-	MaxWaitersPerLock uint32           `default:"${max_waiters_per_lock}" placeholder:"N" help:"Maximum queue length of one lock (default ${default})."`
-	MaxSessions       uint32           `default:"${max_sessions}" placeholder:"N" help:"Maximum number of open sessions (default ${default})."`
+	MaxTTL            cmdutil.Duration `group:"limits" name:"max-ttl" default:"${max_ttl}" placeholder:"DURATION" help:"Maximum TTL that a client may request (default ${default})."`
+	MaxLocks          uint32           `group:"limits" default:"${max_locks}" placeholder:"N" help:"Maximum number of locks in use (default ${default})."`
+	MaxWaitersPerLock uint32           `group:"limits" default:"${max_waiters_per_lock}" placeholder:"N" help:"Maximum queue length of one lock (default ${default})."`
+	MaxSessions       uint32           `group:"limits" default:"${max_sessions}" placeholder:"N" help:"Maximum number of open sessions (default ${default})."`
 
-	MinFreeSpace    cmdutil.ByteSize `default:"32MiB" placeholder:"SIZE" help:"Reject new locks when free disk space falls below this size. Renewals and releases still work (default ${default})."`
-	HangTimeout     cmdutil.Duration `default:"10s" placeholder:"DURATION" help:"Disk stall timeout: exit if a write or sync takes longer than this (default ${default})."`
+	MinFreeSpace    cmdutil.ByteSize `group:"storage" default:"32MiB" placeholder:"SIZE" help:"Reject new locks when free disk space falls below this size. Renewals and releases still work (default ${default})."`
+	HangTimeout     cmdutil.Duration `group:"storage" default:"10s" placeholder:"DURATION" help:"Disk stall timeout: exit if a write or sync takes longer than this (default ${default})."`
 	ShutdownTimeout cmdutil.Duration `default:"10s" placeholder:"DURATION" help:"Maximum duration of a graceful shutdown (default ${default})."`
 
 	// SnapshotSize lets tests force frequent snapshots.
 	SnapshotSize cmdutil.ByteSize `hidden:"" default:"64MiB" placeholder:"SIZE" help:"Size of the Raft log that triggers a snapshot."`
 
-	LogLevel  string `enum:"debug,info,warn,error" default:"info" help:"Log level: debug, info, warn or error (default ${default})."`
-	LogFormat string `enum:"auto,text,json" default:"auto" help:"Log format: text, json, or auto for text on a terminal and JSON elsewhere (default ${default})."`
+	LogLevel  string `group:"logging" enum:"debug,info,warn,error" default:"info" help:"Log level: debug, info, warn or error (default ${default})."`
+	LogFormat string `group:"logging" enum:"auto,text,json" default:"auto" help:"Log format: text, json, or auto for text on a terminal and JSON elsewhere (default ${default})."`
 
 	unknownVariables []string // logged as a warning at start-up
 }
