@@ -129,7 +129,7 @@ func (t *Table) queued(c *grant.Claim) Outcome {
 // lockText returns the text that a claim for w adds, apart from its owner and metadata.
 func lockText(w grant.LockRequest) int {
 	if w.Lock == nil {
-		return len(w.Name) + permitText(w.Take)
+		return len(w.Name) + grant.PermitText(w.Take)
 	}
-	return permitText(w.Take)
+	return grant.PermitText(w.Take)
 }

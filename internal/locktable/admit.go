@@ -84,7 +84,7 @@ func (t *Table) delivered(c *grant.Claim, requestID uint64) {
 // and the session.
 func (t *Table) prepareRequest(r *grant.Request, key Key, a claimRequest, claims int) *Outcome {
 	switch {
-	case t.spent.has(key):
+	case t.spent.Has(key):
 		o := t.unlessBroken(a.GetKey(), KeySpent)
 		return &o
 	case t.grants.Session(a.GetKey()) != nil:

@@ -143,7 +143,7 @@ func lockCount(c *grant.Claim) int { return max(1, c.SetSize()) }
 func textBytes(c *grant.Claim) uint64 {
 	n := uint64(len(c.Owner()) + len(c.Metadata()))
 	for m := range c.Members() {
-		n += uint64(permitText(m.Take()))
+		n += uint64(grant.PermitText(m.Take()))
 	}
 	if c.SetSize() > 0 {
 		n += setTextBytes(c)

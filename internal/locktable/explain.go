@@ -27,33 +27,20 @@ type PastHold struct {
 // History returns up to limit past leases of a lock, newest first. It takes time linear in the
 // lock's history.
 func (t *Table) History(name string, limit int) []PastHold {
-	l := t.past.byLock[name]
-	if l == nil || limit <= 0 {
-		return nil
-	}
-	p := l.oldest
-	for range max(0, l.n-limit) {
-		p = p.next
-	}
-	out := make([]PastHold, min(l.n, limit))
-	for i := len(out) - 1; i >= 0; i-- {
-		out[i] = t.pastHold(p)
-		p = p.next
+	var out []PastHold
+	for _, p := range t.past.Of(name, limit) {
+		h := PastHold{
+			Owner: p.Owner, Mode: Mode(p.Mode), Slots: p.Slots, Permits: p.Permits, Token: p.Token, Since: p.Since, Ended: p.Ended,
+			Waited: p.Waited, How: EventKind(p.How),
+		}
+		if p.Cause != nil {
+			h.By, h.Reason = p.Cause.By, p.Cause.Reason
+		}
+		h.SinceWall, _ = t.Calendar(p.Since)
+		h.EndedWall, _ = t.Calendar(p.Ended)
+		out = append(out, h)
 	}
 	return out
-}
-
-func (t *Table) pastHold(p *past) PastHold {
-	h := PastHold{
-		Owner: p.owner, Mode: Mode(p.mode), Slots: p.slots, Permits: p.permits, Token: p.token, Since: p.since, Ended: p.ended, Waited: p.waited,
-		How: EventKind(p.how),
-	}
-	if p.cause != nil {
-		h.By, h.Reason = p.cause.by, p.cause.reason
-	}
-	h.SinceWall, _ = t.Calendar(p.since)
-	h.EndedWall, _ = t.Calendar(p.ended)
-	return h
 }
 
 // Explanation is the chain of waits behind a lock: its first holder waits for the chain's first

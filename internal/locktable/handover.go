@@ -39,7 +39,7 @@ func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
 	if why := t.cannotHandOver(c, w, to); why != "" {
 		return *t.reject(NoSuccessor, l.Name(), "cannot hand over %q: %s", l.Name(), why)
 	}
-	t.cause = &cause{by: strings.Clone(to)}
+	t.cause = &grant.Cause{By: strings.Clone(to)}
 	t.grants.HandOver(c, w)
 	t.cause = nil
 	return Outcome{Code: Released, Released: 1}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
 )
 
 // churn acquires and releases a lock with a new key at each call.
@@ -35,8 +36,11 @@ func TestBusyLockEvictsOnlyItsOwnHistory(t *testing.T) {
 	churn(t, table, 0, "quiet")
 	for i := range 10_000 {
 		churn(t, table, 1+i, "busy")
-		if n := len(table.past.list); n > 2*table.past.n+1024 {
-			t.Fatalf("%d history records in memory, %d remembered", n, table.past.n)
+		if i%100 != 0 {
+			continue
+		}
+		if err := table.CheckInvariants(); err != nil { // it bounds the records in memory
+			t.Fatal(err)
 		}
 	}
 	if h := table.History("quiet", 10); len(h) != 1 || h[0].Token != 1 {
@@ -107,7 +111,7 @@ func TestClockReadingsAreBounded(t *testing.T) {
 	wall := int64(time.Hour)
 	want := map[Time]int64{}
 	for i := range 3000 {
-		wall += int64(time.Second) + 2*wallClockTolerance
+		wall += int64(time.Second) + 2*wallclock.Tolerance
 		if i%100 == 7 {
 			wall += int64(time.Minute)
 		}
@@ -117,7 +121,7 @@ func TestClockReadingsAreBounded(t *testing.T) {
 			t.Fatalf("the wall clock shows %d instead of %d", got, wall)
 		}
 	}
-	if n := len(table.calendar); n != maxReadings {
+	if n := table.calendar.Len(); n != wallclock.MaxReadings {
 		t.Errorf("%d readings are remembered", n)
 	}
 	if err := table.CheckInvariants(); err != nil {
@@ -126,7 +130,7 @@ func TestClockReadingsAreBounded(t *testing.T) {
 	last := int64(0)
 	for at := Time(0); at <= table.Now(); at += Time(time.Second) {
 		got, ok := table.Calendar(at)
-		if off := want[at] - got; !ok || off < 0 || off > 10*wallClockTolerance {
+		if off := want[at] - got; !ok || off < 0 || off > 10*wallclock.Tolerance {
 			t.Errorf("at %d the stored wall clock is off by %d ns", at, off)
 		}
 		if got < last {
@@ -139,11 +143,11 @@ func TestClockReadingsAreBounded(t *testing.T) {
 // The wall clock saturates instead of overflowing.
 func TestWallClockSaturates(t *testing.T) {
 	table := newTable(testSettings())
-	table.Apply(0, []*command.Command{command.FromCalendar(&command.Calendar{At: maxCalendar})})
+	table.Apply(0, []*command.Command{command.FromCalendar(&command.Calendar{At: wallclock.Max})})
 	last := int64(0)
 	for _, at := range []Time{0, 1, Never / 2, Never - 1, Never} {
 		wall, ok := table.Calendar(at)
-		if !ok || wall < last || wall < maxCalendar {
+		if !ok || wall < last || wall < wallclock.Max {
 			t.Errorf("at %d the wall clock shows %d", at, wall)
 		}
 		last = wall

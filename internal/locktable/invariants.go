@@ -54,6 +54,9 @@ func (c *checker) must(ok bool, format string, args ...any) {
 	}
 }
 
+// add records the violation that a part of the table has found, if any.
+func (c *checker) add(err error) { c.must(err == nil, "%w", err) }
+
 // mustOf records a violation for the current lock or task. It takes no format arguments, because
 // boxing them for a million valid locks would be slow.
 func (c *checker) mustOf(ok bool, what string) {
@@ -87,7 +90,7 @@ func (c *checker) lock(l *grant.Lock) {
 
 func (c *checker) claim(x *grant.Claim) {
 	c.mustOf(c.t.level >= 4 || x.Take() == 1 && x.Numbers() == "", "its permits are newer than the level")
-	c.mustOf(!c.t.spent.has(x.Key()), "it has a claim with a spent key")
+	c.mustOf(!c.t.spent.Has(x.Key()), "it has a claim with a spent key")
 	c.mustOf(x.Session() != nil || x.Primary().TTL() >= MinTTL, "it has a claim without a TTL")
 	c.leaseStart(x)
 	if !x.Waiting() {
@@ -124,7 +127,7 @@ func (c *checker) leaseStart(x *grant.Claim) {
 func (c *checker) session(s *grant.Session) {
 	c.countSession(s, 1)
 	c.must(s.TTL() >= MinTTL, "a session has no TTL")
-	c.must(!c.t.spent.has(s.Key()), "a session's id is spent")
+	c.must(!c.t.spent.Has(s.Key()), "a session's id is spent")
 	low := repliesOf(s).forgotten
 	for _, p := range repliesOf(s).list {
 		c.must(p.number > low, "a session's replies are out of order")
@@ -142,13 +145,7 @@ func (c *checker) rest() {
 	c.must(c.text == t.text, "%d bytes of text, counted as %d", c.text, t.text)
 	c.must(maps.Equal(c.usage, t.usage), "access tokens use %v, counted as %v", c.usage, t.usage)
 	c.must(maps.Equal(c.fanOut, t.fanOut), "the fan-out of a lock is wrong")
-	c.must(t.spent.n == t.spent.index.n, "%d spent keys, %d in the index", t.spent.n, t.spent.index.n)
-	c.history()
-	c.broken()
-	for i, a := range t.calendar {
-		c.must(a.now >= 0 && a.now <= t.Now() && (i == 0 || a.now > t.calendar[i-1].now), "wall-clock readings are out of order")
-		c.must(a.wall >= 0 && a.wall <= maxCalendar, "a wall-clock reading is out of range")
-	}
-	c.must(len(t.calendar) <= maxReadings, "%d wall-clock readings", len(t.calendar))
-	c.must(len(t.calendar) < 2 || t.calendar[1].now.Add(HistoryRetention(t.settings)) > t.Now(), "a wall-clock reading is past its retention")
+	c.add(t.spent.Check(historyTextLimit(t.settings)))
+	c.add(t.past.Check(t.Now(), t.grants.LastToken(), HistoryRetention(t.settings), MaxHistory(t.settings), historyTextLimit(t.settings)))
+	c.add(t.calendar.Check(t.Now(), HistoryRetention(t.settings)))
 }

@@ -47,7 +47,7 @@ func (c *mClaim) permitsOf() Permits {
 	if c.slots == 0 {
 		return Permits{}
 	}
-	return Permits{c.take, c.per, grant.ToNumbers(c.permits)}
+	return Permits{Take: c.take, Per: c.per, Numbers: grant.ToNumbers(c.permits)}
 }
 
 // allPermits returns c's permits as shown to its own client.

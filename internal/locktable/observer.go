@@ -51,7 +51,7 @@ func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 	e := t.emitClaim(c, endings[h])
 	e.HeldFor = t.Now().Sub(c.Since())
 	if t.cause != nil {
-		e.By, e.Reason = t.cause.by, t.cause.reason
+		e.By, e.Reason = t.cause.By, t.cause.Reason
 	}
 	if h.Lost() {
 		t.issueReceipt(c)
@@ -85,7 +85,7 @@ func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	e.Waited = t.Now().Sub(c.Since())
 	switch {
 	case h == grant.TimedOut:
-		e.Holder, e.Expected = t.describeLock(l), t.expectedWait(l, l.Waiters().Len()+1, c.Take())
+		e.Holder, e.Expected = t.describeLock(l), t.past.ExpectedWait(t.Now(), l, l.Waiters().Len()+1, c.Take())
 		e.BlockedBy = optionalBlocker(t.grants.BlockerOf(c))
 	case (h == grant.Evicted || h == grant.Withdrawn) && t.level >= 5 && l.Limited() && !l.Paused() && c.Take() > l.Slots():
 		e.Reason = fmt.Sprintf("the limit of lock %q was set to %d slots, fewer than the %d that the request needs", l.Name(), l.Slots(), c.Take())
@@ -96,7 +96,7 @@ func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
 	t.untrack(c)
 	if h == grant.Broken && !c.Lock().Manual() {
-		t.spent.broken.add(c.Key(), t.Now(), t.cause)
+		t.spent.AddCause(c.Key(), t.Now(), t.cause)
 	}
 	if !spent {
 		return

@@ -19,21 +19,15 @@ func ToNumbers(list []uint32) Numbers { return grant.ToNumbers(list) }
 // MaxNumbered is the largest number of permits for which a lease gets permit numbers.
 const MaxNumbered = grant.MaxNumbered
 
-// Permits are the semaphore permits of a lease or waiter. They are zero for a read-write lock.
-type Permits struct {
-	Take uint32
-	// Per is the window of a rate limit, or 0.
-	Per time.Duration
-	// Numbers is empty for a lease that takes more than MaxNumbered or was granted below level 4.
-	// In the outcome for a set, it has the numbers of all locks (see JoinNumbers), and Take is 0.
-	Numbers Numbers
-}
+// Permits are the semaphore permits of a lease or waiter. In the outcome for a set, they have the
+// numbers of all locks (see JoinNumbers), and Take is 0.
+type Permits = grant.Permits
 
 func permitsOf(c *grant.Claim) Permits {
 	if c.Lock().Slots() == 0 {
 		return Permits{}
 	}
-	return Permits{c.Take(), c.Lock().Per(), c.Numbers()}
+	return Permits{Take: c.Take(), Per: c.Lock().Per(), Numbers: c.Numbers()}
 }
 
 // permitsInOutcome returns the permits of c, or of its whole set, for an outcome.
@@ -75,28 +69,6 @@ func SplitNumbers(joined Numbers) (all []Numbers) {
 // taking returns the number of permits that a command's take field requests.
 func taking(n uint32) uint32 { return max(1, n) }
 
-// record converts p for a snapshot, which omits take for a single permit.
-func (p Permits) record() (take uint32, numbers []uint32) {
-	if p.Take > 1 {
-		take = p.Take
-	}
-	return take, p.Numbers.List()
-}
-
-// restorePermits is the inverse of record, for a lock with the given size.
-func restorePermits(slots, take uint32, numbers []uint32) (Permits, error) {
-	if slots == 0 {
-		if take != 0 || len(numbers) > 0 {
-			return Permits{}, bad("a claim has permits, but its lock is not a semaphore")
-		}
-		return Permits{}, nil
-	}
-	if take == 1 || len(numbers) > MaxNumbered {
-		return Permits{}, bad("the permits of a claim are not canonically encoded")
-	}
-	return Permits{Take: taking(take), Numbers: ToNumbers(numbers)}, nil
-}
-
 // storesRanges reports whether a snapshot stores the numbers of a claim as ranges, which keeps the
 // image of a lock small.
 func (t *Table) storesRanges(take uint32) bool { return t.level >= 5 && take > 2 }
@@ -104,7 +76,7 @@ func (t *Table) storesRanges(take uint32) bool { return t.level >= 5 && take > 2
 // putPermits writes the permits of a claim to its snapshot record.
 func (t *Table) putPermits(r *command.Claim, p Permits) {
 	if !t.storesRanges(p.Take) {
-		r.Take, r.Permits = p.record()
+		r.Take, r.Permits = p.Record()
 		return
 	}
 	r.Take = p.Take
@@ -115,9 +87,9 @@ func (t *Table) putPermits(r *command.Claim, p Permits) {
 
 // claimPermits is the inverse of putPermits, for a claim on l.
 func (t *Table) claimPermits(l *grant.Lock, x *command.Claim) (Permits, error) {
-	p, err := restorePermits(l.Slots(), x.GetTake(), x.GetPermits())
+	p, err := grant.RestorePermits(l.Slots(), x.GetTake(), x.GetPermits())
 	if err != nil {
-		return p, err
+		return p, bad("%w", err)
 	}
 	var parts []Numbers
 	for ranges := x.GetPermitRanges(); len(ranges) >= 2 && ranges[0] <= ranges[1]; ranges = ranges[2:] {
@@ -132,18 +104,6 @@ func (t *Table) claimPermits(l *grant.Lock, x *command.Claim) (Permits, error) {
 		return p, bad("the permits of a claim are not canonically encoded")
 	}
 	return p, nil
-}
-
-// permitBytes is the maximum size of a permit number in a snapshot.
-const permitBytes = 5
-
-// permitText returns how much of MaxTextBytes the numbers of take permits use, beyond the first. It
-// is reserved while the claim waits.
-func permitText(take uint32) int {
-	if take > MaxNumbered {
-		return 0
-	}
-	return int(taking(take)-1) * permitBytes
 }
 
 // checkPer validates the window of a rate limit.

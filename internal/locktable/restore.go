@@ -15,6 +15,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
 )
 
 // ErrBadSnapshot means that a snapshot is corrupt, truncated, or of a newer version. In the last
@@ -44,6 +45,14 @@ func bad(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrBadSnapshot, fmt.Errorf(format, args...))
 }
 
+// asBad wraps err, if there is one, in ErrBadSnapshot.
+func asBad(err error) error {
+	if err != nil {
+		return bad("%w", err)
+	}
+	return nil
+}
+
 // restorer reads the records of a snapshot, in the order given by the part constants.
 type restorer struct {
 	newest uint32
@@ -58,8 +67,7 @@ type restorer struct {
 	last   string // the last name or ID in this part
 	count  command.SnapshotTrailer
 	// incomplete sets by primary claim, with the names still expected
-	sets  map[*grant.Claim][]string
-	cause *cause // the last cause that was read
+	sets map[*grant.Claim][]string
 }
 
 func (r *restorer) run() error {
@@ -143,7 +151,7 @@ func (r *restorer) restoreHeader(h *command.SnapshotHeader) error {
 	r.table = New(h.GetSettings())
 	r.table.raiseLevel(h.GetVersion())
 	r.grants = r.table.grants.Load(Time(h.GetNow()), h.GetLastToken(), h.GetLastSeq())
-	r.restoreCalendar(h)
+	r.table.calendar = wallclock.Restore(h.GetCalendar())
 	if err := r.restoreAccess(h); err != nil {
 		return err
 	}
@@ -319,18 +327,28 @@ func wellFormed(x *command.Claim, waiting bool) bool {
 }
 
 func (r *restorer) restoreSpent(x *command.SpentRecord) error {
-	if n := len(x.GetKeys()); n == 0 || n > spentRecordLen || r.count.GetSpent()%spentRecordLen != 0 {
-		return bad("a record of spent keys has the wrong size")
-	}
-	for _, s := range x.GetKeys() {
-		key, ok := ParseKey(s.GetKey())
-		if !ok || r.table.spent.has(key) {
-			return bad("a spent key is malformed or duplicated")
+	r.count.Spent += uint64(len(x.GetKeys()))
+	return asBad(r.table.spent.RestoreKeys(x))
+}
+
+func (r *restorer) restoreBroken(x *command.BrokenRecord) error {
+	r.count.Broken++
+	return asBad(r.table.spent.RestoreBroken(x))
+}
+
+func (r *restorer) restoreHistory(x *command.HistoryRecord) error {
+	for _, h := range x.GetHolds() {
+		how := EventKind(h.GetHow())
+		ordered := how == EventBroken || how == EventHandedOver
+		switch {
+		case h.GetHow() > 255 || (how != EventReleased && how != EventExpired && !ordered):
+			return bad("a past lease has an invalid end reason")
+		case !ordered && h.GetBy()+h.GetReason() != "":
+			return bad("a past lease has an operator or reason, but was not broken or handed over")
 		}
-		r.table.spent.add(key, Time(s.GetAt()))
-		r.count.Spent++
 	}
-	return nil
+	r.count.History += uint64(len(x.GetHolds()))
+	return asBad(r.table.past.Restore(x))
 }
 
 func (r *restorer) restoreTrailer(x *command.SnapshotTrailer) error {

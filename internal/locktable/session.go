@@ -34,7 +34,7 @@ func (t *Table) openSession(o *command.OpenSession) Outcome {
 	}
 	id, _ := ParseKey(o.GetId())
 	switch {
-	case t.spent.has(id):
+	case t.spent.Has(id):
 		return Outcome{Code: KeySpent}
 	case t.grants.Find(id) != nil:
 		return *t.reject(KeyInUse, "", "this session ID is in use as a lock key; use a new ID")

@@ -13,6 +13,8 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
 )
 
 // needs returns the lowest level that can represent the table's content.
@@ -20,7 +22,7 @@ func (t *Table) needs() uint32 {
 	if t.access.Changes > 0 {
 		return 3
 	}
-	remembered := len(t.asks) + t.past.n + len(t.spent.broken.list) + len(t.calendar) + t.sets + t.tasks.Len()
+	remembered := len(t.asks) + t.past.Len() + t.spent.Causes() + t.calendar.Len() + t.sets + t.tasks.Len()
 	if remembered > 0 {
 		return 2
 	}
@@ -37,15 +39,12 @@ type Snapshot struct {
 	table    *Table
 	part     part
 	cursor   string // the last name or ID written in this part
-	written  int    // spent keys written so far
 	header   *command.SnapshotHeader
 	sessions *btree.Map[string, *grant.Session]
 	locks    *btree.Map[string, *grant.Lock]
-	spent    spentKeys
+	spent    spent.Snapshot
 	tasks    *btree.Map[string, *task]
-	past     []*past
-	dropped  uint64 // history.drops at the start
-	broken   []brokenKey
+	past     history.Snapshot
 	receipts *btree.Map[string, *receipt]
 
 	taskImages    map[*grant.Lock]*command.TaskRecord
@@ -86,7 +85,7 @@ const (
 func (t *Table) Snapshot() *Snapshot {
 	s := t.newSnapshot()
 	t.snapshots = append(t.snapshots, s)
-	t.past.readers = len(t.snapshots)
+	t.past.SetReaders(len(t.snapshots))
 	return s
 }
 
@@ -95,16 +94,14 @@ func (t *Table) newSnapshot() *Snapshot {
 		table: t,
 		header: &command.SnapshotHeader{
 			Version: t.level, Now: int64(t.Now()), LastToken: t.grants.LastToken(), LastSeq: t.grants.LastSeq(), Settings: t.settings,
-			Calendar: t.calendar.records(), AccessToken: t.access.All, AccessChanges: t.access.Changes,
+			Calendar: t.calendar.Records(), AccessToken: t.access.All, AccessChanges: t.access.Changes,
 		},
 		tasks:         t.tasks.Copy(),
 		taskImages:    make(map[*grant.Lock]*command.TaskRecord),
 		sessions:      t.grants.CopySessions(),
 		locks:         t.grants.CopyLocks(),
-		spent:         t.spent.clone(),
-		past:          t.past.list,
-		dropped:       t.past.drops,
-		broken:        t.spent.broken.list,
+		spent:         t.spent.Snapshot(),
+		past:          t.past.Snapshot(),
 		receipts:      t.receipts.byID.Copy(),
 		lockImages:    make(map[*grant.Lock]*lockImage),
 		sessionImages: make(map[*grant.Session]*command.SessionRecord),
@@ -115,7 +112,7 @@ func (t *Table) newSnapshot() *Snapshot {
 // Close ends the snapshot, whether or not it is complete. It is idempotent.
 func (s *Snapshot) Close() {
 	s.table.snapshots = slices.DeleteFunc(s.table.snapshots, func(x *Snapshot) bool { return x == s })
-	s.table.past.readers = len(s.table.snapshots)
+	s.table.past.SetReaders(len(s.table.snapshots))
 }
 
 // Next returns the next chunk of up to most records, or io.EOF after the last one. The chunk is
@@ -254,18 +251,36 @@ func (s *Snapshot) collectLocks(most int) {
 
 // collectSpent defers reading the keys, because those in the snapshot never change.
 func (s *Snapshot) collectSpent(most int) {
-	for len(s.collected) < most && s.written < s.spent.n {
-		from, n := s.written, min(spentRecordLen, s.spent.n-s.written)
-		s.collectLater(func() *command.Record {
-			r := &command.SpentRecord{Keys: make([]*command.Spent, 0, n)}
-			for _, k := range s.spent.slice(from, n) {
-				r.Keys = append(r.Keys, &command.Spent{Key: k.key.Reveal(), At: int64(k.at)})
-			}
-			return &command.Record{Kind: &command.Record_Spent{Spent: r}}
-		})
-		s.written += n
+	for len(s.collected) < most {
+		n, build := s.spent.NextKeys()
+		if n == 0 {
+			return
+		}
+		s.collectLater(func() *command.Record { return &command.Record{Kind: &command.Record_Spent{Spent: build()}} })
 		s.trailer.Spent += uint64(n)
 	}
+}
+
+func (s *Snapshot) collectBroken(most int) {
+	for len(s.collected) < most {
+		r := s.spent.NextBroken()
+		if r == nil {
+			return
+		}
+		s.collect(&command.Record{Kind: &command.Record_Broken{Broken: r}})
+		s.trailer.Broken++
+	}
+}
+
+// collectHistory collects the next chunk of past leases, or returns false if none are left.
+func (s *Snapshot) collectHistory() bool {
+	chunk := s.past.Next()
+	if len(chunk) == 0 {
+		return false
+	}
+	s.collectLater(func() *command.Record { return &command.Record{Kind: &command.Record_History{History: chunk.Record()}} })
+	s.trailer.History += uint64(len(chunk))
+	return true
 }
 
 // encode appends a record to the chunk. The checksum covers everything before the trailer.

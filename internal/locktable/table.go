@@ -8,6 +8,9 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
 )
 
 // Table is the replicated state of all locks, sessions and tasks. It is not safe for concurrent
@@ -17,11 +20,11 @@ type Table struct {
 	level    uint32       // the cluster version
 	settings *command.Settings
 
-	spent    spentKeys
+	spent    spent.Keys
 	tasks    btree.Map[string, *task]
 	asks     map[*grant.Lock]*releaseRequest
-	past     history
-	calendar readings
+	past     history.Log
+	calendar wallclock.Clock
 	access   *AccessTokens
 	limited  btree.Map[string, *grant.Lock] // locks with an operator's limit
 
@@ -35,7 +38,7 @@ type Table struct {
 	// State of the entry being applied.
 	outcomes  []Outcome
 	events    []Event
-	cause     *cause               // why leases are being broken or handed over, or nil
+	cause     *grant.Cause         // why leases are being broken or handed over, or nil
 	uncharged map[*grant.Lock]bool // see uncharge
 }
 
@@ -197,14 +200,12 @@ func (t *Table) configure(c *command.Configure) Outcome {
 func invalid(err error) Outcome { return Outcome{Code: Invalid, Detail: err.Error()} }
 
 func (t *Table) pruneSpent() {
-	t.spent.prune(t.Now(), time.Duration(t.settings.GetSpentRetention()), int(t.settings.GetMaxSpent()))
-	if len(t.spent.broken.list) > 0 {
-		t.spent.broken.shrink(historyTextLimit(t.settings))
-	}
+	t.spent.Prune(t.Now(), time.Duration(t.settings.GetSpentRetention()), int(t.settings.GetMaxSpent()))
+	t.spent.PruneCauses(historyTextLimit(t.settings))
 }
 
 func (t *Table) spend(k Key) {
-	t.spent.add(k, t.Now())
+	t.spent.Add(k, t.Now())
 	t.pruneSpent()
 }
 

@@ -46,9 +46,7 @@ type LockVersion struct {
 // Version returns the version of a lock at now, which may be later than the table's clock: a lease
 // that has expired by then does not count.
 func (t *Table) Version(name string, now Time) (v LockVersion) {
-	if h := t.past.byLock[name]; h != nil {
-		v.LastEnded = h.newest.token
-	}
+	v.LastEnded = t.past.LastToken(name)
 	switch s := t.Summary(name); {
 	case s.Holders == 0:
 		v.Blocked = s.BlockedUntil > now || s.BlockedBy.Queued || s.BlockedBy.Deadline > now
@@ -172,7 +170,7 @@ func (t *Table) retriedTxn(x *command.Txn) (o Outcome, retry bool) {
 	key, _ := ParseKey(l.GetAcquire().GetKey())
 	switch c := t.grants.Find(key); {
 	case c == nil:
-		return Outcome{Code: KeySpent}, t.spent.has(key)
+		return Outcome{Code: KeySpent}, t.spent.Has(key)
 	case c.Waiting() || c.SetSize() > 0 || c.Lock().Manual() || c.Lock().Name() != l.GetName():
 		return Outcome{Code: KeyInUse}, true
 	case startsLease(l):
@@ -258,7 +256,7 @@ func countInSession(x *command.Txn, session string) (n int) {
 // isUnused reports whether a well-formed lock key or session ID is neither in use nor spent.
 func (t *Table) isUnused(secret string) bool {
 	key, _ := ParseKey(secret)
-	return t.grants.Find(key) == nil && t.grants.Session(secret) == nil && !t.spent.has(key)
+	return t.grants.Find(key) == nil && t.grants.Session(secret) == nil && !t.spent.Has(key)
 }
 
 func identityOf(owner string) string {
@@ -335,7 +333,7 @@ func (t *Table) acquireInTxn(x *command.Txn, l *command.TxnLock, holders []*gran
 	}
 	c := t.track(t.grants.Queue(t.lockRequest(a), &r, t.waitDeadlines(-1), false))
 	_, successor := SplitOwner(a.GetOwner())
-	t.cause = &cause{by: strings.Clone(successor)}
+	t.cause = &grant.Cause{By: strings.Clone(successor)}
 	t.grants.HandOver(holders[0], c)
 	t.cause = nil
 	return c
@@ -352,7 +350,7 @@ func (t *Table) releaseInTxn(x *command.Txn, l *command.TxnLock, leases []*grant
 	}
 	reason := grant.Released
 	if l.GetForceReason() != "" {
-		reason, t.cause = grant.Broken, &cause{by: strings.Clone(x.GetOwner()), reason: strings.Clone(l.GetForceReason())}
+		reason, t.cause = grant.Broken, &grant.Cause{By: strings.Clone(x.GetOwner()), Reason: strings.Clone(l.GetForceReason())}
 	}
 	t.grants.RemoveAll(live, reason)
 	t.cause = nil

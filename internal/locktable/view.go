@@ -126,7 +126,7 @@ func (t *Table) Stats() Stats {
 	return Stats{
 		Locks: t.grants.NumLocks(), Held: plain.Held, Holders: plain.Holders, Waiters: plain.Waiters,
 		Tasks: t.tasks.Len(), Running: manual.Holders, TaskWaiters: manual.Waiters,
-		Sessions: t.grants.NumSessions(), Spent: t.spent.n, History: t.past.n, LastToken: t.grants.LastToken(),
+		Sessions: t.grants.NumSessions(), Spent: t.spent.Len(), History: t.past.Len(), LastToken: t.grants.LastToken(),
 	}
 }
 
@@ -197,7 +197,7 @@ func (t *Table) lockInfo(l *grant.Lock, limit int) LockInfo {
 	}
 	for c := l.Waiters().First(); c != nil && len(i.Waiters) < limit; c = c.Next() {
 		w := t.waiterInfo(c, len(i.Waiters)+1)
-		w.Expected = t.expectedWait(l, w.Position, c.Take())
+		w.Expected = t.past.ExpectedWait(t.Now(), l, w.Position, c.Take())
 		i.Waiters = append(i.Waiters, w)
 	}
 	return i

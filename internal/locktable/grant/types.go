@@ -114,3 +114,14 @@ const (
 // Lost reports whether the holder may be unaware that it lost the lease, so that its lock delay
 // applies.
 func (h EndReason) Lost() bool { return h == Expired || h == Broken }
+
+// Cause says who ended a lease and why, for a break or a hand-over. Several leases can share one.
+type Cause struct{ By, Reason string }
+
+// TextBytes returns the size of the strings of c, which may be nil.
+func (c *Cause) TextBytes() uint64 {
+	if c == nil {
+		return 0
+	}
+	return uint64(len(c.By) + len(c.Reason))
+}

@@ -1,36 +1,38 @@
-package locktable
+package spent
 
 import (
 	"hash/maphash"
 	"iter"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// spentIndex maps spent keys to their sequence numbers in spentKeys. Every acquire looks up a key,
+// index maps spent keys to their sequence numbers in Keys. Every acquire looks up a key,
 // and every release adds one and removes another, all at random places. A Go map would store the
 // keys again and miss the cache several times for each operation; this table has 8 bytes per slot
 // and usually misses once.
 //
 // It uses open addressing with linear probing. Clients choose keys, so the hash is randomly seeded,
 // which does not affect the table's behaviour.
-type spentIndex struct {
-	slots []spentSlot // a power of two; at most five eighths are in use
+type index struct {
+	slots []slot // a power of two; at most five eighths are in use
 	n     int
 	seed  maphash.Seed
 }
 
-type spentSlot struct {
+type slot struct {
 	hash uint32 // 0 if the slot is empty
 	seq  uint32
 }
 
-const minSpentSlots = 16
+const minSlots = 16
 
-func (x *spentIndex) hash(k *Key) uint32 { return uint32(maphash.Bytes(x.seed, k[:])) | 1<<31 }
+func (x *index) hash(k *grant.Key) uint32 { return uint32(maphash.Bytes(x.seed, k[:])) | 1<<31 }
 
-func (x *spentIndex) mask() uint32 { return uint32(len(x.slots) - 1) }
+func (x *index) mask() uint32 { return uint32(len(x.slots) - 1) }
 
 // candidates iterates over the sequence numbers of the keys that have the same hash as k.
-func (x *spentIndex) candidates(k *Key) iter.Seq[uint32] {
+func (x *index) candidates(k *grant.Key) iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
 		if x.n == 0 {
 			return
@@ -44,18 +46,18 @@ func (x *spentIndex) candidates(k *Key) iter.Seq[uint32] {
 	}
 }
 
-func (x *spentIndex) add(k *Key, seq uint32) {
+func (x *index) add(k *grant.Key, seq uint32) {
 	if x.slots == nil {
 		x.seed = maphash.MakeSeed()
 	}
 	// The slack lets a full queue of 2^k keys add one before it drops one, without doubling.
 	if x.n++; x.n > len(x.slots)/2+len(x.slots)/8 {
-		x.resize(max(minSpentSlots, 2*len(x.slots)))
+		x.resize(max(minSlots, 2*len(x.slots)))
 	}
-	x.insert(spentSlot{x.hash(k), seq})
+	x.insert(slot{x.hash(k), seq})
 }
 
-func (x *spentIndex) insert(s spentSlot) {
+func (x *index) insert(s slot) {
 	i := s.hash & x.mask()
 	for x.slots[i].hash != 0 {
 		i = (i + 1) & x.mask()
@@ -64,8 +66,8 @@ func (x *spentIndex) insert(s spentSlot) {
 }
 
 // remove removes a key, which must have been added with seq.
-func (x *spentIndex) remove(k *Key, seq uint32) {
-	want, mask := spentSlot{x.hash(k), seq}, x.mask()
+func (x *index) remove(k *grant.Key, seq uint32) {
+	want, mask := slot{x.hash(k), seq}, x.mask()
 	gap := want.hash & mask
 	for x.slots[gap] != want {
 		gap = (gap + 1) & mask
@@ -76,15 +78,15 @@ func (x *spentIndex) remove(k *Key, seq uint32) {
 			x.slots[gap], gap = x.slots[i], i
 		}
 	}
-	x.slots[gap] = spentSlot{}
-	if x.n--; x.n < len(x.slots)/8 && len(x.slots) > minSpentSlots {
+	x.slots[gap] = slot{}
+	if x.n--; x.n < len(x.slots)/8 && len(x.slots) > minSlots {
 		x.resize(len(x.slots) / 2)
 	}
 }
 
-func (x *spentIndex) resize(size int) {
+func (x *index) resize(size int) {
 	old := x.slots
-	x.slots = make([]spentSlot, size)
+	x.slots = make([]slot, size)
 	for _, s := range old {
 		if s.hash != 0 {
 			x.insert(s)

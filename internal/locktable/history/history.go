@@ -1,0 +1,202 @@
+// Package history remembers the leases that have ended, within limits per lock and in total, and
+// estimates waits from them.
+package history
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// Lease is a lease that has ended.
+type Lease struct {
+	Name, Owner  string
+	Token        uint64
+	Since, Ended grant.Time
+	Waited       time.Duration
+	Cause        *grant.Cause // who ended it and why, or nil
+	Permits      grant.Permits
+	Slots        uint32
+	Mode         grant.Mode
+	How          uint8 // the caller's code for how it ended
+}
+
+// past is a lease in the log. It is immutable, except for its links.
+type past struct {
+	Lease
+	lock    *lockHistory // the list that it is in, until it is dropped
+	next    *past        // the next newer lease of the same lock
+	dropped uint64       // 0 until it is dropped; then the value of Log.drops
+}
+
+func (p *past) textBytes() uint64 {
+	return uint64(len(p.Name)+len(p.Owner)+grant.PermitText(p.Permits.Take)) + p.Cause.TextBytes()
+}
+
+// micros returns the duration of the lease in microseconds, because sums of nanoseconds could
+// overflow.
+func (p *past) micros() int64 { return p.Ended.Sub(p.Since).Microseconds() }
+
+// Log stores past leases by age and by lock. The list by age is only appended to and trimmed at
+// the front, so a snapshot can read it concurrently. A lease that is dropped from the middle gets
+// an increasing number, from which a snapshot can tell whether the drop preceded it.
+type Log struct {
+	list   []*past // oldest first; the first element is never a dropped one
+	n      int     // leases that have not been dropped
+	drops  uint64
+	text   uint64
+	byLock map[string]*lockHistory
+	spare  *lockHistory // an unused value, to save an allocation
+	// free holds dropped leases for reuse. readers is the number of open snapshots, during which
+	// nothing is added to it.
+	free    []*past
+	readers int
+}
+
+// lockHistory is the history of one lock.
+type lockHistory struct {
+	oldest, newest *past
+	n              int
+	micros         int64 // the total duration of its leases
+}
+
+// Add appends a lease, and drops its lock's oldest leases beyond most.
+func (h *Log) Add(lease Lease, most int) {
+	p := h.newPast()
+	p.Lease = lease
+	if h.byLock == nil {
+		h.byLock = make(map[string]*lockHistory)
+	}
+	l := h.byLock[p.Name]
+	if l == nil {
+		if l, h.spare = h.spare, nil; l == nil {
+			l = new(lockHistory)
+		}
+		*l = lockHistory{oldest: p}
+		h.byLock[p.Name] = l
+	} else {
+		l.newest.next = p
+	}
+	p.lock, l.newest = l, p
+	l.n++
+	l.micros += p.micros()
+	h.list = append(h.list, p)
+	h.n++
+	h.text += p.textBytes()
+	for l.n > most {
+		h.drop(l)
+	}
+	h.trim()
+}
+
+// drop drops the oldest lease of l.
+func (h *Log) drop(l *lockHistory) {
+	p := l.oldest
+	l.oldest = p.next
+	l.n--
+	l.micros -= p.micros()
+	if l.n == 0 {
+		delete(h.byLock, p.Name)
+		h.spare = l
+	}
+	h.drops++
+	p.dropped = h.drops
+	h.n--
+	h.text -= p.textBytes()
+}
+
+// Prune drops leases older than retention, and the oldest ones beyond most leases or text bytes.
+func (h *Log) Prune(now grant.Time, retention time.Duration, most int, text uint64) {
+	for h.n > 0 {
+		p := h.list[0]
+		if h.n <= most && h.text <= text && p.Ended.Add(retention) > now {
+			return
+		}
+		h.drop(p.lock) // the oldest lease overall is also the oldest of its lock
+		h.trim()
+	}
+}
+
+// trim removes dropped leases from the front of the list, and compacts the list once most of it has
+// been dropped.
+func (h *Log) trim() {
+	for len(h.list) > 0 && h.list[0].dropped != 0 {
+		h.recycle(h.list[0])
+		h.list = h.list[1:]
+	}
+	if h.n == 0 {
+		h.list, h.byLock, h.free = nil, nil, nil
+		return
+	}
+	if len(h.list) > 2*h.n+1024 {
+		list := make([]*past, 0, h.n+h.n/4)
+		for _, p := range h.list {
+			if p.dropped == 0 {
+				list = append(list, p)
+			} else {
+				h.recycle(p)
+			}
+		}
+		h.list = list
+	}
+}
+
+// maxFreePast bounds Log.free.
+const maxFreePast = 4096
+
+// recycle keeps a lease that has left the list for reuse, unless a snapshot may still read it.
+func (h *Log) recycle(p *past) {
+	if h.readers == 0 && len(h.free) < maxFreePast {
+		*p = past{}
+		h.free = append(h.free, p)
+	}
+}
+
+// newPast returns an unused value. Once the history is full, it rarely allocates.
+func (h *Log) newPast() *past {
+	last := len(h.free) - 1
+	if last < 0 {
+		return new(past)
+	}
+	p := h.free[last]
+	h.free[last], h.free = nil, h.free[:last]
+	return p
+}
+
+// mean returns the mean duration of a lock's past leases in microseconds, and their number.
+func (h *Log) mean(name string) (micros int64, n int) {
+	l := h.byLock[name]
+	if l == nil {
+		return 0, 0
+	}
+	return l.micros / int64(l.n), l.n
+}
+
+// Len returns the number of leases.
+func (h *Log) Len() int { return h.n }
+
+// LastToken returns the fencing token of a lock's newest past lease, or 0.
+func (h *Log) LastToken(name string) uint64 {
+	if l := h.byLock[name]; l != nil {
+		return l.newest.Token
+	}
+	return 0
+}
+
+// Of returns up to limit past leases of a lock, newest first. It takes time linear in the lock's
+// history.
+func (h *Log) Of(name string, limit int) []Lease {
+	l := h.byLock[name]
+	if l == nil || limit <= 0 {
+		return nil
+	}
+	p := l.oldest
+	for range max(0, l.n-limit) {
+		p = p.next
+	}
+	out := make([]Lease, min(l.n, limit))
+	for i := len(out) - 1; i >= 0; i-- {
+		out[i], p = p.Lease, p.next
+	}
+	return out
+}

@@ -1,0 +1,95 @@
+package history
+
+import (
+	"errors"
+	"math"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// chunkLen is the number of past leases per snapshot record. It is part of the format and must not
+// change.
+const chunkLen = 1024
+
+// Snapshot is a point-in-time view of a Log. Calls of Next must be serialised with changes to the
+// log.
+type Snapshot struct {
+	list  []*past
+	drops uint64 // Log.drops at the start
+}
+
+// Snapshot returns a view of the current leases. If the log changes while the view is in use, it
+// must be counted in SetReaders.
+func (h *Log) Snapshot() Snapshot { return Snapshot{h.list, h.drops} }
+
+// SetReaders sets the number of open snapshots.
+func (h *Log) SetReaders(n int) { h.readers = n }
+
+// Chunk is the content of one snapshot record.
+type Chunk []*past
+
+// Next returns the next chunk, which is empty if no leases are left. A past lease is immutable, so
+// only its dropped mark has to be read now.
+func (s *Snapshot) Next() Chunk {
+	var chunk Chunk
+	for len(s.list) > 0 && len(chunk) < chunkLen {
+		if p := s.list[0]; p.dropped == 0 || p.dropped > s.drops {
+			chunk = append(chunk, p)
+		}
+		s.list = s.list[1:]
+	}
+	return chunk
+}
+
+// Record converts c for a snapshot. The log may change concurrently.
+func (c Chunk) Record() *command.HistoryRecord {
+	r := &command.HistoryRecord{Holds: make([]*command.PastHold, 0, len(c))}
+	for _, p := range c {
+		r.Holds = append(r.Holds, p.record())
+	}
+	return r
+}
+
+func (p *past) record() *command.PastHold {
+	r := &command.PastHold{
+		Name: p.Name, Token: p.Token, Mode: command.Mode(p.Mode), Slots: p.Slots, Owner: p.Owner, Since: int64(p.Since), Ended: int64(p.Ended),
+		Waited: int64(p.Waited), How: uint32(p.How), Per: int64(p.Permits.Per),
+	}
+	r.Take, r.Permits = p.Permits.Record()
+	if p.Cause != nil {
+		r.By, r.Reason = p.Cause.By, p.Cause.Reason
+	}
+	return r
+}
+
+// Restore adds the leases of a snapshot record.
+func (h *Log) Restore(record *command.HistoryRecord) error {
+	if n := len(record.GetHolds()); n == 0 || n > chunkLen || h.n%chunkLen != 0 {
+		return errors.New("a history record has the wrong size")
+	}
+	var cause *grant.Cause // shared by leases that were broken together
+	for _, r := range record.GetHolds() {
+		if r.GetMode() != command.Mode_EXCLUSIVE && r.GetMode() != command.Mode_SHARED {
+			return errors.New("a past lease has an unknown mode")
+		}
+		permits, err := grant.RestorePermits(r.GetSlots(), r.GetTake(), r.GetPermits())
+		if err != nil {
+			return err
+		}
+		permits.Per = time.Duration(r.GetPer())
+		lease := Lease{
+			Name: r.GetName(), Owner: r.GetOwner(), Token: r.GetToken(), Since: grant.Time(r.GetSince()), Ended: grant.Time(r.GetEnded()),
+			Waited: time.Duration(r.GetWaited()), Permits: permits, Slots: r.GetSlots(), Mode: grant.Mode(r.GetMode()), How: uint8(r.GetHow()),
+		}
+		if r.GetBy() != "" || r.GetReason() != "" {
+			if cause == nil || cause.By != r.GetBy() || cause.Reason != r.GetReason() {
+				cause = &grant.Cause{By: r.GetBy(), Reason: r.GetReason()}
+			}
+			lease.Cause = cause
+		}
+		h.Add(lease, math.MaxInt)
+	}
+	return nil
+}
