@@ -30,6 +30,8 @@ var bans = []struct {
 	{"internal/locktable/grant", module, "mutual exclusion must be verifiable from this package alone"},
 	{"internal/locktable/deadlock", module + "internal/command", "it inspects holders and queues, not commands"},
 	{"internal/locktable/deadlock", module + "internal/locktable", "imports go down: the lock table calls it"},
+	{"internal/locktable/task", module + "internal/locktable/history", "the stores are independent; the lock table connects them"},
+	{"internal/locktable/history", module + "internal/locktable/task", "the stores are independent; the lock table connects them"},
 	{"internal/locktable/...", module + "internal/node", "imports go down: the node applies entries to the lock table"},
 	{"internal/locktable/...", module + "internal/server", "imports go down: the lock table is independent of client protocols"},
 	{"internal/locktable/...", module + "internal/storage", "the table does no I/O"},

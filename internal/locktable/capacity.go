@@ -92,7 +92,7 @@ func (t *Table) checkTableSpace(r *grant.Request, claims, text int) *Outcome {
 
 // checkTextSpace checks that text more bytes fit within MaxTextBytes.
 func (t *Table) checkTextSpace(text int) *Outcome {
-	if used, limit := t.text+t.grants.NameBytes(), t.settings.GetMaxTextBytes(); used+uint64(text) > limit {
+	if used, limit := t.text+t.tasks.TextBytes()+t.grants.NameBytes(), t.settings.GetMaxTextBytes(); used+uint64(text) > limit {
 		return t.reject(TooMuchText, "", "names, owners, metadata and results use %d of the server's %d bytes, and this request needs %d more",
 			used, limit, text)
 	}
@@ -126,7 +126,7 @@ func (u *counters) count(c *grant.Claim, sign int) {
 
 // counters are derived from the table's content. CheckInvariants recomputes them.
 type counters struct {
-	text   uint64                // bytes of owners, metadata and results; package grant counts lock names
+	text   uint64                // bytes of owners and metadata; packages grant and task count their own
 	sets   int                   // sets that hold or wait
 	fanOut map[*grant.Lock]int   // see MaxFanOut
 	usage  map[string]quotaUsage // by access token name

@@ -68,7 +68,7 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 
 // waitingOutcome returns the outcome for the waiter c.
 func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
-	o := Outcome{Code: Waiting, Task: t.taskFor(c), Position: position, Expected: t.expectedForWaiter(c, position)}
+	o := Outcome{Code: Waiting, Task: t.tasks.InfoOf(c), Position: position, Expected: t.expectedForWaiter(c, position)}
 	o.HeadStart, o.BlockedBy = c.Options().HeadStart, t.blockerOfWaiter(c)
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o
@@ -76,7 +76,7 @@ func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
 
 // grantedOutcome returns the outcome for the lease c.
 func (t *Table) grantedOutcome(c *grant.Claim) Outcome {
-	o := Outcome{Code: Granted, Task: t.taskFor(c), Permits: permitsInOutcome(c), Members: membersOf(c), Token: c.Token(), Waited: c.Waited()}
+	o := Outcome{Code: Granted, Task: t.tasks.InfoOf(c), Permits: permitsInOutcome(c), Members: membersOf(c), Token: c.Token(), Waited: c.Waited()}
 	o.TTL, o.Deadline = c.Lease()
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o

@@ -5,8 +5,9 @@
 // clock, randomness, goroutines or I/O, so the same entries produce the same outcomes, events and
 // snapshot bytes on every server and in every replay.
 //
-// Package grant implements leases, queues and deadlines, and package deadlock detects cycles. This
-// package interprets commands, enforces limits, and keeps tasks and history.
+// Package grant implements leases, queues and deadlines, and package deadlock detects cycles.
+// Packages task, history, spent and wallclock each keep one store, with its snapshot records and
+// invariants. This package interprets commands, enforces limits and connects the stores.
 //
 // The rules below and those of package grant are the specification. The scripts in testdata restate
 // them as examples, and the model in the tests restates them as naive code.

@@ -52,8 +52,7 @@ func (t *Table) RenewAll() {
 		t.grants.RenewAll(l, t.grace())
 		return true
 	})
-	t.tasks.Scan(func(_ string, x *task) bool {
-		t.grants.RenewAll(x.lock, t.grace())
-		return true
-	})
+	for _, x := range t.tasks.All() {
+		t.grants.RenewAll(x.Lock(), t.grace())
+	}
 }

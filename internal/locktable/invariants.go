@@ -16,15 +16,14 @@ func (t *Table) CheckInvariants() error {
 	c := checker{t: t, counters: newCounters()}
 	var manual []*grant.Lock
 	var callerTimers []grant.Timer
-	t.tasks.Scan(func(name string, x *task) bool {
-		c.must(name == x.name(), "task %q is indexed under %q", x.name(), name)
-		manual = append(manual, x.lock)
-		if x.seq != 0 {
+	c.add(t.tasks.Check())
+	for _, x := range t.tasks.All() {
+		manual = append(manual, x.Lock())
+		if x.Armed() {
 			callerTimers = append(callerTimers, x)
 		}
-		c.task(x)
-		return true
-	})
+		c.task(t.tasks.Info(x))
+	}
 	for _, a := range t.asks {
 		callerTimers = append(callerTimers, a)
 	}
@@ -86,6 +85,14 @@ func (c *checker) lock(l *grant.Lock) {
 		c.mustOf(CheckName(c.t.settings, l.Name()) == nil || len(l.Name()) > int(c.t.settings.GetMaxName()), "it has an invalid name")
 		c.ask(l)
 	}
+}
+
+// task checks what package task cannot know about a record.
+func (c *checker) task(x *TaskInfo) {
+	c.of = x.Name
+	c.mustOf(CheckTaskName(c.t.settings, x.Name) == nil || len(x.Name) > int(c.t.settings.GetMaxName()), "the task has an invalid name")
+	c.mustOf(x.Revision == 0 || c.t.level >= 5, "its revision is newer than the level")
+	c.addUsage(x.Owner, quotaUsage{tasks: 1})
 }
 
 func (c *checker) claim(x *grant.Claim) {

@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
-// observer implements grant.Observer. It turns changes of claims into events, history, spent keys,
-// quota usage and snapshot images.
+// observer implements grant.Observer and task.Host. It turns changes of claims into events,
+// history, spent keys, quota usage and snapshot images.
 type observer struct{ *Table }
 
 // Changing saves an image of l for snapshots in progress, and suspends its quota charge.
@@ -24,7 +25,7 @@ func (t observer) ChangingSession(s *grant.Session) { t.beforeSessionChange(s) }
 func (t observer) Granted(c *grant.Claim) {
 	t.addUsage(c.Owner(), quotaUsage{holds: 1})
 	if c.Lock().Manual() {
-		t.startAttempt(c)
+		t.attemptStarted(c)
 		return
 	}
 	if l := c.Lock(); l.Per() > 0 && !l.Limited() && l.Sponsor() == "" {
@@ -45,7 +46,7 @@ func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 	t.addUsage(c.Owner(), quotaUsage{holds: -1})
 	l := c.Lock()
 	if l.Manual() {
-		t.endAttempt(c, h, spent)
+		t.attemptEnded(c, h, spent)
 		return
 	}
 	e := t.emitClaim(c, endings[h])
@@ -78,7 +79,7 @@ var endings = [...]EventKind{
 func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	l := c.Lock()
 	if l.Manual() {
-		t.leftTask(c, h)
+		t.emitClaim(c, taskWaitEnding(h)).Waited = t.Now().Sub(c.Since())
 		return
 	}
 	e := t.emitClaim(c, endings[h])
@@ -127,13 +128,13 @@ func (t observer) SessionEnds(s *grant.Session, h grant.EndReason) {
 func (t observer) SessionEnded(s *grant.Session) { t.spend(s.Key()) }
 
 // Serve handles a task that has lost its claimant or a waiter.
-func (t observer) Serve(l *grant.Lock) { t.serveTask(l) }
+func (t observer) Serve(l *grant.Lock) { t.tasks.Serve(l) }
 
 // Fire handles the callerTimers of tasks and release requests.
 func (t observer) Fire(a grant.Timer) {
 	switch x := a.(type) {
-	case *task:
-		t.fireTask(x)
+	case *task.Task:
+		t.tasks.Fire(x)
 	case *releaseRequest:
 		t.beforeChange(x.lock)
 		t.dropAsk(x.lock)
@@ -148,7 +149,7 @@ func (t *Table) emitClaim(c *grant.Claim, kind EventKind) *Event {
 	}
 	t.events = append(t.events, Event{
 		Kind: kind, Tree: l.Tree(), Lock: l.Name(), Key: c.Key(), RequestID: c.Primary().RequestID(), Mode: Mode(c.Mode()), Slots: l.Slots(),
-		Permits: permitsOf(c), Token: c.Token(), Owner: t.displayOwner(c), Metadata: c.Metadata(), Set: c.SetSize(), Task: t.taskFor(c),
+		Permits: permitsOf(c), Token: c.Token(), Owner: t.displayOwner(c), Metadata: c.Metadata(), Set: c.SetSize(), Task: t.tasks.InfoOf(c),
 	})
 	return &t.events[len(t.events)-1]
 }

@@ -131,11 +131,3 @@ func (t *Table) recharge() {
 	}
 	t.uncharged = nil
 }
-
-// chargeTask counts the record x against the access token in a verified owner, instead of the
-// previous one.
-func (t *Table) chargeTask(x *task, verifiedOwner string) {
-	t.addUsageOf(x.chargedTo, quotaUsage{tasks: -1})
-	x.chargedTo = strings.Clone(accessTokenOf(verifiedOwner))
-	t.addUsageOf(x.chargedTo, quotaUsage{tasks: 1})
-}

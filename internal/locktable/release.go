@@ -111,9 +111,7 @@ func (t *Table) renewHold(c *grant.Claim, ttl time.Duration) Outcome {
 	o.Token = c.Token()
 	o.Mode, o.Slots = modeAndSlots(c)
 	o.Ask = t.askOfHold(c)
-	if x := t.taskOf(c.Lock()); x != nil {
-		o.Task = t.taskInfo(x)
-	}
+	o.Task = t.tasks.InfoOf(c)
 	return o
 }
 

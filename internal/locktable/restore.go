@@ -15,6 +15,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
 )
 
@@ -261,7 +262,7 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 func userDataOf(x *command.Claim) any {
 	switch {
 	case x.GetTerms() != nil:
-		return restoreTerms(x.GetTerms())
+		return task.RestoreTerms(x.GetTerms())
 	case x.GetFirst() != nil:
 		return &leaseStart{Time(x.GetFirst().GetSince()), time.Duration(x.GetFirst().GetWaited())}
 	}

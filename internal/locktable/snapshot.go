@@ -15,6 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
 // needs returns the lowest level that can represent the table's content.
@@ -43,7 +44,7 @@ type Snapshot struct {
 	sessions *btree.Map[string, *grant.Session]
 	locks    *btree.Map[string, *grant.Lock]
 	spent    spent.Snapshot
-	tasks    *btree.Map[string, *task]
+	tasks    *btree.Map[string, *task.Task]
 	past     history.Snapshot
 	receipts *btree.Map[string, *receipt]
 

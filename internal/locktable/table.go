@@ -10,6 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
 )
 
@@ -21,7 +22,7 @@ type Table struct {
 	settings *command.Settings
 
 	spent    spent.Keys
-	tasks    btree.Map[string, *task]
+	tasks    *task.Store
 	asks     map[*grant.Lock]*releaseRequest
 	past     history.Log
 	calendar wallclock.Clock
@@ -49,6 +50,7 @@ func New(s *command.Settings) *Table {
 	}
 	t := &Table{level: 1, settings: proto.CloneOf(s), access: &AccessTokens{}, counters: newCounters()}
 	t.grants = grant.New(observer{t})
+	t.tasks = task.NewStore(t.grants, &t.calendar, observer{t})
 	return t
 }
 
@@ -144,7 +146,7 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 	case *command.Command_RenewTask:
 		return t.renewTask(op.RenewTask)
 	case *command.Command_ForgetTask:
-		return t.forgetTaskCommand(op.ForgetTask)
+		return t.forgetTask(op.ForgetTask)
 	case *command.Command_SettleTask:
 		return t.settleTask(op.SettleTask)
 	case *command.Command_Ask:

@@ -2,11 +2,58 @@ package locktable
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
+
+// CheckClaimTask validates a ClaimTask.
+func CheckClaimTask(s *command.Settings, a *command.ClaimTask) error {
+	if err := CheckTaskName(s, a.GetName()); err != nil {
+		return err
+	}
+	if _, ok := ParseKey(a.GetKey()); !ok {
+		return errKey
+	}
+	lease := &command.Acquire{Key: a.GetKey(), Session: a.GetSession(), Ttl: a.GetTtl(), Request: a.GetRequest()}
+	if err := checkLease(s, lease); err != nil {
+		return err
+	}
+	if a.GetWait() > 0 && a.GetWait() > s.GetMaxWait() {
+		return errors.New("the wait must be at most " + seconds(time.Duration(s.GetMaxWait())) + " seconds")
+	}
+	for _, d := range []struct {
+		what  string
+		value int64
+	}{
+		{"the retention (keep)", max(a.GetKeep(), 0)},
+		{"the retry delay", a.GetRetryDelay()},
+		{"the minimum interval between runs", a.GetAtLeast()},
+	} {
+		if err := checkDuration(d.what, time.Duration(d.value), 0, int64(task.MaxDuration)); err != nil {
+			return err
+		}
+	}
+	if start, end := a.GetSlotStart(), a.GetSlotEnd(); (start != 0 || end != 0) && (start < 0 || start >= end) {
+		return errors.New("the scheduled run must start at 0 or later and end after its start")
+	}
+	return cmp.Or(checkRevision(a), checkOwner(s, a.GetOwner(), a.GetMetadata()))
+}
+
+// checkRevision validates the revision of a claim.
+func checkRevision(a *command.ClaimTask) error {
+	switch r := a.GetRevision(); {
+	case r > MaxRevision:
+		return fmt.Errorf("the revision must be at most %d, not %d", uint64(MaxRevision), r)
+	case r > 0 && (a.GetSlotEnd() != 0 || a.GetAtLeast() != 0):
+		return errors.New("a revision cannot be combined with every, cron or at_least, which also decide when a new run starts")
+	}
+	return nil
+}
 
 func (t *Table) claimTask(a *command.ClaimTask) Outcome {
 	if err := CheckClaimTask(t.settings, a); err != nil {
@@ -14,8 +61,10 @@ func (t *Table) claimTask(a *command.ClaimTask) Outcome {
 	}
 	key, _ := ParseKey(a.GetKey())
 	o := t.once(a, opClaimTask, func() Outcome { return t.claimKey(key, a) })
-	if x := t.taskNamed(a.GetName()); (o.Code == KeySpent || o.Code == Broken) && x != nil && x.finisher == key {
-		o = Outcome{Code: NotClaimable}
+	if o.Code == KeySpent || o.Code == Broken {
+		if finished, _ := t.tasks.Get(a.GetName()).FinishedBy(key); finished {
+			o = Outcome{Code: NotClaimable}
+		}
 	}
 	return t.withTask(o, a.GetName())
 }
@@ -23,104 +72,63 @@ func (t *Table) claimTask(a *command.ClaimTask) Outcome {
 // claimKey handles a retry with a known key, rejects a spent key, and claims the task for a new
 // key.
 func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
-	x := t.taskNamed(a.GetName())
+	x := t.tasks.Get(a.GetName())
 	if c := t.grants.Find(key); c != nil {
-		if x == nil || x.lock != c.Lock() || sharedID(c) != a.GetSession() || x.revisionOf(c) != a.GetRevision() {
+		if x == nil || x.Lock() != c.Lock() || sharedID(c) != a.GetSession() || x.RevisionOf(c) != a.GetRevision() {
 			return *t.keyInUse()
 		}
 		return t.retry(c, a, func() Outcome { return Outcome{Code: NotClaimable} })
 	}
-	if x != nil && x.finisher == key {
+	if finished, _ := x.FinishedBy(key); finished {
 		return Outcome{Code: NotClaimable}
 	}
 	var r grant.Request
 	if o := t.prepareRequest(&r, key, a, 1); o != nil {
 		return *o
 	}
-	return t.claimFor(&r, x, a)
-}
-
-// claimFor grants the task to a new key, queues the key, or rejects it. x is nil for a new task.
-func (t *Table) claimFor(r *grant.Request, x *task, a *command.ClaimTask) Outcome {
 	if a.GetSlotEnd() != 0 {
 		if present, ok := t.Calendar(t.Now()); !ok || present < a.GetSlotStart() || present >= a.GetSlotEnd() {
 			return Outcome{Code: SlotPassed}
 		}
 	}
-	switch {
-	case x == nil && t.tasks.Len() >= MaxTasks(t.settings):
-		return *t.reject(TooManyTasks, "", "the server has %d task records, and allows %d; delete some that have ended", t.tasks.Len(), MaxTasks(t.settings))
-	case x != nil && a.GetRevision() > 0 && a.GetRevision() < x.revision:
+	switch decision := t.tasks.Decide(x, a); {
+	case decision == task.Start:
+		return t.startAttempt(&r, x, a)
+	case decision == task.Wait && a.GetWait() != 0:
+		return t.waitForTask(&r, x, a)
+	case decision == task.Outdated:
 		return Outcome{Code: Outdated}
-	case x != nil && !t.claimable(x, a):
-		return t.waitForTask(r, x, a)
+	case decision == task.TooEarly:
+		o := Outcome{Code: NotClaimable, Task: t.tasks.Info(x)}
+		o.Task.ClaimableAt = x.NextRunAt(a)
+		return o
 	}
-	if o := t.checkTaskCapacity(r, x, a); o != nil {
+	return Outcome{Code: NotClaimable}
+}
+
+// startAttempt grants x, which is nil for a new task, if the limits allow it.
+func (t *Table) startAttempt(r *grant.Request, x *task.Task, a *command.ClaimTask) Outcome {
+	var recordQuota *Outcome
+	text := 0
+	if x == nil {
+		if n, limit := t.tasks.Len(), MaxTasks(t.settings); n >= limit {
+			return *t.reject(TooManyTasks, "", "the server has %d task records, and allows %d; delete some that have ended", n, limit)
+		}
+		text, recordQuota = len(a.GetName())+KeyLen, t.checkTaskQuota(a.GetOwner())
+	}
+	if o := cmp.Or(t.checkTableSpace(r, 1, text), t.checkQuota(r, make([]grant.LockRequest, 1), false), recordQuota); o != nil {
 		return *o
 	}
-	if x == nil {
-		x = t.newTask(a.GetName())
-	}
-	t.beforeChange(x.lock)
-	newRevision := a.GetRevision() > x.revision
-	if x.startsNewSlot(a) {
-		x.slotStart, x.slotEnd = a.GetSlotStart(), a.GetSlotEnd()
-		t.startRun(x, 0)
-	} else if newRevision {
-		t.startRun(x, a.GetRevision())
-	}
-	x.terms = newTerms(a)
-	c := t.track(t.grants.Grant(grant.LockRequest{Lock: x.lock}, r))
-	if newRevision {
-		t.dismissOutdated(x)
-	}
-	return t.grantedOutcome(c)
+	return t.grantedOutcome(t.track(t.tasks.Claim(x, a, r)))
 }
 
-// startsNewSlot reports whether a requests a new run of x, by naming a later slot.
-func (x *task) startsNewSlot(a *command.ClaimTask) bool {
-	return x.status != TaskRunning && a.GetSlotEnd() != 0 && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
-}
-
-// claimable reports whether a can claim x now.
-func (t *Table) claimable(x *task, a *command.ClaimTask) bool {
-	if x.startsNewSlot(a) {
-		return x.earliestNextRun(time.Duration(a.GetAtLeast())) <= t.Now()
-	}
-	if a.GetRevision() > x.revision {
-		return x.status != TaskRunning
-	}
-	terms := newTerms(a)
-	return x.status == TaskOpen && x.at <= t.Now() && x.allow(&terms)
-}
-
-// waitForTask queues a claim, or rejects it if it does not wait or has nothing to wait for.
-func (t *Table) waitForTask(r *grant.Request, x *task, a *command.ClaimTask) Outcome {
-	switch {
-	case x.startsNewSlot(a):
-		o := Outcome{Code: NotClaimable, Task: t.taskInfo(x)}
-		o.Task.ClaimableAt = x.earliestNextRun(time.Duration(a.GetAtLeast()))
-		return o
-	case a.GetWait() == 0 || x.over():
-		return Outcome{Code: NotClaimable, Task: t.taskInfo(x)}
-	}
-	ws := []grant.LockRequest{{Name: x.name(), Lock: x.lock}}
+// waitForTask queues a claim, if the limits allow it.
+func (t *Table) waitForTask(r *grant.Request, x *task.Task, a *command.ClaimTask) Outcome {
+	ws := []grant.LockRequest{{Name: x.Name(), Lock: x.Lock()}}
 	if o := cmp.Or(t.checkLockSpace(ws, 0, true), t.checkQuota(r, ws, true), t.checkTableSpace(r, 1, 0)); o != nil {
 		return *o
 	}
-	terms := newTerms(a)
-	r.Attrs.UserData = &terms
-	x.mayHaveNewer = x.mayHaveNewer || terms.revision > x.revision
-	c := t.track(t.grants.Queue(grant.LockRequest{Lock: x.lock}, r, t.waitDeadlines(a.GetWait()), false))
+	c := t.track(t.tasks.Queue(x, a, r, t.waitDeadlines(a.GetWait())))
 	t.emitClaim(c, EventTaskQueued)
-	return t.waitingOutcome(c, x.lock.Waiters().Len())
-}
-
-// checkTaskCapacity checks the limits for a claim on x, which is nil for a new task.
-func (t *Table) checkTaskCapacity(r *grant.Request, x *task, a *command.ClaimTask) *Outcome {
-	quota := t.checkQuota(r, make([]grant.LockRequest, 1), false)
-	if x != nil {
-		return cmp.Or(t.checkTableSpace(r, 1, 0), quota)
-	}
-	return cmp.Or(t.checkTableSpace(r, 1, len(a.GetName())+KeyLen), quota, t.checkTaskQuota(a.GetOwner()))
+	return t.waitingOutcome(c, x.Lock().Waiters().Len())
 }

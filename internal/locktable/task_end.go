@@ -1,77 +1,21 @@
 package locktable
 
 import (
-	"cmp"
 	"errors"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
-
-// The task operations that can carry a sequence number; see requests.go.
-const (
-	opClaimTask uint32 = iota + 5
-	opFinishTask
-	opRenewTask
-)
-
-// CheckTaskName validates a task name by the rules of CheckName.
-func CheckTaskName(s *command.Settings, name string) error {
-	return checkName(s, "the task's name", name)
-}
-
-// CheckTaskText validates a result, error or progress report: up to Settings.MaxResult bytes of
-// UTF-8 without control characters, except tabs and line breaks.
-func CheckTaskText(s *command.Settings, text string) error {
-	if len(text) > MaxResult(s) {
-		return errors.New("the text is longer than " + strconv.Itoa(MaxResult(s)) + " bytes")
-	}
-	return checkText("the text", text, true)
-}
-
-// CheckClaimTask validates a ClaimTask.
-func CheckClaimTask(s *command.Settings, a *command.ClaimTask) error {
-	if err := CheckTaskName(s, a.GetName()); err != nil {
-		return err
-	}
-	if _, ok := ParseKey(a.GetKey()); !ok {
-		return errKey
-	}
-	lease := &command.Acquire{Key: a.GetKey(), Session: a.GetSession(), Ttl: a.GetTtl(), Request: a.GetRequest()}
-	if err := checkLease(s, lease); err != nil {
-		return err
-	}
-	if a.GetWait() > 0 && a.GetWait() > s.GetMaxWait() {
-		return errors.New("the wait must be at most " + seconds(time.Duration(s.GetMaxWait())) + " seconds")
-	}
-	for _, d := range []struct {
-		what  string
-		value int64
-	}{
-		{"the retention (keep)", max(a.GetKeep(), 0)},
-		{"the retry delay", a.GetRetryDelay()},
-		{"the minimum interval between runs", a.GetAtLeast()},
-	} {
-		if err := checkDuration(d.what, time.Duration(d.value), 0, int64(maxDuration)); err != nil {
-			return err
-		}
-	}
-	if start, end := a.GetSlotStart(), a.GetSlotEnd(); (start != 0 || end != 0) && (start < 0 || start >= end) {
-		return errors.New("the scheduled run must start at 0 or later and end after its start")
-	}
-	return cmp.Or(checkRevision(a), checkOwner(s, a.GetOwner(), a.GetMetadata()))
-}
 
 // claimantOf returns the claim on x if key holds it, and otherwise nil.
-func (t *Table) claimantOf(x *task, key string) *grant.Claim {
+func claimantOf(x *task.Task, key string) *grant.Claim {
 	k, ok := ParseKey(key)
 	if x == nil || !ok {
 		return nil
 	}
-	if c := x.lock.Holders().First(); c != nil && c.Key() == k {
+	if c := x.Claimant(); c != nil && c.Key() == k {
 		return c
 	}
 	return nil
@@ -79,10 +23,10 @@ func (t *Table) claimantOf(x *task, key string) *grant.Claim {
 
 // byClaimant runs do with the task and the claim of key, either of which may be nil. If a session
 // is given, the request is deduplicated.
-func (t *Table) byClaimant(name, key, session string, q request, do func(x *task, c *grant.Claim) Outcome) Outcome {
+func (t *Table) byClaimant(name, key, session string, q request, do func(x *task.Task, c *grant.Claim) Outcome) Outcome {
 	run := func() Outcome {
-		x := t.taskNamed(name)
-		c := t.claimantOf(x, key)
+		x := t.tasks.Get(name)
+		c := claimantOf(x, key)
 		if c != nil && session != "" && sharedID(c) != session {
 			return Outcome{Code: NotClaimant}
 		}
@@ -107,37 +51,27 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 		return invalid(err)
 	}
 	q := request{number: f.GetRequest(), op: opFinishTask, key: f.GetKey()}
-	return t.byClaimant(f.GetName(), f.GetKey(), f.GetSession(), q, func(x *task, c *grant.Claim) Outcome {
+	return t.byClaimant(f.GetName(), f.GetKey(), f.GetSession(), q, func(x *task.Task, c *grant.Claim) Outcome {
 		if c == nil {
 			return retriedFinish(x, f)
 		}
-		return t.finishAttempt(x, c, f)
+		if o := t.checkReplacement(x.Text(), f.GetText()); o != nil {
+			return *o
+		}
+		t.tasks.Finish(x, f.GetFailed(), f.GetText())
+		o := Outcome{Code: Finished, Task: t.tasks.Info(x)}
+		t.tasks.Serve(x.Lock())
+		return o
 	})
 }
 
 // retriedFinish handles a FinishTask whose key holds no claim. It succeeds if it is a retry.
-func retriedFinish(x *task, f *command.FinishTask) Outcome {
-	if key, ok := ParseKey(f.GetKey()); ok && x != nil && x.finisher == key && x.finisherFailed == f.GetFailed() {
+func retriedFinish(x *task.Task, f *command.FinishTask) Outcome {
+	key, ok := ParseKey(f.GetKey())
+	if finished, failed := x.FinishedBy(key); ok && finished && failed == f.GetFailed() {
 		return Outcome{Code: Finished}
 	}
 	return Outcome{Code: NotClaimant}
-}
-
-func (t *Table) finishAttempt(x *task, c *grant.Claim, f *command.FinishTask) Outcome {
-	if o := t.checkReplacement(x.text, f.GetText()); o != nil {
-		return *o
-	}
-	t.beforeChange(x.lock)
-	t.rewrite(x, func() { x.text = strings.Clone(f.GetText()) })
-	x.finisher, x.finisherFailed = c.Key(), f.GetFailed()
-	end := grant.Finished
-	if f.GetFailed() {
-		end = grant.Failed
-	}
-	t.grants.RemoveManual(c, end, true)
-	o := Outcome{Code: Finished, Task: t.taskInfo(x)}
-	t.serveTask(x.lock)
-	return o
 }
 
 // checkReplacement checks that there is space to replace old with text. A string that is not longer
@@ -157,39 +91,38 @@ func (t *Table) renewTask(r *command.RenewTask) Outcome {
 		return invalid(err)
 	}
 	q := request{number: r.GetRequest(), op: opRenewTask, key: r.GetKey()}
-	return t.byClaimant(r.GetName(), r.GetKey(), r.GetSession(), q, func(x *task, c *grant.Claim) Outcome {
+	return t.byClaimant(r.GetName(), r.GetKey(), r.GetSession(), q, func(x *task.Task, c *grant.Claim) Outcome {
 		if c == nil {
 			return Outcome{Code: NotClaimant}
 		}
-		if o := t.checkReplacement(x.progress, r.GetProgress()); o != nil {
+		if o := t.checkReplacement(x.Progress(), r.GetProgress()); o != nil {
 			return *o
 		}
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
-		if r.Progress != nil && r.GetProgress() != x.progress {
-			t.beforeChange(x.lock)
-			t.rewrite(x, func() { x.progress = strings.Clone(r.GetProgress()) })
+		if r.Progress != nil && r.GetProgress() != x.Progress() {
+			t.tasks.SetProgress(x, r.GetProgress())
 			t.emitClaim(c, EventTaskProgress)
 		}
-		o.Task = t.taskInfo(x)
+		o.Task = t.tasks.Info(x)
 		return o
 	})
 }
 
-func (t *Table) forgetTaskCommand(f *command.ForgetTask) Outcome {
+func (t *Table) forgetTask(f *command.ForgetTask) Outcome {
 	if err := CheckTaskName(t.settings, f.GetName()); err != nil {
 		return invalid(err)
 	}
-	x := t.taskNamed(f.GetName())
-	switch {
-	case x == nil:
+	switch i := t.tasks.Describe(f.GetName()); {
+	case i.Status == 0:
 		return Outcome{Code: NoTask}
-	case f.GetToken() != 0 && f.GetToken() != x.token:
-		return t.staleToken(x, f.GetToken())
-	case f.GetToken() == 0 && x.status == TaskRunning:
-		return t.withTask(*t.reject(TaskChanged, "", "task %q is running; to delete it anyway, pass its fencing token %d", x.name(), x.token), x.name())
+	case f.GetToken() != 0 && f.GetToken() != i.Token:
+		return t.taskChanged(i, staleToken, i.Name, i.Token, f.GetToken())
+	case f.GetToken() == 0 && i.Status == TaskRunning:
+		return t.taskChanged(i, "task %q is running; to delete it anyway, pass its fencing token %d", i.Name, i.Token)
 	}
-	t.forgetTask(x)
-	t.serveTask(x.lock)
+	x := t.tasks.Get(f.GetName())
+	t.tasks.Forget(x)
+	t.tasks.Serve(x.Lock())
 	return Outcome{Code: Done}
 }
 
@@ -207,42 +140,34 @@ func (t *Table) settleTask(s *command.SettleTask) Outcome {
 	if err != nil {
 		return invalid(err)
 	}
-	x := t.taskNamed(s.GetName())
-	switch {
-	case x == nil:
+	switch i := t.tasks.Describe(s.GetName()); {
+	case i.Status == 0:
 		return Outcome{Code: NoTask}
-	case x.token == s.GetToken() && x.status == to && x.text == s.GetText() && (to != TaskOpen || x.attempts == 0):
-		return Outcome{Code: Done, Task: t.taskInfo(x)} // a retry
-	case x.token != s.GetToken():
-		return t.staleToken(x, s.GetToken())
-	case x.status != TaskUnknown && x.status != TaskFailed:
-		return t.withTask(*t.reject(TaskChanged, "", "task %q cannot be settled, because its status is neither failed nor unknown", x.name()), x.name())
+	case i.Token == s.GetToken() && i.Status == to && i.Text == s.GetText() && (to != TaskOpen || i.Attempts == 0):
+		return Outcome{Code: Done, Task: i} // a retry
+	case i.Token != s.GetToken():
+		return t.taskChanged(i, staleToken, i.Name, i.Token, s.GetToken())
+	case i.Status != TaskUnknown && i.Status != TaskFailed:
+		return t.taskChanged(i, "task %q cannot be settled, because its status is neither failed nor unknown", i.Name)
 	}
-	if o := t.checkReplacement(x.text, s.GetText()); o != nil {
+	x := t.tasks.Get(s.GetName())
+	if o := t.checkReplacement(x.Text(), s.GetText()); o != nil {
 		return *o
 	}
-	return t.settleAs(x, to, s.GetText())
+	t.tasks.Settle(x, to, s.GetText())
+	settled := t.tasks.Info(x)
+	t.emit(taskEvent(EventTaskSettled, settled))
+	if x.Over() {
+		t.tasks.Serve(x.Lock())
+	}
+	return Outcome{Code: Done, Task: settled}
 }
 
-func (t *Table) settleAs(x *task, to TaskStatus, text string) Outcome {
-	t.beforeChange(x.lock)
-	t.disarmTask(x)
-	t.rewrite(x, func() { x.text = strings.Clone(text) })
-	if to == TaskOpen {
-		x.attempts = 0
-		t.setOpen(x, 0)
-	} else {
-		t.setOver(x, to)
-	}
-	e := Event{Kind: EventTaskSettled, Lock: x.name(), Token: x.token, Owner: x.owner, Metadata: x.metadata, Task: t.taskInfo(x)}
-	t.emit(e)
-	if x.over() {
-		t.serveTask(x.lock)
-	}
-	return Outcome{Code: Done, Task: e.Task}
-}
+const staleToken = "the newest attempt of task %q has fencing token %d, not %d"
 
-// staleToken rejects a command that names another fencing token than the newest one of x.
-func (t *Table) staleToken(x *task, token uint64) Outcome {
-	return t.withTask(*t.reject(TaskChanged, "", "the newest attempt of task %q has fencing token %d, not %d", x.name(), x.token, token), x.name())
+// taskChanged rejects a command that does not match the state i of its task.
+func (t *Table) taskChanged(i *TaskInfo, format string, args ...any) Outcome {
+	o := t.reject(TaskChanged, "", format, args...)
+	o.Task = i
+	return *o
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
 // Time is a reading of the cluster clock.
@@ -215,54 +216,20 @@ type AskInfo struct {
 	At, Until     Time
 }
 
-// TaskStatus is the status of a task. The values are stored in snapshots.
-type TaskStatus uint32
+// TaskStatus is the status of a task.
+type TaskStatus = task.Status
 
 // The statuses of a task.
 const (
-	// TaskOpen means that the task can be claimed, possibly after a retry delay.
-	TaskOpen TaskStatus = iota + 1
-	// TaskRunning means that a client holds the claim.
-	TaskRunning
-	// TaskDone means that the last attempt succeeded.
-	TaskDone
-	// TaskFailed means that the last allowed attempt failed or was lost.
-	TaskFailed
-	// TaskUnknown means that the claimant of an at-most-once task was lost.
-	TaskUnknown
+	TaskOpen    = task.Open
+	TaskRunning = task.Running
+	TaskDone    = task.Done
+	TaskFailed  = task.Failed
+	TaskUnknown = task.Unknown
 )
 
 // TaskInfo is the state of a task. It contains no lock key.
-type TaskInfo struct {
-	Name   string
-	Status TaskStatus
-	// Attempts includes the running attempt. A MaxAttempts of 0 means unlimited.
-	Attempts, MaxAttempts uint32
-	// Token is the fencing token of the newest attempt.
-	Token uint64
-	// Revision is the highest revision that has started; 0 if there is none.
-	Revision   uint64
-	AtMostOnce bool
-	// Owner and Metadata describe the newest claimant.
-	Owner, Metadata string
-	// Text is the result of a task that is done, and otherwise the last error of the run, if any.
-	Text string
-	// Progress is the latest progress report of the newest attempt.
-	Progress string
-	// Since is when the newest attempt started. Deadline and TTL describe its lease while it runs.
-	Since, Deadline Time
-	TTL             time.Duration
-	// Ended is when the newest attempt ended; 0 while it runs.
-	Ended Time
-	// KeepUntil is when the record of an ended task expires, or Never.
-	KeepUntil Time
-	// ClaimableAt is when a task that is not running can be claimed again. Never means not as long
-	// as the record exists.
-	ClaimableAt Time
-	// SlotStart and SlotEnd are the period of the scheduled run in wall-clock time, or 0.
-	SlotStart, SlotEnd int64
-	Waiters            int
-}
+type TaskInfo = task.Info
 
 // Holder describes a lock, and its first holder, to a rejected client.
 type Holder struct {

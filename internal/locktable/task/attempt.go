@@ -1,0 +1,98 @@
+package task
+
+import (
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// This file has the changes of a task's status.
+
+// Started records that c has claimed its task. The terms of c apply from now on. It returns the
+// owner of the previous attempt.
+func (s *Store) Started(c *grant.Claim) (previousOwner string) {
+	x := s.Of(c.Lock())
+	if terms := TermsOf(c); terms != nil {
+		x.terms = *terms
+		s.grants.SetUserData(c, nil)
+	}
+	s.disarm(x)
+	previousOwner = x.owner
+	s.rewrite(x, func() { x.owner, x.metadata, x.progress = "", "", "" })
+	x.status, x.at = Running, 0
+	x.attempts++
+	x.token = c.Token()
+	x.since, x.ended = s.now(), 0
+	return previousOwner
+}
+
+// Ended records that the claim c has ended: it succeeded, failed or was lost, or it was revoked and
+// is not spent.
+func (s *Store) Ended(c *grant.Claim, why grant.EndReason, spent bool) {
+	x := s.Of(c.Lock())
+	s.rewrite(x, func() { x.owner, x.metadata = s.host.Owner(c), c.Metadata() })
+	x.ended = s.now()
+	switch {
+	case why == grant.Finished:
+		s.setOver(x, Done)
+	case !spent:
+		x.attempts--
+		s.setOpen(x, 0)
+	case why != grant.Failed && x.terms.atMostOnce:
+		s.setOver(x, Unknown)
+	case !x.allow(&x.terms):
+		s.setOver(x, Failed)
+	default:
+		s.setOpen(x, x.terms.retryDelay)
+	}
+}
+
+func (s *Store) setOpen(x *Task, delay time.Duration) {
+	x.status, x.at, x.passedOver = Open, s.now().Add(delay), false
+	s.arm(x)
+}
+
+func (s *Store) setOver(x *Task, status Status) {
+	x.status, x.at, x.passedOver = status, grant.Never, false
+	if status != Unknown {
+		x.lastRun = s.now()
+		if x.terms.keep >= 0 {
+			x.at = max(s.now().Add(x.terms.keep), s.slotOver(x), x.earliestNextRun(0))
+		}
+	}
+	s.arm(x)
+}
+
+// Finish ends the running attempt of x with a result or an error. The caller must serve x.
+func (s *Store) Finish(x *Task, failed bool, text string) {
+	c := x.Claimant()
+	s.host.Changing(x.lock)
+	s.rewrite(x, func() { x.text = strings.Clone(text) })
+	x.finisher, x.finisherFailed = c.Key(), failed
+	why := grant.Finished
+	if failed {
+		why = grant.Failed
+	}
+	s.grants.RemoveManual(c, why, true)
+}
+
+// SetProgress replaces the progress report of the running attempt of x.
+func (s *Store) SetProgress(x *Task, progress string) {
+	s.host.Changing(x.lock)
+	s.rewrite(x, func() { x.progress = strings.Clone(progress) })
+}
+
+// Settle gives a failed or unknown task another status. Open restores all its attempts. If the run
+// is still over, the caller must serve x.
+func (s *Store) Settle(x *Task, to Status, text string) {
+	s.host.Changing(x.lock)
+	s.disarm(x)
+	s.rewrite(x, func() { x.text = strings.Clone(text) })
+	if to == Open {
+		x.attempts = 0
+		s.setOpen(x, 0)
+	} else {
+		s.setOver(x, to)
+	}
+}

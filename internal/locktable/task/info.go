@@ -1,0 +1,114 @@
+package task
+
+import (
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// Status is the status of a task. The values are stored in snapshots.
+type Status uint32
+
+// The statuses of a task.
+const (
+	// Open means that the task can be claimed, possibly after a retry delay.
+	Open Status = iota + 1
+	// Running means that a client holds the claim.
+	Running
+	// Done means that the last attempt succeeded.
+	Done
+	// Failed means that the last allowed attempt failed or was lost.
+	Failed
+	// Unknown means that the claimant of an at-most-once task was lost.
+	Unknown
+)
+
+// Info is the state of a task. It contains no lock key.
+type Info struct {
+	Name   string
+	Status Status
+	// Attempts includes the running attempt. A MaxAttempts of 0 means unlimited.
+	Attempts, MaxAttempts uint32
+	// Token is the fencing token of the newest attempt.
+	Token uint64
+	// Revision is the highest revision that has started; 0 if there is none.
+	Revision   uint64
+	AtMostOnce bool
+	// Owner and Metadata describe the newest claimant.
+	Owner, Metadata string
+	// Text is the result of a task that is done, and otherwise the last error of the run, if any.
+	Text string
+	// Progress is the latest progress report of the newest attempt.
+	Progress string
+	// Since is when the newest attempt started. Deadline and TTL describe its lease while it runs.
+	Since, Deadline grant.Time
+	TTL             time.Duration
+	// Ended is when the newest attempt ended; 0 while it runs.
+	Ended grant.Time
+	// KeepUntil is when the record of an ended task expires, or Never.
+	KeepUntil grant.Time
+	// ClaimableAt is when a task that is not running can be claimed again. Never means not as long
+	// as the record exists.
+	ClaimableAt grant.Time
+	// SlotStart and SlotEnd are the period of the scheduled run in wall-clock time, or 0.
+	SlotStart, SlotEnd int64
+	Waiters            int
+}
+
+// Info describes x.
+func (s *Store) Info(x *Task) *Info {
+	i := &Info{
+		Name: x.Name(), Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
+		AtMostOnce: x.terms.atMostOnce, Owner: x.owner, Metadata: x.metadata, Text: x.text, Progress: x.progress,
+		Since: x.since, Ended: x.ended, SlotStart: x.slotStart, SlotEnd: x.slotEnd, Waiters: x.lock.Waiters().Len(),
+		Revision: x.revision,
+	}
+	switch x.status {
+	case Running:
+		if c := x.Claimant(); c != nil {
+			i.Owner, i.Metadata = s.host.Owner(c), c.Metadata()
+			i.TTL, i.Deadline = c.Lease()
+		}
+	case Open:
+		i.ClaimableAt = x.at
+	default:
+		i.KeepUntil, i.ClaimableAt = x.at, grant.Never
+		if x.slotEnd != 0 {
+			i.ClaimableAt = max(s.slotOver(x), x.earliestNextRun(0))
+		}
+	}
+	return i
+}
+
+// InfoOf describes the task that c claims, or returns nil if c claims a lock.
+func (s *Store) InfoOf(c *grant.Claim) *Info {
+	if x := s.Of(c.Lock()); x != nil {
+		return s.Info(x)
+	}
+	return nil
+}
+
+// Describe describes the named task. Its status is 0 if there is no record.
+func (s *Store) Describe(name string) *Info {
+	if x := s.Get(name); x != nil {
+		return s.Info(x)
+	}
+	return &Info{Name: strings.Clone(name)}
+}
+
+// List describes up to limit tasks whose names start with prefix and sort after the name after, in
+// byte order.
+func (s *Store) List(prefix, after string, limit int) []Info {
+	var out []Info
+	s.tasks.Ascend(max(prefix, after), func(name string, x *Task) bool {
+		if len(out) >= limit || !strings.HasPrefix(name, prefix) {
+			return false
+		}
+		if name > after {
+			out = append(out, *s.Info(x))
+		}
+		return true
+	})
+	return out
+}

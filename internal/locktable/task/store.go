@@ -1,0 +1,140 @@
+// Package task keeps the records of tasks, and decides when an attempt or a new run starts.
+//
+// The documentation of package locktable states the rules. That package validates commands,
+// enforces limits and emits events, and passes on what package grant reports about claims on tasks.
+package task
+
+import (
+	"iter"
+
+	"github.com/tidwall/btree"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
+)
+
+// Host is the part of the lock table that a Store needs.
+type Host interface {
+	// Changing is called before the task of l changes.
+	Changing(l *grant.Lock)
+	// Deleting is called before the record x is deleted, and its claim is ended.
+	Deleting(x *Task)
+	// Owner returns the owner of a claim.
+	Owner(c *grant.Claim) string
+}
+
+// Store holds all tasks. It is not safe for concurrent use.
+type Store struct {
+	grants *grant.Table
+	clock  *wallclock.Clock
+	host   Host
+
+	tasks btree.Map[string, *Task]
+	text  uint64 // derived
+}
+
+// NewStore returns an empty store whose claims and timers are in grants. The observer of grants
+// must call Started, Ended, Serve and Fire.
+func NewStore(grants *grant.Table, clock *wallclock.Clock, host Host) *Store {
+	return &Store{grants: grants, clock: clock, host: host}
+}
+
+func (s *Store) now() grant.Time { return s.grants.Now() }
+
+// Len returns the number of records.
+func (s *Store) Len() int { return s.tasks.Len() }
+
+// TextBytes returns the size of the names, owners, metadata and results in all records.
+func (s *Store) TextBytes() uint64 { return s.text }
+
+// Get returns the named task, or nil.
+func (s *Store) Get(name string) *Task {
+	x, _ := s.tasks.Get(name)
+	return x
+}
+
+// Of returns the task of l, or nil if l is an ordinary lock or its task was deleted.
+func (s *Store) Of(l *grant.Lock) *Task {
+	if !l.Manual() {
+		return nil
+	}
+	if x := s.Get(l.Name()); x != nil && x.lock == l {
+		return x
+	}
+	return nil
+}
+
+// All iterates over the tasks in name order.
+func (s *Store) All() iter.Seq2[string, *Task] { return s.tasks.Scan }
+
+// Copy returns a copy-on-write copy of the index in constant time.
+func (s *Store) Copy() *btree.Map[string, *Task] { return s.tasks.Copy() }
+
+func (s *Store) add(x *Task) *Task {
+	s.tasks.Set(x.Name(), x)
+	s.text += x.textBytes()
+	return x
+}
+
+// rewrite calls change, which modifies strings of x, and updates the text usage.
+func (s *Store) rewrite(x *Task, change func()) {
+	s.text -= x.textBytes()
+	change()
+	s.text += x.textBytes()
+}
+
+// Forget deletes the record of x and ends its claim, if any. If there are waiters, the record is
+// reset instead, and the caller must serve it.
+func (s *Store) Forget(x *Task) {
+	s.host.Changing(x.lock)
+	s.host.Deleting(x)
+	s.disarm(x)
+	if c := x.Claimant(); c != nil {
+		s.grants.RemoveManual(c, grant.Broken, true)
+	}
+	s.text -= x.textBytes()
+	if !x.lock.InUse() {
+		s.tasks.Delete(x.Name())
+		return
+	}
+	*x = Task{lock: x.lock, status: Open, at: s.now(), lastRun: noRun, mayHaveNewer: true}
+	s.text += x.textBytes()
+}
+
+// arm arms the timer of x if x.at is in the future.
+func (s *Store) arm(x *Task) {
+	if x.at > s.now() && x.at < grant.Never {
+		x.seq = s.grants.NextSeq()
+		s.grants.Arm(x)
+	}
+}
+
+func (s *Store) disarm(x *Task) {
+	s.grants.Disarm(x)
+	x.seq = 0
+}
+
+// Fire handles the end of a retry delay or of the record's retention.
+func (s *Store) Fire(x *Task) {
+	s.host.Changing(x.lock)
+	if !x.Over() {
+		x.seq, x.passedOver = 0, false
+		s.Serve(x.lock)
+		return
+	}
+	if at := s.slotOver(x); at > s.now() {
+		// The wall clock was set back, so the slot has not ended yet.
+		x.at = at
+		s.arm(x)
+		return
+	}
+	s.Forget(x)
+}
+
+// slotOver returns when the slot of x ends, or now if it has none.
+func (s *Store) slotOver(x *Task) grant.Time {
+	if x.slotEnd == 0 {
+		return s.now()
+	}
+	return s.clock.Reaches(s.now(), x.slotEnd)
+}
