@@ -51,7 +51,7 @@ func UnknownVariables(app *kong.Application, environ []string) (unknown []string
 		}
 		hint := ""
 		for _, f := range flags {
-			if len(f.Envs) == 0 || !nearMiss(name, f.Envs[0]) {
+			if len(f.Envs) == 0 || !cmdutil.NearMiss(name, f.Envs[0]) {
 				continue
 			}
 			if slices.Contains(securityFlags, f.Name) && f.Target.IsZero() {
@@ -63,20 +63,4 @@ func UnknownVariables(app *kong.Application, environ []string) (unknown []string
 	}
 	slices.Sort(unknown)
 	return unknown, nil
-}
-
-// nearMiss reports whether two names differ only in underscores and at most one letter.
-func nearMiss(a, b string) bool {
-	a, b = strings.ReplaceAll(a, "_", ""), strings.ReplaceAll(b, "_", "")
-	if len(a) > len(b) {
-		a, b = b, a
-	}
-	start := 0
-	for start < len(a) && a[start] == b[start] {
-		start++
-	}
-	if len(a) == len(b) {
-		return start == len(a) || a[start+1:] == b[start+1:]
-	}
-	return a[start:] == b[start+1:]
 }
