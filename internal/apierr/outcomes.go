@@ -23,7 +23,7 @@ var outcomes = map[locktable.Code]Error{
 	locktable.TooFewSlots:     {Code: CodeTooFewSlots, Detail: "The request asks for more permits than the lock's limit allows."},
 	locktable.KeySpent:        {Code: CodeKeySpent, Detail: "This lock key or session ID has already been used. Generate a new one for each acquire or session."},
 	locktable.KeyInUse:        {Code: CodeKeyInUse, Detail: "This lock key or session ID is in use by a different request. Generate a new one for each acquire or session."},
-	locktable.NotHeld:         {Code: CodeNotHeld, Detail: "This lock key does not hold the lock. If it did before, the lease has ended; acquire the lock again."},
+	locktable.NotHeld:         {Code: CodeNotHeld, Detail: "This lock key does not hold the lock with this name. Check the name. If it is right, the lease has ended; acquire the lock again."},
 	locktable.NoSuccessor:     {Code: CodeNoSuccessor, Detail: "Cannot hand over the lock: it must have exactly one holder, and an eligible waiter with the given owner."},
 	locktable.NoSession:       {Code: CodeNoSession, Detail: "The session does not exist. If it did before, it has ended; open a new session."},
 	locktable.SessionPrivate:  {Code: CodeSessionPrivate, Detail: "This ID is the lock key of a single lease, not a session. Open a session first."},

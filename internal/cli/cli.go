@@ -48,14 +48,14 @@ func execute(args []string, c *cmdutil.Console) int {
 
 	ctx, err := parser.Parse(args)
 	if err != nil {
-		return printError(c, withHint(args, explainNumberError(err)), exitcode.Usage)
+		return printError(c, withHint(args, hideLockKeys(args, explainNumberError(err))), exitcode.Usage)
 	}
 	err = ctx.Run(c)
 	switch {
 	case errors.Is(err, cmdutil.ErrSilent):
 		return exitcode.Of(err)
 	case err != nil:
-		return printError(c, err, exitcode.Of(err))
+		return printError(c, withKeyOrderHint(ctx.Selected(), err), exitcode.Of(err))
 	}
 	return exitcode.OK
 }

@@ -117,6 +117,20 @@ func flagsBelow(node *kong.Node, name string) []*kong.Flag {
 	return flags
 }
 
+// suggestFlag returns a clause that names a flag of node or its subcommands that resembles name, or
+// "" if there is none. Letter case and the separators between words do not count.
+func suggestFlag(node *kong.Node, name string) string {
+	normalize := func(name string) string { return strings.ReplaceAll(strings.ToLower(name), "-", "") }
+	for _, command := range append(node.Leaves(true), node) {
+		for _, f := range command.Flags {
+			if command.Parent != nil && !f.Hidden && cmdutil.NearMiss(normalize(name), normalize(f.Name)) {
+				return fmt.Sprintf("; did you mean %q?", f.Name)
+			}
+		}
+	}
+	return ""
+}
+
 // check validates each value for node against every flag that it applies to.
 func (c *config) check(node *kong.Node) error {
 	for _, name := range slices.Sorted(maps.Keys(c.values[node])) {
@@ -126,7 +140,7 @@ func (c *config) check(node *kong.Node) error {
 		}
 		flags := flagsBelow(node, name)
 		if len(flags) == 0 {
-			return fmt.Errorf("%q in %s is not the name of a flag", key, c.path)
+			return fmt.Errorf("%q in %s is not the name of a flag%s", key, c.path, suggestFlag(node, name))
 		}
 		for _, f := range flags {
 			if err := tryValue(f, c.values[node][name]); err != nil {

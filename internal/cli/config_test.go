@@ -75,7 +75,9 @@ func TestExclusiveFlagsAcrossSources(t *testing.T) {
 func TestInvalidConfigFiles(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		`{"lisen": "x"}`:                         `"lisen" in FILE is not the name of a flag`,
+		`{"lisen": "x"}`:                         `"lisen" in FILE is not the name of a flag; did you mean "listen"?`,
+		`{"data_dir": "x"}`:                      `"data_dir" in FILE is not the name of a flag; did you mean "data-dir"?`,
+		`{"serve": {"dataDir": "x"}}`:            `"serve.dataDir" in FILE is not the name of a flag; did you mean "data-dir"?`,
 		`{"serve": {"lisen": "x"}}`:              `"serve.lisen" in FILE is not the name of a flag`,
 		`{"serve": {"server": "x"}}`:             `"serve.server" in FILE is not the name of a flag`,
 		`{"serve": 3}`:                           `"serve" in FILE names a command and must be an object`,

@@ -163,7 +163,7 @@ func (c *Config) checkListen(flag, listen string) (loopback bool, err error) {
 		return false, fmt.Errorf("%s must be host:port, such as %s: %w", flag, DefaultListen, err)
 	}
 	if appendExposed(nil, listen) != nil && !c.Insecure && c.TLSCert == "" {
-		return false, fmt.Errorf("refusing to listen on %s without TLS and an API key, because other hosts can reach it: set --tls-cert, --tls-key and --api-key, or pass --insecure if the network is trusted", listen)
+		return false, fmt.Errorf("refusing to listen on %s without TLS and an API key, because other hosts can reach it: set --tls-cert, --tls-key and --api-key-file, or pass --insecure if the network is trusted", listen)
 	}
 	return netutil.IsLoopback(host), nil
 }
@@ -184,7 +184,7 @@ func (s *Server) MayOpen(known *locktable.AccessTokens) error {
 	if len(s.exposed) == 0 || s.config.Insecure || s.svc.HasAPIKey() || known != nil && len(known.All) > 0 {
 		return nil
 	}
-	return fmt.Errorf("refusing to listen on %s without an API key, because other hosts can reach it: set --api-key, create an access token first while the server listens on %s, or pass --insecure if the network is trusted",
+	return fmt.Errorf("refusing to listen on %s without an API key, because other hosts can reach it: set --api-key-file, create an access token first while the server listens on %s, or pass --insecure if the network is trusted",
 		strings.Join(s.exposed, ", "), DefaultListen)
 }
 

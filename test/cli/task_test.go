@@ -17,7 +17,7 @@ import (
 func TestTaskCommands(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
-	s.client("task", "show", "job").check(exitcode.Failure, "no record of this task")
+	s.client("task", "show", "job").check(exitcode.Failure, `no record of the task "job"`)
 	r := s.client("task", "claim", "job", "--max-attempts", "2", "--owner", "one", "--ttl", "1m").check(exitcode.OK, `claimed "job": fencing token `)
 	key := strings.TrimSpace(r.out)
 	if len(key) != 32 {

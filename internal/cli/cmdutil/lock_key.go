@@ -43,11 +43,16 @@ const (
 	keyAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 )
 
+// IsLockKey reports whether text has the form of a lock key.
+func IsLockKey(text string) bool {
+	return len(text) == keyLength && strings.Trim(text, keyAlphabet) == ""
+}
+
 // ParseLockKey validates a lock key, ignoring surrounding whitespace and quotes. It returns "" for
 // empty text. Errors never contain the key.
 func ParseLockKey(text string) (string, error) {
 	key := values.Unquote(text)
-	if key == "" || len(key) == keyLength && strings.Trim(key, keyAlphabet) == "" {
+	if key == "" || IsLockKey(key) {
 		return key, nil
 	}
 	code := exitcode.Failure // as for a key that the server rejects

@@ -200,6 +200,7 @@ func ParserOptions() []kong.Option {
 		kong.DefaultEnvars(EnvPrefix),
 		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
 		kong.NamedMapper("file-name", kong.MapperFunc(decodePath)),
+		kong.NamedMapper("revision", kong.MapperFunc(decodeRevision)),
 		kong.KindMapper(reflect.Float64, kong.MapperFunc(decodeFloat)),
 	}
 	for kind := reflect.Int; kind <= reflect.Uint64; kind++ {

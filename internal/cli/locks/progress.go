@@ -29,24 +29,30 @@ const (
 	minPollInterval, maxPollInterval = 2 * time.Second, 30 * time.Second
 	// pollTimeout bounds one poll.
 	pollTimeout = 5 * time.Second
+	// repeatInterval is how often --verbose repeats an unchanged status, because CI systems cancel
+	// a job that prints nothing.
+	repeatInterval = time.Minute
 )
 
 // ReportProgress polls for the status of a wait until stop is called, and prints it whenever it
-// changes. It prints only to a terminal, unless verbose is set; an unreachable server is always
-// reported once. stop takes the error that ended the wait, and returns it ready for printing.
+// changes. It prints only to a terminal, unless verbose is set, which also repeats the status. An
+// unreachable server is always reported once. stop takes the error that ended the wait, and returns
+// it ready for printing.
 func ReportProgress(c *cmdutil.Console, verbose bool, poll func(ctx context.Context) WaitStatus) (stop func(error) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	start, visible, reportedUnreachable := time.Now(), verbose || cmdutil.IsTerminal(c.Err), false
 	go func() {
 		defer close(done)
-		last := ""
+		last, printed := "", start
 		for wait := firstReportDelay; cmdutil.Sleep(ctx, wait) == nil; wait = min(max(2*wait, minPollInterval), maxPollInterval) {
 			now := pollOnce(ctx, poll)
-			if ctx.Err() != nil || now.text == "" || now.fingerprint == last || !visible && (!now.unreachable || reportedUnreachable) {
+			due := now.fingerprint != last || (verbose && time.Since(printed) >= repeatInterval)
+			wanted := visible || (now.unreachable && !reportedUnreachable)
+			if ctx.Err() != nil || now.text == "" || !due || !wanted {
 				continue
 			}
-			last, reportedUnreachable = now.fingerprint, reportedUnreachable || now.unreachable
+			last, printed, reportedUnreachable = now.fingerprint, time.Now(), reportedUnreachable || now.unreachable
 			_, _ = fmt.Fprintf(c.Err, "doubledutch: %s\n", cmdutil.Printable(now.text))
 		}
 	}()

@@ -96,9 +96,20 @@ func (s *ShowCmd) Run(c *cmdutil.Console) error {
 	return s.Show(c, cmdutil.Request{Path: s.Name.Path("locks"), Key: key}, &lock, func() error {
 		if lock.HolderCount+lock.QueueLength == 0 {
 			warnIfList(c, s.Name)
+			s.warnIfTask(c)
 		}
 		return printLock(c.Out, &lock, key != "")
 	})
+}
+
+// warnIfTask points to "task show" if a task has the name of the free lock.
+func (s *ShowCmd) warnIfTask(c *cmdutil.Console) {
+	err := s.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		return server.Get(ctx, s.Name.Path("tasks"), &taskResponse{})
+	})
+	if err == nil {
+		_, _ = fmt.Fprintf(c.Err, "doubledutch: this shows the lock %q; for the task with that name, use \"doubledutch task show\"\n", s.Name)
+	}
 }
 
 // warnIfList warns that a name that looks like a list has been treated as a single lock.

@@ -2,7 +2,6 @@ package locks
 
 import (
 	"errors"
-	"fmt"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
@@ -16,14 +15,11 @@ type TaskFlags struct {
 	Timezone    cmdutil.NonEmpty         `aliases:"zone" env:"DOUBLEDUTCH_TIMEZONE,DOUBLEDUTCH_ZONE" placeholder:"NAME" help:"Time zone of the cron expression, such as Europe/Zurich (default: UTC). Alias: --zone."`
 	StartWithin cmdutil.PositiveDuration `placeholder:"DURATION" help:"Starting deadline: skip a scheduled run that would start later than this (default: until the next scheduled time; 15m for the first run of a --cron job without --keep)."`
 	MaxAttempts uint32                   `placeholder:"N" help:"Maximum number of attempts across all hosts (default: no limit)."`
-	Revision    *uint64                  `placeholder:"N" help:"Revision of the task, such as a build number. A higher revision runs the task again, and a lower one is skipped."`
+	Revision    *uint64                  `type:"revision" placeholder:"N" help:"Revision of the task, such as a build number. A higher revision runs the task again, and a lower one is skipped."`
 }
 
 // Scheduled reports whether the task has a schedule.
 func (t *TaskFlags) Scheduled() bool { return t.Every > 0 || t.Cron != "" }
-
-// maxRevision is the server's upper bound for a revision.
-const maxRevision uint64 = 1<<53 - 1
 
 // CheckSchedule validates the flags that determine when the task runs.
 func (t *TaskFlags) CheckSchedule() error {
@@ -32,8 +28,6 @@ func (t *TaskFlags) CheckSchedule() error {
 		return errors.New("--timezone (--zone) needs --cron")
 	case t.StartWithin > 0 && !t.Scheduled():
 		return errors.New("--start-within needs a schedule; add --every or --cron")
-	case t.Revision != nil && (*t.Revision == 0 || *t.Revision > maxRevision):
-		return fmt.Errorf("--revision is %d, but must be from 1 to %d", *t.Revision, maxRevision)
 	case t.Revision != nil && t.Scheduled():
 		return errors.New("--revision and a schedule (--every or --cron) contradict each other; use only one of them")
 	}

@@ -53,7 +53,7 @@ func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, cloc
 	case err != nil:
 		return info, clock, err
 	case !found:
-		return info, clock, apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
+		return info, clock, apierr.New(apierr.CodeNoTask, "The server has no record of the task "+apierr.Quote(name)+".")
 	}
 	return info, clock, nil
 }
