@@ -7,7 +7,7 @@ import (
 // readFast decodes the JSON objects that nearly all clients send: known fields, each once, with
 // unescaped ASCII strings and numbers without an exponent. It takes a fifth of the general
 // decoder's time. For anything invalid or unusual it returns false, and the general decoder starts
-// over. FuzzPlainBody checks that the two agree.
+// over. FuzzReadFast checks that the two agree.
 func readFast[T any](b []byte, into *T, fields []Field[T]) bool {
 	var seen uint32 // one bit per field
 	for before := byte('{'); ; before = ',' {

@@ -32,7 +32,7 @@ var usualMembers = []Field[usualBody]{
 	raw("metadata", func(b *usualBody) *string { return &b.metadata }),
 }
 
-func TestUsualBodiesArePlain(t *testing.T) {
+func TestReadFastAcceptsUsualBodies(t *testing.T) {
 	for _, s := range usualBodies {
 		if !readFast([]byte(s), &usualBody{}, usualMembers) {
 			t.Errorf("readFast rejected %s", s)
@@ -41,7 +41,7 @@ func TestUsualBodiesArePlain(t *testing.T) {
 }
 
 // Whatever readFast accepts, the general decoder must accept with the same result.
-func FuzzPlainBody(f *testing.F) {
+func FuzzReadFast(f *testing.F) {
 	for _, s := range usualBodies {
 		f.Add(s)
 	}
@@ -53,12 +53,12 @@ func FuzzPlainBody(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		var plain, decoded usualBody
-		if !readFast([]byte(s), &plain, usualMembers) {
+		var fast, decoded usualBody
+		if !readFast([]byte(s), &fast, usualMembers) {
 			return
 		}
-		if err := DecodeObject(jsontext.NewDecoder(strings.NewReader(s)), &decoded, usualMembers); err != nil || plain != decoded {
-			t.Errorf("%q: readFast got %+v, the decoder %+v, %v", s, plain, decoded, err)
+		if err := DecodeObject(jsontext.NewDecoder(strings.NewReader(s)), &decoded, usualMembers); err != nil || fast != decoded {
+			t.Errorf("%q: readFast got %+v, the decoder %+v, %v", s, fast, decoded, err)
 		}
 	})
 }

@@ -52,8 +52,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.serve(c, rt, frontend, e)
 }
 
-// ServePlain implements Responder. The fast path has already set commonHeader.
-func (h *Handler) ServePlain(w http.ResponseWriter, r *http.Request) bool {
+// ServeSimple implements Responder. The fast path has already set commonHeader.
+func (h *Handler) ServeSimple(w http.ResponseWriter, r *http.Request) bool {
 	c := NewCall(w, r)
 	rt, frontend, e := h.Find(c)
 	if rt != nil && rt.Streams {

@@ -16,9 +16,9 @@ import (
 // Responder serves requests from both net/http and the fast path. *Handler implements it.
 type Responder interface {
 	http.Handler
-	// ServePlain serves an HTTP/1.1 request whose body is already in memory. If the response may be
+	// ServeSimple serves an HTTP/1.1 request whose body is already in memory. If the response may be
 	// a stream, it does nothing and returns false.
-	ServePlain(w http.ResponseWriter, r *http.Request) bool
+	ServeSimple(w http.ResponseWriter, r *http.Request) bool
 }
 
 // Server serves HTTP/1.1 and HTTP/2 on one listener.
@@ -27,8 +27,8 @@ type Server struct {
 	responder Responder
 	log       *slog.Logger
 
-	mu    sync.Mutex         // guards the fields below
-	plain *fastpath.Listener // nil if the fast path is off
+	mu   sync.Mutex         // guards the fields below
+	fast *fastpath.Listener // nil if the fast path is off
 }
 
 // NewServer returns a server, which uses TLS if cert is not nil.
@@ -70,7 +70,7 @@ func (s *Server) Serve(ln net.Listener) error {
 	if s.http.TLSConfig != nil {
 		err = s.http.ServeTLS(ln, "", "")
 	} else {
-		err = s.http.Serve(s.plainFirst(ln))
+		err = s.http.Serve(s.fastPathFirst(ln))
 	}
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
@@ -82,11 +82,11 @@ func (s *Server) Serve(ln net.Listener) error {
 // connections remain open until Close.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
-	plain := s.plain
+	fast := s.fast
 	s.mu.Unlock()
 	err := s.http.Shutdown(ctx)
-	if plain != nil {
-		err = errors.Join(err, plain.Shutdown(ctx))
+	if fast != nil {
+		err = errors.Join(err, fast.Shutdown(ctx))
 	}
 	return err
 }
@@ -94,24 +94,24 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // Close closes all connections.
 func (s *Server) Close() { _ = s.http.Close() }
 
-// plainFirst wraps ln in the fast path, which serves simple requests without net/http and so avoids
-// most of their cost.
-func (s *Server) plainFirst(ln net.Listener) net.Listener {
+// fastPathFirst wraps ln in the fast path, which serves simple requests without net/http and so
+// avoids most of their cost.
+func (s *Server) fastPathFirst(ln net.Listener) net.Listener {
 	if !netutil.SeesHangups {
 		return ln
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.plain = fastpath.Listen(ln, fastpath.Config{
-		Serve: s.responder.ServePlain, Context: plainContext, IdleTimeout: IdleTimeout, WriteTimeout: DeliverTimeout,
+	s.fast = fastpath.Listen(ln, fastpath.Config{
+		Serve: s.responder.ServeSimple, Context: fastPathContext, IdleTimeout: IdleTimeout, WriteTimeout: DeliverTimeout,
 		Header: commonHeader,
 	})
-	return s.plain
+	return s.fast
 }
 
-// plainContext returns the base context for the fast-path requests of a connection. It returns nil,
-// which disables the fast path, if a disconnect cannot be detected without reading.
-func plainContext(nc net.Conn) context.Context {
+// fastPathContext returns the base context for the fast-path requests of a connection. It returns
+// nil, which disables the fast path, if a disconnect cannot be detected without reading.
+func fastPathContext(nc net.Conn) context.Context {
 	if netutil.Raw(nc) == nil {
 		return nil
 	}

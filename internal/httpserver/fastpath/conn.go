@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// bufferSize is the size of the largest plain request.
+	// bufferSize is the size of the largest simple request.
 	bufferSize = 4 << 10
 	// restTimeout is how long to wait for the rest of a request before handing it to net/http.
 	restTimeout = time.Second
@@ -87,7 +87,7 @@ func newConn(l *Listener, nc net.Conn, ctx context.Context) *conn {
 	return c
 }
 
-// serve handles requests until one is not plain, a request is parked, or the connection ends. If
+// serve handles requests until one is not simple, a request is parked, or the connection ends. If
 // late is not nil, serve first calls it to respond to the request that was parked.
 func (c *conn) serve(resume func()) {
 	handed, parked := false, false
@@ -114,7 +114,7 @@ func (c *conn) serve(resume func()) {
 		switch {
 		case v == nothing:
 			return
-		case v != plain || !c.respond(n):
+		case v != simple || !c.respond(n):
 			handed = true
 			c.handOver()
 			return
@@ -160,7 +160,7 @@ func (c *conn) skipLineEnds() {
 	}
 }
 
-// next parses the buffered data, and reads more if it may be the start of a plain request. Like
+// next parses the buffered data, and reads more if it may be the start of a simple request. Like
 // net/http, it ignores a few stray bytes at the end of a connection.
 func (c *conn) next() (n int, v verdict) {
 	// One deadline covers the whole request, or a client could hold the connection forever by
@@ -209,8 +209,8 @@ func (c *conn) await() bool {
 	return c.end > 0 && c.state.Swap(active) != gone && c.await()
 }
 
-// plainRead does a blocking read into the buffer.
-func (c *conn) plainRead() (err error) {
+// blockingRead does a blocking read into the buffer.
+func (c *conn) blockingRead() (err error) {
 	c.takeBuffer()
 	c.end, err = c.nc.Read(c.buf[:])
 	return err

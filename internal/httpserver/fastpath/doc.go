@@ -3,12 +3,12 @@
 //
 // net/http does far more than a typical lock request needs, and accounts for most of its cost
 // (docs/adr/0015). A [Listener] therefore sits between the socket and a [net/http.Server], and
-// handles a connection's requests as long as they are "plain". At the first request that is not,
+// handles a connection's requests as long as they are "simple". At the first request that is not,
 // Accept returns the connection, with the unhandled bytes, and net/http serves it from then on.
 // This package never rejects a request: net/http deals with everything that is malformed, large,
 // slow, chunked, upgraded or streamed.
 //
-// A request is plain if all of the following hold:
+// A request is simple if all of the following hold:
 //
 //   - It is an HTTP/1.1 GET, POST, PUT or DELETE whose path has no escaped characters. It may have
 //     a query.

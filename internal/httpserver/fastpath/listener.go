@@ -26,7 +26,7 @@ type Config struct {
 	Header http.Header
 }
 
-// Listener wraps another listener and serves the plain requests on its connections. Accept returns
+// Listener wraps another listener and serves the simple requests on its connections. Accept returns
 // the connections that net/http must serve. It is safe for concurrent use.
 type Listener struct {
 	config Config

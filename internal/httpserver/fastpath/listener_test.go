@@ -175,7 +175,7 @@ func FuzzConnection(f *testing.F) {
 		_ = direct.Close()
 		h.close()
 	})
-	for _, a := range append(append([]string(nil), plainRequests...), otherRequests...) {
+	for _, a := range append(append([]string(nil), simpleRequests...), otherRequests...) {
 		f.Add([]byte(a), 0)
 		f.Add([]byte(acquireText+a), len(acquireText)+5)
 		f.Add([]byte(a+acquireV1+releaseV1), len(a)+20)
@@ -199,7 +199,7 @@ func FuzzConnection(f *testing.F) {
 	})
 }
 
-// The fast path serves plain requests. The first other request, and all later ones on that
+// The fast path serves simple requests. The first other request, and all later ones on that
 // connection, go to net/http.
 func TestFallbackToNetHTTP(t *testing.T) {
 	h := open(listen(t))

@@ -11,16 +11,16 @@ import (
 type verdict uint8
 
 const (
-	plain   verdict = iota // a complete plain request, possibly followed by more data
-	partial                // a prefix of what may be a plain request
+	simple  verdict = iota // a complete simple request, possibly followed by more data
+	partial                // a prefix of what may be a simple request
 	other                  // anything else, which net/http must handle
 	nothing                // stray bytes that need no response
 )
 
-// maxLines is the maximum number of header lines in a plain request.
+// maxLines is the maximum number of header lines in a simple request.
 const maxLines = 24
 
-// parser parses a connection's plain requests. Clients mostly repeat the same header lines, so the
+// parser parses a connection's simple requests. Clients mostly repeat the same header lines, so the
 // parser caches the last header for each method, and parses only the lines that differ.
 type parser struct {
 	headers [len(methods)]cachedHeader
@@ -49,11 +49,11 @@ type line struct {
 	value []string
 }
 
-// parse parses the start of b. If that is a complete plain request, n is its length. The request is
-// valid until the next call, and its body aliases b.
+// parse parses the start of b. If that is a complete simple request, n is its length. The request
+// is valid until the next call, and its body aliases b.
 func (p *parser) parse(b []byte) (n int, v verdict) {
 	method, rest, v := cutMethod(b)
-	if v != plain {
+	if v != simple {
 		return 0, v
 	}
 	end := bytes.Index(rest, headEnd)
@@ -75,7 +75,7 @@ func (p *parser) parse(b []byte) (n int, v verdict) {
 	}
 	p.cachedHeader, p.rest = f, rest[:f.length]
 	p.setTarget(target)
-	return len(b) - len(rest) + f.length, plain
+	return len(b) - len(rest) + f.length, simple
 }
 
 var (
@@ -89,7 +89,7 @@ func cutMethod(b []byte) (method int, rest []byte, v verdict) {
 	for i, m := range methods {
 		switch {
 		case len(b) > len(m) && b[len(m)] == ' ' && string(b[:len(m)]) == m:
-			return i, b[len(m)+1:], plain
+			return i, b[len(m)+1:], simple
 		case len(b) <= len(m) && string(b) == m[:len(b)]:
 			return 0, nil, partial
 		}
@@ -120,7 +120,7 @@ func cutTarget(head []byte) (target, lines []byte, ok bool) {
 	return target, lines, all(path, isPathChar) && (!hasQuery || len(query) > 0 && all(query, isQueryChar))
 }
 
-// setTarget stores the target as net/http would. A plain path needs no decoding.
+// setTarget stores the target as net/http would. A simple path needs no decoding.
 func (p *parser) setTarget(target []byte) {
 	p.target = string(target)
 	p.url = url.URL{Path: p.target}
@@ -129,7 +129,7 @@ func (p *parser) setTarget(target []byte) {
 	}
 }
 
-// read updates the cache from the header lines, and reports whether they are plain.
+// read updates the cache from the header lines, and reports whether they are simple.
 func (f *cachedHeader) read(lines []byte) bool {
 	n, same, renamed := 0, true, false
 	for ; len(lines) > 0; n++ {

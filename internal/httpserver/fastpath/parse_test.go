@@ -18,8 +18,8 @@ const (
 	replaceIt   = "PUT / HTTP/1.1\r\nhOST: [::1]\r\nContent-Length: 0\r\n\r\n"
 )
 
-// plainRequests are requests for the fast path.
-var plainRequests = []string{
+// simpleRequests are requests for the fast path.
+var simpleRequests = []string{
 	acquireText, acquireV1, releaseV1, replaceIt,
 	"GET /a?b=%20 HTTP/1.1\r\nHost: a\r\nConnection: keep-alive\r\nAccept: */*\r\nUser-Agent:\r\n\r\n",
 	"GET //a/../b HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nabc",
@@ -83,9 +83,9 @@ func manyLines(n int) string {
 }
 
 func TestClassifyRequests(t *testing.T) {
-	for _, s := range plainRequests {
+	for _, s := range simpleRequests {
 		var p parser
-		if n, v := p.parse([]byte(s + "GET")); v != plain || n != len(s) {
+		if n, v := p.parse([]byte(s + "GET")); v != simple || n != len(s) {
 			t.Errorf("%q: %d, %d bytes", s, v, n)
 		}
 		for i := range len(s) {
@@ -102,7 +102,7 @@ func TestClassifyRequests(t *testing.T) {
 	}
 }
 
-// net/url must neither decode nor escape any character that a plain path may contain.
+// net/url must neither decode nor escape any character that a simple path may contain.
 func TestUnescapedCharacters(t *testing.T) {
 	for c := range 256 {
 		if !isPathChar[c] {
@@ -153,9 +153,9 @@ func TestRejectedHeaderInvalidatesCache(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that net/http parses every plain request to the same result.
+// FuzzParse checks that net/http parses every simple request to the same result.
 func FuzzParse(f *testing.F) {
-	for _, a := range append(append([]string(nil), plainRequests...), otherRequests...) {
+	for _, a := range append(append([]string(nil), simpleRequests...), otherRequests...) {
 		f.Add([]byte(a), []byte(acquireV1))
 		f.Add([]byte(releaseV1), []byte(a+"GET"))
 	}
@@ -170,7 +170,7 @@ func FuzzParse(f *testing.F) {
 func compare(t *testing.T, p *parser, b []byte) {
 	t.Helper()
 	n, v := p.parse(b)
-	if v != plain {
+	if v != simple {
 		return
 	}
 	got := newRequest("")

@@ -3,4 +3,4 @@
 package fastpath
 
 // firstRead waits for the next bytes of the connection.
-func (c *conn) firstRead() error { return c.plainRead() }
+func (c *conn) firstRead() error { return c.blockingRead() }

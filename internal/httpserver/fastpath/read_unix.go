@@ -11,7 +11,7 @@ import (
 // firstRead waits for data on the connection. It takes a buffer only once data has arrived.
 func (c *conn) firstRead() error {
 	if c.raw == nil {
-		return c.plainRead()
+		return c.blockingRead()
 	}
 	if c.readFunc == nil {
 		c.readFunc = c.tryRead
