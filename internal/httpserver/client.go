@@ -63,12 +63,25 @@ func (c *Call) Wait() (ctx context.Context, end func()) {
 		return ctx, c.ExtendWriteDeadline
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	watch := netutil.Watch(from, cancel)
+	var onInput, stopReading func()
+	if w, ok := c.W.(closeNotifyWatcher); ok && c.R.TLS != nil {
+		onInput, stopReading = w.WatchCloseNotify(cancel)
+	}
+	watch := netutil.WatchInput(from, cancel, onInput)
 	return ctx, func() {
 		netutil.Forget(from, watch)
+		if stopReading != nil {
+			stopReading()
+		}
 		cancel()
 		c.ExtendWriteDeadline()
 	}
+}
+
+// closeNotifyWatcher is a ResponseWriter of the fast path. Unlike net/http, it does not read during
+// a request, so it must be asked to look for the end of a TLS session.
+type closeNotifyWatcher interface {
+	WatchCloseNotify(closed func()) (onInput, stop func())
 }
 
 // ExtendWriteDeadline allows DeliverTimeout for writing the response, or its next chunk.

@@ -35,6 +35,7 @@ func TestDisconnectAfterExtraBytes(t *testing.T) {
 		{"pipelined later", waitText, nextOne, false},
 		{"pipelined at once", waitText + nextOne, "", false},
 		{"unread body", waitBody, "", false},
+		{"TLS", waitV1, "", true},
 		{"TLS, late line end", waitText, lateLine, true},
 		{"TLS, pipelined later", waitV1, nextOne, true},
 		{"TLS, pipelined at once", waitV1 + nextOne, "", true},
@@ -131,6 +132,48 @@ func TestHalfCloseEndsAWait(t *testing.T) {
 			t.Errorf("%q got the response %q, want none", request, got)
 		}
 	}
+}
+
+// A client that ends its TLS session has disconnected, even if it keeps the socket open. The alert
+// may follow the request, or arrive in the same TCP segment.
+func TestCloseNotifyEndsAWait(t *testing.T) {
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		for _, together := range []bool{false, true} {
+			srv, _ := openFor(t, true)
+			srv.Acquire("q")
+			socket := &corkedConn{Conn: srv.Dial()}
+			conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, MaxVersion: version})
+			servertest.RoundTrip(t, conn, nextOne)
+			socket.corked = together
+			servertest.Send(t, conn, waitV1)
+			if !together {
+				srv.AwaitWaiters("q", 1)
+			}
+			socket.corked = false
+			if err := conn.CloseWrite(); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := io.ReadAll(conn); len(got) != 0 || err != nil {
+				t.Errorf("TLS %x, together %v: got %q, %v, want the server to close the connection", version, together, got, err)
+			}
+			srv.AwaitWaiters("q", 0)
+		}
+	}
+}
+
+// corkedConn holds back what is written while it is corked, and sends it with the next write.
+type corkedConn struct {
+	net.Conn
+	corked bool
+	held   []byte
+}
+
+func (c *corkedConn) Write(b []byte) (n int, err error) {
+	if c.held = append(c.held, b...); !c.corked {
+		_, err = c.Conn.Write(c.held)
+		c.held = nil
+	}
+	return len(b), err
 }
 
 // No route may give a disconnected client an implicit, empty 200.

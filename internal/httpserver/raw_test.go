@@ -1,6 +1,7 @@
 package httpserver_test
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -46,21 +47,25 @@ func TestRawRequests(t *testing.T) {
 		{"long path", "GET /getLock/" + strings.Repeat("x", 2*httpserver.MaxHeader) + " HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 431", false},
 		{"many headers", "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n" + strings.Repeat("X: y\r\n", httpserver.MaxHeader) + "\r\n", "HTTP/1.1 431", false},
 	} {
-		t.Run(c.what, func(t *testing.T) {
-			srv := servertest.Start(t)
-			got := srv.Raw(c.request)
-			if !strings.HasPrefix(got, c.want) {
-				t.Errorf("%.200q, want %s…", got, c.want)
-			}
-			if taken := len(srv.Backend.Acquires()) == 1; taken != c.taken || len(srv.Backend.Acquires()) > 1 {
-				t.Errorf("got %d acquires at the backend", len(srv.Backend.Acquires()))
-			}
-			for _, a := range srv.Backend.Acquires() {
-				if a.GetName() != "a" {
-					t.Errorf("got an acquire of %q, want only a", a.GetName())
+		for name, encrypted := range map[string]bool{c.what: false, c.what + " over TLS": true} {
+			t.Run(name, func(t *testing.T) {
+				srv, dial := openFor(t, encrypted)
+				conn := dial()
+				_, _ = io.WriteString(conn, c.request) // the server may reject it before its end
+				got, _ := io.ReadAll(conn)
+				if !strings.HasPrefix(string(got), c.want) {
+					t.Errorf("%.200q, want %s…", got, c.want)
 				}
-			}
-		})
+				if taken := len(srv.Backend.Acquires()) == 1; taken != c.taken || len(srv.Backend.Acquires()) > 1 {
+					t.Errorf("got %d acquires at the backend", len(srv.Backend.Acquires()))
+				}
+				for _, a := range srv.Backend.Acquires() {
+					if a.GetName() != "a" {
+						t.Errorf("got an acquire of %q, want only a", a.GetName())
+					}
+				}
+			})
+		}
 	}
 }
 

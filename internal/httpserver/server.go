@@ -24,6 +24,7 @@ type Responder interface {
 // Server serves HTTP/1.1 and HTTP/2 on one listener.
 type Server struct {
 	http      *http.Server
+	tls       *tls.Config // nil without TLS
 	responder Responder
 	log       *slog.Logger
 
@@ -41,10 +42,9 @@ func NewServer(a Responder, cert *netutil.Certificate, log *slog.Logger) *Server
 	if cert != nil {
 		config = cert.Config("h2", "http/1.1")
 	}
-	return &Server{responder: a, log: log, http: &http.Server{
+	return &Server{responder: a, log: log, tls: config, http: &http.Server{
 		Handler:           a,
 		Protocols:         &p,
-		TLSConfig:         config,
 		ReadHeaderTimeout: IdleTimeout,
 		ReadTimeout:       IdleTimeout,
 		WriteTimeout:      writeTimeout,
@@ -65,13 +65,11 @@ func NewServer(a Responder, cert *netutil.Certificate, log *slog.Logger) *Server
 
 // Serve serves requests on ln. It returns nil after Shutdown.
 func (s *Server) Serve(ln net.Listener) error {
-	var err error
 	ln = &loggingListener{Listener: ln, log: s.log}
-	if s.http.TLSConfig != nil {
-		err = s.http.ServeTLS(ln, "", "")
-	} else {
-		err = s.http.Serve(s.fastPathFirst(ln))
+	if s.tls != nil {
+		ln = tls.NewListener(ln, s.tls)
 	}
+	err := s.http.Serve(s.fastPathFirst(ln))
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}

@@ -11,6 +11,9 @@ const SeesHangups = false
 // disconnect, but only until the first further byte arrives.
 func Watch(syscall.RawConn, func()) uint64 { return 0 }
 
+// WatchInput does nothing on this platform.
+func WatchInput(syscall.RawConn, func(), func()) uint64 { return 0 }
+
 func Forget(syscall.RawConn, uint64) {}
 
 // HungUp always returns false, because this platform cannot tell.

@@ -19,8 +19,11 @@ type watcher struct {
 
 	mu      sync.Mutex // guards the fields below
 	newest  uint64
-	watched map[uint64]func()
+	watched map[uint64]callbacks
 }
+
+// callbacks are the functions of one watch. input is nil if it is not wanted, or has been called.
+type callbacks struct{ gone, input func() }
 
 // hangups is shared by the whole process and never stops.
 var hangups watcher
@@ -29,11 +32,19 @@ var hangups watcher
 // It returns an ID that must be passed to [Forget]. A connection can have one watch at a time. If
 // the connection cannot be watched, gone is called immediately, because a disconnect could never be
 // detected.
-func Watch(raw syscall.RawConn, gone func()) uint64 {
+func Watch(raw syscall.RawConn, gone func()) uint64 { return WatchInput(raw, gone, nil) }
+
+// WatchInput is like [Watch], and also calls input once, when the socket has data to read. input
+// may be nil. Neither function may block.
+func WatchInput(raw syscall.RawConn, gone, input func()) uint64 {
 	hangups.start.Do(hangups.open)
-	name := hangups.enter(gone)
+	name := hangups.enter(callbacks{gone, input})
+	events := uint32(unix.EPOLLRDHUP | unix.EPOLLONESHOT)
+	if input != nil { // edge-triggered, because the watch continues and the data may stay unread
+		events = unix.EPOLLRDHUP | unix.EPOLLIN | unix.EPOLLET
+	}
 	if raw == nil || hangups.fd < 0 || control(raw, func(fd int) error {
-		e := unix.EpollEvent{Events: unix.EPOLLRDHUP | unix.EPOLLONESHOT, Fd: int32(name), Pad: int32(name >> 32)}
+		e := unix.EpollEvent{Events: events, Fd: int32(name), Pad: int32(name >> 32)}
 		return unix.EpollCtl(hangups.fd, unix.EPOLL_CTL_ADD, fd, &e)
 	}) != nil {
 		gone()
@@ -58,7 +69,7 @@ func control(raw syscall.RawConn, f func(fd int) error) error {
 }
 
 func (w *watcher) open() {
-	w.watched = make(map[uint64]func())
+	w.watched = make(map[uint64]callbacks)
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if w.fd = fd; err != nil {
 		return
@@ -74,11 +85,11 @@ func (w *watcher) open() {
 	go w.run(raw)
 }
 
-func (w *watcher) enter(gone func()) uint64 {
+func (w *watcher) enter(c callbacks) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.newest++
-	w.watched[w.newest] = gone
+	w.watched[w.newest] = c
 	return w.newest
 }
 
@@ -86,9 +97,20 @@ func (w *watcher) enter(gone func()) uint64 {
 func (w *watcher) leave(name uint64) (gone func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	gone = w.watched[name]
+	gone = w.watched[name].gone
 	delete(w.watched, name)
 	return gone
+}
+
+// takeInput returns the input callback of a watch the first time, and nil after that.
+func (w *watcher) takeInput(name uint64) (input func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c, ok := w.watched[name]
+	if ok {
+		w.watched[name] = callbacks{gone: c.gone}
+	}
+	return c.input
 }
 
 func (w *watcher) run(raw syscall.RawConn) {
@@ -102,9 +124,13 @@ func (w *watcher) run(raw syscall.RawConn) {
 		if err != nil { // the runtime cannot poll it, so block a thread
 			n, _ = unix.EpollWait(w.fd, events[:], -1)
 		}
-		for i := range events[:max(n, 0)] {
-			if gone := w.leave(uint64(uint32(events[i].Fd)) | uint64(uint32(events[i].Pad))<<32); gone != nil {
-				gone()
+		for _, e := range events[:max(n, 0)] {
+			take := w.leave
+			if e.Events == unix.EPOLLIN { // and no hangup or error
+				take = w.takeInput
+			}
+			if callback := take(uint64(uint32(e.Fd)) | uint64(uint32(e.Pad))<<32); callback != nil {
+				callback()
 			}
 		}
 	}

@@ -40,6 +40,29 @@ func TestForgetCancelsWatch(t *testing.T) {
 	receive(t, called)
 }
 
+// Input is reported once, and does not end the watch even if it stays unread.
+func TestWatchInput(t *testing.T) {
+	if !SeesHangups {
+		t.Skip("this platform cannot detect disconnects")
+	}
+	client, server := connected(t)
+	input, gone := make(chan struct{}), make(chan struct{})
+	defer Forget(Raw(server), WatchInput(Raw(server), func() { close(gone) }, func() { close(input) }))
+	for range 3 {
+		if _, err := client.Write([]byte("data")); err != nil {
+			t.Fatal(err)
+		}
+		receive(t, input)
+	}
+	select {
+	case <-gone:
+		t.Fatal("data was reported as a disconnect")
+	default:
+	}
+	_ = client.Close()
+	receive(t, gone)
+}
+
 // connected returns both ends of a TCP connection.
 func connected(t *testing.T) (client, server net.Conn) {
 	t.Helper()

@@ -26,6 +26,7 @@ var (
 	v1ReleaseAllocs   = bound{"a v1 release, in its handler", 2, "allocations"}
 	endToEndAcquire   = bound{"a text API acquire, from socket to socket", 7.5, "allocations"}
 	endToEndRelease   = bound{"a text API release, from socket to socket", 4.5, "allocations"}
+	tlsCycleAllocs    = bound{"a text API acquire and release over TLS", 16, "allocations"}
 
 	requestReads  = bound{"reading a request", 1.5, "calls"}
 	requestWrites = bound{"writing a response", 1, "calls"}
@@ -50,6 +51,7 @@ var (
 	leftTwice     = bound{"each of 100,000 more of them", 1, "bytes"}
 
 	parkedBytes      = bound{"a waiter, of 1,000", 8_500, "bytes"}
+	parkedTLSBytes   = bound{"a waiter with its own TLS connection, of 1,000", 16_000, "bytes"}
 	parkedGoroutines = bound{"a waiter, of 1,000", 0.15, "goroutines"}
 	idleBytes        = bound{"an idle connection, of 1,000", 8_500, "bytes"}
 	idleGoroutines   = bound{"an idle connection", 1.1, "goroutines"}

@@ -30,11 +30,17 @@ type testServer struct {
 
 func startServer(t *testing.T) *testServer {
 	t.Helper()
+	return startServerWith(t, server.Config{})
+}
+
+func startServerWith(t *testing.T, c server.Config) *testServer {
+	t.Helper()
 	n, err := node.Open(t.Context(), node.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := server.New(server.Config{Backend: n, Listen: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler)})
+	c.Backend, c.Listen, c.Logger = n, "127.0.0.1:0", slog.New(slog.DiscardHandler)
+	s, err := server.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +59,11 @@ func startServer(t *testing.T) *testServer {
 			}
 		}
 	})
-	e, err := loadgen.NewEndpoint("http://"+s.Addr().String(), nil)
+	scheme := "http://"
+	if c.TLSCert != "" {
+		scheme = "https://"
+	}
+	e, err := loadgen.NewEndpoint(scheme+s.Addr().String(), anyCertificate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,14 +118,7 @@ func TestEndToEndAllocations(t *testing.T) {
 	for _, procs := range []int{1, 2} {
 		t.Run(fmt.Sprintf("GOMAXPROCS=%d", procs), func(t *testing.T) {
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(procs))
-			p := newCycles(startServer(t).dial(t), 1000)
-			p.acquire() // warm up the pools
-			p.release()
-			acquire, release := math.MaxFloat64, math.MaxFloat64
-			for range 3 { // take the minimum, because a GC empties the pools
-				acquire = min(acquire, p.allocations(p.acquire))
-				release = min(release, p.allocations(p.release))
-			}
+			acquire, release := newCycles(startServer(t).dial(t), 1000).fewestAllocations()
 			endToEndAcquire.check(t, acquire)
 			endToEndRelease.check(t, release)
 		})
@@ -152,6 +155,18 @@ func (p *cycles) release() {
 			p.c.t.Fatalf("%s was not released: %s", name, got)
 		}
 	}
+}
+
+// fewestAllocations returns the allocations per acquire and per release.
+func (p *cycles) fewestAllocations() (acquire, release float64) {
+	p.acquire() // warm up the pools
+	p.release()
+	acquire, release = math.MaxFloat64, math.MaxFloat64
+	for range 3 { // take the minimum, because a GC empties the pools
+		acquire = min(acquire, p.allocations(p.acquire))
+		release = min(release, p.allocations(p.release))
+	}
+	return acquire, release
 }
 
 // allocations returns the process's allocations per lock while f runs.

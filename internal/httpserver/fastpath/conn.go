@@ -2,6 +2,7 @@ package fastpath
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -50,13 +51,13 @@ type conn struct {
 	readDeadline  time.Time // current deadlines of nc; zero if unknown
 	writeDeadline time.Time
 
-	raw      syscall.RawConn // nil if nc has no socket
+	raw      syscall.RawConn // nil if nc has no socket, or uses TLS
 	readFunc func(fd uintptr) bool
 	failed   error
 }
 
-// buffer is a pooled read buffer. A connection has none between requests, or while its request
-// waits for a lock.
+// buffer is a pooled read buffer. A connection has none while its request is parked or, unless it
+// uses TLS, between requests.
 type buffer [bufferSize]byte
 
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
@@ -79,8 +80,11 @@ func (c *conn) freeBuffer() {
 
 func newConn(l *Listener, nc net.Conn, ctx context.Context) *conn {
 	c := &conn{ln: l, nc: nc}
-	if above, ok := nc.(syscall.Conn); ok {
-		c.raw, _ = above.SyscallConn()
+	switch nc := nc.(type) {
+	case *tls.Conn:
+		c.nc = &tlsConn{Conn: nc}
+	case syscall.Conn:
+		c.raw, _ = nc.SyscallConn()
 	}
 	c.req = newRequest(nc.RemoteAddr().String()).WithContext(ctx)
 	c.res.c = c
@@ -88,7 +92,7 @@ func newConn(l *Listener, nc net.Conn, ctx context.Context) *conn {
 }
 
 // serve handles requests until one is not simple, a request is parked, or the connection ends. If
-// late is not nil, serve first calls it to respond to the request that was parked.
+// resume is not nil, serve first calls it to respond to the request that was parked.
 func (c *conn) serve(resume func()) {
 	handed, parked := false, false
 	defer func() {
@@ -99,7 +103,7 @@ func (c *conn) serve(resume func()) {
 		case parked:
 			return
 		case !handed:
-			_ = c.nc.Close()
+			c.close()
 		}
 		c.ln.leave(c)
 	}()
@@ -175,9 +179,8 @@ func (c *conn) next() (n int, v verdict) {
 		if deadline.IsZero() {
 			deadline = time.Now().Add(restTimeout)
 		}
-		before := c.end - c.start
 		switch err := c.readRest(deadline); {
-		case stray && c.end-c.start == before && errors.Is(err, io.EOF):
+		case stray && errors.Is(err, io.EOF):
 			return 0, nothing
 		case err != nil:
 			return 0, other
@@ -202,6 +205,12 @@ func (c *conn) await() bool {
 			c.closeIfIdle() // the new deadline may have overwritten the one that closeIfIdle set
 		}
 	}
+	if c.req.TLS != nil {
+		// A TLS read may have to write, to acknowledge a key update. If the previous response's
+		// deadline had expired by then, that write would break the connection.
+		c.writeDeadline = time.Time{}
+		_ = c.nc.SetWriteDeadline(c.readDeadline)
+	}
 	c.freeBuffer()
 	if err := c.firstRead(); c.end == 0 && err == nil {
 		return c.await()
@@ -221,10 +230,21 @@ func (c *conn) blockingRead() (err error) {
 func (c *conn) closeIfIdle() {
 	switch {
 	case c.state.CompareAndSwap(idle, gone):
-		_ = c.nc.Close()
+		go c.close() // closing a TLS connection writes an alert, which can block
 	case c.state.Load() == fresh:
 		_ = c.nc.SetReadDeadline(time.Now().Add(firstRequestGrace))
 	}
+}
+
+func (c *conn) close() { _ = c.nc.Close() }
+
+// abort closes the socket without blocking. It may be called from any goroutine.
+func (c *conn) abort() {
+	nc := c.nc
+	if tc, ok := nc.(*tlsConn); ok {
+		nc = tc.NetConn()
+	}
+	_ = nc.Close()
 }
 
 // readRest reads more of a request. It fails if the deadline passes or the buffer is full.
@@ -239,7 +259,9 @@ func (c *conn) readRest(deadline time.Time) error {
 	_ = c.nc.SetReadDeadline(deadline)
 	c.readDeadline = time.Time{}
 	n, err := c.nc.Read(c.buf[c.end:])
-	c.end += n
+	if c.end += n; n > 0 {
+		return nil // TLS can return data together with io.EOF, which the next read repeats
+	}
 	return err
 }
 
@@ -269,26 +291,38 @@ func (c *conn) write(b []byte, now time.Time) error {
 // handOver passes the connection to net/http, together with the data that has not been handled.
 func (c *conn) handOver() {
 	_ = c.nc.SetDeadline(time.Time{})
-	c.ln.hand(&handedConn{Conn: c.nc, before: c.buf[c.start:c.end:c.end]})
+	rest := c.buf[c.start:c.end:c.end]
+	if tc, ok := c.nc.(*tlsConn); ok {
+		tc.unread = append(rest, tc.unread...)
+		c.ln.hand(tc)
+		return
+	}
+	c.ln.hand(&handedConn{Conn: c.nc, unread: rest})
 }
 
-// handedConn is a connection whose first bytes have already been read.
+// handedConn is a connection without TLS whose first bytes have already been read.
 type handedConn struct {
 	net.Conn
-	before []byte
+	unread unread
 }
 
 // NetConn returns the underlying connection.
 func (c *handedConn) NetConn() net.Conn { return c.Conn }
 
-// Read returns the bytes that were already read, and then reads from the connection.
-func (c *handedConn) Read(b []byte) (int, error) {
-	if len(c.before) == 0 {
-		return c.Conn.Read(b)
+// Read implements net.Conn.
+func (c *handedConn) Read(b []byte) (int, error) { return c.unread.read(b, c.Conn) }
+
+// unread is data that has been taken from a connection, but not handled.
+type unread []byte
+
+// read returns the unread data, and after that reads from the connection.
+func (u *unread) read(b []byte, from net.Conn) (int, error) {
+	if len(*u) == 0 {
+		return from.Read(b)
 	}
-	n := copy(b, c.before)
-	if c.before = c.before[n:]; len(c.before) == 0 {
-		c.before = nil
+	n := copy(b, *u)
+	if *u = (*u)[n:]; len(*u) == 0 {
+		*u = nil
 	}
 	return n, nil
 }

@@ -8,6 +8,9 @@
 // This package never rejects a request: net/http deals with everything that is malformed, large,
 // slow, chunked, upgraded or streamed.
 //
+// With TLS, the Listener performs the handshake and then treats the decrypted stream in the same
+// way. Connections that negotiate HTTP/2, or whose handshake fails, go to net/http at once.
+//
 // A request is simple if all of the following hold:
 //
 //   - It is an HTTP/1.1 GET, POST, PUT or DELETE whose path has no escaped characters. It may have

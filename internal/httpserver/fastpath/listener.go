@@ -2,6 +2,7 @@ package fastpath
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"net/http"
@@ -19,8 +20,8 @@ type Config struct {
 	// Context returns the context for a connection's requests, or nil to leave the connection to
 	// net/http.
 	Context func(net.Conn) context.Context
-	// IdleTimeout limits the wait for each request, and WriteTimeout the time to write a response.
-	// Each may be exceeded by up to a second.
+	// IdleTimeout limits the TLS handshake and the wait for each request, and WriteTimeout the time
+	// to write a response. Each may be exceeded by up to a second.
 	IdleTimeout, WriteTimeout time.Duration
 	// Header is added to every response.
 	Header http.Header
@@ -45,7 +46,8 @@ type Listener struct {
 	empty chan struct{} // closed when conns becomes empty; nil if Shutdown is not waiting
 }
 
-// Listen starts accepting connections from inner. Closing the Listener closes inner.
+// Listen starts accepting connections from inner, which may be a TLS listener. Closing the
+// Listener closes inner.
 func Listen(inner net.Listener, c Config) *Listener {
 	l := &Listener{
 		config: c, inner: inner, handed: make(chan net.Conn), failed: make(chan error), closed: make(chan struct{}),
@@ -74,10 +76,13 @@ func (l *Listener) accept() {
 			continue
 		}
 		c := newConn(l, nc, ctx)
-		if l.enter(c) {
+		switch tc, secure := nc.(*tls.Conn); {
+		case !l.enter(c):
+			c.abort()
+		case secure:
+			go c.serveTLS(tc)
+		default:
 			go c.serve(nil)
-		} else {
-			_ = nc.Close()
 		}
 	}
 }
@@ -127,7 +132,7 @@ func (l *Listener) Shutdown(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.conns {
-		_ = c.nc.Close()
+		c.abort()
 	}
 	return errors.Join(err, ctx.Err())
 }

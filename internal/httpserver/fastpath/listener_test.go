@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -28,9 +29,21 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	for _, k := range slices.Sorted(maps.Keys(r.Header)) {
 		text += fmt.Sprintf("%q", r.Header[k])
 	}
+	if r.TLS != nil {
+		text += fmt.Sprintf(" TLS %x %s %q", r.TLS.Version, r.TLS.ServerName, r.TLS.NegotiatedProtocol)
+	}
 	path := r.URL.Path
 	if w, ok := w.(*response); ok && strings.Contains(path, "later") {
-		w.Park(func(f func()) { go f() }, func() { writeEcho(w, path, text) })
+		stop := func() {}
+		if r.TLS != nil { // read ahead, as a request does that waits for a lock
+			var onInput func()
+			onInput, stop = w.WatchCloseNotify(func() {})
+			onInput()
+		}
+		w.Park(func(f func()) { go f() }, func() {
+			stop()
+			writeEcho(w, path, text)
+		})
 		return
 	}
 	writeEcho(w, path, text)
@@ -136,15 +149,26 @@ func listen(tb testing.TB) net.Listener {
 // exchange sends the pieces on one connection and returns everything that the server sends back.
 func exchange(tb testing.TB, addr net.Addr, pieces ...[]byte) []byte {
 	tb.Helper()
+	return exchangeWith(tb, withoutTLS, addr, pieces...)
+}
+
+var withoutTLS *tls.Config
+
+// exchangeWith is like exchange, but uses TLS unless config is nil. Each piece is then a record.
+func exchangeWith(tb testing.TB, config *tls.Config, addr net.Addr, pieces ...[]byte) []byte {
+	tb.Helper()
 	c, err := net.Dial("tcp", addr.String())
 	if err != nil {
 		tb.Fatal(err)
 	}
 	defer c.Close()
+	if config != nil {
+		c = tls.Client(c, config)
+	}
 	for _, p := range pieces {
 		_, _ = c.Write(p) // fails if the server has already closed the connection
 	}
-	_ = c.(*net.TCPConn).CloseWrite()
+	_ = c.(interface{ CloseWrite() error }).CloseWrite()
 	got, _ := io.ReadAll(c)
 	return got
 }
@@ -166,8 +190,11 @@ func normalize(raw []byte) string {
 }
 
 // FuzzConnection checks that net/http responds the same with and without a Listener in front of it.
-func FuzzConnection(f *testing.F) {
-	one, other := listen(f), listen(f)
+func FuzzConnection(f *testing.F) { fuzzConnection(f, listen(f), listen(f), withoutTLS) }
+
+// fuzzConnection serves one listener with net/http alone and the other with the fast path, and
+// compares their responses to each of the clients.
+func fuzzConnection(f *testing.F, one, other net.Listener, clients ...*tls.Config) {
 	direct := &http.Server{Handler: http.HandlerFunc(echoWithFixedHeader), ErrorLog: log.New(io.Discard, "", 0)}
 	go func() { _ = direct.Serve(one) }()
 	h := open(other)
@@ -185,6 +212,9 @@ func FuzzConnection(f *testing.F) {
 	}
 	later := strings.Replace(acquireV1, "/v1", "/later", 1)
 	f.Add([]byte(later+later+acquireV1), len(later)+5)
+	f.Add([]byte(later+later+"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n"), len(later))
+	f.Add([]byte(later+"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n"), len(later)+6)
+	f.Add([]byte(acquireText+"GE"), len(acquireText)+1)
 	// net/http tolerates a few line endings after a POST body.
 	for _, ends := range []string{"\r\n", "\n", "\r\n\r\n", "\r\n\r\n\r\n"} {
 		f.Add([]byte(acquireV1+ends+acquireV1+ends+releaseV1+ends+acquireText), len(acquireV1)+1)
@@ -192,9 +222,11 @@ func FuzzConnection(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, input []byte, cut int) {
 		cut = min(max(cut, 0), len(input))
-		want := normalize(exchange(t, one.Addr(), input[:cut], input[cut:]))
-		if got := normalize(exchange(t, other.Addr(), input[:cut], input[cut:])); got != want {
-			t.Errorf("%q:\n%s\nnet/http says\n%s", input, got, want)
+		for _, client := range clients {
+			want := normalize(exchangeWith(t, client, one.Addr(), input[:cut], input[cut:]))
+			if got := normalize(exchangeWith(t, client, other.Addr(), input[:cut], input[cut:])); got != want {
+				t.Errorf("%q:\n%s\nnet/http says\n%s", input, got, want)
+			}
 		}
 	})
 }

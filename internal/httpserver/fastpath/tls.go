@@ -1,0 +1,105 @@
+package fastpath
+
+import (
+	"crypto/tls"
+	"errors"
+	"os"
+	"sync"
+	"time"
+)
+
+// tlsConn is a TLS connection from which some bytes may already have been read. net/http takes
+// Request.TLS from its ConnectionState method.
+type tlsConn struct {
+	*tls.Conn
+	unread unread
+}
+
+// Read implements net.Conn.
+func (c *tlsConn) Read(b []byte) (int, error) { return c.unread.read(b, c.Conn) }
+
+// serveTLS performs the handshake and then serves the connection. If the client chooses HTTP/2 or
+// the handshake fails, net/http gets the connection. A tls.Conn remembers the result of its
+// handshake, so net/http reports a failure as if it had performed the handshake itself.
+func (c *conn) serveTLS(tc *tls.Conn) {
+	if !c.handshake(tc) {
+		c.ln.hand(tc)
+		c.ln.leave(c)
+		return
+	}
+	go c.serve(nil) // on a new goroutine, because the handshake has grown this one's stack
+}
+
+// handshake reports whether the handshake succeeded and selected HTTP/1.1.
+func (c *conn) handshake(tc *tls.Conn) (ok bool) {
+	defer func() {
+		if recover() != nil { // as with net/http, a panic ends only its own connection
+			_ = tc.Close()
+		}
+	}()
+	_ = tc.SetDeadline(time.Now().Add(c.ln.config.IdleTimeout))
+	if c.ln.closing.Load() {
+		c.closeIfIdle() // the new deadline may have overwritten the one that closeIfIdle set
+	}
+	if tc.Handshake() != nil {
+		return false
+	}
+	state := tc.ConnectionState()
+	c.req.TLS = &state
+	return state.NegotiatedProtocol == "" || state.NegotiatedProtocol == "http/1.1"
+}
+
+// WatchCloseNotify calls closed if the client ends the TLS session while its request waits. Some
+// clients and proxies send close_notify and keep the socket open until the server has done the
+// same, so watching the socket is not enough.
+//
+// The alert is encrypted, so only a read can find it. To save a goroutine for each waiter, that
+// read starts when the caller reports with onInput that the socket is readable. The caller must
+// call stop before the response is complete. Like net/http, WatchCloseNotify misses an alert that
+// follows further data. It must not be called on a connection without TLS.
+func (w *response) WatchCloseNotify(closed func()) (onInput, stop func()) {
+	a := &readAhead{conn: w.c.nc.(*tlsConn), closed: closed}
+	w.c.readDeadline = time.Time{}
+	// An alert that arrived together with the request has already left the socket. With an expired
+	// deadline, Read returns only what the TLS layer has buffered.
+	_ = a.conn.SetReadDeadline(past)
+	a.read()
+	_ = a.conn.SetReadDeadline(time.Time{})
+	return a.start, a.stop
+}
+
+// past is a deadline that has expired.
+var past = time.Unix(1, 0)
+
+// readAhead reads at most one byte beyond a request that is waiting.
+type readAhead struct {
+	conn   *tlsConn
+	closed func()
+
+	mu      sync.Mutex // held during the read; guards stopped and conn.unread
+	stopped bool
+}
+
+func (a *readAhead) start() { go a.read() }
+
+func (a *readAhead) read() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.stopped || len(a.conn.unread) > 0 {
+		return
+	}
+	b := make([]byte, 1)
+	n, err := a.conn.Read(b)
+	a.conn.unread = b[:n]
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		a.closed()
+	}
+}
+
+// stop interrupts the read, and waits until it has returned.
+func (a *readAhead) stop() {
+	_ = a.conn.SetReadDeadline(past)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.stopped = true
+}
