@@ -69,13 +69,14 @@ const maxResponse = 64 << 20
 // try sends r to one endpoint, once.
 func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult {
 	if bearer := c.config.bearer(); a.to.conns.canSend(r, bearer) {
-		l, err := a.to.conns.get(ctx)
-		if err != nil {
+		switch l, err := a.to.conns.get(ctx); {
+		case err == nil:
+			stop := l.closeOn(ctx)
+			a.out.Store(true)
+			return a.readResponse(l, r, time.Time{}, l.send(r, bearer), stop)
+		case !errors.Is(err, errUseNetHTTP):
 			return a.failed(err)
 		}
-		stop := l.closeOn(ctx)
-		a.out.Store(true)
-		return a.readResponse(l, r, time.Time{}, l.send(r, bearer), stop)
 	}
 	if c.traced {
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { a.out.Store(true) }})
@@ -138,6 +139,8 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 	if r.body != nil {
 		body = bytes.NewReader(r.body)
 	}
+	ctx, endTurn := to.conns.takeTurn(ctx)
+	defer endTurn()
 	req, err := http.NewRequestWithContext(ctx, r.method, target, body)
 	if err != nil {
 		return nil, err

@@ -93,7 +93,7 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 	c.balancer = newBalancer(servers, c.clock)
 	c.http, c.idle = httpClient(&cfg)
 	if c.traced = cfg.http == nil; c.traced {
-		c.idle = c.balancer.connect(c.idle)
+		c.idle = c.balancer.connect(cfg.tls, c.idle)
 	}
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	c.closing, c.stop = context.WithCancelCause(c.ctx)
@@ -118,8 +118,8 @@ func transport(cfg *tls.Config) *http.Transport {
 	t := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           (&net.Dialer{Timeout: DefaultPatience, KeepAlive: DefaultTryTimeout}).DialContext,
-		TLSClientConfig:       cfg,
-		TLSHandshakeTimeout:   10 * time.Second,
+		TLSClientConfig:       cfg.Clone(), // net/http modifies it
+		TLSHandshakeTimeout:   handshakeTimeout,
 		ForceAttemptHTTP2:     true,
 		MaxIdleConnsPerHost:   64,
 		IdleConnTimeout:       45 * time.Second, // the server closes idle connections after 60 s

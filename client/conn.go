@@ -3,26 +3,32 @@ package client
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
 // connPool holds the HTTP/1.1 connections to one endpoint. Requests on them bypass net/http's
-// transport, which costs much more per request. A pool is used only for endpoints without TLS or a
-// proxy, and only if the application has not supplied its own HTTP client.
+// transport, which costs much more per request. A pool is used only for endpoints without a proxy,
+// and only if the application has not supplied its own HTTP client.
 type connPool struct {
+	base          string // the endpoint's URL
 	host, address string // the Host header, and the address to dial
 	path          string // prefix of every request path
 	direct        func() bool
+	tls           *poolTLS // nil for an http endpoint
 
 	mu     sync.Mutex  // guards the fields below
 	idle   []*httpConn // most recently used last
@@ -33,13 +39,15 @@ type connPool struct {
 // httpConn is one connection. It is used by one request at a time.
 type httpConn struct {
 	conns *connPool
-	conn  net.Conn
+	conn  net.Conn      // socket, or the TLS connection on top of it
 	in    *bufio.Reader // reads through httpConn.Read
 	left  int           // how many more bytes the response may have
 	out   []byte
 	by    time.Time // the current read deadline; zero for none
 	since time.Time // when the connection became idle
 
+	socket  net.Conn
+	closed  atomic.Bool // it no longer counts against maxTLSConns
 	raw     syscall.RawConn
 	probe   func(fd uintptr) // sets healthy
 	healthy bool
@@ -55,26 +63,24 @@ const (
 	maxInlineBody = 8 << 10
 )
 
-// newConnPool returns nil if requests to base must go through net/http.
-func newConnPool(base string) *connPool {
-	rest, plain := strings.CutPrefix(base, "http://")
-	if !plain || !canProbe {
+// newConnPool returns nil if requests to base must go through net/http. config may be nil.
+func newConnPool(base string, config *tls.Config, proxyFor func(*http.Request) (*url.URL, error)) *connPool {
+	u, err := url.Parse(base)
+	if err != nil || !canProbe {
 		return nil
 	}
-	host, path, _ := strings.Cut(rest, "/")
-	p := &connPool{host: host, address: host}
-	if path != "" {
-		p.path = "/" + path
-	}
-	if _, _, err := net.SplitHostPort(host); err != nil {
-		p.address = host + ":80"
-	}
-	p.direct = sync.OnceValue(func() bool {
-		r, err := http.NewRequest(http.MethodGet, base, nil)
-		if err != nil {
-			return false
+	p := &connPool{base: base, host: u.Host, path: u.EscapedPath()}
+	port := "80"
+	if u.Scheme == "https" {
+		// net/http encodes international host names, and offers the application's own protocols.
+		if !isPrintable(u.Host) || (config != nil && len(config.NextProtos) > 0) {
+			return nil
 		}
-		proxy, err := http.ProxyFromEnvironment(r)
+		p.tls, port = newPoolTLS(config, u.Hostname()), "443"
+	}
+	p.address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+	p.direct = sync.OnceValue(func() bool {
+		proxy, err := proxyFor(&http.Request{URL: u})
 		return proxy == nil && err == nil
 	})
 	return p
@@ -91,7 +97,7 @@ func (p *connPool) canSend(r *request, bearer string) bool {
 			return false
 		}
 	}
-	return p.direct()
+	return p.direct() && (p.tls == nil || p.tls.accepts(r))
 }
 
 func isPrintable(s string) bool {
@@ -133,10 +139,13 @@ func (c *httpConn) isHealthy() bool {
 	return c.raw.Control(c.probe) == nil && c.healthy
 }
 
-// get returns an idle connection or dials a new one.
+// get returns an idle connection or dials a new one. It may return errUseNetHTTP.
 func (p *connPool) get(ctx context.Context) (*httpConn, error) {
 	if c := p.getIdle(); c != nil {
 		return c, nil
+	}
+	if p.tls != nil {
+		return p.connectTLS(ctx)
 	}
 	return p.connect(ctx)
 }
@@ -147,11 +156,11 @@ func (p *connPool) connect(ctx context.Context) (*httpConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &httpConn{conns: p, conn: conn}
+	c := &httpConn{conns: p, conn: conn, socket: conn}
 	c.in = bufio.NewReader(c)
 	c.probe = func(fd uintptr) { c.healthy = probeIdle(fd) }
 	if c.raw, err = conn.(syscall.Conn).SyscallConn(); err != nil {
-		c.close()
+		_ = conn.Close()
 		return nil, err
 	}
 	return c, nil
@@ -161,7 +170,7 @@ func (p *connPool) connect(ctx context.Context) (*httpConn, error) {
 func (p *connPool) put(c *httpConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || len(p.idle) >= maxIdleConns {
+	if p.closed || len(p.idle) >= maxIdleConns || (p.tls != nil && p.tls.paused()) {
 		c.close()
 		return
 	}
@@ -197,6 +206,10 @@ func (p *connPool) end() {
 	p.closed = true
 	p.mu.Unlock()
 	p.dropIdle()
+	if p.tls != nil {
+		p.tls.cancel()
+		p.tls.dials.Wait()
+	}
 }
 
 // dropIdle closes all idle connections.
@@ -223,8 +236,14 @@ func (c *httpConn) closeOn(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, c.close)
 }
 
-// close aborts any request in progress. It may be called from any goroutine.
-func (c *httpConn) close() { _ = c.conn.Close() }
+// close aborts any request in progress. It may be called repeatedly, from any goroutine. It sends
+// no TLS alert, which could block.
+func (c *httpConn) close() {
+	_ = c.socket.Close()
+	if c.conns.tls != nil && !c.closed.Swap(true) {
+		c.conns.tls.open.Add(-1)
+	}
+}
 
 // Read implements io.Reader for the buffered reader, and enforces the response size limit.
 func (c *httpConn) Read(b []byte) (int, error) {
@@ -306,6 +325,9 @@ func (c *httpConn) receive(r *request, by time.Time) (status int, resp *http.Res
 	if resp, body, err = c.readGeneral(r); err != nil {
 		return 0, nil, nil, false, err
 	}
+	if c.conns.tls != nil && isConnectionLimit(resp) {
+		c.conns.pause()
+	}
 	return resp.StatusCode, resp, body, !resp.Close && len(body) < maxResponse && resp.StatusCode != http.StatusSwitchingProtocols, nil
 }
 
@@ -359,7 +381,7 @@ func isHeader(name []byte, want string) bool {
 
 // readGeneral parses any response with net/http.
 func (c *httpConn) readGeneral(r *request) (*http.Response, []byte, error) {
-	asked, err := http.NewRequest(r.method, "http://"+c.conns.host+c.conns.path+r.path, nil)
+	asked, err := http.NewRequest(r.method, c.conns.base+r.path, nil)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"crypto/tls"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -43,9 +45,9 @@ func newBalancer(bases []string, clock *clock) *balancer {
 
 // connect gives each endpoint a connection pool, where possible. It returns a function that calls
 // end and closes the pools.
-func (b *balancer) connect(end func()) func() {
+func (b *balancer) connect(config *tls.Config, end func()) func() {
 	for _, e := range b.endpoints {
-		e.conns = newConnPool(e.base)
+		e.conns = newConnPool(e.base, config, http.ProxyFromEnvironment)
 	}
 	return func() {
 		end()

@@ -48,8 +48,9 @@ const (
 // long time for a lock; the client applies its own timeouts. Redirects are never followed. The
 // client closes the idle connections of h after a timeout or a connection error, but not in Close.
 //
-// Without this option, each waiting request has its own connection to an http endpoint, and
-// requests to an https endpoint share one HTTP/2 connection.
+// Without this option, each request in progress has its own connection. An https endpoint gets at
+// most 64 of those; further requests, and those that have waited for a second, share HTTP/2
+// connections.
 func WithHTTPClient(h *http.Client) Option {
 	return func(c *config) error {
 		if h == nil || h.Timeout != 0 {

@@ -46,7 +46,7 @@ func TestTLSAndAPIKey(t *testing.T) {
 	ctx := within(t)
 
 	l := must[*client.Lease](t)(dial(t, s.URL, trust, client.WithAPIKey("sesame")).Lock(ctx, "x"))
-	if v := <-versions; v != 2 {
+	if v := <-versions; v != 1 {
 		t.Errorf("HTTP/%d over TLS", v)
 	}
 	_, err = dial(t, s.URL, trust).TryLock(ctx, "x")

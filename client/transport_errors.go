@@ -55,6 +55,11 @@ func explain(base string, err error) *noResponseError {
 		return &noResponseError{text: speaksTLS(base), unsent: true, permanent: true}
 	case errors.Is(err, errHTTP2Only), strings.Contains(err.Error(), http2Response):
 		return &noResponseError{text: base + " speaks only HTTP/2; enable HTTP/1.1 there, or use https", unsent: true, permanent: true}
+	case strings.HasSuffix(err.Error(), noProtocolAlert):
+		return &noResponseError{
+			text:   base + " does not speak HTTP, and is probably a peer port; use the node's client port (--listen, 7333 by default)",
+			unsent: true, permanent: true,
+		}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return &noResponseError{text: "cannot reach " + base + ": is the server running?", unsent: true}
 	case errors.As(err, &dns), errors.As(err, &op) && op.Op == "dial":
@@ -65,6 +70,10 @@ func explain(base string, err error) *noResponseError {
 
 // tlsAlert is part of the error from net/http when a server responds with a TLS alert.
 const tlsAlert = `malformed HTTP response "\x15\x03`
+
+// noProtocolAlert ends the error from crypto/tls when the server speaks none of the offered
+// protocols.
+const noProtocolAlert = "tls: no application protocol"
 
 // http2Response is part of the error from net/http when a server responds with an HTTP/2 frame.
 const http2Response = `malformed HTTP response "\x00\x00`

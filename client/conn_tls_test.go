@@ -1,0 +1,263 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// tlsServer is an https server that counts its connections.
+type tlsServer struct {
+	*httptest.Server
+	connections atomic.Int64
+}
+
+// startTLS starts a server whose certificate is valid for 127.0.0.1 and example.com.
+func startTLS(t *testing.T, handle http.HandlerFunc, config *tls.Config) *tlsServer {
+	t.Helper()
+	if !canProbe {
+		t.Skip("this system has no connection pool")
+	}
+	s := &tlsServer{Server: httptest.NewUnstartedServer(handle)}
+	s.TLS, s.Config.ErrorLog = config, log.New(io.Discard, "", 0)
+	s.Config.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: 128} // as the real server
+	s.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			s.connections.Add(1)
+		}
+	}
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	return s
+}
+
+func bothProtocols() *tls.Config { return &tls.Config{NextProtos: []string{"h2", "http/1.1"}} }
+
+func (s *tlsServer) trust() *tls.Config {
+	roots := x509.NewCertPool()
+	roots.AddCert(s.Certificate())
+	return &tls.Config{RootCAs: roots}
+}
+
+func (s *tlsServer) client(t *testing.T, config *tls.Config) *Client {
+	t.Helper()
+	return clientFor(t, []Option{WithTLSConfig(config), WithTryTimeout(time.Hour)}, s.Server)
+}
+
+func echoProtocol(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) }
+
+// fetch sends r once as a GET, and returns the response body or the error's text.
+func fetch(ctx context.Context, c *Client, r request) string {
+	r.method, r.path, r.retryTimeout, r.once = http.MethodGet, "/x", -1, true
+	res := c.do(ctx, &r, nil)
+	if res.response == nil {
+		return res.asError().Error()
+	}
+	return string(res.response.body)
+}
+
+func wantFetch(t *testing.T, c *Client, r request, want string) {
+	t.Helper()
+	if got := fetch(t.Context(), c, r); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Requests use one pooled connection, except for a waiter's later polls.
+func TestHTTPSUsesThePool(t *testing.T) {
+	s := startTLS(t, echoProtocol, bothProtocols())
+	c := s.client(t, s.trust())
+	for polls, want := range []string{"HTTP/1.1", "HTTP/2.0", "HTTP/2.0"} {
+		wantFetch(t, c, request{serverWait: time.Second, waits: &waitState{wait: -1, n: polls}}, want)
+		wantFetch(t, c, request{}, "HTTP/1.1")
+		c.balancer.endpoints[0].conns.idle[0].since = time.Time{} // force a health probe
+	}
+	if n := s.connections.Load(); n != 2 {
+		t.Errorf("got %d connections, want 2", n)
+	}
+}
+
+// Closed connections do not count against the size of the pool.
+func TestTLSPoolReplacesConnections(t *testing.T) {
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Connection", "close")
+		echoProtocol(w, r)
+	}, bothProtocols())
+	c := s.client(t, s.trust())
+	for range maxTLSConns + 1 {
+		wantFetch(t, c, request{}, "HTTP/1.1")
+	}
+}
+
+func TestManyWaitersNeedFewHandshakes(t *testing.T) {
+	const waiters = 1000
+	var arrived, finished sync.WaitGroup
+	arrived.Add(waiters)
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		arrived.Done()
+		arrived.Wait()
+		echoProtocol(w, r)
+	}, bothProtocols())
+	c := s.client(t, s.trust())
+	for range waiters {
+		finished.Go(func() { wantFetch(t, c, request{serverWait: time.Hour}, "HTTP/") })
+	}
+	finished.Wait()
+	// HTTP/2 needs eight connections. Each stall of this machine for maxTurn can add one.
+	if n := s.connections.Load(); n > 2*maxTLSConns {
+		t.Errorf("%d waiters opened %d connections", waiters, n)
+	}
+}
+
+// Without HTTP/2, each request beyond the pool still gets a connection.
+func TestManyWaitersWithoutHTTP2(t *testing.T) {
+	const waiters = maxTLSConns + 5
+	var arrived, finished sync.WaitGroup
+	arrived.Add(waiters)
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		arrived.Done()
+		arrived.Wait()
+		echoProtocol(w, r)
+	}, nil)
+	c := s.client(t, s.trust())
+	for range waiters {
+		finished.Go(func() { wantFetch(t, c, request{serverWait: time.Hour}, "HTTP/1.1") })
+	}
+	finished.Wait()
+}
+
+func TestPoolAppliesTheTLSConfig(t *testing.T) {
+	server := bothProtocols()
+	server.ClientAuth = tls.RequestClientCert
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = fmt.Fprintf(w, "%s %q %x %d", r.Proto, r.TLS.ServerName, r.TLS.Version, len(r.TLS.PeerCertificates))
+	}, server)
+	for want, change := range map[string]func(*tls.Config){
+		`HTTP/1.1 "" 304 0`:            func(*tls.Config) {},
+		`HTTP/1.1 "example.com" 304 0`: func(c *tls.Config) { c.ServerName = "example.com" },
+		`HTTP/1.1 "" 303 0`:            func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 },
+		`HTTP/1.1 "" 304 1`:            func(c *tls.Config) { c.Certificates = s.TLS.Certificates },
+		`HTTP/2.0 "" 304 0`:            func(c *tls.Config) { c.NextProtos = []string{"h2"} },
+		"cannot verify":                func(c *tls.Config) { c.RootCAs = x509.NewCertPool() },
+		"not other.test":               func(c *tls.Config) { c.ServerName = "other.test" },
+		"not pinned": func(c *tls.Config) {
+			c.VerifyConnection = func(tls.ConnectionState) error { return errors.New("not pinned") }
+		},
+	} {
+		config := s.trust()
+		change(config)
+		wantFetch(t, s.client(t, config), request{}, want)
+	}
+}
+
+// The proxy is the only way to the endpoint, so the pool must leave it alone. Nothing is dialed.
+func TestPoolIsNotUsedWithAProxy(t *testing.T) {
+	if !canProbe {
+		t.Skip("this system has no connection pool")
+	}
+	proxyFor := func(r *http.Request) (*url.URL, error) {
+		if r.URL.Scheme == "https" && r.URL.Host == "far.test" {
+			return url.Parse("http://proxy.test")
+		}
+		return nil, nil
+	}
+	for base, want := range map[string]bool{"https://far.test": false, "https://near.test": true} {
+		p := newConnPool(base, nil, proxyFor)
+		if got := p.canSend(&request{path: "/x"}, ""); got != want || !strings.HasSuffix(p.address, ".test:443") {
+			t.Errorf("%s: canSend is %v for the address %s", base, got, p.address)
+		}
+		p.end()
+	}
+}
+
+func TestServerWithOnlyHTTP2(t *testing.T) {
+	var s *tlsServer
+	server := bothProtocols()
+	// crypto/tls lets an HTTP/1.1 client through if it offers only h2, so the test hides h2 from it.
+	server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if slices.Contains(hello.SupportedProtos, "h2") {
+			return nil, nil
+		}
+		return &tls.Config{Certificates: s.TLS.Certificates, NextProtos: []string{"other"}}, nil
+	}
+	s = startTLS(t, echoProtocol, server)
+	c := s.client(t, s.trust())
+	wantFetch(t, c, request{}, "HTTP/2.0")
+	wantFetch(t, c, request{}, "HTTP/2.0")
+	if n := s.connections.Load(); n != 2 {
+		t.Errorf("got %d connections, want 2", n)
+	}
+}
+
+func TestWrongPortIsExplained(t *testing.T) {
+	peer := startTLS(t, echoProtocol, &tls.Config{NextProtos: []string{"doubledutch-peer"}})
+	wantFetch(t, peer.client(t, peer.trust()), request{}, "use the node's client port")
+
+	s, _ := countingServer(t, echoProtocol)
+	s.URL = strings.Replace(s.URL, "http:", "https:", 1)
+	wantFetch(t, clientFor(t, nil, s), request{}, "does not speak HTTPS")
+}
+
+// After the server has rejected a connection for its limits, the client uses as few as possible.
+func TestConnectionLimitPausesThePool(t *testing.T) {
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor == 1 {
+			w.Header().Set("Connection", "close")
+			w.WriteHeader(http.StatusTooManyRequests)
+		}
+		echoProtocol(w, r)
+	}, bothProtocols())
+	c := s.client(t, s.trust())
+	wantFetch(t, c, request{}, "429")
+	wantFetch(t, c, request{}, "HTTP/2.0")
+	c.balancer.endpoints[0].conns.tls.pausedUntil.Store(new(time.Now()))
+	wantFetch(t, c, request{}, "429")
+}
+
+// A handshake outlives the request that started it, but not the client.
+func TestCancelledRequestLeavesItsHandshakeRunning(t *testing.T) {
+	started, proceed := make(chan struct{}), make(chan struct{})
+	server := bothProtocols()
+	server.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		started <- struct{}{}
+		<-proceed
+		return nil, nil
+	}
+	s := startTLS(t, echoProtocol, server)
+	defer close(proceed)
+	abandonHandshake := func() *Client {
+		c := s.client(t, s.trust())
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			<-started
+			cancel()
+		}()
+		if res := c.do(ctx, &request{method: http.MethodPost, path: "/x", retryTimeout: -1}, nil); !res.ended || res.maybeApplied {
+			t.Errorf("got %+v, want a cancelled request that was not sent", res)
+		}
+		return c
+	}
+	pool := abandonHandshake().balancer.endpoints[0].conns
+	proceed <- struct{}{}
+	if pool.tls.dials.Wait(); len(pool.idle) != 1 {
+		t.Errorf("the pool has %d connections, want 1", len(pool.idle))
+	}
+	c := abandonHandshake()
+	if err := c.Close(); err != nil || c.balancer.endpoints[0].conns.tls.open.Load() != 0 {
+		t.Errorf("Close left the handshake running: %v", err)
+	}
+}
