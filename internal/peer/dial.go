@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"time"
 )
+
+const notAPeerPort = "the remote address is not a DoubleDutch peer port; use the node's --cluster-listen address, not its --listen address"
 
 // dial connects to addr and completes the handshake.
 func (p *Peer) dial(ctx context.Context, addr string, kind Kind) (*conn, error) {
@@ -102,6 +105,8 @@ func (p *Peer) clientTLS(ctx context.Context, c *conn) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.As(err, &notTLS) && string(notTLS.RecordHeader[:]) == "HTTP/", isRemoteAlert(err) && strings.HasSuffix(err.Error(), "no application protocol"):
+		return refused(notAPeerPort)
 	case errors.As(err, &notTLS):
 		return refused("the remote node does not use TLS; start it with --cluster-cert, --cluster-key and --cluster-ca")
 	case isRemoteAlert(err):
@@ -121,7 +126,7 @@ func classifyReadError(err error) error {
 	case errors.Is(err, errLooksTLS):
 		return refused("the remote node requires TLS; start this node with --cluster-cert, --cluster-key and --cluster-ca")
 	case errors.Is(err, errBadProtocol):
-		return refused("the remote address is not a DoubleDutch peer port")
+		return refused(notAPeerPort)
 	}
 	return err
 }

@@ -19,7 +19,7 @@ import (
 const (
 	bootstrapRetryInterval = 200 * time.Millisecond
 	bootstrapProbeTimeout  = 2 * time.Second
-	// How often a node logs that it is still waiting for the other members.
+	// How often a node logs that it is still waiting for the other members, or still cannot join.
 	bootstrapLogInterval = 10 * time.Second
 )
 
@@ -54,15 +54,17 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 	defer logTicker.Stop()
 	for {
 		var config raft.Configuration
-		var missing []string
+		var missing, causes []string
 		var clusterID string
 		for _, name := range names {
 			g, err := m.probeFounder(ctx, name, addrs[name])
 			switch {
 			case err != nil:
-				return nil, err
-			case g == nil:
-				missing = append(missing, name)
+				missing, causes = append(missing, name), append(causes, name+": "+causeOf(err).Error())
+			case g.GetName() != name:
+				return nil, wrongNode(addrs[name], g, name)
+			case g.GetMember() && !m.listsSelf(g):
+				return nil, notAFounder(self, addrs[name], g)
 			case g.GetMember():
 				clusterID = g.GetClusterId()
 			default:
@@ -77,7 +79,7 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 		}
 		select {
 		case <-logTicker.C:
-			m.logger.Info("waiting for the other members of the new cluster", "missing", missing)
+			m.logger.Warn("waiting for the other members of the new cluster", "missing", missing, "error", strings.Join(causes, "; "))
 		case <-ctx.Done():
 			return nil, fmt.Errorf("cluster bootstrap is still waiting for %v: %w", missing, ctx.Err())
 		case <-m.opts.Stop:
@@ -87,24 +89,41 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 	}
 }
 
-// probeFounder returns the status of a member of the new cluster, or nil if it does not respond. It
-// fails if that node has another name, or belongs to a cluster that does not list this node.
+// probeFounder returns the status of a member of the new cluster.
 func (m *Manager) probeFounder(ctx context.Context, name, addr string) (*command.HelloResponse, error) {
 	if name == m.opts.Store.Name() {
 		return m.Greeting(), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrapProbeTimeout)
 	defer cancel()
-	g, _ := m.cluster.Hello(ctx, addr)
-	switch {
-	case g == nil:
-	case g.GetName() != name:
-		return nil, wrongNode(addr, g, name)
-	case g.GetMember() && !m.listsSelf(g):
-		return nil, fmt.Errorf("node %s belongs to a running cluster, but this data directory is empty: to replace a node "+
-			"that has lost its disk, remove it from the cluster and start it with --join %s", name, addr)
+	return m.cluster.Hello(ctx, addr)
+}
+
+// notAFounder explains why the node self, whose data directory is empty, cannot bootstrap the
+// running cluster that the node at addr has described in g.
+func notAFounder(self, addr string, g *command.HelloResponse) error {
+	if slices.ContainsFunc(g.GetMembers(), func(member *command.Member) bool { return member.GetName() == self }) {
+		return fmt.Errorf("node %s is a member of a running cluster, but has lost its data; pass its original directory with --data-dir or, "+
+			"if that is gone, remove it from the cluster (doubledutch cluster remove %s) and start it with --join %s instead of --cluster", self, self, addr)
 	}
-	return g, nil
+	return fmt.Errorf("the cluster is already running, and node %s is not a member; start it with --join %s instead of --cluster", self, addr)
+}
+
+// causeOf strips the classification from the error of a call to another node. To a client, every
+// failed call means "no leader", but an operator needs to know why this one failed.
+func causeOf(err error) error {
+	classes := []error{nodeerr.ErrUnavailable, nodeerr.ErrUnknown, nodeerr.ErrNotDelivered, nodeerr.ErrRefusedByPeer}
+	for {
+		classified, ok := err.(interface{ Unwrap() []error })
+		if !ok {
+			return err
+		}
+		parts := classified.Unwrap()
+		if len(parts) != 2 || !slices.Contains(classes, parts[0]) {
+			return err
+		}
+		err = parts[1]
+	}
 }
 
 func wrongNode(addr string, g *command.HelloResponse, want string) error {
@@ -114,7 +133,7 @@ func wrongNode(addr string, g *command.HelloResponse, want string) error {
 // join asks a running cluster, through its member at addr, to add this node. It retries until it
 // succeeds or is rejected.
 func (m *Manager) join(ctx context.Context, addr string) error {
-	var last error
+	var logged time.Time
 	for {
 		clusterID, err := m.requestJoin(ctx, addr)
 		if err == nil {
@@ -123,18 +142,29 @@ func (m *Manager) join(ctx context.Context, addr string) error {
 		if refused, ok := errors.AsType[*nodeerr.RefusedError](err); ok {
 			return fmt.Errorf("the cluster rejected this node: %w", refused)
 		}
-		if last == nil || last.Error() != err.Error() {
-			m.logger.Info("could not join the cluster; retrying", "through", addr, "error", err)
-			last = err
+		if time.Since(logged) >= bootstrapLogInterval {
+			m.logger.Warn("could not join the cluster; retrying", "through", addr, "error", causeOf(err), "advice", joinAdvice(err))
+			logged = time.Now()
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("could not join through %s (%w): %w", addr, last, ctx.Err())
+			return fmt.Errorf("could not join through %s (%w): %w", addr, causeOf(err), ctx.Err())
 		case <-m.opts.Stop:
 			return nodeerr.ErrStopping
 		case <-time.After(bootstrapRetryInterval):
 		}
 	}
+}
+
+// joinAdvice says what to check after a failed attempt to join.
+func joinAdvice(err error) string {
+	switch {
+	case errors.Is(err, nodeerr.ErrRefusedByPeer):
+		return "check that --join names a peer port, and that both nodes have certificates from the same CA (doubledutch cluster certs)"
+	case errors.Is(err, nodeerr.ErrNotDelivered):
+		return "check that --join is the --cluster-listen address of a running member, and that this host can reach all members"
+	}
+	return "check that the cluster has a leader (doubledutch cluster status)"
 }
 
 // requestJoin finds the leader through the member at addr, and asks it to add this node or to

@@ -106,7 +106,7 @@ func TestWipedNodeIsRejected(t *testing.T) {
 		}
 		delete(c.Nodes, victim)
 		_, err := c.Start(victim, nil, &node.Cluster{Members: c.Addrs})
-		if err == nil || !strings.Contains(err.Error(), "remove it from the cluster") {
+		if err == nil || !strings.Contains(err.Error(), "node "+victim+" is a member") || !strings.Contains(err.Error(), "doubledutch cluster remove "+victim) {
 			t.Errorf("got error %v", err)
 		}
 		_, err = c.Start(victim, nil, &node.Cluster{Join: c.Addrs[name]})
@@ -115,6 +115,10 @@ func TestWipedNodeIsRejected(t *testing.T) {
 		}
 		if err := c.Nodes[name].Remove(victim); err != nil {
 			t.Fatal(err)
+		}
+		_, err = c.Start(victim, nil, &node.Cluster{Members: c.Addrs})
+		if err == nil || !strings.Contains(err.Error(), "node "+victim+" is not a member; start it with --join") {
+			t.Errorf("after the removal: got error %v", err)
 		}
 		n, err := c.Start(victim, nil, &node.Cluster{Join: c.Addrs[name]})
 		if err != nil {
