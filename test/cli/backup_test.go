@@ -69,7 +69,12 @@ func (r *server) backUp(args ...string) (file string, report backupReport) {
 func restored(t *testing.T, file string, args ...string) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "restored")
-	doubledutch(t, append([]string{"restore", file, "--data-dir", dir}, args...)...).check(exitcode.OK, "of the new cluster")
+	out := doubledutch(t, append([]string{"restore", file, "--data-dir", dir}, args...)...).check(exitcode.OK, "of the new cluster").out
+	for _, warning := range []string{"Revoked and replaced secrets work again", "Finished tasks run again"} {
+		if !strings.Contains(out, warning) {
+			t.Errorf("%q is not in\n%s", warning, out)
+		}
+	}
 	return dir
 }
 

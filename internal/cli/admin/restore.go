@@ -27,13 +27,17 @@ type RestoreCmd struct {
 func (*RestoreCmd) Help() string {
 	return `The backup is verified before anything is created. The new directory belongs to a single
 node, which bootstraps a new cluster. Before you start it with "doubledutch serve", make sure that
-no node of the old cluster is running. To add nodes, start them with empty data directories and
---join.
+no node of the old cluster is running. To add nodes, start them with empty data directories, and
+with --join instead of --cluster.
 
 The TTLs of leases and sessions restart, and waiters keep their queue positions. Leases that were
 released after the backup reappear until they expire. Leases that were granted after the backup are
 lost. New fencing tokens are higher than all those of the old cluster, so resources that check them
 reject the holders of lost leases.
+
+Everything else goes back to the time of the backup too. Access tokens that were revoked since then
+work again, finished tasks run again, older revisions are accepted again, and limits are reset.
+Repeat those changes before clients connect.
 
 Examples:
 
@@ -130,7 +134,16 @@ func (r *RestoreCmd) printResult(c *cmdutil.Console, report *restoreReport) erro
 		return err
 	}
 	_, err := fmt.Fprintf(c.Out, "restored %s to %s: node %s of the new cluster %s, fencing token epoch %d\n"+
-		"Start it with \"doubledutch serve --data-dir %s\" when no node of the old cluster is running.\n",
-		contents(h), report.DataDir, report.Name, report.ClusterID, report.Epoch, report.DataDir)
+		"Start it with \"doubledutch serve --data-dir %s\" when no node of the old cluster is running.\n\n"+rolledBack,
+		contents(h), report.DataDir, report.Name, report.ClusterID, report.Epoch, cmdutil.ShellQuote(report.DataDir), h.Made)
 	return err
 }
+
+// rolledBack lists what a restore undoes. It is a format for the time of the backup.
+const rolledBack = `All changes after %s are undone. Before clients connect, check:
+  access tokens  Revoked and replaced secrets work again, and newer access tokens are gone.
+                 Review them with "doubledutch token ls", and revoke them again.
+  tasks          Finished tasks run again, and older revisions are accepted again.
+                 Review them with "doubledutch task ls" before you resume cron jobs and deployments.
+  limits         Limits and pauses have their earlier values. Review them with "doubledutch limit ls".
+`
