@@ -1,10 +1,14 @@
 package admin
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
@@ -46,6 +50,7 @@ type memberResponse struct {
 }
 
 type clusterStatusCmd struct {
+	Check bool `env:"-" help:"Exit with code 5 unless there is a leader, and every member is a reachable voter with free disk space."`
 	cmdutil.ClientFlags
 }
 
@@ -55,12 +60,53 @@ func (*clusterStatusCmd) Help() string {
 Examples:
 
     doubledutch cluster status
-    doubledutch cluster status --server http://host2:7333 --json`
+    doubledutch cluster status --server http://host2:7333 --json
+    doubledutch cluster status --check >/dev/null || echo "the cluster needs attention"`
+}
+
+// AfterApply ignores a top-level "check" in the configuration file, which is meant for restore.
+func (s *clusterStatusCmd) AfterApply(ctx *kong.Context) error {
+	s.Check = s.Check && cmdutil.NewSources(ctx).From["check"] == cmdutil.FromCommandLine
+	return nil
 }
 
 func (s *clusterStatusCmd) Run(c *cmdutil.Console) error {
-	var a ClusterResponse
-	return s.Show(c, cmdutil.Request{Path: "/v1/cluster"}, &a, func() error { return printCluster(c.Out, &a) })
+	return s.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		got, err := server.Do(ctx, cmdutil.Request{Path: "/v1/cluster"})
+		if err != nil {
+			return err
+		}
+		var a ClusterResponse
+		if err := s.Print(c, got, &a, func() error { return printCluster(c.Out, &a) }); err != nil || !s.Check {
+			return err
+		}
+		if err := cmdutil.Decode(got, &a); err != nil { // with --json, Print does not decode
+			return err
+		}
+		return exitcode.With(exitcode.Unavailable, a.checkHealthy())
+	})
+}
+
+// checkHealthy returns an error that lists everything that reduces the cluster's fault tolerance.
+func (a *ClusterResponse) checkHealthy() error {
+	var problems []string
+	if a.Leader == "" {
+		problems = append(problems, "there is no leader")
+	}
+	for i := range a.Members {
+		switch m := &a.Members[i]; {
+		case !m.Reachable:
+			problems = append(problems, cmdutil.Cell(m.Name)+" is unreachable")
+		case m.DiskFull:
+			problems = append(problems, "the disk of "+cmdutil.Cell(m.Name)+" is nearly full")
+		case !m.Voter:
+			problems = append(problems, cmdutil.Cell(m.Name)+" is not a voter yet")
+		}
+	}
+	if problems == nil {
+		return nil
+	}
+	return errors.New("the cluster is not healthy: " + strings.Join(problems, ", "))
 }
 
 // printCluster prints a summary line and one row for each member.
@@ -170,7 +216,8 @@ type clusterRemoveCmd struct {
 
 func (*clusterRemoveCmd) Help() string {
 	return `The removed node exits with code 14. To add it again, or to replace a node that has lost
-its disk, remove it and then start it with an empty data directory and --join.
+its disk, remove it and then start it with an empty data directory, and with --join instead of
+--cluster.
 
 Example:
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -13,8 +14,9 @@ import (
 
 // clusterWaitCmd lets a rolling restart wait before it stops the next node.
 type clusterWaitCmd struct {
-	Within cmdutil.Duration `default:"5m" placeholder:"DURATION" help:"Maximum time to wait (default ${default})."`
-	Linger cmdutil.Duration `placeholder:"DURATION" help:"Additional time to wait after all members are up to date."`
+	Members uint32           `placeholder:"N" help:"Also wait until the cluster has at least N members."`
+	Within  cmdutil.Duration `default:"5m" placeholder:"DURATION" help:"Maximum time to wait (default ${default})."`
+	Linger  cmdutil.Duration `placeholder:"DURATION" help:"Additional time to wait after all members are up to date."`
 	cmdutil.ClientFlags
 }
 
@@ -22,7 +24,8 @@ const clusterPollInterval = 500 * time.Millisecond
 
 func (*clusterWaitCmd) Help() string {
 	return `Succeeds when every member is reachable, is a voter, and has applied everything that the
-queried node had applied at the start. The exit code is 5 if that does not happen in time.
+queried node had applied at the start. The exit code is 5 if that does not happen in time. A node
+that has not joined yet is not a member, so pass --members while you add nodes.
 
 In Kubernetes, each pod runs this command before it stops, so that a rolling update does not lose
 the quorum while another pod is down. Pods that all stop at once stay visible to each other for the
@@ -31,6 +34,7 @@ the quorum while another pod is down. Pods that all stop at once stay visible to
 Examples:
 
     systemctl restart doubledutch && doubledutch cluster wait    # then the next machine
+    doubledutch cluster wait --members 3                         # after a restore
     doubledutch cluster wait --within 1h --linger 5s`
 }
 
@@ -62,7 +66,7 @@ func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) erro
 			if first == nil {
 				first = a
 			}
-			if err = a.checkCaughtUp(first.ownAppliedIndex()); err == nil {
+			if err = a.checkCaughtUp(first.ownAppliedIndex(), w.Members); err == nil {
 				return nil
 			}
 		}
@@ -89,9 +93,12 @@ func (a *ClusterResponse) ownAppliedIndex() uint64 {
 }
 
 // checkCaughtUp returns an error that lists the members that are unreachable, have not applied
-// index, or are not voters yet.
-func (a *ClusterResponse) checkCaughtUp(index uint64) error {
+// index, or are not voters yet, and says if there are fewer members than wanted.
+func (a *ClusterResponse) checkCaughtUp(index uint64, wanted uint32) error {
 	var missing []string
+	if int64(len(a.Members)) < int64(wanted) {
+		missing = append(missing, fmt.Sprintf("the cluster has %d of %d members", len(a.Members), wanted))
+	}
 	for i := range a.Members {
 		switch m := &a.Members[i]; {
 		case !m.Reachable:

@@ -16,8 +16,8 @@ type clusterFlags struct {
 	Name             string     `placeholder:"NAME" help:"Name of this node, which is stored in the data directory (default: derived from the host name)."`
 	ClusterListen    string     `placeholder:"ADDRESS" help:"Address and port to listen on for peers. Makes this server a cluster node."`
 	ClusterAdvertise string     `placeholder:"ADDRESS" help:"Address at which peers reach this node (default: its address in --cluster, or --cluster-listen)."`
-	Cluster          memberList `placeholder:"NAME=ADDRESS,..." help:"Bootstrap a cluster of these nodes. Pass the same list to each of them. Ignored once this node is a member."`
-	Join             string     `placeholder:"ADDRESS" help:"Join a running cluster through the peer address of any member, or \"wait\" for \"doubledutch cluster add\". Ignored once this node is a member."`
+	Cluster          memberList `placeholder:"NAME=ADDRESS,..." help:"Bootstrap a cluster of these nodes. Pass the same list to each of them. Once this node is a member, the list only tells it where to look for members whose addresses have changed."`
+	Join             string     `placeholder:"ADDRESS" help:"Join a running cluster through the peer address of any member, or \"wait\" for \"doubledutch cluster add\". Use it instead of --cluster. Ignored once this node is a member."`
 	ClusterCert      string     `name:"cluster-cert" type:"file-name" placeholder:"FILE" help:"PEM file with this node's certificate for the peer port (see \"doubledutch cluster certs\")."`
 	ClusterKey       string     `name:"cluster-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of --cluster-cert."`
 	ClusterCA        string     `name:"cluster-ca" type:"file-name" placeholder:"FILE" help:"PEM file with the CA certificates that all nodes trust."`
@@ -147,10 +147,6 @@ func (f *clusterFlags) cluster(insecure bool, log *slog.Logger) *node.Cluster {
 		return nil
 	}
 	members, _ := f.Cluster.members() // validated by check
-	channel := peer.Config{Listen: f.ClusterListen, Advertise: f.advertise(members), Insecure: insecure, Logger: log}
-	if f.ClusterCert != "" {
-		channel.TLS = &peer.TLSFiles{Cert: f.ClusterCert, Key: f.ClusterKey, CA: f.ClusterCA}
-	}
 	join, await := f.Join, f.Join == joinWait
 	if await {
 		join = ""
@@ -160,8 +156,18 @@ func (f *clusterFlags) cluster(insecure bool, log *slog.Logger) *node.Cluster {
 		timing = node.WAN
 	}
 	return &node.Cluster{
-		Name: f.Name, Listen: node.ListenPeer(channel), Members: members, Join: join, Await: await, Timing: timing,
+		Name: f.Name, Listen: node.ListenPeer(f.peerConfig(insecure, log)), Members: members, Join: join, Await: await, Timing: timing,
 	}
+}
+
+// peerConfig returns the configuration of the peer port.
+func (f *clusterFlags) peerConfig(insecure bool, log *slog.Logger) peer.Config {
+	members, _ := f.Cluster.members() // validated by check
+	c := peer.Config{Listen: f.ClusterListen, Advertise: f.advertise(members), Insecure: insecure, Logger: log}
+	if f.ClusterCert != "" {
+		c.TLS = &peer.TLSFiles{Cert: f.ClusterCert, Key: f.ClusterKey, CA: f.ClusterCA}
+	}
+	return c
 }
 
 // advertise returns the address that peers should dial, or "" for the bound address.

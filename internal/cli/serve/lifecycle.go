@@ -22,6 +22,9 @@ import (
 // order.
 func (s *Cmd) Run(c *cmdutil.Console) error {
 	log := cmdutil.NewLogger(c.Err, s.LogLevel, s.LogFormat)
+	if s.Check {
+		return s.dryRun(c, log)
+	}
 	cmdutil.IgnoreSIGPIPE()
 	hangups := catchHangups()
 	cmdutil.SecureProcess(log) // before the first file is created

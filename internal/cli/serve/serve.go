@@ -20,6 +20,7 @@ type Cmd struct {
 
 	Volatile            bool `group:"storage" help:"In-memory mode: keep no data on disk, so nothing survives a restart."`
 	Quiet               bool `help:"Do not print the start-up banner."`
+	Check               bool `env:"-" help:"Only validate the flags, the configuration file, and the certificate and key files. Nothing is started or created."`
 	cmdutil.APIKeyFlags `group:"security"`
 	clusterFlags        `group:"cluster"`
 	frontendFlags       `group:"protocols"`
@@ -68,6 +69,7 @@ Examples:
     doubledutch serve --volatile --listen 127.0.0.1:0
     doubledutch serve --listen 0.0.0.0:7333 --api-key-file key --tls-cert cert.pem --tls-key key.pem
     doubledutch --config /etc/doubledutch.json serve
+    doubledutch --config /etc/doubledutch.json serve --check
 
 To bootstrap a three-node cluster, run this on each host, with its own --name, --cluster-listen and
 certificate:
@@ -85,6 +87,9 @@ func (s *Cmd) AfterApply(ctx *kong.Context) error {
 	if err := from.PickOne("volatile", "data-dir"); err != nil {
 		return err
 	}
+	// A top-level "check" in the configuration file is meant for restore, and must not keep the
+	// server from starting.
+	s.Check = s.Check && from.From["check"] == cmdutil.FromCommandLine
 	var err error
 	if s.unknownVariables, err = UnknownVariables(ctx.Model, os.Environ()); err != nil {
 		return err

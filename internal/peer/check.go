@@ -1,0 +1,53 @@
+package peer
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+)
+
+// Check validates c as Listen would, without opening the port. It also checks that nodes with the
+// same CAs would accept the certificate from the named node. name is empty if it is not known.
+func (c Config) Check(name string) error {
+	if err := (tcp{allowRemote: c.TLS != nil || c.Insecure}).checkListen(c.Listen); err != nil {
+		return err
+	}
+	if c.Advertise != "" {
+		if err := checkAdvertise(c.Advertise); err != nil {
+			return err
+		}
+	}
+	if c.TLS == nil {
+		return nil
+	}
+	creds, err := newCredentials(*c.TLS, c.Logger)
+	if err != nil {
+		return err
+	}
+	if err := creds.verifyOwn(name); err != nil {
+		return fmt.Errorf("--cluster-cert: other nodes would reject %s: %w", c.TLS.Cert, err)
+	}
+	return nil
+}
+
+// verifyOwn applies the checks of both sides of a handshake to this node's own certificate.
+func (c *credentials) verifyOwn(name string) error {
+	pair, _ := c.current()
+	var state tls.ConnectionState
+	for _, der := range pair.Certificate {
+		cert, err := x509.ParseCertificate(der)
+		if err != nil {
+			return err
+		}
+		state.PeerCertificates = append(state.PeerCertificates, cert)
+	}
+	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
+		if err := c.verify(state, usage); err != nil {
+			return err
+		}
+	}
+	if name != "" && !allowsName(roleNames(pair.Leaf), name) {
+		return fmt.Errorf("it is not valid for node %s: %s", name, roleHelp)
+	}
+	return nil
+}
