@@ -190,6 +190,9 @@ func (a *acquisition) request() *request {
 	}
 	left, poll := a.waits.next()
 	body.Wait, body.Poll, r.serverWait = inSeconds(left), inSeconds(poll), serverWait(left, poll)
+	if a.o.candidate { // a header, because older servers reject unknown fields
+		r.header = map[string]string{"Lock-Election": "true"}
+	}
 	if a.o.session != nil {
 		a.o.session.number(r)
 	}

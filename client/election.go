@@ -25,13 +25,17 @@ type Leader struct {
 // observers. An election is a lock: candidates are elected in FIFO order, and the options, errors
 // and guarantees are those of [Client.Lock].
 func (c *Client) Campaign(ctx context.Context, name, value string, options ...LockOption) (*Leadership, error) {
-	o := append([]LockOption{TTL(DefaultTermTTL)}, options...)
+	o := append([]LockOption{TTL(DefaultTermTTL), Candidate()}, options...)
 	l, err := c.Lock(ctx, name, append(o, Metadata(value))...)
 	if err != nil {
 		return nil, err
 	}
 	return &Leadership{l}, nil
 }
+
+// Candidate marks an acquire as a campaign, as [Client.Campaign] does. The console then lists the
+// lock as an election, and diagnostics do not report a long term. Locking is not affected.
+func Candidate() LockOption { return lockOption(func(o *lockOptions) { o.candidate = true }) }
 
 // Resign ends the leadership like [Lease.Unlock]. The next candidate takes over immediately.
 func (l *Leadership) Resign(ctx context.Context) error { return l.Unlock(ctx) }

@@ -47,14 +47,15 @@ type namedLock struct {
 // lockOptions collects the options of one acquire.
 type lockOptions struct {
 	commonOptions
-	body    acquireBody         // the options that are sent to the server as they are
-	perLock map[string]lockKind // overrides body.lockKind for individual locks
-	wait    time.Duration       // negative: until the context ends
-	try     bool                // a Try method was called without Wait
-	pool    bool                // acquire some of the locks instead of all
-	session *Session
-	onPlace func(Place)
-	err     error // an option was misused
+	body      acquireBody         // the options that are sent to the server as they are
+	perLock   map[string]lockKind // overrides body.lockKind for individual locks
+	wait      time.Duration       // negative: until the context ends
+	try       bool                // a Try method was called without Wait
+	pool      bool                // acquire some of the locks instead of all
+	session   *Session
+	candidate bool // see Candidate
+	onPlace   func(Place)
+	err       error // an option was misused
 }
 
 type lockOption func(*lockOptions)

@@ -68,6 +68,7 @@ class Acquisition:
     on_asked: Callable[[dict[str, Any]], object] | None = None
     session: Validity | None = None
     retry_timeout: float | None = None
+    is_campaign: bool = False
     key: str = field(default_factory=protocol.new_key, repr=False)
     pending: bool = False
     own_key: bool = False
@@ -136,6 +137,8 @@ def _poll(
 ) -> Flow[AcquireResult | Problem | None]:
     """Sends one long poll. Returns the result, the server's error, or None if still waiting."""
     request = protocol.acquire(acquisition.target, acquisition.key, wait, poll, acquisition.common)
+    if acquisition.is_campaign:  # a header, because older servers reject unknown fields
+        request = replace(request, headers=(*request.headers, ("Lock-Election", "true")))
     before, acquisition.pending = acquisition.pending, True
     try:
         retry_timeout = acquisition.retry_timeout or settings.retry_timeout

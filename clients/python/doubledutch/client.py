@@ -82,7 +82,7 @@ class Client(BaseClient["Once"]):
         """
         options = LockOptions(ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait)
         acquisition = lock_acquisition(self._settings, name, None, options)
-        acquisition.retry_timeout = float("inf")
+        acquisition.retry_timeout, acquisition.is_campaign = float("inf"), True
         return self._acquire(acquisition)
 
     def session(

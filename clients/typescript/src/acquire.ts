@@ -136,7 +136,8 @@ class Acquisition {
 			method: "POST",
 			path: this.#path,
 			body: { ...this.#body, key: this.#key, ...(wait !== 0 && { wait, poll }) },
-			headers: { ...this.#session?.nextSequence() },
+			// A campaign is marked in a header, because older servers reject unknown fields.
+			headers: { ...this.#session?.nextSequence(), ...(this.#o.isCampaign && { "Lock-Election": "true" }) },
 			pollMs,
 			retryTimeout: this.#core.settings.retryTimeout,
 			waits: this.#core.retryLimit(this.#waiting),

@@ -176,7 +176,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	 */
 	async campaign(name: string, options: CampaignOptions = {}): Promise<Lease> {
 		const { value, ...rest } = options;
-		return this.lock(name, { ttl: "10s", ...rest, ...(value !== undefined && { metadata: value }) });
+		return acquire(this.#core, [name], undefined, { ttl: "10s", ...rest, ...(value !== undefined && { metadata: value }), isCampaign: true });
 	}
 
 	/** Resolves to the leader of an election, or to `undefined` if there is none. */

@@ -117,8 +117,8 @@ export type TryAnyOptions = HoldOptions & SlotOptions & TTLOptions & CountOption
 /** The options of `session.lockAny`. */
 export type SessionLockAnyOptions = HoldOptions & WaitOptions & SlotOptions & CountOptions;
 
-/** The options of any acquire method. */
-export type AcquireOptions = LockAllOptions & CountOptions;
+/** The options of any acquire method. Only `campaign` sets `isCampaign`. */
+export type AcquireOptions = LockAllOptions & CountOptions & { readonly isCampaign?: boolean };
 
 /** Options of pools. */
 export interface CountOptions {

@@ -34,6 +34,7 @@ type Options struct {
 	Per       perLockWindow    `placeholder:"[NAME=]DURATION" help:"Use the lock as a rate limit: grant at most --slots permits in any window of this length."`
 	LockDelay cmdutil.Duration `placeholder:"DURATION" help:"Keep the lock unavailable for this long if the lease expires or is broken."`
 	HeadStart cmdutil.Duration `placeholder:"DURATION" help:"Priority: queue the request as if it had arrived this much earlier."`
+	Election  bool             `env:"-" help:"Mark the lock as a leader election, so that diagnostics do not report a long lease with standbys."`
 	Owner     string           `placeholder:"TEXT" help:"Name of the holder, as shown to other clients (default: user@host)."`
 
 	names []string // the requested locks; set by Resolve
@@ -85,6 +86,8 @@ func (o *Options) Resolve(name string, s *cmdutil.Sources) (err error) {
 		return errors.New("--tree needs a lock name; a task cannot cover other names")
 	case !o.HasLock() && (o.Shared || o.Exclusive || o.Slots.get("") > 0 || o.LockDelay > 0):
 		return errors.New("--shared, --exclusive, --slots and --lock-delay are about a lock, but no lock is named")
+	case !o.HasLock() && o.Election && s.From["election"] == cmdutil.FromCommandLine:
+		return errors.New("--election needs a lock name, which is the name of the election")
 	case !o.HasLock() && o.HeadStart > 0 && s.From["head-start"] == cmdutil.FromCommandLine:
 		return errors.New("--head-start needs a lock name; the queue of a task has no priorities")
 	}
@@ -182,6 +185,9 @@ func (o *Options) isTree(name string) bool {
 // clientOptions translates the flags into options of the Go client.
 func (o *Options) clientOptions() []dd.LockOption {
 	options := []dd.LockOption{dd.Owner(cmp.Or(o.Owner, DefaultOwner())), dd.LockDelay(o.LockDelay.Value()), dd.HeadStart(o.HeadStart.Value())}
+	if o.Election {
+		options = append(options, dd.Candidate())
+	}
 	if len(o.names) == 1 && !o.IsPool() {
 		return append(options, o.lockOptions(o.names[0])...)
 	}

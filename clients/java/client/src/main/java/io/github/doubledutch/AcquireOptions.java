@@ -25,6 +25,8 @@ final class AcquireOptions implements Cloneable {
 	Consumer<Place> onPlace;
 	/** Whether the lease is renewed in the background. */
 	boolean renews = true;
+	/** Whether the request is a candidacy in an election. */
+	boolean isCampaign;
 
 	AcquireOptions(Settings settings, Session session) {
 		this.session = session;

@@ -151,11 +151,14 @@ final class Acquisition implements ShutdownHook.Resource {
 			fields.put("wait", wait > MAX_FINITE_WAIT ? -1 : wait);
 			fields.put("poll", poll);
 		}
+		Request request = Request.post(target.path(), fields, this::isOwnResponse);
+		// A header, because older servers reject unknown fields.
+		if (options.isCampaign) request = request.with("Lock-Election", "true");
 		boolean wasPending = pending;
 		pending = true;
 		Response response;
 		try {
-			response = context.api().call(Request.post(target.path(), fields, this::isOwnResponse), policy(Math.min(poll, wait)));
+			response = context.api().call(request, policy(Math.min(poll, wait)));
 		} catch (UnavailableException e) {
 			pending = wasPending || e instanceof UnknownOutcomeException;
 			throw e;

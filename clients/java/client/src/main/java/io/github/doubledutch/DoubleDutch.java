@@ -165,7 +165,7 @@ public final class DoubleDutch implements AutoCloseable {
 	}
 
 	private LockRequest candidacy(String election, String value) {
-		return request(election).ttl(Duration.ofSeconds(10)).metadata(value).retryForever();
+		return request(election).ttl(Duration.ofSeconds(10)).metadata(value).campaign();
 	}
 
 	/** Returns the current leader. Its metadata is the value that it campaigned with. */

@@ -185,7 +185,9 @@ public final class LockRequest {
 		return this;
 	}
 
-	LockRequest retryForever() {
+	/** Marks the request as a campaign, which retries through any outage. */
+	LockRequest campaign() {
+		options.isCampaign = true;
 		options.retryTimeout = Double.POSITIVE_INFINITY;
 		return this;
 	}
