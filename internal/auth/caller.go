@@ -183,7 +183,7 @@ func (a *Authenticator) Require(caller Caller, perm acl.Permission, name string)
 
 func errForbidden(perm acl.Permission, name string) error {
 	g := acl.Grant{Permission: perm, Name: name, Prefix: name == ""}
-	return apierr.New(apierr.CodeForbidden, "Permission denied: your access token lacks the permission "+g.String()+".")
+	return apierr.New(apierr.CodeForbidden, "Permission denied: your access token lacks the permission "+acl.Display([]string{g.String()})+".")
 }
 
 // IdentityOf returns the caller's verified identity: the name of its access token, followed by its

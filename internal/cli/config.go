@@ -154,6 +154,11 @@ func (c *config) check(node *kong.Node) error {
 // Validate implements kong.Resolver. The file was already validated when it was read.
 func (*config) Validate(*kong.Application) error { return nil }
 
+// metadataFlags are three commands' names for a lease's metadata. Each command accepts all three,
+// but a key that several commands share applies only to those whose own flag it is: a top-level
+// "reason" must not become the value that elect publishes.
+var metadataFlags = []string{"metadata", "reason", "value"}
+
 // Resolve returns the file's value for flag, or nil if there is none or the environment overrides
 // it.
 func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (any, error) {
@@ -162,6 +167,9 @@ func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (a
 	}
 	for node := parent.Command; node != nil; node = node.Parent {
 		for _, name := range append([]string{flag.Name}, flag.Aliases...) {
+			if name != flag.Name && node != parent.Command && slices.Contains(metadataFlags, name) {
+				continue
+			}
 			if raw, ok := c.values[node][name]; ok {
 				return flagText(flag, raw)
 			}

@@ -251,3 +251,25 @@ func TestIntegersAreDecimal(t *testing.T) {
 		_ = os.Unsetenv("DOUBLEDUTCH_LIMIT")
 	}
 }
+
+func TestMetadataFlagsAreInterchangeable(t *testing.T) {
+	for _, flag := range metadataFlags {
+		for command, got := range map[string]func(*grammar) string{
+			"acquire db":    func(g *grammar) string { return g.Acquire.Metadata },
+			"elect db":      func(g *grammar) string { return g.Elect.Value },
+			"run db -c :":   func(g *grammar) string { return g.Run.Reason },
+			"task claim db": func(g *grammar) string { return g.Task.Claim.Metadata },
+		} {
+			if g, err := parse(t, append(strings.Fields(command), "--"+flag, "text")...); err != nil || got(g) != "text" {
+				t.Errorf("%s --%s: got %q, %v", command, flag, got(g), err)
+			}
+		}
+	}
+	file := configFileOf(t, `{"reason": "for break and run", "acquire": {"reason": "for acquire"}}`)
+	if g, err := parse(t, "elect", "db", "--config", file); err != nil || g.Elect.Value != "" {
+		t.Errorf("elect publishes %q, %v", g.Elect.Value, err)
+	}
+	if g, err := parse(t, "acquire", "db", "--config", file); err != nil || g.Acquire.Metadata != "for acquire" {
+		t.Errorf("acquire has the metadata %q, %v", g.Acquire.Metadata, err)
+	}
+}

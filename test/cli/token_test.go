@@ -49,7 +49,7 @@ func TestTokenChangesSurviveARestart(t *testing.T) {
 			s.client("ls").as(secret).check(exitcode.Failure, "neither the server's API key nor an access token")
 		}
 		s.client("ls").as(fresh).check(exitcode.OK, "bob (good)")
-		s.client("token", "show").as(good).check(exitcode.OK, "lock:web/* look:*")
+		s.client("token", "show").as(good).check(exitcode.OK, "lock:web/* read:*")
 		s.client("acquire", "db").as(good).check(exitcode.Failure, `lacks the permission lock:db; "doubledutch token show" lists your permissions`)
 		if code := s.stop(syscall.SIGTERM); code != exitcode.OK {
 			t.Fatalf("unexpected exit code %d", code)
@@ -216,7 +216,7 @@ func TestTokenBodies(t *testing.T) {
 		"change a --expires 2027-01-31 --audience x":                                           `{"audience":"x","expires":"2027-01-31T00:00:00Z"}`,
 		"create a --allow lock:a,lock:b --issuer i --claim r=x --claim r=y=z --max-requests 5": `{"claims":{"r":["x","y=z"]},"issuer":"i","max_requests":5,"rights":["lock:a","lock:b"]}`,
 	} {
-		doubledutch(t, append([]string{"token"}, append(strings.Fields(args), "--server", url)...)...).check(exitcode.OK, `"a": look:*`)
+		doubledutch(t, append([]string{"token"}, append(strings.Fields(args), "--server", url)...)...).check(exitcode.OK, `"a": read:*`)
 		if req := <-requests; req.body != want || !strings.HasPrefix(req.uri, "/v1/tokens/a") {
 			t.Errorf("%s sent %s to %s, want %s", args, req.body, req.uri, want)
 		}

@@ -94,6 +94,17 @@ func (g Grant) String() string {
 	return string(g.Permission) + ":" + g.Name
 }
 
+// Display returns stored grants as the manual spells them, with "read" in place of "look".
+func Display(texts []string) string {
+	shown := slices.Clone(texts)
+	for i, text := range shown {
+		if name, found := strings.CutPrefix(text, string(Read)+":"); found {
+			shown[i] = string(readAlias) + ":" + name
+		}
+	}
+	return strings.Join(shown, " ")
+}
+
 // covers reports whether the grant applies to name.
 func (g Grant) covers(name string) bool {
 	return g.Name == name || g.Prefix && strings.HasPrefix(name, g.Name)

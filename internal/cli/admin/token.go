@@ -3,9 +3,9 @@ package admin
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
@@ -105,7 +105,7 @@ func changeToken(f *cmdutil.ClientFlags, c *cmdutil.Console, r cmdutil.Request, 
 	c = forSecrets(c)
 	cmdutil.IgnoreSIGPIPE() // a closed standard error must not cost the only copy of the secret
 	return f.Show(c, r, &a, func() error {
-		message := fmt.Sprintf("%s %q: %s", done, a.Name, cmdutil.Printable(strings.Join(a.Rights, " ")))
+		message := fmt.Sprintf("%s %q: %s", done, a.Name, cmdutil.Printable(acl.Display(a.Rights)))
 		if a.Secret == "" {
 			_, err := fmt.Fprintln(c.Out, message)
 			return err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
@@ -78,10 +79,10 @@ func (t *tokenLsCmd) Run(c *cmdutil.Console) error {
 	var list struct{ Tokens []tokenResponse }
 	return t.Show(c, cmdutil.Request{Path: "/v1/tokens"}, &list, func() error {
 		tab := cmdutil.NewTable(c.Out, 0, cmdutil.LastColumn)
-		tab.Row("TOKEN", "PROOF", "EXPIRES", "ALLOWS")
+		tab.Row("TOKEN", "CREDENTIAL", "EXPIRES", "ALLOWS")
 		for i := range list.Tokens {
 			a := &list.Tokens[i]
-			tab.Row(cmdutil.Cell(a.Name), cmdutil.Cell(a.credential()), a.expires(), cmdutil.Cell(strings.Join(a.Rights, " ")))
+			tab.Row(cmdutil.Cell(a.Name), cmdutil.Cell(a.credential()), a.expires(), cmdutil.Cell(acl.Display(a.Rights)))
 		}
 		return tab.Done()
 	})
@@ -112,9 +113,9 @@ func (t *tokenShowCmd) Run(c *cmdutil.Console) error {
 
 func (a *tokenResponse) print(c *cmdutil.Console) error {
 	t := cmdutil.NewTable(c.Out, cmdutil.LastColumn)
-	rows := [][2]string{{"TOKEN", a.Name}, {"IDENTITY", a.Identity}, {"ALLOWS", strings.Join(a.Rights, " ")}, {"EXPIRES", a.expires()}}
+	rows := [][2]string{{"TOKEN", a.Name}, {"IDENTITY", a.Identity}, {"ALLOWS", acl.Display(a.Rights)}, {"EXPIRES", a.expires()}}
 	if !a.Created.IsZero() { // /v1/tokens/self omits these fields
-		rows = append(rows, [2]string{"PROOF", a.credential()}, [2]string{"AUDIENCE", a.Audience})
+		rows = append(rows, [2]string{"CREDENTIAL", a.credential()}, [2]string{"AUDIENCE", a.Audience})
 		for _, name := range slices.Sorted(maps.Keys(a.Claims)) {
 			rows = append(rows, [2]string{"CLAIM", name + "=" + strings.Join(a.Claims[name], " or ")})
 		}

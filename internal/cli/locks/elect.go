@@ -15,7 +15,7 @@ import (
 // ElectCmd campaigns in a leader election, which is a lock, and renews the lease while it leads.
 type ElectCmd struct {
 	Name      cmdutil.Name             `arg:"" predictor:"lock" help:"Name of the election."`
-	Value     string                   `placeholder:"TEXT" help:"Value to publish while leading, such as the leader's address."`
+	Value     string                   `aliases:"metadata,reason" placeholder:"TEXT" help:"Value to publish while leading, such as the leader's address."`
 	Owner     string                   `placeholder:"TEXT" help:"Name of the candidate, as shown to other clients (default: user@host)."`
 	TTL       cmdutil.PositiveDuration `name:"ttl" default:"10s" placeholder:"DURATION" help:"Time after its last renewal at which a failed leader is replaced (default ${default})."`
 	HeadStart cmdutil.Duration         `placeholder:"DURATION" help:"Priority: queue the candidate as if it had arrived this much earlier. It does not depose a leader."`
@@ -37,7 +37,7 @@ Examples:
 func (e *ElectCmd) Run(c *cmdutil.Console) error {
 	return e.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		var response json.RawMessage
-		options := &Options{Owner: e.Owner, HeadStart: e.HeadStart, names: []string{string(e.Name)}}
+		options := &Options{Owner: e.Owner, HeadStart: e.HeadStart, Election: true, names: []string{string(e.Name)}}
 		request := &Request{Options: options, Console: c, Server: server, Timeout: -1}
 		lease, err := request.Acquire(ctx, dd.TTL(e.TTL.Value()), dd.Metadata(e.Value), dd.Answer(&response))
 		if err != nil {

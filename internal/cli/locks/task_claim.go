@@ -23,7 +23,7 @@ type taskClaimCmd struct {
 	Key        cmdutil.Secret   `env:"DOUBLEDUTCH_TASK_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). Retries with the same key are idempotent."`
 	Session    cmdutil.Secret   `placeholder:"ID" help:"ID of the session to claim the task in."`
 	Owner      string           `placeholder:"TEXT" help:"Name of the claimant, as shown to other clients (default: user@host)."`
-	Metadata   string           `placeholder:"TEXT" help:"Free-form text that other clients can see."`
+	Metadata   string           `aliases:"reason,value" placeholder:"TEXT" help:"Free-form text that other clients can see."`
 	cmdutil.ClientFlags
 }
 

@@ -33,7 +33,7 @@ type Cmd struct {
 	Grace               *cmdutil.Duration        `group:"supervision" placeholder:"DURATION" help:"Time between SIGTERM and SIGKILL if the lease cannot be renewed (default: a sixth of --ttl)."`
 	OnLost              string                   `group:"supervision" enum:"kill,signal,warn" default:"kill" help:"What to do if the lease cannot be renewed: kill (SIGTERM, then SIGKILL before it expires), signal (SIGTERM only) or warn."`
 	Leftover            string                   `group:"supervision" enum:"wait,kill,leave" default:"wait" help:"What to do with processes that outlive the command: wait for them, kill them, or leave those that are outside its process group."`
-	Reason              string                   `group:"supervision" placeholder:"TEXT" help:"Why the lock is held, as shown to other clients (default: the name of the command)."`
+	Reason              string                   `group:"supervision" aliases:"metadata,value" placeholder:"TEXT" help:"Why the lock is held, which other clients see as its metadata (default: the name of the command)."`
 	Verbose             bool                     `help:"Report each step on standard error."`
 	cmdutil.ServerFlags `group:"connection"`
 

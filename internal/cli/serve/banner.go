@@ -54,7 +54,7 @@ func (b *banner) text() string {
 	var t strings.Builder
 	_, _ = fmt.Fprintf(&t, "DoubleDutch %s serves on %s%s\n", cmdutil.Version(), b.url(b.address), b.scope())
 	_, _ = fmt.Fprintf(&t, "  data     %s\n", b.data())
-	_, _ = fmt.Fprintf(&t, "  found    %s\n", b.found())
+	_, _ = fmt.Fprintf(&t, "  state    %s\n", b.state())
 	if len(b.members) > 0 {
 		_, _ = fmt.Fprintf(&t, "  cluster  %s\n", b.cluster())
 	}
@@ -131,10 +131,10 @@ func (b *banner) cluster() string {
 	return fmt.Sprintf("%s of %s (%s)", self, strings.Join(names, ", "), leader)
 }
 
-// found summarizes the recovered state.
-func (b *banner) found() string {
+// state summarizes the recovered state.
+func (b *banner) state() string {
 	if b.stats == (locktable.Stats{}) {
-		return "nothing yet"
+		return "no locks have been granted yet"
 	}
 	return fmt.Sprintf("%d locks held, %d waiting, %d sessions, last fencing token %d, clock at %s",
 		b.stats.Held, b.stats.Waiters, b.stats.Sessions, b.stats.LastToken, b.clock.Round(time.Second))
