@@ -212,7 +212,10 @@ type PeerRequest struct {
 	//	*PeerRequest_Tell
 	//	*PeerRequest_Adopt
 	//	*PeerRequest_Message
-	Op            isPeerRequest_Op `protobuf_oneof:"op"`
+	Op isPeerRequest_Op `protobuf_oneof:"op"`
+	// For a request to the leader: the Raft term in which the sender takes the receiver for the
+	// leader. In any other term, the request is rejected. 0 if not given.
+	Term          uint64 `protobuf:"varint,15,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -331,6 +334,13 @@ func (x *PeerRequest) GetMessage() *Message {
 		}
 	}
 	return nil
+}
+
+func (x *PeerRequest) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
 }
 
 type isPeerRequest_Op interface {
@@ -736,7 +746,11 @@ type Forward struct {
 	Commands []*Command             `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
 	// The version of the access tokens that authenticated the clients (AccessTokens.Seen); 0 if not
 	// given.
-	Access        uint64 `protobuf:"varint,2,opt,name=access,proto3" json:"access,omitempty"`
+	Access uint64 `protobuf:"varint,2,opt,name=access,proto3" json:"access,omitempty"`
+	// A random number that identifies the sending process, and the number of the batch among those
+	// that it has sent. A resent batch has a new number. Both are 0 if not given.
+	Sender        uint64 `protobuf:"fixed64,3,opt,name=sender,proto3" json:"sender,omitempty"`
+	Sequence      uint64 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -781,6 +795,20 @@ func (x *Forward) GetCommands() []*Command {
 func (x *Forward) GetAccess() uint64 {
 	if x != nil {
 		return x.Access
+	}
+	return 0
+}
+
+func (x *Forward) GetSender() uint64 {
+	if x != nil {
+		return x.Sender
+	}
+	return 0
+}
+
+func (x *Forward) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
 	}
 	return 0
 }
@@ -1793,9 +1821,13 @@ type HelloResponse struct {
 	// The newest Raft term that the node has seen.
 	Term uint64 `protobuf:"varint,13,opt,name=term,proto3" json:"term,omitempty"`
 	// The node is a voter and knows no leader. The next two fields then identify its last log entry.
-	MissesLeader  bool   `protobuf:"varint,14,opt,name=misses_leader,json=missesLeader,proto3" json:"misses_leader,omitempty"`
-	LastIndex     uint64 `protobuf:"varint,15,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
-	LastTerm      uint64 `protobuf:"varint,16,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	MissesLeader bool   `protobuf:"varint,14,opt,name=misses_leader,json=missesLeader,proto3" json:"misses_leader,omitempty"`
+	LastIndex    uint64 `protobuf:"varint,15,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	LastTerm     uint64 `protobuf:"varint,16,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	// The last command entry that the node knows to be committed. It may not be applied yet.
+	CommittedIndex uint64 `protobuf:"varint,17,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	// A write to the node's disk has recently been slow.
+	DiskSlow      bool `protobuf:"varint,18,opt,name=disk_slow,json=diskSlow,proto3" json:"disk_slow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1940,6 +1972,20 @@ func (x *HelloResponse) GetLastTerm() uint64 {
 		return x.LastTerm
 	}
 	return 0
+}
+
+func (x *HelloResponse) GetCommittedIndex() uint64 {
+	if x != nil {
+		return x.CommittedIndex
+	}
+	return 0
+}
+
+func (x *HelloResponse) GetDiskSlow() bool {
+	if x != nil {
+		return x.DiskSlow
+	}
+	return false
 }
 
 type Member struct {
@@ -2451,7 +2497,7 @@ var File_internal_command_wire_proto protoreflect.FileDescriptor
 
 const file_internal_command_wire_proto_rawDesc = "" +
 	"\n" +
-	"\x1binternal/command/wire.proto\x12\x13doubledutch.command\x1a\x1einternal/command/command.proto\"\xe3\x03\n" +
+	"\x1binternal/command/wire.proto\x12\x13doubledutch.command\x1a\x1einternal/command/command.proto\"\xf7\x03\n" +
 	"\vPeerRequest\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x128\n" +
 	"\aforward\x18\x02 \x01(\v2\x1c.doubledutch.command.ForwardH\x00R\aforward\x12?\n" +
@@ -2462,7 +2508,8 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x06change\x18\x06 \x01(\v2\x1b.doubledutch.command.ChangeH\x00R\x06change\x12/\n" +
 	"\x04tell\x18\a \x01(\v2\x19.doubledutch.command.TellH\x00R\x04tell\x122\n" +
 	"\x05adopt\x18\b \x01(\v2\x1a.doubledutch.command.AdoptH\x00R\x05adopt\x128\n" +
-	"\amessage\x18\t \x01(\v2\x1c.doubledutch.command.MessageH\x00R\amessageB\x04\n" +
+	"\amessage\x18\t \x01(\v2\x1c.doubledutch.command.MessageH\x00R\amessage\x12\x12\n" +
+	"\x04term\x18\x0f \x01(\x04R\x04termB\x04\n" +
 	"\x02op\"\xa5\x04\n" +
 	"\fPeerResponse\x12>\n" +
 	"\tforwarded\x18\x01 \x01(\v2\x1e.doubledutch.command.ForwardedH\x00R\tforwarded\x12A\n" +
@@ -2490,10 +2537,12 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\"%\n" +
 	"\x0fMessageResponse\x12\x12\n" +
-	"\x04done\x18\x01 \x01(\bR\x04done\"[\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\"\x8f\x01\n" +
 	"\aForward\x128\n" +
 	"\bcommands\x18\x01 \x03(\v2\x1c.doubledutch.command.CommandR\bcommands\x12\x16\n" +
-	"\x06access\x18\x02 \x01(\x04R\x06access\"I\n" +
+	"\x06access\x18\x02 \x01(\x04R\x06access\x12\x16\n" +
+	"\x06sender\x18\x03 \x01(\x06R\x06sender\x12\x1a\n" +
+	"\bsequence\x18\x04 \x01(\x04R\bsequence\"I\n" +
 	"\tForwarded\x12<\n" +
 	"\boutcomes\x18\x01 \x03(\v2 .doubledutch.command.WireOutcomeR\boutcomes\"\xd4\a\n" +
 	"\vWireOutcome\x12B\n" +
@@ -2599,7 +2648,7 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1b\n" +
 	"\tleader_id\x18\x04 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\"\a\n" +
-	"\x05Hello\"\xf4\x03\n" +
+	"\x05Hello\"\xba\x04\n" +
 	"\rHelloResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -2620,7 +2669,9 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\rmisses_leader\x18\x0e \x01(\bR\fmissesLeader\x12\x1d\n" +
 	"\n" +
 	"last_index\x18\x0f \x01(\x04R\tlastIndex\x12\x1b\n" +
-	"\tlast_term\x18\x10 \x01(\x04R\blastTerm\"h\n" +
+	"\tlast_term\x18\x10 \x01(\x04R\blastTerm\x12'\n" +
+	"\x0fcommitted_index\x18\x11 \x01(\x04R\x0ecommittedIndex\x12\x1b\n" +
+	"\tdisk_slow\x18\x12 \x01(\bR\bdiskSlow\"h\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x18\n" +

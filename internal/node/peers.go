@@ -38,10 +38,12 @@ func (n *Node) handlePeer(ctx context.Context, from cluster.Peer, req *command.P
 	return &resp
 }
 
-// handleAsLeader dispatches the requests that only the leader can serve.
+// handleAsLeader dispatches the requests that only the leader can serve. A request that was
+// meant for another term has been delayed, and its sender may have retried it since.
 func (n *Node) handleAsLeader(ctx context.Context, from cluster.Peer, req *command.PeerRequest) *command.PeerResponse {
 	p := &n.parts
-	if !p.Cluster.IsLeader() {
+	_, term, leads := p.Cluster.LeaderTime()
+	if !leads || (req.GetTerm() != 0 && req.GetTerm() != term) {
 		return cluster.ErrorResponse(ErrUnavailable)
 	}
 	var resp command.PeerResponse
@@ -49,7 +51,7 @@ func (n *Node) handleAsLeader(ctx context.Context, from cluster.Peer, req *comma
 	switch op := req.GetOp().(type) {
 	case *command.PeerRequest_Forward:
 		p.Waiters.TrackForwarded(from.Name, op.Forward.GetCommands())
-		forwarded := p.Replicator.HandleForward(ctx, op.Forward)
+		forwarded := p.Replicator.HandleForward(ctx, term, op.Forward)
 		p.Waiters.UntrackFinished(op.Forward.GetCommands(), forwarded.GetForwarded().GetOutcomes())
 		return forwarded
 	case *command.PeerRequest_ReadIndex:

@@ -21,9 +21,9 @@
 //   - [ErrRefused] or [ErrUnreachable]: the request was definitely not delivered
 //   - [ErrBroken]: the request may or may not have been handled
 //
-// When a connection fails, the kernel discards its unsent data, so an old request cannot be
-// transmitted after its retry on a new connection. Calls are not ordered, and this package never
-// sends a request twice.
+// This package never sends a request twice, but calls are not ordered. A request whose call has
+// failed with ErrBroken may still be on its way, for example in a proxy, and be handled after its
+// retry. The receiver must detect that.
 //
 // # Limits
 //

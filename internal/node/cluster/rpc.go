@@ -57,14 +57,15 @@ func (c *Cluster) CallOutsider(addr string, req *command.PeerRequest) (*command.
 	return roundTrip(ctx, t.CallForJoin, addr, req)
 }
 
-// CallLeader is like Call, for the current leader. It gives up after RequestTimeout, or as soon as
-// another leader is known: a paused process keeps its connections open, so nothing else would end
-// the call.
+// CallLeader is like Call, for the leader of the current term, which it sets in req. It gives up
+// after RequestTimeout, or as soon as another leader is known: a paused process keeps its
+// connections open, so nothing else would end the call.
 func (c *Cluster) CallLeader(ctx context.Context, req *command.PeerRequest) (*command.PeerResponse, error) {
 	addr := c.LeaderAddress()
 	if addr == "" || c.IsSingleServer() {
 		return nil, nodeerr.ErrUnavailable
 	}
+	req.Term = c.engine.Raft().CurrentTerm()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	deadline := time.Now().Add(RequestTimeout)

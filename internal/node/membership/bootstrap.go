@@ -185,7 +185,8 @@ func (m *Manager) requestJoin(ctx context.Context, addr string) (clusterID strin
 		Member:     &command.Member{Name: self.Name, Instance: self.Instance, Address: string(m.cluster.Address())},
 		LogVersion: m.opts.Schema.Version(),
 	}
-	resp, err := m.cluster.Call(ctx, g.GetMembers()[i].GetAddress(), &command.PeerRequest{Op: &command.PeerRequest_Join{Join: join}})
+	req := &command.PeerRequest{Term: g.GetTerm(), Op: &command.PeerRequest_Join{Join: join}}
+	resp, err := m.cluster.Call(ctx, g.GetMembers()[i].GetAddress(), req)
 	return resp.GetJoin().GetClusterId(), err
 }
 

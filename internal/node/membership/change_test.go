@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-metrics"
 	"github.com/hashicorp/raft"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
@@ -215,5 +216,24 @@ func TestUncommittedRemovalDoesNotStopNode(t *testing.T) {
 			t.Errorf("the leader shut down: %v", <-leader.Removed)
 		}
 		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
+
+// A removal whose outcome was unknown must not take effect under a later leader. The operator may
+// have replaced the node by then.
+func TestDelayedChangeIsRejectedInLaterTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		f := c.Followers()
+		deliver := c.Withhold(func(req *command.PeerRequest) bool { return req.GetChange() != nil })
+		if err := f[0].Remove(f[1].Store.Name()); !errors.Is(err, node.ErrUnknown) {
+			t.Fatalf("got %v, want an unknown outcome", err)
+		}
+		c.ElectLeaderAgain()
+		deliver()
+		if members := leader.Engine.Servers(); len(members) != 3 {
+			t.Errorf("the members are %v", members)
+		}
 	})
 }

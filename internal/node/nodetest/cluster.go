@@ -134,6 +134,19 @@ func (c *Cluster) Followers() []*Node {
 	return slices.DeleteFunc(slices.Collect(maps.Values(c.Nodes)), func(n *Node) bool { return n == leader })
 }
 
+// ElectLeaderAgain transfers leadership to a follower and back.
+func (c *Cluster) ElectLeaderAgain() {
+	c.t.Helper()
+	name, _ := c.Leader()
+	for _, to := range []string{c.Followers()[0].Store.Name(), name} {
+		_, leader := c.Leader()
+		if err := leader.Transfer(to); err != nil {
+			c.t.Fatal(err)
+		}
+		c.await("leader "+to, func() bool { return c.Nodes[to].Leads() && !leader.Leads() })
+	}
+}
+
 // AwaitLevel waits until all nodes have the given cluster version.
 func (c *Cluster) AwaitLevel(level uint32) {
 	c.t.Helper()

@@ -22,6 +22,7 @@ type Network struct {
 	isolated  map[string]bool
 	paused    map[string]bool
 	intercept func(*command.PeerResponse) error
+	withhold  *withholding
 }
 
 // NewNetwork returns a network without nodes.
@@ -81,6 +82,33 @@ func (w *Network) Intercept(f func(*command.PeerResponse) error) {
 	w.update(func() { w.intercept = f })
 }
 
+// withholding selects the next request to withhold.
+type withholding struct {
+	matches func(*command.PeerRequest) bool
+	deliver chan func()
+}
+
+// Withhold takes the next request that matches out of the network, and breaks its connection. The
+// returned function delivers that request after all, and waits until it has been handled.
+func (w *Network) Withhold(matches func(*command.PeerRequest) bool) (deliver func()) {
+	h := &withholding{matches: matches, deliver: make(chan func(), 1)}
+	w.update(func() { w.withhold = h })
+	return func() { (<-h.deliver)() }
+}
+
+// withholds reports whether request is the one to withhold, in which case it keeps handle.
+func (w *Network) withholds(request []byte, handle func()) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var req command.PeerRequest
+	if w.withhold == nil || proto.Unmarshal(request, &req) != nil || !w.withhold.matches(&req) {
+		return false
+	}
+	w.withhold.deliver <- handle
+	w.withhold = nil
+	return true
+}
+
 // link is a node's end of the network.
 type link struct {
 	net   *Network
@@ -127,6 +155,9 @@ func (l *link) call(ctx context.Context, addr string, request []byte, joining bo
 	}
 	if err := to.hooks.Admit(l.hooks.Self(), joining); err != nil {
 		return nil, fmt.Errorf("%w: %w", node.ErrRefusedByPeer, err)
+	}
+	if w.withholds(request, func() { _, _ = to.hooks.Handle(context.Background(), l.hooks.Self(), request) }) {
+		return nil, errors.New("connection reset")
 	}
 	data, err := to.hooks.Handle(ctx, l.hooks.Self(), request)
 	if err != nil || intercept == nil {

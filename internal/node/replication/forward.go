@@ -74,7 +74,10 @@ func (r *Replicator) forwardBatch(batch []*request) {
 // forwardOnce sends a batch to the current leader and finishes the requests that get a result. It
 // returns the others and the reason. Unless that is ErrUnknown, they had no effect.
 func (r *Replicator) forwardOnce(oldest time.Duration, batch []*request) ([]*request, error) {
-	msg := &command.Forward{Access: oldestAccess(batch), Commands: make([]*command.Command, len(batch))}
+	r.lastSequence++
+	msg := &command.Forward{
+		Access: oldestAccess(batch), Sender: r.senderID, Sequence: r.lastSequence, Commands: make([]*command.Command, len(batch)),
+	}
 	for i, req := range batch {
 		msg.Commands[i] = req.cmd
 	}
@@ -121,15 +124,12 @@ func keepResendable(batch []*request, err error) []*request {
 	})
 }
 
-// HandleForward commits the commands that a follower has forwarded, validating them again.
+// HandleForward commits the commands that a follower has forwarded to the leader of term,
+// validating them again.
 //
 // If this node loses leadership first, it does not forward them in turn. The follower resends them
 // itself and responds to its clients, and a second copy could take effect after that.
-func (r *Replicator) HandleForward(ctx context.Context, msg *command.Forward) *command.PeerResponse {
-	_, term, ok := r.cluster.LeaderTime()
-	if !ok {
-		return cluster.ErrorResponse(nodeerr.ErrUnavailable)
-	}
+func (r *Replicator) HandleForward(ctx context.Context, term uint64, msg *command.Forward) *command.PeerResponse {
 	r.forwardsReceived.Add(uint64(len(msg.GetCommands())))
 	batch, outdated := make([]Proposal, len(msg.GetCommands())), r.isAccessOutdated(msg.GetAccess())
 	for i, c := range msg.GetCommands() {
@@ -139,7 +139,11 @@ func (r *Replicator) HandleForward(ctx context.Context, msg *command.Forward) *c
 		}
 	}
 	r.validate(batch)
-	r.commit(ctx, term, batch)
+	var queued *group
+	if !r.forwardOrder.admit(term, msg, func() { queued = r.enqueue(term, batch) }) {
+		return cluster.ErrorResponse(nodeerr.ErrUnavailable)
+	}
+	r.await(ctx, queued, batch)
 	outcomes := make([]*command.WireOutcome, len(batch))
 	for i := range batch {
 		if b := &batch[i]; b.Err != nil {

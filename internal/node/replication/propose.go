@@ -99,6 +99,11 @@ func (r *Replicator) validate(batch []Proposal) {
 // commit queues the proposals without an error and waits for their results. Unless term is anyTerm,
 // they fail if this node does not propose them as the leader of that term.
 func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) {
+	r.await(ctx, r.enqueue(term, batch), batch)
+}
+
+// enqueue is the first half of commit. It returns nil if there is nothing to wait for.
+func (r *Replicator) enqueue(term uint64, batch []Proposal) *group {
 	size, pressure := 0, r.checkPressure()
 	for i := range batch {
 		b := &batch[i]
@@ -112,7 +117,7 @@ func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) 
 		}
 	}
 	if size == 0 {
-		return
+		return nil
 	}
 	g, access := r.groups.get(size), r.fsm.AccessTokens().Seen()
 	rest := g.requests
@@ -129,6 +134,14 @@ func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) 
 		rest = rest[1:]
 	}
 	r.queue.putGroup(g)
+	return g
+}
+
+// await is the second half of commit. g is the result of enqueue for the same batch.
+func (r *Replicator) await(ctx context.Context, g *group, batch []Proposal) {
+	if g == nil {
+		return
+	}
 	if finished := g.collect(batch, g.wait(ctx)); finished {
 		r.groups.put(g)
 	}

@@ -18,6 +18,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -78,6 +79,10 @@ type Replicator struct {
 	proposer proposer
 	direct   atomic.Bool // commands bypass the queue; see unlogged.go
 
+	// See forward_order.go. Only the goroutine that forwards uses lastSequence.
+	senderID, lastSequence uint64
+	forwardOrder           forwardOrder
+
 	confirmations   sharedRounds
 	staleness       staleness
 	confirmedAccess atomicMax                // see access.go
@@ -96,6 +101,7 @@ func New(o Options) *Replicator {
 	return &Replicator{
 		opts: o, engine: o.Engine, fsm: o.FSM, cluster: o.Cluster, queue: q, stall: &stallDetector{queue: q},
 		confirmations: sharedRounds{running: raftutil.NewMutex()}, staleness: staleness{origin: time.Now()},
+		senderID: rand.Uint64(),
 	}
 }
 

@@ -1,0 +1,116 @@
+package replication_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+func isForward(req *command.PeerRequest) bool { return req.GetForward() != nil }
+
+func renewCmd(key string, ttl time.Duration) *command.Command {
+	return command.FromRenew(&command.Renew{Name: "db", Key: Key(key), Ttl: int64(ttl)})
+}
+
+// forEachDelay runs test with each of the things that can happen while a request is delayed.
+func forEachDelay(t *testing.T, test func(t *testing.T, c *Cluster, meanwhile func())) {
+	t.Run("same term", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(t, OpenTrio(t), func() {}) })
+	})
+	t.Run("leader is elected again", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c := OpenTrio(t)
+			test(t, c, c.ElectLeaderAgain)
+		})
+	})
+}
+
+// The first copy of a renewal with a short TTL must not end the lease of a later renewal (S6).
+func TestDelayedForwardDoesNotShortenLease(t *testing.T) {
+	forEachDelay(t, func(t *testing.T, c *Cluster, meanwhile func()) {
+		_, leader := c.Leader()
+		f := c.Followers()[0]
+		MustAcquire(t, f, AcquireCmd("db", "a", 0), locktable.Granted)
+		deliver := c.Withhold(isForward)
+		MustPropose(t, f, renewCmd("a", time.Second), locktable.Renewed)
+		MustPropose(t, leader, renewCmd("a", 10*time.Minute), locktable.Renewed)
+		meanwhile()
+		deliver()
+		time.Sleep(time.Minute)
+		MustAcquire(t, leader, AcquireCmd("db", "b", 0), locktable.Held)
+	})
+}
+
+// A try-lock that was rejected must not take the lock later (S15).
+func TestDelayedForwardDoesNotGrantRejectedTryLock(t *testing.T) {
+	forEachDelay(t, func(t *testing.T, c *Cluster, meanwhile func()) {
+		_, leader := c.Leader()
+		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
+		deliver := c.Withhold(isForward)
+		MustAcquire(t, c.Followers()[0], AcquireCmd("db", "late", 0), locktable.Held)
+		MustRelease(t, leader, "db", "a")
+		meanwhile()
+		deliver()
+		MustAcquire(t, leader, AcquireCmd("db", "b", 0), locktable.Granted)
+	})
+}
+
+// A follower of the previous release names no term and does not number its batches.
+func TestForwardsOfOlderFollowerAreAccepted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		f := c.Followers()[0]
+		MustPropose(t, f, TryLockCmd("numbered"), locktable.Granted)
+		for _, name := range []string{"first", "second"} {
+			resp := leader.Handle(t, f.Cluster.Self(), &command.PeerRequest{Op: &command.PeerRequest_Forward{
+				Forward: &command.Forward{Commands: []*command.Command{TryLockCmd(name)}},
+			}})
+			if o := resp.GetForwarded().GetOutcomes(); len(o) != 1 || locktable.Code(o[0].GetCode()) != locktable.Granted {
+				t.Errorf("%s: got %v", name, resp)
+			}
+		}
+	})
+}
+
+// A command that may have been applied is not resent if the second copy could do something else,
+// such as end the next lease that has the same metadata.
+func TestCommandsThatAreNotIdempotentAreNotResent(t *testing.T) {
+	for name, cmd := range map[string]*command.Command{
+		"release":             command.FromRelease(&command.Release{Name: "db", Key: Key("a")}),
+		"conditional release": command.FromConditional(&command.Conditional{Name: "db", Metadata: "worker"}),
+		"transaction":         command.FromTxn(&command.Txn{Locks: []*command.TxnLock{{Name: "db", Token: 1, Holders: 1, Release: 1}}}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := OpenTrio(t)
+				c.AwaitLevel(command.Version)
+				_, leader := c.Leader()
+				first, next := AcquireCmd("db", "a", 0), AcquireCmd("db", "b", time.Minute)
+				first.Metadata, next.Metadata = "worker", "worker"
+				MustAcquire(t, leader, first, locktable.Granted)
+				granted := StartAcquire(t.Context(), leader, next, node.Policy{})
+				c.Intercept(func(resp *command.PeerResponse) error {
+					if resp.GetForwarded() == nil {
+						return nil
+					}
+					c.Intercept(nil)
+					return errors.New("response lost")
+				})
+				if o, err := c.Followers()[0].Propose(t.Context(), cmd); !errors.Is(err, node.ErrUnknown) {
+					t.Errorf("got code %d, error %v; want an unknown outcome", o.Code, err)
+				}
+				if r := Receive(t, granted); r.Out.Code != locktable.Granted {
+					t.Fatalf("the waiter got code %d, error %v", r.Out.Code, r.Err)
+				}
+				MustPropose(t, leader, renewCmd("b", 0), locktable.Renewed)
+			})
+		})
+	}
+}
