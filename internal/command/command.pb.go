@@ -143,7 +143,7 @@ type Entry struct {
 	Commands []*Command `protobuf:"bytes,3,rep,name=commands,proto3" json:"commands,omitempty"`
 	// The Raft term in which `time` was read. An entry that is committed in another term does not
 	// advance the clock: its proposer lost leadership in between, so the reading may be ahead of
-	// leases that other leaders granted.
+	// leases that other leaders granted. From cluster version 6, its commands are skipped too.
 	Term          uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

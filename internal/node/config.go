@@ -69,6 +69,8 @@ type Simulation struct {
 	Elapsed func(start time.Time) time.Duration
 	// Wall reads the wall clock. It must not block.
 	Wall func() time.Time
+	// BeforeApply is called before each command entry. It may block to simulate a slow apply loop.
+	BeforeApply func()
 	// Applied is called after each command entry, one at a time, also during replay. view gives
 	// access to the resulting table. Applied may block to simulate a paused process.
 	Applied func(entry *raft.Log, view func(func(*locktable.Table)))

@@ -119,7 +119,8 @@ func (n *Node) assemble(store *storage.Store) {
 		TrailingLogs: sim.TrailingLogs, Logger: c.Logger, Fatal: c.Fatal,
 	})
 	p.FSM = fsm.New(fsm.Options{
-		Schema: schema, AwaitDurable: p.Engine.AwaitDurable, AfterApply: sim.Applied, Fatal: c.Fatal, Stop: n.stop,
+		Schema: schema, AwaitDurable: p.Engine.AwaitDurable, BeforeApply: sim.BeforeApply, AfterApply: sim.Applied,
+		Fatal: c.Fatal, Stop: n.stop,
 	})
 	p.Cluster = cluster.New(cluster.Options{
 		Config: c.Cluster, Store: store, Engine: p.Engine, Elapsed: sim.Elapsed, Stop: n.stop,

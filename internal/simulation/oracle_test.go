@@ -11,6 +11,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
 )
 
 const (
@@ -187,6 +188,9 @@ func (oc *oracle) enter(e *raft.Log) int {
 	now := locktable.Time(x.GetTime())
 	if x.GetTerm() != e.Term {
 		now = oc.table.Now()
+		if oc.table.Level() >= fsm.VoidEntryLevel {
+			x.Commands = nil
+		}
 		oc.world.count.add("clock readings of another term", 1)
 	}
 	outs, events := oc.table.Apply(now, x.GetCommands())

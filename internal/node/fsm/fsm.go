@@ -17,6 +17,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/journal"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 )
 
 // Options configures an [FSM].
@@ -29,8 +30,10 @@ type Options struct {
 	Stop <-chan struct{}
 	// AwaitDurable, if set, blocks until the entry at index is on the local disk.
 	AwaitDurable func(index uint64) error
-	// AfterApply, if set, is called after each log entry, also during replay. It is for tests.
-	AfterApply func(entry *raft.Log, view func(func(*locktable.Table)))
+	// BeforeApply and AfterApply, if set, are called for each log entry, also during replay. They
+	// are for tests.
+	BeforeApply func()
+	AfterApply  func(entry *raft.Log, view func(func(*locktable.Table)))
 }
 
 // Listener is notified of state changes, one call at a time. Its methods must not block.
@@ -85,9 +88,19 @@ func (f *FSM) Subscribe(l Listener) { f.listener.Store(&l) }
 // Journal returns the buffer of recent events.
 func (f *FSM) Journal() *journal.Journal { return &f.journal }
 
+// VoidEntryLevel is the cluster version from which the commands of an entry are skipped if it is
+// committed in another term than the one that it was built in.
+const VoidEntryLevel = 6
+
+// ErrVoidEntry is the result of Apply for such an entry.
+var ErrVoidEntry = fmt.Errorf("%w: the leader changed before the command was committed", nodeerr.ErrUnavailable)
+
 // Apply executes a committed entry. It returns an error or the []locktable.Outcome of the entry's
 // commands, which is valid until the next entry is applied.
 func (f *FSM) Apply(l *raft.Log) any {
+	if f.opts.BeforeApply != nil {
+		f.opts.BeforeApply()
+	}
 	if f.opts.AwaitDurable != nil {
 		if err := f.opts.AwaitDurable(l.Index); err != nil {
 			return err // the store has failed and is ending the process
@@ -102,13 +115,23 @@ func (f *FSM) Apply(l *raft.Log) any {
 	f.logBytes.Add(int64(len(l.Data)))
 	f.logEntries.Add(1)
 	f.term = l.Term
-	now := locktable.Time(entry.GetTime())
-	if entry.GetTerm() != l.Term {
-		now = 0 // a clock reading from another term must not advance cluster time
+	// The proposer of an entry from another term lost leadership between building and appending it.
+	// Its clock reading must not advance cluster time, and its commands may have been resent to the
+	// leader in between.
+	now, cmds, otherTerm := locktable.Time(entry.GetTime()), entry.GetCommands(), entry.GetTerm() != l.Term
+	void := otherTerm && f.Level() >= VoidEntryLevel
+	if otherTerm {
+		now = 0
 	}
-	outcomes := f.apply(l.Index, now, entry.GetCommands())
+	if void {
+		cmds = nil
+	}
+	outcomes := f.apply(l.Index, now, cmds)
 	if f.opts.AfterApply != nil {
 		f.opts.AfterApply(l, f.View)
+	}
+	if void {
+		return ErrVoidEntry
 	}
 	return outcomes
 }

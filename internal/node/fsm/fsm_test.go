@@ -9,6 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
 
@@ -45,4 +46,24 @@ func TestClockReadingFromOtherTermIsIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	MustAcquire(t, n, AcquireCmd("db", "b", 0), locktable.Held)
+}
+
+// The commands of an entry from another term may have been resent and answered in between. Logs of
+// older cluster versions must still replay with them.
+func TestCommandsFromOtherTermAreSkipped(t *testing.T) {
+	for level, want := range map[uint32]locktable.Code{fsm.VoidEntryLevel - 1: locktable.Held, fsm.VoidEntryLevel: locktable.Granted} {
+		n := OpenConfig(t, node.Config{Simulation: AtVersion(level)})
+		entry, err := command.Encode(command.NewEntry(n.Raft().CurrentTerm()-1, 0, []*command.Command{TryLockCmd("db")}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		applied := n.Raft().Apply(entry, 0)
+		if err := applied.Error(); err != nil {
+			t.Fatal(err)
+		}
+		if err, _ := applied.Response().(error); errors.Is(err, node.ErrUnavailable) != (want == locktable.Granted) {
+			t.Errorf("cluster version %d: the proposer got %v", level, applied.Response())
+		}
+		MustAcquire(t, n, AcquireCmd("db", "b", 0), want)
+	}
 }

@@ -213,6 +213,9 @@ func (r *Replicator) commitEntry(term uint64, now locktable.Time, batch []*reque
 	if err != nil {
 		return nil, raftutil.Classify(err)
 	}
+	if err, _ := response.(error); errors.Is(err, fsm.ErrVoidEntry) {
+		return nil, err
+	}
 	outcomes, ok := response.([]locktable.Outcome)
 	if !ok || len(outcomes) != len(cmds) {
 		return nil, nodeerr.ErrUnknown // the entry could not be applied, and the process is exiting
