@@ -56,7 +56,9 @@ func TestFollowerReadCompletesWhenEntryArrives(t *testing.T) {
 	})
 }
 
-func TestFollowerReadFromOlderLeaderWaitsForCommitTimeout(t *testing.T) {
+// An older leader sends no commit hint. The read may have to wait for the leader's next message,
+// which comes within two commit timeouts.
+func TestFollowerReadFromOlderLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		c.Intercept(func(resp *command.PeerResponse) error {
@@ -65,8 +67,8 @@ func TestFollowerReadFromOlderLeaderWaitsForCommitTimeout(t *testing.T) {
 			}
 			return nil
 		})
-		if took := slowestReadAfterWrite(t, c.Followers()[0]); took < node.LAN.Commit || took > 2*node.LAN.Commit {
-			t.Errorf("read took %v, want one or two times the commit timeout of %v", took, node.LAN.Commit)
+		if took := slowestReadAfterWrite(t, c.Followers()[0]); took > 2*node.LAN.Commit {
+			t.Errorf("read took %v, want at most twice the commit timeout of %v", took, node.LAN.Commit)
 		}
 	})
 }
