@@ -9,9 +9,12 @@ import (
 	"testing"
 )
 
-// mount mounts a file system on dir, or skips the test if that is not permitted.
+// mount mounts a file system on dir. It skips the test under -short, or if that is not permitted.
 func mount(t *testing.T, dir, kind, data string) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("mounts a file system")
+	}
 	if err := syscall.Mount(kind, dir, kind, 0, data); err != nil {
 		t.Skipf("SKIP: cannot mount %s here: %v", kind, err)
 	}

@@ -149,6 +149,13 @@ func TestObsoleteSegmentsAreDeletedOnLowSpace(t *testing.T) {
 		fill(t, s, last+1, last+500, 100)
 		last += 500
 	}
+	// A refill of the reserve would recycle the segments, or take space that fillDisk has counted
+	// as free. An append waits for a pending rotation, which would make another refill necessary.
+	for n := 0; n != len(segments(t, string(s.dir))); last++ {
+		n = len(segments(t, string(s.dir)))
+		fill(t, s, last+1, last+1, 1)
+	}
+	eventually(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })
 	if err := s.Log().DeleteRange(1, last-1); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountTmpfs mounts a tmpfs of the given size, or skips the test if that is not permitted.
+// mountTmpfs mounts a tmpfs of the given size; see mount.
 func mountTmpfs(t *testing.T, size string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -19,7 +19,8 @@ func mountTmpfs(t *testing.T, size string) string {
 	return dir
 }
 
-// fillDisk writes a file at path until only left bytes are free.
+// fillDisk writes a file at path until only left bytes are free. Nothing else may allocate space
+// meanwhile, so a store's reserve must be filled first.
 func fillDisk(t *testing.T, path string, left int64) {
 	t.Helper()
 	f, err := os.Create(path)

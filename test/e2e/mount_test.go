@@ -8,9 +8,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// smallDisk mounts a tmpfs of size bytes and returns its path.
+// smallDisk mounts a tmpfs of size bytes and returns its path. It skips the test under -short.
 func smallDisk(t *testing.T, size int) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("mounts a file system")
+	}
 	dir := t.TempDir()
 	unmount, err := harness.SmallDisk(dir, size)
 	if err != nil {
