@@ -1824,7 +1824,7 @@ type HelloResponse struct {
 	MissesLeader bool   `protobuf:"varint,14,opt,name=misses_leader,json=missesLeader,proto3" json:"misses_leader,omitempty"`
 	LastIndex    uint64 `protobuf:"varint,15,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	LastTerm     uint64 `protobuf:"varint,16,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
-	// The last command entry that the node knows to be committed. It may not be applied yet.
+	// On the leader, the last committed command entry, which it may not have applied yet.
 	CommittedIndex uint64 `protobuf:"varint,17,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	// A write to the node's disk has recently been slow.
 	DiskSlow      bool `protobuf:"varint,18,opt,name=disk_slow,json=diskSlow,proto3" json:"disk_slow,omitempty"`

@@ -28,14 +28,16 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	}
 	_, leader := r.LeaderWithID()
 	g.Member, g.Term, g.Leader = r.LastIndex() > 0, r.CurrentTerm(), string(leader)
-	if !m.cluster.IsLeader() {
+	if m.cluster.IsLeader() {
+		g.CommittedIndex = m.engine.LastCommittedCommand(m.opts.FSM.AppliedIndex)
+	} else {
 		g.LastContact = int64(max(1, time.Since(r.LastContact())))
 	}
 	if m.leaderHasFailed() {
 		g.MissesLeader = true
 		g.LastIndex, g.LastTerm = m.engine.LastEntry()
 	}
-	g.AppliedIndex = m.opts.FSM.AppliedIndex() // on the leader, this covers all it has acknowledged
+	g.AppliedIndex = m.opts.FSM.AppliedIndex()
 	for _, s := range m.engine.Servers() {
 		g.Members = append(g.Members, toMember(s))
 	}

@@ -63,6 +63,7 @@ type Engine struct {
 	// Set by Start, before raft.
 	guard  *guard
 	log    *parallelLog
+	recent raft.LogStore  // log, behind a cache of the latest entries if it is on disk
 	single *singleNodeLog // nil in a cluster
 
 	addresses addressOverrides
@@ -110,6 +111,7 @@ func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transp
 		}
 		log = cached
 	}
+	e.recent = log
 	if bootstrap != nil {
 		err := raft.BootstrapCluster(config, log, stable, store.Snapshots(), transport, *bootstrap)
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
@@ -208,6 +210,25 @@ func (e *Engine) ConfigurationCommitted() bool {
 		}
 	}
 	return true
+}
+
+// LastCommittedCommand returns the index of the last command entry that this node knows to be
+// committed. On the leader, no node can have applied a later one. applied returns the FSM's
+// index, which is the result if no command is committed after it.
+//
+// Raft's commit index itself may be that of a barrier, a no-op or a configuration, which never
+// reach the FSM. It may also be ahead of the leader's disk, and is then not yet public.
+func (e *Engine) LastCommittedCommand(applied func() uint64) uint64 {
+	for i := e.log.syncedUpTo(e.Raft().CommitIndex()); i > applied(); i-- {
+		var entry raft.Log
+		switch err := e.recent.GetLog(i, &entry); {
+		case errors.Is(err, raft.ErrLogNotFound): // it is in a snapshot
+			return applied()
+		case err != nil, entry.Type == raft.LogCommand: // after an error, the process is exiting
+			return i
+		}
+	}
+	return applied()
 }
 
 // LastEntry returns the index and term of the last entry in the log or in a snapshot. The term is 0

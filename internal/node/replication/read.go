@@ -17,7 +17,8 @@ import (
 
 // Linearizable reads use Raft's ReadIndex algorithm (Ongaro, Consensus: Bridging Theory and
 // Practice, 2014, section 6.4):
-//  1. The leader notes its applied index and the cluster time.
+//  1. The leader notes its last committed command and the cluster time. Its applied index would not
+//     do: a follower may apply an entry first, and pass a grant or an event to its client.
 //  2. It confirms with a quorum that there is no newer term.
 //  3. The reading node waits until it has applied that index. A follower passes the index to Raft
 //     as a commit hint, so that it need not wait for the leader's next message.
@@ -94,7 +95,7 @@ func (r *Replicator) LeaderReadIndex() (*command.ReadIndexAt, error) {
 	if !ok {
 		return nil, nodeerr.ErrUnavailable // even if elected, it may not have applied earlier terms yet
 	}
-	index := r.fsm.AppliedIndex()
+	index := r.committedIndex()
 	if err := r.confirmLeadership(term); err != nil {
 		return nil, err
 	}
@@ -105,6 +106,10 @@ func (r *Replicator) LeaderReadIndex() (*command.ReadIndexAt, error) {
 		Index: index, Now: int64(now), Term: term,
 		LeaderId: string(r.cluster.ID()), LeaderAddress: string(r.cluster.Address()),
 	}, nil
+}
+
+func (r *Replicator) committedIndex() uint64 {
+	return r.engine.LastCommittedCommand(r.fsm.AppliedIndex)
 }
 
 // confirmLeadership checks that, at some moment after the call, a quorum knew no term after term.

@@ -2,6 +2,7 @@ package replication_test
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
 // A leader that was paused may hold old heartbeat responses, so it must ask a quorum for their
@@ -101,5 +103,99 @@ func TestPartitionedLeaderServesNothing(t *testing.T) {
 			t.Errorf("four requests took %v", took)
 		}
 		c.Isolate(c.Addrs[name], false)
+	})
+}
+
+// A follower can pass a grant to its waiter before the leader has applied it. No node may then
+// serve a read without that grant (S13), or understate the age of its table.
+func TestReadsSeeGrantThatLeaderHasNotApplied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gates := map[string]raftutil.Mutex{} // a node applies nothing while its gate is locked
+		var sims []*node.Simulation
+		for _, name := range []string{"n1", "n2", "n3"} {
+			gate := raftutil.NewMutex()
+			gates[name] = gate
+			sims = append(sims, &node.Simulation{BeforeApply: func() {
+				gate.Lock()
+				defer gate.Unlock()
+			}})
+		}
+		c := OpenCluster(t, sims...)
+		c.AwaitLevel(command.Version)
+		_, leader := c.Leader()
+		f := c.Followers()
+		MustAcquire(t, leader, AcquireCmd("db", "old", 0), locktable.Granted)
+		waiter := StartWaiter(t.Context(), f[0], "new")
+		time.Sleep(100 * time.Millisecond)
+
+		const lag = 2 * time.Second
+		behind := []*Node{leader, f[1]}
+		for _, n := range behind {
+			gates[n.Store.Name()].Lock()
+			time.AfterFunc(lag, gates[n.Store.Name()].Unlock)
+		}
+		go func() {
+			_, _ = leader.Propose(t.Context(), command.FromRelease(&command.Release{Name: "db", Key: Key("old")}))
+		}()
+		token, granted := Receive(t, waiter).Out.Token, time.Now()
+		time.Sleep(lag / 2)
+		var reads sync.WaitGroup
+		for _, n := range behind {
+			if _, age := stale(n); age < time.Since(granted) {
+				t.Errorf("%s lacks a grant of %v ago, and calls its table %v old", n.Store.Name(), time.Since(granted), age)
+			}
+			reads.Go(func() {
+				var seen uint64
+				err := n.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) { seen = table.Summary("db").Token })
+				if err != nil || seen != token {
+					t.Errorf("%s: got fencing token %d, error %v; want %d", n.Store.Name(), seen, err, token)
+				}
+			})
+		}
+		reads.Wait()
+	})
+}
+
+// The last committed entry of an idle cluster may be one that the FSM never sees.
+func TestReadDoesNotWaitForEntryWithoutCommands(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		c.AwaitLevel(command.Version)
+		c.ElectLeaderAgain()
+		for name, n := range c.Nodes {
+			if err := n.Read(t.Context(), func(*locktable.Table, locktable.Time) {}); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}
+
+// Non-voters take no part in elections, so they may not know that the voters have a new leader.
+func TestNonVotersDoNotConfirmLeadership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		voters := c.Followers()
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if g := resp.GetHello(); g != nil {
+				g.AppliedIndex = 0 // no node catches up and is promoted
+			}
+			return nil
+		})
+		for _, name := range []string{"n4", "n5"} {
+			if _, err := c.Start(name, nil, &node.Cluster{Join: leader.Addr()}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if s := leader.ClusterStats(); s.Voters != 3 || s.NonVoters != 2 {
+			t.Fatalf("got %d voters and %d non-voters", s.Voters, s.NonVoters)
+		}
+		for _, n := range voters {
+			c.Isolate(n.Addr(), true)
+			defer c.Isolate(n.Addr(), false)
+		}
+		if _, err := leader.Replicator.LeaderReadIndex(); !errors.Is(err, node.ErrUnavailable) {
+			t.Errorf("got %v, want the read to fail without a quorum of voters", err)
+		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 )
 
-// How often a follower asks the leader for its applied index. Raft's heartbeats are more frequent.
+// How often a follower asks the leader for its commit index. Raft's heartbeats are more frequent.
 const stalenessInterval = 100 * time.Millisecond
 
 // staleness bounds the age of this node's lock table. Raft's time of last contact would understate
@@ -34,22 +34,24 @@ func (s *staleness) age() time.Duration {
 // ReadStale calls f with the local lock table, without contacting the leader. The table includes
 // everything that any node acknowledged at least age ago. index is the last applied entry.
 func (r *Replicator) ReadStale(f func(t *locktable.Table, index uint64, age time.Duration)) {
-	leads := r.cluster.IsLeader()
+	current := r.cluster.IsLeader() && r.committedIndex() <= r.fsm.AppliedIndex()
 	r.fsm.View(func(t *locktable.Table) {
 		var age time.Duration
-		if !leads {
+		if !current {
 			age = r.staleness.age()
 		}
 		f(t, r.fsm.AppliedIndex(), age)
 	})
 }
 
-// updateStaleness asks the leader for its applied index and, once that is applied here, records
+// updateStaleness asks the leader for its commit index and, once that is applied here, records
 // when it asked. A partitioned leader can mislead it for at most an election timeout.
 func (r *Replicator) updateStaleness(ctx context.Context) {
 	start := time.Now()
 	if r.cluster.IsLeader() {
-		r.staleness.markCurrent(start)
+		if r.fsm.AwaitApplied(ctx, r.committedIndex()) == nil {
+			r.staleness.markCurrent(start)
+		}
 		return
 	}
 	addr := r.cluster.LeaderAddress()
@@ -60,7 +62,8 @@ func (r *Replicator) updateStaleness(ctx context.Context) {
 	defer cancel()
 	g, err := r.cluster.Hello(callCtx, addr)
 	isLeader := err == nil && g.GetMember() && g.GetLastContact() == 0
-	if isLeader && r.fsm.AwaitApplied(ctx, g.GetAppliedIndex()) == nil {
+	index := max(g.GetCommittedIndex(), g.GetAppliedIndex()) // an older leader sends only the latter
+	if isLeader && r.fsm.AwaitApplied(ctx, index) == nil {
 		r.staleness.markCurrent(start)
 	}
 }
