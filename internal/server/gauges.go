@@ -50,7 +50,7 @@ func (m *Metrics) watch(b Backend) {
 	g := &gauges{
 		backend: b,
 		ready:   desc("ready", "1 if the node is ready to serve requests, otherwise 0."),
-		full:    desc("disk_full", "1 if new locks are rejected because the disk is nearly full, otherwise 0."),
+		full:    desc("disk_full", "1 if the node's disk is nearly full, otherwise 0."),
 		applied: desc("applied_index", "Index of the last Raft log entry that this node has applied."),
 		pending: desc("pending_commands", "Number of commands that have been proposed but not yet committed."),
 		stall:   desc("disk_stall_seconds", "Age of the oldest unfinished disk write in seconds, or 0 if there is none."),

@@ -4,6 +4,7 @@
 //   - change.go, transfer.go: operators add, promote and remove members, and transfer leadership.
 //   - reconcile.go, level.go: the leader promotes members that have caught up, records new
 //     addresses, and raises the cluster version.
+//   - degraded.go: a leader with a full or slow disk transfers leadership.
 //   - monitor.go: every node watches for its own removal and for members that have moved.
 //   - failure_detector.go: followers detect a failed leader sooner than Raft does.
 package membership
@@ -62,6 +63,7 @@ type Manager struct {
 	awaitingAdd     atomic.Bool
 	adoptions       chan adoption
 	failedTransfers sync.Map // time of the last failure, by raft.ServerID
+	lastSlowWrite   atomic.Pointer[time.Time]
 
 	leaderDisconnected chan struct{}
 	failure            atomic.Pointer[leaderFailure] // the last one detected, or nil

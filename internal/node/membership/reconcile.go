@@ -25,6 +25,7 @@ func (m *Manager) Reconcile() {
 	}
 	streaks := make(map[raft.ServerID]int) // consecutive checks in which a non-voter had caught up
 	m.cluster.Every(reconcileInterval, func() {
+		m.checkDisk()
 		m.tryRaiseLevel()
 		if !m.cluster.IsLeader() {
 			clear(streaks)

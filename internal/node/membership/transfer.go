@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
@@ -36,26 +38,35 @@ func (m *Manager) transfer(s raft.Server, named bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), m.electionTimeout)
 	defer cancel()
 	// Raft accepts no commands while it waits for the target, and could get stuck.
-	if err := m.awaitCaughtUp(ctx, s); err != nil {
+	if _, err := m.awaitCaughtUp(ctx, s); err != nil {
 		return nodeerr.Refusef("cannot transfer leadership to node %s: %v", name, err)
 	}
 	return m.transferTo(s)
 }
 
-// TransferLeadership transfers leadership to the first voter that responds and has caught up. Raft
-// would choose the one with the newest log, even if it is paused, and accept no commands while
-// waiting for it.
+// TransferLeadership transfers leadership to any suitable voter.
 func (m *Manager) TransferLeadership() error {
+	s, found := m.findSuccessor(func(*command.HelloResponse) bool { return true })
+	if !found {
+		return fmt.Errorf("%w: no other voter is reachable and up to date", nodeerr.ErrUnavailable)
+	}
+	return m.transferTo(s)
+}
+
+// findSuccessor returns the first voter that responds, has caught up and is eligible. Raft would
+// choose the one with the newest log, even if it is paused, and accept no commands while waiting
+// for it.
+func (m *Manager) findSuccessor(eligible func(*command.HelloResponse) bool) (successor raft.Server, found bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), m.electionTimeout)
 	defer cancel()
-	voters := m.votersExcept(m.cluster.ID())
+	voters := slices.DeleteFunc(m.votersExcept(m.cluster.ID()), m.inCooldown)
 	ready := make(chan *raft.Server, len(voters))
 	for _, s := range voters {
 		go func() {
-			if m.inCooldown(s) || m.awaitCaughtUp(ctx, s) != nil {
-				ready <- nil
-			} else {
+			if g, err := m.awaitCaughtUp(ctx, s); err == nil && eligible(g) {
 				ready <- &s
+			} else {
+				ready <- nil
 			}
 		}()
 	}
@@ -63,12 +74,12 @@ func (m *Manager) TransferLeadership() error {
 		select {
 		case s := <-ready:
 			if s != nil {
-				return m.transferTo(*s)
+				return *s, true
 			}
 		case <-ctx.Done():
 		}
 	}
-	return fmt.Errorf("%w: no other voter is reachable and up to date", nodeerr.ErrUnavailable)
+	return successor, false
 }
 
 func (m *Manager) transferTo(s raft.Server) error {
@@ -85,17 +96,17 @@ func (m *Manager) inCooldown(s raft.Server) bool {
 }
 
 // awaitCaughtUp waits until s has caught up, which can take a moment in a new cluster or after a
-// restart.
-func (m *Manager) awaitCaughtUp(ctx context.Context, s raft.Server) error {
+// restart, and returns its status.
+func (m *Manager) awaitCaughtUp(ctx context.Context, s raft.Server) (*command.HelloResponse, error) {
 	for {
 		g, err := m.cluster.Hello(ctx, string(s.Address))
 		switch {
 		case err != nil:
-			return errors.New("it does not respond")
+			return nil, errors.New("it does not respond")
 		case m.isCaughtUp(g):
-			return nil
+			return g, nil
 		case !m.cluster.Sleep(cluster.RetryInterval) || ctx.Err() != nil:
-			return errors.New("it has not caught up with the log")
+			return nil, errors.New("it has not caught up with the log")
 		}
 	}
 }

@@ -3,6 +3,7 @@ package nodetest
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ type Log struct {
 	Latency time.Duration  // of each write
 	Gate    raftutil.Mutex // writes block while it is locked
 	Err     error          // returned by writes; guarded by Gate
+	Full    atomic.Bool    // the disk reports that it is nearly full
 }
 
 // NewLog returns an empty Log.
@@ -85,7 +87,7 @@ func (m *media) Snapshots() raft.SnapshotStore { return m.snapshots }
 func (m *media) Identity() []byte              { return m.identity }
 func (m *media) SaveIdentity(id []byte) error  { m.identity = slices.Clone(id); return nil }
 func (m *media) Ended() bool                   { return false }
-func (m *media) Full() bool                    { return false }
+func (m *media) Full() bool                    { return m.log.Full.Load() }
 
 // OpenStore opens a data directory without starting a node on it.
 func OpenStore(t *testing.T, dir string) *storage.Store {

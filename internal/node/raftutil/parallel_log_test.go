@@ -150,7 +150,7 @@ func TestEntryNotAppliedUntilLeaderHasSynced(t *testing.T) {
 			_, err := leader.Acquire(t.Context(), AcquireCmd("other", "c", 0), node.Policy{})
 			other <- err
 		}()
-		time.Sleep(time.Second)
+		time.Sleep(900 * time.Millisecond) // any longer, and the leader would give up leadership
 		for _, f := range c.Followers() {
 			if last := f.Raft().LastIndex(); last <= before {
 				t.Errorf("a follower has nothing after %d", before)

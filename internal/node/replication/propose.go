@@ -147,9 +147,10 @@ func (r *Replicator) await(ctx context.Context, g *group, batch []Proposal) {
 	}
 }
 
-// checkPressure returns an error if the node cannot accept new leases, waiters or sessions.
+// checkPressure returns an error if the node cannot accept new leases, waiters or sessions. A
+// follower ignores its own disk: it has to store the leader's entries, whichever node they come from.
 func (r *Replicator) checkPressure() error {
-	if r.opts.Store.Full() {
+	if r.opts.Store.Full() && r.cluster.IsLeader() {
 		return nodeerr.ErrDiskFull
 	}
 	if r.stall.stalled.Load() {

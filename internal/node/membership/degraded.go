@@ -1,0 +1,49 @@
+package membership
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// A follower with a full or slow disk does not hold up the cluster, but a leader does: it rejects
+// new locks, or delays every entry. Such a leader therefore transfers leadership to a voter whose
+// disk is healthy. If there is none, it keeps leading, so that leadership does not move in circles.
+
+const (
+	// A disk is slow if a write has been in progress for this long.
+	slowWrite = time.Second
+	// How long it then counts as slow. Between two writes, a slow disk looks like a healthy one.
+	slowDiskMemory = time.Minute
+)
+
+// checkDisk is called periodically on every node.
+func (m *Manager) checkDisk() {
+	var problem string
+	switch {
+	case m.opts.Store.Stalled() >= slowWrite:
+		problem = "slow"
+		m.lastSlowWrite.Store(new(time.Now()))
+	case m.opts.Store.Full():
+		problem = "full"
+	}
+	if problem == "" || !m.cluster.IsLeader() {
+		return
+	}
+	s, found := m.findSuccessor(hasHealthyDisk)
+	if !found {
+		return
+	}
+	m.logger.Warn("the leader's disk is degraded; transferring leadership", "disk", problem, "to", toMember(s).GetName())
+	if err := m.transferTo(s); err != nil {
+		m.logger.Debug("could not transfer leadership; retrying", "error", err)
+	}
+}
+
+// isDiskSlow reports whether checkDisk has recently seen a slow write.
+func (m *Manager) isDiskSlow() bool {
+	at := m.lastSlowWrite.Load()
+	return at != nil && time.Since(*at) < slowDiskMemory
+}
+
+func hasHealthyDisk(g *command.HelloResponse) bool { return !g.GetDiskFull() && !g.GetDiskSlow() }
