@@ -83,7 +83,7 @@ test-race: ## run the long tests, the race detector, and 90 seconds of fault inj
 	$(GO_TEST) $(TESTFLAGS) -tags torture ./test/torture
 	@$(MAKE) --no-print-directory fuzz FUZZTIME=200x FUZZBUILD=
 
-CLIENT_SUITES := conformance console java protocols python readme typescript
+CLIENT_SUITES := conformance console java protocols python readme recipes typescript
 test-clients: ## test the Python, TypeScript and Java clients, third-party clients, the console and the manual
 	@tools/system-packages check clients
 	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // unit is the part of a systemd unit and its drop-ins that determines how the binary runs.
@@ -46,13 +48,14 @@ func TestUnitWithDropInServes(t *testing.T) {
 	dir := t.TempDir()
 	certs := filepath.Join(dir, "certs")
 	admin := &container{env: map[string]string{}}
-	if out, code := admin.exec(t, "cluster", "certs", certs, "n1", "n2", "n3"); code != 0 {
+	hosts := []string{ownAddress(), ownAddress(), ownAddress()}
+	if out, code := admin.exec(t, "cluster", "certs", certs, "n1", "n2", "n3", "--host", strings.Join(hosts, ",")); code != 0 {
 		t.Fatalf("certs: %d %s", code, out)
 	}
-	var peers []string
-	for _, host := range []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"} {
-		peers = append(peers, host+":7334", ownAddress()+":7334")
+	if err := os.WriteFile(filepath.Join(certs, "api-key"), []byte(harness.NewKey()+"\n"), 0o600); err != nil {
+		t.Fatal(err)
 	}
+	peers := []string{"10.0.0.1", hosts[0], "10.0.0.2", hosts[1], "10.0.0.3", hosts[2]}
 	var nodes []*process
 	for i, name := range []string{"n1", "n2", "n3"} {
 		// Like systemd, copy the files into the service's credentials directory under their
@@ -68,13 +71,16 @@ func TestUnitWithDropInServes(t *testing.T) {
 			}
 		}
 		put := strings.NewReplacer(append([]string{"%d", creds, "/var/lib/doubledutch", filepath.Join(dir, name)}, peers...)...)
-		listen := ownAddress() + ":7333"
-		c := &container{args: u.args, env: map[string]string{"DOUBLEDUTCH_LISTEN": listen, "DOUBLEDUTCH_SERVER": "http://" + listen}}
+		c := &container{args: u.args, env: map[string]string{
+			"DOUBLEDUTCH_SERVER": "https://" + hosts[i] + ":7333", "DOUBLEDUTCH_CA_CERT": filepath.Join(certs, "ca.pem"),
+		}}
 		for k, v := range u.env {
 			c.env[k] = put.Replace(v)
 		}
 		c.env["DOUBLEDUTCH_NAME"] = name
-		c.env["DOUBLEDUTCH_CLUSTER_LISTEN"] = peers[2*i+1]
+		for _, k := range []string{"DOUBLEDUTCH_LISTEN", "DOUBLEDUTCH_CLUSTER_LISTEN"} {
+			c.env[k] = strings.Replace(u.env[k], "10.0.0.1", hosts[i], 1)
+		}
 		nodes = append(nodes, c.start(t))
 	}
 	for _, n := range nodes {

@@ -1,0 +1,3 @@
+// Package recipes tests the reverse proxy configurations in deploy/proxy with the real proxies, and
+// the systemd unit that runs a service under "doubledutch run".
+package recipes
