@@ -90,7 +90,7 @@ test-clients: ## test the Python, TypeScript and Java clients, third-party clien
 	$(GO_TEST) $(TESTFLAGS) -tags clients $(CLIENT_SUITES:%=./test/%)
 	$(GO_TEST) -C test/fencing $(TESTFLAGS) ./...
 
-test-compat: ## compare the public interfaces with the previous release, and run its tests against this build
+test-compat: ## compare the public interfaces with the previous release, and run its tests with this server and these clients
 	@tools/system-packages check compat
 	@$(MAKE) --no-print-directory test-binary npm-tools
 	$(GO_TEST) $(TESTFLAGS) -tags compat ./test/compat

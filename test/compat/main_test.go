@@ -11,12 +11,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // previousRelease is the git revision that the current tree must be compatible with.
-const previousRelease = "270f2d0"
+const previousRelease = "c19b3751"
 
 // A tree is a version of the repository with its server binary.
 type tree struct {
@@ -49,22 +50,54 @@ func prepare(dir string) error {
 	}
 	previous = tree{filepath.Join(dir, "src"), filepath.Join(dir, "previous", "doubledutch")}
 	current = tree{root, filepath.Join(dir, "current", "doubledutch")}
-	for _, d := range []string{previous.root, filepath.Dir(current.binary)} {
-		if err := os.Mkdir(d, 0o700); err != nil {
-			return err
-		}
-	}
-	archive := filepath.Join(dir, "src.tar")
-	if _, err := run(root, "git", "archive", "--output", archive, previousRelease); err != nil {
-		return fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
-	}
-	if _, err := run(previous.root, "tar", "-xf", archive); err != nil {
+	if err := exportPrevious(previous.root); err != nil {
 		return err
 	}
 	if _, err := run(previous.root, "go", "build", "-o", previous.binary, "./cmd/doubledutch"); err != nil {
 		return err
 	}
-	return harness.Build(current.binary)
+	if err := os.Mkdir(filepath.Dir(current.binary), 0o700); err != nil {
+		return err
+	}
+	if err := harness.Build(current.binary); err != nil {
+		return err
+	}
+	// Without this link, the suites would build their own server with the race detector.
+	return os.Symlink(current.binary, current.binary+"-raced")
+}
+
+// exportPrevious writes the files of the previous release to the new directory dir.
+func exportPrevious(dir string) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	archive := dir + ".tar"
+	if _, err := run(current.root, "git", "archive", "--output", archive, previousRelease); err != nil {
+		return fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
+	}
+	_, err := run(dir, "tar", "-xf", archive)
+	return err
+}
+
+// serve starts a server of the tree that listens on address, and waits until it is ready.
+func (tr tree) serve(t *testing.T, address string, flags ...string) {
+	t.Helper()
+	var output harness.Output
+	server, err := harness.Start(harness.Command{
+		Argv:   append([]string{tr.binary, "serve", "--data-dir", t.TempDir(), "--listen", address}, flags...),
+		Stdout: &output, Stderr: &output,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(server.KillAll)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		if _, err := run(tr.root, tr.binary, "ping", "--server", address); err == nil {
+			return
+		} else if time.Now().After(deadline) {
+			t.Fatalf("%v\n%s", err, &output)
+		}
+	}
 }
 
 // run runs a command in dir and returns its standard output.

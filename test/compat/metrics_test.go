@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 	"github.com/prometheus/common/expfmt"
@@ -24,25 +23,7 @@ func TestMetricsKeepNamesTypesAndLabels(t *testing.T) {
 func metricSurface(t *testing.T, tr tree) surface {
 	addresses := harness.FreeAddresses(3)
 	client, peer, redis := addresses[0], addresses[1], addresses[2]
-	var output harness.Output
-	server, err := harness.Start(harness.Command{
-		Argv: []string{
-			tr.binary, "serve", "--name", "n1", "--data-dir", t.TempDir(), "--listen", client,
-			"--cluster-listen", peer, "--cluster", "n1=" + peer, "--redis-listen", redis,
-		},
-		Stdout: &output, Stderr: &output,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer server.KillAll()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if _, err := run(tr.root, tr.binary, "ping", "--server", client); err == nil {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatalf("%v\n%s", err, &output)
-		}
-	}
+	tr.serve(t, client, "--name", "n1", "--cluster-listen", peer, "--cluster", "n1="+peer, "--redis-listen", redis)
 	mustRun(t, tr.root, tr.binary, "acquire", "--server", client, "db")
 	mustRun(t, tr.root, tr.binary, "run", "--server", client, "--every", "1h", "job", "--", "true")
 	redisSet(t, redis)

@@ -3,7 +3,9 @@
 package compat
 
 import (
+	"encoding/json"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,11 +28,77 @@ func TestOpenAPIRequiresNoNewInput(t *testing.T) {
 	}
 }
 
+// The values that an input accepts must not become fewer, and those of an output not more.
+func TestOpenAPIKeepsBounds(t *testing.T) {
+	before, after := loadAPI(t, previous), loadAPI(t, current)
+	if len(before.bounds) < 100 {
+		t.Fatalf("extracted %d bounds from %s, want at least 100", len(before.bounds), previousRelease)
+	}
+	for b, now := range after.bounds {
+		if was := before.valueOf(b); b.input && before.facts[b.at] && b.isTighter(now, was) {
+			t.Errorf("%s accepts less than in %s: its %s went from %v to %v", b.at, previousRelease, b.keyword, was, now)
+		}
+	}
+	for b, was := range before.bounds {
+		if now := after.valueOf(b); !b.input && b.isTighter(was, now) {
+			t.Errorf("%s may have values that it did not have in %s: its %s went from %v to %v", b.at, previousRelease, b.keyword, was, now)
+		}
+	}
+}
+
+// A bound is a keyword of one schema that limits its values, such as maximum or minLength.
+type bound struct {
+	at, keyword string
+	input       bool
+}
+
+func (b bound) isUpper() bool { return strings.HasPrefix(b.keyword, "max") }
+
+// isTighter reports whether the bound allows fewer values at x than at y.
+func (b bound) isTighter(x, y float64) bool {
+	if b.isUpper() {
+		return x < y
+	}
+	return x > y
+}
+
+// valueOf returns the value of b, which is infinite if the document does not have the bound.
+func (a *api) valueOf(b bound) float64 {
+	switch value, ok := a.bounds[b]; {
+	case ok:
+		return value
+	case b.isUpper():
+		return math.Inf(1)
+	}
+	return math.Inf(-1)
+}
+
+// addBounds records the bounds of s. Of several schemas in a composition, the tightest counts.
+func (a *api) addBounds(at string, s *openapi3.Schema, input bool) {
+	var keywords map[string]any
+	text, _ := json.Marshal(s) // it was read from JSON
+	_ = json.Unmarshal(text, &keywords)
+	for keyword, value := range keywords {
+		n, isNumber := value.(float64)
+		switch keyword {
+		case "exclusiveMinimum":
+			keyword, n = "minimum", math.Nextafter(n, math.Inf(1))
+		case "exclusiveMaximum":
+			keyword, n = "maximum", math.Nextafter(n, math.Inf(-1))
+		}
+		b := bound{at, keyword, input}
+		if isNumber && (b.isUpper() || strings.HasPrefix(keyword, "min")) && b.isTighter(n, a.valueOf(b)) {
+			a.bounds[b] = n
+		}
+	}
+}
+
 // api is an OpenAPI document with its references resolved and its prose left out.
 type api struct {
 	facts surface
 	// requiredInputs maps each required parameter or request field to the fact that contains it.
 	requiredInputs map[string]string
+	bounds         map[bound]float64
 }
 
 func loadAPI(t *testing.T, tr tree) *api {
@@ -39,7 +107,7 @@ func loadAPI(t *testing.T, tr tree) *api {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &api{surface{}, map[string]string{}}
+	a := &api{surface{}, map[string]string{}, map[bound]float64{}}
 	for name := range doc.Components.Schemas {
 		a.facts.add("schema %s", name) // generated clients name their types after it
 	}
@@ -55,10 +123,6 @@ func (a *api) addOperation(at string, op *openapi3.Operation, shared openapi3.Pa
 	a.facts[at] = true
 	a.facts.add("%s has ID %s", at, op.OperationID)
 	for _, p := range slices.Concat(shared, op.Parameters) {
-		if strings.HasPrefix(op.OperationID, "classic") && p.Value.Name == "Lock-Name" {
-			// A duplicate key in the previous document hid the parameter that these routes require.
-			p = &openapi3.ParameterRef{Value: openapi3.NewQueryParameter("lockname").WithRequired(true).WithSchema(p.Value.Schema.Value)}
-		}
 		name := fmt.Sprintf("%s %s parameter %s", at, p.Value.In, p.Value.Name)
 		a.addSchema(name, p.Value.Schema, true, nil)
 		if p.Value.Required {
@@ -94,6 +158,13 @@ func (a *api) addSchema(at string, ref *openapi3.SchemaRef, input bool, ancestor
 	for _, typ := range s.Type.Slice() {
 		a.facts.add("%s has type %s", at, typ)
 	}
+	if s.Format != "" { // generated clients choose their types by it
+		a.facts.add("%s has format %s", at, s.Format)
+	}
+	if s.Pattern != "" {
+		a.facts.add("%s matches %s", at, s.Pattern)
+	}
+	a.addBounds(at, s, input)
 	for _, value := range s.Enum {
 		a.facts.add("%s may be %v", at, value)
 	}

@@ -13,30 +13,20 @@ import (
 // expected-failures.txt, a patch keeps the test's other assertions in force. Never patch an
 // assertion about something that the compatibility promise covers.
 var patches = []struct{ file, old, new string }{
-	// Reworded messages for humans.
-	{"test/e2e/damage_test.go", "unfinished batch", "dropped a torn batch"},
-	{"test/e2e/tls_test.go", "the old one stays", "keeping the old one"},
-	{"test/run/wait_test.go", "place 1 of 1", "position 1 of 1"},
-	{"test/run/wait_test.go", "write --server", "use --server"},
-
 	// On a busy machine, a lease of one second can run out before the command starts.
-	{"test/run/verb_test.go", "--ttl=1s", "--ttl=6s"},
+	{"test/run/run_test.go", "--ttl=1s", "--ttl=6s"},
 	// Starting a server for every test at once makes requests time out.
 	{"clients/typescript/test/server.test.ts", "concurrency: true", "concurrency: 2"},
-	// This test has short timeouts and uses only fake servers.
-	{"clients/typescript/test/wire.test.ts", `it("a server that hangs`, `it.skip("a server that hangs`},
-	// The test races its first acquire against opening the watch, which may miss that grant.
-	{
-		"clients/typescript/test/rolling.test.ts",
-		"!granted.includes(token)", "token > Math.min(...granted) && !granted.includes(token)",
-	},
+	// These tests are about packaging, and would build the client again.
+	{"clients/typescript/test/install.test.ts", `it("into esbuild`, `it.skip("into esbuild`},
+	{"clients/typescript/test/install.test.ts", `it("from git`, `it.skip("from git`},
 }
 
-// applyPatches edits the exported copy of the previous release.
-func applyPatches(t *testing.T) {
+// applyPatches edits root, an export of the previous release.
+func applyPatches(t *testing.T, root string) {
 	t.Helper()
 	for _, p := range patches {
-		path := filepath.Join(previous.root, p.file)
+		path := filepath.Join(root, p.file)
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

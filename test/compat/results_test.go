@@ -4,6 +4,7 @@ package compat
 
 import (
 	"encoding/json"
+	"encoding/xml"
 	"strings"
 )
 
@@ -77,6 +78,34 @@ func parseOutcomes(stream string) results {
 			r.finished = true
 		default:
 			r.failed[event.Test] = event.Text
+		}
+	}
+	return r
+}
+
+// parseSurefire reads the output of Maven, followed by Surefire's XML report for each test class.
+func parseSurefire(stream string) results {
+	parts := strings.Split(stream, "<?xml")
+	r := results{failed: map[string]string{}, other: parts[0], finished: strings.Contains(parts[0], "BUILD SUCCESS")}
+	for _, part := range parts[1:] {
+		var report struct {
+			Cases []struct {
+				Class   string    `xml:"classname,attr"`
+				Name    string    `xml:"name,attr"`
+				Failure []string  `xml:"failure"`
+				Error   []string  `xml:"error"`
+				Skipped *struct{} `xml:"skipped"`
+			} `xml:"testcase"`
+		}
+		if err := xml.Unmarshal([]byte("<?xml"+part), &report); err != nil {
+			r.finished, r.other = false, r.other+err.Error()
+		}
+		for _, c := range report.Cases {
+			if why := append(c.Failure, c.Error...); len(why) > 0 {
+				r.failed[strings.TrimPrefix(c.Class, "io.github.doubledutch.")+"."+c.Name] = strings.Join(why, "\n")
+			} else if c.Skipped == nil {
+				r.passed++
+			}
 		}
 	}
 	return r

@@ -36,20 +36,19 @@ type suite struct {
 var suites = []suite{
 	goSuite("test/e2e", 25,
 		// Storage internals under injected faults.
-		"TestKillAtEachSync", "TestFailedSync", "TestHangingDisk", "TestFullDisk", "TestFlippedBit",
+		"TestKillAtEachSync", "TestFailedSync", "TestStalledDisk", "TestFullDisk", "TestFlippedBit",
 		"TestSnapshot",
 		// Clock jumps, which need a tracer or a time namespace.
 		"TestWallClockJumps", "TestOtherMonotonicClock",
 		// Load and floods.
-		"TestAThousandThreads", "TestTenThousandLocksSurviveKill", "TestFiveHundredHangUps",
+		"TestAThousandThreads", "TestTenThousandLocksSurviveKill", "TestFiveHundredDisconnects",
 		"TestRandomBytes", "TestTooManyConnections", "TestGracefulStopUnderLoad",
 		// Checks of the previous release's own source code.
-		"TestTheTableHasNoClock", "TestTheNodeUsesDifferencesOnly",
+		"TestLockTableReadsNoClock", "TestNodeUsesMonotonicTimeOnly",
 	),
 	goSuite("test/run", 20,
 		// These require the command to be killed within a fraction of a second of a deadline.
-		"TestNetworkIsCut", "TestNetworkOfAnotherMachineIsCut", "TestServerIsFrozen",
-		"TestWrapperIsStopped", "TestGuardianIsStoppedAndNetworkIsCut", "TestJudgeSeesLateHearts",
+		"TestNetworkPartition", "TestServerIsFrozen", "TestWrapperIsStopped", "TestCheckDetectsLateHeartbeats",
 	),
 	goSuite("client", 100),
 
@@ -58,20 +57,22 @@ var suites = []suite{
 	{
 		dir: "clients/python",
 		command: []string{
-			"python3", "-B", "-m", "tests", "tests.test_server", "tests.test_tasks", "tests.test_limits",
-			"tests.test_cluster", "tests.test_aio.ServerTest", "tests.test_giving_back.KeyTest",
+			"python3", "-B", "-m", "tests", "tests.test_server", "tests.test_tasks",
+			"tests.test_cluster", "tests.test_aio.ServerTest", "tests.test_cleanup.KeyTest",
 		},
-		parse:   parseOutcomes,
-		atLeast: 40,
-	},
-	{
-		dir:     "clients/typescript",
-		setup:   []string{"npm", "ci", "--ignore-scripts", "--loglevel=error"},
-		command: []string{"node", "test/run.mjs", "--lines", "server", "limits", "meeting", "rolling", "wire"},
 		parse:   parseOutcomes,
 		atLeast: 30,
 	},
+	{
+		dir:     "clients/typescript",
+		setup:   npmInstall,
+		command: []string{"node", "test/run.mjs", "--lines", "server", "rolling", "wire"},
+		parse:   parseOutcomes,
+		atLeast: 20,
+	},
 }
+
+var npmInstall = []string{"npm", "ci", "--ignore-scripts", "--loglevel=error"}
 
 // goSuite returns the Go package in dir without the tests whose names start with one of skip.
 func goSuite(dir string, atLeast int, skip ...string) suite {
@@ -85,7 +86,13 @@ func goSuite(dir string, atLeast int, skip ...string) suite {
 // TestPreviousSuitesPassAgainstCurrentServer runs the previous release's client and black-box
 // tests with the current binary in place of their own.
 func TestPreviousSuitesPassAgainstCurrentServer(t *testing.T) {
-	for _, tool := range []string{"curl", "node", "npm", "python3"} {
+	runSuites(t, previous.root, "server", suites)
+}
+
+// runSuites runs suites in root, an export of the previous release. against is the first word of
+// their lines in expected-failures.txt.
+func runSuites(t *testing.T, root, against string, suites []suite) {
+	for _, tool := range []string{"curl", "mvn", "node", "npm", "python3"} {
 		prereq.Tool(t, tool)
 	}
 	// A shell starts background jobs with SIGINT ignored, and the suites, which send that signal,
@@ -93,17 +100,13 @@ func TestPreviousSuitesPassAgainstCurrentServer(t *testing.T) {
 	if signal.Ignored(os.Interrupt) {
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
-	// Without this link, the suites would build their own server with the race detector.
-	if err := os.Symlink(current.binary, current.binary+"-raced"); err != nil {
-		t.Fatal(err)
-	}
-	applyPatches(t)
+	applyPatches(t, root)
 
 	for _, s := range suites {
 		t.Run(s.dir, func(t *testing.T) {
 			t.Parallel()
-			expected := expectedFailures(t, s.dir)
-			r := s.run(t)
+			expected := expectedFailures(t, against+" "+s.dir)
+			r := s.run(t, root)
 			for _, name := range slices.Sorted(maps.Keys(r.failed)) {
 				if !slices.Contains(expected, name) {
 					t.Errorf("%s failed:\n%s", name, r.failed[name])
@@ -120,9 +123,9 @@ func TestPreviousSuitesPassAgainstCurrentServer(t *testing.T) {
 }
 
 // run runs the suite. It fails t if the suite as a whole is broken, but not for a failed test.
-func (s suite) run(t *testing.T) results {
+func (s suite) run(t *testing.T, root string) results {
 	t.Helper()
-	dir := filepath.Join(previous.root, s.dir)
+	dir := filepath.Join(root, s.dir)
 	if s.setup != nil {
 		mustRun(t, dir, s.setup...)
 	}
@@ -144,8 +147,8 @@ func (s suite) run(t *testing.T) results {
 	return r
 }
 
-// expectedFailures returns the tests that expected-failures.txt lists for the suite in dir.
-func expectedFailures(t *testing.T, dir string) []string {
+// expectedFailures returns the tests that expected-failures.txt lists after prefix.
+func expectedFailures(t *testing.T, prefix string) []string {
 	t.Helper()
 	text, err := os.ReadFile("expected-failures.txt")
 	if err != nil {
@@ -153,7 +156,7 @@ func expectedFailures(t *testing.T, dir string) []string {
 	}
 	var names []string
 	for line := range strings.Lines(string(text)) {
-		if name, ok := strings.CutPrefix(strings.TrimSpace(line), dir+" "); ok {
+		if name, ok := strings.CutPrefix(strings.TrimSpace(line), prefix+" "); ok {
 			names = append(names, name)
 		}
 	}
