@@ -104,7 +104,7 @@ func (a *acquisition) mayRestart(err error) bool {
 		return false
 	}
 	var p *Problem
-	return a.late || errors.As(err, &p) && p.Code == "key_spent"
+	return a.late || (errors.As(err, &p) && p.Code == "key_spent")
 }
 
 // acquisition is an acquire in progress: a series of requests with the same lock key.
@@ -175,7 +175,7 @@ func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool
 		a.onServer = true // the retry carries the same lock key, so it finds what the first request did
 		return nil, true, nil
 	}
-	a.onServer = a.onServer && res.err != nil || res.maybeApplied
+	a.onServer = (a.onServer && res.err != nil) || res.maybeApplied
 	a.giveUp(callerCtx)
 	return nil, false, res.asError()
 }
@@ -185,8 +185,14 @@ func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool
 func (a *acquisition) request() *request {
 	body := a.body
 	r := &request{method: http.MethodPost, path: a.path, retryTimeout: a.client.config.retryTimeout, waits: &a.waits}
-	if a.o.try && a.client.config.retryTries {
+	if a.o.try && a.client.config.retryTimeoutSet {
 		r.waits = nil // only the retry timeout bounds an outage
+	}
+	if a.waits.isQueued() {
+		a.client.persist(r, a.waits.ttl)
+		if a.o.candidate && !a.client.config.retryTimeoutSet {
+			r.retryTimeout = -1
+		}
 	}
 	left, poll := a.waits.next()
 	body.Wait, body.Poll, r.serverWait = inSeconds(left), inSeconds(poll), serverWait(left, poll)
@@ -324,9 +330,9 @@ type keyBody struct {
 
 // renewal sends a renewal, retrying until the given instant, and passes the response to use.
 func (c *Client) renewal(ctx context.Context, path string, body any, until instant, use func(instant, *granted)) result {
-	r := &request{
-		method: http.MethodPost, path: path, body: toJSON(body), until: until, retryTimeout: max(until.sub(c.clock.now()), 0),
-	}
+	r := &request{method: http.MethodPost, path: path, body: toJSON(body), until: until}
+	r.retryTimeout = max(until.sub(c.clock.now()), 0)
+	r.denialTimeout = r.retryTimeout
 	var g granted
 	res := c.do(ctx, r, func(body []byte) bool {
 		return g.read(body) == nil && g.ExpiresIn > 0

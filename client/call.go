@@ -13,7 +13,7 @@ import (
 // result is the outcome of a call.
 type result struct {
 	response *response // set on success
-	problem  *Problem  // the server's final rejection or, if err is set, its last temporary one
+	problem  *Problem  // the server's rejection; nil if err is set
 	err      error     // why the client gave up
 
 	ended bool // err says that the context is done
@@ -44,10 +44,8 @@ type call struct {
 	first        attempt    // the attempt of tryInline
 	slow         *httpConn  // the connection of the first attempt, if that attempt timed out
 	maybeApplied bool       // a finished attempt may have taken effect
-	lastProblem  *Problem   // the most recent error response
 	over         instant    // when the call gives up
-	// failed holds the latest failure of each endpoint. It is nil until the first failure.
-	failed map[*endpoint]error
+	failed       failures
 }
 
 // do sends r until a server gives a final response, the retry timeout expires or ctx is done, in
@@ -65,7 +63,7 @@ func (c *Client) do(ctx context.Context, r *request, accept func(body []byte) bo
 }
 
 func (c *Client) newCall(r *request, accept func(body []byte) bool) *call {
-	k := &call{client: c, request: r, accept: accept}
+	k := &call{client: c, request: r, accept: accept, failed: failures{client: c, request: r}}
 	k.over = k.end()
 	return k
 }
@@ -129,7 +127,7 @@ func (k *call) run(ctx context.Context) result {
 		case <-deadline.C:
 			for _, a := range k.open {
 				k.client.dropIdle(a.to)
-				k.fail(a.to, explain(a.to.base, errTimeout))
+				k.timedOut(a)
 			}
 			return k.giveUp()
 		case <-launch.C:
@@ -173,14 +171,37 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	if a := got.response; a != nil && k.accept != nil && !k.accept(a.body) {
 		got.response, got.err = nil, foreignSuccess(a.from.base, a.status, a.body)
 	}
-	return k.classify(got)
+	a := got.of
+	if got.response != nil {
+		k.client.contacted.Store(true)
+		if !a.stalled {
+			k.client.balancer.ok(a.to)
+		}
+		return true, result{response: got.response, maybeApplied: k.cancelRest()}
+	}
+	why := got.err
+	if why != nil {
+		k.client.dropIdle(a.to)
+		k.maybeApplied = k.maybeApplied || a.mayHaveArrived(why)
+	} else {
+		why = got.problem
+		k.maybeApplied = k.maybeApplied || got.problem.mayHaveApplied()
+	}
+	switch {
+	case !k.failed.add(a.to, k.client.config.explainWithheld(why)):
+		return false, result{}
+	case got.problem == nil:
+		return true, k.giveUp()
+	}
+	return true, result{problem: got.problem, maybeApplied: k.cancelRest()}
 }
 
 // ended returns the result of a call whose context is done.
 func (k *call) ended(ctx context.Context) result {
-	res := k.giveUp()
-	res.err, res.ended = both(contextError(ctx), k.failure()), true
-	return res
+	if errors.Is(context.Cause(ctx), errTimeout) && k.failed.denial() != nil {
+		return k.giveUp() // the client's own limit has passed, not the caller's
+	}
+	return result{err: both(contextError(ctx), k.failed.combined()), ended: true, maybeApplied: k.cancelRest()}
 }
 
 // end returns when the call gives up: after the retry timeout, or at the end of a bounded wait.
@@ -201,6 +222,9 @@ func (k *call) tryTimeout() time.Duration {
 	d := k.client.config.tryTimeout
 	if k.request.until != 0 {
 		d = min(d, max(k.left()/4, minTry))
+	} else if retryTimeout := k.client.config.retryTimeout; retryTimeout > 0 {
+		// Leave time for a new connection, which may work even if there is no other endpoint.
+		d = min(d, max(retryTimeout/3, minTry))
 	}
 	// Leave time for the endpoints that have not been tried yet.
 	left := k.over.sub(k.client.clock.now()) - k.request.serverWait
@@ -220,7 +244,7 @@ func (k *call) left() time.Duration { return k.request.until.sub(k.client.clock.
 
 // next returns the endpoint to try and the delay before trying it, or nil if retrying is pointless.
 func (k *call) next() (*endpoint, time.Duration) {
-	if k.allMisconfigured() || k.mustNotRetry() {
+	if k.mustNotRetry() {
 		return nil, 0
 	}
 	to, pause := k.client.balancer.pick(k.stateOf)
@@ -249,7 +273,7 @@ func (k *call) stateOf(e *endpoint) endpointState {
 
 // isUntried reports whether this call has not yet tried e.
 func (k *call) isUntried(e *endpoint) bool {
-	return k.failed[e] == nil && !slices.ContainsFunc(k.open, func(a *attempt) bool { return a.to == e })
+	return k.failed.latest[e] == nil && !slices.ContainsFunc(k.open, func(a *attempt) bool { return a.to == e })
 }
 
 // retryUntil returns how long a failed endpoint may be retried: until the end of the wait. A server
@@ -260,23 +284,13 @@ func (k *call) retryUntil() instant {
 	if !bounded {
 		return never
 	}
-	for _, err := range k.failed {
+	for _, err := range k.failed.latest {
 		var e *noResponseError
 		if !errors.As(err, &e) || !e.unsent {
 			over = max(over, k.request.waits.began.add(k.client.config.tryTimeout))
 		}
 	}
 	return over
-}
-
-// allMisconfigured reports whether every endpoint has failed permanently, so that retrying is
-// pointless. Renewals and releases are always retried, and so is an endpoint that has worked
-// before.
-func (k *call) allMisconfigured() bool {
-	return k.failed != nil && k.request.until == 0 && k.client.balancer.all(func(e *endpoint) bool {
-		var why *noResponseError
-		return !e.responded && errors.As(k.failed[e], &why) && why.permanent
-	})
 }
 
 // mustNotRetry reports whether a request that is not idempotent may already have taken effect.
@@ -326,67 +340,21 @@ func (k *call) stall() {
 	k.client.balancer.stalled(newest.to)
 	k.client.dropIdle(newest.to)
 	k.client.log.Debug("doubledutch client: endpoint timed out; trying another", "endpoint", newest.to.base)
-	k.fail(newest.to, explain(newest.to.base, errTimeout))
+	k.timedOut(newest)
 }
 
-// fail records the latest failure of e.
-func (k *call) fail(e *endpoint, why error) {
-	if k.failed == nil {
-		k.failed = map[*endpoint]error{}
+// timedOut records that a has had no response in time. An earlier error response of the same
+// endpoint stays, because it explains more than a last attempt that had little time left.
+func (k *call) timedOut(a *attempt) {
+	if _, responded := errors.AsType[*Problem](k.failed.latest[a.to]); !responded {
+		k.failed.set(a.to, explain(a.to.base, errTimeout))
 	}
-	k.failed[e] = why
-}
-
-// failure returns the combined failures of the endpoints, or nil if there are none.
-func (k *call) failure() error {
-	var all endpointErrors
-	k.client.balancer.all(func(e *endpoint) bool {
-		if why := k.failed[e]; why != nil {
-			all = append(all, why)
-		}
-		return true
-	})
-	if len(all) == 0 {
-		return nil
-	}
-	return all
 }
 
 func (k *call) newestOpen() bool { return len(k.open) > 0 && !k.open[len(k.open)-1].stalled }
 
 func (k *call) drop(a *attempt) {
 	k.open = slices.DeleteFunc(k.open, func(b *attempt) bool { return a == b })
-}
-
-// classify reports whether got decides the call, and updates the endpoint's health in the balancer.
-func (k *call) classify(got attemptResult) (bool, result) {
-	a, balancer := got.of, k.client.balancer
-	switch {
-	case got.response != nil:
-		if !a.stalled {
-			balancer.ok(a.to)
-		}
-		return true, result{response: got.response, maybeApplied: k.cancelRest()}
-	case got.err != nil:
-		k.client.dropIdle(a.to)
-		k.fail(a.to, k.client.config.explainWithheld(got.err))
-		k.maybeApplied = k.maybeApplied || a.mayHaveArrived(got.err)
-		balancer.failed(a.to, 0)
-		k.client.log.Debug("doubledutch client: request to endpoint failed", "error", got.err)
-		return false, result{}
-	}
-	k.lastProblem = got.problem
-	k.fail(a.to, k.client.config.explainWithheld(got.problem))
-	switch got.problem.effect() {
-	case decided:
-		balancer.ok(a.to)
-		return true, result{problem: got.problem, maybeApplied: k.cancelRest()}
-	case unknownEffect:
-		k.maybeApplied = true
-	}
-	balancer.failed(a.to, got.problem.RetryAfter)
-	k.client.log.Debug("doubledutch client: endpoint is temporarily unavailable", "endpoint", a.to.base, "error", got.problem)
-	return false, result{}
 }
 
 // cancelRest cancels all remaining attempts, and reports whether any attempt may have taken effect.
@@ -403,11 +371,14 @@ func (k *call) cancelRest() bool {
 
 // giveUp ends the call without a final response.
 func (k *call) giveUp() result {
-	why := k.failure()
+	if p := k.failed.denial(); p != nil {
+		return result{problem: p, maybeApplied: k.cancelRest()}
+	}
+	why := k.failed.combined()
 	if why == nil {
 		why = errTimeout
 	}
-	return result{problem: k.lastProblem, err: why, maybeApplied: k.cancelRest()}
+	return result{err: why, maybeApplied: k.cancelRest()}
 }
 
 // contextError returns why ctx is done: because the client was closed, or for the caller's reason.
@@ -446,12 +417,17 @@ func (r *result) asError() error {
 // query is do for a request without lasting effects. It decodes the response, which must have the
 // named field, into into.
 func (c *Client) query(ctx context.Context, r *request, field string, into any) error {
+	r.retryTimeout = c.config.retryTimeout
+	return c.read(ctx, r, field, into)
+}
+
+// read is query for a request whose retry timeout is already set.
+func (c *Client) read(ctx context.Context, r *request, field string, into any) error {
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	r.retryTimeout = c.config.retryTimeout
 	res := c.do(ctx, r, func(body []byte) bool { return hasField(field)(body) && json.Unmarshal(body, into) == nil })
 	res.maybeApplied = false // the request changes nothing
 	return res.asError()

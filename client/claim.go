@@ -156,9 +156,11 @@ func (c *Claim) send(ctx context.Context, r *request, accept func([]byte) bool) 
 		return result{err: err, ended: true, maybeApplied: true}
 	}
 	defer end()
-	if r.retryTimeout = c.client.config.retryTimeout; r.retryTimeout < 0 {
+	c.client.persist(r, c.renewer.ttl)
+	if r.retryTimeout < 0 {
 		r.retryTimeout = max(c.renewer.ttl, DefaultPatience)
 	}
+	r.denialTimeout = c.renewer.remaining() // the renewals are denied too, so the claim ends then
 	if ended {
 		r.retryTimeout = min(r.retryTimeout, shutdownGrace)
 	}

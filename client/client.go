@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -39,6 +40,9 @@ type Client struct {
 	traced        bool
 	clusterProbe  sync.Once     // starts fetching the cluster ID of each endpoint
 	clustersKnown chan struct{} // closed when all endpoints have reported their cluster ID or timed out
+
+	// contacted means that a DoubleDutch server has responded, so the addresses are not all wrong.
+	contacted atomic.Bool
 
 	idle func() // closes the client's own connections
 

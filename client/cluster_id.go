@@ -46,7 +46,7 @@ func (c *Client) fetchClusterID(ctx context.Context, e *endpoint) {
 	}
 	switch {
 	case got.response != nil && json.Unmarshal(got.response.body, &reply) == nil && reply.ID != "":
-	case got.problem != nil && got.problem.final():
+	case got.problem != nil && classify(got.problem) != temporary:
 		reply.ID = noClusterID
 	default:
 		return

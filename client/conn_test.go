@@ -111,7 +111,7 @@ func TestConnectionIsReused(t *testing.T) {
 	}
 	s.CloseClientConnections()
 	c.balancer.endpoints[0].conns.idle[0].since = time.Time{} // force a health probe
-	res := c.do(t.Context(), &request{method: http.MethodGet, path: "/x", retryTimeout: -1}, nil)
+	res := c.do(t.Context(), &request{method: http.MethodGet, path: "/x", retryTimeout: -1, once: true}, nil)
 	if res.problem == nil || res.problem.Status != http.StatusTeapot || res.maybeApplied {
 		t.Errorf("after the connection was closed: %+v", res)
 	}

@@ -33,12 +33,13 @@
 //
 // If an endpoint does not respond in time, the client fails over to another one and avoids the
 // first for a while. Network errors are hidden as long as some endpoint responds within the retry
-// timeout ([WithRetryTimeout]) or the time given with [Wait]. An address with the wrong scheme or
-// an untrusted certificate fails immediately. Only a response from a DoubleDutch server counts as
-// success; a proxy's own page does not, whatever its status.
+// timeout ([WithRetryTimeout]) or the time given with [Wait]. At first contact, a wrong scheme, an
+// untrusted certificate or another service at the address fails immediately. Later, the client
+// retries these too: a proxy's own page is neither a success nor a rejection, whatever its status.
 //
 // A waiter keeps its queue position across lost connections, server restarts and leader elections,
-// as long as it reaches some server every few seconds.
+// as long as it reaches some server every few seconds. Like a holder, it outlasts an outage or a
+// rejected credential for one TTL.
 //
 // Errors state what is certain: [ErrHeld] and [ErrUnavailable] mean that nothing was acquired, and
 // [ErrUnknown] that something may have been. In that case the client tries to release it in the

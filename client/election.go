@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"iter"
+	"net/http"
 	"time"
 )
 
@@ -23,7 +24,8 @@ type Leader struct {
 
 // Campaign waits until this client is elected. It publishes value, such as the leader's address, to
 // observers. An election is a lock: candidates are elected in FIFO order, and the options, errors
-// and guarantees are those of [Client.Lock].
+// and guarantees are those of [Client.Lock]. Once it is queued, a candidate outlasts any outage,
+// unless [WithRetryTimeout] was used.
 func (c *Client) Campaign(ctx context.Context, name, value string, options ...LockOption) (*Leadership, error) {
 	o := append([]LockOption{TTL(DefaultTermTTL), Candidate()}, options...)
 	l, err := c.Lock(ctx, name, append(o, Metadata(value))...)
@@ -42,24 +44,23 @@ func (l *Leadership) Resign(ctx context.Context) error { return l.Unlock(ctx) }
 
 // Leader returns the current leader, or [ErrNoLeader] if there is none.
 func (c *Client) Leader(ctx context.Context, name string) (*Leader, error) {
-	l, err := c.leader(ctx, name)
+	info, err := c.Get(ctx, name)
 	switch {
 	case err != nil:
 		return nil, err
-	case l == nil:
+	case len(info.Holders) == 0:
 		return nil, wrap("election "+quoteNames([]string{name}), ErrNoLeader)
 	}
-	return l, nil
+	return info.leader(), nil
 }
 
 // leader returns the current leader, or nil if there is none.
-func (c *Client) leader(ctx context.Context, name string) (*Leader, error) {
-	info, err := c.Get(ctx, name)
-	if err != nil || len(info.Holders) == 0 {
-		return nil, err
+func (l *LockInfo) leader() *Leader {
+	if len(l.Holders) == 0 {
+		return nil
 	}
-	h := &info.Holders[0]
-	return &Leader{Owner: h.Owner, Value: h.Metadata, Token: h.Token, Since: h.Since}, nil
+	h := &l.Holders[0]
+	return &Leader{Owner: h.Owner, Value: h.Metadata, Token: h.Token, Since: h.Since}
 }
 
 // Observe yields the current leader and then each new one, until ctx is done. A nil leader means
@@ -79,11 +80,14 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[*Leader, er
 			case "queued", "cancelled", "timed_out", "asked":
 				continue // these events do not change the leader
 			}
-			now, err := c.leader(ctx, name)
-			if err != nil {
-				yield(nil, err)
+			r := &request{method: http.MethodGet, path: lockPath(name)}
+			c.persist(r, watchTTL)
+			var info LockInfo
+			if err := c.read(ctx, r, "held", &info); err != nil {
+				yield(nil, wrap("get lock "+quoteNames([]string{name}), err))
 				return
 			}
+			now := info.leader()
 			if !first && sameTerm(last, now) {
 				continue
 			}

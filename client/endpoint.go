@@ -16,7 +16,6 @@ type endpoint struct {
 
 	// The fields below are guarded by the balancer's mutex.
 	failures   int     // consecutive failures
-	responded  bool    // it has responded as a DoubleDutch server before
 	badUntil   instant // end of its backoff
 	cluster    string  // cluster ID; empty until known
 	avoidUntil instant // until then, other endpoints are preferred if they are available soon
@@ -106,7 +105,7 @@ const (
 func (b *balancer) ok(e *endpoint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	e.failures, e.badUntil, e.avoidUntil, e.responded = 0, 0, 0, true
+	e.failures, e.badUntil, e.avoidUntil = 0, 0, 0
 	for i := range b.endpoints {
 		if b.endpoints[i] == e {
 			b.preferred = i

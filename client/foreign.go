@@ -42,6 +42,14 @@ func checkForRoute(method, target string) func(body []byte) bool {
 	return func(body []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) && json.Valid(body) }
 }
 
+// isExpectedStream reports whether a long 2xx response to r can have the given content type.
+func isExpectedStream(r *request, contentType string) bool {
+	if r.events {
+		return contentType == "" || strings.HasPrefix(contentType, "text/event-stream")
+	}
+	return !strings.HasPrefix(r.path, "/v1/") || !strings.HasPrefix(contentType, "text/html")
+}
+
 // foreignSuccess is the error for a 2xx response that is not the expected one. It counts as a lost
 // response, because whatever sent it may also have forwarded the request.
 func foreignSuccess(base string, status int, body []byte) *noResponseError {

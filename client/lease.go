@@ -213,7 +213,7 @@ func (l *Lease) releaseInline(before error, k *call) bool {
 // ended releases the lock again without them.
 func (l *Lease) ended(ctx context.Context, before error, res result) error {
 	reported, invalid := l.usage.drain()
-	if reported && res.response == nil && res.err == nil && errors.Is(res.problem, ErrRefused) {
+	if reported && res.response == nil && res.err == nil && classify(res.problem) == final && errors.Is(res.problem, ErrRefused) {
 		invalid, res = res.problem, l.client.release(ctx, l.releaseRequest())
 	}
 	if err := releaseError(before, res); err != nil || invalid == nil {
@@ -239,7 +239,7 @@ func releaseRequest(name, key string) *request {
 
 // asRelease makes r retry until its context is done.
 func (r *request) asRelease(c *Client) *request {
-	r.retryTimeout, r.until = -1, c.clock.now().add(releaseTimeout)
+	r.retryTimeout, r.denialTimeout, r.until = -1, releaseTimeout, c.clock.now().add(releaseTimeout)
 	return r
 }
 
@@ -274,7 +274,11 @@ func (l *Lease) handOver(ctx context.Context, to string) error {
 		method: http.MethodPost, path: lockPath(l.names[0]) + "/handover",
 		body: toJSON(map[string]string{"key": l.key, "to": to}), retryTimeout: l.client.config.retryTimeout,
 	}, isReleased)
-	if res.response != nil || res.problem != nil && res.err == nil && res.maybeApplied && errors.Is(res.problem, ErrLost) {
+	// A handover is not idempotent: if the response to an attempt that took effect is lost, the
+	// retry finds that the lock key no longer holds the lock. So after an attempt with an unknown
+	// outcome, that rejection counts as success. Without one, the lease was lost beforehand.
+	handedOverEarlier := res.problem != nil && res.maybeApplied && errors.Is(res.problem, ErrLost)
+	if res.response != nil || handedOverEarlier {
 		l.release.Do(func() {
 			l.renewer.finish(ErrReleased)
 			close(l.released)

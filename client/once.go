@@ -235,6 +235,9 @@ func (c *Client) pollTask(ctx context.Context, name string, o *taskOptions, body
 		method: http.MethodPost, path: taskPath(name), body: toJSON(b), serverWait: serverWait(left, poll), retryTimeout: c.config.retryTimeout,
 		waits: waits,
 	}
+	if waits.isQueued() {
+		c.persist(r, waits.ttl)
+	}
 	res = c.do(ctx, r, func(body []byte) bool {
 		a = taskResponse{}
 		if json.Unmarshal(body, &a) != nil {

@@ -16,18 +16,18 @@ import (
 type Option func(*config) error
 
 type config struct {
-	http         *http.Client
-	tls          *tls.Config
-	apiKey       string
-	apiKeyGiven  bool
-	apiKeyFile   *keyFile // if not nil, takes precedence over apiKey
-	owner        string
-	tryTimeout   time.Duration
-	retryTimeout time.Duration
-	retryTries   bool          // the application set the retry timeout, so it applies to Try methods too
-	margin       time.Duration // negative for the default
-	logger       *slog.Logger
-	suspended    func() time.Duration
+	http            *http.Client
+	tls             *tls.Config
+	apiKey          string
+	apiKeyGiven     bool
+	apiKeyFile      *keyFile // if not nil, takes precedence over apiKey
+	owner           string
+	tryTimeout      time.Duration
+	retryTimeout    time.Duration
+	retryTimeoutSet bool          // the application has set the retry timeout, so it applies to every operation
+	margin          time.Duration // negative for the default
+	logger          *slog.Logger
+	suspended       func() time.Duration
 
 	// Why the API key and the CA certificates of the environment are not in use; empty if they are,
 	// or if the environment has none.
@@ -121,13 +121,25 @@ func WithTryTimeout(d time.Duration) Option {
 // WithRetryTimeout sets how long an operation retries without getting a response before it fails
 // with [ErrUnavailable] or [ErrUnknown]. A shorter [Wait] takes precedence. Time spent in a lock's
 // queue does not count as long as a server confirms the queue position. A negative duration retries
-// until the context ends. The default is [DefaultPatience].
+// until the context ends.
 //
-// [Client.TryLock] and the other Try methods retry an unreachable server only if this option is
-// set.
+// Without this option, the timeout is [DefaultPatience], with three exceptions. [Client.TryLock] and
+// the other Try methods do not retry an unreachable server. A queued waiter and the report of a
+// task's outcome retry for one TTL, if that is longer. A queued candidate never gives up.
 func WithRetryTimeout(d time.Duration) Option {
 	return func(c *config) error {
-		c.retryTimeout, c.retryTries = d, true
+		c.retryTimeout, c.retryTimeoutSet = d, true
+		return nil
+	}
+}
+
+// WithDefaultRetryTimeout replaces [DefaultPatience]. Unlike [WithRetryTimeout], which takes
+// precedence, it keeps the exceptions for Try methods, waiters, task reports and candidates.
+func WithDefaultRetryTimeout(d time.Duration) Option {
+	return func(c *config) error {
+		if !c.retryTimeoutSet {
+			c.retryTimeout = d
+		}
 		return nil
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -38,6 +37,9 @@ type Problem struct {
 	// Document is the complete response in JSON. It is empty if the response did not come from a
 	// DoubleDutch server.
 	Document json.RawMessage
+
+	// retried means that the client did not take the response as final, so it is no ErrRefused.
+	retried bool
 }
 
 // Error returns the server's message.
@@ -72,38 +74,11 @@ var codeErrors = map[string]error{
 // Is lets errors.Is match a problem against this package's errors.
 func (p *Problem) Is(target error) bool {
 	kind, ok := codeErrors[p.Code]
-	if !ok && p.final() {
+	if !ok && !p.retried && classify(p) != temporary {
 		kind = ErrRefused
 	}
 	return kind != nil && target == kind
 }
-
-// The possible effects of a request that got an error response.
-const (
-	noEffect      = iota // it had no effect, and can be retried
-	unknownEffect        // it may have taken effect, and can be retried
-	decided              // the response is final; a retry would get the same one
-)
-
-func (p *Problem) effect() int {
-	switch p.Code {
-	case "unavailable", "overloaded", "disk_full", "slot_passed", "body_timeout", "too_much_text",
-		"cancelled": // the waiter is gone, or a later attempt has taken its position
-		return noEffect
-	case "unknown", "internal":
-		return unknownEffect
-	}
-	switch {
-	case strings.HasPrefix(p.Code, "too_many_"):
-		return noEffect
-	case p.Status >= 500 && p.Status != http.StatusNotImplemented, p.Status == http.StatusTooManyRequests,
-		p.Status == http.StatusRequestTimeout, p.Status == http.StatusTooEarly:
-		return unknownEffect // from a proxy, or a code that is newer than this client
-	}
-	return decided
-}
-
-func (p *Problem) final() bool { return p.effect() == decided }
 
 // newProblem decodes a response whose status is not 2xx.
 func newProblem(resp *http.Response, body []byte) *Problem {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"strings"
 	"time"
 )
 
@@ -20,6 +19,10 @@ type Request struct {
 	Path string
 	Key  string // sent as the Lock-Key header, unless empty
 	Body any    // sent as JSON, unless nil
+
+	// Persistent makes [Client.Call] retry a GET like a [Client.Watch] that has started. Use it for
+	// the reads that follow up on an event.
+	Persistent bool
 }
 
 // Call sends a request and returns the response body. If the server rejects the request, the error
@@ -40,6 +43,10 @@ func (c *Client) Call(ctx context.Context, r Request) ([]byte, error) {
 		return nil, err
 	}
 	request.retryTimeout = c.config.retryTimeout
+	if r.Persistent && request.method == http.MethodGet {
+		request.once = false
+		c.persist(request, watchTTL)
+	}
 	res := c.do(ctx, request, checkForRoute(request.method, request.path))
 	if res.response == nil {
 		res.maybeApplied = res.maybeApplied && request.method != http.MethodGet
@@ -110,7 +117,7 @@ func (c *Client) openAny(ctx context.Context, r *request) (*streamBody, error) {
 			return s, nil
 		case ctx.Err() != nil:
 			return nil, contextError(ctx)
-		case errors.As(err, &p) && p.final():
+		case errors.As(err, &p) && classify(p) != temporary:
 			return nil, p
 		}
 		c.balancer.failed(to, 0)
@@ -146,9 +153,9 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 	}
 	s.ReadCloser = resp.Body
 	success := resp.StatusCode/100 == 2
-	webPage := strings.HasPrefix(r.path, "/v1/") && strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html")
-	if success && !webPage {
+	if success && isExpectedStream(r, resp.Header.Get("Content-Type")) {
 		s.alive.Stop()
+		c.contacted.Store(true)
 		c.balancer.ok(to)
 		return s, nil
 	}

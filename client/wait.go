@@ -11,6 +11,9 @@ type waitState struct {
 	n     int // number of completed polls
 }
 
+// isQueued reports whether the server has accepted the waiter.
+func (w *waitState) isQueued() bool { return w.n > 0 }
+
 // Polls are short relative to the TTL, so that a lease granted at the end of a poll still has most
 // of its TTL left. The first polls are shorter still, to detect an unresponsive endpoint early.
 const (

@@ -84,11 +84,14 @@ type watcher struct {
 	query    url.Values
 	last     string // ID of the last event
 	began    bool
-	lastRead instant // when the last line arrived
+	received bool // the current connection has delivered a line
 }
 
 // streamIdleTimeout detects a dead connection. The server sends a heartbeat at least every 15 s.
 const streamIdleTimeout = 20 * time.Second
+
+// watchTTL stands in for the TTL in the retries of a watch, which has no lease.
+const watchTTL = DefaultTTL
 
 // errStop means that the caller has broken out of the loop.
 var errStop = errors.New("iteration stopped")
@@ -98,7 +101,8 @@ var errStop = errors.New("iteration stopped")
 // connection is lost, Watch resumes after the last event, on another endpoint if there is one.
 //
 // The sequence ends with an error: the context's error, a rejection by the server, or
-// [ErrUnavailable] if no endpoint could be reached within the retry timeout ([WithRetryTimeout]).
+// [ErrUnavailable] if no endpoint could be reached for 20 seconds plus the retry timeout
+// ([WithRetryTimeout]). A rejected credential ends a watch that has started after 30 seconds.
 // Consume events promptly, because the server disconnects a slow reader, which then sees a gap.
 func (c *Client) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[Event, error] {
 	w := watcher{client: c, path: "/v1/events"}
@@ -122,41 +126,53 @@ func (c *Client) bound(ctx context.Context) (context.Context, context.CancelFunc
 	return ctx, func() { stop(); cancel(nil) }
 }
 
+// run follows one connection after another, until the watch ends.
 func (w *watcher) run(ctx context.Context, yield func(Event, error) bool) error {
-	w.lastRead = w.client.clock.now()
+	c := w.client
+	r := &request{method: http.MethodGet, path: w.path, query: w.query.Encode(), events: true}
+	failed, outage := failures{client: c, request: r}, c.clock.now()
 	for {
-		to, pause := w.client.balancer.pick(func(*endpoint) endpointState { return ordinary })
+		to, pause := c.balancer.pick(func(*endpoint) endpointState { return ordinary })
 		if !sleep(ctx, pause) {
 			return contextError(ctx)
 		}
-		err := w.follow(ctx, to, yield)
-		var p *Problem
+		w.received = false
+		err := w.follow(ctx, *r, to, yield)
 		switch {
 		case errors.Is(err, errStop):
 			return err
 		case ctx.Err() != nil:
 			return contextError(ctx)
-		case errors.As(err, &p) && p.final():
-			return p
-		case errors.As(err, &p):
-			w.client.balancer.failed(to, p.RetryAfter)
-		default:
-			w.client.balancer.failed(to, 0)
+		case w.received: // the connection has worked, so an outage starts only now
+			r.denialTimeout = watchTTL
+			failed, outage = failures{client: c, request: r}, c.clock.now()
 		}
-		w.client.log.Debug("doubledutch client: event stream disconnected", "error", err)
-		if retryTimeout := w.client.config.retryTimeout; retryTimeout >= 0 && w.client.clock.now().sub(w.lastRead) > retryTimeout+streamIdleTimeout {
-			return both(ErrUnavailable, err)
+		_, isProblem := errors.AsType[*Problem](err)
+		switch ends := failed.add(to, err); {
+		case ends && isProblem:
+			return err
+		case !ends && !w.isOver(outage):
+		case failed.denial() != nil:
+			return failed.denial()
+		default:
+			return both(ErrUnavailable, failed.combined())
 		}
 	}
 }
 
+// isOver reports whether an outage that started at the given instant has lasted too long. A silent
+// connection alone takes streamIdleTimeout to detect, so that time comes on top.
+func (w *watcher) isOver(outage instant) bool {
+	retryTimeout := w.client.config.retryTimeout
+	return retryTimeout >= 0 && w.client.clock.now().sub(outage) > retryTimeout+streamIdleTimeout
+}
+
 // follow yields the events of one connection.
-func (w *watcher) follow(ctx context.Context, to *endpoint, yield func(Event, error) bool) error {
-	r := &request{method: http.MethodGet, path: w.path, query: w.query.Encode()}
+func (w *watcher) follow(ctx context.Context, r request, to *endpoint, yield func(Event, error) bool) error {
 	if w.last != "" {
 		r.header = map[string]string{"Last-Event-Id": w.last}
 	}
-	body, err := w.client.open(ctx, r, to, w.client.config.tryTimeout)
+	body, err := w.client.open(ctx, &r, to, w.client.config.tryTimeout)
 	if err != nil {
 		return err
 	}
@@ -179,7 +195,7 @@ func (w *watcher) follow(ctx context.Context, to *endpoint, yield func(Event, er
 		if err != nil {
 			return err
 		}
-		w.lastRead = w.client.clock.now()
+		w.received = true
 		name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
 		value = strings.TrimPrefix(value, " ")
 		switch name {

@@ -74,7 +74,9 @@ func TestWatchResumesOnAnotherEndpoint(t *testing.T) {
 		{status: 503},
 		{text: event(8, "released"), silent: true},
 		{text: event(9, "missed") + event(10, "granted")},
+		{status: 404, text: "404 page not found"},
 		{status: 401, text: `{"code":"unauthorized","detail":"No."}`},
+		{status: 400, text: `{"code":"invalid_request","detail":"No."}`},
 	}}
 	events, err := watch(t, s)
 	if got := strings.Join(events, " "); got != "began missed granted7 released8 missed9 granted10" {

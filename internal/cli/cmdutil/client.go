@@ -11,6 +11,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/alecthomas/kong"
+
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
@@ -33,6 +35,14 @@ type ServerFlags struct {
 	TLSClientKey  string `name:"tls-client-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of the client certificate."`
 
 	Transport http.RoundTripper `kong:"-"` // optional replacement for the client's transport
+
+	defaultTimeout bool // the user has not set --timeout
+}
+
+// AfterApply records where the timeout comes from.
+func (f *ServerFlags) AfterApply(ctx *kong.Context) error {
+	f.defaultTimeout = NewSources(ctx).From["timeout"] == FromDefault
+	return nil
 }
 
 // Servers returns the addresses in --server.
@@ -58,7 +68,10 @@ func (f *ServerFlags) Open() (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := []dd.Option{dd.WithAPIKey(key.Reveal()), dd.WithPatience(f.Timeout.Value())}
+	options := []dd.Option{dd.WithAPIKey(key.Reveal()), dd.WithDefaultRetryTimeout(f.Timeout.Value())}
+	if !f.defaultTimeout {
+		options = append(options, dd.WithRetryTimeout(f.Timeout.Value()))
+	}
 	if f.APIKeyFile != "" { // the file may be rotated while the command runs
 		options = append(options, dd.WithAPIKeyFile(f.APIKeyFile))
 	}
@@ -68,7 +81,7 @@ func (f *ServerFlags) Open() (*Client, error) {
 	case trust != nil:
 		options = append(options, dd.WithTLSConfig(trust))
 	}
-	if len(servers) == 1 && f.Timeout > 0 { // there is no other server to fail over to
+	if len(servers) == 1 && f.Timeout > 0 { // the only server gets all of the time to respond
 		options = append(options, dd.WithTryTimeout(f.Timeout.Value()))
 	}
 	c, err := dd.New(servers, options...)

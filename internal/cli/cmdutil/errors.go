@@ -48,7 +48,8 @@ func exitCode(err error) int {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return exitcode.Interrupted
-	case errors.As(err, &p):
+	// A proxy's page that was retried until the time ran out is an outage, whatever its status.
+	case errors.As(err, &p) && (p.Code != "" || errors.Is(p, dd.ErrRefused)):
 		return problemExitCode(p)
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown), errors.Is(err, context.DeadlineExceeded):
 		return exitcode.Unavailable

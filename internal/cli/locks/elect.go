@@ -106,8 +106,12 @@ func (l *LeaderCmd) Run(c *cmdutil.Console) error {
 
 // leader returns nil if there is no leader.
 func (l *LeaderCmd) leader(ctx context.Context, server *cmdutil.Client) (*holderResponse, error) {
+	got, err := server.Do(ctx, cmdutil.Request{Path: l.Name.Path("locks"), Persistent: l.Watch})
+	if err != nil {
+		return nil, err
+	}
 	var lock lockResponse
-	if err := server.Get(ctx, l.Name.Path("locks"), &lock); err != nil || len(lock.Holders) == 0 {
+	if err := cmdutil.Decode(got, &lock); err != nil || len(lock.Holders) == 0 {
 		return nil, err
 	}
 	return &lock.Holders[0], nil

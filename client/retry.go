@@ -1,0 +1,160 @@
+package client
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+)
+
+// This file decides which failed attempts are retried, and for how long. Renewals, waits, watches,
+// releases and task reports all use it. docs/clients/writing-a-client.md specifies the rules.
+
+// failureClass says how a failed attempt affects its operation.
+type failureClass int
+
+const (
+	// temporary failures are retried.
+	temporary failureClass = iota
+	// denied means that the server rejected the credential. An established operation retries for a
+	// while, because the credential may be in the middle of a rotation.
+	denied
+	// final is the server's decision, which a retry would not change.
+	final
+	// foreign means that something other than a DoubleDutch server is at the address. At first
+	// contact the address is wrong; later, a proxy is standing in for a server that will be back.
+	foreign
+)
+
+// classify returns the class of the error of one attempt.
+func classify(err error) failureClass {
+	if e, ok := errors.AsType[*noResponseError](err); ok && e.permanent {
+		return foreign
+	}
+	p, ok := errors.AsType[*Problem](err)
+	if !ok {
+		return temporary
+	}
+	switch {
+	case p.isTransient(), p.mayHaveApplied():
+		return temporary
+	case p.Code == "unauthorized", p.Code == "forbidden":
+		return denied
+	case p.Code != "":
+		return final
+	}
+	switch p.Status {
+	case http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge:
+		return final // whoever has set the limit, the request will not get smaller
+	}
+	return foreign
+}
+
+// isTransient reports whether p says that the request had no effect and may succeed later.
+func (p *Problem) isTransient() bool {
+	switch p.Code {
+	case "unavailable", "overloaded", "disk_full", "slot_passed", "body_timeout", "too_much_text",
+		"cancelled": // the waiter is gone, or a later attempt has taken its position
+		return true
+	}
+	return strings.HasPrefix(p.Code, "too_many_")
+}
+
+// mayHaveApplied reports whether the request may have taken effect in spite of p.
+func (p *Problem) mayHaveApplied() bool {
+	switch {
+	case p.Code == "unknown", p.Code == "internal":
+		return true
+	case p.isTransient(), p.Status == http.StatusNotImplemented:
+		return false
+	}
+	// The response is from a proxy, or its code is newer than this client.
+	return p.Status >= 500 || p.Status == http.StatusTooManyRequests ||
+		p.Status == http.StatusRequestTimeout || p.Status == http.StatusTooEarly
+}
+
+// persist makes r part of an established operation: one that the server has accepted, and that
+// concerns a lease with the given TTL. Like the renewal of such a lease, r then outlasts an outage
+// or a rejected credential for one TTL, unless the application has set the retry timeout.
+func (c *Client) persist(r *request, ttl time.Duration) {
+	r.retryTimeout, r.denialTimeout = c.config.retryTimeout, ttl
+	if !c.config.retryTimeoutSet && r.retryTimeout >= 0 {
+		r.retryTimeout = max(r.retryTimeout, ttl)
+	}
+}
+
+// failures holds the failed attempts of one request.
+type failures struct {
+	client  *Client
+	request *request
+	// latest holds the latest failure of each endpoint. It is nil until the first failure.
+	latest    map[*endpoint]error
+	wasDenied bool
+	deniedAt  instant // of the first denial
+}
+
+// set records the latest failure of e.
+func (f *failures) set(e *endpoint, why error) {
+	if f.latest == nil {
+		f.latest = map[*endpoint]error{}
+	}
+	f.latest[e] = why
+}
+
+// add records a failed attempt, and updates the endpoint's health in the balancer. It reports
+// whether the failure ends the request.
+func (f *failures) add(e *endpoint, why error) (ends bool) {
+	c := f.client
+	f.set(e, why)
+	var retryAfter time.Duration
+	if p, ok := errors.AsType[*Problem](why); ok {
+		retryAfter = p.RetryAfter
+		if p.Code != "" {
+			c.contacted.Store(true)
+		}
+	}
+	class := classify(why)
+	if class == denied && !f.wasDenied {
+		f.wasDenied, f.deniedAt = true, c.clock.now()
+	}
+	if class == final || (class == denied && c.clock.now().sub(f.deniedAt) >= f.request.denialTimeout) {
+		c.balancer.ok(e)
+		return true
+	}
+	c.balancer.failed(e, retryAfter)
+	c.log.Debug("doubledutch client: request to endpoint failed", "endpoint", e.base, "error", why)
+	// A request that is sent only once has no later attempt that could find the server back.
+	return (f.request.once || !c.contacted.Load()) &&
+		c.balancer.all(func(e *endpoint) bool { return classify(f.latest[e]) == foreign })
+}
+
+// denial returns the latest failure of an endpoint that rejects the credential, or nil.
+func (f *failures) denial() *Problem {
+	for _, why := range f.latest {
+		if p, ok := errors.AsType[*Problem](why); ok && classify(p) == denied {
+			return p
+		}
+	}
+	return nil
+}
+
+// combined returns the latest failures of all endpoints as one error, or nil if there are none.
+func (f *failures) combined() error {
+	var all endpointErrors
+	f.client.balancer.all(func(e *endpoint) bool {
+		why := f.latest[e]
+		if p, ok := errors.AsType[*Problem](why); ok {
+			retried := *p
+			retried.retried = true
+			why = &retried
+		}
+		if why != nil {
+			all = append(all, why)
+		}
+		return true
+	})
+	if len(all) == 0 {
+		return nil
+	}
+	return all
+}

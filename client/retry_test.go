@@ -1,0 +1,109 @@
+package client
+
+import (
+	"net/http"
+	"testing"
+	"time"
+)
+
+// A queued waiter meets an outage of the given length, after which the lock is free.
+func TestWaiterOutlastsOutageForOneTTL(t *testing.T) {
+	page, unauthorized := &fakeResponse{404, "page not found"}, new(problemResponse(401, "unauthorized"))
+	const minute = time.Minute
+	for _, tc := range []struct {
+		name    string
+		client  []Option
+		lock    []LockOption
+		fault   fault
+		outage  time.Duration
+		wantErr error
+		endsAt  time.Duration // after the start of the outage, if the wait fails
+	}{
+		{name: "refused within the TTL", fault: fault{refused: true}, outage: 55 * time.Second},
+		{name: "page within the TTL", fault: fault{response: page}, outage: 55 * time.Second},
+		{name: "rotation within the TTL", fault: fault{response: unauthorized}, outage: 55 * time.Second},
+		{name: "page beyond the TTL", fault: fault{response: page}, outage: time.Hour, wantErr: ErrUnavailable, endsAt: minute},
+		{name: "revocation", fault: fault{response: unauthorized}, outage: time.Hour, wantErr: ErrRefused, endsAt: minute},
+		{name: "short TTL", lock: []LockOption{TTL(3 * time.Second)}, fault: fault{response: page}, outage: 12 * time.Second},
+		{name: "candidate", lock: []LockOption{Candidate()}, fault: fault{response: page}, outage: time.Hour},
+		{
+			name: "revoked candidate", lock: []LockOption{Candidate()},
+			fault: fault{response: unauthorized}, outage: time.Hour, wantErr: ErrRefused, endsAt: minute,
+		},
+		{name: "other default", client: []Option{WithDefaultRetryTimeout(time.Second)}, fault: fault{response: page}, outage: 55 * time.Second},
+		{
+			name: "explicit retry timeout", client: []Option{WithRetryTimeout(20 * time.Second)}, lock: []LockOption{Candidate()},
+			fault: fault{response: page}, outage: time.Hour, wantErr: ErrUnavailable, endsAt: 20 * time.Second,
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				// The holder's lease expires during the outage.
+				holder := b.client()
+				b.lock(holder, "x", TTL(20*time.Second))
+				_ = holder.Close()
+				start := time.Now().Add(10 * time.Second)
+				b.net.set(func(string, *http.Request) fault {
+					if since := time.Since(start); since >= 0 && since < tc.outage {
+						return tc.fault
+					}
+					return fault{}
+				})
+				_, err := b.client(tc.client...).Lock(t.Context(), "x", append([]LockOption{TTL(minute)}, tc.lock...)...)
+				if tc.wantErr == nil {
+					if err != nil {
+						t.Fatal(err)
+					}
+					return
+				}
+				wantErr(t, err, tc.wantErr)
+				wantNot(t, err, map[error]error{ErrRefused: ErrUnavailable, ErrUnavailable: ErrRefused}[tc.wantErr])
+				// The poll in progress and the one that fails add up to two poll intervals.
+				if took := time.Since(start); took < tc.endsAt || took > tc.endsAt+2*maxPoll {
+					t.Errorf("the wait ended after %v, want about %v", took, tc.endsAt)
+				}
+			})
+		})
+	}
+}
+
+func TestReleaseReportsRevokedCredential(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		l := b.lock(b.client(), "x")
+		b.net.set(func(string, *http.Request) fault { return fault{response: new(problemResponse(401, "unauthorized"))} })
+		err := l.Unlock(t.Context())
+		wantErr(t, err, ErrRefused)
+		wantNot(t, err, ErrUnknown)
+	})
+}
+
+// Observe reads the leader after each event, and that read must be as persistent as the watch.
+func TestObserveOutlastsRejectedRead(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		s := &script{streams: []stream{
+			{silent: true},
+			{status: 404, text: "404 page not found"},
+			{status: 401, text: `{"code":"unauthorized"}`},
+			{text: `{"held":true,"holders":[{"token":7}]}`},
+		}}
+		for leader, err := range b.client(WithHTTPClient(&http.Client{Transport: s})).Observe(t.Context(), "x") {
+			if err != nil || leader.Token != 7 {
+				t.Errorf("got %v, %v, want the leader with the fencing token 7", leader, err)
+			}
+			break
+		}
+	})
+}
+
+func TestOversizedRequestIsNotRetried(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c := b.client()
+		b.lock(c, "x")
+		b.net.set(func(string, *http.Request) fault { return fault{response: &fakeResponse{413, "too large"}} })
+		start := time.Now()
+		_, err := c.Lock(t.Context(), "y")
+		if wantErr(t, err, ErrRefused); time.Since(start) != 0 {
+			t.Errorf("took %v", time.Since(start))
+		}
+	})
+}
