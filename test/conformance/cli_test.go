@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -20,11 +21,11 @@ import (
 func init() {
 	register(driver{
 		name: "cli",
-		start: func(_ *testing.T, env []string) transport {
-			return inProcess((&cliDriver{env: env}).handle)
+		start: func(t *testing.T, env []string) transport {
+			return inProcess((&cliDriver{ctx: t.Context(), env: env}).handle)
 		},
 		exempt: map[string]string{
-			"priority/campaign":                "elect runs until it is stopped; test/cli covers it",
+			"waiters/later call":               "each command is a first contact",
 			"close/":                           "a command has no client to close",
 			"network/dead pooled":              "connections do not outlive a command",
 			"environment/API key is withheld":  "the variable is the default of --api-key, so it applies to any --server",
@@ -35,6 +36,7 @@ func init() {
 
 // cliDriver runs one doubledutch command for each request, as a shell script would.
 type cliDriver struct {
+	ctx     context.Context //nolint:containedctx // ends the commands that still run after the test
 	env     []string
 	handles sync.Map // → cliClient, cliLease or cliSession
 }
@@ -78,6 +80,11 @@ func (d *cliDriver) handle(r request) reply {
 		return reply{}
 	case "acquire":
 		return d.acquire(r)
+	case "campaign":
+		return d.campaign(r)
+	case "watch":
+		granted := func(event reply) bool { return event["event"] == "granted" }
+		return d.runUntil(cliHandle[cliClient](d, r["client"]), granted, "watch", "--", r["name"].(string)).reply(reply{})
 	case "check":
 		// A script must treat a lease that it cannot renew as lost.
 		l := cliHandle[cliLease](d, r["lease"])
@@ -108,6 +115,45 @@ func (d *cliDriver) run(c cliClient, args ...string) commandResult {
 	got := commandResult{code: cmd.ProcessState.ExitCode(), stderr: stderr.String()}
 	_ = json.Unmarshal(stdout.Bytes(), &got.stdout) // most failures print nothing there
 	return got
+}
+
+// runUntil is like run for a command that does not end by itself. It kills the command, and reports
+// success, when done accepts one of the JSON objects that the command prints.
+func (d *cliDriver) runUntil(c cliClient, done func(reply) bool, args ...string) commandResult {
+	cmd := exec.CommandContext(d.ctx, serverBinary, slices.Insert(slices.Clone(args), slices.Index(args, "--"), c.flags...)...)
+	var stderr bytes.Buffer
+	cmd.Env, cmd.Stderr = append(os.Environ(), d.env...), &stderr
+	stdout, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return commandResult{code: -1, stderr: err.Error()}
+	}
+	for objects := json.NewDecoder(stdout); ; {
+		var object reply
+		if objects.Decode(&object) != nil {
+			_ = cmd.Wait() // the exit code tells the outcome
+			return commandResult{code: cmd.ProcessState.ExitCode(), stderr: stderr.String()}
+		}
+		if done(object) {
+			_, _ = cmd.Process.Kill(), cmd.Wait()
+			return commandResult{stdout: object}
+		}
+	}
+}
+
+func (d *cliDriver) campaign(r request) reply {
+	l, args := cliLease{client: cliHandle[cliClient](d, r["client"]), names: []string{r["name"].(string)}}, []string{"elect"}
+	for field, flag := range map[string]string{"ttl": "--ttl=", "head_start": "--head-start="} {
+		if v := r[field]; v != nil {
+			args = append(args, flag+flagValue(v))
+		}
+	}
+	got := d.runUntil(l.client, func(grant reply) bool { return grant["key"] != nil }, append(args, "--", l.names[0])...)
+	l.key, _ = got.stdout["key"].(string)
+	d.handles.Store(r["lease"], l)
+	return got.reply(reply{})
 }
 
 // runWithRetry follows the manual's advice for exit code 5, and runs the command a second time.

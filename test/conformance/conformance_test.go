@@ -22,6 +22,8 @@ const (
 	concurrency = 4
 	// apiKey protects the server of the scenarios that set environment variables.
 	apiKey = "conformance-suite-api-key-0123456789"
+	// accessToken is the name of an access token on that server.
+	accessToken = "application"
 )
 
 // serverBinary is the path of the doubledutch binary.
@@ -103,7 +105,7 @@ func runScenario(t *testing.T, d driver, s scenario, server string, send transpo
 	if s.Env != nil {
 		server = startServer(t, "--api-key", apiKey)
 	}
-	r := &run{t: t, name: s.Name, server: server, send: send, pending: map[any]<-chan reply{}}
+	r := &run{t: t, name: s.Name, server: server, send: send, pending: map[any]chan reply{}}
 	var urls []string
 	for _, kind := range orBlank(s.Servers) {
 		kind, https := strings.CutPrefix(kind, "https+")
@@ -117,7 +119,8 @@ func runScenario(t *testing.T, d driver, s scenario, server string, send transpo
 	}
 	if s.Env != nil {
 		_, port, _ := strings.Cut(r.proxies[0].address, ":")
-		fill := strings.NewReplacer("{port}", port, "{api_key}", apiKey, "{server}", server)
+		r.apiKey = apiKey
+		fill := strings.NewReplacer("{secret_file}", r.createAccessToken(), "{port}", port, "{api_key}", apiKey, "{server}", server)
 		r.send = d.start(t, strings.Split(fill.Replace(strings.Join(s.Env, "\n")), "\n"))
 	}
 

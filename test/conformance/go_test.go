@@ -129,11 +129,18 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 		return d.acquire(ctx, r, result)
 	case "campaign":
 		c, handle := lookUp[*client.Client](d, pop(r, "client")), pop(r, "lease")
-		term, err := c.Campaign(ctx, pop(r, "name").(string), "", client.HeadStart(duration(pop(r, "head_start"))))
+		term, err := c.Campaign(ctx, pop(r, "name").(string), "", popLockOptions(r)...)
 		if err == nil {
 			d.handles.Store(handle, term.Lease)
 		}
 		return err
+	case "watch":
+		for event, err := range lookUp[*client.Client](d, pop(r, "client")).Watch(ctx, client.OfLock(pop(r, "name").(string))) {
+			if err != nil || event.Kind == "granted" {
+				return err
+			}
+		}
+		return errors.New("the watch ended without an error")
 	case "check":
 		return lookUp[*client.Lease](d, pop(r, "lease")).Err()
 	case "release":

@@ -10,6 +10,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -19,7 +20,10 @@ import (
 type fault struct {
 	Kind   string // a key of cannedResponses, or one of the cases in ServeHTTP; "" forwards
 	Method string // affects only requests with this method; "" affects all
-	Times  int    // affects only this many requests; 0 affects all
+	Path   string // affects only requests whose path ends with this
+	// Disconnect breaks the requests in progress, as a restart of the server does.
+	Disconnect bool
+	Times      int // affects only this many requests; 0 affects all
 }
 
 type cannedResponse struct {
@@ -29,9 +33,15 @@ type cannedResponse struct {
 
 // cannedResponses are the faults in which the proxy responds without contacting the server.
 var cannedResponses = map[string]cannedResponse{
-	"page_200":   {200, "text/html", "<html><title>Back soon</title></html>"},
-	"json_200":   {200, "application/json", `{"status":"ok"}`},
-	"page_403":   {403, "text/html", "<html><title>Blocked by policy</title></html>"},
+	"page_200": {200, "text/html", "<html><title>Back soon</title></html>"},
+	"json_200": {200, "application/json", `{"status":"ok"}`},
+	"page_403": {403, "text/html", "<html><title>Blocked by policy</title></html>"},
+	"page_302": {302, "text/html", "<html><title>Sign in</title></html>"},
+	"page_401": {401, "text/html", "<html><title>Authorization required</title></html>"},
+	"page_404": {404, "text/plain", "404 page not found\n"},
+	"page_521": {521, "text/html", "<html><title>Web server is down</title></html>"},
+	"unauthorized": {401, "application/problem+json", `{"type":"urn:doubledutch:problem:unauthorized",` +
+		`"title":"unauthorized","status":401,"code":"unauthorized","detail":"The access token has expired."}`},
 	"page_502":   {502, "text/html", "<html><title>No healthy upstream</title></html>"},
 	"https_only": {400, "text/plain", "Client sent an HTTP request to an HTTPS server.\n"},
 	"no_leader": {503, "application/problem+json", `{"type":"urn:doubledutch:problem:unavailable",` +
@@ -58,6 +68,17 @@ type proxy struct {
 	// While barrier is open, requests wait until missing more have arrived.
 	barrier chan struct{}
 	missing int
+	// cancels breaks the requests in progress.
+	cancels map[*http.Request]context.CancelFunc
+	// responses lists what the proxy has sent since the last change of fault.
+	responses []response
+}
+
+// A response is one that the proxy has sent, or an event stream that it has started.
+type response struct {
+	Method, Path string
+	Status       int
+	Stream       bool
 }
 
 type generationKey struct{}
@@ -78,6 +99,7 @@ func newProxy(t *testing.T, target string) *proxy {
 	quiet := log.New(io.Discard, "", 0)
 	p := &proxy{
 		address: fmt.Sprintf("127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port),
+		cancels: map[*http.Request]context.CancelFunc{},
 		socket:  os.NewFile(uintptr(fd), "proxy"),
 		forward: &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(upstream) }, ErrorLog: quiet},
 	}
@@ -101,7 +123,31 @@ func (p *proxy) listen(t *testing.T) {
 func (p *proxy) inject(f fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.fault = f
+	p.fault, p.responses = f, nil
+	if f.Disconnect {
+		for _, cancel := range p.cancels {
+			cancel()
+		}
+	}
+}
+
+// isFaultOver reports whether a fault with a number of times has met that many requests.
+func (p *proxy) isFaultOver() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.fault == fault{}
+}
+
+// count returns the number of responses that are like want, whose Path is only the end of a path.
+func (p *proxy) count(want response) (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, got := range p.responses {
+		if got.Method == want.Method && got.Status == want.Status && got.Stream == want.Stream && strings.HasSuffix(got.Path, want.Path) {
+			n++
+		}
+	}
+	return n
 }
 
 // killConnections makes every existing connection meet the given kind of fault from now on.
@@ -109,7 +155,7 @@ func (p *proxy) killConnections(kind string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.generation++
-	p.deadFault = kind
+	p.deadFault, p.responses = kind, nil
 }
 
 // holdUntil delays requests until n are in flight, which makes a client open n connections.
@@ -133,7 +179,7 @@ func (p *proxy) admit(r *http.Request) (kind string, barrier <-chan struct{}) {
 		p.deadRequests++
 		return p.deadFault, nil
 	}
-	if p.fault.Method != "" && p.fault.Method != r.Method {
+	if (p.fault.Method != "" && p.fault.Method != r.Method) || !strings.HasSuffix(r.URL.Path, p.fault.Path) {
 		return "", nil
 	}
 	kind = p.fault.Kind
@@ -144,6 +190,56 @@ func (p *proxy) admit(r *http.Request) (kind string, barrier <-chan struct{}) {
 }
 
 func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	p.mu.Lock()
+	p.cancels[r] = cancel
+	p.mu.Unlock()
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.cancels, r)
+	}()
+	recorded := &recorder{ResponseWriter: w, proxy: p, response: response{Method: r.Method, Path: r.URL.Path}}
+	p.serve(recorded, r.WithContext(ctx))
+	recorded.record()
+}
+
+// A recorder adds a response to the proxy's list.
+type recorder struct {
+	http.ResponseWriter
+	proxy    *proxy
+	response response
+	once     sync.Once
+}
+
+func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+
+func (r *recorder) WriteHeader(status int) {
+	r.response.Status = status
+	r.response.Stream = strings.HasPrefix(r.Header().Get("Content-Type"), "text/event-stream")
+	r.ResponseWriter.WriteHeader(status)
+}
+
+// Write records an event stream as soon as its first bytes are on their way to the client.
+func (r *recorder) Write(b []byte) (int, error) {
+	n, err := r.ResponseWriter.Write(b)
+	if err == nil && r.response.Stream {
+		err = http.NewResponseController(r.ResponseWriter).Flush()
+		r.record()
+	}
+	return n, err
+}
+
+func (r *recorder) record() {
+	r.once.Do(func() {
+		r.proxy.mu.Lock()
+		defer r.proxy.mu.Unlock()
+		r.proxy.responses = append(r.proxy.responses, r.response)
+	})
+}
+
+func (p *proxy) serve(w http.ResponseWriter, r *http.Request) {
 	kind, barrier := p.admit(r)
 	if barrier != nil {
 		select {
@@ -171,6 +267,9 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		canned := cannedResponses[kind]
 		w.Header().Set("Content-Type", canned.contentType)
+		if canned.status == http.StatusFound {
+			w.Header().Set("Location", "/sign-in")
+		}
 		w.WriteHeader(canned.status)
 		_, _ = io.WriteString(w, canned.body)
 	}

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -25,9 +27,12 @@ type run struct {
 	server  string // URL, for requests that bypass the client and the proxies
 	send    transport
 	proxies []*proxy
-	pending map[any]<-chan reply // background acquires, by lease handle
-	undo    []request            // releases what the scenario still holds at its end
-	unnamed int                  // number of leases that the scenario gave no handle
+	pending map[any]chan reply // background acquires, by lease handle
+	undo    []request          // releases what the scenario still holds at its end
+	unnamed int                // number of leases that the scenario gave no handle
+
+	// These are set if the server requires credentials.
+	apiKey, secret, secretFile string
 }
 
 // step performs one step and ends the test unless the step's expectations hold.
@@ -94,7 +99,10 @@ func (r *run) perform(step request, want any) (got reply) {
 	case "rival":
 		return r.http(http.MethodPost, "/v1/locks/"+name, request{"ttl": 600})
 	case "claim":
-		return r.http(http.MethodPost, "/v1/tasks/"+name, request{"ttl": 600, "key": step["key"], "revision": step["revision"]})
+		delete(step, "op")
+		delete(step, "name")
+		step["ttl"] = 600
+		return r.http(http.MethodPost, "/v1/tasks/"+name, step)
 	case "complete":
 		return r.http(http.MethodPost, "/v1/tasks/"+name+"/complete", request{"key": step["key"]})
 	case "break":
@@ -111,6 +119,22 @@ func (r *run) perform(step request, want any) (got reply) {
 		return got
 	case "fault":
 		proxy.inject(convert[fault](step))
+	case "fault_over":
+		time.Sleep(duration(cmp.Or(step["after"], 0.0))) // the length of the outage
+		if step["after"] != nil {
+			proxy.inject(fault{})
+		}
+		return r.awaitProxy(proxy.isFaultOver)
+	case "responded":
+		return r.awaitProxy(func() bool { return proxy.count(convert[response](step)) >= max(convert[int](step["count"]), 1) })
+	case "rotate":
+		got = r.http(http.MethodPost, "/v1/tokens/"+accessToken+"/rotate", nil)
+		r.secret, _ = got["secret"].(string)
+		return got
+	case "revoke":
+		return r.http(http.MethodDelete, "/v1/tokens/"+accessToken, nil)
+	case "store_secret":
+		r.storeSecret()
 	case "come_up":
 		time.Sleep(duration(step["after"])) // the length of the outage
 		proxy.listen(r.t)
@@ -127,7 +151,7 @@ func (r *run) perform(step request, want any) (got reply) {
 		return r.await(r.pending[step["lease"]])
 	default:
 		lease, background := step["lease"], pop(step, "background")
-		if step["op"] == "once" {
+		if step["op"] == "once" || step["op"] == "watch" {
 			delete(step, "lease") // only "await" needs the handle
 		}
 		result := r.start(step)
@@ -139,8 +163,51 @@ func (r *run) perform(step request, want any) (got reply) {
 	return reply{}
 }
 
+// awaitProxy waits for a condition of the proxy. A background step that fails meanwhile would never
+// let it come true, so its reply ends the wait.
+func (r *run) awaitProxy(condition func() bool) (got reply) {
+	got = reply{"error": "other", "message": "the proxy did not see the expected requests"}
+	eventually(hang/2, func() bool {
+		for _, result := range r.pending {
+			select {
+			case early := <-result:
+				result <- early
+				if early["error"] != nil {
+					got = early
+					return true
+				}
+			default:
+			}
+		}
+		if !condition() {
+			return false
+		}
+		got = reply{}
+		return true
+	})
+	return got
+}
+
+// createAccessToken creates the access token of a scenario, and returns the file with its secret.
+func (r *run) createAccessToken() string {
+	got := r.http(http.MethodPost, "/v1/tokens/"+accessToken, request{"rights": []string{"lock:*", "task:*"}})
+	r.secret, _ = got["secret"].(string)
+	if r.secret == "" {
+		r.t.Fatalf("cannot create the access token: %v", got)
+	}
+	r.secretFile = filepath.Join(r.t.TempDir(), "secret")
+	r.storeSecret()
+	return r.secretFile
+}
+
+// storeSecret atomically replaces the file with the access token's secret.
+func (r *run) storeSecret() {
+	check(r.t, os.WriteFile(r.secretFile+".new", []byte(r.secret+"\n"), 0o600))
+	check(r.t, os.Rename(r.secretFile+".new", r.secretFile))
+}
+
 // start sends a request to the driver, with its handles made unique to this run.
-func (r *run) start(step request) <-chan reply {
+func (r *run) start(step request) chan reply {
 	switch step["op"] {
 	case "check":
 	case "release", "end_session":
@@ -171,7 +238,7 @@ func (r *run) start(step request) <-chan reply {
 func (r *run) await(result <-chan reply) reply {
 	select {
 	case got := <-result:
-		if step := pop(got, "request").(request); step["op"] == "acquire" && got["error"] == nil {
+		if step := pop(got, "request").(request); (step["op"] == "acquire" || step["op"] == "campaign") && got["error"] == nil {
 			r.undo = append(r.undo, request{"op": "release", "lease": step["lease"]})
 		}
 		return got
@@ -209,11 +276,14 @@ func (r *run) http(method, path string, body request) (got reply) {
 	req, err := http.NewRequestWithContext(r.t.Context(), method, r.server+path, content)
 	check(r.t, err)
 	req.Header.Set("Content-Type", "application/json")
+	if r.apiKey != "" {
+		req.Header.Set("Authorization", "Bearer "+r.apiKey)
+	}
 	resp, err := http.DefaultClient.Do(req)
 	check(r.t, err)
 	defer func() { _ = resp.Body.Close() }()
 	check(r.t, json.NewDecoder(resp.Body).Decode(&got))
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode/100 != 2 {
 		got["error"] = got["code"]
 	}
 	return got

@@ -1,0 +1,146 @@
+# A waiter is as persistent as a holder, and a mistake at first contact still fails quickly.
+# A fault with "disconnect" is a restart of the server, during which a proxy responds in its place.
+
+- name: wait survives a restart
+  each: [page_302, page_401, page_403, page_404, page_521]
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, ttl: 9, wait: -1, lease: l, background: true}
+    - {op: responded, method: POST, status: 202}
+    - {op: fault, kind: "{each}", method: POST, times: 3, disconnect: true}
+    - {op: fault_over}
+    - {op: break, name: $a}
+    - {op: await, lease: l}
+
+- name: campaign survives a restart
+  steps:
+    - {op: rival, name: $e}
+    - {op: campaign, name: $e, lease: l, background: true}
+    - {op: responded, method: POST, status: 202}
+    - {op: fault, kind: page_404, method: POST, times: 3, disconnect: true}
+    - {op: fault_over}
+    - {op: break, name: $e}
+    - {op: await, lease: l}
+
+- name: wait for a task survives a restart
+  each: [page_404, unauthorized]
+  steps:
+    - {op: claim, name: $t, key: "{key}"}
+    - {op: once, name: $t, result: mine, lease: l, background: true}
+    - {op: responded, method: POST, status: 200}
+    - {op: fault, kind: "{each}", method: POST, times: 2, disconnect: true}
+    - {op: fault_over}
+    - {op: complete, name: $t, key: "{key}"}
+    - {op: await, lease: l, want: {ran: null}}
+
+- name: watch survives a restart
+  each: [page_404, json_200, unauthorized]
+  steps:
+    - {op: watch, name: $a, lease: w, background: true}
+    - {op: responded, method: GET, status: 200, stream: true}
+    - {op: fault, kind: "{each}", times: 2, disconnect: true}
+    - {op: responded, method: GET, status: 200, stream: true}
+    - {op: rival, name: $a}
+    - {op: await, lease: w}
+
+# The outage is longer than the default retry timeout, and than the candidate's TTL.
+- name: long outage
+  servers: [healthy]
+  steps:
+    - {op: rival, name: $a}
+    - {op: rival, name: $e}
+    - {op: acquire, lock: $a, ttl: 120, wait: -1, lease: waiter, background: true}
+    - {op: campaign, name: $e, lease: candidate, background: true}
+    - {op: responded, method: POST, path: $a, status: 202}
+    - {op: responded, method: POST, path: $e, status: 202}
+    - {op: fault, kind: page_502, disconnect: true}
+    - {op: fault_over, after: 22}
+    - {op: break, name: $a}
+    - {op: break, name: $e}
+    - {op: await, lease: waiter}
+    - {op: await, lease: candidate}
+
+- name: explicit retry timeout bounds a waiter
+  client: {retry_timeout: 5}
+  servers: [healthy]
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, ttl: 120, wait: -1, lease: l, background: true}
+    - {op: responded, method: POST, status: 202}
+    - {op: fault, kind: page_404, disconnect: true}
+    - {op: await, lease: l, want: unavailable|unknown, within: 12}
+
+- name: silent connection to the only address
+  servers: [healthy]
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, ttl: 9, wait: -1, lease: l, background: true}
+    - {op: responded, method: POST, status: 202}
+    - {op: kill_connections, kind: silent}
+    - {op: responded, method: POST, status: 202, count: 2} # the first may have been in progress
+    - {op: break, name: $a}
+    - {op: await, lease: l}
+
+- name: later call is a release
+  each: [page_404, unauthorized]
+  steps:
+    - {op: acquire, lock: $a, ttl: 600, lease: l}
+    - {op: fault, kind: "{each}", method: DELETE, times: 2}
+    - {op: release, lease: l}
+    - {op: state, name: $a, want: {held: false}}
+
+- name: later call is a task completion
+  each: [page_404, unauthorized]
+  steps:
+    - {op: fault, kind: "{each}", path: /complete, times: 2}
+    - {op: once, name: $t, result: kept, want: {ran: true}}
+    - {op: task_state, name: $t, want: {status: done, result: kept}}
+
+- name: later call is a new acquire
+  steps:
+    - {op: inspect, name: $a}
+    - {op: fault, kind: page_404, times: 2}
+    - {op: acquire, lock: $a, wait: 60}
+    - {op: fault, kind: unauthorized, method: POST}
+    - {op: acquire, lock: $b, wait: 60, want: rejected, within: 0}
+
+- name: first contact with another service
+  each: [page_401, page_404]
+  steps:
+    - {op: fault, kind: "{each}"}
+    - {op: acquire, lock: $a, wait: -1, want: rejected, says: ["40"], within: 0}
+    - {op: campaign, name: $e, lease: l, want: rejected, within: 0}
+    - {op: watch, name: $a, want: rejected, within: 0}
+
+- name: first contact fails over from another service
+  servers: [page_404, healthy]
+  steps:
+    - {op: acquire, lock: $a, within: 0}
+
+- name: first contact with a wrong credential
+  env: ["DOUBLEDUTCH_API_KEY=wrong-{api_key}"]
+  steps:
+    - {op: acquire, lock: $a, wait: -1, want: rejected, within: 0}
+    - {op: campaign, name: $e, lease: l, want: rejected, within: 0}
+    - {op: watch, name: $a, want: rejected, within: 0}
+
+- name: wait survives a rotation
+  env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, ttl: 60, wait: -1, lease: l, background: true}
+    - {op: responded, method: POST, status: 202}
+    - {op: rotate}
+    - {op: responded, method: POST, status: 401}
+    - {op: store_secret}
+    - {op: break, name: $a}
+    - {op: await, lease: l}
+
+- name: revocation ends a wait after one TTL
+  env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, ttl: 2, wait: -1, lease: l, background: true}
+    - {op: responded, method: POST, status: 202}
+    - {op: revoke}
+    - {op: await, lease: l, want: rejected, within: 4}
