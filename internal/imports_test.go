@@ -47,6 +47,8 @@ var bans = []struct {
 	{"internal/locktable/...", "log/slog", "the table returns events, and its caller logs them"},
 	{"internal/frontend/mysql", "net/http", "it implements its own wire protocol"},
 	{"internal/frontend/redis", "net/http", "it implements its own wire protocol"},
+	{"internal/frontend/redis/lua", module, "it runs scripts; its caller supplies the commands"},
+	{"internal/frontend/redis/lua", "os", "a script must not reach the operating system"},
 	{"internal/tracing", module, "callers pass requests and events to the tracer"},
 	{"internal/console", module, "the console uses the public HTTP API, like any other client"},
 	{"internal/console", "net/http", "it only embeds files; the server serves them"},

@@ -67,6 +67,14 @@ var sameReplies = []string{
 	"EVAL 'redis.call(\"mset\", KEYS[1], 1, KEYS[2], 2) redis.call(\"pexpire\", KEYS[1], 100000) return redis.call(\"mget\", unpack(KEYS))' 2 a b; TTL a; TTL b; DEL a b",
 	"SET a x; SET a y XX GET; SET a z KEEPTTL; TTL a; SET a 1 PX 100000 NX; SET a q PX 100000; SET a r KEEPTTL; TTL a; GET a",
 	"SET a 1; SET b 1; DEL a; GET b; SET a 1; SET a 2; GET b; GET a",
+	"SET a hello; GETRANGE a 0 -100; GETRANGE a -100 -200; GETRANGE a -200 -100; GETRANGE a 1 -100; SET a 1 PXAT 1 GET; EXISTS a; EXPIRE a 1 FOO",
+	"FLUSHALL; HINCRBY a f 1; SET b 1; SCAN 0 TYPE hash; SCAN 0 TYPE string; GETDEL a; GETSET a 1; EXISTS a",
+	"LPUSH lock.event:a 1 1 1; LTRIM lock.event:a 0 -2; LLEN lock.event:a; LTRIM lock.event:a 0 0; LLEN lock.event:a; LTRIM lock.event:a 1 0; EXISTS lock.event:a",
+	`EVAL 'redis.call("set", "a", 1) return redis.error_reply("LATE x")' 0; EVAL 'redis.call("set", "b", 1) return {1, {err="LATE x"}}' 0; MGET a b`,
+	`EVAL 'redis.setresp(3) return {redis.call("get", "a") == nil, false, #redis.call("mget", "a")}' 0; EVAL 'return {1e30, -1e30, 2^53}' 0`,
+	`EVAL_RO 'return redis.call("del", "a")' 0; EVAL_RO 'return redis.pcall("publish", "a", "b")' 0; EVAL_RO 'return redis.call("exists", "a")' 0`,
+	`EVAL 'return redis.call()' 0; EVAL 'return redis.pcall("get", {})' 0; EVAL 'return {pcall(redis.call, "get")}' 0; EVAL 'return x' 0; EVAL 'error("x")' 0`,
+	"EVAL '#!lua flags=no-writes\nreturn redis.pcall(\"del\", \"a\")' 0; EVAL_RO '#!lua\nreturn 1' 0; EVAL '#!js\nreturn 1' 0; EVAL '#!lua a=b\nreturn 1' 0; EVAL '#!lua' 0",
 	"READONLY; CLUSTER INFO; CONFIG GET nothing; CONFIG; BLPOP lock-signal:x y; BLPOP lock-signal:x -1",
 }
 
@@ -79,6 +87,8 @@ var differentReplies = []struct{ why, before, command, ours, reference string }{
 	{"a signal exists while its lock is free", "", "BLPOP lock-signal:x 0.01", `*["lock-signal:x" "1"]`, ""},
 	{"a password is accepted when none is required", "", "AUTH x", "+OK", "-ERR AUTH <password> called without any password"},
 	{"each script has its own globals", "", "EVAL 'x = 1' 0", "", "-ERR user_script:1: Attempt to modify a readonly table"},
+	{"a count of 0 would free the lock", "HINCRBY a f 1", "HINCRBY a f -1", "-UNSUPPORTED", ":0"},
+	{"a script that raises an error changes nothing", `EVAL 'redis.call("set", "a", 1) error("x")' 0`, "EXISTS a", ":0", ":1"},
 	{"data commands are rejected", "", "INCR a", "-UNSUPPORTED unknown command 'INCR'", ":1"},
 }
 
@@ -108,6 +118,8 @@ func TestRedisRepliesMatchRedis(t *testing.T) {
 			}
 		}
 	}
+	t.Run("random scripts", func(t *testing.T) { compareRandomScripts(t, ours, reference) })
+	t.Run("random transactions", func(t *testing.T) { compareRandomTransactions(t, ours, reference) })
 	t.Run("random pipelines", func(t *testing.T) { compareRandomPipelines(t, 1, ours, reference) })
 	t.Run("random pipelines at a follower", func(t *testing.T) { compareRandomPipelines(t, 2, startFollower(t), reference) })
 }
@@ -132,6 +144,7 @@ const (
 // compareRandomPipelines sends the same random pipelines over a few keys to both servers.
 func compareRandomPipelines(t *testing.T, seed uint64, ourHost, redisHost string) {
 	ours, reference := dialRedis(t, ourHost, "3"), dialRedis(t, redisHost, "3")
+	ours.do("FLUSHALL")
 	reference.do("FLUSHALL")
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 60 {

@@ -135,6 +135,8 @@ func (c *client) dispatch(name string, args []string) bool {
 	}
 	if err != nil {
 		reply = toErrorReply(err)
+	} else if returned, ok := reply.(errorReply); ok { // by a script
+		err = returned
 	}
 	if reply != noReply {
 		c.reply(reply, grants...)

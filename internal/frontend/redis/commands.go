@@ -19,6 +19,7 @@ type scope int
 
 const (
 	anywhere   scope = iota
+	writing          // not in a read-only script
 	noScript         // not in a script
 	standalone       // neither in a script nor within MULTI
 	immediate        // not in a script; within MULTI it runs at once instead of being queued
@@ -34,52 +35,53 @@ func init() { // a variable initialiser would form a cycle through EVAL
 		"GETRANGE": {3, 3, getRange, anywhere},
 		"SUBSTR":   {3, 3, getRange, anywhere},
 		"STRLEN":   {1, 1, onKey(func(k *key) any { return int64(len(k.displayValue())) }), anywhere},
-		"SET":      {2, -1, set, anywhere},
-		"GETSET":   {2, 2, getSet, anywhere},
-		"SETNX":    {2, 2, setNX, anywhere},
-		"SETEX":    {3, 3, setEx("setex", "EX"), anywhere},
-		"PSETEX":   {3, 3, setEx("psetex", "PX"), anywhere},
-		"MSET":     {2, -1, mset, anywhere},
-		"MSETNX":   {2, -1, msetNX, anywhere},
+		"SET":      {2, -1, set, writing},
+		"GETSET":   {2, 2, getSet, writing},
+		"SETNX":    {2, 2, setNX, writing},
+		"SETEX":    {3, 3, setEx("setex", "EX"), writing},
+		"PSETEX":   {3, 3, setEx("psetex", "PX"), writing},
+		"MSET":     {2, -1, mset, writing},
+		"MSETNX":   {2, -1, msetNX, writing},
 		"EXISTS":   {1, -1, exists, anywhere},
 		"TYPE":     {1, 1, onKey(func(k *key) any { return k.now.kind() }), anywhere},
-		"DEL":      {1, -1, del, anywhere},
-		"UNLINK":   {1, -1, del, anywhere},
-		"DELEX":    {1, 3, delEx, anywhere},
-		"GETDEL":   {1, 1, getDel, anywhere},
-		"DELIFEQ":  {2, 2, func(t *tx, args []string) (any, error) { return t.deleteIf(args[0], args[1], true) }, anywhere},
+		"DEL":      {1, -1, del, writing},
+		"UNLINK":   {1, -1, del, writing},
+		"DELEX":    {1, 3, delEx, writing},
+		"GETDEL":   {1, 1, getDel, writing},
+		"DELIFEQ":  {2, 2, func(t *tx, args []string) (any, error) { return t.deleteIf(args[0], args[1], true) }, writing},
 
 		"TTL":       {1, 1, onKey(func(k *key) any { return ttlReply(k, time.Second) }), anywhere},
 		"PTTL":      {1, 1, onKey(func(k *key) any { return ttlReply(k, time.Millisecond) }), anywhere},
-		"EXPIRE":    {2, 3, expire("expire", "EX"), anywhere},
-		"PEXPIRE":   {2, 3, expire("pexpire", "PX"), anywhere},
-		"EXPIREAT":  {2, 3, expire("expireat", "EXAT"), anywhere},
-		"PEXPIREAT": {2, 3, expire("pexpireat", "PXAT"), anywhere},
-		"PERSIST":   {1, 1, persist, anywhere},
+		"EXPIRE":    {2, 3, expire("expire", "EX"), writing},
+		"PEXPIRE":   {2, 3, expire("pexpire", "PX"), writing},
+		"EXPIREAT":  {2, 3, expire("expireat", "EXAT"), writing},
+		"PEXPIREAT": {2, 3, expire("pexpireat", "PXAT"), writing},
+		"PERSIST":   {1, 1, persist, writing},
 
 		"KEYS":       {1, 1, keysCommand, anywhere},
 		"SCAN":       {1, -1, scan, anywhere},
 		"DBSIZE":     {0, 0, dbSize, anywhere},
-		"FLUSHDB":    {0, 1, flush, anywhere},
-		"FLUSHALL":   {0, 1, flush, anywhere},
+		"FLUSHDB":    {0, 1, flush, writing},
+		"FLUSHALL":   {0, 1, flush, writing},
 		"HEXISTS":    {2, 2, hexists, anywhere},
 		"HGET":       {2, 2, hget, anywhere},
-		"HINCRBY":    {3, 3, hincrby, anywhere},
+		"HINCRBY":    {3, 3, hincrby, writing},
 		"LOCK.TOKEN": {2, 2, lockToken, anywhere},
-		"INCR":       {1, 1, incr, anywhere},
+		"INCR":       {1, 1, incr, writing},
 		"SELECT":     {1, 1, selectDatabase, anywhere},
 		"TIME":       {0, 0, now, anywhere},
 		"PING":       {0, 1, ping, anywhere},
 		"ECHO":       {1, 1, func(_ *tx, args []string) (any, error) { return args[0], nil }, anywhere},
-		"LPUSH":      {2, -1, notify("LPUSH"), anywhere},
-		"PUBLISH":    {2, 2, notify("PUBLISH"), anywhere},
-		"LLEN":       {1, 1, llen, anywhere},
+		"LPUSH":      {2, -1, onSignal("LPUSH", lpush), writing},
+		"PUBLISH":    {2, 2, publishCommand, writing},
+		"LTRIM":      {3, 3, onSignal("LTRIM", ltrim), writing},
+		"LLEN":       {1, 1, onSignal("LLEN", llen), anywhere},
 		"BLPOP":      {2, -1, blpop, standalone},
 
-		"EVAL":       {2, -1, eval, noScript},
-		"EVALSHA":    {2, -1, evalSHA, noScript},
-		"EVAL_RO":    {2, -1, eval, noScript},
-		"EVALSHA_RO": {2, -1, evalSHA, noScript},
+		"EVAL":       {2, -1, eval(false, false), noScript},
+		"EVALSHA":    {2, -1, eval(true, false), noScript},
+		"EVAL_RO":    {2, -1, eval(false, true), noScript},
+		"EVALSHA_RO": {2, -1, eval(true, true), noScript},
 		"SCRIPT":     {1, -1, scriptCommand, noScript},
 
 		"MULTI":   {0, 0, multi, immediate},
@@ -120,7 +122,7 @@ func lookupCommand(name string, args []string) (spec, error) {
 		return s, errDataCommand(name)
 	case !ok:
 		return s, errUnknown(name)
-	case len(args) < s.minArgs || s.maxArgs >= 0 && len(args) > s.maxArgs:
+	case len(args) < s.minArgs || (s.maxArgs >= 0 && len(args) > s.maxArgs):
 		return s, errArity(name)
 	}
 	return s, nil
@@ -146,7 +148,7 @@ func errDataCommand(command string) errorReply {
 // dataCommandPrefixes cover the Redis commands for counters, bitmaps, lists, hashes, sets, sorted
 // sets, streams and the like. They are consulted only for commands that are not implemented.
 var dataCommandPrefixes = strings.Fields(`APPEND BIT BL BR BZ COPY DECR DUMP GEO GETBIT GETEX H INCR JSON.
-	LCS LINDEX LINSERT LM LPO LPUSH LR LSET LTRIM MOVE MSETEX PF RENAME RESTORE RP SADD SCARD SDIFF SETBIT SETRANGE
+	LCS LINDEX LINSERT LM LPO LPUSH LR LSET MOVE MSETEX PF RENAME RESTORE RP SADD SCARD SDIFF SETBIT SETRANGE
 	SINTER SISMEMBER SMEMBERS SMISMEMBER SMOVE SORT SPOP SRANDMEMBER SREM SSCAN SUNION X Z`)
 
 func isDataCommand(name string) bool {

@@ -157,8 +157,8 @@ func clientCommand(t *tx, args []string) (any, error) {
 	return nil, errUnknown("client|" + args[0])
 }
 
-// redisVersion is the Redis version that the server reports to clients.
-const redisVersion = "7.4.0"
+// The Redis version that the server reports to clients.
+const redisVersion, redisVersionNumber = "7.4.0", 0x070400
 
 func info(t *tx, _ []string) (any, error) {
 	return strings.Join([]string{

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"math"
 	"strings"
 	"time"
@@ -21,15 +22,15 @@ func ttlReply(k *key, unit time.Duration) int64 {
 	return int64((k.ttl() + unit/2) / unit)
 }
 
-// parseTTL parses the TTL argument of a command that sets a key. unit is EX, PX, EXAT or PXAT.
+// parseTTL parses the TTL argument of a command that sets a key. unit is EX, PX, EXAT or PXAT. The
+// result is negative for a time that has passed.
 func parseTTL(command, unit, s string) (time.Duration, error) {
 	d, err := parseDuration(command, unit, s)
 	if err == nil && d <= 0 {
 		return 0, errExpireTime(command)
 	}
 	if err == nil && strings.HasSuffix(unit, "AT") {
-		// A time in the past makes the key expire immediately.
-		d = max(time.Millisecond, time.Until(time.Unix(0, int64(d))))
+		d = cmp.Or(time.Until(time.Unix(0, int64(d))), -1)
 	}
 	return d, err
 }
@@ -68,13 +69,16 @@ func expire(command, unit string) func(t *tx, args []string) (any, error) {
 			ttl = time.Until(time.Unix(0, int64(ttl)))
 		}
 		k, err := t.key(args[0])
-		if err != nil || !k.now.exists {
-			return int64(0), err
+		if err != nil {
+			return nil, err
 		}
 		if len(args) > 2 {
 			if does, err := expireApplies(strings.ToUpper(args[2]), k.ttl(), ttl); err != nil || !does {
 				return int64(0), err
 			}
+		}
+		if !k.now.exists {
+			return int64(0), nil
 		}
 		if ttl <= 0 {
 			return int64(1), t.remove(args[0], k)

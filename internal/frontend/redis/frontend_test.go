@@ -167,10 +167,6 @@ func TestFencingTokenOfKeySetInSameTransaction(t *testing.T) {
 			"LOCK.TOKEN job x", "SET free 1", "LOCK.TOKEN free 1", "SET job 1", "LOCK.TOKEN job 1", "SET brief 1", "LOCK.TOKEN brief 1", "DEL brief")
 		c.expect(":3", "LOCK.TOKEN", "job", "1")
 		const set = "redis.call('set', 'job', 2) local token = redis.call('lock.token', 'job', 2) "
-		for _, use := range []string{"token + 1", "tostring(token)"} {
-			c.expect("-ERR script:1: "+errPendingToken, "EVAL", set+"return "+use, "0")
-		}
-		c.expect("1", "GET", "job")
 		c.expect("[:4]", "EVAL", set+"return {token}", "0")
 	})
 }

@@ -42,16 +42,14 @@ const (
 	handOverWait = 10 * time.Second
 )
 
-// Limits of Lua scripts.
+// Limits of Lua scripts, in addition to those of package lua.
 const (
-	maxScript           = 64 << 10 // bytes of source; compile time grows quadratically
-	maxScripts          = 1000     // cached scripts
-	maxScriptBytes      = 16 << 20 // total source of cached scripts
-	maxInstructions     = 1_000_000
-	bytesPerInstruction = 64       // allocated bytes that are charged as one instruction
-	maxString           = 64 << 10 // bytes in a string that a script builds
-	maxScriptReply      = 16 << 20 // bytes, counting argOverhead per value
-	maxReplyDepth       = 8
+	maxScript      = 64 << 10 // bytes of source
+	maxScripts     = 1000     // cached scripts
+	maxScriptBytes = 16 << 20 // total source of cached scripts
+	commandBytes   = 256      // what a script is charged for the table of a status or an error
+	maxScriptReply = 16 << 20 // bytes, counting argOverhead per value
+	maxReplyDepth  = 8
 )
 
 // Limits of auxiliary keys.

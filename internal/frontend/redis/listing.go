@@ -12,10 +12,10 @@ import (
 
 // eachKey calls f for every key that matches pattern and that the client may read. The listing
 // reflects the transaction's own uncommitted writes.
-func (t *tx) eachKey(pattern string, f func(name string) error) error {
+func (t *tx) eachKey(pattern string, f func(name string, kind status) error) error {
 	for _, name := range slices.Sorted(maps.Keys(t.keys)) {
 		if t.keys[name].now.exists && !isAuxKey(name) && matchGlob(pattern, name) {
-			if err := f(name); err != nil {
+			if err := f(name, t.keys[name].now.kind()); err != nil {
 				return err
 			}
 		}
@@ -36,7 +36,7 @@ func (t *tx) eachKey(pattern string, f func(name string) error) error {
 		}
 		for i := range page {
 			if l := &page[i]; t.keys[l.Name] == nil && matchGlob(pattern, l.Name) && lockExists(l, now) {
-				if err := f(l.Name); err != nil {
+				if err := f(l.Name, kindOf(l)); err != nil {
 					return err
 				}
 			}
@@ -48,11 +48,14 @@ func (t *tx) eachKey(pattern string, f func(name string) error) error {
 	}
 }
 
-// matchingKeys returns the keys that match pattern, or an error if there are too many for one
-// reply.
-func (t *tx) matchingKeys(pattern string) ([]any, error) {
+// matchingKeys returns the keys that match pattern and, unless only is empty, have that type. It
+// fails if there are too many for one reply.
+func (t *tx) matchingKeys(pattern string, only status) ([]any, error) {
 	found := []any{}
-	err := t.eachKey(pattern, func(name string) error {
+	err := t.eachKey(pattern, func(name string, kind status) error {
+		if only != "" && kind != only {
+			return nil
+		}
 		if t.listed++; t.listed > maxListed {
 			return errorReply("ERR more than " + strconv.Itoa(maxListed) + " keys match; use a narrower pattern")
 		}
@@ -71,7 +74,13 @@ func lockExists(l *locktable.LockInfo, now locktable.Time) bool {
 	return l.Holders[0].Deadline > now
 }
 
-func keysCommand(t *tx, args []string) (any, error) { return t.matchingKeys(args[0]) }
+// kindOf returns the type of the key that a lock appears as.
+func kindOf(l *locktable.LockInfo) status {
+	hash := len(l.Holders) > 0 && strings.HasPrefix(l.Holders[0].Metadata, hashPrefix)
+	return value{exists: true, hash: hash}.kind()
+}
+
+func keysCommand(t *tx, args []string) (any, error) { return t.matchingKeys(args[0], "") }
 
 // scan implements SCAN. It returns all keys in the first reply, which Redis clients must accept
 // because COUNT is only a hint.
@@ -79,7 +88,7 @@ func scan(t *tx, args []string) (any, error) {
 	if _, err := strconv.ParseUint(args[0], 10, 64); err != nil {
 		return nil, errorReply("ERR invalid cursor")
 	}
-	pattern, kind := "*", "string"
+	pattern, kind := "*", ""
 	for args = args[1:]; len(args) > 0; args = args[2:] {
 		if len(args) == 1 {
 			return nil, errSyntax
@@ -99,10 +108,7 @@ func scan(t *tx, args []string) (any, error) {
 			return nil, errSyntax
 		}
 	}
-	if kind != "string" {
-		return []any{"0", []any{}}, nil
-	}
-	names, err := t.matchingKeys(pattern)
+	names, err := t.matchingKeys(pattern, status(kind))
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +117,7 @@ func scan(t *tx, args []string) (any, error) {
 
 func dbSize(t *tx, _ []string) (any, error) {
 	n := int64(0)
-	err := t.eachKey("*", func(string) error { n++; return nil })
+	err := t.eachKey("*", func(string, status) error { n++; return nil })
 	return n, err
 }
 
@@ -120,7 +126,7 @@ func flush(t *tx, args []string) (any, error) {
 	if len(args) > 0 && !strings.EqualFold(args[0], "SYNC") && !strings.EqualFold(args[0], "ASYNC") {
 		return nil, errSyntax
 	}
-	names, err := t.matchingKeys("*")
+	names, err := t.matchingKeys("*", "")
 	if err != nil {
 		return nil, err
 	}

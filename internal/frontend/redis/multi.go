@@ -3,6 +3,7 @@ package redis
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
@@ -91,7 +92,9 @@ func exec(t *tx, args []string) (any, error) {
 	replies := make([]any, len(m.queued))
 	for i, q := range m.queued {
 		reply, err := t.runAtomically(q.spec, q.args)
-		if err != nil {
+		if abortsTransaction(err) {
+			return nil, err
+		} else if err != nil {
 			reply = toErrorReply(err)
 		}
 		replies[i] = reply
@@ -111,6 +114,9 @@ func watchKeys(t *tx, args []string) (any, error) {
 	}
 	t.declare(args...)
 	for _, name := range args {
+		if isAuxKey(name) || strings.HasPrefix(name, tokenKeyPrefix) {
+			return nil, errorReply("UNSUPPORTED only locks can be watched, and not the keys that a library keeps next to them")
+		}
 		k, err := t.key(name)
 		if err != nil {
 			return nil, err

@@ -59,6 +59,15 @@ func (c *client) listen(t topic) (stop func(), err error) {
 	return stop, nil
 }
 
+// publishCommand implements PUBLISH for the scripts that release a lock. It sends nothing: the
+// release itself notifies the subscribers of the supported channels, and others have none.
+func publishCommand(t *tx, _ []string) (any, error) {
+	if !t.scripted {
+		return nil, errDataCommand("PUBLISH")
+	}
+	return int64(0), nil
+}
+
 func subscription(pattern bool) spec {
 	word := map[bool]string{false: "subscribe", true: "psubscribe"}[pattern]
 	return spec{1, -1, func(t *tx, args []string) (any, error) {

@@ -25,6 +25,8 @@ func (e protocolError) Error() string { return string(e) }
 
 var errTooLong = errorReply("ERR command is larger than the limit of " + strconv.Itoa(maxRequest>>10) + " KiB")
 
+var errQuotedInline = protocolError("quotes in inline commands are not supported; use a Redis client")
+
 // buffered returns the unread bytes, which are valid until the next read.
 func (r *reader) buffered() []byte { return r.buf[r.start:r.end] }
 
@@ -71,7 +73,7 @@ func (r *reader) readCommand() ([]string, error) {
 		return nil, err
 	}
 	if line[0] != '*' {
-		return strings.Fields(line), nil
+		return splitInline(line)
 	}
 	n, err := strconv.Atoi(line[1:])
 	if err != nil || n > protoMaxArgs {
@@ -100,6 +102,14 @@ func (r *reader) readCommand() ([]string, error) {
 		return nil, errTooLong
 	}
 	return args, nil
+}
+
+// splitInline splits an inline command into its arguments.
+func splitInline(line string) ([]string, error) {
+	if strings.ContainsAny(line, `"'`) {
+		return nil, errQuotedInline
+	}
+	return strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r", r) }), nil
 }
 
 func (r *reader) readBulkLength() (int, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
-// A reply is nil, a string (a bulk string), an int64, a []any, a pendingToken, or one of these.
+// A reply is nil, a string (a bulk string), an int64, a bool, a []any, a pendingToken, or one of these.
 type (
 	status     string // a simple string, such as OK
 	errorReply string // starts with an upper-case error code
@@ -38,6 +38,15 @@ func toErrorReply(err error) errorReply {
 	return errorReply("ERR " + e.Detail)
 }
 
+// abortsTransaction reports whether the error of a command ends its script or MULTI block. Redis
+// would have executed the command, so the remaining commands may rely on it.
+func abortsTransaction(err error) bool {
+	if reply, ok := errors.AsType[errorReply](err); ok {
+		return strings.HasPrefix(string(reply), "UNSUPPORTED ")
+	}
+	return isTimeout(err) || errors.Is(err, apierr.ErrGone)
+}
+
 // appendReply appends the encoding of a reply in the given protocol version, 2 or 3.
 func appendReply(b []byte, reply any, version int) []byte {
 	switch r := reply.(type) {
@@ -53,6 +62,11 @@ func appendReply(b []byte, reply any, version int) []byte {
 		return appendReply(b, r.resolve(), version)
 	case int64:
 		return appendNumber(b, ':', r)
+	case bool:
+		if r {
+			return append(b, pick(version, ":1\r\n", "#t\r\n")...)
+		}
+		return append(b, pick(version, ":0\r\n", "#f\r\n")...)
 	case string:
 		return append(append(appendNumber(b, '$', int64(len(r))), r...), "\r\n"...)
 	case []any:

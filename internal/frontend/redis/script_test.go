@@ -1,78 +1,107 @@
 package redis
 
 import (
-	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
-func TestScripts(t *testing.T) {
+// interpret runs a script that uses no keys, and returns its encoded reply.
+func interpret(script string) string {
+	var reply any
+	p, err := compile(script)
+	if err == nil {
+		host := scriptHost{command: func(args []string) (any, error) { return (&tx{scripted: true}).command(args, false) }}
+		reply, err = host.run(p, []string{"k1", "k2"}, []string{"argv"}, new(maxScriptReply))
+	}
+	if err != nil {
+		reply = toErrorReply(err)
+	}
+	return string(appendReply(nil, reply, 3))
+}
+
+// test/protocols compares many more scripts with Redis.
+func TestScriptReplies(t *testing.T) {
 	for script, want := range map[string]string{
-		`return {1, 'two', false, 3.9, {ok = 'fine'}}`:                  "*5\r\n:1\r\n$3\r\ntwo\r\n$-1\r\n:3\r\n+fine\r\n",
-		`return ARGV[1] .. '-' .. KEYS[1] .. 7`:                         "$8\r\nargv-k17\r\n",
-		`local n = 0 for i = 1, #KEYS do n = n + i end return n`:        ":3\r\n",
-		`return redis.call('ping')`:                                     "+PONG\r\n",
-		`return redis.error_reply('NO way')`:                            "-NO way\r\n",
-		`return redis.pcall('nosuch').err:sub(1, 3)`:                    "$3\r\nERR\r\n",
-		`return string.format('%05d', 42) .. table.concat({1, 2}, ',')`: "$8\r\n000421,2\r\n",
-		`return string.find('a.b', '.', 1, true)`:                       ":2\r\n",
-		// A script cannot use much time or memory, or reach the operating system.
+		`return {1, 'two', false, 3.9, {ok = 'fine'}, {err = 'NO way'}}`: "*6\r\n:1\r\n$3\r\ntwo\r\n_\r\n:3\r\n+fine\r\n-NO way\r\n",
+		`return ARGV[1] .. '-' .. KEYS[1] .. 7`:                          "$8\r\nargv-k17\r\n",
+		`return redis.call('ping')`:                                      "+PONG\r\n",
+		`return redis.call('echo', 1e15)`:                                "$16\r\n1000000000000000\r\n",
+		`return redis.error_reply('NO way')`:                             "-NO way\r\n",
+		`return redis.pcall('nosuch').err:sub(1, 3)`:                     "$3\r\nERR\r\n",
+		`redis.setresp(3) return {true, false}`:                          "*2\r\n#t\r\n#f\r\n",
+		"#!lua flags=no-writes,allow-oom\nerror('x')":                    "-ERR user_script:2: x",
+		"#!lua flags=fast\nreturn 1":                                     "-ERR Unexpected flag in script shebang: fast",
+		`this is no Lua`:                                                 "-ERR Error compiling script",
+		`redis.call = 1`:                                                 "-ERR user_script:1: Attempt to modify a readonly table",
+		`return {map = {a = 1}}`:                                         "-UNSUPPORTED a script cannot return {map=...}",
+		`redis.pcall('sadd', 'a', 1) return 1`:                           "-UNSUPPORTED unknown command 'SADD'",
+		`pcall(redis.call, 'lpush', 'a', 1) return 1`:                    "-UNSUPPORTED unknown command 'LPUSH'",
+		`return redis.acl_check_cmd('get')`:                              "-ERR user_script:1: redis.acl_check_cmd is not supported",
+
 		`local t = {} for i = 1, 8 do local u = {} for j = 1, 100 do u[j] = t end t = u end return t`: "-ERR script reply is larger",
-		`while true do end`: "-ERR script:1: script exceeded the limit",
-		`while true do pcall(function() while true do end end) end`:                  "-ERR script:1: script exceeded the limit",
-		`local s = 'x' while true do s = s .. s end`:                                 "-ERR script:1: string is longer than the limit",
-		`return string.rep('x', 1e9)`:                                                "-ERR script:1: string is longer than the limit",
-		`local s, t = string.rep('x', 6e4), {} for i = 1, 2000 do t[i] = s .. i end`: "-ERR script:1: script exceeded the limit",
-		`local t = {} t[5e6] = 1`:                                                    "-ERR script:1: script exceeded the limit",
-		`local t = {[5e6] = 1}`:                                                      "-ERR script:1: script exceeded the limit",
-		`local t = {a = {}} t.a[5e6] = 1`:                                            "-ERR script:1: script exceeded the limit",
-		`rawset({}, 5e6, 1)`:                                                         "-ERR script:1: script exceeded the limit",
-		`table.insert({}, 5e6, 1)`:                                                   "-ERR script:1: script exceeded the limit",
-		`local t = {x = {}, [2] = 0} for i = 1, 1000 do t[i] = i end t[#t + 1], t.x[3], t[1e9] = 1, 7, 2 return {#t, t.x[3], t[1e9]}`: "*3\r\n:1001\r\n:7\r\n:2\r\n",
-		`local t = {3, 1, 2} table.insert(t, 1, 5) table.remove(t, 2) table.sort(t) return t`:                                         "*3\r\n:1\r\n:2\r\n:5\r\n",
-		`return string.format('%1000000000d', 1)`:                    "-ERR script:1: invalid format (width or precision too long)\r\n",
-		`return string.find('aaa', 'a*b')`:                           "-ERR script:1: string patterns are not supported; use string.find(s, text, 1, true)\r\n",
-		`return type(os) .. type(io) .. type(require) .. type(load)`: "$12\r\nnilnilnilnil\r\n",
-		`this is no Lua`: "-ERR Error compiling script",
 	} {
-		var reply any
-		p, err := compile(script)
-		if err != nil {
-			err = errorReply("ERR Error compiling script")
-		} else {
-			reply, err = newVM().run(&tx{scripted: true, replyBudget: maxScriptReply}, p, []string{"k1", "k2"}, []string{"argv"})
-		}
-		if err != nil {
-			reply = toErrorReply(err)
-		}
-		if got := string(appendReply(nil, reply, 2)); !strings.HasPrefix(got, want) {
+		if got := interpret(script); !strings.HasPrefix(got, want) {
 			t.Errorf("%s\n  got  %q\n  want %q", script, got, want)
 		}
 	}
 }
 
-// The next script that an interpreter runs may be another client's.
-func TestScriptsDoNotShareState(t *testing.T) {
-	probe := "return {tostring(x), string.len('abc'), ('abc'):len(), type(redis.call), KEYS[1], tostring(_G), tostring(getfenv)}"
-	m := newVM()
-	run := func(script string) string {
-		p, err := compile(script)
-		if err != nil {
-			t.Fatal(err)
-		}
-		reply, err := m.run(&tx{scripted: true, replyBudget: maxScriptReply}, p, []string{"k"}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return fmt.Sprint(reply)
+func TestSetRespChangesNullIntoNil(t *testing.T) {
+	const script = "redis.setresp(3) if redis.call('set', KEYS[1], 1, 'NX') == nil then return 0 end return 1"
+	c := newServer(t).connect()
+	c.expect(":1", "EVAL", script, "1", "a")
+	c.expect(":0", "EVAL", script, "1", "a")
+}
+
+func TestReturnedErrorKeepsWrites(t *testing.T) {
+	c := newServer(t).connect()
+	c.expect("-LATE x", "EVAL", "redis.call('set', 'a', 1) return redis.error_reply('LATE x')", "0")
+	c.expect("[:1 -LATE x]", "EVAL", "redis.call('set', 'b', 1) return {1, {err = 'LATE x'}}", "0")
+	c.expect("-LATE x", "EVAL", "redis.call('set', 'c', 1) error({err = 'LATE x'})", "0")
+	c.expect("[1 1 $-1]", "MGET", "a", "b", "c")
+}
+
+func TestReadOnlyScriptCannotWrite(t *testing.T) {
+	const rejected = "-ERR Write commands are not allowed"
+	c := newServer(t).connect()
+	c.expect("+OK", setNXCommand("a", "x")...)
+	for range 2 { // the second time, the script is cached
+		c.expect(rejected, "EVAL_RO", releaseScript, "1", "a", "x")
+		c.expect(rejected, "EVALSHA_RO", hashOf(releaseScript), "1", "a", "x")
+		c.expect(rejected, "EVAL", "#!lua flags=no-writes\n"+releaseScript, "1", "a", "x")
 	}
-	before := run(probe)
-	run(`x = 'secret' string.len = function() return 7 end redis.call = 1 KEYS[1] = 'x' table.insert = nil tostring = nil
-		local mt = getmetatable('') if mt then mt.__index = {len = string.len} end
-		local all = setmetatable({}, {__index = function() return 1 end}) math = all`)
-	if after := run(probe); after != before || !strings.Contains(before, "nil 3 3 function k nil nil") {
-		t.Errorf("got %s after the other script, want %s", after, before)
+	c.expect("-ERR Can not execute a script with write flag", "EVAL_RO", "#!lua\nreturn 1", "0")
+	c.expect("x", "EVAL_RO", "return redis.call('get', 'a')", "0")
+}
+
+func TestNewFencingTokenIsReturnedOrRejected(t *testing.T) {
+	const acquire = "redis.call('set', 'a', 'v') local token = redis.call('lock.token', 'a', 'v') "
+	c := newServer(t).connect()
+	for _, use := range []string{
+		"token + 1", "token .. ''", "token > 0", "token == 1", "tostring(token)", "string.format('%d', token)", "math.floor(token)",
+		"({})[token]", "table.concat({token})", "redis.call('set', 'b', token)", "pcall(tostring, token)",
+	} {
+		if got := c.do("EVAL", acquire+"return "+use, "0"); !strings.Contains(got, "the script can only return it") {
+			t.Errorf("%s: got %s, want an error that names the cause", use, got)
+		}
 	}
+	c.expect(":0", "EXISTS", "a")
+	got := c.do("EVAL", acquire+"return {type(token), token ~= false, tonumber(token)}", "0")
+	if want := "[number :1 " + c.do("LOCK.TOKEN", "a", "v") + "]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// A script must not take a failed read for a key that is not its own.
+func TestOutageAbortsScriptAndMulti(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		c := s.connect()
+		s.noQuorum.Store(true)
+		c.expect("-LOADING", "EVAL", "return redis.pcall('get', 'a') == 'x'", "0")
+		c.expectMulti("-LOADING", "GET a", "PING")
+	})
 }
 
 // BenchmarkScript measures the interpreter on a script as short as a typical release.
@@ -82,9 +111,8 @@ func BenchmarkScript(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.ReportAllocs()
-	m := newVM()
 	for b.Loop() {
-		if _, err := m.run(&tx{scripted: true, replyBudget: maxScriptReply}, p, []string{"k"}, []string{"v"}); err != nil {
+		if _, err := new(scriptHost).run(p, []string{"k"}, []string{"v"}, new(maxScriptReply)); err != nil {
 			b.Fatal(err)
 		}
 	}

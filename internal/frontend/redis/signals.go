@@ -10,30 +10,55 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// signalPrefix marks the lists with which python-redis-lock wakes the clients that wait for
-// lock:NAME. The lists are local to a node. BLPOP therefore also watches the lock itself, and
-// returns when the lock befree free on any node and through any protocol.
-const signalPrefix = "lock-signal:"
+// python-redis-lock and walrus wake the clients that wait for lock:NAME through a list, whose name
+// is one of these prefixes followed by NAME. The lists are local to a node. BLPOP therefore also
+// watches the lock itself, and returns when the lock becomes free on any node and through any
+// protocol.
+const signalPrefix, walrusSignalPrefix = "lock-signal:", "lock.event:"
 
-// notify returns the handler for LPUSH or PUBLISH, which libraries use to wake waiting clients. In
-// a script, any list or channel other than a signal is accepted and ignored, because the release
-// itself wakes the waiters.
-func notify(command string) func(t *tx, args []string) (any, error) {
+// signalledLock returns the lock that a key is the signal list of.
+func signalledLock(list string) (lock string, ok bool) {
+	name, ok := strings.CutPrefix(list, signalPrefix)
+	if !ok {
+		name, ok = strings.CutPrefix(list, walrusSignalPrefix)
+	}
+	if !ok {
+		return "", false
+	}
+	return "lock:" + name, true
+}
+
+// onSignal returns the handler of a list command, which accepts only signal lists.
+func onSignal(command string, f func(t *tx, k *key, args []string) (any, error)) func(*tx, []string) (any, error) {
 	return func(t *tx, args []string) (any, error) {
-		if !strings.HasPrefix(args[0], signalPrefix) {
-			if t.scripted {
-				return int64(0), nil
-			}
+		if _, ok := signalledLock(args[0]); !ok {
 			return nil, errDataCommand(command)
 		}
 		k, err := t.key(args[0])
 		if err != nil {
 			return nil, err
 		}
-		n := k.length() + len(args) - 1
-		return int64(n), t.put(args[0], k, value{text: strconv.Itoa(n), ttl: k.now.ttl})
+		return f(t, k, args)
 	}
 }
+
+func lpush(t *tx, k *key, args []string) (any, error) {
+	n := k.length() + len(args) - 1
+	return int64(n), t.put(args[0], k, value{text: strconv.Itoa(n), ttl: k.now.ttl})
+}
+
+func ltrim(t *tx, k *key, args []string) (any, error) {
+	from, to, err := parseRange(args[1], args[2], k.length())
+	switch n := to - max(0, from) + 1; {
+	case err != nil:
+		return nil, err
+	case n > 0:
+		return status("OK"), t.put(args[0], k, value{text: strconv.FormatInt(n, 10), ttl: k.now.ttl})
+	}
+	return status("OK"), t.remove(args[0], k)
+}
+
+func llen(_ *tx, k *key, _ []string) (any, error) { return int64(k.length()), nil }
 
 // length returns the number of elements in a signal list. The elements themselves are not stored.
 func (k *key) length() int {
@@ -41,20 +66,9 @@ func (k *key) length() int {
 	return n
 }
 
-func llen(t *tx, args []string) (any, error) {
-	if !strings.HasPrefix(args[0], signalPrefix) {
-		return nil, errDataCommand("LLEN")
-	}
-	k, err := t.key(args[0])
-	if err != nil {
-		return nil, err
-	}
-	return int64(k.length()), nil
-}
-
-// blpop implements BLPOP for python-redis-lock: it waits until the lock may be free.
+// blpop implements BLPOP for a signal list: it waits until the lock may be free.
 func blpop(t *tx, args []string) (any, error) {
-	name, ok := strings.CutPrefix(args[0], signalPrefix)
+	lock, ok := signalledLock(args[0])
 	if len(args) != 2 || !ok {
 		return nil, errDataCommand("BLPOP")
 	}
@@ -71,7 +85,7 @@ func blpop(t *tx, args []string) (any, error) {
 	if t.c.flush(); t.c.writeErr != nil {
 		return nil, apierr.ErrGone
 	}
-	free, err := t.c.awaitFree("lock:"+name, timeout, func() bool { return t.c.frontend.auxKeys.pop(args[0]) })
+	free, err := t.c.awaitFree(lock, timeout, func() bool { return t.c.frontend.auxKeys.pop(args[0]) })
 	if err != nil || !free {
 		return nullArray{}, err
 	}

@@ -1,7 +1,7 @@
 package redis
 
 import (
-	"errors"
+	"cmp"
 	"strings"
 	"time"
 )
@@ -44,26 +44,31 @@ func mget(t *tx, args []string) (any, error) {
 	return values, nil
 }
 
-func getRange(t *tx, args []string) (any, error) {
-	from, err := parseInt(args[1])
-	to, err2 := parseInt(args[2])
-	if err = errors.Join(err, err2); err != nil {
-		return nil, errNotInteger
+// parseRange parses two inclusive indexes, of which negative ones count from the end. The results
+// may be negative.
+func parseRange(first, last string, length int) (from, to int64, err error) {
+	from, err = parseInt(first)
+	to, err2 := parseInt(last)
+	if from < 0 {
+		from += int64(length)
 	}
+	if to < 0 {
+		to += int64(length)
+	}
+	return from, min(to, int64(length)-1), cmp.Or(err, err2)
+}
+
+func getRange(t *tx, args []string) (any, error) {
 	k, err := t.key(args[0])
 	if err != nil {
 		return nil, err
 	}
 	s := k.displayValue()
-	if from < 0 {
-		from += int64(len(s))
-	}
-	if to < 0 {
-		to += int64(len(s))
-	}
-	from, to = max(0, from), min(to, int64(len(s))-1)
-	if from > to {
-		return "", nil
+	from, to, err := parseRange(args[1], args[2], len(s))
+	// Redis moves an end that lies before the string to its first byte, except in this case.
+	backwards := strings.HasPrefix(args[1], "-") && from > to
+	if from, to = max(0, from), max(0, to); err != nil || backwards || from > to || s == "" {
+		return "", err
 	}
 	return s[from : to+1], nil
 }
@@ -121,7 +126,7 @@ func (o *setOptions) read(args []string) error {
 			return errSyntax
 		}
 	}
-	if o.nx && (o.xx || o.equal != nil) || o.keep && o.ttl != 0 {
+	if (o.nx && (o.xx || o.equal != nil)) || (o.keep && o.ttl != 0) {
 		return errSyntax
 	}
 	return nil
@@ -140,13 +145,21 @@ func set(t *tx, args []string) (any, error) {
 	if o.get && k.now.exists {
 		old = k.displayValue()
 	}
-	if o.nx && k.now.exists || o.xx && !k.now.exists || o.equal != nil && !k.hasValue(*o.equal) {
+	if (o.nx && k.now.exists) || (o.xx && !k.now.exists) || (o.equal != nil && !k.hasValue(*o.equal)) {
 		return old, nil
 	}
 	if o.keep {
 		o.ttl = k.ttl()
 	}
-	if err := t.put(args[0], k, value{text: args[1], ttl: o.ttl}); err != nil || o.get {
+	switch {
+	case o.get && k.now.hash:
+		err = errWrongType
+	case o.ttl < 0:
+		err = t.remove(args[0], k)
+	default:
+		err = t.put(args[0], k, value{text: args[1], ttl: o.ttl})
+	}
+	if err != nil || o.get {
 		return old, err
 	}
 	return status("OK"), nil
@@ -223,12 +236,15 @@ func del(t *tx, args []string) (any, error) {
 }
 
 func getDel(t *tx, args []string) (any, error) {
-	old, err := get(t, args)
-	if err != nil {
+	k, err := t.key(args[0])
+	switch {
+	case err != nil || !k.now.exists:
 		return nil, err
+	case k.now.hash:
+		return nil, errWrongType
 	}
-	_, err = del(t, args)
-	return old, err
+	old := k.displayValue()
+	return old, t.remove(args[0], k)
 }
 
 // deleteIf deletes the key if its value equals text or, if has is false, if it differs.
@@ -236,6 +252,9 @@ func (t *tx) deleteIf(name, text string, has bool) (any, error) {
 	k, err := t.key(name)
 	if err != nil || !k.now.exists || k.hasValue(text) != has {
 		return int64(0), err
+	}
+	if k.now.hash {
+		return nil, errWrongType
 	}
 	return int64(1), t.remove(name, k)
 }

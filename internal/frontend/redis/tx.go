@@ -67,7 +67,7 @@ func newTx(c *client) *tx { return &tx{c: c, keys: make(map[string]*key), replyB
 
 // isAuxKey reports whether a key is stored in auxKeys rather than as a lock.
 func isAuxKey(name string) bool {
-	return strings.HasPrefix(name, latchPrefix) || strings.HasPrefix(name, signalPrefix)
+	return strings.HasPrefix(name, latchPrefix) || strings.HasPrefix(name, signalPrefix) || strings.HasPrefix(name, walrusSignalPrefix)
 }
 
 // declare announces keys that the transaction is about to use. They are then read together, which

@@ -29,7 +29,7 @@ var (
 	errBusy           = errorReply("BUSY other clients kept changing the keys of this command, so it was not executed; retry it")
 	errUnavailableKey = errorReply("BUSY the key is free but cannot be acquired now: a multi-lock request is ahead in its queue, or its limit is used up; retry later")
 	errTooManyKeys    = errorReply("ERR a command can declare or acquire at most " + strconv.Itoa(maxKeys) + " keys")
-	errCount          = errorReply("UNSUPPORTED a hash field is a reentrancy count: it can change by one at a time, and must stay positive")
+	errCount          = errorReply("UNSUPPORTED a hash field is a reentrancy count: it can change by one at a time, and must stay positive; delete the key to release the lock")
 	errReplaceHash    = errorReply("ERR a hash cannot replace or be replaced by another value in one step; delete the key with a separate command first")
 	errPartOfSet      = errorReply("ERR this key was acquired together with others; delete all of them in one command")
 )
@@ -108,11 +108,11 @@ func writeOf(name string, k *key) (write, error) {
 	w, was, is := write{name: name, key: k}, k.before, k.now
 	if was.exists && is.exists && was.text == is.text && was.hash == is.hash {
 		delta := is.count - was.count
-		if delta < -1 || delta > 1 {
+		if delta < -1 || delta > 1 || (is.hash && is.count < 1) {
 			return w, errCount
 		}
 		w.acquire, w.release = delta == 1, max(0, -delta)
-		w.renew = k.renewed && (!is.hash || is.count > 0)
+		w.renew = k.renewed
 		return w, nil
 	}
 	if was.exists {

@@ -3,6 +3,7 @@ package redis
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
@@ -21,11 +22,16 @@ func (t *tx) put(name string, k *key, v value) error {
 	if v.ttl > forever {
 		v.ttl = 0
 	}
-	if isAuxKey(name) {
+	switch {
+	case strings.HasPrefix(name, tokenKeyPrefix):
+		return errorReply("UNSUPPORTED this key shows the fencing token of a lock, and cannot be set")
+	case isAuxKey(name) && v.hash:
+		return errDataCommand("HINCRBY")
+	case isAuxKey(name):
 		if len(name)+len(v.text) > maxAuxKeyBytes {
 			return errAuxKeyTooLong
 		}
-	} else {
+	default:
 		if err := t.checkWritable(name, k); err != nil {
 			return err
 		}

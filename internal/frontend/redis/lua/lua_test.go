@@ -1,0 +1,106 @@
+package lua
+
+import (
+	"strings"
+	"testing"
+)
+
+// run returns the script's result as tostring would, or "error: " and its error.
+func run(script string) string {
+	p, _, err := Compile(script)
+	var result Value
+	if err == nil {
+		result, err = p.Run(map[string]Value{}, nil)
+	}
+	if err != nil {
+		return "error: " + err.Error()
+	}
+	return describe(&State{}, Args{result})[0].(string)
+}
+
+// The expected values are those of Redis, with which test/protocols compares generated scripts.
+func TestSemantics(t *testing.T) {
+	for script, want := range map[string]string{
+		`local a, b = 1, 2 a, b = b, a return a .. b`:                                                 "21",
+		`local t, i = {}, 1 t[i], i = 'x', 2 return t[1]`:                                             "x",
+		`local n = 0 local function f() n = n + 1 end pcall(error) f() return n`:                      "1",
+		`local function f() return 1 end local f = function() return f() + 1 end return f()`:          "2",
+		`local function f(n) if n == 0 then return 1 end return n * f(n - 1) end return f(5)`:         "120",
+		`local t = {} for i = 1, 3 do t[i] = function() return i end end return t[1]() .. t[3]()`:     "13",
+		`local n = 0 repeat local done = n > 1 n = n + 1 until done return n`:                         "3",
+		`local function f(...) return select('#', ...) .. #{(...)} end return f(1, nil, nil)`:         "31",
+		`local t = {1, 2, 3, a = 1} for k in pairs(t) do t[k] = nil end return #t .. type(next(t))`:   "0nil",
+		`local t = {} t[3], t[2], t[1] = 1, 2, 3 table.sort(t) return table.concat(t, ',')`:           "1,2,3",
+		`local t = setmetatable({}, {__index = function(_, k) return k * 2 end}) return t[4]`:         "8",
+		`return ('010' + 0) .. ' ' .. tonumber('1e3') .. ' ' .. tonumber(' 0x1F ') .. ' ' .. -5 % 3`:  "10 1000 31 1",
+		`return 1766752479.123456 .. ' ' .. 1e15 .. ' ' .. 100000 .. ' ' .. 1 / 0`:                    "1766752479.1235 1e+15 100000 inf",
+		`return string.format('%f %5s|%-3d|%x %g', '1.5', 'é', 7.9, -1, 1 / 3)`:                       "1.500000    é|7  |ffffffffffffffff 0.333333",
+		`return tostring(tonumber('1_0')) .. tostring(tonumber('0b1')) .. ('\255a'):upper():byte(-2)`: "nilnil255",
+		`return select(2, pcall(function() error('x') end)) .. select(2, pcall(error, 'y'))`:          "user_script:1: xy",
+	} {
+		if got := run(script); got != want {
+			t.Errorf("%s\n  got  %q\n  want %q", script, got, want)
+		}
+	}
+}
+
+// A script that went on after one of these errors would not mean what it means in Redis.
+func TestAbortsCannotBeCaught(t *testing.T) {
+	const tooLong, tooSlow = "string is longer than the limit", "exceeded the limit of 1000000 instructions"
+	for script, want := range map[string]string{
+		`while true do end`:                          tooSlow,
+		`repeat until false`:                         tooSlow,
+		`for i = 1, 2, 0.0000001 do end`:             tooSlow,
+		`table.insert({}, -2e9, 1)`:                  tooSlow,
+		`local s = 'x' while true do s = s .. s end`: tooLong,
+		`string.rep('x', 1e9)`:                       tooLong,
+		`table.concat({1, 2, 3}, ('x'):rep(4e4))`:    tooLong,
+		`local function f() f() end f()`:             "nested calls",
+		`string.find('aaa', 'a*b')`:                  "string patterns are not supported",
+		`string.gsub('a', 'a', 'b')`:                 "string patterns are not supported",
+		`cjson.encode({})`:                           "cjson is not supported",
+		`string.dump(type)`:                          "string.dump is not supported",
+		`getmetatable('')`:                           "metatable of strings is not supported",
+		`return #{1, nil, 3}`:                        "undefined in Lua",
+
+		`local s, t = ('x'):rep(6e4), {} for i = 1, 2000 do t[i] = s .. i end`: tooSlow,
+		`local s = ('x'):rep(6e4) for i = 1, 2000 do local _ = s < s end`:      tooSlow,
+	} {
+		if got := run("pcall(function() " + script + " end)"); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) {
+			t.Errorf("%s\n  got  %q\n  want an error with %q", script, got, want)
+		}
+	}
+}
+
+func TestCompileRejects(t *testing.T) {
+	for script, want := range map[string]string{
+		`break`:                            "no loop to break",
+		`::a:: goto a`:                     "neither goto nor labels",
+		`return 1e`:                        "",
+		`return function() return ... end`: "outside a vararg function",
+
+		"return 1" + strings.Repeat("+1", 10_000):   "nested more than",
+		"type" + strings.Repeat("()", 10_000):       "nested more than",
+		strings.Repeat("local a ", maxLocals+1):     "local variables",
+		strings.Repeat("do ", 9_000) + "end return": "",
+	} {
+		if _, _, err := Compile(script); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40s: got error %v, want one with %q", script, err, want)
+		}
+	}
+}
+
+// The next script may be another client's.
+func TestScriptsDoNotShareState(t *testing.T) {
+	for _, script := range []string{
+		`string.len = 1`, `rawset(string, 'len', 1)`, `setmetatable(math, {})`, `setmetatable('', {})`, `table.insert(table, 1)`,
+	} {
+		if got := run(script); !strings.HasPrefix(got, "error: ") {
+			t.Errorf("%s: got %s, want an error", script, got)
+		}
+	}
+	run(`x, type = 1, 2`)
+	if got := run(`return type(x)`); !strings.Contains(got, "nonexistent global variable 'x'") {
+		t.Errorf("got %s, want x not to exist", got)
+	}
+}
