@@ -126,7 +126,7 @@ func (s *Service) DoTxn(c Client, x *command.Txn, events []*AuditEvent) (locktab
 			err = failed
 		}
 	}
-	if result == nil && err != nil { // applied but not audited: the client is told of no grant
+	if result == nil && err != nil && x.OnlyAcquires() { // applied but not audited: the client is told of no grant
 		for _, a := range x.Acquires() {
 			s.backend.Abandon(a, Policy{NewKey: true})
 		}

@@ -21,7 +21,7 @@ type Backend interface {
 	Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error)
 	// ProposeAll applies commands in order, in as few log entries as possible, and fills in their
 	// results. It assigns the request IDs of their acquires, and abandons those with unknown
-	// outcomes.
+	// outcomes, unless they are part of a Txn that does more than acquire.
 	ProposeAll(ctx context.Context, batch []Proposal)
 	// Level returns the cluster version. It does not block.
 	Level() uint32

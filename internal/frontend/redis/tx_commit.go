@@ -34,7 +34,8 @@ var (
 	errPartOfSet      = errorReply("ERR this key was acquired together with others; delete all of them in one command")
 )
 
-// execute runs a command on the general path, and returns its reply and the leases it acquired.
+// execute runs a command on the general path, and returns its reply and the leases to revoke if the
+// reply cannot be delivered.
 func (c *client) execute(cmd spec, args []string) (any, []*command.Acquire, error) {
 	t := newTx(c)
 	reply, err := t.run(cmd, args)
@@ -42,12 +43,23 @@ func (c *client) execute(cmd spec, args []string) (any, []*command.Acquire, erro
 		t, reply, err = c.retry(cmd, args, t)
 	}
 	if err != nil {
-		return nil, t.grants, err
+		return nil, t.revocable(), err
 	}
 	if reply, granted := c.pollKey(cmd, args, t); granted != nil {
 		return reply, []*command.Acquire{granted}, nil
 	}
-	return reply, t.grants, nil
+	return reply, t.revocable(), nil
+}
+
+// revocable returns the grants of the transaction, if revoking them restores the earlier state.
+// That is not the case if it has also replaced, renewed or deleted a key.
+func (t *tx) revocable() []*command.Acquire {
+	for name, k := range t.keys {
+		if w, _ := writeOf(name, k); w.renew || w.release > 0 {
+			return nil
+		}
+	}
+	return t.grants
 }
 
 // retry runs a command until it no longer conflicts. failed is its first attempt.

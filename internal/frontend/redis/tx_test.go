@@ -179,3 +179,24 @@ func TestSequentialCommitReportsPartialReplacement(t *testing.T) {
 		})
 	}
 }
+
+func TestUndeliveredReplyRevokesAllOrNothing(t *testing.T) {
+	for script, want := range map[string]string{
+		"redis.call('mset', 'new', 1, 'other', 1)":                   "[x $-1]",
+		"redis.call('set', 'old', 1, 'XX')":                          "[1 $-1]",
+		"redis.call('del', 'old') redis.call('set', 'new', 1)":       "[$-1 1]",
+		"redis.call('expire', 'old', 5) redis.call('set', 'new', 1)": "[x 1]",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newServer(t)
+			s.hold("old", "")
+			c := s.connect()
+			c.send([]string{"EVAL", script, "0"})
+			_ = c.conn.Close()
+			synctest.Wait()
+			if got := s.connect().do("MGET", "old", "new"); got != want {
+				t.Errorf("%s: got %s, want %s", script, got, want)
+			}
+		})
+	}
+}

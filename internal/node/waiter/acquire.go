@@ -95,7 +95,8 @@ func (m *Manager) AcquireAll(ctx context.Context, batch []replication.Proposal) 
 	}
 	m.replicator.ProposeAll(ctx, batch)
 	for i := range batch {
-		if errors.Is(batch[i].Err, nodeerr.ErrUnknown) {
+		// Revoking the acquires of a Txn that also releases or renews would leave it half done.
+		if errors.Is(batch[i].Err, nodeerr.ErrUnknown) && batch[i].Command.GetTxn().OnlyAcquires() {
 			for _, a := range replication.AcquiresIn(batch[i].Command) {
 				m.Abandon(a, Policy{NewKey: true})
 			}
