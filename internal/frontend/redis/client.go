@@ -50,7 +50,9 @@ func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
 	c.in.src = c
 	defer c.unsubscribeAll()
 	defer c.flush()
-	for c.writeErr == nil && c.awaitCommand() {
+	// A failed write does not end the loop: a client may send its releases and close the connection
+	// without reading the replies. The grants among them are revoked.
+	for c.awaitCommand() {
 		c.inOutage = c.in.consumed < c.outageEnd
 		if !c.serveWindow() && !c.serveCommand() {
 			return
@@ -60,9 +62,7 @@ func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
 
 // Read reads from the connection, after sending the buffered replies.
 func (c *client) Read(p []byte) (int, error) {
-	if c.flush(); c.writeErr != nil {
-		return 0, c.writeErr
-	}
+	c.flush()
 	return c.conn.Read(p)
 }
 

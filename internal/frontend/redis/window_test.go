@@ -159,6 +159,16 @@ func TestPartialWriteRevokesOnlyUnreportedGrants(t *testing.T) {
 	})
 }
 
+func TestCommandsRunAfterClientHasClosed(t *testing.T) {
+	s := newServer(t)
+	c := s.connect()
+	c.expect("+OK", "MSET", "a", "x", "b", "x", "c", "x", "d", "x")
+	c.send([]string{"DEL", "a"}, []string{"DEL", "b"}, []string{"DELIFEQ", "c", "x"}, []string{"MULTI"}, []string{"DEL", "d"}, []string{"EXEC"})
+	_ = c.conn.Close()
+	<-c.done
+	s.connect().expect(":0", "DBSIZE")
+}
+
 func TestClientThatDoesNotReadBlocksOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t)
