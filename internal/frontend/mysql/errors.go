@@ -55,6 +55,13 @@ func asSQLError(err error) *sqlError {
 		return newError(1227, "42000", "Access denied; %s", r.Detail)
 	case apierr.CodeCancelled:
 		return errInterrupted
+	// The service explains the following in terms of lock keys and sessions that MySQL does not have.
+	case apierr.CodeUnknown:
+		return newError(1105, "HY000", "The outcome is unknown: the statement was not confirmed in time and may still take effect. Close the connection to release all of its locks.")
+	case apierr.CodeKeySpent:
+		return newError(1105, "HY000", "The lock was granted during a failover, but has been released since. Call GET_LOCK again.")
+	case apierr.CodeNoSession:
+		return newError(1105, "HY000", "The locks of this connection have expired. Reconnect, and acquire them again.")
 	}
 	return newError(1105, "HY000", "%s", r.Detail)
 }

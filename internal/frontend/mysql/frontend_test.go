@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -263,4 +264,16 @@ func TestNameBelowSubtreeLockIsInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.expect("SELECT GET_LOCK('a/x', 0)", "1")
+}
+
+func TestErrorsDoNotSpeakOfLockKeys(t *testing.T) {
+	errs := []error{service.BackendError(t.Context(), node.ErrUnknown)}
+	for _, code := range []locktable.Code{locktable.KeySpent, locktable.NoSession} {
+		errs = append(errs, apierr.FromOutcome(&locktable.Outcome{Code: code}))
+	}
+	for _, err := range errs {
+		if got := asSQLError(err).text; strings.Contains(got, "key") || strings.Contains(got, "session") {
+			t.Errorf("got %q, want an error in the terms of MySQL", got)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"fmt"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -9,8 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -45,6 +48,19 @@ func TestDataCommandsFailWithTheirOwnErrorCode(t *testing.T) {
 	c.expect("-UNSUPPORTED ", "EVAL", "return redis.call('incr', KEYS[1])", "1", "a")
 	for _, command := range []string{"SPUBLISH a x", "PUBSUB SHARDNUMSUB", "WAITAOF 0 0 0", "SENTINEL masters", "LOLWUT"} {
 		c.expect("-ERR unknown command", strings.Fields(command)...)
+	}
+}
+
+func TestErrorsDoNotSpeakOfLockKeys(t *testing.T) {
+	errs := []error{service.BackendError(t.Context(), node.ErrUnknown)}
+	for _, code := range []locktable.Code{locktable.KeySpent, locktable.ModeMismatch} {
+		errs = append(errs, apierr.FromOutcome(&locktable.Outcome{Code: code}))
+	}
+	foreignTerms := regexp.MustCompile("lock key|is safe|session|slots")
+	for _, err := range errs {
+		if got := string(toErrorReply(err)); foreignTerms.MatchString(got) {
+			t.Errorf("got %q, want an error in the terms of Redis", got)
+		}
 	}
 }
 

@@ -34,6 +34,13 @@ func toErrorReply(err error) errorReply {
 		return errorReply("NOPERM " + e.Detail)
 	case apierr.CodeUnavailable: // Redis says the same during startup, so libraries retry
 		return errorReply("LOADING " + e.Detail)
+	// The service explains the following in terms of lock keys and options that Redis does not have.
+	case apierr.CodeUnknown:
+		return "ERR the outcome is unknown: the command was not confirmed in time and may still take effect; read the key before you repeat it"
+	case apierr.CodeKeySpent:
+		return "ERR the command took effect during a failover, but a key that it set has expired or been deleted since"
+	case apierr.CodeModeMismatch:
+		return "LOCKED the key cannot be set now, because a limit, a lock delay or a subtree lock applies to it; see doubledutch show"
 	}
 	return errorReply("ERR " + e.Detail)
 }
