@@ -23,6 +23,8 @@ type Backend interface {
 	// results. It assigns the request IDs of their acquires, and abandons those with unknown
 	// outcomes, unless they are part of a Txn that does more than acquire.
 	ProposeAll(ctx context.Context, batch []Proposal)
+	// Status does not block.
+	Status() node.Status
 	// Level returns the cluster version. It does not block.
 	Level() uint32
 	// Acquire is like Propose for a command that may wait in a queue. If ctx or the wait's context
@@ -124,6 +126,26 @@ func (s *Service) Read(c Client, f func(t *locktable.Table, now locktable.Time))
 		return BackendError(ctx, err)
 	}
 	return s.Admit(c.Caller()) // the read may have revealed a revocation
+}
+
+// IsReady reports whether this node can serve requests. It does not block.
+func (s *Service) IsReady() bool { return s.backend.Status().Ready }
+
+// AwaitReady returns an error unless this node can serve requests. It is for the health checks that
+// load balancers make in a frontend's own protocol. Applications make the same requests, so it waits
+// out an election as any other request does.
+func (s *Service) AwaitReady(c Client) error {
+	if s.IsReady() {
+		return nil
+	}
+	ctx := c.Context()
+	if err := s.backend.Read(ctx, func(*locktable.Table, locktable.Time) {}); err != nil {
+		return BackendError(ctx, err)
+	}
+	if status := s.backend.Status(); !status.Ready {
+		return apierr.New(apierr.CodeUnavailable, apierr.Sentence("this node is not ready: "+status.Reason))
+	}
+	return nil
 }
 
 // AcquireExclusive acquires an exclusive lock under a new lock key. Any outcome other than Granted

@@ -107,8 +107,28 @@ func (h *fixture) expect(statement, want string) {
 	}
 }
 
-// unusedBackend is a service.Backend that panics if any of its methods is called.
+// unusedBackend is a service.Backend that is ready, and panics if it gets a request.
 type unusedBackend struct{ service.Backend }
+
+func (unusedBackend) Status() node.Status { return node.Status{Ready: true} }
+
+// noQuorumBackend is a node that cannot reach the others.
+type noQuorumBackend struct{ service.Backend }
+
+func (noQuorumBackend) Status() node.Status { return node.Status{} }
+
+func (noQuorumBackend) Read(context.Context, func(*locktable.Table, locktable.Time)) error {
+	return node.ErrUnavailable
+}
+
+func TestGreetingIsAnErrorWithoutQuorum(t *testing.T) {
+	serverEnd, clientEnd := net.Pipe()
+	go New(singleNode{}).Serve(service.New(noQuorumBackend{}, func() {}), service.NewConn(serverEnd))
+	h := &fixture{t: t, conn: clientEnd}
+	if got := string(h.packet()); got[0] != 0xff || !strings.Contains(got, "no quorum") {
+		t.Errorf("got the greeting %q, want an error that names the cause", got)
+	}
+}
 
 // Connections that never log in must not use up the server's connection limit.
 func TestLoginTimesOut(t *testing.T) {

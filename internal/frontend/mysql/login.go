@@ -56,6 +56,12 @@ var errLogin = errors.New("the client has not logged in")
 // login sends the server greeting, starts TLS if the client requests it, and authenticates the
 // client.
 func (c *client) login() error {
+	if err := c.svc.AwaitReady(c.conn); err != nil {
+		// Load balancers take the greeting as a health check. An error in its place has no SQLSTATE,
+		// and 1047 is the number with which a Galera node reports that it has no quorum.
+		c.packet(append(binary.LittleEndian.AppendUint16([]byte{0xff}, 1047), asSQLError(err).text...))
+		return errors.Join(errLogin, c.flush())
+	}
 	c.scramble = newScramble()
 	can := uint32(capabilities)
 	if c.conn.TLS != nil {

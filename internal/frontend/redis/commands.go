@@ -168,11 +168,19 @@ func onKey(f func(k *key) any) func(t *tx, args []string) (any, error) {
 	}
 }
 
+// ping implements PING. Load balancers use it as a health check, so it fails while the node is not
+// ready.
 func ping(t *tx, args []string) (any, error) {
-	switch {
-	case !t.scripted && len(t.c.topics) > 0 && t.c.version == 2: // a RESP2 subscriber expects only arrays
+	c := t.c
+	if !t.scripted && len(c.topics) > 0 && c.version == 2 { // a RESP2 subscriber expects only arrays
 		return []any{"pong", strings.Join(args, "")}, nil
-	case len(args) == 1:
+	}
+	if !t.scripted && !c.svc.IsReady() {
+		if err := c.callCluster(func() error { return c.svc.AwaitReady(c.conn) }); err != nil {
+			return nil, err
+		}
+	}
+	if len(args) == 1 {
 		return args[0], nil
 	}
 	return status("PONG"), nil

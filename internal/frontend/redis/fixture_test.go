@@ -37,6 +37,7 @@ type testServer struct {
 	beforeWrite func(lock string) // runs before an acquire of the lock, or before a batch ("")
 	afterRead   func()
 	noQuorum    atomic.Bool
+	unready     atomic.Bool
 	batches     atomic.Int32
 }
 
@@ -73,6 +74,12 @@ func (s *testServer) Level() uint32 {
 		return s.level
 	}
 	return s.Node.Level()
+}
+
+func (s *testServer) Status() node.Status {
+	status := s.Node.Status()
+	status.Ready = status.Ready && !s.unready.Load()
+	return status
 }
 
 func (s *testServer) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {

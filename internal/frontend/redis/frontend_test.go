@@ -64,6 +64,20 @@ func TestErrorsDoNotSpeakOfLockKeys(t *testing.T) {
 	}
 }
 
+func TestPingFailsWithoutQuorumButWaitsOutAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		c := s.connect()
+		s.unready.Store(true)
+		s.noQuorum.Store(true)
+		c.expect("-LOADING", "PING")
+		s.noQuorum.Store(false)
+		c.expect("-LOADING This node is not ready", "PING")
+		s.afterRead = func() { s.unready.Store(false) }
+		c.expect("+PONG", "PING")
+	})
+}
+
 func TestAuxKeySizeIsLimited(t *testing.T) {
 	c := newServer(t).connect()
 	c.expect("+OK", "SET", latchPrefix+"{a}:1", "1", "PX", "1000")
