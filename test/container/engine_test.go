@@ -133,20 +133,20 @@ type container struct {
 	address string // host address of the container's port 80
 }
 
-// documentedRun matches the command that the installation page tells users to run.
+// documentedRun matches the command that the list of downloads tells users to run.
 var documentedRun = regexp.MustCompile("`podman (run .*) doubledutch:VERSION`")
 
-// run starts a container on a volume with the installation page's command plus flags, and waits
+// run starts a container on a volume with the documented command plus flags, and waits
 // until it is healthy.
 func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "docs/getting-started/install.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/contribute/releasing.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	command := documentedRun.FindSubmatch(page)
 	if command == nil {
-		t.Fatal("docs/getting-started/install.md does not say how to run the image")
+		t.Fatal("docs/contribute/releasing.md does not say how to run the image")
 	}
 	own := strings.NewReplacer("127.0.0.1:7333:80", "127.0.0.1::80", "doubledutch:/data", volume+":/data")
 	args := append(strings.Fields(own.Replace(string(command[1]))), "--detach", "--network=slirp4netns", "--ulimit=nofile=4096", "--ulimit=nproc=4096")

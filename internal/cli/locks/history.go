@@ -14,7 +14,7 @@ import (
 type HistoryCmd struct {
 	Name  cmdutil.Name `arg:"" predictor:"lock" help:"Name of the lock."`
 	At    dayTime      `placeholder:"TIME" help:"Show only the holders at this time: 02:03 or \"2026-11-24 02:03\" in the local time zone, or 2026-11-24T02:03:00Z."`
-	Limit uint         `placeholder:"N" help:"Show at most N past leases (default: 100)."`
+	Limit uint         `placeholder:"N" help:"Show at most N past leases (default: all that the server has kept)."`
 	cmdutil.ClientFlags
 }
 
