@@ -28,7 +28,7 @@ var (
 	// shellWord matches the next word of a simple command, and nothing at the command's end.
 	shellWord = regexp.MustCompile(`^ +((?:"[^"]*"|'[^']*'|\$\([^()]*(?:\([^()]*\))?[^()]*\)|[^\s"'()|;&<>#])+)(>?)`)
 	// omission matches what stands for arguments that are left out.
-	omission = regexp.MustCompile(`(^| )(…|\.\.\.|\[flags\])( |$)`)
+	omission = regexp.MustCompile(`(^| )(…|\.\.\.|\[flags\])(\s|$)`)
 	// placeholder matches what the shell or the reader replaces with a value.
 	placeholder = regexp.MustCompile(`\$\(.*\)|\$\{.*\}|\$\w+|…|^[A-Z_]+$`)
 )
