@@ -1,7 +1,5 @@
 package io.github.doubledutch;
 
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -16,29 +14,21 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /**
- * The threads that all clients share. They are daemon threads and exit when idle. Work runs on
- * virtual threads if the JVM has them.
+ * The threads that all clients share. They are daemon threads and exit when idle.
+ *
+ * <p>They are platform threads from an unbounded pool. Virtual threads and the common pool would
+ * not run while the application keeps their few threads busy, and leases would expire.
  */
 final class Background {
 	private Background() {}
 
-	private static final ExecutorService WORKERS = workers();
+	private static final ExecutorService WORKERS = Executors.newCachedThreadPool(daemons("doubledutch-worker"));
 	private static final ScheduledThreadPoolExecutor TIMER = new ScheduledThreadPoolExecutor(1, daemons("doubledutch-timer"));
 
 	static {
 		TIMER.setKeepAliveTime(10, TimeUnit.SECONDS);
 		TIMER.allowCoreThreadTimeOut(true);
 		TIMER.setRemoveOnCancelPolicy(true);
-	}
-
-	private static ExecutorService workers() {
-		try {
-			MethodType type = MethodType.methodType(ExecutorService.class);
-			return (ExecutorService) MethodHandles.publicLookup()
-					.findStatic(Executors.class, "newVirtualThreadPerTaskExecutor", type).invoke();
-		} catch (Throwable e) { // before Java 21
-			return Executors.newCachedThreadPool(daemons("doubledutch-worker"));
-		}
 	}
 
 	private static ThreadFactory daemons(String name) {
@@ -58,6 +48,16 @@ final class Background {
 
 	static void run(Runnable work) {
 		WORKERS.execute(work);
+	}
+
+	/** Like {@link #run}, but returns false if the system has run out of threads. */
+	static boolean tryRun(Runnable work) {
+		try {
+			run(work);
+			return true;
+		} catch (OutOfMemoryError e) {
+			return false;
+		}
 	}
 
 	/**

@@ -39,8 +39,8 @@ import javax.net.ssl.SSLContext;
  *
  * <p>When the JVM shuts down (at the end of {@code main}, on {@link System#exit} or on a signal),
  * its waiters leave their queues and its leases expire within three seconds of the exit. They are
- * not released earlier, because threads keep running during shutdown. After a crash, leases last
- * for their TTL.
+ * not released earlier, because threads keep running during shutdown. After a crash, or if the JVM
+ * has child processes, leases last for their TTL.
  */
 public final class DoubleDutch implements AutoCloseable {
 	private final ClientContext context;
@@ -334,7 +334,8 @@ public final class DoubleDutch implements AutoCloseable {
 			Settings settings = new Settings(env.servers, key, keyAdvice, sslContext == null ? env.certificateAdvice() : "",
 					owner == null ? env.owner() : owner, ttl, retryTimeout, hasRetryTimeout, tryTimeout, margin);
 			SSLContext tls = sslContext == null ? env.sslContext() : sslContext;
-			Transport network = transport == null ? new HttpTransport(tryTimeout, tls, new Proxies(environment)) : transport;
+			Transport network = transport != null ? transport
+					: new HttpTransport(tryTimeout, tls, new Proxies(environment), Background::run);
 			ApiClient api = new ApiClient(settings, network, clock);
 			return new ClientContext(settings, api, new ClusterIdCheck(api), clock);
 		}

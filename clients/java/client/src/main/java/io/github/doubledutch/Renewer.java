@@ -95,18 +95,20 @@ final class Renewer implements ShutdownHook.Resource {
 			listeners.forEach(listener -> notifyListener(listener, reason));
 		}
 		ShutdownHook.unregister(this);
-		ApiClient.LOG.log(System.Logger.Level.WARNING, reason.getMessage());
+		// In the background, because a blocked log must not stall the timer of all other leases.
+		Background.tryRun(() -> ApiClient.LOG.log(System.Logger.Level.WARNING, reason.getMessage()));
 	}
 
 	/** Calls an application's listener in the background, and logs what it throws. */
 	static <T> void notifyListener(Consumer<T> listener, T value) {
-		Background.run(() -> {
+		Runnable notification = () -> {
 			try {
 				listener.accept(value);
 			} catch (RuntimeException e) {
 				ApiClient.LOG.log(System.Logger.Level.WARNING, "lease listener threw an exception", e);
 			}
-		});
+		};
+		if (!Background.tryRun(notification)) notification.run();
 	}
 
 	/**
@@ -132,8 +134,7 @@ final class Renewer implements ShutdownHook.Resource {
 		}
 		synchronized (this) {
 			if (!stopped && !renewing && context.clock().now() >= due) {
-				renewing = true;
-				Background.run(this::renewInBackground);
+				renewing = Background.tryRun(this::renewInBackground);
 			}
 			scheduleTick();
 		}
@@ -217,9 +218,11 @@ final class Renewer implements ShutdownHook.Resource {
 
 	/**
 	 * Shortens the TTL instead of releasing, because threads may use the lock until the JVM halts.
+	 * A child process may use it for even longer, so a JVM that has one keeps the full TTL.
 	 */
 	@Override
 	public void onShutdown() throws InterruptedException {
+		if (ProcessHandle.current().children().findAny().isPresent()) return;
 		// With a large safety margin, a TTL of three seconds would end the lease at once.
 		changeTtl(Math.max(ShutdownHook.SHUTDOWN_TTL, 2 * context.settings().marginOf(ShutdownHook.SHUTDOWN_TTL)));
 	}

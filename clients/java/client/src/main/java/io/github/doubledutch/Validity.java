@@ -1,5 +1,7 @@
 package io.github.doubledutch;
 
+import java.util.concurrent.atomic.AtomicReference;
+
 /**
  * Tracks how long the client may treat a lease as valid. Safe for concurrent use.
  *
@@ -10,13 +12,20 @@ package io.github.doubledutch;
 final class Validity {
 	private static final double DRIFT = 0.01;
 
+	/**
+	 * @param sent when the last acknowledged request was sent
+	 * @param lost why the lease is lost, or null
+	 */
+	private record State(double sent, double ttl, LeaseLostException lost) {}
+
 	private final ClientContext context;
 	private final String description;
-	// Guarded by this.
-	private double sent;
-	private double ttl = Double.POSITIVE_INFINITY;
-	private LeaseLostException lost;
-	private String lastError = "";
+	/**
+	 * There is no monitor, because it could be handed to one of the application's virtual threads
+	 * that has no carrier, and the timer would wait behind that thread.
+	 */
+	private final AtomicReference<State> state = new AtomicReference<>(new State(0, Double.POSITIVE_INFINITY, null));
+	private volatile String lastError = "";
 
 	/** Creates a validity without a deadline, for a lease that expires with its session. */
 	Validity(ClientContext context, String description) {
@@ -27,57 +36,72 @@ final class Validity {
 	/** Creates the validity that a grant or a renewal guarantees. */
 	Validity(ClientContext context, String description, Response response) {
 		this(context, description);
-		sent = response.sent();
-		ttl = response.body().number("expires_in");
+		state.set(new State(response.sent(), response.body().number("expires_in"), null));
 	}
 
 	private double deadline(double start, double seconds) {
 		return start + seconds * (1 - DRIFT) - context.settings().marginOf(seconds);
 	}
 
+	/** Returns the state, marked as lost if its deadline has passed. */
+	private State checked(State old) {
+		if (old.lost != null || context.clock().now() < deadline(old.sent, old.ttl)) return old;
+		String cause = lastError.isEmpty() ? "" : " (" + lastError + ")";
+		return new State(old.sent, old.ttl,
+				new LeaseLostException(description + " is lost: it was not renewed in time" + cause, null));
+	}
+
 	/** Returns the remaining seconds, or 0 if the lease is lost. */
-	synchronized double remaining() {
-		return lost() == null ? Math.max(deadline(sent, ttl) - context.clock().now(), 0) : 0;
+	double remaining() {
+		State current = state.updateAndGet(this::checked);
+		return current.lost == null ? Math.max(deadline(current.sent, current.ttl) - context.clock().now(), 0) : 0;
 	}
 
 	/** Returns why the lease is lost, or null if it is valid. */
-	synchronized LeaseLostException lost() {
-		if (lost == null && context.clock().now() >= deadline(sent, ttl)) {
-			String cause = lastError.isEmpty() ? "" : " (" + lastError + ")";
-			lost = new LeaseLostException(description + " is lost: it was not renewed in time" + cause, null);
-		}
-		return lost;
+	LeaseLostException lost() {
+		return state.updateAndGet(this::checked).lost;
+	}
+
+	/** Returns the TTL of the last grant or renewal, in seconds. */
+	double ttl() {
+		return state.get().ttl;
 	}
 
 	/** Returns the clock time at which the given fraction of the TTL will have passed. */
-	synchronized double after(double fraction) {
-		return sent + ttl * fraction;
+	double after(double fraction) {
+		State current = state.get();
+		return current.sent + current.ttl * fraction;
 	}
 
 	/**
 	 * Records a renewal. It cannot revive a lost lease, whose loss may already have been reported.
 	 */
-	synchronized void extend(double sentAt, double seconds) {
-		if (lost() != null || sentAt < sent) return;
-		sent = sentAt;
-		ttl = seconds;
-		lastError = "";
+	void extend(double sent, double seconds) {
+		State result = state.updateAndGet(old -> {
+			State current = checked(old);
+			return (current.lost != null || sent < current.sent) ? current : new State(sent, seconds, null);
+		});
+		if (result.sent == sent) lastError = "";
 	}
 
 	/** Moves the deadline forward, if necessary, for a request that sets this TTL from now on. */
-	synchronized void shorten(double seconds) {
-		double now = context.clock().now();
-		if (deadline(now, seconds) < deadline(sent, ttl)) extend(now, seconds);
+	void shorten(double seconds) {
+		state.updateAndGet(old -> {
+			State current = checked(old);
+			double now = context.clock().now();
+			boolean isShorter = current.lost == null && deadline(now, seconds) < deadline(current.sent, current.ttl);
+			return isShorter ? new State(now, seconds, null) : current;
+		});
 	}
 
 	/** Records why a renewal failed, for the message of a later loss. */
-	synchronized void recordError(String reason) {
+	void recordError(String reason) {
 		lastError = reason;
 	}
 
 	/** Marks the lease as lost. The first reason wins. */
-	synchronized void lose(LeaseLostException reason) {
-		if (lost == null) lost = reason;
+	void lose(LeaseLostException reason) {
+		state.updateAndGet(old -> old.lost == null ? new State(old.sent, old.ttl, reason) : old);
 	}
 
 	/** Returns the exception for a loss that the server reported. */

@@ -11,8 +11,9 @@ import java.net.http.HttpHeaders;
 import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublisher;
 import java.net.http.HttpRequest.BodyPublishers;
-import java.net.http.HttpResponse;
+import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodySubscribers;
+import java.net.http.HttpResponse.ResponseInfo;
 import java.net.http.HttpTimeoutException;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -21,7 +22,10 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Flow.Subscriber;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import javax.net.ssl.SSLContext;
@@ -36,6 +40,7 @@ import javax.net.ssl.SSLContext;
  */
 public final class HttpTransport implements Transport {
 	private final HttpClient.Builder builder; // guarded by itself
+	private final Executor threads;
 	private final Map<Endpoint, Pool> pools = new ConcurrentHashMap<>();
 
 	private static final class Pool {
@@ -51,8 +56,10 @@ public final class HttpTransport implements Transport {
 	/**
 	 * @param connectTimeout in seconds
 	 * @param sslContext the TLS configuration, or null for the JVM's default
+	 * @param threads runs each task at once, in a thread that may block
 	 */
-	public HttpTransport(double connectTimeout, SSLContext sslContext, ProxySelector proxies) {
+	public HttpTransport(double connectTimeout, SSLContext sslContext, ProxySelector proxies, Executor threads) {
+		this.threads = threads;
 		builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(duration(connectTimeout))
 				.proxy(proxies);
 		if (sslContext != null) builder.sslContext(sslContext);
@@ -65,11 +72,9 @@ public final class HttpTransport implements Transport {
 		for (boolean retried = false;; pool = pool(to)) {
 			Body body = new Body(request);
 			try {
-				HttpResponse<Object> response = exchange(pool.http, to, request, body, deadline - Clock.SYSTEM.now());
+				Reply.Received response = exchange(pool.http, to, request, body, retried, deadline - Clock.SYSTEM.now());
 				pool.isUsed = true;
-				return new Reply.Received(response.statusCode(), contentType(response.headers()), retryAfter(response),
-						response.body() instanceof String text ? text : "", retried,
-						response.body() instanceof LineStream stream ? stream : null);
+				return response;
 			} catch (IOException e) {
 				Reply.Failed failed = NetworkErrors.explain(to, e, body.started);
 				boolean wasDiscarded = pools.get(to) != pool;
@@ -107,26 +112,67 @@ public final class HttpTransport implements Transport {
 		}
 	}
 
-	private static HttpResponse<Object> exchange(HttpClient http, Endpoint to, Request request, Body body, double timeout)
+	private Reply.Received exchange(HttpClient http, Endpoint to, Request request, Body body, boolean retried, double timeout)
 			throws IOException, InterruptedException {
 		HttpRequest.Builder builder = HttpRequest.newBuilder(uri(to, request.path())).method(request.method(), body);
 		if (request.body() != null) builder.header("Content-Type", "application/json");
 		request.headers().forEach(builder::header);
-		CompletableFuture<HttpResponse<Object>> response = http.sendAsync(builder.build(), head -> {
+		CompletableFuture<Reply.Received> result = new CompletableFuture<>();
+		Future<?> exchange = start(http, builder.build(), request.isLongPoll(), result, head -> {
 			boolean isStream = request.isStream() && head.statusCode() == 200
 					&& contentType(head.headers()).startsWith(Request.EVENT_STREAM);
-			if (isStream) return BodySubscribers.mapping(BodySubscribers.ofPublisher(), LineStream::of);
-			return BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8), text -> text);
+			if (isStream) {
+				return BodySubscribers.mapping(BodySubscribers.ofPublisher(),
+						lines -> result.complete(received(head, "", retried, LineStream.of(lines))));
+			}
+			return BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8),
+					text -> result.complete(received(head, text, retried, null)));
 		});
 		try {
-			return response.get((long) (Math.max(timeout, 0) * 1e9), TimeUnit.NANOSECONDS);
+			return result.get((long) (Math.max(timeout, 0) * 1e9), TimeUnit.NANOSECONDS);
 		} catch (TimeoutException e) {
 			throw new HttpTimeoutException("request timed out");
 		} catch (ExecutionException e) {
+			if (e.getCause() instanceof IllegalArgumentException invalidProxy) throw invalidProxy;
 			throw e.getCause() instanceof IOException cause ? cause : new IOException(e.getCause());
 		} finally {
-			response.cancel(true); // aborts the exchange if it is still in flight
+			if (!result.isDone()) exchange.cancel(true);
 		}
+	}
+
+	/**
+	 * Starts an exchange whose handler completes {@code result}. Cancelling the returned future
+	 * aborts the exchange.
+	 *
+	 * <p>{@link HttpClient#sendAsync} completes its future in the common pool, which the
+	 * application may have filled, so requests use the blocking {@code send} in another thread.
+	 * Long polls do not, because there may be thousands. While the common pool is full, their
+	 * responses still arrive, but a failed connection is noticed only at the timeout.
+	 */
+	private Future<?> start(HttpClient http, HttpRequest request, boolean isLongPoll, CompletableFuture<?> result,
+			BodyHandler<Boolean> handler) {
+		if (isLongPoll) {
+			CompletableFuture<?> exchange = http.sendAsync(request, handler);
+			exchange.whenComplete((response, error) -> {
+				if (error != null) result.completeExceptionally(error);
+			});
+			return exchange;
+		}
+		FutureTask<?> exchange = new FutureTask<>(() -> {
+			try {
+				http.send(request, handler);
+			} catch (IOException e) {
+				result.completeExceptionally(e.getCause() instanceof IOException original ? original : e); // send wraps it
+			} catch (InterruptedException | RuntimeException e) {
+				result.completeExceptionally(e);
+			}
+		}, null);
+		threads.execute(exchange);
+		return exchange;
+	}
+
+	private static Reply.Received received(ResponseInfo head, String text, boolean retried, LineStream stream) {
+		return new Reply.Received(head.statusCode(), contentType(head.headers()), retryAfter(head.headers()), text, retried, stream);
 	}
 
 	private static String contentType(HttpHeaders headers) {
@@ -145,8 +191,8 @@ public final class HttpTransport implements Transport {
 				+ path);
 	}
 
-	private static double retryAfter(HttpResponse<?> response) {
-		String text = response.headers().firstValue("Retry-After").orElse("");
+	private static double retryAfter(HttpHeaders headers) {
+		String text = headers.firstValue("Retry-After").orElse("");
 		return text.matches("\\d{1,9}") ? Math.min(Double.parseDouble(text), 60) : 0;
 	}
 

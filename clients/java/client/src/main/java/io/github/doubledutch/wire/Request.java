@@ -52,6 +52,10 @@ public record Request(String method, String path, Map<String, ?> body, Map<Strin
 		return isStream() ? response.stream() != null : proof.test(response.body());
 	}
 
+	boolean isLongPoll() {
+		return body != null && body.containsKey("poll");
+	}
+
 	boolean isStream() {
 		return proof == null;
 	}

@@ -1,22 +1,31 @@
 package io.github.doubledutch.wire;
 
+import java.io.FileInputStream;
 import java.io.IOException;
-import java.io.RandomAccessFile;
+import java.io.InputStream;
 import java.nio.charset.StandardCharsets;
+import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * A monotonic clock that keeps running while the machine is suspended. {@link System#nanoTime}
  * stops during a suspend but leases do not, so on Linux the clock adds the difference to
  * {@code /proc/uptime}. Other systems do not detect a suspend.
+ *
+ * <p>The file is read only when the wall clock has jumped, as it does after a suspend. The clock
+ * takes no lock, so that renewals never wait for one of the application's threads.
  */
 final class SystemClock implements Clock {
 	/** Uptime has a resolution of 0.01 s. A smaller difference than this is not a suspend. */
 	private static final double SUSPEND_THRESHOLD = 0.05;
 
-	private final RandomAccessFile uptime = open();
-	private final byte[] line = new byte[32];
-	private double suspended;
-	private double uptimeOffset = uptime == null ? 0 : uptime() - monotonic(); // at start-up
+	/**
+	 * @param wallOffset how far the wall clock was ahead of the monotonic one at the last reading
+	 * @param suspended the total seconds spent in suspend
+	 */
+	private record Reading(double wallOffset, double suspended) {}
+
+	private final double initialUptimeOffset = uptimeOffset();
+	private final AtomicReference<Reading> reading = new AtomicReference<>(new Reading(wallOffset(), 0));
 
 	@Override
 	public void sleep(double seconds) throws InterruptedException {
@@ -25,32 +34,33 @@ final class SystemClock implements Clock {
 		for (double left = seconds; left > 0; left = deadline - now()) Thread.sleep((long) Math.ceil(Math.min(left, 2) * 1000));
 	}
 
-	private static RandomAccessFile open() {
-		try {
-			return new RandomAccessFile("/proc/uptime", "r");
-		} catch (IOException | SecurityException e) {
-			return null;
-		}
+	@Override
+	public double now() {
+		Reading current = reading.get();
+		if (Math.abs(wallOffset() - current.wallOffset) > SUSPEND_THRESHOLD) current = reading.updateAndGet(this::reread);
+		return monotonic() + current.suspended;
+	}
+
+	private Reading reread(Reading old) {
+		double wallOffset = wallOffset();
+		double suspended = uptimeOffset() - initialUptimeOffset;
+		return new Reading(wallOffset, suspended > old.suspended + SUSPEND_THRESHOLD ? suspended : old.suspended);
 	}
 
 	private static double monotonic() {
 		return System.nanoTime() / 1e9;
 	}
 
-	@Override
-	public synchronized double now() {
-		double ahead = uptime == null ? 0 : uptime() - monotonic() - uptimeOffset - suspended;
-		if (ahead > SUSPEND_THRESHOLD) suspended += ahead;
-		return monotonic() + suspended;
+	private static double wallOffset() {
+		return System.currentTimeMillis() / 1e3 - monotonic();
 	}
 
-	private double uptime() {
-		try {
-			uptime.seek(0);
-			int length = Math.max(uptime.read(line), 0);
-			return Double.parseDouble(new String(line, 0, length, StandardCharsets.US_ASCII).split(" ")[0]);
-		} catch (IOException | NumberFormatException e) {
-			return 0; // no suspend is detected
+	/** Returns how far the uptime is ahead of the monotonic clock, or NaN if it is unknown. */
+	private static double uptimeOffset() {
+		try (InputStream file = new FileInputStream("/proc/uptime")) {
+			return Double.parseDouble(new String(file.readNBytes(32), StandardCharsets.US_ASCII).split(" ")[0]) - monotonic();
+		} catch (IOException | NumberFormatException | SecurityException e) {
+			return Double.NaN;
 		}
 	}
 }
