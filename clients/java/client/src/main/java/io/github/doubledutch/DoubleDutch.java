@@ -206,13 +206,25 @@ public final class DoubleDutch implements AutoCloseable {
 	/**
 	 * Closes idle connections. Spring calls this when the application context shuts down.
 	 *
-	 * <p>It does not release any lock, because the code that a lock protects may still be running.
-	 * Leases are renewed until their holders close them or the JVM exits, waiters keep waiting, and
-	 * later calls open new connections.
+	 * <p>It takes no lock from running code. Leases are renewed until their holders close them,
+	 * waiters keep waiting, and later calls open new connections. A warning names the leases that
+	 * are still held. From now on, a lease or session that the application no longer references is
+	 * released when the garbage collector finds it, unless it has a listener or a lock key that the
+	 * application chose.
 	 */
 	@Override
 	public void close() {
+		context.leases().close();
 		context.api().close();
+	}
+
+	/**
+	 * Releases every lease and session that this client renews. Call it only when the work under
+	 * them has ended: code that still uses one finds it lost. It does not affect waiters, running
+	 * tasks, or leases with {@link LockRequest#key} or {@link LockRequest#withoutRenewal}.
+	 */
+	public void releaseAll() {
+		context.leases().releaseAll();
 	}
 
 	@Override
@@ -337,7 +349,7 @@ public final class DoubleDutch implements AutoCloseable {
 			Transport network = transport != null ? transport
 					: new HttpTransport(tryTimeout, tls, new Proxies(environment), Background::run);
 			ApiClient api = new ApiClient(settings, network, clock);
-			return new ClientContext(settings, api, new ClusterIdCheck(api), clock);
+			return new ClientContext(settings, api, new ClusterIdCheck(api), new OpenLeases(api), clock);
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.wire.Request;
+import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -28,7 +29,11 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		this.context = context;
 		this.validity = validity;
 		this.parent = parent;
-		renewer = new Renewer(context, validity, renewalPath, renewalBody, this::afterRenewal);
+		WeakReference<Kept> self = new WeakReference<>(this); // see OpenLeases
+		renewer = new Renewer(context, validity, renewalPath, renewalBody, () -> {
+			Kept kept = self.get();
+			if (kept != null) kept.afterRenewal();
+		});
 	}
 
 	/** @param outlivesProcess whether it keeps its full TTL when the JVM shuts down */
@@ -77,7 +82,14 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	 * {@code lease.onLost(e -> worker.interrupt())} stops a worker thread.
 	 */
 	public final void onLost(Consumer<LeaseLostException> listener) {
+		retain();
 		renewer.onLost(listener);
+	}
+
+	/** Keeps it reachable while it is renewed: a listener shows that the application uses it. */
+	final void retain() {
+		if (parent == null) renewer.retained = this;
+		else parent.retain();
 	}
 
 	final void lose(Problem problem) {
@@ -95,7 +107,7 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		double retryTimeout = Math.min(context.settings().retryTimeout(), Math.max(remainingSeconds(), 1));
 		markReleased();
 		RetryPolicy policy = new RetryPolicy(retryTimeout, context.settings().tryTimeout());
-		Problem problem = Background.runUninterruptibly(() -> send(requests, policy));
+		Problem problem = Background.runUninterruptibly(() -> send(context.api(), toString(), requests, policy));
 		if (lostEarlier != null) throw lostEarlier.copy();
 		if (problem != null && problem.meansLost()) {
 			throw new LeaseLostException(this + " was lost before it was released: " + problem, problem);
@@ -103,19 +115,20 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		return problem;
 	}
 
-	private Problem send(List<Request> requests, RetryPolicy policy) throws InterruptedException {
+	/** Sends the requests of {@link #release}. The log messages call the lease {@code what}. */
+	static Problem send(ApiClient api, String what, List<Request> requests, RetryPolicy policy) throws InterruptedException {
 		Problem rejection = null;
 		try {
 			for (Request request : requests) {
-				Response response = context.api().call(request, policy);
+				Response response = api.call(request, policy);
 				rejection = response.problem();
 				// After a retry, "not held" means that the earlier attempt succeeded.
 				if (rejection == null || rejection.meansLost()) return response.retried() ? null : rejection;
-				ApiClient.LOG.log(System.Logger.Level.WARNING, "release of " + this + " was rejected: " + rejection);
+				ApiClient.LOG.log(System.Logger.Level.WARNING, "release of " + what + " was rejected: " + rejection);
 			}
 		} catch (UnavailableException e) {
 			ApiClient.LOG.log(System.Logger.Level.WARNING,
-					"failed to release " + this + "; it will expire with its TTL: " + e.getMessage());
+					"failed to release " + what + "; it will expire with its TTL: " + e.getMessage());
 			return null;
 		}
 		return rejection;

@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 
 /** A held lock, or several locks that were acquired together. Close the lease to release them. */
 public final class Lease extends Kept implements AutoCloseable {
@@ -94,6 +95,7 @@ public final class Lease extends Kept implements AutoCloseable {
 
 	/** Calls {@code listener} in a background thread when another client asks for a release. */
 	public void onAsked(Consumer<Ask> listener) {
+		retain();
 		renewer.onAsked(listener);
 	}
 
@@ -147,9 +149,16 @@ public final class Lease extends Kept implements AutoCloseable {
 	 */
 	@Override
 	public void close() {
+		release(releaseRequests().get());
+	}
+
+	/** Returns a supplier of the release requests that does not keep this lease reachable. */
+	Supplier<List<Request>> releaseRequests() {
+		UsageReports reports = usage;
+		String lockKey = key;
 		// A rejected usage report must not keep the lock from the next waiter.
 		Request plain = Routes.release(key);
-		release(usage.releasePath().map(path -> List.of(Routes.release(path, key), plain)).orElse(List.of(plain)));
+		return () -> reports.releasePath().map(path -> List.of(Routes.release(path, lockKey), plain)).orElse(List.of(plain));
 	}
 
 	/** Like {@link #close}, in the background. */

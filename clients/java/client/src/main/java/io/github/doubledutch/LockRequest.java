@@ -234,8 +234,10 @@ public final class LockRequest {
 		Lease acquire() throws InterruptedException {
 			return new Acquisition(context, target, options).run(grant -> {
 				Lease lease = new Lease(context, target, grant, options.session);
+				boolean outlivesProcess = options.key != null || !options.renews;
 				if (options.session != null) options.session.add(lease);
-				lease.start(options.renews, options.key != null || !options.renews);
+				else if (!outlivesProcess) context.leases().add(lease, lease.releaseRequests());
+				lease.start(options.renews, outlivesProcess);
 				return lease;
 			});
 		}

@@ -34,6 +34,8 @@ final class Renewer implements ShutdownHook.Resource {
 	private final Runnable onRenewed;
 	/** Set during a handover, when a renewal that finds the lease gone does not mean a loss. */
 	volatile boolean handingOver;
+	/** Set to keep the lease from being garbage collected, and never read. */
+	volatile Kept retained;
 	/** The server may have applied a TTL this short, whatever an overlapping renewal returns. */
 	private volatile double maxTtl = Double.POSITIVE_INFINITY;
 
@@ -70,6 +72,7 @@ final class Renewer implements ShutdownHook.Resource {
 	/** Stops the timer. A renewal that is still in flight is harmless. */
 	synchronized void stop() {
 		stopped = true;
+		context.leases().remove(this);
 		if (timer != null) timer.cancel(false);
 	}
 
@@ -127,6 +130,7 @@ final class Renewer implements ShutdownHook.Resource {
 	}
 
 	private void tick() {
+		context.leases().releaseIfUnreferenced(this);
 		LeaseLostException reason = validity.lost();
 		if (reason != null) {
 			lose(reason);

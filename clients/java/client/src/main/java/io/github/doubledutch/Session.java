@@ -3,6 +3,7 @@ package io.github.doubledutch;
 import io.github.doubledutch.values.Names;
 import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
+import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -43,7 +44,12 @@ public final class Session extends Kept implements AutoCloseable {
 				if (validity.lost() != null) throw UnavailableException.tooSlow(ttl);
 				return new Session(context, id, ttl, validity);
 			});
-			session.renewer.onLost(reason -> session.leases.forEach(lease -> lease.renewer.lose(reason)));
+			WeakReference<Session> weak = new WeakReference<>(session); // see OpenLeases
+			session.renewer.onLost(reason -> {
+				Session lost = weak.get();
+				if (lost != null) lost.leases.forEach(lease -> lease.renewer.lose(reason));
+			});
+			context.leases().add(session, () -> List.of(endRequest(id)));
 			session.start(true, false);
 			isOpen = true;
 			return session;

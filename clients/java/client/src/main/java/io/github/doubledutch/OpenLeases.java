@@ -1,0 +1,73 @@
+package io.github.doubledutch;
+
+import io.github.doubledutch.wire.Request;
+import java.lang.ref.WeakReference;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
+import java.util.stream.Collectors;
+
+/**
+ * The leases and sessions of one client that are neither released nor lost. Safe for concurrent
+ * use.
+ *
+ * <p>This class and the renewers reference them only weakly. After the client is closed, one
+ * that the garbage collector has removed is released, because no code could ever close it.
+ */
+final class OpenLeases {
+	/** @param release builds the release requests, and must not reference the lease */
+	private record Entry(WeakReference<Kept> lease, String description, Supplier<List<Request>> release) {}
+
+	private final ApiClient api;
+	private final Map<Renewer, Entry> entries = new ConcurrentHashMap<>();
+	private volatile boolean isClosed;
+
+	OpenLeases(ApiClient api) {
+		this.api = api;
+	}
+
+	void add(Kept lease, Supplier<List<Request>> release) {
+		entries.put(lease.renewer, new Entry(new WeakReference<>(lease), lease.toString(), release));
+	}
+
+	void remove(Renewer renewer) {
+		entries.remove(renewer);
+	}
+
+	/** Records that the client is closed, and warns about the leases that remain. */
+	void close() {
+		isClosed = true;
+		String held = entries.values().stream().filter(entry -> !entry.lease.refersTo(null)).map(Entry::description).sorted()
+				.collect(Collectors.joining(", "));
+		if (held.isEmpty()) return;
+		ApiClient.LOG.log(System.Logger.Level.WARNING, "the client was closed, but still holds " + held
+				+ "; close each lease first, or call releaseAll()");
+	}
+
+	/** Starts the release of a lease if the client is closed and the lease is unreferenced. */
+	void releaseIfUnreferenced(Renewer renewer) {
+		Entry entry = isClosed ? entries.get(renewer) : null;
+		if (entry == null || !entry.lease.refersTo(null)) return;
+		renewer.stop();
+		ShutdownHook.unregister(renewer);
+		Background.tryRun(() -> release(entry)); // without a thread, the lease expires
+	}
+
+	/** Marks all leases as lost, and then releases them. */
+	void releaseAll() {
+		Map<Renewer, Entry> all = Map.copyOf(entries);
+		all.forEach((renewer, entry) -> renewer.lose(new LeaseLostException(entry.description + " was released by releaseAll()", null)));
+		CompletableFuture.allOf(all.values().stream().map(entry -> CompletableFuture.runAsync(() -> release(entry), Background::run))
+				.toArray(CompletableFuture<?>[]::new)).join();
+	}
+
+	private void release(Entry entry) {
+		try {
+			Kept.send(api, entry.description, entry.release.get(), api.defaultPolicy());
+		} catch (InterruptedException e) {
+			Thread.currentThread().interrupt(); // the lease expires
+		}
+	}
+}
