@@ -56,6 +56,8 @@ final class Acquisition implements ShutdownHook.Resource {
 	private volatile String key;
 	/** Whether the server may have a grant or a queue position for the key. */
 	private volatile boolean pending;
+	/** Whether the server has queued or granted the request. */
+	private boolean isEstablished;
 	private int expiredGrants;
 	/** When the wait ends. */
 	private double deadline;
@@ -179,13 +181,16 @@ final class Acquisition implements ShutdownHook.Resource {
 	}
 
 	private RetryPolicy policy(double poll) {
-		return new RetryPolicy(options.retryTimeout, context.settings().tryTimeout()).polling(poll, window);
+		RetryPolicy policy = isEstablished ? context.api().establishedPolicy(options.ttl) : context.api().defaultPolicy();
+		double retryTimeout = Math.max(policy.retryTimeout(), options.retryTimeout);
+		return new RetryPolicy(retryTimeout, policy.tryTimeout(), policy.maxBackoff(), poll, window, policy.denialTimeout());
 	}
 
 	/**
 	 * Returns the grant, or null if the request is still queued or the grant has already expired.
 	 */
 	private Grant readGrant(Response response) throws InterruptedException {
+		isEstablished = true;
 		JsonObject body = response.body();
 		if (body.flag("waiting")) {
 			if (options.onPlace != null) Renewer.notifyListener(options.onPlace, Place.of(body));

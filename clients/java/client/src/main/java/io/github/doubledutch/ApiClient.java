@@ -2,7 +2,6 @@ package io.github.doubledutch;
 
 import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.wire.Clock;
-import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.NetworkErrors;
 import io.github.doubledutch.wire.Reply;
 import io.github.doubledutch.wire.Request;
@@ -11,7 +10,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Collectors;
@@ -34,7 +32,6 @@ final class ApiClient {
 	/** How long a closed client keeps the connections that later calls open. */
 	private static final double LINGER_AFTER_CLOSE = 10;
 
-	private static final Set<Integer> RETRYABLE_STATUSES = Set.of(408, 429, 500, 502, 503, 504, 507);
 	/** Error codes that mean the request had no effect, as do too_many_* and too_much_*. */
 	private static final Set<String> NO_EFFECT_CODES = Set.of("unavailable", "overloaded", "slot_passed", "disk_full",
 			"body_timeout");
@@ -44,8 +41,8 @@ final class ApiClient {
 	private final Clock clock;
 	/** The index of the server to try first. */
 	private volatile int preferred;
-	/** The servers that have responded at least once, so their addresses are known to be right. */
-	private final Set<Endpoint> confirmed = ConcurrentHashMap.newKeySet();
+	/** Whether DoubleDutch has responded at least once, so the configuration is known to work. */
+	private volatile boolean hasMadeContact;
 	private volatile boolean isClosed;
 	private final AtomicBoolean isCleanupScheduled = new AtomicBoolean();
 
@@ -62,11 +59,17 @@ final class ApiClient {
 	 * @param clusterWide whether {@code retryAfter} applies to all servers and not only to this one
 	 * @param reachable whether the server accepted the connection
 	 */
-	private record Failure(String reason, Problem problem, boolean mayHaveApplied, double retryAfter, boolean clusterWide,
-			boolean reachable, boolean permanent) {}
+	private record Failure(Outcome outcome, String reason, Problem problem, boolean mayHaveApplied, double retryAfter,
+			boolean clusterWide, boolean reachable) {}
 
 	RetryPolicy defaultPolicy() {
 		return new RetryPolicy(settings.retryTimeout(), settings.tryTimeout());
+	}
+
+	/** Returns the policy for an operation that the server has accepted, and that has this TTL. */
+	RetryPolicy establishedPolicy(double ttl) {
+		double retryTimeout = settings.hasRetryTimeout() ? settings.retryTimeout() : Math.max(settings.retryTimeout(), ttl);
+		return new RetryPolicy(retryTimeout, settings.tryTimeout()).established(ttl);
 	}
 
 	/** Sends a request with the client's default retry policy. */
@@ -91,6 +94,8 @@ final class ApiClient {
 		boolean mayHaveApplied = false;
 		double retryAfter = 0; // the longest Retry-After of this round
 		double backoff = FIRST_BACKOFF;
+		double denialDeadline = Double.POSITIVE_INFINITY;
+		Response rejection = null; // the latest error, if it is a denial or a foreign response
 		for (int tries = 1;; tries++) {
 			int index = preferred;
 			Endpoint server = servers.get(index);
@@ -102,15 +107,23 @@ final class ApiClient {
 			Reply reply = sendOnce(server, request, timeout + policy.poll());
 			if (window == null) deadline += Math.min(clock.now() - sent, policy.poll());
 			mayHaveApplied |= reply instanceof Reply.Received received && received.retried();
-			Failure failure = classify(server, request, reply);
-			if (failure == null) {
-				confirmed.add(server);
-				return toResponse((Reply.Received) reply, sent, mayHaveApplied, server);
+			Problem problem = problemOf(server, reply);
+			Outcome outcome = Outcome.of(request, reply, problem);
+			if (outcome == Outcome.SUCCESS || (problem != null && !problem.code().isEmpty())) hasMadeContact = true;
+			Response response = reply instanceof Reply.Received received
+					? new Response(received.body(), problem, sent, mayHaveApplied, server, received.stream()) : null;
+			if (outcome == Outcome.SUCCESS || outcome == Outcome.FINAL) return response;
+			if (outcome == Outcome.DENIED) {
+				denialDeadline = Math.min(denialDeadline, clock.now() + policy.denialTimeout());
+				if (clock.now() >= denialDeadline) return response;
 			}
+			Failure failure = failureOf(server, reply, problem, outcome);
 			LOG.log(System.Logger.Level.DEBUG, failure.reason);
 			// An earlier error says more than the timeout of a try that the deadline cut short.
 			boolean hitDeadline = reply instanceof Reply.Failed && clock.now() >= deadline;
 			if (!hitDeadline || !failures.containsKey(server)) failures.put(server, failure);
+			boolean isRejection = outcome == Outcome.DENIED || (outcome == Outcome.FOREIGN && !hasMadeContact);
+			if (!hitDeadline) rejection = isRejection ? response : null;
 			mayHaveApplied |= failure.mayHaveApplied;
 			if (preferred == index) preferred = (index + 1) % servers.size();
 
@@ -129,7 +142,10 @@ final class ApiClient {
 				if (window != null && !serverSetDelay && timeLeft > 2 * MIN_TRY_TIMEOUT) {
 					delay = Math.min(delay, timeLeft - MIN_TRY_TIMEOUT);
 				}
-				if (delay >= timeLeft || allPermanent(failures)) throw unavailable(failures, mayHaveApplied);
+				if (delay >= timeLeft || isMisconfigured(failures)) {
+					if (rejection != null) return rejection;
+					throw unavailable(failures, mayHaveApplied);
+				}
 			}
 			clock.sleep(delay);
 		}
@@ -157,31 +173,27 @@ final class ApiClient {
 		preferred = (settings.servers().indexOf(server) + 1) % settings.servers().size();
 	}
 
-	private Response toResponse(Reply.Received reply, double sent, boolean retried, Endpoint from) {
-		JsonObject body = reply.body();
-		if (reply.status() < 300) return new Response(body, null, sent, retried, from, reply.stream());
-		Problem problem = Problem.of(from, reply);
+	/** Returns the error in a reply, with the likely fix, or null if it is no error response. */
+	private Problem problemOf(Endpoint server, Reply reply) {
+		if (!(reply instanceof Reply.Received received) || received.status() < 300) return null;
+		Problem problem = Problem.of(server, received);
 		// Go servers and nginx respond like this to plain HTTP on an HTTPS port.
-		boolean wantsHttps = reply.status() == 400 && body.all().isEmpty() && !from.secure() && reply.text().contains("HTTPS");
-		if (wantsHttps) problem = problem.withDetail(NetworkErrors.speaksHttps(from));
-		if (reply.status() == 401) problem = problem.withDetail(problem.detail() + " " + settings.apiKeyAdvice());
-		return new Response(body, problem, sent, retried, from, null);
+		boolean wantsHttps = received.status() == 400 && problem.more().isEmpty() && !server.secure()
+				&& received.text().contains("HTTPS");
+		if (wantsHttps) return problem.withDetail(NetworkErrors.speaksHttps(server));
+		return received.status() == 401 ? problem.withDetail(problem.detail() + " " + settings.apiKeyAdvice()) : problem;
 	}
 
-	/** Returns why the request should be retried, or null if the reply is final. */
-	private static Failure classify(Endpoint server, Request request, Reply reply) {
+	private static Failure failureOf(Endpoint server, Reply reply, Problem problem, Outcome outcome) {
 		if (reply instanceof Reply.Failed failed) {
-			return new Failure(failed.reason(), null, failed.sent(), 0, false, failed.sent(), failed.permanent());
+			return new Failure(outcome, failed.reason(), null, failed.sent(), 0, false, failed.sent());
 		}
 		Reply.Received received = (Reply.Received) reply;
-		if (RETRYABLE_STATUSES.contains(received.status())) {
-			Problem problem = Problem.of(server, received);
-			boolean hadNoEffect = NO_EFFECT_CODES.contains(problem.code()) || problem.code().startsWith("too_m");
-			boolean clusterWide = received.status() == 429 || received.status() == 507;
-			return new Failure(problem.toString(), problem, !hadNoEffect, received.retryAfter(), clusterWide, true, false);
-		}
-		if (received.status() >= 300 || request.isProvenBy(received)) return null;
-		return new Failure(NetworkErrors.notDoubleDutch(server, received), null, true, 0, false, true, false);
+		if (problem == null) return new Failure(outcome, NetworkErrors.notDoubleDutch(server, received), null, true, 0, false, true);
+		boolean hadNoEffect = outcome != Outcome.TEMPORARY || NO_EFFECT_CODES.contains(problem.code())
+				|| problem.code().startsWith("too_m");
+		boolean clusterWide = received.status() == 429 || received.status() == 507;
+		return new Failure(outcome, problem.toString(), problem, !hadNoEffect, received.retryAfter(), clusterWide, true);
 	}
 
 	/**
@@ -195,15 +207,15 @@ final class ApiClient {
 		return reachable ? Math.max(window.deadline(), window.start() + policy.tryTimeout()) : window.deadline();
 	}
 
-	/** Returns whether every address failed permanently and none of them has ever worked. */
-	private boolean allPermanent(Map<Endpoint, Failure> failures) {
-		return settings.servers().stream().allMatch(server ->
-				failures.containsKey(server) && failures.get(server).permanent && !confirmed.contains(server));
+	/** Returns whether every address has had a foreign outcome, and none has ever worked. */
+	private boolean isMisconfigured(Map<Endpoint, Failure> failures) {
+		return !hasMadeContact && failures.size() == settings.servers().size()
+				&& failures.values().stream().allMatch(failure -> failure.outcome == Outcome.FOREIGN);
 	}
 
 	private UnavailableException unavailable(Map<Endpoint, Failure> failures, boolean mayHaveApplied) {
 		String reason = failures.values().stream().map(Failure::reason).distinct().collect(Collectors.joining("; "));
-		if (allPermanent(failures) && !settings.certificateAdvice().isEmpty()) reason += ". " + settings.certificateAdvice();
+		if (isMisconfigured(failures) && !settings.certificateAdvice().isEmpty()) reason += ". " + settings.certificateAdvice();
 		Problem last = failures.values().stream().map(Failure::problem).filter(p -> p != null).reduce((a, b) -> b).orElse(null);
 		return mayHaveApplied ? new UnknownOutcomeException(reason, last) : new UnavailableException(reason, last);
 	}

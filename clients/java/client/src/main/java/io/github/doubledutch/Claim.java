@@ -62,6 +62,6 @@ public final class Claim extends Kept {
 	}
 
 	private Response send(Request request) {
-		return Background.runUninterruptibly(() -> context.api().call(request));
+		return Background.runUninterruptibly(() -> context.api().call(request, reportPolicy()));
 	}
 }

@@ -17,6 +17,8 @@ import java.util.concurrent.ThreadLocalRandom;
 public final class Events implements Iterable<Event>, Iterator<Event>, AutoCloseable {
 	/** Seconds of silence after which a stream counts as dead. Heartbeats arrive every 15. */
 	private static final double IDLE_TIMEOUT = 40;
+	/** For how many seconds a stream that has started tries to reconnect. */
+	private static final double RECONNECT_TIMEOUT = 30;
 	/** In seconds. */
 	private static final double MAX_RECONNECT_DELAY = 0.3;
 
@@ -32,12 +34,12 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 	Events(ClientContext context, String path) {
 		this.context = context;
 		this.path = path;
-		open();
+		open(context.api().defaultPolicy());
 	}
 
-	private void open() {
+	private void open(RetryPolicy policy) {
 		Request request = lastEventId.isEmpty() ? Request.stream(path) : Request.stream(path).with("Last-Event-ID", lastEventId);
-		Response response = ClientContext.interruptibly(() -> context.api().call(request)).orThrow();
+		Response response = ClientContext.interruptibly(() -> context.api().call(request, policy)).orThrow();
 		server = response.from();
 		stream = response.stream();
 		if (closed) close();
@@ -77,7 +79,7 @@ public final class Events implements Iterable<Event>, Iterator<Event>, AutoClose
 		}
 		context.api().failOverFrom(server);
 		context.clock().sleep(MAX_RECONNECT_DELAY * ThreadLocalRandom.current().nextDouble());
-		open();
+		open(context.api().establishedPolicy(RECONNECT_TIMEOUT));
 		if (!lastEventId.isEmpty()) return null;
 		// The stream broke before its first event, so there was no position to resume from.
 		return Event.of(Event.MISSED, new JsonObject(Map.of("detail",

@@ -106,7 +106,9 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		LeaseLostException lostEarlier = lossReason();
 		double retryTimeout = Math.min(context.settings().retryTimeout(), Math.max(remainingSeconds(), 1));
 		markReleased();
-		RetryPolicy policy = new RetryPolicy(retryTimeout, context.settings().tryTimeout());
+		// Leave time to retry on a new connection.
+		double tryTimeout = Math.min(context.settings().tryTimeout(), Math.max(retryTimeout / 2, 1));
+		RetryPolicy policy = new RetryPolicy(retryTimeout, tryTimeout).established(retryTimeout);
 		Problem problem = Background.runUninterruptibly(() -> send(context.api(), toString(), requests, policy));
 		if (lostEarlier != null) throw lostEarlier.copy();
 		if (problem != null && problem.meansLost()) {
@@ -132,6 +134,11 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 			return null;
 		}
 		return rejection;
+	}
+
+	/** Returns the retry policy for a request that reports on it, such as a task's outcome. */
+	final RetryPolicy reportPolicy() {
+		return parent == null ? context.api().establishedPolicy(validity.ttl()) : parent.reportPolicy();
 	}
 
 	private double remainingSeconds() {

@@ -128,7 +128,7 @@ public final class Lease extends Kept implements AutoCloseable {
 				Routes.RELEASED);
 		renewer.handingOver = true;
 		try {
-			Response response = ClientContext.interruptibly(() -> context.api().call(request));
+			Response response = ClientContext.interruptibly(() -> context.api().call(request, reportPolicy()));
 			Problem problem = response.problem();
 			// After a retry, "not held" means that the earlier attempt succeeded.
 			boolean isRejected = problem != null

@@ -199,7 +199,7 @@ final class Renewer implements ShutdownHook.Resource {
 		Map<String, Object> fields = new HashMap<>(body);
 		fields.putAll(extraFields);
 		double tryTimeout = Math.min(context.settings().tryTimeout(), timeout / 3);
-		RetryPolicy policy = new RetryPolicy(timeout, tryTimeout, Math.min(RetryPolicy.MAX_BACKOFF, timeout / 10), 0, null);
+		RetryPolicy policy = new RetryPolicy(timeout, tryTimeout, Math.min(RetryPolicy.MAX_BACKOFF, timeout / 10), 0, null, timeout);
 		Response response = context.api().call(Routes.renew(path, fields), policy);
 		if (response.problem() == null || !response.problem().meansLost() || handingOver) return response.orThrow();
 		lose(validity.lostBy(response.problem()));

@@ -8,18 +8,25 @@ package io.github.doubledutch;
  * @param maxBackoff the longest delay between two rounds
  * @param poll how long the server may hold the request as a long poll, on top of both timeouts
  * @param window the caller's wait for the lock, which also limits retries; may be null
+ * @param denialTimeout how long to retry a rejected credential, which may be in the middle of a
+ *     rotation; 0 for an operation that the server has not accepted yet
  */
-record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, double poll, WaitWindow window) {
+record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, double poll, WaitWindow window, double denialTimeout) {
 	static final double MAX_BACKOFF = 2;
 
 	/** The clock times at which a wait started and ends. */
 	record WaitWindow(double start, double deadline) {}
 
 	RetryPolicy(double retryTimeout, double tryTimeout) {
-		this(retryTimeout, tryTimeout, MAX_BACKOFF, 0, null);
+		this(retryTimeout, tryTimeout, MAX_BACKOFF, 0, null, 0);
 	}
 
 	RetryPolicy polling(double seconds, WaitWindow within) {
-		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, seconds, within);
+		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, seconds, within, denialTimeout);
+	}
+
+	/** Returns the policy for an operation that the server has accepted, and that has this TTL. */
+	RetryPolicy established(double ttl) {
+		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, poll, window, ttl);
 	}
 }
