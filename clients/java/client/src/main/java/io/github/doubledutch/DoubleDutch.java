@@ -345,7 +345,8 @@ public final class DoubleDutch implements AutoCloseable {
 			String keyAdvice = apiKey == null ? env.apiKeyAdvice() : "Check the key that was passed to Builder.apiKey.";
 			Settings settings = new Settings(env.servers, key, keyAdvice, sslContext == null ? env.certificateAdvice() : "",
 					owner == null ? env.owner() : owner, ttl, retryTimeout, hasRetryTimeout, tryTimeout, margin);
-			SSLContext tls = sslContext == null ? env.sslContext() : sslContext;
+			SSLContext given = sslContext;
+			Supplier<SSLContext> tls = given == null ? env.sslContext() : () -> given;
 			Transport network = transport != null ? transport
 					: new HttpTransport(tryTimeout, tls, new Proxies(environment), Background::run);
 			ApiClient api = new ApiClient(settings, network, clock);

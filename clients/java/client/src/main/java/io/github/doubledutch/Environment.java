@@ -3,7 +3,6 @@ package io.github.doubledutch;
 import io.github.doubledutch.values.Addresses;
 import io.github.doubledutch.values.Certificates;
 import io.github.doubledutch.values.Endpoint;
-import io.github.doubledutch.values.Files;
 import io.github.doubledutch.values.Names;
 import io.github.doubledutch.values.Texts;
 import io.github.doubledutch.wire.Clock;
@@ -104,17 +103,28 @@ final class Environment {
 			if (!key.isEmpty() && !file.isEmpty()) {
 				throw new IllegalArgumentException(API_KEY + " and " + API_KEY_FILE + " are both set; set only one");
 			}
-			if (!file.isEmpty()) return new KeyFile(file);
+			if (!file.isEmpty()) return reloaded(API_KEY_FILE, Environment::keyOfFile);
 			String read = read(API_KEY, () -> Names.apiKey(key));
 			return () -> read;
 		}, () -> "");
 	}
 
-	/** Returns a TLS context that trusts the configured CA, or null for the JVM's default. */
-	SSLContext sslContext() {
-		String file = value(CA_CERT);
-		if (file.isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return null;
-		return credential(() -> read(CA_CERT + ": " + file, () -> context(Certificates.read(Files.read(file, variables)))), null);
+	private static String keyOfFile(byte[] content) {
+		String key = Names.apiKey(Texts.decode(content));
+		if (key.isEmpty()) throw new IllegalArgumentException("the file is empty");
+		return key;
+	}
+
+	/** Supplies a TLS context that trusts the configured CA, or null for the JVM's default. */
+	Supplier<SSLContext> sslContext() {
+		if (value(CA_CERT).isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return () -> null;
+		return credential(() -> reloaded(CA_CERT, content -> context(Certificates.read(content))), () -> null);
+	}
+
+	/** Reads the file that an environment variable names, now and whenever it changes. */
+	private <T> Supplier<T> reloaded(String variable, ReloadedFile.Parser<T> parser) {
+		String file = value(variable);
+		return read(variable + ": " + file, () -> new ReloadedFile<>(file, variables, clock, parser));
 	}
 
 	/** Returns advice for a 401 response to a client whose API key comes from the environment. */
@@ -152,40 +162,5 @@ final class Environment {
 			host = "java";
 		}
 		return host + "-" + ProcessHandle.current().pid();
-	}
-
-	/** An API key file that may be rotated at run time, like a Kubernetes service account token. */
-	private final class KeyFile implements Supplier<String> {
-		/** In seconds. */
-		private static final double RELOAD_INTERVAL = 1;
-
-		private final String file;
-		private String key = "";
-		private double loadedAt;
-
-		KeyFile(String file) {
-			this.file = file;
-			load();
-		}
-
-		private void load() {
-			loadedAt = clock.now();
-			String found = Environment.read(API_KEY_FILE + ": " + file,
-					() -> Names.apiKey(Texts.decode(Files.read(file, variables))));
-			if (found.isEmpty()) throw new IllegalArgumentException(API_KEY_FILE + ": " + file + ": the file is empty");
-			key = found;
-		}
-
-		/** Returns the key in the file, or the last good key if the file is unreadable. */
-		@Override
-		public synchronized String get() {
-			try {
-				if (clock.now() - loadedAt >= RELOAD_INTERVAL) load();
-			} catch (IllegalArgumentException e) {
-				ApiClient.LOG.log(System.Logger.Level.DEBUG,
-						"failed to reload the API key; keeping the previous one: " + e.getMessage());
-			}
-			return key;
-		}
 	}
 }

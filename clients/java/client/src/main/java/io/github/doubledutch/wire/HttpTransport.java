@@ -28,6 +28,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -39,30 +40,34 @@ import javax.net.ssl.SSLContext;
  * own client, which is replaced.
  */
 public final class HttpTransport implements Transport {
-	private final HttpClient.Builder builder; // guarded by itself
+	private final Duration connectTimeout;
+	private final Supplier<SSLContext> sslContext;
+	private final ProxySelector proxies;
 	private final Executor threads;
 	private final Map<Endpoint, Pool> pools = new ConcurrentHashMap<>();
 
 	private static final class Pool {
 		final HttpClient http;
+		final SSLContext tls;
 		/** Whether it has received a response. Before that it has no idle connections. */
 		volatile boolean isUsed;
 
-		Pool(HttpClient http) {
+		Pool(HttpClient http, SSLContext tls) {
 			this.http = http;
+			this.tls = tls;
 		}
 	}
 
 	/**
 	 * @param connectTimeout in seconds
-	 * @param sslContext the TLS configuration, or null for the JVM's default
+	 * @param sslContext supplies the current TLS configuration, or null for the JVM's default
 	 * @param threads runs each task at once, in a thread that may block
 	 */
-	public HttpTransport(double connectTimeout, SSLContext sslContext, ProxySelector proxies, Executor threads) {
+	public HttpTransport(double connectTimeout, Supplier<SSLContext> sslContext, ProxySelector proxies, Executor threads) {
+		this.connectTimeout = duration(connectTimeout);
+		this.sslContext = sslContext;
+		this.proxies = proxies;
 		this.threads = threads;
-		builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(duration(connectTimeout))
-				.proxy(proxies);
-		if (sslContext != null) builder.sslContext(sslContext);
 	}
 
 	@Override
@@ -74,6 +79,8 @@ public final class HttpTransport implements Transport {
 			try {
 				Reply.Received response = exchange(pool.http, to, request, body, retried, deadline - Clock.SYSTEM.now());
 				pool.isUsed = true;
+				// The connection's client certificate may have expired, and a new one may be ready.
+				if (response.status() == 401 && to.secure()) discard(to, pool);
 				return response;
 			} catch (IOException e) {
 				Reply.Failed failed = NetworkErrors.explain(to, e, body.started);
@@ -95,10 +102,14 @@ public final class HttpTransport implements Transport {
 	}
 
 	private Pool pool(Endpoint server) {
+		SSLContext tls = sslContext.get();
+		Pool old = pools.get(server);
+		if (old != null && old.tls == tls) return old;
+		if (old != null) discard(server, old);
 		return pools.computeIfAbsent(server, key -> {
-			synchronized (builder) {
-				return new Pool(builder.build());
-			}
+			HttpClient.Builder builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(connectTimeout)
+					.proxy(proxies);
+			return new Pool((tls == null ? builder : builder.sslContext(tls)).build(), tls);
 		});
 	}
 
