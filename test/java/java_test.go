@@ -83,12 +83,20 @@ type report struct {
 	} `xml:"testcase"`
 }
 
-// TestJavaClient runs "mvn install" with the JUnit tests, reports each of them as a subtest, and
-// then runs an application that uses the installed client.
+// TestJavaClient runs "mvn install" with the JUnit tests on the oldest JDK, runs the tests again on
+// one with virtual threads, and then runs an application that uses the installed client.
 func TestJavaClient(t *testing.T) {
 	t.Parallel()
 	w := newWorkspace(t)
-	output, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), "-Pcheck", "install")
+	w.runJUnit(t, prereq.OldestJava(t), "install")
+	t.Run("virtual threads", func(t *testing.T) { w.runJUnit(t, prereq.JavaWithVirtualThreads(t), "test") })
+	t.Run("Spring Boot", func(t *testing.T) { testSpringBoot(t, w) })
+}
+
+// runJUnit builds up to a Maven phase, and reports each JUnit test as a subtest.
+func (w *workspace) runJUnit(t *testing.T, java, phase string) {
+	t.Helper()
+	output, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), "-Pcheck", "-Djvm="+java, phase)
 	files, _ := filepath.Glob(filepath.Join(w.clone(), "clients", "java", "tests", "target", "surefire-reports", "TEST-*.xml"))
 	passed := 0
 	for _, file := range files {
@@ -100,7 +108,6 @@ func TestJavaClient(t *testing.T) {
 	if passed < 290 {
 		t.Errorf("got %d passing tests, want at least 290", passed)
 	}
-	t.Run("Spring Boot", func(t *testing.T) { testSpringBoot(t, w) })
 }
 
 // replayReport runs a subtest for each case in a Surefire report, and returns how many passed.

@@ -3,6 +3,7 @@ package io.github.doubledutch;
 import io.github.doubledutch.values.Names;
 import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
+import java.lang.ref.Reference;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.List;
@@ -45,9 +46,11 @@ public final class Session extends Kept implements AutoCloseable {
 				return new Session(context, id, ttl, validity);
 			});
 			WeakReference<Session> weak = new WeakReference<>(session); // see OpenLeases
-			session.renewer.onLost(reason -> {
+			Renewer renewer = session.renewer;
+			renewer.onLost(reason -> {
 				Session lost = weak.get();
 				if (lost != null) lost.leases.forEach(lease -> lease.renewer.lose(reason));
+				Reference.reachabilityFence(renewer); // it retains a session whose leases have listeners
 			});
 			context.leases().add(session, () -> List.of(endRequest(id)));
 			session.start(true, false);

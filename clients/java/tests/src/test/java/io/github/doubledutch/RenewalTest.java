@@ -59,12 +59,13 @@ class RenewalTest {
 	@Test
 	void notFoundFromAProxyIsNotALoss() {
 		Lease lease = request.withoutRenewal().lock();
-		network.server = (server, sent) -> FakeNetwork.page(404);
-		String message = assertThrows(RefusedException.class, () -> lease.renew(Duration.ofSeconds(100))).getMessage();
-		assertTrue(message.contains("404") && message.contains("Back soon"), message);
-		network.server = (server, sent) -> FakeNetwork.json(404, 0, Map.of("code", "NoSuchRoute"));
-		assertThrows(RefusedException.class, () -> lease.renew(Duration.ofSeconds(100)));
-		lease.check();
+		network.server = (server, sent) -> switch (network.requests.size()) {
+			case 2 -> FakeNetwork.page(404);
+			case 3 -> FakeNetwork.json(404, 0, Map.of("code", "NoSuchRoute"));
+			default -> FakeNetwork.success(sent);
+		};
+		lease.renew(Duration.ofSeconds(100));
+		assertEquals(4, network.requests.size());
 		network.server = (server, sent) -> FakeNetwork.problem(404, "not_held", 0);
 		assertThrows(LeaseLostException.class, () -> lease.renew(Duration.ofSeconds(100)));
 	}

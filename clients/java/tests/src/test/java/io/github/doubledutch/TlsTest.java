@@ -13,6 +13,8 @@ import java.security.KeyStore;
 import java.util.Base64;
 import java.util.HashMap;
 import java.util.Map;
+import javax.net.ssl.TrustManagerFactory;
+import javax.net.ssl.X509TrustManager;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -52,6 +54,7 @@ class TlsTest {
 			assertTrue(errorMessage(variables, RefusedException.class).contains("set DOUBLEDUTCH_API_KEY"));
 			variables.put("DOUBLEDUTCH_API_KEY", "s3cret");
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
+			assertCaFileIsReloaded(variables, certificate);
 			variables.put("DOUBLEDUTCH_SERVER", url + "/other");
 			DoubleDutch named = DoubleDutch.builder(url).environment(variables).build();
 			assertTrue(assertThrows(UnavailableException.class, () -> named.lock("secure")).getMessage()
@@ -61,6 +64,25 @@ class TlsTest {
 		} finally {
 			server.destroyForcibly().waitFor();
 		}
+	}
+
+	private void assertCaFileIsReloaded(Map<String, String> original, Path certificate) throws Exception {
+		TrustManagerFactory system = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+		system.init((KeyStore) null);
+		byte[] unrelated = ((X509TrustManager) system.getTrustManagers()[0]).getAcceptedIssuers()[0].getEncoded();
+		Path file = pem("rotated.pem", "CERTIFICATE", unrelated);
+		Map<String, String> variables = new HashMap<>(original);
+		variables.put("DOUBLEDUTCH_CA_CERT", file.toString());
+		FakeNetwork clock = new FakeNetwork();
+		DoubleDutch dd = DoubleDutch.builder().environment(variables).clock(clock).build();
+		assertThrows(UnavailableException.class, () -> dd.show("secure"));
+		Files.write(file, Files.readAllBytes(certificate));
+		clock.sleep(1);
+		dd.show("secure");
+		Files.writeString(file, "-----BEGIN CERTIFICATE-----"); // half written
+		clock.sleep(1);
+		dd.close();
+		dd.show("secure");
 	}
 
 	private static String errorMessage(Map<String, String> variables, Class<? extends DoubleDutchException> kind) {
