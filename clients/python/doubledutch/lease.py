@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 import threading
 from types import TracebackType
@@ -19,7 +20,7 @@ from .options import HoldOptions, SessionOptions, session_acquisition, without_w
 from .protocol import Json, Names
 from .releasing import clean_up, release, send_release
 from .renewing import Renewal, check_session_locks
-from .runner import Renewer, Runner
+from .runner import Renewer, Runner, notify_in_thread
 from .tasks import report_progress
 from .validity import Validity
 from .wire import Request
@@ -50,7 +51,9 @@ class _Held(Expiring):
             elif on_lost is not None:
                 on_lost(self)
 
-        self._renewal = Renewal(self._what, self._validity, request, on_asked, is_releasing=self._release_started.locked)
+        # A callback that waits for the work to finish must not delay the next renewal.
+        asked = None if on_asked is None else functools.partial(notify_in_thread, on_asked)
+        self._renewal = Renewal(self._what, self._validity, request, asked, is_releasing=self._release_started.locked)
         cleanup.register(self)
         self._renewer = Renewer(self._runner, self._renewal, lost)
         self._renewer.start()

@@ -82,6 +82,14 @@ class Runner:
             raise
 
 
+def notify_in_thread(callback: Callable[[T], object], what: T) -> None:
+    """Calls a user's callback in a new thread, or in this one if no thread can be started."""
+    try:
+        start_thread(threading.Thread(target=notify, args=(callback, what), name="doubledutch-callback", daemon=True))
+    except RuntimeError:
+        notify(callback, what)
+
+
 class Renewer:
     """Renews one lease in a daemon thread, which starts only when the first renewal is due."""
 

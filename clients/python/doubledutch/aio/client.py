@@ -75,13 +75,17 @@ class Client(BaseClient["Once"]):
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
         head_start: float | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
+        on_asked: Callable[[dict[str, Any]], object] | None = None,
     ) -> Opening[Lease]:  # fmt: skip
         """Waits until this client is elected leader, retrying through any outage.
 
         Leaving the `async with` block resigns. `value` is published to clients that look up the
         leader. A candidate with a `head_start` is queued as if it had arrived that much earlier.
+        `on_asked` is called when another client asks the leader to resign.
         """
-        options = LockOptions(ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait)
+        options = LockOptions(
+            ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait, on_asked=on_asked
+        )
         acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout, acquisition.is_campaign = float("inf"), True
         return self._open(acquisition)

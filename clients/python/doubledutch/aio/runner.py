@@ -105,12 +105,31 @@ class Renewer:
         self._on_lost = on_lost
         self._stopped = False
         self._task: asyncio.Task[None] | None = runner.start(self._run())
+        self._timer = asyncio.get_running_loop().call_later(renewal.validity.remaining(), self._check_expiry)
 
     def stop(self) -> None:
         """Stops renewing. A renewal in flight is harmless."""
         self._stopped = True
+        self._timer.cancel()
         if self._task is not None:
             self._task.cancel()
+
+    def _check_expiry(self) -> None:
+        """Reports an expiry from a timer callback rather than from the renewal task.
+
+        After the loop has been blocked, it runs all overdue timers before the tasks that they wake.
+        The holder is therefore cancelled before it continues, even if its own timer was due first.
+        """
+        left = self._renewal.validity.remaining()
+        if left > 0:
+            self._timer = asyncio.get_running_loop().call_later(left, self._check_expiry)
+        else:
+            self._report_loss()
+
+    def _report_loss(self) -> None:
+        if not self._stopped:
+            self.stop()
+            notify(lambda _: self._on_lost(), None)
 
     async def _run(self) -> None:
         tracing.detach()
@@ -119,6 +138,5 @@ class Renewer:
         except Exception as error:
             log.exception("lease renewal stopped with an unexpected error")
             self._renewal.validity.lose(f"renewal failed: {error}")
-        self._task = None  # on_lost may call stop, which must not cancel this task
-        if not self._stopped:
-            notify(lambda _: self._on_lost(), None)
+        self._task = None  # this task must not cancel itself
+        self._report_loss()

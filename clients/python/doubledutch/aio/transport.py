@@ -15,6 +15,7 @@ from ..connection_errors import describe_failure
 from ..interruptions import is_interruption
 from ..transport import MAX_IDLE_CONNECTIONS, MAX_IDLE_TIME, READ_SIZE
 from ..wire import Endpoint, Reply, Request, Response, ResponseParser, StreamResponse, WireError
+from .resolver import Addresses, resolve
 
 T = TypeVar("T")
 
@@ -122,13 +123,13 @@ class Transport:
         return replace(reply, retried=True) if pooled is not None and isinstance(reply, Response) else reply
 
     async def _connect(self, endpoint: Endpoint) -> Connection:
-        host, port = endpoint.next_hop
         tls = self._tls() if endpoint.tls else None
-        if not endpoint.needs_tunnel:
-            return Connection(*await asyncio.open_connection(host, port, ssl=tls, limit=READ_SIZE))
-        sock = await _open_tunnel(endpoint)
+        sock = await _connect_to(await resolve(*endpoint.next_hop))
         try:
-            return Connection(*await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=endpoint.host, limit=READ_SIZE))
+            if endpoint.needs_tunnel:
+                await _open_tunnel(sock, endpoint)
+            name = endpoint.host if endpoint.tls else None
+            return Connection(*await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name, limit=READ_SIZE))
         except BaseException:
             sock.close()
             raise
@@ -190,38 +191,31 @@ class Transport:
             connection.close()
 
 
-async def _open_tunnel(endpoint: Endpoint) -> socket.socket:
+async def _open_tunnel(sock: socket.socket, endpoint: Endpoint) -> None:
     """Opens a CONNECT tunnel on a raw socket, since streams lack start_tls before Python 3.11."""
     loop, reader = asyncio.get_running_loop(), ResponseParser(of_tunnel=True)
-    sock = await _connect_to(*endpoint.next_hop)
-    try:
-        await loop.sock_sendall(sock, endpoint.tunnel_request())
-        while not reader.complete:
-            reader.feed(await loop.sock_recv(sock, READ_SIZE))
-        reader.check_tunnel()
-        return sock
-    except BaseException:
-        sock.close()
-        raise
+    await loop.sock_sendall(sock, endpoint.tunnel_request())
+    while not reader.complete:
+        reader.feed(await loop.sock_recv(sock, READ_SIZE))
+    reader.check_tunnel()
 
 
-async def _connect_to(host: str, port: int) -> socket.socket:
+async def _connect_to(addresses: Addresses) -> socket.socket:
     loop = asyncio.get_running_loop()
     last: OSError | None = None
-    for family, kind, proto, _, address in await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM):
-        sock = socket.socket(family, kind, proto)
+    for family, kind, proto, _, address in addresses:
+        sock = None
         try:
+            sock = socket.socket(family, kind, proto)  # fails if the system lacks IPv6
             sock.setblocking(False)
             await loop.sock_connect(sock, address)
             return sock
-        except OSError as error:
-            sock.close()
-            if is_interruption(error):
+        except BaseException as error:
+            if sock is not None:
+                sock.close()
+            if not isinstance(error, OSError) or is_interruption(error):
                 raise
             last = error
-        except BaseException:
-            sock.close()
-            raise
     assert last is not None
     raise last
 
