@@ -25,6 +25,10 @@ class Resource:
         """Makes a best-effort release, for at most `within` seconds."""
         raise NotImplementedError
 
+    def _is_in_use(self) -> bool:
+        """Returns whether work may continue after the exit, in which case the lease must expire."""
+        return False
+
     def __reduce__(self) -> tuple[Any, ...]:
         raise TypeError(
             f"{type(self).__name__} cannot be pickled: pass its lock key or fencing token to the other process instead"
@@ -99,7 +103,8 @@ def _release_all(resources: set[Resource]) -> None:
     while resources:
         resource = next(iter(resources))
         try:
-            resource._abandon(max(end - time.monotonic(), 0.01))
+            if not resource._is_in_use():
+                resource._abandon(max(end - time.monotonic(), 0.01))
         except BaseException:  # a process pool sends SIGTERM to workers that are already exiting
             _release_all(resources)
             raise

@@ -233,11 +233,11 @@ class Client(BaseClient["Once"]):
             return function()
         except BaseException as error:
             try:
-                if claim._validity.in_owner_process:
-                    failure = error
-                    self._runner.finish(
-                        lambda settings: tasks.report_failure(settings, claim.target, claim.key, failure, policy.at_most_once)
-                    )
+                report = functools.partial(
+                    tasks.report_failure, target=claim.target, key=claim.key, error=error, at_most_once=policy.at_most_once
+                )
+                if claim._validity.in_owner_process and not claim._defer_release(error, report(self._settings)):
+                    self._runner.finish(report)
             except Exception as report_error:  # the claim expires by itself
                 if is_interruption(report_error):
                     raise

@@ -71,14 +71,16 @@ class _Held(Expiring):
         Raises LeaseLost if the lease was already lost, in which case another client may have held
         the lock at the same time. In a forked child, it releases nothing and raises LeaseLost.
         """
-        return self._release()
+        return self._release(None)
 
-    def _release(self, hurry: bool = False) -> bool:
+    def _release(self, error: BaseException | None) -> bool:
+        """`error` is the exception with which the holder's block ended, if any."""
         if not self._validity.in_owner_process:
             self.check()
-        if not self._release_started.acquire(blocking=False):
+        if self._defer_release(error) or not self._release_started.acquire(blocking=False):
             return self._confirmed
         try:
+            hurry = error is not None and not isinstance(error, Exception)  # Ctrl-C, sys.exit or a signal
             request, own = self._release_request(), self._session is None
             self._confirmed = self._runner.run(release(self._runner.settings, request, self._validity, self._what, own, hurry))
             return self._confirmed
@@ -125,8 +127,7 @@ class _Held(Expiring):
             self.release()
             return
         try:
-            # hurry after Ctrl-C, sys.exit or a signal
-            self._release(hurry=not isinstance(error, Exception))
+            self._release(error)
         except Exception as cleanup_error:  # the block's own exception takes precedence
             if is_interruption(cleanup_error):
                 raise

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import protocol
+from . import protocol, signals
 from .acquiring import AcquireResult, Acquisition
 from .cleanup import Resource
 from .errors import LeaseLost, Problem, Refused
-from .flow import Flow, call
+from .flow import Flow, call, log
 from .protocol import Json
+from .releasing import after_work, send_release
 from .renewing import Renewal, SessionLock
+from .unfinished import Baseline
 from .usage import Usage
 from .validity import Validity
 from .wire import Request
@@ -26,6 +28,7 @@ class Expiring(Resource):
         self._runner = runner
         self._what = what
         self._validity = validity
+        self._baseline = Baseline()
         self._renewal: Renewal | None = None
         self._session: Expiring | None = None  # the session that holds this lock
         self._broken: Problem | None = None  # set if it was broken while its session lives on
@@ -68,6 +71,37 @@ class Expiring(Resource):
 
     def _release_request(self) -> Request:
         raise NotImplementedError
+
+    def _mark_ended(self) -> None:
+        """Marks the lease as ended and stops renewing it, without sending a request."""
+        raise NotImplementedError
+
+    def _is_in_use(self) -> bool:
+        return self._baseline.unfinished() is not None
+
+    def _defer_release(self, error: BaseException | None, report: Flow[None] | None = None) -> bool:
+        """Ends the lease without releasing it, if an interrupted holder has left work running.
+
+        The lease then expires, unless the work ends first. In that case, a background thread sends
+        the release, or the `report` of a task's failure. Returns whether the release was deferred.
+        """
+        if self._ended or not self._validity.in_owner_process:
+            return False
+        if signals.is_terminating():  # the unwinding may also run a `finally` that calls release
+            work = self._baseline.unfinished(error)
+        else:
+            work = None if error is None else self._baseline.unfinished_after(error)
+        if work is None:
+            return False
+        log.info("%s is no longer renewed, but is not released yet, because %s may still be running", self._what, work.what)
+        settings = self._runner.settings
+        then = report or send_release(settings, self._release_request(), settings.retry_timeout, settings.try_timeout)
+        self._confirmed = False
+        try:
+            self._runner.run_in_thread(after_work(settings, work, self._validity, then))
+        finally:
+            self._mark_ended()
+        return True
 
 
 class HeldLock(Expiring):

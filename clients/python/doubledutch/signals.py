@@ -5,7 +5,7 @@ until their TTL expired. This module changes that in three steps:
 
 1. While the main thread holds or waits for a lock, it installs a signal handler.
 2. The handler raises SystemExit, or cancels the asyncio tasks concerned. Blocks unwind as they do
-   for Ctrl-C.
+   for Ctrl-C, and release their locks unless work is still running (see unfinished.py).
 3. After the last release, it raises the signal again, so the exit status is unchanged.
 
 Handlers that the application has installed are never replaced.
@@ -43,6 +43,7 @@ class Mark:
 
 _open: set[Mark] = set()
 _received: list[int] = []
+_raised: list[SystemExit] = []
 _exit_hooks: list[Callable[[], None]] = []
 
 
@@ -71,6 +72,16 @@ def end(mark: Mark | None) -> None:
 def before_exit(release: Callable[[], None]) -> None:
     """Registers a function that releases leases outside `with` blocks before a signal exit."""
     _exit_hooks.append(release)
+
+
+def is_terminating() -> bool:
+    """Returns whether a signal has arrived, and will terminate the process after the unwinding."""
+    return bool(_received)
+
+
+def raised() -> SystemExit | None:
+    """Returns the exception with which a signal has interrupted the main thread, if it has."""
+    return _raised[0] if _raised else None
 
 
 def _held() -> list[Mark]:
@@ -103,7 +114,8 @@ def _on_signal(number: int, _: Any) -> None:
     threading.Thread(target=_exit_after_main, name="doubledutch-exit", daemon=False).start()
     tasks = {mark.task for mark in held if mark.task is not None and not mark.task.done() and mark.task.get_loop().is_running()}
     if not tasks:
-        raise SystemExit(128 + number)
+        _raised.append(SystemExit(128 + number))
+        raise _raised[0]
     # Cancel the tasks rather than raise: an asynchronous exception could arrive between a task's
     # acquire and the start of its block.
     loop = next(iter(tasks)).get_loop()

@@ -69,6 +69,10 @@ class Validity:
             return 0.0
         return 0.0 if self._find_loss() else max(self._end - self._clock(), 0.0)
 
+    def remaining_on_server(self) -> float:
+        """Returns the seconds until the last renewal ends on the server, without any margin."""
+        return max(self._sent + self._duration - self._clock(), 0.0)
+
     def why_lost(self) -> str:
         """Returns why the lease is lost, or "" if it is valid."""
         if not self.in_owner_process:

@@ -235,8 +235,8 @@ class Client(BaseClient["Once"]):
             if claim._guard.leave(error):
                 claim.check()
             try:
-                if claim._validity.in_owner_process:
-                    report = tasks.report_failure(self._settings, claim.target, claim.key, error, policy.at_most_once)
+                report = tasks.report_failure(self._settings, claim.target, claim.key, error, policy.at_most_once)
+                if claim._validity.in_owner_process and not claim._defer_release(error, report):
                     await self._runner.finish(report)
             except Exception as report_error:  # the claim expires by itself
                 log.debug("could not report the failure of task %r: %s", claim.name, report_error)

@@ -123,13 +123,15 @@ class _Held(Expiring):
         Raises LeaseLost if the lease was already lost, in which case another client may have held
         the lock at the same time.
         """
-        return await self._release()
+        return await self._release(None)
 
-    async def _release(self, hurry: bool = False) -> bool:
+    async def _release(self, error: BaseException | None) -> bool:
+        """`error` is the exception with which the holder's block ended, if any."""
         if not self._validity.in_owner_process:
             self.check()
-        if self._stop():
+        if not self._defer_release(error) and self._stop():
             settings = self._runner.settings
+            hurry = error is not None and not isinstance(error, Exception)  # cancellation or exit
             try:
                 self._confirmed = await self._runner.finish(
                     release(settings, self._release_request(), self._validity, self._what, self._session is None, hurry)
@@ -160,8 +162,7 @@ class _Held(Expiring):
             await self.release()
             return
         try:
-            # hurry after cancellation or at exit
-            await self._release(hurry=not isinstance(error, Exception))
+            await self._release(error)
         except Exception as cleanup_error:  # the block's own exception takes precedence
             log.debug("the release after an exception in the block failed: %s", cleanup_error)
         if lost:

@@ -42,12 +42,16 @@ class Runner:
         try:
             yield
         finally:
-            left = [self.run(what._cleanup_flow(CLEANUP_TIMEOUT)) for what in cleanup.of_runner(self)]
+            left = [self.run(what._cleanup_flow(CLEANUP_TIMEOUT)) for what in cleanup.of_runner(self) if not what._is_in_use()]
             await asyncio.gather(*left, return_exceptions=True)
 
     def run_blocking(self, flow: Flow[T]) -> T:
         """Runs a flow with blocking I/O, for use after the event loop has stopped."""
         return BlockingRunner(self.settings, self.transport.blocking()).run(flow)
+
+    def run_in_thread(self, flow: Flow[object]) -> None:
+        """Runs a best-effort flow in the background, even after the event loop has stopped."""
+        BlockingRunner(self.settings, self.transport.blocking()).run_in_thread(flow)
 
     async def run(self, flow: Flow[T]) -> T:
         """Runs a flow and returns its result."""

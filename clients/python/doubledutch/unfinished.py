@@ -1,0 +1,127 @@
+"""Finds work that may still be running after the code that holds a lock has been interrupted.
+
+A signal, Ctrl-C or a cancellation unwinds the holder, but not the threads and child processes to
+which it has handed work. The lock must not be released while those run. The client cannot know
+which of them use the lock, so it counts:
+
+- whatever the holder was waiting for, if its traceback shows a wait for a thread or process;
+- child processes that started after the acquire, on Linux. If a signal is terminating this process,
+  older ones count too, such as the workers of a pool;
+- non-daemon threads that started after an acquire in the main thread;
+- the functions that a ThreadPoolExecutor is running, which includes asyncio.to_thread.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import sys
+import threading
+import traceback
+from dataclasses import dataclass
+from types import FrameType
+from typing import Callable
+
+from . import signals
+from .clock import best_clock
+from .interruptions import is_interruption
+
+_EXECUTOR_MODULE = "concurrent.futures.thread"
+_WAITING_MODULES = ("subprocess", "asyncio.subprocess", "multiprocessing", "billiard", "concurrent.futures")
+
+_since_boot = best_clock()
+
+
+@dataclass(frozen=True)
+class Work:
+    """Work that may use a lock after its holder has been interrupted."""
+
+    what: str
+    is_running: Callable[[], bool]
+
+
+class Baseline:
+    """What was already running when a lock was acquired."""
+
+    def __init__(self) -> None:
+        self._time = _since_boot()
+        # Outside the main thread, new threads are mostly the holder's siblings in a server.
+        self._threads = threading.enumerate() if threading.current_thread() is threading.main_thread() else None
+
+    def unfinished_after(self, error: BaseException) -> Work | None:
+        """Like `unfinished`, for a block that raised `error`. An ordinary exception leaves none."""
+        if isinstance(error, Exception) and not is_interruption(error):
+            return None
+        return self.unfinished(error)
+
+    def unfinished(self, interruption: BaseException | None = None) -> Work | None:
+        """Returns the work that may have started since the acquire and is still running, if any."""
+        if _was_waiting(interruption) or _was_waiting(signals.raised()):
+            # Its end cannot be observed: subprocess.run kills a shell, but not the shell's children.
+            return Work("the thread or process that the holder was waiting for", lambda: True)
+        children = _children(0 if signals.is_terminating() else self._time)
+        threads, jobs = self._new_threads(), _executor_jobs()
+        if not (children or threads or jobs):
+            return None
+        what = f"child process {children[0]}" if children else f"thread {threads[0].name}" if threads else "an executor job"
+        return Work(
+            what,
+            lambda: any(_start_time(pid) is not None for pid in children)
+            or any(thread.is_alive() for thread in threads)
+            or not jobs.isdisjoint(_executor_jobs()),
+        )
+
+    def _new_threads(self) -> list[threading.Thread]:
+        if self._threads is None:
+            return []
+        stacks = sys._current_frames()
+        return [
+            thread
+            for thread in set(threading.enumerate()) - {*self._threads, threading.current_thread()}
+            if not thread.daemon
+            and not thread.name.startswith("doubledutch-")
+            and not _executor_frames(stacks.get(thread.ident or 0))  # a worker outlives its jobs
+        ]
+
+
+def _module(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
+
+
+def _was_waiting(interruption: BaseException | None) -> bool:
+    """Returns whether the exception interrupted a wait for another thread or process."""
+    return interruption is not None and any(
+        (_module(frame), frame.f_code.co_name) == ("threading", "join")
+        or any(f"{_module(frame)}.".startswith(f"{module}.") for module in _WAITING_MODULES)
+        for frame, _ in traceback.walk_tb(interruption.__traceback__)
+    )
+
+
+def _executor_frames(top: FrameType | None) -> list[FrameType]:
+    return [] if top is None else [frame for frame, _ in traceback.walk_stack(top) if _module(frame) == _EXECUTOR_MODULE]
+
+
+def _executor_jobs() -> set[FrameType]:
+    """Returns a stack frame that identifies each job that another thread's executor is running."""
+    stacks = (top for ident, top in sys._current_frames().items() if ident != threading.get_ident())
+    return {frame for top in stacks for frame in _executor_frames(top) if frame.f_code.co_name == "run"}
+
+
+def _children(since: float) -> list[int]:
+    """Returns the running child processes that started at or after a time since boot."""
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except (AttributeError, ChildProcessError):  # not Linux, or no children
+        return []
+    pids = (int(os.path.basename(path)) for path in glob.glob("/proc/[0-9]*"))
+    return [pid for pid in pids if (started := _start_time(pid)) is not None and started >= since]
+
+
+def _start_time(pid: int) -> float | None:
+    """Returns the latest time since boot at which a running child started, or None if it is none."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError), open(f"/proc/{pid}/stat", "rb") as file:
+        fields = file.read().rpartition(b")")[2].split()  # the fields of proc(5) after the name
+        if len(fields) > 19 and fields[0] != b"Z" and int(fields[1]) == os.getpid():
+            return (int(fields[19]) + 1) / os.sysconf("SC_CLK_TCK")
+    return None
