@@ -25,6 +25,7 @@ from .protocol import Target
 from .releasing import clean_up
 from .validity import Validity
 from .values import check_key
+from .wire import Request
 
 FIRST_POLL, MAX_POLL = 1.0, 5.0
 """Length of a long poll, in seconds. The server drops a waiter 15 s after its last request, so the
@@ -71,6 +72,7 @@ class Acquisition:
     is_campaign: bool = False
     key: str = field(default_factory=protocol.new_key, repr=False)
     pending: bool = False
+    established: bool = False  # the server has queued or granted the request
     own_key: bool = False
     """The caller supplied the lock key and may retry with it, so it is never replaced or released.
     """
@@ -80,6 +82,12 @@ class Acquisition:
         if key is not None:
             self.key, self.own_key = check_key(key), True
         return self
+
+    def call(self, settings: Settings, request: Request, poll: float = 0.0, window: WaitWindow | None = None) -> Flow[CallResult]:
+        """Sends one of its requests. Once the server has accepted it, it persists like a holder."""
+        ttl = self.ttl if self.established else 0.0
+        retry_timeout = self.retry_timeout or settings.established_timeout(ttl)
+        return call(settings, request, retry_timeout, settings.try_timeout, poll=poll, window=window, denial_timeout=ttl)
 
     def with_new_key(self) -> Acquisition:
         """Returns an independent acquisition with the same options."""
@@ -108,7 +116,7 @@ def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]
     poll_length = FIRST_POLL
     until = math.inf if acquisition.wait is None else settings.clock() + acquisition.wait
     window = settings.wait_window(acquisition.wait)
-    keys = 1
+    keys, acquisition.established = 1, False
     while True:
         if acquisition.session is not None:
             acquisition.session.check("the session")
@@ -141,10 +149,7 @@ def _poll(
         request = replace(request, headers=(*request.headers, ("Lock-Election", "true")))
     before, acquisition.pending = acquisition.pending, True
     try:
-        retry_timeout = acquisition.retry_timeout or settings.retry_timeout
-        result = yield from call(
-            settings, request, retry_timeout, settings.try_timeout, poll=poll if wait < 0 else min(poll, wait), window=window
-        )
+        result = yield from acquisition.call(settings, request, poll if wait < 0 else min(poll, wait), window)
     except Unavailable as error:
         acquisition.pending = before or isinstance(error, Unknown)
         raise
@@ -158,6 +163,7 @@ def _poll(
             yield from sleep_until(settings, settings.clock() + 0.1 * settings.random())
             return None
         return problem
+    acquisition.established = True
     if fields.get("waiting"):
         expected = fields.get("expected_wait")
         notify(
@@ -185,14 +191,9 @@ def _accept(settings: Settings, acquisition: Acquisition, result: CallResult) ->
             raise Unavailable(
                 f"the servers respond too slowly for a ttl of {ttl:g} s with a margin of {settings.margin_of(ttl):g} s: increase the ttl"
             )
-        renewed = yield from call(
-            settings,
-            protocol.renew(acquisition.target, acquisition.key),
-            acquisition.retry_timeout or settings.retry_timeout,
-            settings.try_timeout,
-        )
+        renewed = yield from acquisition.call(settings, protocol.renew(acquisition.target, acquisition.key))
         if renewed.problem is not None:
-            if acquisition.own_key:
+            if acquisition.own_key or not protocol.means_ended(renewed.problem):
                 raise Refused(renewed.problem)
             acquisition.key, acquisition.pending = protocol.new_key(), False
             return None

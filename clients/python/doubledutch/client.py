@@ -234,7 +234,12 @@ class Client(BaseClient["Once"]):
         except BaseException as error:
             try:
                 report = functools.partial(
-                    tasks.report_failure, target=claim.target, key=claim.key, error=error, at_most_once=policy.at_most_once
+                    tasks.report_failure,
+                    target=claim.target,
+                    key=claim.key,
+                    error=error,
+                    at_most_once=policy.at_most_once,
+                    ttl=claim._validity.ttl,
                 )
                 if claim._validity.in_owner_process and not claim._defer_release(error, report(self._settings)):
                     self._runner.finish(report)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from . import protocol
 from .errors import Problem, Refused
 from .flow import Flow, Settings, send, with_headers
+from .outcomes import Outcome, classify
 from .wire import Endpoint, Response
 
 CHECK_TIMEOUT = 1.0
@@ -43,9 +44,12 @@ def _fetch_ids(settings: Settings, *endpoints: Endpoint) -> Flow[None]:
     request = with_headers(settings, protocol.cluster_id())
     for endpoint in endpoints:
         reply = yield from send(settings, endpoint, request, CHECK_TIMEOUT / len(endpoints))
-        if not isinstance(reply, Response) or reply.status in protocol.RETRYABLE:
+        if not isinstance(reply, Response):
             continue
-        cluster_id = (protocol.json_object(reply) or {}).get("cluster_id")
+        outcome, fields, problem = classify(request, reply)
+        if outcome is Outcome.TEMPORARY and problem is not None:
+            continue
+        cluster_id = fields.get("cluster_id")
         settings.clusters[endpoint] = cluster_id if isinstance(cluster_id, str) else NO_ID
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from . import protocol
 from .errors import Refused
-from .flow import Flow, Settings, call, sleep_until
+from .flow import Flow, Settings, call_established, sleep_until
 from .interruptions import is_interruption
 from .model import MISSED, Event, EventReader
 from .runner import Runner
@@ -17,6 +17,8 @@ from .wire import StreamResponse, WireError
 IDLE_TIMEOUT = 40.0
 """A stream is considered dead after this many idle seconds. The server sends a keep-alive every 15.
 """
+RECONNECT_TIMEOUT = 30.0
+"""For how many seconds a stream that has started tries to reconnect."""
 RECONNECT_DELAY = 0.3
 """The maximum delay before reconnecting, in seconds."""
 
@@ -37,11 +39,10 @@ class Subscription:
 
     def open(self, settings: Settings) -> Flow[Any]:
         """Opens the stream after the last event seen. Raises Unavailable or Refused."""
+        request = protocol.events(*self._filter, self._last)
         if self._started:
             yield from sleep_until(settings, settings.clock() + RECONNECT_DELAY * settings.random())
-        result = yield from call(
-            settings, protocol.events(*self._filter, self._last), settings.retry_timeout, settings.try_timeout, stream=True
-        )
+        result = yield from call_established(settings, request, RECONNECT_TIMEOUT if self._started else 0.0, stream=True)
         if result.problem is not None:
             raise Refused(result.problem)
         assert isinstance(result.response, StreamResponse)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import itertools
 import logging
+import math
 import os
 import random
 import socket
@@ -21,8 +22,9 @@ from .clock import Clock, best_clock
 from .connection_errors import tls_hint
 from .errors import Problem, Unavailable, Unknown
 from .interruptions import is_interruption
+from .outcomes import Outcome, classify
 from .validity import default_margin
-from .wire import Endpoint, Proxy, Reply, Request, Response, StreamResponse, TransportFailure
+from .wire import Endpoint, Proxy, Reply, Request, Response, TransportFailure
 
 log = logging.getLogger("doubledutch")
 
@@ -71,8 +73,7 @@ class Settings:
     clock: Clock = field(default_factory=best_clock)
     random: Callable[[], float] = field(default_factory=lambda: random.SystemRandom().random)
     preferred: int = 0  # index of the endpoint to try first; any thread may set it
-    # endpoints that have responded at least once
-    responded: set[Endpoint] = field(default_factory=set)
+    has_made_contact: bool = False  # DoubleDutch has responded, so the configuration works
     clusters: dict[Endpoint, str] | None = None  # cluster ID by endpoint; None until it is checked
     retry_timeout_is_explicit: bool = False
     auth_hint: str = "Pass the right api_key to the client, or set $DOUBLEDUTCH_API_KEY"
@@ -91,6 +92,10 @@ class Settings:
             return None
         now = self.clock()
         return WaitWindow(now, now + wait)
+
+    def established_timeout(self, ttl: float) -> float:
+        """Returns the retry timeout of an operation that the server has accepted."""
+        return self.retry_timeout if self.retry_timeout_is_explicit else max(self.retry_timeout, ttl)
 
     def margin_of(self, ttl: float) -> float:
         return default_margin(ttl) if self.margin is None else self.margin
@@ -130,7 +135,7 @@ class WaitWindow:
 
 def call(
     settings: Settings, request: Request, retry_timeout: float, timeout: float, backoff: float = MAX_BACKOFF, poll: float = 0.0,
-    stream: bool = False, window: WaitWindow | None = None,
+    stream: bool = False, window: WaitWindow | None = None, denial_timeout: float = 0.0,
 ) -> Flow[CallResult]:  # fmt: skip
     """Sends a request until it gets a definitive response, for at most `retry_timeout` seconds.
 
@@ -138,15 +143,19 @@ def call(
     An attempt times out after `timeout`. For a long poll, the server may take `poll` seconds more,
     which does not count against either timeout.
 
+    An operation that the server has already accepted passes a `denial_timeout`, and retries a
+    rejected credential for that long, because the credential may be in the middle of a rotation.
+
     Raises Unknown if an attempt may have taken effect, and Unavailable otherwise.
     """
     deadline = settings.clock() + retry_timeout
     if window is not None:
         deadline = min(deadline, max(max(window.end, settings.clock()) + RESPONSE_GRACE, window.start + timeout))
-    request = with_headers(settings, request)
     count = len(settings.endpoints)
     failed: dict[Endpoint, _Failure] = {}
     unknown, pause, wait = False, 0.0, MIN_BACKOFF
+    denial_deadline = math.inf
+    rejection: CallResult | None = None  # the latest error, if it is a denial or a foreign response
     for tries in itertools.count(1):
         index, sent = settings.preferred % count, settings.clock()
         endpoint = settings.endpoints[index]
@@ -154,16 +163,27 @@ def call(
         if window is not None:  # leave time for the endpoints that have not been tried yet
             left = (left - poll) / max(count - tries + 1, 1)
         attempt_timeout = min(timeout, max(left, MIN_ATTEMPT_TIMEOUT))
-        reply = yield from send(settings, endpoint, request, attempt_timeout, poll, stream)
+        reply = yield from send(settings, endpoint, with_headers(settings, request), attempt_timeout, poll, stream)
         if window is None:
             deadline += min(settings.clock() - sent, poll)
-        verdict = _classify(endpoint, request, reply)
-        unknown = unknown or (isinstance(reply, Response) and reply.retried)
-        if isinstance(verdict, dict):
-            assert isinstance(reply, Response)
-            settings.responded.add(endpoint)
-            return CallResult(reply, verdict, _rejection(settings, endpoint, reply), sent, unknown, endpoint)
-        out_of_time = not isinstance(reply, Response) and settings.clock() >= deadline
+        outcome, fields, problem = classify(request, reply)
+        result = None
+        if isinstance(reply, Response):
+            unknown = unknown or reply.retried
+            result = CallResult(
+                reply, fields, problem and _with_hint(settings, endpoint, reply, problem), sent, unknown, endpoint
+            )
+            if outcome is Outcome.SUCCESS or (problem is not None and problem.code):
+                settings.has_made_contact = True
+            if outcome is Outcome.DENIED:
+                denial_deadline = min(denial_deadline, settings.clock() + denial_timeout)
+            if outcome in (Outcome.SUCCESS, Outcome.FINAL) or (outcome is Outcome.DENIED and settings.clock() >= denial_deadline):
+                return result
+        verdict = _failure(endpoint, reply, outcome, problem)
+        out_of_time = result is None and settings.clock() >= deadline
+        if not out_of_time:
+            is_rejection = outcome is Outcome.DENIED or (outcome is Outcome.FOREIGN and not settings.has_made_contact)
+            rejection = result if is_rejection else None
         # An earlier error explains more than a final attempt that ran out of time.
         if not out_of_time or endpoint not in failed:
             failed[endpoint] = verdict
@@ -183,11 +203,21 @@ def call(
             if window is not None and not server_paused and left > 2 * MIN_ATTEMPT_TIMEOUT:
                 # make a final attempt just before the wait expires
                 delay = min(delay, left - MIN_ATTEMPT_TIMEOUT)
-            if delay >= left or _all_permanent(settings, failed):
+            if delay >= left or _is_misconfigured(settings, failed):
+                if rejection is not None:
+                    return rejection
                 raise _unavailable(failed, unknown)
         if delay:
             yield from sleep_until(settings, settings.clock() + delay)
     raise AssertionError("unreachable")
+
+
+def call_established(settings: Settings, request: Request, ttl: float, stream: bool = False) -> Flow[CallResult]:
+    """Like `call`, for an operation that the server has accepted and that has this TTL.
+
+    With a `ttl` of 0, the operation is new and has the client's usual retry timeout.
+    """
+    return call(settings, request, settings.established_timeout(ttl), settings.try_timeout, stream=stream, denial_timeout=ttl)
 
 
 def send(
@@ -235,12 +265,9 @@ def _retry_deadline(failed: dict[Endpoint, _Failure], timeout: float, window: Wa
     return max(window.end, window.start + timeout) if reachable else window.end
 
 
-def _all_permanent(settings: Settings, failed: dict[Endpoint, _Failure]) -> bool:
-    """Returns whether every endpoint has a permanent error and none has ever responded."""
-    return all(
-        endpoint in failed and failed[endpoint].permanent and endpoint not in settings.responded
-        for endpoint in settings.endpoints
-    )
+def _is_misconfigured(settings: Settings, failed: dict[Endpoint, _Failure]) -> bool:
+    """Returns whether every endpoint has had a foreign outcome, and none has ever worked."""
+    return not settings.has_made_contact and all(e in failed and failed[e].foreign for e in settings.endpoints)
 
 
 @dataclass(frozen=True)
@@ -253,34 +280,23 @@ class _Failure:
     cluster_wide: bool = False  # the pause applies to all endpoints
     problem: Problem | None = None
     reachable: bool = True  # the server may have received the request
-    permanent: bool = False
+    foreign: bool = False
 
 
-def _classify(endpoint: Endpoint, request: Request, reply: Reply) -> dict[str, Any] | _Failure:
-    """Returns the JSON fields of a definitive response, or the reason to retry."""
+def _failure(endpoint: Endpoint, reply: Reply, outcome: Outcome, problem: Problem | None) -> _Failure:
+    foreign = outcome is Outcome.FOREIGN
     if not isinstance(reply, Response):
-        return _Failure(reply.why, reply.sent, reachable=reply.sent, permanent=reply.permanent)
-    if isinstance(reply, StreamResponse):
-        return {}
-    fields = protocol.json_object(reply)
-    if reply.status in protocol.RETRYABLE:
-        problem = protocol.problem_of(reply)
-        cluster_wide = reply.status in (429, 507)
-        unknown = not protocol.had_no_effect(problem)
-        return _Failure(f"{endpoint}: {problem}", unknown, protocol.retry_after(reply), cluster_wide, problem)
-    if reply.status < 300 and not protocol.is_success(request, fields):
-        why = (
-            f"{endpoint} responded with status {reply.status} and {protocol.describe_body(reply)}, which is not from DoubleDutch"
-        )
-        return _Failure(why, True)
-    return fields or {}
+        return _Failure(reply.why, reply.sent, reachable=reply.sent, foreign=foreign)
+    if problem is None:
+        body = protocol.describe_body(reply)
+        return _Failure(f"{endpoint} responded with status {reply.status} and {body}, which is not from DoubleDutch", True)
+    unknown = outcome is Outcome.TEMPORARY and not protocol.had_no_effect(problem)
+    cluster_wide = reply.status in (429, 507)
+    return _Failure(f"{endpoint}: {problem}", unknown, protocol.retry_after(reply), cluster_wide, problem, foreign=foreign)
 
 
-def _rejection(settings: Settings, endpoint: Endpoint, response: Response) -> Problem | None:
-    """Returns the error in a definitive response, with a hint if the likely fix is known."""
-    if response.status < 300:
-        return None
-    problem = protocol.problem_of(response)
+def _with_hint(settings: Settings, endpoint: Endpoint, response: Response, problem: Problem) -> Problem:
+    """Adds the likely fix to an error, if it is known."""
     if response.status == 400 and not problem.code and not endpoint.tls and b"HTTPS" in response.body:
         return replace(problem, detail=tls_hint(endpoint))
     return replace(problem, hint=settings.auth_hint) if response.status == 401 else problem

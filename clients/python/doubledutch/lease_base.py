@@ -8,7 +8,7 @@ from . import protocol, signals
 from .acquiring import AcquireResult, Acquisition
 from .cleanup import Resource
 from .errors import LeaseLost, Problem, Refused
-from .flow import Flow, call, log
+from .flow import Flow, call_established, log
 from .protocol import Json
 from .releasing import after_work, send_release
 from .renewing import Renewal, SessionLock
@@ -166,9 +166,7 @@ class HeldLock(Expiring):
         if renewal is not None:
             renewal.handing_over = True
         try:
-            result = yield from call(
-                settings, protocol.hand_over(self.name, self.key, to), settings.retry_timeout, settings.try_timeout
-            )
+            result = yield from call_established(settings, protocol.hand_over(self.name, self.key, to), self._validity.ttl)
             problem = result.problem
             if problem is not None and not (result.retried and problem.code == "not_held"):
                 raise Refused(problem)

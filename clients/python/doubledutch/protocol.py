@@ -267,11 +267,12 @@ def locks_of(target: Target, fields: Json) -> dict[str, Json]:
 def problem_of(response: Response) -> Problem:
     """Parses an error response. A proxy's error page yields only its status and some text."""
     fields = json_object(response) or {}
+    code = fields["code"] if isinstance(fields.get("code"), str) else ""  # gateways send numbers
     return Problem(
         status=response.status,
-        code=str(fields.get("code", "")),
+        code=code,
         title=str(fields.get("title", "")) or f"HTTP status {response.status}",
-        detail=str(fields.get("detail", "")) if "code" in fields else f"the server responded with {describe_body(response)}",
+        detail=str(fields.get("detail", "")) if code else f"the server responded with {describe_body(response)}",
         more=fields,
     )
 
@@ -280,9 +281,6 @@ def means_ended(problem: Problem) -> bool:
     """Returns whether DoubleDutch says that a lease has ended. A proxy's 404 proves nothing."""
     return problem.status in (404, 409) and bool(problem.code)
 
-
-RETRYABLE = frozenset((408, 429, 500, 502, 503, 504, 507))
-"""HTTP statuses after which a request is retried."""
 
 NO_EFFECT_CODES = frozenset(("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout"))
 """Error codes that guarantee that the request had no effect, as do all that start with too_m."""

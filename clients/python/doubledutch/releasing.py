@@ -27,7 +27,7 @@ def send_release(settings: Settings, request: Request, retry_timeout: float, tim
     If the server rejects the reported usage, the lock is released without it. Otherwise the lock
     would stay held until its TTL expired.
     """
-    result = yield from call(settings, request, retry_timeout, timeout)
+    result = yield from call(settings, request, retry_timeout, timeout, denial_timeout=retry_timeout)
     plain = protocol.without_used(request)
     if plain is None or result.problem is None or result.problem.code in _ENDED_CODES:
         return result
@@ -92,7 +92,9 @@ def release(
     retry_timeout = CLEANUP_TIMEOUT if hurry else min(settings.retry_timeout, max(validity.remaining(), CLEANUP_TIMEOUT))
     problem, failure = None, ""
     try:
-        result = yield from send_release(settings, request, retry_timeout, settings.try_timeout)
+        # Leave time to retry on a new connection.
+        timeout = min(settings.try_timeout, max(retry_timeout / 2, CLEANUP_TIMEOUT))
+        result = yield from send_release(settings, request, retry_timeout, timeout)
         problem = result.problem
     except Unavailable as error:
         failure = str(error)

@@ -99,7 +99,8 @@ def renew_once(settings: Settings, renewal: Renewal, request: Request | None = N
     left = renewal.validity.remaining()
     if left <= 0:
         return False
-    result = yield from call(settings, request or renewal.request, left, min(settings.try_timeout, left / 3), min(2.0, left / 10))
+    timeout, backoff = min(settings.try_timeout, left / 3), min(2.0, left / 10)
+    result = yield from call(settings, request or renewal.request, left, timeout, backoff, denial_timeout=left)
     problem = result.problem
     if problem is None:
         asked = result.fields.get("asked")

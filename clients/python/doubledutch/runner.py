@@ -90,7 +90,7 @@ class Runner:
             raise
         except BaseException:
             try:
-                self.run(flow(replace(self.settings, retry_timeout=CLEANUP_TIMEOUT)))
+                self.run(flow(replace(self.settings, retry_timeout=CLEANUP_TIMEOUT, retry_timeout_is_explicit=True)))
             except Exception as retry_error:
                 if is_interruption(retry_error):
                     raise

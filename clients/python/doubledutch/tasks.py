@@ -11,7 +11,7 @@ from typing import Any, Callable, TypeVar, Union
 from . import protocol, values
 from .acquiring import Acquisition, Place
 from .errors import LeaseLost, NotDone, Refused, ResultNotKept, TaskBusy, TaskFailed, TaskUnknown, Unavailable
-from .flow import Flow, Settings, call, log
+from .flow import Flow, Settings, call, call_established, log
 from .interruptions import is_interruption
 from .protocol import Target
 from .renewing import Renewal, renew_once
@@ -209,7 +209,7 @@ def decode_result(text: str) -> Any:
 
 def complete(settings: Settings, target: Target, key: str, text: str, keep: float | None, renewal: Renewal) -> Flow[None]:
     """Reports success. Raises LeaseLost if the claim was lost, so the task may run twice."""
-    result = yield from call(settings, protocol.complete(target, key, text), settings.retry_timeout, settings.try_timeout)
+    result = yield from call_established(settings, protocol.complete(target, key, text), renewal.validity.ttl)
     problem = result.problem
     if problem is None:
         return
@@ -221,7 +221,9 @@ def complete(settings: Settings, target: Target, key: str, text: str, keep: floa
     raise Refused(problem)
 
 
-def report_failure(settings: Settings, target: Target, key: str, error: BaseException, at_most_once: bool) -> Flow[None]:
+def report_failure(
+    settings: Settings, target: Target, key: str, error: BaseException, at_most_once: bool, ttl: float = 0.0
+) -> Flow[None]:
     """Reports a failed attempt.
 
     An at-most-once task that may have had an effect is released instead. That makes its outcome
@@ -231,7 +233,7 @@ def report_failure(settings: Settings, target: Target, key: str, error: BaseExce
         request = protocol.release(key)
     else:
         request = protocol.fail(target, key, f"{type(error).__name__}: {error}")
-    yield from call(settings, request, settings.retry_timeout, settings.try_timeout)
+    yield from call_established(settings, request, ttl)
 
 
 def report_progress(settings: Settings, target: Target, key: str, text: str, renewal: Renewal) -> Flow[None]:

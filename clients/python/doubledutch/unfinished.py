@@ -67,9 +67,11 @@ class Baseline:
         what = f"child process {children[0]}" if children else f"thread {threads[0].name}" if threads else "an executor job"
         return Work(
             what,
-            lambda: any(_start_time(pid) is not None for pid in children)
-            or any(thread.is_alive() for thread in threads)
-            or not jobs.isdisjoint(_executor_jobs()),
+            lambda: (
+                any(_start_time(pid) is not None for pid in children)
+                or any(thread.is_alive() for thread in threads)
+                or not jobs.isdisjoint(_executor_jobs())
+            ),
         )
 
     def _new_threads(self) -> list[threading.Thread]:

@@ -50,6 +50,11 @@ class Validity:
         return self._end
 
     @property
+    def ttl(self) -> float:
+        """The duration of the last grant or renewal."""
+        return self._duration
+
+    @property
     def problem(self) -> Problem | None:
         """The server's error response, if that is how the lease was lost."""
         return self._problem

@@ -235,7 +235,9 @@ class Client(BaseClient["Once"]):
             if claim._guard.leave(error):
                 claim.check()
             try:
-                report = tasks.report_failure(self._settings, claim.target, claim.key, error, policy.at_most_once)
+                report = tasks.report_failure(
+                    self._settings, claim.target, claim.key, error, policy.at_most_once, claim._validity.ttl
+                )
                 if claim._validity.in_owner_process and not claim._defer_release(error, report):
                     await self._runner.finish(report)
             except Exception as report_error:  # the claim expires by itself

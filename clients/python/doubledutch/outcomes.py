@@ -1,0 +1,43 @@
+"""Classifies the result of an attempt, as docs/clients/writing-a-client.md defines it."""
+
+from __future__ import annotations
+
+import enum
+
+from . import protocol
+from .errors import Problem
+from .wire import Reply, Request, Response, StreamResponse
+
+
+class Outcome(enum.Enum):
+    SUCCESS = enum.auto()
+    TEMPORARY = enum.auto()
+    """A retry may succeed."""
+    DENIED = enum.auto()
+    """The server rejected the credential, which may be in the middle of a rotation."""
+    FINAL = enum.auto()
+    """A retry would be rejected too."""
+    FOREIGN = enum.auto()
+    """Something else responded: the address is wrong, or a proxy has no route for the moment."""
+
+
+def classify(request: Request, reply: Reply) -> tuple[Outcome, protocol.Json, Problem | None]:
+    """Returns the class of a reply, the fields of its body, and its error if it has one."""
+    if not isinstance(reply, Response):
+        return Outcome.FOREIGN if reply.permanent else Outcome.TEMPORARY, {}, None
+    if isinstance(reply, StreamResponse):
+        return Outcome.SUCCESS, {}, None
+    if reply.status < 300:
+        fields = protocol.json_object(reply)
+        return Outcome.SUCCESS if protocol.is_success(request, fields) else Outcome.TEMPORARY, fields or {}, None
+    problem = protocol.problem_of(reply)
+    return _classify_error(problem), problem.more, problem
+
+
+def _classify_error(problem: Problem) -> Outcome:
+    if problem.status in (408, 425, 429) or (problem.status >= 500 and problem.status != 501):
+        return Outcome.TEMPORARY
+    if problem.code in ("unauthorized", "forbidden"):
+        return Outcome.DENIED
+    is_too_large = problem.status in (413, 414, 431)
+    return Outcome.FINAL if problem.code or is_too_large else Outcome.FOREIGN
