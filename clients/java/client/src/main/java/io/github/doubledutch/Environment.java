@@ -115,10 +115,10 @@ final class Environment {
 		return key;
 	}
 
-	/** Supplies a TLS context that trusts the configured CA, or null for the JVM's default. */
+	/** Returns a supplier of TLS contexts that trust the configured CA, or null if there is none. */
 	Supplier<SSLContext> sslContext() {
-		if (value(CA_CERT).isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return () -> null;
-		return credential(() -> reloaded(CA_CERT, content -> context(Certificates.read(content))), () -> null);
+		if (value(CA_CERT).isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return null;
+		return credential(() -> reloaded(CA_CERT, content -> context(Certificates.read(content))), null);
 	}
 
 	/** Reads the file that an environment variable names, now and whenever it changes. */

@@ -37,11 +37,11 @@ final class ReloadedFile<T> implements Supplier<T> {
 		this.variables = variables;
 		this.clock = clock;
 		this.parser = parser;
+		readAt = clock.now();
 		read();
 	}
 
 	private void read() throws IOException, GeneralSecurityException {
-		readAt = clock.now();
 		byte[] content = Files.read(file, variables);
 		if (current == null || !Arrays.equals(content, current.content)) current = new Version<>(content, parser.parse(content));
 	}
@@ -49,9 +49,10 @@ final class ReloadedFile<T> implements Supplier<T> {
 	/** Returns the value of the last valid content. It is the same object until that changes. */
 	@Override
 	public T get() {
+		if (clock.now() - readAt < RELOAD_INTERVAL) return current.value;
+		readAt = clock.now();
 		try {
-			// A pipe can be read only once.
-			if (clock.now() - readAt >= RELOAD_INTERVAL && Path.of(Files.path(file, variables)).toFile().isFile()) read();
+			if (Path.of(Files.path(file, variables)).toFile().isFile()) read(); // a pipe can be read only once
 		} catch (IOException | GeneralSecurityException | IllegalArgumentException e) {
 			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to reload " + file + "; keeping its previous content: " + e.getMessage());
 		}

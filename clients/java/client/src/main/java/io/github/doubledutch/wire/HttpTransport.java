@@ -60,7 +60,7 @@ public final class HttpTransport implements Transport {
 
 	/**
 	 * @param connectTimeout in seconds
-	 * @param sslContext supplies the current TLS configuration, or null for the JVM's default
+	 * @param sslContext supplies the current TLS configuration; null for the JVM's default
 	 * @param threads runs each task at once, in a thread that may block
 	 */
 	public HttpTransport(double connectTimeout, Supplier<SSLContext> sslContext, ProxySelector proxies, Executor threads) {
@@ -102,7 +102,7 @@ public final class HttpTransport implements Transport {
 	}
 
 	private Pool pool(Endpoint server) {
-		SSLContext tls = sslContext.get();
+		SSLContext tls = sslContext == null ? null : sslContext.get();
 		Pool old = pools.get(server);
 		if (old != null && old.tls == tls) return old;
 		if (old != null) discard(server, old);
