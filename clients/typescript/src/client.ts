@@ -21,7 +21,6 @@ import type {
 } from "./options.js";
 import type { Platform } from "./platform.js";
 import { Session, type SessionOptions, unlessHeld } from "./session.js";
-import { either } from "./signals.js";
 import { type Claim, describeTask, type Done, type Keepable, once, type OnceOptions, taskPath } from "./task.js";
 import { addressesOf, apiKeyOf, checkName, type Duration, makeKey, milliseconds } from "./values.js";
 
@@ -62,7 +61,7 @@ export interface Leader {
 }
 
 /** The options of `campaign`. */
-export type CampaignOptions = OwnerOptions & PriorityOptions & TTLOptions & WaitOptions & { readonly signal?: AbortSignal; readonly value?: string };
+export type CampaignOptions = OwnerOptions & PriorityOptions & TTLOptions & WaitOptions & Pick<LockOptions, "onAsked"> & { readonly signal?: AbortSignal; readonly value?: string };
 
 /** The options of read-only requests. */
 export interface AskingOptions {
@@ -134,7 +133,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	 */
 	async withLock<T>(name: string, work: (lease: Lease, signal: AbortSignal) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
 		const lease = await this.lock(name, options);
-		const signal = either(options.signal, lease.signal);
+		const signal = lease.signalWith(options.signal);
 		let result: T;
 		try {
 			result = await work(lease, signal.signal);

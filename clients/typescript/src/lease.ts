@@ -6,7 +6,7 @@ import { Renewer, type Renew } from "./renewer.js";
 import type { Fields } from "./fields.js";
 import type { Platform, Timer } from "./platform.js";
 import { meansLost } from "./problem.js";
-import { onAbort } from "./signals.js";
+import { checkOnRead, either, onAbort } from "./signals.js";
 import { Usage } from "./usage.js";
 import { quote } from "./values.js";
 
@@ -32,7 +32,14 @@ export abstract class Kept {
 	 * {@link LeaseLostError} as its reason) or released. Pass it to all work that needs the lock.
 	 */
 	get signal(): AbortSignal {
-		return this.renewer.signal;
+		return checkOnRead(this.renewer.signal, () => this.renewer.lost());
+	}
+
+	/** Returns a signal for the work, which also aborts when the caller's does. @internal */
+	signalWith(other: AbortSignal | undefined): ReturnType<typeof either> {
+		const both = either(other, this.signal);
+		checkOnRead(both.signal, () => this.renewer.lost());
+		return both;
 	}
 
 	/** Whether the lease is valid now. This sends no request. */

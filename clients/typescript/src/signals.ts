@@ -11,6 +11,27 @@ export function either(a: AbortSignal | undefined, b: AbortSignal): { signal: Ab
 	};
 }
 
+const checked = new WeakSet<AbortSignal>();
+
+/**
+ * Makes every read of the signal's state call `check` first, which may abort it.
+ *
+ * After the event loop has been blocked, the application's overdue timers run before the one that
+ * would abort the signal. Their code must not see a lease that has expired as valid.
+ */
+export function checkOnRead(signal: AbortSignal, check: () => unknown): AbortSignal {
+	if (checked.has(signal)) return signal;
+	checked.add(signal);
+	for (const name of ["aborted", "reason", "throwIfAborted"]) {
+		const get = (): unknown => {
+			check();
+			return Reflect.get(AbortSignal.prototype, name, signal);
+		};
+		Object.defineProperty(signal, name, { get, configurable: true });
+	}
+	return signal;
+}
+
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**

@@ -16,7 +16,6 @@ import { Kept, releaseRequest, renewal } from "./lease.js";
 import { type Fields, having } from "./fields.js";
 import { checkedKey, type OwnerOptions, type TTLOptions, type WaitOptions } from "./options.js";
 import { meansLost } from "./problem.js";
-import { either } from "./signals.js";
 import { checkName, type Duration, makeKey, milliseconds, quote, shown } from "./values.js";
 import { Waiting } from "./waiting.js";
 
@@ -188,7 +187,7 @@ export async function once(
 	const isLimited = maxDelay < Infinity && (o.startWithin !== undefined || claim.attempt === 1);
 	const late = isLimited ? await skipReason(core, claim, maxDelay) : "";
 	if (late) return skipRun(core, claim, late, o);
-	const signal = either(o.signal, claim.signal);
+	const signal = claim.signalWith(o.signal);
 	try {
 		return await attempt(core, claim, () => work(claim, signal.signal), o);
 	} finally {

@@ -9,6 +9,7 @@ import * as tls from "node:tls";
 
 import { suspendAwareClock, TransportError, type Platform, type FailureKind, type WireReply, type WireRequest } from "../platform.js";
 import { atExit } from "./exit.js";
+import { lookup } from "./lookup.js";
 import { proxyFor } from "./proxy.js";
 import type { TLSOptions } from "./tls.js";
 
@@ -55,7 +56,7 @@ function onBeforeExit(): void {
 export function nodePlatform(options: TLSOptions): Platform {
 	const { ca, cert, key } = options;
 	const secure = { ...(ca && { ca: typeof ca === "string" ? ca : [...ca] }), ...(cert && { cert }), ...(key && { key }) };
-	const keep = { keepAlive: true, timeout: IDLE };
+	const keep = { keepAlive: true, timeout: IDLE, lookup };
 	const plain = new http.Agent(keep);
 	const encrypted = new https.Agent({ ...keep, ...secure });
 	const tunnels = new Map<string, https.Agent>();
@@ -196,7 +197,7 @@ class Tunnel extends https.Agent {
 		const target = `${options.host ?? ""}:${String(options.port ?? 443)}`;
 		const headers = { Host: target, ...authorizationFor(this.#proxy) };
 		const module = this.#proxy.protocol === "https:" ? https : http;
-		const req = module.request({ ...addressOf(this.#proxy), method: "CONNECT", path: target, headers, agent: false });
+		const req = module.request({ ...addressOf(this.#proxy), method: "CONNECT", path: target, headers, agent: false, lookup });
 		req.on("connect", (response, socket) => {
 			const failure = response.statusCode === 200 ? null : new Error(`the proxy rejected the connection with status ${String(response.statusCode)}`);
 			if (failure) socket.destroy();

@@ -1,0 +1,40 @@
+import dns from "node:dns";
+import type { LookupFunction } from "node:net";
+
+/** How long a connection waits for a fresh lookup before it uses the previous addresses, in ms. */
+const FRESH_TIMEOUT = 50;
+
+interface Host {
+	/** The result of the last successful lookup. */
+	addresses?: dns.LookupAddress[];
+	/** The lookup in flight, which all connections share. */
+	pending?: Promise<dns.LookupAddress[]> | undefined;
+}
+
+const hosts = new Map<string, Host>();
+
+/**
+ * Resolves a host name, but falls back to its previous addresses if that takes long.
+ *
+ * `dns.lookup` runs in libuv's thread pool, where a renewal that needs a new connection would wait
+ * behind all of the application's file system and crypto calls.
+ */
+export const lookup: LookupFunction = (hostname, options, callback) => {
+	const key = JSON.stringify([hostname, options.family, options.hints]);
+	const host = hosts.get(key) ?? {};
+	hosts.set(key, host);
+	const fresh = (host.pending ??= new Promise<dns.LookupAddress[]>((resolve, reject) => {
+		dns.lookup(hostname, { ...options, all: true }, (error, addresses) => (error ? reject(error) : resolve((host.addresses = addresses))));
+	}).finally(() => (host.pending = undefined)));
+	const previous = host.addresses;
+	let timer: NodeJS.Timeout | undefined;
+	const fallback = new Promise<dns.LookupAddress[]>((resolve) => {
+		if (previous) timer = setTimeout(resolve, FRESH_TIMEOUT, previous);
+	});
+	Promise.race([fresh, fallback])
+		.finally(() => clearTimeout(timer))
+		.then(
+			(addresses) => (options.all ? callback(null, addresses) : callback(null, addresses[0]?.address ?? "", addresses[0]?.family)),
+			(error: unknown) => callback(error as NodeJS.ErrnoException, ""),
+		);
+};
