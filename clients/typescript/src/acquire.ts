@@ -41,7 +41,7 @@ export async function acquire(
 ): Promise<Lease> {
 	const acquisition = new Acquisition(core, wants, multi, o, session);
 	core.clusterCheck.start();
-	const dispose = o.key === undefined ? core.releaseAtExit(() => acquisition.releaseRequest()) : () => undefined;
+	const dispose = o.key === undefined ? core.releaseAtExit("waiter", () => acquisition.releaseRequest()) : () => undefined;
 	try {
 		for (let restarts = 0; ; restarts++) {
 			const lease = await acquisition.run(restarts < MAX_RESTARTS);

@@ -1,6 +1,6 @@
 import { call, type Caller, type Message, type Request, type Result } from "./call.js";
 import { ClosedError } from "./errors.js";
-import type { Platform, Timer, WireRequest } from "./platform.js";
+import type { AbruptExit, Platform, Timer, WireRequest } from "./platform.js";
 import { ClusterCheck } from "./cluster-check.js";
 import { type Endpoint, Pool } from "./pool.js";
 import { either, onAbort } from "./signals.js";
@@ -64,7 +64,7 @@ export class Core implements Caller {
 	#checkTimer: Timer | undefined;
 	#disposeEnd: (() => void) | undefined;
 	/** The releases to send if the process exits now. */
-	readonly #exitReleases = new Set<() => ReleaseRequest>();
+	readonly #exitReleases = new Set<{ readonly of: "lease" | "waiter"; readonly request: () => ReleaseRequest }>();
 	#disposeExit: (() => void) | undefined;
 
 	constructor(
@@ -154,16 +154,38 @@ export class Core implements Caller {
 		return call(this, { ...request, retryTimeout, until: this.platform.now() + retryTimeout });
 	}
 
-	/** Registers a release to send if the process exits. Returns a function that unregisters it. */
-	releaseAtExit(exitRelease: () => ReleaseRequest): () => void {
-		this.#exitReleases.add(exitRelease);
-		this.#disposeExit ??= this.platform.atExit(() => [...this.#exitReleases].map((f) => this.#exitRequests(f())));
+	/**
+	 * Registers the release of a lease or queue position, to send if the process exits. Returns a
+	 * function that unregisters it.
+	 */
+	releaseAtExit(of: "lease" | "waiter", request: () => ReleaseRequest): () => void {
+		const release = { of, request };
+		this.#exitReleases.add(release);
+		this.#updateExitHook();
 		return () => {
-			this.#exitReleases.delete(exitRelease);
-			if (this.#exitReleases.size > 0) return;
+			this.#exitReleases.delete(release);
+			this.#updateExitHook();
+		};
+	}
+
+	/** Keeps the exit hook installed while there is anything to abort or release. */
+	#updateExitHook(): void {
+		if (this.#exitReleases.size + this.#held.size > 0) {
+			this.#disposeExit ??= this.platform.atExit((exit) => this.#onExit(exit));
+		} else {
 			this.#disposeExit?.();
 			this.#disposeExit = undefined;
-		};
+		}
+	}
+
+	/**
+	 * Aborts the signals of all leases, and returns the releases to send. If work may continue
+	 * nevertheless, the leases are left to expire.
+	 */
+	#onExit(exit: AbruptExit | undefined): WireRequest[][] {
+		const releases = [...this.#exitReleases].filter(({ of }) => of === "waiter" || !exit?.workMayContinue);
+		if (exit) for (const lease of [...this.#held]) lease.finish(new ClosedError("client_closed", "The process is exiting."));
+		return releases.map(({ request }) => this.#exitRequests(request()));
 	}
 
 	#exitRequests(request: ReleaseRequest): WireRequest[] {
@@ -179,6 +201,7 @@ export class Core implements Caller {
 	/** Tracks a lease, to check it periodically and to end it when the client is closed. */
 	track(lease: Tracked): void {
 		this.#held.add(lease);
+		this.#updateExitHook();
 		this.#disposeEnd ??= this.platform.atEnd(() => {
 			for (const held of [...this.#held]) held.atEnd();
 		});
@@ -187,6 +210,7 @@ export class Core implements Caller {
 
 	untrack(lease: Tracked): void {
 		this.#held.delete(lease);
+		this.#updateExitHook();
 		if (this.#held.size > 0) return;
 		this.#checkTimer?.cancel();
 		this.#checkTimer = undefined;

@@ -22,11 +22,17 @@ export interface Platform {
 	/**
 	 * Sends the requests from `releases` on an abrupt exit: a signal, an uncaught error or
 	 * `process.exit`. Each element lists the alternative request for each server. Returns an undo
-	 * function.
+	 * function. A platform on which `atEnd` has already ended the leases passes no `exit`.
 	 */
-	atExit(releases: () => readonly (readonly WireRequest[])[]): () => void;
+	atExit(releases: (exit?: AbruptExit) => readonly (readonly WireRequest[])[]): () => void;
 	/** Returns the default owner, which identifies this process in listings. */
 	owner(): string;
+}
+
+/** The state of a process that is exiting while the application's work is in progress. */
+export interface AbruptExit {
+	/** Child processes or worker threads are running, and may not stop before a release arrives. */
+	readonly workMayContinue: boolean;
 }
 
 export interface Timer {

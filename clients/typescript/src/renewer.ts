@@ -135,7 +135,7 @@ export class Renewer {
 		}
 		if (this.#core.closed) throw this.#core.closing.reason;
 		this.#core.track(this);
-		this.#disposeExit = this.#exitRelease && this.#core.releaseAtExit(this.#exitRelease);
+		this.#disposeExit = this.#exitRelease && this.#core.releaseAtExit("lease", this.#exitRelease);
 		this.#scheduleExpiry();
 		this.#scheduleRenewal();
 	}

@@ -266,7 +266,7 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 /** Waits until the task is claimed by this client or has an outcome. */
 async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
 	const key = checkedKey(o.key) ?? makeKey(core.platform);
-	const dispose = o.key === undefined ? core.releaseAtExit(() => releaseClaimRequest(key)) : () => undefined;
+	const dispose = o.key === undefined ? core.releaseAtExit("waiter", () => releaseClaimRequest(key)) : () => undefined;
 	try {
 		return await pollForClaim(core, name, key, o, waiting);
 	} finally {

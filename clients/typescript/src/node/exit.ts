@@ -1,6 +1,6 @@
 import { isMainThread, Worker } from "node:worker_threads";
 
-import type { WireRequest } from "../platform.js";
+import type { AbruptExit, WireRequest } from "../platform.js";
 import type { TLSOptions } from "./tls.js";
 
 /** One client's releases to send at exit, with its TLS settings. */
@@ -19,10 +19,13 @@ const WORKER_START_TIMEOUT = 5_000;
 /** The signals that terminate a process that has no listener for them. */
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
-const registered = new Set<() => ExitReleases>();
+/** Node's names for the handles of a child process and of a worker thread. */
+const CONCURRENT_WORK = ["ProcessWrap", "MessagePort"];
+
+const registered = new Set<(exit: AbruptExit) => ExitReleases>();
 
 /** Registers releases to send if the process exits abruptly. Returns a function that undoes it. */
-export function atExit(releases: () => ExitReleases): () => void {
+export function atExit(releases: (exit: AbruptExit) => ExitReleases): () => void {
 	if (!installed) {
 		installed = true;
 		process.on("exit", sendAll);
@@ -55,7 +58,7 @@ function uninstall(): void {
 }
 
 /**
- * If the application has no listener for the signal, releases everything and terminates the process
+ * If the application has no listener for the signal, ends all leases and terminates the process
  * as the signal would have. Otherwise the application decides.
  */
 function onSignal(signal: NodeJS.Signals): void {
@@ -85,7 +88,8 @@ function signalExits(): number {
  * thread sends them, without a proxy, while this thread blocks.
  */
 function sendAll(): void {
-	const all = [...registered].map((releases) => releases()).filter(({ requests }) => requests.length > 0);
+	const workMayContinue = process.getActiveResourcesInfo().some((kind) => CONCURRENT_WORK.includes(kind));
+	const all = [...registered].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
 	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
 	const left = new Int32Array(new SharedArrayBuffer(8));

@@ -100,7 +100,7 @@ export function nodePlatform(options: TLSOptions): Platform {
 				if (beforeExit.size === 0) process.off("beforeExit", onBeforeExit);
 			};
 		},
-		atExit: (releases) => atExit(() => ({ requests: releases(), secure: options })),
+		atExit: (releases) => atExit((exit) => ({ requests: releases(exit), secure: options })),
 		owner: () => `${basename(process.argv[1] ?? "node").slice(0, 100)}@${hostname().slice(0, 100)}#${process.pid}`,
 	};
 }
