@@ -12,11 +12,14 @@ import { Waiting } from "./waiting.js";
  */
 export const DEFAULT_TTL = 30_000;
 
-/** How often an acquire restarts with a new lock key if its grant ended before it was received. */
+/** How often in a row an acquire takes a new lock key because its grant ended before it arrived. */
 const MAX_RESTARTS = 3;
 
 /** How long to wait before releasing again, in case a request on a lost connection arrives late. */
 const LATE_REQUEST_DELAY = 1_000;
+
+/** A queued candidate in an election retries for as long as an outage lasts. */
+type Options = AcquireOptions & { readonly isCampaign?: boolean };
 
 /** The request field for several locks: `names` acquires all of them, `any` some of a pool. */
 type MultiField = "names" | "any";
@@ -36,15 +39,15 @@ export async function acquire(
 	core: Core,
 	wants: readonly Want[],
 	multi: MultiField | undefined,
-	o: AcquireOptions,
+	o: Options,
 	session?: ParentSession,
 ): Promise<Lease> {
 	const acquisition = new Acquisition(core, wants, multi, o, session);
 	core.clusterCheck.start();
 	const dispose = o.key === undefined ? core.releaseAtExit("waiter", () => acquisition.releaseRequest()) : () => undefined;
 	try {
-		for (let restarts = 0; ; restarts++) {
-			const lease = await acquisition.run(restarts < MAX_RESTARTS);
+		for (;;) {
+			const lease = await acquisition.run();
 			if (lease) return lease;
 		}
 	} finally {
@@ -55,7 +58,7 @@ export async function acquire(
 /** An acquire in progress: a sequence of requests with one lock key. */
 class Acquisition {
 	readonly #core: Core;
-	readonly #o: AcquireOptions;
+	readonly #o: Options;
 	readonly #session: ParentSession | undefined;
 	readonly #names: readonly string[];
 	readonly #multi: MultiField | undefined;
@@ -65,8 +68,9 @@ class Acquisition {
 	#key: string;
 	/** The server may have a lease or a waiter under the lock key. */
 	#mayExist = false;
+	#restarts = 0;
 
-	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: AcquireOptions, session: ParentSession | undefined) {
+	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: Options, session: ParentSession | undefined) {
 		if (!Array.isArray(wants)) throw new RefusedError("invalid_field", `The locks must be an array, such as ["a", "b"], got ${shown(wants)}.`);
 		const wanted = wants.map((want: Want) => wantedOf(want, o));
 		const [first] = wanted;
@@ -94,16 +98,16 @@ class Acquisition {
 		return releaseRequest(this.#multi === "any" ? "/v1/holds" : lockPath(this.#names[0] ?? ""), this.#key);
 	}
 
-	/**
-	 * Polls until the lock is granted. Returns `undefined` to restart, if `mayRestart` allows it.
-	 */
-	async run(mayRestart: boolean): Promise<Lease | undefined> {
+	/** Polls until the lock is granted. Returns `undefined` to restart with a new lock key. */
+	async run(): Promise<Lease | undefined> {
 		for (;;) {
 			this.#session?.check();
 			const result = await this.#core.call(this.#request(), this.#o.signal);
 			if (result.kind === "success") {
 				this.#mayExist = true;
-				if (!result.fields.flag("waiting")) return this.#granted(result, mayRestart);
+				if (!result.fields.flag("waiting")) return this.#granted(result);
+				this.#waiting.isQueued = true;
+				this.#restarts = 0;
 				this.#reportPosition(result.fields);
 			} else if (this.#session && isStaleSequence(result)) {
 				this.#session.skipSequences();
@@ -111,7 +115,7 @@ class Acquisition {
 			} else {
 				this.#mayExist = (this.#mayExist && result.kind === "none") || result.uncertain;
 				const isSpent = result.kind === "rejected" && result.problem.code === "key_spent";
-				if (isSpent && this.#restart(mayRestart)) return undefined;
+				if (isSpent && this.#restart()) return undefined;
 				this.#cleanUp(result.settled);
 				throw errorOf(describe(this.#names), result);
 			}
@@ -122,8 +126,8 @@ class Acquisition {
 	 * Switches to a new lock key after a grant ended before it was received, and returns whether it
 	 * did. With the caller's own key or in a session, the caller gets the error instead.
 	 */
-	#restart(mayRestart: boolean): boolean {
-		if (!mayRestart || this.#o.key || this.#session || this.#waiting.over) return false;
+	#restart(): boolean {
+		if (this.#restarts++ >= MAX_RESTARTS || this.#o.key || this.#session || this.#waiting.over) return false;
 		this.#key = makeKey(this.#core.platform);
 		this.#mayExist = false;
 		return true;
@@ -132,6 +136,7 @@ class Acquisition {
 	/** Builds the next long poll for the remaining wait. */
 	#request(): Request {
 		const { wait, poll, pollMs } = this.#waiting.next();
+		const ttl = this.#waiting.establishedTTL;
 		return {
 			method: "POST",
 			path: this.#path,
@@ -139,7 +144,7 @@ class Acquisition {
 			// A campaign is marked in a header, because older servers reject unknown fields.
 			headers: { ...this.#session?.nextSequence(), ...(this.#o.isCampaign && { "Lock-Election": "true" }) },
 			pollMs,
-			retryTimeout: this.#core.settings.retryTimeout,
+			...this.#core.persistence(ttl, this.#o.isCampaign && this.#waiting.isQueued ? Infinity : ttl),
 			waits: this.#core.retryLimit(this.#waiting),
 			lingers: true,
 			accept: (fields) => fields.text("key") === this.#key && (fields.flag("waiting") || fields.number("token") > 0),
@@ -151,7 +156,7 @@ class Acquisition {
 	}
 
 	/** Turns a grant into a lease. */
-	async #granted({ sent, fields, from }: Success, mayRestart: boolean): Promise<Lease | undefined> {
+	async #granted({ sent, fields, from }: Success): Promise<Lease | undefined> {
 		const session = this.#session;
 		const locks = this.#multi ? fields.objects("names").map((lock) => [lock.text("name"), lock] as const) : this.#names.map((name) => [name, fields] as const);
 		const lease = new Lease(this.#core, { locks: new Map(locks), key: this.#key, fields, session, onAsked: this.#o.onAsked, ownKey: this.#o.key !== undefined });
@@ -167,7 +172,7 @@ class Acquisition {
 			return lease;
 		} catch (error) {
 			this.#cleanUp();
-			if (!signal?.aborted && !(error instanceof RefusedError) && this.#restart(mayRestart)) return undefined;
+			if (!signal?.aborted && !(error instanceof RefusedError) && this.#restart()) return undefined;
 			throw error;
 		}
 	}

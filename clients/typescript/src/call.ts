@@ -12,7 +12,7 @@ import { TransportError, type Platform, type Timer, type WireReply, type WireReq
 import type { Endpoint, Pool, EndpointState } from "./pool.js";
 import { dispositionOf, type Problem, problemOf, meansLost, messageOf } from "./problem.js";
 import { onAbort } from "./signals.js";
-import { describeFailure, foreignResponse, isPermanent, withHint } from "./connection-errors.js";
+import { describeFailure, failureOf, foreignResponse, isPermanent, withHint } from "./connection-errors.js";
 import { quote } from "./values.js";
 import type { Waiting } from "./waiting.js";
 
@@ -34,6 +34,13 @@ export interface Request extends Message {
 	readonly until?: number;
 	/** How long to keep retrying, in addition to `pollMs`. */
 	readonly retryTimeout: number;
+	/**
+	 * For an operation that the server has already accepted, how long to retry a rejected
+	 * credential, which may be in the middle of a rotation.
+	 */
+	readonly denialTimeout?: number;
+	/** Receives the reason for each failed attempt. */
+	readonly onFailure?: (why: string) => void;
 	/** The caller's wait for a lock, which also limits retries during an outage. */
 	readonly waits?: Waiting | undefined;
 	/** Whether a 2xx body is DoubleDutch's response to this request. If not, the attempt fails. */
@@ -114,6 +121,9 @@ class Call {
 	/** When to stop retrying. */
 	#until = Infinity;
 	#problem: Problem | undefined;
+	/** The latest error, if it is a denial or a foreign response at first contact. */
+	#rejection: Problem | undefined;
+	#denialDeadline = Infinity;
 	/** The endpoint to try when the timer fires, or `undefined` while an attempt is being timed. */
 	#next: Endpoint | undefined;
 	#timer: Timer | undefined;
@@ -196,14 +206,14 @@ class Call {
 	}
 
 	/**
-	 * Returns whether every endpoint has a permanent error. Renewals, releases and endpoints that
-	 * have responded before are retried regardless.
+	 * Returns whether every endpoint has a permanent error. Once the client has made contact, such
+	 * errors are retried like any other.
 	 */
 	#allPermanent(): boolean {
-		if (this.request.until !== undefined) return false;
+		if (this.caller.pool.hasMadeContact) return false;
 		return this.caller.pool.all().every((e) => {
 			const why = this.#errors.get(e);
-			return !e.responded && why !== undefined && isPermanent(why);
+			return why !== undefined && isPermanent(why);
 		});
 	}
 
@@ -298,23 +308,29 @@ class Call {
 		const { pool } = this.caller;
 		this.#drop(attempt);
 		if (response instanceof Fields) {
+			pool.hasMadeContact = true;
 			if (!attempt.stalled) pool.ok(attempt.to);
 			this.#end({ kind: "success", fields: response, sent: attempt.sent, from: attempt.to });
 			return;
 		}
 		const disposition = dispositionOf(response);
-		if (disposition === "decided") {
+		const now = this.caller.platform.now();
+		if (response.code) pool.hasMadeContact = true;
+		if (disposition === "denied") this.#denialDeadline = Math.min(this.#denialDeadline, now + (this.request.denialTimeout ?? 0));
+		if (disposition === "decided" || (disposition === "denied" && now >= this.#denialDeadline)) {
 			pool.ok(attempt.to);
 			this.#end({ kind: "rejected", problem: response });
 			return;
 		}
 		this.#problem = response;
 		this.#uncertain ||= disposition === "not known";
-		this.#retry(attempt, new TransportError(`${attempt.to.base}: ${messageOf(response)}`), response.retryAfterMs);
+		this.#rejection = disposition === "denied" || (disposition === "foreign" && !pool.hasMadeContact) ? response : undefined;
+		this.#retry(attempt, failureOf(attempt.to.base, response), response.retryAfterMs);
 	}
 
 	#failed(attempt: Attempt, error: unknown): void {
 		this.#drop(attempt);
+		this.#rejection = undefined;
 		this.caller.platform.closeIdle(attempt.to.base);
 		this.#uncertain ||= attempt.mayHaveSent && !(error instanceof TransportError && error.unsent);
 		this.#retry(attempt, describeFailure(attempt.to.base, error), 0);
@@ -324,6 +340,7 @@ class Call {
 		this.#errors.set(attempt.to, why);
 		this.caller.pool.failed(attempt.to, retryAfter);
 		this.caller.debug(why.message);
+		this.request.onFailure?.(why.message);
 		// While a newer attempt is in flight, the failure of an older one triggers no retry.
 		const newest = this.#open.at(-1);
 		if (!this.#next && (!newest || newest.stalled)) this.#schedule();
@@ -334,7 +351,8 @@ class Call {
 	};
 
 	#giveUp(error: unknown, aborted: boolean): void {
-		this.#end({ kind: "none", error, aborted, problem: this.#problem });
+		if (this.#rejection && !aborted) this.#end({ kind: "rejected", problem: this.#rejection });
+		else this.#end({ kind: "none", error, aborted, problem: this.#problem });
 	}
 
 	#end(outcome: { kind: "success"; fields: Fields; sent: number; from: Endpoint } | { kind: "rejected"; problem: Problem } | NoneOutcome): void {

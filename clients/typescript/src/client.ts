@@ -2,7 +2,7 @@ import { acquire } from "./acquire.js";
 import { errorOf, type Request } from "./call.js";
 import { Core, type Log } from "./core.js";
 import { invalid, RefusedError } from "./errors.js";
-import { type Event, watch, type WatchOptions } from "./events.js";
+import { type Event, RECONNECT_TIMEOUT, watch, type WatchOptions } from "./events.js";
 import { type History, historyOf, type LockInfo, lockInfoOf, type TaskInfo, taskInfoOf } from "./info.js";
 import { asyncDispose, describe, type Lease, lockPath } from "./lease.js";
 import { type Fields, having } from "./fields.js";
@@ -180,7 +180,11 @@ export abstract class BaseClient implements AsyncDisposable {
 
 	/** Resolves to the leader of an election, or to `undefined` if there is none. */
 	async leader(name: string, options: AskingOptions = {}): Promise<Leader | undefined> {
-		const [holder] = (await this.get(name, options)).holders;
+		return this.#leader(name, options, 0);
+	}
+
+	async #leader(name: string, options: AskingOptions, establishedTTL: number): Promise<Leader | undefined> {
+		const [holder] = (await this.#get(name, options, establishedTTL)).holders;
 		return holder && { owner: holder.owner, value: holder.metadata, token: holder.token, since: holder.since };
 	}
 
@@ -195,7 +199,7 @@ export abstract class BaseClient implements AsyncDisposable {
 		for await (const { kind } of this.watch({ lock: name, ...options })) {
 			// These events never change the leader.
 			if (["queued", "cancelled", "timed_out", "asked"].includes(kind)) continue;
-			const now = await this.leader(name, options);
+			const now = await this.#leader(name, options, RECONNECT_TIMEOUT);
 			if (!isFirst && last?.token === now?.token) continue;
 			isFirst = false;
 			last = now;
@@ -216,8 +220,12 @@ export abstract class BaseClient implements AsyncDisposable {
 
 	/** Returns the state of a lock. An unused name is reported as a free lock. */
 	async get(name: string, options: AskingOptions = {}): Promise<LockInfo> {
+		return this.#get(name, options, 0);
+	}
+
+	async #get(name: string, options: AskingOptions, establishedTTL: number): Promise<LockInfo> {
 		checkName(name);
-		return lockInfoOf(await this.#query(`read ${describe([name])}`, { method: "GET", path: lockPath(name), accept: having("held") }, options));
+		return lockInfoOf(await this.#query(`read ${describe([name])}`, { method: "GET", path: lockPath(name), accept: having("held") }, options, establishedTTL));
 	}
 
 	/**
@@ -308,8 +316,8 @@ export abstract class BaseClient implements AsyncDisposable {
 	}
 
 	/** Sends an idempotent request and returns the fields of its response. */
-	async #query(what: string, request: Omit<Request, "retryTimeout">, { signal }: AskingOptions): Promise<Fields> {
-		const result = await this.#core.call({ ...request, retryTimeout: this.#core.settings.retryTimeout }, signal);
+	async #query(what: string, request: Omit<Request, "retryTimeout">, { signal }: AskingOptions, establishedTTL = 0): Promise<Fields> {
+		const result = await this.#core.call({ ...request, ...this.#core.persistence(establishedTTL) }, signal);
 		if (result.kind === "success") return result.fields;
 		throw errorOf(what, result, true);
 	}

@@ -1,5 +1,5 @@
 import { TransportError, type WireReply } from "./platform.js";
-import { describeBody, messageOf, type Problem } from "./problem.js";
+import { describeBody, dispositionOf, messageOf, type Problem } from "./problem.js";
 
 /**
  * Describes a failed attempt with its cause and fix. It names only the base URL, because the path
@@ -23,14 +23,21 @@ export function describeFailure(base: string, error: unknown): TransportError {
 			return new TransportError(`${base} accepts only HTTP/2: enable HTTP/1.1 on that endpoint`, true, error.kind);
 		case "foreign":
 			return new TransportError(`${base} responded with ${text}, which is not from DoubleDutch`, false, error.kind);
+		case "misrouted":
+			return error;
 		case undefined:
 			return new TransportError(error.unsent ? `cannot reach ${base}: ${text}` : `lost the connection to ${base}: ${text}`, error.unsent);
 	}
 }
 
-/** Whether a retry at the same address would fail too. */
+/** Whether the error means that the address is wrong, unless the client has made contact before. */
 export function isPermanent(error: Error): boolean {
-	return error instanceof TransportError && ["certificate", "plain", "secure", "http2"].includes(error.kind ?? "");
+	return error instanceof TransportError && ["certificate", "plain", "secure", "http2", "misrouted"].includes(error.kind ?? "");
+}
+
+/** Returns the failure of an attempt that got an error response and may be retried. */
+export function failureOf(base: string, problem: Problem): TransportError {
+	return new TransportError(`${base}: ${messageOf(problem)}`, false, dispositionOf(problem) === "foreign" ? "misrouted" : undefined);
 }
 
 /** Returns the error for a 2xx response that is not from DoubleDutch. */

@@ -87,6 +87,15 @@ export class Core implements Caller {
 		return waiting.until === waiting.began && this.settings.retryTimeoutIsExplicit ? undefined : waiting;
 	}
 
+	/**
+	 * Returns how to retry a request of an operation that the server has accepted and that has this
+	 * TTL. With a `ttl` of 0, the operation is new.
+	 */
+	persistence(ttl: number, atLeast = ttl): Pick<Request, "retryTimeout" | "denialTimeout"> {
+		const { retryTimeout, retryTimeoutIsExplicit } = this.settings;
+		return { retryTimeout: retryTimeoutIsExplicit ? retryTimeout : Math.max(retryTimeout, atLeast), denialTimeout: ttl };
+	}
+
 	get closed(): boolean {
 		return this.#closing.signal.aborted;
 	}
@@ -151,7 +160,7 @@ export class Core implements Caller {
 	/** Sends a release with a short retry timeout. It also works after the client is closed. */
 	sendRelease(request: ReleaseRequest): Promise<Result> {
 		const retryTimeout = request.atUnload ? EXIT_TIMEOUT : RELEASE_TIMEOUT;
-		return call(this, { ...request, retryTimeout, until: this.platform.now() + retryTimeout });
+		return call(this, { ...request, retryTimeout, denialTimeout: retryTimeout, until: this.platform.now() + retryTimeout });
 	}
 
 	/**

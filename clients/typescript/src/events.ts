@@ -1,5 +1,5 @@
 import { type Message, rejectionOf } from "./call.js";
-import { describeFailure, foreignResponse, withHint } from "./connection-errors.js";
+import { describeFailure, failureOf, foreignResponse, isPermanent, withHint } from "./connection-errors.js";
 import type { Core } from "./core.js";
 import { DoubleDutchError, UnavailableError } from "./errors.js";
 import type { TaskStatus } from "./info.js";
@@ -7,7 +7,7 @@ import { lockPath } from "./lease.js";
 import { Fields } from "./fields.js";
 import { TransportError } from "./platform.js";
 import type { Endpoint } from "./pool.js";
-import { dispositionOf, problemOf, messageOf } from "./problem.js";
+import { dispositionOf, type Problem, problemOf } from "./problem.js";
 import { either } from "./signals.js";
 import { taskPath } from "./task.js";
 import { checkName } from "./values.js";
@@ -87,6 +87,9 @@ export type Event = StreamEvent | LockEvent | TaskEvent;
 /** A stream is considered dead after this idle time. The server sends a keep-alive every 15 s. */
 const IDLE_TIMEOUT = 20_000;
 
+/** How long a stream that has started tries to reconnect. */
+export const RECONNECT_TIMEOUT = 30_000;
+
 /** Yields events, reconnecting as needed. */
 export async function* watch(core: Core, o: WatchOptions): AsyncGenerator<Event, never, undefined> {
 	const path = pathOf(o);
@@ -124,6 +127,13 @@ class Stream {
 	#began = false;
 	/** When data last arrived. */
 	#lastData: number;
+	/** When the current outage began, if the stream is down. */
+	#downSince: number | undefined;
+	#denialDeadline = Infinity;
+	/** The latest error, if it is a denial or a foreign response at first contact. */
+	#rejection: Problem | undefined;
+	/** The endpoints whose errors suggest a wrong address. */
+	readonly #misconfigured = new Set<Endpoint>();
 
 	constructor(
 		readonly core: Core,
@@ -139,9 +149,30 @@ class Stream {
 		this.core.pool.failed(to);
 		this.core.platform.closeIdle(to.base);
 		this.core.debug(`an event stream disconnected: ${why.message}`);
-		if (this.core.platform.now() - this.#lastData > this.core.settings.retryTimeout + IDLE_TIMEOUT) {
-			throw new UnavailableError("unavailable", `watch: no server is available: ${why.message}`);
-		}
+		const { platform, pool, settings } = this.core;
+		const rejection = this.#rejection;
+		this.#rejection = undefined;
+		this.#downSince ??= platform.now();
+		if (isPermanent(why)) this.#misconfigured.add(to);
+		const isMisconfigured = !pool.hasMadeContact && this.#misconfigured.size === pool.size;
+		const isOverdue =
+			platform.now() - this.#lastData > settings.retryTimeout + IDLE_TIMEOUT &&
+			platform.now() - this.#downSince > this.core.persistence(RECONNECT_TIMEOUT).retryTimeout;
+		if (!isMisconfigured && !isOverdue) return;
+		if (rejection) throw rejectionOf("watch", rejection);
+		throw new UnavailableError("unavailable", `watch: no server is available: ${(isPermanent(why) ? describeFailure(to.base, why) : why).message}`);
+	}
+
+	/** Returns the error for an error response: a `TransportError` if the stream should retry. */
+	#errorOf(to: Endpoint, problem: Problem): Error {
+		const { platform, pool } = this.core;
+		const disposition = dispositionOf(problem);
+		const now = platform.now();
+		if (problem.code) pool.hasMadeContact = true;
+		if (disposition === "denied") this.#denialDeadline = Math.min(this.#denialDeadline, now + (this.#began ? RECONNECT_TIMEOUT : 0));
+		if (disposition === "decided" || (disposition === "denied" && now >= this.#denialDeadline)) return rejectionOf("watch", problem);
+		if (disposition === "denied" || (disposition === "foreign" && !pool.hasMadeContact)) this.#rejection = problem;
+		return failureOf(to.base, problem);
 	}
 
 	/** Yields the events of one connection. */
@@ -158,12 +189,12 @@ class Stream {
 			const reply = await core.platform.send(core.wire(to, request, () => undefined), both.signal);
 			if (reply.status !== 200) {
 				const body = await reply.text();
-				const problem = withHint(to.base, problemOf(reply, body), body, core.authHint);
-				if (dispositionOf(problem) === "decided") throw rejectionOf("watch", problem);
-				throw new TransportError(`${to.base}: ${messageOf(problem)}`);
+				throw this.#errorOf(to, withHint(to.base, problemOf(reply, body), body, core.authHint));
 			}
 			if (!reply.contentType.startsWith("text/event-stream")) throw describeFailure(to.base, foreignResponse(reply, await reply.text()));
 			core.pool.ok(to);
+			this.#downSince = undefined;
+			this.#denialDeadline = Infinity;
 			timer.cancel(); // the consumer may be slow
 			if (!this.#began) yield { kind: "began" };
 			// There is no event ID to resume from.

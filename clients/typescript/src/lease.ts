@@ -190,7 +190,7 @@ export class Lease extends Held {
 		const { locks, key, fields, session, ownKey } = grant;
 		const names = [...locks.keys()];
 		const token = fields.number("token");
-		const renew: Renew = (until, signal) => renewal(core, `${lockPath(names[0] ?? "")}/renew`, { key }, until, signal);
+		const renew: Renew = (...limits) => renewal(core, `${lockPath(names[0] ?? "")}/renew`, { key }, ...limits);
 		const usage = new Usage(locks, fields.has("names"));
 		const exitRelease = session || ownKey ? undefined : () => releaseRequest(usage.releasePath() ?? lockPath(names[0] ?? ""), key);
 		super(core, new Renewer(core, `${describe(names)}, token ${token}`, renew, exitRelease, session?.renewer));
@@ -253,8 +253,8 @@ export class Lease extends Held {
 	 */
 	async handOver(to: string): Promise<void> {
 		this.check();
-		const { retryTimeout } = this.core.settings;
-		const request: Request = { method: "POST", path: `${lockPath(this.name)}/handover`, body: { key: this.#key, to }, retryTimeout, accept: isReleased };
+		const persistence = this.core.persistence((this.#session?.renewer ?? this.renewer).ttl);
+		const request: Request = { method: "POST", path: `${lockPath(this.name)}/handover`, body: { key: this.#key, to }, ...persistence, accept: isReleased };
 		this.renewer.handingOver = true;
 		const result = await this.core.call(request);
 		if (result.kind === "success" || (result.kind === "rejected" && result.uncertain && meansLost(result.problem))) {
@@ -318,8 +318,8 @@ export function releaseRequest(path: string, key: string): ReleaseRequest {
 }
 
 /** Sends a renewal for a lease, session or task claim. */
-export function renewal(core: Core, path: string, body: object, until: number, signal: AbortSignal | undefined): Promise<Result> {
+export function renewal(core: Core, path: string, body: object, ...[until, signal, onFailure]: Parameters<Renew>): Promise<Result> {
 	const accept = (fields: Fields) => fields.number("expires_in") > 0;
 	const retryTimeout = Math.max(until - core.platform.now(), 0);
-	return call(core, { method: "POST", path, body, until, retryTimeout, accept }, signal);
+	return call(core, { method: "POST", path, body, until, retryTimeout, denialTimeout: retryTimeout, accept, ...(onFailure && { onFailure }) }, signal);
 }

@@ -72,8 +72,9 @@ export interface WireReply {
  * - `secure`: the address says HTTP, but the server uses HTTPS.
  * - `http2`: the endpoint accepts only HTTP/2.
  * - `foreign`: a 2xx response came from something other than DoubleDutch.
+ * - `misrouted`: an error response came from something other than DoubleDutch.
  */
-export type FailureKind = "closed" | "late" | "certificate" | "plain" | "secure" | "http2" | "foreign";
+export type FailureKind = "closed" | "late" | "certificate" | "plain" | "secure" | "http2" | "foreign" | "misrouted";
 
 /** No response was received, or only part of one. */
 export class TransportError extends Error {

@@ -10,8 +10,6 @@ export interface Endpoint {
 	badUntil: number;
 	/** Until this time, other endpoints are preferred if they are available soon. */
 	avoidUntil: number;
-	/** The endpoint has responded as a DoubleDutch server at least once. */
-	responded: boolean;
 }
 
 /**
@@ -41,11 +39,13 @@ export class Pool {
 	readonly #endpoints: readonly Endpoint[];
 	/** The index of the last endpoint that responded. */
 	#preferred: number;
+	/** DoubleDutch has responded at least once, so the configuration is known to work. */
+	hasMadeContact = false;
 
 	/** Starts at a random endpoint, to spread clients over the cluster. */
 	constructor(platform: Platform, bases: readonly string[]) {
 		this.#platform = platform;
-		this.#endpoints = bases.map((base) => ({ base, failures: 0, badUntil: 0, avoidUntil: 0, responded: false }));
+		this.#endpoints = bases.map((base) => ({ base, failures: 0, badUntil: 0, avoidUntil: 0 }));
 		this.#preferred = Math.floor(platform.random() * bases.length);
 	}
 
@@ -73,7 +73,7 @@ export class Pool {
 	/** Records a definitive response. */
 	ok(e: Endpoint): void {
 		e.failures = e.badUntil = e.avoidUntil = 0;
-		e.responded = true;
+		this.hasMadeContact = true;
 		this.#preferred = this.#endpoints.indexOf(e);
 	}
 

@@ -57,7 +57,7 @@ export function problemOf(reply: WireReply, body: string): Problem {
 		status,
 		code: m.text("code"),
 		title: m.text("title"),
-		detail: m.has("code") ? m.text("detail") : foreignDetail(reply, body),
+		detail: m.text("code") ? m.text("detail") : foreignDetail(reply, body),
 		field: m.text("field"),
 		lock: m.text("name"),
 		holder: holder && holderOf(holder),
@@ -86,12 +86,16 @@ export function messageOf(p: Problem): string {
 	return p.detail || p.title || `The server responded with status ${p.status} (${p.code}).`;
 }
 
-/** What an error response says about its request. */
+/** The class of an error response, as docs/clients/writing-a-client.md defines it. */
 export type Disposition =
 	/** The request had no effect and may be retried. */
 	| "not done"
 	/** The request may have taken effect and may be retried. */
 	| "not known"
+	/** The server rejected the credential, which may be in the middle of a rotation. */
+	| "denied"
+	/** Something else responded: the address is wrong, or a proxy has no route for the moment. */
+	| "foreign"
 	/** The rejection is definitive, so a retry would get the same response. */
 	| "decided";
 
@@ -110,7 +114,9 @@ export function dispositionOf(p: Problem): Disposition {
 	if (p.code === "unknown" || p.code === "internal") return "not known";
 	// A proxy's response, or an error code that is newer than this client.
 	if ((p.status >= 500 && p.status !== 501) || [408, 425, 429].includes(p.status)) return "not known";
-	return "decided";
+	if (p.code === "unauthorized" || p.code === "forbidden") return "denied";
+	const isTooLarge = [413, 414, 431].includes(p.status);
+	return p.code !== "" || isTooLarge ? "decided" : "foreign";
 }
 
 const LOST = new Set(["not_held", "broken", "key_spent", "no_session", "not_claimant"]);

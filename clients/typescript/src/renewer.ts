@@ -30,7 +30,7 @@ const MAX_INITIAL_RENEWALS = 3;
 const EXPIRED = new Set(["not_held", "not_claimant", "no_session"]);
 
 /** Sends a renewal. A response that arrives after `until` is useless. */
-export type Renew = (until: number, signal: AbortSignal | undefined) => Promise<Result>;
+export type Renew = (until: number, signal: AbortSignal | undefined, onFailure?: (why: string) => void) => Promise<Result>;
 
 /**
  * Renews one lease, session or task claim, and tracks how long it is valid.
@@ -241,7 +241,7 @@ export class Renewer {
 	async #renewNow(): Promise<void> {
 		if (this.#renewing || this.#parent || this.#endReason) return;
 		this.#renewing = true;
-		const result = await this.#renew(this.#until, this.signal);
+		const result = await this.#renew(this.#until, this.signal, (why) => (this.#lastError = why));
 		this.#renewing = false;
 		if (result.kind === "success") {
 			this.extend(result.sent, result.fields);

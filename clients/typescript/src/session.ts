@@ -42,8 +42,8 @@ export class Session extends Held {
 	constructor(core: Core, id: string, ownKey: boolean) {
 		super(
 			core,
-			new Renewer(core, "the session", async (until, signal) => {
-				const result = await renewal(core, `${this.#path}/renew`, {}, until, signal);
+			new Renewer(core, "the session", async (...limits) => {
+				const result = await renewal(core, `${this.#path}/renew`, {}, ...limits);
 				if (result.kind === "success") void this.#checkLocks();
 				return result;
 			}, ownKey ? undefined : () => ({ method: "DELETE", path: this.#path, accept: having("released") })),

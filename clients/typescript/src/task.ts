@@ -122,7 +122,7 @@ export class Claim extends Kept {
 	constructor(core: Core, name: string, key: string, fields: Fields, ownKey: boolean) {
 		const path = `${taskPath(name)}/renew`;
 		const exitRelease = ownKey ? undefined : () => releaseClaimRequest(key);
-		super(core, new Renewer(core, describeTask(name), (until, signal) => renewal(core, path, { key }, until, signal), exitRelease));
+		super(core, new Renewer(core, describeTask(name), (...limits) => renewal(core, path, { key }, ...limits), exitRelease));
 		const slot = fields.object("slot");
 		this.name = name;
 		this.token = fields.number("token");
@@ -158,8 +158,9 @@ export class Claim extends Kept {
 	}
 
 	#send(request: Omit<Request, "retryTimeout">): Promise<Result> {
-		const { retryTimeout } = this.core.settings;
-		return this.core.call({ ...request, retryTimeout: retryTimeout < Infinity ? retryTimeout : Math.max(this.renewer.ttl, DEFAULT_TTL) });
+		const { ttl } = this.renewer;
+		const { retryTimeout } = this.core.persistence(ttl);
+		return this.core.call({ ...request, denialTimeout: ttl, retryTimeout: retryTimeout < Infinity ? retryTimeout : Math.max(ttl, DEFAULT_TTL) });
 	}
 }
 
@@ -279,7 +280,7 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 	const cleanUp = (settled: Promise<unknown>) => {
 		if (!o.key) cleanUpClaim(core, settled, name, key);
 	};
-	for (let queued = false; ; queued = true) {
+	for (; ; waiting.isQueued = true) {
 		const { wait, poll, pollMs } = waiting.next();
 		const result = await core.call(
 			{
@@ -287,7 +288,7 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 				path: taskPath(name),
 				body: { ...body, ...(wait !== 0 && { wait, poll }) },
 				pollMs,
-				retryTimeout: core.settings.retryTimeout,
+				...core.persistence(waiting.establishedTTL),
 				waits: core.retryLimit(waiting),
 				lingers: true,
 				accept: (m) => m.has("status") && (m.text("status") !== "claimed" || m.text("key") === key),
@@ -295,7 +296,7 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 			o.signal,
 		);
 		if (result.kind !== "success") {
-			if (result.uncertain || (queued && result.kind === "none")) cleanUp(result.settled);
+			if (result.uncertain || (waiting.isQueued && result.kind === "none")) cleanUp(result.settled);
 			throw errorOf(describeTask(name), result);
 		}
 		const { fields, sent } = result;

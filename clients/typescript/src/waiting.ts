@@ -8,6 +8,8 @@ export class Waiting {
 	readonly #until: number;
 	readonly began: number;
 	#polls = 0;
+	/** The server has queued the request, which from now on persists like a holder's. */
+	isQueued = false;
 
 	/** `wait` may be `Infinity`. */
 	constructor(platform: Platform, ttl: number, wait: number) {
@@ -20,6 +22,11 @@ export class Waiting {
 	/** When the wait expires; `Infinity` if it never does. */
 	get until(): number {
 		return this.#until;
+	}
+
+	/** The TTL once the request is queued, and 0 before. */
+	get establishedTTL(): number {
+		return this.isQueued ? this.#ttl : 0;
 	}
 
 	get over(): boolean {
