@@ -2,7 +2,7 @@
 import { BaseClient, type ClientOptions } from "./client.js";
 import { credentialsFor } from "./node/environment.js";
 import { nodePlatform } from "./node/platform.js";
-import type { TLSOptions } from "./node/tls.js";
+import { secureOf, type TLSOptions } from "./node/tls.js";
 
 export * from "./exports.js";
 export { type Database, fenceSchema, type Query, StaleTokenError, takeFence } from "./fence.js";
@@ -22,7 +22,7 @@ export class Client extends BaseClient {
 	 */
 	constructor(servers?: string | readonly string[], options: NodeClientOptions = {}) {
 		const { apiKey, ca, authHint } = credentialsFor(servers, { apiKey: options.apiKey !== undefined, ca: options.ca !== undefined });
-		const platform = nodePlatform({ ...options, ...(ca && { ca }) });
+		const platform = nodePlatform(secureOf(options, ca));
 		super(platform, servers ?? (process.env["DOUBLEDUTCH_SERVER"] || "http://127.0.0.1:7333"), options, apiKey, authHint);
 	}
 }

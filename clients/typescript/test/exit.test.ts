@@ -86,6 +86,25 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 		await (await dd.lock("kept", { key })).release();
 	});
 
+	for (const [work, start] of [
+		["a child process", 'spawn("cat", { signal }).on("error", () => {})'],
+		["a worker thread", 'new Worker("setInterval(() => {}, 1e6)", { eval: true, execArgv: [] })'],
+	] as const) {
+		it(`except while ${work} is running, whose signal aborts`, async () => {
+			await using dd = server.client();
+			const script = `import { Client } from "./build/src/node.js";
+				import { spawn } from "node:child_process";
+				import { Worker } from "node:worker_threads";
+				const { signal } = await new Client(process.argv[1]).lock("${work}", { ttl: "1h" });
+				signal.addEventListener("abort", () => (process.exitCode = 7));
+				${start};
+				process.exit();`;
+			const [code] = (await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit")) as [number];
+			assert.equal(code, 7, "the signal did not abort");
+			assert.equal(await dd.tryLock(work), undefined);
+		});
+	}
+
 	it("and an unresponsive server does not block the exit", async () => {
 		const silent = await new Server().start().ready();
 		const script = `import { Client } from "./build/src/node.js";

@@ -21,7 +21,42 @@ function holder(server: SimServer, name = "db"): number | undefined {
 	return server.locks.get(name)?.hold?.token;
 }
 
+describe("how long a wait survives each class of error, with a TTL of 60 s", () => {
+	const page = (status: number): SimResponse => ({ status, body: {} });
+	for (const [what, isQueued, error, thrown, seconds] of [
+		["a proxy's 404 at first contact", false, page(404), RefusedError, 0],
+		["a denial of a new call", false, problem(401, "unauthorized"), RefusedError, 0],
+		["a proxy's 404", true, page(404), UnavailableError, 60],
+		["a denial", true, problem(403, "forbidden"), RefusedError, 60],
+		["a proxy's 413", true, page(413), RefusedError, 0],
+	] as const) {
+		it(what, async () => {
+			const world = new World();
+			let polls = 0;
+			const network: Network = (request) => {
+				const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
+				return Promise.resolve(replyOf(isQueued && polls++ === 0 ? { status: 202, body: { key, waiting: true } } : error));
+			};
+			await assert.rejects(world.run(new SimClient(world.platform(network), {}, ["http://a:1"]).lock("db", { ttl: "60s" })), thrown);
+			assert.ok(world.now >= seconds * 1000 && world.now <= (seconds + 3) * 1000, `it took ${String(world.now)} ms`);
+		});
+	}
+});
+
 describe("faults", () => {
+	it("the signal shows an expiry before any timer has run", async () => {
+		const world = new World();
+		const platform = world.platform(perfect(new SimServer(world)));
+		let blocked = 0;
+		const dd = new SimClient({ ...platform, now: () => platform.now() + blocked }, {}, ["http://a:1"]);
+		const work = (_: unknown, signal: AbortSignal) => {
+			blocked = 30_000;
+			signal.throwIfAborted();
+			assert.fail("the work continued without the lock");
+		};
+		await assert.rejects(world.run(dd.withLock("db", work, { signal: new AbortController().signal })), LeaseLostError);
+	});
+
 	it("a timeout fails over with the same lock key", async () => {
 		const world = new World();
 		const server = new SimServer(world);

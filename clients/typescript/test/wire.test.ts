@@ -1,7 +1,7 @@
 // Tests the Node transport on real sockets, with faulty servers and with proxies.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import * as http from "node:http";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 
 import { Client, type Event, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/node.js";
-import { needsServer, binary, Server } from "./server.js";
+import { needsServer, binary, eventually, Server } from "./server.js";
 
 interface Received {
 	readonly method: string;
@@ -217,6 +217,25 @@ describe("wire", () => {
 		const ca = readFileSync(join(certs, "ca.pem"), "utf8");
 		await assert.rejects(new Client(server.url, { ca }).tryLock("db"), /certificate/);
 		rmSync(certs, { recursive: true });
+	});
+
+	it("the CA file and the client certificate are reloaded", needsServer, async () => {
+		const home = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
+		const at = (name: string) => join(home, name);
+		const flags = ["--volatile", "--tls-cert", at("new/n1.pem"), "--tls-key", at("new/n1-key.pem"), "--tls-client-ca", at("new/ca.pem"), "--api-key", "k".repeat(32)];
+		const server = new Server(flags, "https");
+		for (const generation of ["old", "new"]) execFileSync(binary, ["cluster", "certs", at(generation), "n1", "--host", new URL(server.url).hostname]);
+		await server.start().ready();
+		const admin = ["--server", server.url, "--ca-cert", at("new/ca.pem"), "--api-key", "k".repeat(32)];
+		execFileSync(binary, ["token", "create", ...admin, "worker", "--allow", "lock:*", "--certificate", "n1"], { stdio: "ignore" });
+		await withEnvironment({ DOUBLEDUTCH_CA_CERT: at("old/ca.pem") }, async () => {
+			const dd = new Client(server.url, { certFile: at("old/n1.pem"), keyFile: at("old/n1-key.pem") });
+			await assert.rejects(dd.tryLock("db"), /certificate/);
+			for (const name of ["ca.pem", "n1.pem", "n1-key.pem"]) copyFileSync(at(`new/${name}`), at(`old/${name}`));
+			await (await eventually("the new files are used", () => dd.tryLock("db").catch(() => undefined))).release();
+		});
+		assert.throws(() => new Client(server.url, { certFile: at("new/n1.pem"), keyFile: at("new/ca.pem") }), /not a PEM certificate and its private key/);
+		rmSync(home, { recursive: true });
 	});
 });
 

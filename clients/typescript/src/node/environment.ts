@@ -1,10 +1,10 @@
 import { addressesOf, apiKeyOf } from "../values.js";
-import { certificatesOf, keyFile, readWith } from "./files.js";
+import { certificatesOf, keyFile, readWith, reloaded } from "./files.js";
 
 /** The API key and CA certificates from the environment. */
 export interface Credentials {
 	readonly apiKey: () => string;
-	readonly ca: readonly string[] | undefined;
+	readonly ca: (() => readonly string[]) | undefined;
 	/** Says why the API key was withheld, if it was. */
 	readonly authHint?: string;
 }
@@ -50,7 +50,7 @@ function credentialsIn(env: NodeJS.ProcessEnv, given: { apiKey: boolean; ca: boo
 	const isSecure = servers.some((server) => server.startsWith("https:"));
 	return {
 		apiKey: given.apiKey ? NONE.apiKey : apiKeyFrom(env),
-		ca: file && isSecure && !given.ca ? readWith(file, certificatesOf) : undefined,
+		ca: file && isSecure && !given.ca ? reloaded([file], () => readWith(file, certificatesOf)) : undefined,
 	};
 }
 

@@ -1,13 +1,13 @@
 import { isMainThread, Worker } from "node:worker_threads";
 
 import type { AbruptExit, WireRequest } from "../platform.js";
-import type { TLSOptions } from "./tls.js";
+import type { Secure } from "./tls.js";
 
 /** One client's releases to send at exit, with its TLS settings. */
 export interface ExitReleases {
 	/** One element per release, which lists the alternative request for each server. */
 	readonly requests: readonly (readonly WireRequest[])[];
-	readonly secure: TLSOptions;
+	readonly secure: Secure;
 }
 
 /** How long unresponsive servers may delay the exit. */
@@ -88,14 +88,16 @@ function signalExits(): number {
  * thread sends them, without a proxy, while this thread blocks.
  */
 function sendAll(): void {
-	const workMayContinue = process.getActiveResourcesInfo().some((kind) => CONCURRENT_WORK.includes(kind));
+	// Node 18 has this method, but its type declarations do not.
+	const resources = (process as unknown as { getActiveResourcesInfo(): string[] }).getActiveResourcesInfo();
+	const workMayContinue = resources.some((kind) => CONCURRENT_WORK.includes(kind));
 	const all = [...registered].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
 	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
 	const left = new Int32Array(new SharedArrayBuffer(8));
 	left[0] = all.reduce((sum, { requests }) => sum + requests.length, 0);
-	const clients = all.map(({ requests, secure: { ca, cert, key } }) => ({
-		secure: { ca: typeof ca === "object" ? [...ca] : ca, cert, key },
+	const clients = all.map(({ requests, secure }) => ({
+		secure,
 		requests: requests.map((alternatives) => alternatives.map(({ url, method, headers, body }) => ({ url, method, headers: { ...headers }, body }))),
 	}));
 	try {

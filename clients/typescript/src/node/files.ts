@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 
 import { invalid } from "../errors.js";
@@ -58,33 +58,40 @@ export function readWith<T>(name: string, read: (data: Uint8Array) => T): T {
 	}
 }
 
-/** The minimum time between reads of a key file, in milliseconds. */
+/** The minimum time between reads of a credential's files, in milliseconds. */
 const RELOAD_INTERVAL = 1_000;
 
 /**
- * Reads an API key file that may be replaced at run time, like a Kubernetes service account token.
- * The returned function gives the current key, or the previous one if the file is unreadable.
+ * Loads a credential whose files may be replaced at run time, like a Kubernetes secret. The
+ * returned function gives its current value, or the previous one while `load` fails.
  */
+export function reloaded<T>(names: readonly string[], load: () => T): () => T {
+	let value = load();
+	let loaded = "";
+	let when = performance.now();
+	return () => {
+		if (performance.now() - when < RELOAD_INTERVAL) return value;
+		when = performance.now();
+		try {
+			if (!names.every((name) => statSync(pathOf(name)).isFile())) return value; // a pipe can be read only once
+			const content = names.map((name) => readFileSync(pathOf(name), "base64")).join();
+			if (content !== loaded) [value, loaded] = [load(), content];
+		} catch {
+			// Keep the previous value, and try again for a later request.
+		}
+		return value;
+	};
+}
+
+/** Returns a function that gives the current API key in a file. */
 export function keyFile(name: string): () => string {
-	const read = () =>
+	return reloaded([name], () =>
 		readWith(name, (data) => {
 			const found = apiKeyOf(textOf(data));
 			if (!found) throw new Error("the file contains no key");
 			return found;
-		});
-	let key = read();
-	let when = performance.now();
-	return () => {
-		if (performance.now() - when >= RELOAD_INTERVAL) {
-			when = performance.now();
-			try {
-				key = read();
-			} catch {
-				// Keep the previous key, and try again for a later request.
-			}
-		}
-		return key;
-	};
+		}),
+	);
 }
 
 const PEM_MARKER = /(-----(?:BEGIN|END) [A-Z0-9 ]+-----)/;

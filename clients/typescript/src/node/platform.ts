@@ -11,7 +11,7 @@ import { suspendAwareClock, TransportError, type Platform, type FailureKind, typ
 import { atExit } from "./exit.js";
 import { lookup } from "./lookup.js";
 import { proxyFor } from "./proxy.js";
-import type { TLSOptions } from "./tls.js";
+import type { Secure } from "./tls.js";
 
 /** The resolution of the system uptime: 10 ms on Linux, and one second elsewhere. */
 const UPTIME_RESOLUTION = process.platform === "linux" ? 50 : 1_100;
@@ -53,22 +53,21 @@ function onBeforeExit(): void {
 }
 
 /** The platform for Node: pooled connections, and a clock that runs during system suspend. */
-export function nodePlatform(options: TLSOptions): Platform {
-	const { ca, cert, key } = options;
-	const secure = { ...(ca && { ca: typeof ca === "string" ? ca : [...ca] }), ...(cert && { cert }), ...(key && { key }) };
+export function nodePlatform(secure: () => Secure): Platform {
 	const keep = { keepAlive: true, timeout: IDLE, lookup };
 	const plain = new http.Agent(keep);
-	const encrypted = new https.Agent({ ...keep, ...secure });
+	const encrypted = new https.Agent(keep);
 	const tunnels = new Map<string, https.Agent>();
 
 	/** Selects the agent for a request, and the proxy if there is one. */
 	const route = (url: URL): http.RequestOptions & { agent: http.Agent } => {
 		const proxy = proxyFor(url);
 		if (url.protocol === "https:") {
-			if (!proxy) return { agent: encrypted };
-			const agent = tunnels.get(proxy.href) ?? new Tunnel(proxy, { ...keep, ...secure });
+			// An agent pools by TLS settings, so a reloaded certificate gets new connections.
+			if (!proxy) return { ...secure(), agent: encrypted };
+			const agent = tunnels.get(proxy.href) ?? new Tunnel(proxy, keep);
 			tunnels.set(proxy.href, agent);
-			return { agent };
+			return { ...secure(), agent };
 		}
 		if (!proxy) return { agent: plain };
 		return { ...addressOf(proxy), agent: plain, path: url.href, headers: { Host: url.host, ...authorizationFor(proxy) } };
@@ -100,7 +99,7 @@ export function nodePlatform(options: TLSOptions): Platform {
 				if (beforeExit.size === 0) process.off("beforeExit", onBeforeExit);
 			};
 		},
-		atExit: (releases) => atExit((exit) => ({ requests: releases(exit), secure: options })),
+		atExit: (releases) => atExit((exit) => ({ requests: releases(exit), secure: secure() })),
 		owner: () => `${basename(process.argv[1] ?? "node").slice(0, 100)}@${hostname().slice(0, 100)}#${process.pid}`,
 	};
 }
