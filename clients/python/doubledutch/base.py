@@ -9,6 +9,7 @@ from typing import Any, Callable, Generic, TypeVar
 from .acquiring import Place
 from .environment import make_settings
 from .tasks import TaskName, TaskOptions, TaskPolicy
+from .transport import TLSSource
 
 OnceT = TypeVar("OnceT")
 """The type of the decorator that `once` returns."""
@@ -52,13 +53,13 @@ class BaseClient(Generic[OnceT]):
             if retry_timeout is not None:
                 raise ValueError("patience is the older name of retry_timeout: pass only one of them")
             retry_timeout = patience
-        self._settings, context = make_settings(
+        self._settings, tls = make_settings(
             servers, api_key, owner, ttl, retry_timeout, try_timeout, margin, use_proxies, ssl_context
         )
-        self._runner = self._make_runner(context)
+        self._runner = self._make_runner(tls)
 
-    def _make_runner(self, context: ssl.SSLContext | None) -> Any:
-        """Creates the flow runner. `context` is None to trust the system's CA certificates."""
+    def _make_runner(self, tls: TLSSource) -> Any:
+        """Creates the flow runner."""
         raise NotImplementedError
 
     def once(

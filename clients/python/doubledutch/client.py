@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import inspect
-import ssl
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Callable, cast
 
@@ -22,7 +21,7 @@ from .protocol import Names
 from .releasing import release_key
 from .runner import Runner
 from .tasks import Done, Function, TaskOptions, TaskPolicy
-from .transport import Transport
+from .transport import TLSSource, Transport
 from .values import check_seconds
 from .wire import Request
 
@@ -38,8 +37,8 @@ class Client(BaseClient["Once"]):
 
     _runner: Runner
 
-    def _make_runner(self, context: ssl.SSLContext | None) -> Runner:
-        return Runner(self._settings, Transport(context))
+    def _make_runner(self, tls: TLSSource) -> Runner:
+        return Runner(self._settings, Transport(tls))
 
     def lock(self, name: Names, **options: Unpack[LockOptions]) -> Lease:
         """Acquires a lock and returns its lease. Use the lease in a `with` statement.

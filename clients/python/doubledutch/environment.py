@@ -7,11 +7,12 @@ import ssl
 import time
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Callable, TypeVar
+from typing import Callable, Generic, TypeVar
 
 from . import values
 from .flow import Settings, log
 from .interruptions import is_interruption
+from .transport import TLSSource
 from .wire import Endpoint, Proxy
 
 T = TypeVar("T")
@@ -34,8 +35,8 @@ def make_settings(
     margin: float | None,
     use_proxies: bool | None,
     context: ssl.SSLContext | None,
-) -> tuple[Settings, ssl.SSLContext | None]:
-    """Returns the settings and the TLS context, which is None to trust the system's CAs.
+) -> tuple[Settings, TLSSource]:
+    """Returns the settings and the source of the TLS context.
 
     Raises ValueError for an invalid setting.
     """
@@ -47,8 +48,12 @@ def make_settings(
         raise ValueError(f"margin must be a number of seconds, 0 or more, got {margin!r}")
     endpoints = _servers(servers)
     credentials = _Credentials(servers is not None, endpoints)
-    key = credentials.read(_api_key, _always(None)) if api_key is None else _always(values.api_key(api_key))
-    context = context or credentials.read(lambda: tls_context(endpoints), None)
+    key: Callable[[], str | None] = _always(None if api_key is None else values.api_key(api_key))
+    if api_key is None:
+        key = credentials.read(_api_key, key)
+    tls: TLSSource = _always(context)
+    if context is None:
+        tls = credentials.read(lambda: _tls_source(endpoints), tls)
     if use_proxies:
         endpoints = [replace(e, proxy=values.proxy(e, os.environ)) for e in endpoints]
     settings = Settings(endpoints, key, owner, ttl, try_timeout=try_timeout, margin=margin)
@@ -59,7 +64,7 @@ def make_settings(
     withheld = next((name for name in (API_KEY, API_KEY_FILE) if os.environ.get(name)), None)
     if withheld and api_key is None and not credentials.applies:
         settings.auth_hint = f"${withheld} was not sent because ${SERVER} names other servers; pass api_key to the client"
-    return settings, context
+    return settings, tls
 
 
 def _fallback_proxies(endpoints: Sequence[Endpoint]) -> dict[Endpoint, Proxy]:
@@ -130,39 +135,51 @@ def _api_key() -> Callable[[], str | None]:
         raise ValueError(f"{API_KEY} and {API_KEY_FILE} are both set: unset one of them")
     if not path:
         return _always(_read(API_KEY, lambda: values.api_key(key)))
-    return _read(API_KEY_FILE, lambda: KeyFile(path), path)
+    return _read(API_KEY_FILE, lambda: ReloadedFile(path, lambda: _key_of_file(path)), path)
 
 
-def _always(key: str | None) -> Callable[[], str | None]:
-    return lambda: key
+def _always(value: T) -> Callable[[], T]:
+    return lambda: value
 
 
-class KeyFile:
-    """An API key file that may be replaced at run time, like a Kubernetes service account token."""
+def _key_of_file(path: str) -> str:
+    key = values.api_key(values.text(values.read_file(path)))
+    if key is None:
+        raise ValueError("the file contains no key")
+    return key
+
+
+class ReloadedFile(Generic[T]):
+    """A credential in a file that may be replaced at run time, like a Kubernetes secret."""
 
     RELOAD_INTERVAL = 1.0
     """The minimum time between reads, in seconds."""
 
-    def __init__(self, path: str) -> None:
-        self._path = path
-        self._read()
+    def __init__(self, path: str, load: Callable[[], T]) -> None:
+        """`load` reads and parses the file. It is called now, and whenever the content changes."""
+        self._path, self._load = path, load
+        self._read_at = time.monotonic()
+        self._content: bytes | None = None
+        self._value = load()
 
-    def __call__(self) -> str:
-        """Returns the key in the file, or the previous key if the file is currently unreadable."""
+    def __call__(self) -> T:
+        """Returns the current value, or the previous one while the file is unreadable or invalid."""
         if time.monotonic() - self._read_at >= self.RELOAD_INTERVAL:
+            self._read_at = time.monotonic()
             try:
-                self._read()
+                self._reload()
             except (OSError, ValueError) as error:
                 if is_interruption(error):
                     raise
-        return self._key
+                log.debug("cannot reload %s, keeping its previous content: %s", self._path, error)
+        return self._value
 
-    def _read(self) -> None:
-        self._read_at = time.monotonic()
-        key = values.api_key(values.text(values.read_file(self._path)))
-        if key is None:
-            raise ValueError("the file contains no key")
-        self._key = key
+    def _reload(self) -> None:
+        if not os.path.isfile(values.path(self._path)):  # a pipe can be read only once
+            return
+        content = values.read_file(self._path)
+        if content != self._content:
+            self._value, self._content = self._load(), content
 
 
 def _read(variable: str, read: Callable[[], T], path: str = "") -> T:
@@ -175,9 +192,19 @@ def _read(variable: str, read: Callable[[], T], path: str = "") -> T:
         raise ValueError(f"{variable}: {path and path + ': '}{error}") from None
 
 
-def tls_context(endpoints: Sequence[Endpoint]) -> ssl.SSLContext | None:
-    """Returns a context that trusts $DOUBLEDUTCH_CA_CERT, if it is set and an endpoint uses TLS."""
+def _tls_source(endpoints: Sequence[Endpoint]) -> TLSSource:
     path = os.environ.get(CA_CERT, "")
+    if not path:
+        return _always(None)
+    return ReloadedFile(path, lambda: tls_context(endpoints, path))
+
+
+def tls_context(endpoints: Sequence[Endpoint], path: str = "") -> ssl.SSLContext | None:
+    """Returns a context that trusts a CA file, if there is one and an endpoint uses TLS.
+
+    The default `path` is $DOUBLEDUTCH_CA_CERT.
+    """
+    path = path or os.environ.get(CA_CERT, "")
     if not path or not any(endpoint.tls for endpoint in endpoints):
         return None
     certificates = _read(CA_CERT, lambda: values.certificates(values.read_file(path)), path)

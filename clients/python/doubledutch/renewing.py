@@ -103,10 +103,10 @@ def renew_once(settings: Settings, renewal: Renewal, request: Request | None = N
     result = yield from call(settings, request or renewal.request, left, timeout, backoff, denial_timeout=left)
     problem = result.problem
     if problem is None:
-        asked = result.fields.get("asked")
-        if asked is not None and asked != renewal.asked and (renewal.asked or {}).get("since") != asked.get("since"):
-            notify(renewal.on_asked, asked)
+        before, asked = renewal.asked, result.fields.get("asked")
         renewal.asked = asked
+        if asked is not None and asked != before and (before or {}).get("since") != asked.get("since"):
+            notify(renewal.on_asked, asked)
         return renewal.validity.extend(result.sent, protocol.lease_of(result.fields)[1])
     if protocol.means_ended(problem) and not renewal.handing_over:
         renewal.validity.lose(str(problem), problem)

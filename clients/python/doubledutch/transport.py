@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 from dataclasses import replace
-from typing import Any, Callable
+from typing import Any, Callable, Optional
 
 from .connection_errors import describe_failure
 from .interruptions import is_interruption, start_thread
@@ -21,6 +21,9 @@ MAX_IDLE_TIME = 20.0
 MAX_IDLE_CONNECTIONS = 8
 """The maximum number of idle connections per endpoint."""
 READ_SIZE = 64 << 10
+
+TLSSource = Callable[[], Optional[ssl.SSLContext]]
+"""Returns the context for a new connection, or None to trust the system's CA certificates."""
 
 
 class Connection:
@@ -142,8 +145,9 @@ class Stream:
 class Transport:
     """Sends requests over pooled connections. Thread-safe; a forked child opens its own."""
 
-    def __init__(self, context: ssl.SSLContext | None) -> None:
-        self._context = context  # created on first use
+    def __init__(self, tls: TLSSource) -> None:
+        self._tls_source = tls
+        self._system_context: ssl.SSLContext | None = None  # created on first use
         # There is no mutex, because a signal handler could deadlock on it. A thread owns the
         # connection that it pops from a list.
         self._idle: dict[Endpoint, list[Connection]] = {}
@@ -207,9 +211,10 @@ class Transport:
                 connections.pop().close()
 
     def _tls(self) -> ssl.SSLContext:
-        if self._context is None:
-            self._context = ssl.create_default_context()
-        return self._context
+        context = self._tls_source() or self._system_context
+        if context is None:
+            context = self._system_context = ssl.create_default_context()
+        return context
 
     def _exchange(
         self, connection: Connection, endpoint: Endpoint, request: Request, deadline: float, stream: bool = False
@@ -223,7 +228,10 @@ class Transport:
                 if stream and reader.is_event_stream:
                     streaming = True
                     return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
-            reusable = reader.reusable
+            if reader.status == 401 and endpoint.tls:
+                self._close_idle(endpoint)  # the client certificate may have expired and been reloaded
+            else:
+                reusable = reader.reusable
             return reader.response()
         except (OSError, WireError) as error:
             if is_interruption(error):

@@ -73,6 +73,32 @@ class FlowTest(unittest.TestCase):
     def times(self) -> list[float]:
         return [when for when, _, _, _ in self.sent]
 
+    def test_how_long_a_wait_survives_each_class_of_error(self) -> None:
+        """The TTL is 30 s, and the retry timeout 15 s."""
+        queued, page = response(202, {"waiting": True}), Response(404, {}, b"404 page not found")
+        for replies, error, at_least, at_most in (
+            ((page,), Refused, 0, 0),
+            ((problem(401, "unauthorized"),), Refused, 0, 0),
+            ((Response(522, {}, b""),), Unknown, 13, 15),
+            ((queued, page), Unavailable, 28, 30),
+            ((queued, response(404, {"code": 404})), Unavailable, 28, 30),
+            ((queued, problem(403, "forbidden")), Refused, 28, 30),
+            ((queued, Response(413, {}, b"")), Refused, 0, 0),
+            ((queued, problem(400, "invalid_field")), Refused, 0, 0),
+        ):
+            with self.subTest(replies=replies):
+                self.setUp()
+                self.script(*replies)
+                with self.assertRaises(error):
+                    self.world.result(acquire(self.settings(retry_timeout=15), self.acquisition()))
+                self.assertTrue(at_least <= self.world.now <= at_most, self.world.now)
+
+    def test_waiter_retries_with_the_rotated_api_key(self) -> None:
+        self.script(response(202, {"waiting": True}), problem(401, "unauthorized"), response(200, GRANT))
+        rotating = self.settings(1, api_key=lambda: "old" if len(self.sent) < 2 else "new")
+        self.world.result(acquire(rotating, self.acquisition()))
+        self.assertEqual([headers["Authorization"] for *_, headers in self.sent], ["Bearer old", "Bearer old", "Bearer new"])
+
     # Retries and failover.
 
     def test_failover_is_immediate(self) -> None:

@@ -368,6 +368,27 @@ class OwnServerTest(unittest.TestCase):
         for untrusting in (ssl.create_default_context(), None):
             eventually("the error mentions the certificate", lambda: self.is_distrusted(server.url, untrusting))
 
+    @mock.patch("doubledutch.environment.ReloadedFile.RELOAD_INTERVAL", 0)
+    def test_ca_file_is_reloaded(self) -> None:
+        home = tempfile.mkdtemp(prefix="doubledutch-python")
+        self.addCleanup(shutil.rmtree, home)
+        server = Server("--tls-cert", f"{home}/new/n1.pem", "--tls-key", f"{home}/new/n1-key.pem", scheme="https")
+        self.addCleanup(server.clean)
+        for generation in ("old", "new"):
+            argv = [BINARY, "cluster", "certs", f"{home}/{generation}", "n1", "--host", server.address]
+            subprocess.run(argv, check=True, capture_output=True)
+        server.start()
+        with mock.patch.dict(os.environ, DOUBLEDUTCH_CA_CERT=f"{home}/old/ca.pem"):
+            dd, async_dd = Client(server.url, retry_timeout=TIMEOUT), AsyncClient(server.url, retry_timeout=TIMEOUT)
+        with self.assertRaisesRegex(Unavailable, "certificate"):
+            dd.show("a")
+        shutil.copy(f"{home}/new/ca.pem", f"{home}/old/ca.pem")
+        self.assertFalse(dd.show("a").held)
+        self.assertFalse(asyncio.run(async_dd.show("a")).held)
+        dd.close()
+        os.truncate(f"{home}/old/ca.pem", 100)  # half written
+        self.assertFalse(dd.show("a").held)
+
     def proxy(self) -> Proxy:
         proxy = Proxy()
         self.addCleanup(proxy.close)

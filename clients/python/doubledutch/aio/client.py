@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
-import ssl
 from collections.abc import Awaitable, Iterable
 from typing import TYPE_CHECKING, Any, Callable, cast
 
@@ -20,6 +19,7 @@ from ..options import LockOptions, TryOptions, lock_acquisition, without_waiting
 from ..protocol import Names
 from ..releasing import release_key
 from ..tasks import Done, Function, TaskOptions, TaskPolicy
+from ..transport import TLSSource
 from ..values import check_seconds
 from ..wire import Request
 from .events import Events
@@ -39,8 +39,8 @@ class Client(BaseClient["Once"]):
 
     _runner: Runner
 
-    def _make_runner(self, context: ssl.SSLContext | None) -> Runner:
-        return Runner(self._settings, Transport(context))
+    def _make_runner(self, tls: TLSSource) -> Runner:
+        return Runner(self._settings, Transport(tls))
 
     def lock(self, name: Names, **options: Unpack[LockOptions]) -> Opening[Lease]:
         """Acquires a lock: `async with dd.lock(…) as lease:` or `lease = await dd.lock(…)`.

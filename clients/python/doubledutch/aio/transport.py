@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from .. import transport
 from ..connection_errors import describe_failure
 from ..interruptions import is_interruption
-from ..transport import MAX_IDLE_CONNECTIONS, MAX_IDLE_TIME, READ_SIZE
+from ..transport import MAX_IDLE_CONNECTIONS, MAX_IDLE_TIME, READ_SIZE, TLSSource
 from ..wire import Endpoint, Reply, Request, Response, ResponseParser, StreamResponse, WireError
 from .resolver import Addresses, resolve
 
@@ -79,8 +79,9 @@ class Stream:
 class Transport:
     """Sends requests over pooled connections. Each new event loop gets new connections."""
 
-    def __init__(self, context: ssl.SSLContext | None) -> None:
-        self._context = context
+    def __init__(self, tls: TLSSource) -> None:
+        self._tls_source = tls
+        self._system_context: ssl.SSLContext | None = None  # created on first use
         self._idle: dict[Endpoint, list[Connection]] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
 
@@ -106,7 +107,7 @@ class Transport:
 
     def blocking(self) -> transport.Transport:
         """Returns an equivalent transport that needs no event loop."""
-        return transport.Transport(self._context)
+        return transport.Transport(self._tls_source)
 
     async def _send(self, endpoint: Endpoint, request: Request, stream: bool, progress: _Progress) -> Reply:
         pooled = None if stream else self._take(endpoint)
@@ -148,7 +149,10 @@ class Transport:
                 if stream and reader.is_event_stream:
                     streaming = True
                     return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
-            reusable = reader.reusable
+            if reader.status == 401 and endpoint.tls:
+                self._close_idle(endpoint)  # the client certificate may have expired and been reloaded
+            else:
+                reusable = reader.reusable
             return Response(reader.status, reader.headers, reader.take_body())
         finally:
             if reusable:
@@ -157,9 +161,10 @@ class Transport:
                 connection.close()
 
     def _tls(self) -> ssl.SSLContext:
-        if self._context is None:
-            self._context = ssl.create_default_context()
-        return self._context
+        context = self._tls_source() or self._system_context
+        if context is None:
+            context = self._system_context = ssl.create_default_context()
+        return context
 
     def _pool(self) -> dict[Endpoint, list[Connection]]:
         """Returns the running loop's idle connections. Another loop's cannot be used or closed."""

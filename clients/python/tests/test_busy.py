@@ -1,0 +1,124 @@
+"""Tests applications that block the event loop or a callback, or leave work running."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import subprocess
+import sys
+import threading
+import time
+import unittest
+import urllib.request
+from typing import Any
+
+from doubledutch import LeaseLost, aio
+
+from .cases import ServerCase
+from .common import TIMEOUT, eventually, fast_renewals, run_script
+from .server import needs_server
+
+
+@needs_server
+class BusyTest(ServerCase):
+    def test_holder_is_cancelled_before_it_continues_after_a_blocked_loop(self) -> None:
+        steps: list[str] = []
+
+        async def main() -> None:
+            async with aio.Client(self.server.url).lock(self.name, ttl=2) as lease:
+
+                def block() -> None:
+                    time.sleep(lease.remaining() + 0.1)
+
+                asyncio.get_running_loop().call_soon(block)
+                await asyncio.sleep(0.01)
+                steps.append("continued without the lock")
+
+        with self.assertRaises(LeaseLost):
+            asyncio.run(main())
+        self.assertEqual(steps, [])
+
+    def test_leader_keeps_renewing_while_on_asked_blocks(self) -> None:
+        asked, finished = threading.Event(), threading.Event()
+        self.addCleanup(finished.set)
+
+        def on_asked(_: Any) -> None:
+            asked.set()
+            finished.wait()
+
+        with fast_renewals(), self.dd.campaign(self.name, ttl=30, on_asked=on_asked) as lease:
+            body, headers = json.dumps({"owner": "next", "reason": "maintenance"}).encode(), {"Content-Type": "application/json"}
+            urllib.request.urlopen(urllib.request.Request(f"{self.server.url}/v1/locks/{self.name}/ask", body, headers)).close()
+            self.assertTrue(asked.wait(TIMEOUT))
+            end = lease._validity.end
+            eventually("the lease is renewed", lambda: lease._validity.end > end)
+
+
+@needs_server
+class UnfinishedWorkTest(ServerCase):
+    def assert_released_only_after(self, finish: Any) -> None:
+        self.assertTrue(self.dd.show(self.name).held, "released while the work was running")
+        finish()
+        eventually("the lock is released", lambda: not self.dd.show(self.name).held)
+
+    def test_cancelled_block_waits_for_to_thread(self) -> None:
+        started, finished = threading.Event(), threading.Event()
+
+        def work() -> None:
+            started.set()
+            finished.wait(TIMEOUT)
+
+        async def hold() -> None:
+            async with aio.Client(self.server.url, ttl=600).lock(self.name):
+                await asyncio.to_thread(work)
+
+        async def main() -> None:
+            holder = asyncio.ensure_future(hold())
+            while not started.is_set():
+                await asyncio.sleep(0.01)
+            holder.cancel()
+            await asyncio.wait([holder])
+            self.assert_released_only_after(finished.set)
+
+        asyncio.run(main())
+
+    def test_interrupted_block_waits_for_its_thread(self) -> None:
+        finished = threading.Event()
+        self.addCleanup(finished.set)
+        with self.assertRaises(KeyboardInterrupt), self.dd.lock(self.name):
+            threading.Thread(target=finished.wait).start()
+            raise KeyboardInterrupt
+        self.assert_released_only_after(finished.set)
+
+    @unittest.skipUnless(sys.platform == "linux", "child processes are found through /proc")
+    def test_interrupted_task_fails_only_after_its_child_process(self) -> None:
+        children: list[subprocess.Popen[bytes]] = []
+
+        def work() -> None:
+            children.append(subprocess.Popen(["cat"], stdin=subprocess.PIPE))
+            raise KeyboardInterrupt
+
+        def status() -> Any:
+            return (self.dd.show_task(self.name) or {})["status"]
+
+        with self.assertRaises(KeyboardInterrupt):
+            self.dd.once(self.name).run(work)
+        self.assertEqual(status(), "running")
+        children[0].communicate()
+        eventually("the failure is reported", lambda: status() != "running")
+
+    def test_sigterm_during_a_shell_command_lets_the_lease_expire(self) -> None:
+        """subprocess.run kills the shell, so only the traceback shows that work may remain."""
+        command = "subprocess.run('kill $PPID; exec cat', shell=True, stdin=os.pipe()[0])"
+        for form, text in {
+            "block": f"with dd.lock(name):\n    {command}",
+            "no block": f"lease = dd.lock(name)\n{command}",
+            "finally": f"lease = dd.lock(name)\ntry:\n    {command}\nfinally:\n    lease.release()",
+        }.items():
+            with self.subTest(form):
+                self.assertEqual(run_script(self.server.url, f"import subprocess\nname = {form!r}\n{text}").returncode, -15)
+                self.assertTrue(self.dd.show(form).held)
+
+
+if __name__ == "__main__":
+    unittest.main()
