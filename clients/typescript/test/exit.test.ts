@@ -98,7 +98,7 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 				const { signal } = await new Client(process.argv[1]).lock("${work}", { ttl: "1h" });
 				signal.addEventListener("abort", () => (process.exitCode = 7));
 				${start};
-				process.exit();`;
+				setImmediate(() => process.exit());`;
 			const [code] = (await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit")) as [number];
 			assert.equal(code, 7, "the signal did not abort");
 			assert.equal(await dd.tryLock(work), undefined);

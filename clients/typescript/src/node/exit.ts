@@ -19,9 +19,6 @@ const WORKER_START_TIMEOUT = 5_000;
 /** The signals that terminate a process that has no listener for them. */
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
-/** Node's names for the handles of a child process and of a worker thread. */
-const CONCURRENT_WORK = ["ProcessWrap", "MessagePort"];
-
 const registered = new Set<(exit: AbruptExit) => ExitReleases>();
 
 /** Registers releases to send if the process exits abruptly. Returns a function that undoes it. */
@@ -29,6 +26,7 @@ export function atExit(releases: (exit: AbruptExit) => ExitReleases): () => void
 	if (!installed) {
 		installed = true;
 		process.on("exit", sendAll);
+		process.on("worker", onWorker);
 		if (isMainThread) for (const signal of SIGNALS) process.on(signal, onSignal);
 	}
 	registered.add(releases);
@@ -46,6 +44,19 @@ const UNINSTALL_DELAY = 1_000;
 let idle: NodeJS.Timeout | undefined;
 let installed = false;
 
+/** The number of running worker threads that started while the listeners were installed. */
+let workers = 0;
+
+function onWorker(worker: Worker): void {
+	workers++;
+	worker.once("exit", () => workers--);
+}
+
+function hasChildProcesses(): boolean {
+	// Node 18 has this method, but its type declarations do not.
+	return (process as unknown as { getActiveResourcesInfo(): string[] }).getActiveResourcesInfo().includes("ProcessWrap");
+}
+
 function uninstallIfIdle(): void {
 	idle = undefined;
 	if (registered.size === 0) uninstall();
@@ -54,6 +65,7 @@ function uninstallIfIdle(): void {
 function uninstall(): void {
 	installed = false;
 	process.off("exit", sendAll);
+	process.off("worker", onWorker);
 	for (const signal of SIGNALS) process.off(signal, onSignal);
 }
 
@@ -88,9 +100,7 @@ function signalExits(): number {
  * thread sends them, without a proxy, while this thread blocks.
  */
 function sendAll(): void {
-	// Node 18 has this method, but its type declarations do not.
-	const resources = (process as unknown as { getActiveResourcesInfo(): string[] }).getActiveResourcesInfo();
-	const workMayContinue = resources.some((kind) => CONCURRENT_WORK.includes(kind));
+	const workMayContinue = workers > 0 || hasChildProcesses();
 	const all = [...registered].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
 	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
