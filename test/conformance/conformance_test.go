@@ -70,6 +70,9 @@ func TestConformance(t *testing.T) {
 				if s.Close != "" && (s.Close == "reusable") != d.reusableAfterClose {
 					continue
 				}
+				if s.Application && !d.actsAsApplication {
+					continue
+				}
 				turns <- struct{}{}
 				running.Go(func() {
 					defer func() { <-turns }()
@@ -122,6 +125,10 @@ func runScenario(t *testing.T, d driver, s scenario, server string, send transpo
 		r.apiKey = apiKey
 		fill := strings.NewReplacer("{secret_file}", r.createAccessToken(), "{port}", port, "{api_key}", apiKey, "{server}", server)
 		r.send = d.start(t, strings.Split(fill.Replace(strings.Join(s.Env, "\n")), "\n"))
+	}
+
+	if s.Application {
+		r.send, urls[0] = d.start(t, nil), strings.Replace(urls[0], "127.0.0.1", "localhost", 1)
 	}
 
 	connect := request{"op": "connect", "servers": urls}

@@ -27,6 +27,8 @@ type driver struct {
 	start func(t *testing.T, env []string) transport
 	// reusableAfterClose selects which of the two documented close behaviours the client has.
 	reusableAfterClose bool
+	// actsAsApplication is set if the driver can run the scenarios that have "application".
+	actsAsApplication bool
 	// exempt maps a prefix of scenario names to the reason why the client cannot run them.
 	exempt map[string]string
 }

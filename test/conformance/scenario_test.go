@@ -28,6 +28,8 @@ type scenario struct {
 	Client  map[string]any
 	Env     []string
 	Steps   []map[string]any
+
+	Application bool
 }
 
 // loadScenarios reads all scenarios, with one copy for each form and each value of "each".

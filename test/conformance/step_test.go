@@ -97,7 +97,7 @@ func (r *run) perform(step request, want any) (got reply) {
 		delete(step, "name")
 		return r.http(http.MethodPut, "/v1/limits/"+name, step)
 	case "rival":
-		return r.http(http.MethodPost, "/v1/locks/"+name, request{"ttl": 600})
+		return r.http(http.MethodPost, "/v1/locks/"+name, request{"ttl": 600, "wait": cmp.Or(step["wait"], 0)})
 	case "claim":
 		delete(step, "op")
 		delete(step, "name")
@@ -209,7 +209,7 @@ func (r *run) storeSecret() {
 // start sends a request to the driver, with its handles made unique to this run.
 func (r *run) start(step request) chan reply {
 	switch step["op"] {
-	case "check":
+	case "check", "await_loss", "fill_pools":
 	case "release", "end_session":
 		r.undo = slices.DeleteFunc(r.undo, func(u request) bool { return u["op"] == step["op"] && u["lease"] == step["lease"] })
 	default:

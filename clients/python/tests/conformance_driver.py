@@ -6,10 +6,13 @@ Usage: python3 -m tests.conformance_driver threads|asyncio
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import json
 import os
+import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 
@@ -29,6 +32,14 @@ ERRORS = (
     (doubledutch.Unavailable, "unavailable"),
     (NotImplementedError, "unsupported"),
 )
+
+
+THREADS = ThreadPoolExecutor(max_workers=256)
+"""The driver's own threads. The default executor is the one that `fill_pools` blocks."""
+
+
+def in_thread(function: Callable[[], Any]) -> asyncio.Future[Any]:
+    return asyncio.get_running_loop().run_in_executor(THREADS, function)
 
 
 def supported(fields: Json, declared: Any) -> Json:
@@ -56,6 +67,7 @@ class Driver:
     def __init__(self, is_async: bool) -> None:
         self._is_async = is_async
         self._handles: Json = {}
+        self._lost: dict[str, threading.Event] = {}  # by lease handle
 
     async def handle(self, request: Json) -> None:
         reply = {"id": request.pop("id")}
@@ -75,7 +87,7 @@ class Driver:
     async def _call(self, method: Callable[..., Any], *args: Any, **options: Any) -> Any:
         if self._is_async:
             return await method(*args, **options)
-        return await asyncio.to_thread(method, *args, **options)
+        return await in_thread(functools.partial(method, *args, **options))
 
     async def op_connect(self, client: str, servers: list[str], try_timeout: float = 3, retry_timeout: Any = None) -> None:
         kind = aio.Client if self._is_async else doubledutch.Client
@@ -91,6 +103,9 @@ class Driver:
             method, args = "lock", [wants(fields.pop("names")) if "names" in fields else fields.pop("lock")]
         options = supported(fields, doubledutch.LockOptions)
         owner = self._handles[session or client]
+        if session is None:
+            lost = self._lost[lease] = threading.Event()
+            options["on_lost"] = lambda _: lost.set()
         if options.get("wait") == -1:
             options["wait"] = None
         elif "wait" not in options:
@@ -104,8 +119,39 @@ class Driver:
         self._handles[lease] = held
         return {"token": held.token, "locks": [{"name": name, "permits": held.permits_of(name)} for name in held.names]}
 
-    async def op_campaign(self, client: str, lease: str, name: str, head_start: float) -> None:
+    async def op_campaign(self, client: str, lease: str, name: str, head_start: Any = None) -> None:
         self._handles[lease] = await self._call(self._handles[client].campaign, name, head_start=head_start)
+
+    async def op_watch(self, client: str, name: str) -> None:
+        def watch() -> None:
+            with self._handles[client].events(lock=name) as events:
+                next(event for event in events if event.kind == "granted")
+
+        if not self._is_async:
+            await in_thread(watch)
+            return
+        async with self._handles[client].events(lock=name) as events:
+            async for event in events:
+                if event.kind == "granted":
+                    return
+
+    async def op_await_loss(self, lease: str) -> None:
+        await in_thread(self._lost[lease].wait)
+
+    async def op_fill_pools(self) -> None:
+        for _ in range(32):  # the most threads that a default executor has
+            asyncio.get_running_loop().run_in_executor(None, threading.Event().wait)
+
+    async def op_terminate_during_work(self, client: str, name: str, ttl: float) -> None:
+        argv = ["sh", "-c", "kill $PPID; exec cat"]
+        if self._is_async:
+            async with self._handles[client].lock(name, ttl=ttl):
+                child = subprocess.Popen(argv, stdin=subprocess.PIPE)
+                while child.poll() is None:
+                    await asyncio.sleep(1)
+        else:  # blocks the loop, because the client handles signals only for the main thread's locks
+            with self._handles[client].lock(name, ttl=ttl):
+                subprocess.Popen(argv, stdin=subprocess.PIPE).wait()
 
     async def op_check(self, lease: str, client: str = "") -> None:
         self._handles[lease].check()
@@ -147,8 +193,7 @@ class Driver:
 
 async def main() -> None:
     driver, requests = Driver(sys.argv[1] == "asyncio"), []
-    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(max_workers=256))
-    while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+    while line := await in_thread(sys.stdin.buffer.readline):
         requests.append(asyncio.create_task(driver.handle(json.loads(line))))
     os._exit(0)  # do not wait for acquires that are still blocked
 

@@ -1,4 +1,9 @@
 // The TypeScript driver for the conformance suite. test/conformance/README.md defines its protocol.
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, open, openSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import * as dd from "../src/node.js";
 
@@ -89,6 +94,29 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 	},
 	async campaign(client, { lease, name, ...fields }) {
 		leases.set(lease, await get(clients, client).campaign(name as string, optionsOf(fields)));
+	},
+	async watch(client, { name, ...others }) {
+		rejectOthers(others);
+		for await (const { kind } of get(clients, client).watch({ lock: name as string })) if (kind === "granted") return;
+	},
+	async await_loss(_, { lease, ...others }) {
+		rejectOthers(others);
+		await get(leases, lease).over();
+	},
+	fill_pools(_, others) {
+		rejectOthers(others);
+		// Opening a FIFO for reading blocks one of libuv's threads until there is a writer.
+		const directory = mkdtempSync(join(tmpdir(), "doubledutch-driver"));
+		const fifo = join(directory, "fifo");
+		execFileSync("mkfifo", [fifo]);
+		for (let i = 0; i < Number(process.env["UV_THREADPOOL_SIZE"] ?? 4); i++) open(fifo, "r", () => undefined);
+		process.on("exit", () => {
+			openSync(fifo, "r+"); // Node waits for its threads
+			rmSync(directory, { recursive: true });
+		});
+	},
+	async terminate_during_work(client, { name, ...fields }) {
+		await get(clients, client).withLock(name as string, () => once(spawn("sh", ["-c", "kill $PPID; exec cat"]), "exit"), optionsOf(fields));
 	},
 	check(_, { lease, ...others }) {
 		rejectOthers(others);

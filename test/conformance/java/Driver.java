@@ -4,6 +4,7 @@ import io.github.doubledutch.Blocker;
 import io.github.doubledutch.DeadlockException;
 import io.github.doubledutch.Done;
 import io.github.doubledutch.DoubleDutch;
+import io.github.doubledutch.Events;
 import io.github.doubledutch.HeldException;
 import io.github.doubledutch.Lease;
 import io.github.doubledutch.LeaseLostException;
@@ -16,6 +17,7 @@ import io.github.doubledutch.UnavailableException;
 import io.github.doubledutch.UnknownOutcomeException;
 import io.github.doubledutch.wire.Json;
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.time.Duration;
@@ -24,7 +26,11 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.BiConsumer;
 
 /**
@@ -51,6 +57,8 @@ public final class Driver {
 			"lock_delay", (request, value) -> request.lockDelay(duration(value)));
 
 	private static final Map<Object, Object> HANDLES = new ConcurrentHashMap<>();
+	/** Has a permit for each thread that has blocked forever. */
+	private static final Semaphore BLOCKED = new Semaphore(0);
 	private static final PrintStream OUT = new PrintStream(System.out, true, UTF_8);
 
 	public static void main(String[] args) {
@@ -66,7 +74,7 @@ public final class Driver {
 		try {
 			handle(request, reply);
 			requireEmpty(request);
-		} catch (RuntimeException | Error e) {
+		} catch (Exception | Error e) {
 			reply.put("error", errorKind(e));
 			reply.put("message", e.toString());
 			if (e instanceof HeldException held) held.blockedBy().ifPresent(by -> putBlocker(by, reply));
@@ -84,14 +92,17 @@ public final class Driver {
 		return e instanceof UnavailableException ? "unavailable" : "other";
 	}
 
-	private static void handle(Map<String, Object> request, Map<String, Object> reply) {
+	private static void handle(Map<String, Object> request, Map<String, Object> reply) throws Exception {
 		String op = (String) request.remove("op");
 		switch (op) {
 			case "connect" -> connect(request);
 			case "close" -> client(request).close();
 			case "acquire" -> acquire(request, reply);
-			case "campaign" -> HANDLES.put(request.remove("lease"),
-					client(request).campaign((String) request.remove("name"), "", duration(request.remove("head_start"))));
+			case "campaign" -> campaign(request);
+			case "watch" -> watch(request);
+			case "await_loss" -> awaitLoss((Lease) HANDLES.get(request.remove("lease")));
+			case "fill_pools" -> fillPools();
+			case "terminate_during_work" -> terminateDuringWork(request);
 			case "check" -> ((Lease) HANDLES.get(request.remove("lease"))).check();
 			case "release" -> release(request);
 			case "open_session" -> HANDLES.put(request.remove("session"), client(request).session());
@@ -99,6 +110,52 @@ public final class Driver {
 			case "inspect" -> inspect(client(request).show((String) request.remove("name")), reply);
 			case "once" -> once(request, reply);
 			default -> throw new UnsupportedOperationException(op);
+		}
+	}
+
+	private static void campaign(Map<String, Object> request) {
+		DoubleDutch client = client(request);
+		String name = (String) request.remove("name");
+		HANDLES.put(request.remove("lease"), request.containsKey("head_start")
+				? client.campaign(name, "", duration(request.remove("head_start"))) : client.campaign(name, ""));
+	}
+
+	private static void watch(Map<String, Object> request) {
+		try (Events events = client(request).events((String) request.remove("name"))) {
+			while (!events.next().kind().equals("granted")) continue;
+		}
+	}
+
+	private static void awaitLoss(Lease lease) {
+		CompletableFuture<LeaseLostException> lost = new CompletableFuture<>();
+		lease.onLost(lost::complete);
+		lost.join();
+	}
+
+	/** Blocks the common pool and, if the JDK has virtual threads, their only carrier. */
+	private static void fillPools() throws ReflectiveOperationException {
+		for (int i = 0; i < ForkJoinPool.getCommonPoolParallelism(); i++) ForkJoinPool.commonPool().execute(Driver::blockForever);
+		boolean hasVirtualThreads = Runtime.version().feature() >= 21;
+		if (hasVirtualThreads) Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, (Runnable) () -> new Pin());
+		BLOCKED.acquireUninterruptibly(ForkJoinPool.getCommonPoolParallelism() + (hasVirtualThreads ? 1 : 0));
+	}
+
+	private static void blockForever() {
+		BLOCKED.release();
+		while (true) LockSupport.park();
+	}
+
+	/** A virtual thread that blocks in a class initializer keeps its carrier. */
+	private static final class Pin {
+		static {
+			blockForever();
+		}
+	}
+
+	private static void terminateDuringWork(Map<String, Object> request) throws IOException, InterruptedException {
+		try (Lease lease = client(request).request((String) request.remove("name")).ttl(duration(request.remove("ttl"))).lock()) {
+			new ProcessBuilder("sh", "-c", "kill $PPID; exec cat").start().waitFor();
+			lease.check();
 		}
 	}
 
