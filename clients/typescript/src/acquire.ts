@@ -18,9 +18,6 @@ const MAX_RESTARTS = 3;
 /** How long to wait before releasing again, in case a request on a lost connection arrives late. */
 const LATE_REQUEST_DELAY = 1_000;
 
-/** A queued candidate in an election retries for as long as an outage lasts. */
-type Options = AcquireOptions & { readonly isCampaign?: boolean };
-
 /** The request field for several locks: `names` acquires all of them, `any` some of a pool. */
 type MultiField = "names" | "any";
 
@@ -39,7 +36,7 @@ export async function acquire(
 	core: Core,
 	wants: readonly Want[],
 	multi: MultiField | undefined,
-	o: Options,
+	o: AcquireOptions,
 	session?: ParentSession,
 ): Promise<Lease> {
 	const acquisition = new Acquisition(core, wants, multi, o, session);
@@ -58,7 +55,7 @@ export async function acquire(
 /** An acquire in progress: a sequence of requests with one lock key. */
 class Acquisition {
 	readonly #core: Core;
-	readonly #o: Options;
+	readonly #o: AcquireOptions;
 	readonly #session: ParentSession | undefined;
 	readonly #names: readonly string[];
 	readonly #multi: MultiField | undefined;
@@ -70,7 +67,7 @@ class Acquisition {
 	#mayExist = false;
 	#restarts = 0;
 
-	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: Options, session: ParentSession | undefined) {
+	constructor(core: Core, wants: readonly Want[], multi: MultiField | undefined, o: AcquireOptions, session: ParentSession | undefined) {
 		if (!Array.isArray(wants)) throw new RefusedError("invalid_field", `The locks must be an array, such as ["a", "b"], got ${shown(wants)}.`);
 		const wanted = wants.map((want: Want) => wantedOf(want, o));
 		const [first] = wanted;
@@ -144,6 +141,7 @@ class Acquisition {
 			// A campaign is marked in a header, because older servers reject unknown fields.
 			headers: { ...this.#session?.nextSequence(), ...(this.#o.isCampaign && { "Lock-Election": "true" }) },
 			pollMs,
+			// A queued candidate retries for as long as an outage lasts.
 			...this.#core.persistence(ttl, this.#o.isCampaign && this.#waiting.isQueued ? Infinity : ttl),
 			waits: this.#core.retryLimit(this.#waiting),
 			lingers: true,
