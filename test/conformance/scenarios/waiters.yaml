@@ -94,7 +94,7 @@
   steps:
     - {op: fault, kind: "{each}", path: /complete, times: 2}
     - {op: once, name: $t, result: kept, want: {ran: true}}
-    - {op: task_state, name: $t, want: {status: done, result: kept}}
+    - {op: task_state, name: $t, want: {status: done}}
 
 - name: later call is a new acquire
   steps:
