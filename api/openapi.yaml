@@ -4503,7 +4503,8 @@ components:
       exclusiveMinimum: 0
       description: |-
         The head start that applies to the waiter, in seconds. Absent if it has none, or if the
-        server ignored it because the session was already waiting or to avoid a deadlock.
+        server ignored it because the session was already waiting or to avoid a deadlock. A session
+        that passes the waiters that it holds up below a subtree lock has one without asking.
     Tree:
       type: boolean
       const: true

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/internal/locktable/deadlock"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
@@ -13,8 +12,9 @@ import (
 //
 //  1. acquire validates it and deduplicates it by sequence number.
 //  2. grantKey handles a retry with a known key, and rejects a spent key or a missing session.
-//  3. enter, or enterSet for several locks, checks the kind of lock and the limits, and then grants
-//     the lock, rejects the request as Held or Deadlock, or queues it.
+//  3. arrival.rank decides which waiters the request may pass.
+//  4. enter, or enterSet for several locks, checks the limits, and then grants the lock, rejects
+//     the request as Held or Deadlock, or queues it.
 //
 // Nothing changes until all checks have passed. The order of the checks is part of the replicated
 // behaviour; see the package documentation.
@@ -45,13 +45,20 @@ func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 	if o := t.prepareRequest(&r, key, a, numLocks(a)); o != nil {
 		return *o
 	}
-	if r.Session != nil && r.Session.NumWaiting() > 0 {
-		r.HeadStart = 0 // an immediate grant to a waiting session could close a cycle
+	x := arrival{Request: &r, set: len(a.GetSet()) > 0, enough: int(a.GetEnough())}
+	if x.set {
+		x.locks = t.lockRequests(a)
+	} else {
+		x.locks = []grant.LockRequest{t.lockRequest(a)}
 	}
-	if len(a.GetSet()) > 0 {
-		return t.enterSet(&r, a)
+	if o := t.checkLocksFit(x.locks); o != nil {
+		return *o
 	}
-	return t.enter(&r, a)
+	x.rank(t.grants, t.level)
+	if x.set {
+		return t.enterSet(&x, a)
+	}
+	return t.enter(&x, a)
 }
 
 // isRetryOf reports whether a requests the same as the existing claim c.
@@ -66,12 +73,8 @@ func (t *Table) isRetryOf(a *command.Acquire, c *grant.Claim) bool {
 }
 
 // enter handles a new key that requests a single lock.
-func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
-	ws := []grant.LockRequest{t.lockRequest(a)}
-	if o := t.checkLocksFit(ws); o != nil {
-		return *o
-	}
-	w := ws[0]
+func (t *Table) enter(x *arrival, a *command.Acquire) Outcome {
+	r, ws, w := x.Request, x.locks, x.locks[0]
 	var held *grant.Claim
 	if w.Lock != nil && r.Session != nil && w.Slots == 0 {
 		held = r.Session.HoldOn(w.Lock)
@@ -81,7 +84,7 @@ func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
 		return *t.reject(ModeMismatch, w.Name, "this session holds lock %q in %s mode and cannot also acquire it in %s mode",
 			w.Name, held.Mode(), w.Mode)
 	case held == nil && !t.grants.Free(w, r) && !t.grants.MayPass(w, r):
-		return t.queue(ws, r, a)
+		return t.queue(x, a)
 	}
 	if o := cmp.Or(t.checkLockSpace(ws, 0, false), t.checkTableSpace(r, 1, lockText(w)), t.checkQuota(r, ws, false)); o != nil {
 		return *o
@@ -89,25 +92,28 @@ func (t *Table) enter(r *grant.Request, a *command.Acquire) Outcome {
 	if held != nil {
 		return t.grantedOutcome(t.track(t.grants.Reenter(held, r)))
 	}
-	return t.grantedOutcome(t.track(t.grants.Grant(w, r)))
+	if !t.grants.IndexTrees(ws) {
+		return invalid(errTreeTooLarge)
+	}
+	return t.grantedOutcome(t.track(t.grants.Grant(ws[0], r)))
 }
 
-// queue handles a request for a single lock, ws[0], that is not available.
-func (t *Table) queue(ws []grant.LockRequest, r *grant.Request, a *command.Acquire) Outcome {
-	w := ws[0]
+// queue handles a request for a single lock that is not available.
+func (t *Table) queue(x *arrival, a *command.Acquire) Outcome {
+	r, ws, w := x.Request, x.locks, x.locks[0]
 	if a.GetWait() == 0 {
 		return t.held(w, r)
 	}
 	if o := cmp.Or(t.checkLockSpace(ws, 0, true), t.checkQuota(r, ws, true), t.checkTableSpace(r, 1, lockText(w))); o != nil {
 		return *o
 	}
-	overtakes := r.HeadStart > 0 && t.overtakes(t.grants.Draft(w, r), r)
-	if t.level >= 2 && !overtakes && deadlock.Possible(t.grants, r.Session, w.Lock) {
-		if cycle := t.cycle(t.grants.Draft(w, r)); cycle != nil {
-			return Outcome{Code: Deadlock, Cycle: cycle}
-		}
+	if !t.grants.IndexTrees(ws) {
+		return invalid(errTreeTooLarge)
 	}
-	return t.queued(t.grants.Queue(w, r, t.waitDeadlines(a.GetWait()), t.level >= 2))
+	if cycle := x.cycle(t.grants, t.level); cycle != nil {
+		return Outcome{Code: Deadlock, Cycle: cycle}
+	}
+	return t.queued(t.grants.Queue(ws[0], r, t.waitDeadlines(a.GetWait()), t.level >= 2))
 }
 
 // queued accounts for the new waiter c, emits its events and returns its outcome.

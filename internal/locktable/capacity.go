@@ -15,7 +15,7 @@ import (
 const MaxFanOut = 80_000
 
 // checkLocksFit checks that each lock can ever be granted as requested, and that the table has
-// space for those that are new. It indexes the new trees among ws.
+// space for those that are new.
 func (t *Table) checkLocksFit(ws []grant.LockRequest) *Outcome {
 	unknown := 0
 	for _, w := range ws {
@@ -29,7 +29,11 @@ func (t *Table) checkLocksFit(ws []grant.LockRequest) *Outcome {
 	if o := t.checkNewLocks(unknown); o != nil {
 		return o
 	}
-	return t.indexTrees(ws)
+	// Level 5 indexes new trees first. Later levels wait until nothing else rejects the request.
+	if t.level < 6 && !t.grants.IndexTrees(ws) {
+		return t.reject(TooManyLocks, "", "%v", errTreeTooLarge)
+	}
+	return nil
 }
 
 // checkNewLocks checks that n more locks fit in the table.

@@ -117,6 +117,10 @@ func (d *dense) command() *command.Command {
 	if cs := d.w.m.claims; len(cs) > 0 && d.rng.Intn(4) == 0 {
 		return command.FromRelease(&command.Release{Key: pick(d.rng, cs).key})
 	}
+	return command.FromAcquire(d.acquire())
+}
+
+func (d *dense) acquire() *command.Acquire {
 	d.key++
 	a := &command.Acquire{Key: benchKey(d.key), Wait: pick(d.rng, []int64{-1, -1, -1, -1, 0})}
 	if d.rng.Intn(6) == 0 {
@@ -148,7 +152,8 @@ func (d *dense) command() *command.Command {
 	if d.rng.Intn(6) > 0 {
 		m := one(pick(d.rng, locks))
 		a.Name, a.Mode, a.Slots, a.Take = m.GetName(), m.GetMode(), m.GetSlots(), m.GetTake()
-		return command.FromAcquire(a)
+		a.Tree = m.GetTree()
+		return a
 	}
 	for _, i := range d.rng.Perm(len(locks))[:1+d.rng.Intn(4)] {
 		a.Set = append(a.Set, one(locks[i]))
@@ -161,11 +166,30 @@ func (d *dense) command() *command.Command {
 			}
 		}
 	}
-	return command.FromAcquire(a)
+	return a
+}
+
+// denseWorld returns a world without a history checker.
+func denseWorld(level uint32) *world {
+	s := testSettings()
+	w := &world{t: New(s), m: newModel(s)}
+	w.t.raiseLevel(level)
+	w.m.level = level
+	return w
+}
+
+// openSessions opens the sessions that dense uses.
+func (d *dense) openSessions() error {
+	var cmds []*command.Command
+	for i := range 7 {
+		cmds = append(cmds, command.FromOpenSession(&command.OpenSession{Id: sessionID(i), Ttl: int64(time.Hour), Owner: fmt.Sprintf("o%d", i)}))
+	}
+	return d.w.apply(0, cmds)
 }
 
 // TestRandomDeadlocks compares the table, the model and the history checker under heavy contention.
-// Every reported deadlock must be real and name a shortest cycle, and no waiter may be stuck.
+// Every reported deadlock must name a shortest cycle and be a request that could never be granted,
+// and no waiter may be stuck.
 func TestRandomDeadlocks(t *testing.T) {
 	t.Parallel()
 	runs := 300
@@ -174,21 +198,24 @@ func TestRandomDeadlocks(t *testing.T) {
 	}
 	seed, lengths, waits := testSeed(t), map[int]int{}, 0
 	for run := range runs {
-		s := testSettings()
-		w := &world{t: newTable(s), m: newModel(s), j: newHistoryChecker(s)}
-		d := &dense{rng: rand.New(rand.NewSource(seed + int64(run))), w: w, trees: run%2 == 1}
-		if d.trees {
-			w.j = nil
+		w := denseWorld(command.Version)
+		if run%8 == 7 {
+			w = denseWorld(5)
 		}
-		for i := range 7 {
-			open := command.FromOpenSession(&command.OpenSession{Id: sessionID(i), Ttl: int64(time.Hour), Owner: fmt.Sprintf("o%d", i)})
-			if err := w.apply(0, []*command.Command{open}); err != nil {
-				t.Fatal(err)
-			}
+		d := &dense{rng: rand.New(rand.NewSource(seed + int64(run))), w: w, trees: run%2 == 1}
+		if !d.trees {
+			w.j = newHistoryChecker(testSettings())
+		}
+		if err := d.openSessions(); err != nil {
+			t.Fatal(err)
 		}
 		for range 150 {
 			c := d.command()
-			if err := w.apply(0, []*command.Command{c}); err != nil {
+			err := w.apply(Time(w.steps/2), []*command.Command{c})
+			if err == nil && w.t.outcomes != nil && w.t.outcomes[0].Code == Deadlock {
+				err = checkNeverGranted(w.t, c.GetAcquire())
+			}
+			if err != nil {
 				t.Fatalf("LOCKTABLE_SEED=%d: step %d: %v: %v", seed+int64(run), w.steps, c, err)
 			}
 			for _, o := range w.t.outcomes {

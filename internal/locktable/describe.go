@@ -43,7 +43,9 @@ func (t *Table) heldNow(a *command.Acquire) Outcome {
 	if len(ws) == 0 {
 		ws = append(ws, t.lockRequest(a))
 	}
-	_ = t.indexTrees(ws) // a tree that has become too large is described without its blocker
+	if t.level < 6 {
+		t.grants.IndexTrees(ws) // level 5 names the first blocker in the order of the index
+	}
 	if len(a.GetSet()) == 0 {
 		return t.held(ws[0], r)
 	}
@@ -69,7 +71,7 @@ func (t *Table) describeLock(l *grant.Lock) *Holder {
 // waitingOutcome returns the outcome for the waiter c.
 func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
 	o := Outcome{Code: Waiting, Task: t.tasks.InfoOf(c), Position: position, Expected: t.expectedForWaiter(c, position)}
-	o.HeadStart, o.BlockedBy = c.Options().HeadStart, t.blockerOfWaiter(c)
+	o.HeadStart, o.BlockedBy = c.Options().HeadStart, blockerOfWaiter(t.grants, c)
 	o.Mode, o.Slots = modeAndSlots(c)
 	return o
 }

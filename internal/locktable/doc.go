@@ -96,7 +96,8 @@
 //
 // The head start is ignored if the session already waits for a lock. It is dropped if the request
 // would overtake a waiter and then never be granted, or if the search for such a deadlock gives up.
-// The request is then handled normally, so a head start never causes a rejection.
+// The request is then handled normally, so a head start never causes a rejection. An inherited head
+// start (see Subtree locks) is dropped last, and not if the search gives up.
 //
 // # Semaphores, rate limits and limits
 //
@@ -164,15 +165,19 @@
 // and a waiter for one file does not delay its siblings. When such an obstacle ends, the pending
 // queues are served first, and then the waiters that have become eligible, in rank order.
 //
-// A session that waits for no lock is granted a single lock ahead of all waiters if no lease or
-// delay is in the way, and it either holds a covering tree (exclusively, or shared for a shared
-// request), or has a lease below a covering tree that conflicts with the first waiter for that
-// tree. This applies only on arrival.
+// The waiters for a paused lock do not block the trees above it.
+//
+// A session that waits for no lock inherits the head start that ranks its request one nanosecond
+// before the waiters that it holds up through a tree above one of the requested locks. Those are
+// the waiters for that tree that conflict with an earlier-requested lease of the session below it
+// and, if the session holds the tree, all waiters that conflict with that lease. A request that
+// contains a tree inherits only through the trees above that one.
 //
 // Each claim has its own key and fencing token, and releasing a tree leaves the leases below it.
 // Ask and Break act on the exact name. A set cannot contain related locks, and a pool or a polling
 // client cannot request a tree. A tree cannot have a limit, and neither it nor a lock below it can
 // be handed over. MaxTreeWaiters, MaxLocksBelow and MaxWaitersBelow bound the work of one command.
+// A request beyond the last two is Invalid; that is checked just before Deadlock.
 //
 // # Deadlocks
 //
@@ -192,7 +197,8 @@
 // clients and lowered limits, there are two exceptions. A search that visits more than
 // deadlock.MaxVisits claims gives up and lets the client wait. And a pool is assumed to keep none
 // of its locks, so a session that waits for something else too may deadlock through the lock it
-// gets.
+// gets. For the same reason, a session that waits for a lock both in a pool and by itself may be
+// rejected although the two would have been granted together.
 //
 // # Ask, break and hand-over
 //
@@ -335,4 +341,7 @@
 //   - Below 5, rejections have no Detail, pools do not skip locks, usage without a name applies to
 //     every rate limit of the key, and there are no receipts and no quotas or limits beyond those
 //     on claims.
+//   - Below 6, no head start is inherited: grant.Table.MayPass applies instead. Waiters for paused
+//     locks block trees, a tree that covers too much is TooManyLocks, and every head start on or
+//     below a tree needs a deadlock search.
 package locktable

@@ -132,9 +132,8 @@ func waitFor(w, by *grant.Claim) Wait {
 	return edge
 }
 
-// cycle returns the cycle that queueing the draft c would close, or nil.
-func (t *Table) cycle(c *grant.Claim) *Chain {
-	steps := deadlock.Cycle(t.grants, c)
+// chainOf converts the steps of a cycle, or returns nil if there are none.
+func chainOf(steps []deadlock.Step) *Chain {
 	if steps == nil {
 		return nil
 	}
@@ -143,19 +142,4 @@ func (t *Table) cycle(c *grant.Claim) *Chain {
 		chain.Waits = append(chain.Waits, waitFor(x.Waiter, x.By))
 	}
 	return chain
-}
-
-// cycleOfSet returns the cycle that queueing a set or pool would close, or nil. own is an existing
-// claim of the session on one of the locks. A set then waits for itself; a pool may have enough
-// other locks.
-func (t *Table) cycleOfSet(r *grant.Request, ws []grant.LockRequest, enough int, own *grant.Claim) *Chain {
-	switch {
-	case own != nil && enough == 0:
-		return &Chain{Waits: []Wait{waitFor(t.grants.Draft(grant.LockRequest{Lock: own.Lock()}, r), own)}}
-	case r.HeadStart > 0 && t.overtakes(t.grants.DraftSet(ws, enough, r), r):
-		return nil
-	case own != nil || deadlock.Possible(t.grants, r.Session, nil):
-		return t.cycle(t.grants.DraftSet(ws, enough, r))
-	}
-	return nil
 }

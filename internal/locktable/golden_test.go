@@ -84,7 +84,9 @@ func scriptName(file string) string {
 // its directory, so that the scripts keep checking the behaviour of that level.
 func scriptLevel(file string) uint32 {
 	switch filepath.Base(filepath.Dir(file)) {
-	case "txn", "operate", "usage", "priority", "revisions", "trees":
+	case "trees":
+		return 6
+	case "txn", "operate", "usage", "priority", "revisions", "trees-version5":
 		return 5
 	case "permits", "limited", "rates", "pools":
 		return 4

@@ -277,14 +277,14 @@ func (m *model) textWith(lock string) uint64 {
 // enter handles an acquire with a new key.
 func (m *model) enter(a *command.Acquire) Outcome {
 	a = m.limited(a)
-	m.arrive(a.GetSession(), time.Duration(a.GetHeadStart()))
+	m.arrive(a)
 	if a.GetSet() != nil {
 		return m.enterSet(a)
 	}
 	lock := a.GetName()
 	holders, waiters := m.holders(lock), m.waiters(lock)
 	own := m.ownHold(a.GetSession(), lock)
-	free := own != nil || m.grantableNow(lock, a) || m.mayPass(a)
+	free := own != nil || m.grantableNow(lock, a) || (m.level == 5 && m.mayPassInVersion5(a))
 	session := a.GetSession()
 	switch {
 	case session != "" && len(m.claimsOf(session)) >= int(m.settings.GetMaxKeysPerSession()):

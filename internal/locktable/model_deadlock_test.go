@@ -37,6 +37,7 @@ func (m *model) cloneClaims() *model {
 			d.rates = append(d.rates, &mRate{lock: c.lock, slots: c.slots, per: c.per})
 		}
 		x := *c
+		x.wasWaiting, x.paused = !c.held, !c.held && !m.holdsBackTrees(c)
 		twins[c] = &x
 		d.claims = append(d.claims, &x)
 	}
@@ -229,6 +230,7 @@ func (m *model) checkProgress() error {
 // reducedWith returns the claims that would never end if wants were queued.
 func (m *model) reducedWith(wants []*mClaim) *model {
 	asked := m.cloneClaims()
+	asked.limits = m.limits // so that the second copy knows which of wants are paused
 	for _, c := range wants {
 		asked.enqueue(c)
 		asked.claims = append(asked.claims, c)

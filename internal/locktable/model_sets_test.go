@@ -186,7 +186,8 @@ func specOf(a *command.Acquire, lock string) mLockSpec {
 
 // heldOnRetry returns the outcome Held for a retry.
 func (m *model) heldOnRetry(a *command.Acquire) Outcome {
-	m.arrive(a.GetSession(), 0)
+	m.newcomer = mClaim{session: a.GetSession()}
+	m.setHeadStart(&m.newcomer, 0)
 	return m.heldOutcome(m.limited(a))
 }
 

@@ -29,10 +29,11 @@ type model struct {
 	access map[string]bool // access token names
 	limits []mLimit
 	mRates
-	receipts []mReceipt
-	allTrees []string        // of a reduced copy: the trees before the reduction
-	newcomer mClaim          // session, rank and head start of the acquire being decided
-	loose    map[string]bool // sessions granted a pool lock while waiting for another lock
+	receipts  []mReceipt
+	allTrees  []string        // of a reduced copy: the trees before the reduction
+	newcomer  mClaim          // session, rank and head start of the acquire being decided
+	inherited time.Duration   // the part of its head start that it did not ask for
+	loose     map[string]bool // sessions granted a pool lock while waiting for another lock
 }
 
 // mClaim is a lease or a waiter.
@@ -58,6 +59,8 @@ type mClaim struct {
 	requestID        uint64
 	pos              int // waiter: orders the queue
 	tree             bool
+	wasWaiting       bool               // of a reduced copy: it was a waiter before the reduction
+	paused           bool               // of a reduced copy: it was waiting for a paused lock
 	rank             mRank              // of a waiter
 	headStart        time.Duration      // of a waiter
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
@@ -165,6 +168,7 @@ func (m *model) run(c *command.Command) Outcome {
 		return m.configure(op.Configure)
 	case *command.Command_Raise:
 		m.level = max(m.level, op.Raise.GetVersion())
+		m.serve() // level 6 frees the trees that only paused waiters blocked
 		return Outcome{Code: Done}
 	case *command.Command_Conditional:
 		return m.conditional(op.Conditional)

@@ -143,7 +143,7 @@ func (m *model) rejectTxnLock(x *command.Txn, l *command.TxnLock) *Outcome {
 		return m.claim(secret) != nil || m.session(secret) != nil || m.isSpent(secret)
 	}
 	a, session := m.limited(txnAcquire(x, l)), l.GetAcquire().GetSession()
-	m.arrive("", 0)
+	m.arrive(&command.Acquire{})
 	switch {
 	case used(a.GetKey()), startsLease(l) && session != "" && used(session):
 		return &Outcome{Code: KeyInUse}
@@ -257,7 +257,7 @@ func (m *model) acquireInTxn(x *command.Txn, l *command.TxnLock) {
 		return
 	}
 	old, a := m.holders(l.GetName())[0], m.limited(a)
-	m.arrive("", 0)
+	m.arrive(&command.Acquire{})
 	c := m.newClaim(a, l.GetName(), a)
 	m.fixKind(c)
 	c.seq = m.nextSeq()

@@ -141,13 +141,9 @@ func (t *Table) lockRequests(a *command.Acquire) []grant.LockRequest {
 }
 
 // enterSet handles a new key that requests a set or a pool.
-func (t *Table) enterSet(r *grant.Request, a *command.Acquire) Outcome {
-	ws, enough := t.lockRequests(a), int(a.GetEnough())
-	if o := t.checkLocksFit(ws); o != nil {
-		return *o
-	}
-	own := firstOwnClaim(r.Session, ws)
-	if free := t.freeOf(a, ws, r); free != nil && (own == nil || enough > 0) {
+func (t *Table) enterSet(x *arrival, a *command.Acquire) Outcome {
+	r, ws, enough := x.Request, x.locks, x.enough
+	if free := t.freeOf(a, ws, r); free != nil && (enough > 0 || firstOwnClaim(r.Session, ws) == nil) {
 		return t.grantSet(free, r, enough == 1)
 	}
 	if a.GetWait() == 0 {
@@ -156,7 +152,10 @@ func (t *Table) enterSet(r *grant.Request, a *command.Acquire) Outcome {
 	if o := cmp.Or(t.checkLockSpace(ws, cmp.Or(enough, len(ws)), true), t.checkTableSpace(r, len(ws), setText(ws)), t.checkQuota(r, ws, true)); o != nil {
 		return *o
 	}
-	if cycle := t.cycleOfSet(r, ws, enough, own); cycle != nil {
+	if !t.grants.IndexTrees(ws) {
+		return invalid(errTreeTooLarge)
+	}
+	if cycle := x.cycle(t.grants, t.level); cycle != nil {
 		return Outcome{Code: Deadlock, Cycle: cycle}
 	}
 	return t.queued(t.grants.QueueSet(ws, enough, r, t.waitDeadlines(a.GetWait())))
@@ -171,6 +170,9 @@ func (t *Table) grantSet(ws []grant.LockRequest, r *grant.Request, single bool) 
 	}
 	if o := cmp.Or(t.checkLockSpace(ws, size, false), t.checkTableSpace(r, len(ws), text), t.checkQuota(r, ws, false)); o != nil {
 		return *o
+	}
+	if !t.grants.IndexTrees(ws) {
+		return invalid(errTreeTooLarge)
 	}
 	if single {
 		return t.grantedOutcome(t.track(t.grants.Grant(ws[0], r)))

@@ -186,6 +186,9 @@ func (t *Table) raiseLevel(v uint32) {
 	if t.level >= 5 {
 		t.grants.EnableRanks()
 	}
+	if t.level >= 6 {
+		t.grants.LeaveVersion5()
+	}
 }
 
 func (t *Table) configure(c *command.Configure) Outcome {

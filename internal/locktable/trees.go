@@ -15,8 +15,8 @@ const (
 	// MaxTreeWaiters is the maximum number of waiters for one subtree lock.
 	MaxTreeWaiters = 1000
 	// MaxLocksBelow and MaxWaitersBelow limit what the new subtree locks of one request may cover.
-	MaxLocksBelow   = 1 << 15
-	MaxWaitersBelow = 1 << 16
+	MaxLocksBelow   = grant.MaxLocksBelow
+	MaxWaitersBelow = grant.MaxWaitersBelow
 )
 
 // Covers reports whether a subtree lock with the name tree covers the lock name.
@@ -38,14 +38,9 @@ func checkTree(w lockSpec) error {
 	return nil
 }
 
-// indexTrees prepares the requests among ws that would create a subtree lock.
-func (t *Table) indexTrees(ws []grant.LockRequest) *Outcome {
-	if t.grants.IndexTrees(ws, MaxLocksBelow, MaxWaitersBelow) {
-		return nil
-	}
-	return t.reject(TooManyLocks, "", "the requested subtree covers more than %d locks or %d waiters; lock a smaller subtree",
-		MaxLocksBelow, MaxWaitersBelow)
-}
+// errTreeTooLarge is Invalid and not a full table, because clients retry the latter.
+var errTreeTooLarge = fmt.Errorf("the requested subtree covers more than %d locks or %d waiters; lock a smaller subtree",
+	MaxLocksBelow, MaxWaitersBelow)
 
 // describeBlocker converts b, which must not be zero.
 func describeBlocker(b grant.Blocker) Blocker {
@@ -69,9 +64,9 @@ func optionalBlocker(b grant.Blocker) *Blocker {
 }
 
 // blockerOfWaiter returns the blocker of the first blocked lock of the waiter c, or nil.
-func (t *Table) blockerOfWaiter(c *grant.Claim) *Blocker {
+func blockerOfWaiter(g *grant.Table, c *grant.Claim) *Blocker {
 	for m := range c.Members() {
-		if b := t.grants.BlockerOf(m); b.Lock != nil {
+		if b := g.BlockerOf(m); b.Lock != nil {
 			return optionalBlocker(b)
 		}
 	}

@@ -34,7 +34,7 @@ func (g *generator) intoTrees(a *command.Acquire) {
 
 // TestRandomTrees compares the table with the model on subtree locks, mixed with sets, pools,
 // limits, head starts, lock delays, polling and transactions. The table is restored from a snapshot
-// regularly.
+// regularly. Some runs start at level 5.
 func TestRandomTrees(t *testing.T) {
 	t.Parallel()
 	runs := 150
@@ -45,7 +45,16 @@ func TestRandomTrees(t *testing.T) {
 	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {
 		w := newWorld(rand.New(rand.NewSource(seed)), false)
 		w.g.trees, w.g.limits, w.g.tasks, w.j = true, seed%2 == 0, 0, nil
+		if seed%5 == 0 {
+			w.t, w.m.level = New(smallSettings()), 5
+			w.t.raiseLevel(5)
+		}
 		for w.steps < 600 {
+			if w.m.level == 5 && w.steps >= 400 {
+				if err := w.raise(); err != nil {
+					t.Fatalf("LOCKTABLE_SEED=%d: %v", seed, err)
+				}
+			}
 			s := smallSettings()
 			s.MaxLocks, s.MaxClaims, s.MaxTextBytes, s.MaxSessions = 9, 24, 1000, 5
 			err := w.step()
@@ -75,8 +84,8 @@ func TestTreeLimits(t *testing.T) {
 	if o, _ := run(t, table, "acquire a t/ tree=1 ttl=1"); o.Code != Held || o.BlockedBy.Name != "t/0/x" {
 		t.Errorf("at the limit: got %+v, want Held by t/0/x", o)
 	}
-	if o, _ := run(t, table, "acquire more t/more ttl=1; acquire a t/ tree=1 ttl=1"); o.Code != TooManyLocks {
-		t.Errorf("above the limit: got %+v, want TooManyLocks", o)
+	if o, _ := run(t, table, "acquire more t/more ttl=1; acquire a t/ tree=1 ttl=1 wait=1"); o.Code != Invalid || !strings.Contains(o.Detail, "smaller subtree") {
+		t.Errorf("above the limit: got %+v, want Invalid with the cause", o)
 	}
 	for i := range MaxTreeWaiters + 1 {
 		o, _ := run(t, table, fmt.Sprintf("acquire w%d t/1/ tree=1 ttl=1 wait=1", i))
@@ -90,5 +99,14 @@ func TestTreeLimits(t *testing.T) {
 	}
 	if o, _ := run(t, table, "acquire c "+deep+"x/ tree=1 ttl=1"); o.Code != Invalid {
 		t.Errorf("too deep: got %+v, want Invalid", o)
+	}
+}
+
+// A tree that is too large is rejected even if its blocker lies beyond where the search gives up.
+func TestTooLargeTreeIsNeverGranted(t *testing.T) {
+	table := hold(t, 0)
+	fill(t, table, MaxLocksBelow+1, Granted, func(i int) *command.Acquire { return &command.Acquire{Name: fmt.Sprint("t/", i), Mode: Shared} })
+	if o, _ := run(t, table, "acquire z t/z ttl=1; acquire a t/ shared tree=1 ttl=1"); o.Code != Invalid {
+		t.Errorf("got %+v, want Invalid", o)
 	}
 }

@@ -65,7 +65,7 @@ const (
 	NoSession
 	// SessionPrivate means that the session ID is the key of an acquire without a session.
 	SessionPrivate
-	// TooManyLocks means that Settings.MaxLocks or MaxLocksBelow was reached.
+	// TooManyLocks means that Settings.MaxLocks was reached.
 	TooManyLocks
 	// TooManyWaiters means that the lock's queue is full.
 	TooManyWaiters

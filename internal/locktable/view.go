@@ -238,7 +238,7 @@ func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 	i.TTL, i.Deadline = c.Lease()
 	if c.Waiting() {
 		i.Deadline, i.Position = c.WaitUntil(), t.position(c)
-		i.Expected, i.BlockedBy = t.expectedForWaiter(c, i.Position), t.blockerOfWaiter(c)
+		i.Expected, i.BlockedBy = t.expectedForWaiter(c, i.Position), blockerOfWaiter(t.grants, c)
 	} else {
 		i.Ask = t.askOfHold(c)
 	}

@@ -15,7 +15,7 @@ func fill(tb testing.TB, t *Table, n int, want Code, cmd func(i int) *command.Ac
 	for i := range n {
 		a := cmd(i)
 		a.Key = benchKey(int(t.grants.LastSeq()) + 1)
-		if a.GetSession() == "" {
+		if a.GetSession() == "" && a.GetTtl() == 0 {
 			a.Ttl = int64(time.Hour)
 		}
 		if outs, _ := t.Apply(t.Now(), []*command.Command{command.FromAcquire(a)}); outs[0].Code != want {
@@ -40,6 +40,8 @@ func fillFiles(tb testing.TB, t *Table, n int, want Code) {
 // BenchmarkWorstCase measures the most expensive single commands that the default limits allow. The
 // table serves no other command meanwhile, so each should stay around 100 ms or less. Run it with
 // -benchtime 1x: the setup takes much longer than the command.
+//
+// It also runs each of the workloads at two sizes. Their time per item should be about the same.
 func BenchmarkWorstCase(b *testing.B) {
 	const sets = MaxFanOut / defaultMaxSet
 	for _, c := range []struct {
@@ -98,23 +100,18 @@ func BenchmarkWorstCase(b *testing.B) {
 			}
 		})
 	}
-}
-
-// BenchmarkHeadStart reports the cost per waiter of filling a queue through its middle.
-func BenchmarkHeadStart(b *testing.B) {
-	for name, headStart := range map[string]func(i int) int64{
-		"none":     func(int) int64 { return 0 },
-		"one spot": func(i int) int64 { return int64(i%2) * 1e9 },
-		"random":   func(i int) int64 { return int64(i) * 7919 % 10007 },
-	} {
-		for _, n := range []int{defaultMaxWaiters / 10, defaultMaxWaiters} {
-			b.Run(fmt.Sprintf("%s/waiters=%d", name, n), func(b *testing.B) {
-				for b.Loop() {
+	for _, w := range workloads {
+		for _, n := range []int{w.largest / 10, w.largest} {
+			b.Run(fmt.Sprintf("%s/n=%d", w.name, n), func(b *testing.B) {
+				for range b.N {
+					b.StopTimer()
 					t := newTable(DefaultSettings())
-					run(b, t, "acquire h db ttl=9")
-					fill(b, t, n, Waiting, func(i int) *command.Acquire { return &command.Acquire{Name: "db", Wait: -1, HeadStart: headStart(i)} })
+					w.setup(b, t, n)
+					runtime.GC()
+					b.StartTimer()
+					w.run(b, t, n)
 				}
-				b.ReportMetric(float64(b.Elapsed())/float64(b.N*n), "ns/waiter")
+				b.ReportMetric(float64(b.Elapsed())/float64(b.N*n), "ns/item")
 			})
 		}
 	}

@@ -27,9 +27,9 @@ type Step struct {
 }
 
 // Possible is a cheap test of whether session s could close a cycle by waiting at the end of the
-// queue of l. That requires another client to wait for a lock that s holds or waits for. s is nil
-// for a private session, and l is nil for a set.
-func Possible(t *grant.Table, s *grant.Session, l *grant.Lock) bool {
+// queues of locks that it has no claim on. That requires another client to wait for a lock that s
+// holds or waits for. s is nil for a private session.
+func Possible(t *grant.Table, s *grant.Session) bool {
 	if s == nil || s.Len() == 0 {
 		return false
 	}
@@ -37,27 +37,57 @@ func Possible(t *grant.Table, s *grant.Session, l *grant.Lock) bool {
 		return true
 	}
 	for c := s.First(); c != nil; c = c.NextInSession() {
-		if c.Lock().Waiters().Len() > 0 || c.Lock() == l || t.Related(c.Lock()) {
+		if c.Lock().Waiters().Len() > 0 || t.Related(c.Lock()) {
 			return true
 		}
 	}
 	return false
 }
 
+// Independent is a cheap test that the draft claim c will be granted, because it waits only for
+// clients that wait for nothing else. It does not walk any queue.
+func Independent(t *grant.Table, c *grant.Claim) bool {
+	if c.SetSize() > 0 || c.Lock().Tree() || (c.Session() != nil && c.Session().NumWaiting() > 0) {
+		return false
+	}
+	holdersProceed := func(l *grant.Lock) bool {
+		for h := l.Holders().First(); h != nil && l.Holders().Linked() > 0; h = h.Next() {
+			t.CountSteps(1)
+			if s := h.Session(); s != nil && (s.NumWaiting() > 0 || s == c.Session()) {
+				return false
+			}
+		}
+		return true
+	}
+	for tree := range t.TreesAbove(c.Lock()) {
+		// An earlier waiter for a tree may wait for any lock below it.
+		if w := tree.Waiters().First(); (w != nil && w.Rank().Before(c.Rank())) || !holdersProceed(tree) {
+			return false
+		}
+	}
+	return c.Lock().DependentWaiters() == 0 && holdersProceed(c.Lock())
+}
+
 // Cycle returns the cycle that queueing the draft claim c at the end of its queues would close, or
 // nil. c must belong to a shared session.
 func Cycle(t *grant.Table, c *grant.Claim) []Step {
 	r := reduceWith(t, c)
+	defer func() { t.CountSteps(r.visits) }()
 	if r.requester.ended || r.over() {
 		return nil
 	}
 	return r.cycle(r.requester)
 }
 
-// Completes reports whether the draft claim c is certain to be granted eventually.
-func Completes(t *grant.Table, c *grant.Claim) bool {
+// Completes reports whether the draft claim c will be granted eventually. If the search gives up,
+// it returns byDefault.
+func Completes(t *grant.Table, c *grant.Claim, byDefault bool) bool {
 	r := reduceWith(t, c)
-	return r.requester.ended && !r.over()
+	t.CountSteps(r.visits)
+	if r.over() {
+		return byDefault
+	}
+	return r.requester.ended
 }
 
 // reduceWith reduces the graph with the draft c added, until its process ends or nothing changes.

@@ -336,7 +336,7 @@ func (r *reduction) grant(l *lockState, c *grant.Claim) {
 }
 
 // take makes c a holder of l. A pool is assumed to hold none of its locks, because which ones it
-// will get is unknown. A wait that could succeed is therefore never rejected.
+// will get is unknown.
 func (r *reduction) take(p *process, l *lockState, c *grant.Claim) {
 	if p.granted == nil {
 		p.granted = make(map[*grant.Claim]bool)

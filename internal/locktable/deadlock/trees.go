@@ -32,7 +32,7 @@ func (r *reduction) treeBlockers(c *grant.Claim) []*grant.Claim {
 		}
 	}
 	for m := range r.draft.Members() {
-		if grant.Blocks(m, c) {
+		if r.table.Blocks(m, c) {
 			blockers = append(blockers, m)
 		}
 	}

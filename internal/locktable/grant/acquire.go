@@ -32,7 +32,7 @@ func (t *Table) Free(w LockRequest, r *Request) bool {
 	return !t.blocked(t.probeFor(w, r))
 }
 
-// Grant grants a lock to a new key. The lock must be free, or MayPass must allow it.
+// Grant grants a free lock to a new key.
 func (t *Table) Grant(w LockRequest, r *Request) *Claim {
 	if !t.Free(w, r) && !t.MayPass(w, r) {
 		panic("grant: the lock is not free")
@@ -108,16 +108,14 @@ func (t *Table) pollerPosition(c *Claim) *Claim {
 	return nil
 }
 
+// countWaiter updates the indexes and counters for c, which has joined its queue.
 func (t *Table) countWaiter(c *Claim) {
 	t.assignNumber(c)
-	for index := range t.indexesAbove(c.lock) {
-		index.waiting[c.mode].Set(rankedWaiterOf(c))
-	}
+	c.indexRank()
+	t.indexWaiter(c)
 	t.counts(c.lock).Waiters++
-	if s := c.session; s != nil && !c.lock.manual {
-		if s.waiting++; s.waiting == 1 {
-			s.oldest = c
-		}
+	if !c.lock.manual {
+		t.addWaiter(c)
 	}
 }
 

@@ -54,6 +54,7 @@ type checker struct {
 	inSets, members, keys int
 	inSessions, timers    int
 	uses, rates, trees    int
+	holdAndWait           int
 	nameBytes             uint64
 	errs                  []error
 }
@@ -82,6 +83,9 @@ func (c *checker) lock(l *Lock) {
 		c.seq(d.seq)
 	}
 	c.claims(l)
+	if index := l.rankIndex(); index != nil {
+		c.must(slices.Equal(index.Items(), indexRanks(l).Items()), "its rank index is wrong")
+	}
 	if w := l.waiters.head; w != nil {
 		c.must(!c.t.eligible(w), "the head of the queue could be granted")
 	}
@@ -109,17 +113,21 @@ func (c *checker) claims(l *Lock) {
 }
 
 func (c *checker) list(l *Lock, q *List, check func(*Lock, *Claim)) (n int) {
-	linked := 0
+	linked, dependent := 0, 0
 	for x := q.head; x != nil; x = x.next {
 		n++
 		c.must(q != &l.waiters || c.t.Position(x, math.MaxInt) == n, "a queue position is wrong")
 		if x.linked() {
 			linked++
 		}
+		if x.dependent() {
+			dependent++
+		}
 		c.claim(l, x)
 		check(l, x)
 	}
 	c.must(n == q.Len() && linked == q.Linked(), "its count of holders or waiters is wrong")
+	c.must(q != &l.waiters || dependent == l.DependentWaiters(), "its count of dependent waiters is wrong")
 	return n
 }
 
@@ -275,6 +283,14 @@ func (c *checker) session(s *Session) {
 	c.must(oldest == s.oldest, "its oldest waiter is wrong")
 	c.must(n == s.n && keys == s.keys && waiting == s.waiting, "its claim counts are wrong")
 	c.inSessions += n
+	if s.holdsAndWaits() {
+		c.holdAndWait++
+	}
+	for _, h := range s.holdings {
+		for m, want := range s.findHoldings(h.tree).leases {
+			c.must(slices.Equal(h.leases[m].Items(), want.Items()), "its holdings below a tree are wrong")
+		}
+	}
 }
 
 func (c *checker) timer(x Timer) {
@@ -301,6 +317,7 @@ func (c *checker) indexes() {
 	}
 	c.must(len(c.inSession) == c.inSessions, "a claim is missing from its session")
 	c.must(c.trees == len(c.t.trees), "a deleted tree is still indexed")
+	c.must(c.holdAndWait == c.t.holdAndWait, "its count of sessions that hold and wait is wrong")
 	c.must(c.keys == c.t.keys.n, "its key count is wrong")
 	c.must(c.inSets == c.members, "a claim is missing from its set")
 	c.must(c.timers == c.t.timers.items.n, "a timer has no owner")

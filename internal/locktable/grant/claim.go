@@ -269,6 +269,7 @@ func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 		}
 		t.observer.ChangingSession(r.Session)
 		r.Session.link(c)
+		t.recountSession(r.Session)
 	}
 	t.keys.put(c)
 	return c

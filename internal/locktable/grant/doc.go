@@ -7,6 +7,7 @@
 //	hold.go, lock.go, rate.go  mutual exclusion; hold is the only way to become a holder
 //	acquire.go, serve.go       order: where a waiter joins a queue, and who is granted next
 //	tree.go, subtree.go        exclusion and order between a subtree lock and the locks below it
+//	inherit.go                 when a session passes the waiters that it holds up through a tree
 //	table.go, timers.go        expiry
 //	claim.go, session.go       claims and the sessions that own them
 //

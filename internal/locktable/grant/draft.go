@@ -27,3 +27,24 @@ func (t *Table) DraftSet(ws []LockRequest, enough int, r *Request) *Claim {
 	}
 	return set.members[0]
 }
+
+// Overtakes reports whether the draft c ranks before a waiter for one of its locks, or for a
+// related lock.
+func (t *Table) Overtakes(c *Claim) bool {
+	for m := range c.Members() {
+		if m.next != nil {
+			return true
+		}
+		for tree := range t.treesAbove(m.lock.name) {
+			if head := tree.waiters.head; head != nil && m.Rank().Before(head.prev.Rank()) {
+				return true
+			}
+		}
+		for mode := Exclusive; mode <= Shared && m.lock.Tree(); mode++ {
+			if last, ok := m.lock.subtree().waiting[mode].Max(); ok && m.Rank().Before(last.rank) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -25,7 +25,7 @@ func (t *Table) hold(c *Claim, token uint64) {
 		t.takePermits(c)
 	}
 	l.holders.push(c)
-	t.countHolder(l)
+	t.countHolder(c)
 	switch {
 	case !primary:
 	case c.session == nil:
@@ -63,15 +63,34 @@ func (t *Table) takePermits(c *Claim) {
 	}
 }
 
-// countHolder updates the counters for the newest holder of l.
-func (t *Table) countHolder(l *Lock) {
+// countHolder updates the indexes and counters for the new holder c.
+func (t *Table) countHolder(c *Claim) {
+	l := c.lock
 	counts := t.counts(l)
 	if counts.Holders++; l.holders.n == 1 {
 		counts.Held++
-		for index := range t.indexesAbove(l) {
-			index.held[l.holders.head.mode].Set(l.name, l)
+	}
+	for index := range t.indexesAbove(l) {
+		if index.leases[c.mode]++; l.holders.n == 1 {
+			index.held[c.mode].Set(l.name, l)
 		}
 	}
+	c.addHolding()
+}
+
+// uncountHolder is the inverse of countHolder, for a lease that has left its lock.
+func (t *Table) uncountHolder(c *Claim) {
+	l := c.lock
+	counts := t.counts(l)
+	if counts.Holders--; l.holders.n == 0 {
+		counts.Held--
+	}
+	for index := range t.indexesAbove(l) {
+		if index.leases[c.mode]--; l.holders.n == 0 {
+			index.held[c.mode].Delete(l.name)
+		}
+	}
+	c.removeHolding()
 }
 
 func (t *Table) counts(l *Lock) *Counts {
@@ -94,6 +113,7 @@ func (t *Table) end(c *Claim, h EndReason, spent bool) {
 		for m := range c.Members() {
 			m.session.unlink(m)
 		}
+		t.recountSession(c.session)
 	}
 	t.observer.Forgotten(c, h, spent)
 }
@@ -118,13 +138,7 @@ func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 			l.extra.permits.free.release(first, last)
 		}
 	}
-	counts := t.counts(l)
-	if counts.Holders--; l.holders.n == 0 {
-		counts.Held--
-		for index := range t.indexesAbove(l) {
-			index.held[c.mode].Delete(l.name)
-		}
-	}
+	t.uncountHolder(c)
 	if h.Lost() {
 		t.startDelay(l, c.Options().LockDelay)
 	}

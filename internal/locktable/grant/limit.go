@@ -16,7 +16,8 @@ func (t *Table) SetLimit(w LockRequest, paused, shrinkPools bool) *Lock {
 	default:
 		t.observer.Changing(l)
 	}
-	l.limited, l.paused, l.slots = true, paused, w.Slots
+	l.limited, l.slots = true, w.Slots
+	t.setPaused(l, paused)
 	t.setPer(l, w.Per)
 	t.markPending(l)
 	for c, next := l.waiters.head, (*Claim)(nil); c != nil && !paused; c = next {
@@ -43,8 +44,23 @@ func (t *Table) RemoveLimit(l *Lock) {
 	for c := l.waiters.head; c != nil; c = c.next {
 		l.slots = max(l.slots, c.Take())
 	}
-	l.limited, l.paused = false, false
+	l.limited = false
+	t.setPaused(l, false)
 	t.serveQueue(l)
+}
+
+// setPaused pauses or resumes l. Its waiters hold back the trees above it only while it is not
+// paused. The caller must call ServePending.
+func (t *Table) setPaused(l *Lock, paused bool) {
+	if l.paused == paused {
+		return
+	}
+	l.paused = paused
+	for c := l.waiters.head; c != nil && t.Covered(l.name); c = c.next {
+		t.unindexWaiter(c)
+		t.indexWaiter(c)
+	}
+	t.wakeRelated(l, Exclusive, Rank{})
 }
 
 // dropFromPool removes the waiter m from its queue and from its pool, which keeps waiting for its

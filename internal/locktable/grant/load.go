@@ -129,7 +129,7 @@ func (l *Loader) add(c *Claim) {
 		c.reentered = first.prev.reentered || first.prev.token > c.token
 	}
 	c.lock.holders.push(c)
-	l.t.countHolder(c.lock)
+	l.t.countHolder(c)
 }
 
 // Done builds the derived state. It must be called after everything has been added.
@@ -146,5 +146,6 @@ func (l *Loader) Done() {
 				s.oldest = c
 			}
 		}
+		l.t.recountSession(s)
 	}
 }

@@ -3,6 +3,8 @@ package grant
 import (
 	"strings"
 	"time"
+
+	"github.com/tidwall/btree"
 )
 
 // Lock is a named lock. It exists only while it has claims, a lock delay, a limit or used permits.
@@ -25,6 +27,9 @@ type lockExtra struct {
 	rate    *rate    // nil unless the lock is a rate limit
 	sponsor string   // see Lock.Sponsor
 	below   *subtree // nil unless the lock is a tree
+
+	ranks     *btree.BTreeG[rankedWaiter] // see Lock.rankIndex
+	dependent int                         // see Lock.DependentWaiters
 }
 
 // permits tracks the semaphore permits that are in use.

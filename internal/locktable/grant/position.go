@@ -7,17 +7,18 @@ import "slices"
 // position is the distance from the head's number, corrected by the gaps.
 
 // gaps lists, in ascending order, the numbers at which waiters were removed or inserted.
-type gaps struct {
-	removed, inserted []uint64
-	latest            *Claim // the waiter inserted last, or nil; only speeds up firstAfter
-}
+type gaps struct{ removed, inserted []uint64 }
 
 // firstNumber is the number of a waiter in an empty queue. It leaves room for insertions at the
 // head.
 const firstNumber = 1 << 32
 
-// A queue is renumbered when its gaps exceed its length by spareGaps.
-const spareGaps = 32
+// A queue is renumbered when it has spareGaps more than one gap per waitersPerGap waiters, so that
+// renumbering costs a constant per gap.
+const (
+	spareGaps     = 32
+	waitersPerGap = 8
+)
 
 // Position returns the position of the waiter c, starting at 1 and capped at limit. It walks only
 // over waiters that share the number of c, and over at most limit of them.
@@ -48,10 +49,7 @@ func (t *Table) assignNumber(c *Claim) {
 		x.number = c.prev.extra.number + 1
 	default:
 		x.number = c.prev.extra.number
-		t.shift(c.lock, func(g *gaps) {
-			g.inserted, g.removed = change(g.inserted, g.removed, x.number)
-			g.latest = c
-		})
+		t.shift(c.lock, func(g *gaps) { g.inserted, g.removed = change(g.inserted, g.removed, x.number) })
 	}
 }
 
@@ -68,9 +66,6 @@ func (t *Table) retireNumber(c *Claim) {
 		t.shift(l, func(g *gaps) { g.removed, g.inserted = change(g.removed, g.inserted, n) })
 	}
 	if g := t.gaps[l]; g != nil {
-		if g.latest == c {
-			g.latest = nil
-		}
 		g.removed, g.inserted = inRange(g.removed, first, last), inRange(g.inserted, first, last)
 		if len(g.removed)+len(g.inserted) == 0 {
 			delete(t.gaps, l)
@@ -88,7 +83,7 @@ func (t *Table) shift(l *Lock, change func(g *gaps)) {
 		}
 		t.gaps[l] = g
 	}
-	if change(g); len(g.removed)+len(g.inserted) <= l.waiters.Len()+spareGaps {
+	if change(g); len(g.removed)+len(g.inserted) <= l.waiters.Len()/waitersPerGap+spareGaps {
 		return
 	}
 	delete(t.gaps, l)
@@ -113,21 +108,4 @@ func inRange(ns []uint64, first, last uint64) []uint64 {
 	low, _ := slices.BinarySearch(ns, first)
 	high, _ := slices.BinarySearch(ns, last+1)
 	return ns[low:high]
-}
-
-// OldestWaiter returns the session's oldest waiter for a lock that is not manual, or nil.
-func (s *Session) OldestWaiter() *Claim { return s.oldest }
-
-// removeWaiter records that c no longer waits. The search for the next oldest waiter passes each
-// claim only once in the life of s.
-func (s *Session) removeWaiter(c *Claim) {
-	s.waiting--
-	if c != s.oldest {
-		return
-	}
-	for s.oldest = nil; s.waiting > 0 && s.oldest == nil; {
-		if c = c.extra.sessionNext; c.Queued() {
-			s.oldest = c
-		}
-	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"time"
+
+	"github.com/tidwall/btree"
 )
 
 // Every queue is sorted by rank, and waiters of equal rank stay in insertion order. A rank never
@@ -41,21 +43,66 @@ func (t *Table) arrivalRank(headStart time.Duration) Rank {
 	return Rank{t.now.Add(-headStart), math.MaxUint64}
 }
 
-// firstAfter returns the first waiter of l that ranks after rank, or nil. It searches from both
-// ends and from the previous insertion, which is adjacent if many requests have the same head
-// start.
-func (t *Table) firstAfter(l *Lock, rank Rank) *Claim {
-	front := l.waiters.head
-	if front == nil || !rank.Before(front.prev.Rank()) {
+// firstAfter returns the first waiter of l that ranks after rank, or nil.
+func (t *Table) firstAfter(l *Lock, rank Rank) (first *Claim) {
+	switch head := l.waiters.head; {
+	case head == nil || !rank.Before(head.prev.Rank()):
+		return nil
+	case rank.Before(head.Rank()):
+		return head
+	}
+	if l.rankIndex() == nil {
+		t.CountSteps(l.waiters.Len())
+		l.ensureExtra().ranks = indexRanks(l)
+	}
+	t.CountSteps(1)
+	l.rankIndex().Ascend(rankedWaiter{rank: rank}, func(w rankedWaiter) bool {
+		first = w.claim
+		return w.rank == rank
+	})
+	return first
+}
+
+// rankIndex returns the first waiter of each rank in the queue of l. Most queues only grow at their
+// ends, so it is nil until a request belongs in the middle, and again once the queue is empty.
+func (l *Lock) rankIndex() *btree.BTreeG[rankedWaiter] {
+	if l.extra == nil {
 		return nil
 	}
-	if g := t.gaps[l]; g != nil && g.latest != nil && g.latest.Rank().Before(rank) {
-		front = g.latest
-	}
-	for back := l.waiters.head.prev; !rank.Before(front.Rank()); front, back = front.next, back.prev {
-		if !rank.Before(back.Rank()) {
-			return back.next
+	return l.extra.ranks
+}
+
+func indexRanks(l *Lock) *btree.BTreeG[rankedWaiter] {
+	index := newWaiterIndex()
+	for c := l.waiters.head; c != nil; c = c.next {
+		if c.firstOfRank() {
+			index.Load(rankEntry(c))
 		}
 	}
-	return front
+	return index
+}
+
+// rankEntry returns the entry of c in a rank index, which is keyed by rank alone.
+func rankEntry(c *Claim) rankedWaiter { return rankedWaiter{rank: c.Rank(), claim: c} }
+
+func (c *Claim) firstOfRank() bool { return c == c.lock.waiters.head || c.prev.Rank() != c.Rank() }
+
+// indexRank must be called after c has joined its queue.
+func (c *Claim) indexRank() {
+	if index := c.lock.rankIndex(); index != nil && c.firstOfRank() {
+		index.Set(rankEntry(c))
+	}
+}
+
+// unindexRank must be called before c leaves its queue.
+func (c *Claim) unindexRank() {
+	switch index := c.lock.rankIndex(); {
+	case index == nil || !c.firstOfRank():
+	case c.lock.waiters.n == 1:
+		c.lock.extra.ranks = nil
+	case c.next != nil && c.next.Rank() == c.Rank():
+		index.Set(rankEntry(c.next))
+	default:
+		index.Delete(rankEntry(c))
+	}
 }

@@ -109,7 +109,7 @@ func (t *Table) eligibleIf(w *Claim, isHead func(*Claim) bool) bool {
 // canHold reports whether the waiter w fits beside the holders of its lock, and no related lock
 // blocks it.
 func (t *Table) canHold(w *Claim) bool {
-	return w.lock.Grantable(w.mode, w.Take()) && t.BlockerOf(w).Lock == nil
+	return w.lock.Grantable(w.mode, w.Take()) && (w.lock.manual || !t.blocked(probeOf(w, w.Rank())))
 }
 
 // grantWaiter grants w, and the other waiters of its session for the same lock and mode. The other
@@ -190,13 +190,12 @@ func (t *Table) withdraw(m *Claim) {
 
 // leaveQueue removes c from its queue.
 func (t *Table) leaveQueue(c *Claim) {
+	c.unindexRank()
 	c.lock.waiters.remove(c)
 	t.retireNumber(c)
-	for index := range t.indexesAbove(c.lock) {
-		index.waiting[c.mode].Delete(rankedWaiterOf(c))
-	}
+	t.unindexWaiter(c)
 	t.counts(c.lock).Waiters--
-	if c.session != nil && !c.lock.manual {
-		c.session.removeWaiter(c)
+	if !c.lock.manual {
+		t.removeWaiter(c)
 	}
 }

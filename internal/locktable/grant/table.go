@@ -16,6 +16,7 @@ type Table struct {
 	observer  Observer
 	numbered  bool // semaphore permits get numbers
 	ranked    bool // waiters get ranks
+	version5  bool // see version5.go
 
 	// Derived state.
 	keys          keyIndex
@@ -26,6 +27,8 @@ type Table struct {
 	nameBytes     uint64
 	uses          int             // buckets in all rate-limit windows
 	gaps          map[*Lock]*gaps // only for queues that have gaps
+	holdAndWait   int             // see Table.HoldAndWait
+	steps         *int            // see Table.CountStepsIn
 
 	pending []*Lock                     // locks whose queues must be examined
 	woken   *btree.BTreeG[rankedWaiter] // waiters that a related lock may no longer block
@@ -33,7 +36,7 @@ type Table struct {
 
 // New returns an empty table.
 func New(o Observer) *Table {
-	return &Table{observer: o, trees: map[string]*Lock{}, woken: newWaiterIndex()}
+	return &Table{observer: o, version5: true, trees: map[string]*Lock{}, woken: newWaiterIndex()}
 }
 
 // MaxNumbered is the largest number of permits for which a lease gets permit numbers.
@@ -83,6 +86,17 @@ func (t *Table) LastToken() uint64 { return t.lastToken }
 
 // LastSeq returns the newest sequence number of a claim, session, lock delay or alarm.
 func (t *Table) LastSeq() uint64 { return t.lastSeq }
+
+// CountStepsIn makes all searches add the number of locks and claims that they visit to *steps, so
+// that tests can bound the cost of commands without measuring time.
+func (t *Table) CountStepsIn(steps *int) { t.steps = steps }
+
+// CountSteps records that a search has visited n locks or claims.
+func (t *Table) CountSteps(n int) {
+	if t.steps != nil {
+		*t.steps += n
+	}
+}
 
 // LockCounts counts the claims on locks that are not manual.
 func (t *Table) LockCounts() Counts { return t.plain }

@@ -51,6 +51,9 @@ func (t *Table) treesAbove(name string) iter.Seq[*Lock] {
 	}
 }
 
+// TreesAbove yields the trees that cover l, shortest name first.
+func (t *Table) TreesAbove(l *Lock) iter.Seq[*Lock] { return t.treesAbove(l.name) }
+
 // Covered reports whether a tree covers the lock name.
 func (t *Table) Covered(name string) bool {
 	for range t.treesAbove(name) {
@@ -60,16 +63,18 @@ func (t *Table) Covered(name string) bool {
 }
 
 // Related reports whether l is a tree or is covered by one.
-func (t *Table) Related(l *Lock) bool { return l.Tree() || !l.manual && t.Covered(l.name) }
+func (t *Table) Related(l *Lock) bool { return l.Tree() || (!l.manual && t.Covered(l.name)) }
 
 // probe is an existing or prospective claim, as far as it matters to related locks.
 type probe struct {
-	name         string
-	below        *subtree // nil unless the lock is a tree
-	mode         Mode
-	session      *Session
-	rank         Rank // only waiters before it can block; the zero Rank ignores all
-	ignoreDelays bool
+	name              string
+	below             *subtree // nil unless the lock is a tree
+	unindexed         bool     // the lock is a new tree that has no index yet
+	mode              Mode
+	session           *Session
+	rank              Rank // only waiters before it can block; the zero Rank ignores all
+	ignoreDelays      bool
+	ignoreLeasesBelow bool
 }
 
 func probeOf(c *Claim, rank Rank) probe {
@@ -77,17 +82,17 @@ func probeOf(c *Claim, rank Rank) probe {
 }
 
 func (t *Table) probeFor(w LockRequest, r *Request) probe {
-	p := probe{name: w.Name, below: w.below, mode: w.Mode, session: r.Session, rank: t.arrivalRank(r.HeadStart)}
+	p := probe{name: w.Name, below: w.below, unindexed: w.unindexed(), mode: w.Mode, session: r.Session, rank: t.arrivalRank(r.HeadStart)}
 	if w.Lock != nil {
 		p.below = w.Lock.subtree()
 	}
 	return p
 }
 
-func (p *probe) conflictsWithMode(m Mode) bool { return p.mode == Exclusive || m == Exclusive }
+func modesConflict(a, b Mode) bool { return a == Exclusive || b == Exclusive }
 
 func (p *probe) conflicts(c *Claim) bool {
-	return p.conflictsWithMode(c.mode) && (p.session == nil || p.session != c.session)
+	return modesConflict(p.mode, c.mode) && (p.session == nil || p.session != c.session)
 }
 
 // Blocker is a claim on a related lock that blocks a request, or that lock's delay if Claim is nil.
@@ -97,55 +102,133 @@ type Blocker struct {
 	Claim *Claim
 }
 
-// eachBlocker calls f for each blocker of p until f returns false. It starts with the covering
-// trees. Below a tree it reports delays and leases by name and then waiters by rank, exclusive ones
-// before shared ones.
-func (t *Table) eachBlocker(p probe, f func(Blocker) bool) {
+// search reports the blockers of a probe to f. Its methods return false once f has.
+type search struct {
+	probe
+	t *Table
+	f func(Blocker) bool
+}
+
+func (s *search) delay(l *Lock) bool {
+	return l.activeDelay() == nil || s.ignoreDelays || s.f(Blocker{Lock: l})
+}
+
+func (s *search) claim(c *Claim) bool {
+	s.t.CountSteps(1)
+	return !s.conflicts(c) || s.f(Blocker{c.lock, c})
+}
+
+func (s *search) holders(l *Lock) bool {
+	for c := l.holders.head; c != nil && modesConflict(s.mode, c.mode); c = c.next {
+		if !s.claim(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// above searches the covering trees, shortest name first.
+func (s *search) above() bool {
+	for tree := range s.t.treesAbove(s.name) {
+		if !s.delay(tree) || !s.holders(tree) {
+			return false
+		}
+		for c := range tree.waitersAgainst(s.mode) {
+			if !c.Rank().Before(s.rank) {
+				break
+			}
+			if !s.claim(c) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// index searches the index of a tree: delays and leases by name, and then waiters by rank.
+// Exclusive claims come before shared ones.
+func (s *search) index() {
 	more := true
-	report := func(l *Lock, c *Claim) bool {
-		more = more && (c != nil && !p.conflicts(c) || f(Blocker{l, c}))
-		return more
+	if !s.ignoreDelays {
+		s.below.delayed.Scan(func(_ string, l *Lock) bool {
+			more = s.delay(l)
+			return more
+		})
 	}
-	holders := func(_ string, l *Lock) bool {
-		for c := l.holders.head; c != nil && p.conflictsWithMode(c.mode) && report(l, c); {
-			c = c.next
-		}
-		return more
+	for m := Exclusive; more && m <= Shared && modesConflict(s.mode, m) && !s.ignoreLeasesBelow; m++ {
+		s.below.held[m].Scan(func(_ string, l *Lock) bool {
+			more = s.holders(l)
+			return more
+		})
 	}
-	for tree := range t.treesAbove(p.name) {
-		if tree.activeDelay() != nil && !p.ignoreDelays {
-			report(tree, nil)
-		}
-		holders("", tree)
-		for c := tree.waiters.head; c != nil && c.Rank().Before(p.rank) && report(tree, c); {
-			c = c.next
-		}
-	}
-	if p.below == nil {
-		return
-	}
-	if !p.ignoreDelays {
-		p.below.delayed.Scan(func(_ string, l *Lock) bool { return report(l, nil) })
-	}
-	for m := Exclusive; m <= Shared && p.conflictsWithMode(m); m++ {
-		p.below.held[m].Scan(holders)
-	}
-	for m := Exclusive; m <= Shared && p.conflictsWithMode(m); m++ {
-		p.below.waiting[m].Scan(func(w rankedWaiter) bool { return w.rank.Before(p.rank) && report(w.claim.lock, w.claim) })
+	for m := Exclusive; more && m <= Shared && modesConflict(s.mode, m); m++ {
+		s.below.waiting[m].Scan(func(w rankedWaiter) bool {
+			if !w.rank.Before(s.rank) {
+				return false
+			}
+			more = s.claim(w.claim)
+			return more
+		})
 	}
 }
 
-func (t *Table) firstBlocker(p probe) (first Blocker) {
-	if len(t.trees) > 0 || p.below != nil {
-		t.eachBlocker(p, func(b Blocker) bool {
-			first = b
-			return false
-		})
+// scan searches the locks below a new tree in name order, so that a request that is rejected at its
+// first blocker does not pay for an index. It gives up where IndexTrees would reject the request.
+func (s *search) scan() {
+	var size coverage
+	for l := range s.t.locksBelow(s.name) {
+		if !size.add(l) || !s.delay(l) || !s.holders(l) {
+			return
+		}
+		for c := l.waiters.head; c != nil && s.t.holdsBackTrees(l) && c.Rank().Before(s.rank); c = c.next {
+			if !s.claim(c) {
+				return
+			}
+		}
 	}
+}
+
+// eachBlocker calls f for each blocker of p until f returns false, starting with those above it.
+func (t *Table) eachBlocker(p probe, f func(Blocker) bool) {
+	switch s := (search{p, t, f}); {
+	case !s.above():
+	case p.below != nil:
+		s.index()
+	case p.unindexed:
+		s.scan()
+	}
+}
+
+func (t *Table) firstBlocker(p probe) Blocker {
+	if len(t.trees) == 0 && p.below == nil && !p.unindexed {
+		return Blocker{}
+	}
+	var first Blocker
+	t.eachBlocker(p, func(b Blocker) bool {
+		first = b
+		return false
+	})
 	return first
 }
 
-func (t *Table) blocked(p probe) bool { return t.firstBlocker(p).Lock != nil }
+// fewLeases is the number of leases below a tree that it is cheaper to visit than to count.
+const fewLeases = 4
+
+// blocked reports whether p has a blocker. It runs for the first waiter of a tree whenever a claim
+// below the tree ends, so it counts the leases of the waiter's own session instead of walking past
+// them each time.
+func (t *Table) blocked(p probe) bool {
+	if p.below != nil && p.session != nil && p.below.leases[Exclusive]+p.below.leases[Shared] > fewLeases {
+		own := t.leasesBelow(p.session, p.name)
+		for m := Exclusive; m <= Shared && modesConflict(p.mode, m); m++ {
+			if p.below.leases[m] > own[m].Len() {
+				return true
+			}
+		}
+		p.ignoreLeasesBelow = true
+	}
+	return t.firstBlocker(p).Lock != nil
+}
 
 // BlockerOf returns the first blocker of the waiter c, which may have just left its queue.
 func (t *Table) BlockerOf(c *Claim) Blocker {
@@ -168,10 +251,11 @@ func (t *Table) BlockingClaims(c *Claim) iter.Seq[*Claim] {
 }
 
 // Blocks reports whether the waiter b blocks the waiter c through a tree.
-func Blocks(b, c *Claim) bool {
+func (t *Table) Blocks(b, c *Claim) bool {
 	p := probeOf(c, c.Rank())
-	related := b.lock.Tree() && Covers(b.lock.name, c.lock.name) || c.lock.Tree() && Covers(c.lock.name, b.lock.name)
-	return related && p.conflicts(b) && b.Rank().Before(p.rank)
+	above := b.lock.Tree() && Covers(b.lock.name, c.lock.name)
+	below := c.lock.Tree() && Covers(c.lock.name, b.lock.name) && t.holdsBackTrees(b.lock)
+	return (above || below) && p.conflicts(b) && b.Rank().Before(p.rank)
 }
 
 // conflictingLease returns a lease on a related lock that conflicts with c, or nil.
@@ -182,37 +266,6 @@ func (t *Table) conflictingLease(c *Claim) *Claim {
 	p := probeOf(c, Rank{})
 	p.ignoreDelays = true
 	return t.firstBlocker(p).Claim
-}
-
-// MayPass reports whether the single lock w can be granted to r ahead of all waiters. That needs a
-// session that waits for nothing, and either holds a covering tree in a sufficient mode, or holds a
-// lock that the first waiter for a covering tree is waiting for. Otherwise a session could not take
-// a second file once a tree waits for its first.
-func (t *Table) MayPass(w LockRequest, r *Request) bool {
-	s := r.Session
-	if s == nil || s.waiting > 0 || w.Lock != nil && !w.Lock.Grantable(w.Mode, w.Take) {
-		return false
-	}
-	p := t.probeFor(w, r)
-	p.rank = Rank{}
-	for tree := range t.treesAbove(w.Name) {
-		if h := s.HoldOn(tree); h != nil && (h.mode == Exclusive || w.Mode == Shared) || s.blocksHeadOf(tree) {
-			return !t.blocked(p)
-		}
-	}
-	return false
-}
-
-// blocksHeadOf reports whether s, which waits for no lock, has a lease below tree that conflicts
-// with the first waiter for tree.
-func (s *Session) blocksHeadOf(tree *Lock) bool {
-	w := tree.waiters.head
-	for c := s.head; c != nil && w != nil; c = c.extra.sessionNext {
-		if !c.lock.manual && Covers(tree.name, c.lock.name) && (c.mode == Exclusive || w.mode == Exclusive) {
-			return true
-		}
-	}
-	return false
 }
 
 // wakeRelated wakes the waiters on locks related to l that may have been blocked by a claim on l
@@ -236,14 +289,13 @@ func (t *Table) wakeRelated(l *Lock, mode Mode, from Rank) {
 // tree that still blocks them. That claim does not block its own session.
 func (t *Table) wakeBelow(tree *Lock, mode Mode, from Rank) {
 	gate := tree.holders.head
-	if gate == nil || gate.mode == Shared && mode == Shared {
-		for gate = tree.waiters.head; gate != nil && gate.mode == Shared && mode == Shared; {
-			gate = gate.next
-		}
+	if gate == nil || !modesConflict(gate.mode, mode) {
+		gate = t.firstWaiterAgainst(tree, mode, 0)
 		tree.subtree().waiting[mode].Ascend(rankedWaiter{rank: from}, func(w rankedWaiter) bool {
 			if gate != nil && gate.Rank().Before(w.rank) {
 				return false
 			}
+			t.CountSteps(1)
 			t.wake(w.claim)
 			return true
 		})
