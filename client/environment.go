@@ -135,7 +135,7 @@ func (c *config) readAPIKey() (err error) {
 	if path, err = values.Path(path); err != nil {
 		return fmt.Errorf("%s: %w", apiKeyFileVariable, err)
 	}
-	file, err := openKeyFile(path)
+	file, err := c.openKeyFile(path)
 	if err != nil {
 		return fmt.Errorf("%s: %w", apiKeyFileVariable, err)
 	}

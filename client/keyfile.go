@@ -1,47 +1,24 @@
 package client
 
-import (
-	"sync"
-	"time"
+import "github.com/doubledutch-lock/doubledutch/client/values"
 
-	"github.com/doubledutch-lock/doubledutch/client/values"
-)
-
-// keyFile is a file with an API key that may be replaced while the application runs, as Kubernetes
-// does with service account tokens before they expire.
-type keyFile struct {
-	path string
-
-	// guards the fields below; held while the small file is read, at most once a second
-	mu   sync.Mutex
-	key  string
-	read time.Time
+// openKeyFile reads a file with an API key that may be replaced while the application runs, as
+// Kubernetes does with service account tokens before they expire.
+func (c *config) openKeyFile(path string) (*values.Reloader[string], error) {
+	return values.NewReloader(func() (string, error) { return values.ReadAPIKey(path) }, c.logReload, path)
 }
 
-const keyFileMaxAge = time.Second
-
-func openKeyFile(path string) (*keyFile, error) {
-	key, err := values.ReadAPIKey(path)
-	return &keyFile{path: path, key: key, read: time.Now()}, err
-}
-
-// current returns the key in the file, or the last valid one if the file cannot be read.
-func (f *keyFile) current() string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if now := time.Now(); now.Sub(f.read) >= keyFileMaxAge {
-		f.read = now
-		if key, err := values.ReadAPIKey(f.path); err == nil {
-			f.key = key
-		}
+// logReload logs why a changed file of credentials is not in use.
+func (c *config) logReload(err error) {
+	if err != nil {
+		c.logger.Warn("doubledutch client: cannot reload credentials; keeping the previous ones", "error", err)
 	}
-	return f.key
 }
 
 // bearer returns the API key for the next request, or "" if there is none.
 func (c *config) bearer() string {
 	if c.apiKeyFile != nil {
-		return c.apiKeyFile.current()
+		return c.apiKeyFile.Current()
 	}
 	return c.apiKey
 }

@@ -1,11 +1,14 @@
 package client
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
 // The client picks up a rotated key, and keeps the last valid one if the file becomes invalid.
@@ -18,7 +21,7 @@ func TestKeyFileIsReloaded(t *testing.T) {
 			}
 		}
 		write("first")
-		var c config
+		c := config{logger: slog.New(slog.DiscardHandler)}
 		if err := WithAPIKeyFile(path)(&c); err != nil {
 			t.Fatal(err)
 		}
@@ -30,10 +33,10 @@ func TestKeyFileIsReloaded(t *testing.T) {
 		}
 		write("second")
 		sends("first")
-		time.Sleep(keyFileMaxAge)
+		time.Sleep(values.ReloadInterval)
 		sends("second")
 		write("")
-		time.Sleep(keyFileMaxAge)
+		time.Sleep(values.ReloadInterval)
 		sends("second")
 		if err := WithAPIKey("third")(&c); err != nil {
 			t.Fatal(err)

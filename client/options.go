@@ -20,7 +20,7 @@ type config struct {
 	tls             *tls.Config
 	apiKey          string
 	apiKeyGiven     bool
-	apiKeyFile      *keyFile // if not nil, takes precedence over apiKey
+	apiKeyFile      *values.Reloader[string] // if not nil, takes precedence over apiKey
 	owner           string
 	tryTimeout      time.Duration
 	retryTimeout    time.Duration
@@ -88,7 +88,7 @@ func WithAPIKey(key string) Option {
 // Kubernetes does.
 func WithAPIKeyFile(path string) Option {
 	return func(c *config) (err error) {
-		if c.apiKeyFile, err = openKeyFile(path); err != nil {
+		if c.apiKeyFile, err = c.openKeyFile(path); err != nil {
 			return fmt.Errorf("doubledutch: %w", err)
 		}
 		c.apiKeyGiven = true

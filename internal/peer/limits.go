@@ -61,8 +61,6 @@ const (
 
 	// Minimum interval between log messages about rejected connections.
 	logEvery = 10 * time.Second
-	// Minimum interval between checks for changed certificate files.
-	certCheckEvery = time.Second
 )
 
 // Compile-time assertions: a negative constant cannot be converted to uint.

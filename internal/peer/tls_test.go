@@ -6,11 +6,13 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -77,9 +79,9 @@ func forceCert(p *Peer, f TLSFiles, t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.creds.mu.Lock()
-	defer p.creds.mu.Unlock()
-	p.creds.pair, p.creds.checked = &pair, time.Now().Add(time.Hour)
+	// The files never change, so nothing replaces the loaded certificate again.
+	loaded, _ := p.creds.current()
+	*loaded = pair
 }
 
 func TestTLSHandshakeMatrix(t *testing.T) {
@@ -163,14 +165,19 @@ func TestListenRejectsInvalidTLSFiles(t *testing.T) {
 }
 
 func TestRenewedCertificateIsReloaded(t *testing.T) {
+	synctest.Test(t, testRenewedCertificateIsReloaded)
+}
+
+func testRenewedCertificateIsReloaded(t *testing.T) {
 	files := certs(t, "n1")
-	log := newSyncBuffer()
-	p := start(t, "n1", withTLS(files["n1"]), logging(log))
+	var log strings.Builder
+	creds, err := newCredentials(files["n1"], slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
 	reload := func() *tls.Certificate {
-		p.creds.mu.Lock()
-		p.creds.checked = time.Time{}
-		p.creds.mu.Unlock()
-		pair, _ := p.creds.current()
+		time.Sleep(time.Second)
+		pair, _ := creds.current()
 		return pair
 	}
 	first := reload()

@@ -1,0 +1,108 @@
+package values
+
+import (
+	"crypto/sha256"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+// ReloadInterval is the minimum time between two checks of a [Reloader]'s files.
+const ReloadInterval = time.Second
+
+// Reloader holds a value that is loaded from files, such as a certificate, and loads it again when
+// they change. If the new contents are invalid, the previous value stays in use.
+//
+// It compares contents rather than modification times, which some deployment tools do not update.
+type Reloader[T any] struct {
+	paths  []string // nil if the files cannot be read twice
+	load   func() (T, error)
+	report func(error)
+
+	mu      sync.Mutex // guards the fields below; held while the files are read
+	value   T
+	loaded  digest // of the files that value comes from
+	failed  digest // of the files that last failed to load; zero if they have changed since
+	checked time.Time
+}
+
+type digest [sha256.Size]byte
+
+// NewReloader calls load, which reads the files in paths, and returns its error if it fails. Empty
+// paths are ignored. If one of the files is a pipe or a device, changes are not looked for.
+//
+// report is called with nil after each automatic reload, and with the error once for each version
+// of the files that fails to load. Neither function may call the Reloader.
+func NewReloader[T any](load func() (T, error), report func(error), paths ...string) (*Reloader[T], error) {
+	r := &Reloader[T]{load: load, report: report, checked: time.Now()}
+	if !slices.ContainsFunc(paths, IsSpecialFile) {
+		r.paths = slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return path == "" })
+	}
+	if err := r.Reload(); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// IsSpecialFile reports whether path exists and is not a regular file. Reading a pipe for a second
+// time returns nothing, or blocks.
+func IsSpecialFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.Mode().IsRegular()
+}
+
+// Current returns the value. It first checks the files if [ReloadInterval] has passed.
+func (r *Reloader[T]) Current() T {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.checked) >= ReloadInterval {
+		r.checked = time.Now()
+		r.checkLocked()
+	}
+	return r.value
+}
+
+func (r *Reloader[T]) checkLocked() {
+	now := r.digest()
+	if now == r.loaded {
+		r.failed = digest{}
+		return
+	}
+	value, err := r.load()
+	switch {
+	case r.digest() != now: // value may mix two versions, so leave it to the next check
+	case err == nil:
+		r.value, r.loaded, r.failed = value, now, digest{}
+		r.report(nil)
+	case now != r.failed:
+		r.failed = now
+		r.report(err)
+	}
+}
+
+// Reload loads the value now, even if the files have not changed.
+func (r *Reloader[T]) Reload() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.digest()
+	value, err := r.load()
+	if err == nil {
+		r.value, r.loaded = value, now
+	}
+	return err
+}
+
+// digest identifies the contents of the files, or the reasons why they cannot be read.
+func (r *Reloader[T]) digest() digest {
+	var sums []byte
+	for _, path := range r.paths {
+		data, err := readFile(path)
+		if err != nil {
+			data = []byte(err.Error())
+		}
+		sum := sha256.Sum256(data)
+		sums = append(sums, sum[:]...)
+	}
+	return sha256.Sum256(sums)
+}
