@@ -65,7 +65,7 @@ type Client struct {
 //   - DOUBLEDUTCH_API_KEY is the API key, or DOUBLEDUTCH_API_KEY_FILE the path of a file that
 //     contains it. See [WithAPIKey].
 //   - DOUBLEDUTCH_CA_CERT is the path of a file with the CA certificates to trust. It applies to
-//     https endpoints unless [WithTLSConfig] or [WithHTTPClient] is used.
+//     https endpoints unless [WithCACertFile], [WithTLSConfig] or [WithHTTPClient] is used.
 //
 // If DOUBLEDUTCH_SERVER is set, the API key and the certificates from the environment are used only
 // for the servers that it lists. localhost, 127.0.0.1 and [::1] count as the same host.
@@ -82,6 +82,9 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 	if cfg.http != nil && cfg.tls != nil {
 		return nil, errors.New("doubledutch: WithTLSConfig cannot be combined with WithHTTPClient; configure TLS in the HTTP client's transport")
 	}
+	if cfg.http != nil && (cfg.caFile != nil || cfg.certFiles != nil) {
+		return nil, errors.New("doubledutch: WithCACertFile and WithClientCertFiles cannot be combined with WithHTTPClient; configure TLS in the HTTP client's transport")
+	}
 	servers, err := readServers(endpoints)
 	if err != nil {
 		return nil, err
@@ -95,9 +98,10 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 		clustersKnown: make(chan struct{}), cancels: map[uint64]context.CancelCauseFunc{},
 	}
 	c.balancer = newBalancer(servers, c.clock)
-	c.http, c.idle = httpClient(&cfg)
+	source := cfg.tlsSource()
+	c.http, c.idle = httpClient(&cfg, source)
 	if c.traced = cfg.http == nil; c.traced {
-		c.idle = c.balancer.connect(cfg.tls, c.idle)
+		c.idle = c.balancer.connect(source, c.idle)
 	}
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	c.closing, c.stop = context.WithCancelCause(c.ctx)
@@ -105,13 +109,13 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 }
 
 // httpClient returns the HTTP client to use, and a function that closes its idle connections.
-func httpClient(cfg *config) (*http.Client, func()) {
+func httpClient(cfg *config, source tlsSource) (*http.Client, func()) {
 	h, idle := &http.Client{}, func() {}
 	if cfg.http != nil {
 		copied := *cfg.http
 		h = &copied
 	} else {
-		t := transport(cfg.tls)
+		t := newReloadingTransport(source)
 		h.Transport, idle = t, t.CloseIdleConnections
 	}
 	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

@@ -46,6 +46,7 @@ type httpConn struct {
 	by    time.Time // the current read deadline; zero for none
 	since time.Time // when the connection became idle
 
+	config  *tls.Config // the source's configuration when a TLS connection was opened
 	socket  net.Conn
 	closed  atomic.Bool // it no longer counts against maxTLSConns
 	raw     syscall.RawConn
@@ -63,8 +64,8 @@ const (
 	maxInlineBody = 8 << 10
 )
 
-// newConnPool returns nil if requests to base must go through net/http. config may be nil.
-func newConnPool(base string, config *tls.Config, proxyFor func(*http.Request) (*url.URL, error)) *connPool {
+// newConnPool returns nil if requests to base must go through net/http.
+func newConnPool(base string, source tlsSource, proxyFor func(*http.Request) (*url.URL, error)) *connPool {
 	u, err := url.Parse(base)
 	if err != nil || !canProbe {
 		return nil
@@ -73,10 +74,10 @@ func newConnPool(base string, config *tls.Config, proxyFor func(*http.Request) (
 	port := "80"
 	if u.Scheme == "https" {
 		// net/http encodes international host names, and offers the application's own protocols.
-		if !isPrintable(u.Host) || (config != nil && len(config.NextProtos) > 0) {
+		if config := source(); !isPrintable(u.Host) || (config != nil && len(config.NextProtos) > 0) {
 			return nil
 		}
-		p.tls, port = newPoolTLS(config, u.Hostname()), "443"
+		p.tls, port = newPoolTLS(source, u.Hostname()), "443"
 	}
 	p.address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
 	p.direct = sync.OnceValue(func() bool {
@@ -113,11 +114,19 @@ func isPrintable(s string) bool {
 func (p *connPool) getIdle() *httpConn {
 	for {
 		c := p.newest()
-		if c == nil || c.in.Buffered() == 0 && (time.Since(c.since) < skipProbeWithin || c.isHealthy()) {
+		if c == nil || c.isReusable() {
 			return c
 		}
 		c.close()
 	}
+}
+
+// isReusable reports whether an idle connection can take another request.
+func (c *httpConn) isReusable() bool {
+	if t := c.conns.tls; t != nil && c.config != t.source() {
+		return false
+	}
+	return c.in.Buffered() == 0 && (time.Since(c.since) < skipProbeWithin || c.isHealthy())
 }
 
 func (p *connPool) newest() *httpConn {

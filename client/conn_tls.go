@@ -32,7 +32,7 @@ var errUseNetHTTP = errors.New("no pooled connection is available")
 
 // poolTLS is the part of a connPool that only https endpoints have.
 type poolTLS struct {
-	config     *tls.Config // nil for the defaults
+	source     tlsSource
 	serverName string
 
 	open        atomic.Int32 // connections that are open or being opened
@@ -46,8 +46,8 @@ type poolTLS struct {
 	onlyHTTP1 atomic.Bool   // net/http's last connection did not negotiate HTTP/2
 }
 
-func newPoolTLS(config *tls.Config, serverName string) *poolTLS {
-	t := &poolTLS{config: config, serverName: serverName, turn: make(chan struct{}, 1)}
+func newPoolTLS(source tlsSource, serverName string) *poolTLS {
+	t := &poolTLS{source: source, serverName: serverName, turn: make(chan struct{}, 1)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -111,7 +111,8 @@ func (p *connPool) handshake() (*httpConn, error) {
 		p.tls.open.Add(-1)
 		return nil, err
 	}
-	config := cmp.Or(p.tls.config.Clone(), &tls.Config{})
+	c.config = p.tls.source()
+	config := cmp.Or(c.config.Clone(), &tls.Config{})
 	config.ServerName, config.NextProtos = cmp.Or(config.ServerName, p.tls.serverName), []string{"http/1.1"}
 	secure := tls.Client(c.socket, config)
 	c.conn = secure

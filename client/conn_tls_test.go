@@ -176,7 +176,7 @@ func TestPoolIsNotUsedWithAProxy(t *testing.T) {
 		return nil, nil
 	}
 	for base, want := range map[string]bool{"https://far.test": false, "https://near.test": true} {
-		p := newConnPool(base, nil, proxyFor)
+		p := newConnPool(base, new(config).tlsSource(), proxyFor)
 		if got := p.canSend(&request{path: "/x"}, ""); got != want || !strings.HasSuffix(p.address, ".test:443") {
 			t.Errorf("%s: canSend is %v for the address %s", base, got, p.address)
 		}

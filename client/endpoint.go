@@ -1,7 +1,6 @@
 package client
 
 import (
-	"crypto/tls"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -44,9 +43,9 @@ func newBalancer(bases []string, clock *clock) *balancer {
 
 // connect gives each endpoint a connection pool, where possible. It returns a function that calls
 // end and closes the pools.
-func (b *balancer) connect(config *tls.Config, end func()) func() {
+func (b *balancer) connect(source tlsSource, end func()) func() {
 	for _, e := range b.endpoints {
-		e.conns = newConnPool(e.base, config, http.ProxyFromEnvironment)
+		e.conns = newConnPool(e.base, source, http.ProxyFromEnvironment)
 	}
 	return func() {
 		end()

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -82,7 +81,7 @@ func (c *config) withhold(reason string) {
 			c.keyWithheld = fmt.Sprintf(" The client did not send the API key from %s: %s. Pass the key with WithAPIKey.", variable, reason)
 		}
 	}
-	if os.Getenv(caCertVariable) != "" && c.tls == nil && c.http == nil {
+	if os.Getenv(caCertVariable) != "" && !c.choosesCAs() {
 		c.caWithheld = fmt.Sprintf("; %s was not used: %s", caCertVariable, reason)
 	}
 }
@@ -106,16 +105,14 @@ func (c *config) readSecrets(servers []string) error {
 		}
 	}
 	secure := slices.ContainsFunc(servers, func(s string) bool { return strings.HasPrefix(s, "https:") })
-	if path := os.Getenv(caCertVariable); path != "" && secure && c.tls == nil && c.http == nil {
+	if path := os.Getenv(caCertVariable); path != "" && secure && !c.choosesCAs() {
 		path, err := values.Path(path)
 		if err != nil {
 			return fmt.Errorf("doubledutch: %s: %w", caCertVariable, err)
 		}
-		roots, err := values.ReadCertPool(path)
-		if err != nil {
+		if c.caFile, err = c.openCAFile(path); err != nil {
 			return fmt.Errorf("doubledutch: %s: %w", caCertVariable, err)
 		}
-		c.tls = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,8 @@ type Option func(*config) error
 type config struct {
 	http            *http.Client
 	tls             *tls.Config
+	caFile          *values.Reloader[*x509.CertPool]   // if not nil, overrides the CAs in tls
+	certFiles       *values.Reloader[*tls.Certificate] // if not nil, overrides the certificate in tls
 	apiKey          string
 	apiKeyGiven     bool
 	apiKeyFile      *values.Reloader[string] // if not nil, takes precedence over apiKey
@@ -62,7 +65,8 @@ func WithHTTPClient(h *http.Client) Option {
 }
 
 // WithTLSConfig sets the CA certificates and the client certificate for https endpoints. It cannot
-// be combined with [WithHTTPClient].
+// be combined with [WithHTTPClient]. For certificates that are renewed on disk, use
+// [WithCACertFile] and [WithClientCertFiles].
 func WithTLSConfig(t *tls.Config) Option {
 	return func(c *config) error {
 		c.tls = t.Clone()

@@ -65,7 +65,7 @@ func TestNewRejectsInvalidSettings(t *testing.T) {
 	}
 	for i, o := range []client.Option{
 		client.WithHTTPClient(nil), client.WithHTTPClient(&http.Client{Timeout: time.Second}), client.WithTryTimeout(0),
-		client.WithMargin(-1), client.WithLogger(nil),
+		client.WithMargin(-1), client.WithLogger(nil), client.WithCACertFile("missing"), client.WithClientCertFiles("missing", "missing"),
 	} {
 		if _, err := client.New([]string{"x"}, o); err == nil {
 			t.Errorf("New accepted invalid option %d", i)

@@ -60,6 +60,9 @@ func explain(base string, err error) *noResponseError {
 			text:   base + " does not speak HTTP, and is probably a peer port; use the node's client port (--listen, 7333 by default)",
 			unsent: true, permanent: true,
 		}
+	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate"):
+		// TLS 1.3 reports this after the request was written, but the server has not read it.
+		return &noResponseError{text: fmt.Sprintf("%s rejected the client certificate: %v", base, op.Err), unsent: true}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return &noResponseError{text: "cannot reach " + base + ": is the server running?", unsent: true}
 	case errors.As(err, &dns), errors.As(err, &op) && op.Op == "dial":

@@ -129,6 +129,9 @@ func (a *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, erro
 	if idx == nil {
 		return Caller{}, errNotReady
 	}
+	if !time.Now().Before(c.NotAfter) { // it was valid when the connection was opened
+		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("The client certificate expired at %s. Reconnect with a renewed certificate.", c.NotAfter.UTC().Format(time.RFC3339)))
+	}
 	names := slices.Concat(c.DNSNames, c.EmailAddresses)
 	for _, u := range c.URIs {
 		names = append(names, u.String())

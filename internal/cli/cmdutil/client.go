@@ -72,7 +72,7 @@ func (f *ServerFlags) Open() (*Client, error) {
 	if !f.defaultTimeout {
 		options = append(options, dd.WithRetryTimeout(f.Timeout.Value()))
 	}
-	if f.APIKeyFile != "" { // the file may be rotated while the command runs
+	if canReload(f.APIKeyFile) {
 		options = append(options, dd.WithAPIKeyFile(f.APIKeyFile))
 	}
 	switch {
@@ -80,6 +80,12 @@ func (f *ServerFlags) Open() (*Client, error) {
 		options = append(options, dd.WithHTTPClient(&http.Client{Transport: f.Transport}))
 	case trust != nil:
 		options = append(options, dd.WithTLSConfig(trust))
+		if canReload(f.CACert) {
+			options = append(options, dd.WithCACertFile(f.CACert))
+		}
+		if canReload(f.TLSClientCert) && canReload(f.TLSClientKey) {
+			options = append(options, dd.WithClientCertFiles(f.TLSClientCert, f.TLSClientKey))
+		}
 	}
 	if len(servers) == 1 && f.Timeout > 0 { // the only server gets all of the time to respond
 		options = append(options, dd.WithTryTimeout(f.Timeout.Value()))
@@ -87,6 +93,10 @@ func (f *ServerFlags) Open() (*Client, error) {
 	c, err := dd.New(servers, options...)
 	return &Client{c}, err
 }
+
+// canReload reports whether a credential comes from a file that may be replaced while the command
+// runs. Open has already read the file, which is possible only once if it is a pipe.
+func canReload(path string) bool { return path != "" && !values.IsSpecialFile(path) }
 
 // TLSConfig returns the TLS configuration for --ca-cert and --tls-client-cert, or nil if neither is
 // given.

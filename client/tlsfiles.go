@@ -1,0 +1,121 @@
+package client
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"sync"
+
+	"github.com/doubledutch-lock/doubledutch/client/values"
+)
+
+// WithCACertFile trusts the CA certificates in a PEM file instead of the system's. The client
+// checks the file at most once a second, so the CA can be replaced while the application runs. It
+// overrides that part of [WithTLSConfig], and cannot be combined with [WithHTTPClient].
+func WithCACertFile(path string) Option {
+	return func(c *config) (err error) {
+		if c.caFile, err = c.openCAFile(path); err != nil {
+			return fmt.Errorf("doubledutch: %w", err)
+		}
+		return nil
+	}
+}
+
+// WithClientCertFiles presents the client certificate and private key in two PEM files, which may
+// be the same. The client checks the files at most once a second, and opens new connections when
+// they have changed, so a short-lived certificate can be renewed while the application runs. It
+// overrides that part of [WithTLSConfig], and cannot be combined with [WithHTTPClient].
+func WithClientCertFiles(certPath, keyPath string) Option {
+	load := func() (*tls.Certificate, error) {
+		pair, err := values.ReadKeyPair(certPath, keyPath)
+		return &pair, err
+	}
+	return func(c *config) (err error) {
+		if c.certFiles, err = values.NewReloader(load, c.logReload, certPath, keyPath); err != nil {
+			return fmt.Errorf("doubledutch: %w", err)
+		}
+		return nil
+	}
+}
+
+func (c *config) openCAFile(path string) (*values.Reloader[*x509.CertPool], error) {
+	return values.NewReloader(func() (*x509.CertPool, error) { return values.ReadCertPool(path) }, c.logReload, path)
+}
+
+// choosesCAs reports whether the application has decided which CAs to trust.
+func (c *config) choosesCAs() bool { return c.tls != nil || c.http != nil || c.caFile != nil }
+
+// tlsSource returns the TLS configuration for new connections, or nil for the defaults. It returns
+// the same pointer until a file changes, and the configuration must not be modified.
+//
+// Connections that were opened with an earlier configuration must not get new requests. The server
+// rejects a request once its connection's client certificate has expired.
+type tlsSource func() *tls.Config
+
+func (c *config) tlsSource() tlsSource {
+	var mu sync.Mutex // guards the variables below
+	current := c.tls
+	var usedRoots *x509.CertPool
+	var usedPair *tls.Certificate
+	return func() *tls.Config {
+		mu.Lock()
+		defer mu.Unlock()
+		roots, pair := currentOrNil(c.caFile), currentOrNil(c.certFiles)
+		if roots != usedRoots || pair != usedPair {
+			current, usedRoots, usedPair = withFiles(c.tls, roots, pair), roots, pair
+		}
+		return current
+	}
+}
+
+func currentOrNil[T any](r *values.Reloader[*T]) *T {
+	if r == nil {
+		return nil
+	}
+	return r.Current()
+}
+
+// withFiles returns a copy of base with the given CAs and client certificate. Each may be nil.
+func withFiles(base *tls.Config, roots *x509.CertPool, pair *tls.Certificate) *tls.Config {
+	config := cmp.Or(base.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
+	config.RootCAs = cmp.Or(roots, config.RootCAs)
+	if pair != nil {
+		config.Certificates, config.GetClientCertificate = []tls.Certificate{*pair}, nil
+		config.ClientSessionCache = nil // a resumed session would keep the previous certificate
+	}
+	return config
+}
+
+// reloadingTransport is an http.Transport that is replaced when its TLS configuration changes.
+type reloadingTransport struct {
+	source tlsSource
+
+	mu      sync.Mutex // guards the fields below
+	config  *tls.Config
+	current *http.Transport
+}
+
+func newReloadingTransport(source tlsSource) *reloadingTransport {
+	config := source()
+	return &reloadingTransport{source: source, config: config, current: transport(config)}
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *reloadingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return t.get().RoundTrip(r)
+}
+
+// CloseIdleConnections is called by http.Client's method of the same name.
+func (t *reloadingTransport) CloseIdleConnections() { t.get().CloseIdleConnections() }
+
+func (t *reloadingTransport) get() *http.Transport {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if config := t.source(); config != t.config {
+		t.current.CloseIdleConnections() // the others finish their requests, and then time out
+		t.config, t.current = config, transport(config)
+	}
+	return t.current
+}
