@@ -18,7 +18,7 @@ import (
 // Authenticator authenticates and authorizes callers. It is safe for concurrent use.
 type Authenticator struct {
 	tokens   func() *locktable.AccessTokens
-	key      atomic.Pointer[KeyHashes] // the API key, or nil
+	keys     atomic.Pointer[[]KeyHashes] // the API keys
 	index    atomic.Pointer[principalIndex]
 	throttle throttle
 	issuers  *oidc.Issuers // nil if OIDC tokens are not accepted

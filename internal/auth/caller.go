@@ -5,6 +5,7 @@ import (
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/subtle"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,17 +50,24 @@ func HashKey(secret string) *KeyHashes {
 	return k
 }
 
-// SetAPIKey replaces the API key, which grants all permissions; "" removes it. Callers that
-// presented the previous key are rejected from now on.
-func (a *Authenticator) SetAPIKey(key string) {
-	if key == "" {
-		a.key.Store(nil)
-		return
+// SetAPIKey replaces the API key, which grants all permissions. During a rotation there are several
+// keys; empty ones are ignored. Callers that presented any other key are rejected from now on.
+func (a *Authenticator) SetAPIKey(keys ...string) {
+	var hashes []KeyHashes
+	for _, key := range keys {
+		if key != "" {
+			hashes = append(hashes, *HashKey(key))
+		}
 	}
-	k := HashKey(key)
-	if old := a.key.Load(); old == nil || *old != *k {
-		a.key.Store(k)
+	a.keys.Store(&hashes)
+}
+
+// apiKeys returns the hashes of the current API keys, which must not be modified.
+func (a *Authenticator) apiKeys() []KeyHashes {
+	if keys := a.keys.Load(); keys != nil {
+		return *keys
 	}
+	return nil
 }
 
 // Identify authenticates a secret: the API key, an access token or an OIDC token. Anything else
@@ -70,9 +78,11 @@ func (a *Authenticator) Identify(secret string) (Caller, error) {
 		return caller, nil
 	}
 	sum := sha256.Sum256([]byte(secret))
-	key := a.key.Load()
-	if key != nil && subtle.ConstantTimeCompare(sum[:], key.SHA256[:]) == 1 {
-		return Caller{apiKey: key}, nil
+	keys := a.apiKeys()
+	for i := range keys {
+		if subtle.ConstantTimeCompare(sum[:], keys[i].SHA256[:]) == 1 {
+			return Caller{apiKey: &keys[i]}, nil
+		}
 	}
 	if idx == nil {
 		return Caller{}, errNotReady
@@ -86,7 +96,7 @@ func (a *Authenticator) Identify(secret string) (Caller, error) {
 			return caller, err
 		}
 	}
-	if key == nil && len(idx.principals) == 0 {
+	if len(keys) == 0 && len(idx.principals) == 0 {
 		return Caller{}, nil
 	}
 	return Caller{}, errUnknownSecret
@@ -95,9 +105,11 @@ func (a *Authenticator) Identify(secret string) (Caller, error) {
 // IdentifyBy is like Identify for challenge-response protocols. The proves function reports whether
 // the client has proved that it knows the secret with the given hashes.
 func (a *Authenticator) IdentifyBy(proves func(k *KeyHashes) bool) (Caller, error) {
-	key := a.key.Load()
-	if key != nil && proves(key) {
-		return Caller{apiKey: key}, nil
+	keys := a.apiKeys()
+	for i := range keys {
+		if proves(&keys[i]) {
+			return Caller{apiKey: &keys[i]}, nil
+		}
 	}
 	idx := a.currentIndex()
 	if idx == nil {
@@ -109,7 +121,7 @@ func (a *Authenticator) IdentifyBy(proves func(k *KeyHashes) bool) (Caller, erro
 			return caller, a.Admit(caller)
 		}
 	}
-	if key == nil && len(idx.principals) == 0 {
+	if len(keys) == 0 && len(idx.principals) == 0 {
 		return Caller{}, nil
 	}
 	return Caller{}, errUnknownSecret
@@ -135,13 +147,13 @@ var allPermissions = acl.Set{{Permission: acl.Admin}}
 
 // Permissions returns the caller's current permissions.
 func (a *Authenticator) Permissions(caller Caller) (acl.Set, error) {
-	key := a.key.Load()
-	if key != nil && caller.apiKey == key {
+	keys := a.apiKeys()
+	if caller.apiKey != nil && slices.Contains(keys, *caller.apiKey) {
 		return allPermissions, nil
 	}
 	idx := a.currentIndex()
 	switch {
-	case idx == nil && key != nil && caller.credential == nil: // anonymous: rejected whatever the tokens are
+	case idx == nil && len(keys) > 0 && caller.credential == nil: // anonymous: rejected whatever the tokens are
 		return nil, errNoCredentials
 	case idx == nil:
 		return nil, errNotReady
@@ -156,7 +168,7 @@ func (a *Authenticator) Permissions(caller Caller) (acl.Set, error) {
 			return nil, errKeyWithdrawn
 		}
 		return p.permissions, nil
-	case key != nil || len(idx.principals) > 0:
+	case len(keys) > 0 || len(idx.principals) > 0:
 		return nil, errNoCredentials
 	}
 	return allPermissions, nil
@@ -201,7 +213,7 @@ func (a *Authenticator) IdentityOf(caller Caller) string {
 }
 
 // HasAPIKey reports whether the server has an API key.
-func (a *Authenticator) HasAPIKey() bool { return a.key.Load() != nil }
+func (a *Authenticator) HasAPIKey() bool { return len(a.apiKeys()) > 0 }
 
 // Principal describes the caller for the server log and the audit log.
 func (a *Authenticator) Principal(caller Caller) string {

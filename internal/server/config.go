@@ -28,6 +28,8 @@ type Config struct {
 	// APIKey, if set, makes all routes except health checks and the console's files require
 	// authentication.
 	APIKey string
+	// SecondaryAPIKey, if set, is accepted like APIKey, so that clients can change keys one by one.
+	SecondaryAPIKey string
 	// ServerName appears in the responses of the classic API. The default is DoubleDutch/Version.
 	ServerName string
 	Version    string
@@ -120,7 +122,7 @@ func (s *Server) use(b Backend) {
 	}
 	s.backend = b
 	s.svc = service.New(b, s.stats.undelivered.Inc)
-	s.svc.SetAPIKey(s.config.APIKey)
+	s.svc.SetAPIKey(s.config.APIKey, s.config.SecondaryAPIKey)
 	s.svc.SetAudit(s.audit)
 	s.svc.SetIssuers(s.issuers)
 	s.v1 = v1.New(v1.Config{

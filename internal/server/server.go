@@ -129,12 +129,12 @@ func (s *Server) ReloadCertificate() error {
 	return nil
 }
 
-// ChangeAPIKey replaces the API key, and rejects the old one from then on. It cannot add a key to a
-// server that started without one, or remove the key.
-func (s *Server) ChangeAPIKey(key string) error {
+// ChangeAPIKey replaces Config.APIKey and Config.SecondaryAPIKey, and rejects other API keys from
+// then on. It cannot add a key to a server that started without one, or remove the key.
+func (s *Server) ChangeAPIKey(key, secondary string) error {
 	if !s.svc.HasAPIKey() || key == "" {
 		return errors.New("adding or removing the API key requires a restart")
 	}
-	s.svc.SetAPIKey(key)
+	s.svc.SetAPIKey(key, secondary)
 	return nil
 }

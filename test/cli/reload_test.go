@@ -60,6 +60,34 @@ func TestSIGHUPReloadsCertificateAndAPIKey(t *testing.T) {
 	}
 }
 
+// The documented rotation needs no signal, and both keys work in its middle.
+func TestAPIKeyRotation(t *testing.T) {
+	dir := t.TempDir()
+	primary, secondary := filepath.Join(dir, "key"), filepath.Join(dir, "next-key")
+	do := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	do(os.WriteFile(primary, []byte("old\n"), 0o600))
+	r := startServer(t, doubledutch(t, "--volatile", "--api-key-file", primary, "--secondary-api-key-file", secondary))
+	after := func(reloads int, want map[string]int) {
+		t.Helper()
+		waitFor(t, func() bool { return strings.Count(r.log.String(), "reloaded the API keys") == reloads })
+		for key, code := range want {
+			r.client("ls").withEnv("DOUBLEDUTCH_API_KEY="+key).check(code, "")
+		}
+	}
+	after(0, map[string]int{"old": exitcode.OK, "new": exitcode.Failure})
+	do(os.WriteFile(secondary, []byte("\ufeffnew\r\n"), 0o600))
+	after(1, map[string]int{"old": exitcode.OK, "new": exitcode.OK, "": exitcode.Failure})
+	do(os.Rename(secondary, primary))
+	after(2, map[string]int{"old": exitcode.Failure, "new": exitcode.OK})
+
+	doubledutch(t, "serve", "--volatile", "--secondary-api-key-file", primary).check(exitcode.Usage, "needs --api-key-file")
+}
+
 func TestSIGHUPWithNothingToReload(t *testing.T) {
 	r := startServer(t, doubledutch(t, "--volatile"))
 	r.sendSIGHUP("reloaded certificates and keys after SIGHUP", 1)

@@ -30,10 +30,11 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	cmdutil.SecureProcess(log) // before the first file is created
 	wanted := s.MaxConnections
 	lowered := s.fitConnections(log)
-	key, err := s.LoadAPIKey()
+	keyFiles, err := s.openAPIKeys(log)
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
+	keys := keyFiles.Current()
 	if len(s.unknownVariables) > 0 {
 		log.Warn("ignoring unknown environment variables", "variables", strings.Join(s.unknownVariables, ", "))
 	}
@@ -50,13 +51,13 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	}()
 	metrics := server.NewMetrics()
 	nd := s.newNode(log, metrics)
-	config := s.serverConfig(nd, key, log, metrics)
+	config := s.serverConfig(nd, keys, log, metrics)
 	config.Tracer = tracer
 	srv, err := server.New(config)
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
-	go s.reloadOnSignal(hangups, log, srv, nd)
+	go (&reloader{cmd: s, log: log, srv: srv, nd: nd, keys: keyFiles, applied: keys}).run(hangups)
 	ctx, stop := untilSignal(log)
 	defer stop()
 	exitAfter(ctx, s.ShutdownTimeout.Value(), log)
@@ -65,7 +66,7 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	if up, err := s.open(ctx, log, nd, srv, served); !up {
 		return err
 	}
-	if err := s.announce(ctx, c, log, srv, nd, key); err != nil {
+	if err := s.announce(ctx, c, log, srv, nd, keys.primary); err != nil {
 		log.Warn("cannot print the start-up banner", "error", err)
 	}
 	if lowered > 0 && lowered < wanted/2 {
@@ -163,10 +164,11 @@ func (s *Cmd) closeServer(srv *server.Server) {
 	_ = srv.Shutdown(ctx)
 }
 
-func (s *Cmd) serverConfig(nd *node.Node, key cmdutil.Secret, log *slog.Logger, metrics *server.Metrics) server.Config {
+func (s *Cmd) serverConfig(nd *node.Node, keys apiKeys, log *slog.Logger, metrics *server.Metrics) server.Config {
 	return server.Config{
 		Backend:             nd,
-		APIKey:              key.Reveal(),
+		APIKey:              keys.primary.Reveal(),
+		SecondaryAPIKey:     keys.secondary.Reveal(),
 		ServerName:          s.ServerName,
 		Version:             cmdutil.Version(),
 		AllowedHosts:        append(certificateHosts(s.TLSCert), s.AllowedHost...),

@@ -2,12 +2,13 @@ package serve
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
+	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 )
@@ -19,31 +20,57 @@ func catchHangups() <-chan os.Signal {
 	return signals
 }
 
-// reloadOnSignal reopens the audit log and reloads the certificates and the API key on each signal.
-func (s *Cmd) reloadOnSignal(signals <-chan os.Signal, log *slog.Logger, srv *server.Server, nd *node.Node) {
-	for range signals {
-		if err := srv.ReopenAuditLog(); err != nil {
-			log.Error("cannot reopen the audit log after SIGHUP; the old file stays in use", "error", err)
+// reloader keeps the credentials of a running server up to date.
+type reloader struct {
+	cmd     *Cmd
+	log     *slog.Logger
+	srv     *server.Server
+	nd      *node.Node
+	keys    *values.Reloader[apiKeys]
+	applied apiKeys // the keys that srv has
+}
+
+// run handles each SIGHUP, and polls the API key files. Certificates need no polling, because they
+// are checked when a connection is opened.
+func (r *reloader) run(signals <-chan os.Signal) {
+	var poll <-chan time.Time
+	if r.cmd.APIKeyFile != "" || r.cmd.SecondaryAPIKeyFile != "" {
+		poll = time.Tick(values.ReloadInterval)
+	}
+	for {
+		select {
+		case <-signals:
+			r.reloadAll()
+		case <-poll:
+			if err := r.applyKeys(); err != nil {
+				r.log.Error("failed to reload the API keys; keeping the old ones", "error", err)
+			}
 		}
-		if err := s.reload(srv, nd); err != nil {
-			log.Error("cannot reload all certificates and keys after SIGHUP; the old ones stay in use", "error", err)
-			continue
-		}
-		log.Info("reloaded certificates and keys after SIGHUP", "tls", s.TLSCert != "", "api_key_file", s.APIKeyFile != "", "cluster", s.ClusterCert != "")
 	}
 }
 
-// reload reloads every file, even if some of them fail.
-func (s *Cmd) reload(srv *server.Server, nd *node.Node) error {
-	errs := []error{srv.ReloadCertificate(), nd.ReloadCertificates()}
-	if s.APIKeyFile != "" {
-		key, err := s.LoadAPIKey()
-		if err == nil {
-			err = srv.ChangeAPIKey(key.Reveal())
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("API key: %w", err))
-		}
+// reloadAll reopens the audit log and reloads every file, even if some of them fail.
+func (r *reloader) reloadAll() {
+	if err := r.srv.ReopenAuditLog(); err != nil {
+		r.log.Error("cannot reopen the audit log after SIGHUP; the old file stays in use", "error", err)
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(r.srv.ReloadCertificate(), r.nd.ReloadCertificates(), r.keys.Reload(), r.applyKeys()); err != nil {
+		r.log.Error("cannot reload all certificates and keys after SIGHUP; the old ones stay in use", "error", err)
+		return
+	}
+	r.log.Info("reloaded certificates and keys after SIGHUP", "tls", r.cmd.TLSCert != "", "api_key_file", r.cmd.APIKeyFile != "", "cluster", r.cmd.ClusterCert != "")
+}
+
+// applyKeys passes the API keys to the server if they have changed.
+func (r *reloader) applyKeys() error {
+	keys := r.keys.Current()
+	if keys == r.applied {
+		return nil
+	}
+	if err := r.srv.ChangeAPIKey(keys.primary.Reveal(), keys.secondary.Reveal()); err != nil {
+		return err
+	}
+	r.applied = keys
+	r.log.Info("reloaded the API keys", "secondary", keys.secondary != "")
+	return nil
 }

@@ -26,6 +26,8 @@ type Cmd struct {
 	frontendFlags       `group:"protocols"`
 	ServerName          string `group:"protocols" placeholder:"NAME" help:"Server name that the classic API reports (default DoubleDutch/VERSION)."`
 
+	SecondaryAPIKeyFile string `group:"security" name:"secondary-api-key-file" type:"file-name" placeholder:"FILE" help:"File with a second API key to accept during a rotation. At other times it may be empty or absent."`
+
 	TLSCert     string   `group:"security" name:"tls-cert" type:"file-name" placeholder:"FILE" help:"PEM file with the certificate for the client port. It is reloaded when it changes."`
 	TLSKey      string   `group:"security" name:"tls-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of --tls-cert."`
 	TLSClientCA string   `group:"security" name:"tls-client-ca" type:"file-name" placeholder:"FILE" help:"PEM file with the CAs whose client certificates can authenticate as an access token."`
@@ -61,7 +63,7 @@ on standard output.
 
 SIGTERM or SIGINT starts a graceful shutdown: waiters are told to retry, running requests finish,
 and the exit code is 0. A second signal, at least a second later, stops the server immediately.
-SIGHUP reloads the certificates and the API key file, and reopens the audit log.
+SIGHUP reloads the certificates and the API key files, and reopens the audit log.
 
 Examples:
 
