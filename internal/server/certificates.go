@@ -24,7 +24,6 @@ type certFile struct {
 	use  string // the value of the metric's label
 	path string
 	key  string // the file with the private key; empty for a CA bundle
-	once bool   // the server reads the file only at startup
 
 	// notAfter is the earliest expiry among the certificates in use; zero until the file is read.
 	notAfter time.Time
@@ -33,9 +32,6 @@ type certFile struct {
 // load updates notAfter. If the files are unusable, it keeps the previous value, because the
 // listeners also keep the previous certificate.
 func (f *certFile) load() {
-	if f.once && !f.notAfter.IsZero() {
-		return
-	}
 	certs, err := values.ReadCertificates(f.path)
 	if err == nil && f.key != "" {
 		_, err = values.ReadKeyPair(f.path, f.key)
@@ -60,7 +56,7 @@ func newCertMonitor(c *Config) *certMonitor {
 	m.files = slices.DeleteFunc([]certFile{
 		{use: "server", path: c.TLSCert, key: c.TLSKey},
 		{use: "client_ca", path: c.TLSClientCA},
-		{use: "issuer_ca", path: c.IssuerCA, once: true},
+		{use: "issuer_ca", path: c.IssuerCA},
 		{use: "peer", path: c.PeerCert, key: c.PeerKey},
 		{use: "peer_ca", path: c.PeerCA},
 	}, func(f certFile) bool { return f.path == "" })
