@@ -52,7 +52,7 @@ func (s *Server) listenPorts() error {
 		}
 		s.ports = append(s.ports, &openPort{
 			Port: p, server: s, conns: make(map[*service.Conn]struct{}),
-			listener: s.limiter.Bound(ln, nil),
+			listener: s.logWrongProtocol(s.limiter.Bound(ln, nil), p.Name, p.LateTLS),
 		})
 	}
 	return nil

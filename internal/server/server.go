@@ -61,7 +61,7 @@ func (s *Server) Listen() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.listener = s.limiter.Bound(ln, s.rejectConn)
+	s.listener = s.logWrongProtocol(s.limiter.Bound(ln, s.rejectConn), "http", false)
 	if err := s.listenPorts(); err != nil {
 		_ = s.listener.Close()
 		return err

@@ -10,7 +10,8 @@ import (
 
 // firstRead waits for data on the connection. It takes a buffer only once data has arrived.
 func (c *conn) firstRead() error {
-	if c.raw == nil {
+	// A connection's first bytes go through its Read method, in case a wrapper inspects them.
+	if c.raw == nil || !c.responded {
 		return c.blockingRead()
 	}
 	if c.readFunc == nil {
