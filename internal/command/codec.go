@@ -6,7 +6,6 @@ package command
 import (
 	"errors"
 	"fmt"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -31,18 +30,12 @@ var (
 // Encode serializes e. It fails if a string is not valid UTF-8; use Check to find such a command
 // before it is batched with others.
 func Encode(e *Entry) ([]byte, error) {
-	out, err := proto.Marshal(e)
+	out, err := marshalEntry(e)
 	if err != nil {
 		return nil, fmt.Errorf("encode entry: %w", err)
 	}
 	return out, nil
 }
-
-// Size returns the encoded size of c in bytes.
-func Size(c *Command) int { return proto.Size(c) }
-
-// scratch holds the buffers of Check.
-var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
 // Check returns an error unless c can be encoded: it must have an operation, and all its strings
 // must be valid UTF-8.
@@ -62,13 +55,11 @@ func Check(c *Command) (err error) {
 // unwrapFrequent returns the operation inside c if it is a frequent one, and otherwise c. Encoding
 // the oneof takes reflection, which costs as much as the operation itself.
 func unwrapFrequent(c *Command) proto.Message {
-	switch op := c.GetOp().(type) {
-	case *Command_Acquire:
-		return op.Acquire
-	case *Command_Release:
-		return op.Release
-	case *Command_Conditional:
-		return op.Conditional
+	if _, op := frequentOp(c); op != nil {
+		return op
+	}
+	if op := c.GetConditional(); op != nil {
+		return op
 	}
 	return c
 }

@@ -132,7 +132,10 @@ func ParsePlainLock(record []byte) (PlainLock, bool) {
 }
 
 // plainReader reads fields in order. An absent field is empty or 0.
-type plainReader struct{ b []byte }
+type plainReader struct {
+	b         []byte
+	malformed bool // a value was malformed
+}
 
 // next consumes the next tag if it has the given field number and type.
 func (r *plainReader) next(field protowire.Number, typ protowire.Type) bool {
@@ -174,7 +177,7 @@ func (r *plainReader) fixed64(field protowire.Number) uint64 {
 // skip advances past a value of the given size, or to the end if the value is malformed (size < 0).
 func (r *plainReader) skip(size int) {
 	if size < 0 {
-		size = len(r.b)
+		size, r.malformed = len(r.b), true
 	}
 	r.b = r.b[size:]
 }

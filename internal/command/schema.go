@@ -45,8 +45,9 @@ type Schema struct {
 	version uint32
 	// ops returns the versioned fields of Command, indexed by field number. It is computed lazily
 	// because descriptors are not available while package variables are initialised.
-	ops   func() []*versionedField
-	since sinceFunc
+	ops      func() []*versionedField
+	frequent func() *frequentVersions // lazy too
+	since    sinceFunc
 }
 
 // sinceFunc returns the version that introduced a field or an enum value; 0 means 1.
@@ -89,7 +90,8 @@ func newSchema(version uint32, since sinceFunc) *Schema {
 		}
 		return ops
 	})
-	return &Schema{version: version, newestField: version, ops: ops, since: since}
+	frequent := sync.OnceValue(func() *frequentVersions { return newFrequentVersions(since) })
+	return &Schema{version: version, newestField: version, ops: ops, frequent: frequent, since: since}
 }
 
 // versionedFields returns the versioned fields of m. No message contains itself.
@@ -126,6 +128,13 @@ func (s *Schema) Version() uint32 { return s.version }
 
 // Of returns the lowest version that a server must support to apply c.
 func (s *Schema) Of(c *Command) uint32 {
+	if version, ok := s.versionOfFrequent(c); ok {
+		return version
+	}
+	return s.versionByReflection(c)
+}
+
+func (s *Schema) versionByReflection(c *Command) uint32 {
 	if raise := c.GetRaise(); raise != nil {
 		return max(raiseSince, raise.GetVersion())
 	}
@@ -207,6 +216,13 @@ func (s *Schema) Decode(data []byte) (*Entry, error) {
 	if len(data) > MaxEntryBytes {
 		return nil, fmt.Errorf("%w: it has %d bytes, the limit is %d", ErrNotUnderstood, len(data), MaxEntryBytes)
 	}
+	if e := s.decodeUsual(data); e != nil {
+		return e, nil
+	}
+	return s.decodeGeneral(data)
+}
+
+func (s *Schema) decodeGeneral(data []byte) (*Entry, error) {
 	e := &Entry{}
 	if err := proto.Unmarshal(data, e); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotUnderstood, err)
@@ -221,15 +237,20 @@ func (s *Schema) Decode(data []byte) (*Entry, error) {
 		return nil, fmt.Errorf("%w: it has %d commands, the limit is %d", ErrNotUnderstood, len(e.GetCommands()), MaxCommandsPerEntry)
 	}
 	for i, c := range e.GetCommands() {
-		err := checkKnown(c)
-		if err == nil && !s.Fits(c, e.GetVersion()) {
-			err = errTooNew
-		}
-		if err != nil {
+		if err := s.checkCommand(c, e.GetVersion()); err != nil {
 			return nil, fmt.Errorf("%w: command %d %w", ErrNotUnderstood, i, err)
 		}
 	}
 	return e, nil
+}
+
+// checkCommand returns an error unless c is valid in an entry of the given version.
+func (s *Schema) checkCommand(c *Command, version uint32) error {
+	err := checkKnown(c)
+	if err == nil && !s.Fits(c, version) {
+		err = errTooNew
+	}
+	return err
 }
 
 var errTooNew = errors.New("requires a newer version than its entry declares")

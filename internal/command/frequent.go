@@ -1,0 +1,202 @@
+package command
+
+import (
+	"bytes"
+	"sync"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// The protobuf library handles Command's oneof by reflection, and so do the checks for unknown and
+// newer fields. That costs more than the operation inside, and every node pays it for every
+// command. For the frequent operations, this file therefore reads and writes the envelope itself,
+// and finds an operation's version from the field numbers in its encoding.
+//
+// The operations themselves still go through protobuf, so a new field needs no code here. The tests
+// compare every function with the general path.
+
+// The field numbers of Entry, and of the frequent operations in Command.
+const (
+	entryVersion, entryTime, entryCommands, entryTerm = 1, 2, 3, 4
+
+	opAcquire, opRelease, opRenew = 1, 2, 3
+)
+
+// frequentOp returns the operation inside c and its field number, or nil if it is not a frequent
+// one.
+func frequentOp(c *Command) (protowire.Number, proto.Message) {
+	if c == nil || len(c.unknownFields) > 0 {
+		return 0, nil
+	}
+	switch op := c.Op.(type) {
+	case *Command_Acquire:
+		return opAcquire, op.Acquire
+	case *Command_Release:
+		return opRelease, op.Release
+	case *Command_Renew:
+		return opRenew, op.Renew
+	}
+	return 0, nil
+}
+
+// newFrequent is the inverse of frequentOp. It returns a command with an empty operation.
+func newFrequent(number protowire.Number) (*Command, proto.Message) {
+	switch number {
+	case opAcquire:
+		c, oneof, op := allocate[Command_Acquire, Acquire]()
+		c.Op, oneof.Acquire = oneof, op
+		return c, op
+	case opRelease:
+		c, oneof, op := allocate[Command_Release, Release]()
+		c.Op, oneof.Release = oneof, op
+		return c, op
+	case opRenew:
+		c, oneof, op := allocate[Command_Renew, Renew]()
+		c.Op, oneof.Renew = oneof, op
+		return c, op
+	}
+	return nil, nil
+}
+
+// allocate returns the three parts of a command from one allocation.
+func allocate[Oneof, Op any]() (*Command, *Oneof, *Op) {
+	parts := new(struct {
+		command Command
+		oneof   Oneof
+		op      Op
+	})
+	return &parts.command, &parts.oneof, &parts.op
+}
+
+// scratch holds buffers for encodings that are needed only briefly.
+var scratch = sync.Pool{New: func() any { return new([]byte) }}
+
+// Size returns the encoded size of c in bytes.
+func Size(c *Command) int {
+	if number, op := frequentOp(c); op != nil {
+		return protowire.SizeTag(number) + protowire.SizeBytes(proto.Size(op))
+	}
+	return proto.Size(c)
+}
+
+// marshalEntry returns the same bytes as proto.Marshal, but omits unknown fields of e itself.
+func marshalEntry(e *Entry) (_ []byte, err error) {
+	out, body := scratch.Get().(*[]byte), scratch.Get().(*[]byte)
+	defer scratch.Put(out)
+	defer scratch.Put(body)
+	b := appendVarint(appendVarint((*out)[:0], entryVersion, uint64(e.GetVersion())), entryTime, uint64(e.GetTime()))
+	for _, c := range e.GetCommands() {
+		number, op := frequentOp(c)
+		if op == nil {
+			op = c
+		}
+		if *body, err = (proto.MarshalOptions{}).MarshalAppend((*body)[:0], op); err != nil {
+			return nil, err
+		}
+		b = protowire.AppendTag(b, entryCommands, protowire.BytesType)
+		if number != 0 {
+			b = protowire.AppendVarint(b, uint64(protowire.SizeTag(number)+protowire.SizeBytes(len(*body))))
+			b = protowire.AppendTag(b, number, protowire.BytesType)
+		}
+		b = protowire.AppendBytes(b, *body)
+	}
+	*out = appendVarint(b, entryTerm, e.GetTerm())
+	return bytes.Clone(*out), nil
+}
+
+// decodeUsual decodes a valid entry whose fields are in the order in which Encode writes them. It
+// returns nil for anything else, and the general decoder then finds out what is wrong.
+func (s *Schema) decodeUsual(data []byte) *Entry {
+	in := plainReader{b: data}
+	e := &Entry{Version: uint32(in.varint(entryVersion)), Time: int64(in.varint(entryTime))}
+	for raw := in.bytes(entryCommands); raw != nil; raw = in.bytes(entryCommands) {
+		c := s.decodeFrequent(raw, e.Version)
+		if c == nil {
+			if c = new(Command); proto.Unmarshal(raw, c) != nil || s.checkCommand(c, e.Version) != nil {
+				return nil
+			}
+		}
+		if e.Commands = append(e.Commands, c); len(e.Commands) > MaxCommandsPerEntry {
+			return nil
+		}
+	}
+	if e.Term = in.varint(entryTerm); len(in.b) > 0 || in.malformed || s.CheckVersion(e.Version) != nil {
+		return nil
+	}
+	return e
+}
+
+// decodeFrequent returns nil unless raw is a valid, frequent command of at most the given version.
+func (s *Schema) decodeFrequent(raw []byte, version uint32) *Command {
+	number, kind, n := protowire.ConsumeTag(raw)
+	if n < 0 || kind != protowire.BytesType {
+		return nil
+	}
+	body, m := protowire.ConsumeBytes(raw[n:])
+	if required, ok := s.versionOfEncoded(number, body); !ok || required > version || m < 0 || n+m != len(raw) {
+		return nil
+	}
+	c, op := newFrequent(number)
+	// A known field with the wrong wire type ends up among the unknown ones.
+	if (proto.UnmarshalOptions{Merge: true}).Unmarshal(body, op) != nil || len(op.ProtoReflect().GetUnknown()) > 0 {
+		return nil
+	}
+	return c
+}
+
+// versionOfFrequent is like Of. ok is false if c needs the general path.
+func (s *Schema) versionOfFrequent(c *Command) (version uint32, ok bool) {
+	number, op := frequentOp(c)
+	if op == nil {
+		return 0, false
+	}
+	buf := scratch.Get().(*[]byte)
+	defer scratch.Put(buf)
+	var err error
+	if *buf, err = (proto.MarshalOptions{}).MarshalAppend((*buf)[:0], op); err != nil {
+		return 0, false
+	}
+	return s.versionOfEncoded(number, *buf)
+}
+
+// versionOfEncoded returns the version that a frequent operation requires. ok is false if the
+// numbers of its fields do not determine that.
+func (s *Schema) versionOfEncoded(op protowire.Number, body []byte) (version uint32, ok bool) {
+	if op > opRenew {
+		return 0, false
+	}
+	since := s.frequent()[op]
+	for version = since[0]; len(body) > 0; {
+		number, _, n := protowire.ConsumeField(body)
+		if n < 0 || int(number) >= len(since) || since[number] == 0 {
+			return 0, false
+		}
+		version, body = max(version, since[number]), body[n:]
+	}
+	return version, true
+}
+
+// frequentVersions has the version of each frequent operation at index 0, and the version of each of
+// its fields at that field's number. It has 0 for fields whose version depends on their value.
+type frequentVersions [opRenew + 1][]uint32
+
+func newFrequentVersions(since sinceFunc) *frequentVersions {
+	var all frequentVersions
+	for _, number := range []protoreflect.FieldNumber{opAcquire, opRelease, opRenew} {
+		op := (&Command{}).ProtoReflect().Descriptor().Fields().ByNumber(number)
+		versions, fields := []uint32{max(1, since(op))}, op.Message().Fields()
+		for i := range fields.Len() {
+			f := fields.Get(i)
+			for len(versions) <= int(f.Number()) {
+				versions = append(versions, 0)
+			}
+			if f.Message() == nil && (f.Enum() == nil || len(versionedValues(f.Enum(), since)) == 0) {
+				versions[f.Number()] = max(1, since(f))
+			}
+		}
+		all[number] = versions
+	}
+	return &all
+}
