@@ -13,8 +13,8 @@
 //
 // A request is simple if all of the following hold:
 //
-//   - It is an HTTP/1.1 GET, POST, PUT or DELETE whose path has no escaped characters. It may have
-//     a query.
+//   - It is an HTTP/1.1 GET, POST, PUT or DELETE whose path and query contain only valid escapes
+//     and characters that need none.
 //   - It has a Host header, no repeated header, and only printable ASCII in its headers.
 //   - It has no connection or transfer headers other than Content-Length and "Connection:
 //     keep-alive".

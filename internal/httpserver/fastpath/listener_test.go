@@ -29,6 +29,7 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	for _, k := range slices.Sorted(maps.Keys(r.Header)) {
 		text += fmt.Sprintf("%q", r.Header[k])
 	}
+	text += r.URL.RawPath
 	if r.TLS != nil {
 		text += fmt.Sprintf(" TLS %x %s %q", r.TLS.Version, r.TLS.ServerName, r.TLS.NegotiatedProtocol)
 	}

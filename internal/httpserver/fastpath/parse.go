@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/textproto"
 	"net/url"
+	"strings"
 )
 
 // verdict classifies the buffered data.
@@ -61,7 +62,7 @@ func (p *parser) parse(b []byte) (n int, v verdict) {
 		return 0, unfinished(rest)
 	}
 	target, lines, ok := cutTarget(rest[:end+len(crlf)])
-	if !ok {
+	if !ok || !p.setTarget(target) {
 		return 0, other
 	}
 	f := &p.headers[method]
@@ -74,7 +75,6 @@ func (p *parser) parse(b []byte) (n int, v verdict) {
 		return 0, partial
 	}
 	p.cachedHeader, p.rest = f, rest[:f.length]
-	p.setTarget(target)
 	return len(b) - len(rest) + f.length, simple
 }
 
@@ -117,16 +117,22 @@ func cutTarget(head []byte) (target, lines []byte, ok bool) {
 		return nil, nil, false
 	}
 	path, query, hasQuery := bytes.Cut(target, []byte("?"))
-	return target, lines, all(path, isPathChar) && (!hasQuery || len(query) > 0 && all(query, isQueryChar))
+	return target, lines, all(path, isTargetChar) && (!hasQuery || (len(query) > 0 && all(query, isTargetChar)))
 }
 
-// setTarget stores the target as net/http would. A simple path needs no decoding.
-func (p *parser) setTarget(target []byte) {
+// setTarget stores the target as net/http would. It returns false if an escape is invalid.
+func (p *parser) setTarget(target []byte) bool {
 	p.target = string(target)
-	p.url = url.URL{Path: p.target}
-	if i := bytes.IndexByte(target, '?'); i >= 0 {
-		p.url.Path, p.url.RawQuery = p.target[:i], p.target[i+1:]
+	path, query, _ := strings.Cut(p.target, "?")
+	if !strings.Contains(path, "%") {
+		p.url = url.URL{Path: path, RawQuery: query}
+		return true
 	}
+	u, err := url.ParseRequestURI(p.target)
+	if err == nil {
+		p.url = *u
+	}
+	return err == nil
 }
 
 // read updates the cache from the header lines, and reports whether they are simple.
@@ -255,12 +261,11 @@ func isHost(s string) bool {
 const alphanumeric = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 var (
-	// Characters that URL encoding leaves unchanged in a path.
-	isPathChar  = chars(alphanumeric + "-._~/:@$&+,;=")
-	isQueryChar = chars(alphanumeric + "-._~/:@$&+,;=%")
-	isHostChar  = chars(alphanumeric + "-.:[]")
-	isTokenChar = chars(alphanumeric + "-_")
-	isValueChar = func() (is [256]bool) {
+	// Characters that URL encoding leaves unchanged in a path, and the one that starts an escape.
+	isTargetChar = chars(alphanumeric + "-._~/:@$&+,;=%")
+	isHostChar   = chars(alphanumeric + "-.:[]")
+	isTokenChar  = chars(alphanumeric + "-_")
+	isValueChar  = func() (is [256]bool) {
 		for c := byte(' '); c <= '~'; c++ {
 			is[c] = true
 		}

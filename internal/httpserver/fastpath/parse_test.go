@@ -22,6 +22,8 @@ const (
 var simpleRequests = []string{
 	acquireText, acquireV1, releaseV1, replaceIt,
 	"GET /a?b=%20 HTTP/1.1\r\nHost: a\r\nConnection: keep-alive\r\nAccept: */*\r\nUser-Agent:\r\n\r\n",
+	"DELETE /v1/locks/web%2Fjob%3A1?a=%2F HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET //%61/%C3%A4%00 HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET //a/../b HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nabc",
 }
 
@@ -41,7 +43,8 @@ var otherRequests = []string{
 	"GET /a? HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET /a?b#c HTTP/1.1\r\nHost: a\r\n\r\n",
-	"GET /%61 HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET /%6 HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET /%zz?a HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET /a b HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET /a\x00 HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET /\xc3\xa4 HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -102,10 +105,10 @@ func TestClassifyRequests(t *testing.T) {
 	}
 }
 
-// net/url must neither decode nor escape any character that a simple path may contain.
+// net/url must leave a simple path unchanged unless it contains an escape.
 func TestUnescapedCharacters(t *testing.T) {
 	for c := range 256 {
-		if !isPathChar[c] {
+		if !isTargetChar[c] || c == '%' {
 			continue
 		}
 		for _, path := range []string{"/" + string(rune(c)), "/a" + string(rune(c)) + "b/" + string(rune(c)) + string(rune(c))} {
