@@ -67,6 +67,18 @@ func TestWaiterOutlastsOutageForOneTTL(t *testing.T) {
 	}
 }
 
+// The command line sets both timeouts to the same value if it has one address.
+func TestSilentConnectionIsReplacedWithinTheRetryTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		start := time.Now()
+		b.net.set(func(string, *http.Request) fault { return fault{blackHole: time.Since(start) == 0} })
+		b.lock(b.clientOf([]string{"http://a"}, WithTryTimeout(10*time.Second), WithRetryTimeout(10*time.Second)), "x")
+		if took := time.Since(start); took > 5*time.Second {
+			t.Errorf("took %v", took)
+		}
+	})
+}
+
 func TestReleaseReportsRevokedCredential(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		l := b.lock(b.client(), "x")

@@ -10,6 +10,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -138,16 +139,13 @@ func (p *proxy) isFaultOver() bool {
 	return p.fault == fault{}
 }
 
-// count returns the number of responses that are like want, whose Path is only the end of a path.
-func (p *proxy) count(want response) (n int) {
+// hasSent reports whether there is a response like want, whose Path is only the end of a path.
+func (p *proxy) hasSent(want response) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, got := range p.responses {
-		if got.Method == want.Method && got.Status == want.Status && got.Stream == want.Stream && strings.HasSuffix(got.Path, want.Path) {
-			n++
-		}
-	}
-	return n
+	return slices.ContainsFunc(p.responses, func(got response) bool {
+		return got.Method == want.Method && got.Status == want.Status && got.Stream == want.Stream && strings.HasSuffix(got.Path, want.Path)
+	})
 }
 
 // killConnections makes every existing connection meet the given kind of fault from now on.
@@ -155,7 +153,7 @@ func (p *proxy) killConnections(kind string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.generation++
-	p.deadFault, p.responses = kind, nil
+	p.deadFault = kind
 }
 
 // holdUntil delays requests until n are in flight, which makes a client open n connections.

@@ -126,7 +126,7 @@ func (r *run) perform(step request, want any) (got reply) {
 		}
 		return r.awaitProxy(proxy.isFaultOver)
 	case "responded":
-		return r.awaitProxy(func() bool { return proxy.count(convert[response](step)) >= max(convert[int](step["count"]), 1) })
+		return r.awaitProxy(func() bool { return proxy.hasSent(convert[response](step)) })
 	case "rotate":
 		got = r.http(http.MethodPost, "/v1/tokens/"+accessToken+"/rotate", nil)
 		r.secret, _ = got["secret"].(string)

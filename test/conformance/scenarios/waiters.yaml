@@ -74,10 +74,10 @@
   servers: [healthy]
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, ttl: 9, wait: -1, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 60, wait: -1, lease: l, background: true}
     - {op: responded, method: POST, status: 202}
-    - {op: kill_connections, kind: silent}
-    - {op: responded, method: POST, status: 202, count: 2} # the first may have been in progress
+    - {op: fault, kind: silent, method: POST, times: 2}
+    - {op: fault_over}
     - {op: break, name: $a}
     - {op: await, lease: l}
 
