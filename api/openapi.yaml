@@ -4737,10 +4737,10 @@ components:
       type: object
       allOf:
         - $ref: "#/components/schemas/LeaseOptions"
+        - type: object # some generators take a lone reference for an alias, and drop the properties
       unevaluatedProperties: false
-      oneOf:
-        - required: [names]
-        - required: [any]
+      # A oneOf of two "required" lists would say this too, but crashes some client generators.
+      description: Set exactly one of `names` and `any`.
       properties:
         names:
           type: array
@@ -4764,14 +4764,17 @@ components:
     WantedLock:
       oneOf:
         - type: string
-        - type: object
-          allOf:
-            - $ref: "#/components/schemas/LockOptions"
-          unevaluatedProperties: false
-          required: [name]
-          properties:
-            name:
-              type: string
+        - $ref: "#/components/schemas/NamedLock"
+    NamedLock:
+      type: object
+      allOf:
+        - $ref: "#/components/schemas/LockOptions"
+        - type: object # as in AcquireSet
+      unevaluatedProperties: false
+      required: [name]
+      properties:
+        name:
+          type: string
     SetGrant:
       type: object
       required: [key, token, ttl, expires_in, names, waited]

@@ -91,9 +91,9 @@ func (s *Frontend) acquireSet(c *call) error {
 		return apierr.InvalidField("names", `The request names no locks. Set "names" to acquire all of the listed locks, or "any" to acquire some of them.`)
 	case body.names != nil && body.any != nil:
 		return errExclusive("names", "any")
-	case body.any == nil && body.count > 0:
+	case body.any == nil && body.count > 1: // 1 is the default, which generated clients always send
 		return errRequires("count", "any")
-	case int(body.count) > len(body.any):
+	case body.any != nil && int(body.count) > len(body.any):
 		return apierr.InvalidField("count", fmt.Sprintf(`The field "count" is %d, but "any" lists only %d locks.`, body.count, len(body.any)))
 	case slices.ContainsFunc(body.any, (*command.SetMember).GetTree):
 		return apierr.InvalidField("any", `A pool cannot contain a subtree lock. To acquire all of the locks, list them in "names".`)

@@ -38,7 +38,7 @@ func TestMultiLockRejectsInvalidInput(t *testing.T) {
 		{`{"any":["a"],"names":["b"]}`, "any"},
 		{`{"any":["a","b"],"count":3}`, "count"},
 		{`{"any":["a","b"],"count":0}`, "count"},
-		{`{"names":["a","b"],"count":1}`, "count"},
+		{`{"names":["a","b"],"count":2}`, "count"},
 		{`{"names":["` + strings.Repeat(`a","b`, 1024) + `"]}`, "names"},
 	} {
 		p := srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks", c.body)

@@ -20,7 +20,7 @@ type claimBody struct {
 	key, session, owner, metadata, cron, zone         string
 	maxAttempts                                       uint32
 	revision                                          uint64
-	atMostOnce, keepSet, zoneSet                      bool
+	atMostOnce, keepSet                               bool
 }
 
 var claimFields = []field[claimBody]{
@@ -37,11 +37,7 @@ var claimFields = []field[claimBody]{
 	bind("at_most_once", readBool, func(b *claimBody) *bool { return &b.atMostOnce }),
 	bind("every", readTTL, func(b *claimBody) *time.Duration { return &b.every }),
 	bind("cron", readNonEmpty, func(b *claimBody) *string { return &b.cron }),
-	{Name: "zone", Read: func(b *claimBody, v jsontext.Value) (err error) {
-		b.zone, err = readNonEmpty(v)
-		b.zoneSet = true
-		return err
-	}},
+	bind("zone", readNonEmpty, func(b *claimBody) *string { return &b.zone }),
 	bind("at_least", readDelay, func(b *claimBody) *time.Duration { return &b.atLeast }),
 	bind("revision", readRevision, func(b *claimBody) *uint64 { return &b.revision }),
 	bind("key", readKey, func(b *claimBody) *string { return &b.key }),
@@ -107,7 +103,7 @@ func (b *claimBody) command() (*command.ClaimTask, error) {
 	switch {
 	case b.every != 0 && b.cron != "":
 		return nil, errExclusive("every", "cron")
-	case b.zoneSet && b.cron == "":
+	case b.zone != "" && b.zone != "UTC" && b.cron == "": // generated clients always send the default
 		return nil, errRequires("zone", "cron")
 	case b.revision != 0 && b.every != 0:
 		return nil, errExclusive("every", "revision")

@@ -243,7 +243,7 @@ func TestTasksRejectInvalidInput(t *testing.T) {
 		{"", `{"cron":"0 0 30 2 *"}`, "cron"},
 		{"", `{"cron":"TZ=UTC * * * * *"}`, "cron"},
 		{"", `{"cron":"0 3 * * *","zone":"Mars/Base"}`, "zone"},
-		{"", `{"zone":"UTC"}`, "zone"},
+		{"", `{"zone":"Europe/Zurich"}`, "zone"},
 		{"", `{"mode":"shared"}`, "mode"},
 		{"", `{"session":"` + key(1) + `","ttl":5}`, "ttl"},
 		{"", `{"session":"` + key(1) + `","key":"` + key(1) + `"}`, "key"},
