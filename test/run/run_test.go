@@ -154,6 +154,21 @@ env | grep -q "$(cat $DOUBLEDUTCH_KEY_FILE)" && echo "the key is in the environm
 	start(t, nil, nil, "run", "--server", address, "c", "--", "bash", "-c", script).ends(0, "<1>\n")
 }
 
+func TestRequestOptionsAreNotInherited(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	const script = `echo "<$DOUBLEDUTCH_ONCE$DOUBLEDUTCH_REVISION$DOUBLEDUTCH_KEEP$DOUBLEDUTCH_TREE$DOUBLEDUTCH_SHARED$DOUBLEDUTCH_SLOTS>` +
+		` <$DOUBLEDUTCH_TTL $DOUBLEDUTCH_OWNER $DOUBLEDUTCH_TAKE>"`
+	for args, options := range map[string][]string{
+		"--verbose": {"DOUBLEDUTCH_ONCE=deploy", "DOUBLEDUTCH_REVISION=7", "DOUBLEDUTCH_KEEP=1h"},
+		"tenants/":  {"DOUBLEDUTCH_TREE=true", "DOUBLEDUTCH_SHARED=true"},
+		"gpu":       {"DOUBLEDUTCH_SLOTS=4"},
+	} {
+		env := append(options, "DOUBLEDUTCH_TTL=40s", "DOUBLEDUTCH_OWNER=ann", "DOUBLEDUTCH_TAKE=llm=5")
+		runScript(t, address, args, script, env...).ends(0, "<> <40s ann llm=5>\n")
+	}
+}
+
 func TestTasks(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")

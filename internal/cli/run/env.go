@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
@@ -16,8 +18,30 @@ import (
 // execute a program with a variable of 128 KiB.
 const maxVariable = 120 << 10
 
-// environment returns this process's environment, with the variables of an outer run replaced by
-// those of this run.
+// requestVariables returns the environment variables of the flags that say what to lock or run. A
+// nested request must not inherit them: it would take the revision or the mode of this one.
+func requestVariables(flags []*kong.Flag) []string {
+	names := []string{cmdutil.EnvPrefix + "_MODE"} // how "acquire" spells --shared
+	for _, f := range flags {
+		switch f.Name {
+		case "owner", "lock-delay", "head-start", "one-name": // general preferences
+			continue
+		case "shared-on", "tree-on": // they name the lock to which they apply
+			continue
+		case "slots", "take", "per":
+			if strings.Contains(os.Getenv(f.Envs[0]), "=") { // NAME=VALUE does too
+				continue
+			}
+		}
+		if f.Name == "command" || (f.Group != nil && (f.Group.Key == "lock" || f.Group.Key == "task")) {
+			names = append(names, f.Envs...)
+		}
+	}
+	return names
+}
+
+// environment returns this process's environment without the request variables, and with the
+// variables of an outer run replaced by those of this run.
 func (j *job) environment() []string {
 	servers, _ := j.cmd.Servers() // validated by Open
 	set := map[string]string{
@@ -41,6 +65,9 @@ func (j *job) environment() []string {
 	}
 	env := slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
+		if slices.Contains(j.cmd.requestVariables, name) {
+			return true
+		}
 		name, ours := strings.CutPrefix(name, cmdutil.EnvPrefix+"_")
 		_, replaced := set[name]
 		return ours && (replaced || slices.Contains(cmdutil.LeaseVariables, name))

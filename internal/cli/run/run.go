@@ -38,6 +38,8 @@ type Cmd struct {
 	cmdutil.ServerFlags `group:"connection"`
 
 	lineGiven bool // -c is on the command line, not in the environment or the configuration file
+	// requestVariables are the environment variables that say what this run locks or runs.
+	requestVariables []string
 }
 
 func (*Cmd) Help() string {
@@ -76,6 +78,7 @@ The command's environment:
 
 // AfterApply resolves mutually exclusive flags, and validates the rest.
 func (r *Cmd) AfterApply(ctx *kong.Context) error {
+	r.requestVariables = requestVariables(ctx.Flags())
 	s := cmdutil.NewSources(ctx)
 	for _, exclusive := range [][]string{{"shared", "exclusive"}, {"nonblock", "wait"}, {"every", "cron"}} {
 		if err := s.PickOne(exclusive...); err != nil {
