@@ -54,20 +54,23 @@ func OwnerName(owner string) string {
 
 // PrintJSON prints v indented, with a newline.
 func PrintJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	return PrintRawJSON(w, b.Bytes())
 }
 
-// PrintRawJSON prints a JSON response unchanged, apart from indentation.
+// PrintRawJSON prints a JSON response unchanged, apart from indentation and escapes.
 func PrintRawJSON(w io.Writer, raw []byte) error {
 	var b bytes.Buffer
 	if err := json.Indent(&b, bytes.TrimSpace(raw), "", "  "); err != nil {
 		return fmt.Errorf("the server's response is not JSON: %w", err)
 	}
 	b.WriteByte('\n')
-	_, err := w.Write(b.Bytes())
+	_, err := io.WriteString(w, PrintableJSON(b.String()))
 	return err
 }
 
@@ -102,17 +105,6 @@ func Cell(text string) string {
 		return "-"
 	}
 	return Printable(text)
-}
-
-// Printable replaces control characters, so that text from other clients cannot control the
-// terminal. It keeps the zero-width joiner and non-joiner, which Persian and many emoji need.
-func Printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if strconv.IsPrint(r) || r == '\u200c' || r == '\u200d' {
-			return r
-		}
-		return '\uFFFD'
-	}, text)
 }
 
 // Plural returns n followed by noun, with an s unless n is 1.

@@ -129,7 +129,7 @@ func (a *jsonArray) add(items []json.RawMessage) error {
 			return err
 		}
 		_, _ = a.out.WriteString(before) // Flush returns the error
-		_, _ = a.out.Write(text.Bytes())
+		_, _ = a.out.WriteString(cmdutil.PrintableJSON(text.String()))
 	}
 	return a.out.Flush()
 }

@@ -141,7 +141,7 @@ func (t *taskShowCmd) Run(c *cmdutil.Console) error {
 	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks")}, &a, func() error {
 		switch {
 		case t.Result && a.Status == "done":
-			_, err := fmt.Fprintln(c.Out, a.Result)
+			_, err := fmt.Fprintln(c.Out, cmdutil.PrintableOnTerminal(c.Out, a.Result))
 			return err
 		case t.Result:
 			return a.asExit()

@@ -59,7 +59,7 @@ func (w *WatchCmd) Run(c *cmdutil.Console) error {
 			}
 			text := eventLine(e)
 			if w.JSON {
-				text = fmt.Sprintf(`{"id":%q,"event":%q,"data":%s}`, e.ID, e.Kind, cmp.Or(e.Data, "{}"))
+				text = fmt.Sprintf(`{"id":%q,"event":%q,"data":%s}`, e.ID, e.Kind, cmdutil.PrintableJSON(cmp.Or(e.Data, "{}")))
 			}
 			_, err := fmt.Fprintln(c.Out, text)
 			return err
