@@ -235,9 +235,9 @@ func TestOldFlagSpellings(t *testing.T) {
 	}
 }
 
-// Flags, the environment and the configuration file read the same decimal integers.
-func TestIntegersAreDecimal(t *testing.T) {
-	for text, want := range map[string]uint32{"010": 10, "0x10": 0, "1_000": 0, "+1": 0, "1e3": 0} {
+// Flags, the environment and the configuration file read the same integers.
+func TestIntegerSpellings(t *testing.T) {
+	for text, want := range map[string]uint32{"010": 10, "0x10": 16, "1_000": 1000, "+1": 1, "1e3": 0} {
 		check := func(source string, args ...string) {
 			g, err := parse(t, append([]string{"ls"}, args...)...)
 			if (err == nil) != (want > 0) || err == nil && g.Ls.Limit != want {

@@ -22,7 +22,7 @@ func TestInvalidNumbers(t *testing.T) {
 		"acquire db --wait -1":             "--wait must not be negative, but is -1\n",
 		"acquire db --slots 0":             "must be at least 1",
 		"acquire db --slots 3 --take 0":    "must be at least 1",
-		"acquire db --slots 0x10":          `--slots: "0x10" is not a whole number`,
+		"acquire db --slots 1e3":           `--slots: "1e3" is not a whole number`,
 		"bench pairs --rate NaN":           `"NaN" is not a decimal number`,
 		"acquire -3":                       "unknown flag -3",
 		"bench pairs --rate -3":            "--rate must not be negative, but is -3\n",

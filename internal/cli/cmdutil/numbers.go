@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -13,10 +14,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
-// ParseNumber parses an integer from 0 to limit. Like the HTTP API, it accepts only decimal digits:
-// 010 is ten, and 0x10, 1_000 and +1 are errors.
+// ParseNumber parses an integer from 0 to limit. It accepts Go's spellings, such as 1_000 and
+// 0x10, except that a leading zero does not mean octal: 010 is ten.
 func ParseNumber(text string, limit uint64) (uint64, error) {
-	n, err := strconv.ParseUint(values.Trim(text), 10, 64)
+	digits := leadingZeros.ReplaceAllString(strings.TrimPrefix(values.Trim(text), "+"), "$1")
+	n, err := strconv.ParseUint(digits, 0, 64)
 	switch {
 	case errors.Is(err, strconv.ErrRange), err == nil && n > limit:
 		return 0, fmt.Errorf("%.40s is too large; the maximum is %d", text, limit)
@@ -25,6 +27,9 @@ func ParseNumber(text string, limit uint64) (uint64, error) {
 	}
 	return n, nil
 }
+
+// leadingZeros matches the zeros that would make a number octal, and the digit after them.
+var leadingZeros = regexp.MustCompile(`^0[0_]*([1-9])`)
 
 // decodeInteger replaces the parser's decoder for integers, which reads a leading zero as octal.
 func decodeInteger(ctx *kong.DecodeContext, target reflect.Value) error {
