@@ -106,8 +106,8 @@ func TestElection(t *testing.T) {
 	}
 	waitFor(t, func() bool { return strings.Contains(out.String(), "\tone\there\n") })
 	s.client("leader", "scheduler").check(exitcode.OK, "\tone\there\n")
-	if got := s.client("leader", "scheduler", "--json").check(exitcode.OK, `"owner": "one"`); strings.Contains(got.out, "take") || strings.Contains(got.out, "permits") {
-		t.Errorf("leader --json has fields of a semaphore: %s", got.out)
+	for _, field := range []string{`"owner": "one"`, `"take": 0`, `"permits": null`} {
+		s.client("leader", "scheduler", "--json").check(exitcode.OK, field)
 	}
 	if err := campaign.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -168,6 +168,35 @@ func TestElectExitsWhenLeadershipIsLost(t *testing.T) {
 	_ = campaign.Wait()
 	if code := campaign.ProcessState.ExitCode(); code != exitcode.NotHeld {
 		t.Errorf("unexpected exit code %d", code)
+	}
+}
+
+func TestElectReactsToAsk(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	for _, onAsk := range []string{"warn", "resign"} {
+		campaign := s.client("elect", onAsk, "--ttl", "9s", "--on-ask", onAsk).command(t.Context())
+		var out, stderr harness.Output
+		campaign.Stdout, campaign.Stderr = &out, &stderr
+		if err := campaign.Start(); err != nil {
+			t.Fatal(err)
+		}
+		waitFor(t, func() bool { return strings.HasSuffix(out.String(), "\n") })
+		s.client("ask", onAsk, "--reason", "failback").check(exitcode.OK, "asked")
+		waitFor(t, func() bool { return strings.Contains(stderr.String(), "failback") })
+		want, end := exitcode.NotHeld, "expired"
+		if onAsk == "warn" {
+			want, end = exitcode.OK, "released"
+			if err := campaign.Process.Signal(os.Interrupt); err != nil {
+				t.Fatal(err)
+			}
+		}
+		_ = campaign.Wait()
+		if code := campaign.ProcessState.ExitCode(); code != want {
+			t.Errorf("--on-ask %s: got exit code %d, want %d: %s", onAsk, code, want, stderr.String())
+		}
+		s.client("acquire", onAsk, "--wait", "1m").check(exitcode.OK, "acquired")
+		s.client("history", onAsk, "--json").check(exitcode.OK, `"end": "`+end+`"`)
 	}
 }
 

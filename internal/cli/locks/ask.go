@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
@@ -25,6 +26,11 @@ lock is not held, the exit code is 4.
 Example:
 
     doubledutch ask backups --reason "the disk is to be replaced" --within 5m`
+}
+
+// AskText describes a request to release a lock to its holder.
+func AskText(a dd.Ask) string {
+	return fmt.Sprintf("%s asks for the lock to be released within %s: %s", cmdutil.OwnerName(a.Owner), cmdutil.FormatSeconds(a.DueIn.Seconds()), a.Reason)
 }
 
 type askRequest struct {

@@ -19,6 +19,7 @@ type ElectCmd struct {
 	Owner     string                   `placeholder:"TEXT" help:"Name of the candidate, as shown to other clients (default: user@host)."`
 	TTL       cmdutil.PositiveDuration `name:"ttl" default:"10s" placeholder:"DURATION" help:"Time after its last renewal at which a failed leader is replaced (default ${default})."`
 	HeadStart cmdutil.Duration         `placeholder:"DURATION" help:"Priority: queue the candidate as if it had arrived this much earlier. It does not depose a leader."`
+	OnAsk     string                   `enum:"warn,resign" default:"warn" help:"What to do if another client asks for the leadership: warn on standard error, or resign and exit with 4."`
 	cmdutil.ClientFlags
 }
 
@@ -26,7 +27,7 @@ func (*ElectCmd) Help() string {
 	return `Waits until it is elected, prints the fencing token on standard output, and remains the
 leader until it receives SIGINT or SIGTERM. It then resigns and exits with 0. If it loses
 leadership, it exits with 4, and the process that acts as the leader must stop. An election is a
-lock, so "show", "watch" and "break" accept its name.
+lock, so "show", "watch", "ask" and "break" accept its name.
 
 Examples:
 
@@ -47,13 +48,28 @@ func (e *ElectCmd) Run(c *cmdutil.Console) error {
 		if err := e.Print(c, response, &struct{}{}, c.PrintLine(func() string { return text })); err != nil {
 			return errors.Join(err, e.resign(ctx, lease))
 		}
+		return e.lead(ctx, c, lease)
+	})
+}
+
+// lead returns when the term is over.
+func (e *ElectCmd) lead(ctx context.Context, c *cmdutil.Console, lease *dd.Lease) error {
+	for {
 		select {
 		case <-ctx.Done():
 			return e.resign(ctx, lease)
 		case <-lease.Lost():
 			return exitcode.With(exitcode.NotHeld, fmt.Errorf("lost the leadership of %q: %s", e.Name, cmdutil.Message(lease.Err())))
+		case ask := <-lease.Asked():
+			if e.OnAsk == "resign" {
+				// The process that acts as the leader learns of this only from the exit code, so the
+				// lease is left to expire instead of being released under it.
+				return exitcode.With(exitcode.NotHeld, fmt.Errorf("%s; resigned, and the next leader is elected within %s",
+					AskText(ask), cmdutil.FormatSeconds(e.TTL.Seconds())))
+			}
+			_, _ = fmt.Fprintf(c.Err, "doubledutch: %s\n", cmdutil.Printable(AskText(ask)))
 		}
-	})
+	}
 }
 
 func (e *ElectCmd) resign(ctx context.Context, lease *dd.Lease) error {

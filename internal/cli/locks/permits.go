@@ -10,8 +10,8 @@ import (
 
 // permitsResponse describes the permits of a holder or a waiter.
 type permitsResponse struct {
-	Take    uint32 `json:"take,omitempty"` // the server omits a weight of 1
-	Permits []int  `json:"permits,omitempty"`
+	Take    uint32 `json:"take"` // the server omits a weight of 1
+	Permits []int  `json:"permits"`
 }
 
 // String returns "permit 3" or "permits 1, 2", or a count such as "5 permits" if the numbers are

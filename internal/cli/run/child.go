@@ -8,6 +8,7 @@ import (
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
@@ -46,7 +47,7 @@ func (j *job) printReleaseRequests(asked <-chan dd.Ask, end <-chan struct{}) {
 	for {
 		select {
 		case a := <-asked:
-			j.print(fmt.Sprintf("%s asks for the lock to be released within %s: %s", cmdutil.OwnerName(a.Owner), cmdutil.FormatSeconds(a.DueIn.Seconds()), a.Reason))
+			j.print(locks.AskText(a))
 		case <-end:
 			return
 		}
