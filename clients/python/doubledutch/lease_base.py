@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import protocol, signals
+from . import deferred, protocol, signals
 from .acquiring import AcquireResult, Acquisition
 from .cleanup import Resource
 from .errors import LeaseLost, Problem, Refused
 from .flow import Flow, call_established, log
 from .protocol import Json
-from .releasing import after_work, send_release
+from .releasing import send_release
 from .renewing import Renewal, SessionLock
 from .unfinished import Baseline
 from .usage import Usage
@@ -96,9 +96,11 @@ class Expiring(Resource):
         log.info("%s is no longer renewed, but is not released yet, because %s may still be running", self._what, work.what)
         settings = self._runner.settings
         then = report or send_release(settings, self._release_request(), settings.retry_timeout, settings.try_timeout)
+        # A lock in a session does not expire by itself, so it is released at that time too.
+        expiry, is_running = settings.clock() + self._validity.remaining_on_server(), work.is_running
         self._confirmed = False
         try:
-            self._runner.run_in_thread(after_work(settings, work, self._validity, then))
+            deferred.run_when(lambda: settings.clock() >= expiry or not is_running(), lambda: self._runner.run_blocking(then))
         finally:
             self._mark_ended()
         return True

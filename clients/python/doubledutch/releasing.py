@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from . import protocol
 from .errors import LeaseLost, Refused, Unavailable
-from .flow import CLEANUP_TIMEOUT, MIN_ATTEMPT_TIMEOUT, CallResult, Flow, Settings, Sleep, call, log, sleep_until
-from .unfinished import Work
+from .flow import CLEANUP_TIMEOUT, MIN_ATTEMPT_TIMEOUT, CallResult, Flow, Settings, call, log, sleep_until
 from .validity import Validity
 from .values import check_key
 from .wire import Request
@@ -14,9 +13,6 @@ CLEANUP_PAUSES = (0.1, 0.4, 1.0)
 """Pauses, in seconds, before retrying a release that found nothing. The release may have overtaken
 the acquire that it is meant to undo.
 """
-
-WORK_POLL_INTERVAL = 0.05
-"""How often to check whether an interrupted holder's work has ended, in seconds."""
 
 _ENDED_CODES = frozenset(("not_held", "broken", "key_spent", "no_session"))
 
@@ -53,14 +49,6 @@ def clean_up(settings: Settings, *requests: Request, within: float = CLEANUP_TIM
                 return
         if problem is None or problem.code not in ("not_held", "no_session"):
             return
-
-
-def after_work(settings: Settings, work: Work, validity: Validity, then: Flow[object]) -> Flow[None]:
-    """Runs a flow once the work has ended, or the lease would have expired without renewal."""
-    expiry = settings.clock() + validity.remaining_on_server()
-    while work.is_running() and settings.clock() < expiry:
-        yield Sleep(WORK_POLL_INTERVAL)
-    yield from then
 
 
 def release_key(settings: Settings, key: str) -> Flow[bool]:

@@ -62,21 +62,9 @@ class Runner:
         finally:
             flow.close()
 
-    def run_in_thread(self, flow: Flow[object]) -> None:
-        """Runs a best-effort flow in the background. It does not delay the exit of the process."""
-
-        def run() -> None:
-            try:
-                self.run(flow)
-            except DoubleDutchError as error:
-                log.debug("a background release failed: %s", error)
-
-        try:
-            start_thread(threading.Thread(target=run, name="doubledutch-cleanup", daemon=True))
-        except RuntimeError as error:  # threads cannot be started during interpreter shutdown
-            if is_interruption(error):
-                raise
-            log.debug("cannot start a background release: %s", error)
+    def run_blocking(self, flow: Flow[T]) -> T:
+        """Like `run`. The asyncio runner has this method too, for code that both clients share."""
+        return self.run(flow)
 
     def finish(self, flow: Callable[[Settings], Flow[T]]) -> T:
         """Runs a flow that must not be left half done.

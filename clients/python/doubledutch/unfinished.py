@@ -14,7 +14,7 @@ which of them use the lock, so it counts:
 from __future__ import annotations
 
 import contextlib
-import glob
+import functools
 import os
 import sys
 import threading
@@ -61,7 +61,7 @@ class Baseline:
             # Its end cannot be observed: subprocess.run kills a shell, but not the shell's children.
             return Work("the thread or process that the holder was waiting for", lambda: True)
         children = _children(0 if signals.is_terminating() else self._time)
-        threads, jobs = self._new_threads(), _executor_jobs()
+        threads, jobs = self._new_threads(), set(_executor_jobs(self._time))
         if not (children or threads or jobs):
             return None
         what = f"child process {children[0]}" if children else f"thread {threads[0].name}" if threads else "an executor job"
@@ -70,7 +70,7 @@ class Baseline:
             lambda: (
                 any(_start_time(pid) is not None for pid in children)
                 or any(thread.is_alive() for thread in threads)
-                or not jobs.isdisjoint(_executor_jobs())
+                or not jobs.isdisjoint(_executor_jobs(0))
             ),
         )
 
@@ -78,13 +78,9 @@ class Baseline:
         if self._threads is None:
             return []
         stacks = sys._current_frames()
-        return [
-            thread
-            for thread in set(threading.enumerate()) - {*self._threads, threading.current_thread()}
-            if not thread.daemon
-            and not thread.name.startswith("doubledutch-")
-            and not _executor_frames(stacks.get(thread.ident or 0))  # a worker outlives its jobs
-        ]
+        new = (thread for thread in set(_other_threads()) - set(self._threads) if not thread.daemon)
+        # An executor's worker outlives its jobs.
+        return [thread for thread in new if not _executor_frames(stacks.get(thread.ident or 0))]
 
 
 def _module(frame: FrameType) -> str:
@@ -104,10 +100,26 @@ def _executor_frames(top: FrameType | None) -> list[FrameType]:
     return [] if top is None else [frame for frame, _ in traceback.walk_stack(top) if _module(frame) == _EXECUTOR_MODULE]
 
 
-def _executor_jobs() -> set[FrameType]:
-    """Returns a stack frame that identifies each job that another thread's executor is running."""
-    stacks = (top for ident, top in sys._current_frames().items() if ident != threading.get_ident())
-    return {frame for top in stacks for frame in _executor_frames(top) if frame.f_code.co_name == "run"}
+_first_seen: dict[FrameType, float] = {}
+"""When each running executor job was first seen, which is the latest that it can have started."""
+
+
+def _executor_jobs(since: float) -> list[FrameType]:
+    """Returns a stack frame for each executor job that may have started at or after a time.
+
+    An endless job, such as a queue's consumer, thus delays only the first interrupted holder.
+    """
+    global _first_seen
+    stacks, now = sys._current_frames(), _since_boot()
+    frames = (frame for thread in _other_threads() for frame in _executor_frames(stacks.get(thread.ident or 0)))
+    seen = _first_seen = {frame: _first_seen.get(frame, now) for frame in frames if frame.f_code.co_name == "run"}
+    return [frame for frame, time in seen.items() if time >= since]
+
+
+def _other_threads() -> list[threading.Thread]:
+    """Returns the application's threads, except the current one."""
+    current = threading.current_thread()
+    return [thread for thread in threading.enumerate() if thread is not current and not thread.name.startswith("doubledutch-")]
 
 
 def _children(since: float) -> list[int]:
@@ -116,8 +128,23 @@ def _children(since: float) -> list[int]:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except (AttributeError, ChildProcessError):  # not Linux, or no children
         return []
-    pids = (int(os.path.basename(path)) for path in glob.glob("/proc/[0-9]*"))
-    return [pid for pid in pids if (started := _start_time(pid)) is not None and started >= since]
+    try:
+        pids = {int(name) for name in os.listdir("/proc") if name.isdigit()}
+    except FileNotFoundError:
+        return []
+    others = _other_processes(int(_since_boot()))
+    started = {pid: _start_time(pid) for pid in pids - others}
+    others.update(pid for pid, time in started.items() if time is None)
+    return [pid for pid, time in started.items() if time is not None and time >= since]
+
+
+@functools.lru_cache(maxsize=1)
+def _other_processes(second: int) -> set[int]:
+    """Returns a cache of the processes that are not children, which lasts for one second.
+
+    It spares each of many cancelled holders a scan of all processes. No ID is reused that quickly.
+    """
+    return set()
 
 
 def _start_time(pid: int) -> float | None:

@@ -10,6 +10,7 @@ import threading
 import time
 import unittest
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from doubledutch import LeaseLost, aio
@@ -81,6 +82,17 @@ class UnfinishedWorkTest(ServerCase):
             self.assert_released_only_after(finished.set)
 
         asyncio.run(main())
+
+    def test_endless_executor_job_delays_only_the_first_interrupted_holder(self) -> None:
+        finished = threading.Event()
+        with ThreadPoolExecutor(1) as executor:
+            eventually("the job runs", executor.submit(finished.wait, TIMEOUT).running)
+            for name in ("first", "second"):
+                with self.assertRaises(KeyboardInterrupt), self.dd.lock(name):
+                    raise KeyboardInterrupt
+            held = [self.dd.show(name).held for name in ("first", "second")]
+            finished.set()
+        self.assertEqual(held, [True, False])
 
     def test_interrupted_block_waits_for_its_thread(self) -> None:
         finished = threading.Event()

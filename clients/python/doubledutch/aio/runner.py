@@ -46,12 +46,8 @@ class Runner:
             await asyncio.gather(*left, return_exceptions=True)
 
     def run_blocking(self, flow: Flow[T]) -> T:
-        """Runs a flow with blocking I/O, for use after the event loop has stopped."""
+        """Runs a flow with blocking I/O, in another thread or after the event loop has stopped."""
         return BlockingRunner(self.settings, self.transport.blocking()).run(flow)
-
-    def run_in_thread(self, flow: Flow[object]) -> None:
-        """Runs a best-effort flow in the background, even after the event loop has stopped."""
-        BlockingRunner(self.settings, self.transport.blocking()).run_in_thread(flow)
 
     async def run(self, flow: Flow[T]) -> T:
         """Runs a flow and returns its result."""
