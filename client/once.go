@@ -308,11 +308,13 @@ func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (strin
 	returned := false
 	defer func() {
 		if !returned { // do panicked or called runtime.Goexit, which continues after this
+			cancel(nil)
 			_ = c.failed(ctx, errDidNotReturn)
 		}
 	}()
 	text, err := do(work, c)
 	returned = true
+	cancel(nil) // tell any goroutines of do to stop before another client can claim the task
 	if err != nil {
 		if failed := c.failed(ctx, err); failed != nil {
 			return nil, errors.Join(err, wrap("report the failure", failed))

@@ -190,3 +190,27 @@ func TestFirstCronRunMayStartLate(t *testing.T) {
 		}
 	}
 }
+
+// Goroutines of the function must be told to stop before another client can claim the task.
+func TestOnceCancelsTheWorkBeforeItReports(t *testing.T) {
+	var work context.Context
+	reported := false
+	c := dial(t, "http://locks.example", client.WithHTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		var body struct{ Key string }
+		if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
+			t.Error(err)
+		}
+		reply := `{"key":"` + body.Key + `","status":"claimed","attempt":1,"token":1,"ttl":600,"expires_in":600}`
+		if strings.HasSuffix(r.URL.Path, "/fail") {
+			reply, reported = `{"status":"open"}`, work.Err() != nil
+		}
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(reply)), Request: r}, nil
+	})}))
+	_, err := c.Once(t.Context(), "n", func(ctx context.Context, _ *client.Claim) (string, error) {
+		work = ctx
+		return "", io.ErrUnexpectedEOF
+	})
+	if wantErr(t, err, io.ErrUnexpectedEOF); !reported {
+		t.Error("the failure was not reported after the cancellation")
+	}
+}

@@ -50,6 +50,7 @@ const (
 // WithHTTPClient sends all requests through h. Its Timeout must be 0, because a request may wait a
 // long time for a lock; the client applies its own timeouts. Redirects are never followed. The
 // client closes the idle connections of h after a timeout or a connection error, but not in Close.
+// The transport must not limit the number of connections, or renewals can queue behind waits.
 //
 // Without this option, each request in progress has its own connection. An https endpoint gets at
 // most 64 of those; further requests, and those that have waited for a second, share HTTP/2
