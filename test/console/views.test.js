@@ -183,10 +183,54 @@ test("the console prompts for the API key and stores it only for the tab", async
 	await page.getByText("No problems found.").waitFor();
 	await page.reload();
 	await page.getByText("No problems found.").waitFor();
+	await page.getByText("Signed in with the API key").waitFor();
 	assert.equal(await page.evaluate(() => localStorage.length + document.cookie.length), 0);
 	const other = await page.context().newPage();
 	await other.goto(server.url);
 	await other.getByRole("heading", { name: "Sign in" }).waitFor();
+	await page.getByRole("button", { name: "Sign out" }).click();
+	await page.getByRole("heading", { name: "Sign in" }).waitFor();
+	assert.equal(await page.evaluate(() => sessionStorage.length), 0);
+});
+
+test("actions that the access token may not use are disabled", async (t) => {
+	const server = await serve(t, "--api-key", "correct-horse-battery-staple");
+	const post = (path, body) => server.request("POST", path, body, { Authorization: "Bearer correct-horse-battery-staple" });
+	for (const name of ["web-1", "db"]) await post("/v1/locks/" + name, { ttl: 600 });
+	const { secret } = await post("/v1/tokens/on-call", { rights: ["read:*", "break:web-*"] });
+	const page = await open(t, server.url + "/#/lock/db", { expectedErrors: /401/ });
+	const key = page.getByRole("textbox", { name: "API key or access token" });
+	await key.fill(secret);
+	await key.press("Enter");
+	await page.getByText("Signed in as on-call").waitFor();
+	await page.getByText("These actions need the break permission on this lock.").waitFor();
+	assert.equal(await page.getByRole("button", { name: "Force-release…" }).isDisabled(), true);
+	await page.goto(server.url + "/#/lock/web-1");
+	await lockShown(page, "web-1");
+	assert.equal(await page.getByRole("button", { name: "Force-release…" }).isDisabled(), false);
+});
+
+test("only http and https URLs in metadata become links", async (t) => {
+	const server = await serve(t);
+	const metadata = "(see https://ci.example/runs/7?a=b), javascript:alert(1) ftp://files.example https://ci.example@other.example/ http://wiki.example.";
+	await server.acquire("deploy", { ttl: 600, metadata });
+	const page = await open(t, server.url + "/#/lock/deploy");
+	const cell = page.getByRole("cell", { name: metadata });
+	await cell.waitFor();
+	assert.deepEqual(await cell.getByRole("link").evaluateAll((all) => all.map((a) => a.getAttribute("href"))), ["https://ci.example/runs/7?a=b", "http://wiki.example"]);
+});
+
+test("the timeline's labels do not overlap on a phone", async (t) => {
+	const server = await serve(t);
+	await server.acquire("db", { ttl: 600 });
+	const page = await open(t, server.url + "/#/lock/db", { viewport: { width: 390, height: 800 }, locale: "en-US" });
+	await page.locator(".axis span").first().waitFor();
+	const { labels, pageWidth } = await page.evaluate(() => ({
+		labels: [...document.querySelectorAll(".axis span")].filter((e) => e.checkVisibility()).map((e) => e.scrollWidth <= e.clientWidth),
+		pageWidth: document.documentElement.scrollWidth,
+	}));
+	assert.deepEqual(labels, [true, true]);
+	assert.equal(pageWidth, 390);
 });
 
 test("an access token sees only permitted locks, and its expiry is reported", async (t) => {

@@ -14,18 +14,30 @@ const storageKey = "doubledutch.api-key";
 
 /**
  * Prompts the user for a credential; main.js installs the dialog. The argument is the reason why
- * the previous credential was rejected, or "" the first time.
- * @type {{prompt: (error: string) => Promise<string>}}
+ * the previous credential was rejected, or "" the first time. onChange is called when a new
+ * credential has been stored.
+ * @type {{prompt: (error: string) => Promise<string>, onChange: () => void}}
  */
-export const credentials = { prompt: () => Promise.reject(new Error("the sign-in dialog is not installed")) };
+export const credentials = { prompt: () => Promise.reject(new Error("the sign-in dialog is not installed")), onChange: () => {} };
 
-/** @type {Promise<string> | null} Shared by concurrent requests, so only one dialog opens. */
+export function hasCredential() { return sessionStorage.getItem(storageKey) !== null; }
+
+/** Discards the credential, and reloads the page so that nothing that it has read stays visible. */
+export function signOut() {
+  sessionStorage.clear();
+  location.reload();
+}
+
+/** @type {Promise<void> | null} Shared by concurrent requests, so only one dialog opens. */
 let pendingPrompt = null;
 
 /** @param {string} error */
 async function promptForKey(error) {
-  pendingPrompt ??= credentials.prompt(error).finally(() => { pendingPrompt = null; });
-  sessionStorage.setItem(storageKey, await pendingPrompt);
+  pendingPrompt ??= credentials.prompt(error).then((key) => {
+    sessionStorage.setItem(storageKey, key);
+    credentials.onChange();
+  }).finally(() => { pendingPrompt = null; });
+  await pendingPrompt;
 }
 
 /** @param {string | null} key @returns {Record<string, string>} */

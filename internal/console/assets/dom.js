@@ -83,6 +83,20 @@ export function lockLink(name, key = "") {
 }
 
 /**
+ * Formats text from a client, with its http and https URLs as links. A URL with a user name stays
+ * text, because "https://trusted.example@other.example" misleads about its host.
+ * @param {string} text
+ * @returns {(Node | string)[]}
+ */
+export function withLinks(text) {
+  // The odd-numbered parts are URLs: printable ASCII, without quotes, brackets or final punctuation.
+  return visible(text).split(/\b(https?:\/\/[\w!#$%&*+,./:;=?@~-]*[\w#&+/=~-])/).map((part, i) => {
+    const isLink = i % 2 === 1 && URL.canParse(part) && !/^[^/]*\/\/+[^/?#]*@/.test(part);
+    return isLink ? h("a", { href: part, target: "_blank", rel: "noopener noreferrer", "data-key": part }, part) : part;
+  });
+}
+
+/**
  * Escapes characters that are invisible or change how text is displayed: control characters,
  * bidirectional marks, and a leading or trailing space.
  * @param {string} text

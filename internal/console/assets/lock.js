@@ -1,8 +1,9 @@
 // The lock view: holders, queue, the locks that the holder is waiting for, and history.
 import { resourcePath, read } from "./api.js";
 import { forceRelease, askToRelease, handOver } from "./actions.js";
-import { h, lockLink, replace, table, visible } from "./dom.js";
+import { h, lockLink, replace, table, visible, withLinks } from "./dom.js";
 import { count, duration, formatMode, timestamp, owner, permitUsage, ticking, ownerCell } from "./format.js";
+import { isAllowed } from "./identity.js";
 import { autoRefresh } from "./refresh.js";
 import { findingList } from "./locks.js";
 import { historySection } from "./timeline.js";
@@ -15,10 +16,20 @@ export function lockView(root, name, signal) {
   /** @type {Lock | null} */
   let lock = null;
   const act = (/** @type {(lock: Lock, done: () => void) => void} */ action) => () => { if (lock) action(lock, refresh); };
-  const actions = h("div", { class: "row" },
+  const buttons = [
     h("button", { onclick: act(askToRelease) }, "Ask to release…"),
     h("button", { onclick: act(handOver) }, "Hand over…"),
-    h("button", { class: "danger", onclick: act(forceRelease) }, "Force-release…"));
+    h("button", { class: "danger", onclick: act(forceRelease) }, "Force-release…"),
+  ];
+  const denied = h("span", { class: "dim" }, "These actions need the break permission on this lock.");
+  const actions = h("div", { class: "row" }, buttons, denied);
+  const applyPermissions = () => {
+    const allowed = isAllowed("break", name);
+    denied.hidden = allowed;
+    for (const button of buttons) button.disabled = !allowed;
+  };
+  applyPermissions();
+  addEventListener("identitychange", applyPermissions, { signal });
   root.append(h("h1", {}, visible(name)), state, attention, holders, actions, chain, queue, past);
   const history = historySection(past, name, signal);
   let path = "";
@@ -39,7 +50,7 @@ export function lockView(root, name, signal) {
     l.tree && h("p", { class: "wrap" }, `This is a subtree lock: it covers every name that starts with ${visible(l.name)}.`),
     l.blocked_by && h("p", { class: "wrap" }, "A new exclusive request would be blocked by ", blocker(l.blocked_by, "state"), "."));
     replace(attention, l.attention && findingList(l.attention, false));
-    replace(holders, l.held && holderTable(l), l.asked && h("p", { class: "warn wrap" }, `${visible(owner(l.asked))} asked the holder to release the lock: ${visible(l.asked.reason)}`));
+    replace(holders, l.held && holderTable(l), l.asked && h("p", { class: "warn wrap" }, `${visible(owner(l.asked))} asked the holder to release the lock: `, withLinks(l.asked.reason)));
     replace(chain, l.waits_for && waitChain(l));
     replace(queue, l.queue_length > 0 && h("h2", {}, "Queue"), l.queue_length > 0 && queueTable(l));
     await history(signal);
@@ -72,13 +83,13 @@ const overdue = (l) => l.attention?.some((f) => f.kind === "long_hold") ?? false
 
 /** @param {string | undefined} metadata @param {(string | number | undefined)[]} facts */
 function notes(metadata, ...facts) {
-  const text = [metadata && visible(metadata), ...facts].filter(Boolean).join("; ");
-  return text ? h("span", { class: "wrap" }, text) : "–";
+  const text = [metadata, ...facts].filter(Boolean).join("; ");
+  return text ? h("span", { class: "wrap" }, withLinks(text)) : "–";
 }
 
 /** @param {Lock} l */
 function holderTable(l) {
-  return table("Holders", ["Holder", "Mode", "Since", "Held for", "Expires in", "Fencing token", "Notes"], l.holders.map((x) => [
+  return table("Holders", ["Holder", "Mode", "Since", "Held for", "Expires in", "Fencing token", "Metadata"], l.holders.map((x) => [
     ownerCell(x), formatMode(x, l), timestamp(x.since), ticking(x.held_for), ticking(x.expires_in, -1), x.token,
     notes(x.metadata, x.set && `part of a set of ${x.set} locks`),
   ]));
@@ -87,7 +98,7 @@ function holderTable(l) {
 /** @param {Lock} l */
 function queueTable(l) {
   const blocked = l.queue.some((w) => w.blocked_by);
-  return h("div", {}, table("Queue", ["Position", "Client", "Mode", "Waiting since", "Estimated wait", "Times out in", "Notes", ...blocked ? ["Blocked by"] : []], l.queue.map((w) => [
+  return h("div", {}, table("Queue", ["Position", "Client", "Mode", "Waiting since", "Estimated wait", "Times out in", "Metadata", ...blocked ? ["Blocked by"] : []], l.queue.map((w) => [
     w.position, ownerCell(w), formatMode(w, l), timestamp(w.since), w.expected_wait === undefined || overdue(l) ? "unknown" : "~" + duration(w.expected_wait),
     w.gives_up_in === undefined ? "never" : ticking(w.gives_up_in, -1),
     notes(w.metadata, w.set && (w.count ? `requests ${w.count} of ${w.set} locks` : `requests ${w.set} locks at once`),

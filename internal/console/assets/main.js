@@ -3,6 +3,7 @@ import { credentials } from "./api.js";
 import { clusterView } from "./cluster.js";
 import { h, replace, visible } from "./dom.js";
 import { tick } from "./format.js";
+import { loadIdentity } from "./identity.js";
 import { notice } from "./refresh.js";
 import { lockView } from "./lock.js";
 import { electionsView, locksView } from "./locks.js";
@@ -28,6 +29,7 @@ function show() {
   notice("");
   replace(content);
   document.title = (name || { "": "Locks", elections: "Elections", tasks: "Tasks", cluster: "Cluster" }[path] || "Locks") + " · DoubleDutch";
+  void loadIdentity(); // an operator may have changed the permissions
   void (views[path] ?? locksView)(content, name, currentView.signal);
 }
 
@@ -52,6 +54,8 @@ credentials.prompt = (error) => new Promise((resolve) => {
   document.body.append(dialog);
   dialog.showModal();
 });
+
+credentials.onChange = () => { void loadIdentity(); };
 
 document.querySelector(".skip")?.addEventListener("click", (e) => {
   e.preventDefault();

@@ -1,12 +1,12 @@
 // A lock's history: a timeline of past leases, and a lookup of the holder at a given time.
 import { resourcePath, read } from "./api.js";
-import { h, replace, svg, table, visible } from "./dom.js";
+import { h, replace, svg, table, visible, withLinks } from "./dom.js";
 import { duration, timestamp, owner } from "./format.js";
 
 /** @typedef {import("./types.js").History} History */
 
 const endReasons = /** @type {Record<string, string>} */ ({ released: "released", expired: "expired", revoked: "force-released", handed_over: "handed over" });
-const width = 1000, top = 12, height = 56;
+const width = 1000, top = 12, height = 82;
 
 /**
  * Adds the history of a lock to root, and returns a function that reloads it.
@@ -52,11 +52,13 @@ export function historySection(root, name, signal) {
     ];
     const first = Math.min(...spans.map((s) => s.from), now - 1000), range = Math.max(now - first, 1);
     const x = (/** @type {number} */ t) => ((t - first) / range) * width;
-    const marks = [0, 0.25, 0.5, 0.75].map((part) => {
+    const quarters = [0, 0.25, 0.5, 0.75];
+    const marks = quarters.map((part) => svg("line", { x1: part * width, x2: part * width, y1: top, y2: top + height + 6 }));
+    // The labels are HTML, because the drawing is stretched to the page's width, and text in it would be too.
+    const labels = h("div", { class: "axis dim", "aria-hidden": "true" }, quarters.map((part) => {
       const t = new Date(first + part * range);
-      return svg("g", {}, svg("line", { x1: part * width, x2: part * width, y1: top, y2: top + height + 6 }),
-        svg("text", { x: part * width + 4, y: top + height + 20 }, range > 86400000 ? t.toLocaleString() : t.toLocaleTimeString()));
-    });
+      return h("span", {}, range > 86400000 ? t.toLocaleString() : t.toLocaleTimeString());
+    }));
     const onClick = (/** @type {MouseEvent} */ e) => {
       const box = /** @type {Element} */ (e.currentTarget).getBoundingClientRect();
       void lookUp(new Date(first + ((e.clientX - box.left) / box.width) * range));
@@ -64,10 +66,11 @@ export function historySection(root, name, signal) {
     replace(chart, spans.length > 0 && svg("svg", { class: "timeline", viewBox: `0 0 ${width} 100`, preserveAspectRatio: "none", role: "img", "aria-label": "Timeline of leases. Click to see who held the lock at that time. The table below has the same data.", onclick: onClick },
       marks, spans.map((s) => svg("rect", { x: x(s.from), y: top, width: Math.max(2, x(s.to) - x(s.from)), height, class: s.how }, svg("title", {}, visible(s.text)))),
       svg("line", { class: "now", x1: width - 1, x2: width - 1, y1: 0, y2: top + height + 6 }),
-      selected && selected.getTime() >= first && svg("line", { class: "selected", x1: x(selected.getTime()), x2: x(selected.getTime()), y1: 0, y2: top + height + 6 })));
+      selected && selected.getTime() >= first && svg("line", { class: "selected", x1: x(selected.getTime()), x2: x(selected.getTime()), y1: 0, y2: top + height + 6 })),
+    spans.length > 0 && labels);
     replace(list, history.holds.length > 0 ? table("Past leases", ["Client", "Since", "Until", "Held for", "Waited", "Outcome"], history.holds.slice(0, 20).map((p) => [
       visible(owner(p)), timestamp(p.since), timestamp(p.ended), duration(p.held_for), duration(p.waited),
-      [endReasons[p.end] ?? p.end, p.by && (p.end === "handed_over" ? " to " : " by ") + visible(p.by), p.reason && ": " + visible(p.reason)].filter(Boolean).join(""),
+      h("span", { class: "wrap" }, endReasons[p.end] ?? p.end, p.by && (p.end === "handed_over" ? " to " : " by ") + visible(p.by), p.reason && withLinks(": " + p.reason)),
     ])) : h("p", { class: "dim" }, "No past leases are recorded for this lock."));
   }
 

@@ -29,6 +29,7 @@ export interface Member {
   disk_full?: boolean; version?: string; knows_level?: number;
 }
 export interface Cluster { cluster_id: string; name: string; leader?: string; volatile: boolean; applied_index: number; level: number; members: Member[] }
+export interface Self { identity?: string; rights: string[]; api_key: boolean }
 export interface Attention { findings: Finding[]; counts: Record<string, number>; locks: number; looked_at: string; age: number }
 
 // A view renders into root and keeps refreshing until signal is aborted.
