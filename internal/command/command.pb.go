@@ -730,7 +730,9 @@ type Acquire struct {
 	// Priority: the request is queued as if it had arrived this much earlier.
 	HeadStart int64 `protobuf:"varint,18,opt,name=head_start,json=headStart,proto3" json:"head_start,omitempty"`
 	// Locks the subtree of all names that start with `name`, which must end in a slash.
-	Tree          bool `protobuf:"varint,19,opt,name=tree,proto3" json:"tree,omitempty"`
+	Tree bool `protobuf:"varint,19,opt,name=tree,proto3" json:"tree,omitempty"`
+	// Marks a campaign in a leader election. It affects only what observers are told.
+	Candidate     bool `protobuf:"varint,20,opt,name=candidate,proto3" json:"candidate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -894,6 +896,13 @@ func (x *Acquire) GetHeadStart() int64 {
 func (x *Acquire) GetTree() bool {
 	if x != nil {
 		return x.Tree
+	}
+	return false
+}
+
+func (x *Acquire) GetCandidate() bool {
+	if x != nil {
+		return x.Candidate
 	}
 	return false
 }
@@ -4277,6 +4286,7 @@ type Claim struct {
 	// For a waiter: the head start that applies, and its rank in the queue.
 	HeadStart     int64 `protobuf:"varint,23,opt,name=head_start,json=headStart,proto3" json:"head_start,omitempty"`
 	Rank          *Rank `protobuf:"bytes,24,opt,name=rank,proto3" json:"rank,omitempty"`
+	Candidate     bool  `protobuf:"varint,25,opt,name=candidate,proto3" json:"candidate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4477,6 +4487,13 @@ func (x *Claim) GetRank() *Rank {
 		return x.Rank
 	}
 	return nil
+}
+
+func (x *Claim) GetCandidate() bool {
+	if x != nil {
+		return x.Candidate
+	}
+	return false
 }
 
 // Rank orders waiters: by arrival time minus head start, then by sequence number.
@@ -5552,7 +5569,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"reset_lock\x18\x1e \x01(\v2\x1e.doubledutch.command.ResetLockB\x04\x88\xb5\x18\x05H\x00R\tresetLock\x12K\n" +
 	"\fend_sessions\x18\x1f \x01(\v2 .doubledutch.command.EndSessionsB\x04\x88\xb5\x18\x05H\x00R\vendSessionsB\x04\n" +
-	"\x02op\"\xa1\x04\n" +
+	"\x02op\"\xc5\x04\n" +
 	"\aAcquire\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -5576,7 +5593,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x06enough\x18\x11 \x01(\rB\x04\x88\xb5\x18\x04R\x06enough\x12#\n" +
 	"\n" +
 	"head_start\x18\x12 \x01(\x03B\x04\x88\xb5\x18\x05R\theadStart\x12\x18\n" +
-	"\x04tree\x18\x13 \x01(\bB\x04\x88\xb5\x18\x05R\x04tree\"\xb0\x01\n" +
+	"\x04tree\x18\x13 \x01(\bB\x04\x88\xb5\x18\x05R\x04tree\x12\"\n" +
+	"\tcandidate\x18\x14 \x01(\bB\x04\x88\xb5\x18\x06R\tcandidate\"\xb0\x01\n" +
 	"\tSetMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x19.doubledutch.command.ModeR\x04mode\x12\x14\n" +
@@ -5859,7 +5877,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x03R\x02at\x12\x14\n" +
-	"\x05until\x18\x04 \x01(\x03R\x05until\"\xfd\x05\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\"\xa1\x06\n" +
 	"\x05Claim\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x10\n" +
@@ -5889,7 +5907,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\rpermit_ranges\x18\x16 \x03(\rB\x04\x88\xb5\x18\x05R\fpermitRanges\x12#\n" +
 	"\n" +
 	"head_start\x18\x17 \x01(\x03B\x04\x88\xb5\x18\x05R\theadStart\x123\n" +
-	"\x04rank\x18\x18 \x01(\v2\x19.doubledutch.command.RankB\x04\x88\xb5\x18\x05R\x04rank\",\n" +
+	"\x04rank\x18\x18 \x01(\v2\x19.doubledutch.command.RankB\x04\x88\xb5\x18\x05R\x04rank\x12\"\n" +
+	"\tcandidate\x18\x19 \x01(\bB\x04\x88\xb5\x18\x06R\tcandidate\",\n" +
 	"\x04Rank\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\":\n" +

@@ -236,9 +236,10 @@
 // Waits are estimated from the mean duration of a lock's recorded leases, in whole microseconds:
 // what remains of the mean for the first holder, plus one mean per earlier waiter. For a semaphore
 // this is divided by its size and multiplied by the mean permits per holder. The estimate is at
-// least the remaining lock delay, and 0 without history or while the lock is paused. A rejected
-// request gets the estimate for the end of the queue, and a waiting set the longest among its
-// locks.
+// least the remaining lock delay. It is 0 without history, while the lock is paused, for an
+// election, and once the first holder (of a semaphore, the newest) has lasted more than twice the
+// mean and two seconds. A rejected request gets the estimate for the end of the queue, and a
+// waiting set the longest among its locks.
 //
 // # Fencing tokens
 //

@@ -313,6 +313,13 @@ func (m *model) expect(lock string, place int, take uint32) time.Duration {
 	wait := mean * int64(place-1)
 	hs := m.holders(lock)
 	if len(hs) > 0 {
+		awaited := hs[0]
+		if awaited.slots > 0 {
+			awaited = hs[len(hs)-1]
+		}
+		if int64(m.now-awaited.since)/1000 > max(2*mean, 2e6) {
+			return 0
+		}
 		if left := mean - int64(m.now-hs[0].since)/1000; left > 0 {
 			wait += left
 		}

@@ -243,7 +243,7 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 		return err
 	}
 	c := r.grants.Claim(l, grant.Mode(x.GetMode()), &grant.Request{
-		Key: key, Session: session, TTL: time.Duration(x.GetTtl()), Options: optionsOf(x), RequestID: x.GetRequestId(),
+		Key: key, Session: session, TTL: time.Duration(x.GetTtl()), Options: optionsOf(x), Candidate: x.GetCandidate(), RequestID: x.GetRequestId(),
 		Attrs: grant.Attrs{Owner: x.GetOwner(), Metadata: x.GetMetadata(), UserData: userDataOf(x)},
 	}, grant.ClaimState{
 		Token: x.GetToken(), Seq: x.GetSeq(), Since: Time(x.GetSince()), Deadline: Time(x.GetDeadline()), Until: waitUntil(x),

@@ -428,6 +428,7 @@ func (t *Table) claimRecord(c *grant.Claim) *command.Claim {
 	}
 	r.Ttl, r.RequestId = int64(c.TTL()), c.RequestID()
 	putOptions(r, c.Options())
+	r.Candidate = c.Candidate()
 	r.Owner, r.Metadata = c.Owner(), c.Metadata()
 	if !c.Waiting() {
 		r.Waited = int64(c.Waited())

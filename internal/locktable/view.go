@@ -20,6 +20,10 @@ type HolderInfo struct {
 	Set             int // the number of locks in its set, or 0
 }
 
+// LastRenewal returns when the TTL of the lease, or of its session, last started. It is after Since
+// only if the holder has renewed since the grant.
+func (h *HolderInfo) LastRenewal() Time { return h.Deadline.Add(-h.TTL) }
+
 // WaiterInfo describes a waiter. It contains no lock key.
 type WaiterInfo struct {
 	Options
@@ -55,6 +59,11 @@ type LockInfo struct {
 	Tree bool
 	// BlockedBy is what would block a new exclusive request on another lock, or nil.
 	BlockedBy *Blocker
+	// Blocking is the number of waiters for other locks that this lock blocks, because it is a
+	// subtree lock above them, or is held below the subtree lock that they wait for.
+	Blocking int
+	// Election is true if the first holder or the first waiter is a candidate in a leader election.
+	Election bool
 	// ChargedTo is the access token whose quota this lock counts against while it is idle.
 	ChargedTo string
 	// Ask is the pending request to release the lock, or nil.
@@ -191,6 +200,7 @@ func (t *Table) lockInfo(l *grant.Lock, limit int) LockInfo {
 		Name: l.Name(), Slots: l.Slots(), Per: l.Per(), Taken: l.Taken(), Limited: l.Limited(), Paused: l.Paused(),
 		ChargedTo: chargedTo(l), BlockedUntil: l.BlockedUntil(), NumHolders: l.Holders().Len(), NumWaiters: l.Waiters().Len(),
 		Tree: l.Tree(), BlockedBy: optionalBlocker(t.blockerOfNewcomer(l.Name(), l)), Ask: t.askOf(l), Expected: t.expected(l.Name(), 1),
+		Blocking: t.grants.Blocking(l), Election: l.Election(),
 	}
 	for c := l.Holders().First(); c != nil && len(i.Holders) < limit; c = c.Next() {
 		i.Holders = append(i.Holders, t.holderInfo(c))

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -102,4 +103,27 @@ func TestNewest(t *testing.T) {
 	want(5e9-1, 2)
 	want(5e9, 1)
 	want(20e9, 0)
+}
+
+func TestElectionSurvivesASnapshot(t *testing.T) {
+	table := newTable(DefaultSettings())
+	campaign := func(name string, key int, candidate bool) *command.Command {
+		return command.FromAcquire(&command.Acquire{Name: name, Key: benchKey(key), Ttl: 60e9, Wait: -1, Candidate: candidate})
+	}
+	table.Apply(1, []*command.Command{
+		campaign("leader", 1, true), campaign("standby", 2, false), campaign("standby", 3, true), campaign("plain", 4, false), campaign("plain", 5, false),
+	})
+	data, err := snapshotBytes(table, 100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	restored, err := Restore(bytes.NewReader(data))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{"leader": true, "standby": true, "plain": false} {
+		if l, _ := restored.Lock(name, 1); l.Election != want {
+			t.Errorf("%s: Election is %v", name, l.Election)
+		}
+	}
 }

@@ -26,6 +26,9 @@ type Claim struct {
 	mode      Mode
 	// reentered means that an earlier holder of the lock may have a higher fencing token.
 	reentered bool
+	// candidate is not one of the Options, because it fits into the padding here, and would move
+	// extra into the next size class.
+	candidate bool
 }
 
 // extra holds the fields that a plain lease does not need.
@@ -96,7 +99,10 @@ func (c *Claim) Waiting() bool { return c.token == 0 }
 func (c *Claim) Queued() bool { return c.token == 0 && !c.lock.manual }
 
 // Plain reports whether c has only a key, a mode, a fencing token, a TTL and a request ID.
-func (c *Claim) Plain() bool { return c.extra == nil && c.session == nil }
+func (c *Claim) Plain() bool { return c.extra == nil && c.session == nil && !c.candidate }
+
+// Candidate reports whether c was requested by a campaign in a leader election.
+func (c *Claim) Candidate() bool { return c.Primary().candidate }
 
 // Waited returns how long the lease c was queued.
 func (c *Claim) Waited() time.Duration { return c.details().waited }
@@ -248,6 +254,7 @@ type Request struct {
 	Session *Session // nil for a private session
 	TTL     time.Duration
 	Options
+	Candidate bool          // see Claim.Candidate
 	Polled    time.Duration // how long the client has been polling; see Table.Queue
 	RequestID uint64
 	Attrs     Attrs // strings are copied, so that they do not pin a command's buffer
@@ -257,6 +264,7 @@ type Request struct {
 func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
 		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Polled)), mode: m, ttl: r.TTL, requestID: r.RequestID,
+		candidate: r.Candidate,
 	}
 	if r.Options != (Options{}) || r.Attrs.Owner != "" || r.Attrs.Metadata != "" || r.Attrs.UserData != nil {
 		c.extra = &extra{Attrs: r.Attrs, Options: r.Options}

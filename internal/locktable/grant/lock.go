@@ -58,6 +58,13 @@ func (l *Lock) Holders() *List { return &l.holders }
 // Waiters returns the queue of l.
 func (l *Lock) Waiters() *List { return &l.waiters }
 
+// Election reports whether the first holder or the first waiter of l is a candidate. Either is
+// enough, because older clients do not mark their campaigns.
+func (l *Lock) Election() bool {
+	h, w := l.holders.head, l.waiters.head
+	return (h != nil && h.Candidate()) || (w != nil && w.Candidate())
+}
+
 // Limited reports whether an operator's limit sets the size of l.
 func (l *Lock) Limited() bool { return l.limited }
 
@@ -214,6 +221,14 @@ type List struct {
 
 // First returns the head, or nil. Use Claim.Next to iterate.
 func (q *List) First() *Claim { return q.head }
+
+// Last returns the tail, or nil.
+func (q *List) Last() *Claim {
+	if q.head == nil {
+		return nil
+	}
+	return q.head.prev
+}
 
 // Len returns the number of claims.
 func (q *List) Len() int { return int(q.n) }

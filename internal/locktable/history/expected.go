@@ -11,8 +11,8 @@ import (
 const maxWait = 100 * 366 * 24 * time.Hour
 
 // ExpectedWait estimates the wait at a position in the queue of l (1 is the head) from the lock's
-// history, or returns 0 if there is none. For a rate limit it is computed from the window, assuming
-// that every waiter takes take permits.
+// history, or returns 0 if that predicts nothing. For a rate limit it is computed from the window,
+// assuming that every waiter takes take permits.
 func (h *Log) ExpectedWait(now grant.Time, l *grant.Lock, place int, take uint32) time.Duration {
 	if l.Paused() {
 		return 0
@@ -24,7 +24,7 @@ func (h *Log) ExpectedWait(now grant.Time, l *grant.Lock, place int, take uint32
 		return 0
 	}
 	mean, n := h.mean(l.Name())
-	if n == 0 {
+	if n == 0 || l.Election() || isOverdue(now, l, mean) {
 		return 0
 	}
 	micros := uint64(0)
@@ -43,6 +43,20 @@ func (h *Log) ExpectedWait(now grant.Time, l *grant.Lock, place int, take uint32
 		wait = max(wait, until.Sub(now))
 	}
 	return wait
+}
+
+// minOverdue keeps jitter from hiding the estimates for a lock whose leases take milliseconds.
+const minOverdue = 2 * time.Second
+
+// isOverdue reports whether the lease that the queue of l waits for has lasted more than twice the
+// mean, which is in microseconds. Past leases then say nothing about when it ends. A semaphore's
+// queue moves as long as any lease ends, so its newest lease decides.
+func isOverdue(now grant.Time, l *grant.Lock, mean int64) bool {
+	c := l.Holders().First()
+	if l.Slots() > 0 {
+		c = l.Holders().Last()
+	}
+	return c != nil && now.Sub(c.Since()).Microseconds() > max(2*mean, minOverdue.Microseconds())
 }
 
 // rateWait returns how long it takes until the rate limit l can have granted need permits.
