@@ -496,8 +496,12 @@ paths:
         - name: candidates
           in: query
           description: |-
-            Return only locks where one of the first ten waiters has no timeout, as election
-            candidates do.
+            Return only locks where one of the first ten waiters has no timeout.
+          schema:
+            type: boolean
+        - name: elections
+          in: query
+          description: Return only locks that have the field `election`.
           schema:
             type: boolean
         - name: owner
@@ -576,6 +580,7 @@ paths:
         the same way as for a single lock.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/LockElection"
       requestBody:
         required: true
         content:
@@ -650,6 +655,7 @@ paths:
         queue position. With `Idempotency-Key`, `key` is required.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/LockElection"
       requestBody:
         content:
           application/json:
@@ -3769,6 +3775,15 @@ components:
       schema:
         type: integer
         minimum: 1
+    LockElection:
+      name: Lock-Election
+      in: header
+      description: |-
+        Marks the request as a campaign in a leader election. The lock is then listed as an election,
+        and diagnostics do not report a long term. Locking is not affected. Older servers, and
+        clusters below version 6, ignore the header.
+      schema:
+        type: boolean
     LockToken:
       name: Lock-Token
       in: header
@@ -4278,6 +4293,15 @@ components:
           $ref: "#/components/schemas/TTL"
         expires_in:
           $ref: "#/components/schemas/ExpiresIn"
+        renewed:
+          type: boolean
+          description: Whether the lease, or its session, has been renewed since the grant.
+        renewed_ago:
+          type: number
+          minimum: 0
+          description: |-
+            Seconds since the TTL last started: at the latest renewal or, before the first one, when
+            the lock was granted or its session was opened.
     Waiter:
       type: object
       required: [mode, position, since]
@@ -4327,7 +4351,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [deadlock, long_hold, expiring, lost_lease, long_queue, short_ttl, polling]
+          enum: [deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling]
         lock:
           type: string
           description: The lock name. Absent in a response about a single lock.
@@ -4406,6 +4430,16 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Waiter"
+        blocking:
+          type: integer
+          minimum: 1
+          description: |-
+            The number of waiters for other locks that this lock blocks: those below a subtree lock
+            or, for a held lock, those for a subtree lock above it. Absent if there are none.
+        election:
+          type: boolean
+          const: true
+          description: Present if the first holder or the first waiter has sent `Lock-Election`.
         blocked_for:
           $ref: "#/components/schemas/BlockedFor"
         blocked_by:

@@ -67,11 +67,11 @@ groups:
           summary: "More leases than usual expire on {{ $labels.instance }}"
           description: Clients are crashing or failing to renew in time. "doubledutch history" names the holders.
       - alert: DoubleDutchStuck
-        expr: doubledutch_attention{kind="long_hold"} > 0
+        expr: doubledutch_attention{kind=~"not_renewing|blocking_subtree|long_hold"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} locks with waiters have been held for longer than usual"
+          summary: "Clients are waiting for {{ $value }} locks that look stuck: {{ $labels.kind }}"
           description: The console and GET /v1/attention name the locks and their holders.
       - alert: DoubleDutchCertificateExpiring
         expr: doubledutch_certificate_expiry_timestamp_seconds - time() < 30 * 86400

@@ -119,3 +119,17 @@ tests:
             exp_annotations:
               summary: The peer certificate of a expires in less than 30 days
               description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential, and for the issuer CA.
+  - name: a holder that does not renew, beside a long queue
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_attention{job="locks", instance="a", kind="not_renewing"}', values: '2x80'}
+      - {series: 'doubledutch_attention{job="locks", instance="a", kind="long_queue"}', values: '1x80'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: DoubleDutchStuck}
+      - eval_time: 15m
+        alertname: DoubleDutchStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, instance: a, kind: not_renewing}
+            exp_annotations:
+              summary: "Clients are waiting for 2 locks that look stuck: not_renewing"
+              description: The console and GET /v1/attention name the locks and their holders.

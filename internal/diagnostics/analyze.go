@@ -1,6 +1,7 @@
 package diagnostics
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,17 +16,19 @@ type Kind string
 
 // The kinds of findings.
 const (
-	Deadlock  Kind = "deadlock"   // acquires were rejected because they would have deadlocked
-	LongHold  Kind = "long_hold"  // a lease is unusually long, and there are waiters
-	Expiring  Kind = "expiring"   // a lease is about to expire and is not being renewed
-	Lost      Kind = "lost_lease" // leases expired instead of being released
-	LongQueue Kind = "long_queue" // there are many waiters
-	ShortTTL  Kind = "short_ttl"  // the work takes about the TTL, and is not renewed
-	Polling   Kind = "polling"    // clients poll instead of waiting in the queue
+	Deadlock        Kind = "deadlock"         // acquires were rejected because they would have deadlocked
+	NotRenewing     Kind = "not_renewing"     // clients wait for a holder that shows no sign of life
+	BlockingSubtree Kind = "blocking_subtree" // a subtree lock holds up the locks below it
+	LongHold        Kind = "long_hold"        // a lease is unusually long, and there are waiters
+	Expiring        Kind = "expiring"         // a lease is about to expire and is not being renewed
+	Lost            Kind = "lost_lease"       // leases expired instead of being released
+	LongQueue       Kind = "long_queue"       // there are many waiters
+	ShortTTL        Kind = "short_ttl"        // the work takes about the TTL, and is not renewed
+	Polling         Kind = "polling"          // clients poll instead of waiting in the queue
 )
 
 // Kinds lists all kinds, from most to least important.
-var Kinds = []Kind{Deadlock, LongHold, Expiring, Lost, LongQueue, ShortTTL, Polling}
+var Kinds = []Kind{Deadlock, NotRenewing, BlockingSubtree, LongHold, Expiring, Lost, LongQueue, ShortTTL, Polling}
 
 // Finding is one problem with one lock.
 type Finding struct {
@@ -51,32 +54,42 @@ type Figure struct {
 const (
 	manyWaiters    = 5
 	manyPolls      = 20
-	fewPastHolds   = 5                // fewer past leases are too few to tell what is usual
-	shortHold      = 10 * time.Second // a shorter lease is never reported as too long
+	usualHolds     = 32               // the number of past leases that define what is usual
+	fewPastHolds   = 5                // fewer past leases are too few to suggest a TTL
+	shortDelay     = 10 * time.Second // a shorter lease, silence or blockage is never too long
+	longFirstHold  = 30 * time.Second // too long for a lock without past leases to compare with
+	recentRenewal  = time.Minute      // an older renewal does not show that the holder is alive
 	minReportedTTL = 5 * time.Second  // a shorter TTL is always about to expire
 )
 
-// Analyze returns the findings for one lock. l must include the lock's first holders and waiters,
-// past is its lease history, which may be empty, and now is the cluster time.
-func Analyze(l *locktable.LockInfo, past []locktable.PastHold, t *Trouble, now locktable.Time) []Finding {
-	a := analysis{lock: l, trouble: t, now: now}
-	for i := range past {
-		a.usual = append(a.usual, past[i].Ended.Sub(past[i].Since))
-	}
-	slices.Sort(a.usual)
+// MaxHolders is the number of a lock's holders, oldest first, that [Analyze] examines.
+const MaxHolders = 10
+
+// Table is the part of the lock table that [Analyze] reads.
+type Table interface {
+	Lock(name string, limit int) (locktable.LockInfo, bool)
+	History(name string, limit int) []locktable.PastHold
+}
+
+// Analyze returns the findings for one lock, most important first. l must include the lock's first
+// holders and waiters, and now is the cluster time. table may be nil if l has neither.
+func Analyze(l *locktable.LockInfo, table Table, t *Trouble, now locktable.Time) []Finding {
+	a := analysis{lock: l, table: table, trouble: t, now: now}
 	a.deadlocks()
-	a.holder()
+	a.holders()
+	a.subtree()
 	a.lost()
 	a.queue()
 	a.polls()
+	slices.SortStableFunc(a.found, func(x, y Finding) int { return cmp.Compare(y.Weight, x.Weight) })
 	return a.found
 }
 
 type analysis struct {
 	lock    *locktable.LockInfo
+	table   Table
 	trouble *Trouble
 	now     locktable.Time
-	usual   []time.Duration // durations of past leases, sorted
 	found   []Finding
 }
 
@@ -102,45 +115,6 @@ func (a *analysis) deadlocks() {
 	}
 }
 
-// holder checks whether the first holder has held the lock unusually long, and whether it renews.
-func (a *analysis) holder() {
-	if len(a.lock.Holders) == 0 {
-		return
-	}
-	h := &a.lock.Holders[0]
-	held, left := a.now.Sub(h.Since), h.Deadline.Sub(a.now)
-	who := Owner(h.Owner)
-	if p99, ok := a.percentile99(); ok && a.lock.NumWaiters > 0 && held > shortHold && held > 2*p99 {
-		a.add(LongHold, 700+min(held.Hours(), 99),
-			fmt.Sprintf("%s has held the lock for %s while %s. The last %d leases lasted at most %s.", who, FormatDuration(held), a.waiting(), len(a.usual), FormatDuration(p99)),
-			"Check what the holder is doing. Ask it to release the lock, or force-release the lock if the holder is dead.",
-			Figure{"held_for", held.Seconds()}, Figure{"usual", p99.Seconds()}, Figure{"waiting", float64(a.lock.NumWaiters)})
-	}
-	// A client that renews after a third of the TTL always has more than half of it left.
-	if h.TTL >= minReportedTTL && left > 0 && left < h.TTL/4 {
-		a.add(Expiring, 500+float64(min(a.lock.NumWaiters, 99)),
-			fmt.Sprintf("%s has not renewed its lease, which expires in %s.", who, FormatDuration(left)),
-			"If the holder is still working, make it renew after a third of the TTL, or use a longer TTL.",
-			Figure{"expires_in", left.Seconds()}, Figure{"ttl", h.TTL.Seconds()})
-	}
-	a.checkTTL(h, held+left)
-}
-
-// checkTTL reports a lease that is not renewed and whose TTL barely covers the usual work. whole is
-// the time from the grant to the current deadline.
-func (a *analysis) checkTTL(h *locktable.HolderInfo, whole time.Duration) {
-	p99, ok := a.percentile99()
-	renewed := whole > h.TTL+h.TTL/20
-	if !ok || renewed || p99 < h.TTL*8/10 || p99 > h.TTL*11/10 {
-		return
-	}
-	better := max(3*p99, 30*time.Second).Round(time.Second)
-	a.add(ShortTTL, 200,
-		fmt.Sprintf("The TTL is %s, and the longest of the last %d leases lasted %s.", FormatDuration(h.TTL), len(a.usual), FormatDuration(p99)),
-		fmt.Sprintf("Set the TTL to %s, or renew the lease during the work.", FormatDuration(better)),
-		Figure{"ttl", h.TTL.Seconds()}, Figure{"usual", p99.Seconds()}, Figure{"better_ttl", better.Seconds()})
-}
-
 func (a *analysis) lost() {
 	t := a.trouble
 	if t.Lost == 0 {
@@ -154,14 +128,14 @@ func (a *analysis) lost() {
 
 func (a *analysis) queue() {
 	n := a.lock.NumWaiters
-	if n < manyWaiters {
+	if n < manyWaiters || a.lock.Election { // standbys are meant to wait
 		return
 	}
 	text := fmt.Sprintf("%d clients are waiting.", n)
 	figures := []Figure{{"waiting", float64(n)}}
 	// While the current lease is unusually long, past leases do not predict the wait.
-	overdue := slices.ContainsFunc(a.found, func(f Finding) bool { return f.Kind == LongHold })
-	if e := a.lock.Expected; e > 0 && !overdue {
+	overdue := slices.ContainsFunc(a.found, func(f Finding) bool { return f.Kind == LongHold || f.Kind == NotRenewing })
+	if e := a.lock.Expected; e > 0 && !overdue && a.lock.BlockedBy == nil {
 		text += fmt.Sprintf(" A client that joins the queue now may wait %s.", FormatDuration(e))
 		figures = append(figures, Figure{"expected_wait", e.Seconds()})
 	}
@@ -172,7 +146,7 @@ func (a *analysis) queue() {
 	case a.lock.Per > 0:
 		advice = "The rate limit is exhausted. Reduce the demand or the weights, report actual usage, or raise the limit."
 	case a.lock.NumHolders == 0 && a.lock.BlockedBy != nil:
-		advice = "The lock has no holder, but a subtree lock blocks it. Check the lock that blocked_by names."
+		advice = "The lock has no holder, but is blocked because of a subtree lock. Check the lock that blocks it."
 	}
 	a.add(LongQueue, 300+float64(min(n, 9999))/100, text, advice, figures...)
 }
@@ -185,22 +159,6 @@ func (a *analysis) polls() {
 	a.add(Polling, 100+float64(min(n, 9999))/100,
 		fmt.Sprintf("Clients are polling: %d try-lock requests failed in the last hour, most recently from %s.", n, Owner(a.trouble.PollOwner)),
 		"Wait in the queue instead (wait, or timeout in the text and classic APIs). It is fair and takes only one request.", Figure{"polls", float64(n)})
-}
-
-func (a *analysis) waiting() string {
-	if a.lock.NumWaiters == 1 {
-		return "1 client is waiting"
-	}
-	return strconv.Itoa(a.lock.NumWaiters) + " clients are waiting"
-}
-
-// percentile99 returns the 99th percentile of the past leases' durations, if there are enough of
-// them.
-func (a *analysis) percentile99() (time.Duration, bool) {
-	if len(a.usual) < fewPastHolds {
-		return 0, false
-	}
-	return a.usual[(len(a.usual)*99-1)/100], true
 }
 
 // Chain describes a chain of waiting clients.

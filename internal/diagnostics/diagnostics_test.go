@@ -26,6 +26,12 @@ func past(n int, d time.Duration) []locktable.PastHold {
 	return slices.Repeat([]locktable.PastHold{{Since: now.Add(-time.Hour), Ended: now.Add(-time.Hour + d)}}, n)
 }
 
+// history is a Table with the same past leases for every lock.
+type history []locktable.PastHold
+
+func (history) Lock(string, int) (locktable.LockInfo, bool) { return locktable.LockInfo{}, false }
+func (h history) History(string, int) []locktable.PastHold  { return h }
+
 func TestAnalyze(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -36,7 +42,7 @@ func TestAnalyze(t *testing.T) {
 		wantText string
 	}{
 		{"a renewed hold", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
-		{"too little history", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(4, time.Second), Trouble{}, "", ""},
+		{"little history", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(1, time.Second), Trouble{}, "long_hold", "The last lease lasted 1s."},
 		{
 			"longer than usual", held("a", time.Hour, 25*time.Second, 30*time.Second, 2), past(20, time.Minute),
 			Trouble{},
@@ -78,7 +84,7 @@ func TestAnalyze(t *testing.T) {
 		{"paused", &locktable.LockInfo{Name: "a", NumWaiters: 5, Paused: true}, nil, Trouble{}, "long_queue", "paused by a limit of 0"},
 		{"few polls", &locktable.LockInfo{Name: "a"}, nil, Trouble{Polls: 19}, "", ""},
 	} {
-		found := Analyze(c.lock, c.past, &c.trouble, now)
+		found := Analyze(c.lock, history(c.past), &c.trouble, now)
 		var kinds, texts []string
 		for _, f := range found {
 			kinds = append(kinds, string(f.Kind))

@@ -12,7 +12,7 @@ import (
 )
 
 const explained = `{"name":"db","held":true,"holder_count":1,"holders":[
-	{"owner":"worker-3","metadata":"nightly","mode":"exclusive","token":41,"since":"2026-01-02T02:00:00.000Z","held_for":3700,"ttl":30,"expires_in":12.5}],
+	{"owner":"worker-3","metadata":"nightly","mode":"exclusive","token":41,"since":"2026-01-02T02:00:00.000Z","held_for":3700,"ttl":30,"expires_in":12.5,"renewed":true,"renewed_ago":17.5}],
 	"queue_length":1,"queue":[{"owner":"bob","mode":"exclusive","position":1,"since":"2026-01-02T03:02:00.000Z","waited":7,"expected_wait":61}],
 	"expected_wait":120,"asked":{"owner":"ops\u001b","reason":"new disk","since":"2026-01-02T03:04:00.000Z","within":60,"due_in":41.5},
 	"waits_for":[{"owner":"worker-3","waits_for":"disk","held_by":"worker-9","token":40},{"owner":"worker-9","waits_for":"cd","held_by":"","queued":true},
@@ -29,8 +29,8 @@ func TestShowExplains(t *testing.T) {
 	golden(t, r.out, `
 db: held, 1 waiting
 
-HOLDER    MODE       TOKEN  SINCE     HELD FOR  EXPIRES IN  METADATA
-worker-3  exclusive  41     02:00:00  1h01m     12s         nightly
+HOLDER    MODE       TOKEN  SINCE     HELD FOR  RENEWED  EXPIRES IN  METADATA
+worker-3  exclusive  41     02:00:00  1h01m     17s ago  12s         nightly
 
 WAITER  MODE       POSITION  WAITING FOR  EXPECTED  METADATA
 bob     exclusive  1         7s           ~1m01s    -

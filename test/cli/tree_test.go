@@ -3,6 +3,7 @@ package cli_test
 import (
 	"bufio"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
@@ -52,4 +53,16 @@ func TestTreeUsageErrors(t *testing.T) {
 	} {
 		doubledutch(t, args...).check(exitcode.Usage, want)
 	}
+}
+
+func TestCommandsNameTheTreeThatBlocksALock(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("acquire", "--tree", "tenant/", "--ttl", "1h", "--owner", "migration").check(exitcode.OK, "acquired")
+	go s.rest("POST", "/v1/locks/tenant%2Finvoice", `{"wait":-1}`)
+	waitFor(t, func() bool { return strings.Contains(s.client("ls").run().out, "0 (+1 blocked)") })
+	s.client("show", "tenant/").check(exitcode.OK, "held, 0 waiting, blocks 1 waiter for other locks")
+	const cause = `blocked by "tenant/" (held by migration)`
+	s.client("ask", "tenant/invoice", "--reason", "late").check(exitcode.NotHeld, cause)
+	s.client("break", "tenant/invoice", "--reason", "late", "--yes").check(exitcode.NotHeld, cause)
 }

@@ -57,6 +57,20 @@ func (a *AskCmd) Run(c *cmdutil.Console) error {
 	})
 	if exitcode.Of(err) == exitcode.NotHeld {
 		warnIfList(c, a.Name)
+		return cmp.Or(a.explainBlocked(c), err)
 	}
 	return err
+}
+
+// explainBlocked returns an error that names the lock that blocks this one, or nil if there is none
+// or it cannot be read.
+func (a *AskCmd) explainBlocked(c *cmdutil.Console) error {
+	if a.JSON { // the problem document has been printed
+		return nil
+	}
+	var lock lockResponse
+	if err := a.Show(c, cmdutil.Request{Path: a.Name.Path("locks")}, &lock, func() error { return nil }); err != nil || lock.BlockedBy == nil {
+		return nil
+	}
+	return exitcode.With(exitcode.NotHeld, lock.notHeldError())
 }

@@ -75,7 +75,7 @@ func (b *BreakCmd) showAndConfirm(ctx context.Context, c *cmdutil.Console, serve
 	}
 	if len(lock.Holders) == 0 {
 		warnIfList(c, b.Name)
-		return exitcode.With(exitcode.NotHeld, errors.New("the lock is not held"))
+		return exitcode.With(exitcode.NotHeld, lock.notHeldError())
 	}
 	if b.Token == 0 {
 		for i := range lock.Holders {

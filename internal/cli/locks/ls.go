@@ -146,6 +146,9 @@ func (a *jsonArray) end() error {
 // cells returns the lock's row in "ls".
 func (l *lockResponse) cells() []string {
 	waiting := strconv.Itoa(l.QueueLength)
+	if l.Blocking > 0 {
+		waiting += fmt.Sprintf(" (+%d blocked)", l.Blocking)
+	}
 	mode := "-"
 	if l.hasPermits() {
 		mode = fmt.Sprintf("%d of %d%s", l.taken(), l.Slots, windowText(l.Per))

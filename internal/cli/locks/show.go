@@ -16,6 +16,7 @@ import (
 type lockResponse struct {
 	Name        string           `json:"name"`
 	Tree        bool             `json:"tree"`
+	Election    bool             `json:"election"`
 	Slots       uint32           `json:"slots"`
 	Per         float64          `json:"per"`     // seconds
 	Limited     bool             `json:"limited"` // an operator has set Slots
@@ -26,6 +27,7 @@ type lockResponse struct {
 	HolderCount int              `json:"holder_count"`
 	Queue       []waiterResponse `json:"queue"`
 	QueueLength int              `json:"queue_length"`
+	Blocking    int              `json:"blocking"` // waiters for other locks
 	lockDetails
 }
 
@@ -48,6 +50,20 @@ type holderResponse struct {
 	Since     time.Time `json:"since"`
 	HeldFor   float64   `json:"held_for"`   // seconds
 	ExpiresIn float64   `json:"expires_in"` // seconds
+	// Older servers report neither of these.
+	Renewed    *bool   `json:"renewed,omitempty"`
+	RenewedAgo float64 `json:"renewed_ago,omitempty"` // seconds
+}
+
+// lastRenewal returns the RENEWED cell of a holder.
+func (h *holderResponse) lastRenewal() string {
+	switch {
+	case h.Renewed == nil:
+		return "-"
+	case !*h.Renewed:
+		return "not yet"
+	}
+	return cmdutil.FormatSeconds(h.RenewedAgo) + " ago"
 }
 
 // since formats the start of the lease, with the date unless it is today.
@@ -75,10 +91,10 @@ type ShowCmd struct {
 }
 
 func (*ShowCmd) Help() string {
-	return `Shows the holders, the waiters with their expected waits, any pending request to release
-the lock, and the locks that the holder itself is waiting for. With a lock key, it also shows your
-own lease or queue position. Lock keys are never shown. Locks need not be created, so an unknown
-name is shown as free.
+	return `Shows the holders and when they last renewed, the waiters with their expected waits, any
+problems and pending request to release the lock, and the locks that the holder itself is waiting
+for. With a lock key, it also shows your own lease or queue position. Lock keys are never shown.
+Locks need not be created, so an unknown name is shown as free.
 
 Examples:
 
@@ -124,17 +140,23 @@ func warnIfList(c *cmdutil.Console, name cmdutil.Name) {
 func printLock(w io.Writer, l *lockResponse, mine bool) error {
 	t := cmdutil.NewTable(w, 0, cmdutil.LastColumn)
 	state := cmdutil.Printable(l.state())
+	if l.Blocking > 0 {
+		state += fmt.Sprintf(", blocks %s for other locks", cmdutil.Plural(l.Blocking, "waiter"))
+	}
 	if l.Tree {
 		state += " (subtree lock)"
+	}
+	if l.Election {
+		state += " (election)"
 	}
 	t.Line(cmdutil.Cell(l.Name) + ": " + state)
 	if len(l.Holders) > 0 {
 		t.Line("")
-		t.Row("HOLDER", "MODE", "TOKEN", "SINCE", "HELD FOR", "EXPIRES IN", "METADATA")
+		t.Row("HOLDER", "MODE", "TOKEN", "SINCE", "HELD FOR", "RENEWED", "EXPIRES IN", "METADATA")
 	}
 	for i := range l.Holders {
 		h := &l.Holders[i]
-		t.Row(cmdutil.Cell(h.Label()), l.mode(h.Mode, &h.permitsResponse), strconv.FormatUint(h.Token, 10), h.since(), cmdutil.FormatSeconds(h.HeldFor), cmdutil.FormatSeconds(h.ExpiresIn), cmdutil.Cell(h.Metadata))
+		t.Row(cmdutil.Cell(h.Label()), l.mode(h.Mode, &h.permitsResponse), strconv.FormatUint(h.Token, 10), h.since(), cmdutil.FormatSeconds(h.HeldFor), h.lastRenewal(), cmdutil.FormatSeconds(h.ExpiresIn), cmdutil.Cell(h.Metadata))
 	}
 	t.More(l.HolderCount - len(l.Holders))
 	if len(l.Queue) > 0 {

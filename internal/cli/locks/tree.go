@@ -3,6 +3,7 @@ package locks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -35,6 +36,14 @@ func blockerText(b *dd.Blocker) string {
 		return fmt.Sprintf("a lock delay on %q", b.Name)
 	}
 	return fmt.Sprintf("%q (held by %s)", b.Name, owner)
+}
+
+// notHeldError explains that l has no holder, and names the lock to act on instead if there is one.
+func (l *lockResponse) notHeldError() error {
+	if l.BlockedBy == nil {
+		return errors.New("the lock is not held")
+	}
+	return fmt.Errorf("the lock is not held, but is blocked by %s; check that lock instead", blockerText(l.BlockedBy))
 }
 
 // relatedConflict returns a lock that one of the lock keys holds, and that blocks the named lock

@@ -145,6 +145,13 @@ func (s *Frontend) start(c *call, b *acquireBody, a *command.Acquire) (err error
 	if a.Request, err = sequenceNumberWithKey(c, b.session, b.key); err != nil {
 		return err
 	}
+	campaign, err := isCampaign(c)
+	if err != nil {
+		return err
+	}
+	// The mark does not affect locking, so a cluster that is being upgraded drops it instead of
+	// rejecting the campaign.
+	a.Candidate = campaign && s.svc.Level() >= locktable.ElectionLevel
 	if err := s.applyDefaults(c, b.session, &a.Key, &a.Ttl); err != nil {
 		return err
 	}

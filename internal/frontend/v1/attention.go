@@ -20,8 +20,6 @@ const (
 	// times its own duration has passed. Surveys therefore use at most a twentieth of one core.
 	surveyAge   = time.Second
 	surveyShare = 20
-	// usualHolds is how many past leases define a lock's usual behaviour.
-	usualHolds = 32
 )
 
 // attention caches the latest survey.
@@ -100,7 +98,7 @@ func (s *Frontend) visibleSurvey(c *call, v *survey) (*survey, error) {
 	}
 	began := time.Now()
 	own, err := s.newSurvey(func(t *locktable.Table, after string) []locktable.LockInfo {
-		return s.page(c, t, "", after, listStep, 1)
+		return s.page(c, t, "", after, listStep, diagnostics.MaxHolders)
 	},
 		func(found []diagnostics.Finding) []diagnostics.Finding { return s.visible(c, found) })
 	if err != nil {
@@ -148,7 +146,9 @@ func (s *Frontend) currentSurvey() (*survey, error) {
 	if s.attention.survey.fresh(now) {
 		return s.attention.survey, nil
 	}
-	v, err := s.newSurvey(func(t *locktable.Table, after string) []locktable.LockInfo { return t.Locks("", after, listStep, 1) },
+	v, err := s.newSurvey(func(t *locktable.Table, after string) []locktable.LockInfo {
+		return t.Locks("", after, listStep, diagnostics.MaxHolders)
+	},
 		func(found []diagnostics.Finding) []diagnostics.Finding { return found })
 	if err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 				l := &page[i]
 				trouble := recent[l.Name]
 				delete(recent, l.Name)
-				kept.Add(visible(diagnostics.Analyze(l, t.History(l.Name, usualHolds), &trouble, t.Now())))
+				kept.Add(visible(diagnostics.Analyze(l, t, &trouble, t.Now())))
 				after = l.Name
 			}
 		})

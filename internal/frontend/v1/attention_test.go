@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
@@ -70,4 +71,58 @@ func TestSearchLocks(t *testing.T) {
 			t.Errorf("%s: %d locks, want %d: %v", query, len(got), want, got)
 		}
 	}
+}
+
+func TestHolderShowsItsLastRenewal(t *testing.T) {
+	srv := servertest.Start(t)
+	holder := func() map[string]any { return parts(t, srv.OK("GET", "/v1/locks/a", ""), "holders")[0] }
+	srv.Hold("a", 1, `"ttl":86400`)
+	srv.Advance(2 * time.Hour)
+	if h := holder(); h["renewed"] != false || h["renewed_ago"] != h["held_for"] {
+		t.Errorf("before the first renewal: %v", h)
+	}
+	srv.OK("POST", "/v1/locks/a/renew", `{"key":"`+key(1)+`","ttl":7200}`)
+	srv.Advance(time.Hour)
+	h := holder()
+	if ago, _ := h["renewed_ago"].(float64); h["renewed"] != true || ago < 3600 || ago >= 7200 {
+		t.Errorf("an hour after a renewal: %v", h)
+	}
+}
+
+func TestNoEstimateForALockThatIsStuckOrBlocked(t *testing.T) {
+	srv := servertest.Start(t)
+	setCalendar(srv, time.Now())
+	srv.Hold("a%2Fx", 1, `"ttl":3600`)
+	srv.Advance(10 * time.Minute)
+	srv.OK("DELETE", "/v1/locks/a%2Fx", "", "Lock-Key", key(1))
+	hasEstimate := func(n int) bool {
+		pollOnce(srv, "/v1/locks/a%2Fx", n, `"owner":"first"`)
+		return pollOnce(srv, "/v1/locks/a%2Fx", n+1, `"owner":"second"`)["expected_wait"] != nil
+	}
+	srv.Hold("a%2F", 2, `"tree":true,"ttl":3600`)
+	if hasEstimate(10) {
+		t.Error("a waiter that a subtree lock blocks has an estimate")
+	}
+	srv.Advance(time.Hour)
+	srv.Hold("a%2Fx", 3, `"ttl":86400`)
+	if !hasEstimate(20) {
+		t.Error("a waiter behind a new lease has no estimate")
+	}
+	srv.Advance(21 * time.Minute)
+	if hasEstimate(30) {
+		t.Error("a waiter behind an overdue lease has an estimate")
+	}
+}
+
+func TestOnlyCampaignsMakeAnElection(t *testing.T) {
+	srv := servertest.Start(t)
+	srv.OK("POST", "/v1/locks/scheduler", `{"ttl":600}`, "Lock-Election", "true")
+	srv.OK("POST", "/v1/locks/backup", `{"ttl":600}`, "Lock-Election", "false")
+	enqueue(srv, "backup", 1, `"owner":"next"`)
+	elections := parts(t, srv.OK("GET", "/v1/locks?elections=true", ""), "locks")
+	if len(elections) != 1 {
+		t.Fatalf("got the elections %v", elections)
+	}
+	wantFields(t, elections[0], "name=scheduler election=true")
+	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/other", "", "Lock-Election", "yes")
 }

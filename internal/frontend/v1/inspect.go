@@ -30,7 +30,7 @@ func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.T
 	}
 	l.clock = wallClockOf(t, now, oldest(&l.lock, now))
 	l.chain = t.Explain(name, maxChain)
-	l.found = diagnostics.Analyze(&l.lock, t.History(name, usualHolds), trouble, now)
+	l.found = diagnostics.Analyze(&l.lock, t, trouble, now)
 	if k, ok := locktable.ParseKey(key); ok {
 		if info, ok := t.Key(k); ok && !info.Task && (info.Lock == name || slices.Contains(info.Names, name)) {
 			l.mine = &info
@@ -114,13 +114,14 @@ func (l *lockDetails) appendOwnKey(b []byte) []byte {
 	if k.Deadline != locktable.Never {
 		b = appendMillis(b, `,"gives_up_in":`, k.Deadline.Sub(l.clock.now))
 	}
-	b = appendExpected(b, k.Expected)
+	b = appendExpected(b, k.Expected, k.BlockedBy)
 	return append(b, '}')
 }
 
-// appendExpected appends the estimated wait, if it is known.
-func appendExpected(b []byte, d time.Duration) []byte {
-	if d <= 0 {
+// appendExpected appends the estimated wait, if it is known. The estimate comes from one lock's
+// history, so it does not apply while another lock blocks the request.
+func appendExpected(b []byte, d time.Duration, blockedBy *locktable.Blocker) []byte {
+	if d <= 0 || blockedBy != nil {
 		return b
 	}
 	return appendMillis(b, `,"expected_wait":`, d)

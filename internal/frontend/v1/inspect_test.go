@@ -128,18 +128,8 @@ func TestShowReportsOwnPositionAndWaitChain(t *testing.T) {
 func TestExpectedWait(t *testing.T) {
 	srv := servertest.Start(t)
 	setCalendar(srv, time.Now())
-	srv.Hold("a", 1, "")
-	srv.Await("some time", func(tb *locktable.Table) bool { k, _ := tb.Key(mustKey(t, key(1))); return tb.Now().Sub(k.Since) > 0 })
-	var began locktable.Time
-	if err := srv.Backend.Read(t.Context(), func(tb *locktable.Table, _ locktable.Time) { k, _ := tb.Key(mustKey(t, key(1))); began = k.Since }); err != nil {
-		t.Fatal(err)
-	}
-	deadline := time.Now().Add(servertest.Timeout)
-	for now := began; now.Sub(began) < 300*time.Millisecond && time.Now().Before(deadline); {
-		if err := srv.Backend.Read(t.Context(), func(_ *locktable.Table, at locktable.Time) { now = at }); err != nil {
-			t.Fatal(err)
-		}
-	}
+	srv.Hold("a", 1, `"ttl":3600`)
+	srv.Advance(10 * time.Minute)
 	srv.OK("DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
 	held, _ := parts(t, srv.OK("GET", "/v1/locks/a/history", ""), "holds")[0]["held_for"].(float64)
 	srv.Hold("a", 2, "")
@@ -152,7 +142,7 @@ func TestExpectedWait(t *testing.T) {
 	rejected, _ := p["expected_wait"].(float64)
 	// The remainder of the current lease is unknown, so each estimate has a range of one lease.
 	for what, c := range map[string]struct{ got, position float64 }{"own position": {mine, 1}, "new request": {next, 2}, "rejected request": {rejected, 2}} {
-		if held < 0.3 || c.got < c.position*held-0.002 || c.got > (c.position+1)*held+0.002 {
+		if held < 600 || c.got < c.position*held-0.002 || c.got > (c.position+1)*held+0.002 {
 			t.Errorf("%s: got an estimate of %v s, with leases of %v s and %v waiters ahead", what, c.got, held, c.position)
 		}
 	}

@@ -135,10 +135,11 @@ type listQuery struct {
 	// Lower-case substrings that the lock's name, and the owner of a holder or waiter, must
 	// contain.
 	contains, owner string
-	// candidates selects locks that have a waiter without a timeout, such as an election candidate.
-	candidates bool
-	limit      int
-	stale      bool
+	// candidates selects locks that have a waiter without a timeout, and elections those that a
+	// campaign has marked.
+	candidates, elections bool
+	limit                 int
+	stale                 bool
 
 	// The results of searchOwners for the current batch.
 	owned  map[string]bool // the locks that match the owner
@@ -154,6 +155,7 @@ func readListQuery(c *call, extra params) (listQuery, error) {
 		"contains":       asLower(&q.contains),
 		"owner":          asLower(&q.owner),
 		"candidates":     asChoice(&q.candidates, "true", "false"),
+		"elections":      asChoice(&q.elections, "true", "false"),
 		"limit":          asNumber(&q.limit, 1, maxListLimit),
 		consistencyParam: asChoice(&q.stale, "stale", "linearizable"),
 		"cursor": func(value string) (err error) {
@@ -167,7 +169,9 @@ func readListQuery(c *call, extra params) (listQuery, error) {
 }
 
 // searches reports whether the listing filters the locks that it reads.
-func (q *listQuery) searches() bool { return q.contains != "" || q.owner != "" || q.candidates }
+func (q *listQuery) searches() bool {
+	return q.contains != "" || q.owner != "" || q.candidates || q.elections
+}
 
 // searchOwners searches the first maxShown holders and waiters of each lock for the owner. It
 // blocks the lock table, so after ownersStep owners it stops and returns a shorter page.
@@ -202,7 +206,7 @@ func (q *listQuery) finds(l *locktable.LockInfo) bool {
 	if q.candidates && !slices.ContainsFunc(l.Waiters, func(w locktable.WaiterInfo) bool { return w.WaitUntil == locktable.Never }) {
 		return false
 	}
-	return true
+	return !q.elections || l.Election
 }
 
 // containsFold reports whether s contains lower, ignoring case.

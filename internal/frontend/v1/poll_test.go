@@ -48,7 +48,9 @@ func TestPollReturnsTheQueuePosition(t *testing.T) {
 // Each poll response includes the estimated wait.
 func TestPollReturnsTheExpectedWait(t *testing.T) {
 	srv := servertest.Start(t)
-	srv.Want(200, "released", "GET", "/releaseLock/q/"+srv.Acquire("q"), "")
+	srv.Hold("q", 1, `"ttl":3600`)
+	srv.Advance(10 * time.Minute)
+	srv.OK("DELETE", "/v1/locks/q", "", "Lock-Key", key(1))
 	srv.Acquire("q")
 	srv.Want(202, "*", "POST", "/v1/locks/q", `{`+shortPoll+`}`)
 	p := srv.Want(202, "*", "POST", "/v1/locks/q", `{`+shortPoll+`}`).JSON(t)

@@ -76,7 +76,7 @@ func appendHeldBy(b []byte, out *locktable.Outcome, clock *wallClock) []byte {
 	b = appendNumber(b, `,"holder_count":`, h.Holders)
 	b = appendNumber(b, `,"queue_length":`, h.Waiters)
 	b = appendMillis(b, `,"waited":`, out.Waited)
-	return appendExpected(b, out.Expected)
+	return appendExpected(b, out.Expected, out.BlockedBy)
 }
 
 // appendFirstHolder appends the "holder" field.

@@ -48,9 +48,10 @@ var ttlFields = []field[ttlBody]{
 
 // The request headers of the v1 API.
 const (
-	headerKey     = "Lock-Key"
-	headerSession = "Lock-Session"
-	headerRequest = "Idempotency-Key"
+	headerKey      = "Lock-Key"
+	headerSession  = "Lock-Session"
+	headerRequest  = "Idempotency-Key"
+	headerElection = "Lock-Election"
 )
 
 // headerValue returns the single value of a header, or "" if it is absent.
@@ -84,6 +85,15 @@ func lockKey(c *call) (string, error) {
 		err = apierr.InvalidField(headerKey, `The header "Lock-Key" is required: it is the lock key from the acquire.`)
 	}
 	return key, err
+}
+
+// isCampaign reports whether an acquire is marked as a campaign in a leader election.
+func isCampaign(c *call) (bool, error) {
+	v, err := headerValue(c, headerElection)
+	if err == nil && v != "" && v != "true" && v != "false" {
+		err = apierr.InvalidField(headerElection, `The header "Lock-Election" must be true or false.`)
+	}
+	return v == "true", err
 }
 
 // sequenceNumber returns the request's per-session sequence number, or 0 if it has none.

@@ -30,7 +30,7 @@ func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte 
 	b = appendNumber(b, `,"queue_length":`, out.Holder.Waiters)
 	b = appendHeadStart(b, out.HeadStart)
 	b = appendBlocker(b, out.BlockedBy, out.Now)
-	b = appendExpected(b, out.Expected)
+	b = appendExpected(b, out.Expected, out.BlockedBy)
 	b = appendMillis(b, `,"waited":`, out.Waited)
 	return append(appendGrace(b, out), '}')
 }
@@ -91,6 +91,9 @@ func appendLock(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
 	b = appendString(b, `{"name":`, l.Name)
 	b = appendBool(b, `,"held":`, l.NumHolders > 0)
 	b = appendTree(b, l.Tree)
+	if l.Election {
+		b = append(b, `,"election":true`...)
+	}
 	b = appendUsage(b, l.Slots, l.Per, l.Taken, l.Paused)
 	if l.Limited {
 		b = append(b, `,"limited":true`...)
@@ -98,11 +101,14 @@ func appendLock(b []byte, l *locktable.LockInfo, clock *wallClock) []byte {
 	b = appendText(b, "charged_to", l.ChargedTo)
 	b = appendHolders(b, l, clock)
 	b = appendQueue(b, l, clock)
+	if l.Blocking > 0 {
+		b = appendNumber(b, `,"blocking":`, l.Blocking)
+	}
 	if l.BlockedUntil > clock.now {
 		b = appendMillis(b, `,"blocked_for":`, l.BlockedUntil.Sub(clock.now))
 	}
 	b = appendBlocker(b, l.BlockedBy, clock.now)
-	b = appendExpected(b, l.Expected)
+	b = appendExpected(b, l.Expected, l.BlockedBy)
 	b = appendAsked(b, l.Ask, clock)
 	return append(b, '}')
 }
@@ -126,6 +132,8 @@ func appendHolder(b []byte, h *locktable.HolderInfo, clock *wallClock) []byte {
 	b = appendHeld(appendOwner(b, h.Owner, h.Metadata), h.Mode, h.Token, h.Since, clock.now, clock)
 	b = appendSeconds(b, `,"ttl":`, h.TTL)
 	b = appendMillis(b, `,"expires_in":`, h.Deadline.Sub(clock.now))
+	b = appendBool(b, `,"renewed":`, h.LastRenewal() > h.Since)
+	b = appendMillis(b, `,"renewed_ago":`, clock.now.Sub(h.LastRenewal()))
 	return append(appendSetSize(appendPermits(b, h.Permits), h.Set), '}')
 }
 
@@ -146,7 +154,7 @@ func appendWaiter(b []byte, w *locktable.WaiterInfo, clock *wallClock) []byte {
 	b = appendPermits(b, w.Permits)
 	b = appendHeadStart(b, w.HeadStart)
 	b = appendBlocker(b, w.BlockedBy, clock.now)
-	b = appendExpected(b, w.Expected)
+	b = appendExpected(b, w.Expected, w.BlockedBy)
 	return append(appendEnough(appendSetSize(b, w.Set), w.Enough), '}')
 }
 
@@ -201,7 +209,7 @@ func appendSessionKey(b []byte, k *locktable.KeyInfo, clock *wallClock) []byte {
 	}
 	b = append(b, ',')
 	b = appendSince(b, k.Since, clock)
-	b = appendExpected(b, k.Expected)
+	b = appendExpected(b, k.Expected, k.BlockedBy)
 	b = appendAsked(b, k.Ask, clock)
 	return append(b, '}')
 }

@@ -41,3 +41,15 @@ func TestVersion5FieldsGet501BeforeTheUpgrade(t *testing.T) {
 		srv.Problem(501, apierr.CodeNotYetSupported, "POST", request[0], request[1])
 	}
 }
+
+// atVersion5 is a backend whose cluster has not been upgraded yet.
+type atVersion5 struct{ server.Backend }
+
+func (atVersion5) Level() uint32 { return 5 }
+
+func TestCampaignIsUnmarkedBeforeTheUpgrade(t *testing.T) {
+	srv := servertest.Start(t)
+	srv.UseBackend(atVersion5{srv.Backend})
+	srv.OK("POST", "/v1/locks/scheduler", "", "Lock-Election", "true")
+	wantFields(t, srv.OK("GET", "/v1/locks/scheduler", ""), "held=true election=<nil>")
+}

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -59,7 +60,8 @@ type Server struct {
 	Client    *http.Client
 	Transport *http.Transport
 
-	front *struct{ server.Backend } // the backend as the server sees it; see UseBackend
+	skipped atomic.Int64              // see Advance
+	front   *struct{ server.Backend } // the backend as the server sees it; see UseBackend
 }
 
 // Start starts a server on a free loopback port and stops it when the test ends.
@@ -67,7 +69,8 @@ func Start(t *testing.T, options ...Option) *Server {
 	t.Helper()
 	s := &Server{T: t, Metrics: server.NewMetrics(), Logs: &Buffer{}}
 	logger := slog.New(slog.NewTextHandler(s.Logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	n, err := node.Open(t.Context(), node.Config{Logger: logger, Observer: s.Metrics, Crowd: -1})
+	clock := &node.Simulation{Elapsed: func(start time.Time) time.Duration { return time.Since(start) + time.Duration(s.skipped.Load()) }}
+	n, err := node.Open(t.Context(), node.Config{Simulation: clock, Logger: logger, Observer: s.Metrics, Crowd: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,6 +113,9 @@ func Start(t *testing.T, options ...Option) *Server {
 // UseBackend replaces the server's backend, usually with a wrapper around s.Backend. No request
 // may be in flight.
 func (s *Server) UseBackend(b server.Backend) { s.front.Backend = b }
+
+// Advance moves the cluster clock forward by d.
+func (s *Server) Advance(d time.Duration) { s.skipped.Add(int64(d)) }
 
 // Apply applies a command directly to the node and expects the outcome Done.
 func (s *Server) Apply(c *command.Command) {

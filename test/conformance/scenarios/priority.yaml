@@ -36,8 +36,10 @@
     - {op: state, name: $e, want: {queue: [{head_start: 315360000}, {head_start: null}]}}
     - {op: release, lease: leader}
     - {op: await, lease: preferred}
+    - {op: state, name: $e, want: {election: true}}
     - {op: release, lease: preferred}
     - {op: await, lease: ordinary}
+    - {op: state, name: $e, want: {election: null}}
 
 - name: range
   forms: [lock, names, any]

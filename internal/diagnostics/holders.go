@@ -1,0 +1,173 @@
+package diagnostics
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// This file tells three kinds of holders apart while clients wait for them:
+//
+//   - One that does not renew may be dead. It gets NotRenewing.
+//   - One that renews is alive, so only the length of its lease can be a problem. It gets LongHold.
+//   - A leader is meant to hold its lock indefinitely. It is reported only if it stops renewing.
+//
+// A holder that does not renew gets LongHold too if its lease is long, because alerts select
+// findings by kind.
+
+// holders checks whether the holders renew, and whether they take longer than usual.
+func (a *analysis) holders() {
+	holders := a.lock.Holders[:min(len(a.lock.Holders), MaxHolders)]
+	if len(holders) == 0 {
+		return
+	}
+	past := a.table.History(a.lock.Name, usualHolds)
+	// The queue of a rate limit or a paused lock does not wait for the holders.
+	if (a.lock.NumWaiters > 0 && a.lock.Per == 0 && !a.lock.Paused) || a.lock.Blocking > 0 {
+		usual := usualOf(past, completed)
+		for i := range holders {
+			if a.isSilent(&holders[i], usual) {
+				a.reportSilent(&holders[i])
+				break
+			}
+		}
+		if a.isLong(&holders[0], usual) {
+			a.reportLong(&holders[0], usual)
+		}
+	}
+	a.checkExpiry(&holders[0])
+	a.checkTTL(&holders[0], usualOf(past, func(*locktable.PastHold) bool { return true }))
+}
+
+// usualLease summarizes the past leases of a lock.
+type usualLease struct {
+	n       int
+	longest time.Duration
+}
+
+func usualOf(past []locktable.PastHold, counts func(*locktable.PastHold) bool) (u usualLease) {
+	for i := range past {
+		if p := &past[i]; counts(p) {
+			u.n, u.longest = u.n+1, max(u.longest, p.Ended.Sub(p.Since))
+		}
+	}
+	return u
+}
+
+// completed reports whether the holder ended the lease itself. The other leases were probably stuck,
+// and must not make the next stuck lease look normal.
+func completed(p *locktable.PastHold) bool {
+	return p.How != locktable.EventExpired && p.How != locktable.EventBroken
+}
+
+// isLong reports whether the lease h has lasted much longer than expected.
+func (a *analysis) isLong(h *locktable.HolderInfo, usual usualLease) bool {
+	limit := longFirstHold
+	if usual.n > 0 {
+		limit = max(shortDelay, 2*usual.longest)
+	}
+	return !a.lock.Election && a.now.Sub(h.Since) > limit
+}
+
+// hasMissedRenewal reports whether a client that renews would have done so by now. The client
+// libraries renew after a third of the TTL.
+func (a *analysis) hasMissedRenewal(h *locktable.HolderInfo) bool {
+	return a.now.Sub(h.LastRenewal()) > h.TTL/2
+}
+
+// isSilent reports whether the holder h has been silent for a suspicious time. Some clients never
+// renew, so one that has not started to is suspicious only if its lease is long.
+func (a *analysis) isSilent(h *locktable.HolderInfo, usual usualLease) bool {
+	if a.now.Sub(h.LastRenewal()) <= shortDelay {
+		return false
+	}
+	if hasRenewed(h) || a.lock.Election {
+		return a.hasMissedRenewal(h)
+	}
+	return a.isLong(h, usual)
+}
+
+func hasRenewed(h *locktable.HolderInfo) bool { return h.LastRenewal() > h.Since }
+
+func (a *analysis) reportSilent(h *locktable.HolderInfo) {
+	silence, left := a.now.Sub(h.LastRenewal()), max(0, h.Deadline.Sub(a.now))
+	who := Owner(h.Owner)
+	if a.lock.Election {
+		who = "The leader, " + who + ","
+	}
+	text := fmt.Sprintf("%s has not renewed its lease since it acquired the lock %s ago", who, FormatDuration(a.now.Sub(h.Since)))
+	if hasRenewed(h) {
+		text = fmt.Sprintf("%s stopped renewing its lease %s ago", who, FormatDuration(silence))
+	}
+	text += fmt.Sprintf(", and %s. The lease expires in %s.", a.waiting(), FormatDuration(left))
+	advice := "The holder has probably died or lost its connection. Make sure that it has stopped and force-release the lock, or wait for the lease to expire."
+	if !a.hasMissedRenewal(h) {
+		advice = fmt.Sprintf("With a TTL of %s, a live holder can be silent for this long too. Check its process, and force-release the lock if it is dead. "+
+			"A short TTL with renewal frees the lock by itself.", FormatDuration(h.TTL))
+	}
+	a.add(NotRenewing, 850+min(silence.Hours(), 49), text, advice, Figure{"renewed_ago", silence.Seconds()},
+		Figure{"held_for", a.now.Sub(h.Since).Seconds()}, Figure{"expires_in", left.Seconds()}, Figure{"waiting", float64(a.numWaiting())})
+}
+
+func (a *analysis) reportLong(h *locktable.HolderInfo, usual usualLease) {
+	held := a.now.Sub(h.Since)
+	text := fmt.Sprintf("%s has held the lock for %s while %s.", Owner(h.Owner), FormatDuration(held), a.waiting())
+	figures := []Figure{{"held_for", held.Seconds()}, {"usual", usual.longest.Seconds()}, {"waiting", float64(a.numWaiting())}}
+	switch usual.n {
+	case 0:
+		text += " There are no past leases to compare with."
+	case 1:
+		text += fmt.Sprintf(" The last lease lasted %s.", FormatDuration(usual.longest))
+	default:
+		text += fmt.Sprintf(" The last %d leases lasted at most %s.", usual.n, FormatDuration(usual.longest))
+	}
+	advice := "Check what the holder is doing. Ask it to release the lock, or force-release the lock if the holder is dead."
+	if silence := a.now.Sub(h.LastRenewal()); hasRenewed(h) && !a.hasMissedRenewal(h) {
+		figures = append(figures, Figure{"renewed_ago", silence.Seconds()})
+		if silence > recentRenewal {
+			text += fmt.Sprintf(" The holder last renewed %s ago, and with a TTL of %s need not have done so since.", FormatDuration(silence), FormatDuration(h.TTL))
+		} else {
+			text += fmt.Sprintf(" The holder is alive: it renewed %s ago.", FormatDuration(silence))
+			advice = "Its work is slow or hung, and the lease will not expire while it renews. Ask it to release the lock, or stop it. If it is a leader, mark the lock as an election."
+		}
+	}
+	a.add(LongHold, 700+min(held.Hours(), 99), text, advice, figures...)
+}
+
+// checkExpiry reports a lease that is about to expire.
+func (a *analysis) checkExpiry(h *locktable.HolderInfo) {
+	if left := h.Deadline.Sub(a.now); h.TTL >= minReportedTTL && left > 0 && left < h.TTL/4 {
+		a.add(Expiring, 500+float64(min(a.numWaiting(), 99)),
+			fmt.Sprintf("%s has not renewed its lease, which expires in %s.", Owner(h.Owner), FormatDuration(left)),
+			"If the holder is still working, make it renew after a third of the TTL, or use a longer TTL.",
+			Figure{"expires_in", left.Seconds()}, Figure{"ttl", h.TTL.Seconds()})
+	}
+}
+
+// checkTTL reports a lease that is not renewed and whose TTL barely covers the usual work.
+func (a *analysis) checkTTL(h *locktable.HolderInfo, usual usualLease) {
+	// A renewal right after the grant only confirms its delivery.
+	renews := a.lock.Election || h.LastRenewal().Sub(h.Since) > h.TTL/20
+	if renews || usual.n < fewPastHolds || usual.longest < h.TTL*8/10 || usual.longest > h.TTL*11/10 {
+		return
+	}
+	better := max(3*usual.longest, 30*time.Second).Round(time.Second)
+	a.add(ShortTTL, 200,
+		fmt.Sprintf("The TTL is %s, and the longest of the last %d leases lasted %s.", FormatDuration(h.TTL), usual.n, FormatDuration(usual.longest)),
+		fmt.Sprintf("Set the TTL to %s, or renew the lease during the work.", FormatDuration(better)),
+		Figure{"ttl", h.TTL.Seconds()}, Figure{"usual", usual.longest.Seconds()}, Figure{"better_ttl", better.Seconds()})
+}
+
+// numWaiting returns the number of clients that wait for the lock, directly or because of a subtree
+// lock.
+func (a *analysis) numWaiting() int { return a.lock.NumWaiters + a.lock.Blocking }
+
+// waiting describes those clients.
+func (a *analysis) waiting() string {
+	text := count(a.numWaiting(), "client is waiting", "clients are waiting")
+	if a.lock.Blocking > 0 {
+		text += " for it or for locks that it blocks"
+	}
+	return text
+}
