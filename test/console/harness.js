@@ -21,7 +21,7 @@ const cleanupsByTest = new WeakMap();
  * if one fails, because a server that is left running would keep Node alive.
  * @param {import("node:test").TestContext} t @param {() => unknown} cleanup
  */
-function addCleanup(t, cleanup) {
+export function addCleanup(t, cleanup) {
 	const cleanups = cleanupsByTest.get(t) ?? [];
 	const runAll = async () => {
 		try { await cleanups.pop()?.(); } finally { if (cleanups.length > 0) await runAll(); }

@@ -1,7 +1,9 @@
-// Sets up an incident for incident.test.js and the screenshots: a job hangs while it holds a lock,
-// ten clients wait for that lock, and another client's request is rejected as a deadlock.
+// Sets up incidents for incident.test.js and the screenshots.
+import { addCleanup } from "./harness.js";
 
 /**
+ * A job dies while it holds a lock, ten clients wait for that lock, and another client's request is
+ * rejected as a deadlock.
  * @param {import("./harness.js").Server} server
  * @returns {Promise<{waiting: Promise<{http: number}>[]}>} the pending acquire requests
  */
@@ -30,6 +32,39 @@ export async function stageIncident(server) {
 	if (rejected.code !== "deadlock") throw new Error("want a deadlock error, got " + JSON.stringify(rejected));
 	for (const w of waiting) w.catch(() => {}); // the test may end first
 	return { waiting };
+}
+
+/**
+ * Four locks have waiters: those of a healthy leader, of a dead holder with a long TTL and of a hung
+ * holder that still renews, and a subtree lock. Past leases let the server report them after ten
+ * seconds instead of thirty.
+ * @param {import("node:test").TestContext} t @param {import("./harness.js").Server} server
+ */
+export async function stageStuckLocks(t, server) {
+	for (const name of ["scheduler", "export", "billing"]) {
+		for (let i = 1; i <= 3; i++) await server.release(name, (await server.acquire(name, { owner: `${name}@host-${i}`, ttl: 600 })).key);
+	}
+	const hold = (name, options, headers) => server.request("POST", "/v1/locks/" + encodeURIComponent(name), { ttl: 600, ...options }, headers);
+	const enqueue = (name, owner, position, headers) => {
+		void hold(name, { owner, wait: -1 }, headers).catch(() => {}); // the test ends first
+		return waitForQueue(server, encodeURIComponent(name), position);
+	};
+	const campaign = { "Lock-Election": "true" };
+	const alive = [
+		await hold("scheduler", { owner: "scheduler@host-1", metadata: "http://10.0.0.7:8080" }, campaign),
+		await hold("billing", { owner: "billing@worker-1", metadata: "https://ci.example/runs/812" }),
+		await hold("tenants/42/", { owner: "migration@db-1", tree: true }),
+	];
+	const renew = () => Promise.all(alive.map(({ key }) => server.request("POST", "/v1/holds/renew", { key })));
+	await renew();
+	const renewals = setInterval(() => { renew().catch(() => {}); }, 3000);
+	addCleanup(t, () => clearInterval(renewals));
+	await hold("export", { owner: "export@worker-3", ttl: 28800 });
+
+	await enqueue("scheduler", "scheduler@host-2", 1, campaign);
+	await enqueue("export", "export@worker-4", 1);
+	for (const i of [1, 2]) await enqueue("billing", `billing@worker-${i + 1}`, i);
+	for (const item of ["invoices", "orders", "users"]) await enqueue("tenants/42/" + item, item + "@web-1", 1);
 }
 
 /**

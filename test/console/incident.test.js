@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { closeBrowser, open, serve } from "./harness.js";
-import { stageIncident } from "./incident.js";
+import { stageIncident, stageStuckLocks } from "./incident.js";
 
 after(closeBrowser);
 
@@ -13,8 +13,8 @@ test("an incident can be diagnosed and resolved with only a mouse", async (t) =>
 	// The overview lists both problems and their causes.
 	const findings = page.getByRole("listitem");
 	await findings.filter({ hasText: "Deadlock prevented" }).getByText(/import@db-1 waits for "customers", held by export@db-2/).waitFor();
-	const hungJob = findings.filter({ hasText: "Held longer than usual: nightly-report" });
-	await hungJob.getByText(/report@worker-2 has held the lock for .* while 10 clients/).waitFor();
+	const hungJob = findings.filter({ hasText: "Holder is not renewing: nightly-report" });
+	await hungJob.getByText(/report@worker-2 has not renewed its lease .* and 10 clients/).waitFor();
 
 	// Force-release the hung job's lock. The dialog shows who is affected.
 	await hungJob.getByRole("link", { name: "nightly-report" }).click();
@@ -40,4 +40,25 @@ test("an incident can be diagnosed and resolved with only a mouse", async (t) =>
 	await page.getByRole("button", { name: "Force-release", exact: true }).click();
 	await page.getByText(/Revoked/).waitFor();
 	assert.equal((await waiting.at(-1)).http, 200);
+});
+
+test("the first page tells a dead holder, a hung one and a subtree lock from a healthy leader", async (t) => {
+	const server = await serve(t);
+	await stageStuckLocks(t, server);
+	const page = await open(t, server.url);
+	const finding = (title, text) => page.getByRole("listitem").filter({ hasText: title }).getByText(text).waitFor();
+	await finding("Holder is not renewing: export", /export@worker-3 has not renewed its lease since it acquired the lock .* expires in 7h59m/);
+	await finding("Held longer than usual: billing", /The holder is alive: it renewed/);
+	await finding("Subtree lock blocks clients: tenants/42/", /It blocks 3 clients/);
+
+	// The leader's lease is the oldest, so it would have been reported by now.
+	const { findings } = await server.request("GET", "/v1/attention");
+	assert.deepEqual(findings.filter((f) => f.lock === "scheduler" || (f.kind === "not_renewing" && f.lock !== "export")), []);
+	assert.equal(await page.getByRole("heading", { name: "Held longer than usual: export" }).count(), 0);
+	await page.getByRole("row", { name: /^scheduler election scheduler@host-1 / }).waitFor();
+	await page.getByRole("row", { name: /^export Holder is not renewing export@worker-3 .* not yet / }).waitFor();
+	await page.getByRole("row", { name: /^tenants\/42\/ subtree Subtree lock blocks clients .* 0 \(\+3 blocked\)$/ }).waitFor();
+	await page.getByRole("link", { name: "billing" }).first().click();
+	await page.getByRole("table", { name: "Holders" }).getByRole("cell", { name: /s ago$/ }).waitFor();
+	await page.getByRole("table", { name: "Queue" }).getByRole("cell", { name: "unknown" }).nth(1).waitFor();
 });

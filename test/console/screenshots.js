@@ -1,7 +1,7 @@
 // Generates the screenshots for the README and the manual: node screenshots.js DIRECTORY
 import { join } from "node:path";
 import { closeBrowser, open, serve } from "./harness.js";
-import { stageIncident } from "./incident.js";
+import { stageStuckLocks } from "./incident.js";
 
 const [, , directory = "../../docs/pictures"] = process.argv;
 const cleanups = [];
@@ -9,20 +9,20 @@ const cleanups = [];
 const script = /** @type {import("node:test").TestContext} */ ({ after: (cleanup) => cleanups.push(cleanup) });
 
 const server = await serve(script);
-await stageIncident(server);
+await stageStuckLocks(script, server);
 
 /** @param {string} name @param {string} view @param {string} ready @param {object} options */
 async function screenshot(name, view, ready, options) {
 	const page = await open(script, server.url + "/#/" + view, options);
 	await page.getByText(ready).first().waitFor();
-	await page.screenshot({ path: join(directory, name + ".png"), animations: "disabled" });
+	await page.screenshot({ fullPage: true, path: join(directory, name + ".png"), animations: "disabled" });
 	await page.close();
 }
 
-const wide = { viewport: { width: 1200, height: 800 } };
-await screenshot("console-light", "", "Held longer than usual", { ...wide, colorScheme: "light" });
-await screenshot("console-dark", "lock/nightly-report", "Held longer than usual", { ...wide, colorScheme: "dark" });
-await screenshot("console-narrow", "", "Held longer than usual", { viewport: { width: 390, height: 800 }, colorScheme: "light" });
+const wide = { viewport: { width: 1280, height: 800 } }, narrow = { viewport: { width: 390, height: 800 } };
+await screenshot("console-light", "", "Holder is not renewing", { ...wide, colorScheme: "light" });
+await screenshot("console-dark", "lock/billing", "Held longer than usual", { ...wide, colorScheme: "dark" });
+await screenshot("console-narrow", "", "Holder is not renewing", { ...narrow, colorScheme: "light" });
 for (const cleanup of cleanups) await cleanup();
 await closeBrowser();
 process.exit();

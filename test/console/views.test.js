@@ -26,7 +26,7 @@ test("every view has an empty state", async (t) => {
 	await page.getByText("No problems found.").waitFor();
 	await page.getByText("No locks to show.").waitFor();
 	await page.getByRole("link", { name: "Elections" }).click();
-	await page.getByText("No elections have waiting candidates.").waitFor();
+	await page.getByText("There are no elections.").waitFor();
 	await page.getByRole("link", { name: "Tasks" }).click();
 	await page.getByText("There are no tasks.").waitFor();
 	await page.getByRole("link", { name: "Cluster" }).click();
@@ -127,10 +127,10 @@ test("tasks and elections are shown", async (t) => {
 	const claim = await server.request("POST", "/v1/tasks/report", { owner: "cron-1", max_attempts: 3, every: 86400 });
 	assert.equal(claim.http, 200, JSON.stringify(claim));
 	await server.request("POST", "/v1/tasks/report/fail", { key: claim.key, error: "disk <b>full</b>" });
-	await server.acquire("leader", { owner: "node-a", ttl: 600 });
-	const waiting = new AbortController();
-	t.after(() => waiting.abort());
-	const candidate = fetch(server.url + "/v1/locks/leader", { method: "POST", signal: waiting.signal, headers: { "Content-Type": "application/json" }, body: JSON.stringify({ owner: "node-b", wait: -1 }) }).catch(() => {});
+	// An election without a standby, and an ordinary lock with a waiter that has no timeout.
+	await server.request("POST", "/v1/locks/leader", { owner: "node-a", ttl: 600 }, { "Lock-Election": "true" });
+	await server.acquire("backup", { ttl: 600 });
+	void server.acquire("backup", { wait: -1 }).catch(() => {});
 	const page = await open(t, server.url + "/#/tasks");
 	await page.getByRole("row", { name: /report open: awaiting retry – 1 of 3 cron-1/ }).waitFor();
 	await page.getByRole("link", { name: "report" }).click();
@@ -138,9 +138,8 @@ test("tasks and elections are shown", async (t) => {
 	await page.getByRole("heading", { name: "report" }).waitFor();
 	await page.getByText("1 of 3").waitFor();
 	await page.getByRole("link", { name: "Elections" }).click();
-	await page.getByRole("row", { name: /leader node-a/ }).waitFor();
-	waiting.abort();
-	await candidate;
+	await page.getByRole("row", { name: /leader election node-a/ }).waitFor();
+	assert.equal(await page.getByRole("link", { name: "backup" }).count(), 0);
 });
 
 test("names, owners and reasons are rendered as text", async (t) => {
@@ -335,7 +334,7 @@ for (const colorScheme of ["light", "dark"]) {
 		const page = await open(t, server.url, { colorScheme, bypassCSP: true });
 		const rules = await readFile(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 		await page.evaluate(rules);
-		for (const [view, ready] of [["", "writer"], ["elections", "No elections have"], ["lock/db", "next"], ["tasks", "report"], ["task/report", "Attempt"], ["cluster", "reachable"]]) {
+		for (const [view, ready] of [["", "writer"], ["elections", "There are no elections"], ["lock/db", "next"], ["tasks", "report"], ["task/report", "Attempt"], ["cluster", "reachable"]]) {
 			await page.evaluate((v) => { location.hash = "#/" + v; }, view);
 			await page.getByText(ready).first().waitFor();
 			const { violations } = await page.evaluate(() => globalThis.axe.run());

@@ -24,6 +24,11 @@ export function ticking(seconds, direction = 1) {
   return h("span", { "data-zero": zero, "data-direction": direction }, duration(seconds));
 }
 
+/** @param {import("./types.js").Holder} holder */
+export function lastRenewal(holder) {
+  return holder.renewed ? h("span", {}, ticking(holder.renewed_ago), " ago") : "not yet";
+}
+
 /** Updates all ticking durations. */
 export function tick() {
   for (const element of document.querySelectorAll("[data-zero]")) {

@@ -2,7 +2,7 @@
 import { resourcePath, read } from "./api.js";
 import { forceRelease, askToRelease, handOver } from "./actions.js";
 import { h, lockLink, replace, table, visible, withLinks } from "./dom.js";
-import { count, duration, formatMode, timestamp, owner, permitUsage, ticking, ownerCell } from "./format.js";
+import { count, duration, formatMode, lastRenewal, timestamp, owner, permitUsage, ticking, ownerCell } from "./format.js";
 import { isAllowed } from "./identity.js";
 import { autoRefresh } from "./refresh.js";
 import { findingList } from "./locks.js";
@@ -45,8 +45,10 @@ export function lockView(root, name, signal) {
     replace(state, h("p", {},
       h("strong", { class: l.held || l.blocked_by ? "" : "good" }, status(l)),
       l.held && ` by ${count(l.holder_count, "client")}`, `, ${count(l.queue_length, "waiter")}`, l.slots && `, ${permitUsage(l)}`, ".",
+      l.blocking && ` It blocks ${count(l.blocking, "waiter")} for other locks.`,
       l.expected_wait !== undefined && !overdue(l) && ` Estimated wait for a new waiter: ${duration(l.expected_wait)}.`,
       l.age !== undefined && ` This node has no leader, so this data may be ${Math.ceil(l.age)} s old.`),
+    l.election && h("p", {}, "This is an election: the holder is the leader, and the waiters are its standbys."),
     l.tree && h("p", { class: "wrap" }, `This is a subtree lock: it covers every name that starts with ${visible(l.name)}.`),
     l.blocked_by && h("p", { class: "wrap" }, "A new exclusive request would be blocked by ", blocker(l.blocked_by, "state"), "."));
     replace(attention, l.attention && findingList(l.attention, false));
@@ -76,10 +78,10 @@ function blocker(by, place) {
 }
 
 /**
- * Reports whether the lease has lasted unusually long, which makes wait estimates meaningless.
+ * Reports whether the holder is silent or unusually slow, which makes wait estimates meaningless.
  * @param {Lock} l
  */
-const overdue = (l) => l.attention?.some((f) => f.kind === "long_hold") ?? false;
+const overdue = (l) => l.attention?.some((f) => f.kind === "long_hold" || f.kind === "not_renewing") ?? false;
 
 /** @param {string | undefined} metadata @param {(string | number | undefined)[]} facts */
 function notes(metadata, ...facts) {
@@ -89,8 +91,8 @@ function notes(metadata, ...facts) {
 
 /** @param {Lock} l */
 function holderTable(l) {
-  return table("Holders", ["Holder", "Mode", "Since", "Held for", "Expires in", "Fencing token", "Metadata"], l.holders.map((x) => [
-    ownerCell(x), formatMode(x, l), timestamp(x.since), ticking(x.held_for), ticking(x.expires_in, -1), x.token,
+  return table("Holders", ["Holder", "Mode", "Since", "Held for", "Renewed", "Expires in", "Fencing token", "Metadata"], l.holders.map((x) => [
+    ownerCell(x), formatMode(x, l), timestamp(x.since), ticking(x.held_for), lastRenewal(x), ticking(x.expires_in, -1), x.token,
     notes(x.metadata, x.set && `part of a set of ${x.set} locks`),
   ]));
 }

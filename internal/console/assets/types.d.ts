@@ -2,7 +2,7 @@
 
 export interface Holder {
   identity?: string; owner?: string; metadata?: string; mode: string; take?: number; permits?: number[]; token: number; since: string; held_for: number;
-  ttl: number; expires_in: number; set?: number;
+  ttl: number; expires_in: number; set?: number; renewed: boolean; renewed_ago: number;
 }
 export interface Waiter {
   identity?: string; owner?: string; metadata?: string; mode: string; take?: number; position: number; since: string; waited?: number; gives_up_in?: number;
@@ -13,7 +13,7 @@ export interface Wait { owner: string; waits_for: string; via?: string; held_by:
 export interface Finding { kind: string; lock?: string; text: string; advice: string; figures: Record<string, number> }
 export interface Lock {
   name: string; held: boolean; slots?: number; taken?: number; per?: number; limited?: boolean; holder_count: number; holders: Holder[]; queue_length: number; queue: Waiter[];
-  tree?: boolean; blocked_by?: Blocker; blocked_for?: number; expected_wait?: number; waits_for?: Wait[]; waits_in_circle?: boolean; attention?: Finding[];
+  tree?: boolean; election?: boolean; blocking?: number; blocked_by?: Blocker; blocked_for?: number; expected_wait?: number; waits_for?: Wait[]; waits_in_circle?: boolean; attention?: Finding[];
   asked?: { identity?: string; owner?: string; reason: string; due_in: number }; age?: number;
 }
 export interface PastLease {
