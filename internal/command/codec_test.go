@@ -55,9 +55,10 @@ func everyKind() []*Command {
 		FromRemoveAccessToken(&RemoveAccessToken{Name: "ci", Seen: 7}),
 		FromPutLimit(&PutLimit{Name: "db", Slots: 3}), FromRemoveLimit(&RemoveLimit{Name: "db"}),
 		FromConditional(&Conditional{Name: "db", Metadata: "m", Identity: "ci", Ttl: 1, IfFree: &Acquire{Name: "db", Key: key, Ttl: 1}}),
-		FromTxn(&Txn{Owner: "o", Locks: []*TxnLock{{
+		FromTxn(&Txn{Owner: "o", Ticket: 6, Watch: []string{"db"}, Locks: []*TxnLock{{
 			Name: "db", Token: 1, Holders: 2, Blocked: true, Deadline: proto.Int64(3), LastEnded: proto.Uint64(4),
 			Acquire: &Acquire{Key: key, Ttl: 1}, RenewTtl: 5, Release: 1, ForceReason: "r",
+			Stamp: proto.Uint64(7), IfMetadata: proto.String("m"), Touch: true,
 		}}}),
 		FromResetLock(&ResetLock{Name: "db"}), FromEndSessions(&EndSessions{AccessToken: "ci"}),
 	)

@@ -1306,7 +1306,12 @@ type Txn struct {
 	// Distinct, and sorted by name.
 	Locks []*TxnLock `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
 	// The owner of the new leases, and the author of forced changes.
-	Owner         string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Not 0: a random number that all attempts of one transaction share. After a conflict, it gives
+	// the next attempt precedence; see optimistic.Tickets.
+	Ticket uint64 `protobuf:"fixed64,3,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// Locks that get a stamp, unless they have one; see optimistic.Stamps.
+	Watch         []string `protobuf:"bytes,4,rep,name=watch,proto3" json:"watch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1355,6 +1360,20 @@ func (x *Txn) GetOwner() string {
 	return ""
 }
 
+func (x *Txn) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+func (x *Txn) GetWatch() []string {
+	if x != nil {
+		return x.Watch
+	}
+	return nil
+}
+
 // TxnLock is a condition on one lock, and optionally a change to it.
 type TxnLock struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1365,6 +1384,10 @@ type TxnLock struct {
 	Blocked   bool    `protobuf:"varint,4,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	Deadline  *int64  `protobuf:"varint,5,opt,name=deadline,proto3,oneof" json:"deadline,omitempty"`
 	LastEnded *uint64 `protobuf:"varint,6,opt,name=last_ended,json=lastEnded,proto3,oneof" json:"last_ended,omitempty"`
+	Stamp     *uint64 `protobuf:"varint,11,opt,name=stamp,proto3,oneof" json:"stamp,omitempty"`
+	// Replaces the expected state: the lock is renewed or released entirely if its first holder has
+	// this metadata, and is otherwise left alone. Only renew_ttl or release may accompany it.
+	IfMetadata *string `protobuf:"bytes,12,opt,name=if_metadata,json=ifMetadata,proto3,oneof" json:"if_metadata,omitempty"`
 	// Acquires the lock exclusively. Only key, session, ttl, metadata and request_id are used. If the
 	// lock is free, a named session is opened with the TTL. If it is held, the acquire is reentrant
 	// within the holder's session or, with release, replaces the holder ahead of all waiters.
@@ -1374,7 +1397,9 @@ type TxnLock struct {
 	// Release this many holders, starting with the first.
 	Release uint32 `protobuf:"varint,9,opt,name=release,proto3" json:"release,omitempty"`
 	// Required to change the lease of another identity. With it, released leases count as broken.
-	ForceReason   string `protobuf:"bytes,10,opt,name=force_reason,json=forceReason,proto3" json:"force_reason,omitempty"`
+	ForceReason string `protobuf:"bytes,10,opt,name=force_reason,json=forceReason,proto3" json:"force_reason,omitempty"`
+	// Change the lock's stamp, for a transaction whose changes to the lock cancel out.
+	Touch         bool `protobuf:"varint,13,opt,name=touch,proto3" json:"touch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1451,6 +1476,20 @@ func (x *TxnLock) GetLastEnded() uint64 {
 	return 0
 }
 
+func (x *TxnLock) GetStamp() uint64 {
+	if x != nil && x.Stamp != nil {
+		return *x.Stamp
+	}
+	return 0
+}
+
+func (x *TxnLock) GetIfMetadata() string {
+	if x != nil && x.IfMetadata != nil {
+		return *x.IfMetadata
+	}
+	return ""
+}
+
 func (x *TxnLock) GetAcquire() *Acquire {
 	if x != nil {
 		return x.Acquire
@@ -1477,6 +1516,13 @@ func (x *TxnLock) GetForceReason() string {
 		return x.ForceReason
 	}
 	return ""
+}
+
+func (x *TxnLock) GetTouch() bool {
+	if x != nil {
+		return x.Touch
+	}
+	return false
 }
 
 // Abandon rolls back an acquire whose client disconnected before it got the response: it removes
@@ -3638,6 +3684,11 @@ type SnapshotHeader struct {
 	// The access tokens, sorted by name, and the number of changes to them.
 	AccessToken   []*AccessToken `protobuf:"bytes,7,rep,name=access_token,json=accessToken,proto3" json:"access_token,omitempty"`
 	AccessChanges uint64         `protobuf:"varint,8,opt,name=access_changes,json=accessChanges,proto3" json:"access_changes,omitempty"`
+	// The transactions that have precedence, in order.
+	Tickets []*Ticket `protobuf:"bytes,30,rep,name=tickets,proto3" json:"tickets,omitempty"`
+	// The stamps of watched locks, sorted by name, and the greatest stamp so far.
+	Stamps        []*Stamp `protobuf:"bytes,31,rep,name=stamps,proto3" json:"stamps,omitempty"`
+	LastStamp     uint64   `protobuf:"varint,32,opt,name=last_stamp,json=lastStamp,proto3" json:"last_stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3728,6 +3779,149 @@ func (x *SnapshotHeader) GetAccessChanges() uint64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetTickets() []*Ticket {
+	if x != nil {
+		return x.Tickets
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetStamps() []*Stamp {
+	if x != nil {
+		return x.Stamps
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetLastStamp() uint64 {
+	if x != nil {
+		return x.LastStamp
+	}
+	return 0
+}
+
+// Ticket is the place of a transaction among those that have conflicted.
+type Ticket struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Deadline int64                  `protobuf:"varint,2,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// The locks that it lists, and those whose deadline it depends on. Both are sorted.
+	Locks         []string `protobuf:"bytes,3,rep,name=locks,proto3" json:"locks,omitempty"`
+	Deadlines     []string `protobuf:"bytes,4,rep,name=deadlines,proto3" json:"deadlines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ticket) Reset() {
+	*x = Ticket{}
+	mi := &file_internal_command_command_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ticket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ticket) ProtoMessage() {}
+
+func (x *Ticket) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
+func (*Ticket) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Ticket) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Ticket) GetDeadline() int64 {
+	if x != nil {
+		return x.Deadline
+	}
+	return 0
+}
+
+func (x *Ticket) GetLocks() []string {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+func (x *Ticket) GetDeadlines() []string {
+	if x != nil {
+		return x.Deadlines
+	}
+	return nil
+}
+
+type Stamp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Stamp         uint64                 `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stamp) Reset() {
+	*x = Stamp{}
+	mi := &file_internal_command_command_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stamp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stamp) ProtoMessage() {}
+
+func (x *Stamp) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
+func (*Stamp) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Stamp) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Stamp) GetStamp() uint64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
 // CalendarAnchor records that the wall clock showed `wall` at cluster time `now`. The offset
 // applies until the next anchor.
 type CalendarAnchor struct {
@@ -3740,7 +3934,7 @@ type CalendarAnchor struct {
 
 func (x *CalendarAnchor) Reset() {
 	*x = CalendarAnchor{}
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3752,7 +3946,7 @@ func (x *CalendarAnchor) String() string {
 func (*CalendarAnchor) ProtoMessage() {}
 
 func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3765,7 +3959,7 @@ func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarAnchor.ProtoReflect.Descriptor instead.
 func (*CalendarAnchor) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CalendarAnchor) GetNow() int64 {
@@ -3800,7 +3994,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3812,7 +4006,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3825,7 +4019,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SessionRecord) GetId() string {
@@ -3907,7 +4101,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3919,7 +4113,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3932,7 +4126,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Reply) GetRequest() uint64 {
@@ -3993,7 +4187,7 @@ type LockRecord struct {
 
 func (x *LockRecord) Reset() {
 	*x = LockRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4005,7 +4199,7 @@ func (x *LockRecord) String() string {
 func (*LockRecord) ProtoMessage() {}
 
 func (x *LockRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4018,7 +4212,7 @@ func (x *LockRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRecord.ProtoReflect.Descriptor instead.
 func (*LockRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LockRecord) GetName() string {
@@ -4120,7 +4314,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4326,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4339,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Rate) GetPer() int64 {
@@ -4188,7 +4382,7 @@ type AskRecord struct {
 
 func (x *AskRecord) Reset() {
 	*x = AskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4394,7 @@ func (x *AskRecord) String() string {
 func (*AskRecord) ProtoMessage() {}
 
 func (x *AskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4407,7 @@ func (x *AskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRecord.ProtoReflect.Descriptor instead.
 func (*AskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AskRecord) GetOwner() string {
@@ -4293,7 +4487,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4499,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4512,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Claim) GetKey() string {
@@ -4507,7 +4701,7 @@ type Rank struct {
 
 func (x *Rank) Reset() {
 	*x = Rank{}
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4713,7 @@ func (x *Rank) String() string {
 func (*Rank) ProtoMessage() {}
 
 func (x *Rank) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4726,7 @@ func (x *Rank) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rank.ProtoReflect.Descriptor instead.
 func (*Rank) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Rank) GetTime() int64 {
@@ -4560,7 +4754,7 @@ type FirstGrant struct {
 
 func (x *FirstGrant) Reset() {
 	*x = FirstGrant{}
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4766,7 @@ func (x *FirstGrant) String() string {
 func (*FirstGrant) ProtoMessage() {}
 
 func (x *FirstGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4779,7 @@ func (x *FirstGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstGrant.ProtoReflect.Descriptor instead.
 func (*FirstGrant) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FirstGrant) GetSince() int64 {
@@ -4617,7 +4811,7 @@ type TaskTerms struct {
 
 func (x *TaskTerms) Reset() {
 	*x = TaskTerms{}
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4629,7 +4823,7 @@ func (x *TaskTerms) String() string {
 func (*TaskTerms) ProtoMessage() {}
 
 func (x *TaskTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4642,7 +4836,7 @@ func (x *TaskTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskTerms.ProtoReflect.Descriptor instead.
 func (*TaskTerms) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TaskTerms) GetKeep() int64 {
@@ -4728,7 +4922,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4740,7 +4934,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4753,7 +4947,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TaskRecord) GetName() string {
@@ -4948,7 +5142,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4960,7 +5154,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4973,7 +5167,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *HistoryRecord) GetHolds() []*PastHold {
@@ -5008,7 +5202,7 @@ type PastHold struct {
 
 func (x *PastHold) Reset() {
 	*x = PastHold{}
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5020,7 +5214,7 @@ func (x *PastHold) String() string {
 func (*PastHold) ProtoMessage() {}
 
 func (x *PastHold) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5033,7 +5227,7 @@ func (x *PastHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastHold.ProtoReflect.Descriptor instead.
 func (*PastHold) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PastHold) GetName() string {
@@ -5147,7 +5341,7 @@ type BrokenRecord struct {
 
 func (x *BrokenRecord) Reset() {
 	*x = BrokenRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5159,7 +5353,7 @@ func (x *BrokenRecord) String() string {
 func (*BrokenRecord) ProtoMessage() {}
 
 func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5172,7 +5366,7 @@ func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenRecord.ProtoReflect.Descriptor instead.
 func (*BrokenRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *BrokenRecord) GetKey() string {
@@ -5220,7 +5414,7 @@ type ReceiptRecord struct {
 
 func (x *ReceiptRecord) Reset() {
 	*x = ReceiptRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5232,7 +5426,7 @@ func (x *ReceiptRecord) String() string {
 func (*ReceiptRecord) ProtoMessage() {}
 
 func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5245,7 +5439,7 @@ func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRecord.ProtoReflect.Descriptor instead.
 func (*ReceiptRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReceiptRecord) GetKey() string {
@@ -5299,7 +5493,7 @@ type SpentRecord struct {
 
 func (x *SpentRecord) Reset() {
 	*x = SpentRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5311,7 +5505,7 @@ func (x *SpentRecord) String() string {
 func (*SpentRecord) ProtoMessage() {}
 
 func (x *SpentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5324,7 +5518,7 @@ func (x *SpentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpentRecord.ProtoReflect.Descriptor instead.
 func (*SpentRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SpentRecord) GetKeys() []*Spent {
@@ -5344,7 +5538,7 @@ type Spent struct {
 
 func (x *Spent) Reset() {
 	*x = Spent{}
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5356,7 +5550,7 @@ func (x *Spent) String() string {
 func (*Spent) ProtoMessage() {}
 
 func (x *Spent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5369,7 +5563,7 @@ func (x *Spent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spent.ProtoReflect.Descriptor instead.
 func (*Spent) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Spent) GetKey() string {
@@ -5403,7 +5597,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5609,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5622,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SnapshotTrailer) GetSessions() uint64 {
@@ -5626,10 +5820,12 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\bmetadata\x18\x02 \x01(\tR\bmetadata\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\x12\x10\n" +
 	"\x03ttl\x18\x04 \x01(\x03R\x03ttl\x125\n" +
-	"\aif_free\x18\x05 \x01(\v2\x1c.doubledutch.command.AcquireR\x06ifFree\"O\n" +
+	"\aif_free\x18\x05 \x01(\v2\x1c.doubledutch.command.AcquireR\x06ifFree\"\x89\x01\n" +
 	"\x03Txn\x122\n" +
 	"\x05locks\x18\x01 \x03(\v2\x1c.doubledutch.command.TxnLockR\x05locks\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xda\x02\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x1c\n" +
+	"\x06ticket\x18\x03 \x01(\x06B\x04\x88\xb5\x18\x06R\x06ticket\x12\x1a\n" +
+	"\x05watch\x18\x04 \x03(\tB\x04\x88\xb5\x18\x06R\x05watch\"\xdd\x03\n" +
 	"\aTxnLock\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x18\n" +
@@ -5637,14 +5833,20 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\ablocked\x18\x04 \x01(\bR\ablocked\x12\x1f\n" +
 	"\bdeadline\x18\x05 \x01(\x03H\x00R\bdeadline\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"last_ended\x18\x06 \x01(\x04H\x01R\tlastEnded\x88\x01\x01\x126\n" +
+	"last_ended\x18\x06 \x01(\x04H\x01R\tlastEnded\x88\x01\x01\x12\x1f\n" +
+	"\x05stamp\x18\v \x01(\x04B\x04\x88\xb5\x18\x06H\x02R\x05stamp\x88\x01\x01\x12*\n" +
+	"\vif_metadata\x18\f \x01(\tB\x04\x88\xb5\x18\x06H\x03R\n" +
+	"ifMetadata\x88\x01\x01\x126\n" +
 	"\aacquire\x18\a \x01(\v2\x1c.doubledutch.command.AcquireR\aacquire\x12\x1b\n" +
 	"\trenew_ttl\x18\b \x01(\x03R\brenewTtl\x12\x18\n" +
 	"\arelease\x18\t \x01(\rR\arelease\x12!\n" +
 	"\fforce_reason\x18\n" +
-	" \x01(\tR\vforceReasonB\v\n" +
+	" \x01(\tR\vforceReason\x12\x1a\n" +
+	"\x05touch\x18\r \x01(\bB\x04\x88\xb5\x18\x06R\x05touchB\v\n" +
 	"\t_deadlineB\r\n" +
-	"\v_last_ended\":\n" +
+	"\v_last_endedB\b\n" +
+	"\x06_stampB\x0e\n" +
+	"\f_if_metadata\":\n" +
 	"\aAbandon\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
@@ -5822,7 +6024,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\ahistory\x18\a \x01(\v2\".doubledutch.command.HistoryRecordB\x04\x88\xb5\x18\x02H\x00R\ahistory\x12A\n" +
 	"\x06broken\x18\b \x01(\v2!.doubledutch.command.BrokenRecordB\x04\x88\xb5\x18\x02H\x00R\x06broken\x12D\n" +
 	"\areceipt\x18\x14 \x01(\v2\".doubledutch.command.ReceiptRecordB\x04\x88\xb5\x18\x05H\x00R\areceiptB\x06\n" +
-	"\x04kind\"\xf0\x02\n" +
+	"\x04kind\"\x8c\x04\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1d\n" +
@@ -5832,7 +6034,19 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\bsettings\x18\x05 \x01(\v2\x1d.doubledutch.command.SettingsR\bsettings\x12E\n" +
 	"\bcalendar\x18\x06 \x03(\v2#.doubledutch.command.CalendarAnchorB\x04\x88\xb5\x18\x02R\bcalendar\x12I\n" +
 	"\faccess_token\x18\a \x03(\v2 .doubledutch.command.AccessTokenB\x04\x88\xb5\x18\x03R\vaccessToken\x12+\n" +
-	"\x0eaccess_changes\x18\b \x01(\x04B\x04\x88\xb5\x18\x03R\raccessChanges\"6\n" +
+	"\x0eaccess_changes\x18\b \x01(\x04B\x04\x88\xb5\x18\x03R\raccessChanges\x12;\n" +
+	"\atickets\x18\x1e \x03(\v2\x1b.doubledutch.command.TicketB\x04\x88\xb5\x18\x06R\atickets\x128\n" +
+	"\x06stamps\x18\x1f \x03(\v2\x1a.doubledutch.command.StampB\x04\x88\xb5\x18\x06R\x06stamps\x12#\n" +
+	"\n" +
+	"last_stamp\x18  \x01(\x04B\x04\x88\xb5\x18\x06R\tlastStamp\"h\n" +
+	"\x06Ticket\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
+	"\bdeadline\x18\x02 \x01(\x03R\bdeadline\x12\x14\n" +
+	"\x05locks\x18\x03 \x03(\tR\x05locks\x12\x1c\n" +
+	"\tdeadlines\x18\x04 \x03(\tR\tdeadlines\"1\n" +
+	"\x05Stamp\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05stamp\x18\x02 \x01(\x04R\x05stamp\"6\n" +
 	"\x0eCalendarAnchor\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x12\n" +
 	"\x04wall\x18\x02 \x01(\x03R\x04wall\"\xfd\x01\n" +
@@ -6026,7 +6240,7 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_internal_command_command_proto_goTypes = []any{
 	(Mode)(0),                             // 0: doubledutch.command.Mode
 	(TaskVerdict)(0),                      // 1: doubledutch.command.TaskVerdict
@@ -6067,26 +6281,28 @@ var file_internal_command_command_proto_goTypes = []any{
 	(*Settings)(nil),                      // 36: doubledutch.command.Settings
 	(*Record)(nil),                        // 37: doubledutch.command.Record
 	(*SnapshotHeader)(nil),                // 38: doubledutch.command.SnapshotHeader
-	(*CalendarAnchor)(nil),                // 39: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),                 // 40: doubledutch.command.SessionRecord
-	(*Reply)(nil),                         // 41: doubledutch.command.Reply
-	(*LockRecord)(nil),                    // 42: doubledutch.command.LockRecord
-	(*Rate)(nil),                          // 43: doubledutch.command.Rate
-	(*AskRecord)(nil),                     // 44: doubledutch.command.AskRecord
-	(*Claim)(nil),                         // 45: doubledutch.command.Claim
-	(*Rank)(nil),                          // 46: doubledutch.command.Rank
-	(*FirstGrant)(nil),                    // 47: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),                     // 48: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),                    // 49: doubledutch.command.TaskRecord
-	(*HistoryRecord)(nil),                 // 50: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),                      // 51: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),                  // 52: doubledutch.command.BrokenRecord
-	(*ReceiptRecord)(nil),                 // 53: doubledutch.command.ReceiptRecord
-	(*SpentRecord)(nil),                   // 54: doubledutch.command.SpentRecord
-	(*Spent)(nil),                         // 55: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil),               // 56: doubledutch.command.SnapshotTrailer
-	(*descriptorpb.FieldOptions)(nil),     // 57: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 58: google.protobuf.EnumValueOptions
+	(*Ticket)(nil),                        // 39: doubledutch.command.Ticket
+	(*Stamp)(nil),                         // 40: doubledutch.command.Stamp
+	(*CalendarAnchor)(nil),                // 41: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),                 // 42: doubledutch.command.SessionRecord
+	(*Reply)(nil),                         // 43: doubledutch.command.Reply
+	(*LockRecord)(nil),                    // 44: doubledutch.command.LockRecord
+	(*Rate)(nil),                          // 45: doubledutch.command.Rate
+	(*AskRecord)(nil),                     // 46: doubledutch.command.AskRecord
+	(*Claim)(nil),                         // 47: doubledutch.command.Claim
+	(*Rank)(nil),                          // 48: doubledutch.command.Rank
+	(*FirstGrant)(nil),                    // 49: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),                     // 50: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),                    // 51: doubledutch.command.TaskRecord
+	(*HistoryRecord)(nil),                 // 52: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),                      // 53: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),                  // 54: doubledutch.command.BrokenRecord
+	(*ReceiptRecord)(nil),                 // 55: doubledutch.command.ReceiptRecord
+	(*SpentRecord)(nil),                   // 56: doubledutch.command.SpentRecord
+	(*Spent)(nil),                         // 57: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),               // 58: doubledutch.command.SnapshotTrailer
+	(*descriptorpb.FieldOptions)(nil),     // 59: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 60: google.protobuf.EnumValueOptions
 }
 var file_internal_command_command_proto_depIdxs = []int32{
 	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
@@ -6129,38 +6345,40 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	25, // 37: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
 	36, // 38: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
 	38, // 39: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
-	40, // 40: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
-	42, // 41: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
-	54, // 42: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
-	56, // 43: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
-	49, // 44: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
-	50, // 45: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
-	52, // 46: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
-	53, // 47: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
+	42, // 40: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
+	44, // 41: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
+	56, // 42: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
+	58, // 43: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
+	51, // 44: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
+	52, // 45: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
+	54, // 46: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
+	55, // 47: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
 	36, // 48: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
-	39, // 49: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
+	41, // 49: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
 	25, // 50: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
-	41, // 51: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
-	45, // 52: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
-	45, // 53: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
-	44, // 54: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
-	43, // 55: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
-	0,  // 56: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
-	47, // 57: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
-	48, // 58: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
-	46, // 59: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
-	45, // 60: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
-	45, // 61: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
-	51, // 62: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
-	0,  // 63: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
-	55, // 64: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	57, // 65: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
-	58, // 66: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	65, // [65:67] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	39, // 51: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
+	40, // 52: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
+	43, // 53: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
+	47, // 54: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
+	47, // 55: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
+	46, // 56: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
+	45, // 57: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
+	0,  // 58: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
+	49, // 59: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
+	50, // 60: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
+	48, // 61: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
+	47, // 62: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
+	47, // 63: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
+	53, // 64: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
+	0,  // 65: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
+	57, // 66: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
+	59, // 67: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	60, // 68: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	67, // [67:69] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_command_proto_init() }
@@ -6217,7 +6435,7 @@ func file_internal_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_command_proto_rawDesc), len(file_internal_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   55,
+			NumMessages:   57,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

@@ -43,7 +43,17 @@ func (x *Txn) Idempotent() bool {
 		if l.GetAcquire() != nil {
 			return true
 		}
-		onlyRenews = onlyRenews && l.GetRelease() == 0 && l.Deadline == nil
+		onlyRenews = onlyRenews && l.OnlyRenews() && l.Deadline == nil
 	}
 	return onlyRenews
+}
+
+// Changes reports whether l does more than state a condition.
+func (l *TxnLock) Changes() bool {
+	return l.GetAcquire() != nil || l.GetRenewTtl() != 0 || l.GetRelease() > 0 || l.GetTouch()
+}
+
+// OnlyRenews reports whether l makes no change other than a renewal.
+func (l *TxnLock) OnlyRenews() bool {
+	return l.GetAcquire() == nil && l.GetRelease() == 0 && !l.GetTouch()
 }

@@ -222,7 +222,8 @@
 //
 // Conditional releases or renews a lease that it identifies by metadata instead of by key, and Txn
 // changes several locks atomically if they are still as its proposer read them. The Redis frontend
-// uses both. Their rules are in conditional.go and txn.go.
+// uses both. Their rules are in conditional.go and txn.go. From level 6, a Txn that has conflicted
+// can take precedence over later ones, and can watch locks (package optimistic).
 //
 // # History and expected waits
 //

@@ -24,6 +24,7 @@ func (m *model) event(kind EventKind, c *mClaim) *Event {
 			e.HeadStart = c.headStart
 		}
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
+		m.touch(c.lock)
 		e.HeldFor = m.now.Sub(c.since)
 		e.By, e.Reason = m.cause.by, m.cause.reason
 	}

@@ -29,6 +29,7 @@ type model struct {
 	access map[string]bool // access token names
 	limits []mLimit
 	mRates
+	mOptimistic
 	receipts  []mReceipt
 	allTrees  []string        // of a reduced copy: the trees before the reduction
 	newcomer  mClaim          // session, rank and head start of the acquire being decided
@@ -110,6 +111,7 @@ func (m *model) Now() Time { return m.now }
 func (m *model) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	m.now = max(m.now, now)
 	m.events, m.graphs = nil, nil
+	m.expireTickets()
 	m.pruneReceipts()
 	m.pruneHistory()
 	for _, c := range cmds {

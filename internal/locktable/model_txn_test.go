@@ -48,6 +48,7 @@ func (m *model) version(name string) (v LockVersion) {
 	if past := m.History(name, 1); len(past) > 0 {
 		v.LastEnded = past[0].Token
 	}
+	v.Stamp = m.stamps[name]
 	holders := m.holders(name)
 	if v.Holders = uint32(len(holders)); v.Holders == 0 {
 		v.Blocked = m.block(name) != nil || m.blockerOfName(name) != nil
@@ -66,6 +67,13 @@ func (m *model) okTxn(x *command.Txn) bool {
 			return false
 		case !m.okTTL(l.GetRenewTtl(), true), !m.okCause(x.GetOwner(), l.GetForceReason()):
 			return false
+		case x.GetTicket() != 0 && !m.okName(l.GetName()):
+			return false
+		case l.IfMetadata != nil:
+			if l.GetAcquire() != nil || l.GetForceReason() != "" || (l.GetRenewTtl() > 0) == (l.GetRelease() > 0) {
+				return false
+			}
+			continue
 		case l.GetRelease() > l.GetHolders(), l.GetRenewTtl() > 0 && l.GetRelease() == l.GetHolders():
 			return false
 		case l.GetAcquire() == nil:
@@ -75,7 +83,7 @@ func (m *model) okTxn(x *command.Txn) bool {
 		switch {
 		case !m.okAcquire(txnAcquire(x, l)), seen[key], session != "" && !okKey(session):
 			return false
-		case l.GetRelease() > 0 && (l.GetHolders() > 1 || session != ""), !startsLease(l) && session == "":
+		case l.GetRelease() > 0 && (l.GetHolders() > 1 || (session != "" && m.level < 6)), !startsLease(l) && session == "":
 			return false
 		}
 		if seen[key] = true; startsLease(l) && session != "" {
@@ -85,10 +93,10 @@ func (m *model) okTxn(x *command.Txn) bool {
 			seen[session] = true
 		}
 	}
-	return true
+	return !slices.ContainsFunc(x.GetWatch(), func(name string) bool { return !m.okName(name) })
 }
 
-func (m *model) txn(x *command.Txn) Outcome {
+func (m *model) attemptTxn(x *command.Txn) Outcome {
 	if !m.okTxn(x) {
 		return mInvalid
 	}
@@ -114,6 +122,13 @@ func (m *model) txn(x *command.Txn) Outcome {
 			return Outcome{Code: Done}
 		}
 	}
+	x, matched := m.matchMetadata(x)
+	if x == nil {
+		return Outcome{Code: Conflict}
+	}
+	if ahead := m.ticketsAhead(x); ahead > 0 {
+		return Outcome{Code: Conflict, Position: ahead}
+	}
 	for _, l := range x.GetLocks() {
 		if !m.version(l.GetName()).Satisfies(l) {
 			return Outcome{Code: Conflict}
@@ -127,7 +142,9 @@ func (m *model) txn(x *command.Txn) Outcome {
 	if code := m.txnOverLimit(x, acquires); code != Done {
 		return Outcome{Code: code}
 	}
-	return m.applyTxn(x)
+	o := m.applyTxn(x)
+	o.Locks = strings.Join(matched, "\n")
+	return o
 }
 
 func (m *model) rejectTxnLock(x *command.Txn, l *command.TxnLock) *Outcome {
@@ -236,6 +253,12 @@ func (m *model) applyTxn(x *command.Txn) Outcome {
 				m.endSession(s, EventReleased)
 			}
 		}
+		if l.GetTouch() {
+			m.touch(l.GetName())
+		}
+	}
+	for _, name := range x.GetWatch() {
+		m.watch(name)
 	}
 	return o
 }

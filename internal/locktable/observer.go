@@ -49,6 +49,7 @@ func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 		t.attemptEnded(c, h, spent)
 		return
 	}
+	t.stamps.Touch(l.Name())
 	e := t.emitClaim(c, endings[h])
 	e.HeldFor = t.Now().Sub(c.Since())
 	if t.cause != nil {

@@ -93,6 +93,9 @@ func showOutcome(o Outcome) string {
 	case TooFewSlots:
 		return fmt.Sprintf("there are only %d slots\n", o.Slots)
 	case Conflict:
+		if o.Position > 0 {
+			return fmt.Sprintf("conflict ahead=%d\n", o.Position)
+		}
 		return "conflict\n"
 	case Done:
 		if o.Token > 0 {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/optimistic"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
 )
@@ -156,8 +157,10 @@ func (r *restorer) restoreHeader(h *command.SnapshotHeader) error {
 	if err := r.restoreAccess(h); err != nil {
 		return err
 	}
+	var err error
+	r.table.tickets, err = optimistic.RestoreTickets(h.GetTickets())
 	r.part = partSessions
-	return nil
+	return asBad(errors.Join(err, r.table.stamps.Restore(h.GetStamps(), h.GetLastStamp())))
 }
 
 func (r *restorer) restoreSession(x *command.SessionRecord) error {

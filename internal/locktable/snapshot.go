@@ -20,6 +20,9 @@ import (
 
 // needs returns the lowest level that can represent the table's content.
 func (t *Table) needs() uint32 {
+	if t.tickets != nil || t.stamps.Last() > 0 {
+		return TicketLevel
+	}
 	if t.access.Changes > 0 {
 		return 3
 	}
@@ -96,6 +99,7 @@ func (t *Table) newSnapshot() *Snapshot {
 		header: &command.SnapshotHeader{
 			Version: t.level, Now: int64(t.Now()), LastToken: t.grants.LastToken(), LastSeq: t.grants.LastSeq(), Settings: t.settings,
 			Calendar: t.calendar.Records(), AccessToken: t.access.All, AccessChanges: t.access.Changes,
+			Tickets: t.tickets.Records(), Stamps: t.stamps.Records(), LastStamp: t.stamps.Last(),
 		},
 		tasks:         t.tasks.Copy(),
 		taskImages:    make(map[*grant.Lock]*command.TaskRecord),

@@ -9,6 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/optimistic"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
@@ -30,6 +31,8 @@ type Table struct {
 	limited  btree.Map[string, *grant.Lock] // locks with an operator's limit
 
 	receipts receipts
+	tickets  *optimistic.Tickets
+	stamps   optimistic.Stamps
 
 	counters
 
@@ -87,6 +90,7 @@ func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	}
 	t.outcomes, t.events = t.outcomes[:0], t.events[:0]
 	t.grants.Advance(now)
+	t.tickets = t.tickets.At(t.Now())
 	t.pruneSpent()
 	t.pruneReceipts()
 	t.pruneHistory()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/optimistic"
 )
 
 // A Txn changes several locks atomically, if all locks that it lists are still as its proposer read
@@ -18,17 +19,26 @@ import (
 //  1. A malformed command is Invalid.
 //  2. If its first acquire has been applied before, it is a retry: Done, or KeySpent if that lease
 //     has ended.
-//  3. If a lock does not satisfy its condition, the outcome is Conflict.
-//  4. Each change must be possible, and all acquires together must fit the limits. A replaced lease
+//  3. A lock with IfMetadata gets its current state as the condition, and keeps its change only if
+//     its first holder has that metadata. Outcome.Locks lists those that match. A match under another
+//     identity is a Conflict.
+//  4. If a lock does not satisfy its condition, or the tickets of other transactions block a change,
+//     the outcome is Conflict. Outcome.Position counts those tickets.
+//  5. Each change must be possible, and all acquires together must fit the limits. A replaced lease
 //     makes room for its replacement; other releases do not.
 //
 // Then the acquires are applied in the order of names, so that new leases get consecutive fencing
 // tokens, followed by the renewals and finally the releases. A waiter is therefore never granted a
 // lock in the middle of the acquires. A shared session ends when the Txn leaves it without keys.
+//
+// A Txn with a ticket keeps it in the queue after a Conflict, and removes it after any other outcome.
 
 const (
 	// TxnLevel is the cluster version that Txn and Conditional require.
 	TxnLevel = 5
+	// TicketLevel is the cluster version from which a Txn can have a ticket, use stamps, match
+	// metadata, and replace a lease by one in a session.
+	TicketLevel = 6
 	// MaxTxnLocks is the most locks that a Txn may list. It bounds the size of the log entry.
 	MaxTxnLocks = 4096
 )
@@ -41,12 +51,23 @@ type LockVersion struct {
 	Blocked   bool   // the lock has no holder, but a lock delay or a subtree lock blocks it
 	Deadline  Time   // when the first holder's lease expires
 	LastEnded uint64 // the fencing token of the newest lease in the lock's history, or 0
+	Stamp     uint64 // 0 unless the lock is watched; see optimistic.Stamps
 }
+
+// Tickets is an immutable queue of the transactions that have precedence.
+type Tickets = optimistic.Tickets
+
+// TicketTTL is how long a transaction has precedence.
+const TicketTTL = optimistic.TicketTTL
+
+// Tickets returns the current queue, which is nil if it is empty.
+func (t *Table) Tickets() *Tickets { return t.tickets }
 
 // Version returns the version of a lock at now, which may be later than the table's clock: a lease
 // that has expired by then does not count.
 func (t *Table) Version(name string, now Time) (v LockVersion) {
 	v.LastEnded = t.past.LastToken(name)
+	v.Stamp = t.stamps.Of(name)
 	switch s := t.Summary(name); {
 	case s.Holders == 0:
 		v.Blocked = s.BlockedUntil > now || s.BlockedBy.Queued || s.BlockedBy.Deadline > now
@@ -57,13 +78,16 @@ func (t *Table) Version(name string, now Time) (v LockVersion) {
 }
 
 // Condition returns the condition that a lock has the same holders as in v. With deadline, it must
-// not have been renewed either. With history, no lease may have come and gone in between.
+// not have been renewed either. With history, no lease may have come and gone in between, which is
+// certain only for a lock with a stamp.
 func (v LockVersion) Condition(name string, deadline, history bool) *command.TxnLock {
 	l := &command.TxnLock{Name: name, Token: v.Token, Holders: v.Holders, Blocked: v.Blocked}
 	if deadline {
 		l.Deadline = new(int64(v.Deadline))
 	}
-	if history {
+	if history && v.Stamp != 0 {
+		l.Stamp = new(v.Stamp)
+	} else if history {
 		l.LastEnded = new(v.LastEnded)
 	}
 	return l
@@ -73,7 +97,8 @@ func (v LockVersion) Condition(name string, deadline, history bool) *command.Txn
 func (v LockVersion) Satisfies(l *command.TxnLock) bool {
 	return v.Token == l.GetToken() && v.Holders == l.GetHolders() && v.Blocked == l.GetBlocked() &&
 		(l.Deadline == nil || v.Deadline == Time(l.GetDeadline())) &&
-		(l.LastEnded == nil || v.LastEnded == l.GetLastEnded())
+		(l.LastEnded == nil || v.LastEnded == l.GetLastEnded()) &&
+		(l.Stamp == nil || v.Stamp == l.GetStamp())
 }
 
 // startsLease reports whether l acquires a lease with a new fencing token.
@@ -90,16 +115,21 @@ func txnAcquire(x *command.Txn, l *command.TxnLock) *command.Acquire {
 }
 
 // checkTxn returns the first rule that x breaks, or nil.
-func checkTxn(s *command.Settings, x *command.Txn) error {
-	if n := len(x.GetLocks()); n > MaxTxnLocks {
+func (t *Table) checkTxn(x *command.Txn) error {
+	if n := len(x.GetLocks()) + len(x.GetWatch()); n > MaxTxnLocks {
 		return fmt.Errorf("the transaction lists %d locks, and the limit is %d", n, MaxTxnLocks)
+	}
+	for _, name := range x.GetWatch() {
+		if err := CheckName(t.settings, name); err != nil {
+			return err
+		}
 	}
 	var secrets []string // new keys and session IDs
 	for i, l := range x.GetLocks() {
 		if i > 0 && l.GetName() <= x.GetLocks()[i-1].GetName() {
 			return errors.New("the locks of a transaction must be distinct and sorted by name")
 		}
-		if err := checkTxnLock(s, x, l); err != nil {
+		if err := t.checkTxnLock(x, l); err != nil {
 			return err
 		}
 		if a := l.GetAcquire(); a != nil {
@@ -114,17 +144,28 @@ func checkTxn(s *command.Settings, x *command.Txn) error {
 	return nil
 }
 
-func checkTxnLock(s *command.Settings, x *command.Txn, l *command.TxnLock) error {
+func (t *Table) checkTxnLock(x *command.Txn, l *command.TxnLock) error {
+	s := t.settings
+	if x.GetTicket() != 0 { // the ticket stores the name
+		if err := CheckName(s, l.GetName()); err != nil {
+			return err
+		}
+	}
 	if err := errors.Join(checkRenewal(s, l.GetRenewTtl(), "", 0), checkReason(s, x.GetOwner(), l.GetForceReason())); err != nil {
 		return err
 	}
 	a := l.GetAcquire()
 	switch {
+	case l.IfMetadata != nil:
+		if a != nil || l.GetForceReason() != "" || (l.GetRenewTtl() != 0) == (l.GetRelease() > 0) {
+			return errors.New("a lock that is matched by its metadata must be either renewed or released")
+		}
+		return nil
 	case l.GetRelease() > l.GetHolders(), l.GetRenewTtl() != 0 && l.GetRelease() == l.GetHolders():
 		return errors.New("the transaction releases or renews a lease that it does not expect")
 	case a == nil:
 		return nil
-	case l.GetRelease() > 0 && (l.GetHolders() > 1 || a.GetSession() != ""):
+	case l.GetRelease() > 0 && (l.GetHolders() > 1 || (a.GetSession() != "" && t.level < TicketLevel)):
 		return errors.New("a transaction can replace only a single lease, and not by one in a session")
 	}
 	if _, ok := ParseKey(a.GetSession()); !ok && (a.GetSession() != "" || !startsLease(l)) {
@@ -134,11 +175,28 @@ func checkTxnLock(s *command.Settings, x *command.Txn, l *command.TxnLock) error
 }
 
 func (t *Table) txn(x *command.Txn) Outcome {
-	if err := checkTxn(t.settings, x); err != nil {
+	o := t.attemptTxn(x)
+	if x.GetTicket() != 0 && o.Code == Conflict {
+		t.tickets = t.tickets.With(x, t.Now(), o.Position > 0)
+	} else {
+		t.tickets = t.tickets.Without(x.GetTicket())
+	}
+	return o
+}
+
+func (t *Table) attemptTxn(x *command.Txn) Outcome {
+	if err := t.checkTxn(x); err != nil {
 		return invalid(err)
 	}
 	if o, retry := t.retriedTxn(x); retry {
 		return o
+	}
+	x, matched, ok := t.matchMetadata(x)
+	if !ok {
+		return Outcome{Code: Conflict}
+	}
+	if ahead := t.tickets.Ahead(x); ahead > 0 {
+		return Outcome{Code: Conflict, Position: ahead}
 	}
 	for _, l := range x.GetLocks() {
 		if !t.Version(l.GetName(), t.Now()).Satisfies(l) {
@@ -154,7 +212,38 @@ func (t *Table) txn(x *command.Txn) Outcome {
 	if o := t.checkTxnCapacity(x.GetOwner(), usage); o != nil {
 		return *o
 	}
-	return t.applyTxn(x)
+	o := t.applyTxn(x)
+	o.Locks = JoinNames(matched)
+	return o
+}
+
+// matchMetadata returns a copy of x in which no lock has IfMetadata, and the names of those that
+// matched. ok is false if a matching lease belongs to another identity.
+func (t *Table) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []string, ok bool) {
+	if !slices.ContainsFunc(x.GetLocks(), func(l *command.TxnLock) bool { return l.IfMetadata != nil }) {
+		return x, nil, true
+	}
+	resolved = &command.Txn{Owner: x.GetOwner(), Ticket: x.GetTicket(), Watch: x.GetWatch()}
+	for _, l := range x.GetLocks() {
+		if l.IfMetadata == nil {
+			resolved.Locks = append(resolved.Locks, l)
+			continue
+		}
+		s := t.Summary(l.GetName())
+		if s.Holders == 0 || s.Metadata != l.GetIfMetadata() {
+			continue
+		}
+		// Only the leases of one session are a single holder's.
+		if identityOf(s.Owner) != identityOf(x.GetOwner()) || s.Set > 0 || (s.Holders > 1 && s.Session == "") {
+			return nil, nil, false
+		}
+		change := t.Version(l.GetName(), t.Now()).Condition(l.GetName(), false, false)
+		if change.RenewTtl = l.GetRenewTtl(); l.GetRelease() > 0 {
+			change.Release = change.GetHolders()
+		}
+		resolved.Locks, matched = append(resolved.Locks, change), append(matched, l.GetName())
+	}
+	return resolved, matched, true
 }
 
 // retriedTxn returns the outcome of x if it has been applied before.
@@ -210,6 +299,10 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 	u.claims++
 	u.quota = append(u.quota, w)
 	u.text += len(a.GetOwner()) + len(a.GetMetadata())
+	if session != "" && startsLease(l) {
+		u.sessions++
+		u.text += len(sessionOwner(x))
+	}
 	switch lock := w.Lock; {
 	case holder == nil && !t.grants.Free(w, &grant.Request{}):
 		return t.held(w, &grant.Request{}), true
@@ -218,14 +311,10 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 			u.locks++
 			u.text += len(a.GetName())
 		}
-		if session != "" {
-			u.sessions++
-			u.text += len(sessionOwner(x))
-		}
 	case Mode(holder.Mode()) != Exclusive:
 		return Outcome{Code: ModeMismatch}, true
 	case startsLease(l): // a replacement
-		if holder.SetSize() > 0 || lock.Per() > 0 || lock.BlockedUntil() != 0 || lock.Paused() || t.grants.Related(lock) {
+		if !t.Replaceable(l.GetName()) {
 			return Outcome{Code: ModeMismatch}, true
 		}
 		u.claims--
@@ -241,6 +330,13 @@ func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o
 		return Outcome{Code: TooManyKeys}, true
 	}
 	return o, false
+}
+
+// Replaceable reports whether a lock is held, and a Txn could replace its lease if it is exclusive.
+func (t *Table) Replaceable(name string) bool {
+	l := t.grants.Lock(name)
+	return l != nil && l.Holders().Len() > 0 && l.Holders().First().SetSize() == 0 &&
+		l.Per() == 0 && l.BlockedUntil() == 0 && !l.Paused() && !t.grants.Related(l)
 }
 
 // countInSession returns how many acquires of x belong to a session.
@@ -310,6 +406,12 @@ func (t *Table) applyTxn(x *command.Txn) Outcome {
 		if l.GetRelease() > 0 {
 			t.releaseInTxn(x, l, affected[i])
 		}
+		if l.GetTouch() {
+			t.stamps.Touch(l.GetName())
+		}
+	}
+	for _, name := range x.GetWatch() {
+		t.stamps.Watch(strings.Clone(name))
 	}
 	return o
 }

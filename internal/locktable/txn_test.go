@@ -14,11 +14,11 @@ import (
 // txnCommand parses these steps of a golden script, or returns nil:
 //
 //	conditional LOCK metadata=M [identity=I] [ttl=T] [if-free=KEY]
-//	txn LOCK... [owner=O] [identity=I] [LOCK.OPTION=VALUE]...
+//	txn LOCK... [owner=O] [identity=I] [ticket=N] [watch=LOCK] [LOCK.OPTION=VALUE]...
 //
-// The options of a lock are token, holders, blocked, deadline and last-ended for the condition, and
-// acquire, session, ttl, metadata, renew, release and force for the change. holders defaults to 1
-// if there is a token.
+// The options of a lock are token, holders, blocked, deadline, last-ended, stamp and if-metadata for
+// the condition, and acquire, session, ttl, metadata, renew, release, force and touch for the
+// change. holders defaults to 1 if there is a token.
 func (p *options) txnCommand(verb string, word func(int) string) *command.Command {
 	switch verb {
 	case "conditional":
@@ -28,7 +28,7 @@ func (p *options) txnCommand(verb string, word func(int) string) *command.Comman
 		}
 		return command.FromConditional(c)
 	case "txn":
-		x := &command.Txn{Owner: Verified(p.take("identity"), p.take("owner"))}
+		x := &command.Txn{Owner: Verified(p.take("identity"), p.take("owner")), Ticket: p.number("ticket"), Watch: strings.Fields(p.take("watch"))}
 		for i := 0; word(i) != ""; i++ {
 			x.Locks = append(x.Locks, p.txnLock(word(i)))
 		}
@@ -52,6 +52,13 @@ func (p *options) txnLock(name string) *command.TxnLock {
 	if p.opt[of+"last-ended"] != "" {
 		l.LastEnded = new(p.number(of + "last-ended"))
 	}
+	if p.opt[of+"stamp"] != "" {
+		l.Stamp = new(p.number(of + "stamp"))
+	}
+	if metadata := p.take(of + "if-metadata"); metadata != "" {
+		l.IfMetadata = &metadata
+	}
+	l.Touch = p.take(of+"touch") != ""
 	if key := p.take(of + "acquire"); key != "" {
 		l.Acquire = &command.Acquire{
 			Key: pad(key), Session: pad(p.take(of + "session")), Ttl: cmp.Or(p.seconds(of+"ttl"), int64(time.Minute)), Metadata: p.take(of + "metadata"),
@@ -94,7 +101,38 @@ func (g *generator) txn() *command.Command {
 			l.Acquire.Session = pick(g.c, testSessions)
 		}
 	}
+	if g.m.level >= TicketLevel {
+		g.extendTxn(x)
+	}
 	return command.FromTxn(x)
+}
+
+// extendTxn adds what a transaction can do from TicketLevel on.
+func (g *generator) extendTxn(x *command.Txn) {
+	oneIn := func(n int) bool { return g.c.Intn(n) == 0 }
+	if oneIn(4) {
+		x.Watch = []string{pick(g.c, g.locks())}
+	}
+	if oneIn(3) {
+		x.Ticket = uint64(1 + g.c.Intn(3))
+	}
+	for i, l := range x.GetLocks() {
+		l.Touch = oneIn(8)
+		switch holders := g.m.holders(l.GetName()); {
+		case x.Ticket != 0 && oneIn(8):
+			l.Token++
+		case l.GetAcquire() != nil && l.GetRelease() > 0 && oneIn(3):
+			l.Acquire.Session = pick(g.c, testSessions)
+		case oneIn(5):
+			l = &command.TxnLock{Name: l.GetName(), IfMetadata: new(g.text()), RenewTtl: g.sometimes(g.duration(9, 30))}
+			if len(holders) > 0 && !oneIn(4) {
+				l.IfMetadata = new(holders[0].meta)
+			}
+			if x.Locks[i] = l; l.RenewTtl == 0 {
+				l.Release = 1
+			}
+		}
+	}
 }
 
 // conditional draws a Conditional that usually names the metadata of a holder.
@@ -110,7 +148,7 @@ func (g *generator) conditional() *command.Command {
 }
 
 // TestRandomTxn mixes transactions with all other commands, compares the table with the model, and
-// checks that a rejected transaction changes nothing.
+// checks that a rejected transaction changes nothing but its ticket.
 func TestRandomTxn(t *testing.T) {
 	t.Parallel()
 	runs := 60
@@ -157,7 +195,7 @@ func (w *world) txnStep(seen map[Code]int) error {
 		if err != nil {
 			return err
 		}
-		if seen[outs[0].Code]++; cmd.GetTxn() != nil && outs[0].Code != Done && w.t.Hash() != before {
+		if seen[outs[0].Code]++; cmd.GetTxn() != nil && cmd.GetTxn().GetTicket() == 0 && outs[0].Code != Done && w.t.Hash() != before {
 			return fmt.Errorf("%v changed the table, although its outcome is %s", cmd, showOutcome(outs[0]))
 		}
 	}
@@ -180,6 +218,8 @@ func TestTxnIdentityAndQuota(t *testing.T) {
 		{"txn b identity=web b.token=2 b.release=1 b.acquire=k3", Done}, // a replacement needs no spare quota
 		{"txn a identity=db a.token=1 a.release=1", Invalid},
 		{"txn a identity=db a.token=1 a.renew=5", Invalid},
+		{"txn a identity=db a.if-metadata=x a.renew=5", Conflict},
+		{"txn a identity=web a.if-metadata=x a.renew=5", Done},
 		{"conditional a metadata=x identity=db", Held},
 		{"conditional a metadata=x", Held},
 		{"conditional a metadata=x identity=web", Released},

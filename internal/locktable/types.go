@@ -115,7 +115,8 @@ const (
 	TooFewSlots
 	// Outdated means that a higher revision of the task, Outcome.Task.Revision, has started.
 	Outdated
-	// Conflict means that a lock did not satisfy its condition, so a Txn changed nothing.
+	// Conflict means that a Txn changed nothing, because a lock did not satisfy its condition or
+	// other transactions have precedence; see txn.go.
 	Conflict
 )
 

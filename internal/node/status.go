@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
 )
 
@@ -121,6 +122,14 @@ func (n *Node) Level() uint32 {
 		return 0
 	}
 	return n.parts.FSM.Level()
+}
+
+// Tickets returns the transactions that have precedence, as far as this node has applied the log.
+func (n *Node) Tickets() *locktable.Tickets {
+	if !n.assembled.Load() {
+		return nil
+	}
+	return n.parts.FSM.Tickets()
 }
 
 // MemberIndex returns this node's position among the members, sorted by name, or 0 if it is not

@@ -18,6 +18,9 @@ type Proposal = node.Proposal
 // Level returns the cluster version as this node knows it.
 func (s *Service) Level() uint32 { return s.backend.Level() }
 
+// Tickets returns the transactions that have precedence, as this node knows them.
+func (s *Service) Tickets() *locktable.Tickets { return s.backend.Tickets() }
+
 // CachedSettings returns the last known settings without blocking. They may be stale, are all zero
 // before the first request that needs them, and must not be modified.
 func (s *Service) CachedSettings() *command.Settings { return s.settings.Load().settings }
@@ -82,7 +85,7 @@ func (s *Service) authorizeTxn(caller auth.Caller, x *command.Txn) error {
 		permission := acl.Read
 		if isForced(l) {
 			permission = acl.Break
-		} else if l.GetAcquire() != nil || l.GetRenewTtl() != 0 || l.GetRelease() > 0 {
+		} else if l.Changes() {
 			permission = acl.Lock
 		}
 		if err := s.Require(caller, permission, l.GetName()); err != nil {
@@ -92,6 +95,11 @@ func (s *Service) authorizeTxn(caller auth.Caller, x *command.Txn) error {
 			if err := s.authorizeLock(caller, &a.Owner, l.GetName()); err != nil {
 				return err
 			}
+		}
+	}
+	for _, name := range x.GetWatch() {
+		if err := s.Require(caller, acl.Read, name); err != nil {
+			return err
 		}
 	}
 	x.Owner = locktable.Verified(s.IdentityOf(caller), x.GetOwner())

@@ -23,6 +23,8 @@ type Backend interface {
 	// results. It assigns the request IDs of their acquires, and abandons those with unknown
 	// outcomes, unless they are part of a Txn that does more than acquire.
 	ProposeAll(ctx context.Context, batch []Proposal)
+	// Tickets returns the transactions that have precedence. It does not block.
+	Tickets() *locktable.Tickets
 	// Status does not block.
 	Status() node.Status
 	// Level returns the cluster version. It does not block.

@@ -67,6 +67,7 @@ type FSM struct {
 	// Copies of frequently read values, so that readers need not lock the table.
 	now, nextDeadline, waiterGrace atomic.Int64
 	level                          atomic.Uint32
+	tickets                        atomic.Pointer[locktable.Tickets]
 	accessTokens                   atomic.Pointer[locktable.AccessTokens]
 
 	backingUp atomic.Bool
@@ -190,6 +191,9 @@ func (f *FSM) publish() {
 	if tokens := f.table.AccessTokens(); f.accessTokens.Load() != tokens {
 		f.accessTokens.Store(tokens)
 	}
+	if tickets := f.table.Tickets(); f.tickets.Load() != tickets {
+		f.tickets.Store(tickets)
+	}
 	next, ok := f.table.NextCheck()
 	if !ok {
 		next = Never
@@ -222,6 +226,9 @@ func (f *FSM) WaiterGrace() time.Duration { return time.Duration(f.waiterGrace.L
 
 // AccessTokens returns the current, immutable set of access tokens.
 func (f *FSM) AccessTokens() *locktable.AccessTokens { return f.accessTokens.Load() }
+
+// Tickets returns the transactions that have precedence.
+func (f *FSM) Tickets() *locktable.Tickets { return f.tickets.Load() }
 
 // LogSinceSnapshot returns the size of the entries applied since the last snapshot.
 func (f *FSM) LogSinceSnapshot() (bytes, entries int64) {

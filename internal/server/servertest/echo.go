@@ -79,6 +79,9 @@ func (e *Echo) ProposeAll(ctx context.Context, batch []node.Proposal) {
 // Level returns the newest cluster version.
 func (*Echo) Level() uint32 { return command.Version }
 
+// Tickets implements server.Backend.
+func (*Echo) Tickets() *locktable.Tickets { return nil }
+
 // Acquire implements server.Backend.
 func (e *Echo) Acquire(_ context.Context, a node.Queued, _ node.Policy) (locktable.Outcome, error) {
 	out := locktable.Outcome{Code: locktable.Granted, Token: 1}

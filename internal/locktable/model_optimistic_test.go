@@ -1,0 +1,100 @@
+package locktable
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// mOptimistic models the tickets and stamps of transactions, without their limits.
+type mOptimistic struct {
+	tickets   []*mTicket
+	stamps    map[string]uint64
+	lastStamp uint64
+}
+
+type mTicket struct {
+	txn   *command.Txn // its latest attempt
+	until Time
+}
+
+func (m *model) txn(x *command.Txn) Outcome {
+	o := m.attemptTxn(x)
+	own := func(t *mTicket) bool { return t.txn.GetTicket() == x.GetTicket() }
+	switch i := slices.IndexFunc(m.tickets, own); {
+	case o.Code != Conflict || x.GetTicket() == 0:
+		m.tickets = slices.DeleteFunc(m.tickets, own)
+	case i < 0:
+		m.tickets = append(m.tickets, &mTicket{x, m.now.Add(TicketTTL)})
+	case o.Position > 0:
+		m.tickets[i] = &mTicket{x, m.now.Add(TicketTTL)}
+	default:
+		m.tickets[i].txn = x
+	}
+	return o
+}
+
+func (m *model) expireTickets() {
+	m.tickets = slices.DeleteFunc(m.tickets, func(t *mTicket) bool { return t.until <= m.now })
+}
+
+// ticketsAhead counts the earlier tickets whose conditions x could break.
+func (m *model) ticketsAhead(x *command.Txn) (n int) {
+	for _, t := range m.tickets {
+		if t.txn.GetTicket() == x.GetTicket() {
+			break
+		}
+		breaks := false
+		for _, condition := range t.txn.GetLocks() {
+			for _, l := range x.GetLocks() {
+				changesHolders := l.GetAcquire() != nil || l.GetRelease() > 0 || l.GetTouch()
+				changesDeadline := l.GetRenewTtl() > 0 && condition.Deadline != nil
+				breaks = breaks || (l.GetName() == condition.GetName() && (changesHolders || changesDeadline))
+			}
+		}
+		if breaks {
+			n++
+		}
+	}
+	return n
+}
+
+// matchMetadata returns the transaction that x amounts to, or nil for a conflict.
+func (m *model) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []string) {
+	resolved = proto.CloneOf(x)
+	for i, l := range x.GetLocks() {
+		if l.IfMetadata == nil {
+			continue
+		}
+		holders, change := m.holders(l.GetName()), m.version(l.GetName()).Condition(l.GetName(), false, false)
+		if resolved.Locks[i] = change; len(holders) == 0 || holders[0].meta != l.GetIfMetadata() {
+			continue
+		}
+		first := holders[0]
+		if mIdentity(m.effectiveOwner(first)) != mIdentity(x.GetOwner()) || first.group != nil || (len(holders) > 1 && first.session == "") {
+			return nil, nil
+		}
+		change.RenewTtl, change.Release = l.GetRenewTtl(), min(1, l.GetRelease())*uint32(len(holders))
+		matched = append(matched, l.GetName())
+	}
+	return resolved, matched
+}
+
+func (m *model) watch(name string) {
+	if m.stamps == nil {
+		m.stamps = map[string]uint64{}
+	}
+	if m.stamps[name] == 0 {
+		m.lastStamp++
+		m.stamps[name] = m.lastStamp
+	}
+}
+
+func (m *model) touch(name string) {
+	if m.stamps[name] != 0 {
+		m.lastStamp++
+		m.stamps[name] = m.lastStamp
+	}
+}
