@@ -29,6 +29,7 @@ type client struct {
 	subscribeRejected bool
 	multi             multiState
 	replyMode         replyMode
+	conflicted        bool      // the last transaction that committed needed several attempts
 	unflushed         bool      // there are replies since the last flush
 	writeErr          error     // the first failure of flush
 	busyUntil         time.Time // until then, other tasks are assumed to share the connection

@@ -11,13 +11,14 @@
 //   - The general path handles everything else (commands.go). A command, a Lua script (script.go)
 //     or a MULTI block (multi.go) runs as an optimistic transaction. It reads keys and buffers its
 //     writes (tx.go, tx_write.go), and commits only if the keys that it read are unchanged
-//     (tx_commit.go). Otherwise it runs again.
+//     (tx_commit.go). Otherwise it runs again, with precedence (tx_retry.go). A script that renews
+//     or deletes each of its keys independently needs no read (script_perkey.go).
 //
 // Both paths return the same replies.
 //
 // Redisson's locks are hashes (hash.go). Clients that wait for a message are notified when a lease
 // ends (pubsub.go, signals.go). Clients that poll are given a fair share of a lock that has a queue
-// (pollers.go).
+// (pollers.go, tx_poll.go).
 //
 // As in Redis, every client that may read a key can read its value, so a value proves nothing to
 // the server: the client's access token determines whose lease it is. A lock that is held through

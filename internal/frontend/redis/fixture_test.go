@@ -60,7 +60,7 @@ func newServerWith(t testing.TB, config node.Config) *testServer {
 
 // atEachLevel runs a test with atomic commits, and as during an upgrade from an older version.
 func atEachLevel(t *testing.T, test func(t *testing.T, s *testServer)) {
-	for _, level := range []uint32{locktable.TxnLevel, locktable.TxnLevel - 1} {
+	for _, level := range []uint32{locktable.TicketLevel, locktable.TxnLevel, locktable.TxnLevel - 1} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			s := newServer(t)
 			s.level = level

@@ -66,6 +66,19 @@ func (f *Frontend) forget(w *watch) {
 	}
 }
 
+// isWatched reports whether a client of this node waits for the release of a lock. byPrefix includes
+// the watches of a prefix, which exist whether or not a client waits.
+func (f *Frontend) isWatched(lock string, byPrefix bool) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for w := range f.prefixes {
+		if byPrefix && strings.HasPrefix(lock, w.name) {
+			return true
+		}
+	}
+	return len(f.watches[lock]) > 0
+}
+
 // wake notifies the watches of a lock. An empty name means that events were missed, and notifies
 // the watches of all named locks.
 func (f *Frontend) wake(lock string) {

@@ -34,10 +34,13 @@ const (
 	maxListed     = 100_000 // keys that it lists
 	maxPage       = 1000    // locks that a listing reads at a time
 	maxConcurrent = 500     // concurrent writes of a sequential commit
-	maxAttempts   = 1000
 
-	// retryTimeout is how long a transaction is retried while it conflicts with others.
-	retryTimeout = 5 * time.Second
+	// A transaction that keeps conflicting although it has precedence fails after minAttempts and
+	// retryTimeout. maxAttempts also counts those that wait for the tickets of other nodes.
+	minAttempts, maxAttempts = 10, 1000
+	retryTimeout             = 5 * time.Second
+	// ticketPoll is how often a transaction checks whether the tickets ahead of it are gone.
+	ticketPoll = time.Millisecond
 	// handOverWait bounds the wait for a hand-over, which normally takes one log entry.
 	handOverWait = 10 * time.Second
 )
@@ -83,6 +86,9 @@ const (
 	busyFor = time.Second
 	// maxReserved is the longest time for which a free lock is kept for the next poll.
 	maxReserved = 2*maxQueueTime + minQueueTime
+	// notifiedWait is how long a reservation waits for a client that does not poll, but waits for a
+	// message on a connection to some node.
+	notifiedWait = time.Minute
 	// reservationTTL ends a reservation whose node has failed.
 	reservationTTL = 2 * time.Second
 )

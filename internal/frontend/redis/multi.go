@@ -3,8 +3,8 @@ package redis
 import (
 	"fmt"
 	"strconv"
-	"strings"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -17,7 +17,7 @@ type multiState struct {
 	queued   []queuedCommand
 	size     int // bytes in the arguments of queued
 	numArgs  int
-	watched  map[string]locktable.LockVersion
+	watched  map[string]*command.TxnLock // the condition that each key is unchanged
 }
 
 type queuedCommand struct {
@@ -82,9 +82,9 @@ func exec(t *tx, args []string) (any, error) {
 	for _, q := range m.queued {
 		t.declare(q.args[:min(1, len(q.args))]...) // the first argument is usually a key
 	}
-	for name, version := range m.watched {
+	for name, unchanged := range m.watched {
 		k, err := t.key(name)
-		if err != nil || k.version != version {
+		if err != nil || !k.version.Satisfies(unchanged) {
 			return nullArray{}, err
 		}
 		k.watched = true
@@ -110,22 +110,47 @@ func watchKeys(t *tx, args []string) (any, error) {
 	case len(m.watched)+len(args) > maxKeys:
 		return nil, errorReply("ERR a connection can watch at most " + strconv.Itoa(maxKeys) + " keys")
 	case m.watched == nil:
-		m.watched = make(map[string]locktable.LockVersion)
+		m.watched = make(map[string]*command.TxnLock)
 	}
-	t.declare(args...)
-	for _, name := range args {
-		if isAuxKey(name) || strings.HasPrefix(name, tokenKeyPrefix) {
-			return nil, errorReply("UNSUPPORTED only locks can be watched, and not the keys that a library keeps next to them")
+	conditions, unstamped, err := t.c.readForWatch(args)
+	if err == nil && len(unstamped) > 0 && t.c.svc.Level() >= locktable.TicketLevel {
+		err = t.c.callCluster(func() error {
+			out, err := t.c.svc.DoTxn(t.c.conn, &command.Txn{Watch: unstamped}, nil)
+			return outcomeError(&out, err, locktable.Done)
+		})
+		if err == nil {
+			conditions, _, err = t.c.readForWatch(args)
 		}
-		k, err := t.key(name)
-		if err != nil {
-			return nil, err
-		}
-		if _, already := m.watched[name]; !already {
-			m.watched[name] = k.version
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, condition := range conditions {
+		if m.watched[condition.GetName()] == nil {
+			m.watched[condition.GetName()] = condition
 		}
 	}
 	return status("OK"), nil
+}
+
+// readForWatch returns the conditions that the keys stay unchanged, and the keys without a stamp,
+// whose conditions miss some changes that have been undone.
+func (c *client) readForWatch(names []string) (conditions []*command.TxnLock, unstamped []string, err error) {
+	t := newTx(c)
+	t.declare(names...)
+	for _, name := range names {
+		if !isLockName(name) {
+			return nil, nil, errorReply("UNSUPPORTED only locks can be watched, and not the keys that a library keeps next to them")
+		}
+		k, err := t.key(name)
+		if err != nil {
+			return nil, nil, err
+		}
+		if conditions = append(conditions, k.version.Condition(name, true, true)); k.version.Stamp == 0 {
+			unstamped = append(unstamped, name)
+		}
+	}
+	return conditions, unstamped, nil
 }
 
 func unwatch(t *tx, _ []string) (any, error) {

@@ -3,6 +3,7 @@ package redis
 import (
 	"context"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 //   - On an otherwise idle connection, the command waits briefly before it fails.
 //   - On a connection that other tasks share, waiting would hold up their commands. The command
 //     fails immediately, and a reservation waits in its place (reservations.go).
+//   - A client that waits for a message polls only after a release, when the next waiter already has
+//     the lock. A reservation waits for it too.
 
 // pollers remembers the recent attempts to acquire contended locks. It keeps two generations, and
 // drops the older one when the newer one is full or pollerMemory has passed.
@@ -83,22 +86,25 @@ func isContended(waiters int, metadata string) bool {
 }
 
 // poll handles an acquire that was rejected because the lock is contended. It returns the grant if
-// the client gets the lock after all. last is false if later commands of the connection have
-// already been applied, in which case the rejection is final.
-func (c *client) poll(rejected *command.Acquire, last bool) (granted *command.Acquire, token uint64) {
+// the client gets the lock after all. wanted is the metadata of the client's value. last is false if
+// later commands of the connection have already been applied, in which case the rejection is final.
+func (c *client) poll(rejected *command.Acquire, wanted string, last bool) (granted *command.Acquire, token uint64) {
 	a := &command.Acquire{Name: rejected.GetName(), Key: service.NewKey(), Ttl: rejected.GetTtl(), Owner: c.owner(), Metadata: rejected.GetMetadata()}
-	id, history := pollerID{a.Name, a.Metadata}, &c.frontend.pollers
+	id, history := pollerID{a.Name, wanted}, &c.frontend.pollers
 	first, pause := history.take(id)
-	if last {
+	if last && a.Metadata != reservationMetadata {
 		if token := c.tryReservation(a); token != 0 {
 			return a, token
 		}
 	}
-	busy := !last || len(c.in.buffered()) > 0 || time.Now().Before(c.busyUntil)
+	busy := !last || c.isBusy()
 	if !busy {
 		queued := proto.CloneOf(a)
 		queued.Key, queued.Asked = service.NewKey(), seniority(first)
 		queued.Wait = min(int64(queueTime(pause)), a.Ttl/queueTimeDivisor)
+		if a.Metadata == reservationMetadata {
+			queued.Ttl = min(a.Ttl, int64(reservationTTL))
+		}
 		if token := c.waitInQueue(queued); token != 0 {
 			return queued, token
 		}
@@ -107,11 +113,15 @@ func (c *client) poll(rejected *command.Acquire, last bool) (granted *command.Ac
 		}
 	}
 	history.put(id, first)
-	if busy {
-		c.reserve(a, first)
+	// Redisson, which is the library that uses hashes, may have subscribed on another node.
+	if notified := strings.HasPrefix(wanted, hashPrefix) || c.frontend.isWatched(a.Name, true); busy || notified {
+		c.reserve(a, first, notified)
 	}
 	return nil, 0
 }
+
+// isBusy reports whether waiting would hold up other commands of the connection.
+func (c *client) isBusy() bool { return len(c.in.buffered()) > 0 || time.Now().Before(c.busyUntil) }
 
 // waitInQueue returns the fencing token if a is granted, and otherwise 0. It gives up as soon as
 // the client sends more input.
@@ -141,29 +151,4 @@ func (u untilInput) Wait() (ctx context.Context, end func()) {
 		<-ctx.Done()
 		_ = u.SetReadDeadline(time.Time{})
 	}
-}
-
-// pollKey is poll for the general path. It applies if t has used a single key, found it contended
-// and left it unchanged. To learn whether the command is an acquire, pollKey runs it again as if
-// the key were absent. The reply is valid only if there is a grant.
-func (c *client) pollKey(cmd spec, args []string, t *tx) (reply any, granted *command.Acquire) {
-	if len(t.keys) != 1 || c.multi.open || cmd.scope == immediate {
-		return nil, nil
-	}
-	for name, k := range t.keys {
-		if !k.contended || !k.before.exists || k.now != k.before || k.renewed {
-			break
-		}
-		free, trial := &key{}, newTx(c)
-		trial.keys[name] = free
-		reply, err := cmd.run(trial, args)
-		if err != nil || len(trial.keys) != 1 || !free.now.exists || free.now.hash {
-			break
-		}
-		if a, err := trial.newAcquire(name, free.now); err == nil {
-			granted, free.token = c.poll(a, true)
-			return reply, granted
-		}
-	}
-	return nil, nil
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 func TestPollersRememberSeniority(t *testing.T) {
@@ -177,7 +179,9 @@ func TestUnclaimedReservationIsRevoked(t *testing.T) {
 		}
 		synctest.Wait()
 		s.release("lock", key)
-		c.expect(foreignValuePrefix, "GET", "lock") // the rejected value does not appear
+		c.expect("$-1", "GET", "lock") // the rejected value does not appear
+		c = s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*"}})
+		c.expect(foreignValuePrefix, "GET", "lock") // the reservation is for another identity
 		time.Sleep(maxReserved)
 		c.expect(":0", "EXISTS", "lock")
 		if n := s.frontend.reservations.count.Load(); n != 0 {

@@ -14,7 +14,8 @@ import (
 
 // A reservation waits in a lock's queue on behalf of pollers that cannot wait themselves. Once it
 // is granted, it keeps the lock for up to maxReserved, and the next acquire under the same identity
-// on this node replaces it. If none comes, it is revoked.
+// replaces it: on the fast path of this node, or on the general path of any node, where the key
+// counts as absent. If none comes, it is revoked.
 //
 // A reservation is a lease of its own that carries no client's value. A client whose acquire was
 // rejected therefore never finds its value in the key.
@@ -36,33 +37,52 @@ type reservations struct {
 
 // reserve starts or extends a reservation after a was rejected. It does so only for a lock that is
 // being polled repeatedly, since a client that tries once would not come back for it.
-func (c *client) reserve(a *command.Acquire, first time.Time) {
+//
+// notified says that the client waits for a message between its attempts.
+func (c *client) reserve(a *command.Acquire, first time.Time, notified bool) {
 	anyPoller, f := pollerID{lock: a.GetName()}, c.frontend
 	_, interval := f.pollers.take(anyPoller)
 	f.pollers.put(anyPoller, first)
-	if interval == 0 || interval > pollerMemory || c.svc.Level() < locktable.TxnLevel {
+	ttl := min(time.Duration(a.GetTtl()), reservationTTL)
+	switch margin := min(interval, maxQueueTime); {
+	case notified && (interval > 0 || f.isWatched(a.GetName(), false)):
+		c.startReservation(a.GetName(), ttl, first, 0, time.Now().Add(notifiedWait))
+	case interval > 0 && interval <= pollerMemory: // cover the time around the next expected poll
+		c.startReservation(a.GetName(), ttl, first, interval-margin, time.Now().Add(interval+margin+minQueueTime))
+	}
+}
+
+// startReservation starts a reservation that joins the queue after a delay, or extends the existing
+// one. It stays until it expires, and beyond that while a client of this node waits for the lock's
+// release. Its seniority counts from first.
+func (c *client) startReservation(lock string, ttl time.Duration, first time.Time, delay time.Duration, expires time.Time) {
+	if c.svc.Level() < locktable.TxnLevel {
 		return
 	}
-	// Cover the time around the next expected poll.
-	margin := min(interval, maxQueueTime)
-	id := reservationID{a.GetName(), c.identity()}
-	r := f.reservations.extend(id, time.Now().Add(interval+margin+minQueueTime))
+	f, id := c.frontend, reservationID{lock, c.identity()}
+	r := f.reservations.extend(id, expires)
 	if r == nil {
 		return
 	}
-	svc, caller, owner, ttl := c.svc, backgroundClient{c.conn.Caller()}, c.owner(), min(a.GetTtl(), int64(reservationTTL))
+	remaining := func() time.Duration {
+		if f.isWatched(lock, false) {
+			return locktable.MaxAskingWait
+		}
+		return f.reservations.remaining(r)
+	}
+	svc, caller, owner := c.svc, backgroundClient{c.conn.Caller()}, c.owner()
 	go func() {
 		defer f.reservations.remove(id, r)
-		time.Sleep(interval - margin)
-		for wait := f.reservations.remaining(r); wait > 0; wait = f.reservations.remaining(r) {
+		time.Sleep(delay)
+		for wait := remaining(); wait > 0; wait = remaining() {
 			placeholder := &command.Acquire{
-				Name: id.lock, Key: service.NewKey(), Ttl: ttl, Owner: owner, Metadata: reservationMetadata,
+				Name: id.lock, Key: service.NewKey(), Ttl: int64(ttl), Owner: owner, Metadata: reservationMetadata,
 				Wait: int64(min(wait, locktable.MaxAskingWait)), Asked: seniority(first),
 			}
 			out, err := svc.Acquire(caller, placeholder, grantPolicy)
 			if err == nil && out.Code == locktable.Granted {
 				f.reservations.granted(r, out.Token)
-				time.Sleep(min(f.reservations.remaining(r), maxReserved))
+				time.Sleep(min(remaining(), maxReserved))
 				f.reservations.remove(id, r)
 				svc.Revoke(caller, placeholder) // has no effect if the reservation was claimed
 			}
@@ -101,12 +121,14 @@ func (c *client) tryReservation(a *command.Acquire) uint64 {
 	return 0
 }
 
-// extend sets the expiry of a reservation. If it had to create the reservation, it returns it.
+// extend postpones the expiry of a reservation. If it had to create the reservation, it returns it.
 func (rs *reservations) extend(id reservationID, expires time.Time) (created *reservation) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if r := rs.byID[id]; r != nil {
-		r.expires = expires
+		if expires.After(r.expires) {
+			r.expires = expires
+		}
 		return nil
 	}
 	if len(rs.byID) >= maxReservations {

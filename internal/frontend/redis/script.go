@@ -14,9 +14,10 @@ import (
 // program is a compiled script.
 type program struct {
 	code     *lua.Program
-	known    *knownScript // nil unless the script suits the fast path
-	shebang  bool         // its first line is "#!lua", optionally with flags
-	noWrites bool         // it has the flag no-writes
+	known    *knownScript  // nil unless the script suits the fast path
+	perKey   *perKeyScript // nil unless it treats each key independently
+	shebang  bool          // its first line is "#!lua", optionally with flags
+	noWrites bool          // it has the flag no-writes
 }
 
 func compile(source string) (*program, error) {
@@ -36,7 +37,7 @@ func compile(source string) (*program, error) {
 		return nil, errorReply("ERR Error compiling script (new function): " + err.Error())
 	}
 	if p.code = code; !p.noWrites {
-		p.known = classify(chunk)
+		p.known, p.perKey = classify(chunk), classifyPerKey(chunk)
 	}
 	return p, nil
 }
@@ -193,6 +194,14 @@ func eval(byHash, readOnly bool) func(t *tx, args []string) (any, error) {
 
 // script runs p within the transaction.
 func (t *tx) script(p *program, keys, argv []string, readOnly bool) (any, error) {
+	if p.perKey != nil && !readOnly && !t.c.multi.open && !t.retried && t.trialOf == nil {
+		if matched, err := t.applyPerKey(p.perKey, keys, argv); err != errGeneralPath {
+			if err != nil {
+				return nil, err
+			}
+			return (&scriptHost{command: matched.command}).run(p, keys, argv, &t.replyBudget)
+		}
+	}
 	t.declare(keys...)
 	t.scripted = true
 	defer func() { t.scripted = false }()

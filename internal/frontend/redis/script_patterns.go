@@ -167,17 +167,21 @@ func (t *trace) assign(s *ast.AssignStmt) bool {
 
 // forKeys executes "for i, key in ipairs(KEYS)" for the only key.
 func (t *trace) forKeys(s *ast.GenericForStmt) (result any, returned bool) {
-	if len(s.Exprs) != 1 || len(s.Names) != 2 {
-		return t.giveUp(), true
-	}
-	f, ok := s.Exprs[0].(*ast.FuncCallExpr)
-	if !ok || f.Receiver != nil || len(f.Args) != 1 || !isIdent(f.Func, "ipairs") || !isIdent(f.Args[0], "KEYS") ||
-		!t.declare(s.Names[0], int64(1)) || !t.declare(s.Names[1], keyName{}) {
+	if !iteratesKeys(s) || !t.declare(s.Names[0], int64(1)) || !t.declare(s.Names[1], keyName{}) {
 		return t.giveUp(), true
 	}
 	defer delete(t.locals, s.Names[0])
 	defer delete(t.locals, s.Names[1])
 	return t.run(s.Stmts)
+}
+
+// iteratesKeys reports whether s is "for i, key in ipairs(KEYS)", with any names.
+func iteratesKeys(s *ast.GenericForStmt) bool {
+	if len(s.Exprs) != 1 || len(s.Names) != 2 {
+		return false
+	}
+	f, ok := s.Exprs[0].(*ast.FuncCallExpr)
+	return ok && !f.AdjustRet && len(f.Args) == 1 && isIdent(f.Func, "ipairs") && isIdent(f.Args[0], "KEYS")
 }
 
 func isIdent(e ast.Expr, name string) bool {

@@ -104,22 +104,26 @@ func (c *client) awaitFree(lock string, timeout time.Duration, woken func() bool
 	}})()
 	ctx, end := c.conn.Wait()
 	defer end()
-	over := time.NewTimer(timeout)
+	start, over := time.Now(), time.NewTimer(timeout)
 	defer over.Stop()
 	for {
 		if woken() {
 			return true, nil
 		}
 		var blocked time.Duration // by a lock delay or a subtree lock, whose end wakes no watch
-		free := false
+		var free, reserve bool
 		err := c.svc.ReadLock(c.conn, lock, func(t *locktable.Table, now locktable.Time) {
-			k := readKey(t, lock, now)
+			k := c.readKey(t, lock, now)
+			reserve = k.replaceable
 			if free = !k.before.exists; k.version.Blocked {
 				blocked = k.before.ttl
 			}
 		})
 		if err != nil || free {
 			return true, err
+		}
+		if reserve { // a lock with a queue is never free
+			c.startReservation(lock, reservationTTL, start, 0, time.Now())
 		}
 		var unblocked <-chan time.Time
 		if blocked > 0 {

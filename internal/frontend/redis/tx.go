@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +23,12 @@ type tx struct {
 	replyBudget int             // bytes that its scripts may still return
 	scripted    bool            // a script is running
 	sequential  bool            // commit key by key, even if the cluster supports transactions
+	retried     bool            // the command has run before
+	committed   bool            // it has written a Txn to the log
+	precedence  *precedence     // nil while the transaction needs none
+	// trialOf is set if the transaction only finds out what another one would do if its contended keys
+	// were free; see wantedKeys.
+	trialOf *tx
 	// undo has the previous state of the keys that the current command of a script or a MULTI block
 	// has changed. It is nil outside of those.
 	undo map[string]key
@@ -43,19 +50,22 @@ type value struct {
 type key struct {
 	before, now value
 	renewed     bool // a command has set the TTL
+	written     bool // a command has changed it, even if a later one has undone that
 
 	version locktable.LockVersion // when it was read
 	ttlRead bool                  // the transaction depends on the remaining TTL
 	watched bool                  // the transaction must notice every change, even one that was undone
 
 	// The lease behind the key:
-	foreign   bool   // it is held through another protocol, or blocked by a lock delay or a subtree lock
-	contended bool   // see isContended
-	lockKey   string // the lease's secret
-	session   string // for a hash, the session that holds the lock count times
-	token     uint64 // the fencing token; commit updates it
-	setSize   int    // how many keys an older server acquired together with it
-	holder    string // the holder's identity
+	foreign     bool   // it is held through another protocol, or blocked by a lock delay or a subtree lock
+	contended   bool   // see isContended
+	replaceable bool   // a Txn could replace it
+	reserved    bool   // it is a reservation for the client's identity, and the key counts as absent
+	lockKey     string // the lease's secret
+	session     string // for a hash, the session that holds the lock count times
+	token       uint64 // the fencing token; commit updates it
+	setSize     int    // how many keys an older server acquired together with it
+	holder      string // the holder's identity
 }
 
 var (
@@ -69,6 +79,9 @@ func newTx(c *client) *tx { return &tx{c: c, keys: make(map[string]*key), replyB
 func isAuxKey(name string) bool {
 	return strings.HasPrefix(name, latchPrefix) || strings.HasPrefix(name, signalPrefix) || strings.HasPrefix(name, walrusSignalPrefix)
 }
+
+// isLockName reports whether a key is stored as a lock.
+func isLockName(name string) bool { return !isAuxKey(name) && !strings.HasPrefix(name, tokenKeyPrefix) }
 
 // declare announces keys that the transaction is about to use. They are then read together, which
 // saves a round trip to the leader for each.
@@ -84,6 +97,8 @@ func (t *tx) key(name string) (k *key, err error) {
 		k = &key{before: v, now: v}
 	} else if k, err = t.fetch(name); err != nil {
 		return nil, err
+	} else if t.trialOf != nil {
+		k = k.forTrial()
 	}
 	t.keys[name] = k
 	return k, nil
@@ -91,6 +106,9 @@ func (t *tx) key(name string) (k *key, err error) {
 
 func (t *tx) fetch(name string) (*key, error) {
 	c, k := t.c, t.prefetched[name]
+	if of := t.trialOf; of != nil {
+		k = cmp.Or(of.keys[name], of.prefetched[name], k)
+	}
 	check := func() error {
 		if err := c.svc.CheckName(c.conn, name); err != nil {
 			return err
@@ -106,7 +124,7 @@ func (t *tx) fetch(name string) (*key, error) {
 		}
 		return c.svc.ReadLock(c.conn, name, func(table *locktable.Table, now locktable.Time) {
 			t.reads++
-			k = readKey(table, name, now)
+			k = c.readKey(table, name, now)
 			t.prefetch(table, now, name)
 		})
 	})
@@ -122,15 +140,19 @@ func (t *tx) prefetch(table *locktable.Table, now locktable.Time, skip string) {
 		if t.prefetched == nil {
 			t.prefetched = make(map[string]*key, len(t.declared))
 		}
-		t.prefetched[name] = readKey(table, name, now)
+		t.prefetched[name] = t.c.readKey(table, name, now)
 	}
 	t.declared = nil
 }
 
-func readKey(table *locktable.Table, name string, now locktable.Time) *key {
+func (c *client) readKey(table *locktable.Table, name string, now locktable.Time) *key {
 	lock := table.Summary(name)
 	k := &key{version: table.Version(name, now), contended: isContended(lock.Waiters, lock.Metadata)}
+	k.holder, _ = locktable.SplitOwner(lock.Owner)
+	k.replaceable = k.contended && k.version.Holders == 1 && table.Level() >= locktable.TicketLevel && table.Replaceable(name)
 	switch {
+	case k.replaceable && lock.Metadata == reservationMetadata && k.holder == c.identity():
+		k.reserved = true
 	case k.version.Blocked:
 		k.foreign, k.before = true, value{exists: true, ttl: subtreeRecheck}
 		if lock.BlockedUntil > now {
@@ -146,7 +168,6 @@ func readKey(table *locktable.Table, name string, now locktable.Time) *key {
 		}
 		k.before, k.foreign = v, !ours || v.hash != (lock.Session != "")
 		k.lockKey, k.session, k.token, k.setSize = lock.Key.Reveal(), lock.Session, lock.Token, lock.Set
-		k.holder, _ = locktable.SplitOwner(lock.Owner)
 	}
 	k.now = k.before
 	return k

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -19,36 +18,24 @@ import (
 //     used. The lock table applies all of its writes or none.
 //   - One that only reads took effect when it read the lock table. If it read more than once, a
 //     final read confirms that all keys are still as it saw them.
-//   - After a conflict, it runs again. Retries that share a key take turns on their node, so that
-//     each round has a winner that does not disturb the next.
+//   - After a conflict, it runs again, with precedence over later transactions (tx_retry.go).
 
 var (
 	// errConflict means that a key changed after it was read, and that nothing was written.
 	errConflict = errors.New("transaction conflict")
 
-	errBusy           = errorReply("BUSY other clients kept changing the keys of this command, so it was not executed; retry it")
 	errUnavailableKey = errorReply("BUSY the key is free but cannot be acquired now: a multi-lock request is ahead in its queue, or its limit is used up; retry later")
 	errTooManyKeys    = errorReply("ERR a command can declare or acquire at most " + strconv.Itoa(maxKeys) + " keys")
 	errCount          = errorReply("UNSUPPORTED a hash field is a reentrancy count: it can change by one at a time, and must stay positive; delete the key to release the lock")
-	errReplaceHash    = errorReply("ERR a hash cannot replace or be replaced by another value in one step; delete the key with a separate command first")
+	errReplaceHash    = errorReply("ERR this hash cannot replace or be replaced by another value in one step; delete the key with a separate command first")
 	errPartOfSet      = errorReply("ERR this key was acquired together with others; delete all of them in one command")
 )
 
 // execute runs a command on the general path, and returns its reply and the leases to revoke if the
 // reply cannot be delivered.
 func (c *client) execute(cmd spec, args []string) (any, []*command.Acquire, error) {
-	t := newTx(c)
-	reply, err := t.run(cmd, args)
-	if err == errConflict {
-		t, reply, err = c.retry(cmd, args, t)
-	}
-	if err != nil {
-		return nil, t.revocable(), err
-	}
-	if reply, granted := c.pollKey(cmd, args, t); granted != nil {
-		return reply, []*command.Acquire{granted}, nil
-	}
-	return reply, t.revocable(), nil
+	t, reply, err := c.transact(cmd, args)
+	return reply, t.revocable(), err
 }
 
 // revocable returns the grants of the transaction, if revoking them restores the earlier state.
@@ -62,25 +49,19 @@ func (t *tx) revocable() []*command.Acquire {
 	return t.grants
 }
 
-// retry runs a command until it no longer conflicts. failed is its first attempt.
-func (c *client) retry(cmd spec, args []string, failed *tx) (t *tx, reply any, err error) {
-	defer c.frontend.retries.enter(slices.Collect(maps.Keys(failed.keys)), retryTimeout)()
-	deadline := time.Now().Add(retryTimeout)
-	for range maxAttempts {
-		t = newTx(c)
-		if reply, err = t.run(cmd, args); err != errConflict {
-			return t, reply, err
-		}
-		if time.Now().After(deadline) {
-			break
-		}
-	}
-	return t, nil, errBusy
-}
-
-// run runs a command and commits it.
+// run runs a command and commits it. Only its first attempt may wait for a lock.
 func (t *tx) run(cmd spec, args []string) (any, error) {
 	reply, err := cmd.run(t, args)
+	if err == nil && !t.retried {
+		if wanted := t.wantedKeys(cmd, args); wanted != nil {
+			return t.pollKeys(cmd, args, wanted, reply)
+		}
+	}
+	return t.finish(reply, err)
+}
+
+// finish commits a command that has returned reply and err.
+func (t *tx) finish(reply any, err error) (any, error) {
 	if err != nil {
 		if t.validate() == errConflict { // an inconsistent view may have caused the error
 			return nil, errConflict
@@ -133,7 +114,7 @@ func writeOf(name string, k *key) (write, error) {
 	if w.acquire = is.exists; is.hash && is.count != 1 {
 		return w, errCount
 	}
-	if w.replaces() && (is.hash || w.release > 1) {
+	if w.replaces() && w.release > 1 {
 		return w, errReplaceHash
 	}
 	return w, nil
@@ -173,13 +154,27 @@ func (t *tx) writes() ([]write, error) {
 // commit applies the transaction's writes to locks.
 func (t *tx) commit() error {
 	writes, err := t.writes()
+	level := t.c.svc.Level()
+	sequential := t.sequential || len(writes) > locktable.MaxTxnLocks || level < locktable.TxnLevel
+	has := func(f func(w write) bool) bool { return slices.ContainsFunc(writes, f) }
 	switch {
 	case err != nil:
 		return err
-	case !slices.ContainsFunc(writes, func(w write) bool { return !w.isNoOp() }):
-		return t.validate()
-	case t.sequential || len(writes) > locktable.MaxTxnLocks || t.c.svc.Level() < locktable.TxnLevel:
+	case (sequential || level < locktable.TicketLevel) && has(func(w write) bool { return w.replaces() && w.key.now.hash }):
+		return errReplaceHash
+	case !has(func(w write) bool { return !w.isNoOp() || (w.key.written && w.key.version.Stamp != 0) }):
+		// With precedence, a commit without changes replaces the final read: only a commit queues a
+		// ticket.
+		if t.precedence == nil || t.reads <= 1 || sequential {
+			return t.validate()
+		}
+	case sequential:
 		return t.c.callCluster(func() error { return t.commitSequentially(writes) })
+	}
+	if t.precedence != nil {
+		if err := t.precedence.enter(t); err != nil {
+			return err
+		}
 	}
 	return t.c.callCluster(func() error { return t.commitAtomically(writes) })
 }
@@ -197,13 +192,20 @@ func (t *tx) commitAtomically(writes []write) error {
 			events = append(events, event)
 		}
 	}
+	if t.precedence != nil {
+		txn.Ticket = t.precedence.ticket
+	}
 	out, err := t.c.svc.DoTxn(t.c.conn, txn, events)
+	if err == nil && t.precedence != nil {
+		t.precedence.record(txn, &out)
+	}
 	if err == nil && out.Code == locktable.KeySpent { // it was resent after a failover, and must not run again
 		return apierr.FromOutcome(&out)
 	}
 	if err := outcomeError(&out, err, locktable.Done); err != nil {
 		return err
 	}
+	t.committed = true
 	token := out.Token // new leases get consecutive fencing tokens
 	for i, w := range writes {
 		if w.acquire {
@@ -212,6 +214,9 @@ func (t *tx) commitAtomically(writes []write) error {
 		if w.newLease() {
 			w.key.token = token
 			token++
+		}
+		if w.acquire && w.key.reserved {
+			t.c.frontend.reservations.claim(reservationID{w.name, t.c.identity()})
 		}
 	}
 	return nil
@@ -222,7 +227,11 @@ func (t *tx) txnLock(w write) (lock *command.TxnLock, event *service.AuditEvent,
 	k := w.key
 	lock = k.condition(w.name)
 	lock.Release = uint32(w.release)
+	lock.Touch = k.written && w.isNoOp() && t.c.svc.Level() >= locktable.TicketLevel
 	if w.acquire {
+		if k.reserved {
+			lock.Release = 1
+		}
 		if lock.Acquire, err = t.newAcquire(w.name, k.now); err != nil {
 			return nil, nil, err
 		}

@@ -1,36 +1,158 @@
 package redis
 
 import (
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
+// A transaction that has conflicted gets precedence over later ones, in two steps:
+//
+//  1. It waits for the earlier retries on its own node that share a key (retryQueue). This costs no
+//     log entries, and leaves one contender per key on each node.
+//  2. Its next commit carries a ticket. If that conflicts too, the lock table queues the ticket, and
+//     rejects other transactions that would change its keys. The fast path leaves those keys to the
+//     general path as soon as its node has applied the entry (fillWindow).
+//
+// So nodes take turns, and once a transaction is first, only fast-path commands that are already on
+// their way, expiry and clients of other protocols can make it conflict again. The leader holds
+// nothing back, so no command delays the others in its batch.
+
+var errBusy = errorReply("BUSY other clients kept changing the keys of this command, so it was not executed; retry it")
+
+// precedence is what the attempts of one transaction share.
+type precedence struct {
+	leave  func()       // leaves the retryQueue; nil before step 1
+	ticket uint64       // 0 before step 2
+	queued *command.Txn // the last commit, while the lock table may have the ticket
+	// blocked says that the last commit failed because of earlier tickets.
+	blocked bool
+}
+
+// transact runs a command until it does not conflict, and returns its last attempt.
+func (c *client) transact(cmd spec, args []string) (t *tx, reply any, err error) {
+	p := &precedence{}
+	defer func() { p.end(c, err) }()
+	t = newTx(c)
+	if c.conflicted {
+		// Without a ticket in its first commit, a follower's client would lose another round each
+		// time, in which the leader's clients commit several transactions.
+		t.precedence = p
+	}
+	var failures int
+	var deadline time.Time
+	for attempt := range maxAttempts {
+		if reply, err = t.run(cmd, args); err != errConflict {
+			if t.committed {
+				c.conflicted = attempt > 0
+			}
+			return t, reply, err
+		}
+		if err = p.enter(t); err != nil {
+			return t, nil, err
+		}
+		if p.blocked {
+			p.awaitTurn(c)
+		} else if failures++; failures == 1 {
+			deadline = time.Now().Add(retryTimeout)
+		} else if failures >= minAttempts && time.Now().After(deadline) {
+			break
+		}
+		used := slices.Collect(maps.Keys(t.keys))
+		t = newTx(c)
+		t.precedence, t.retried = p, true
+		t.declare(used...) // one read is a snapshot, which cannot conflict with itself
+	}
+	return t, nil, errBusy
+}
+
+// enter is step 1, for the keys of t. It does nothing the second time.
+func (p *precedence) enter(t *tx) error {
+	if p.leave != nil {
+		return nil
+	}
+	c := t.c
+	var ahead []<-chan struct{}
+	ahead, p.leave = c.frontend.retries.enter(slices.Collect(maps.Keys(t.keys)))
+	if c.svc.Level() >= locktable.TicketLevel {
+		p.ticket = rand.Uint64() | 1
+	}
+	if len(ahead) > 0 {
+		c.flush()
+	}
+	// Without a quorum, the timeouts of the transactions ahead must not add up.
+	check := time.NewTicker(outageAfter)
+	defer check.Stop()
+	for len(ahead) > 0 {
+		select {
+		case <-ahead[0]:
+			ahead = ahead[1:]
+		case <-check.C:
+			if err := c.callCluster(func() error { return c.svc.AwaitReady(c.conn) }); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// record notes the outcome of a commit that carried the ticket.
+func (p *precedence) record(x *command.Txn, out *locktable.Outcome) {
+	if p.queued = nil; out.Code == locktable.Conflict && p.ticket != 0 {
+		p.queued, p.blocked = x, out.Position > 0
+	}
+}
+
+// awaitTurn waits until this node's copy of the lock table has no ticket that blocks the last
+// commit. It returns early, because only another commit keeps the transaction's own ticket alive.
+func (p *precedence) awaitTurn(c *client) {
+	p.blocked = false
+	for limit := time.Now().Add(locktable.TicketTTL / 4); time.Now().Before(limit); {
+		if time.Sleep(ticketPoll); c.svc.Tickets().Ahead(p.queued) == 0 {
+			return
+		}
+	}
+}
+
+// end gives up the precedence. err is the result of the transaction.
+func (p *precedence) end(c *client, err error) {
+	if p.queued != nil && !isTimeout(err) { // the last attempt did not commit
+		_, _ = c.svc.DoTxn(c.conn, &command.Txn{Ticket: p.ticket}, nil) // if this fails, the ticket expires
+	}
+	if p.leave != nil {
+		p.leave()
+	}
+}
+
 // retryQueue makes the conflicting transactions of one node take turns, in FIFO order per key.
-// Otherwise N transactions that race for one key would need up to N attempts each. It affects only
-// efficiency: the lock table detects conflicts in any case.
 type retryQueue struct {
 	mu sync.Mutex // guards last
 	// last has, for each key, a channel that is closed when its newest transaction leaves.
 	last map[string]chan struct{}
 }
 
-// enter waits until the earlier transactions that share one of the keys have left, or for the
-// timeout. All keys are queued in one step, so transactions cannot wait for each other in a cycle.
-func (q *retryQueue) enter(keys []string, timeout time.Duration) (leave func()) {
-	done, ahead := make(chan struct{}), map[chan struct{}]struct{}{}
+// enter adds a transaction, and returns channels that are closed when the earlier ones that share a
+// key have left. All keys are queued in one step, so transactions cannot wait for each other in a
+// cycle.
+func (q *retryQueue) enter(keys []string) (ahead []<-chan struct{}, leave func()) {
+	done := make(chan struct{})
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	if q.last == nil {
 		q.last = make(map[string]chan struct{})
 	}
 	for _, key := range keys {
 		if previous := q.last[key]; previous != nil {
-			ahead[previous] = struct{}{}
+			ahead = append(ahead, previous)
 		}
 		q.last[key] = done
 	}
-	q.mu.Unlock()
-
-	leave = func() {
+	return ahead, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		for _, key := range keys {
@@ -40,13 +162,4 @@ func (q *retryQueue) enter(keys []string, timeout time.Duration) (leave func()) 
 		}
 		close(done)
 	}
-	expired := time.After(timeout)
-	for previous := range ahead {
-		select {
-		case <-previous:
-		case <-expired:
-			return leave
-		}
-	}
-	return leave
 }

@@ -40,7 +40,7 @@ func (t *tx) put(name string, k *key, v value) error {
 		}
 	}
 	t.saveUndo(name, k)
-	k.now, k.renewed = v, true
+	k.now, k.renewed, k.written = v, true, true
 	return nil
 }
 
@@ -52,7 +52,7 @@ func (t *tx) remove(name string, k *key) error {
 		}
 	}
 	t.saveUndo(name, k)
-	k.now = value{}
+	k.now, k.written = value{}, k.written || k.now.exists
 	return nil
 }
 
@@ -66,7 +66,7 @@ func (t *tx) runAtomically(cmd spec, args []string) (any, error) {
 	t.undo = outer
 	for name, old := range undo {
 		if k := t.keys[name]; err != nil {
-			k.now, k.renewed = old.now, old.renewed
+			k.now, k.renewed, k.written = old.now, old.renewed, old.written
 		} else {
 			t.saveUndo(name, &old)
 		}

@@ -22,7 +22,9 @@ import (
 //     recur.
 //  4. A rejected acquire waits in the lock's queue only if no command follows it.
 //  5. Permissions, rate limits and errors apply per command.
-//  6. If the write fails, only the grants whose replies were not written are revoked: the client
+//  6. A command that a transaction has precedence over (tx_retry.go) ends the window, and waits for
+//     its turn on the general path.
+//  7. If the write fails, only the grants whose replies were not written are revoked: the client
 //     may be using the others.
 type window struct {
 	entries   []windowEntry
@@ -87,6 +89,7 @@ func (w *window) recycle() {
 func (c *client) fillWindow(w *window) {
 	var buf [maxFastArgs][]byte
 	input, owner, upgraded := c.in.buffered(), c.owner(), c.svc.Level() >= locktable.TxnLevel
+	tickets := c.svc.Tickets()
 	if c.inOutage {
 		input = input[:min(int64(len(input)), c.outageEnd-c.in.consumed)]
 	}
@@ -96,24 +99,27 @@ func (c *client) fillWindow(w *window) {
 			return
 		}
 		op, ok := c.frontend.parseLockOp(args)
-		if !ok || op.conditional() && !upgraded {
+		if !ok || (op.conditional() && !upgraded) {
 			return
 		}
 		if _, repeated := w.conditional[string(op.key)]; repeated {
 			return
 		}
 		name, metadata := nameAndMetadata(op.key, op.value)
-		if !c.withinLimits(name, owner, metadata, max(op.acquireTTL, op.renewTTL)) {
+		if tickets != nil && tickets.Blocks(name, op.acquireTTL == 0 && !op.release) {
 			return
 		}
-		if input = input[size:]; op.conditional() && len(input) > 0 {
-			w.conditional[name] = struct{}{}
+		if !c.withinLimits(name, owner, metadata, max(op.acquireTTL, op.renewTTL)) {
+			return
 		}
 		e := windowEntry{size: size, label: op.label, replies: op.replies}
 		var cmd *command.Command
 		if op.acquireTTL > 0 {
 			e.acquire = &command.Acquire{Name: name, Key: service.NewKey(), Ttl: int64(op.acquireTTL), Owner: owner, Metadata: metadata}
 			cmd = c.claimReservation(e.acquire)
+		}
+		if input = input[size:]; (op.conditional() || cmd != nil) && len(input) > 0 {
+			w.conditional[name] = struct{}{}
 		}
 		switch {
 		case cmd != nil:
@@ -159,12 +165,12 @@ func (c *client) finish(e *windowEntry, p *service.Proposal, start time.Time, la
 	case isFreeButUnavailable(out):
 		err = errUnavailableKey
 	case out.Code == locktable.Held && e.acquire != nil && isContended(out.Holder.Waiters, out.Holder.Metadata):
-		if granted, _ := c.poll(e.acquire, last); granted != nil {
+		if granted, _ := c.poll(e.acquire, e.acquire.GetMetadata(), last); granted != nil {
 			c.reply(e.replies[absent], granted)
 		} else {
 			c.reply(e.replies[different])
 		}
-	case out.Code == locktable.Held || out.Code == locktable.ModeMismatch || out.Code == locktable.Conflict:
+	case out.Code == locktable.Held || out.Code == locktable.ModeMismatch:
 		c.reply(e.replies[different])
 	default:
 		err = apierr.FromOutcome(out)
@@ -175,10 +181,10 @@ func (c *client) finish(e *windowEntry, p *service.Proposal, start time.Time, la
 	c.observe(e.label, start, err)
 }
 
-// needsGeneralPath reports whether a command changed nothing and must run again: either a limit was
-// lowered after withinLimits had checked it, or rule 3 applies.
+// needsGeneralPath reports whether a command changed nothing and must run again: a limit was lowered
+// after withinLimits had checked it, the reservation that it claimed is gone, or rule 3 applies.
 func needsGeneralPath(cmd *command.Command, out *locktable.Outcome) bool {
-	if out.Code == locktable.Invalid {
+	if out.Code == locktable.Invalid || out.Code == locktable.Conflict {
 		return true
 	}
 	conditional := cmd.GetConditional()

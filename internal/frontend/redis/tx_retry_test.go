@@ -1,0 +1,154 @@
+package redis
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
+)
+
+// peer returns another frontend on the same lock table, which stands for another node. Its reads and
+// commits each take latency.
+func (s *testServer) peer(latency time.Duration) *testServer {
+	p := &testServer{Node: s.Node, t: s.t, frontend: New()}
+	p.svc = service.New(p, func() {})
+	p.afterRead = func() { time.Sleep(latency) }
+	p.beforeWrite = func(string) { time.Sleep(latency) }
+	return p
+}
+
+const incrementScript = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
+
+func TestFollowerGetsItsShareOfAContendedKey(t *testing.T) {
+	for _, clients := range []int{1, 8} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newServer(t)
+			nodes := []*testServer{s.peer(5 * time.Millisecond), s.peer(11 * time.Millisecond), s.peer(12 * time.Millisecond)}
+			commits, end := make([]atomic.Int64, len(nodes)), time.Now().Add(6*time.Second)
+			var wg sync.WaitGroup
+			for i := range clients * len(nodes) {
+				c := nodes[i%len(nodes)].connect()
+				wg.Go(func() {
+					for time.Now().Before(end) {
+						c.expect(":", "EVAL", incrementScript, "1", "n")
+						commits[i%len(nodes)].Add(1)
+					}
+				})
+			}
+			wg.Wait()
+			leader, follower, other := commits[0].Load(), commits[1].Load(), commits[2].Load()
+			if 3*min(follower, other) < leader {
+				t.Errorf("%d clients per node: the followers made %d and %d commits, want a third of the leader's %d", clients, follower, other, leader)
+			}
+			if got, want := s.connect().do("GET", "n"), strconv.FormatInt(leader+follower+other, 10); got != want {
+				t.Errorf("the counter is %s after %s increments", got, want)
+			}
+		})
+	}
+}
+
+func TestScriptFinishesWhileFastPathChangesItsKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		leader, follower := s.peer(time.Millisecond), s.peer(10*time.Millisecond)
+		script := []string{"EVAL", "return redis.call('set', 'held', redis.call('exists', unpack(KEYS)))", "20"}
+		var stop atomic.Bool
+		var wg sync.WaitGroup
+		for i := range 20 {
+			c, name := leader.connect(), fmt.Sprint("busy", i)
+			script = append(script, name)
+			wg.Go(func() {
+				for !stop.Load() {
+					c.expect("+OK", setNXCommand(name, "x")...)
+					c.expect(":1", "DELIFEQ", name, "x")
+				}
+			})
+		}
+		c := follower.connect()
+		for range 5 {
+			time.Sleep(5 * time.Millisecond)
+			before := follower.batches.Load()
+			c.expect("+OK", script...)
+			if got := follower.batches.Load() - before; got > 4 {
+				t.Errorf("the script took %d commits, want at most 4", got)
+			}
+		}
+		stop.Store(true)
+		wg.Wait()
+	})
+}
+
+func TestRetryWithoutWritesGivesUpItsTicket(t *testing.T) {
+	s := newServer(t)
+	c, conflicts := s.connect(), 0
+	s.beforeWrite = func(string) {
+		switch conflicts++; conflicts {
+		case 1:
+			s.hold("b", "")
+		case 2:
+			s.hold("a", "")
+		}
+	}
+	c.expect(":0", "EVAL", "redis.call('exists', 'b') return redis.call('setnx', 'a', 1)", "0")
+	if conflicts != 3 || s.Tickets() != nil {
+		t.Errorf("got %d commits and the tickets %v, want 3 and none", conflicts, s.Tickets().Records())
+	}
+}
+
+func TestTicketOfFailedNodeDelaysReleasesButNotRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		c := s.connect()
+		s.hold("a", "")
+		s.apply(staleTicket("a"), locktable.Conflict)
+		start := time.Now()
+		c.expect("+OK", "SET", "a", "x", "IFEQ", "x", "PX", "60000")
+		c.expect(":1", "PEXPIRE", "a", "60000")
+		if took := time.Since(start); took > 0 {
+			t.Errorf("the renewals took %v, want no wait", took)
+		}
+		c.expectPipeline(":1 +OK", []string{"DELIFEQ", "a", "x"}, setNXCommand("a", "y"))
+		if took := time.Since(start); took < locktable.TicketTTL || took > 2*locktable.TicketTTL {
+			t.Errorf("the release took %v, want about %v", took, locktable.TicketTTL)
+		}
+	})
+}
+
+// staleTicket returns a transaction that conflicts, and so queues its ticket.
+func staleTicket(lock string) *command.Command {
+	return command.FromTxn(&command.Txn{Ticket: 2, Locks: []*command.TxnLock{{Name: lock, Token: 1 << 50}}})
+}
+
+func TestWatchSeesChangesThatWereUndone(t *testing.T) {
+	settings := locktable.DefaultSettings()
+	settings.MaxHistory = 1
+	for name, commands := range map[string][]string{
+		"lease that left the history": {"SET free 1", "DEL free", "SET other 1", "DEL other"},
+		"set and delete in a script":  {"EVAL redis.call('set','free',1)redis.call('del','free') 0"},
+		"count up and down":           {"HINCRBY held me 1", "HINCRBY held me -1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newServer(t)
+			s.apply(command.FromConfigure(&command.Configure{Settings: settings}), locktable.Done)
+			watcher, other := s.connect(), s.connect()
+			other.expect(":1", "HINCRBY", "held", "me", "1")
+			watcher.expect("+OK", "WATCH", "free", "held")
+			for _, command := range commands {
+				other.do(strings.Fields(command)...)
+			}
+			watcher.expectMulti("*-1", "SET a 1")
+
+			watcher.expect("+OK", "WATCH", "free", "held")
+			other.expectPipeline("+OK :1", setNXCommand("unrelated", "x"), []string{"DEL", "unrelated"})
+			watcher.expectMulti("[+OK]", "SET a 1")
+		})
+	}
+}
