@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // node is a member of a three-node cluster. Its data survives a kill.
@@ -22,6 +23,12 @@ type node struct {
 // startNodes starts a durable cluster with all protocols, and waits until it is ready.
 func startNodes(t *testing.T, flags ...string) []*node {
 	t.Helper()
+	return startNodesApart(t, 0, flags...)
+}
+
+// startNodesApart is startNodes with a delay in each direction between the nodes.
+func startNodesApart(t *testing.T, delay time.Duration, flags ...string) []*node {
+	t.Helper()
 	var nodes []*node
 	var members []string
 	for i := range 3 {
@@ -30,8 +37,13 @@ func startNodes(t *testing.T, flags ...string) []*node {
 	}
 	dir := t.TempDir()
 	for _, n := range nodes {
+		listen := n.host + ":7334"
+		if delay > 0 {
+			listen = n.host + ":7335"
+			relayWithDelay(t, n.host+":7334", listen, delay)
+		}
 		n.argv = []string{
-			program, "serve", "--name", n.name, "--data-dir", filepath.Join(dir, n.name), "--cluster-listen", n.host + ":7334", "--cluster", strings.Join(members, ","),
+			program, "serve", "--name", n.name, "--data-dir", filepath.Join(dir, n.name), "--cluster-listen", listen, "--cluster", strings.Join(members, ","),
 			"--listen", addressOf(n.host, "HTTP"), "--terraform", "--redis-listen", addressOf(n.host, "Redis"), "--mysql-listen", addressOf(n.host, "MySQL"),
 		}
 		n.argv = append(n.argv, flags...)
@@ -46,7 +58,12 @@ func startNodes(t *testing.T, flags ...string) []*node {
 // startFollower starts a cluster and returns the host of a follower.
 func startFollower(t *testing.T) string {
 	t.Helper()
-	nodes := startNodes(t)
+	return followerOf(t, startNodes(t))
+}
+
+// followerOf returns the host of a follower.
+func followerOf(t *testing.T, nodes []*node) string {
+	t.Helper()
 	return nodes[(slices.Index(nodes, leaderOf(t, nodes))+1)%len(nodes)].host
 }
 

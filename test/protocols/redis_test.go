@@ -5,6 +5,7 @@ package protocols
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/document"
 )
@@ -13,6 +14,7 @@ var redisClients = []client{
 	{"Redis", "redis-cli", []string{"bash", "redis_cli.sh"}, 6},
 	{"Redis", "redis-py", python("redis_py.py"), 6},
 	{"Redis", "python-redis-lock", python("python_redis_lock.py"), 5},
+	{"Redis", "walrus", python("py_walrus.py"), 3},
 	{"Redis", "Tooz", python("py_tooz.py", "redis"), 4},
 	{"Redis", "redlock (npm)", []string{"node", "node_redlock.mjs"}, 5},
 	{"Redis", "redis-semaphore (npm)", []string{"node", "redis_semaphore.mjs"}, 4},
@@ -40,6 +42,13 @@ func TestSharedConnectionAtFollower(t *testing.T) {
 			c.run(t, follower)
 		})
 	}
+}
+
+// Redisson renews all locks of a process with one script, which must not starve while other threads
+// change some of them.
+func TestRedissonWatchdogAtDistantFollower(t *testing.T) {
+	follower := followerOf(t, startNodesApart(t, 5*time.Millisecond, "--cluster-timing", "wan"))
+	client{"Redis", "Redisson", java("RedissonWatchdog"), 2}.run(t, follower)
 }
 
 // golang returns the command that runs one client of the program in clients/go, which make

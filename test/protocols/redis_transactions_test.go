@@ -34,7 +34,8 @@ func compareRandomTransactions(t *testing.T, ourHost, redisHost string) {
 			{"EVAL", redissonRenew, "2", "lock", "free", "600000", value, value},
 		}
 		if conn == 1 { // a transaction can change a hash only by one step
-			commands = append(commands, []string{"EVAL", redissonLock, "1", "lock", "600000", value}, []string{"DEL", "lock"})
+			commands = append(commands, []string{"EVAL", redissonLock, "1", "lock", "600000", value}, []string{"DEL", "lock"},
+				[]string{"EVAL", "return redis.call('set', KEYS[1], 1, 'NX') and redis.call('del', KEYS[1])", "1", key})
 		}
 		do(conn, commands[random.IntN(len(commands))]...)
 	}
