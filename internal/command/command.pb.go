@@ -1886,7 +1886,9 @@ type ClaimTask struct {
 	Request   uint64 `protobuf:"varint,16,opt,name=request,proto3" json:"request,omitempty"`
 	// Orders the runs of a task: a higher revision starts a new run, and a lower one is outdated.
 	// 0 means none.
-	Revision      uint64 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`
+	Revision uint64 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The schedule from which the proposer computed the period.
+	Schedule      *TaskSchedule `protobuf:"bytes,18,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2040,6 +2042,94 @@ func (x *ClaimTask) GetRevision() uint64 {
 	return 0
 }
 
+func (x *ClaimTask) GetSchedule() *TaskSchedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// TaskSchedule says when the runs of a task are due. The lock table stores and compares it, but
+// never evaluates it.
+type TaskSchedule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Either a period, or a cron expression with an optional time zone.
+	Every int64  `protobuf:"varint,1,opt,name=every,proto3" json:"every,omitempty"`
+	Cron  string `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
+	Zone  string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
+	// How long after its scheduled time a run may start, and must have succeeded; 0 means until the
+	// next run is due.
+	StartWithin   int64 `protobuf:"varint,4,opt,name=start_within,json=startWithin,proto3" json:"start_within,omitempty"`
+	OverdueAfter  int64 `protobuf:"varint,5,opt,name=overdue_after,json=overdueAfter,proto3" json:"overdue_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskSchedule) Reset() {
+	*x = TaskSchedule{}
+	mi := &file_internal_command_command_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskSchedule) ProtoMessage() {}
+
+func (x *TaskSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskSchedule.ProtoReflect.Descriptor instead.
+func (*TaskSchedule) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *TaskSchedule) GetEvery() int64 {
+	if x != nil {
+		return x.Every
+	}
+	return 0
+}
+
+func (x *TaskSchedule) GetCron() string {
+	if x != nil {
+		return x.Cron
+	}
+	return ""
+}
+
+func (x *TaskSchedule) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *TaskSchedule) GetStartWithin() int64 {
+	if x != nil {
+		return x.StartWithin
+	}
+	return 0
+}
+
+func (x *TaskSchedule) GetOverdueAfter() int64 {
+	if x != nil {
+		return x.OverdueAfter
+	}
+	return 0
+}
+
 // FinishTask reports the end of an attempt.
 type FinishTask struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2056,7 +2146,7 @@ type FinishTask struct {
 
 func (x *FinishTask) Reset() {
 	*x = FinishTask{}
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2158,7 @@ func (x *FinishTask) String() string {
 func (*FinishTask) ProtoMessage() {}
 
 func (x *FinishTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2171,7 @@ func (x *FinishTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTask.ProtoReflect.Descriptor instead.
 func (*FinishTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FinishTask) GetName() string {
@@ -2143,7 +2233,7 @@ type RenewTask struct {
 
 func (x *RenewTask) Reset() {
 	*x = RenewTask{}
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2245,7 @@ func (x *RenewTask) String() string {
 func (*RenewTask) ProtoMessage() {}
 
 func (x *RenewTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2258,7 @@ func (x *RenewTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewTask.ProtoReflect.Descriptor instead.
 func (*RenewTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RenewTask) GetName() string {
@@ -2225,7 +2315,7 @@ type ForgetTask struct {
 
 func (x *ForgetTask) Reset() {
 	*x = ForgetTask{}
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2327,7 @@ func (x *ForgetTask) String() string {
 func (*ForgetTask) ProtoMessage() {}
 
 func (x *ForgetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2340,7 @@ func (x *ForgetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetTask.ProtoReflect.Descriptor instead.
 func (*ForgetTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ForgetTask) GetName() string {
@@ -2282,7 +2372,7 @@ type SettleTask struct {
 
 func (x *SettleTask) Reset() {
 	*x = SettleTask{}
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2294,7 +2384,7 @@ func (x *SettleTask) String() string {
 func (*SettleTask) ProtoMessage() {}
 
 func (x *SettleTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2307,7 +2397,7 @@ func (x *SettleTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleTask.ProtoReflect.Descriptor instead.
 func (*SettleTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SettleTask) GetName() string {
@@ -2353,7 +2443,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2365,7 +2455,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2378,7 +2468,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Ask) GetName() string {
@@ -2425,7 +2515,7 @@ type Break struct {
 
 func (x *Break) Reset() {
 	*x = Break{}
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2527,7 @@ func (x *Break) String() string {
 func (*Break) ProtoMessage() {}
 
 func (x *Break) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2540,7 @@ func (x *Break) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Break.ProtoReflect.Descriptor instead.
 func (*Break) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Break) GetName() string {
@@ -2515,7 +2605,7 @@ type AccessToken struct {
 
 func (x *AccessToken) Reset() {
 	*x = AccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2617,7 @@ func (x *AccessToken) String() string {
 func (*AccessToken) ProtoMessage() {}
 
 func (x *AccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2630,7 @@ func (x *AccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessToken.ProtoReflect.Descriptor instead.
 func (*AccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AccessToken) GetName() string {
@@ -2666,7 +2756,7 @@ type Claimed struct {
 
 func (x *Claimed) Reset() {
 	*x = Claimed{}
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2768,7 @@ func (x *Claimed) String() string {
 func (*Claimed) ProtoMessage() {}
 
 func (x *Claimed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2781,7 @@ func (x *Claimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claimed.ProtoReflect.Descriptor instead.
 func (*Claimed) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Claimed) GetName() string {
@@ -2721,7 +2811,7 @@ type PutAccessToken struct {
 
 func (x *PutAccessToken) Reset() {
 	*x = PutAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2823,7 @@ func (x *PutAccessToken) String() string {
 func (*PutAccessToken) ProtoMessage() {}
 
 func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2836,7 @@ func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutAccessToken.ProtoReflect.Descriptor instead.
 func (*PutAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PutAccessToken) GetAccessToken() *AccessToken {
@@ -2773,7 +2863,7 @@ type RemoveAccessToken struct {
 
 func (x *RemoveAccessToken) Reset() {
 	*x = RemoveAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2785,7 +2875,7 @@ func (x *RemoveAccessToken) String() string {
 func (*RemoveAccessToken) ProtoMessage() {}
 
 func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2798,7 +2888,7 @@ func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessToken.ProtoReflect.Descriptor instead.
 func (*RemoveAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveAccessToken) GetName() string {
@@ -2832,7 +2922,7 @@ type PutLimit struct {
 
 func (x *PutLimit) Reset() {
 	*x = PutLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +2934,7 @@ func (x *PutLimit) String() string {
 func (*PutLimit) ProtoMessage() {}
 
 func (x *PutLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +2947,7 @@ func (x *PutLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimit.ProtoReflect.Descriptor instead.
 func (*PutLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PutLimit) GetName() string {
@@ -2911,7 +3001,7 @@ type RemoveLimit struct {
 
 func (x *RemoveLimit) Reset() {
 	*x = RemoveLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2923,7 +3013,7 @@ func (x *RemoveLimit) String() string {
 func (*RemoveLimit) ProtoMessage() {}
 
 func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2936,7 +3026,7 @@ func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLimit.ProtoReflect.Descriptor instead.
 func (*RemoveLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveLimit) GetName() string {
@@ -2962,7 +3052,7 @@ type ResetLock struct {
 
 func (x *ResetLock) Reset() {
 	*x = ResetLock{}
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3064,7 @@ func (x *ResetLock) String() string {
 func (*ResetLock) ProtoMessage() {}
 
 func (x *ResetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3077,7 @@ func (x *ResetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetLock.ProtoReflect.Descriptor instead.
 func (*ResetLock) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResetLock) GetName() string {
@@ -3033,7 +3123,7 @@ type HandOver struct {
 
 func (x *HandOver) Reset() {
 	*x = HandOver{}
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3045,7 +3135,7 @@ func (x *HandOver) String() string {
 func (*HandOver) ProtoMessage() {}
 
 func (x *HandOver) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3058,7 +3148,7 @@ func (x *HandOver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOver.ProtoReflect.Descriptor instead.
 func (*HandOver) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HandOver) GetName() string {
@@ -3109,7 +3199,7 @@ type Calendar struct {
 
 func (x *Calendar) Reset() {
 	*x = Calendar{}
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3211,7 @@ func (x *Calendar) String() string {
 func (*Calendar) ProtoMessage() {}
 
 func (x *Calendar) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3224,7 @@ func (x *Calendar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calendar.ProtoReflect.Descriptor instead.
 func (*Calendar) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Calendar) GetAt() int64 {
@@ -3161,7 +3251,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3263,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3276,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -3207,7 +3297,7 @@ type Raise struct {
 
 func (x *Raise) Reset() {
 	*x = Raise{}
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3309,7 @@ func (x *Raise) String() string {
 func (*Raise) ProtoMessage() {}
 
 func (x *Raise) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3322,7 @@ func (x *Raise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Raise.ProtoReflect.Descriptor instead.
 func (*Raise) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Raise) GetVersion() uint32 {
@@ -3281,7 +3371,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3293,7 +3383,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3306,7 +3396,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Settings) GetMaxTtl() int64 {
@@ -3497,7 +3587,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3599,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3612,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -3695,7 +3785,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3797,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3810,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -3814,7 +3904,7 @@ type Ticket struct {
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +3916,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +3929,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Ticket) GetId() uint64 {
@@ -3880,7 +3970,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +3982,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +3995,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Stamp) GetName() string {
@@ -3934,7 +4024,7 @@ type CalendarAnchor struct {
 
 func (x *CalendarAnchor) Reset() {
 	*x = CalendarAnchor{}
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4036,7 @@ func (x *CalendarAnchor) String() string {
 func (*CalendarAnchor) ProtoMessage() {}
 
 func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4049,7 @@ func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarAnchor.ProtoReflect.Descriptor instead.
 func (*CalendarAnchor) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CalendarAnchor) GetNow() int64 {
@@ -3994,7 +4084,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4006,7 +4096,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4019,7 +4109,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SessionRecord) GetId() string {
@@ -4101,7 +4191,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4113,7 +4203,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4126,7 +4216,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Reply) GetRequest() uint64 {
@@ -4187,7 +4277,7 @@ type LockRecord struct {
 
 func (x *LockRecord) Reset() {
 	*x = LockRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4199,7 +4289,7 @@ func (x *LockRecord) String() string {
 func (*LockRecord) ProtoMessage() {}
 
 func (x *LockRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4212,7 +4302,7 @@ func (x *LockRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRecord.ProtoReflect.Descriptor instead.
 func (*LockRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LockRecord) GetName() string {
@@ -4314,7 +4404,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4326,7 +4416,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4339,7 +4429,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Rate) GetPer() int64 {
@@ -4382,7 +4472,7 @@ type AskRecord struct {
 
 func (x *AskRecord) Reset() {
 	*x = AskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4394,7 +4484,7 @@ func (x *AskRecord) String() string {
 func (*AskRecord) ProtoMessage() {}
 
 func (x *AskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4407,7 +4497,7 @@ func (x *AskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRecord.ProtoReflect.Descriptor instead.
 func (*AskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AskRecord) GetOwner() string {
@@ -4487,7 +4577,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4589,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4602,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Claim) GetKey() string {
@@ -4701,7 +4791,7 @@ type Rank struct {
 
 func (x *Rank) Reset() {
 	*x = Rank{}
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4803,7 @@ func (x *Rank) String() string {
 func (*Rank) ProtoMessage() {}
 
 func (x *Rank) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4816,7 @@ func (x *Rank) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rank.ProtoReflect.Descriptor instead.
 func (*Rank) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Rank) GetTime() int64 {
@@ -4754,7 +4844,7 @@ type FirstGrant struct {
 
 func (x *FirstGrant) Reset() {
 	*x = FirstGrant{}
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4766,7 +4856,7 @@ func (x *FirstGrant) String() string {
 func (*FirstGrant) ProtoMessage() {}
 
 func (x *FirstGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4779,7 +4869,7 @@ func (x *FirstGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstGrant.ProtoReflect.Descriptor instead.
 func (*FirstGrant) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FirstGrant) GetSince() int64 {
@@ -4798,20 +4888,22 @@ func (x *FirstGrant) GetWaited() int64 {
 
 // TaskTerms are the options of a task claim; see ClaimTask.
 type TaskTerms struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Keep          int64                  `protobuf:"varint,1,opt,name=keep,proto3" json:"keep,omitempty"`
-	MaxAttempts   uint32                 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	RetryDelay    int64                  `protobuf:"varint,3,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
-	AtMostOnce    bool                   `protobuf:"varint,4,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
-	AtLeast       int64                  `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
-	Revision      uint64                 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Keep        int64                  `protobuf:"varint,1,opt,name=keep,proto3" json:"keep,omitempty"`
+	MaxAttempts uint32                 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	RetryDelay  int64                  `protobuf:"varint,3,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
+	AtMostOnce  bool                   `protobuf:"varint,4,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
+	AtLeast     int64                  `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	Revision    uint64                 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The waiter's schedule is not that of the current run.
+	OtherSchedule bool `protobuf:"varint,7,opt,name=other_schedule,json=otherSchedule,proto3" json:"other_schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskTerms) Reset() {
 	*x = TaskTerms{}
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4823,7 +4915,7 @@ func (x *TaskTerms) String() string {
 func (*TaskTerms) ProtoMessage() {}
 
 func (x *TaskTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4836,7 +4928,7 @@ func (x *TaskTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskTerms.ProtoReflect.Descriptor instead.
 func (*TaskTerms) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TaskTerms) GetKeep() int64 {
@@ -4881,6 +4973,13 @@ func (x *TaskTerms) GetRevision() uint64 {
 	return 0
 }
 
+func (x *TaskTerms) GetOtherSchedule() bool {
+	if x != nil {
+		return x.OtherSchedule
+	}
+	return false
+}
+
 // TaskRecord is one task, with the terms of its newest claim.
 type TaskRecord struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -4916,13 +5015,15 @@ type TaskRecord struct {
 	// The revision of the newest run, and the revision that the newest claim named.
 	Revision      uint64 `protobuf:"varint,25,opt,name=revision,proto3" json:"revision,omitempty"`
 	ClaimRevision uint64 `protobuf:"varint,26,opt,name=claim_revision,json=claimRevision,proto3" json:"claim_revision,omitempty"`
+	// Absent for a task that has had neither a schedule nor a revision.
+	Series        *TaskSeries `protobuf:"bytes,27,opt,name=series,proto3" json:"series,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4934,7 +5035,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4947,7 +5048,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TaskRecord) GetName() string {
@@ -5132,6 +5233,300 @@ func (x *TaskRecord) GetClaimRevision() uint64 {
 	return 0
 }
 
+func (x *TaskRecord) GetSeries() *TaskSeries {
+	if x != nil {
+		return x.Series
+	}
+	return nil
+}
+
+// TaskSeries is what a task with a schedule or revisions remembers beyond its current run. The
+// records inside it have only the fields that describe a run.
+type TaskSeries struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Most recently claimed first.
+	Schedules []*KnownSchedule `protobuf:"bytes,1,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	// Oldest first.
+	Runs []*PastRun `protobuf:"bytes,2,rep,name=runs,proto3" json:"runs,omitempty"`
+	// Wall-clock time; 0 if no run has succeeded.
+	LastSuccess int64 `protobuf:"varint,3,opt,name=last_success,json=lastSuccess,proto3" json:"last_success,omitempty"`
+	// The run to return to if the grant of the current revision is revoked.
+	Previous      *TaskRecord `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskSeries) Reset() {
+	*x = TaskSeries{}
+	mi := &file_internal_command_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskSeries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskSeries) ProtoMessage() {}
+
+func (x *TaskSeries) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskSeries.ProtoReflect.Descriptor instead.
+func (*TaskSeries) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *TaskSeries) GetSchedules() []*KnownSchedule {
+	if x != nil {
+		return x.Schedules
+	}
+	return nil
+}
+
+func (x *TaskSeries) GetRuns() []*PastRun {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *TaskSeries) GetLastSuccess() int64 {
+	if x != nil {
+		return x.LastSuccess
+	}
+	return 0
+}
+
+func (x *TaskSeries) GetPrevious() *TaskRecord {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+// KnownSchedule is a schedule with which a task has been claimed. Times are by the wall clock.
+type KnownSchedule struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Schedule  *TaskSchedule          `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	FirstSeen int64                  `protobuf:"varint,2,opt,name=first_seen,json=firstSeen,proto3" json:"first_seen,omitempty"`
+	// The end of the period in which it was last claimed.
+	SeenUntil int64 `protobuf:"varint,3,opt,name=seen_until,json=seenUntil,proto3" json:"seen_until,omitempty"`
+	// No run that is scheduled before this time needs to succeed.
+	Covered int64 `protobuf:"varint,4,opt,name=covered,proto3" json:"covered,omitempty"`
+	// The period of its newest run, and that run if it is not the task's current one.
+	SlotStart     int64       `protobuf:"varint,5,opt,name=slot_start,json=slotStart,proto3" json:"slot_start,omitempty"`
+	SlotEnd       int64       `protobuf:"varint,6,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
+	Parked        *TaskRecord `protobuf:"bytes,7,opt,name=parked,proto3" json:"parked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KnownSchedule) Reset() {
+	*x = KnownSchedule{}
+	mi := &file_internal_command_command_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KnownSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KnownSchedule) ProtoMessage() {}
+
+func (x *KnownSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KnownSchedule.ProtoReflect.Descriptor instead.
+func (*KnownSchedule) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *KnownSchedule) GetSchedule() *TaskSchedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *KnownSchedule) GetFirstSeen() int64 {
+	if x != nil {
+		return x.FirstSeen
+	}
+	return 0
+}
+
+func (x *KnownSchedule) GetSeenUntil() int64 {
+	if x != nil {
+		return x.SeenUntil
+	}
+	return 0
+}
+
+func (x *KnownSchedule) GetCovered() int64 {
+	if x != nil {
+		return x.Covered
+	}
+	return 0
+}
+
+func (x *KnownSchedule) GetSlotStart() int64 {
+	if x != nil {
+		return x.SlotStart
+	}
+	return 0
+}
+
+func (x *KnownSchedule) GetSlotEnd() int64 {
+	if x != nil {
+		return x.SlotEnd
+	}
+	return 0
+}
+
+func (x *KnownSchedule) GetParked() *TaskRecord {
+	if x != nil {
+		return x.Parked
+	}
+	return nil
+}
+
+// PastRun is an entry in the history of a task. Times are by the wall clock.
+type PastRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Outcome       uint32                 `protobuf:"varint,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	SlotStart     int64                  `protobuf:"varint,2,opt,name=slot_start,json=slotStart,proto3" json:"slot_start,omitempty"`
+	SlotEnd       int64                  `protobuf:"varint,3,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
+	Revision      uint64                 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
+	Owner         string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	Started       int64                  `protobuf:"varint,6,opt,name=started,proto3" json:"started,omitempty"`
+	Duration      int64                  `protobuf:"varint,7,opt,name=duration,proto3" json:"duration,omitempty"`
+	Attempts      uint32                 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Text          string                 `protobuf:"bytes,9,opt,name=text,proto3" json:"text,omitempty"`
+	BlockedUntil  int64                  `protobuf:"varint,10,opt,name=blocked_until,json=blockedUntil,proto3" json:"blocked_until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastRun) Reset() {
+	*x = PastRun{}
+	mi := &file_internal_command_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastRun) ProtoMessage() {}
+
+func (x *PastRun) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastRun.ProtoReflect.Descriptor instead.
+func (*PastRun) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *PastRun) GetOutcome() uint32 {
+	if x != nil {
+		return x.Outcome
+	}
+	return 0
+}
+
+func (x *PastRun) GetSlotStart() int64 {
+	if x != nil {
+		return x.SlotStart
+	}
+	return 0
+}
+
+func (x *PastRun) GetSlotEnd() int64 {
+	if x != nil {
+		return x.SlotEnd
+	}
+	return 0
+}
+
+func (x *PastRun) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *PastRun) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *PastRun) GetStarted() int64 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *PastRun) GetDuration() int64 {
+	if x != nil {
+		return x.Duration
+	}
+	return 0
+}
+
+func (x *PastRun) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *PastRun) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *PastRun) GetBlockedUntil() int64 {
+	if x != nil {
+		return x.BlockedUntil
+	}
+	return 0
+}
+
 // HistoryRecord is a chunk of the lease history, oldest first.
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5142,7 +5537,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5154,7 +5549,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5167,7 +5562,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HistoryRecord) GetHolds() []*PastHold {
@@ -5202,7 +5597,7 @@ type PastHold struct {
 
 func (x *PastHold) Reset() {
 	*x = PastHold{}
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5214,7 +5609,7 @@ func (x *PastHold) String() string {
 func (*PastHold) ProtoMessage() {}
 
 func (x *PastHold) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5227,7 +5622,7 @@ func (x *PastHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastHold.ProtoReflect.Descriptor instead.
 func (*PastHold) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PastHold) GetName() string {
@@ -5341,7 +5736,7 @@ type BrokenRecord struct {
 
 func (x *BrokenRecord) Reset() {
 	*x = BrokenRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5353,7 +5748,7 @@ func (x *BrokenRecord) String() string {
 func (*BrokenRecord) ProtoMessage() {}
 
 func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5366,7 +5761,7 @@ func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenRecord.ProtoReflect.Descriptor instead.
 func (*BrokenRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *BrokenRecord) GetKey() string {
@@ -5414,7 +5809,7 @@ type ReceiptRecord struct {
 
 func (x *ReceiptRecord) Reset() {
 	*x = ReceiptRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5426,7 +5821,7 @@ func (x *ReceiptRecord) String() string {
 func (*ReceiptRecord) ProtoMessage() {}
 
 func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5439,7 +5834,7 @@ func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRecord.ProtoReflect.Descriptor instead.
 func (*ReceiptRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReceiptRecord) GetKey() string {
@@ -5493,7 +5888,7 @@ type SpentRecord struct {
 
 func (x *SpentRecord) Reset() {
 	*x = SpentRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5505,7 +5900,7 @@ func (x *SpentRecord) String() string {
 func (*SpentRecord) ProtoMessage() {}
 
 func (x *SpentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5518,7 +5913,7 @@ func (x *SpentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpentRecord.ProtoReflect.Descriptor instead.
 func (*SpentRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SpentRecord) GetKeys() []*Spent {
@@ -5529,16 +5924,18 @@ func (x *SpentRecord) GetKeys() []*Spent {
 }
 
 type Spent struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	At            int64                  `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	At    int64                  `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	// If the key finished an attempt of a task: a 16-bit digest of the task's name and the verdict.
+	Mark          uint32 `protobuf:"varint,3,opt,name=mark,proto3" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Spent) Reset() {
 	*x = Spent{}
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5550,7 +5947,7 @@ func (x *Spent) String() string {
 func (*Spent) ProtoMessage() {}
 
 func (x *Spent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5563,7 +5960,7 @@ func (x *Spent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spent.ProtoReflect.Descriptor instead.
 func (*Spent) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Spent) GetKey() string {
@@ -5576,6 +5973,13 @@ func (x *Spent) GetKey() string {
 func (x *Spent) GetAt() int64 {
 	if x != nil {
 		return x.At
+	}
+	return 0
+}
+
+func (x *Spent) GetMark() uint32 {
+	if x != nil {
+		return x.Mark
 	}
 	return 0
 }
@@ -5597,7 +6001,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5609,7 +6013,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5622,7 +6026,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotTrailer) GetSessions() uint64 {
@@ -5867,7 +6271,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"F\n" +
 	"\vEndSessions\x12!\n" +
 	"\faccess_token\x18\x01 \x01(\tR\vaccessToken\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\tR\x05after\"\xcd\x03\n" +
+	"\x05after\x18\x02 \x01(\tR\x05after\"\x92\x04\n" +
 	"\tClaimTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -5890,7 +6294,14 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x0f \x01(\x06R\trequestId\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\x04R\arequest\x12 \n" +
-	"\brevision\x18\x11 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\"\x92\x01\n" +
+	"\brevision\x18\x11 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12C\n" +
+	"\bschedule\x18\x12 \x01(\v2!.doubledutch.command.TaskScheduleB\x04\x88\xb5\x18\x06R\bschedule\"\x94\x01\n" +
+	"\fTaskSchedule\x12\x14\n" +
+	"\x05every\x18\x01 \x01(\x03R\x05every\x12\x12\n" +
+	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x12\n" +
+	"\x04zone\x18\x03 \x01(\tR\x04zone\x12!\n" +
+	"\fstart_within\x18\x04 \x01(\x03R\vstartWithin\x12#\n" +
+	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\x92\x01\n" +
 	"\n" +
 	"FinishTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -6129,7 +6540,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"FirstGrant\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
-	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\xc2\x01\n" +
+	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\xef\x01\n" +
 	"\tTaskTerms\x12\x12\n" +
 	"\x04keep\x18\x01 \x01(\x03R\x04keep\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x1f\n" +
@@ -6138,7 +6549,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\fat_most_once\x18\x04 \x01(\bR\n" +
 	"atMostOnce\x12\x19\n" +
 	"\bat_least\x18\x05 \x01(\x03R\aatLeast\x12 \n" +
-	"\brevision\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\"\x9c\x06\n" +
+	"\brevision\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12+\n" +
+	"\x0eother_schedule\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\rotherSchedule\"\xdb\x06\n" +
 	"\n" +
 	"TaskRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -6170,7 +6582,38 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\awaiters\x18\x17 \x03(\v2\x1a.doubledutch.command.ClaimR\awaiters\x12\x19\n" +
 	"\blast_run\x18\x18 \x01(\x03R\alastRun\x12 \n" +
 	"\brevision\x18\x19 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12+\n" +
-	"\x0eclaim_revision\x18\x1a \x01(\x04B\x04\x88\xb5\x18\x05R\rclaimRevision\"D\n" +
+	"\x0eclaim_revision\x18\x1a \x01(\x04B\x04\x88\xb5\x18\x05R\rclaimRevision\x12=\n" +
+	"\x06series\x18\x1b \x01(\v2\x1f.doubledutch.command.TaskSeriesB\x04\x88\xb5\x18\x06R\x06series\"\xe0\x01\n" +
+	"\n" +
+	"TaskSeries\x12@\n" +
+	"\tschedules\x18\x01 \x03(\v2\".doubledutch.command.KnownScheduleR\tschedules\x120\n" +
+	"\x04runs\x18\x02 \x03(\v2\x1c.doubledutch.command.PastRunR\x04runs\x12!\n" +
+	"\flast_success\x18\x03 \x01(\x03R\vlastSuccess\x12;\n" +
+	"\bprevious\x18\x04 \x01(\v2\x1f.doubledutch.command.TaskRecordR\bprevious\"\x99\x02\n" +
+	"\rKnownSchedule\x12=\n" +
+	"\bschedule\x18\x01 \x01(\v2!.doubledutch.command.TaskScheduleR\bschedule\x12\x1d\n" +
+	"\n" +
+	"first_seen\x18\x02 \x01(\x03R\tfirstSeen\x12\x1d\n" +
+	"\n" +
+	"seen_until\x18\x03 \x01(\x03R\tseenUntil\x12\x18\n" +
+	"\acovered\x18\x04 \x01(\x03R\acovered\x12\x1d\n" +
+	"\n" +
+	"slot_start\x18\x05 \x01(\x03R\tslotStart\x12\x19\n" +
+	"\bslot_end\x18\x06 \x01(\x03R\aslotEnd\x127\n" +
+	"\x06parked\x18\a \x01(\v2\x1f.doubledutch.command.TaskRecordR\x06parked\"\x9a\x02\n" +
+	"\aPastRun\x12\x18\n" +
+	"\aoutcome\x18\x01 \x01(\rR\aoutcome\x12\x1d\n" +
+	"\n" +
+	"slot_start\x18\x02 \x01(\x03R\tslotStart\x12\x19\n" +
+	"\bslot_end\x18\x03 \x01(\x03R\aslotEnd\x12\x1a\n" +
+	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x18\n" +
+	"\astarted\x18\x06 \x01(\x03R\astarted\x12\x1a\n" +
+	"\bduration\x18\a \x01(\x03R\bduration\x12\x1a\n" +
+	"\battempts\x18\b \x01(\rR\battempts\x12\x12\n" +
+	"\x04text\x18\t \x01(\tR\x04text\x12#\n" +
+	"\rblocked_until\x18\n" +
+	" \x01(\x03R\fblockedUntil\"D\n" +
 	"\rHistoryRecord\x123\n" +
 	"\x05holds\x18\x01 \x03(\v2\x1d.doubledutch.command.PastHoldR\x05holds\"\xdf\x02\n" +
 	"\bPastHold\x12\x12\n" +
@@ -6202,10 +6645,11 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04take\x18\x05 \x01(\rR\x04take\x12\x14\n" +
 	"\x05until\x18\x06 \x01(\x03R\x05until\"=\n" +
 	"\vSpentRecord\x12.\n" +
-	"\x04keys\x18\x01 \x03(\v2\x1a.doubledutch.command.SpentR\x04keys\")\n" +
+	"\x04keys\x18\x01 \x03(\v2\x1a.doubledutch.command.SpentR\x04keys\"C\n" +
 	"\x05Spent\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\x03R\x02at\"\xed\x01\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x18\n" +
+	"\x04mark\x18\x03 \x01(\rB\x04\x88\xb5\x18\x06R\x04mark\"\xed\x01\n" +
 	"\x0fSnapshotTrailer\x12\x1a\n" +
 	"\bsessions\x18\x01 \x01(\x04R\bsessions\x12\x14\n" +
 	"\x05locks\x18\x02 \x01(\x04R\x05locks\x12\x14\n" +
@@ -6240,7 +6684,7 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_internal_command_command_proto_goTypes = []any{
 	(Mode)(0),                             // 0: doubledutch.command.Mode
 	(TaskVerdict)(0),                      // 1: doubledutch.command.TaskVerdict
@@ -6261,48 +6705,52 @@ var file_internal_command_command_proto_goTypes = []any{
 	(*EndSession)(nil),                    // 16: doubledutch.command.EndSession
 	(*EndSessions)(nil),                   // 17: doubledutch.command.EndSessions
 	(*ClaimTask)(nil),                     // 18: doubledutch.command.ClaimTask
-	(*FinishTask)(nil),                    // 19: doubledutch.command.FinishTask
-	(*RenewTask)(nil),                     // 20: doubledutch.command.RenewTask
-	(*ForgetTask)(nil),                    // 21: doubledutch.command.ForgetTask
-	(*SettleTask)(nil),                    // 22: doubledutch.command.SettleTask
-	(*Ask)(nil),                           // 23: doubledutch.command.Ask
-	(*Break)(nil),                         // 24: doubledutch.command.Break
-	(*AccessToken)(nil),                   // 25: doubledutch.command.AccessToken
-	(*Claimed)(nil),                       // 26: doubledutch.command.Claimed
-	(*PutAccessToken)(nil),                // 27: doubledutch.command.PutAccessToken
-	(*RemoveAccessToken)(nil),             // 28: doubledutch.command.RemoveAccessToken
-	(*PutLimit)(nil),                      // 29: doubledutch.command.PutLimit
-	(*RemoveLimit)(nil),                   // 30: doubledutch.command.RemoveLimit
-	(*ResetLock)(nil),                     // 31: doubledutch.command.ResetLock
-	(*HandOver)(nil),                      // 32: doubledutch.command.HandOver
-	(*Calendar)(nil),                      // 33: doubledutch.command.Calendar
-	(*Configure)(nil),                     // 34: doubledutch.command.Configure
-	(*Raise)(nil),                         // 35: doubledutch.command.Raise
-	(*Settings)(nil),                      // 36: doubledutch.command.Settings
-	(*Record)(nil),                        // 37: doubledutch.command.Record
-	(*SnapshotHeader)(nil),                // 38: doubledutch.command.SnapshotHeader
-	(*Ticket)(nil),                        // 39: doubledutch.command.Ticket
-	(*Stamp)(nil),                         // 40: doubledutch.command.Stamp
-	(*CalendarAnchor)(nil),                // 41: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),                 // 42: doubledutch.command.SessionRecord
-	(*Reply)(nil),                         // 43: doubledutch.command.Reply
-	(*LockRecord)(nil),                    // 44: doubledutch.command.LockRecord
-	(*Rate)(nil),                          // 45: doubledutch.command.Rate
-	(*AskRecord)(nil),                     // 46: doubledutch.command.AskRecord
-	(*Claim)(nil),                         // 47: doubledutch.command.Claim
-	(*Rank)(nil),                          // 48: doubledutch.command.Rank
-	(*FirstGrant)(nil),                    // 49: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),                     // 50: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),                    // 51: doubledutch.command.TaskRecord
-	(*HistoryRecord)(nil),                 // 52: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),                      // 53: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),                  // 54: doubledutch.command.BrokenRecord
-	(*ReceiptRecord)(nil),                 // 55: doubledutch.command.ReceiptRecord
-	(*SpentRecord)(nil),                   // 56: doubledutch.command.SpentRecord
-	(*Spent)(nil),                         // 57: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil),               // 58: doubledutch.command.SnapshotTrailer
-	(*descriptorpb.FieldOptions)(nil),     // 59: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 60: google.protobuf.EnumValueOptions
+	(*TaskSchedule)(nil),                  // 19: doubledutch.command.TaskSchedule
+	(*FinishTask)(nil),                    // 20: doubledutch.command.FinishTask
+	(*RenewTask)(nil),                     // 21: doubledutch.command.RenewTask
+	(*ForgetTask)(nil),                    // 22: doubledutch.command.ForgetTask
+	(*SettleTask)(nil),                    // 23: doubledutch.command.SettleTask
+	(*Ask)(nil),                           // 24: doubledutch.command.Ask
+	(*Break)(nil),                         // 25: doubledutch.command.Break
+	(*AccessToken)(nil),                   // 26: doubledutch.command.AccessToken
+	(*Claimed)(nil),                       // 27: doubledutch.command.Claimed
+	(*PutAccessToken)(nil),                // 28: doubledutch.command.PutAccessToken
+	(*RemoveAccessToken)(nil),             // 29: doubledutch.command.RemoveAccessToken
+	(*PutLimit)(nil),                      // 30: doubledutch.command.PutLimit
+	(*RemoveLimit)(nil),                   // 31: doubledutch.command.RemoveLimit
+	(*ResetLock)(nil),                     // 32: doubledutch.command.ResetLock
+	(*HandOver)(nil),                      // 33: doubledutch.command.HandOver
+	(*Calendar)(nil),                      // 34: doubledutch.command.Calendar
+	(*Configure)(nil),                     // 35: doubledutch.command.Configure
+	(*Raise)(nil),                         // 36: doubledutch.command.Raise
+	(*Settings)(nil),                      // 37: doubledutch.command.Settings
+	(*Record)(nil),                        // 38: doubledutch.command.Record
+	(*SnapshotHeader)(nil),                // 39: doubledutch.command.SnapshotHeader
+	(*Ticket)(nil),                        // 40: doubledutch.command.Ticket
+	(*Stamp)(nil),                         // 41: doubledutch.command.Stamp
+	(*CalendarAnchor)(nil),                // 42: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),                 // 43: doubledutch.command.SessionRecord
+	(*Reply)(nil),                         // 44: doubledutch.command.Reply
+	(*LockRecord)(nil),                    // 45: doubledutch.command.LockRecord
+	(*Rate)(nil),                          // 46: doubledutch.command.Rate
+	(*AskRecord)(nil),                     // 47: doubledutch.command.AskRecord
+	(*Claim)(nil),                         // 48: doubledutch.command.Claim
+	(*Rank)(nil),                          // 49: doubledutch.command.Rank
+	(*FirstGrant)(nil),                    // 50: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),                     // 51: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),                    // 52: doubledutch.command.TaskRecord
+	(*TaskSeries)(nil),                    // 53: doubledutch.command.TaskSeries
+	(*KnownSchedule)(nil),                 // 54: doubledutch.command.KnownSchedule
+	(*PastRun)(nil),                       // 55: doubledutch.command.PastRun
+	(*HistoryRecord)(nil),                 // 56: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),                      // 57: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),                  // 58: doubledutch.command.BrokenRecord
+	(*ReceiptRecord)(nil),                 // 59: doubledutch.command.ReceiptRecord
+	(*SpentRecord)(nil),                   // 60: doubledutch.command.SpentRecord
+	(*Spent)(nil),                         // 61: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),               // 62: doubledutch.command.SnapshotTrailer
+	(*descriptorpb.FieldOptions)(nil),     // 63: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 64: google.protobuf.EnumValueOptions
 }
 var file_internal_command_command_proto_depIdxs = []int32{
 	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
@@ -6314,24 +6762,24 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	14, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
 	15, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
 	16, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
-	34, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
-	35, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
+	35, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
+	36, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
 	18, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
-	19, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
-	20, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
-	21, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
-	22, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
-	23, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
-	24, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
-	32, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
-	33, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
-	27, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
-	28, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
-	29, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
-	30, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
+	20, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
+	21, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
+	22, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
+	23, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
+	24, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
+	25, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
+	33, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
+	34, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
+	28, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
+	29, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
+	30, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
+	31, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
 	9,  // 24: doubledutch.command.Command.conditional:type_name -> doubledutch.command.Conditional
 	10, // 25: doubledutch.command.Command.txn:type_name -> doubledutch.command.Txn
-	31, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
+	32, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
 	17, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
 	0,  // 28: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
 	5,  // 29: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
@@ -6340,45 +6788,52 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	4,  // 32: doubledutch.command.Conditional.if_free:type_name -> doubledutch.command.Acquire
 	11, // 33: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
 	4,  // 34: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
-	1,  // 35: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
-	26, // 36: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
-	25, // 37: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
-	36, // 38: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
-	38, // 39: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
-	42, // 40: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
-	44, // 41: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
-	56, // 42: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
-	58, // 43: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
-	51, // 44: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
-	52, // 45: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
-	54, // 46: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
-	55, // 47: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
-	36, // 48: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
-	41, // 49: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
-	25, // 50: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
-	39, // 51: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
-	40, // 52: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
-	43, // 53: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
-	47, // 54: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
-	47, // 55: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
-	46, // 56: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
-	45, // 57: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
-	0,  // 58: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
-	49, // 59: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
-	50, // 60: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
-	48, // 61: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
-	47, // 62: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
-	47, // 63: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
-	53, // 64: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
-	0,  // 65: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
-	57, // 66: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	59, // 67: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
-	60, // 68: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	67, // [67:69] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	19, // 35: doubledutch.command.ClaimTask.schedule:type_name -> doubledutch.command.TaskSchedule
+	1,  // 36: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
+	27, // 37: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
+	26, // 38: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
+	37, // 39: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
+	39, // 40: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
+	43, // 41: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
+	45, // 42: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
+	60, // 43: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
+	62, // 44: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
+	52, // 45: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
+	56, // 46: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
+	58, // 47: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
+	59, // 48: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
+	37, // 49: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
+	42, // 50: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
+	26, // 51: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
+	40, // 52: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
+	41, // 53: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
+	44, // 54: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
+	48, // 55: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
+	48, // 56: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
+	47, // 57: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
+	46, // 58: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
+	0,  // 59: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
+	50, // 60: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
+	51, // 61: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
+	49, // 62: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
+	48, // 63: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
+	48, // 64: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
+	53, // 65: doubledutch.command.TaskRecord.series:type_name -> doubledutch.command.TaskSeries
+	54, // 66: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
+	55, // 67: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
+	52, // 68: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
+	19, // 69: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
+	52, // 70: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
+	57, // 71: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
+	0,  // 72: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
+	61, // 73: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
+	63, // 74: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	64, // 75: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	74, // [74:76] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_command_proto_init() }
@@ -6417,8 +6872,8 @@ func file_internal_command_command_proto_init() {
 	}
 	file_internal_command_command_proto_msgTypes[4].OneofWrappers = []any{}
 	file_internal_command_command_proto_msgTypes[9].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[18].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[35].OneofWrappers = []any{
+	file_internal_command_command_proto_msgTypes[19].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[36].OneofWrappers = []any{
 		(*Record_Header)(nil),
 		(*Record_Session)(nil),
 		(*Record_Lock)(nil),
@@ -6435,7 +6890,7 @@ func file_internal_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_command_proto_rawDesc), len(file_internal_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   57,
+			NumMessages:   61,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

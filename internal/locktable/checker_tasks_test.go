@@ -39,6 +39,7 @@ type chkTask struct {
 	forgotten  bool
 	completion int
 	revision   uint64
+	replaced   *chkTask // the state before the current revision started
 }
 
 func (hc *historyChecker) task(name string) *chkTask {
@@ -162,11 +163,14 @@ func (hc *historyChecker) taskClaimed(x *chkTask, e Event, cmds []*command.Comma
 	if err := hc.firstEligible(x, e, newRun); err != nil {
 		return err
 	}
+	if x.forgotten {
+		*x = chkTask{status: TaskOpen}
+	}
+	if before := *x; e.Task.Revision > x.revision {
+		before.replaced, x.replaced = nil, &before
+	}
 	if newRun {
 		x.attempts = 0
-	}
-	if x.forgotten {
-		*x = chkTask{}
 	}
 	x.attempts++
 	x.revision = e.Task.Revision
@@ -274,6 +278,11 @@ func (hc *historyChecker) attemptEnded(x *chkTask, e Event, cmds []*command.Comm
 	x.status, x.ended, x.delayed = TaskOpen, hc.now, true
 	usedUp := x.terms.GetMaxAttempts() > 0 && x.attempts >= x.terms.GetMaxAttempts()
 	switch {
+	case e.Kind == EventTaskTakenBack && e.Task.Revision < x.revision:
+		if x.replaced == nil || x.attempts > 1 || e.Task.Revision != x.replaced.revision {
+			return fmt.Errorf("S12: revision %d, which has run, was rolled back to %d", x.revision, e.Task.Revision)
+		}
+		*x = *x.replaced
 	case e.Kind == EventTaskTakenBack:
 		x.attempts--
 		x.delayed = false

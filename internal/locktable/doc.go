@@ -275,9 +275,9 @@
 // no other attempt, earlier run or waiter is deleted. Other open records stay until they are
 // deleted.
 //
-// A retried FinishTask with the same verdict returns Finished until another key finishes or the
-// record is deleted. A Release without a name, or the end of the session, loses the attempt or
-// cancels the wait, and spends the key.
+// A retried FinishTask with the same verdict returns Finished while the task has a record, and the
+// key either finished last or is remembered as spent. A Release without a name, or the end of the
+// session, loses the attempt or cancels the wait, and spends the key.
 //
 // ForgetTask deletes a record. For a running task it needs the fencing token, and spends the
 // claimant's key. Waiters then compete for a new task. SettleTask resolves an unknown or failed
@@ -286,8 +286,8 @@
 //
 // The rejections of ClaimTask are checked in this order: Invalid, the sequence number, a known key,
 // NotClaimable for the key that finished, KeySpent, KeyInUse, NoSession or SessionPrivate,
-// TooManyKeys, SlotPassed, TooManyTasks, Outdated, NotClaimable, TooManyWaiters, TooManyKeys (of
-// the table), TooMuchText.
+// TooManyKeys, SlotPassed, TooMuchText (for a new schedule), TooManyTasks, Outdated, NotClaimable,
+// TooManyWaiters, TooManyKeys (of the table), TooMuchText.
 //
 // # Schedules
 //
@@ -297,6 +297,16 @@
 // waiter waits for that run whatever its own slot, and must claim again afterwards. The record of a
 // run outlives its slot, even if the wall clock is set back.
 //
+// A claim may also name the schedule that yields its slot. A task remembers the task.MaxSchedules
+// most recently claimed ones, each with its newest run, and the rule above applies to the run of
+// the claim's own schedule. So each schedule gets its runs, and its own count of attempts.
+// Schedules that yield the same slot share that run. A record without a schedule adopts that of its
+// next claim. A schedule lapses if it is not claimed for a whole period while another one is.
+//
+// There is still one claimant at a time. A claim that waits behind another schedule's attempt is
+// dismissed when that attempt ends (EventTaskOutdated), and must claim again. So are the waiters of
+// a run when another schedule's attempt starts.
+//
 // AtLeast, the larger of the values in this claim and the previous one, forbids a new run for that
 // long after the last run was done or failed (NotClaimable, with ClaimableAt), and keeps the record
 // that long. It does not delay further attempts of an open run.
@@ -304,16 +314,27 @@
 // # Revisions
 //
 // A claim may name a revision instead of a schedule. The task remembers the revision of the newest
-// run that has started, even if that run fails or its claim is revoked, until the record is
-// deleted. A lower revision is Outdated. An equal one, or none, is a claim on the current run. A
-// higher one starts a new run with all its attempts, or waits if an attempt is running, which is
-// never interrupted. A retry with another revision is KeyInUse.
+// run that has started, even if that run fails, until the record is deleted. A lower revision is
+// Outdated. An equal one, or none, is a claim on the current run. A higher one starts a new run
+// with all its attempts, or waits if an attempt is running, which is never interrupted. A retry
+// with another revision is KeyInUse.
 //
 // When a run ends, waiters with a higher revision stay queued. Whenever the task is not running,
 // the first live waiter with the highest such revision starts its run, without a retry delay. Only
 // then are the waiters with lower revisions dismissed (EventTaskOutdated), without spending their
 // keys, so if the newest waiter gives up earlier, the next newest runs. Waiters without a revision
 // keep waiting.
+//
+// The first claim of a revision is unconfirmed if it has a request ID, until RenewTask renews it or
+// its attempt ends. Meanwhile no waiter is dismissed, and a lower revision may still wait unless
+// the previous run had outdated it. If the claim is revoked, the previous run is restored.
+//
+// # Run history
+//
+// A task with a schedule or revisions keeps its last task.MaxRuns runs, including revisions that
+// were outdated. All histories together have up to Settings.MaxHistory runs and an eighth of
+// MaxTextBytes, beyond which the longest history loses its oldest run. The table does not evaluate
+// schedules, so missed runs and overdue tasks are derived by its readers.
 //
 // # Limits and quotas
 //
@@ -346,4 +367,6 @@
 //   - Below 6, no head start is inherited: grant.Table.MayPass applies instead. Waiters for paused
 //     locks block trees, a tree that covers too much is TooManyLocks, and every head start on or
 //     below a tree needs a deadlock search.
+//   - Below 6, tasks have no schedules or history, a revoked claim keeps its revision, and only the
+//     key that finished last can retry its FinishTask.
 package locktable

@@ -257,7 +257,7 @@ func (m *model) canonical() string {
 		if x.terms != nil {
 			asked = x.terms.GetKey()[:2]
 		}
-		fmt.Fprintf(&b, "%s %d %d %s %d %s%v %d", x.name, x.status, x.attempts, asked, x.slotEnd, x.finisher, x.finisherFailed, seq)
+		fmt.Fprintf(&b, "%s %d %d %s %d %s%v %d", x.name, x.status, x.attempts, asked, x.slot.end, x.finisher, x.finisherFailed, seq)
 		fmt.Fprintf(&b, " %d %v %d;", rel(x.at), x.ran, rel(x.lastRun))
 	}
 	if len(m.tasks) > 0 {

@@ -75,6 +75,9 @@ func (g *generator) claimTask() *command.Command {
 			a.Key = x.finisher
 		}
 	}
+	if g.schedules && a.GetSlotEnd() != 0 && g.c.Intn(20) > 0 {
+		g.nameSchedule(a)
+	}
 	if g.c.Intn(150) == 0 {
 		a.Name = pick(g.c, []string{"", ".", "a\n", "\xff", "v", "w"})
 	}
@@ -96,6 +99,16 @@ func (g *generator) schedule(a *command.ClaimTask) {
 	case 3:
 		a.SlotEnd = a.GetSlotStart()
 	}
+}
+
+// nameSchedule gives a one of several schedules, two of which have the same periods.
+func (g *generator) nameSchedule(a *command.ClaimTask) {
+	every := pick(g.c, []int64{3e9, 3e9, 7e9, 20e9})
+	if a.Schedule = (&command.TaskSchedule{Every: every}); every == 3e9 && g.c.Intn(2) == 0 {
+		a.Schedule = &command.TaskSchedule{Cron: "*/3"}
+	}
+	a.SlotStart = max(g.m.wall(), 0) / every * every
+	a.SlotEnd = a.GetSlotStart() + every
 }
 
 // pickTask picks a task, and usually the key of its current worker, a former worker or a waiter.

@@ -27,6 +27,8 @@ type generator struct {
 	trees   bool // the locks are treeLocks
 	plain   bool // generate only version 1 commands
 	tasks   int  // percentage of task commands
+	// schedules makes task claims name their schedules, of which there are several.
+	schedules bool
 }
 
 const (

@@ -16,7 +16,7 @@ func (t *Table) CheckInvariants() error {
 	c := checker{t: t, counters: newCounters()}
 	var manual []*grant.Lock
 	var callerTimers []grant.Timer
-	c.add(t.tasks.Check())
+	c.add(t.tasks.Check(MaxHistory(t.settings), historyTextLimit(t.settings)))
 	for _, x := range t.tasks.All() {
 		manual = append(manual, x.Lock())
 		if x.Armed() {

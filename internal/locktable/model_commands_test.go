@@ -263,7 +263,7 @@ func (m *model) textWith(lock string) uint64 {
 		n += len(c.owner) + len(c.meta) + m.setText(c) + mPermitText(c.take)
 	}
 	for _, x := range m.tasks {
-		n += len(x.name) + 32 + len(x.owner) + len(x.meta) + len(x.text) + len(x.progress)
+		n += x.taskText()
 	}
 	for _, s := range m.sessions {
 		n += len(s.owner) + len(s.meta)

@@ -12,9 +12,14 @@ import (
 // endAttempt is called after the task claim c has been removed.
 func (m *model) endAttempt(c *mClaim, kind EventKind) {
 	x := m.taskOf(c)
+	replaced := x.replaced
+	x.replaced = nil
 	x.owner, x.meta, x.ended = m.effectiveOwner(c), c.meta, m.now
 	usedUp := x.terms.GetMaxAttempts() > 0 && x.attempts >= x.terms.GetMaxAttempts()
 	switch {
+	case kind == EventTaskTakenBack && replaced != nil:
+		x.mRun = *replaced
+		m.until(x, x.at)
 	case kind == EventTaskTakenBack:
 		x.attempts--
 		x.status = TaskOpen
@@ -44,8 +49,8 @@ func (m *model) runEnds(x *mTask, status TaskStatus) {
 		return
 	}
 	at := max(m.now.Add(time.Duration(x.terms.GetKeep())), m.now.Add(time.Duration(x.terms.GetAtLeast())))
-	if x.slotEnd != 0 {
-		at = max(at, m.wallToCluster(x.slotEnd))
+	if x.slot.end != 0 {
+		at = max(at, m.wallToCluster(x.slot.end))
 	}
 	m.until(x, at)
 }
@@ -55,39 +60,32 @@ func (m *model) serveTask(x *mTask) {
 	if x == nil || x.status == TaskRunning {
 		return
 	}
-	var newest *mClaim
-	for _, c := range m.waitersFor(x) {
-		switch r, s := c.asked.GetRevision(), m.session(c.session); {
-		case r <= x.revision && x.status != TaskOpen:
-			m.drop(c)
-			m.taskEvent(EventTaskWaitEnded, c)
-		case r > x.revision && (s == nil || s.deadline > m.now) && (newest == nil || r > newest.asked.GetRevision()):
-			newest = c
-		}
-	}
-	if newest != nil {
-		m.beginAttempt(x, newest)
+	m.dismissAll(x, EventTaskOutdated, func(w *mClaim) bool { return w.otherSchedule || x.outdates(w) })
+	m.dismissAll(x, EventTaskWaitEnded, func(w *mClaim) bool { return x.over() && w.asked.GetRevision() <= x.revision })
+	if next := m.nextClaimant(x); next != nil {
+		m.beginAttempt(x, next, false)
 		return
 	}
-	if x.status != TaskOpen {
-		if x.at <= m.now && len(m.waitersFor(x)) == 0 {
-			m.forgetTask(x)
-		}
-		return
-	}
-	if x.at > m.now {
-		return
-	}
-	for _, c := range m.waitersFor(x) {
-		s := m.session(c.session)
-		if (s == nil || s.deadline > m.now) && m.mayAttempt(x, c.asked) {
-			m.beginAttempt(x, c)
-			return
-		}
-	}
-	if x.attempts == 0 && !x.ran && x.revision == 0 && len(m.waitersFor(x)) == 0 {
+	neverRan := x.attempts == 0 && !x.ran && x.revision == 0 && !x.hadEarlierPeriod()
+	if x.at <= m.now && len(m.waitersFor(x)) == 0 && (x.over() || neverRan) {
 		m.forgetTask(x)
 	}
+}
+
+// nextClaimant returns the first live waiter with the highest new revision or, without one, the
+// first that may attempt the current run.
+func (m *model) nextClaimant(x *mTask) (next *mClaim) {
+	highest := x.revision
+	for _, w := range m.waitersFor(x) {
+		switch s := m.session(w.session); {
+		case s != nil && s.deadline <= m.now:
+		case w.asked.GetRevision() > highest:
+			next, highest = w, w.asked.GetRevision()
+		case next == nil && m.offersAttempt(&x.mRun, w.asked):
+			next = w
+		}
+	}
+	return next
 }
 
 func (m *model) taskTimer(x *mTask) {
@@ -96,8 +94,8 @@ func (m *model) taskTimer(x *mTask) {
 		m.serveTask(x)
 		return
 	}
-	if x.slotEnd != 0 && m.wall() < x.slotEnd {
-		m.until(x, m.wallToCluster(x.slotEnd))
+	if x.slot.end != 0 && m.wall() < x.slot.end {
+		m.until(x, m.wallToCluster(x.slot.end))
 		return
 	}
 	m.forgetTask(x)
@@ -116,7 +114,7 @@ func (m *model) forgetTask(x *mTask) {
 		m.noteSpent(gone)
 	}
 	if len(m.waitersFor(x)) > 0 {
-		*x = mTask{name: x.name, status: TaskOpen, at: m.now}
+		*x = *m.blankTask(x.name)
 		return
 	}
 	m.tasks = slices.DeleteFunc(m.tasks, func(y *mTask) bool { return x == y })
@@ -148,7 +146,8 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 		return mInvalid
 	}
 	return m.byClaimant(f.GetName(), f.GetKey(), f.GetSession(), f.GetRequest(), "finish", func(x *mTask, c *mClaim) Outcome {
-		if c == nil && x != nil && x.finisher == f.GetKey() && x.finisher != "" && x.finisherFailed == f.GetFailed() {
+		report := mReport{f.GetName(), f.GetFailed()}
+		if c == nil && x != nil && m.hasReported(x, f.GetKey(), report) {
 			return Outcome{Code: Finished}
 		}
 		if c == nil {
@@ -164,12 +163,27 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 			kind = EventTaskFailed
 		}
 		m.endAttempt(c, kind)
-		m.spend(mSpent{key: c.key})
+		if m.level < 6 {
+			report = mReport{}
+		}
+		m.spend(mSpent{key: c.key, report: report})
 		m.noteSpent(c)
 		o := Outcome{Code: Finished, Task: m.taskInfo(x)}
 		m.serveTask(x)
 		return o
 	})
+}
+
+// mReport is how a key finished an attempt.
+type mReport struct {
+	task   string
+	failed bool
+}
+
+// hasReported reports whether x, or the list of spent keys, remembers this report by key.
+func (m *model) hasReported(x *mTask, key string, report mReport) bool {
+	last := key != "" && x.finisher == key && x.finisherFailed == report.failed
+	return last || slices.ContainsFunc(m.spent, func(s mSpent) bool { return s.key == key && s.report == report })
 }
 
 func (m *model) fits(old, text string) bool {
@@ -188,6 +202,8 @@ func (m *model) renewTask(r *command.RenewTask) Outcome {
 			return Outcome{Code: TooMuchText}
 		}
 		o := m.renewClaim(c, r.GetTtl())
+		x.replaced = nil
+		m.dismissAll(x, EventTaskOutdated, x.outdates)
 		if r.Progress != nil && r.GetProgress() != x.progress {
 			x.progress = r.GetProgress()
 			m.taskEvent(EventTaskProgress, c)
@@ -270,12 +286,19 @@ func (m *model) describeTask(name string) *TaskInfo {
 }
 
 func (m *model) taskInfo(x *mTask) *TaskInfo {
+	i, k := m.runInfo(x, &x.mRun), x.scheduleIn(x.slot)
+	i.NewSchedule = k != nil && k.firstSeen >= x.slot.start && x.hadEarlierPeriod()
+	return i
+}
+
+// runInfo describes the task of with x as its run.
+func (m *model) runInfo(of *mTask, x *mRun) *TaskInfo {
 	i := &TaskInfo{
-		Name: x.name, Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.GetMaxAttempts(), Token: x.token,
+		Name: of.name, Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.GetMaxAttempts(), Token: x.token,
 		AtMostOnce: x.terms.GetAtMostOnce(), Owner: x.owner, Metadata: x.meta, Text: x.text, Progress: x.progress, Since: x.since,
-		Ended: x.ended, SlotStart: x.slotStart, SlotEnd: x.slotEnd, Waiters: len(m.waitersFor(x)), Revision: x.revision,
+		Ended: x.ended, SlotStart: x.slot.start, SlotEnd: x.slot.end, Waiters: len(m.waitersFor(of)), Revision: x.revision,
 	}
-	if c := m.claimant(x); c != nil {
+	if c := m.claimant(of); c != nil && x.status == TaskRunning {
 		i.Owner, i.Metadata = m.effectiveOwner(c), c.meta
 		i.TTL, i.Deadline = m.ttlAndDeadline(c)
 	}
@@ -285,8 +308,8 @@ func (m *model) taskInfo(x *mTask) *TaskInfo {
 		i.ClaimableAt = x.at
 	default:
 		i.KeepUntil, i.ClaimableAt = x.at, Never
-		if x.slotEnd != 0 {
-			i.ClaimableAt = m.wallToCluster(x.slotEnd)
+		if x.slot.end != 0 {
+			i.ClaimableAt = m.wallToCluster(x.slot.end)
 			if x.ran {
 				i.ClaimableAt = max(i.ClaimableAt, x.lastRun.Add(time.Duration(x.terms.GetAtLeast())))
 			}

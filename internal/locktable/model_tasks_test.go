@@ -10,28 +10,55 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// This file models tasks and schedules. A task claim is an ordinary claim on a lock whose name
-// starts with mTaskMark, which no valid name contains.
+// This file models the claims on tasks, by the sections Tasks and Revisions of doc.go. A task claim
+// is an ordinary claim on a lock whose name starts with mTaskMark, which no valid name contains.
 
 const mTaskMark = "\x00"
 
 type mTask struct {
-	name               string
-	status             TaskStatus
-	attempts           uint32
-	terms              *command.ClaimTask // the newest claim
-	token              uint64
-	slotStart, slotEnd int64
-	text, progress     string
-	owner, meta        string
-	since, ended       Time
-	at                 Time
-	timer              uint64 // seq of the deadline; 0: none
-	finisher           string
-	finisherFailed     bool
-	ran                bool
-	lastRun            Time
-	revision           uint64
+	name string
+	mRun
+	timer          uint64 // seq of the deadline; 0: none
+	finisher       string
+	finisherFailed bool
+	replaced       *mRun          // the run before an unconfirmed revision
+	schedules      []*mSchedule   // most recently claimed first
+	parked         map[mSlot]mRun // every scheduled run that was once the current one
+}
+
+// mRun is the state of one run.
+type mRun struct {
+	status         TaskStatus
+	attempts       uint32
+	terms          *command.ClaimTask // the newest claim
+	token          uint64
+	revision       uint64
+	slot           mSlot
+	text, progress string
+	owner, meta    string
+	since, ended   Time
+	at             Time // when it becomes claimable, or expires
+	ran            bool // this run or an earlier one was done or failed, at lastRun
+	lastRun        Time
+}
+
+func (r *mRun) over() bool { return r.status != TaskOpen && r.status != TaskRunning }
+
+func (r *mRun) textLen() int { return len(r.owner) + len(r.meta) + len(r.text) + len(r.progress) }
+
+// taskText returns how much of MaxTextBytes the record x uses.
+func (x *mTask) taskText() int {
+	n := len(x.name) + KeyLen + x.textLen()
+	if x.replaced != nil {
+		n += x.replaced.textLen()
+	}
+	for _, k := range x.schedules {
+		if n += len(k.cron); k.slot != x.slot {
+			parked := x.parked[k.slot]
+			n += parked.textLen()
+		}
+	}
+	return n
 }
 
 func (m *model) onTask(c *mClaim) bool { return strings.HasPrefix(c.lock, mTaskMark) }
@@ -77,20 +104,16 @@ func (m *model) wallToCluster(at int64) Time {
 }
 
 func (m *model) okClaim(a *command.ClaimTask) bool {
-	makeRetry := &command.Acquire{
+	okDuration := func(d int64) bool { return d >= 0 && d <= int64(100*366*24*time.Hour) }
+	scheduled := slotOf(a) != mSlot{}
+	okAsAcquire := m.okAcquire(&command.Acquire{
 		Name: a.GetName(), Key: a.GetKey(), Session: a.GetSession(), Ttl: a.GetTtl(), Wait: a.GetWait(), Owner: a.GetOwner(),
 		Metadata: a.GetMetadata(), Request: a.GetRequest(),
-	}
-	long := int64(100 * 366 * 24 * time.Hour)
-	switch {
-	case !m.okAcquire(makeRetry), a.GetKeep() > long:
-	case a.GetRevision() >= 1<<53, a.GetRevision() > 0 && (a.GetSlotEnd() != 0 || a.GetAtLeast() != 0):
-	case a.GetRetryDelay() < 0, a.GetRetryDelay() > long, a.GetAtLeast() < 0, a.GetAtLeast() > long:
-	case a.GetSlotStart() < 0, a.GetSlotEnd() < 0, a.GetSlotStart() >= a.GetSlotEnd() && a.GetSlotEnd()+a.GetSlotStart() != 0:
-	default:
-		return true
-	}
-	return false
+	})
+	okDurations := okDuration(max(a.GetKeep(), 0)) && okDuration(a.GetRetryDelay()) && okDuration(a.GetAtLeast())
+	okSlot := !scheduled || (a.GetSlotStart() >= 0 && a.GetSlotStart() < a.GetSlotEnd())
+	okRevision := a.GetRevision() == 0 || (a.GetRevision() < 1<<53 && !scheduled && a.GetAtLeast() == 0)
+	return okAsAcquire && okDurations && okSlot && okRevision && okSchedule(a)
 }
 
 func (m *model) okResult(text string) bool {
@@ -108,126 +131,200 @@ func (m *model) maxTasks() int {
 	return 1_000_000
 }
 
+// claimTask handles the sequence number of a claim.
 func (m *model) claimTask(a *command.ClaimTask) Outcome {
-	if !m.okClaim(a) {
+	switch {
+	case !m.okClaim(a):
 		return mInvalid
-	}
-	s := m.session(a.GetSession())
-	if a.GetRequest() == 0 {
+	case a.GetRequest() == 0:
 		return m.claimKey(a)
-	}
-	if s == nil {
+	case m.session(a.GetSession()) == nil:
 		return m.noSession(a.GetSession())
 	}
-	r, o := m.reply(s, a.GetRequest(), "claim", a.GetKey())
-	x := m.task(a.GetName())
-	switch {
-	case o.Code != Done:
+	s := m.session(a.GetSession())
+	stored, o := m.reply(s, a.GetRequest(), "claim", a.GetKey())
+	if o.Code != Done {
 		return o
-	case r == nil:
-		o := m.claimKey(a)
-		if o.Code != SlotPassed { // the gateway retries with another slot
-			m.remember(s, mReply{a.GetRequest(), "claim", a.GetKey(), o.Code, 0})
-		}
-		return o
-	case r.code == NotClaimable || (r.code == KeySpent || r.code == Broken) && x != nil && x.finisher == a.GetKey():
-		return Outcome{Code: NotClaimable, Task: m.describeTask(a.GetName())}
-	case r.code == Outdated:
-		return Outcome{Code: Outdated, Task: m.describeTask(a.GetName())}
-	case r.code == KeySpent || r.code == Broken:
-		return m.unlessBroken(a.GetKey(), r.code)
-	case r.code != Granted && r.code != Waiting:
-		return Outcome{Code: r.code}
+	}
+	if stored != nil && stored.code != Granted && stored.code != Waiting {
+		return m.replayRejection(a, stored.code)
 	}
 	o = m.claimKey(a)
-	if o.Code != KeyInUse && o.Code != SlotPassed {
-		r.code = o.Code
+	switch {
+	case o.Code == SlotPassed: // not stored, because the proposer retries with another slot
+	case stored == nil:
+		m.remember(s, mReply{a.GetRequest(), "claim", a.GetKey(), o.Code, 0})
+	case o.Code != KeyInUse:
+		stored.code = o.Code
 	}
 	return o
 }
 
-func (m *model) claimKey(a *command.ClaimTask) Outcome {
-	c, x := m.claim(a.GetKey()), m.task(a.GetName())
+// replayRejection repeats a stored rejection, and describes the task as it is now.
+func (m *model) replayRejection(a *command.ClaimTask, code Code) Outcome {
+	spent := code == KeySpent || code == Broken
 	switch {
-	case c != nil && (c.lock != mTaskMark+a.GetName() || c.session != a.GetSession() || c.asked.GetRevision() != a.GetRevision()):
-		return Outcome{Code: KeyInUse}
-	case c != nil && c.held:
-		if c.requestID != a.GetRequestId() { // otherwise the client has not seen the grant yet
-			c.requestID = 0
-		}
-		return m.claimed(c)
-	case c != nil && a.GetWait() == 0:
-		m.drop(c)
-		m.taskEvent(EventTaskWaitEnded, c)
-		m.serve(c.lock)
-		return Outcome{Code: NotClaimable, Task: m.describeTask(a.GetName())}
-	case c != nil:
-		if c.requestID != a.GetRequestId() {
-			m.taskEvent(EventSuperseded, c)
-		}
-		m.attach(c, &command.Acquire{RequestId: a.GetRequestId(), Wait: a.GetWait()})
-		return Outcome{Code: Waiting, Position: m.position(c), Task: m.describeTask(a.GetName())}
-	case x != nil && x.finisher == a.GetKey():
-		return Outcome{Code: NotClaimable, Task: m.describeTask(a.GetName())}
+	case spent && m.finishedLast(a):
+		return m.aboutTask(NotClaimable, a)
+	case spent:
+		return m.unlessBroken(a.GetKey(), code)
+	case code == NotClaimable || code == Outdated:
+		return m.aboutTask(code, a)
+	}
+	return Outcome{Code: code}
+}
+
+func (m *model) aboutTask(code Code, a *command.ClaimTask) Outcome {
+	return Outcome{Code: code, Task: m.describeTask(a.GetName())}
+}
+
+func (m *model) finishedLast(a *command.ClaimTask) bool {
+	x := m.task(a.GetName())
+	return x != nil && x.finisher == a.GetKey()
+}
+
+// claimKey checks the key, the session and the slot, in the documented order.
+func (m *model) claimKey(a *command.ClaimTask) Outcome {
+	session, x := a.GetSession(), m.task(a.GetName())
+	switch {
+	case m.claim(a.GetKey()) != nil:
+		return m.retryClaim(m.claim(a.GetKey()), a)
+	case m.finishedLast(a):
+		return m.aboutTask(NotClaimable, a)
 	case m.isSpent(a.GetKey()):
 		return m.unlessBroken(a.GetKey(), KeySpent)
 	case m.session(a.GetKey()) != nil:
 		return Outcome{Code: KeyInUse}
-	case a.GetSession() != "" && m.session(a.GetSession()) == nil:
-		return m.noSession(a.GetSession())
-	case a.GetSession() != "" && len(m.claimsOf(a.GetSession())) >= int(m.settings.GetMaxKeysPerSession()):
+	case session != "" && m.session(session) == nil:
+		return m.noSession(session)
+	case session != "" && len(m.claimsOf(session)) >= int(m.settings.GetMaxKeysPerSession()):
 		return Outcome{Code: TooManyKeys}
+	case a.GetSlotEnd() != 0 && !m.inSlot(a):
+		return Outcome{Code: SlotPassed}
+	case x.scheduleOf(a) == nil && !m.fits("", a.GetSchedule().GetCron()):
+		return Outcome{Code: TooMuchText}
+	case x == nil:
+		return m.claimNewTask(a)
 	}
-	return m.claimFresh(x, a)
+	x.noteSchedule(a)
+	return m.claimRecord(x, a)
 }
 
-func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
-	scheduled := a.GetSlotEnd() != 0
-	if scheduled && !m.inSlot(a) {
-		return Outcome{Code: SlotPassed}
+// retryClaim handles a claim whose key already holds or waits.
+func (m *model) retryClaim(c *mClaim, a *command.ClaimTask) Outcome {
+	switch {
+	case c.lock != mTaskMark+a.GetName() || c.session != a.GetSession() || c.asked.GetRevision() != a.GetRevision():
+		return Outcome{Code: KeyInUse}
+	case c.held:
+		if c.requestID != a.GetRequestId() { // otherwise the client has not seen the grant yet
+			c.requestID = 0
+		}
+		return m.claimed(c)
+	case a.GetWait() == 0:
+		m.dismiss(c, EventTaskWaitEnded)
+		m.serve(c.lock)
+		return m.aboutTask(NotClaimable, a)
+	case c.requestID != a.GetRequestId():
+		m.taskEvent(EventSuperseded, c)
 	}
-	if x == nil && len(m.tasks) >= m.maxTasks() {
+	m.attach(c, &command.Acquire{RequestId: a.GetRequestId(), Wait: a.GetWait()})
+	return m.waitingForTask(c)
+}
+
+func (m *model) claimNewTask(a *command.ClaimTask) Outcome {
+	if len(m.tasks) >= m.maxTasks() {
 		return Outcome{Code: TooManyTasks}
 	}
-	if x != nil && a.GetRevision() > 0 && a.GetRevision() < x.revision {
-		return Outcome{Code: Outdated, Task: m.describeTask(x.name)}
+	if code := m.spaceForClaim(a, len(a.GetName())+KeyLen); code != Done {
+		return Outcome{Code: code}
 	}
-	newRun := x != nil && x.status != TaskRunning && scheduled && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
-	if newRun && x.ran {
-		if again := x.lastRun.Add(time.Duration(max(a.GetAtLeast(), x.terms.GetAtLeast()))); again > m.now {
-			o := Outcome{Code: NotClaimable, Task: m.describeTask(x.name)}
-			o.Task.ClaimableAt = again
-			return o
+	x := m.blankTask(a.GetName())
+	m.tasks = append(m.tasks, x)
+	slices.SortFunc(m.tasks, func(a, b *mTask) int { return cmp.Compare(a.name, b.name) })
+	return m.grantTask(x, a)
+}
+
+func (m *model) blankTask(name string) *mTask {
+	return &mTask{name: name, mRun: mRun{status: TaskOpen, at: m.now}, parked: map[mSlot]mRun{}}
+}
+
+// claimRecord decides a new claim on an existing record.
+func (m *model) claimRecord(x *mTask, a *command.ClaimTask) Outcome {
+	if revision := a.GetRevision(); revision > 0 && revision < x.revision {
+		mayStillRun := x.replaced != nil && revision >= x.replaced.revision
+		if mayStillRun && a.GetWait() != 0 {
+			return m.queueForTask(x, a)
 		}
+		return m.aboutTask(Outdated, a)
 	}
-	free := x == nil || newRun || x.status != TaskRunning && a.GetRevision() > x.revision || x.status == TaskOpen && x.at <= m.now && m.mayAttempt(x, a)
-	text := m.textWith("") + uint64(len(a.GetOwner())+len(a.GetMetadata()))
-	if x == nil {
-		text += uint64(len(a.GetName()) + 32)
+	slot, isNew := x.runOf(a)
+	if parked := x.parked[slot]; !isNew && slot != x.slot && !m.offersAttempt(&parked, a) {
+		return Outcome{Code: NotClaimable, Task: m.runInfo(x, &parked)}
 	}
+	nextRunAt := x.lastRun.Add(time.Duration(max(a.GetAtLeast(), x.terms.GetAtLeast())))
 	switch {
-	case !free && (a.GetWait() == 0 || x.status != TaskRunning && x.status != TaskOpen):
-		return Outcome{Code: NotClaimable, Task: m.describeTask(x.name)}
-	case !free && len(m.waitersFor(x)) >= int(m.settings.GetMaxWaitersPerLock()):
-		return Outcome{Code: TooManyWaiters}
-	case !free && m.claimLimitReached(mTaskMark+x.name):
-		return Outcome{Code: TooManyHolders}
+	case x.status == TaskRunning:
+		return m.queueForTask(x, a)
+	case isNew && x.ran && nextRunAt > m.now:
+		o := m.aboutTask(NotClaimable, a)
+		o.Task.ClaimableAt = nextRunAt
+		return o
+	case slot != x.slot, a.GetRevision() > x.revision, m.offersAttempt(&x.mRun, a):
+		if code := m.spaceForClaim(a, 0); code != Done {
+			return Outcome{Code: code}
+		}
+		return m.grantTask(x, a)
+	case x.over():
+		return m.aboutTask(NotClaimable, a)
+	}
+	return m.queueForTask(x, a)
+}
+
+// offersAttempt reports whether a may start the next attempt of the run r now.
+func (m *model) offersAttempt(r *mRun, a *command.ClaimTask) bool {
+	return r.status == TaskOpen && r.at <= m.now && (a.GetMaxAttempts() == 0 || a.GetMaxAttempts() > r.attempts)
+}
+
+// spaceForClaim returns the limit that the claim a and text more bytes would exceed, or Done.
+func (m *model) spaceForClaim(a *command.ClaimTask, text int) Code {
+	switch {
 	case len(m.claims) >= int(m.settings.GetMaxClaims()):
-		return Outcome{Code: TooManyKeys}
-	case text > m.settings.GetMaxTextBytes():
-		return Outcome{Code: TooMuchText}
+		return TooManyKeys
+	case m.textWith("")+uint64(len(a.GetOwner())+len(a.GetMetadata())+text) > m.settings.GetMaxTextBytes():
+		return TooMuchText
 	}
-	if x == nil {
-		x = &mTask{name: a.GetName()}
-		m.tasks = append(m.tasks, x)
-		slices.SortFunc(m.tasks, func(a, b *mTask) int { return cmp.Compare(a.name, b.name) })
-		newRun = true
+	return Done
+}
+
+func (m *model) grantTask(x *mTask, a *command.ClaimTask) Outcome {
+	otherSchedule := x.isOtherSchedule(a)
+	m.switchRun(x, a)
+	c := m.newTaskClaim(a)
+	m.beginAttempt(x, c, otherSchedule)
+	return m.claimed(c)
+}
+
+func (m *model) queueForTask(x *mTask, a *command.ClaimTask) Outcome {
+	switch {
+	case a.GetWait() == 0:
+		return m.aboutTask(NotClaimable, a)
+	case len(m.waitersFor(x)) >= int(m.settings.GetMaxWaitersPerLock()):
+		return Outcome{Code: TooManyWaiters}
+	case m.claimLimitReached(mTaskMark + x.name):
+		return Outcome{Code: TooManyHolders}
 	}
-	if newRun {
-		x.slotStart, x.slotEnd, x.attempts, x.text = a.GetSlotStart(), a.GetSlotEnd(), 0, ""
+	if code := m.spaceForClaim(a, 0); code != Done {
+		return Outcome{Code: code}
 	}
+	c := m.newTaskClaim(a)
+	c.otherSchedule = x.isOtherSchedule(a)
+	m.taskEvent(EventTaskQueued, c)
+	return m.waitingForTask(c)
+}
+
+func (m *model) newTaskClaim(a *command.ClaimTask) *mClaim {
 	c := &mClaim{
-		key: a.GetKey(), session: a.GetSession(), lock: mTaskMark + x.name, owner: a.GetOwner(), meta: a.GetMetadata(), seq: m.nextSeq(),
+		key: a.GetKey(), session: a.GetSession(), lock: mTaskMark + a.GetName(), owner: a.GetOwner(), meta: a.GetMetadata(), seq: m.nextSeq(),
 		queued: m.now, ttl: time.Duration(a.GetTtl()), asked: a,
 	}
 	if s := m.session(c.session); s != nil {
@@ -235,17 +332,11 @@ func (m *model) claimFresh(x *mTask, a *command.ClaimTask) Outcome {
 	}
 	m.claims = append(m.claims, c)
 	m.attach(c, &command.Acquire{RequestId: a.GetRequestId(), Wait: a.GetWait()})
-	if free {
-		m.beginAttempt(x, c)
-		return m.claimed(c)
-	}
-	m.taskEvent(EventTaskQueued, c)
-	return Outcome{Code: Waiting, Position: m.position(c), Task: m.describeTask(x.name)}
+	return c
 }
 
-// mayAttempt reports whether a's own limits allow another attempt.
-func (m *model) mayAttempt(x *mTask, a *command.ClaimTask) bool {
-	return a.GetMaxAttempts() == 0 || a.GetMaxAttempts() > x.attempts
+func (m *model) waitingForTask(c *mClaim) Outcome {
+	return Outcome{Code: Waiting, Position: m.position(c), Task: m.taskInfo(m.taskOf(c))}
 }
 
 func (m *model) claimed(c *mClaim) Outcome {
@@ -254,9 +345,14 @@ func (m *model) claimed(c *mClaim) Outcome {
 	return o
 }
 
-func (m *model) beginAttempt(x *mTask, c *mClaim) {
-	if r := c.asked.GetRevision(); r > x.revision {
-		x.revision, x.attempts, x.text = r, 0, ""
+// beginAttempt makes c the claimant of x. otherSchedule means that the waiters came for another
+// schedule's run.
+func (m *model) beginAttempt(x *mTask, c *mClaim, otherSchedule bool) {
+	if revision := c.asked.GetRevision(); revision > x.revision {
+		if before := x.mRun; m.level >= 6 && c.requestID != 0 {
+			x.replaced = &before
+		}
+		x.revision, x.attempts, x.text = revision, 0, ""
 	}
 	m.token++
 	m.grants++
@@ -264,15 +360,28 @@ func (m *model) beginAttempt(x *mTask, c *mClaim) {
 	if c.session == "" {
 		c.deadline = m.now.Add(c.ttl)
 	}
-	x.status, x.terms, x.token, x.since, x.ended, x.progress = TaskRunning, c.asked, c.token, m.now, 0, ""
-	x.owner, x.meta = "", ""
+	x.status, x.terms, x.token, x.since, x.ended = TaskRunning, c.asked, c.token, m.now, 0
+	x.owner, x.meta, x.progress = "", "", ""
 	x.attempts++
 	m.until(x, 0)
 	m.taskEvent(EventTaskClaimed, c)
+	m.dismissAll(x, EventTaskOutdated, func(w *mClaim) bool { return x.outdates(w) || (otherSchedule && w.asked.GetRevision() == 0) })
+}
+
+// outdates reports whether a confirmed revision of x is higher than that of the waiter w.
+func (x *mTask) outdates(w *mClaim) bool {
+	return x.replaced == nil && w.asked.GetRevision() > 0 && w.asked.GetRevision() < x.revision
+}
+
+func (m *model) dismiss(w *mClaim, kind EventKind) {
+	m.drop(w)
+	m.taskEvent(kind, w)
+}
+
+func (m *model) dismissAll(x *mTask, kind EventKind, matches func(w *mClaim) bool) {
 	for _, w := range m.waitersFor(x) {
-		if r := w.asked.GetRevision(); r > 0 && r < x.revision {
-			m.drop(w)
-			m.taskEvent(EventTaskOutdated, w)
+		if matches(w) {
+			m.dismiss(w, kind)
 		}
 	}
 }

@@ -67,6 +67,7 @@ type mClaim struct {
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
 	enough           int                // pool waiter: the number of locks it needs; 0 means all
 	asked            *command.ClaimTask // task claim: the request
+	otherSchedule    bool               // task claim: it waits behind the run of another schedule
 }
 
 type mSession struct {
@@ -97,7 +98,8 @@ type mBlock struct {
 type mSpent struct {
 	key    string
 	at     Time
-	broken bool // its break reason is still stored
+	broken bool    // its break reason is still stored
+	report mReport // if it finished an attempt of a task
 	mCause
 }
 

@@ -91,6 +91,11 @@ func (m *model) Stats() Stats {
 		}
 	}
 	st.Tasks = len(m.tasks)
+	for _, x := range m.tasks {
+		if x.status == TaskFailed || x.status == TaskUnknown {
+			st.FailedTasks++
+		}
+	}
 	for _, c := range m.claims {
 		if m.onTask(c) && c.held {
 			st.Running++

@@ -106,7 +106,11 @@ func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
 	if s := c.Session(); s != nil {
 		repliesOf(s).markSpent(c.Key())
 	}
-	t.spend(c.Key())
+	if t.level >= 6 && (h == grant.Finished || h == grant.Failed) {
+		t.spend(c.Key(), finishMark(c.Lock().Name(), h == grant.Failed))
+		return
+	}
+	t.spend(c.Key(), 0)
 }
 
 // Reshape recounts a pool that loses some of its locks.
@@ -126,7 +130,7 @@ func (t observer) SessionEnds(s *grant.Session, h grant.EndReason) {
 }
 
 // SessionEnded spends the session ID.
-func (t observer) SessionEnded(s *grant.Session) { t.spend(s.Key()) }
+func (t observer) SessionEnded(s *grant.Session) { t.spend(s.Key(), 0) }
 
 // Serve handles a task that has lost its claimant or a waiter.
 func (t observer) Serve(l *grant.Lock) { t.tasks.Serve(l) }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -331,6 +332,9 @@ func wellFormed(x *command.Claim, waiting bool) bool {
 }
 
 func (r *restorer) restoreSpent(x *command.SpentRecord) error {
+	if r.table.level < 6 && slices.ContainsFunc(x.GetKeys(), func(k *command.Spent) bool { return k.GetMark() != 0 }) {
+		return bad("a spent key has a mark that is newer than the level")
+	}
 	r.count.Spent += uint64(len(x.GetKeys()))
 	return asBad(r.table.spent.RestoreKeys(x))
 }

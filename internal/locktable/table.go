@@ -109,6 +109,7 @@ func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 		o.Now = t.Now()
 		t.outcomes = append(t.outcomes, o)
 	}
+	t.tasks.PruneRuns(MaxHistory(t.settings), historyTextLimit(t.settings))
 	return t.outcomes, t.events
 }
 
@@ -192,6 +193,7 @@ func (t *Table) raiseLevel(v uint32) {
 	}
 	if t.level >= 6 {
 		t.grants.LeaveVersion5()
+		t.tasks.EnableSeries()
 	}
 }
 
@@ -213,8 +215,8 @@ func (t *Table) pruneSpent() {
 	t.spent.PruneCauses(historyTextLimit(t.settings))
 }
 
-func (t *Table) spend(k Key) {
-	t.spent.Add(k, t.Now())
+func (t *Table) spend(k Key, mark spent.Mark) {
+	t.spent.Add(k, t.Now(), mark)
 	t.pruneSpent()
 }
 

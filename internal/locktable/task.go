@@ -69,7 +69,9 @@ func (t observer) attemptEnded(c *grant.Claim, h grant.EndReason, spent bool) {
 	case !spent:
 		kind = EventTaskTakenBack
 	}
-	t.tasks.Ended(c, h, spent)
+	// A revoked revision returns the record to its previous owner.
+	t.addUsage(ownerName(c), quotaUsage{tasks: -1})
+	t.addUsage(t.tasks.Ended(c, h, spent), quotaUsage{tasks: 1})
 	t.emitClaim(c, kind).HeldFor = t.Now().Sub(c.Since())
 }
 
@@ -113,4 +115,13 @@ func (t *Table) Task(name string) (TaskInfo, bool) {
 // byte order.
 func (t *Table) Tasks(prefix, after string, limit int) []TaskInfo {
 	return t.tasks.List(prefix, after, limit)
+}
+
+// TaskReport describes a task with its schedules and history. It returns false if there is no
+// record. It takes time linear in the task's queue.
+func (t *Table) TaskReport(name string) (task.Report, bool) { return t.tasks.Report(name) }
+
+// TaskReports is like Tasks, for the tasks in an index. The reports omit the waiting revisions.
+func (t *Table) TaskReports(index task.Index, prefix, after string, limit int) []task.Report {
+	return t.tasks.Reports(index, prefix, after, limit)
 }

@@ -41,7 +41,7 @@ func CheckClaimTask(s *command.Settings, a *command.ClaimTask) error {
 	if start, end := a.GetSlotStart(), a.GetSlotEnd(); (start != 0 || end != 0) && (start < 0 || start >= end) {
 		return errors.New("the scheduled run must start at 0 or later and end after its start")
 	}
-	return cmp.Or(checkRevision(a), checkOwner(s, a.GetOwner(), a.GetMetadata()))
+	return cmp.Or(checkRevision(a), checkSchedule(a), checkOwner(s, a.GetOwner(), a.GetMetadata()))
 }
 
 // checkRevision validates the revision of a claim.
@@ -53,6 +53,18 @@ func checkRevision(a *command.ClaimTask) error {
 		return errors.New("a revision cannot be combined with every, cron or at_least, which also decide when a new run starts")
 	}
 	return nil
+}
+
+// checkSchedule validates the schedule of a claim. The table cannot know whether it is meaningful.
+func checkSchedule(a *command.ClaimTask) error {
+	s := a.GetSchedule()
+	switch {
+	case s == nil:
+		return nil
+	case a.GetSlotEnd() == 0:
+		return errors.New("a claim with a schedule must name its scheduled run")
+	}
+	return cmp.Or(task.ScheduleOf(s).Check(), checkText("the schedule", s.GetCron()+s.GetZone(), true))
 }
 
 func (t *Table) claimTask(a *command.ClaimTask) Outcome {
@@ -91,19 +103,26 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 			return Outcome{Code: SlotPassed}
 		}
 	}
+	if n := x.ScheduleBytes(a); n > 0 {
+		if o := t.checkTextSpace(n); o != nil {
+			return *o
+		}
+	}
+	t.tasks.NoteSchedule(x, a)
 	switch decision := t.tasks.Decide(x, a); {
 	case decision == task.Start:
 		return t.startAttempt(&r, x, a)
 	case decision == task.Wait && a.GetWait() != 0:
 		return t.waitForTask(&r, x, a)
 	case decision == task.Outdated:
+		t.tasks.NoteOutdated(x, a.GetRevision(), a.GetOwner())
 		return Outcome{Code: Outdated}
 	case decision == task.TooEarly:
 		o := Outcome{Code: NotClaimable, Task: t.tasks.Info(x)}
 		o.Task.ClaimableAt = x.NextRunAt(a)
 		return o
 	}
-	return Outcome{Code: NotClaimable}
+	return Outcome{Code: NotClaimable, Task: t.tasks.InfoFor(x, a)}
 }
 
 // startAttempt grants x, which is nil for a new task, if the limits allow it.

@@ -2,10 +2,12 @@ package locktable
 
 import (
 	"errors"
+	"hash/crc32"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
@@ -53,7 +55,7 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 	q := request{number: f.GetRequest(), op: opFinishTask, key: f.GetKey()}
 	return t.byClaimant(f.GetName(), f.GetKey(), f.GetSession(), q, func(x *task.Task, c *grant.Claim) Outcome {
 		if c == nil {
-			return retriedFinish(x, f)
+			return t.retriedFinish(x, f)
 		}
 		if o := t.checkReplacement(x.Text(), f.GetText()); o != nil {
 			return *o
@@ -66,12 +68,26 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 }
 
 // retriedFinish handles a FinishTask whose key holds no claim. It succeeds if it is a retry.
-func retriedFinish(x *task.Task, f *command.FinishTask) Outcome {
+func (t *Table) retriedFinish(x *task.Task, f *command.FinishTask) Outcome {
 	key, ok := ParseKey(f.GetKey())
-	if finished, failed := x.FinishedBy(key); ok && finished && failed == f.GetFailed() {
+	if !ok || x == nil {
+		return Outcome{Code: NotClaimant}
+	}
+	if last, failed := x.FinishedBy(key); (last && failed == f.GetFailed()) || t.spent.MarkOf(key) == finishMark(f.GetName(), f.GetFailed()) {
 		return Outcome{Code: Finished}
 	}
 	return Outcome{Code: NotClaimant}
+}
+
+// finishMark returns the mark of a key that finished an attempt. The record remembers only the last
+// such key, and a retry may arrive after any number of later attempts. The mark is stored in
+// snapshots. Its digest of the name only catches a client that confuses its own tasks.
+func finishMark(name string, failed bool) spent.Mark {
+	mark := spent.Mark(crc32.ChecksumIEEE([]byte(name)))<<2 | 1
+	if failed {
+		mark |= 2
+	}
+	return mark
 }
 
 // checkReplacement checks that there is space to replace old with text. A string that is not longer
@@ -99,6 +115,7 @@ func (t *Table) renewTask(r *command.RenewTask) Outcome {
 			return *o
 		}
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
+		t.tasks.Confirm(x)
 		if r.Progress != nil && r.GetProgress() != x.Progress() {
 			t.tasks.SetProgress(x, r.GetProgress())
 			t.emitClaim(c, EventTaskProgress)

@@ -315,7 +315,8 @@ const (
 	EventWithdrawn
 	// EventReset means that an operator emptied the lock's rate-limit window or ended its delay.
 	EventReset
-	// EventTaskOutdated means that a waiter was dismissed because a higher revision started.
+	// EventTaskOutdated means that a waiter was dismissed because a higher revision started or, if
+	// it has no revision, because it must claim again to get the run of its own schedule.
 	EventTaskOutdated
 )
 

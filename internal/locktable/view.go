@@ -121,6 +121,8 @@ type Stats struct {
 	Waiters       int
 	// Task records, running tasks, and waiters for tasks.
 	Tasks, Running, TaskWaiters int
+	// FailedTasks counts the tasks whose status is failed or unknown.
+	FailedTasks int
 	// Sessions counts shared sessions only.
 	Sessions int
 	Spent    int
@@ -134,7 +136,7 @@ func (t *Table) Stats() Stats {
 	plain, manual := t.grants.LockCounts(), t.grants.ManualCounts()
 	return Stats{
 		Locks: t.grants.NumLocks(), Held: plain.Held, Holders: plain.Holders, Waiters: plain.Waiters,
-		Tasks: t.tasks.Len(), Running: manual.Holders, TaskWaiters: manual.Waiters,
+		Tasks: t.tasks.Len(), FailedTasks: t.tasks.NumFailed(), Running: manual.Holders, TaskWaiters: manual.Waiters,
 		Sessions: t.grants.NumSessions(), Spent: t.spent.Len(), History: t.past.Len(), LastToken: t.grants.LastToken(),
 	}
 }

@@ -2,6 +2,7 @@ package spent
 
 import (
 	"errors"
+	"math"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
@@ -24,8 +25,8 @@ func (s *Snapshot) NextKeys() (n int, build func() *command.SpentRecord) {
 	s.written += n
 	return n, func() *command.SpentRecord {
 		r := &command.SpentRecord{Keys: make([]*command.Spent, 0, n)}
-		for _, k := range s.keys.slice(from, n) {
-			r.Keys = append(r.Keys, &command.Spent{Key: k.key.Reveal(), At: int64(k.at)})
+		for i, k := range s.keys.slice(from, n) {
+			r.Keys = append(r.Keys, &command.Spent{Key: k.key.Reveal(), At: int64(k.at), Mark: uint32(*s.keys.markAt(from + i))})
 		}
 		return r
 	}
@@ -49,10 +50,10 @@ func (s *Keys) RestoreKeys(r *command.SpentRecord) error {
 	}
 	for _, k := range r.GetKeys() {
 		key, ok := grant.ParseKey(k.GetKey())
-		if !ok || s.Has(key) {
+		if !ok || s.Has(key) || k.GetMark() > math.MaxUint16 {
 			return errors.New("a spent key is malformed or duplicated")
 		}
-		s.Add(key, grant.Time(k.GetAt()))
+		s.Add(key, grant.Time(k.GetAt()), Mark(k.GetMark()))
 	}
 	return nil
 }

@@ -25,7 +25,14 @@ type Keys struct {
 	broken brokenKeys
 }
 
-type chunk [chunkLen]entry
+// chunk keeps the marks apart from the entries, which avoids padding.
+type chunk struct {
+	entries [chunkLen]entry
+	marks   [chunkLen]Mark
+}
+
+// Mark is what the caller wants to remember about how a key was spent; 0 for nothing.
+type Mark uint16
 
 type entry struct {
 	key grant.Key
@@ -36,28 +43,44 @@ type entry struct {
 func (s *Keys) Len() int { return s.n }
 
 // Has reports whether k is remembered as spent.
-func (s *Keys) Has(k grant.Key) bool {
+func (s *Keys) Has(k grant.Key) bool { return s.find(k) >= 0 }
+
+// MarkOf returns the mark of k, or 0 if it is not spent.
+func (s *Keys) MarkOf(k grant.Key) Mark {
+	if i := s.find(k); i >= 0 {
+		return *s.markAt(i)
+	}
+	return 0
+}
+
+// find returns the number of keys that are older than k, or -1 if k is not spent.
+func (s *Keys) find(k grant.Key) int {
 	for seq := range s.index.candidates(&k) {
-		if s.at(int(seq-s.first)).key == k {
-			return true
+		if i := int(seq - s.first); s.at(i).key == k {
+			return i
 		}
 	}
-	return false
+	return -1
 }
 
 // at returns the ith oldest key.
 func (s *Keys) at(i int) *entry {
 	i += s.head
-	return &s.chunks[i/chunkLen][i%chunkLen]
+	return &s.chunks[i/chunkLen].entries[i%chunkLen]
+}
+
+func (s *Keys) markAt(i int) *Mark {
+	i += s.head
+	return &s.chunks[i/chunkLen].marks[i%chunkLen]
 }
 
 // Add spends k, which must not be spent yet.
-func (s *Keys) Add(k grant.Key, at grant.Time) {
+func (s *Keys) Add(k grant.Key, at grant.Time, mark Mark) {
 	s.index.add(&k, s.first+uint32(s.n))
 	if s.head+s.n == len(s.chunks)*chunkLen {
 		s.chunks = append(s.chunks, new(chunk))
 	}
-	*s.at(s.n) = entry{key: k, at: at}
+	*s.at(s.n), *s.markAt(s.n) = entry{key: k, at: at}, mark
 	s.n++
 }
 

@@ -19,7 +19,7 @@ func TestSpentKeysAreEvictedInOrder(t *testing.T) {
 	for i := range 5 * chunkLen {
 		var k grant.Key
 		binary.BigEndian.PutUint64(k[:], uint64(i))
-		s.Add(k, grant.Time(i))
+		s.Add(k, grant.Time(i), Mark(i))
 		want = append(want, entry{k, grant.Time(i)})
 		seen, before := s.clone(), want
 		s.Prune(grant.Time(i), time.Hour, most)
@@ -27,7 +27,7 @@ func TestSpentKeysAreEvictedInOrder(t *testing.T) {
 		if i%100 == 0 && (!slices.Equal(s.slice(0, i+1), want) || !slices.Equal(seen.slice(0, i+1), before)) {
 			t.Fatalf("%d keys are remembered after key %d, or not the last ones", s.n, i)
 		}
-		if !s.Has(want[0].key) || s.index.n != len(want) {
+		if !s.Has(want[0].key) || s.MarkOf(want[0].key) != Mark(want[0].at) || s.index.n != len(want) {
 			t.Fatalf("%d keys in the index after key %d", s.index.n, i)
 		}
 	}
@@ -45,7 +45,7 @@ func TestSpentIndexMatchesQueue(t *testing.T) {
 	s, next := Keys{first: math.MaxUint32 - 3000}, 0
 	for _, most := range []int{5000, 3, 700, 1} {
 		for range 6000 {
-			s.Add(key(next), 0)
+			s.Add(key(next), 0, 0)
 			s.Prune(0, time.Hour, most)
 			next++
 		}

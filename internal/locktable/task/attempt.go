@@ -20,7 +20,8 @@ func (s *Store) Started(c *grant.Claim) (previousOwner string) {
 	s.disarm(x)
 	previousOwner = x.owner
 	s.rewrite(x, func() { x.owner, x.metadata, x.progress = "", "", "" })
-	x.status, x.at = Running, 0
+	s.setStatus(x, Running)
+	x.at = 0
 	x.attempts++
 	x.token = c.Token()
 	x.since, x.ended = s.now(), 0
@@ -28,10 +29,20 @@ func (s *Store) Started(c *grant.Claim) (previousOwner string) {
 }
 
 // Ended records that the claim c has ended: it succeeded, failed or was lost, or it was revoked and
-// is not spent.
-func (s *Store) Ended(c *grant.Claim, why grant.EndReason, spent bool) {
+// is not spent. It returns the owner that the record has now.
+func (s *Store) Ended(c *grant.Claim, why grant.EndReason, spent bool) (owner string) {
 	x := s.Of(c.Lock())
-	s.rewrite(x, func() { x.owner, x.metadata = s.host.Owner(c), c.Metadata() })
+	x.mayHaveStale = s.keepsSeries
+	if !spent && x.previous() != nil {
+		s.revokeRevision(x)
+		return x.owner
+	}
+	s.rewrite(x, func() {
+		x.owner, x.metadata = s.host.Owner(c), c.Metadata()
+		if x.series != nil {
+			x.series.previous = nil
+		}
+	})
 	x.ended = s.now()
 	switch {
 	case why == grant.Finished:
@@ -46,20 +57,29 @@ func (s *Store) Ended(c *grant.Claim, why grant.EndReason, spent bool) {
 	default:
 		s.setOpen(x, x.terms.retryDelay)
 	}
+	if spent {
+		s.recordRun(x, why != grant.Finished && why != grant.Failed)
+	}
+	return x.owner
 }
 
 func (s *Store) setOpen(x *Task, delay time.Duration) {
-	x.status, x.at, x.passedOver = Open, s.now().Add(delay), false
+	s.setStatus(x, Open)
+	x.at = s.now().Add(delay)
 	s.arm(x)
 }
 
 func (s *Store) setOver(x *Task, status Status) {
-	x.status, x.at, x.passedOver = status, grant.Never, false
+	s.setStatus(x, status)
+	x.at = grant.Never
 	if status != Unknown {
 		x.lastRun = s.now()
 		if x.terms.keep >= 0 {
-			x.at = max(s.now().Add(x.terms.keep), s.slotOver(x), x.earliestNextRun(0))
+			x.at = max(s.now().Add(x.terms.keep), s.slotOver(&x.state), x.earliestNextRun(0))
 		}
+	}
+	if status == Done {
+		s.cover(x)
 	}
 	s.arm(x)
 }
@@ -95,4 +115,5 @@ func (s *Store) Settle(x *Task, to Status, text string) {
 	} else {
 		s.setOver(x, to)
 	}
+	s.recordRun(x, false)
 }

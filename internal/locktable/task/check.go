@@ -2,32 +2,49 @@ package task
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// Check verifies all tasks and their claims.
-func (s *Store) Check() error {
-	text := uint64(0)
+// Check verifies all tasks, their claims and the indexes, and that the histories were pruned with
+// the given limits.
+func (s *Store) Check(maxRuns int, maxRunText uint64) error {
+	text, scheduled, failed, history := uint64(0), 0, 0, newRunIndex()
 	for name, x := range s.All() {
 		if name != x.Name() {
 			return fmt.Errorf("task %q is indexed under %q", x.Name(), name)
 		}
-		if fault := cmp.Or(s.checkRecord(x), s.checkTimer(x), checkClaimant(x), s.checkWaiters(x)); fault != "" {
+		if fault := cmp.Or(s.checkState(&x.state), s.checkSeries(x), s.checkTimer(x), checkClaimant(x), s.checkWaiters(x)); fault != "" {
 			return fmt.Errorf("task %q: %s", name, fault)
 		}
 		text += x.textBytes()
+		if x.series != nil {
+			history.count(x, 1)
+		}
+		scheduled += min(1, len(x.schedules()))
+		if x.status >= Failed {
+			failed++
+		}
 	}
-	if text != s.text {
+	switch {
+	case text != s.text:
 		return fmt.Errorf("tasks have %d bytes of text, counted as %d", text, s.text)
+	case scheduled != s.scheduled.Len() || failed != s.failed.Len():
+		return fmt.Errorf("%d scheduled and %d failed tasks, indexed as %d and %d", scheduled, failed, s.scheduled.Len(), s.failed.Len())
+	case history.runs != s.history.runs || history.text != s.history.text || !slices.Equal(history.byLength.Items(), s.history.byLength.Items()):
+		return errors.New("the index of past runs is wrong")
+	case history.runs > maxRuns || history.text > maxRunText:
+		return fmt.Errorf("%d past runs with %d bytes of text are too many", history.runs, history.text)
 	}
 	return nil
 }
 
 // The following functions describe the first violation that they find, or return "".
 
-func (s *Store) checkRecord(x *Task) string {
+func (s *Store) checkState(x *state) string {
 	switch now := s.now(); {
 	case x.status < Open || x.status > Unknown:
 		return "its status is invalid"
@@ -37,12 +54,42 @@ func (s *Store) checkRecord(x *Task) string {
 		return "it has too many attempts"
 	case x.token > s.grants.LastToken():
 		return "its fencing token has not been issued"
-	case (x.slotStart != 0 || x.slotEnd != 0) && (x.slotStart < 0 || x.slotStart >= x.slotEnd):
+	case x.slot != (period{}) && (x.slot.start < 0 || x.slot.start >= x.slot.end):
 		return "its slot is invalid"
-	case min(x.since, x.ended) < 0 || x.lastRun < noRun || max(x.since, x.ended, x.lastRun) > now:
+	case min(x.since, x.ended, x.at) < 0 || x.lastRun < noRun || max(x.since, x.ended, x.lastRun) > now:
 		return "it has an invalid time"
 	case x.terms.revision > x.revision || x.revision > MaxRevision:
 		return "its revision is invalid"
+	}
+	return ""
+}
+
+func (s *Store) checkSeries(x *Task) string {
+	switch {
+	case x.series == nil:
+		return ""
+	case !s.keepsSeries:
+		return "its schedules and history are newer than the level"
+	case len(x.series.schedules) > MaxSchedules || len(x.series.runs) > MaxRuns:
+		return "it has too many schedules or past runs"
+	}
+	if p := x.previous(); p != nil && (x.status != Running || p.status == Running || p.revision >= x.revision || p.slot != x.slot || s.checkState(p) != "") {
+		return "the run before its unconfirmed revision is invalid"
+	}
+	for i, k := range x.series.schedules {
+		switch {
+		case k.Check() != nil || slices.ContainsFunc(x.series.schedules[:i], func(o knownSchedule) bool { return o.Spec == k.Spec }):
+			return "a schedule is invalid or duplicated"
+		case k.slot.end == 0 || (k.parked == nil) != (k.slot == x.slot):
+			return "a schedule has no run, or two"
+		case k.parked != nil && (k.parked.slot != k.slot || k.parked.status == Running || s.checkState(k.parked) != ""):
+			return "a parked run is invalid"
+		}
+	}
+	for i := range x.series.runs {
+		if r := &x.series.runs[i]; r.Outcome < RunSucceeded || r.Outcome > RunOpen || len(r.Text) > maxRunText || x.findRun(r) != r {
+			return "a past run is invalid or duplicated"
+		}
 	}
 	return ""
 }
@@ -60,8 +107,6 @@ func (s *Store) checkTimer(x *Task) string {
 		return "it is running but has a deadline"
 	case x.Over() && x.at <= s.now():
 		return "it is kept too long"
-	case x.at < 0:
-		return "its deadline is negative"
 	}
 	return ""
 }
@@ -90,8 +135,10 @@ func (s *Store) checkWaiters(x *Task) string {
 			return "a waiter has no valid terms"
 		case x.Over():
 			return "it has ended but has waiters"
-		case terms.revision > 0 && terms.revision < x.revision:
+		case x.outdates(terms) && (x.previous() == nil || terms.revision < x.previous().revision):
 			return "a waiter is outdated"
+		case terms.otherSchedule && (x.status != Running || !s.keepsSeries):
+			return "a waiter of another schedule should have been dismissed"
 		case terms.revision > x.revision && x.status != Running:
 			return "a waiter should have started its run"
 		case w.Mode() != 0 || w.Options() != (grant.Options{}):

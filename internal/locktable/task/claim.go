@@ -26,19 +26,26 @@ const (
 	Outdated
 )
 
-// Decide returns the decision about the claim a on x, which is nil for a new task.
+// Decide returns the decision about the claim a on x, which is nil for a new task. NoteSchedule
+// must have been called.
 func (s *Store) Decide(x *Task, a *command.ClaimTask) Decision {
-	terms := newTerms(a)
-	switch {
-	case x == nil:
+	if x == nil {
 		return Start
+	}
+	terms, parked := newTerms(a), x.parkedRun(a)
+	switch {
 	case terms.revision > 0 && terms.revision < x.revision:
+		if previous := x.previous(); previous != nil && terms.revision >= previous.revision && a.GetWait() != 0 {
+			return Wait // the newer revision may yet be revoked
+		}
 		return Outdated
+	case parked != nil && !parked.offers(&terms, s.now()):
+		return Reject
+	case x.status == Running:
+		return Wait
 	case x.startsNewSlot(a) && x.NextRunAt(a) > s.now():
 		return TooEarly
-	case x.startsNewSlot(a), terms.revision > x.revision && x.status != Running:
-		return Start
-	case x.status == Open && x.at <= s.now() && x.allow(&terms):
+	case parked != nil, x.startsNewSlot(a), terms.revision > x.revision, x.offers(&terms, s.now()):
 		return Start
 	case x.Over():
 		return Reject
@@ -46,9 +53,12 @@ func (s *Store) Decide(x *Task, a *command.ClaimTask) Decision {
 	return Wait
 }
 
-// startsNewSlot reports whether a requests a new run of x, by naming a later slot.
+// startsNewSlot reports whether a names a scheduled run that has not started yet.
 func (x *Task) startsNewSlot(a *command.ClaimTask) bool {
-	return x.status != Running && a.GetSlotEnd() != 0 && (x.slotEnd == 0 || a.GetSlotStart() > x.slotStart)
+	if x.isOtherSchedule(a) {
+		return x.parkedRun(a) == nil
+	}
+	return a.GetSlotEnd() != 0 && (x.slot.end == 0 || a.GetSlotStart() > x.slot.start)
 }
 
 // NextRunAt returns when the minimum interval between runs allows a to start the next one.
@@ -59,19 +69,24 @@ func (x *Task) NextRunAt(a *command.ClaimTask) grant.Time {
 // Claim grants x, or a new task if x is nil, to r. The decision about a must be Start.
 func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Claim {
 	if x == nil {
-		x = s.add(&Task{lock: grant.NewManual(a.GetName()), status: Open, at: s.now(), lastRun: noRun})
+		x = s.add(&Task{lock: grant.NewManual(a.GetName()), state: s.newState()})
 	}
 	s.host.Changing(x.lock)
-	newRevision := a.GetRevision() > x.revision
-	if x.startsNewSlot(a) {
-		x.slotStart, x.slotEnd = a.GetSlotStart(), a.GetSlotEnd()
-		s.startRun(x, 0)
-	} else if newRevision {
-		s.startRun(x, a.GetRevision())
+	parked, otherSchedule, newRevision := x.parkedRun(a), x.isOtherSchedule(a), a.GetRevision() > x.revision
+	switch {
+	case parked != nil:
+		s.switchRun(x, a, &state{slot: parked.slot, attempts: parked.attempts, text: parked.text})
+	case x.startsNewSlot(a):
+		s.switchRun(x, a, &state{slot: periodOf(a)})
+	case newRevision:
+		s.startRevision(x, a.GetRevision(), r.RequestID)
 	}
 	x.terms = newTerms(a)
 	c := s.grants.Grant(grant.LockRequest{Lock: x.lock}, r)
-	if newRevision {
+	if otherSchedule {
+		s.dismiss(x, grant.Outdated, func(terms *Terms) bool { return terms.revision == 0 })
+	}
+	if newRevision && x.previous() == nil {
 		s.dismissOutdated(x)
 	}
 	return c
@@ -80,14 +95,8 @@ func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Cl
 // Queue makes r a waiter for x. The decision about a must be Wait.
 func (s *Store) Queue(x *Task, a *command.ClaimTask, r *grant.Request, deadlines grant.WaitDeadlines) *grant.Claim {
 	terms := newTerms(a)
+	terms.otherSchedule = x.isOtherSchedule(a)
 	r.Attrs.UserData = &terms
 	x.mayHaveNewer = x.mayHaveNewer || terms.revision > x.revision
 	return s.grants.Queue(grant.LockRequest{Lock: x.lock}, r, deadlines, false)
-}
-
-// startRun resets x for a new run.
-func (s *Store) startRun(x *Task, revision uint64) {
-	s.host.Changing(x.lock)
-	x.attempts, x.revision = 0, max(x.revision, revision)
-	s.rewrite(x, func() { x.text = "" })
 }

@@ -4,6 +4,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidwall/btree"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
@@ -54,19 +57,39 @@ type Info struct {
 	// SlotStart and SlotEnd are the period of the scheduled run in wall-clock time, or 0.
 	SlotStart, SlotEnd int64
 	Waiters            int
+	// NewSchedule means that the run is the first of a schedule that the task did not start with.
+	NewSchedule bool
 }
+
+// Skipped reports whether the run is done without having been executed, because it was too late.
+func (i *Info) Skipped() bool { return isSkip(i.Status, i.SlotEnd, i.Text) }
 
 // Info describes x.
 func (s *Store) Info(x *Task) *Info {
+	i := s.describe(x.lock, &x.state)
+	i.NewSchedule = x.hasNewSchedule()
+	return i
+}
+
+// InfoFor describes x with the run that a claims.
+func (s *Store) InfoFor(x *Task, a *command.ClaimTask) *Info {
+	if parked := x.parkedRun(a); parked != nil {
+		return s.describe(x.lock, parked)
+	}
+	return s.Info(x)
+}
+
+// describe describes the run x of the task that has the lock l.
+func (s *Store) describe(l *grant.Lock, x *state) *Info {
 	i := &Info{
-		Name: x.Name(), Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
+		Name: l.Name(), Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
 		AtMostOnce: x.terms.atMostOnce, Owner: x.owner, Metadata: x.metadata, Text: x.text, Progress: x.progress,
-		Since: x.since, Ended: x.ended, SlotStart: x.slotStart, SlotEnd: x.slotEnd, Waiters: x.lock.Waiters().Len(),
+		Since: x.since, Ended: x.ended, SlotStart: x.slot.start, SlotEnd: x.slot.end, Waiters: l.Waiters().Len(),
 		Revision: x.revision,
 	}
 	switch x.status {
 	case Running:
-		if c := x.Claimant(); c != nil {
+		if c := l.Holders().First(); c != nil {
 			i.Owner, i.Metadata = s.host.Owner(c), c.Metadata()
 			i.TTL, i.Deadline = c.Lease()
 		}
@@ -74,7 +97,7 @@ func (s *Store) Info(x *Task) *Info {
 		i.ClaimableAt = x.at
 	default:
 		i.KeepUntil, i.ClaimableAt = x.at, grant.Never
-		if x.slotEnd != 0 {
+		if x.slot.end != 0 {
 			i.ClaimableAt = max(s.slotOver(x), x.earliestNextRun(0))
 		}
 	}
@@ -100,13 +123,17 @@ func (s *Store) Describe(name string) *Info {
 // List describes up to limit tasks whose names start with prefix and sort after the name after, in
 // byte order.
 func (s *Store) List(prefix, after string, limit int) []Info {
-	var out []Info
-	s.tasks.Ascend(max(prefix, after), func(name string, x *Task) bool {
+	return list(&s.tasks, prefix, after, limit, func(x *Task) Info { return *s.Info(x) })
+}
+
+func list[T any](index *btree.Map[string, *Task], prefix, after string, limit int, describe func(*Task) T) []T {
+	var out []T
+	index.Ascend(max(prefix, after), func(name string, x *Task) bool {
 		if len(out) >= limit || !strings.HasPrefix(name, prefix) {
 			return false
 		}
 		if name > after {
-			out = append(out, *s.Info(x))
+			out = append(out, describe(x))
 		}
 		return true
 	})

@@ -11,8 +11,12 @@ func (s *Store) Serve(l *grant.Lock) {
 	if x == nil || x.status == Running {
 		return
 	}
+	if x.mayHaveStale {
+		s.dismiss(x, grant.Outdated, func(terms *Terms) bool { return terms.otherSchedule || x.outdates(terms) })
+		x.mayHaveStale = false
+	}
 	if x.Over() && !x.passedOver {
-		s.dismiss(x, grant.TimedOut, func(revision uint64) bool { return revision <= x.revision })
+		s.dismiss(x, grant.TimedOut, func(terms *Terms) bool { return terms.revision <= x.revision })
 		x.passedOver = true
 	}
 	if s.startNewestRevision(x) || x.at > s.now() {
@@ -25,7 +29,7 @@ func (s *Store) Serve(l *grant.Lock) {
 		}
 		x.passedOver = true
 	}
-	neverRan := x.attempts == 0 && x.lastRun == noRun && x.revision == 0 // its only claim was revoked
+	neverRan := x.attempts == 0 && x.lastRun == noRun && x.revision == 0 && !x.hadEarlierPeriod() // its only claim was revoked
 	if !l.InUse() && (x.Over() || neverRan) {
 		s.Forget(x)
 	}
@@ -47,38 +51,14 @@ func (x *Task) firstEligible(now grant.Time) *grant.Claim {
 	return nil
 }
 
-// startNewestRevision grants x, which is not running, to the first live waiter with the highest
-// revision, if that is higher than the task's. It reports whether it did.
-func (s *Store) startNewestRevision(x *Task) bool {
-	if !x.mayHaveNewer {
-		return false
-	}
-	x.mayHaveNewer = false
-	var newest *grant.Claim
-	revision := x.revision
-	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
-		if x.RevisionOf(w) > revision && alive(w, s.now()) {
-			newest, revision = w, x.RevisionOf(w)
-		}
-	}
-	if newest == nil {
-		return false
-	}
-	s.startRun(x, revision)
-	s.grants.GrantManual(newest)
-	s.dismissOutdated(x)
-	return true
-}
-
-// dismissOutdated removes the waiters whose revision is lower than that of x.
-func (s *Store) dismissOutdated(x *Task) {
-	s.dismiss(x, grant.Outdated, func(revision uint64) bool { return revision > 0 && revision < x.revision })
-}
-
-// dismiss removes the waiters of x whose revision matches, without spending their keys.
-func (s *Store) dismiss(x *Task, why grant.EndReason, matches func(revision uint64) bool) {
+// dismiss removes the waiters of x whose terms match, without spending their keys.
+func (s *Store) dismiss(x *Task, why grant.EndReason, matches func(*Terms) bool) {
 	for w, next := x.lock.Waiters().First(), (*grant.Claim)(nil); w != nil; w = next {
-		if next = w.Next(); matches(x.RevisionOf(w)) {
+		next = w.Next()
+		if terms := TermsOf(w); matches(terms) {
+			if x.outdates(terms) {
+				s.NoteOutdated(x, terms.revision, s.host.Owner(w))
+			}
 			s.grants.RemoveManual(w, why, false)
 		}
 	}

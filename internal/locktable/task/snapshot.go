@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
@@ -13,16 +15,8 @@ const never = -1
 
 // Record converts x for a snapshot, without its claims.
 func (x *Task) Record() *command.TaskRecord {
-	r := &command.TaskRecord{
-		Name: x.Name(), Status: uint32(x.status), Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
-		AtMostOnce: x.terms.atMostOnce, Keep: int64(x.terms.keep), RetryDelay: int64(x.terms.retryDelay),
-		AtLeast: int64(x.terms.atLeast), SlotStart: x.slotStart, SlotEnd: x.slotEnd, Text: x.text, Progress: x.progress,
-		Owner: x.owner, Metadata: x.metadata, Since: int64(x.since), Ended: int64(x.ended), TimerAt: int64(x.at), TimerSeq: x.seq,
-		FinisherFailed: x.finisherFailed, LastRun: int64(x.lastRun), Revision: x.revision, ClaimRevision: x.terms.revision,
-	}
-	if x.at == grant.Never {
-		r.TimerAt = never
-	}
+	r := x.record()
+	r.Name, r.TimerSeq, r.FinisherFailed, r.Series = x.Name(), x.seq, x.finisherFailed, x.series.record()
 	if x.finisher != (grant.Key{}) {
 		r.Finisher = x.finisher.Reveal()
 	}
@@ -31,7 +25,7 @@ func (x *Task) Record() *command.TaskRecord {
 
 // Restore adds the task of a snapshot record. The caller must restore its claims.
 func (s *Store) Restore(r *command.TaskRecord) (*Task, error) {
-	k, ok := grant.ParseKey(r.GetFinisher())
+	finisher, ok := grant.ParseKey(r.GetFinisher())
 	switch {
 	case !ok && r.GetFinisher() != "":
 		return nil, errors.New("a finishing key is malformed")
@@ -41,18 +35,20 @@ func (s *Store) Restore(r *command.TaskRecord) (*Task, error) {
 		return nil, errors.New("a task has an invalid time")
 	}
 	x := &Task{
-		lock: grant.NewManual(r.GetName()), status: Status(r.GetStatus()), attempts: r.GetAttempts(),
-		token: r.GetToken(), slotStart: r.GetSlotStart(), slotEnd: r.GetSlotEnd(), text: r.GetText(), progress: r.GetProgress(),
-		owner: r.GetOwner(), metadata: r.GetMetadata(), since: grant.Time(r.GetSince()), ended: grant.Time(r.GetEnded()), at: grant.Time(r.GetTimerAt()),
-		seq: r.GetTimerSeq(), finisher: k, finisherFailed: r.GetFinisherFailed(), lastRun: grant.Time(r.GetLastRun()),
-		terms: Terms{
-			keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
-			maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetClaimRevision(),
-		},
-		revision: r.GetRevision(), mayHaveNewer: true,
+		lock: grant.NewManual(r.GetName()), state: *restoreState(r), seq: r.GetTimerSeq(), finisher: finisher,
+		finisherFailed: r.GetFinisherFailed(), mayHaveNewer: true, series: restoreSeries(r.GetSeries()),
 	}
-	if r.GetTimerAt() == never {
-		x.at = grant.Never
+	if x.series != nil {
+		if !proto.Equal(x.series.record(), r.GetSeries()) {
+			return nil, errors.New("an earlier run of a task has fields that do not apply to it")
+		}
+		s.history.count(x, 1)
+	}
+	if len(x.schedules()) > 0 {
+		s.scheduled.Set(x.Name(), x)
+	}
+	if x.status >= Failed {
+		s.failed.Set(x.Name(), x)
 	}
 	if x.seq != 0 {
 		s.grants.Arm(x)
@@ -60,11 +56,93 @@ func (s *Store) Restore(r *command.TaskRecord) (*Task, error) {
 	return s.add(x), nil
 }
 
+// record converts x, which may be nil.
+func (x *state) record() *command.TaskRecord {
+	if x == nil {
+		return nil
+	}
+	r := &command.TaskRecord{
+		Status: uint32(x.status), Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
+		AtMostOnce: x.terms.atMostOnce, Keep: int64(x.terms.keep), RetryDelay: int64(x.terms.retryDelay),
+		AtLeast: int64(x.terms.atLeast), SlotStart: x.slot.start, SlotEnd: x.slot.end, Text: x.text, Progress: x.progress,
+		Owner: x.owner, Metadata: x.metadata, Since: int64(x.since), Ended: int64(x.ended), TimerAt: int64(x.at),
+		LastRun: int64(x.lastRun), Revision: x.revision, ClaimRevision: x.terms.revision,
+	}
+	if x.at == grant.Never {
+		r.TimerAt = never
+	}
+	return r
+}
+
+func restoreState(r *command.TaskRecord) *state {
+	if r == nil {
+		return nil
+	}
+	x := &state{
+		status: Status(r.GetStatus()), attempts: r.GetAttempts(), token: r.GetToken(), revision: r.GetRevision(),
+		slot: period{r.GetSlotStart(), r.GetSlotEnd()}, text: r.GetText(), progress: r.GetProgress(), owner: r.GetOwner(),
+		metadata: r.GetMetadata(), since: grant.Time(r.GetSince()), ended: grant.Time(r.GetEnded()), at: grant.Time(r.GetTimerAt()),
+		lastRun: grant.Time(r.GetLastRun()),
+		terms: Terms{
+			keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
+			maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetClaimRevision(),
+		},
+	}
+	if r.GetTimerAt() == never {
+		x.at = grant.Never
+	}
+	return x
+}
+
+// record converts x, which may be nil.
+func (x *series) record() *command.TaskSeries {
+	if x == nil {
+		return nil
+	}
+	r := &command.TaskSeries{LastSuccess: x.lastSuccess, Previous: x.previous.record()}
+	for _, k := range x.schedules {
+		r.Schedules = append(r.Schedules, &command.KnownSchedule{
+			Schedule: &command.TaskSchedule{
+				Every: int64(k.Every), Cron: k.Cron, Zone: k.Zone, StartWithin: int64(k.StartWithin), OverdueAfter: int64(k.OverdueAfter),
+			},
+			FirstSeen: k.FirstSeen, SeenUntil: k.SeenUntil, Covered: k.Covered, SlotStart: k.slot.start, SlotEnd: k.slot.end,
+			Parked: k.parked.record(),
+		})
+	}
+	for _, p := range x.runs {
+		r.Runs = append(r.Runs, &command.PastRun{
+			Outcome: uint32(p.Outcome), SlotStart: p.SlotStart, SlotEnd: p.SlotEnd, Revision: p.Revision, Owner: p.Owner,
+			Started: p.Started, Duration: int64(p.Duration), Attempts: p.Attempts, Text: p.Text, BlockedUntil: p.BlockedUntil,
+		})
+	}
+	return r
+}
+
+func restoreSeries(r *command.TaskSeries) *series {
+	if r == nil {
+		return nil
+	}
+	x := &series{lastSuccess: r.GetLastSuccess(), previous: restoreState(r.GetPrevious())}
+	for _, k := range r.GetSchedules() {
+		schedule := ScheduleOf(k.GetSchedule())
+		schedule.FirstSeen, schedule.SeenUntil, schedule.Covered = k.GetFirstSeen(), k.GetSeenUntil(), k.GetCovered()
+		x.schedules = append(x.schedules, knownSchedule{schedule, period{k.GetSlotStart(), k.GetSlotEnd()}, restoreState(k.GetParked())})
+	}
+	for _, p := range r.GetRuns() {
+		x.runs = append(x.runs, Run{
+			Outcome: Outcome(p.GetOutcome()), SlotStart: p.GetSlotStart(), SlotEnd: p.GetSlotEnd(), Revision: p.GetRevision(), Owner: p.GetOwner(),
+			Started: p.GetStarted(), Duration: time.Duration(p.GetDuration()), Attempts: p.GetAttempts(), Text: p.GetText(),
+			BlockedUntil: p.GetBlockedUntil(),
+		})
+	}
+	return x
+}
+
 // Record converts m for a snapshot.
 func (m *Terms) Record() *command.TaskTerms {
 	return &command.TaskTerms{
 		Keep: int64(m.keep), MaxAttempts: m.maxAttempts, RetryDelay: int64(m.retryDelay), AtMostOnce: m.atMostOnce,
-		AtLeast: int64(m.atLeast), Revision: m.revision,
+		AtLeast: int64(m.atLeast), Revision: m.revision, OtherSchedule: m.otherSchedule,
 	}
 }
 
@@ -72,6 +150,6 @@ func (m *Terms) Record() *command.TaskTerms {
 func RestoreTerms(r *command.TaskTerms) *Terms {
 	return &Terms{
 		keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
-		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(),
+		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(), otherSchedule: r.GetOtherSchedule(),
 	}
 }

@@ -30,16 +30,35 @@ type Store struct {
 	host   Host
 
 	tasks btree.Map[string, *Task]
-	text  uint64 // derived
+	// keepsSeries enables schedules, run histories and the rollback of revoked revisions.
+	keepsSeries bool
+
+	// Derived state.
+	text      uint64
+	scheduled btree.Map[string, *Task] // the tasks that know a schedule
+	failed    btree.Map[string, *Task] // the tasks that are failed or unknown
+	history   runIndex
 }
 
 // NewStore returns an empty store whose claims and timers are in grants. The observer of grants
 // must call Started, Ended, Serve and Fire.
 func NewStore(grants *grant.Table, clock *wallclock.Clock, host Host) *Store {
-	return &Store{grants: grants, clock: clock, host: host}
+	return &Store{grants: grants, clock: clock, host: host, history: newRunIndex()}
 }
 
+// EnableSeries makes tasks with a schedule or revisions keep more than their current run.
+func (s *Store) EnableSeries() { s.keepsSeries = true }
+
 func (s *Store) now() grant.Time { return s.grants.Now() }
+
+// wall returns the wall-clock time of a cluster time, or 0 if it is unknown.
+func (s *Store) wall(at grant.Time) int64 {
+	wall, _ := s.clock.At(at)
+	return wall
+}
+
+// NumFailed returns the number of tasks that are failed or unknown.
+func (s *Store) NumFailed() int { return s.failed.Len() }
 
 // Len returns the number of records.
 func (s *Store) Len() int { return s.tasks.Len() }
@@ -76,6 +95,19 @@ func (s *Store) add(x *Task) *Task {
 	return x
 }
 
+// newState returns the state of a task that has never been claimed.
+func (s *Store) newState() state { return state{status: Open, at: s.now(), lastRun: noRun} }
+
+// setStatus changes the status of x, which none of its waiters has seen yet.
+func (s *Store) setStatus(x *Task, status Status) {
+	if status >= Failed {
+		s.failed.Set(x.Name(), x)
+	} else if x.status >= Failed {
+		s.failed.Delete(x.Name())
+	}
+	x.status, x.passedOver = status, false
+}
+
 // rewrite calls change, which modifies strings of x, and updates the text usage.
 func (s *Store) rewrite(x *Task, change func()) {
 	s.text -= x.textBytes()
@@ -93,11 +125,16 @@ func (s *Store) Forget(x *Task) {
 		s.grants.RemoveManual(c, grant.Broken, true)
 	}
 	s.text -= x.textBytes()
+	s.scheduled.Delete(x.Name())
+	s.failed.Delete(x.Name())
+	if x.series != nil {
+		s.setRuns(x, nil)
+	}
 	if !x.lock.InUse() {
 		s.tasks.Delete(x.Name())
 		return
 	}
-	*x = Task{lock: x.lock, status: Open, at: s.now(), lastRun: noRun, mayHaveNewer: true}
+	*x = Task{lock: x.lock, state: s.newState(), mayHaveNewer: true, mayHaveStale: true}
 	s.text += x.textBytes()
 }
 
@@ -122,7 +159,7 @@ func (s *Store) Fire(x *Task) {
 		s.Serve(x.lock)
 		return
 	}
-	if at := s.slotOver(x); at > s.now() {
+	if at := s.slotOver(&x.state); at > s.now() {
 		// The wall clock was set back, so the slot has not ended yet.
 		x.at = at
 		s.arm(x)
@@ -132,9 +169,9 @@ func (s *Store) Fire(x *Task) {
 }
 
 // slotOver returns when the slot of x ends, or now if it has none.
-func (s *Store) slotOver(x *Task) grant.Time {
-	if x.slotEnd == 0 {
+func (s *Store) slotOver(x *state) grant.Time {
+	if x.slot.end == 0 {
 		return s.now()
 	}
-	return s.clock.Reaches(s.now(), x.slotEnd)
+	return s.clock.Reaches(s.now(), x.slot.end)
 }

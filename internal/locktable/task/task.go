@@ -11,32 +11,52 @@ import (
 // are in that lock's queue, so sessions, deadlines, polls, request IDs and spent keys work as for
 // locks.
 type Task struct {
-	lock     *grant.Lock
+	lock *grant.Lock
+	state
+	seq uint64 // the timer's sequence number; 0 if it is not armed
+	grant.HeapIndex
+	// These flags keep Serve from searching the queue again each time a waiter leaves. passedOver
+	// means that the current status has been applied to all waiters. mayHaveNewer means that a
+	// waiter may have a higher revision than the task, and mayHaveStale that one may be stale.
+	passedOver, mayHaveNewer, mayHaveStale bool
+	// The key that last finished an attempt (zero if none), and its verdict.
+	finisherFailed bool
+	finisher       grant.Key
+	series         *series // nil for a one-time task
+}
+
+// state is the state of one run.
+type state struct {
 	status   Status
 	attempts uint32
 	terms    Terms  // of the newest attempt
 	token    uint64 // the fencing token of the newest attempt
 	// revision is the highest revision that has started.
-	revision uint64
-	// The period of the newest scheduled run in wall-clock time; 0 without a schedule.
-	slotStart, slotEnd int64
-	text, progress     string
+	revision       uint64
+	slot           period // zero without a schedule
+	text, progress string
 	// The newest claimant. Both are empty while the task runs, because the claim has them.
 	owner, metadata string
 	since, ended    grant.Time
 	// at is when an open task becomes claimable, or when the record of an ended task expires
 	// (possibly Never). It is 0 while the task runs.
-	at  grant.Time
-	seq uint64 // the timer's sequence number; 0 if it is not armed
-	grant.HeapIndex
-	// These flags keep Serve from searching the queue again each time a waiter leaves.
-	// passedOver means that the current status has been applied to all waiters. mayHaveNewer means
-	// that a waiter may have a higher revision than the task.
-	passedOver, mayHaveNewer bool
-	// The key that last finished an attempt (zero if none), and its verdict.
-	finisher       grant.Key
-	finisherFailed bool
-	lastRun        grant.Time // when the last run was done or failed, or noRun
+	at      grant.Time
+	lastRun grant.Time // when the last run was done or failed, or noRun
+}
+
+// period is the period of a scheduled run, in wall-clock time.
+type period struct{ start, end int64 }
+
+func periodOf(a *command.ClaimTask) period { return period{a.GetSlotStart(), a.GetSlotEnd()} }
+
+// series is what a task with a schedule or revisions remembers beyond its current run.
+type series struct {
+	schedules   []knownSchedule // most recently claimed first
+	runs        []Run           // oldest first; replaced rather than modified, so reports can share it
+	lastSuccess int64           // wall-clock time, or 0
+	// previous is the run that the current revision has replaced, as long as the grant of that
+	// revision can be revoked.
+	previous *state
 }
 
 // Terms are the options of a task claim.
@@ -44,6 +64,7 @@ type Terms struct {
 	keep, retryDelay, atLeast time.Duration
 	maxAttempts               uint32
 	atMostOnce                bool
+	otherSchedule             bool // the waiter's schedule is not that of the current run
 	revision                  uint64
 }
 
@@ -67,16 +88,36 @@ func (x *Task) Name() string { return x.lock.Name() }
 
 // Over reports whether the current run has ended. Only an operator or a new run makes the task
 // claimable again.
-func (x *Task) Over() bool { return x.status >= Done }
+func (x *state) Over() bool { return x.status >= Done }
 
 // textBytes returns how much of the space for text x uses. Space for the finishing key is reserved from
 // the start, so that an attempt can always be finished.
 func (x *Task) textBytes() uint64 {
-	return uint64(len(x.Name()) + len(x.owner) + len(x.metadata) + len(x.text) + len(x.progress) + grant.KeyLen)
+	n := len(x.Name()) + grant.KeyLen + x.state.textBytes()
+	if x.series != nil {
+		n += x.series.previous.textBytes()
+		for _, k := range x.series.schedules {
+			n += len(k.Cron) + len(k.Zone) + k.parked.textBytes()
+		}
+	}
+	return uint64(n)
+}
+
+// textBytes returns the size of the strings of x, which may be nil.
+func (x *state) textBytes() int {
+	if x == nil {
+		return 0
+	}
+	return len(x.owner) + len(x.metadata) + len(x.text) + len(x.progress)
+}
+
+// offers reports whether a claim with the given terms can start the next attempt of the run now.
+func (x *state) offers(terms *Terms, now grant.Time) bool {
+	return x.status == Open && x.at <= now && x.allow(terms)
 }
 
 // allow reports whether terms permit another attempt.
-func (x *Task) allow(terms *Terms) bool {
+func (x *state) allow(terms *Terms) bool {
 	return terms.maxAttempts == 0 || x.attempts < terms.maxAttempts
 }
 
@@ -107,7 +148,7 @@ func (x *Task) RevisionOf(c *grant.Claim) uint64 {
 }
 
 // earliestNextRun returns when the minimum interval between runs allows the next one.
-func (x *Task) earliestNextRun(atLeast time.Duration) grant.Time {
+func (x *state) earliestNextRun(atLeast time.Duration) grant.Time {
 	if x.lastRun == noRun {
 		return 0
 	}

@@ -1,0 +1,198 @@
+package task
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tidwall/btree"
+)
+
+// This file keeps the past runs of tasks that have a schedule or revisions.
+
+const (
+	// MaxRuns is the number of runs in the history of one task.
+	MaxRuns = 30
+	// maxRunText is the length to which the history shortens a result or an error.
+	maxRunText = 200
+	// SkippedPrefix starts the result with which a claimant reports that a scheduled run was too
+	// late to start. Released clients send and recognize it, so it must not change.
+	SkippedPrefix = "not run: the run of "
+)
+
+// Outcome says how a run ended. The values are stored in snapshots.
+type Outcome uint32
+
+// The outcomes of a run.
+const (
+	// RunSucceeded means that the run was completed, or settled as done.
+	RunSucceeded Outcome = iota + 1
+	// RunFailed means that no attempt succeeded, and that none can follow.
+	RunFailed
+	// RunSkipped means that the first claim came too late.
+	RunSkipped
+	// RunOutdated means that a revision was dismissed in favour of a higher one.
+	RunOutdated
+	// RunUnknown means that the claimant of an at-most-once task was lost.
+	RunUnknown
+	// RunOpen means that no attempt has succeeded, and that another one was allowed.
+	RunOpen
+	// RunRunning and RunMissed are never stored. Readers derive them.
+	RunRunning
+	RunMissed
+)
+
+// Run is an entry in the history of a task. Times are by the wall clock.
+type Run struct {
+	Outcome  Outcome
+	Attempts uint32
+	// The period of a scheduled run, or the revision.
+	SlotStart, SlotEnd int64
+	Revision           uint64
+	// Owner, Started and Duration describe the last attempt, or the claim that was outdated.
+	Owner    string
+	Started  int64
+	Duration time.Duration
+	// Text is the shortened result or error.
+	Text string
+	// BlockedUntil is the earliest time at which this run let the next one start.
+	BlockedUntil int64
+}
+
+// Is reports whether r and o describe the same run.
+func (r *Run) Is(o *Run) bool {
+	return r.SlotStart == o.SlotStart && r.SlotEnd == o.SlotEnd && r.Revision == o.Revision
+}
+
+func (x *state) skipped() bool { return isSkip(x.status, x.slot.end, x.text) }
+
+func isSkip(status Status, slotEnd int64, text string) bool {
+	return status == Done && slotEnd != 0 && strings.HasPrefix(text, SkippedPrefix)
+}
+
+var outcomes = [...]Outcome{Open: RunOpen, Running: RunRunning, Done: RunSucceeded, Failed: RunFailed, Unknown: RunUnknown}
+
+// currentRun describes the current run of x.
+func (s *Store) currentRun(x *Task) Run {
+	r := Run{
+		Outcome: outcomes[x.status], Attempts: x.attempts, SlotStart: x.slot.start, SlotEnd: x.slot.end, Revision: x.revision,
+		Owner: x.owner, Started: s.wall(x.since), Duration: x.ended.Sub(x.since), Text: shorten(x.text), BlockedUntil: s.wall(x.ended),
+	}
+	if c := x.Claimant(); c != nil {
+		r.Owner, r.Duration, r.Text, r.BlockedUntil = s.host.Owner(c), s.now().Sub(x.since), "", math.MaxInt64
+	} else if x.status == Done || x.status == Failed {
+		r.BlockedUntil = s.wall(x.earliestNextRun(0))
+	}
+	return r
+}
+
+// recordRun writes the current run of x to its history, after an attempt or a verdict. lost means
+// that the claimant reported nothing.
+func (s *Store) recordRun(x *Task, lost bool) {
+	if x.series == nil {
+		return
+	}
+	r := s.currentRun(x)
+	earlier := x.findRun(&r)
+	switch {
+	case lost:
+		r.Text = "the claim was lost"
+	case x.skipped() && earlier != nil:
+		// The attempt before the skip is why the run did not succeed.
+		blockedUntil := r.BlockedUntil
+		r = *earlier
+		r.Outcome, r.BlockedUntil = RunFailed, blockedUntil
+	case x.skipped():
+		r.Outcome, r.Attempts, r.Duration = RunSkipped, 0, 0
+	case earlier != nil && x.status == Open && x.attempts == 0:
+		r.Attempts = earlier.Attempts // an operator has reset the count
+	}
+	s.putRun(x, r)
+}
+
+// NoteOutdated records that a revision was not run, unless the history already has it.
+func (s *Store) NoteOutdated(x *Task, revision uint64, owner string) {
+	r := Run{Outcome: RunOutdated, Revision: revision, Owner: strings.Clone(owner), Started: s.wall(s.now())}
+	if x.series != nil && x.findRun(&r) == nil {
+		s.host.Changing(x.lock)
+		s.putRun(x, r)
+	}
+}
+
+// findRun returns the entry for the same run as r, or nil.
+func (x *Task) findRun(r *Run) *Run {
+	for i := range x.series.runs {
+		if x.series.runs[i].Is(r) {
+			return &x.series.runs[i]
+		}
+	}
+	return nil
+}
+
+func (s *Store) putRun(x *Task, r Run) { s.setRuns(x, withRun(x.series.runs, r)) }
+
+// withRun returns a copy of runs in which r is the newest, and replaces any entry for the same run.
+func withRun(runs []Run, r Run) []Run {
+	if i := slices.IndexFunc(runs, func(o Run) bool { return o.Is(&r) }); i >= 0 {
+		return slices.Concat(runs[:i], runs[i+1:], []Run{r})
+	}
+	return slices.Concat(runs[max(0, len(runs)-MaxRuns+1):], []Run{r})
+}
+
+// shorten returns a copy of up to maxRunText bytes of text.
+func shorten(text string) string {
+	if len(text) <= maxRunText {
+		return text
+	}
+	end := maxRunText - len("…")
+	for !utf8.RuneStart(text[end]) {
+		end--
+	}
+	return text[:end] + "…"
+}
+
+// runIndex accounts for the histories of all tasks.
+type runIndex struct {
+	byLength *btree.BTreeG[*Task] // the tasks that have past runs
+	runs     int
+	text     uint64
+}
+
+func newRunIndex() runIndex {
+	shorter := func(a, b *Task) bool {
+		return cmp.Or(cmp.Compare(len(a.series.runs), len(b.series.runs)), cmp.Compare(a.Name(), b.Name())) < 0
+	}
+	return runIndex{byLength: btree.NewBTreeGOptions(shorter, btree.Options{NoLocks: true})}
+}
+
+// count adds the history of x to the index, or removes it if sign is negative.
+func (h *runIndex) count(x *Task, sign int) {
+	h.runs += sign * len(x.series.runs)
+	for i := range x.series.runs {
+		h.text += uint64(sign * (len(x.series.runs[i].Owner) + len(x.series.runs[i].Text)))
+	}
+	if sign < 0 {
+		h.byLength.Delete(x)
+	} else if len(x.series.runs) > 0 {
+		h.byLength.Set(x)
+	}
+}
+
+func (s *Store) setRuns(x *Task, runs []Run) {
+	s.history.count(x, -1)
+	x.series.runs = runs
+	s.history.count(x, 1)
+}
+
+// PruneRuns shortens the longest histories until there are at most most runs with text bytes in
+// total. Age plays no part, so that frequent jobs cannot evict the history of a monthly one.
+func (s *Store) PruneRuns(most int, text uint64) {
+	for s.history.runs > most || s.history.text > text {
+		x, _ := s.history.byLength.Max()
+		s.host.Changing(x.lock)
+		s.setRuns(x, slices.Clone(x.series.runs[1:]))
+	}
+}

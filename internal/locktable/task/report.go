@@ -1,0 +1,85 @@
+package task
+
+import (
+	"slices"
+
+	"github.com/tidwall/btree"
+)
+
+// Report is what an operator can learn about a task. It stays valid when the task changes.
+type Report struct {
+	Info
+	// Recurring means that the task has a schedule or revisions, and so a history.
+	Recurring bool
+	// Schedules are ordered by their latest claim, the most recent first.
+	Schedules []Schedule
+	// LastSuccess is by the wall clock; 0 if no run is known to have succeeded.
+	LastSuccess int64
+	// WaitingRevisions are the revisions of the waiters, ascending and without duplicates.
+	WaitingRevisions []uint64
+
+	past    []Run
+	running *Run
+}
+
+// Runs returns the history, including a run that is in progress, newest first.
+func (r *Report) Runs() []Run {
+	runs := slices.Clone(r.past)
+	if r.running != nil {
+		runs = withRun(runs, *r.running)
+	}
+	slices.Reverse(runs)
+	return runs
+}
+
+// Index selects the tasks that Reports visits.
+type Index uint8
+
+// The indexes of a store.
+const (
+	// All has every task.
+	All Index = iota
+	// Scheduled has the tasks that know their schedule.
+	Scheduled
+	// Unresolved has the tasks that are failed or unknown.
+	Unresolved
+)
+
+// Report describes the named task. It returns false if there is no record.
+func (s *Store) Report(name string) (Report, bool) {
+	x := s.Get(name)
+	if x == nil {
+		return Report{}, false
+	}
+	r := s.report(x)
+	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
+		if revision := TermsOf(w).revision; revision > 0 {
+			r.WaitingRevisions = append(r.WaitingRevisions, revision)
+		}
+	}
+	slices.Sort(r.WaitingRevisions)
+	r.WaitingRevisions = slices.Compact(r.WaitingRevisions)
+	return r, true
+}
+
+// Reports is like List for the tasks in an index. It omits the waiting revisions.
+func (s *Store) Reports(index Index, prefix, after string, limit int) []Report {
+	tasks := [...]*btree.Map[string, *Task]{All: &s.tasks, Scheduled: &s.scheduled, Unresolved: &s.failed}[index]
+	return list(tasks, prefix, after, limit, s.report)
+}
+
+func (s *Store) report(x *Task) Report {
+	r := Report{Info: *s.Info(x)}
+	if x.series == nil {
+		return r
+	}
+	r.Recurring, r.LastSuccess, r.past = true, x.series.lastSuccess, x.series.runs
+	for _, k := range x.series.schedules {
+		r.Schedules = append(r.Schedules, k.Schedule)
+	}
+	if x.status == Running {
+		run := s.currentRun(x)
+		r.running = &run
+	}
+	return r
+}

@@ -1,0 +1,81 @@
+package task
+
+import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+
+// A higher revision replaces the current run and outdates older waiters. Both must be undone if
+// its grant turns out to be undeliverable, or nothing would run. So the task keeps the previous run
+// and the older waiters until the claim is confirmed: it is renewed, or its attempt ends.
+
+// previous returns the run that an unconfirmed revision has replaced, or nil.
+func (x *Task) previous() *state {
+	if x.series == nil {
+		return nil
+	}
+	return x.series.previous
+}
+
+// startRevision resets x for the run of a higher revision. A claim without a request ID cannot be
+// revoked, and so needs no confirmation.
+func (s *Store) startRevision(x *Task, revision, requestID uint64) {
+	s.host.Changing(x.lock)
+	s.rewrite(x, func() {
+		if s.keepsSeries && x.series == nil {
+			x.series = new(series)
+		}
+		if previous := x.state; s.keepsSeries && requestID != 0 {
+			x.series.previous = &previous
+		}
+		x.revision, x.attempts, x.text = revision, 0, ""
+	})
+}
+
+// Confirm records that the claimant of x knows about its claim.
+func (s *Store) Confirm(x *Task) {
+	if x.previous() != nil {
+		s.host.Changing(x.lock)
+		s.rewrite(x, func() { x.series.previous = nil })
+		s.dismissOutdated(x)
+	}
+}
+
+// revokeRevision returns x to the run that its unconfirmed revision replaced.
+func (s *Store) revokeRevision(x *Task) {
+	previous := x.previous()
+	s.setStatus(x, previous.status)
+	s.rewrite(x, func() { x.state, x.series.previous = *previous, nil })
+	x.mayHaveNewer = true
+	s.arm(x)
+}
+
+// startNewestRevision grants x, which is not running, to the first live waiter with the highest
+// revision, if that is higher than the task's. It reports whether it did.
+func (s *Store) startNewestRevision(x *Task) bool {
+	if !x.mayHaveNewer {
+		return false
+	}
+	x.mayHaveNewer = false
+	var newest *grant.Claim
+	revision := x.revision
+	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
+		if x.RevisionOf(w) > revision && alive(w, s.now()) {
+			newest, revision = w, x.RevisionOf(w)
+		}
+	}
+	if newest == nil {
+		return false
+	}
+	s.startRevision(x, revision, newest.RequestID())
+	s.grants.GrantManual(newest)
+	if x.previous() == nil {
+		s.dismissOutdated(x)
+	}
+	return true
+}
+
+// dismissOutdated removes the waiters whose revision is lower than that of x.
+func (s *Store) dismissOutdated(x *Task) {
+	s.dismiss(x, grant.Outdated, x.outdates)
+}
+
+// outdates reports whether a waiter with the given terms has a lower revision than x.
+func (x *Task) outdates(terms *Terms) bool { return terms.revision > 0 && terms.revision < x.revision }
