@@ -6,6 +6,7 @@ package schedule
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -73,7 +74,7 @@ func Cron(expression, zone string) (*Schedule, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := parser.Parse(expression)
+	s, err := parser.Parse(withoutLongSteps(expression))
 	if err != nil {
 		return nil, fmt.Errorf("invalid cron expression: %s", plain(err))
 	}
@@ -88,6 +89,59 @@ func Cron(expression, zone string) (*Schedule, error) {
 		return nil, errors.New("the cron expression never matches any date")
 	}
 	return &Schedule{cron: s, zone: loc, hourly: hourly}, nil
+}
+
+// withoutLongSteps rewrites each range whose step leads past its end, such as */60 for minutes, as
+// its first value. That is its meaning in cronie, but the parser rejects it.
+func withoutLongSteps(expression string) string {
+	fields := strings.Fields(expression)
+	if len(fields) != len(fieldRanges) {
+		return expression
+	}
+	for i, bounds := range fieldRanges {
+		items := strings.Split(fields[i], ",")
+		for j, item := range items {
+			span, stepText, _ := strings.Cut(item, "/")
+			first, last, isRange := strings.Cut(span, "-")
+			low, high := bounds.low, bounds.high
+			if span != "*" {
+				low = bounds.value(first)
+			}
+			if isRange {
+				high = bounds.value(last)
+			}
+			if step, err := strconv.Atoi(stepText); err == nil && low >= bounds.low && low <= high && high <= bounds.high && step > high-low {
+				items[j] = strconv.Itoa(low)
+			}
+		}
+		fields[i] = strings.Join(items, ",")
+	}
+	return strings.Join(fields, " ")
+}
+
+// fieldRange is the range of one field of a cron expression, and the names of its values.
+type fieldRange struct {
+	low, high int
+	names     []string
+}
+
+var fieldRanges = []fieldRange{
+	{0, 59, nil},
+	{0, 23, nil},
+	{1, 31, nil},
+	{1, 12, strings.Fields("jan feb mar apr may jun jul aug sep oct nov dec")},
+	{0, 7, strings.Fields("sun mon tue wed thu fri sat")},
+}
+
+// value returns the number or name in text as a number, or -1.
+func (r fieldRange) value(text string) int {
+	if n, err := strconv.Atoi(text); err == nil {
+		return n
+	}
+	if i := slices.Index(r.names, strings.ToLower(text)); i >= 0 {
+		return r.low + i
+	}
+	return -1
 }
 
 // plain rewords a parser error for users who do not know the library.
