@@ -1880,6 +1880,20 @@ paths:
           description: Return only tasks whose names start with this prefix.
           schema:
             type: string
+        - name: only
+          in: query
+          description: |-
+            Return only tasks that have a schedule, that are overdue, or that are `failed` or
+            `unknown`. With `overdue`, a page can be short or empty although it has a `cursor`.
+          schema:
+            type: string
+            enum: [scheduled, overdue, failed]
+        - name: runs
+          in: query
+          description: Include the outcomes of each task's last 30 runs.
+          schema:
+            type: boolean
+            default: false
         - name: limit
           in: query
           description: The maximum number of results.
@@ -1953,6 +1967,14 @@ paths:
         ask and what their clocks say. A retry with the same `key` is idempotent.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
+        - name: Task-Start-Within
+          in: header
+          description: |-
+            A starting deadline in seconds that the client enforces itself. The server uses it only
+            to detect an overdue task. Unlike the field `start_within`, older servers ignore it.
+          schema:
+            type: number
+            minimum: 0
       requestBody:
         content:
           application/json:
@@ -2091,6 +2113,52 @@ paths:
           $ref: "#/components/responses/Internal"
         "501":
           $ref: "#/components/responses/NotYetSupported"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/tasks/{name}/history:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
+        schema:
+          type: string
+    get:
+      operationId: showTaskHistory
+      tags: [tasks]
+      summary: Get the past runs of a task
+      description: |-
+        A task with a schedule or revisions keeps its last 30 runs. Up to 30 missed runs are derived
+        from each of its schedules. A one-time task has no history.
+      responses:
+        "200":
+          description: The runs, newest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [name, runs]
+                properties:
+                  name:
+                    type: string
+                  runs:
+                    type: array
+                    items:
+                      $ref: "#/components/schemas/Run"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NoTask"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "500":
+          $ref: "#/components/responses/Internal"
         "503":
           $ref: "#/components/responses/Unavailable"
   /v1/tasks/{name}/complete:
@@ -2643,7 +2711,9 @@ paths:
       description: |-
         Reports likely problems: rejected deadlocks, unusually long leases that have waiters, leases
         that are not being renewed, lost leases, long queues, TTLs that are too short, and clients
-        that poll instead of waiting. Each finding includes figures and advice.
+        that poll instead of waiting. It also reports tasks that are overdue or have failed (counting
+        up to 200 of the latter), and task names that several schedules share. Each finding includes
+        figures and advice.
 
         The node reads its local state, so this works without a leader. With many locks, the result
         is cached for a while; `looked_at` says when it was computed. It covers incidents from the
@@ -4347,14 +4417,18 @@ components:
     Finding:
       type: object
       required: [kind, text, advice, figures]
-      description: A diagnostic finding about a lock.
+      description: A diagnostic finding about a lock or a task.
       properties:
         kind:
           type: string
-          enum: [deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling]
+          enum: [deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling, task_overdue, task_failed, task_name_reused]
         lock:
           type: string
-          description: The lock name. Absent in a response about a single lock.
+          description: The name of the lock or task. Absent in a response about a single one.
+        task:
+          type: boolean
+          const: true
+          description: Present if the finding is about a task.
         text:
           type: string
           description: A human-readable description.
@@ -5003,6 +5077,18 @@ components:
           description: |-
             The minimum interval in seconds between the end of one run and the start of the next,
             regardless of the schedule.
+        start_within:
+          type: number
+          exclusiveMinimum: 0
+          description: |-
+            Starting deadline: skip a run if an attempt would start more than this many seconds
+            after its scheduled time. Requires `every` or `cron`.
+        overdue_after:
+          type: number
+          exclusiveMinimum: 0
+          description: |-
+            The task is overdue if no run has succeeded this many seconds after the scheduled time.
+            By default, that is when the next run is due. Requires `every` or `cron`.
         revision:
           $ref: "#/components/schemas/Revision"
           description: |-
@@ -5108,7 +5194,7 @@ components:
           type: boolean
           const: true
           description: |-
-            Present if a client skipped the scheduled run because it was too late to start
+            Present if the scheduled run was skipped because it was too late to start
             (`start_within`). The status is then `done`, and `result` gives the reason.
         max_attempts:
           type: integer
@@ -5159,6 +5245,45 @@ components:
           type: integer
           minimum: 0
           description: The number of waiters.
+        schedule:
+          $ref: "#/components/schemas/Schedule"
+        last_success:
+          type: string
+          format: date-time
+          description: When a run of a task with a schedule or revisions last succeeded.
+        overdue:
+          type: object
+          description: |-
+            Present if a scheduled run can no longer succeed in time, whatever the status. Only a
+            success clears it. This field, `schedule` and `last_success` are absent in the response
+            to a claim.
+          required: [scheduled, since]
+          properties:
+            scheduled:
+              type: string
+              format: date-time
+              description: The earliest scheduled time that no success has covered.
+            since:
+              type: string
+              format: date-time
+              description: When the deadline of that run passed.
+        waiting_revisions:
+          type: array
+          description: The revisions that wait, in ascending order. Absent in listings.
+          items:
+            $ref: "#/components/schemas/Revision"
+        attention:
+          type: array
+          description: Diagnostic findings about the task. Absent if there are none, and in listings.
+          items:
+            $ref: "#/components/schemas/Finding"
+        runs:
+          type: array
+          description: |-
+            In a listing with `runs=true`, the last 30 runs, newest first, with only their outcome,
+            attempts, and scheduled time or revision.
+          items:
+            $ref: "#/components/schemas/Run"
         waiting:
           type: boolean
           const: true
@@ -5185,6 +5310,60 @@ components:
         result: schema is at version 42
         ended: "2026-11-24T18:26:41.250Z"
         queue_length: 0
+    Schedule:
+      type: object
+      description: The schedule and deadlines with which the task was last claimed; see `Claim`.
+      properties:
+        every:
+          type: number
+        cron:
+          type: string
+        zone:
+          type: string
+        start_within:
+          type: number
+        overdue_after:
+          type: number
+    Run:
+      type: object
+      required: [outcome, attempts]
+      properties:
+        outcome:
+          type: string
+          enum: [succeeded, failed, skipped, missed, outdated, unknown, running, open]
+          description: |-
+            `failed`: the attempts are used up, or the period ended after a failed attempt.
+            `skipped`: the first claim came after `start_within`. `missed`: no client claimed the
+            run. `outdated`: a higher revision started first. `open`: an attempt has failed, and
+            another can follow.
+        scheduled:
+          type: string
+          format: date-time
+        revision:
+          $ref: "#/components/schemas/Revision"
+          description: The revision of the run.
+        attempts:
+          type: integer
+          minimum: 0
+        identity:
+          $ref: "#/components/schemas/Identity"
+        owner:
+          $ref: "#/components/schemas/Owner"
+          description: The owner of the last attempt, or of the skipped or outdated claim.
+        started:
+          type: string
+          format: date-time
+          description: When the last attempt started, or the claim was skipped or outdated.
+        duration:
+          type: number
+          minimum: 0
+          description: The duration of the last attempt in seconds.
+        result:
+          type: string
+          description: The first 200 bytes of the result, or why the run was skipped.
+        error:
+          type: string
+          description: The first 200 bytes of the last error.
     TaskBriefly:
       type: object
       description: With `not_claimant` and `task_changed`, the current state of the task.
@@ -5270,6 +5449,10 @@ components:
         status:
           $ref: "#/components/schemas/TaskStatus"
           description: The task's status after the event or, for `task_forgotten`, before it.
+        skipped:
+          type: boolean
+          const: true
+          description: Present if the status is `done` because the scheduled run was skipped.
         attempt:
           type: integer
           minimum: 0

@@ -135,7 +135,7 @@ func TestImportBans(t *testing.T) {
 func TestFrontendImports(t *testing.T) {
 	allowed := []string{"internal/service", "internal/apierr", "internal/auth", "internal/httpserver", "internal/command", "internal/locktable", "internal/auth/acl", "client/values"}
 	// The v1 API also serves the operator endpoints.
-	allowedInV1 := append([]string{"internal/node", "internal/diagnostics", "internal/schedule", "internal/auth/oidc"}, allowed...)
+	allowedInV1 := append([]string{"internal/node", "internal/diagnostics", "internal/schedule", "internal/locktable/task", "internal/auth/oidc"}, allowed...)
 	frontends := 0
 	for pkg, imports := range listImports(t) {
 		rest, ok := strings.CutPrefix(pkg, module+"internal/frontend/")

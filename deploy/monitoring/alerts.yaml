@@ -73,6 +73,21 @@ groups:
         annotations:
           summary: "Clients are waiting for {{ $value }} locks that look stuck: {{ $labels.kind }}"
           description: The console and GET /v1/attention name the locks and their holders.
+      # Every node reports the same tasks, so these two fire once per job.
+      - alert: DoubleDutchTaskOverdue
+        expr: max by (job) (doubledutch_overdue_tasks) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Scheduled tasks of {{ $labels.job }} have not succeeded in time ({{ $value }} overdue)"
+          description: '"doubledutch task ls --overdue" names them, and "doubledutch task show" gives the cause.'
+      - alert: DoubleDutchTaskFailed
+        expr: max by (job) (doubledutch_failed_tasks) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tasks of {{ $labels.job }} need an operator ({{ $value }} failed or unknown)"
+          description: '"doubledutch task ls --failed" names them. Resolve each with "doubledutch task settle" or "doubledutch task forget".'
       - alert: DoubleDutchCertificateExpiring
         expr: doubledutch_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -133,3 +133,27 @@ tests:
             exp_annotations:
               summary: "Clients are waiting for 2 locks that look stuck: not_renewing"
               description: The console and GET /v1/attention name the locks and their holders.
+  - name: a job fails, becomes overdue, and then succeeds
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_failed_tasks{job="locks", instance="a"}', values: '0x3 1x30 0x20'}
+      - {series: 'doubledutch_overdue_tasks{job="locks", instance="a"}', values: '0x15 1x18 0x20'}
+      - {series: 'doubledutch_overdue_tasks{job="locks", instance="b"}', values: '0x15 1x18 0x20'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: DoubleDutchTaskFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks}
+            exp_annotations:
+              summary: Tasks of locks need an operator (1 failed or unknown)
+              description: '"doubledutch task ls --failed" names them. Resolve each with "doubledutch task settle" or "doubledutch task forget".'
+      - {eval_time: 3m, alertname: DoubleDutchTaskOverdue, exp_alerts: []}
+      - eval_time: 6m
+        alertname: DoubleDutchTaskOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks}
+            exp_annotations:
+              summary: Scheduled tasks of locks have not succeeded in time (1 overdue)
+              description: '"doubledutch task ls --overdue" names them, and "doubledutch task show" gives the cause.'
+      - {eval_time: 10m, alertname: DoubleDutchTaskOverdue, exp_alerts: []}
+      - {eval_time: 10m, alertname: DoubleDutchTaskFailed, exp_alerts: []}

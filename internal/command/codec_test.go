@@ -60,6 +60,7 @@ func everyKind() []*Command {
 			Acquire: &Acquire{Key: key, Ttl: 1}, RenewTtl: 5, Release: 1, ForceReason: "r",
 			Stamp: proto.Uint64(7), IfMetadata: proto.String("m"), Touch: true,
 		}}}),
+		FromClaimTask(&ClaimTask{Name: "t", Key: key, Ttl: 1, SlotEnd: 2, Schedule: &TaskSchedule{Cron: "@daily", Zone: "UTC", OverdueAfter: 3}}),
 		FromResetLock(&ResetLock{Name: "db"}), FromEndSessions(&EndSessions{AccessToken: "ci"}),
 	)
 }

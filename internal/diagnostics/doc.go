@@ -5,5 +5,6 @@
 //
 // The package only observes. A [Recorder] sees each log entry and keeps bounded statistics of the
 // last hour. [Analyze] combines them with the current state of one lock. A [Survey] keeps the most
-// important findings across all locks.
+// important findings across all locks. A [TaskClock] derives overdue tasks and missed runs from
+// their schedules.
 package diagnostics

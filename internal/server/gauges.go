@@ -38,6 +38,7 @@ var tableGauges = [...]struct {
 	{"tasks", "Number of task records, including finished tasks.", func(s *locktable.Stats) int { return s.Tasks }},
 	{"running_tasks", "Number of tasks that are currently claimed.", func(s *locktable.Stats) int { return s.Running }},
 	{"task_waiters", "Number of waiters for tasks.", func(s *locktable.Stats) int { return s.TaskWaiters }},
+	{"failed_tasks", "Number of tasks that have failed or whose outcome is unknown.", func(s *locktable.Stats) int { return s.FailedTasks }},
 	{"sessions", "Number of open sessions.", func(s *locktable.Stats) int { return s.Sessions }},
 	{"spent_keys", "Number of used lock keys that are retained for request deduplication.", func(s *locktable.Stats) int { return s.Spent }},
 }

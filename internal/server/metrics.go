@@ -30,6 +30,7 @@ type Metrics struct {
 	undelivered   prometheus.Counter
 	deadlocks     prometheus.Counter
 	tasks         map[locktable.EventKind]prometheus.Counter
+	skippedRuns   prometheus.Counter
 	streams       prometheus.Gauge
 	cutStreams    prometheus.Counter
 	asks          prometheus.Counter
@@ -113,6 +114,7 @@ func (m *Metrics) addTasks() {
 	} {
 		m.tasks[kind] = tasks.WithLabelValues(event)
 	}
+	m.skippedRuns = tasks.WithLabelValues("skipped")
 	m.streams = prometheus.NewGauge(prometheus.GaugeOpts{Namespace: namespace, Name: "event_streams", Help: "Number of open event streams."})
 	m.registry.MustRegister(m.streams)
 	m.cutStreams = m.counter("event_streams_cut_total", "Total number of event streams closed because the client read too slowly.")
@@ -206,6 +208,9 @@ func counted(c *command.Command) bool {
 
 func (m *Metrics) event(e *locktable.Event) {
 	if c := m.tasks[e.Kind]; c != nil {
+		if e.Kind == locktable.EventTaskDone && e.Task.Skipped() {
+			c = m.skippedRuns
+		}
 		c.Inc()
 		return
 	}

@@ -137,8 +137,20 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 // Deliver sends the grant of a by calling write, which must flush the response to the kernel. If
 // the client cannot have received it, the grant is revoked.
 func (s *Service) Deliver(c Client, a Queued, p Policy, write func() error) {
-	if !s.DeliverPosition(c, a, p, write) && !p.ComesBack() {
+	if s.DeliverPosition(c, a, p, write) {
+		s.confirmRevision(c, a)
+	} else if !p.ComesBack() {
 		s.undelivered()
+	}
+}
+
+// confirmRevision tells the lock table that the claim of a revision has reached its client, so that
+// older revisions stop waiting. If that fails, the client's first renewal has the same effect.
+func (s *Service) confirmRevision(c Client, a Queued) {
+	if claim, ok := a.(*command.ClaimTask); ok && claim.GetRevision() > 0 {
+		// The client may disconnect as soon as it has the response.
+		ctx := context.WithoutCancel(c.Context())
+		_, _ = s.backend.Propose(ctx, command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: claim.GetKey()}))
 	}
 }
 

@@ -59,10 +59,11 @@ func (s *Frontend) showAttention(c *call) error {
 	if v, err = s.visibleSurvey(c, v); err != nil {
 		return err
 	}
+	v = s.withTaskFindings(c, v)
 	found := v.findings[:min(limit, len(v.findings))]
 	b := appendList(c.Buf[:0], `{"findings":`, found, func(b []byte, f *diagnostics.Finding) []byte { return appendFinding(b, f, true) })
 	before := `,"counts":{`
-	for _, kind := range diagnostics.Kinds {
+	for _, kind := range slices.Concat(diagnostics.Kinds, diagnostics.TaskKinds) {
 		b = appendNumber(appendString(b, before, string(kind)), ":", v.counts[kind])
 		before = ","
 	}
@@ -115,6 +116,9 @@ func appendFinding(b []byte, f *diagnostics.Finding, named bool) []byte {
 	b = appendString(b, `{"kind":`, string(f.Kind))
 	if named {
 		b = appendString(b, `,"lock":`, f.Lock)
+	}
+	if f.IsTask() {
+		b = append(b, `,"task":true`...)
 	}
 	b = appendString(b, `,"text":`, f.Text)
 	b = appendString(b, `,"advice":`, f.Advice)

@@ -24,7 +24,7 @@ func (s *Frontend) setCalendar(c *call) error {
 	if err != nil {
 		return err
 	}
-	at, _, err := s.readCalendar(c)
+	at, _, _, err := s.readCalendar(c)
 	if err != nil {
 		return err
 	}

@@ -266,6 +266,9 @@ func appendEventTask(b []byte, t *locktable.TaskInfo) []byte {
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
 	b = appendRevision(b, t)
+	if t.Skipped() {
+		b = append(b, `,"skipped":true`...)
+	}
 	b = appendText(b, "progress", t.Progress)
 	return appendText(b, textName(t), t.Text)
 }

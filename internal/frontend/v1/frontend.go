@@ -136,6 +136,7 @@ func (s *Frontend) routes() []httpserver.Route {
 		{Method: http.MethodGet, Pattern: "/v1/tasks", Head: true, Streams: true, Requires: httpserver.CheckedByHandler, Handle: s.listTasks},
 		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}", Requires: acl.Task, Handle: s.postTask},
 		{Method: http.MethodGet, Pattern: "/v1/tasks/{name}", Head: true, Requires: acl.Read, Handle: s.showTask},
+		{Method: http.MethodGet, Pattern: "/v1/tasks/{name}/history", Head: true, Requires: acl.Read, Handle: s.showTaskHistory},
 		{Method: http.MethodDelete, Pattern: "/v1/tasks/{name}", Requires: acl.Task, Handle: s.forgetTask},
 		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}/complete", Requires: acl.Task, Handle: s.completeTask},
 		{Method: http.MethodPost, Pattern: "/v1/tasks/{name}/fail", Requires: acl.Task, Handle: s.failTask},

@@ -8,7 +8,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/schedule"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -19,6 +18,7 @@ func (s *Frontend) postTask(c *call) error {
 	if err := httpserver.ReadBody(c, &body, claimFields); err != nil {
 		return err
 	}
+	body.clientStartWithin = announcedStartWithin(c)
 	a, err := body.command()
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (s *Frontend) postTask(c *call) error {
 	if err := s.check(c, apierr.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckClaimTask(set, a) }); err != nil {
 		return err
 	}
-	a, out, err := s.claimSlot(c, a, plan, policy)
+	a, out, err := s.claim(c, a, &body, plan, policy)
 	if err != nil {
 		return err
 	}
@@ -50,84 +50,6 @@ func (s *Frontend) postTask(c *call) error {
 
 func (s *Frontend) checkTaskName(c *call, name string) error {
 	return s.check(c, apierr.CodeInvalidName, func(set *command.Settings) error { return locktable.CheckTaskName(set, name) })
-}
-
-// claimTries is how often a claim is attempted if its scheduled run passes before it is applied.
-const claimTries = 5
-
-// claimSlot submits the claim, for the current scheduled run if there is a schedule. It returns the
-// command that it submitted last.
-func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, plan *schedule.Schedule, policy service.Policy) (made *command.ClaimTask, out locktable.Outcome, err error) {
-	if plan == nil {
-		out, err = s.svc.Acquire(c, a, policy)
-		return a, out, err
-	}
-	for range claimTries {
-		at, err := s.calendar(c)
-		if err != nil {
-			return nil, out, err
-		}
-		start, end, err := plan.Slot(at)
-		if err != nil {
-			return nil, out, apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
-		}
-		left := end.Sub(at)
-		isEarly := left <= earlyClaimWindow(end.Sub(start)) && a.GetRequest() == 0
-		if isEarly && s.isUnclaimed(a.GetName(), start) {
-			if err := sleepUntilNextRun(c, left); err != nil {
-				return nil, out, err
-			}
-			continue
-		}
-		// Each attempt needs a new message, because the node may still be reading the previous one.
-		made = &command.ClaimTask{
-			Name: a.GetName(), Key: a.GetKey(), Session: a.GetSession(), Ttl: a.GetTtl(), Wait: a.GetWait(), Keep: a.GetKeep(),
-			MaxAttempts: a.GetMaxAttempts(), RetryDelay: a.GetRetryDelay(), AtMostOnce: a.GetAtMostOnce(), AtLeast: a.GetAtLeast(),
-			SlotStart: start.UnixNano(), SlotEnd: end.UnixNano(), Owner: a.GetOwner(), Metadata: a.GetMetadata(), Request: a.GetRequest(),
-		}
-		out, err = s.svc.Acquire(c, made, policy)
-		switch {
-		case err != nil:
-			return nil, out, err
-		case out.Code == locktable.SlotPassed:
-		case !isEarly || !isFinished(&out):
-			return made, out, nil
-		default:
-			if err := sleepUntilNextRun(c, left); err != nil {
-				return nil, out, err
-			}
-		}
-	}
-	return made, out, nil
-}
-
-// earlyClaimWindow returns how long before a scheduled run a claim already applies to that run,
-// unless the previous run is still active. This tolerates a cron host whose clock is ahead of the
-// cluster's. The window is shorter than the clients' request timeout.
-func earlyClaimWindow(slot time.Duration) time.Duration { return min(slot/8, 2*time.Second) }
-
-// sleepUntilNextRun delays an early claim until its scheduled run starts.
-func sleepUntilNextRun(c *call, left time.Duration) error {
-	select {
-	case <-time.After(left + time.Millisecond):
-		return nil
-	case <-c.R.Context().Done():
-		return apierr.ErrGone
-	}
-}
-
-// isUnclaimed reports whether the run that started at start is unfinished, but has neither a claim
-// nor a waiter. An early claim must not get that run: it would run late, and then immediately
-// again.
-func (s *Frontend) isUnclaimed(name string, start time.Time) bool {
-	t := s.taskNow(name)
-	isFinished := t.Status >= locktable.TaskDone && t.SlotStart >= start.UnixNano()
-	return t.Status != locktable.TaskRunning && t.Waiters == 0 && !isFinished
-}
-
-// isFinished reports whether the current scheduled run is over.
-func isFinished(out *locktable.Outcome) bool {
-	return out.Code == locktable.NotClaimable && out.Task != nil && out.Task.Status >= locktable.TaskDone
 }
 
 // respondClaim writes the response to a claim.
@@ -175,9 +97,10 @@ func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy ser
 func (s *Frontend) appendUnclaimed(b []byte, a *command.ClaimTask, out *locktable.Outcome) (_ []byte, final bool) {
 	task, clock := *out.Task, s.wallClockSince(out.Now, 0)
 	switch revision := a.GetRevision(); {
-	case revision > 0 && revision < task.Revision:
+	case revision > 0 && revision < task.Revision && out.Code != locktable.Waiting:
+		// A lower revision that still waits will run if the grant of the higher one is revoked.
 		return appendOutdated(b, &task), true
-	case revision > task.Revision && task.Status >= locktable.TaskDone:
+	case revision > 0 && revision != task.Revision && task.Status >= locktable.TaskDone:
 		task.Status, task.Text, task.ClaimableAt = locktable.TaskOpen, "", out.Now
 	}
 	return appendTask(b, &task, &clock, true), task.Status >= locktable.TaskDone

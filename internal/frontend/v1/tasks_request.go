@@ -1,14 +1,17 @@
 package v1
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/schedule"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -17,6 +20,8 @@ import (
 // except for keep.
 type claimBody struct {
 	ttl, wait, poll, keep, retryDelay, atLeast, every time.Duration
+	startWithin, overdueAfter                         time.Duration
+	clientStartWithin                                 time.Duration // from headerStartWithin
 	key, session, owner, metadata, cron, zone         string
 	maxAttempts                                       uint32
 	revision                                          uint64
@@ -39,6 +44,8 @@ var claimFields = []field[claimBody]{
 	bind("cron", readNonEmpty, func(b *claimBody) *string { return &b.cron }),
 	bind("zone", readNonEmpty, func(b *claimBody) *string { return &b.zone }),
 	bind("at_least", readDelay, func(b *claimBody) *time.Duration { return &b.atLeast }),
+	bind("start_within", readTTL, func(b *claimBody) *time.Duration { return &b.startWithin }),
+	bind("overdue_after", readTTL, func(b *claimBody) *time.Duration { return &b.overdueAfter }),
 	bind("revision", readRevision, func(b *claimBody) *uint64 { return &b.revision }),
 	bind("key", readKey, func(b *claimBody) *string { return &b.key }),
 	bind("session", readKey, func(b *claimBody) *string { return &b.session }),
@@ -105,6 +112,10 @@ func (b *claimBody) command() (*command.ClaimTask, error) {
 		return nil, errExclusive("every", "cron")
 	case b.zone != "" && b.zone != "UTC" && b.cron == "": // generated clients always send the default
 		return nil, errRequires("zone", "cron")
+	case b.startWithin != 0 && !b.isScheduled():
+		return nil, errNeedsSchedule("start_within")
+	case b.overdueAfter != 0 && !b.isScheduled():
+		return nil, errNeedsSchedule("overdue_after")
 	case b.revision != 0 && b.every != 0:
 		return nil, errExclusive("every", "revision")
 	case b.revision != 0 && b.cron != "":
@@ -121,6 +132,37 @@ func (b *claimBody) command() (*command.ClaimTask, error) {
 		RetryDelay: int64(b.retryDelay), AtMostOnce: b.atMostOnce, AtLeast: int64(b.atLeast), Owner: b.owner, Metadata: b.metadata,
 		Revision: b.revision,
 	}, nil
+}
+
+func (b *claimBody) isScheduled() bool { return b.every != 0 || b.cron != "" }
+
+func errNeedsSchedule(field string) error {
+	return apierr.InvalidField(field, `The field "`+field+`" requires a schedule: "every" or "cron".`)
+}
+
+// headerStartWithin announces a starting deadline that the client enforces itself, so that the
+// server can monitor it. It is a header because older servers reject unknown fields.
+const headerStartWithin = "Task-Start-Within"
+
+// announcedStartWithin returns the deadline in headerStartWithin, or 0 if there is no usable one.
+func announcedStartWithin(c *call) time.Duration {
+	seconds, err := strconv.ParseFloat(c.R.Header.Get(headerStartWithin), 64)
+	if err == nil && seconds >= 0 && seconds < task.MaxDuration.Seconds() {
+		return max(time.Duration(seconds*float64(time.Second)), time.Millisecond)
+	}
+	return 0
+}
+
+// storedSchedule returns the schedule as the lock table stores it.
+func (b *claimBody) storedSchedule() *command.TaskSchedule {
+	zone := b.zone
+	if zone == "UTC" {
+		zone = "" // some clients name the default, and others omit it
+	}
+	return &command.TaskSchedule{
+		Every: int64(b.every), Cron: strings.Join(strings.Fields(b.cron), " "), Zone: zone,
+		StartWithin: int64(cmp.Or(b.startWithin, b.clientStartWithin)), OverdueAfter: int64(b.overdueAfter),
+	}
 }
 
 // schedule returns the request's schedule, or nil if it has none.

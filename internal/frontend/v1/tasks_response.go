@@ -1,12 +1,9 @@
 package v1
 
 import (
-	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
@@ -14,84 +11,6 @@ import (
 var taskStatusNames = map[locktable.TaskStatus]string{
 	locktable.TaskOpen: "open", locktable.TaskRunning: "running", locktable.TaskDone: "done",
 	locktable.TaskFailed: "failed", locktable.TaskUnknown: "unknown",
-}
-
-// calendar returns the cluster's wall-clock time, which schedules use. If the cluster has no wall
-// clock yet, it starts one from the leader's clock.
-func (s *Frontend) calendar(c *call) (time.Time, error) {
-	at, known, err := s.readCalendar(c)
-	if err != nil || known {
-		return at, err
-	}
-	if _, err := s.svc.Do(c, command.FromCalendar(&command.Calendar{})); err != nil { // the leader fills in its clock
-		return at, err
-	}
-	at, known, err = s.readCalendar(c)
-	if err == nil && !known {
-		at = time.Now()
-	}
-	return at, err
-}
-
-func (s *Frontend) readCalendar(c *call) (at time.Time, known bool, err error) {
-	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
-		var wall int64
-		wall, known = t.Calendar(now)
-		at = time.Unix(0, wall).UTC()
-	})
-	return at, known, err
-}
-
-// readTask reads a task, or fails with no_task.
-func (s *Frontend) readTask(c *call, name string) (info locktable.TaskInfo, clock wallClock, err error) {
-	found := false
-	err = s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
-		info, found = t.Task(name)
-		clock = wallClockOf(t, now, 0)
-	})
-	switch {
-	case err != nil:
-		return info, clock, err
-	case !found:
-		return info, clock, apierr.New(apierr.CodeNoTask, "The server has no record of the task "+apierr.Quote(name)+".")
-	}
-	return info, clock, nil
-}
-
-// showTask handles GET /v1/tasks/{name}.
-func (s *Frontend) showTask(c *call) error {
-	name := c.Params[0]
-	if err := readQuery(c, nil); err != nil {
-		return err
-	}
-	if err := s.checkTaskName(c, name); err != nil {
-		return err
-	}
-	info, clock, err := s.readTask(c, name)
-	if err != nil {
-		return err
-	}
-	c.Buf = append(appendTask(c.Buf[:0], &info, &clock, true), '}')
-	return c.JSON(http.StatusOK)
-}
-
-// listTasks handles GET /v1/tasks. It omits results, errors and progress, which could make a page
-// very large.
-func (s *Frontend) listTasks(c *call) error {
-	q, err := readListQuery(c, nil)
-	if err != nil {
-		return err
-	}
-	if q.stale {
-		return apierr.InvalidField(consistencyParam, `Stale reads are not supported for tasks. Omit the parameter "consistency".`)
-	}
-	if q.searches() {
-		return apierr.New(apierr.CodeInvalidRequest, `Listing tasks supports only the parameters "prefix", "limit" and "cursor".`)
-	}
-	return respondPage(s, c, "tasks", &q, (*locktable.Table).Tasks, func(t *locktable.TaskInfo) string { return t.Name },
-		func(b []byte, t *locktable.TaskInfo, clock *wallClock) []byte {
-			return append(appendTask(b, t, clock, false), '}')
-		})
 }
 
 // appendClaim appends the response to a granted claim.
@@ -114,7 +33,7 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
 	b = appendRevision(b, t)
-	if isSkipped(t) {
+	if t.Skipped() {
 		b = append(b, `,"skipped":true`...)
 	}
 	if t.MaxAttempts > 0 {
@@ -228,13 +147,4 @@ func describeTask(t *locktable.TaskInfo) string {
 		return "The task's outcome is unknown: its claim expired before it finished."
 	}
 	return "The task has no record."
-}
-
-// skippedPrefix starts the result with which the client libraries complete a scheduled run that is
-// too late to start.
-const skippedPrefix = "not run: the run of "
-
-// isSkipped reports whether the latest run of a scheduled task was skipped rather than executed.
-func isSkipped(t *locktable.TaskInfo) bool {
-	return t.Status == locktable.TaskDone && t.SlotEnd != 0 && strings.HasPrefix(t.Text, skippedPrefix)
 }

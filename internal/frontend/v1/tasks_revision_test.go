@@ -56,9 +56,12 @@ func TestNewestWaitingRevisionRunsNext(t *testing.T) {
 		wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(revision, poll)), "status=running waiting=true revision=1")
 	}
 	completeRevision(srv, 1)
+	// Revision 4 has the claim, but outdates nothing until its client has fetched it.
+	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(3, poll)), "status=running revision=4 waiting=true")
+	wantFields(t, srv.OK("GET", "/v1/tasks/t", ""), "queue_length=2")
+	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(4, poll)), "status=claimed revision=4")
 	wantFields(t, (<-blocked).JSON(t), "status=outdated revision=4")
 	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(3, poll)), "status=outdated revision=4 waiting=<nil>")
-	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(4, poll)), "status=claimed revision=4")
 }
 
 func TestReplayedClaimDoesNotGetAnOlderResult(t *testing.T) {

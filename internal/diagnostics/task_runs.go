@@ -1,0 +1,65 @@
+package diagnostics
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+)
+
+// Runs returns the history of a task, newest first. It adds up to task.MaxRuns missed runs per
+// schedule, and reports an open run as failed once no attempt can follow.
+func (c *TaskClock) Runs(r *task.Report) []task.Run {
+	recorded := r.Runs()
+	for i := range recorded {
+		run := &recorded[i]
+		periodEnded := run.SlotEnd != 0 && !c.now.Before(wall(run.SlotEnd))
+		if run.Outcome == task.RunOpen && (periodEnded || run.Revision < r.Revision) {
+			run.Outcome = task.RunFailed
+		}
+	}
+	runs := recorded
+	for i := range r.Schedules {
+		runs = append(runs, c.missed(r, i, runs)...)
+	}
+	slices.SortStableFunc(runs, func(a, b task.Run) int { return cmp.Compare(b.SlotStart, a.SlotStart) })
+	return runs
+}
+
+// missed returns the past periods of the ith schedule in which a run could have started but none of
+// known did, newest first.
+func (c *TaskClock) missed(r *task.Report, i int, known []task.Run) (missed []task.Run) {
+	k := &r.Schedules[i]
+	// Nothing is known about the time before the oldest run in the history.
+	oldest := k.Covered
+	for j := range known {
+		if known[j].SlotEnd != 0 {
+			oldest = min(oldest, known[j].SlotStart)
+		}
+	}
+	oldest = max(oldest, k.FirstSeen)
+	at := c.now.UnixNano()
+	if i > 0 {
+		at = min(at, k.SeenUntil-1) // another schedule may have replaced it since
+	}
+	for at >= oldest && len(missed) < task.MaxRuns {
+		contains := func(run task.Run) bool { return run.SlotStart <= at && at < run.SlotEnd }
+		if j := slices.IndexFunc(known, contains); j >= 0 && len(r.Schedules) == 1 {
+			at = known[j].SlotStart - 1 // the usual case needs no evaluation of the schedule
+			continue
+		}
+		start, end, ok := c.slot(k.Spec, wall(at))
+		period := task.Run{Outcome: task.RunMissed, SlotStart: start.UnixNano(), SlotEnd: end.UnixNano()}
+		if !ok || period.SlotStart < oldest {
+			break
+		}
+		at = period.SlotStart - 1
+		blocks := func(run task.Run) bool { return run.Started <= period.SlotStart && period.SlotStart < run.BlockedUntil }
+		if j := slices.IndexFunc(known, blocks); j >= 0 {
+			at = min(at, known[j].Started)
+		} else if !end.After(c.now) && !slices.ContainsFunc(known, func(run task.Run) bool { return run.Is(&period) }) {
+			missed = append(missed, period)
+		}
+	}
+	return missed
+}

@@ -1,0 +1,262 @@
+package v1_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+// job drives the task "t" through simulated days. They are in the future, because the leader may
+// advance the wall clock to the present. 2126-11-04 is a Monday.
+type job struct {
+	*testing.T
+	srv *servertest.Server
+	key string // of the latest claim
+}
+
+func newJob(t *testing.T) *job { return &job{T: t, srv: servertest.Start(t)} }
+
+// at sets the wall clock to a UTC time in 2126, such as "11-04 02:30".
+func (j *job) at(when string) *job {
+	j.Helper()
+	at, err := time.Parse("2006-01-02 15:04", "2126-"+when)
+	if err != nil {
+		j.Fatal(err)
+	}
+	setCalendar(j.srv, at)
+	return j
+}
+
+// claim claims the task with the given fields, and checks the fields of the response.
+func (j *job) claim(fields, want string) *job {
+	j.Helper()
+	response := j.srv.OK("POST", "/v1/tasks/t", `{"ttl":3600,"owner":"host",`+fields+`}`)
+	wantFields(j.T, response, want)
+	if key, ok := response["key"].(string); ok {
+		j.key = key
+	}
+	return j
+}
+
+func (j *job) complete() {
+	j.Helper()
+	j.srv.OK("POST", "/v1/tasks/t/complete", `{"key":"`+j.key+`","result":"ok"}`)
+}
+
+func (j *job) succeed(fields string) {
+	j.Helper()
+	j.claim(fields, "status=claimed").complete()
+}
+
+func (j *job) fail(fields string) {
+	j.Helper()
+	j.claim(fields, "status=claimed").srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+j.key+`","error":"disk full"}`)
+}
+
+// wantOverdue checks that every reader agrees. cause is part of the finding, or "" for a healthy
+// task.
+func (j *job) wantOverdue(cause string) {
+	j.Helper()
+	want, text := min(len(cause), 1), ""
+	for _, f := range parts(j.T, j.srv.OK("GET", "/v1/attention", ""), "findings") {
+		if f["kind"] == "task_overdue" && f["lock"] == "t" && f["task"] == true {
+			text = fmt.Sprint(f["text"])
+		}
+	}
+	field := j.srv.OK("GET", "/v1/tasks/t", "")["overdue"]
+	listed, gauge := len(parts(j.T, j.srv.OK("GET", "/v1/tasks?only=overdue", ""), "tasks")), j.srv.Metric("overdue_tasks")
+	if (field != nil) != (want == 1) || listed != want || int(gauge) != want || (text == "") != (want == 0) || !strings.Contains(text, cause) {
+		j.Errorf("got the field %v, %d listed, the gauge %v and the finding %q; want the cause %q", field, listed, gauge, text, cause)
+	}
+}
+
+func (j *job) wantHistory(want string) {
+	j.Helper()
+	var got []string
+	for _, run := range parts(j.T, j.srv.OK("GET", "/v1/tasks/t/history", ""), "runs") {
+		got = append(got, fmt.Sprint(run["outcome"]))
+	}
+	strip := parts(j.T, parts(j.T, j.srv.OK("GET", "/v1/tasks?runs=true", ""), "tasks")[0], "runs")
+	if strings.Join(got, " ") != want || len(strip) != len(got) {
+		j.Errorf("got the history %v and %d listed runs, want %s", got, len(strip), want)
+	}
+}
+
+const nightly = `"cron":"30 2 * * *"`
+
+func TestJobThatStopsSucceedingIsOverdue(t *testing.T) {
+	j := newJob(t)
+	j.at("11-04 02:30").succeed(nightly)
+	j.at("11-06 02:29").wantOverdue("")
+	j.at("11-06 02:31").wantOverdue("No host has called")
+	j.fail(nightly)
+	j.wantOverdue("disk full")
+	j.wantHistory("open missed succeeded")
+	j.at("11-08 02:31").claim(nightly, "status=claimed").wantOverdue("has been running")
+	j.wantHistory("running missed failed missed succeeded")
+	j.complete()
+	j.wantOverdue("")
+	if got := j.srv.OK("GET", "/v1/tasks/t", "")["last_success"]; !strings.HasPrefix(fmt.Sprint(got), "2126-11-08T02:3") {
+		t.Errorf("the last success is %v", got)
+	}
+	j.at("11-11 12:00").srv.OK("DELETE", "/v1/tasks/t", "")
+	if n := j.srv.Metric("overdue_tasks"); n != 0 {
+		t.Errorf("%v tasks are overdue after the job was retired", n)
+	}
+}
+
+func TestOverdueAfterCatchesAHungJob(t *testing.T) {
+	j, fields := newJob(t), nightly+`,"overdue_after":7200`
+	j.at("11-04 12:00").claim(fields, "status=claimed").wantOverdue("") // a first run gets its full time
+	j.complete()
+	j.at("11-05 02:30").claim(fields, "status=claimed")
+	j.at("11-05 04:29").wantOverdue("")
+	j.at("11-05 04:31").wantOverdue("has been running")
+	// Being overdue does not end the claim, and a late success also covers the periods it blocked.
+	j.at("11-07 12:00").complete()
+	j.wantOverdue("")
+}
+
+func TestLateRunIsSkippedAndOverdue(t *testing.T) {
+	j, fields := newJob(t), nightly+`,"start_within":3600`
+	j.at("11-04 12:00").claim(fields, "status=done skipped=true").wantOverdue("")
+	j.at("11-05 03:00").claim(fields, "status=claimed")
+	j.at("11-05 05:00").wantOverdue("") // it started in time
+	j.complete()
+	j.at("11-06 03:31").wantOverdue("No host has called")
+	j.claim(fields, "status=done skipped=true").wantOverdue("was skipped")
+	j.at("11-07 02:30").fail(fields)
+	j.at("11-07 04:00").claim(fields, "status=done skipped=true").wantOverdue("disk full")
+	j.wantHistory("failed skipped succeeded skipped")
+	if done, skipped := j.srv.Metric("task_events_total", "done"), j.srv.Metric("task_events_total", "skipped"); done != 1 || skipped != 3 {
+		t.Errorf("%v runs count as done and %v as skipped, want 1 and 3", done, skipped)
+	}
+}
+
+func TestHealthyJobIsNeverOverdue(t *testing.T) {
+	for name, c := range map[string]struct {
+		fields  string
+		runs    []string
+		checkAt string // just before the next run
+	}{
+		"weekend":     {`"cron":"0 9 * * MON-FRI","overdue_after":600`, []string{"11-07 09:00", "11-08 09:00"}, "11-11 08:59"},
+		"summer time": {nightly + `,"zone":"Europe/Zurich","overdue_after":600`, []string{"03-30 01:30", "03-31 01:00", "04-01 00:30"}, "04-02 00:29"},
+		"winter time": {nightly + `,"zone":"Europe/Zurich","overdue_after":600`, []string{"10-26 00:30", "10-27 00:30", "10-28 01:30"}, "10-29 01:29"},
+		"at_least":    {`"every":3600,"at_least":36000,"overdue_after":600`, []string{"11-04 00:05"}, "11-04 10:59"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newJob(t)
+			for i, at := range c.runs {
+				if j.at(at); i > 0 {
+					j.wantOverdue("")
+				}
+				j.succeed(c.fields)
+			}
+			j.at(c.checkAt).wantOverdue("")
+			j.wantHistory(strings.TrimSpace(strings.Repeat("succeeded ", len(c.runs))))
+		})
+	}
+}
+
+func TestEditedScheduleStartsNothing(t *testing.T) {
+	j, edited := newJob(t), `"cron":"0 5 * * *"`
+	j.at("11-04 02:30").succeed(nightly)
+	j.at("11-04 12:00").claim(edited, "status=done skipped=true").claim(nightly, "status=done skipped=<nil> result=ok")
+	for _, day := range []string{"11-05", "11-06", "11-07"} {
+		j.at(day + " 05:00").succeed(edited)
+		j.at(day + " 23:00").wantOverdue("")
+	}
+	j.wantHistory("succeeded succeeded succeeded skipped succeeded")
+	j.claim(nightly, "status=done skipped=true") // reverting the edit is an edit too
+}
+
+func TestEditDoesNotClearOverdue(t *testing.T) {
+	j, edited := newJob(t), `"cron":"0 5 * * *"`
+	j.at("11-04 02:30").succeed(nightly)
+	j.at("11-07 12:00").claim(edited, "status=done skipped=true").wantOverdue("was skipped")
+	j.at("11-08 05:00").succeed(edited)
+	j.wantOverdue("")
+}
+
+func TestTwoSpellingsShareARun(t *testing.T) {
+	j := newJob(t)
+	j.at("11-04 00:00").succeed(`"cron":"@daily"`)
+	j.claim(`"every":86400`, "status=done result=ok")
+	j.at("11-05 00:00").succeed(`"every":86400`)
+	j.claim(`"cron":"@daily"`, "status=done result=ok")
+	wantFields(t, j.srv.OK("GET", "/v1/tasks/t", ""), "attention=<nil>")
+}
+
+func TestTwoSchedulesEachGetTheirRuns(t *testing.T) {
+	j, hourly, limited := newJob(t), `"cron":"30 * * * *"`, nightly+`,"max_attempts":2`
+	j.at("11-04 02:30").succeed(hourly)
+	j.fail(limited)
+	j.claim(hourly, "status=done result=ok")
+	j.at("11-04 03:30").claim(hourly, "status=claimed attempt=1")
+
+	// The nightly job waits for the hourly one, and then continues its own run.
+	waited := make(chan *servertest.Response, 1)
+	go func() {
+		response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,"key":"`+key(1)+`",`+limited+`}`)
+		if err != nil {
+			response = &servertest.Response{Body: err.Error()}
+		}
+		waited <- response
+	}()
+	j.srv.Await("a waiter", func(table *locktable.Table) bool { return table.Stats().TaskWaiters == 1 })
+	j.complete()
+	wantFields(t, (<-waited).JSON(t), "status=claimed attempt=2")
+	wantFields(t, j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+key(1)+`"}`), "status=failed")
+	j.claim(hourly, "status=done").claim(limited, "status=failed")
+
+	found := parts(t, j.srv.OK("GET", "/v1/tasks/t", ""), "attention")
+	if len(found) != 2 || found[0]["kind"] != "task_name_reused" || found[1]["kind"] != "task_failed" || j.srv.Metric("failed_tasks") != 1 {
+		t.Errorf("got the findings %v, want a shared name and a failure", found)
+	}
+}
+
+func TestRecordOfAnEarlierReleaseAdoptsItsSchedule(t *testing.T) {
+	j := newJob(t).at("11-04 02:30")
+	start := time.Date(2126, 11, 4, 2, 30, 0, 0, time.UTC)
+	old := &command.ClaimTask{Name: "t", Key: key(1), Ttl: int64(time.Hour), Keep: -1, SlotStart: start.UnixNano(), SlotEnd: start.AddDate(0, 0, 1).UnixNano()}
+	if out, err := j.srv.Backend.Propose(t.Context(), command.FromClaimTask(old)); err != nil || out.Code != locktable.Granted {
+		t.Fatal(out, err)
+	}
+	j.key = key(1)
+	j.complete()
+	j.at("11-05 12:00").claim(nightly, "status=claimed").complete() // late, but not a first run
+	j.at("11-07 12:00").wantOverdue("No host has called")
+}
+
+func TestHistoryOfRevisions(t *testing.T) {
+	j := newJob(t).at("11-04 02:30")
+	j.fail(`"revision":1`)
+	j.claim(`"revision":3`, "status=claimed").claim(`"revision":2`, "status=outdated").complete()
+	j.claim(`"revision":4`, "status=claimed")
+	j.srv.OK("POST", "/v1/tasks/t", revisionBody(6, `,"wait":60,"poll":0.001`))
+	j.wantHistory("running succeeded outdated failed")
+	wantFields(t, j.srv.OK("GET", "/v1/tasks/t", ""), "waiting_revisions=[6]")
+}
+
+func TestDeadlinesNeedASchedule(t *testing.T) {
+	srv := servertest.Start(t)
+	for _, body := range []string{`{"overdue_after":5}`, `{"start_within":5}`, `{"every":5,"overdue_after":0}`, `{"every":5,"start_within":-1}`} {
+		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/t", body)
+	}
+	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/tasks?only=late", "")
+	srv.Problem(404, apierr.CodeNoTask, "GET", "/v1/tasks/t/history", "")
+}
+
+func TestAnnouncedStartingDeadlineIsMonitoredButNotEnforced(t *testing.T) {
+	j := newJob(t).at("11-04 12:00")
+	wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(1)+`",`+nightly+`}`, "Task-Start-Within", "60"), "status=claimed")
+	j.key = key(1)
+	j.complete()
+	j.at("11-05 02:32").wantOverdue("No host has called")
+}
