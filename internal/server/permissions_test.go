@@ -56,6 +56,7 @@ var routePermissions = map[string]string{
 	"POST /v1/tasks/{name}/renew":       "task",
 	"POST /v1/tasks/{name}/settle":      "task",
 	"GET /v1/tasks/{name}/events":       "look lock task break",
+	"GET /v1/tasks/{name}/history":      "look lock task break",
 	"POST /v1/verify":                   "look lock task break",
 	"any /v1/forward-auth":              "look lock task break",
 	"any /v1/forward-auth/{path}":       "look lock task break",
