@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -234,6 +235,9 @@ func (c *Client) pollTask(ctx context.Context, name string, o *taskOptions, body
 	r := &request{
 		method: http.MethodPost, path: taskPath(name), body: toJSON(b), serverWait: serverWait(left, poll), retryTimeout: c.config.retryTimeout,
 		waits: waits,
+	}
+	if o.startWithin > 0 { // a header, because older servers reject unknown fields
+		r.header = map[string]string{"Task-Start-Within": strconv.FormatFloat(o.startWithin.Seconds(), 'f', -1, 64)}
 	}
 	if waits.isQueued() {
 		c.persist(r, waits.ttl)

@@ -10,16 +10,17 @@ type TaskOption interface{ applyTask(*taskOptions) }
 
 type taskOptions struct {
 	commonOptions
-	wait        time.Duration // negative: until the context is done
-	keep        time.Duration // negative: forever
-	maxAttempts int
-	retryDelay  time.Duration
-	atMostOnce  bool
-	every       time.Duration
-	cron, zone  string
-	atLeast     time.Duration
-	revision    *uint64       // nil: none
-	startWithin time.Duration // 0: no limit, except for the first run of a cron task
+	wait         time.Duration // negative: until the context is done
+	keep         time.Duration // negative: forever
+	maxAttempts  int
+	retryDelay   time.Duration
+	atMostOnce   bool
+	every        time.Duration
+	cron, zone   string
+	atLeast      time.Duration
+	revision     *uint64       // nil: none
+	overdueAfter time.Duration // 0: when the next run is due
+	startWithin  time.Duration // 0: no limit, except for the first run of a cron task
 }
 
 func newTaskOptions(options []TaskOption) *taskOptions {
@@ -72,6 +73,13 @@ func StartWithin(d time.Duration) TaskOption {
 	return taskOption(func(o *taskOptions) { o.startWithin = max(d, 1) })
 }
 
+// OverdueAfter makes the server report the task as overdue if no run has succeeded d after its
+// scheduled time. By default, or with 0, that is when the next run is due. It needs a schedule, and
+// never ends a run.
+func OverdueAfter(d time.Duration) TaskOption {
+	return taskOption(func(o *taskOptions) { o.overdueAfter = d })
+}
+
 // AtLeast sets the minimum interval between the end of one run and the start of the next,
 // regardless of the schedule.
 func AtLeast(d time.Duration) TaskOption { return taskOption(func(o *taskOptions) { o.atLeast = d }) }
@@ -84,29 +92,30 @@ func AtLeast(d time.Duration) TaskOption { return taskOption(func(o *taskOptions
 func Revision(n uint64) TaskOption { return taskOption(func(o *taskOptions) { o.revision = &n }) }
 
 type claimBody struct {
-	TTL         seconds  `json:"ttl,omitempty"`
-	Wait        seconds  `json:"wait,omitempty"`
-	Poll        seconds  `json:"poll,omitempty"`
-	Keep        *seconds `json:"keep,omitempty"`
-	MaxAttempts int      `json:"max_attempts,omitempty"`
-	RetryDelay  seconds  `json:"retry_delay,omitempty"`
-	AtMostOnce  bool     `json:"at_most_once,omitempty"`
-	Every       seconds  `json:"every,omitempty"`
-	Cron        string   `json:"cron,omitempty"`
-	Zone        string   `json:"zone,omitempty"`
-	AtLeast     seconds  `json:"at_least,omitempty"`
-	Revision    *uint64  `json:"revision,omitempty"`
-	Key         string   `json:"key"`
-	Session     string   `json:"session,omitempty"`
-	Owner       string   `json:"owner,omitempty"`
-	Metadata    string   `json:"metadata,omitempty"`
+	TTL          seconds  `json:"ttl,omitempty"`
+	Wait         seconds  `json:"wait,omitempty"`
+	Poll         seconds  `json:"poll,omitempty"`
+	Keep         *seconds `json:"keep,omitempty"`
+	MaxAttempts  int      `json:"max_attempts,omitempty"`
+	RetryDelay   seconds  `json:"retry_delay,omitempty"`
+	AtMostOnce   bool     `json:"at_most_once,omitempty"`
+	Every        seconds  `json:"every,omitempty"`
+	Cron         string   `json:"cron,omitempty"`
+	Zone         string   `json:"zone,omitempty"`
+	AtLeast      seconds  `json:"at_least,omitempty"`
+	OverdueAfter seconds  `json:"overdue_after,omitempty"`
+	Revision     *uint64  `json:"revision,omitempty"`
+	Key          string   `json:"key"`
+	Session      string   `json:"session,omitempty"`
+	Owner        string   `json:"owner,omitempty"`
+	Metadata     string   `json:"metadata,omitempty"`
 }
 
 func (o *taskOptions) body(owner string) claimBody {
 	b := claimBody{
 		TTL: inSeconds(o.ttl), MaxAttempts: o.maxAttempts, RetryDelay: inSeconds(o.retryDelay), AtMostOnce: o.atMostOnce,
 		Every: inSeconds(o.every), Cron: o.cron, Zone: o.zone, AtLeast: inSeconds(o.atLeast), Key: o.key, Session: o.sessionID,
-		Owner: o.owner, Metadata: o.metadata, Revision: o.revision,
+		Owner: o.owner, Metadata: o.metadata, Revision: o.revision, OverdueAfter: inSeconds(o.overdueAfter),
 	}
 	if o.keep >= 0 {
 		keep := inSeconds(o.keep)

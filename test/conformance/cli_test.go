@@ -302,9 +302,9 @@ func (c commandResult) blocker() reply {
 func (d *cliDriver) once(r request) reply {
 	c, name := cliHandle[cliClient](d, r["client"]), r["name"].(string)
 	args := []string{"task", "claim", "--wait=forever"}
-	for _, field := range []string{"revision", "every"} {
+	for _, field := range []string{"revision", "every", "start_within", "overdue_after"} {
 		if v := r[field]; v != nil {
-			args = append(args, "--"+field+"="+flagValue(v))
+			args = append(args, "--"+strings.ReplaceAll(field, "_", "-")+"="+flagValue(v))
 		}
 	}
 	got := d.run(c, append(args, "--", name)...)

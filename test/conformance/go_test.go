@@ -182,6 +182,12 @@ func (d *goDriver) once(ctx context.Context, r request, result reply) error {
 	if v := pop(r, "revision"); v != nil {
 		options = append(options, client.Revision(convert[uint64](v)))
 	}
+	if v := pop(r, "start_within"); v != nil {
+		options = append(options, client.StartWithin(duration(v)))
+	}
+	if v := pop(r, "overdue_after"); v != nil {
+		options = append(options, client.OverdueAfter(duration(v)))
+	}
 	if v := pop(r, "every"); v != nil {
 		options = append(options, client.Every(duration(v)))
 	}

@@ -76,6 +76,7 @@ class BaseClient(Generic[OnceT]):
         zone: str | None = None,
         at_least: float | None = None,
         start_within: float | None = None,
+        overdue_after: float | None = None,
         revision: int | None = None,
         ttl: float | None = None,
         metadata: str | None = None,
@@ -103,6 +104,8 @@ class BaseClient(Generic[OnceT]):
         - `start_within`: skip a run that would start this long after its scheduled time; calls then
           return None. By default a run may start until the next one is due, but the first run of a
           cron task must start within 15 minutes.
+        - `overdue_after`: the server reports the task as overdue if no run has succeeded this long
+          after its scheduled time. By default, that is when the next run is due.
         - `revision`: a number that orders the runs, such as a build number. A higher revision than
           the task's starts a new run. A lower one is not run: calls return None, and
           `Done.outdated_by` is the task's revision. Not allowed with a schedule or `at_least`.
@@ -119,7 +122,9 @@ class BaseClient(Generic[OnceT]):
         `once(…).run(function, …)` calls an undecorated function and returns a Done, which also says
         whether this caller ran it.
         """
-        policy = TaskPolicy(keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within, revision)
+        policy = TaskPolicy(
+            keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within, revision, overdue_after
+        )
         return self._make_once(TaskOptions(name, policy, ttl, wait, metadata, on_lost, on_wait))
 
     def _make_once(self, task_options: TaskOptions) -> OnceT:

@@ -84,6 +84,7 @@ class Target:
     fields: Json
     names: tuple[str, ...]
     is_task: bool = False
+    headers: tuple[tuple[str, str], ...] = ()
 
 
 def lock_target(names: Names, count: int | None = None, defaults: Want = _EXCLUSIVE) -> Target:
@@ -108,10 +109,10 @@ def lock_target(names: Names, count: int | None = None, defaults: Want = _EXCLUS
     return Target("/v1/locks", "/v1/holds/renew", {"names": fields} if count is None else {"any": fields, "count": count}, found)
 
 
-def task_target(name: str, fields: Mapping[str, Any]) -> Target:
+def task_target(name: str, fields: Mapping[str, Any], headers: tuple[tuple[str, str], ...] = ()) -> Target:
     """Returns the target for a task claim."""
     path = "/v1/tasks/" + segment(name)
-    return Target(path, path + "/renew", dict(fields), (name,), True)
+    return Target(path, path + "/renew", dict(fields), (name,), True, headers)
 
 
 def acquire(target: Target, key: str, wait: float, poll: float | None, common: Mapping[str, Any]) -> Request:
@@ -120,7 +121,7 @@ def acquire(target: Target, key: str, wait: float, poll: float | None, common: M
     if wait:
         fields["wait"], fields["poll"] = wait, poll
     request = post(target.path, fields, "status" if target.is_task else "key")
-    return replace(request, key=key)
+    return replace(request, key=key, headers=(*request.headers, *target.headers))
 
 
 def renew(target: Target, key: str, progress: str | None = None) -> Request:

@@ -35,9 +35,10 @@ class TaskPolicy:
     at_least: float | None = None
     start_within: float | None = None
     revision: int | None = None
+    overdue_after: float | None = None
 
     def __post_init__(self) -> None:
-        times = {name: getattr(self, name) for name in ("keep", "retry_delay", "every", "at_least", "start_within")}
+        times = {name: getattr(self, name) for name in ("keep", "retry_delay", "every", "at_least", "start_within", "overdue_after")}
         values.check_seconds(**times)
         if self.start_within is not None and self.every is None and self.cron is None:
             raise ValueError("start_within needs a schedule: every or cron")
@@ -48,10 +49,15 @@ class TaskPolicy:
         fields: dict[str, Any] = {
             "keep": self.keep, "max_attempts": self.max_attempts, "retry_delay": self.retry_delay, "every": self.every,
             "cron": self.cron, "zone": self.zone, "at_least": self.at_least, "revision": self.revision,
+            "overdue_after": self.overdue_after,
         }  # fmt: skip
         if self.at_most_once:
             fields["at_most_once"] = True
         return fields
+
+    def headers(self) -> tuple[tuple[str, str], ...]:
+        """Lets the server monitor `start_within`. Older servers would reject it as a field."""
+        return () if self.start_within is None else (("Task-Start-Within", str(self.start_within)),)
 
 
 @dataclass(frozen=True)
@@ -150,7 +156,8 @@ class TaskOptions:
         name = self.name(*args, **kwargs) if callable(self.name) else self.name
         ttl = settings.ttl if self.ttl is None else self.ttl
         common = {"ttl": ttl, "owner": settings.owner_now(), "metadata": self.metadata}
-        return Acquisition(protocol.task_target(name, self.policy.fields()), ttl, self.wait, common, self.on_wait)
+        target = protocol.task_target(name, self.policy.fields(), self.policy.headers())
+        return Acquisition(target, ttl, self.wait, common, self.on_wait)
 
 
 def outcome(name: str, fields: dict[str, Any]) -> Done:

@@ -176,7 +176,7 @@ class Driver:
         head_starts = [waiter.head_start for waiter in state.queue]
         return {"held": state.held, "tree": state.tree, "head_starts": head_starts, "blocked_by": blocker(state.blocked_by)}
 
-    async def op_once(self, client: str, name: str, result: Any, revision: Any = None, every: Any = None) -> Json:
+    async def op_once(self, client: str, name: str, result: Any, **options: Any) -> Json:
         reply: Json = {}
 
         def function() -> Any:
@@ -186,7 +186,7 @@ class Driver:
         async def coroutine() -> Any:
             return function()
 
-        once = self._handles[client].once(name, revision=revision, every=every)
+        once = self._handles[client].once(name, **options)
         done = await self._call(once.run, coroutine if self._is_async else function)
         return {**reply, "result": done.result, "outdated_by": done.outdated_by}
 

@@ -55,6 +55,11 @@ export type OnceOptions = OwnerOptions &
 		 * within 15 minutes.
 		 */
 		readonly startWithin?: Duration;
+		/**
+		 * The server reports the task as overdue if no run has succeeded this long after its
+		 * scheduled time. By default, that is when the next run is due.
+		 */
+		readonly overdueAfter?: Duration;
 		/** The minimum interval between the end of one run and the start of the next. */
 		readonly atLeast?: Duration;
 		/**
@@ -277,6 +282,8 @@ async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting:
 
 async function pollForClaim(core: Core, name: string, key: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
 	const body = { ...bodyOf(o), key, owner: o.owner ?? core.settings.owner };
+	// The server monitors the starting deadline. Older servers would reject it as a field.
+	const headers = o.startWithin === undefined ? {} : { "Task-Start-Within": String(milliseconds("startWithin", o.startWithin) / 1000) };
 	const cleanUp = (settled: Promise<unknown>) => {
 		if (!o.key) cleanUpClaim(core, settled, name, key);
 	};
@@ -287,6 +294,7 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 				method: "POST",
 				path: taskPath(name),
 				body: { ...body, ...(wait !== 0 && { wait, poll }) },
+				headers,
 				pollMs,
 				...core.persistence(waiting.establishedTTL),
 				waits: core.retryLimit(waiting),
@@ -335,6 +343,7 @@ function bodyOf(o: OnceOptions): object {
 		...seconds("retryDelay", "retry_delay"),
 		...seconds("every", "every"),
 		...seconds("atLeast", "at_least"),
+		...seconds("overdueAfter", "overdue_after"),
 		...(o.maxAttempts !== undefined && { max_attempts: o.maxAttempts }),
 		...(o.revision !== undefined && { revision: o.revision }),
 		...(o.atMostOnce && { at_most_once: true }),

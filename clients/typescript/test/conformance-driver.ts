@@ -29,6 +29,8 @@ const DURATIONS: Readonly<Record<string, string>> = {
 	ttl: "ttl",
 	wait: "wait",
 	every: "every",
+	start_within: "startWithin",
+	overdue_after: "overdueAfter",
 	lock_delay: "lockDelay",
 	head_start: "headStart",
 	try_timeout: "tryTimeout",

@@ -174,6 +174,8 @@ public final class Driver {
 		TaskRequest task = client(request).task((String) request.remove("name"));
 		if (request.remove("revision") instanceof Number revision) task.revision(revision.longValue());
 		if (request.containsKey("every")) task.every(duration(request.remove("every")));
+		if (request.containsKey("start_within")) task.startWithin(duration(request.remove("start_within")));
+		if (request.containsKey("overdue_after")) task.overdueAfter(duration(request.remove("overdue_after")));
 		Object result = request.remove("result");
 		Done done = task.once(claim -> {
 			reply.put("ran", true);

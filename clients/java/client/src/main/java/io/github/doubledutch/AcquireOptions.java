@@ -27,6 +27,8 @@ final class AcquireOptions implements Cloneable {
 	boolean renews = true;
 	/** Whether the request is a candidacy in an election. */
 	boolean isCampaign;
+	/** How many seconds late the scheduled run of a task may start. */
+	double startWithin = Double.POSITIVE_INFINITY;
 
 	AcquireOptions(Settings settings, Session session) {
 		this.session = session;

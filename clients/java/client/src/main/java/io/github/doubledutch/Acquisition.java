@@ -154,8 +154,9 @@ final class Acquisition implements ShutdownHook.Resource {
 			fields.put("poll", poll);
 		}
 		Request request = Request.post(target.path(), fields, this::isOwnResponse);
-		// A header, because older servers reject unknown fields.
+		// Headers, because older servers reject unknown fields.
 		if (options.isCampaign) request = request.with("Lock-Election", "true");
+		if (Double.isFinite(options.startWithin)) request = request.with("Task-Start-Within", Double.toString(options.startWithin));
 		boolean wasPending = pending;
 		pending = true;
 		Response response;

@@ -21,7 +21,6 @@ public final class TaskRequest {
 	/** The request fields that define the task. */
 	private final Map<String, Object> options = new HashMap<>();
 	private final AcquireOptions claimOptions;
-	private double startWithin = Double.POSITIVE_INFINITY;
 
 	TaskRequest(ClientContext context, String name) {
 		this.context = context;
@@ -80,8 +79,16 @@ public final class TaskRequest {
 	 * task may be at most 15 minutes late.
 	 */
 	public TaskRequest startWithin(Duration time) {
-		startWithin = Seconds.of("startWithin", time);
+		claimOptions.startWithin = Seconds.of("startWithin", time);
 		return this;
+	}
+
+	/**
+	 * Makes the server report the task as overdue if no run has succeeded this long after its
+	 * scheduled time. By default, that is when the next run is due.
+	 */
+	public TaskRequest overdueAfter(Duration time) {
+		return option("overdue_after", Seconds.positive("overdueAfter", time));
 	}
 
 	/**
@@ -145,9 +152,9 @@ public final class TaskRequest {
 	}
 
 	private TaskRunner task() {
-		if (startWithin < Double.POSITIVE_INFINITY && !options.containsKey("every") && !options.containsKey("cron")) {
+		if (claimOptions.startWithin < Double.POSITIVE_INFINITY && !options.containsKey("every") && !options.containsKey("cron")) {
 			throw new IllegalArgumentException("startWithin requires a schedule; call every or cron");
 		}
-		return new TaskRunner(context, Target.task(name, Map.copyOf(options)), claimOptions.copy(), startWithin);
+		return new TaskRunner(context, Target.task(name, Map.copyOf(options)), claimOptions.copy(), claimOptions.startWithin);
 	}
 }
