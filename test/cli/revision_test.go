@@ -20,6 +20,8 @@ func TestOutdatedRevisionIsSkipped(t *testing.T) {
 	s.client("task", "claim", "prod", "--revision", "42").check(exitcode.TaskDone, "outdated: revision 43")
 	s.client("task", "show", "prod").check(exitcode.OK, "REVISION  43\n")
 	s.client("task", "ls").check(exitcode.OK, " 43\n")
+	s.client("run", "--once", "prod", "--revision", "42", "--skipped-exit-code", "75", "--", "true").check(75, "outdated")
+	s.client("task", "history", "prod").check(exitcode.OK, "revision 42  outdated")
 	s.client("task", "forget", "prod").check(exitcode.OK, "")
 	deploy("42").check(exitcode.OK, "deployed 42")
 }
@@ -27,7 +29,9 @@ func TestOutdatedRevisionIsSkipped(t *testing.T) {
 func TestRevisionUsageErrors(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--revision needs a task":   {"run", "db", "--revision=1", "--", "true"},
-		"nest a second run":         {"run", "db", "--once=t", "--revision=1", "--", "true"},
+		"warn needs --revision":     {"run", "db", "--if-lock-denied=warn", "--", "true"},
+		"--at-least need a task":    {"run", "db", "--at-least=1h", "--", "true"},
+		"--overdue-after needs":     {"run", "--once=t", "--overdue-after=1h", "--", "true"},
 		"--revision and a schedule": {"run", "--once=t", "--revision=1", "--every=1h", "--", "true"},
 		`"" is not a whole number`:  {"run", "--once=t", "--revision", "", "--", "true"},
 		"--revision and --at-least": {"task", "claim", "t", "--revision=1", "--at-least=1h"},

@@ -26,6 +26,8 @@ const (
 	// TaskFailed means that the task was not claimed because it has failed or its outcome is
 	// unknown.
 	TaskFailed = 7
+	// TaskOverdue means that "task ls --overdue" found an overdue task.
+	TaskOverdue = 8
 	// Interrupted means that a signal stopped the command.
 	Interrupted = 130
 )
@@ -78,6 +80,7 @@ var Meanings = []struct {
 	{Unavailable, "the server is unreachable, not ready or overloaded"},
 	{TaskDone, "task claim: the task is done, or the revision is outdated"},
 	{TaskFailed, "task claim: the task has failed, or its outcome is unknown"},
+	{TaskOverdue, "task ls --overdue: a task is overdue"},
 	{StorageFailed, "serve, backup, restore: a write or sync to disk failed"},
 	{StorageHung, "serve: the disk stalled for longer than --hang-timeout"},
 	{StorageDamaged, "serve, backup, restore: the data is corrupt or from a newer version"},

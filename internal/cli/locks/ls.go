@@ -49,10 +49,16 @@ const maxPage = 1000
 // each page as it arrives, because there can be millions of items. If limit is positive, it stops
 // after that many.
 func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, collection string, q url.Values, limit int, t *cmdutil.Table, cells func(*T) []string) error {
-	return f.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+	_, err := listAndCount(f, c, collection, q, limit, t, cells)
+	return err
+}
+
+// listAndCount is like list, and also returns the number of items.
+func listAndCount[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, collection string, q url.Values, limit int, t *cmdutil.Table, cells func(*T) []string) (n int, err error) {
+	err = f.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		array := jsonArray{out: bufio.NewWriter(c.Out), name: collection}
 		err := eachPage(ctx, server, collection, q, limit, func(items []json.RawMessage) error {
-			if f.JSON {
+			if n += len(items); f.JSON {
 				return array.add(items)
 			}
 			for _, raw := range items {
@@ -72,6 +78,7 @@ func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, collection string, 
 		}
 		return t.Done()
 	})
+	return n, err
 }
 
 // eachPage calls do with each page of a collection, up to limit items if limit is positive.

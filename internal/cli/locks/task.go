@@ -3,8 +3,8 @@ package locks
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
@@ -17,6 +17,7 @@ type TaskCmd struct {
 	Fail     taskFailCmd     `cmd:"" help:"Report that an attempt has failed."`
 	Renew    taskRenewCmd    `cmd:"" help:"Renew a task claim, and optionally report progress."`
 	Show     taskShowCmd     `cmd:"" help:"Show the state of a task."`
+	History  taskHistoryCmd  `cmd:"" help:"Show the past runs of a task."`
 	Ls       taskLsCmd       `cmd:"" help:"List tasks."`
 	Forget   taskForgetCmd   `cmd:"" help:"Delete the record of a task, so that it can run again."`
 	Settle   taskSettleCmd   `cmd:"" help:"Resolve a task that has failed or whose outcome is unknown."`
@@ -25,34 +26,58 @@ type TaskCmd struct {
 // taskResponse is a task in the HTTP API.
 type taskResponse struct {
 	cmdutil.Caller
-	Name        string   `json:"name"`
-	Status      string   `json:"status"`
-	Skipped     bool     `json:"skipped"` // a scheduled run that started too late; its status is "done"
-	Key         string   `json:"key"`
-	Token       uint64   `json:"token"`
-	Attempt     int      `json:"attempt"`
-	Revision    uint64   `json:"revision"`
-	Metadata    string   `json:"metadata"`
-	Progress    string   `json:"progress"`
-	Result      string   `json:"result"`
-	Error       string   `json:"error"`
-	ExpiresIn   float64  `json:"expires_in"`
-	ClaimableIn *float64 `json:"claimable_in"`
-	Since       string   `json:"since"`
-	Ended       string   `json:"ended"`
-	QueueLength int      `json:"queue_length"`
+	Name        string    `json:"name"`
+	Status      string    `json:"status"`
+	Skipped     bool      `json:"skipped"` // a scheduled run that started too late; its status is "done"
+	Key         string    `json:"key"`
+	Token       uint64    `json:"token"`
+	Attempt     int       `json:"attempt"`
+	Revision    uint64    `json:"revision"`
+	Metadata    string    `json:"metadata"`
+	Progress    string    `json:"progress"`
+	Result      string    `json:"result"`
+	Error       string    `json:"error"`
+	ExpiresIn   float64   `json:"expires_in"`
+	ClaimableIn *float64  `json:"claimable_in"`
+	Since       time.Time `json:"since"`
+	Ended       time.Time `json:"ended"`
+	QueueLength int       `json:"queue_length"`
 	Slot        *struct {
-		Start string `json:"start"`
-		End   string `json:"end"`
+		Start time.Time `json:"start"`
+		End   time.Time `json:"end"`
 	} `json:"slot"`
+	Schedule    *taskSchedule `json:"schedule"`
+	LastSuccess time.Time     `json:"last_success"`
+	Overdue     *struct {
+		Since time.Time `json:"since"`
+	} `json:"overdue"`
+	WaitingRevisions []uint64 `json:"waiting_revisions"`
+	Attention        []struct {
+		Text   string `json:"text"`
+		Advice string `json:"advice"`
+	} `json:"attention"`
 }
 
-// state is the status, except that it tells a skipped run from one that was done.
+// taskSchedule is a schedule in the HTTP API. Durations are in seconds.
+type taskSchedule struct {
+	Every        float64 `json:"every"`
+	Cron         string  `json:"cron"`
+	Zone         string  `json:"zone"`
+	StartWithin  float64 `json:"start_within"`
+	OverdueAfter float64 `json:"overdue_after"`
+}
+
+// state is the status, except that it tells a skipped run from one that was done, and says if the
+// task is overdue.
 func (a *taskResponse) state() string {
+	state := a.Status
 	if a.Skipped {
-		return "skipped"
+		state = "skipped"
 	}
-	return a.Status
+	if a.Overdue != nil {
+		return "overdue (" + state + ")"
+	}
+	return state
 }
 
 // asExit returns nil if the caller has claimed the task, and otherwise an error that describes its
@@ -121,84 +146,4 @@ func revisionText(revision uint64) string {
 		return ""
 	}
 	return strconv.FormatUint(revision, 10)
-}
-
-type taskShowCmd struct {
-	Name   cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
-	Result bool         `help:"Print only the result. If the task is not done, exit as \"task claim\" would."`
-	cmdutil.ClientFlags
-}
-
-func (*taskShowCmd) Help() string {
-	return `Examples:
-
-    doubledutch task show nightly
-    RESULT=$(doubledutch task show --result migrate-42)`
-}
-
-func (t *taskShowCmd) Run(c *cmdutil.Console) error {
-	var a taskResponse
-	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks")}, &a, func() error {
-		switch {
-		case t.Result && a.Status == "done":
-			_, err := fmt.Fprintln(c.Out, cmdutil.PrintableOnTerminal(c.Out, a.Result))
-			return err
-		case t.Result:
-			return a.asExit()
-		}
-		return printTask(c.Out, &a)
-	})
-}
-
-// printTask prints all fields of a task.
-func printTask(w io.Writer, a *taskResponse) error {
-	t := cmdutil.NewTable(w, cmdutil.LastColumn)
-	t.Line(cmdutil.Cell(a.Name) + ": " + cmdutil.Printable(a.summary()))
-	t.Line("")
-	for _, row := range [][2]string{
-		{"STATUS", a.state()},
-		{"REVISION", revisionText(a.Revision)},
-		{"ATTEMPT", strconv.Itoa(a.Attempt)},
-		{"TOKEN", strconv.FormatUint(a.Token, 10)},
-		{"OWNER", a.Label()},
-		{"METADATA", a.Metadata},
-		{"SINCE", a.Since},
-		{"ENDED", a.Ended},
-		{"PROGRESS", a.Progress},
-		{"ERROR", a.Error},
-		{"WAITING", strconv.Itoa(a.QueueLength)},
-	} {
-		if row[1] != "" {
-			t.Row(row[0], cmdutil.Cell(row[1]))
-		}
-	}
-	if a.Slot != nil {
-		t.Row("PERIOD", cmdutil.Cell(a.Slot.Start+" to "+a.Slot.End))
-	}
-	return t.Done()
-}
-
-type taskLsCmd struct {
-	Prefix string `arg:"" optional:"" predictor:"task" help:"List only tasks whose names start with this prefix."`
-	cmdutil.ClientFlags
-}
-
-func (*taskLsCmd) Help() string {
-	return `Examples:
-
-    doubledutch task ls
-    doubledutch task ls nightly/ --json`
-}
-
-func (t *taskLsCmd) Run(c *cmdutil.Console) error {
-	tab := cmdutil.NewTable(c.Out, 0, 3)
-	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING", "REVISION")
-	return list(&t.ClientFlags, c, "tasks", prefixQuery(t.Prefix), 0, tab, (*taskResponse).cells)
-}
-
-func (a *taskResponse) cells() []string {
-	return []string{
-		cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()),
-		strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength), cmdutil.Cell(revisionText(a.Revision)),
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
@@ -17,13 +16,10 @@ type taskClaimCmd struct {
 	TTL  cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"Time after which the claim expires unless it is renewed (the server's default: 30s)."`
 	Wait cmdutil.WaitDuration     `placeholder:"DURATION" help:"Maximum time to wait until the task is done or can be claimed, or \"forever\" (default: do not wait)."`
 	TaskFlags
-	RetryDelay cmdutil.Duration `placeholder:"DURATION" help:"Delay between a failed attempt and the next one."`
-	AtMostOnce bool             `help:"If the claim is lost, do not retry the task until an operator has settled it."`
-	AtLeast    cmdutil.Duration `placeholder:"DURATION" help:"Minimum interval between the end of one run and the start of the next."`
-	Key        cmdutil.Secret   `env:"DOUBLEDUTCH_TASK_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). Retries with the same key are idempotent."`
-	Session    cmdutil.Secret   `placeholder:"ID" help:"ID of the session to claim the task in."`
-	Owner      string           `placeholder:"TEXT" help:"Name of the claimant, as shown to other clients (default: user@host)."`
-	Metadata   string           `aliases:"reason,value" placeholder:"TEXT" help:"Free-form text that other clients can see."`
+	Key      cmdutil.Secret `env:"DOUBLEDUTCH_TASK_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). Retries with the same key are idempotent."`
+	Session  cmdutil.Secret `placeholder:"ID" help:"ID of the session to claim the task in."`
+	Owner    string         `placeholder:"TEXT" help:"Name of the claimant, as shown to other clients (default: user@host)."`
+	Metadata string         `aliases:"reason,value" placeholder:"TEXT" help:"Free-form text that other clients can see."`
 	cmdutil.ClientFlags
 }
 
@@ -41,9 +37,6 @@ Examples:
 func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 	if err := t.CheckSchedule(); err != nil {
 		return exitcode.With(exitcode.Usage, err)
-	}
-	if t.Revision != nil && t.AtLeast > 0 {
-		return exitcode.With(exitcode.Usage, errors.New("--revision and --at-least contradict each other; use only one of them"))
 	}
 	key, err := cmdutil.ParseLockKey(t.Key.Reveal())
 	if err != nil {
@@ -84,13 +77,9 @@ func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 
 func (t *taskClaimCmd) options() []dd.TaskOption {
 	options := append(t.TaskOptions(),
-		dd.TTL(t.TTL.Value()), dd.RetryDelay(t.RetryDelay.Value()), dd.AtLeast(t.AtLeast.Value()),
-		dd.InSessionOf(t.Session.Reveal()), dd.Owner(cmp.Or(t.Owner, DefaultOwner())), dd.Metadata(t.Metadata))
+		dd.TTL(t.TTL.Value()), dd.InSessionOf(t.Session.Reveal()), dd.Owner(cmp.Or(t.Owner, DefaultOwner())), dd.Metadata(t.Metadata))
 	if t.Wait >= 0 {
 		options = append(options, dd.Wait(t.Wait.Value()))
-	}
-	if t.AtMostOnce {
-		options = append(options, dd.AtMostOnce())
 	}
 	return options
 }

@@ -9,13 +9,17 @@ import (
 
 // TaskFlags are the task and schedule flags of both "run" and "task claim".
 type TaskFlags struct {
-	Keep        cmdutil.WaitDuration     `default:"forever" placeholder:"DURATION" help:"Retention: how long a completed task is remembered as done (default ${default})."`
-	Every       cmdutil.PositiveDuration `placeholder:"DURATION" help:"Run once in each period of this length."`
-	Cron        cmdutil.NonEmpty         `placeholder:"EXPRESSION" help:"Run once at each time that this cron expression matches, by the cluster's wall clock."`
-	Timezone    cmdutil.NonEmpty         `aliases:"zone" env:"DOUBLEDUTCH_TIMEZONE,DOUBLEDUTCH_ZONE" placeholder:"NAME" help:"Time zone of the cron expression, such as Europe/Zurich (default: UTC). Alias: --zone."`
-	StartWithin cmdutil.PositiveDuration `placeholder:"DURATION" help:"Starting deadline: skip a scheduled run that would start later than this (default: until the next scheduled time; 15m for the first run of a --cron job without --keep)."`
-	MaxAttempts uint32                   `placeholder:"N" help:"Maximum number of attempts across all hosts (default: no limit)."`
-	Revision    *uint64                  `type:"revision" placeholder:"N" help:"Revision of the task, such as a build number. A higher revision runs the task again, and a lower one is skipped."`
+	Keep         cmdutil.WaitDuration     `default:"forever" placeholder:"DURATION" help:"Retention: how long a completed task is remembered as done (default ${default})."`
+	Every        cmdutil.PositiveDuration `placeholder:"DURATION" help:"Run once in each period of this length."`
+	Cron         cmdutil.NonEmpty         `placeholder:"EXPRESSION" help:"Run once at each time that this cron expression matches, by the cluster's wall clock."`
+	Timezone     cmdutil.NonEmpty         `aliases:"zone" env:"DOUBLEDUTCH_TIMEZONE,DOUBLEDUTCH_ZONE" placeholder:"NAME" help:"Time zone of the cron expression, such as Europe/Zurich (default: UTC). Alias: --zone."`
+	StartWithin  cmdutil.PositiveDuration `placeholder:"DURATION" help:"Starting deadline: skip a scheduled run that would start later than this (default: until the next scheduled time; 15m for the first run of a --cron job without --keep)."`
+	OverdueAfter cmdutil.PositiveDuration `placeholder:"DURATION" help:"Report the task as overdue if no run has succeeded this long after its scheduled time (default: when the next run is due)."`
+	MaxAttempts  uint32                   `placeholder:"N" help:"Maximum number of attempts across all hosts (default: no limit)."`
+	RetryDelay   cmdutil.Duration         `placeholder:"DURATION" help:"Delay between a failed attempt and the next one."`
+	AtMostOnce   bool                     `help:"If the claim is lost, do not retry the task until an operator has settled it."`
+	AtLeast      cmdutil.Duration         `placeholder:"DURATION" help:"Minimum interval between the end of one run and the start of the next."`
+	Revision     *uint64                  `type:"revision" placeholder:"N" help:"Revision of the task, such as a build number. A higher revision runs the task again, and a lower one is skipped."`
 }
 
 // Scheduled reports whether the task has a schedule.
@@ -28,15 +32,24 @@ func (t *TaskFlags) CheckSchedule() error {
 		return errors.New("--timezone (--zone) needs --cron")
 	case t.StartWithin > 0 && !t.Scheduled():
 		return errors.New("--start-within needs a schedule; add --every or --cron")
+	case t.OverdueAfter > 0 && !t.Scheduled():
+		return errors.New("--overdue-after needs a schedule; add --every or --cron")
+	case t.Revision != nil && t.AtLeast > 0:
+		return errors.New("--revision and --at-least contradict each other; use only one of them")
 	case t.Revision != nil && t.Scheduled():
 		return errors.New("--revision and a schedule (--every or --cron) contradict each other; use only one of them")
 	}
 	return nil
 }
 
+// TaskOptions returns the client options for the flags.
 func (t *TaskFlags) TaskOptions() []dd.TaskOption {
 	options := []dd.TaskOption{
 		dd.Keep(t.Keep.Value()), dd.MaxAttempts(int(t.MaxAttempts)), dd.Every(t.Every.Value()), dd.Cron(string(t.Cron), string(t.Timezone)),
+		dd.OverdueAfter(t.OverdueAfter.Value()), dd.RetryDelay(t.RetryDelay.Value()), dd.AtLeast(t.AtLeast.Value()),
+	}
+	if t.AtMostOnce {
+		options = append(options, dd.AtMostOnce())
 	}
 	if t.StartWithin > 0 {
 		options = append(options, dd.StartWithin(t.StartWithin.Value()))

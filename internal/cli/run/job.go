@@ -51,6 +51,14 @@ func (j *job) printSkipped(text string) {
 	}
 }
 
+// skipped returns the exit status for a command that did not need to run.
+func (j *job) skipped() error {
+	if j.cmd.SkippedExitCode == 0 {
+		return nil
+	}
+	return exitcode.With(int(j.cmd.SkippedExitCode), cmdutil.ErrSilent)
+}
+
 // reason returns the metadata of the lease. The default omits the command's arguments, which may
 // contain secrets.
 func (j *job) reason() string {
@@ -62,38 +70,45 @@ func (j *job) reason() string {
 }
 
 // run acquires the lock, claims the task, runs the command, and releases both.
-func (j *job) run(signals *supervise.Signals) (err error) {
+//
+// A revision claims its task first, so that outdated revisions never queue for the lock. So does a
+// job that expects nothing to do, which then takes no lock. Other jobs take the lock first, so that
+// a busy lock costs no attempt. The two orders cannot deadlock, because a job that holds the lock
+// does not wait for the task: it releases the lock and changes to the other order.
+func (j *job) run(signals *supervise.Signals) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	interrupted := signals.Until(cancel)
-	if j.cmd.HasLock() {
-		j.lock, err = j.acquireLock(ctx)
-		switch {
-		case err != nil && interrupted():
+	defer j.release()
+	name := cmdutil.Name(j.cmd.task())
+	if name == "" || (j.cmd.HasLock() && j.cmd.Revision == nil && !j.cmd.LooksIdle(ctx, j.server, name)) {
+		switch err := j.acquireLock(ctx); {
+		case (err != nil || name == "") && interrupted():
 			return cmdutil.ErrInterrupted
 		case err != nil:
 			return j.acquireError(err)
+		case name == "":
+			return j.runCommand(signals)
 		}
-		defer j.release()
-		j.verbose(fmt.Sprintf("acquired %q after %s: fencing token %d", locks.JoinNames(j.lock), cmdutil.FormatSeconds(time.Since(j.start).Seconds()), j.lock.Token()))
 	}
-	switch {
-	case j.cmd.task() != "":
-		return j.runOnce(ctx, interrupted, signals)
-	case interrupted():
-		return cmdutil.ErrInterrupted
+	for {
+		if err := j.runOnce(ctx, interrupted, signals); !errors.Is(err, errClaimAgain) {
+			return err
+		}
+		j.release()
 	}
-	return j.runCommand(signals)
 }
 
-func (j *job) acquireLock(ctx context.Context) (*dd.Lease, error) {
+func (j *job) acquireLock(ctx context.Context) error {
 	var grant json.RawMessage
 	request := &locks.Request{Options: &j.cmd.Options, Console: j.console, Server: j.server, Timeout: j.remainingWait(), Verbose: j.cmd.Verbose}
 	lease, err := request.Acquire(ctx, dd.TTL(j.cmd.TTL.Value()), dd.Metadata(j.reason()), dd.Answer(&grant))
-	if err == nil {
-		j.rateLimits = locks.RateLimits(lease, grant)
+	if err != nil {
+		return err
 	}
-	return lease, err
+	j.lock, j.rateLimits = lease, locks.RateLimits(lease, grant)
+	j.verbose(fmt.Sprintf("acquired %q after %s: fencing token %d", locks.JoinNames(lease), cmdutil.FormatSeconds(time.Since(j.start).Seconds()), lease.Token()))
+	return nil
 }
 
 // remainingWait returns how much of the wait limit is left. It is negative if there is no limit.
@@ -110,7 +125,7 @@ func (j *job) acquireError(err error) error {
 	switch {
 	case errors.Is(err, dd.ErrHeld) && j.cmd.IfBusy == "skip":
 		j.printSkipped(err.Error() + "; skipped")
-		return nil
+		return j.skipped()
 	case errors.Is(err, dd.ErrHeld):
 		return exitcode.With(int(j.cmd.ConflictExitCode), err)
 	case errors.Is(err, dd.ErrFailed), errors.Is(err, dd.ErrUnsettled):
@@ -124,8 +139,13 @@ func (j *job) acquireError(err error) error {
 // lostReleaseTimeout bounds the attempt to release a lease that has been lost.
 const lostReleaseTimeout = time.Second
 
-// release releases the lock. It is silent about a lost lease, which has already been reported.
+// release releases the lock, if there is one. It is silent about a lost lease, which has already
+// been reported.
 func (j *job) release() {
+	if j.lock == nil {
+		return
+	}
+	defer func() { j.lock = nil }()
 	if !j.commandStarted { // refund the permits, for example if the task was already done
 		for _, name := range j.rateLimits {
 			j.lock.Used(0, name)

@@ -28,6 +28,8 @@ type Cmd struct {
 
 	Once            cmdutil.NonEmpty `group:"task" placeholder:"NAME" help:"Run the command as the task NAME: on one host at a time, and never again after it has succeeded. With --every or --cron, the default is the lock name."`
 	locks.TaskFlags `group:"task"`
+	SkippedExitCode uint8  `group:"task" placeholder:"CODE" help:"Exit code if the command is skipped, because the task is done, the revision is outdated, the run is too late, or --if-busy=skip applies (default 0)."`
+	IfLockDenied    string `group:"task" enum:"fail,warn" default:"fail" help:"With --revision, what to do if the access token has no permission for the lock: fail, or warn and run under the task claim alone."`
 
 	TTL                 cmdutil.PositiveDuration `group:"supervision" name:"ttl" default:"30s" placeholder:"DURATION" help:"TTL of the lease: how long the lock stays held if this host fails (default ${default})."`
 	Grace               *cmdutil.Duration        `group:"supervision" placeholder:"DURATION" help:"Time between SIGTERM and SIGKILL if the lease cannot be renewed (default: a sixth of --ttl)."`
@@ -60,7 +62,7 @@ Examples:
     doubledutch run --any phone/a,phone/b -- sh -c './test-on "$DOUBLEDUTCH_LOCK"'
     doubledutch run llm/requests,llm/tokens --take llm/tokens=2000 -- ./summarize
     doubledutch run --once migrate-42 -- ./migrate
-    doubledutch run --once deploy/prod --revision "$BUILD_NUMBER" -- ./deploy
+    doubledutch run deploy/prod --once deploy/prod --revision "$BUILD_NUMBER" -- ./deploy
     doubledutch run nightly --cron "30 2 * * *" --start-within 2h --if-busy=skip -- ./nightly-job
 
 The command's environment:
@@ -104,13 +106,15 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 	case r.Once == "" && r.Scheduled() && r.IsPool():
 		return errors.New("a scheduled task cannot be named after a pool; pass its name with --once")
 	case r.Revision != nil && r.Once == "":
-		return errors.New("--revision needs a task; name it with --once, and omit the lock name")
-	case r.Revision != nil && r.HasLock():
-		return errors.New("--revision and a lock contradict each other, because outdated revisions would queue for the lock; to hold a lock too, nest a second run")
+		return errors.New("--revision needs a task; name it with --once")
+	case r.IfLockDenied == "warn" && r.Revision == nil:
+		return errors.New("--if-lock-denied=warn needs --revision, or nothing would keep two commands apart")
 	case !r.HasLock() && task == "":
 		return errors.New("name a lock, or a task with --once")
 	case task == "" && (r.MaxAttempts > 0 || r.Keep != -1):
 		return errors.New("--keep and --max-attempts need a task; add --once, --every or --cron")
+	case task == "" && max(s.From["retry-delay"], s.From["at-most-once"], s.From["at-least"]) == cmdutil.FromCommandLine:
+		return errors.New("--retry-delay, --at-most-once and --at-least need a task; add --once, --every or --cron")
 	case r.grace() > r.TTL.Value()/3:
 		return fmt.Errorf("--grace must not exceed a third of --ttl, or one failed renewal would stop the command; a grace period of %s needs --ttl %s",
 			cmdutil.FormatSeconds(r.grace().Seconds()), cmdutil.FormatSeconds(3*r.grace().Seconds()))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
@@ -14,22 +15,30 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// runOnce claims the task, runs the command unless the task is already done, and reports the
-// outcome.
+// errClaimAgain means that the job holds no claim, and must start over without its lock.
+var errClaimAgain = errors.New("the task must be claimed again")
+
+// runOnce claims the task, acquires the lock if that is still to do, runs the command unless the
+// task is already done, and reports the outcome.
 func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *supervise.Signals) error {
 	name := cmdutil.Name(j.cmd.task())
 	if j.cmd.waitLimit() != 0 && locks.IsOuterTask(ctx, j.server, name) {
 		return exitcode.With(int(j.cmd.ConflictExitCode), fmt.Errorf("the run that started this command has claimed task %q, so it would wait for itself", name))
 	}
-	claimed := false
-	var end error
+	j.claim = nil
+	var lockErr, end error
 	stop := locks.ReportProgress(j.console, j.cmd.Verbose, func(ctx context.Context) locks.WaitStatus { return locks.TaskStatus(ctx, j.server, name) })
 	done, err := j.server.Once(ctx, string(name), func(work context.Context, claim *dd.Claim) (string, error) {
 		_ = stop(nil)
-		claimed = true
 		j.claim = &taskClaim{claim, work.Done()}
 		j.verbose(fmt.Sprintf("claimed task %q: fencing token %d, attempt %d", claim.Name(), claim.Token(), claim.Attempt))
-		if end = cmdutil.ErrInterrupted; !interrupted() {
+		lockErr = j.lockUnderClaim(work)
+		switch {
+		case interrupted():
+			lockErr, end = nil, cmdutil.ErrInterrupted
+		case lockErr != nil:
+			end = lockErr
+		default:
 			end = j.runCommand(signals)
 		}
 		if !j.commandStarted {
@@ -37,25 +46,14 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 		}
 		return "", j.attemptError(end)
 	}, j.taskOptions()...)
-	err = stop(err)
-	switch {
-	case !claimed && interrupted():
-		return cmdutil.ErrInterrupted
-	case !claimed && err != nil:
-		return j.acquireError(err)
-	case !claimed && done.OutdatedBy > 0:
-		j.print(locks.OutdatedText(done.OutdatedBy) + "; skipped")
-		return nil
-	case !claimed && done.LeftOut:
-		j.printSkipped(done.Result)
-		return nil
-	case !claimed:
-		text := "the task is done by " + done.Owner
-		if done.Result != "" {
-			text += ": " + done.Result
-		}
-		j.printSkipped(text)
-		return nil
+	switch err = stop(err); {
+	case j.claim == nil:
+		return j.notClaimed(done, err, interrupted)
+	case errors.Is(lockErr, errClaimAgain):
+		j.verbose(lockErr.Error())
+		return lockErr
+	case lockErr != nil:
+		return j.acquireError(lockErr)
 	case end != nil:
 		return end
 	case errors.Is(err, dd.ErrLost):
@@ -67,24 +65,80 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 	return nil
 }
 
+// notClaimed returns the exit status of a job that did not get the claim.
+func (j *job) notClaimed(done *dd.Done, err error, interrupted func() bool) error {
+	switch {
+	case errors.Is(err, dd.ErrHeld) && j.lock != nil && j.remainingWait() != 0:
+		return errClaimAgain
+	case interrupted():
+		return cmdutil.ErrInterrupted
+	case err != nil:
+		return j.acquireError(err)
+	case done.OutdatedBy > 0:
+		j.print(locks.OutdatedText(done.OutdatedBy) + "; skipped")
+	case done.LeftOut:
+		j.printSkipped(done.Result)
+	case done.Result != "":
+		j.printSkipped("the task is done by " + done.Owner + ": " + done.Result)
+	default:
+		j.printSkipped("the task is done by " + done.Owner)
+	}
+	return j.skipped()
+}
+
+// lockUnderClaim acquires the lock for a job that has claimed its task first. work ends with the
+// claim.
+func (j *job) lockUnderClaim(work context.Context) error {
+	if !j.cmd.HasLock() || j.lock != nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancelCause(work)
+	defer cancel(nil)
+	if j.cmd.Revision != nil {
+		go j.yieldToNewerRevision(ctx, *j.cmd.Revision, cancel)
+	}
+	err := j.acquireLock(ctx)
+	if problem, ok := errors.AsType[*dd.Problem](err); ok && problem.Code == "forbidden" && j.cmd.IfLockDenied == "warn" {
+		j.print(fmt.Sprintf("warning: running without the lock, so only jobs with a revision are kept out; add the permission lock:%s to the access token", j.cmd.List()))
+		return nil
+	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// newerRevisionInterval is how often a job that waits for its lock looks for a newer revision.
+const newerRevisionInterval = 2 * time.Second
+
+// yieldToNewerRevision cancels the wait for the lock once a higher revision waits for the task.
+// This build is then stale, and the newer one may even hold the lock, through an enclosing run.
+func (j *job) yieldToNewerRevision(ctx context.Context, own uint64, cancel context.CancelCauseFunc) {
+	for cmdutil.Sleep(ctx, newerRevisionInterval) == nil {
+		if newest := locks.NewestWaitingRevision(ctx, j.server, cmdutil.Name(j.cmd.task())); newest > own {
+			cancel(cmdutil.Reword(errClaimAgain, fmt.Sprintf("yielded to revision %d while waiting for the lock", newest)))
+		}
+	}
+}
+
 // rollBackAttempt undoes an attempt whose command never started. The only way to do that is to
-// delete the task, so it is done only for the first attempt, which has no history to lose. A task
-// with a revision is never deleted, because outdated revisions could then run.
+// delete the task, so it is done only for the first attempt of a one-time task. Other records have
+// a history to lose, and keep outdated revisions from running.
 func (j *job) rollBackAttempt(ctx context.Context) {
-	if j.claim.Attempt > 1 || j.claim.Revision > 0 {
+	if j.claim.Attempt > 1 || j.claim.Revision > 0 || !j.claim.SlotStart.IsZero() {
 		return
 	}
 	path := cmdutil.Name(j.claim.Name()).Path("tasks") + "?token=" + strconv.FormatUint(j.claim.Token(), 10)
 	_, _ = j.server.Do(context.WithoutCancel(ctx), cmdutil.Request{Method: "DELETE", Path: path})
 }
 
-// attemptError returns the error to record for an attempt whose command ended with end.
+// attemptError returns the error to record for an attempt that ended with end.
 func (j *job) attemptError(end error) error {
-	switch {
-	case end == nil:
-		return nil
-	case errors.Is(end, cmdutil.ErrSilent):
-		return fmt.Errorf("exit code %d", exitcode.Of(end))
+	if errors.Is(end, cmdutil.ErrSilent) {
+		end = fmt.Errorf("exit code %d", exitcode.Of(end))
+	}
+	if end != nil && !j.commandStarted {
+		return cmdutil.Reword(dd.ErrNotDone, end.Error()) // even an at-most-once task may be retried
 	}
 	return end
 }
@@ -92,6 +146,9 @@ func (j *job) attemptError(end error) error {
 func (j *job) taskOptions() []dd.TaskOption {
 	c := j.cmd
 	options := append(c.TaskOptions(), dd.TTL(c.TTL.Value()), dd.Owner(cmp.Or(c.Owner, locks.DefaultOwner())), dd.Metadata(j.reason()))
+	if j.lock != nil {
+		return append(options, dd.Wait(0)) // see job.run
+	}
 	if left := j.remainingWait(); left >= 0 {
 		options = append(options, dd.Wait(left))
 	}

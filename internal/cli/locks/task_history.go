@@ -1,0 +1,72 @@
+package locks
+
+import (
+	"cmp"
+	"strconv"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+type taskHistoryCmd struct {
+	Name cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
+	cmdutil.ClientFlags
+}
+
+func (*taskHistoryCmd) Help() string {
+	return `The newest run comes first, and times are shown in the local time zone. The server
+keeps the last 30 runs of each task that has a schedule or revisions.
+
+Examples:
+
+    doubledutch task history nightly`
+}
+
+// runResponse is a run in the history of a task.
+type runResponse struct {
+	cmdutil.Caller
+	Outcome   string    `json:"outcome"`
+	Scheduled time.Time `json:"scheduled"`
+	Revision  uint64    `json:"revision"`
+	Attempts  int       `json:"attempts"`
+	Started   time.Time `json:"started"`
+	Duration  float64   `json:"duration"` // seconds
+	Result    string    `json:"result"`
+	Error     string    `json:"error"`
+}
+
+func (t *taskHistoryCmd) Run(c *cmdutil.Console) error {
+	var history struct {
+		Runs []runResponse `json:"runs"`
+	}
+	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks") + "/history"}, &history, func() error {
+		tab := cmdutil.NewTable(c.Out, 3, cmdutil.LastColumn)
+		if len(history.Runs) == 0 {
+			tab.Line("The task has no past runs. Only tasks with a schedule or revisions have a history.")
+			return tab.Done()
+		}
+		tab.Row("RUN", "OUTCOME", "ATTEMPTS", "OWNER", "STARTED", "DURATION", "RESULT")
+		for i := range history.Runs {
+			tab.Row(history.Runs[i].cells()...)
+		}
+		return tab.Done()
+	})
+}
+
+func (r *runResponse) cells() []string {
+	run, started, duration := timeText(r.Scheduled), timeText(r.Started), ""
+	if r.Revision > 0 {
+		run = "revision " + revisionText(r.Revision)
+	}
+	if !r.Started.IsZero() && !r.Scheduled.IsZero() {
+		started = cmdutil.FormatTimeNear(r.Started, r.Scheduled)
+	}
+	if r.Attempts > 0 {
+		duration = cmdutil.FormatSeconds(r.Duration)
+	}
+	cells := []string{run, r.Outcome, strconv.Itoa(r.Attempts), r.Label(), started, duration, cmp.Or(r.Result, r.Error)}
+	for i := range cells {
+		cells[i] = cmdutil.Cell(cells[i])
+	}
+	return cells
+}

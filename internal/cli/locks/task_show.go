@@ -1,0 +1,155 @@
+package locks
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+type taskShowCmd struct {
+	Name   cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
+	Result bool         `help:"Print only the result. If the task is not done, or its run was skipped, exit as \"task claim\" would."`
+	cmdutil.ClientFlags
+}
+
+func (*taskShowCmd) Help() string {
+	return `Times are shown in the local time zone.
+
+Examples:
+
+    doubledutch task show nightly
+    RESULT=$(doubledutch task show --result migrate-42)`
+}
+
+func (t *taskShowCmd) Run(c *cmdutil.Console) error {
+	var a taskResponse
+	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks")}, &a, func() error {
+		switch {
+		case t.Result && a.Status == "done" && !a.Skipped:
+			_, err := fmt.Fprintln(c.Out, cmdutil.PrintableOnTerminal(c.Out, a.Result))
+			return err
+		case t.Result:
+			return a.asExit()
+		}
+		return printTask(c.Out, &a)
+	})
+}
+
+// printTask prints all fields of a task, and the findings about it.
+func printTask(w io.Writer, a *taskResponse) error {
+	t := cmdutil.NewTable(w, cmdutil.LastColumn)
+	t.Line(cmdutil.Cell(a.Name) + ": " + cmdutil.Printable(a.summary()))
+	t.Line("")
+	period := ""
+	if a.Slot != nil {
+		period = timeText(a.Slot.Start) + " to " + timeText(a.Slot.End)
+	}
+	for _, row := range [][2]string{
+		{"STATUS", a.state()},
+		{"REVISION", revisionText(a.Revision)},
+		{"ATTEMPT", strconv.Itoa(a.Attempt)},
+		{"TOKEN", strconv.FormatUint(a.Token, 10)},
+		{"OWNER", a.Label()},
+		{"METADATA", a.Metadata},
+		{"SINCE", timeText(a.Since)},
+		{"ENDED", timeText(a.Ended)},
+		{"PROGRESS", a.Progress},
+		{"ERROR", a.Error},
+		{"WAITING", a.waitingText()},
+		{"SCHEDULE", a.Schedule.text()},
+		{"PERIOD", period},
+		{"LAST OK", timeText(a.LastSuccess)},
+	} {
+		if row[1] != "" {
+			t.Row(row[0], cmdutil.Cell(row[1]))
+		}
+	}
+	for _, f := range a.Attention {
+		t.Line("")
+		t.Line(cmdutil.Printable(f.Text))
+		t.Line(cmdutil.Printable(f.Advice))
+	}
+	return t.Done()
+}
+
+// timeText formats a time, or returns "" if it is absent.
+func timeText(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return cmdutil.FormatTime(t)
+}
+
+// waitingText returns the number of waiters, and their revisions.
+func (a *taskResponse) waitingText() string {
+	if len(a.WaitingRevisions) == 0 {
+		return strconv.Itoa(a.QueueLength)
+	}
+	var revisions []string
+	for _, revision := range a.WaitingRevisions {
+		revisions = append(revisions, revisionText(revision))
+	}
+	return fmt.Sprintf("%d (revision %s)", a.QueueLength, strings.Join(revisions, ", "))
+}
+
+// text describes s, or returns "" if it is nil.
+func (s *taskSchedule) text() string {
+	if s == nil {
+		return ""
+	}
+	text := s.Cron + " in " + s.Zone
+	if s.Cron == "" {
+		text = "every " + cmdutil.FormatSeconds(s.Every)
+	}
+	if s.StartWithin > 0 {
+		text += ", start within " + cmdutil.FormatSeconds(s.StartWithin)
+	}
+	if s.OverdueAfter > 0 {
+		text += ", overdue after " + cmdutil.FormatSeconds(s.OverdueAfter)
+	}
+	return text
+}
+
+type taskLsCmd struct {
+	Prefix  string `arg:"" optional:"" predictor:"task" help:"List only tasks whose names start with this prefix."`
+	Overdue bool   `xor:"only" help:"List only scheduled tasks that have not succeeded in time, and exit with 8 if there is one."`
+	Failed  bool   `xor:"only" help:"List only tasks that have failed or whose outcome is unknown."`
+	cmdutil.ClientFlags
+}
+
+func (*taskLsCmd) Help() string {
+	return `Examples:
+
+    doubledutch task ls
+    doubledutch task ls nightly/ --json
+    doubledutch task ls --overdue || echo "a job needs attention"`
+}
+
+func (t *taskLsCmd) Run(c *cmdutil.Console) error {
+	q := prefixQuery(t.Prefix)
+	switch {
+	case t.Overdue:
+		q.Set("only", "overdue")
+	case t.Failed:
+		q.Set("only", "failed")
+	}
+	tab := cmdutil.NewTable(c.Out, 0, 3)
+	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING", "STARTED", "REVISION")
+	n, err := listAndCount(&t.ClientFlags, c, "tasks", q, 0, tab, (*taskResponse).cells)
+	if err == nil && t.Overdue && n > 0 {
+		return exitcode.With(exitcode.TaskOverdue, cmdutil.ErrSilent)
+	}
+	return err
+}
+
+func (a *taskResponse) cells() []string {
+	return []string{
+		cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()),
+		strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength), cmdutil.Cell(timeText(a.Since)), cmdutil.Cell(revisionText(a.Revision)),
+	}
+}
