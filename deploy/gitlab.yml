@@ -13,7 +13,8 @@ spec:
       options: [wait, kill, leave]
       default: wait
     head-start: {description: "Priority: queue the job as if it had arrived this much earlier", default: ""}
-    revision: {description: "Build number. Skip the script if a newer build has started. The lock input then names a task", default: ""}
+    revision: {description: "Build number. Skip the script if a newer build has started. The lock input then also names a task", default: ""}
+    skipped-exit-code: {description: Exit code if the script is skipped because of its revision, default: "0"}
     timeout: {description: Timeout of the job. Its OIDC token is valid for as long, default: 1h}
     audience: {description: Audience that the server expects in OIDC tokens, default: doubledutch}
     version: {description: Version of doubledutch to install if it is not on the PATH, default: latest}
@@ -31,6 +32,7 @@ spec:
     WITH_LOCK_LEFTOVER: "$[[ inputs.leftover ]]"
     WITH_LOCK_HEAD_START: "$[[ inputs.head-start ]]"
     WITH_LOCK_REVISION: "$[[ inputs.revision ]]"
+    WITH_LOCK_SKIPPED_EXIT_CODE: "$[[ inputs.skipped-exit-code ]]"
     WITH_LOCK_VERSION: "$[[ inputs.version ]]"
     WITH_LOCK_COMMANDS: {value: "$[[ inputs.script ]]", expand: false}
   script:
@@ -43,8 +45,13 @@ spec:
         -*) set -- --lock="$WITH_LOCK_NAME" ;;
         *) set -- "$WITH_LOCK_NAME" ;;
       esac
-      if [ -n "${WITH_LOCK_REVISION:-}" ]; then set -- --once="$WITH_LOCK_NAME" --revision="$WITH_LOCK_REVISION"; fi
       if [ -n "${WITH_LOCK_HEAD_START:-}" ]; then set -- "$@" --head-start="$WITH_LOCK_HEAD_START"; fi
+      if [ -n "${WITH_LOCK_REVISION:-}" ]; then
+        set -- "$@" --once="$WITH_LOCK_NAME" --revision="$WITH_LOCK_REVISION" --skipped-exit-code="${WITH_LOCK_SKIPPED_EXIT_CODE:-0}"
+        # A job whose access token has only the task permission keeps working. With a head start, a
+        # denial could be about the head start instead.
+        if [ -z "${WITH_LOCK_HEAD_START:-}" ]; then set -- "$@" --if-lock-denied=warn; fi
+      fi
       # As in a plain job: bash if the image has it, errexit, and pipefail if the shell supports it.
       doubledutch run "$@" --verbose --wait="$WITH_LOCK_WAIT" --ttl="$WITH_LOCK_TTL" \
         --leftover="${WITH_LOCK_LEFTOVER:-wait}" --reason="${CI_JOB_URL:-GitLab job}" \

@@ -9,13 +9,19 @@ inputs:
   ttl: {description: TTL of the lease. Other jobs wait this long if the runner dies, default: 1m}
   leftover: {description: "What to do with processes that the script leaves running, such as a build daemon: wait, kill or leave", default: wait}
   head-start: {description: "Priority: queue the job as if it had arrived this much earlier"}
-  revision: {description: "Build number. Skip the script if a newer build has started. The lock input then names a task"}
+  revision: {description: "Build number. Skip the script if a newer build has started. The lock input then also names a task"}
+  skipped-exit-code: {description: Exit code if the script is skipped because of its revision, default: "0"}
   audience: {description: Audience that the server expects in OIDC tokens, default: doubledutch}
   version: {description: Version of doubledutch to install if it is not on the PATH, default: latest}
+outputs:
+  skipped:
+    description: '"false" if the script was started, and otherwise "true"'
+    value: ${{ steps.locked.outputs.skipped }}
 runs:
   using: composite
   steps:
-    - shell: bash
+    - id: locked
+      shell: bash
       env:
         DOUBLEDUTCH_SERVER: ${{ inputs.server }}
         WITH_LOCK_NAME: ${{ inputs.lock }}
@@ -25,6 +31,7 @@ runs:
         WITH_LOCK_LEFTOVER: ${{ inputs.leftover }}
         WITH_LOCK_HEAD_START: ${{ inputs.head-start }}
         WITH_LOCK_REVISION: ${{ inputs.revision }}
+        WITH_LOCK_SKIPPED_EXIT_CODE: ${{ inputs.skipped-exit-code }}
         WITH_LOCK_AUDIENCE: ${{ inputs.audience }}
         WITH_LOCK_VERSION: ${{ inputs.version }}
       run: |
@@ -62,10 +69,20 @@ runs:
           -*) flags=(--lock="$WITH_LOCK_NAME") ;;
           *) flags=("$WITH_LOCK_NAME") ;;
         esac
-        if [ -n "${WITH_LOCK_REVISION:-}" ]; then flags=(--once="$WITH_LOCK_NAME" --revision="$WITH_LOCK_REVISION"); fi
         if [ -n "${WITH_LOCK_HEAD_START:-}" ]; then flags+=(--head-start="$WITH_LOCK_HEAD_START"); fi
+        if [ -n "${WITH_LOCK_REVISION:-}" ]; then
+          flags+=(--once="$WITH_LOCK_NAME" --revision="$WITH_LOCK_REVISION" --skipped-exit-code="${WITH_LOCK_SKIPPED_EXIT_CODE:-0}")
+          # A job whose access token has only the task permission keeps working. With a head start,
+          # a denial could be about the head start instead.
+          if [ -z "${WITH_LOCK_HEAD_START:-}" ]; then flags+=(--if-lock-denied=warn); fi
+        fi
+        # The script overwrites this output when it starts.
+        echo skipped=true >>"${GITHUB_OUTPUT:-/dev/null}"
         # To cancel a step, the runner signals only this process, so it has to become doubledutch.
         exec doubledutch run "${flags[@]}" --verbose \
           --wait="$WITH_LOCK_WAIT" --ttl="$WITH_LOCK_TTL" --leftover="$WITH_LOCK_LEFTOVER" \
           --reason="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID" \
-          -- bash --noprofile --norc -eo pipefail -c "$WITH_LOCK_COMMANDS"
+          -- bash --noprofile --norc -eo pipefail -c 'echo skipped=false >>"${GITHUB_OUTPUT:-/dev/null}"; eval "$WITH_LOCK_COMMANDS"'
+    - if: steps.locked.outputs.skipped == 'true'
+      shell: bash
+      run: echo "::warning title=Script skipped::This revision has already been deployed, or a newer one has started."

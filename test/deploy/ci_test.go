@@ -87,9 +87,28 @@ func TestCIJobsSkipOutdatedRevisions(t *testing.T) {
 		}{{"7", true}, {"6", false}, {"8", true}} {
 			job, output := s.start(p, inputs{"revision": c.revision})
 			code, err := job.Exit(hangTimeout)
-			if err != nil || code != 0 || strings.Contains(output.String(), "deployed under") != c.deploys {
+			if err != nil || code != 0 || strings.Contains(output.String(), "deployed under web/deploy") != c.deploys {
 				t.Errorf("%s, revision %s: got exit code %d (%v):\n%s", p.name, c.revision, code, err, output)
 			}
+			if p.name == gitHub.name && !strings.HasSuffix(mustRead(t, filepath.Join(s.dir, "outputs")), fmt.Sprintf("skipped=%t\n", !c.deploys)) {
+				t.Errorf("revision %s: the output does not say whether the script was skipped", c.revision)
+			}
+		}
+		job, output := s.start(p, inputs{"revision": "5", "head-start": "1h", "skipped-exit-code": "75"})
+		if code, err := job.Exit(hangTimeout); err != nil || code != 75 {
+			t.Errorf("%s: got exit code %d (%v), want the one for a skipped script:\n%s", p.name, code, err, output)
+		}
+	}
+}
+
+func TestCIJobWithOnlyTheTaskPermissionIsWarned(t *testing.T) {
+	for _, p := range []platform{gitHub, gitLab} {
+		s := startCIServer(t)
+		s.cli("token", "change", "ci", "--allow", "task:*")
+		job, output := s.start(p, inputs{"revision": "1"})
+		code, err := job.Exit(hangTimeout)
+		if text := output.String(); err != nil || code != 0 || !strings.Contains(text, "deployed under") || !strings.Contains(text, "permission lock:web/deploy") {
+			t.Errorf("%s: got exit code %d (%v):\n%s", p.name, code, err, output)
 		}
 	}
 }
@@ -250,6 +269,7 @@ func gitHubStep(s *ciServer, overrides inputs) harness.Command {
 	env := []string{
 		"ACTIONS_ID_TOKEN_REQUEST_TOKEN=job", "ACTIONS_ID_TOKEN_REQUEST_URL=" + tokenService.URL + "/?api-version=2.0",
 		"GITHUB_SERVER_URL=https://github.example", "GITHUB_REPOSITORY=acme/web", "GITHUB_RUN_ID=4711", "RUNNER_TEMP=" + s.dir,
+		"GITHUB_OUTPUT=" + filepath.Join(s.dir, "outputs"),
 	}
 	for name, value := range step.Env {
 		env = append(env, jobVariable(s.t, name, action.Inputs.interpolate(s.t, value, given)))
