@@ -25,7 +25,7 @@ PKGS ?= $(ALL)
 # Modules with dependencies that the server must not have.
 PROTOCOL_CLIENTS := test/protocols/clients/go
 MODULES := client/ddtest test/fencing bench $(PROTOCOL_CLIENTS)
-TAGS := -tags bench,clients,compat,release,torture
+TAGS := -tags clients,compat,release,torture
 
 .PHONY: $(shell sed -nE 's/^([a-z-]+):.*\#\# .*/\1/p' Makefile) test-binary npm-tools
 
@@ -254,7 +254,7 @@ golden: ## write the golden files of a new log version to test/golden; never ove
 BENCH ?= .
 BENCHTIME ?= 1s
 bench: ## run the Go benchmarks that match BENCH
-	$(GO) test -tags bench -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) $(PKGS)
+	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem -benchtime $(BENCHTIME) $(PKGS)
 
 ROUNDS ?= 4
 BESIDE ?=
@@ -262,7 +262,7 @@ bench-failover: ## measure failover time and cluster CPU for ROUNDS minutes, alt
 	$(GO) test -tags torture ./test/torture -run '^TestCompare$$' -v -timeout 0 \
 		-torture.compare=$(ROUNDS) -torture.beside=$(abspath $(BESIDE))
 
-bench-peers: ## compare with Redis, etcd, PostgreSQL, MariaDB and ZooKeeper, and update the performance page
+bench-peers: ## compare with Redis, etcd, PostgreSQL, MariaDB and ZooKeeper, and update the performance page and the README
 	cd bench && $(GO) run . -root ..
 
 bench-scale: ## measure a million locks, ten thousand waiters and similar loads, and update the performance page

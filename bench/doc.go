@@ -1,9 +1,9 @@
-// Command bench runs the same lock workloads against DoubleDutch, Redis, etcd, PostgreSQL, MariaDB
-// and ZooKeeper, in one run on one machine. It writes the results to docs/reference/performance.md
-// and docs/plots.
+// Command bench runs the same lock workloads against DoubleDutch, etcd, Redis, PostgreSQL, MariaDB
+// and ZooKeeper, in one run on one machine. It writes the results to docs/reference/performance.md,
+// docs/plots and the README.
 //
-// A run has two parts. The first (ratios.go) compares DoubleDutch with Redis through identical
-// minimal clients. The second (peers.go) uses each system through its usual client library. With
+// A run has two parts. The first (peers.go) uses each system through its usual Go client. The second
+// (libraries.go) uses DoubleDutch's production configuration through each of its clients. With
 // -scale, the command instead measures how one durable node behaves with up to a million locks.
 // With -beside, it compares the server's CPU time with that of another DoubleDutch binary.
 //

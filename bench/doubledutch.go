@@ -1,37 +1,38 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"net/url"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
+	ddclient "github.com/doubledutch-lock/doubledutch/client"
 )
 
 // doubledutch describes a deployment of DoubleDutch.
 type doubledutch struct {
 	nodes    int
 	volatile bool
+	secure   bool   // TLS on all ports, and clients use an access token
 	binary   string // empty for the one built from this source tree
 }
 
 // fromSource is the version that the tables show for DoubleDutch.
 const fromSource = "this source tree"
 
-// system returns the deployment as a System. connect creates the clients of one node, and clients
-// are spread over all nodes.
+// system returns the deployment as a System whose clients are spread over all nodes.
 func (d doubledutch) system(name, clientSettings string, connect connectFunc) *System {
 	s := &System{Name: name, Ours: true, Durable: "yes", Settings: "`serve`; " + clientSettings}
-	if d.volatile {
+	switch {
+	case d.volatile:
 		s.Durable, s.Settings = "no", "`serve --volatile`; "+clientSettings
+	case d.secure:
+		s.Settings = "`serve` with TLS on the client port, mutual TLS on the peer port and an access token; " + clientSettings
 	}
 	if d.nodes > 1 {
 		s.Durable, s.Settings = "yes, on a quorum", s.Settings+", spread over the nodes"
@@ -41,10 +42,15 @@ func (d doubledutch) system(name, clientSettings string, connect connectFunc) *S
 		if err != nil {
 			return nil, err
 		}
-		running.dial = func(ctx context.Context, id int) (client, error) { return connect(running, id%d.nodes)(ctx, id) }
+		running.dial = running.spread(connect)
 		return running, nil
 	}
 	return s
+}
+
+// spread returns a dial function that assigns the clients to the nodes in turn.
+func (s *service) spread(connect connectFunc) dialFunc {
+	return func(ctx context.Context, id int) (client, error) { return connect(s, id%len(s.urls))(ctx, id) }
 }
 
 // start starts the nodes, and waits until each of them grants locks.
@@ -57,113 +63,82 @@ func (d doubledutch) start(ctx context.Context, h *host) (*service, error) {
 	s := &service{version: fromSource, redis: all[2*d.nodes:]}
 	var members []string
 	for i, peer := range peers {
-		members = append(members, fmt.Sprintf("n%d=%s", i, peer))
+		members = append(members, nodeName(i)+"="+peer)
 	}
-	binary := cmp.Or(d.binary, filepath.Join(h.shared, "doubledutch"))
+	scheme, certs := "http://", certificates("")
+	if d.secure {
+		if certs, err = makeCertificates(ctx, h, s, d.nodes); err != nil {
+			return nil, err
+		}
+		scheme, s.apiKey = "https://", rand.Text()
+	}
 	for i, addr := range clientAddrs {
-		args := []string{binary, "serve", "--listen", addr, "--redis-listen", s.redis[i], "--log-level", "error", "--quiet"}
+		args := []string{cmp.Or(d.binary, h.doubledutch()), "serve", "--listen", addr, "--redis-listen", s.redis[i], "--log-level", "error", "--quiet"}
 		if d.volatile {
 			args = append(args, "--volatile")
 		} else {
 			args = append(args, "--data-dir", filepath.Join(h.dir, fmt.Sprint("data", i)))
 		}
 		if d.nodes > 1 {
-			args = append(args, "--name", fmt.Sprint("n", i), "--cluster-listen", peers[i], "--cluster", strings.Join(members, ","))
+			args = append(args, "--name", nodeName(i), "--cluster-listen", peers[i], "--cluster", strings.Join(members, ","))
+		}
+		if d.secure {
+			args = append(args, "--api-key", s.apiKey, "--tls-cert", certs.cert(i), "--tls-key", certs.key(i),
+				"--cluster-cert", certs.cert(i), "--cluster-key", certs.key(i), "--cluster-ca", certs.ca())
 		}
 		if err := h.start("", args...); err != nil {
 			return nil, err
 		}
-		s.urls = append(s.urls, "http://"+addr)
+		s.urls = append(s.urls, scheme+addr)
 	}
-	for i := range d.nodes {
+	s.accessToken = s.apiKey // until there is a leader that can create one
+	if err := s.awaitNodes(ctx, h); err != nil || !d.secure {
+		return s, err
+	}
+	var created struct{ Secret string }
+	token := map[string]any{"rights": []string{"lock:*"}}
+	if err := s.call(ctx, ddclient.Request{Method: "POST", Path: "/v1/tokens/bench", Body: token}, &created); err != nil {
+		return nil, fmt.Errorf("creating an access token: %w", err)
+	}
+	s.accessToken = created.Secret
+	return s, s.awaitNodes(ctx, h)
+}
+
+func (s *service) awaitNodes(ctx context.Context, h *host) error {
+	for i := range s.urls {
 		s.dial = connectHTTP(s, i)
 		if _, err := h.await(ctx, s); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return s, nil
+	return nil
 }
 
-// connectHTTP gives each client its own connection to the node's HTTP API.
-func connectHTTP(s *service, node int) dialFunc {
-	return func(ctx context.Context, _ int) (client, error) {
-		conn, err := dialHTTP(ctx, s.urls[node])
-		if err != nil {
-			return nil, err
-		}
-		return &doubledutchClient{conn: conn}, nil
-	}
-}
-
-func dialHTTP(ctx context.Context, baseURL string) (*loadgen.Conn, error) {
-	e, err := loadgen.NewEndpoint(baseURL, nil)
+// call sends an administrative request, and decodes the response.
+func (s *service) call(ctx context.Context, r ddclient.Request, into any) error {
+	c, err := ddclient.New(s.urls, ddclient.WithTLSConfig(s.tls), ddclient.WithAPIKey(s.apiKey))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return e.Dial(ctx, time.Minute)
+	body, err := c.Call(ctx, r)
+	if err := errors.Join(err, c.Close()); err != nil {
+		return err
+	}
+	return json.Unmarshal(body, into)
 }
 
-// doubledutchClient uses the HTTP API over one connection.
-type doubledutchClient struct {
-	conn *loadgen.Conn
-	out  []byte
-}
-
-// ttl is the TTL of all leases and sessions.
-const ttl = 30 * time.Second
-
-func (c *doubledutchClient) lock(_ context.Context, name string) (held, error) {
-	h := &doubledutchHeld{c: c, name: url.PathEscape(name), key: rand.Text() + "ABCDEF"}
-	body := `{"key":"` + h.key + `","ttl":30,"wait":-1}`
-	resp, err := c.post("/v1/locks/"+h.name, body)
+// leader returns the index of the node that is the leader.
+func (s *service) leader(ctx context.Context) (int, error) {
+	if len(s.urls) == 1 {
+		return 0, nil
+	}
+	var cluster struct{ Leader string }
+	if err := s.call(ctx, ddclient.Request{Path: "/v1/cluster"}, &cluster); err != nil {
+		return 0, err
+	}
+	leader, err := strconv.Atoi(strings.TrimPrefix(cluster.Leader, "n"))
 	if err != nil {
-		return nil, err
+		return 0, fmt.Errorf("the cluster reports the leader %q", cluster.Leader)
 	}
-	var grant struct{ Token int64 } // Parse the response, as the other systems' clients do.
-	if err := json.Unmarshal(resp.Body, &grant); err != nil || resp.Status != 200 || grant.Token == 0 {
-		return nil, fmt.Errorf("acquire failed: %d %s", resp.Status, resp.Body)
-	}
-	return h, nil
-}
-
-func (c *doubledutchClient) post(path, body string) (loadgen.Response, error) {
-	c.out = append(append(append(c.out[:0], "POST "...), path...), " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: "...)
-	c.out = append(append(strconv.AppendInt(c.out, int64(len(body)), 10), "\r\n\r\n"...), body...)
-	return c.conn.Do(c.out, true)
-}
-
-func (c *doubledutchClient) close() { c.conn.Close() }
-
-type doubledutchHeld struct {
-	c         *doubledutchClient
-	name, key string
-}
-
-func (h *doubledutchHeld) unlock(context.Context) error {
-	c := h.c
-	c.out = append(append(append(c.out[:0], "DELETE /v1/locks/"...), h.name...), " HTTP/1.1\r\nHost: localhost\r\nLock-Key: "...)
-	c.out = append(append(c.out, h.key...), "\r\n\r\n"...)
-	resp, err := c.conn.Do(c.out, true)
-	if err == nil && resp.Status != 200 {
-		err = fmt.Errorf("release failed: %d %s", resp.Status, resp.Body)
-	}
-	return err
-}
-
-func (h *doubledutchHeld) renew(context.Context) error {
-	resp, err := h.c.post("/v1/locks/"+h.name+"/renew", `{"key":"`+h.key+`"}`)
-	if err == nil && resp.Status != 200 {
-		err = fmt.Errorf("renewal failed: %d %s", resp.Status, resp.Body)
-	}
-	return err
-}
-
-func (h *doubledutchHeld) read() error {
-	c := h.c
-	c.out = append(append(append(c.out[:0], "GET /v1/locks/"...), h.name...), " HTTP/1.1\r\nHost: localhost\r\n\r\n"...)
-	resp, err := c.conn.Do(c.out, true)
-	if err == nil && !bytes.Contains(resp.Body, []byte(`"held":true`)) {
-		err = fmt.Errorf("a read does not show the lock as held: %d %s", resp.Status, resp.Body)
-	}
-	return err
+	return leader, nil
 }

@@ -10,7 +10,7 @@ import (
 // include the overhead of a full client library.
 func connectGoClient(s *service, node int) dialFunc {
 	return func(context.Context, int) (client, error) {
-		c, err := ddclient.New([]string{s.urls[node]})
+		c, err := ddclient.New([]string{s.urls[node]}, ddclient.WithTLSConfig(s.tls), ddclient.WithAPIKey(s.accessToken))
 		if err != nil {
 			return nil, err
 		}

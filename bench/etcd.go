@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -15,15 +16,16 @@ import (
 
 func etcdOne() *System {
 	return &System{
-		Name: "etcd, one node", Durable: "yes", Settings: "defaults; clientv3 with concurrency.Mutex, one session per client",
-		start: func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 1) },
+		Name: "etcd, one node", Durable: "yes", Settings: "defaults; the same client as for three nodes",
+		start: func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 1, false) },
 	}
 }
 
 func etcdThree() *System {
 	return &System{
-		Name: "etcd, three nodes", Durable: "yes, on a quorum", Settings: "defaults; same client, spread over the nodes",
-		start: func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 3) },
+		Name: etcdName, Durable: "yes, on a quorum",
+		Settings: "TLS on the client port, mutual TLS on the peer port, no authentication; clientv3 with concurrency.Mutex, one session per client, spread over the nodes",
+		start:    func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 3, true) },
 	}
 }
 
@@ -32,28 +34,42 @@ func buildEtcd(ctx context.Context, root, shared string) error {
 	return build(ctx, filepath.Join(root, "bench"), "go.etcd.io/etcd/server/v3", filepath.Join(shared, "etcd"))
 }
 
-func startEtcd(ctx context.Context, h *host, nodes int) (*service, error) {
+func startEtcd(ctx context.Context, h *host, nodes int, secure bool) (*service, error) {
 	all, err := addresses(2 * nodes)
 	if err != nil {
 		return nil, err
 	}
 	clientAddrs, peers := all[:nodes], all[nodes:]
+	s, scheme, certs := &service{}, "http://", certificates("")
+	if secure {
+		if certs, err = makeCertificates(ctx, h, s, nodes); err != nil {
+			return nil, err
+		}
+		scheme = "https://"
+	}
 	var members []string
 	for i, peer := range peers {
-		members = append(members, fmt.Sprintf("n%d=http://%s", i, peer))
+		members = append(members, nodeName(i)+"="+scheme+peer)
 	}
 	program := filepath.Join(h.shared, "etcd")
 	for i := range nodes {
-		clientAddr, peer := "http://"+clientAddrs[i], "http://"+peers[i]
-		err := h.start("", program, "--name", fmt.Sprint("n", i), "--data-dir", filepath.Join(h.dir, fmt.Sprint("data", i)),
-			"--listen-client-urls", clientAddr, "--advertise-client-urls", clientAddr, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-			"--initial-cluster", strings.Join(members, ","), "--log-level", "error")
-		if err != nil {
+		clientURL, peer := scheme+clientAddrs[i], scheme+peers[i]
+		args := []string{
+			program, "--name", nodeName(i), "--data-dir", filepath.Join(h.dir, fmt.Sprint("data", i)),
+			"--listen-client-urls", clientURL, "--advertise-client-urls", clientURL, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+			"--initial-cluster", strings.Join(members, ","), "--log-level", "error",
+		}
+		if secure {
+			args = append(args, "--cert-file", certs.cert(i), "--key-file", certs.key(i),
+				"--peer-cert-file", certs.cert(i), "--peer-key-file", certs.key(i), "--peer-trusted-ca-file", certs.ca(), "--peer-client-cert-auth")
+		}
+		if err := h.start("", args...); err != nil {
 			return nil, err
 		}
+		s.urls = append(s.urls, clientURL)
 	}
-	s, err := h.await(ctx, &service{dial: func(ctx context.Context, id int) (client, error) { return dialEtcd(ctx, clientAddrs[id%nodes]) }})
-	if err != nil {
+	s.dial = func(ctx context.Context, id int) (client, error) { return dialEtcd(ctx, s.urls[id%nodes], s.tls) }
+	if _, err := h.await(ctx, s); err != nil {
 		return nil, err
 	}
 	version, err := h.prepare(ctx, "", program, "--version")
@@ -62,8 +78,8 @@ func startEtcd(ctx context.Context, h *host, nodes int) (*service, error) {
 	return s, err
 }
 
-func dialEtcd(ctx context.Context, clientAddr string) (client, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{clientAddr}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+func dialEtcd(ctx context.Context, clientURL string, trust *tls.Config) (client, error) {
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{clientURL}, TLS: trust, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
 	}

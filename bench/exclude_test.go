@@ -12,11 +12,6 @@ import (
 	"time"
 )
 
-func TestMain(m *testing.M) {
-	maybeServeBaseline()
-	os.Exit(m.Run())
-}
-
 // TestLocksExclude checks that each system provides mutual exclusion in the way in which the
 // benchmark uses it. Systems that are not installed are skipped.
 func TestLocksExclude(t *testing.T) {
@@ -33,16 +28,7 @@ func TestLocksExclude(t *testing.T) {
 	if err := errors.Join(err, buildEtcd(t.Context(), "..", shared)); err != nil {
 		t.Fatal(err)
 	}
-	minimal := func(name string, connect connectFunc) *System {
-		return &System{Name: name, start: func(ctx context.Context, h *host) (*service, error) {
-			s, err := startBaseline(ctx, h)
-			if err == nil {
-				s.dial = connect(s, 0)
-			}
-			return s, err
-		}}
-	}
-	all := append(systems(), minimal("baseline, RESP", connectRESP), minimal("baseline, text API", connectText))
+	all := append(systems(), production.system("RESP", "", connectRESP), doubledutch{nodes: 1}.system("text API", "", connectText))
 	skipped := 0
 	for _, s := range all {
 		t.Run(s.Name, func(t *testing.T) {

@@ -34,6 +34,9 @@ func newHost(shared string) (*host, error) {
 	return &host{dir: dir, shared: shared, end: syscall.SIGTERM}, os.Chmod(dir, 0o755)
 }
 
+// doubledutch returns the path of the binary that was built from this source tree.
+func (h *host) doubledutch() string { return filepath.Join(h.shared, "doubledutch") }
+
 // start starts a server. If this program runs as root and the user named account exists, the server
 // runs as that user.
 func (h *host) start(account string, args ...string) error {

@@ -17,28 +17,23 @@ import (
 type options struct {
 	rounds int
 	time   time.Duration
-	limit  time.Duration
 	only   string
 	root   string
 	out    string
 	render bool
-	redis  bool
 	beside string
 	scale  bool
 	most   int
 }
 
 func main() {
-	maybeServeBaseline()
 	var o options
-	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show the median")
-	flag.DurationVar(&o.time, "time", 750*time.Millisecond, "duration of each measurement")
-	flag.DurationVar(&o.limit, "limit", 450*time.Second, "skip later rounds of the comparison with other systems if they would end after this time")
-	flag.StringVar(&o.only, "only", "", "measure only the systems whose names contain one of these comma-separated words")
+	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show the median and the range")
+	flag.DurationVar(&o.time, "time", 3*time.Second, "duration of each measurement")
+	flag.StringVar(&o.only, "only", "", "measure only the systems and clients whose names contain one of these comma-separated words")
 	flag.StringVar(&o.root, "root", "..", "root of the repository")
 	flag.StringVar(&o.out, "out", "", "write the page and plots below this directory (default: the root)")
 	flag.BoolVar(&o.render, "render", false, "rewrite the page and plots from the saved results, without measuring")
-	flag.BoolVar(&o.redis, "redis", false, "only print the comparison with Redis")
 	flag.StringVar(&o.beside, "beside", "", "only print server CPU per cycle relative to this other doubledutch `binary`")
 	flag.BoolVar(&o.scale, "scale", false, "measure one node with many locks, waiters and sessions")
 	flag.IntVar(&o.most, "most", 1_000_000, "with -scale, the largest size to measure")
@@ -52,8 +47,6 @@ func main() {
 	switch {
 	case o.scale:
 		mode = scale
-	case o.redis:
-		mode = printRatios
 	case o.beside != "":
 		mode = printBeside
 	}
@@ -86,10 +79,11 @@ func withBinary(ctx context.Context, o *options, work func(shared string) error)
 	return work(shared)
 }
 
-// build builds the package pkg of the module in dir.
+// build builds the package pkg of the module in dir. It keeps the symbols, so that a profiler can
+// be attached to a run.
 func build(ctx context.Context, dir, pkg, binary string) error {
 	progress("building %s", filepath.Base(binary))
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", binary, pkg)
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", binary, pkg)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if err := cmd.Run(); err != nil {
@@ -101,7 +95,7 @@ func build(ctx context.Context, dir, pkg, binary string) error {
 // withSystem starts a system, runs work against it, and stops it.
 func withSystem(ctx context.Context, o *options, shared string, start startFunc, work func(context.Context, *bench) error) error {
 	// If a client fails while it holds a lock, the others would wait forever.
-	ctx, cancel := context.WithTimeout(ctx, time.Minute+20*o.time)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute+20*o.time)
 	defer cancel()
 	h, err := newHost(shared)
 	if err != nil {
@@ -112,7 +106,7 @@ func withSystem(ctx context.Context, o *options, shared string, start startFunc,
 	if err != nil {
 		return err
 	}
-	return work(ctx, &bench{host: h, service: service, warmUp: o.time / 5, time: o.time})
+	return work(ctx, &bench{host: h, service: service, warmUp: o.time / 6, time: o.time})
 }
 
 // readResults reads the saved results with this file name into r.

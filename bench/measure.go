@@ -18,7 +18,7 @@ type cycleRun struct {
 	PerSecond float64 `json:"per_second"`
 	ServerCPU float64 `json:"server_cpu_us"` // per cycle
 	ClientCPU float64 `json:"client_cpu_us"` // per cycle
-	P50       float64 `json:"p50_ms"`        // of the acquire; in readsAt, of the read
+	P50       float64 `json:"p50_ms"`        // of the acquire
 	P99       float64 `json:"p99_ms"`
 }
 
@@ -44,12 +44,6 @@ type bench struct {
 func (b bench) through(dial dialFunc) *bench {
 	s := *b.service
 	s.dial, b.service = dial, &s
-	return &b
-}
-
-// scaled returns a copy of b whose warm-up and measurement last n times as long.
-func (b bench) scaled(n time.Duration) *bench {
-	b.warmUp, b.time = n*b.warmUp, n*b.time
 	return &b
 }
 

@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// marks are the two lines that enclose a generated section of the performance page.
+// marks are the two lines that enclose a generated section of a page.
 type marks struct{ begin, end string }
 
 var peerMarks = marks{
@@ -19,30 +20,44 @@ var peerMarks = marks{
 
 // The generated files, relative to the root of the repository.
 const (
-	pagePath = "docs/reference/performance.md"
-	plotsDir = "docs/plots"
+	pagePath   = "docs/reference/performance.md"
+	readmePath = "README.md"
+	plotsDir   = "docs/plots"
 )
 
-// publish writes the plots, and puts text between the marks of the performance page. If o.out has
-// no page yet, it starts from the one in o.root.
+// publish writes the plots, and puts text between the marks of the performance page.
 func publish(o *options, m marks, text string, plots map[string]string) error {
-	old, err := os.ReadFile(filepath.Join(o.out, pagePath))
+	for name, svg := range plots {
+		if err := writeFile(filepath.Join(o.out, plotsDir, name), svg); err != nil {
+			return err
+		}
+	}
+	return m.rewrite(o, pagePath, text)
+}
+
+// publish updates the performance page and, if the run has all of its rows, the README's table.
+func (r *results) publish(o *options) error {
+	if err := publish(o, peerMarks, r.text(), r.plots()); err != nil || !r.hasHeadline() {
+		return err
+	}
+	return peerMarks.rewrite(o, readmePath, r.headline())
+}
+
+// rewrite puts text between the marks of a file. If o.out does not have the file yet, it starts
+// from the one in o.root.
+func (m marks) rewrite(o *options, path, text string) error {
+	old, err := os.ReadFile(filepath.Join(o.out, path))
 	if errors.Is(err, os.ErrNotExist) {
-		old, err = os.ReadFile(filepath.Join(o.root, pagePath))
+		old, err = os.ReadFile(filepath.Join(o.root, path))
 	}
 	if err != nil {
 		return err
 	}
 	page, err := m.replaceBetween(string(old), text)
 	if err != nil {
-		return fmt.Errorf("%s: %w", pagePath, err)
+		return fmt.Errorf("%s: %w", path, err)
 	}
-	for name, svg := range plots {
-		if err := writeFile(filepath.Join(o.out, plotsDir, name), svg); err != nil {
-			return err
-		}
-	}
-	return writeFile(filepath.Join(o.out, pagePath), page)
+	return writeFile(filepath.Join(o.out, path), page)
 }
 
 // replaceBetween replaces the text between the marks.
@@ -60,16 +75,11 @@ func (r *results) text() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	r.Machine.describe(p, r.Date)
-	rounds := fmt.Sprintf("%d rounds", r.Rounds)
-	if r.PeerRounds != r.Rounds {
-		rounds += fmt.Sprintf(" (%d in the tables that include other systems than Redis)", r.PeerRounds)
-	}
-	p("Throughput, latency and CPU figures are medians of %s. A measurement lasts %g s, or twice as long with a shared connection.", rounds, r.Seconds)
+	p("Each figure is the median of %d measurements of %g s, with the lowest and the highest in parentheses.", r.Rounds, r.Seconds)
 	p("The raw results are in [peers.json](../plots/peers.json).\n")
-	r.ratioTables(p)
 	r.cyclesTable(p)
+	r.clientsTable(p)
 	r.handoffTable(p)
-	r.holdTable(p)
 	r.settingsTable(p)
 	listFailures(p, r.Failures)
 	return b.String()
@@ -83,32 +93,56 @@ func (m machine) describe(p printer, date string) {
 	p("Appending and syncing 4 KiB took %.0f µs.", m.SyncUS)
 }
 
-// compared is the number of clients for which the tables show CPU time and latency.
-const compared = 64
+// headlineSystems are the rows of the README's table.
+var headlineSystems = []string{productionName, etcdName, withoutTLSName}
+
+func (r *results) hasHeadline() bool {
+	return !slices.ContainsFunc(headlineSystems, func(name string) bool { return len(r.system(name).cycles(compared, perSecond)) == 0 })
+}
+
+// headline returns the generated section of the README.
+func (r *results) headline() string {
+	var b strings.Builder
+	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
+	p("Acquire/release cycles with %d clients, each system through its own Go client, on %d cores that the clients and all nodes share. The figures are", compared, r.Machine.Cores)
+	p("medians of %d runs, with their range ([method and full results](%s)):\n", r.Rounds, pagePath)
+	p("| System | Cycles/s | Server CPU per cycle, µs |\n|---|---|---|")
+	for _, name := range headlineSystems {
+		s := r.system(name)
+		p("| %s | %s | %s |", s.title(), s.cycles(compared, perSecond).withRange(), s.cycles(compared, serverCPU).withRange())
+	}
+	return b.String()
+}
 
 func (r *results) cyclesTable(p printer) {
-	var names []string
-	for _, n := range clientCounts {
-		names = append(names, strconv.Itoa(n))
-	}
 	p("### Acquire and release\n")
-	p("Cycles on uncontended locks, with one connection per client. CPU time and latency are for %d clients.\n", compared)
-	p("| System | Durable | Cycles/s with %s clients | Server CPU per cycle, µs | Acquire p50 / p99, ms |", strings.Join(names, " / "))
-	p("|---|---|---|---|---|")
+	p("Cycles on uncontended locks, with %d clients that each have their own connection. The last column is for a single client.\n", compared)
+	p("| System | Durable | Cycles/s | Server CPU per cycle, µs | Acquire p50 / p99, ms | Cycles/s of one client |")
+	p("|---|---|---|---|---|---|")
 	for _, s := range r.Systems {
-		var rates []string
-		for _, n := range clientCounts {
-			rates = append(rates, rate(s.cycles(n)))
-		}
-		at := s.cycles(compared)
-		if at == nil {
-			p("| %s | %s | %s | - | - |", s.title(), s.Durable, strings.Join(rates, " / "))
-			continue
-		}
-		p("| %s | %s | %s | %s | %s / %s |", s.title(), s.Durable, strings.Join(rates, " / "), digits(at.ServerCPU), digits(at.P50), digits(at.P99))
+		p("| %s | %s | %s | %s | %s / %s | %s |", s.title(), s.Durable, s.cycles(compared, perSecond).withRange(), s.cycles(compared, serverCPU).withRange(),
+			positive(median(s.cycles(compared, acquireP50))), positive(median(s.cycles(compared, acquireP99))), s.cycles(1, perSecond).withRange())
 	}
-	p("\n![Cycles per second by number of clients](../plots/cycles.svg)\n")
-	p("![Server CPU per cycle](../plots/cpu.svg)\n")
+	if r.hasHeadline() {
+		rate := func(name string) float64 { return median(r.system(name).cycles(compared, perSecond)) }
+		p("\nOn three nodes with TLS, DoubleDutch has %s times the throughput of etcd, and %s times its own throughput without TLS.",
+			ratio(rate(productionName), rate(etcdName)), ratio(rate(productionName), rate(withoutTLSName)))
+	}
+	p("\n![Server CPU per cycle](../plots/cpu.svg)\n")
+}
+
+func (r *results) clientsTable(p printer) {
+	if len(r.Workloads) == 0 {
+		return
+	}
+	p("### Clients and protocols\n")
+	p("Three nodes with TLS and an access token, and %d concurrent workers that are spread over the nodes. The Python, TypeScript and Java workers", compared)
+	p("run in one process each, which can limit their throughput. `SET NX PX` is released with the usual compare-and-delete script.\n")
+	p("| Client | Cycles/s | Server CPU per cycle, µs |\n|---|---|---|")
+	for _, w := range r.Workloads {
+		p("| %s | %s | %s |", w.Workload, figuresOf(w.Runs, perSecond).withRange(), figuresOf(w.Runs, serverCPU).withRange())
+	}
+	p("")
 }
 
 func (r *results) handoffTable(p printer) {
@@ -128,31 +162,13 @@ func (r *results) handoffTable(p printer) {
 		if h.Least > 0 {
 			fairness = fmt.Sprintf("%.2f", float64(h.Most)/float64(h.Least))
 		}
-		p("| %s | %s | %s / %s | %s | %s |", s.title(), thousands(h.PerSecond), digits(h.P50), digits(h.P99), digits(h.ServerCPU), fairness)
+		var rates figures
+		for _, run := range s.Handoffs {
+			rates = append(rates, run.PerSecond)
+		}
+		p("| %s | %s | %s / %s | %s | %s |", s.title(), rates.withRange(), digits(h.P50), digits(h.P99), digits(h.ServerCPU), fairness)
 	}
 	p("\n![Hand-off latency](../plots/handoff.svg)\n")
-}
-
-func (r *results) holdTable(p printer) {
-	p("### Held locks and waiters\n")
-	p("%d clients acquire up to %s locks within %g s and renew them. Separately, %d clients wait for one lock. Memory is the growth of", holders, thousands(heldLocks), acquirePeriods*r.Seconds, waiterCount)
-	p("the server processes in a single run, so it is coarse; \"n/a\" means that the client does not renew locks explicitly.\n")
-	p("| System | Bytes per lock | Renewals/s (server CPU, µs) | KiB per waiter | Server CPU while all wait, %% of a core |")
-	p("|---|---|---|---|---|")
-	for _, s := range r.Systems {
-		bytes, renewals, waiting, cpu := "-", "-", "-", "-"
-		if h := s.Hold; h != nil {
-			bytes, renewals = positive(h.Bytes), "n/a"
-			if h.Renewals > 0 {
-				renewals = fmt.Sprintf("%s (%s)", thousands(h.Renewals), digits(h.RenewCPU))
-			}
-		}
-		if w := s.Wait; w != nil {
-			waiting, cpu = positive(w.Bytes/1024), digits(w.CPU*100)
-		}
-		p("| %s | %s | %s | %s | %s |", s.title(), bytes, renewals, waiting, cpu)
-	}
-	p("")
 }
 
 func (r *results) settingsTable(p printer) {
@@ -180,11 +196,20 @@ func (s *systemResult) title() string {
 	return s.Name
 }
 
-func rate(p *cycleRun) string {
-	if p == nil {
+// withRange formats the median, the lowest and the highest value, or returns a dash for no values.
+func (f figures) withRange() string {
+	if len(f) == 0 {
 		return "-"
 	}
-	return thousands(p.PerSecond)
+	return fmt.Sprintf("%s (%s–%s)", digits(median(f)), digits(slices.Min(f)), digits(slices.Max(f)))
+}
+
+// ratio formats a divided by b, or returns a dash if either was not measured.
+func ratio(a, b float64) string {
+	if a == 0 || b == 0 {
+		return "-"
+	}
+	return digits(a / b)
 }
 
 // positive formats a figure, or returns a dash if it was not measured or is negative, as when a

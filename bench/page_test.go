@@ -6,6 +6,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"slices"
@@ -15,47 +16,35 @@ import (
 )
 
 func sample() *results {
-	r := &results{Date: "2026-01-02", Machine: machine{CPU: "x", Cores: 2, SyncUS: 150}, Rounds: 3, PeerRounds: 3, Seconds: 1}
+	r := &results{Date: "2026-01-02", Machine: machine{CPU: "x", Cores: 2, SyncUS: 150}, Rounds: 3, Seconds: 3}
 	for i, s := range systems() {
 		o := &systemResult{System: s, Version: "1." + s.Name}
-		for round := range 3 {
+		for _, round := range []int{2, 0, 1} {
 			for _, n := range []int{1, 64} {
-				o.Cycles = append(o.Cycles, cycleRun{Clients: n, PerSecond: float64(1000*n + 100*i + round), ServerCPU: float64(20 + i), P50: 1, P99: 2})
+				o.Cycles = append(o.Cycles, cycleRun{Clients: n, PerSecond: float64(1000*n/(i+1) + round), ServerCPU: float64(20 + i), P50: 1, P99: 2})
 			}
 			o.Handoffs = append(o.Handoffs, handoffRun{PerSecond: 1234, P50: 0.05, P99: 0.2, Most: 3, Least: int64(i % 2)})
-		}
-		if i > 0 {
-			o.Hold, o.Wait = &holdRun{Locks: 5000, PerSecond: 1000, Bytes: -1, Renewals: float64((i + 1) % 2)}, &waitRun{Waiters: 100, Bytes: 2048}
 		}
 		r.Systems = append(r.Systems, o)
 	}
 	r.Failures = []string{"Nothing: it broke"}
 	r.Systems = append(r.Systems, &systemResult{System: &System{Name: "Nothing"}})
-	for i, s := range ratioSetups() {
-		for k, w := range s.workloads {
-			if s.name != baseline {
-				r.addRatioRun(s.name, w, cycleRun{PerSecond: float64(1000*(i+1) + 100*k), ServerCPU: float64(10 * (i + 1)), P50: float64(k), P99: 9})
-			}
-		}
-	}
+	r.workload(productionName, "Java client").Runs = []cycleRun{{PerSecond: 900, ServerCPU: 310}, {PerSecond: 700, ServerCPU: 330}, {PerSecond: 800, ServerCPU: 320}}
+	r.workload(productionName, "Python client")
 	return r
 }
 
 func TestPageShowsMeasurements(t *testing.T) {
 	text := sample().text()
 	for _, want := range []string{
-		"| **DoubleDutch, in memory** | no | 1,001 / - / 64,001 | 20.0 | 1.00 / 2.00 |",
-		"| Nothing |  | - / - / - | - | - |",
-		"| **DoubleDutch, in memory** | 1,234 | 0.05 / 0.20 | 0.00 | a client starved |",
-		"| ZooKeeper, one node | - | n/a | 2.00 | 0.00 |",
+		"| **DoubleDutch, three nodes with TLS** | yes, on a quorum | 64,001 (64,000–64,002) | 20.0 (20.0–20.0) | 1.00 / 2.00 | 1,001 (1,000–1,002) |",
+		"3.00 times the throughput of etcd, and 2.00 times its own throughput without TLS",
+		"| Nothing |  | - | - | - / - | - |",
+		"| Java client | 800 (700–900) | 320 (310–330) |",
+		"| Python client | - | - |",
+		"| **DoubleDutch, in memory** | 1,234 (1,234–1,234) | 0.05 / 0.20 | 0.00 | a client starved |",
 		"| ZooKeeper, one node | 1.ZooKeeper, one node |",
 		"Not measured: Nothing: it broke.",
-		"| In memory | 2,000 | 1,000 | 2.00 | 2.00 |",
-		"| One durable node | 4,000 | 5,000 | 0.80 | 0.80 |",
-		"| Three nodes, at a follower | 6,100 | 5,000 | 1.22 | 1.20 |",
-		"| Durable, text API | 0.80 | 0.80 |",
-		"| Baseline, text API | - | - |",
-		"| Redis `GET` | 2.00 / 9.00 | 3.00 / 9.00 | 1.50 |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not have %q:\n%s", want, text)
@@ -63,6 +52,33 @@ func TestPageShowsMeasurements(t *testing.T) {
 	}
 	if strings.Contains(text, "%!") || strings.Contains(text, "NaN") {
 		t.Errorf("a number is missing:\n%s", text)
+	}
+}
+
+// The committed pages show the committed results, as this code renders them.
+func TestPagesMatchSavedResults(t *testing.T) {
+	r := &results{}
+	if err := readResults(&options{out: ".."}, "peers.json", r); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := r.publish(&options{root: "..", out: dir}); err != nil {
+		t.Fatal(err)
+	}
+	rendered := os.DirFS(dir)
+	err := fs.WalkDir(rendered, ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		want, errWant := fs.ReadFile(rendered, path)
+		got, errGot := os.ReadFile("../" + path)
+		if string(got) != string(want) {
+			t.Errorf("%s is outdated; run: go run -C bench . -render", path)
+		}
+		return errors.Join(errWant, errGot)
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }
 
@@ -85,9 +101,9 @@ func TestPageHasMarks(t *testing.T) {
 
 func TestPlotsAreSVG(t *testing.T) {
 	plots := sample().plots()
-	plots["empty.svg"] = (&results{}).plots()["cycles.svg"]
-	if len(plots) != 4 {
-		t.Errorf("got %d plots, want 4", len(plots))
+	plots["empty.svg"] = (&results{}).plots()["cpu.svg"]
+	if len(plots) != 3 {
+		t.Errorf("got %d plots, want 3", len(plots))
 	}
 	for name, svg := range plots {
 		texts := 0
@@ -144,25 +160,39 @@ func TestChooseSkipsMissingSystems(t *testing.T) {
 	}
 }
 
-// The baseline stands in for a working system, which also exercises the minimal clients.
-func TestFailedSystemLeavesOtherResults(t *testing.T) {
+func TestFailureLeavesOtherResults(t *testing.T) {
 	broken := func(context.Context, *host) (*service, error) { return nil, errors.New("it broke\nwith a log") }
-	o := &options{rounds: 2, time: 5 * time.Millisecond, limit: time.Hour}
-	r := &results{Systems: []*systemResult{{System: &System{Name: "peer", start: broken}}}}
-	workloads := []workload{pipelined, respOne, textOne}
-	r.measureRatios(t.Context(), o, t.TempDir(), []setup{{"first", broken, workloads}, {baseline, startBaseline, workloads}})
+	working := func(context.Context, *host) (*service, error) {
+		return &service{urls: []string{""}, dial: func(context.Context, int) (client, error) { return slowLock{}, nil }}, nil
+	}
+	o := &options{rounds: 2, time: 5 * time.Millisecond}
+	r := &results{Systems: []*systemResult{{System: &System{Name: "first", start: broken}}, {System: &System{Name: "second", start: working}}}}
 	r.measurePeers(t.Context(), o, t.TempDir())
-	if want := []string{"first, minimal clients: it broke", "peer: it broke"}; !slices.Equal(r.Failures, want) {
+	driver := func(name, script string) workload {
+		return driverWorkload(name, o, func(context.Context, string, string) ([]string, error) { return []string{"sh", "-c", script}, nil })
+	}
+	workloads := []workload{driver("crashes", "exit 3"), driver("counts", "n=0; while read -r _; do echo $((n += 100)); done")}
+	r.measureWorkloads(t.Context(), o, t.TempDir(), setup{"third", broken, workloads}, setup{"fourth", working, workloads})
+	if want := []string{"first: it broke", "third: it broke", "fourth: crashes: exit status 3"}; !slices.Equal(r.Failures, want) {
 		t.Errorf("got failures %q, want %q", r.Failures, want)
 	}
-	for _, w := range workloads {
-		if got := len(r.Ratios[baseline+": "+w.name]); got != o.rounds {
-			t.Errorf("%s: got %d runs, want %d", w.name, got, o.rounds)
-		}
+	if got := r.system("second").cycles(compared, perSecond); len(got) != o.rounds {
+		t.Errorf("got the runs %v, want one per round", got)
+	}
+	if got := figuresOf(r.workload("fourth", "counts").Runs, perSecond); len(got) != o.rounds || slices.Min(got) <= 0 {
+		t.Errorf("got the rates %v, want one per round", got)
 	}
 }
 
-// -render rewrites the page and the plots from the saved results.
+// slowLock excludes no one, and does not keep a CPU busy.
+type slowLock struct{ noLock }
+
+func (l slowLock) lock(context.Context, string) (held, error) {
+	time.Sleep(time.Millisecond)
+	return l, nil
+}
+
+// -render rewrites the page, the README and the plots from the saved results.
 func TestRenderRewritesPageAndPlots(t *testing.T) {
 	dir := t.TempDir()
 	if err := errors.Join(os.MkdirAll(dir+"/docs/plots", 0o755), os.MkdirAll(dir+"/docs/reference", 0o755)); err != nil {
@@ -177,12 +207,16 @@ func TestRenderRewritesPageAndPlots(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := comparePeers(t.Context(), &options{render: true, out: dir}); err != nil {
+	if err := comparePeers(t.Context(), &options{render: true, root: "..", out: dir}); err != nil {
 		t.Fatal(err)
 	}
 	page, err := os.ReadFile(dir + "/docs/reference/performance.md")
 	if err != nil || !strings.Contains(string(page), strings.TrimSpace(sample().text())) || !strings.HasPrefix(string(page), "a\n") || !strings.HasSuffix(string(page), "\nz\n") {
 		t.Errorf("got error %v and page:\n%s", err, page)
+	}
+	readme, err := os.ReadFile(dir + "/README.md")
+	if err != nil || !strings.Contains(string(readme), "| etcd, three nodes with TLS | 21,334 (21,333–21,335) | 22.0 (22.0–22.0) |") {
+		t.Errorf("got error %v and README:\n%s", err, readme)
 	}
 	for name, svg := range sample().plots() {
 		if got, err := os.ReadFile(dir + "/docs/plots/" + name); err != nil || string(got) != svg {

@@ -5,16 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
-// The sizes of the comparison with other systems.
-var clientCounts = []int{1, 16, compared}
-
+// The numbers of concurrent clients for cycles and for hand-offs.
 const (
+	compared       = 64
 	handoffClients = 32
-	waiterCount    = 100
-	heldLocks      = 50_000
 )
 
 // comparePeers measures all systems and updates the performance page. A system that is missing or
@@ -25,7 +21,7 @@ func comparePeers(ctx context.Context, o *options) error {
 		if err := readResults(o, "peers.json", r); err != nil {
 			return err
 		}
-		return publish(o, peerMarks, r.text(), r.plots())
+		return r.publish(o)
 	}
 	err := withBinary(ctx, o, func(shared string) error {
 		chosen, missing := choose(systems(), o.only)
@@ -38,8 +34,8 @@ func comparePeers(ctx context.Context, o *options) error {
 		for _, failure := range missing {
 			r.fail(failure)
 		}
-		r.measureRatios(ctx, o, shared, ratioSetups())
 		r.measurePeers(ctx, o, shared)
+		r.measureWorkloads(ctx, o, shared, librarySetup(o))
 		return ctx.Err()
 	})
 	if err != nil {
@@ -49,7 +45,7 @@ func comparePeers(ctx context.Context, o *options) error {
 		return err
 	}
 	progress("done, with %d failures", len(r.Failures))
-	return publish(o, peerMarks, r.text(), r.plots())
+	return r.publish(o)
 }
 
 // choose returns the installed systems that match only, and an error for each one that is missing.
@@ -86,58 +82,31 @@ func logFailure(err error) string {
 // machine does not fall on one system alone. A system is dropped after its first failure.
 func (r *results) measurePeers(ctx context.Context, o *options, shared string) {
 	active := slices.Clone(r.Systems)
-	measureEach := func(what string, work func(*systemResult, context.Context, *bench) error) {
-		var survivors []*systemResult
-		for _, s := range active {
+	for round := range o.rounds {
+		active = slices.DeleteFunc(active, func(s *systemResult) (failed bool) {
 			if ctx.Err() != nil {
-				return
+				return true
 			}
-			progress("%s: %s", what, s.Name)
-			err := withSystem(ctx, o, shared, s.start, func(ctx context.Context, b *bench) error {
-				s.Version = b.service.version
-				return work(s, ctx, b)
-			})
+			progress("round %d: %s", round+1, s.Name)
+			err := withSystem(ctx, o, shared, s.start, s.measureSpeed)
 			if err != nil {
 				r.fail(fmt.Errorf("%s: %w", s.Name, err))
-				continue
 			}
-			survivors = append(survivors, s)
-		}
-		active = survivors
-	}
-	var roundTime time.Duration
-	for r.PeerRounds < o.rounds && (r.PeerRounds == 0 || time.Since(started)+roundTime < o.limit) {
-		r.PeerRounds++
-		begun := time.Now()
-		measureEach(fmt.Sprint("throughput, round ", r.PeerRounds), (*systemResult).measureSpeed)
-		roundTime = time.Since(begun)
-		if r.PeerRounds == 1 {
-			measureEach("memory", (*systemResult).measureMemory)
-		}
+			return err != nil
+		})
 		slices.Reverse(active)
 	}
 }
 
-// measureMemory measures the cost of waiters and held locks. It needs a freshly started server,
-// because one that has already done other work would grow less.
-func (s *systemResult) measureMemory(ctx context.Context, b *bench) (err error) {
-	if s.Wait, err = b.wait(ctx, waiterCount); err != nil {
-		return fmt.Errorf("waiters: %w", err)
-	}
-	if s.Hold, err = b.hold(ctx, heldLocks); err != nil {
-		return fmt.Errorf("held locks: %w", err)
-	}
-	return nil
-}
-
 // measureSpeed measures acquire/release cycles and hand-offs.
 func (s *systemResult) measureSpeed(ctx context.Context, b *bench) error {
+	s.Version = b.service.version
 	if s.jit {
-		if _, err := b.scaled(4).cycles(ctx, compared); err != nil {
+		if _, err := b.cycles(ctx, compared); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}
 	}
-	for _, n := range clientCounts {
+	for _, n := range []int{1, compared} {
 		run, err := b.cycles(ctx, n)
 		if err != nil {
 			return fmt.Errorf("cycles with %d clients: %w", n, err)

@@ -12,27 +12,16 @@ func sortBy(order []int, key func(i int) float64) {
 
 // plots returns the SVG images by file name.
 func (r *results) plots() map[string]string {
-	var rates []curve
 	var cpu, handoffs []bar
 	for _, s := range r.Systems {
-		l := curve{name: s.Name, ours: s.Ours}
-		for _, n := range clientCounts {
-			if p := s.cycles(n); p != nil && p.PerSecond > 0 {
-				l.x, l.y = append(l.x, float64(n)), append(l.y, p.PerSecond)
-			}
-		}
-		if len(l.x) > 0 {
-			rates = append(rates, l)
-		}
-		if p := s.cycles(compared); p != nil {
-			cpu = append(cpu, bar{name: s.Name, ours: s.Ours, value: p.ServerCPU, text: digits(p.ServerCPU) + " µs"})
+		if used := median(s.cycles(compared, serverCPU)); used > 0 {
+			cpu = append(cpu, bar{name: s.Name, ours: s.Ours, value: used, text: digits(used) + " µs"})
 		}
 		if h := s.handoff(); h != nil {
 			handoffs = append(handoffs, bar{name: s.Name, ours: s.Ours, value: h.P50, mark: h.P99, text: fmt.Sprintf("%s / %s ms", digits(h.P50), digits(h.P99))})
 		}
 	}
 	return map[string]string{
-		"cycles.svg":  lines("Acquire/release cycles per second", "clients", rates),
 		"cpu.svg":     bars(fmt.Sprintf("Server CPU per cycle with %d clients, µs (lower is better)", compared), cpu),
 		"handoff.svg": bars(fmt.Sprintf("Hand-off among %d waiters: p50 (bar) and p99 (whisker), ms (lower is better)", handoffClients), handoffs),
 	}

@@ -10,7 +10,7 @@ import (
 
 func redisVolatile() *System {
 	return &System{
-		Name: "Redis, no persistence", Durable: "no", Settings: "`--save '' --appendonly no`; go-redis with bsm/redislock, polling every 10 ms",
+		Name: "Redis, no persistence", Durable: "no", Settings: "`--save '' --appendonly no`; the same client",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) { return startRedis(ctx, h, "--appendonly", "no") },
 	}
@@ -18,7 +18,7 @@ func redisVolatile() *System {
 
 func redisDurable() *System {
 	return &System{
-		Name: "Redis, appendfsync always", Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; same client",
+		Name: "Redis, appendfsync always", Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; go-redis with bsm/redislock, polling every 10 ms",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) {
 			return startRedis(ctx, h, "--appendonly", "yes", "--appendfsync", "always")
@@ -50,7 +50,7 @@ func startRedis(ctx context.Context, h *host, flags ...string) (*service, error)
 // connectRedislock creates the same clients for Redis and for DoubleDutch.
 func connectRedislock(s *service, node int) dialFunc {
 	return func(context.Context, int) (client, error) {
-		r := redis.NewClient(&redis.Options{Addr: s.redis[node], PoolSize: 1, ReadTimeout: time.Minute})
+		r := redis.NewClient(&redis.Options{Addr: s.redis[node], TLSConfig: s.tls, Password: s.accessToken, PoolSize: 1, ReadTimeout: time.Minute})
 		return &redisClient{r, redislock.New(r)}, nil
 	}
 }
@@ -79,4 +79,3 @@ func (c *redisClient) close() { _ = c.conn.Close() }
 type redisHeld struct{ *redislock.Lock }
 
 func (h redisHeld) unlock(ctx context.Context) error { return h.Release(ctx) }
-func (h redisHeld) renew(ctx context.Context) error  { return h.Refresh(ctx, ttl, nil) }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"runtime"
@@ -42,15 +43,9 @@ type respHeld struct {
 }
 
 func (h *respHeld) unlock(context.Context) error {
-	return h.expect("1", "EVALSHA", h.c.releaseSHA, "1", h.name, h.value)
-}
-
-func (h *respHeld) read() error { return h.expect(h.value, "GET", h.name) }
-
-func (h *respHeld) expect(want string, args ...string) error {
-	reply, err := h.c.do(args...)
-	if err == nil && reply != want {
-		err = fmt.Errorf("%s of %s returned %q, want %q", args[0], h.name, reply, want)
+	reply, err := h.c.do("EVALSHA", h.c.releaseSHA, "1", h.name, h.value)
+	if err == nil && reply != "1" {
+		err = fmt.Errorf("the release of %s returned %q", h.name, reply)
 	}
 	return err
 }
@@ -63,15 +58,25 @@ type respConn struct {
 	releaseSHA string
 }
 
-// dialRESP connects to addr. The connection is closed when ctx is done.
-func dialRESP(ctx context.Context, addr string) (*respConn, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+// dialRESP connects to a node. The connection is closed when ctx is done.
+func (s *service) dialRESP(ctx context.Context, node int) (*respConn, error) {
+	dial := new(net.Dialer).DialContext
+	if s.tls != nil {
+		dial = (&tls.Dialer{Config: s.tls}).DialContext
+	}
+	conn, err := dial(ctx, "tcp", s.redis[node])
 	if err != nil {
 		return nil, err
 	}
 	c := &respConn{conn: conn, in: bufio.NewReader(conn)}
 	context.AfterFunc(ctx, c.close)
-	if c.releaseSHA, err = c.do("SCRIPT", "LOAD", releaseScript); err != nil {
+	if s.accessToken != "" {
+		_, err = c.do("AUTH", s.accessToken)
+	}
+	if err == nil {
+		c.releaseSHA, err = c.do("SCRIPT", "LOAD", releaseScript)
+	}
+	if err != nil {
 		c.close()
 		return nil, err
 	}
@@ -81,7 +86,7 @@ func dialRESP(ctx context.Context, addr string) (*respConn, error) {
 // connectRESP gives each client its own connection to the node.
 func connectRESP(s *service, node int) dialFunc {
 	return func(ctx context.Context, _ int) (client, error) {
-		c, err := dialRESP(ctx, s.redis[node])
+		c, err := s.dialRESP(ctx, node)
 		if err != nil {
 			return nil, err
 		}
@@ -142,9 +147,9 @@ type respReply struct {
 	err  error
 }
 
-// dialPipeline connects to addr. The pipeline supports up to compared tasks.
-func dialPipeline(ctx context.Context, addr string) (*pipeline, error) {
-	c, err := dialRESP(ctx, addr)
+// dialPipeline connects to a node. The pipeline supports up to compared tasks.
+func (s *service) dialPipeline(ctx context.Context, node int) (*pipeline, error) {
+	c, err := s.dialRESP(ctx, node)
 	if err != nil {
 		return nil, err
 	}

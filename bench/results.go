@@ -15,14 +15,11 @@ type results struct {
 	Date    string  `json:"date"`
 	Machine machine `json:"machine"`
 	Seconds float64 `json:"seconds"` // of each measurement
-	// Ratios holds the runs with minimal clients, one per round, by server and workload.
-	Ratios map[string][]cycleRun `json:"ratios,omitempty"`
-	Rounds int                   `json:"rounds"`
-	// Systems holds the runs with the usual client libraries.
-	Systems []*systemResult `json:"systems"`
-	// PeerRounds is less than Rounds if the time limit was reached.
-	PeerRounds int      `json:"peer_rounds"`
-	Failures   []string `json:"failures,omitempty"`
+	Rounds  int     `json:"rounds"`
+
+	Systems   []*systemResult   `json:"systems"`
+	Workloads []*workloadResult `json:"workloads,omitempty"`
+	Failures  []string          `json:"failures,omitempty"`
 }
 
 // machine describes the machine that ran the benchmark.
@@ -41,8 +38,6 @@ type systemResult struct {
 	Version  string       `json:"version"`
 	Cycles   []cycleRun   `json:"cycles"`
 	Handoffs []handoffRun `json:"handoffs"`
-	Hold     *holdRun     `json:"hold,omitempty"`
-	Wait     *waitRun     `json:"wait,omitempty"`
 }
 
 func newResults(o *options, chosen []*System, dir string) *results {
@@ -94,38 +89,46 @@ func syncTime(dir string) float64 {
 	return median(times)
 }
 
-// cycles returns the medians for this number of clients, or nil if there are no measurements.
-func (s *systemResult) cycles(clients int) *cycleRun {
-	runs := slices.DeleteFunc(slices.Clone(s.Cycles), func(r cycleRun) bool { return r.Clients != clients })
-	if len(runs) == 0 {
-		return nil
+// system returns the results of the named system, which are empty if it was not measured.
+func (r *results) system(name string) *systemResult {
+	if i := slices.IndexFunc(r.Systems, func(s *systemResult) bool { return s.Name == name }); i >= 0 {
+		return r.Systems[i]
 	}
-	m := medianRun(runs)
-	return &m
+	return &systemResult{System: &System{Name: name}}
 }
 
-// medianRun returns the median of each figure.
-func medianRun(runs []cycleRun) cycleRun {
-	var rate, server, own, p50, p99 []float64
+// figures holds one figure's value in each round.
+type figures []float64
+
+func perSecond(r cycleRun) float64  { return r.PerSecond }
+func serverCPU(r cycleRun) float64  { return r.ServerCPU }
+func acquireP50(r cycleRun) float64 { return r.P50 }
+func acquireP99(r cycleRun) float64 { return r.P99 }
+
+func figuresOf(runs []cycleRun, figure func(cycleRun) float64) (all figures) {
 	for _, r := range runs {
-		rate, server, own = append(rate, r.PerSecond), append(server, r.ServerCPU), append(own, r.ClientCPU)
-		p50, p99 = append(p50, r.P50), append(p99, r.P99)
+		all = append(all, figure(r))
 	}
-	return cycleRun{PerSecond: median(rate), ServerCPU: median(server), ClientCPU: median(own), P50: median(p50), P99: median(p99)}
+	return all
 }
 
-// handoff returns the medians, with the grants per client summed over all rounds, or nil if there
-// are no measurements.
+// cycles returns a figure of the runs with this number of clients.
+func (s *systemResult) cycles(clients int, figure func(cycleRun) float64) figures {
+	return figuresOf(slices.DeleteFunc(slices.Clone(s.Cycles), func(r cycleRun) bool { return r.Clients != clients }), figure)
+}
+
+// handoff returns the medians of CPU time and latency, with the grants per client summed over
+// all rounds, or nil if there are no measurements.
 func (s *systemResult) handoff() *handoffRun {
 	if len(s.Handoffs) == 0 {
 		return nil
 	}
 	r := &handoffRun{}
-	var rate, server, p50, p99 []float64
+	var server, p50, p99 []float64
 	for _, h := range s.Handoffs {
-		rate, server, p50, p99 = append(rate, h.PerSecond), append(server, h.ServerCPU), append(p50, h.P50), append(p99, h.P99)
+		server, p50, p99 = append(server, h.ServerCPU), append(p50, h.P50), append(p99, h.P99)
 		r.Most, r.Least = r.Most+h.Most, r.Least+h.Least
 	}
-	r.PerSecond, r.ServerCPU, r.P50, r.P99 = median(rate), median(server), median(p50), median(p99)
+	r.ServerCPU, r.P50, r.P99 = median(server), median(p50), median(p99)
 	return r
 }

@@ -28,7 +28,6 @@ const scaleConns = 64
 
 // start starts the server, on the data of the previous start if there was one.
 func (s *scaleServer) start(ctx context.Context) error {
-	program := filepath.Join(s.host.shared, "doubledutch")
 	if s.address == "" {
 		a, err := address()
 		if err != nil {
@@ -42,7 +41,7 @@ func (s *scaleServer) start(ctx context.Context) error {
 		s.endpoint = e
 		s.service = &service{dial: func(ctx context.Context, _ int) (client, error) { return s.dialOne(ctx) }}
 	}
-	args := append([]string{program, "serve", "--listen", s.address, "--data-dir", s.data(), "--log-level", "error", "--quiet"}, s.flags...)
+	args := append([]string{s.host.doubledutch(), "serve", "--listen", s.address, "--data-dir", s.data(), "--log-level", "error", "--quiet"}, s.flags...)
 	err := s.host.start("", args...)
 	if err != nil {
 		return err

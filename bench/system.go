@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"os/exec"
 )
 
@@ -24,12 +25,21 @@ type startFunc func(ctx context.Context, h *host) (*service, error)
 // dialFunc creates client number id.
 type dialFunc func(ctx context.Context, id int) (client, error)
 
+// connectFunc returns the dial function for one node of a service.
+type connectFunc func(s *service, node int) dialFunc
+
 // service is a running system.
 type service struct {
 	version string
 	urls    []string // the nodes' base URLs, for systems that serve HTTP
 	redis   []string // the nodes' Redis protocol addresses
 	dial    dialFunc
+
+	// These are set only if the system uses TLS.
+	caFile string
+	tls    *tls.Config
+	// These are set only if DoubleDutch requires authentication.
+	apiKey, accessToken string
 }
 
 // client is one user of a system. It is not safe for concurrent use.
@@ -44,24 +54,28 @@ type held interface {
 	unlock(ctx context.Context) error
 }
 
-// renewable is a held lock that has its own TTL, rather than ending with a session or connection.
-type renewable interface {
-	renew(ctx context.Context) error
-}
+// The systems that the summary and the README compare.
+const (
+	productionName = "DoubleDutch, three nodes with TLS"
+	withoutTLSName = "DoubleDutch, three nodes without TLS"
+	etcdName       = "etcd, three nodes with TLS"
+)
+
+// production is the configuration that the production checklist recommends.
+var production = doubledutch{nodes: 3, secure: true}
 
 // systems returns the systems to compare, in the order of the tables.
 func systems() []*System {
-	inMemory, oneNode, threeNodes := doubledutch{nodes: 1, volatile: true}, doubledutch{nodes: 1}, doubledutch{nodes: 3}
-	const minimal, asRedis = "minimal clients of the HTTP API", "the same clients as for Redis"
+	const goClient = "the Go client"
 	return []*System{
-		inMemory.system("DoubleDutch, in memory", minimal, connectHTTP),
-		oneNode.system("DoubleDutch, one node", minimal, connectHTTP),
-		oneNode.system("DoubleDutch, Go client", "the Go client", connectGoClient),
-		threeNodes.system("DoubleDutch, three nodes", minimal, connectHTTP),
-		inMemory.system("DoubleDutch as Redis, in memory", asRedis, connectRedislock),
-		oneNode.system("DoubleDutch as Redis, one node", asRedis, connectRedislock),
-		threeNodes.system("DoubleDutch as Redis, three nodes", asRedis, connectRedislock),
-		redisVolatile(), redisDurable(), etcdOne(), etcdThree(), postgres(), mariadb(), zookeeper(),
+		production.system(productionName, goClient, connectGoClient),
+		doubledutch{nodes: 3}.system(withoutTLSName, goClient, connectGoClient),
+		etcdThree(),
+		doubledutch{nodes: 1}.system("DoubleDutch, one node", goClient, connectGoClient),
+		doubledutch{nodes: 1}.system("DoubleDutch as Redis, one node", "the same client as for Redis", connectRedislock),
+		etcdOne(), zookeeper(), redisDurable(),
+		doubledutch{nodes: 1, volatile: true}.system("DoubleDutch, in memory", goClient, connectGoClient),
+		redisVolatile(), postgres(), mariadb(),
 	}
 }
 

@@ -4,6 +4,5 @@
 //
 // The generator often shares a machine with the server, so it is built to be cheap. It has one
 // goroutine per connection, writes requests directly into a buffer, and parses no more of a
-// response than necessary. The net/http client would use more CPU than the server does (see
-// BenchmarkClient in test/bench).
+// response than necessary. The net/http client would use more CPU than the server does.
 package loadgen

@@ -1,0 +1,39 @@
+import io.github.doubledutch.DoubleDutch;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.concurrent.atomic.LongAdder;
+
+/** Runs acquire/release cycles with the Java client. See libraries.go for the protocol. */
+public final class Cycles {
+	private static final LongAdder count = new LongAdder();
+	private static volatile boolean stopping;
+
+	public static void main(String[] args) throws IOException, InterruptedException {
+		Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
+			error.printStackTrace();
+			Runtime.getRuntime().halt(1);
+		});
+		List<DoubleDutch> clients = Arrays.stream(args).skip(1).map(url -> DoubleDutch.connect(url)).toList();
+		// A cold JVM is so slow at TLS that many handshakes at once could time out.
+		clients.forEach(client -> client.lock("java/warm-up").close());
+		List<Thread> threads = new ArrayList<>();
+		for (int i = 0; i < Integer.parseInt(args[0]); i++) {
+			int worker = i;
+			threads.add(new Thread(() -> work(clients.get(worker % clients.size()), worker)));
+		}
+		threads.forEach(Thread::start);
+		while (System.in.read() >= 0) System.out.println(count.sum());
+		stopping = true;
+		for (Thread thread : threads) thread.join();
+		System.exit(0);
+	}
+
+	private static void work(DoubleDutch client, int worker) {
+		for (int n = 0; !stopping; n++) {
+			client.lock("java/" + worker + "-" + n % 100).close();
+			count.increment();
+		}
+	}
+}
