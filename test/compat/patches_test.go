@@ -17,6 +17,8 @@ var patches = []struct{ file, old, new string }{
 	{"test/run/run_test.go", "--ttl=1s", "--ttl=6s"},
 	// Starting a server for every test at once makes requests time out.
 	{"clients/typescript/test/server.test.ts", "concurrency: true", "concurrency: 2"},
+	// The Go client now starts with HTTP/1.1 over TLS. The test may run with either library.
+	{"client/tls_test.go", "v != 2", "v != 1 && v != 2"},
 	// These tests are about packaging, and would build the client again.
 	{"clients/typescript/test/install.test.ts", `it("into esbuild`, `it.skip("into esbuild`},
 	{"clients/typescript/test/install.test.ts", `it("from git`, `it.skip("from git`},
