@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -65,10 +66,26 @@ func explain(base string, err error) *noResponseError {
 		return &noResponseError{text: fmt.Sprintf("%s rejected the client certificate: %v", base, op.Err), unsent: true}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return &noResponseError{text: "cannot reach " + base + ": is the server running?", unsent: true}
+	case errors.As(err, &op) && isSandboxed(op):
+		return &noResponseError{
+			text:   fmt.Sprintf("cannot reach %s: this process may not open network connections, probably because it runs in a sandbox (%v)", base, op.Err),
+			unsent: true, permanent: true,
+		}
 	case errors.As(err, &dns), errors.As(err, &op) && op.Op == "dial":
 		return &noResponseError{text: fmt.Sprintf("cannot reach %s: %v", base, err), unsent: true}
 	}
 	return &noResponseError{text: fmt.Sprintf("lost the connection to %s: %v", base, err)}
+}
+
+// isSandboxed reports whether the operating system forbids the connection. For another host, a
+// forbidden connect is not enough: some service meshes fail it while a service has no endpoints.
+func isSandboxed(op *net.OpError) bool {
+	call, ok := errors.AsType[*os.SyscallError](op.Err)
+	if !ok || op.Op != "dial" || !errors.Is(call, os.ErrPermission) {
+		return false
+	}
+	to, _ := op.Addr.(*net.TCPAddr)
+	return call.Syscall == "socket" || (to != nil && to.IP.IsLoopback())
 }
 
 // tlsAlert is part of the error from net/http when a server responds with a TLS alert.
