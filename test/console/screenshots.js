@@ -22,7 +22,7 @@ async function screenshot(name, view, ready, options) {
 const wide = { viewport: { width: 1280, height: 800 } }, narrow = { viewport: { width: 390, height: 800 } };
 await screenshot("console-light", "", "Holder is not renewing", { ...wide, colorScheme: "light" });
 await screenshot("console-dark", "lock/billing", "Held longer than usual", { ...wide, colorScheme: "dark" });
-await screenshot("console-narrow", "", "Holder is not renewing", { ...narrow, colorScheme: "light" });
+await screenshot("console-narrow", "lock/billing", "Held longer than usual", { ...narrow, colorScheme: "light" });
 for (const cleanup of cleanups) await cleanup();
 await closeBrowser();
 process.exit();

@@ -19,6 +19,12 @@ const titles = /** @type {Record<string, string>} */ ({
   long_queue: "Long queue", short_ttl: "TTL too short", polling: "Clients are polling",
 });
 
+/** @param {Finding} f */
+function title(f) {
+  const hasNoHistory = f.kind === "long_hold" && f.figures["usual"] === 0;
+  return hasNoHistory ? "Held for a long time" : titles[f.kind] ?? f.kind;
+}
+
 /**
  * Omits that a lease is long if its holder is not renewing, which explains it.
  * @param {Finding[]} findings
@@ -38,7 +44,7 @@ const loadFindings = (signal) => request("v1/attention?limit=" + maxFindings, { 
  */
 export function findingList(findings, linked) {
   return h("ul", { class: "findings" }, withoutImplied(findings).slice(0, shownFindings).map((f) => h("li", { class: "card " + f.kind },
-    h("h3", {}, titles[f.kind] ?? f.kind, linked && f.lock !== undefined && [": ", lockLink(f.lock, f.kind)]),
+    h("h3", {}, title(f), linked && f.lock !== undefined && [": ", lockLink(f.lock, f.kind)]),
     h("p", { class: "wrap" }, visible(f.text)),
     h("p", { class: "dim" }, f.advice))));
 }
@@ -119,7 +125,7 @@ function lockTable(locks, findings) {
   return table("Locks", ["Lock", "Holder", "Mode", "Held for", "Renewed", "Expires in", "Waiters"], locks.map((l) => {
     const first = l.holders[0], finding = findings.find((f) => f.lock === l.name);
     return [
-      h("span", {}, lockLink(l.name), l.tree && tag("subtree"), l.election && tag("election"), finding && tag(titles[finding.kind] ?? finding.kind, "warn")),
+      h("span", {}, lockLink(l.name), l.tree && tag("subtree"), l.election && tag("election"), finding && tag(title(finding), "warn")),
       first ? ownerCell(first, l.holder_count > 1 ? ` and ${l.holder_count - 1} more` : "") : l.blocked_by ? "none (blocked)" : "none",
       l.slots ? permitUsage(l) : first ? formatMode(first, l) : "–",
       first ? ticking(first.held_for) : "–",
