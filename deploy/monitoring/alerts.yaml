@@ -93,4 +93,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in less than 30 days"
-          description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential, and for the issuer CA.
+          description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential.

@@ -118,7 +118,7 @@ tests:
           - exp_labels: {severity: warning, job: locks, instance: a, use: peer}
             exp_annotations:
               summary: The peer certificate of a expires in less than 30 days
-              description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential, and for the issuer CA.
+              description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential.
   - name: a holder that does not renew, beside a long queue
     interval: 15s
     input_series:
