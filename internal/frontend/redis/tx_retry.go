@@ -66,7 +66,8 @@ func (c *client) transact(cmd spec, args []string) (t *tx, reply any, err error)
 		used := slices.Collect(maps.Keys(t.keys))
 		t = newTx(c)
 		t.precedence, t.retried = p, true
-		t.declare(used...) // one read is a snapshot, which cannot conflict with itself
+		// One read is a snapshot, which cannot conflict with itself. It blocks the lock table, though.
+		t.declare(used[:min(len(used), locktable.MaxTxnLocks)]...)
 	}
 	return t, nil, errBusy
 }

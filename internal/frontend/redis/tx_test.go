@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -199,4 +201,16 @@ func TestUndeliveredReplyRevokesAllOrNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnknownOutcomeKeepsReplacement(t *testing.T) {
+	s := newServerWith(t, node.Config{Dir: t.TempDir()})
+	s.hold("a", "")
+	a := &command.Acquire{Key: service.NewKey(), Ttl: int64(time.Hour), Metadata: stringPrefix + "new"}
+	replace := &command.Txn{Locks: []*command.TxnLock{{Name: "a", Token: 1, Holders: 1, Release: 1, Acquire: a}}}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // the node stops waiting for the commit
+	s.ProposeAll(ctx, []node.Proposal{{Command: command.FromTxn(replace)}})
+	s.hold("b", "") // follows any revocation in the log
+	s.connect().expect(":1", "EXISTS", "a")
 }

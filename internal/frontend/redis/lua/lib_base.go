@@ -85,7 +85,8 @@ func (s *State) try(callee Value, args ...Value) (results []Value) {
 
 // pcall differs from Lua's as in Redis: it returns the error of a command as a string.
 func pcall(s *State, a Args) []Value {
-	results := s.try(s.valueArg(a, 1), a[1:]...)
+	callee := s.valueArg(a, 1)
+	results := s.try(callee, a[1:]...)
 	if t, ok := Args(results).At(2).(*Table); ok && results[0] == false {
 		if text, ok := toString(t.Get("err")); ok {
 			results[1] = text

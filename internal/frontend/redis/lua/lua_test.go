@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"math"
 	"strings"
 	"testing"
 )
@@ -63,8 +64,9 @@ func TestAbortsCannotBeCaught(t *testing.T) {
 		`getmetatable('')`:                           "metatable of strings is not supported",
 		`return #{1, nil, 3}`:                        "undefined in Lua",
 
-		`local s, t = ('x'):rep(6e4), {} for i = 1, 2000 do t[i] = s .. i end`: tooSlow,
-		`local s = ('x'):rep(6e4) for i = 1, 2000 do local _ = s < s end`:      tooSlow,
+		`local s, t = ('x'):rep(6e4), {} for i = 1, 2000 do t[i] = s .. i end`:                     tooSlow,
+		`local s, t = ('x'):rep(6e4), {} for i = 1, 2000 do _, t[i] = pcall(assert, false, s) end`: tooSlow,
+		`local s = ('x'):rep(6e4) for i = 1, 2000 do local _ = s < s end`:                          tooSlow,
 	} {
 		if got := run("pcall(function() " + script + " end)"); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) {
 			t.Errorf("%s\n  got  %q\n  want an error with %q", script, got, want)
@@ -102,5 +104,37 @@ func TestScriptsDoNotShareState(t *testing.T) {
 	run(`x, type = 1, 2`)
 	if got := run(`return type(x)`); !strings.Contains(got, "nonexistent global variable 'x'") {
 		t.Errorf("got %s, want x not to exist", got)
+	}
+}
+
+// A library function may reject its arguments, but any other panic would close the connection.
+func TestLibraryAcceptsAnyArguments(t *testing.T) {
+	values := []func() Value{func() Value { return NewList([]Value{2.0, "x"}) }}
+	for _, v := range []Value{nil, 0.0, -3.0, 2.0, math.NaN(), 3e9, "", "%5s%", &Function{next}, &Pending{}} {
+		values = append(values, func() Value { return v })
+	}
+	var call func(name string, f *Function, chosen []int)
+	call = func(name string, f *Function, chosen []int) {
+		args := make([]Value, len(chosen))
+		for i, choice := range chosen {
+			args[i] = values[choice]()
+		}
+		defer func() {
+			if r := recover(); r != nil {
+				t.Fatalf("%s%v: %v", name, args, r)
+			}
+		}()
+		s := &State{steps: 1000}
+		_ = s.protect(func() { s.call(f, args...) })
+		for choice := 0; choice < len(values) && len(chosen) < 3; choice++ {
+			call(name, f, append(chosen, choice))
+		}
+	}
+	for _, library := range []Value{baseLibrary, stringLibrary, baseLibrary.Get("table"), baseLibrary.Get("math")} {
+		for _, member := range library.(*Table).fields {
+			if f, ok := member.value.(*Function); ok {
+				call(member.key.(string), f, nil)
+			}
+		}
 	}
 }

@@ -80,7 +80,9 @@ func (*State) Abort(v Value) { panic(&Error{Value: v, fatal: true}) }
 
 // Raisef raises a message with the script's current line.
 func (s *State) Raisef(format string, args ...any) {
-	s.Raise(position(s.line) + fmt.Sprintf(format, args...))
+	message := position(s.line) + fmt.Sprintf(format, args...)
+	s.Charge(len(message)) // the script may keep it
+	s.Raise(message)
 }
 
 // Abortf aborts with a message that has the script's current line.

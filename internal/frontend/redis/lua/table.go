@@ -131,12 +131,17 @@ func count(b bool) int {
 // fieldBytes is about the size of an element of Table.fields and Table.places together.
 const fieldBytes = 128
 
-// rawGet is Get for a key that the script chose.
-func (s *State) rawGet(t *Table, key Value) Value {
+// useKey charges the hashing of a key, which must not be pending.
+func (s *State) useKey(key Value) {
 	s.RequireKnown(key)
 	if text, ok := key.(string); ok {
 		s.Charge(len(text))
 	}
+}
+
+// rawGet is Get for a key that the script chose.
+func (s *State) rawGet(t *Table, key Value) Value {
+	s.useKey(key)
 	v := t.Get(key)
 	if name, ok := key.(string); ok && v == nil && t.library != "" {
 		if _, listed := t.places[key]; !listed {
@@ -149,7 +154,7 @@ func (s *State) rawGet(t *Table, key Value) Value {
 // rawSet sets a key without metamethods.
 func (s *State) rawSet(t *Table, key, v Value) {
 	s.requireWritable(t)
-	s.RequireKnown(key)
+	s.useKey(key)
 	switch key := key.(type) {
 	case nil:
 		s.Raisef("table index is nil")
@@ -157,8 +162,6 @@ func (s *State) rawSet(t *Table, key, v Value) {
 		if math.IsNaN(key) {
 			s.Raisef("table index is NaN")
 		}
-	case string:
-		s.Charge(len(key))
 	}
 	fields := len(t.fields)
 	t.put(key, v)
@@ -181,6 +184,7 @@ func (s *State) length(t *Table) int {
 
 // next returns the key and value that follow key, or nil at the end of the table.
 func (s *State) next(t *Table, key Value) []Value {
+	s.useKey(key)
 	i := arrayIndex(key) // counts through the array and then the fields
 	if place, ok := t.places[key]; ok {
 		i = len(t.array) + place + 1
