@@ -48,7 +48,7 @@ func TestGeneratedTablesAreCurrent(t *testing.T) {
 		tables++
 		marker := generatedTable.FindStringSubmatch(table)[1]
 		if marker == "routes" {
-			table = doc.routeTable(t)
+			table = doc.routeTable(t, generatedTable.ReplaceAllString(page, ""))
 		} else {
 			table = doc.fieldTable(t, strings.Fields(marker))
 		}
@@ -101,7 +101,8 @@ func entries(mapping *yaml.Node) iter.Seq2[string, *yaml.Node] {
 }
 
 // routeTable lists the operations of the v1 API and of the server itself.
-func (d *document) routeTable(t *testing.T) string {
+// routeTable lists the routes that the text of the page does not mention.
+func (d *document) routeTable(t *testing.T, text string) string {
 	t.Helper()
 	table := "| Request | Purpose |\n|---|---|\n"
 	for path, item := range entries(&d.Paths) {
@@ -116,8 +117,10 @@ func (d *document) routeTable(t *testing.T) string {
 			if err := node.Decode(&op); err != nil {
 				t.Fatal(err)
 			}
-			if strings.HasPrefix(path, "/v1/") || slices.Contains(op.Tags, "server") {
-				table += fmt.Sprintf("| `%s %s` | %s |\n", strings.ToUpper(method), path, op.Summary)
+			route := strings.ToUpper(method) + " " + path
+			mentioned := strings.Contains(text, "`"+route+"`") || strings.Contains(text, "`"+route+"?")
+			if !mentioned && (strings.HasPrefix(path, "/v1/") || slices.Contains(op.Tags, "server")) {
+				table += fmt.Sprintf("| `%s` | %s |\n", route, op.Summary)
 			}
 		}
 	}

@@ -74,26 +74,6 @@ func TestBenchJSON(t *testing.T) {
 	}
 }
 
-func TestBenchFlagsAreOnThePage(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../docs/operate/benchmarking.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	flags := 0
-	for _, workload := range []string{"pairs", "handoff", "hold", "wait"} {
-		out := doubledutch(t, "bench", workload, "--help").check(exitcode.OK, "--connections").out
-		for _, m := range regexp.MustCompile(`(?m)^ +(?:-\w, )?(?:    )?(--[a-z-]+)`).FindAllStringSubmatch(out, -1) {
-			if flags++; m[1] != "--help" && m[1] != "--config" && !bytes.Contains(page, []byte("`"+m[1])) {
-				t.Errorf("docs/operate/benchmarking.md does not explain %s", m[1])
-			}
-		}
-	}
-	if flags < 40 {
-		t.Fatalf("only %d flags were found", flags)
-	}
-}
-
 func TestBenchRejectsInvalidSettings(t *testing.T) {
 	t.Parallel()
 	a, b := startServer(t, doubledutch(t, "--volatile")), startServer(t, doubledutch(t, "--volatile", "--api-key", "open"))

@@ -18,7 +18,7 @@ import (
 
 // Options are the acquire options of both "acquire" and "run". To add an option, declare it here
 // and pass it on in clientOptions or lockOptions. The help, the manual pages, the environment
-// variable, the configuration key and the table in docs/guides/run.md follow from its tags.
+// variable and the configuration key follow from its tags.
 type Options struct {
 	Lock      repeated         `env:"-" predictor:"lock" placeholder:"NAME" help:"Name of the lock, instead of the argument. Use --lock=NAME for a name that may start with a dash. Can be repeated."`
 	OneName   bool             `help:"Treat the lock name as a single name, even if it contains commas."`
