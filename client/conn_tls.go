@@ -54,7 +54,7 @@ func newPoolTLS(source tlsSource, serverName string) *poolTLS {
 
 // accepts reports whether r should use a pooled connection.
 func (t *poolTLS) accepts(r *request) bool {
-	queued := r.serverWait > 0 && r.waits != nil && r.waits.n > 0
+	queued := r.serverWait > 0 && r.waits != nil && r.waits.isQueued()
 	return !queued && !t.paused()
 }
 
