@@ -1,5 +1,6 @@
 // Generates the screenshots for the README and the manual: node screenshots.js DIRECTORY
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { closeBrowser, open, serve } from "./harness.js";
 import { stageStuckLocks } from "./incident.js";
 
@@ -19,10 +20,24 @@ async function screenshot(name, view, ready, options) {
 	await page.close();
 }
 
+/** Runs a job every two seconds. It has a bad period in between, and finally keeps failing. */
+async function stageFailingJob() {
+	const path = "/v1/tasks/sync-orders", period = 2000;
+	for (const [i, step] of ["complete", "complete", "absent", "complete", "complete", "fail", "fail"].entries()) {
+		await sleep(period - (Date.now() % period) + 100);
+		if (step === "absent") continue;
+		const { key } = await server.request("POST", path, { every: period / 1000, max_attempts: 3, owner: `cron@host-${1 + (i % 3)}` });
+		await sleep(300 + 50 * i);
+		await server.request("POST", `${path}/${step}`, step === "fail" ? { key, error: "the warehouse API returned 503" } : { key, result: `${40 + 7 * i} orders` });
+	}
+}
+
 const wide = { viewport: { width: 1280, height: 800 } }, narrow = { viewport: { width: 390, height: 800 } };
 await screenshot("console-light", "", "Holder is not renewing", { ...wide, colorScheme: "light" });
 await screenshot("console-dark", "lock/billing", "Held longer than usual", { ...wide, colorScheme: "dark" });
 await screenshot("console-narrow", "lock/billing", "Held longer than usual", { ...narrow, colorScheme: "light" });
+await stageFailingJob();
+await screenshot("console-task", "task/sync-orders", "Task overdue", { ...wide, colorScheme: "light" });
 for (const cleanup of cleanups) await cleanup();
 await closeBrowser();
 process.exit();

@@ -134,7 +134,7 @@ test("tasks and elections are shown", async (t) => {
 	const page = await open(t, server.url + "/#/tasks");
 	await page.getByRole("row", { name: /report open: awaiting retry – 1 of 3 cron-1/ }).waitFor();
 	await page.getByRole("link", { name: "report" }).click();
-	await page.getByText("disk <b>full</b>").waitFor();
+	await page.getByRole("definition").getByText("disk <b>full</b>").waitFor();
 	await page.getByRole("heading", { name: "report" }).waitFor();
 	await page.getByText("1 of 3").waitFor();
 	await page.getByRole("link", { name: "Elections" }).click();
@@ -328,7 +328,7 @@ for (const colorScheme of ["light", "dark"]) {
 		const server = await serve(t);
 		await server.acquire("db", { owner: "writer", ttl: 600 });
 		void server.acquire("db", { owner: "next", ttl: 600, wait: 600 }).catch(() => {});
-		const claim = await server.request("POST", "/v1/tasks/report", { owner: "cron-1" });
+		const claim = await server.request("POST", "/v1/tasks/report", { owner: "cron-1", every: 86400 });
 		assert.equal(claim.http, 200);
 		// axe-core runs inside the page, which the Content Security Policy would block.
 		const page = await open(t, server.url, { colorScheme, bypassCSP: true });

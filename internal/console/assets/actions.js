@@ -7,7 +7,7 @@ import { count, duration, owner } from "./format.js";
 /** @typedef {{title: string, affected: (Node | string)[], fields: HTMLElement[], button: string, danger?: boolean, send: (values: Record<string, string>) => Promise<string>}} Action */
 
 /** @param {Action} action @param {() => void} done */
-function open(action, done) {
+export function confirmAction(action, done) {
   const message = h("p", { role: "status", class: "wrap" });
   const button = h("button", { class: action.danger ? "danger" : "primary" }, action.button);
   const close = h("button", { type: "button", onclick: () => { dialog.close(); } }, "Cancel");
@@ -66,7 +66,7 @@ function describeQueue(l) {
 
 /** @param {Lock} l @param {() => void} done */
 export function askToRelease(l, done) {
-  open({
+  confirmAction({
     title: `Ask the holder of ${visible(l.name)} to release it`,
     affected: [...describeHolders(l), "The holder sees the request at its next renewal. It keeps the lock until it releases it."],
     fields: [nameField(), field("reason", "Reason", { value: defaultReason(l) }), field("minutes", "Requested deadline, in minutes", { type: "number", min: 1, max: 1440, value: 5 })],
@@ -82,7 +82,7 @@ export function askToRelease(l, done) {
 /** @param {Lock} l @param {() => void} done */
 export function forceRelease(l, done) {
   const newest = Math.max(...l.holders.map((x) => x.token));
-  open({
+  confirmAction({
     title: `Force-release ${visible(l.name)}`,
     affected: [...describeHolders(l), describeQueue(l), "This does not stop the holder's process. Stop it first, unless your storage rejects stale fencing tokens."],
     fields: [nameField(), field("reason", "Reason", { value: defaultReason(l) })],
@@ -101,7 +101,7 @@ export function forceRelease(l, done) {
 /** @param {Lock} l @param {() => void} done */
 export function handOver(l, done) {
   const names = [...new Set(l.queue.map((w) => w.owner).filter((o) => o))];
-  open({
+  confirmAction({
     title: `Hand over ${visible(l.name)}`,
     affected: [...describeHolders(l), names.length > 0 ? "The waiter that you choose acquires the lock immediately, ahead of the rest of the queue."
       : "The lock cannot be handed over, because no waiter has an owner name."],

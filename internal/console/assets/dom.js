@@ -83,6 +83,15 @@ export function lockLink(name, key = "") {
 }
 
 /**
+ * Like lockLink, for a task's page.
+ * @param {string} name
+ * @param {string} [key]
+ */
+export function taskLink(name, key = "") {
+  return h("a", { href: "#/task/" + encodeURIComponent(name), "data-key": key + name, class: "wrap" }, visible(name));
+}
+
+/**
  * Formats text from a client, with its http and https URLs as links. A URL with a user name stays
  * text, because "https://trusted.example@other.example" misleads about its host.
  * @param {string} text

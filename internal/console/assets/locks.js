@@ -1,6 +1,6 @@
 // The overview (diagnostics and a paginated list of locks) and the elections view.
 import { read, request } from "./api.js";
-import { h, lockLink, replace, table, visible } from "./dom.js";
+import { h, lockLink, replace, table, taskLink, visible } from "./dom.js";
 import { count, formatMode, lastRenewal, permitUsage, ticking, ownerCell } from "./format.js";
 import { autoRefresh } from "./refresh.js";
 
@@ -17,6 +17,7 @@ const titles = /** @type {Record<string, string>} */ ({
   deadlock: "Deadlock prevented", not_renewing: "Holder is not renewing", blocking_subtree: "Subtree lock blocks clients",
   long_hold: "Held longer than usual", expiring: "About to expire", lost_lease: "Lease lost",
   long_queue: "Long queue", short_ttl: "TTL too short", polling: "Clients are polling",
+  task_overdue: "Task overdue", task_failed: "Task failed", task_name_reused: "Two schedules share a task",
 });
 
 /** @param {Finding} f */
@@ -44,7 +45,7 @@ const loadFindings = (signal) => request("v1/attention?limit=" + maxFindings, { 
  */
 export function findingList(findings, linked) {
   return h("ul", { class: "findings" }, withoutImplied(findings).slice(0, shownFindings).map((f) => h("li", { class: "card " + f.kind },
-    h("h3", {}, title(f), linked && f.lock !== undefined && [": ", lockLink(f.lock, f.kind)]),
+    h("h3", {}, title(f), linked && f.lock !== undefined && [": ", (f.task ? taskLink : lockLink)(f.lock, f.kind)]),
     h("p", { class: "wrap" }, visible(f.text)),
     h("p", { class: "dim" }, f.advice))));
 }
@@ -123,7 +124,7 @@ function listing(root, signal, fixed, emptyText) {
 function lockTable(locks, findings) {
   const tag = (/** @type {string} */ text, kind = "") => [" ", h("span", { class: "tag " + kind }, text)];
   return table("Locks", ["Lock", "Holder", "Mode", "Held for", "Renewed", "Expires in", "Waiters"], locks.map((l) => {
-    const first = l.holders[0], finding = findings.find((f) => f.lock === l.name);
+    const first = l.holders[0], finding = findings.find((f) => !f.task && f.lock === l.name);
     return [
       h("span", {}, lockLink(l.name), l.tree && tag("subtree"), l.election && tag("election"), finding && tag(title(finding), "warn")),
       first ? ownerCell(first, l.holder_count > 1 ? ` and ${l.holder_count - 1} more` : "") : l.blocked_by ? "none (blocked)" : "none",

@@ -10,7 +10,7 @@ export interface Waiter {
 }
 export interface Blocker { name?: string; identity?: string; owner?: string; token?: number; queued?: boolean }
 export interface Wait { owner: string; waits_for: string; via?: string; held_by: string; token?: number; queued?: boolean }
-export interface Finding { kind: string; lock?: string; text: string; advice: string; figures: Record<string, number> }
+export interface Finding { kind: string; lock?: string; task?: boolean; text: string; advice: string; figures: Record<string, number> }
 export interface Lock {
   name: string; held: boolean; slots?: number; taken?: number; per?: number; limited?: boolean; holder_count: number; holders: Holder[]; queue_length: number; queue: Waiter[];
   tree?: boolean; election?: boolean; blocking?: number; blocked_by?: Blocker; blocked_for?: number; expected_wait?: number; waits_for?: Wait[]; waits_in_circle?: boolean; attention?: Finding[];
@@ -23,6 +23,12 @@ export interface History { name: string; holders: Holder[]; holds: PastLease[]; 
 export interface Task {
   name: string; status: string; attempt: number; revision?: number; max_attempts?: number; since?: string; identity?: string; owner?: string; progress?: string; result?: string;
   error?: string; expires_in?: number; ended?: string; claimable_in?: number; slot?: { start: string; end: string }; queue_length: number;
+  token?: number; skipped?: boolean; schedule?: { every?: number; cron?: string; zone?: string; start_within?: number; overdue_after?: number };
+  last_success?: string; overdue?: { scheduled: string; since: string }; waiting_revisions?: number[]; attention?: Finding[]; runs?: Run[];
+}
+export interface Run {
+  outcome: string; attempts: number; scheduled?: string; revision?: number; identity?: string; owner?: string; started?: string; duration?: number;
+  result?: string; error?: string;
 }
 export interface Member {
   name: string; address: string; voter: boolean; leader: boolean; reachable: boolean; applied_index?: number; last_contact?: number;

@@ -1,0 +1,36 @@
+// The past runs of a task, as a strip of boxes and as a table.
+import { h, table, visible } from "./dom.js";
+import { count, duration, ownerCell, timestamp } from "./format.js";
+
+/** @typedef {import("./types.js").Run} Run */
+
+const colors = /** @type {Record<string, string>} */ ({
+  succeeded: "good", failed: "bad", missed: "bad", skipped: "warn", unknown: "warn", open: "warn", outdated: "dim",
+});
+
+/** @param {Run} run */
+function label(run) { return run.scheduled ? new Date(run.scheduled).toLocaleString() : `Revision ${run.revision ?? ""}`; }
+
+/**
+ * Creates one box per run, the newest on the right. Outcomes differ in their fill as well as in
+ * their color.
+ * @param {Run[]} runs newest first
+ */
+export function runStrip(runs) {
+  const succeeded = runs.filter((run) => run.outcome === "succeeded").length;
+  const summary = `${succeeded} of ${count(runs.length, "run")} succeeded. Latest: ${runs[0]?.outcome ?? "none"}.`;
+  return h("span", { class: "runs", role: "img", "aria-label": summary }, [...runs].reverse().map((run) =>
+    h("span", { class: `${run.outcome} ${colors[run.outcome] ?? ""}`, title: `${label(run)}: ${run.outcome}` })));
+}
+
+/** @param {Run[]} runs */
+export function runTable(runs) {
+  return table("Runs", ["Run", "Outcome", "Attempts", "Owner", "Started", "Duration", "Result or error"], runs.map((run) => {
+    const text = run.result ?? run.error;
+    return [
+      run.scheduled ? timestamp(run.scheduled) : label(run), h("span", { class: "tag " + (colors[run.outcome] ?? "") }, run.outcome),
+      run.attempts || "–", run.started ? ownerCell(run) : "–", run.started ? timestamp(run.started) : "–",
+      run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, visible(text)) : "–",
+    ];
+  }));
+}
