@@ -26,7 +26,7 @@ func (f *Finding) IsTask() bool { return slices.Contains(TaskKinds, f.Kind) }
 func (c *TaskClock) AnalyzeSchedules(r *task.Report) (found []Finding) {
 	if o, overdue := c.Overdue(r); overdue {
 		late := c.now.Sub(o.Since)
-		cause, advice := overdueCause(r, o)
+		cause, advice := c.overdueCause(r, o)
 		found = append(found, Finding{
 			Kind: TaskOverdue, Lock: r.Name, Weight: 800 + min(late.Hours(), 99),
 			Text:    fmt.Sprintf("The run scheduled for %s has been overdue for %s. %s %s", formatTime(o.Scheduled), FormatDuration(late), cause, lastSuccess(r)),
@@ -53,14 +53,14 @@ func (c *TaskClock) samePeriod(a, b *task.Schedule) bool {
 }
 
 // overdueCause says why the task has not succeeded, judging by its latest run.
-func overdueCause(r *task.Report, o Overdue) (cause, advice string) {
+func (c *TaskClock) overdueCause(r *task.Report, o Overdue) (cause, advice string) {
 	runs := r.Runs()
 	if len(runs) == 0 || wall(runs[0].SlotStart).Before(o.Scheduled) {
 		return "No host has called since then.", "Check that cron runs on the hosts, and that they can reach the cluster."
 	}
 	switch run := &runs[0]; run.Outcome {
 	case task.RunRunning:
-		return fmt.Sprintf("%s has been running attempt %d for %s.", Owner(run.Owner), run.Attempts, FormatDuration(run.Duration)),
+		return fmt.Sprintf("%s has been running attempt %d for %s.", Owner(run.Owner), run.Attempts, FormatDuration(c.runningFor(run))),
 			"If the job hangs, stop it on its host, and give its command a timeout."
 	case task.RunSkipped:
 		return "The latest run was skipped, because no host called in time.", "Make the hosts call more often, or increase --start-within."

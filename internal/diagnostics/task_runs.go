@@ -3,6 +3,7 @@ package diagnostics
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
@@ -17,6 +18,9 @@ func (c *TaskClock) Runs(r *task.Report) []task.Run {
 		if run.Outcome == task.RunOpen && (periodEnded || run.Revision < r.Revision) {
 			run.Outcome = task.RunFailed
 		}
+		if run.Outcome == task.RunRunning {
+			run.Duration = c.runningFor(run)
+		}
 	}
 	runs := recorded
 	for i := range r.Schedules {
@@ -24,6 +28,15 @@ func (c *TaskClock) Runs(r *task.Report) []task.Run {
 	}
 	slices.SortStableFunc(runs, func(a, b task.Run) int { return cmp.Compare(b.SlotStart, a.SlotStart) })
 	return runs
+}
+
+// runningFor returns how long an attempt has been running. The lock table's own figure is only as
+// recent as its last entry.
+func (c *TaskClock) runningFor(run *task.Run) time.Duration {
+	if run.Started == 0 {
+		return run.Duration
+	}
+	return max(run.Duration, c.now.Sub(wall(run.Started)))
 }
 
 // missed returns the past periods of the ith schedule in which a run could have started but none of

@@ -117,7 +117,7 @@ func TestOverdueAfterCatchesAHungJob(t *testing.T) {
 	j.complete()
 	j.at("11-05 02:30").claim(fields, "status=claimed")
 	j.at("11-05 04:29").wantOverdue("")
-	j.at("11-05 04:31").wantOverdue("has been running")
+	j.at("11-05 04:31").wantOverdue("has been running attempt 1 for 2h")
 	// Being overdue does not end the claim, and a late success also covers the periods it blocked.
 	j.at("11-07 12:00").complete()
 	j.wantOverdue("")
