@@ -42,6 +42,7 @@ func (oc *oracle) revisionClaimed(i int, x *taskRecord, f *keyRecord) {
 		oc.world.violated("S12", "entry %d starts revision %d of %s instead of %d", oc.entries[i].index, f.revision, f.lock, highest)
 	}
 	if f.revision > x.revision {
+		x.replaced = &taskRecord{revision: x.revision, over: x.over, attempts: x.attempts}
 		x.revision, x.over, x.attempts = f.revision, 0, 0
 		oc.world.count.add("revisions started", 1)
 	}
