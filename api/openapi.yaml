@@ -3323,6 +3323,10 @@ paths:
                     $ref: "#/components/schemas/MaxSessions"
                   max_tasks:
                     $ref: "#/components/schemas/MaxTasks"
+                  max_rate_limits:
+                    $ref: "#/components/schemas/MaxRateLimits"
+                  max_head_start:
+                    $ref: "#/components/schemas/MaxHeadStart"
               example:
                 identity: ci-web
                 name: ci-web
@@ -4048,7 +4052,7 @@ components:
       minimum: 0
       description: |-
         Quota: the number of locks and tasks that all clients of the access token may hold or wait
-        for. The idle rate limits that they created count too. Absent or 0 means unlimited.
+        for. Absent or 0 means unlimited.
     MaxWaiting:
       type: integer
       minimum: 0
@@ -4068,6 +4072,19 @@ components:
       minimum: 0
       description: |-
         Quota: the number of task records, including finished ones. Absent or 0 means unlimited.
+    MaxRateLimits:
+      type: integer
+      minimum: 0
+      description: |-
+        Quota: the number of rate limits that clients of the access token have created, and that are
+        held, waited for or have permits in their window. Absent or 0 means unlimited.
+    MaxHeadStart:
+      type: number
+      minimum: -1
+      maximum: 316224000
+      description: |-
+        The longest `head_start` that clients of the access token may ask for, in seconds. 0 allows
+        none. Absent or -1 means unlimited.
     CurrentSlots:
       type: integer
       minimum: 0
@@ -4077,7 +4094,8 @@ components:
     ChargedTo:
       type: string
       description: |-
-        The access token whose `max_locks` quota this lock counts against while it is idle.
+        For an idle lock, the access token that created the rate limit, or that lost the lease whose
+        lock delay is running.
     Claims:
       type: object
       description: |-
@@ -4114,6 +4132,10 @@ components:
           $ref: "#/components/schemas/MaxSessions"
         max_tasks:
           $ref: "#/components/schemas/MaxTasks"
+        max_rate_limits:
+          $ref: "#/components/schemas/MaxRateLimits"
+        max_head_start:
+          $ref: "#/components/schemas/MaxHeadStart"
         issuer:
           type: string
           description: |-
@@ -4163,6 +4185,10 @@ components:
           $ref: "#/components/schemas/MaxSessions"
         max_tasks:
           $ref: "#/components/schemas/MaxTasks"
+        max_rate_limits:
+          $ref: "#/components/schemas/MaxRateLimits"
+        max_head_start:
+          $ref: "#/components/schemas/MaxHeadStart"
         issuer:
           type: string
           description: |-

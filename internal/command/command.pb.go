@@ -2592,13 +2592,16 @@ type AccessToken struct {
 	Claims   []*Claimed `protobuf:"bytes,10,rep,name=claims,proto3" json:"claims,omitempty"`
 	// Instead of a secret: accept client certificates for this name.
 	Certificate string `protobuf:"bytes,11,opt,name=certificate,proto3" json:"certificate,omitempty"`
-	// Quotas; 0 means unlimited. max_locks counts leases, waiters, and the idle rate limits and lock
-	// delays that the access token caused. max_requests is per second and node.
+	// Quotas; 0 means unlimited. max_locks counts leases and waiters. max_requests is per second and
+	// node.
 	MaxLocks      uint32 `protobuf:"varint,12,opt,name=max_locks,json=maxLocks,proto3" json:"max_locks,omitempty"`
 	MaxWaiting    uint32 `protobuf:"varint,13,opt,name=max_waiting,json=maxWaiting,proto3" json:"max_waiting,omitempty"`
 	MaxRequests   uint32 `protobuf:"varint,14,opt,name=max_requests,json=maxRequests,proto3" json:"max_requests,omitempty"`
 	MaxSessions   uint32 `protobuf:"varint,15,opt,name=max_sessions,json=maxSessions,proto3" json:"max_sessions,omitempty"`
 	MaxTasks      uint32 `protobuf:"varint,16,opt,name=max_tasks,json=maxTasks,proto3" json:"max_tasks,omitempty"`
+	MaxRateLimits uint32 `protobuf:"varint,17,opt,name=max_rate_limits,json=maxRateLimits,proto3" json:"max_rate_limits,omitempty"`
+	// The longest head start that its clients may ask for. Absent means unlimited.
+	MaxHeadStart  *int64 `protobuf:"varint,18,opt,name=max_head_start,json=maxHeadStart,proto3,oneof" json:"max_head_start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2741,6 +2744,20 @@ func (x *AccessToken) GetMaxSessions() uint32 {
 func (x *AccessToken) GetMaxTasks() uint32 {
 	if x != nil {
 		return x.MaxTasks
+	}
+	return 0
+}
+
+func (x *AccessToken) GetMaxRateLimits() uint32 {
+	if x != nil {
+		return x.MaxRateLimits
+	}
+	return 0
+}
+
+func (x *AccessToken) GetMaxHeadStart() int64 {
+	if x != nil && x.MaxHeadStart != nil {
+		return *x.MaxHeadStart
 	}
 	return 0
 }
@@ -6337,7 +6354,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\vup_to_token\x18\x02 \x01(\x04R\tupToToken\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xed\x03\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xdf\x04\n" +
 	"\vAccessToken\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x1d\n" +
@@ -6357,7 +6374,10 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"maxWaiting\x12!\n" +
 	"\fmax_requests\x18\x0e \x01(\rR\vmaxRequests\x12'\n" +
 	"\fmax_sessions\x18\x0f \x01(\rB\x04\x88\xb5\x18\x05R\vmaxSessions\x12!\n" +
-	"\tmax_tasks\x18\x10 \x01(\rB\x04\x88\xb5\x18\x05R\bmaxTasks\"5\n" +
+	"\tmax_tasks\x18\x10 \x01(\rB\x04\x88\xb5\x18\x05R\bmaxTasks\x12,\n" +
+	"\x0fmax_rate_limits\x18\x11 \x01(\rB\x04\x88\xb5\x18\x06R\rmaxRateLimits\x12/\n" +
+	"\x0emax_head_start\x18\x12 \x01(\x03B\x04\x88\xb5\x18\x06H\x00R\fmaxHeadStart\x88\x01\x01B\x11\n" +
+	"\x0f_max_head_start\"5\n" +
 	"\aClaimed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\tR\x06values\"i\n" +
@@ -6873,6 +6893,7 @@ func file_internal_command_command_proto_init() {
 	file_internal_command_command_proto_msgTypes[4].OneofWrappers = []any{}
 	file_internal_command_command_proto_msgTypes[9].OneofWrappers = []any{}
 	file_internal_command_command_proto_msgTypes[19].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[24].OneofWrappers = []any{}
 	file_internal_command_command_proto_msgTypes[36].OneofWrappers = []any{
 		(*Record_Header)(nil),
 		(*Record_Session)(nil),

@@ -55,6 +55,8 @@ func CheckAccessToken(a *command.AccessToken) error {
 		return errors.New("an access token must have 1 to " + strconv.Itoa(maxRights) + " permissions")
 	case a.GetExpires() < 0:
 		return errors.New("the expiry time of the access token is negative")
+	case a.GetMaxHeadStart() < 0:
+		return errors.New("the longest head start of the access token is negative")
 	}
 	if err := checkProof(a); err != nil {
 		return err

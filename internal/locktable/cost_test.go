@@ -24,7 +24,9 @@ var workloads = []workload{
 		func(tb testing.TB, t *Table, n int) {
 			run(tb, t, "session open s ttl=1h")
 			fill(tb, t, n, Granted, itemsOf("s", "t/a"))
-			fill(tb, t, n, Granted, func(i int) *command.Acquire { return &command.Acquire{Name: fmt.Sprint("t/b", i), Ttl: int64(time.Second)} })
+			fill(tb, t, n, Granted, func(i int) *command.Acquire {
+				return &command.Acquire{Name: fmt.Sprint("t/b", i), Ttl: int64(time.Second)}
+			})
 			run(tb, t, "acquire t t/ tree=1 session=s wait=-1")
 		},
 		func(tb testing.TB, t *Table, n int) {

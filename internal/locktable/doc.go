@@ -346,9 +346,9 @@
 // MaxFanOut bounds the work that sets add to a command on one lock.
 //
 // An access token's quotas count its claims (once per lock of a set), its waiters, its shared
-// sessions, and the task records that it claimed last. An idle rate limit counts as one claim of
-// the access token that used it first, and an idle delayed lock as one claim of the access token
-// that lost it. Operators can clear all of these with Break, ResetLock, EndSessions and ForgetTask.
+// sessions, the task records that it claimed last, and the rate limits that it was granted first,
+// until they have no claims and no used permits or an operator sets their limit. Operators can
+// clear all of these with Break, ResetLock, EndSessions and ForgetTask.
 //
 // # Levels
 //
@@ -366,7 +366,8 @@
 //     on claims.
 //   - Below 6, no head start is inherited: grant.Table.MayPass applies instead. Waiters for paused
 //     locks block trees, a tree that covers too much is TooManyLocks, and every head start on or
-//     below a tree needs a deadlock search.
+//     below a tree needs a deadlock search. At 5, an idle rate limit or delayed lock counts as one
+//     claim of the access token that used it first or lost it.
 //   - Below 6, tasks have no schedules or history, a revoked claim keeps its revision, and only the
 //     key that finished last can retry its FinishTask.
 package locktable

@@ -73,7 +73,7 @@ func (c *checker) lock(l *grant.Lock) {
 	for w := l.Waiters().First(); w != nil; w = w.Next() {
 		c.claim(w)
 	}
-	c.addUsageOf(chargedTo(l), quotaUsage{idle: 1})
+	c.charge(l, 1)
 	c.mustOf(c.t.level >= 5 || !l.Paused() && l.Sponsor() == "" && !l.Tree(), "its state is newer than the level")
 	c.mustOf(!l.Tree() || checkTree(&command.SetMember{Name: l.Name(), Tree: true}) == nil, "a tree has an invalid name")
 	if l.Limited() {

@@ -11,6 +11,7 @@ import (
 type quotaUsage struct {
 	claims   int // leases and waiters, counting a set once per lock
 	holds    int // the leases among them
+	rates    int // rate limits; see counters.charge
 	idle     int // idle locks; see chargedTo
 	sessions int
 	tasks    int // task records
@@ -34,7 +35,7 @@ func (u *counters) addUsageOf(name string, delta quotaUsage) {
 		return
 	}
 	q := u.usage[name]
-	q = quotaUsage{q.claims + delta.claims, q.holds + delta.holds, q.idle + delta.idle, q.sessions + delta.sessions, q.tasks + delta.tasks}
+	q = quotaUsage{q.claims + delta.claims, q.holds + delta.holds, q.rates + delta.rates, q.idle + delta.idle, q.sessions + delta.sessions, q.tasks + delta.tasks}
 	if q == (quotaUsage{}) {
 		delete(u.usage, name)
 	} else {
@@ -59,21 +60,45 @@ func (t *Table) checkQuota(r *grant.Request, ws []grant.LockRequest, waiting boo
 	if a == nil {
 		return nil
 	}
-	idle := q.idle
-	for _, w := range ws {
-		if w.Lock != nil && chargedTo(w.Lock) == a.GetName() {
-			idle-- // the claim replaces the charge
+	locks := q.claims + len(ws)
+	switch limit := int(a.GetMaxLocks()); {
+	case limit == 0 || len(ws) == 0: // a request that adds nothing is allowed even if the quota is exceeded
+	case t.level == 5:
+		if total := locks + q.idle - countIdleOf(a.GetName(), ws); total > limit && total > q.claims+q.idle {
+			return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks and has %d idle rate limits or lock delays; its quota (max_locks) is %d",
+				a.GetName(), q.claims, q.idle, limit)
 		}
+	case locks > limit:
+		return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks; its quota (max_locks) is %d", a.GetName(), q.claims, limit)
 	}
-	// A request that adds nothing is allowed even if the quota is exceeded.
-	if limit, total := int(a.GetMaxLocks()), q.claims+idle+len(ws); limit > 0 && total > limit && total > q.claims+q.idle {
-		return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks and has %d idle rate limits or lock delays; its quota (max_locks) is %d",
-			a.GetName(), q.claims, q.idle, limit)
+	if limit, n := int(a.GetMaxRateLimits()), countNewRates(ws); limit > 0 && n > 0 && q.rates+n > limit {
+		return t.reject(ShareUsed, "", "access token %q has created %d rate limits that are still in use; its quota (max_rate_limits) is %d", a.GetName(), q.rates, limit)
 	}
 	if limit := int(a.GetMaxWaiting()); waiting && limit > 0 && q.claims-q.holds+len(ws) > limit {
 		return t.reject(ShareUsed, "", "access token %q waits for %d locks and tasks; its quota (max_waiting) is %d", a.GetName(), q.claims-q.holds, limit)
 	}
 	return nil
+}
+
+// countIdleOf returns how many of ws are idle locks of the named access token. Level 5 counts idle
+// locks against max_locks, until a claim replaces the charge.
+func countIdleOf(name string, ws []grant.LockRequest) (n int) {
+	for _, w := range ws {
+		if w.Lock != nil && chargedTo(w.Lock) == name {
+			n++
+		}
+	}
+	return n
+}
+
+// countNewRates returns how many of ws would create a rate limit.
+func countNewRates(ws []grant.LockRequest) (n int) {
+	for _, w := range ws {
+		if w.Per > 0 && (w.Lock == nil || !w.Lock.Fixed()) {
+			n++
+		}
+	}
+	return n
 }
 
 // checkSessionQuota checks that the access token in a verified owner may open n more sessions.
@@ -92,8 +117,17 @@ func (t *Table) checkTaskQuota(verifiedOwner string) *Outcome {
 	return nil
 }
 
-// chargedTo returns the access token that l counts against, or "". A lock is charged to its sponsor
-// while only used permits or a lock delay keep it in the table.
+// charge adds l to the usage of its sponsor, or with sign = -1 subtracts it. A rate limit counts
+// from its first grant until it has no claims and no used permits, unless an operator defines it.
+func (u *counters) charge(l *grant.Lock, sign int) {
+	if l.Per() > 0 && l.Fixed() && !l.Limited() {
+		u.addUsageOf(l.Sponsor(), quotaUsage{rates: sign})
+	}
+	u.addUsageOf(chargedTo(l), quotaUsage{idle: sign})
+}
+
+// chargedTo returns the sponsor of l if only used permits or a lock delay keep l in the table, and
+// otherwise "".
 func chargedTo(l *grant.Lock) string {
 	if l.InUse() || l.Limited() || l.Taken() == 0 && l.BlockedUntil() == 0 {
 		return ""
@@ -113,7 +147,7 @@ func (t *Table) sponsor(c *grant.Claim) {
 func (t *Table) uncharge(l *grant.Lock) {
 	if l.Sponsor() != "" && !t.uncharged[l] {
 		t.markUncharged(l)
-		t.addUsageOf(chargedTo(l), quotaUsage{idle: -1})
+		t.charge(l, -1)
 	}
 }
 
@@ -127,7 +161,7 @@ func (t *Table) markUncharged(l *grant.Lock) {
 // recharge charges the locks that have changed according to their new state.
 func (t *Table) recharge() {
 	for l := range t.uncharged { // the order does not affect the sums
-		t.addUsageOf(chargedTo(l), quotaUsage{idle: 1})
+		t.charge(l, 1)
 	}
 	t.uncharged = nil
 }

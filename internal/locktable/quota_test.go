@@ -97,9 +97,17 @@ func TestLockAndWaiterQuotas(t *testing.T) {
 // quotaTable returns a table with an access token "web" that has all quotas set to 2, and a
 // function that runs a script as that access token and checks the last outcome.
 func quotaTable(t *testing.T) (*Table, func(script string, want Code)) {
-	table := newTable(testSettings())
+	return quotaTableAt(t, command.Version)
+}
+
+func quotaTableAt(t *testing.T, level uint32) (*Table, func(script string, want Code)) {
+	table := New(testSettings())
+	table.raiseLevel(level)
 	a := proto.CloneOf(putAccess("web", "lock:*").GetPutAccessToken().GetAccessToken())
 	a.MaxLocks, a.MaxSessions, a.MaxTasks = 2, 2, 2
+	if level >= 6 {
+		a.MaxRateLimits = 2
+	}
 	table.Apply(0, []*command.Command{command.FromPutAccessToken(&command.PutAccessToken{AccessToken: a})})
 	return table, func(script string, want Code) {
 		t.Helper()
@@ -115,7 +123,7 @@ func quotaTable(t *testing.T) (*Table, func(script string, want Code)) {
 	}
 }
 
-func TestIdleRateLimitsCountAgainstTheQuota(t *testing.T) {
+func TestRateLimitQuota(t *testing.T) {
 	table, expect := quotaTable(t)
 	const rate = " slots=5 per=100 ttl=1 @web"
 	expect("acquire a r1"+rate+"; release a; acquire b r2"+rate+"; release b", Released)
@@ -126,13 +134,34 @@ func TestIdleRateLimitsCountAgainstTheQuota(t *testing.T) {
 	}
 	expect("reset r1; acquire d r3"+rate+"; release d", Released)
 	expect("limit r2 5 keep; acquire e r4"+rate+"; release e", Released)
-	expect("acquire f db ttl=1 @web", ShareUsed)
+	expect("acquire f r5"+rate, ShareUsed)
+	expect("acquire f r2"+rate+"; release f", Released) // an operator defines this one
 	table.Apply(200e9, nil)
-	expect("acquire f set=x,y ttl=1 @web", Granted)
+	expect("acquire g r5"+rate, Granted)
+	expect("acquire h r6"+rate+"; release h; acquire i r7"+rate, ShareUsed) // a held one counts too
 }
 
-func TestLockDelaysCountAgainstTheQuota(t *testing.T) {
+func TestIdleLocksDoNotCountAgainstMaxLocks(t *testing.T) {
 	table, expect := quotaTable(t)
+	const rate = " slots=5 per=100 ttl=1 @web"
+	expect("acquire a r1"+rate+"; release a; acquire b r2"+rate+"; release b", Released)
+	expect("acquire c set=x,y ttl=1 lock-delay=100 @web", Granted)
+	table.Apply(2e9, nil)
+	expect("acquire d set=v,w ttl=1 @web", Granted)
+	expect("acquire e z ttl=1 @web", ShareUsed)
+}
+
+func TestIdleRateLimitsCountAgainstMaxLocksAtLevel5(t *testing.T) {
+	_, expect := quotaTableAt(t, 5)
+	const rate = " slots=5 per=100 ttl=1 @web"
+	expect("acquire a r1"+rate+"; release a; acquire b r2"+rate+"; release b", Released)
+	expect("acquire c r1"+rate+"; release c", Released)
+	expect("acquire d db ttl=1 @web", ShareUsed)
+	expect("raise 6; acquire d db ttl=1 @web", Granted)
+}
+
+func TestLockDelaysCountAgainstMaxLocksAtLevel5(t *testing.T) {
+	table, expect := quotaTableAt(t, 5)
 	expect("acquire a set=x,y ttl=1 lock-delay=100 @web", Granted)
 	table.Apply(2e9, nil)
 	expect("acquire b z ttl=1 @web", ShareUsed)

@@ -217,7 +217,7 @@ func (r *restorer) restoreLock(x *command.LockRecord) error {
 			return err
 		}
 	}
-	r.table.addUsageOf(chargedTo(l), quotaUsage{idle: 1})
+	r.table.charge(l, 1)
 	r.count.Locks++
 	return nil
 }

@@ -64,7 +64,7 @@ type LockInfo struct {
 	Blocking int
 	// Election is true if the first holder or the first waiter is a candidate in a leader election.
 	Election bool
-	// ChargedTo is the access token whose quota this lock counts against while it is idle.
+	// ChargedTo is the access token whose used permits or lock delay keep this idle lock in the table.
 	ChargedTo string
 	// Ask is the pending request to release the lock, or nil.
 	Ask *AskInfo

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
@@ -35,6 +36,11 @@ func (s *Service) AcquireOrPark(c ParkingClient, a Queued, p Policy) (locktable.
 func (s *Service) acquire(c Client, a Queued, p Policy, canPark bool) (out locktable.Outcome, _ *Parked, err error) {
 	if err := s.authorize(c.Caller(), ownerOf(a), func() (acl.Permission, []string) { return requiredToAcquire(a) }); err != nil {
 		return out, nil, err
+	}
+	if l, ok := a.(*command.Acquire); ok {
+		if err := s.CheckHeadStart(c.Caller(), time.Duration(l.GetHeadStart())); err != nil {
+			return out, nil, err
+		}
 	}
 	r := request{svc: s, client: c, a: a, policy: p}
 	if a.GetWait() == 0 {

@@ -272,3 +272,24 @@ func TestTokenApplyRejectsOversizedInput(t *testing.T) {
 	text := "tokens: []\n#" + strings.Repeat("x", values.MaxFile)
 	doubledutch(t, "token", "apply", "-", "--prune").withStdin(text).check(exitcode.Usage, "standard input is larger than 8 MiB")
 }
+
+func TestTokenRateLimitQuotaAndMaxHeadStart(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	ann := strings.TrimSpace(s.client("token", "create", "ann", "--allow", "admin").check(exitcode.OK, "").out)
+	s.client("token", "create", "web", "--allow", "lock:*", "--max-rate-limits", "3", "--max-head-start", "0").as(ann).check(exitcode.OK, "")
+	s.client("token", "show", "web").as(ann).check(exitcode.OK, "MAX RATE LIMITS  3\nMAX HEAD START   0")
+	apply := func(text, want string) {
+		t.Helper()
+		if r := s.client("token", "apply", "-").withStdin(text).as(ann).check(exitcode.OK, ""); r.out != want {
+			t.Errorf("applying %q printed %q, want %q", text, r.out, want)
+		}
+	}
+	const web = "tokens:\n  - name: web\n    rights: [\"lock:*\"]\n"
+	apply(web+"    max_rate_limits: 3\n    max_head_start: 0\n", "")
+	apply(web+"    max_head_start: 90m\n", "changed web (max_head_start, max_rate_limits)\n")
+	apply(s.client("token", "ls", "--json").as(ann).check(exitcode.OK, "5400").out, "")
+	apply(web, "changed web (max_head_start)\n")
+	apply(web+"    max_head_start: unlimited\n", "")
+	s.client("token", "change", "web", "--max-head-start", "4000d").as(ann).check(exitcode.Usage, "at most 3660d")
+}

@@ -29,17 +29,21 @@ type tokenSpec struct {
 	Audience    string       `env:"DOUBLEDUTCH_TOKEN_AUDIENCE" placeholder:"TEXT" yaml:"audience" help:"Audience that the OIDC tokens must have."`
 	Claims      claims       `name:"claim" env:"DOUBLEDUTCH_TOKEN_CLAIM" placeholder:"NAME=VALUE" yaml:"claims" help:"JWT claim that the OIDC tokens must have. The value may end with *. Can be repeated; if a claim has several values, one must match."`
 	Certificate string       `env:"DOUBLEDUTCH_TOKEN_CERTIFICATE" placeholder:"NAME" yaml:"certificate" help:"Authenticate with client certificates for this DNS name, URI, email address or common name instead of a secret."`
-	MaxLocks    *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_LOCKS" placeholder:"N" yaml:"max_locks" help:"Quota of locks and tasks that its clients may hold or wait for, including their idle rate limits; 0 is unlimited."`
+	MaxLocks    *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_LOCKS" placeholder:"N" yaml:"max_locks" help:"Quota of locks and tasks that its clients may hold or wait for; 0 is unlimited."`
 	MaxWaiting  *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_WAITING" placeholder:"N" yaml:"max_waiting" help:"Quota of queue positions that its clients may have, in total; 0 is unlimited."`
 	MaxRequests *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_REQUESTS" placeholder:"N" yaml:"max_requests" help:"Requests per second that each node accepts from its clients; 0 is unlimited."`
 	MaxSessions *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_SESSIONS" placeholder:"N" yaml:"max_sessions" help:"Quota of open sessions; 0 is unlimited."`
 	MaxTasks    *quota       `env:"DOUBLEDUTCH_TOKEN_MAX_TASKS" placeholder:"N" yaml:"max_tasks" help:"Quota of task records, including finished ones; 0 is unlimited."`
+
+	MaxRateLimits *quota        `env:"DOUBLEDUTCH_TOKEN_MAX_RATE_LIMITS" placeholder:"N" yaml:"max_rate_limits" help:"Quota of rate limits that its clients have created and that are still in use; 0 is unlimited."`
+	MaxHeadStart  *maxHeadStart `env:"DOUBLEDUTCH_TOKEN_MAX_HEAD_START" placeholder:"DURATION" yaml:"max_head_start" help:"Longest head start that its clients may ask for, or unlimited; 0 allows none."`
 }
 
 // quotas returns the quotas by their field names. Those that were not given are nil.
 func (t *tokenSpec) quotas() map[string]*quota {
 	return map[string]*quota{
 		"max_locks": t.MaxLocks, "max_waiting": t.MaxWaiting, "max_requests": t.MaxRequests, "max_sessions": t.MaxSessions, "max_tasks": t.MaxTasks,
+		"max_rate_limits": t.MaxRateLimits,
 	}
 }
 
@@ -64,6 +68,9 @@ func (t *tokenSpec) body() map[string]any {
 		if n != nil {
 			b[name] = *n
 		}
+	}
+	if t.MaxHeadStart != nil {
+		b["max_head_start"] = *t.MaxHeadStart
 	}
 	return b
 }

@@ -244,6 +244,8 @@ func (t *fileToken) compare(a *tokenResponse, path string) *step {
 		want := *cmp.Or(given, new(quota))
 		differs(name, uint32(want) != a.quotas()[name], want)
 	}
+	want, have := *cmp.Or(t.MaxHeadStart, new(anyHeadStart)), *cmp.Or(a.MaxHeadStart, new(float64(anyHeadStart)))
+	differs("max_head_start", float64(want) != have, want)
 	if len(body) == 0 {
 		return nil
 	}

@@ -30,12 +30,16 @@ type tokenResponse struct {
 	Created     time.Time           `json:"created"`
 	By          string              `json:"by"`
 	Secret      string              `json:"secret"`
+
+	MaxRateLimits uint32   `json:"max_rate_limits"`
+	MaxHeadStart  *float64 `json:"max_head_start"` // seconds; nil means unlimited
 }
 
 // quotas returns the quotas by their field names.
 func (a *tokenResponse) quotas() map[string]uint32 {
 	return map[string]uint32{
 		"max_locks": a.MaxLocks, "max_waiting": a.MaxWaiting, "max_requests": a.MaxRequests, "max_sessions": a.MaxSessions, "max_tasks": a.MaxTasks,
+		"max_rate_limits": a.MaxRateLimits,
 	}
 }
 
@@ -126,6 +130,9 @@ func (a *tokenResponse) print(c *cmdutil.Console) error {
 		if quotas[name] > 0 {
 			rows = append(rows, [2]string{strings.ToUpper(strings.ReplaceAll(name, "_", " ")), fmt.Sprint(quotas[name])})
 		}
+	}
+	if a.MaxHeadStart != nil {
+		rows = append(rows, [2]string{"MAX HEAD START", cmdutil.FormatSeconds(*a.MaxHeadStart)})
 	}
 	for _, row := range rows {
 		if row[1] != "" {

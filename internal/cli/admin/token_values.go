@@ -13,6 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
 // permission is a permission in its canonical spelling.
@@ -74,6 +75,27 @@ func (b *quota) UnmarshalText(text []byte) error {
 	n, err := cmdutil.ParseNumber(values.Unquote(string(text)), math.MaxUint32)
 	*b = quota(n)
 	return err
+}
+
+// maxHeadStart is the longest head start that an access token allows, in seconds.
+type maxHeadStart float64
+
+// anyHeadStart is the maxHeadStart that removes the maximum.
+const anyHeadStart maxHeadStart = -1
+
+// UnmarshalText parses a duration or "unlimited".
+func (m *maxHeadStart) UnmarshalText(text []byte) error {
+	s := values.Unquote(string(text))
+	if s == "unlimited" {
+		*m = anyHeadStart
+		return nil
+	}
+	d, err := values.Duration(s)
+	if err != nil || d > locktable.MaxHeadStart {
+		return fmt.Errorf("%.100q is not a valid head start; use a duration such as 1h, of at most %dd, or unlimited", s, locktable.MaxHeadStart/(24*time.Hour))
+	}
+	*m = maxHeadStart(d.Round(time.Millisecond).Seconds())
+	return nil
 }
 
 // claims maps each required JWT claim to its accepted values.

@@ -35,7 +35,7 @@ var leaseOptions = []field[acquireBody]{
 	bind("owner", readString, func(b *acquireBody) *string { return &b.owner }),
 	bind("metadata", readString, func(b *acquireBody) *string { return &b.metadata }),
 	bind("lock_delay", readDelay, func(b *acquireBody) *time.Duration { return &b.lockDelay }),
-	bind("head_start", readDelay, func(b *acquireBody) *time.Duration { return &b.headStart }),
+	bind("head_start", readHeadStart, func(b *acquireBody) *time.Duration { return &b.headStart }),
 }
 
 // The fields of the two acquire requests, and of an element of "names" or "any".

@@ -86,6 +86,17 @@ func readDelay(v jsontext.Value) (time.Duration, error) {
 	return d, err
 }
 
+var errHeadStart = errors.New("must be at most " + service.SecondsText(locktable.MaxHeadStart) + " seconds")
+
+// readHeadStart is like readDelay, but its error names the maximum that the lock table enforces.
+func readHeadStart(v jsontext.Value) (time.Duration, error) {
+	d, err := readDelay(v)
+	if errors.Is(err, errTooLong) {
+		err = errHeadStart
+	}
+	return d, err
+}
+
 // readUint32 reads a whole number that is at least least.
 func readUint32(v jsontext.Value, least uint32) (uint32, error) {
 	n, err := strconv.ParseUint(string(v), 10, 32)

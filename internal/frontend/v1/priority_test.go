@@ -75,6 +75,7 @@ func TestInvalidHeadStart(t *testing.T) {
 	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"head_start":-1}`)
 	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"head_start":"1h"}`)
 	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/a", `{"head_start":1}`)
-	srv.Problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"head_start":316224001}`)
+	wantDetail(t, srv.Problem(400, apierr.CodeInvalidRequest, "POST", "/v1/locks/a", `{"head_start":316224001}`), " 316224000 seconds")
+	wantDetail(t, srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/locks/a", `{"head_start":1e10}`), " 316224000 seconds")
 	srv.OK("POST", "/v1/locks/a", `{"head_start":316224000}`)
 }

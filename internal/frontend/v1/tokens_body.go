@@ -3,6 +3,7 @@ package v1
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -12,6 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
 // tokenBody is the body of POST /v1/tokens/{name} and /change, as one change per field.
@@ -60,6 +62,8 @@ var tokenFields = []field[tokenBody]{
 	tokenField("max_waiting", readQuota, func(a *command.AccessToken, x uint32) { a.MaxWaiting = x }),
 	tokenField("max_sessions", readQuota, func(a *command.AccessToken, x uint32) { a.MaxSessions = x }),
 	tokenField("max_tasks", readQuota, func(a *command.AccessToken, x uint32) { a.MaxTasks = x }),
+	tokenField("max_rate_limits", readQuota, func(a *command.AccessToken, x uint32) { a.MaxRateLimits = x }),
+	tokenField("max_head_start", readMaxHeadStart, func(a *command.AccessToken, x *int64) { a.MaxHeadStart = x }),
 	tokenField("max_requests", readQuota, func(a *command.AccessToken, x uint32) { a.MaxRequests = x }),
 }
 
@@ -190,3 +194,19 @@ var latest = time.Unix(0, 1<<63-1)
 
 // readQuota reads a quota, where 0 means unlimited.
 func readQuota(v jsontext.Value) (uint32, error) { return readUint32(v, 0) }
+
+// readMaxHeadStart reads a head start, or -1 for no maximum, for which it returns nil. Unlike in a
+// quota, 0 cannot mean unlimited, because it is the way to forbid head starts.
+func readMaxHeadStart(v jsontext.Value) (*int64, error) {
+	if d, err := readSeconds(v); err == nil && d == -time.Second {
+		return nil, nil
+	}
+	d, err := readHeadStart(v)
+	if d > locktable.MaxHeadStart {
+		err = errHeadStart
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w, or -1 for no maximum", err)
+	}
+	return new(int64(d)), nil
+}

@@ -57,5 +57,5 @@ func attributesOf(a *command.AccessToken) []attribute {
 		}
 		attributes = append(attributes, attribute{q.name, text})
 	}
-	return attributes
+	return append(attributes, attribute{"max_head_start", maxHeadStartText(a)})
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // appendToken appends an access token without its closing brace. It never includes the hashes.
@@ -38,6 +39,9 @@ func appendPermissions(b []byte, a *command.AccessToken, now time.Time) []byte {
 			b = appendNumber(appendString(b, ",", q.name), ":", q.n)
 		}
 	}
+	if text := maxHeadStartText(a); text != "" {
+		b = append(append(b, `,"max_head_start":`...), text...)
+	}
 	return b
 }
 
@@ -63,5 +67,15 @@ func quotasOf(a *command.AccessToken) []quota {
 		{"max_requests", a.GetMaxRequests()},
 		{"max_sessions", a.GetMaxSessions()},
 		{"max_tasks", a.GetMaxTasks()},
+		{"max_rate_limits", a.GetMaxRateLimits()},
 	}
+}
+
+// maxHeadStartText returns the longest head start that a allows, in seconds, or "" if it allows
+// any. a may be nil.
+func maxHeadStartText(a *command.AccessToken) string {
+	if a == nil || a.MaxHeadStart == nil {
+		return ""
+	}
+	return service.SecondsText(time.Duration(a.GetMaxHeadStart()))
 }

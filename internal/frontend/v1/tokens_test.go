@@ -305,3 +305,40 @@ func TestPostVerifyIsExemptFromTheRequestQuota(t *testing.T) {
 		}
 	})
 }
+
+func TestRateLimitsHaveTheirOwnQuota(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	admin := bearer(servertest.CanaryAPIKey)
+	web := bearer(createToken(srv, "web", `"rights":["lock:*"],"max_locks":1,"max_rate_limits":2`, admin))
+	wantFields(t, srv.OK("GET", "/v1/tokens/self", "", web...), "max_rate_limits=2")
+	for i, name := range []string{"/v1/locks/a", "/v1/locks/b"} {
+		srv.OK("POST", name, `{"slots":9,"per":3600,"key":"`+key(i)+`"}`, web...)
+		srv.OK("DELETE", name, "", append(web, "Lock-Key", key(i))...)
+	}
+	wantDetail(t, srv.Problem(429, apierr.CodeShareUsed, "POST", "/v1/locks/c", `{"slots":9,"per":3600}`, web...), "(max_rate_limits) is 2")
+	srv.OK("POST", "/v1/locks/mutex", "", web...)
+}
+
+func TestMaxHeadStart(t *testing.T) {
+	srv := servertest.Start(t, servertest.WithAPIKey)
+	admin := bearer(servertest.CanaryAPIKey)
+	web := bearer(createToken(srv, "web", `"rights":["lock:*"],"max_head_start":60`, admin))
+	wantFields(t, srv.OK("GET", "/v1/tokens/self", "", web...), "max_head_start=60")
+	srv.OK("POST", "/v1/locks/a", `{"head_start":60}`, web...)
+	wantDetail(t, srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/locks/b", `{"head_start":60.5}`, web...), "at most 60 seconds (max_head_start), and the request asks for 60.5")
+	srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/locks", `{"names":["b","c"],"head_start":61}`, web...)
+
+	wantFields(t, srv.OK("POST", "/v1/tokens/web/change", `{"max_head_start":0}`, admin...), "max_head_start=0")
+	srv.Problem(403, apierr.CodeForbidden, "POST", "/v1/locks/b", `{"head_start":1}`, web...)
+
+	// A head start that a session inherits is not one that it asked for.
+	session := `"session":"` + srv.OK("POST", "/v1/sessions", `{"ttl":600}`, web...)["id"].(string) + `"`
+	srv.OK("POST", "/v1/locks/t%2F1", "{"+session+"}", web...)
+	srv.Do("POST", "/v1/locks/t%2F", `{"tree":true,"wait":600,"poll":0.001}`, admin...)
+	srv.Problem(409, apierr.CodeHeld, "POST", "/v1/locks/t%2F2", "", web...)
+	srv.OK("POST", "/v1/locks/t%2F2", "{"+session+"}", web...)
+
+	wantFields(t, srv.OK("POST", "/v1/tokens/web/change", `{"max_head_start":-1}`, admin...), "max_head_start=<nil>")
+	srv.OK("POST", "/v1/locks/b", `{"head_start":316224000}`, web...)
+	wantDetail(t, srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tokens/web/change", `{"max_head_start":-2}`, admin...), "or -1 for no maximum")
+}
