@@ -87,6 +87,9 @@ func (t *Table) renew(r *command.Renew) Outcome {
 		if c == nil {
 			return t.notHeld(r.GetKey())
 		}
+		// A renewal normally proves that the client has seen its grant, and clears the request ID.
+		// But a node also renews on the client's behalf, just before it delivers a grant. It then
+		// names the request ID, which must survive so that a failed delivery can be abandoned.
 		unseen := r.GetRequestId() != 0 && c.RequestID() == r.GetRequestId()
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
 		if unseen {
