@@ -375,6 +375,8 @@ func (m *model) timedOut(c *mClaim) {
 	for _, x := range c.all() {
 		e := m.event(EventTimedOut, x)
 		e.Holder, e.Expected, e.BlockedBy = m.holder(x.lock), m.expectedForNewcomer(x.lock, x.take), m.blockedBy(x)
+		behind := slices.ContainsFunc(m.waiters(x.lock), func(w *mClaim) bool { return !x.rank.before(w.rank) })
+		e.Available = e.BlockedBy == nil && !behind && m.eligible(x.lock, x.mode, x.slots, x.take)
 	}
 }
 

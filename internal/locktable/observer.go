@@ -89,6 +89,8 @@ func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 	case h == grant.TimedOut:
 		e.Holder, e.Expected = t.describeLock(l), t.past.ExpectedWait(t.Now(), l, l.Waiters().Len()+1, c.Take())
 		e.BlockedBy = optionalBlocker(t.grants.BlockerOf(c))
+		next := l.Waiters().First()
+		e.Available = e.BlockedBy == nil && l.Grantable(c.Mode(), c.Take()) && (next == nil || c.Rank().Before(next.Rank()))
 	case (h == grant.Evicted || h == grant.Withdrawn) && t.level >= 5 && l.Limited() && !l.Paused() && c.Take() > l.Slots():
 		e.Reason = fmt.Sprintf("the limit of lock %q was set to %d slots, fewer than the %d that the request needs", l.Name(), l.Slots(), c.Take())
 	}

@@ -325,7 +325,10 @@ type Event struct {
 	Kind EventKind
 	// Tree is true if Lock is a subtree lock.
 	Tree bool
-	Lock string
+	// Available is true in EventTimedOut if the set or pool could have had Lock, and so waited for
+	// its other locks.
+	Available bool
+	Lock      string
 	// Key is secret and must be shown only to its owner.
 	Key Key
 	// RequestID says which of several requests with the same key the event concerns.

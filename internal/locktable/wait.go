@@ -1,5 +1,7 @@
 package locktable
 
+import "slices"
+
 // EndsWait reports whether an event of this kind decides the outcome of a blocked request.
 func (k EventKind) EndsWait() bool {
 	switch k {
@@ -19,6 +21,9 @@ func WaitOutcome(now Time, events []Event) Outcome {
 		n++
 	}
 	events = events[:n]
+	if e.Kind == EventTimedOut { // describe a lock that the request was waiting for
+		e = &events[max(0, slices.IndexFunc(events, func(e Event) bool { return !e.Available }))]
+	}
 	o := Outcome{Mode: e.Mode, Slots: e.Slots, Permits: e.Permits, Waited: e.Waited, Locks: e.Lock, Now: now, Task: e.Task}
 	switch e.Kind {
 	case EventTaskWaitEnded:
@@ -31,10 +36,7 @@ func WaitOutcome(now Time, events []Event) Outcome {
 			o.describeGrantedSet(events)
 		}
 	case EventTimedOut:
-		o.Code, o.Holder, o.Expected = Held, e.Holder, e.Expected
-		for i := 0; i < n && o.BlockedBy == nil; i++ {
-			o.BlockedBy = events[i].BlockedBy
-		}
+		o.Code, o.Holder, o.Expected, o.BlockedBy = Held, e.Holder, e.Expected, e.BlockedBy
 	default:
 		o.Code = Cancelled
 		for i := range events {
