@@ -25,6 +25,16 @@ func OuterKeyFiles() []string {
 	return files
 }
 
+// outerKeys returns the lock keys of the enclosing runs.
+func outerKeys() (keys []string) {
+	for _, file := range OuterKeyFiles() {
+		if key, err := cmdutil.ReadLockKey(file, nil); err == nil { // otherwise that run has ended
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
 // IsOuterTask reports whether the run that encloses this process holds the claim on the task.
 func IsOuterTask(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) bool {
 	var a taskResponse

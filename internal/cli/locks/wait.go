@@ -34,11 +34,16 @@ func (r *Request) Acquire(ctx context.Context, more ...dd.LockOption) (*dd.Lease
 		lease, err := r.send(ctx, options)
 		return lease, cmdutil.Explain(err)
 	}
-	if name := r.blockedByOuterRun(ctx); name != "" {
+	keys := outerKeys()
+	if name := r.blockedByOuterRun(ctx, keys); name != "" {
 		text := fmt.Sprintf("%q is held by the run that started this command, so it would wait for itself", name)
 		return nil, exitcode.With(exitcode.Held, cmdutil.Reword(dd.ErrHeld, text))
 	}
 	stop := ReportProgress(r.Console, r.Verbose, r.status)
+	if items := r.outerItems(ctx, keys); items != nil {
+		lease, err := r.sendPastTrees(ctx, items, options)
+		return lease, stop(err)
+	}
 	lease, err := r.send(ctx, append(options, dd.OnPlace(func(p dd.Place) { r.position.Store(&p) })))
 	return lease, stop(err)
 }
@@ -56,13 +61,7 @@ func (r *Request) send(ctx context.Context, options []dd.LockOption) (*dd.Lease,
 
 // blockedByOuterRun detects a request that can never be granted because the runs that enclose this
 // process hold what it needs. It returns the name of such a lock, or "".
-func (r *Request) blockedByOuterRun(ctx context.Context) string {
-	var keys []string
-	for _, file := range OuterKeyFiles() {
-		if key, err := cmdutil.ReadLockKey(file, nil); err == nil { // otherwise that run has ended
-			keys = append(keys, key)
-		}
-	}
+func (r *Request) blockedByOuterRun(ctx context.Context, keys []string) string {
 	spare := len(r.Options.names) - r.Options.needed()
 	for _, name := range r.Options.names {
 		held := name
