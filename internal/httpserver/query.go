@@ -114,12 +114,26 @@ func listOf(values []jsontext.Value) jsontext.Value {
 	return append(list, ']')
 }
 
+// RejectTree returns an error if q asks for a subtree lock. The APIs that have none ignore unknown
+// parameters, but a client must not believe that it holds a subtree when it holds one name.
+func RejectTree(q url.Values) error {
+	for _, v := range q["tree"] {
+		if v != "false" && v != "0" {
+			return apierr.InvalidField("tree", `This API has no subtree locks. Acquire one with POST /v1/locks/{name} and "tree": true.`)
+		}
+	}
+	return nil
+}
+
 // TTLAndWait returns the TTL and the wait of a text API or classic API request. The TTL comes from
 // lifetime, the path segment, or from the query if lifetime is nil. The defaults are the service's
 // default TTL and no wait.
 func (c *Call) TTLAndWait(svc *service.Service, lifetime []string) (ttl, wait time.Duration, err error) {
 	q, err := c.Query()
 	if err != nil {
+		return 0, 0, err
+	}
+	if err := RejectTree(q); err != nil {
 		return 0, 0, err
 	}
 	hint := " If the lock name contains a slash, encode it as %2F."

@@ -29,13 +29,28 @@ func checkTree(w lockSpec) error {
 	}
 	switch name := w.GetName(); {
 	case !strings.HasSuffix(name, "/"):
-		return fmt.Errorf("the name of a subtree lock must end with a slash, as in %q", name+"/")
+		return notATreeName(name)
 	case strings.Count(name, "/") > MaxTreeDepth:
 		return fmt.Errorf("the name of a subtree lock may have %d slashes, and this one has %d", MaxTreeDepth, strings.Count(name, "/"))
 	case w.GetSlots() != 0 || w.GetTake() > 1 || w.GetPer() != 0:
 		return errors.New("a subtree lock is a read-write lock and cannot have slots, take or per")
 	}
 	return nil
+}
+
+// notATreeName returns the error for a subtree lock whose name lacks the final slash. It never
+// suggests a name with an asterisk, which would be accepted and cover none of the intended locks.
+func notATreeName(name string) error {
+	const rule = "the name of a subtree lock must end with a slash"
+	prefix, _, wildcard := strings.Cut(name, "*")
+	parent := prefix[:strings.LastIndexByte(prefix, '/')+1]
+	switch {
+	case !wildcard:
+		return fmt.Errorf(rule+", as in %q", name+"/")
+	case parent == "":
+		return errors.New(rule + " and has no wildcards")
+	}
+	return fmt.Errorf(rule+" and has no wildcards; %q covers every name that starts with it", parent)
 }
 
 // errTreeTooLarge is Invalid and not a full table, because clients retry the latter.

@@ -110,3 +110,13 @@ func TestTooLargeTreeIsNeverGranted(t *testing.T) {
 		t.Errorf("got %+v, want Invalid", o)
 	}
 }
+
+func TestHintForATreeNameHasNoWildcard(t *testing.T) {
+	for name, want := range map[string]string{
+		"web": `as in "web/"`, "web/*": `"web/" covers`, "web/**": `"web/" covers`, "web/a*": `"web/" covers`, "a/*/b": `"a/" covers`, "*": "has no wildcards",
+	} {
+		if got := notATreeName(name).Error(); !strings.Contains(got, want) || strings.Contains(got, "*") {
+			t.Errorf("%s: got %q, want %q and no asterisk", name, got, want)
+		}
+	}
+}

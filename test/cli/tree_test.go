@@ -45,11 +45,12 @@ func TestWaitingMessageNamesTheSubtreeLock(t *testing.T) {
 
 func TestTreeUsageErrors(t *testing.T) {
 	for want, args := range map[string][]string{
-		`write "t/"`:               {"acquire", "--tree", "t"},
-		"not one of the requested": {"acquire", "--tree-on", "u/", "t/"},
-		"a pool cannot contain":    {"acquire", "--tree", "--any", "t/,u/"},
-		"has no permits":           {"acquire", "--tree", "--slots", "2", "t/"},
-		"--tree needs a lock name": {"run", "--tree", "--once", "t/", "--", "true"},
+		`write "t/"`:                {"acquire", "--tree", "t"},
+		`no wildcards; "t/" covers`: {"acquire", "--tree", "t/*"},
+		"not one of the requested":  {"acquire", "--tree-on", "u/", "t/"},
+		"a pool cannot contain":     {"acquire", "--tree", "--any", "t/,u/"},
+		"has no permits":            {"acquire", "--tree", "--slots", "2", "t/"},
+		"--tree needs a lock name":  {"run", "--tree", "--once", "t/", "--", "true"},
 	} {
 		doubledutch(t, args...).check(exitcode.Usage, want)
 	}
@@ -65,4 +66,35 @@ func TestCommandsNameTheTreeThatBlocksALock(t *testing.T) {
 	const cause = `blocked by "tenant/" (held by migration)`
 	s.client("ask", "tenant/invoice", "--reason", "late").check(exitcode.NotHeld, cause)
 	s.client("break", "tenant/invoice", "--reason", "late", "--yes").check(exitcode.NotHeld, cause)
+}
+
+// A command inside a run passes a tree that waits for that run.
+func TestNestedCommandDoesNotWaitForATreeThatWaitsForItsRun(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	key := s.client("acquire", "--ttl", "1h", "t/a").check(exitcode.OK, "").out
+	nested := func(args ...string) *program {
+		return s.client(append([]string{"acquire", "--wait", "forever"}, args...)...).withEnv("DOUBLEDUTCH_KEY_FILE=" + tempFile(t, key))
+	}
+	s.startWaiter(t, "t/", "1", "acquire", "--wait", "forever", "--head-start", "1h", "--tree", "t/")
+	nested("t/b").check(exitcode.OK, "")
+	nested("t/c,u").check(exitcode.OK, "")
+	nested("--any", "t/b,t/d").check(exitcode.OK, "")
+	s.client("acquire", "t/e").check(exitcode.Held, `subtree lock "t/"`)
+}
+
+func TestNestedCommandReportsATreeThatItCannotPass(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	ann := strings.TrimSpace(s.client("token", "create", "ann", "--allow", "admin", "--max-head-start", "0").check(exitcode.OK, "").out)
+	key := s.client("acquire", "--ttl", "1h", "t/a").as(ann).check(exitcode.OK, "").out
+	tree := s.client("acquire", "--wait", "forever", "--tree", "t/").as(ann).command(t.Context())
+	if err := tree.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = tree.Wait() })
+	waitFor(t, func() bool { return strings.Contains(s.client("show", "t/").as(ann).run().out, "1 waiting") })
+	s.client("acquire", "--wait", "forever", "t/b").as(ann).withEnv("DOUBLEDUTCH_KEY_FILE="+tempFile(t, key)).
+		check(exitcode.Held, `would cause a deadlock: it is blocked by "t/"`)
 }

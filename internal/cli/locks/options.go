@@ -139,6 +139,8 @@ func (o *Options) checkEachLock(s *cmdutil.Sources) error {
 		switch slots, take := o.Slots.get(name), o.Take.get(name); {
 		case o.isTree(name) && o.IsPool():
 			return errors.New("--any and --tree contradict each other: a pool cannot contain subtree locks")
+		case o.isTree(name) && !strings.HasSuffix(name, "/") && strings.Contains(name, "*"):
+			return errWildcardTree(name)
 		case o.isTree(name) && !strings.HasSuffix(name, "/"):
 			return fmt.Errorf("the name of a subtree lock must end with a slash; write %q, or select the subtree locks of a list with --tree-on", name+"/")
 		case o.isTree(name) && (slots > 0 || take > 1 || o.Per.get(name) > 0):

@@ -16,6 +16,17 @@ func covers(tree, name string) bool {
 	return name != tree && strings.HasSuffix(tree, "/") && strings.HasPrefix(name, tree)
 }
 
+// errWildcardTree rejects a subtree lock that is written like a permission. Appending a slash would
+// make the name valid, but it would cover none of the intended locks.
+func errWildcardTree(name string) error {
+	text := "the name of a subtree lock must end with a slash and has no wildcards"
+	prefix, _, _ := strings.Cut(name, "*")
+	if parent := prefix[:strings.LastIndexByte(prefix, '/')+1]; parent != "" {
+		text += fmt.Sprintf("; %q covers every name that starts with it", parent)
+	}
+	return errors.New(text)
+}
+
 // blockerName returns the name of a blocker's lock, or "" if b is nil.
 func blockerName(b *dd.Blocker) string {
 	if b == nil {

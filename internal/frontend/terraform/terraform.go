@@ -90,6 +90,9 @@ func (h *handler) parseDurations(c *httpserver.Call, a *command.Acquire) error {
 	if err != nil {
 		return err
 	}
+	if err := httpserver.RejectTree(q); err != nil {
+		return err
+	}
 	longest, err := h.svc.MaxTTL(c)
 	if err != nil {
 		return err

@@ -227,7 +227,7 @@ func TestBadRequests(t *testing.T) {
 	for _, body := range []string{"", "x", "{}", `{"ID":""}`, `{"ID":7}`, `{"version":4,"serial":1}`, `[]`} {
 		r.want(400, "LOCK", "prod", body)
 	}
-	for _, query := range []string{"ttl=0", "ttl=soon", "ttl=", "ttl=1&ttl=2", "wait=x", "ttl=400d"} {
+	for _, query := range []string{"ttl=0", "ttl=soon", "ttl=", "ttl=1&ttl=2", "wait=x", "ttl=400d", "tree=true"} {
 		r.want(400, "LOCK", "prod?"+query, one)
 	}
 	r.want(400, "LOCK", "%00", one)

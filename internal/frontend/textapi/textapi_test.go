@@ -55,7 +55,7 @@ func TestInvalidInputIsRejected(t *testing.T) {
 	long := strings.Repeat("n", 513)
 	for _, path := range []string{
 		"/getLock/", "/getLock//30", "/getLock/%00", "/getLock/a%0Ab", "/getLock/%C2%85", "/getLock/%FF", "/getLock/.", "/getLock/..",
-		"/getLock/%2E", "/getLock/%2e%2E/30", "/getLock/" + long, "/getLock/%7F",
+		"/getLock/%2E", "/getLock/%2e%2E/30", "/getLock/" + long, "/getLock/%7F", "/getLock/a%2F?tree=true", "/getLock/a%2F/30?tree",
 		"/getLock/a/", "/getLock/a/0", "/getLock/a/0.0", "/getLock/a/-1", "/getLock/a/+1", "/getLock/a/1e3", "/getLock/a/inf",
 		"/getLock/a/NaN", "/getLock/a/0x10", "/getLock/a/1_000", "/getLock/a/.5", "/getLock/a/5.", "/getLock/a/1.2.3",
 		"/getLock/a/%2030", "/getLock/a/30s", "/getLock/a/31622401", "/getLock/a/99999999999999999999999999", "/getLock/a/%D9%A3",
