@@ -75,7 +75,8 @@ func mustEncode(t testing.TB, cmds ...*Command) []byte {
 }
 
 func TestRoundTrip(t *testing.T) {
-	for version, cmds := range map[uint32][]*Command{1: everyCommand(), Version: everyKind()} {
+	newest := FromPutAccessToken(&PutAccessToken{AccessToken: &AccessToken{Name: "ci", MaxHeadStart: proto.Int64(0)}})
+	for version, cmds := range map[uint32][]*Command{1: everyCommand(), Version: append(everyKind(), newest)} {
 		e, err := Decode(mustEncode(t, cmds...))
 		if err != nil {
 			t.Fatal(err)
