@@ -280,10 +280,35 @@ func TestNameBelowSubtreeLockIsInUse(t *testing.T) {
 	h.expect("SELECT IS_FREE_LOCK('a/x')", "0")
 	h.expect("SELECT IS_USED_LOCK('a/x')", "4294967295")
 	h.expect("SELECT IS_FREE_LOCK('ab')", "1")
+	h.expect("SELECT IS_FREE_LOCK('A/X')", "0") // names are converted to lower case
 	if _, err := h.node.Propose(t.Context(), command.FromRelease(&command.Release{Key: tree.GetKey()})); err != nil {
 		t.Fatal(err)
 	}
 	h.expect("SELECT GET_LOCK('a/x', 0)", "1")
+}
+
+// A request with a head start overtakes GET_LOCK.
+func TestWaiterHasNoHeadStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFixture(t, "ann", utf8mb4)
+		propose := func(c *command.Command) locktable.Outcome {
+			out, err := h.node.Propose(t.Context(), c)
+			if err != nil {
+				t.Error(err)
+			}
+			return out
+		}
+		holder, urgent := service.NewKey(), service.NewKey()
+		propose(command.FromAcquire(&command.Acquire{Name: "db", Key: holder, Ttl: int64(time.Hour)}))
+		got := make(chan string)
+		go func() { got <- h.query("SELECT GET_LOCK('db', 1)") }()
+		synctest.Wait()
+		propose(command.FromAcquire(&command.Acquire{Name: "db", Key: urgent, Ttl: int64(time.Hour), Wait: -1, HeadStart: int64(time.Hour)}))
+		propose(command.FromRelease(&command.Release{Key: holder}))
+		if result := <-got; !strings.HasPrefix(result, "0") {
+			t.Errorf("got %s, want 0, because the later request got the lock", result)
+		}
+	})
 }
 
 func TestErrorsDoNotSpeakOfLockKeys(t *testing.T) {

@@ -188,6 +188,30 @@ func TestTTLAndWait(t *testing.T) {
 	r.want(404, "UNLOCK", "short", one)
 }
 
+// A Terraform client cannot give a head start, and can be overtaken.
+func TestWaiterHasNoHeadStart(t *testing.T) {
+	r := start(t, "")
+	r.want(200, "LOCK", "prod", one)
+	got := make(chan int, 1)
+	go func() {
+		status, _ := r.send("LOCK", "prod?wait=10m&head_start=7200", two)
+		got <- status
+	}()
+	r.waitFor("a waiter", func() bool { return r.lock("prod").NumWaiters == 1 })
+	key := strings.Repeat("k", locktable.KeyLen)
+	urgent := &command.Acquire{Name: "prod", Key: key, Ttl: int64(time.Hour), Wait: -1, HeadStart: int64(time.Hour)}
+	if out, err := r.node.Propose(t.Context(), command.FromAcquire(urgent)); err != nil || out.Position != 1 {
+		t.Errorf("got %+v, %v; want position 1", out, err)
+	}
+	if _, err := r.node.Propose(t.Context(), command.FromRelease(&command.Release{Key: key})); err != nil {
+		t.Error(err)
+	}
+	r.want(200, "UNLOCK", "prod", one)
+	if status := <-got; status != 200 {
+		t.Errorf("the waiter got status %d, want 200", status)
+	}
+}
+
 // `terraform force-unlock` does not say which lease it means, so it requires ?force=true.
 func TestUnlockWithoutIDRequiresForce(t *testing.T) {
 	r := start(t, "")

@@ -1,6 +1,7 @@
 package v1_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -133,4 +134,12 @@ func TestBlockedByHidesUnreadableLocks(t *testing.T) {
 	srv.OK("POST", "/v1/locks/c", `{"session":"`+key(102)+`"}`, team...)
 	wantFields(t, parts(t, srv.OK("GET", "/v1/locks/c", "", admin...), "waits_for")[0], "waits_for=a/b/x via=a/")
 	wantFields(t, parts(t, srv.OK("GET", "/v1/locks/c", "", team...), "waits_for")[0], "waits_for=a/b/x via=<nil> held_by= token=<nil>")
+}
+
+func TestVerifyAppliesToTheExactName(t *testing.T) {
+	srv := servertest.Start(t)
+	token := srv.Hold("a%2F", 1, `"tree":true,"ttl":600`)["token"]
+	for name, want := range map[string]string{"a/": "valid=true", "a/x": "valid=false"} {
+		wantFields(t, parts(t, srv.OK("POST", "/v1/verify", fmt.Sprintf(`{"tokens":[{"name":%q,"token":%.0f}]}`, name, token)), "results")[0], want)
+	}
 }
