@@ -38,7 +38,9 @@ class TaskPolicy:
     overdue_after: float | None = None
 
     def __post_init__(self) -> None:
-        times = {name: getattr(self, name) for name in ("keep", "retry_delay", "every", "at_least", "start_within", "overdue_after")}
+        times = {
+            name: getattr(self, name) for name in ("keep", "retry_delay", "every", "at_least", "start_within", "overdue_after")
+        }
         values.check_seconds(**times)
         if self.start_within is not None and self.every is None and self.cron is None:
             raise ValueError("start_within needs a schedule: every or cron")
