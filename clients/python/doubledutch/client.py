@@ -240,7 +240,7 @@ class Client(BaseClient["Once"]):
                     at_most_once=policy.at_most_once,
                     ttl=claim._validity.ttl,
                 )
-                if claim._validity.in_owner_process and not claim._defer_release(error, report(self._settings)):
+                if claim._validity.in_owner_process and not claim._defer_release(error, report):
                     self._runner.finish(report)
             except Exception as report_error:  # the claim expires by itself
                 if is_interruption(report_error):

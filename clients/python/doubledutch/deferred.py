@@ -1,7 +1,7 @@
 """Releases the leases of interrupted holders once their work has ended.
 
 One daemon thread per process serves all of them, because a shutdown can cancel thousands of holders
-at once. If the process exits first, the leases expire.
+at once. The exit hooks release those whose work ends just before the process does.
 """
 
 from __future__ import annotations
@@ -9,24 +9,54 @@ from __future__ import annotations
 import os
 import threading
 import time
+from dataclasses import dataclass, replace
 from queue import SimpleQueue
-from typing import Callable
+from typing import Any, Callable
 
-from .flow import log
+from . import cleanup
+from .flow import Flow, Settings, log
 from .interruptions import is_interruption, start_thread
 
 POLL_INTERVAL = 0.2
 """How often to check whether the work has ended, in seconds."""
 
-_Deferred = tuple[Callable[[], bool], Callable[[], object]]
+Release = Callable[[Settings], Flow[Any]]
+"""Creates the flow that releases a lease, or that reports the failure of a task."""
+
+
+@dataclass(eq=False)
+class _Deferred(cleanup.Resource):
+    runner: Any
+    is_running: Callable[[], bool]
+    release: Release
+
+    _is_held = False  # no thread's block holds it any more
+    _runner = None  # it does not end with an event loop
+
+    def _is_in_use(self) -> bool:
+        return self.is_running()
+
+    def _abandon(self, within: float) -> None:
+        self.send(replace(self.runner.settings, retry_timeout=within, try_timeout=within, retry_timeout_is_explicit=True))
+
+    def send(self, settings: Settings) -> None:
+        try:
+            self.runner.run_blocking(self.release(settings))
+        except Exception as error:
+            log.debug("a deferred release failed, so the lease will expire: %s", error)
+        cleanup.unregister(self)
+
+
 _queues: dict[int, SimpleQueue[_Deferred]] = {}  # by process ID, because threads do not survive a fork
 
 
-def run_when(is_due: Callable[[], bool], release: Callable[[], object]) -> None:
-    """Calls `release` in the background, once `is_due` returns true."""
+def release_after(runner: Any, is_running: Callable[[], bool], release: Release) -> None:
+    """Runs `release` in the background or at exit, once `is_running` returns false."""
+    deferred = _Deferred(runner, is_running, release)
+    cleanup.register(deferred)
     new: SimpleQueue[_Deferred] = SimpleQueue()
     queue = _queues.setdefault(os.getpid(), new)
-    queue.put((is_due, release))
+    queue.put(deferred)
     if queue is not new:
         return
     try:
@@ -46,15 +76,16 @@ def _serve(queue: SimpleQueue[_Deferred]) -> None:
         time.sleep(POLL_INTERVAL)
         while not queue.empty():
             waiting.append(queue.get())
-        waiting = [deferred for deferred in waiting if not _try(*deferred)]
+        waiting = [deferred for deferred in waiting if not _try(deferred)]
 
 
-def _try(is_due: Callable[[], bool], release: Callable[[], object]) -> bool:
-    """Releases a lease if that is due. Returns whether it needs no further attention."""
+def _try(deferred: _Deferred) -> bool:
+    """Releases a lease if its work has ended. Returns whether it did."""
     try:
-        if not is_due():
+        if deferred.is_running():
             return False
-        release()
-    except Exception as error:
-        log.debug("a deferred release failed, so the lease will expire: %s", error)
+    except OSError as error:  # such as too many open files to read /proc
+        log.debug("cannot tell whether the work under a lease has ended: %s", error)
+        return False
+    deferred.send(deferred.runner.settings)
     return True

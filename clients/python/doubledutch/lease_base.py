@@ -8,11 +8,11 @@ from . import deferred, protocol, signals
 from .acquiring import AcquireResult, Acquisition
 from .cleanup import Resource
 from .errors import LeaseLost, Problem, Refused
-from .flow import Flow, call_established, log
+from .flow import Flow, Settings, call_established, log
 from .protocol import Json
 from .releasing import send_release
 from .renewing import Renewal, SessionLock
-from .unfinished import Baseline
+from .unfinished import Baseline, Work
 from .usage import Usage
 from .validity import Validity
 from .wire import Request
@@ -29,6 +29,7 @@ class Expiring(Resource):
         self._what = what
         self._validity = validity
         self._baseline = Baseline()
+        self._deferred_in_locks: set[Work] = set()  # ending a session would release those locks
         self._renewal: Renewal | None = None
         self._session: Expiring | None = None  # the session that holds this lock
         self._broken: Problem | None = None  # set if it was broken while its session lives on
@@ -77,9 +78,13 @@ class Expiring(Resource):
         raise NotImplementedError
 
     def _is_in_use(self) -> bool:
-        return self._baseline.unfinished() is not None
+        return bool(self._unfinished_in_locks()) or self._baseline.unfinished() is not None
 
-    def _defer_release(self, error: BaseException | None, report: Flow[None] | None = None) -> bool:
+    def _unfinished_in_locks(self) -> list[Work]:
+        """Returns the work under this session's locks whose release is deferred."""
+        return [work for work in self._deferred_in_locks.copy() if work.is_running()]
+
+    def _defer_release(self, error: BaseException | None, report: deferred.Release | None = None) -> bool:
         """Ends the lease without releasing it, if an interrupted holder has left work running.
 
         The lease then expires, unless the work ends first. In that case, a background thread sends
@@ -88,19 +93,28 @@ class Expiring(Resource):
         if self._ended or not self._validity.in_owner_process:
             return False
         if signals.is_terminating():  # the unwinding may also run a `finally` that calls release
-            work = self._baseline.unfinished(error)
+            own = self._baseline.unfinished(error)
         else:
-            work = None if error is None else self._baseline.unfinished_after(error)
-        if work is None:
+            own = None if error is None else self._baseline.unfinished_after(error)
+        found = self._unfinished_in_locks() + ([] if own is None else [own])
+        if not found:
             return False
-        log.info("%s is no longer renewed, but is not released yet, because %s may still be running", self._what, work.what)
-        settings = self._runner.settings
-        then = report or send_release(settings, self._release_request(), settings.retry_timeout, settings.try_timeout)
         # A lock in a session does not expire by itself, so it is released at that time too.
-        expiry, is_running = settings.clock() + self._validity.remaining_on_server(), work.is_running
+        clock = self._runner.settings.clock
+        expiry = clock() + self._validity.remaining_on_server()
+        work = Work(found[0].what, lambda: clock() < expiry and any(part.is_running() for part in found))
+        log.info("%s is no longer renewed, but is not released yet, because %s may still be running", self._what, work.what)
+        siblings = set() if self._session is None else self._session._deferred_in_locks
+        siblings.add(work)
+        request = self._release_request()
+
+        def release(settings: Settings) -> Flow[Any]:
+            siblings.discard(work)
+            return report(settings) if report else send_release(settings, request, settings.retry_timeout, settings.try_timeout)
+
         self._confirmed = False
         try:
-            deferred.run_when(lambda: settings.clock() >= expiry or not is_running(), lambda: self._runner.run_blocking(then))
+            deferred.release_after(self._runner, work.is_running, release)
         finally:
             self._mark_ended()
         return True

@@ -1,8 +1,8 @@
 """Finds work that may still be running after the code that holds a lock has been interrupted.
 
-A signal, Ctrl-C or a cancellation unwinds the holder, but not the threads and child processes to
-which it has handed work. The lock must not be released while those run. The client cannot know
-which of them use the lock, so it counts:
+A signal, Ctrl-C, a cancellation or a timeout unwinds the holder, but not the threads and child
+processes to which it has handed work. The lock must not be released while those run. The client
+cannot know which of them use the lock, so it counts:
 
 - whatever the holder was waiting for, if its traceback shows a wait for a thread or process;
 - child processes that started after the acquire, on Linux. If a signal is terminating this process,
@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
 import sys
 import threading
@@ -51,9 +52,10 @@ class Baseline:
 
     def unfinished_after(self, error: BaseException) -> Work | None:
         """Like `unfinished`, for a block that raised `error`. An ordinary exception leaves none."""
-        if isinstance(error, Exception) and not is_interruption(error):
-            return None
-        return self.unfinished(error)
+        if not isinstance(error, Exception) or is_interruption(error):
+            return self.unfinished(error)
+        # Applications retry after a timeout, so only work that is seen running delays the release.
+        return self.unfinished() if _is_abandoned_wait(error) else None
 
     def unfinished(self, interruption: BaseException | None = None) -> Work | None:
         """Returns the work that may have started since the acquire and is still running, if any."""
@@ -87,12 +89,29 @@ def _module(frame: FrameType) -> str:
     return str(frame.f_globals.get("__name__"))
 
 
+def _is_in(frame: FrameType, packages: tuple[str, ...]) -> bool:
+    return any(f"{_module(frame)}.".startswith(f"{package}.") for package in packages)
+
+
+def _frames(error: BaseException) -> list[FrameType]:
+    return [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+
+
+def _is_abandoned_wait(error: Exception) -> bool:
+    """Returns whether the exception is the timeout of a wait for a task, thread or process."""
+    is_timeout = type(error).__name__ in ("TimeoutError", "TimeoutExpired")  # each module has its own
+    return is_timeout and any(_is_in(frame, ("asyncio", *_WAITING_MODULES)) for frame in _frames(error)[-1:])
+
+
 def _was_waiting(interruption: BaseException | None) -> bool:
     """Returns whether the exception interrupted a wait for another thread or process."""
-    return interruption is not None and any(
-        (_module(frame), frame.f_code.co_name) == ("threading", "join")
-        or any(f"{_module(frame)}.".startswith(f"{module}.") for module in _WAITING_MODULES)
-        for frame, _ in traceback.walk_tb(interruption.__traceback__)
+    if interruption is None:
+        return False
+    frames = _frames(interruption)
+    if frames and frames[0].f_code.co_name == "_bootstrap":  # multiprocessing has called the holder, not the reverse
+        frames = list(itertools.dropwhile(lambda frame: _is_in(frame, _WAITING_MODULES), frames))
+    return any(
+        (_module(frame), frame.f_code.co_name) == ("threading", "join") or _is_in(frame, _WAITING_MODULES) for frame in frames
     )
 
 
@@ -133,9 +152,22 @@ def _children(since: float) -> list[int]:
     except FileNotFoundError:
         return []
     others = _other_processes(int(_since_boot()))
-    started = {pid: _start_time(pid) for pid in pids - others}
+    started = {pid: _start_time(pid) for pid in pids - others - {_helper("resource_tracker", "_pid"), _fork_server()}}
     others.update(pid for pid, time in started.items() if time is None)
     return [pid for pid, time in started.items() if time is not None and time >= since]
+
+
+def _helper(name: str, attribute: str) -> int:
+    """Returns the ID of a helper process of multiprocessing, or 0 if it has not been started.
+
+    Helpers live as long as this process and do none of its work. There is no public API for this.
+    """
+    return getattr(getattr(sys.modules.get(f"multiprocessing.{name}"), f"_{name}", None), attribute, None) or 0
+
+
+def _fork_server() -> int:
+    """Returns the ID of the helper whose children count as this process's own."""
+    return _helper("forkserver", "_forkserver_pid")
 
 
 @functools.lru_cache(maxsize=1)
@@ -151,6 +183,6 @@ def _start_time(pid: int) -> float | None:
     """Returns the latest time since boot at which a running child started, or None if it is none."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError), open(f"/proc/{pid}/stat", "rb") as file:
         fields = file.read().rpartition(b")")[2].split()  # the fields of proc(5) after the name
-        if len(fields) > 19 and fields[0] != b"Z" and int(fields[1]) == os.getpid():
+        if len(fields) > 19 and fields[0] != b"Z" and int(fields[1]) in (os.getpid(), _fork_server() or None):
             return (int(fields[19]) + 1) / os.sysconf("SC_CLK_TCK")
     return None

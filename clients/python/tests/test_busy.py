@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import json
 import subprocess
 import sys
@@ -18,6 +19,20 @@ from doubledutch import LeaseLost, aio
 from .cases import ServerCase
 from .common import TIMEOUT, eventually, fast_renewals, run_script
 from .server import needs_server
+
+
+async def start_in_thread(finished: threading.Event) -> asyncio.Future[bool]:
+    """Starts a `to_thread` call that lasts until `finished` is set, and waits until it runs."""
+    started = threading.Event()
+
+    def work() -> bool:
+        started.set()
+        return finished.wait(TIMEOUT)
+
+    call = asyncio.ensure_future(asyncio.to_thread(work))
+    while not started.is_set():
+        await asyncio.sleep(0.01)
+    return call
 
 
 @needs_server
@@ -82,6 +97,66 @@ class UnfinishedWorkTest(ServerCase):
             self.assert_released_only_after(finished.set)
 
         asyncio.run(main())
+
+    def test_block_that_times_out_waits_for_to_thread(self) -> None:
+        finished = threading.Event()
+
+        async def main() -> None:
+            with self.assertRaises(asyncio.TimeoutError):
+                async with aio.Client(self.server.url, ttl=600).lock(self.name):
+                    await asyncio.wait_for(await start_in_thread(finished), 0.01)
+            self.assert_released_only_after(finished.set)
+
+        asyncio.run(main())
+
+    def test_block_that_times_out_waits_for_its_future(self) -> None:
+        finished = threading.Event()
+        with ThreadPoolExecutor(1) as executor:
+            with self.assertRaises(concurrent.futures.TimeoutError), self.dd.lock(self.name, ttl=600):
+                job = executor.submit(finished.wait, TIMEOUT)
+                eventually("the job runs", job.running)
+                job.result(0.01)
+            self.assert_released_only_after(finished.set)
+
+    def test_command_that_is_killed_at_its_timeout_does_not_delay_the_release(self) -> None:
+        with self.assertRaises(subprocess.TimeoutExpired), self.dd.lock(self.name):
+            subprocess.run([sys.executable, "-c", "import time; time.sleep(600)"], timeout=0.01)
+        self.assertFalse(self.dd.show(self.name).held)
+
+    def test_session_waits_for_the_work_under_an_interrupted_lock(self) -> None:
+        finished = threading.Event()
+        self.addCleanup(finished.set)
+        with self.dd.session(ttl=600) as session, self.assertRaises(KeyboardInterrupt), session.lock(self.name):
+            threading.Thread(target=finished.wait).start()
+            raise KeyboardInterrupt
+        self.assert_released_only_after(finished.set)
+
+    def test_exit_releases_a_lock_whose_work_has_ended(self) -> None:
+        spawn = "lease = dd.lock(name)\nchild = mp.get_context({!r}).Process(target=int)\nchild.start()\nchild.join()"
+        for form, text in {
+            "thread": "with dd.lock(name):\n    threading.Thread(target=threading.main_thread().join).start()\n    sys.exit()",
+            "resource tracker": spawn.format("spawn"),
+            "fork server": spawn.format("forkserver"),
+            "terminated worker": "def work():\n    dd.lock(name)\n    os.kill(os.getpid(), 15)\n    time.sleep(600)\n"
+            "mp.get_context('fork').Process(target=work).start()",
+        }.items():
+            with self.subTest(form):
+                done = run_script(self.server.url, f"import multiprocessing as mp, threading, time\nname = {form!r}\n{text}")
+                self.assertEqual((done.returncode, done.stderr), (0, b""))
+                self.assertFalse(self.dd.show(form).held)
+
+    @unittest.skipUnless(sys.platform == "linux", "child processes are found through /proc")
+    def test_interrupted_block_waits_for_a_child_of_the_fork_server(self) -> None:
+        text = f"""import multiprocessing, time
+try:
+    with dd.lock({self.name!r}):
+        child = multiprocessing.get_context("forkserver").Process(target=time.sleep, args=(600,), daemon=True)
+        child.start()
+        raise KeyboardInterrupt
+except KeyboardInterrupt:
+    print(dd.show({self.name!r}).held)
+"""
+        self.assertEqual(run_script(self.server.url, text).stdout, b"True\n")
 
     def test_endless_executor_job_delays_only_the_first_interrupted_holder(self) -> None:
         finished = threading.Event()

@@ -235,11 +235,16 @@ class Client(BaseClient["Once"]):
             if claim._guard.leave(error):
                 claim.check()
             try:
-                report = tasks.report_failure(
-                    self._settings, claim.target, claim.key, error, policy.at_most_once, claim._validity.ttl
+                report = functools.partial(
+                    tasks.report_failure,
+                    target=claim.target,
+                    key=claim.key,
+                    error=error,
+                    at_most_once=policy.at_most_once,
+                    ttl=claim._validity.ttl,
                 )
                 if claim._validity.in_owner_process and not claim._defer_release(error, report):
-                    await self._runner.finish(report)
+                    await self._runner.finish(report(self._settings))
             except Exception as report_error:  # the claim expires by itself
                 log.debug("could not report the failure of task %r: %s", claim.name, report_error)
             raise
