@@ -28,6 +28,12 @@ process.on("SIGTERM", function listen() {
 });
 `;
 
+/** Imitates process 1, which survives a signal that it has no handler for. It exits with 99 then. */
+const AS_PID_1 = `
+Object.defineProperty(process, "pid", { value: 1 });
+process.kill = () => setImmediate(() => process.exit(99));
+`;
+
 interface Exit {
 	readonly end: string;
 	readonly script: string;
@@ -42,6 +48,9 @@ const EXITS: readonly Exit[] = [
 	{ end: "SIGINT", script: "setInterval(() => {}, 1e6);", signal: "SIGINT", want: "SIGINT" },
 	{ end: "SIGTERM", script: "setInterval(() => {}, 1e6);", signal: "SIGTERM", want: "SIGTERM" },
 	{ end: "SIGTERM beside signal-exit", script: `${SIGNAL_EXIT}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: "SIGTERM" },
+	{ end: "SIGTERM to the first process of a container", script: `${AS_PID_1}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: 143 },
+	{ end: "the exit event of a child process", script: '(await import("node:child_process")).spawn("true").on("exit", () => process.exit(5));', want: 5 },
+	{ end: "the exit event of a worker thread", script: 'new (await import("node:worker_threads")).Worker("", { eval: true, execArgv: [] }).on("exit", () => process.exit(6));', want: 6 },
 	{ end: "the application's own signal listener", script: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
 ];
 

@@ -1,3 +1,5 @@
+import { ChildProcess } from "node:child_process";
+import { constants } from "node:os";
 import { isMainThread, Worker } from "node:worker_threads";
 
 import type { AbruptExit, WireRequest } from "../platform.js";
@@ -44,17 +46,31 @@ const UNINSTALL_DELAY = 1_000;
 let idle: NodeJS.Timeout | undefined;
 let installed = false;
 
-/** The number of running worker threads that started while the listeners were installed. */
-let workers = 0;
+/** The worker threads that started while the listeners were installed. */
+const workers = new Set<Worker>();
 
 function onWorker(worker: Worker): void {
-	workers++;
-	worker.once("exit", () => workers--);
+	workers.add(worker);
+	worker.once("exit", () => workers.delete(worker));
+}
+
+function hasWorkers(): boolean {
+	// The application's own "exit" listener may run before the one above, and exit the process.
+	return [...workers].some((worker) => worker.threadId !== -1);
+}
+
+/** Methods of `process` that the type declarations of Node 18 lack. */
+interface ActiveResources {
+	getActiveResourcesInfo(): string[];
+	_getActiveHandles?(): unknown[];
 }
 
 function hasChildProcesses(): boolean {
-	// Node 18 has this method, but its type declarations do not.
-	return (process as unknown as { getActiveResourcesInfo(): string[] }).getActiveResourcesInfo().includes("ProcessWrap");
+	const active = process as unknown as ActiveResources;
+	const listed = active.getActiveResourcesInfo().filter((type) => type === "ProcessWrap");
+	// A child is still listed while its "exit" event is handled. Only this deprecated method tells.
+	const exited = (active._getActiveHandles?.() ?? []).filter((handle) => handle instanceof ChildProcess && (handle.exitCode ?? handle.signalCode) !== null);
+	return listed.length > exited.length;
 }
 
 function uninstallIfIdle(): void {
@@ -78,6 +94,8 @@ function onSignal(signal: NodeJS.Signals): void {
 	sendAll();
 	registered.clear();
 	uninstall();
+	// The first process of a container ignores its own signal, and would work on without its locks.
+	if (process.pid === 1) process.exit(128 + constants.signals[signal]);
 	process.kill(process.pid, signal);
 }
 
@@ -100,7 +118,7 @@ function signalExits(): number {
  * thread sends them, without a proxy, while this thread blocks.
  */
 function sendAll(): void {
-	const workMayContinue = workers > 0 || hasChildProcesses();
+	const workMayContinue = hasWorkers() || hasChildProcesses();
 	const all = [...registered].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
 	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
