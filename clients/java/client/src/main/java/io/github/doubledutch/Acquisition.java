@@ -254,7 +254,7 @@ final class Acquisition implements ShutdownHook.Resource {
 	}
 
 	@Override
-	public void onShutdown() throws InterruptedException {
+	public void onShutdown(boolean hasChildren) throws InterruptedException {
 		synchronized (this) {
 			if (state != State.RUNNING || isUserKey) return;
 			state = State.ABANDONED;

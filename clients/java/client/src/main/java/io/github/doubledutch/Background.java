@@ -1,13 +1,17 @@
 package io.github.doubledutch;
 
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.MethodType;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -17,7 +21,8 @@ import java.util.function.Consumer;
  * The threads that all clients share. They are daemon threads and exit when idle.
  *
  * <p>They are platform threads from an unbounded pool. Virtual threads and the common pool would
- * not run while the application keeps their few threads busy, and leases would expire.
+ * not run while the application keeps their few threads busy, and leases would expire. Only
+ * {@link #startWait} makes an exception.
  */
 final class Background {
 	private Background() {}
@@ -25,10 +30,25 @@ final class Background {
 	private static final ExecutorService WORKERS = Executors.newCachedThreadPool(daemons("doubledutch-worker"));
 	private static final ScheduledThreadPoolExecutor TIMER = new ScheduledThreadPoolExecutor(1, daemons("doubledutch-timer"));
 
+	/** How many asynchronous calls may wait in platform threads if the JVM has virtual threads. */
+	static final int MAX_PLATFORM_WAITS = 64;
+	private static final Semaphore PLATFORM_WAITS = new Semaphore(MAX_PLATFORM_WAITS);
+	private static final Executor FURTHER_WAITS = virtualThreads();
+
 	static {
 		TIMER.setKeepAliveTime(10, TimeUnit.SECONDS);
 		TIMER.allowCoreThreadTimeOut(true);
 		TIMER.setRemoveOnCancelPolicy(true);
+	}
+
+	private static Executor virtualThreads() {
+		try {
+			MethodType type = MethodType.methodType(ExecutorService.class);
+			return (ExecutorService) MethodHandles.publicLookup()
+					.findStatic(Executors.class, "newVirtualThreadPerTaskExecutor", type).invoke();
+		} catch (Throwable e) { // before Java 21
+			return WORKERS;
+		}
 	}
 
 	private static ThreadFactory daemons(String name) {
@@ -66,6 +86,27 @@ final class Background {
 	 * passed to {@code onDiscarded}.
 	 */
 	static <T> CompletableFuture<T> start(Callable<T> work, Consumer<? super T> onDiscarded) {
+		return start(WORKERS, work, onDiscarded);
+	}
+
+	/**
+	 * Like {@link #start}, for a call that may wait in a queue. Beyond a limit, such calls get
+	 * virtual threads: thousands of waiters must not use up the threads that renewals need.
+	 */
+	static <T> CompletableFuture<T> startWait(Callable<T> work, Consumer<? super T> onDiscarded) {
+		if (!PLATFORM_WAITS.tryAcquire()) return start(FURTHER_WAITS, work, onDiscarded);
+		CompletableFuture<T> result;
+		try {
+			result = start(work, onDiscarded);
+		} catch (OutOfMemoryError e) {
+			PLATFORM_WAITS.release();
+			throw e;
+		}
+		result.whenComplete((value, error) -> PLATFORM_WAITS.release());
+		return result;
+	}
+
+	private static <T> CompletableFuture<T> start(Executor threads, Callable<T> work, Consumer<? super T> onDiscarded) {
 		CompletableFuture<T> result = new CompletableFuture<>();
 		AtomicBoolean isFinished = new AtomicBoolean();
 		FutureTask<Void> task = new FutureTask<>(() -> {
@@ -81,7 +122,7 @@ final class Background {
 		result.whenComplete((value, error) -> {
 			if (!isFinished.get()) task.cancel(true);
 		});
-		run(task);
+		threads.execute(task);
 		return result;
 	}
 

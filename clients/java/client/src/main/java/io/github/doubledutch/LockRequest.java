@@ -221,12 +221,12 @@ public final class LockRequest {
 	 * queue.
 	 */
 	public CompletableFuture<Lease> lockAsync() {
-		return Background.start(prepare(options.wait)::acquire, Lease::closeAsync);
+		return Background.startWait(prepare(options.wait)::acquire, Lease::closeAsync);
 	}
 
 	/** Like {@link #tryLock(Duration)}, in the background. */
 	public CompletableFuture<Optional<Lease>> tryLockAsync(Duration time) {
-		return Background.start(prepare(Seconds.of("wait", time))::tryAcquire, lease -> lease.ifPresent(Lease::closeAsync));
+		return Background.startWait(prepare(Seconds.of("wait", time))::tryAcquire, lease -> lease.ifPresent(Lease::closeAsync));
 	}
 
 	/** A snapshot of the request, which later changes to the builder do not affect. */

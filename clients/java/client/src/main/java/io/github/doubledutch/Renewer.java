@@ -225,8 +225,8 @@ final class Renewer implements ShutdownHook.Resource {
 	 * A child process may use it for even longer, so a JVM that has one keeps the full TTL.
 	 */
 	@Override
-	public void onShutdown() throws InterruptedException {
-		if (ProcessHandle.current().children().findAny().isPresent()) return;
+	public void onShutdown(boolean hasChildren) throws InterruptedException {
+		if (hasChildren) return;
 		// With a large safety margin, a TTL of three seconds would end the lease at once.
 		changeTtl(Math.max(ShutdownHook.SHUTDOWN_TTL, 2 * context.settings().marginOf(ShutdownHook.SHUTDOWN_TTL)));
 	}

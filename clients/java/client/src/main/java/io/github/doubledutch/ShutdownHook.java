@@ -28,7 +28,8 @@ final class ShutdownHook {
 
 	/** State on the server that would outlive the process. */
 	interface Resource {
-		void onShutdown() throws InterruptedException;
+		/** @param hasChildren whether the JVM has child processes, which may outlive it */
+		void onShutdown(boolean hasChildren) throws InterruptedException;
 	}
 
 	private static final Thread THREAD = new Thread(ShutdownHook::run, "doubledutch-shutdown");
@@ -57,8 +58,10 @@ final class ShutdownHook {
 	}
 
 	private static void run() {
+		// Once for all leases, because it reads the state of every process on the machine.
+		boolean hasChildren = ProcessHandle.current().children().findAny().isPresent();
 		CompletableFuture<?>[] results = snapshot().stream().map(resource -> Background.start(() -> {
-			resource.onShutdown();
+			resource.onShutdown(hasChildren);
 			return null;
 		}, ignored -> {})).toArray(CompletableFuture<?>[]::new);
 		try {

@@ -148,7 +148,7 @@ public final class TaskRequest {
 	/** Like {@link #once(Work)}, in the background. */
 	public CompletableFuture<Done> onceAsync(Work<?> work) {
 		TaskRunner task = task();
-		return Background.start(() -> task.once(work), done -> {});
+		return Background.startWait(() -> task.once(work), done -> {});
 	}
 
 	private TaskRunner task() {

@@ -42,7 +42,7 @@ class ShutdownTest extends SharedServer {
 		DoubleDutch dd = connect();
 		try (Lease wanted = dd.lock("wanted")) {
 			for (String exitMode : List.of("return", "exit", "signal")) {
-				Process process = run(exitMode);
+				Process process = run(Application.class, exitMode);
 				assertEquals('r', process.getInputStream().read());
 				if (exitMode.equals("signal")) {
 					assertTrue(dd.show("held signal").held());
@@ -60,10 +60,26 @@ class ShutdownTest extends SharedServer {
 		assertFalse(dd.show("wanted").held());
 	}
 
-	private static Process run(String exitMode) throws IOException {
+	/** Holds one lock, and exits while a child process runs. The child ends with its input. */
+	static final class Parent {
+		private Parent() {}
+
+		public static void main(String[] arguments) throws Exception {
+			DoubleDutch.connect(arguments[0]).request(arguments[1]).ttl(Duration.ofMinutes(10)).lock();
+			new ProcessBuilder("cat").start();
+		}
+	}
+
+	@Test
+	void leaseKeepsItsTtlWhileAChildProcessRuns() throws Exception {
+		assertEquals(0, run(Parent.class, "parent").waitFor());
+		assertTrue(connect().tryLock("parent", Duration.ofSeconds(4)).isEmpty());
+	}
+
+	private static Process run(Class<?> application, String argument) throws IOException {
 		String java = ProcessHandle.current().info().command().orElseThrow();
 		return new ProcessBuilder(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"),
-				Application.class.getName(), server.url(), exitMode)
+				application.getName(), server.url(), argument)
 				.redirectError(ProcessBuilder.Redirect.INHERIT).start();
 	}
 
