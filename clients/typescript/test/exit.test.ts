@@ -114,6 +114,24 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 		});
 	}
 
+	for (const [end, script] of [
+		["SIGTERM beside signal-exit", "process.kill(process.pid)"],
+		["an uncaught error", 'setTimeout(() => { throw new Error("as planned"); })'],
+	] as const) {
+		it(`except by a block that unwinds on ${end}, while its child process is running`, async () => {
+			await using dd = server.client();
+			const program = `import { Client } from "./build/src/node.js";
+				import { spawn } from "node:child_process";
+				${SIGNAL_EXIT}
+				await new Client(process.argv[1]).withLock("${end}", (_, signal) => new Promise((_, reject) => {
+					spawn("cat", { signal }).on("error", reject);
+					${script};
+				}), { ttl: "1h" });`;
+			await once(spawn(process.execPath, ["--input-type=module", "--eval", program, server.url]), "exit");
+			assert.equal(await dd.tryLock(end), undefined);
+		});
+	}
+
 	it("and an unresponsive server does not block the exit", async () => {
 		const silent = await new Server().start().ready();
 		const script = `import { Client } from "./build/src/node.js";

@@ -94,9 +94,12 @@ function onSignal(signal: NodeJS.Signals): void {
 	sendAll();
 	registered.clear();
 	uninstall();
+	// signal-exit must terminate the process now. It would receive a real signal only after the
+	// aborted work had unwound, which releases locks that its child processes may still use.
+	const isDelegated = process.emit(signal, signal);
 	// The first process of a container ignores its own signal, and would work on without its locks.
 	if (process.pid === 1) process.exit(128 + constants.signals[signal]);
-	process.kill(process.pid, signal);
+	if (!isDelegated) process.kill(process.pid, signal);
 }
 
 /**
