@@ -105,7 +105,7 @@ func driverWorkload(name string, o *options, prepare prepareFunc) workload {
 // driverCycles measures a running driver. Its warm-up is as long as the measurement, for the sake
 // of JIT compilers.
 func (b *bench) driverCycles(ctx context.Context, d *driver) (*cycleRun, error) {
-	for n := int64(0); n < compared; pause(ctx, 10*time.Millisecond) { // until the workers have connected
+	for n := int64(0); n < 10*compared; pause(ctx, 10*time.Millisecond) { // until the workers are up to speed
 		var err error
 		if n, err = d.count(); err != nil {
 			return nil, err

@@ -1,5 +1,6 @@
 import io.github.doubledutch.DoubleDutch;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -15,9 +16,10 @@ public final class Cycles {
 			error.printStackTrace();
 			Runtime.getRuntime().halt(1);
 		});
-		List<DoubleDutch> clients = Arrays.stream(args).skip(1).map(url -> DoubleDutch.connect(url)).toList();
-		// A cold JVM is so slow at TLS that many handshakes at once could time out.
-		clients.forEach(client -> client.lock("java/warm-up").close());
+		// A cold JVM is so slow at TLS that many handshakes at once could exceed the default timeouts.
+		Duration timeout = Duration.ofMinutes(1);
+		List<DoubleDutch> clients = Arrays.stream(args).skip(1)
+				.map(url -> DoubleDutch.builder(url).tryTimeout(timeout).retryTimeout(timeout).build()).toList();
 		List<Thread> threads = new ArrayList<>();
 		for (int i = 0; i < Integer.parseInt(args[0]); i++) {
 			int worker = i;
