@@ -62,7 +62,7 @@ var documents = []struct {
 	{"docs/guides/run.md", map[string]int{"sh": 5}},
 	{"docs/operate/troubleshooting.md", map[string]int{"sh": 4}},
 	{"docs/operate/access-control.md", map[string]int{"sh": 2}},
-	{"docs/clients/python.md", map[string]int{"python": 11}},
+	{"docs/clients/python.md", map[string]int{"python": 10}},
 }
 
 func TestDocumentedExamples(t *testing.T) {
