@@ -20,7 +20,9 @@ type response struct {
 	out       locktable.Outcome
 	err       error
 	requestID uint64 // of an acquire whose response arrived
-	saw       *read  // the result of a read
+	// For the checks of ordering: the command that is answered, and the time of the table that was read.
+	commandID string
+	tableTime locktable.Time
 }
 
 // hadNoEffect reports whether the error guarantees that the request has not and will not take
@@ -58,6 +60,7 @@ func (w *world) call(ctx context.Context, m *machine, call func(context.Context,
 		if l.awaitRunning(ctx.Done()) != nil {
 			return
 		}
+		w.ordering.answered(&a)
 		if responseLost {
 			w.count.add("client responses lost", 1)
 			return
@@ -74,18 +77,21 @@ func (w *world) call(ctx context.Context, m *machine, call func(context.Context,
 	return response{err: errLost}, l
 }
 
-func (w *world) acquire(ctx context.Context, m *machine, a *command.Acquire, s node.Policy) (response, *process) {
+// acquire sends a copy of q, which is an acquire or a task claim.
+func (w *world) acquire(ctx context.Context, m *machine, q proto.Message, s node.Policy) (response, *process) {
 	return w.call(ctx, m, func(ctx context.Context, n *node.Node) response {
-		mine := proto.CloneOf(a)
+		mine := proto.Clone(q).(node.Queued)
 		o, err := n.Acquire(ctx, mine, s)
-		return response{out: o, err: err, requestID: mine.GetRequestId()}
+		return response{out: o, err: err, requestID: mine.GetRequestId(), commandID: requestID(mine.GetRequestId())}
 	})
 }
 
 func (w *world) propose(ctx context.Context, m *machine, c *command.Command) (response, *process) {
 	return w.call(ctx, m, func(ctx context.Context, n *node.Node) response {
+		id := commandID(c)
+		w.ordering.sending(id)
 		o, err := n.Propose(ctx, c)
-		return response{out: o, err: err}
+		return response{out: o, err: err, commandID: id}
 	})
 }
 

@@ -63,8 +63,8 @@ func (w *world) checkWindows(lock string, all []*keyUse) {
 			if sameLease(a, b) {
 				continue
 			}
-			// a has the greater fencing token.
-			if a.ack.Before(b.first) {
+			// a has the greater fencing token. A session that reenters a shared lease keeps its old one.
+			if a.ack.Before(b.first) && (b.session == nil || b.mode != command.Mode_SHARED) {
 				w.violated("S3", "token %d of %s was acknowledged before token %d was asked for", a.token, lock, b.token)
 			}
 			if a.token == b.token {

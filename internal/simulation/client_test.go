@@ -58,12 +58,14 @@ func (c *client) lock(kind string, n int) string {
 func (c *client) run() {
 	for time.Now().Before(c.end) {
 		switch n := c.rand.IntN(17); {
-		case n >= 14:
+		case n >= 14 && c.opts.has("tasks"):
 			c.runTask(&taskUse{name: c.task()})
-		case n >= 12:
+		case (n == 12 || n == 13) && c.opts.has("multi-locks"):
 			c.useSet()
-		case n >= 10:
+		case (n == 10 || n == 11) && c.opts.has("deadlocks"):
 			c.holdAndWait()
+		case (n == 8 || n == 9) && c.opts.has("sessions"):
+			c.inSession(func() (string, command.Mode) { return c.lock("q", 2), command.Mode_EXCLUSIVE })
 		case n < 5:
 			c.use(c.lock("p", 2), command.Mode_EXCLUSIVE, 0)
 		case n < 6:
@@ -72,8 +74,6 @@ func (c *client) run() {
 			c.use(c.lock("rw", 1), command.Mode(c.rand.IntN(2)), 0)
 		case n < 8:
 			c.use(c.lock("sem", 1), command.Mode_EXCLUSIVE, 2)
-		default:
-			c.inSession()
 		}
 		c.sleep(10*time.Millisecond, 1500*time.Millisecond)
 	}
@@ -242,6 +242,10 @@ func (c *client) work(m *keyUse, ttl time.Duration) {
 		if lazy || !m.isValid(time.Now()) {
 			continue
 		}
+		if c.opts.has("changing TTLs") && c.chance(40) {
+			ttl = c.duration(time.Second, 5*time.Second)
+			c.count.add("TTLs changed", 1)
+		}
 		ctx, cancel := within(ttl)
 		r := c.renewOnce(ctx, m, ttl)
 		cancel()
@@ -264,6 +268,9 @@ func (c *client) work(m *keyUse, ttl time.Duration) {
 func (c *client) renewOnce(ctx context.Context, m *keyUse, ttl time.Duration) *attempt {
 	ren := &command.Renew{Name: m.nameOf(c), Key: m.key, Ttl: c.oracle.uniqueTTL(ttl)}
 	r := &attempt{op: opRenew, sent: time.Now(), ttl: ren.Ttl}
+	for _, x := range m.all() {
+		x.renewing(r)
+	}
 	r.response, r.process = c.propose(ctx, c.pick(), command.FromRenew(ren))
 	c.finish(m, r)
 	return r
@@ -298,16 +305,13 @@ func (c *client) readLocks() {
 		lock, begin := c.lock([]string{"p", "p", "p", "q", "rw", "sem"}[c.rand.IntN(6)], 2), time.Now()
 		ctx, cancel := within(clientTimeout)
 		m := c.pick()
-		a, _ := c.call(ctx, m, func(ctx context.Context, n *node.Node) response {
-			r := &read{lock: lock, begin: begin, through: m.name}
-			err := n.Read(ctx, func(t *locktable.Table, now locktable.Time) { r.fill(t, now) })
-			return response{err: err, saw: r}
-		})
+		r := &read{lock: lock, begin: begin, through: m.name}
+		err := c.read(ctx, m, r.fill)
 		cancel()
-		if a.err == nil {
-			a.saw.end = time.Now()
+		if err == nil {
+			r.end = time.Now()
 			c.count.add("reads", 1)
-			c.oracle.history.saw(a.saw)
+			c.oracle.history.saw(r)
 		}
 	}
 }

@@ -2,30 +2,33 @@
 // hashicorp/raft and internal/node are real; the network, disks, clocks, machines and clients are
 // simulated. The package contains only tests.
 //
-// A seed determines the cluster and its faults. Go's scheduler is not deterministic, so a failing
-// seed may need several runs.
+// A seed determines the cluster, and which of the faults and workloads below it uses. Go's scheduler
+// is not deterministic, so a failing seed may need several runs.
 //
 //	go test ./internal/simulation                                           # 8 seeds, 2.1 virtual hours
 //	go test ./internal/simulation -v -simulate.seed=7 -simulate.minutes=20  # one seed
 //	make simulate HOURS=48 SEED=1000                                        # a long run
 //
 // -simulate.logs adds the server logs to the timeline. -simulate.timeline prints the timeline
-// immediately, for runs that panic.
+// immediately, for runs that panic. -simulate.stop ends a search at the first failing seed.
 //
 // # Faults
 //
 //   - Network: partitions (one machine, one direction, a minority, a ring, flapping), and lost,
 //     delayed and duplicated messages.
+//   - Delays: one connection or single messages are held back for up to 10 s, even after the sender
+//     has retried them, and one node applies its log slowly.
 //   - Processes: one or all are killed, or paused for 0.1 to 20 s.
 //   - Slow leaders: a leader with a slow disk crashes, and the nodes with its latest entries are
 //     partitioned.
 //   - Disks: torn writes, and disks that are slow, hung, failing, full or lost.
 //   - Clocks: up to 1 % fast or slow.
-//   - Membership: nodes leave and join, and leadership is transferred. Snapshots are taken every 20
-//     to 200 entries.
-//   - Clients: they retry through random nodes, hang up, disappear, renew late and release twice.
-//     They use locks, multi-locks, pools, semaphores, rate limits, subtree locks, head starts,
-//     tasks with and without revisions, and long polls, and take locks in opposite orders.
+//   - Membership: nodes leave and join, and leadership is transferred, also away and back in quick
+//     succession. Snapshots are taken every 20 to 200 entries.
+//   - Clients: they retry through random nodes, hang up, disappear, renew late or with another TTL,
+//     and release twice. They use locks, sessions, multi-locks, pools, semaphores, rate limits,
+//     subtree locks, head starts, conditional commands, transactions, tasks with and without
+//     revisions, and long polls, and take locks in opposite orders.
 //   - Operators: they break locks, settle tasks and change limits, sometimes twice.
 //
 // scenarios_test.go adds scripted faults that random runs rarely produce.
@@ -34,13 +37,15 @@
 //
 // An oracle (oracle_test.go) applies every entry again when the first node applies it, and records
 // the real time. The clients' responses are compared with that record. The guarantees S1 to S15 and
-// L1 to L4 are defined in docs/contribute/testing.md.
+// L1 to L4 are defined in docs/concepts/guarantees.md.
 //
 //   - S1, L4: the lock table's invariants hold, and a grant reaches its waiter at once.
 //   - S1, S2, S3, S5, S6: the periods in which clients treat leases, permits and task claims as
 //     valid do not overlap; fencing tokens grow; rate limits hold.
 //   - S4, S13, S15: each lock's history is linearizable (Porcupine), and reads agree with the
 //     holders.
+//   - S13, S15: no read is older than anything that a client has been told, and no command takes
+//     effect after its sender was answered, whether or not a client could notice.
 //   - S7 to S12: the log obeys the rules for durability, queues, lock keys, sessions and tasks.
 //   - S14: every 48 entries, each node's table equals the oracle's.
 //   - L1, L2, L3: waits and leases end in time, and writes succeed 10 s after the last fault.

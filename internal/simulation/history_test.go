@@ -56,6 +56,9 @@ type keyUse struct {
 	broken   time.Time // when an operator broke the lease; filled in from the log before the checks
 	used     time.Time // when the last request was sent or completed
 	usedAt   locktable.Time
+	// The shortest TTL of the renewals whose outcome is unknown, or 0. They can take effect at any time.
+	doubtfulTTL time.Duration
+	renewed     bool // a renewal has been sent
 }
 
 // session is a shared session that a client has opened.
@@ -113,6 +116,9 @@ func (c *keyUse) note(w *world, a *attempt) {
 	c.attempts = append(c.attempts, a)
 	c.used, c.usedAt = a.responded, w.oracle.now()
 	if a.err != nil {
+		if ttl := time.Duration(a.ttl); a.op == opRenew && !a.hadNoEffect() && (c.doubtfulTTL == 0 || ttl < c.doubtfulTTL) {
+			c.doubtfulTTL = ttl
+		}
 		return
 	}
 	held := c.token != 0 && c.ack.Before(a.sent) && a.responded.Before(c.until) && c.released.IsZero() &&
@@ -132,6 +138,16 @@ func (c *keyUse) note(w *world, a *attempt) {
 	}
 }
 
+// renewing records that a renewal is about to be sent. With a shorter TTL, it ends the lease sooner.
+func (c *keyUse) renewing(a *attempt) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.renewed = true
+	if until := a.sent.Add(validity(time.Duration(a.ttl))); until.Before(c.until) {
+		c.until = until
+	}
+}
+
 // granted records an acknowledged grant or renewal.
 func (c *keyUse) granted(w *world, a *attempt) {
 	if c.token != 0 && a.out.Token != c.token && a.out.Token != 0 {
@@ -143,10 +159,15 @@ func (c *keyUse) granted(w *world, a *attempt) {
 		}
 		c.ack = a.responded
 	}
-	if !c.released.IsZero() || c.ack.IsZero() {
+	// The response to a delayed acquire may predate a renewal that has shortened the lease.
+	if !c.released.IsZero() || c.ack.IsZero() || (a.op == opAcquire && c.renewed) {
 		return
 	}
-	if until := a.sent.Add(validity(a.out.Deadline.Sub(a.out.Now))); until.After(c.until) {
+	left := a.out.Deadline.Sub(a.out.Now)
+	if c.doubtfulTTL != 0 {
+		left = min(left, c.doubtfulTTL)
+	}
+	if until := a.sent.Add(validity(left)); until.After(c.until) {
 		if c.until.Before(a.responded) && !c.until.IsZero() {
 			// The lease had lapsed for the client. The checks need one contiguous period, so the
 			// earlier one is dropped.

@@ -26,7 +26,7 @@ func (w *world) nemesis() {
 		for time.Now().Before(until) {
 			time.Sleep(w.between(200*time.Millisecond, w.opts.pace))
 			f := w.choose()
-			faults.Go(f)
+			faults.Go(func() { f.inject(w) })
 			if w.intN(100) < 70 {
 				faults.Wait()
 			}
@@ -41,42 +41,49 @@ func (w *world) nemesis() {
 	}
 }
 
-// choose returns a random fault, by weight.
-func (w *world) choose() func() {
-	all := []struct {
-		weight int
-		f      func()
-	}{
-		{12, w.isolateOne},
-		{6, w.oneWay},
-		{6, w.partitionMinority},
-		{5, w.ring},
-		{8, w.flap},
-		{8, w.lossyNetwork},
-		{10, w.crashSome},
-		{4, w.crashAll},
-		{10, w.pauseOne},
-		{4, w.pauseAll},
-		{6, w.slowDisk},
-		{6, w.slowLeader},
-		{3, w.hungDisk},
-		{5, w.failingDisk},
-		{4, w.fullDisk},
-		{3, w.lostDisk},
-		{8, w.transfer},
-		{4, w.replaceMember},
-	}
+// fault is a kind of fault. inject returns when it is over.
+type fault struct {
+	name   string
+	weight int
+	inject func(*world)
+}
+
+var allFaults = []fault{
+	{"isolate", 12, (*world).isolateOne},
+	{"one-way", 6, (*world).oneWay},
+	{"minority", 6, (*world).partitionMinority},
+	{"ring", 5, (*world).ring},
+	{"flap", 8, (*world).flap},
+	{"lossy network", 8, (*world).lossyNetwork},
+	{"crash", 10, (*world).crashSome},
+	{"crash all", 4, (*world).crashAll},
+	{"pause", 10, (*world).pauseOne},
+	{"pause all", 4, (*world).pauseAll},
+	{"slow disk", 6, (*world).slowDisk},
+	{"slow leader", 6, (*world).slowLeader},
+	{"hung disk", 3, (*world).hungDisk},
+	{"failing disk", 5, (*world).failingDisk},
+	{"full disk", 4, (*world).fullDisk},
+	{"lost disk", 3, (*world).lostDisk},
+	{"transfer", 8, (*world).transfer},
+	{"replace", 4, (*world).replaceMember},
+	{"held connection", 8, (*world).holdConnection},
+	{"held messages", 8, (*world).holdMessages},
+	{"election burst", 6, (*world).electionBurst},
+	{"slow apply", 8, (*world).slowApply},
+}
+
+// choose returns one of the run's faults, by weight.
+func (w *world) choose() fault {
 	sum := 0
-	for _, x := range all {
-		sum += x.weight
+	for _, f := range w.opts.faults {
+		sum += f.weight
 	}
-	at := w.intN(sum)
-	for _, x := range all {
-		if at -= x.weight; at < 0 {
-			return x.f
+	for i, at := 0, w.intN(sum); ; i++ {
+		if at -= w.opts.faults[i].weight; at < 0 {
+			return w.opts.faults[i]
 		}
 	}
-	return w.transfer
 }
 
 // victim returns the leader half of the time, and otherwise a random machine.
@@ -405,14 +412,17 @@ func (w *world) failingDisk() {
 	w.revive(m)
 }
 
+// fullDisk fills one disk, and sometimes others too.
 func (w *world) fullDisk() {
-	m := w.victim()
-	over := w.fault("full disk", "%s", m.name)
+	victims := append(w.some(w.intN(len(w.machines)+1)), w.victim())
+	over := w.fault("full disk", "%s and up to %d others", victims[len(victims)-1].name, len(victims)-1)
 	defer over()
-	_, d := m.current()
-	d.change(func() { d.full = true })
+	for _, m := range victims {
+		_, d := m.current()
+		d.change(func() { d.full = true })
+		defer d.change(func() { d.full = false })
+	}
 	w.letFaultLast()
-	d.change(func() { d.full = false })
 }
 
 func (w *world) transfer() {

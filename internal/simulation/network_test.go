@@ -31,7 +31,10 @@ const (
 	maxDuplicateDelay = 3 * time.Second
 )
 
-var errLost = errors.New("no response")
+var (
+	errLost   = errors.New("no response")
+	errBroken = errors.New("connection reset")
+)
 
 // network carries messages between the machines.
 type network struct {
@@ -40,6 +43,7 @@ type network struct {
 	mu    sync.Mutex // guards all below
 	rand  *rand.Rand
 	links map[[2]string]link
+	holds map[connection]hold
 	ends  map[string]*endpoint // of the running processes, by address
 	// How often each snapshot has been installed successfully.
 	installed map[installation]int
@@ -66,7 +70,7 @@ type installation struct {
 func newNetwork(seed uint64, c *counters) *network {
 	return &network{
 		count: c, rand: rand.New(rand.NewPCG(seed, 11)), links: map[[2]string]link{}, ends: map[string]*endpoint{},
-		installed: map[installation]int{},
+		holds: map[connection]hold{}, installed: map[installation]int{},
 	}
 }
 
@@ -82,16 +86,18 @@ func (w *network) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	clear(w.links)
+	clear(w.holds)
 }
 
 // delivery is the network's decision about one message.
 type delivery struct {
 	to                    *endpoint
 	lost, refused         bool
+	held, breaks          bool          // see hold
 	delay, duplicateDelay time.Duration // the second is the delay of a duplicate, or 0
 }
 
-func (w *network) route(from, to string) delivery {
+func (w *network) route(from, to string, kind traffic) delivery {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := w.links[[2]string{from, to}]
@@ -100,6 +106,8 @@ func (w *network) route(from, to string) delivery {
 		f.delay += time.Duration(w.rand.Int64N(int64(r.delay)))
 		w.count.add("delayed messages", 1)
 	}
+	held, breaks := w.holdFor(connection{from, to, kind})
+	f.delay, f.held, f.breaks = f.delay+held, held > 0, breaks
 	switch {
 	case f.to == nil:
 		f.lost, f.refused = true, true
@@ -200,7 +208,7 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 	if err := e.process.awaitRunning(ctx.Done()); err != nil {
 		return nil, fmt.Errorf("%w: %w", node.ErrNotDelivered, err)
 	}
-	f := e.net.route(e.addr, addr)
+	f := e.net.route(e.addr, addr, calls)
 	if f.refused {
 		return nil, fmt.Errorf("%w: connection refused", node.ErrNotDelivered)
 	}
@@ -209,6 +217,10 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		err  error
 	}
 	got := make(chan response, 2)
+	remoteCtx := ctx
+	if f.held { // a cancellation would be held too
+		remoteCtx = context.WithoutCancel(ctx)
+	}
 	serve := func(after time.Duration) {
 		time.Sleep(after)
 		if f.to.process.awaitRunning(nil) != nil {
@@ -219,14 +231,18 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		if err := f.to.hooks.Admit(self, self.ClusterID == ""); err != nil {
 			a.err = fmt.Errorf("%w: %w", node.ErrRefusedByPeer, err)
 		} else {
-			a.data, a.err = f.to.hooks.Handle(ctx, self, slices.Clone(request))
+			a.data, a.err = f.to.hooks.Handle(remoteCtx, self, slices.Clone(request))
 		}
 		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
-		back := e.net.route(f.to.addr, e.addr)
+		back := e.net.route(f.to.addr, e.addr, calls)
 		if back.lost {
 			e.net.count.add("lost responses", 1)
+			return
+		}
+		if back.breaks {
+			got <- response{err: errBroken}
 			return
 		}
 		time.Sleep(back.delay)
@@ -235,6 +251,9 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 	if !f.lost {
 		// TCP does not duplicate a request, but can delay it until after its retry.
 		go serve(max(f.delay, f.duplicateDelay))
+	}
+	if f.breaks {
+		return nil, errBroken
 	}
 	select {
 	case a := <-got:
@@ -317,17 +336,20 @@ func send[R any](e *endpoint, to raft.ServerAddress, message func() any, resp *R
 	if err := e.process.awaitRunning(nil); err != nil {
 		return err
 	}
-	f := e.net.route(e.addr, string(to))
+	m := message()
+	f := e.net.route(e.addr, string(to), trafficOf(m))
 	if f.refused {
 		return errors.New("connection refused")
 	}
 	got := make(chan raft.RPCResponse, 2)
 	if !f.lost {
-		m := message()
 		go e.deliver(f, f.delay, raft.RPC{Command: m}, got)
 		if f.duplicateDelay > 0 && mayDuplicate {
 			go e.deliver(f, f.duplicateDelay, raft.RPC{Command: m}, make(chan raft.RPCResponse, 2))
 		}
+	}
+	if f.breaks {
+		return errBroken
 	}
 	r, err := e.await(got, f.to.process, rpcTimeout)
 	if err != nil {
@@ -379,7 +401,7 @@ func (e *endpoint) deliver(f delivery, after time.Duration, rpc raft.RPC, got ch
 		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
-		back := e.net.route(f.to.addr, e.addr)
+		back := e.net.route(f.to.addr, e.addr, trafficOf(rpc.Command))
 		if back.lost {
 			return
 		}
@@ -392,11 +414,23 @@ func (e *endpoint) deliver(f delivery, after time.Duration, rpc raft.RPC, got ch
 // heartbeatFor returns the heartbeat handler if the real transport would use it for m, and nil
 // otherwise.
 func (e *endpoint) heartbeatFor(m any) func(raft.RPC) {
-	a, ok := m.(*raft.AppendEntriesRequest)
-	if !ok || a.PrevLogEntry != 0 || a.PrevLogTerm != 0 || len(a.Entries) > 0 || a.LeaderCommitIndex != 0 {
+	if _, ok := m.(*raft.AppendEntriesRequest); !ok || trafficOf(m) == entries {
 		return nil
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.heartbeat
+}
+
+// trafficOf returns the kind of a Raft request.
+func trafficOf(m any) traffic {
+	switch m := m.(type) {
+	case *raft.InstallSnapshotRequest:
+		return entries
+	case *raft.AppendEntriesRequest:
+		if m.PrevLogEntry != 0 || m.PrevLogTerm != 0 || len(m.Entries) > 0 || m.LeaderCommitIndex != 0 {
+			return entries
+		}
+	}
+	return votes
 }

@@ -15,6 +15,7 @@ func (oc *oracle) checkEntry(i int, cmds []*command.Command, outs []locktable.Ou
 	for k, c := range cmds {
 		oc.log(i, c, outs[k])
 	}
+	oc.checkOrder(i, cmds)
 	oc.handing = map[string]string{}
 	oc.overdue = map[string]bool{}
 	for _, e := range events {
@@ -45,9 +46,9 @@ func (oc *oracle) log(i int, c *command.Command, o locktable.Outcome) {
 	switch {
 	case c.GetAcquire() != nil:
 		a := c.GetAcquire()
-		for _, name := range namesOf(a) {
-			f := oc.key(a.GetKey(), name, a.GetSession())
-			f.asked, f.mode, f.headStart = oc.clock, a.GetMode(), time.Duration(a.GetHeadStart())
+		for _, m := range membersOf(a) {
+			f := oc.key(a.GetKey(), m.GetName(), a.GetSession())
+			f.asked, f.mode, f.headStart = oc.clock, m.GetMode(), time.Duration(a.GetHeadStart())
 		}
 		if a.GetEnough() > 0 {
 			oc.enough[a.GetKey()] = int(a.GetEnough())
@@ -126,6 +127,7 @@ func (oc *oracle) granted(i int, f *keyRecord, e locktable.Event, position int) 
 		if to != e.Owner || position < 0 {
 			oc.world.violated("S8", "entry %d hands %s over to %s, and grants it to %s", oc.entries[i].index, e.Lock, to, e.Owner)
 		}
+	case mayPassWaiters(f):
 	case position > 0 && !oc.reentered(f, e) && !oc.allOverdue(queue[:position], e.Lock):
 		oc.world.violated("S8", "entry %d grants %s to the waiter at position %d", oc.entries[i].index, e.Lock, position+1)
 	// deadlines fire before commands run, so no waiter has expired

@@ -9,16 +9,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// namesOf returns the locks that a requests.
-func namesOf(a *command.Acquire) []string {
+// membersOf returns the locks that a requests.
+func membersOf(a *command.Acquire) []*command.SetMember {
 	if len(a.GetSet()) == 0 {
-		return []string{a.GetName()}
+		return []*command.SetMember{{Name: a.GetName(), Mode: a.GetMode()}}
 	}
-	var names []string
-	for _, m := range a.GetSet() {
-		names = append(names, m.GetName())
-	}
-	return names
+	return a.GetSet()
 }
 
 // recordRenewal records a renewal, and checks that renewing a broken lease says so. oc.mu is held.
@@ -39,7 +35,7 @@ func (oc *oracle) recordRenewal(i int, key string, l *logged, o locktable.Outcom
 // enqueue adds a waiter behind the last waiter of its session, or else in the order of ranks.
 // headStart is the head start that the lock table has applied.
 func (oc *oracle) enqueue(i int, queue []string, f *keyRecord, headStart time.Duration) []string {
-	if headStart != 0 && headStart != f.headStart {
+	if headStart != 0 && headStart != f.headStart && !mayPassWaiters(f) {
 		oc.world.violated("S8", "entry %d gives %s a head start of %v instead of %v", oc.entries[i].index, f.key, headStart, f.headStart)
 	}
 	if f.rank = oc.clock.Add(-headStart); oc.table.Level() < 5 {
@@ -130,7 +126,7 @@ func (oc *oracle) reaches(session, to string, seen map[string]bool) bool {
 	for _, f := range oc.bySession[session] {
 		queue := oc.queues[f.lock]
 		position := slices.Index(queue, f.key)
-		if position < 0 || f.lock[0] == 'r' || f.lock[0] == 's' {
+		if position < 0 || f.lock[0] == 'r' || f.lock[0] == 's' || inHierarchy(f.lock) {
 			continue
 		}
 		for _, o := range oc.blockers(f.lock, queue[:position]) {

@@ -20,7 +20,7 @@ type taskRecord struct {
 	text     string
 	revision uint64
 	waiters  []*keyRecord
-	replaced *taskRecord // the state before the current revision, until its first attempt ends
+	previous *taskRecord // its state before the newest revision started
 }
 
 // logTask records a task command. oc.mu is held.
@@ -121,15 +121,12 @@ func (oc *oracle) attemptEnded(i int, x *taskRecord, f *keyRecord, e locktable.E
 		g.end, g.how = oc.entries[i].first, e.Kind
 	}
 	most, once := taskOptions(e.Lock)
-	replaced := x.replaced
-	x.replaced = nil
 	switch {
-	case e.Kind == locktable.EventTaskTakenBack && replaced != nil && e.Task.Revision == replaced.revision:
-		x.revision, x.over, x.attempts = replaced.revision, replaced.over, replaced.attempts
-		oc.world.count.add("revisions revoked", 1)
 	case e.Kind == locktable.EventTaskDone:
 		x.over, x.text = locktable.TaskDone, e.Task.Text
 		oc.world.count.add("tasks done", 1)
+	case e.Kind == locktable.EventTaskTakenBack && e.Task.Revision < x.revision:
+		oc.revisionRevoked(i, x, e)
 	case e.Kind == locktable.EventTaskTakenBack:
 		x.attempts--
 	case e.Kind == locktable.EventTaskLost && once:

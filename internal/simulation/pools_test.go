@@ -16,17 +16,7 @@ const (
 )
 
 // pools is a workload in which clients acquire locks of a pool, either by name or any of them.
-type pools struct {
-	mu    sync.Mutex // guards holds
-	holds []poolHold
-}
-
-// poolHold is a period in which a client treated its lease as valid.
-type poolHold struct {
-	lock        string
-	token       uint64
-	from, until time.Time
-}
+type pools struct{ holdLog }
 
 // begin starts the clients.
 func (p *pools) begin(w *world, users *sync.WaitGroup) {
@@ -82,27 +72,7 @@ func (p *pools) note(c *client, a *command.Acquire, o locktable.Outcome, from, u
 		}
 		c.count.add("locks of a pool", len(names))
 	}
-	if !from.Before(until) {
-		return // the lease had ended before the response arrived
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	for _, name := range names {
-		p.holds = append(p.holds, poolHold{name, o.Token, from, until})
-	}
-}
-
-// verify checks that no two clients held a lock at the same time, and that fencing tokens grew.
-func (p *pools) verify(w *world) {
-	for i, a := range p.holds {
-		for _, b := range p.holds[:i] {
-			switch {
-			case a.lock != b.lock:
-			case a.from.Before(b.until) && b.from.Before(a.until):
-				w.violated("S1", "%s was held with the tokens %d and %d at the same time", a.lock, a.token, b.token)
-			case !a.from.Before(b.until) && a.token <= b.token || !b.from.Before(a.until) && b.token <= a.token:
-				w.violated("S3", "%s was held with the tokens %d and %d in the wrong order", a.lock, a.token, b.token)
-			}
-		}
+		p.add(heldPeriod{name, o.Token, from, until})
 	}
 }

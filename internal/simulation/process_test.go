@@ -85,7 +85,8 @@ func (w *world) open(ctx context.Context, l *process, d *disk, c *node.Cluster) 
 			Open: func(o storage.Options) (*storage.Store, error) {
 				return storage.OpenOn(o, &medium{disk: d, process: l})
 			},
-			Elapsed: func(start time.Time) time.Duration { return time.Duration(float64(time.Since(start)) * l.rate) },
+			Elapsed:     func(start time.Time) time.Duration { return time.Duration(float64(time.Since(start)) * l.rate) },
+			BeforeApply: func() { w.delayApply(l) },
 			Applied: func(e *raft.Log, table func(func(*locktable.Table))) {
 				if l.awaitRunning(nil) == nil {
 					w.oracle.applied(l, e, table)

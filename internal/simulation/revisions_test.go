@@ -42,8 +42,19 @@ func (oc *oracle) revisionClaimed(i int, x *taskRecord, f *keyRecord) {
 		oc.world.violated("S12", "entry %d starts revision %d of %s instead of %d", oc.entries[i].index, f.revision, f.lock, highest)
 	}
 	if f.revision > x.revision {
-		x.replaced = &taskRecord{revision: x.revision, over: x.over, attempts: x.attempts}
+		x.previous = &taskRecord{revision: x.revision, over: x.over, attempts: x.attempts}
 		x.revision, x.over, x.attempts = f.revision, 0, 0
 		oc.world.count.add("revisions started", 1)
 	}
+}
+
+// revisionRevoked checks that revoking the first claim of a revision restores the previous run.
+// oc.mu is held.
+func (oc *oracle) revisionRevoked(i int, x *taskRecord, e locktable.Event) {
+	if x.attempts != 1 || e.Task.Revision != x.previous.revision {
+		oc.world.violated("S12", "entry %d revokes attempt %d of task %s, and takes it from revision %d to %d",
+			oc.entries[i].index, x.attempts, e.Lock, x.revision, e.Task.Revision)
+	}
+	x.revision, x.over, x.attempts = x.previous.revision, x.previous.over, x.previous.attempts
+	oc.world.count.add("revisions revoked", 1)
 }

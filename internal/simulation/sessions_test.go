@@ -15,8 +15,9 @@ type sessionClient struct {
 	last uint64
 }
 
-// inSession opens a session, takes some locks in it, and ends it or lets it expire.
-func (c *client) inSession() {
+// inSession opens a session, takes some of the locks that next returns, and ends the session or
+// lets it expire.
+func (c *client) inSession(next func() (lock string, mode command.Mode)) {
 	n := &sessionClient{client: c, s: &session{id: c.key()}}
 	ttl := c.duration(2*time.Second, 6*time.Second)
 	if !n.open(ttl) {
@@ -24,7 +25,7 @@ func (c *client) inSession() {
 	}
 	c.count.add("sessions", 1)
 	for range 1 + c.rand.IntN(4) {
-		if !time.Now().Before(n.s.end()) || !n.hold(ttl) {
+		if lock, mode := next(); !time.Now().Before(n.s.end()) || !n.hold(lock, mode, ttl) {
 			break
 		}
 	}
@@ -57,11 +58,13 @@ func (n *sessionClient) extend(sent time.Time, a response) {
 }
 
 // hold acquires a lock in the session, renews the session, and releases the lock.
-func (n *sessionClient) hold(ttl time.Duration) bool {
-	m := &keyUse{lock: n.lock("q", 2), key: n.key(), session: n.s, first: time.Now()}
+func (n *sessionClient) hold(lock string, mode command.Mode, ttl time.Duration) bool {
+	m := &keyUse{lock: lock, key: n.key(), mode: mode, session: n.s, first: time.Now()}
 	n.oracle.history.begin(m)
 	n.last++
-	a := &command.Acquire{Name: m.lock, Key: m.key, Session: n.s.id, Wait: int64(n.duration(0, 3*time.Second)), Request: n.last, Owner: m.key}
+	a := &command.Acquire{
+		Name: lock, Mode: mode, Tree: isTree(lock), Key: m.key, Session: n.s.id, Wait: int64(n.duration(0, 3*time.Second)), Request: n.last, Owner: m.key,
+	}
 	if !n.acquireWithRetries(m, a) {
 		return false
 	}

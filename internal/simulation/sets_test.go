@@ -23,10 +23,15 @@ func (c *client) useSet() {
 		kinds[1].Name = "p1" + kinds[0].Name[2:]
 	}
 	c.rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
+	c.useMembers(kinds[:2+c.rand.IntN(2)])
+}
+
+// useMembers acquires a multi-lock, works, and releases it.
+func (c *client) useMembers(members []*command.SetMember) {
 	key, ttl := c.key(), c.duration(time.Second, 5*time.Second)
 	a := &command.Acquire{Key: key, Ttl: int64(ttl), Owner: key, Wait: int64(c.duration(0, 12*time.Second))}
 	var ms []*keyUse
-	for _, k := range kinds[:2+c.rand.IntN(2)] {
+	for _, k := range members {
 		m := &keyUse{lock: k.Name, key: key, mode: k.Mode, slots: k.Slots, first: time.Now(), ofSet: true}
 		a.Set = append(a.Set, k)
 		ms = append(ms, m)
@@ -111,15 +116,16 @@ func (c *client) breakSome() {
 // readStale returns a random node's possibly stale view of a lock.
 func (c *client) readStale(ctx context.Context, lock string) locktable.LockInfo {
 	got := make(chan locktable.LockInfo, 1)
-	c.call(ctx, c.pick(), func(_ context.Context, n *node.Node) response {
+	c.call(ctx, c.pick(), func(_ context.Context, n *node.Node) (r response) {
 		n.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
 			i, _ := t.Lock(lock, 50)
 			for k := range i.Waiters {
 				i.Waiters[k].Owner = strings.Clone(i.Waiters[k].Owner)
 			}
 			got <- i
+			r.tableTime = t.Now()
 		})
-		return response{}
+		return r
 	})
 	select {
 	case i := <-got:

@@ -5,11 +5,13 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +26,7 @@ var (
 	firstFlag   = flag.Uint64("simulate.first", 1, "first of several seeds")
 	minutesFlag = flag.Int("simulate.minutes", 16, "virtual minutes of each simulation")
 	seedsFlag   = flag.Int("simulate.seeds", 8, "number of simulations")
+	stopFlag    = flag.Bool("simulate.stop", false, "start no more seeds after one has failed")
 	logsFlag    = flag.Bool("simulate.logs", false, "add the server logs to the timeline")
 	timeFlag    = flag.Bool("simulate.timeline", false, "print the timeline immediately, for runs that panic")
 )
@@ -44,9 +47,35 @@ type options struct {
 	pace            time.Duration // the longest time between two faults
 	lossy           int           // lost client requests, and lost responses, per thousand
 	settings        *command.Settings
+	faults          []fault
+	workloads       []string
 }
 
-// optionsOf varies the cluster size and the timing by seed.
+// The optional workloads. Every run has plain locks, readers and an operator.
+var allWorkloads = []string{
+	"sessions", "multi-locks", "deadlocks", "changing TTLs", "tasks", "revisions", "trees", "permits", "rate limits", "pools", "conditionals",
+}
+
+// subset returns the part of all that a seed uses. With few kinds of faults and operations, each
+// combination of them is far more frequent than with all (Groce et al., Swarm Testing, 2012). An odd
+// seed and the next one use complementary parts, so that even a short test leaves nothing out.
+func subset[T any](seed uint64, all []T) []T {
+	r := rand.New(rand.NewPCG((seed+1)/2, uint64(len(all))))
+	all = slices.Clone(all)
+	r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	cut := 2 + r.IntN(len(all)-3)
+	if seed%2 == 0 {
+		return all[:cut]
+	}
+	return all[cut:]
+}
+
+// has reports whether the run uses the fault or the workload with the given name.
+func (o *options) has(name string) bool {
+	return slices.Contains(o.workloads, name) || slices.ContainsFunc(o.faults, func(f fault) bool { return f.name == name })
+}
+
+// optionsOf varies the cluster size, the timing, the faults and the workloads by seed.
 func optionsOf(seed uint64, length time.Duration) options {
 	s := locktable.DefaultSettings()
 	s.WaiterGrace = int64(6 * time.Second)
@@ -54,7 +83,7 @@ func optionsOf(seed uint64, length time.Duration) options {
 	s.HistoryRetention = int64(2 * time.Minute)
 	o := options{
 		seed: seed, length: length, nodes: 3, clients: 7, timing: node.LAN, snapshotEntries: 20, trailing: 8,
-		drift: 10_000, pace: 3 * time.Second, lossy: 10, settings: s,
+		drift: 10_000, pace: 3 * time.Second, lossy: 10, settings: s, faults: subset(seed, allFaults), workloads: subset(seed, allWorkloads),
 	}
 	switch seed % 4 {
 	case 1:
@@ -86,6 +115,7 @@ var minPerHour = map[string]int{
 	"claims": 60, "claims lost": 10, "claims retried": 10, "claims from the queue": 5, "tasks done": 20, "tasks settled": 1,
 	"reports retried": 5, "long polls": 40, "semaphore leases": 40, "rate limit permits": 1000, "locks of a pool": 300, "limits set": 5,
 	"waiters overtaken": 50, "trees granted from the queue": 20, "revisions started": 50, "waiters outdated": 5,
+	"TTLs changed": 100, "conditional changes": 100, "transactions": 100,
 }
 
 // Events that must occur at least once across all seeds.
@@ -96,7 +126,8 @@ var requiredEvents = []string{
 	"connections broken by a crash", "deduplicated retries",
 	"fault: isolate", "fault: one-way", "fault: minority", "fault: ring", "fault: flap", "fault: lossy network", "fault: crash",
 	"fault: crash all", "fault: pause", "fault: paused leader", "fault: slow disk", "fault: slow leader", "fault: hung disk", "fault: failing disk", "fault: full disk",
-	"fault: lost disk", "fault: transfer", "fault: replace",
+	"fault: lost disk", "fault: transfer", "fault: replace", "fault: held connection", "fault: held messages", "fault: slow apply",
+	"held messages", "leaders elected again", "transactions in conflict", "trees in sessions", "trees in multi-locks",
 }
 
 // TestSimulation runs random faults against random clients. With -short, it simulates a few
@@ -112,11 +143,16 @@ func TestSimulation(t *testing.T) {
 		seeds, length = 2, 4*time.Minute
 	}
 	all := newCounters()
+	var failed atomic.Bool
 	t.Run("seeds", func(t *testing.T) {
 		for i := range seeds {
 			seed := *firstFlag + uint64(i)
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 				t.Parallel()
+				if *stopFlag && failed.Load() {
+					t.Skip("another seed has failed")
+				}
+				defer func() { failed.CompareAndSwap(false, t.Failed()) }()
 				run(t, optionsOf(seed, length), all)
 			})
 		}
@@ -169,6 +205,12 @@ func ignoreStuckTransfer(t *testing.T) {
 	t.Log("raft leaked a stuck leadership transfer")
 }
 
+// workload is a group of clients that have their own locks and their own checks.
+type workload interface {
+	begin(w *world, users *sync.WaitGroup)
+	verify(w *world)
+}
+
 func (w *world) simulate() {
 	w.startCluster()
 	w.end = time.Now().Add(w.opts.length)
@@ -181,22 +223,26 @@ func (w *world) simulate() {
 	users.Go(w.newClient(52).readTasks)
 	users.Go(w.newClient(53).operate)
 	for i := range treeUsers {
-		users.Go(w.newClient(90 + i).useTrees)
+		if w.opts.has("trees") {
+			users.Go(w.newClient(90 + i).useTrees)
+		}
 	}
 	for i := range revisionUsers {
-		users.Go(w.newClient(95 + i).deployRevisions)
+		if w.opts.has("revisions") {
+			users.Go(w.newClient(95 + i).deployRevisions)
+		}
+	}
+	separate := map[string]workload{"permits": &permits{}, "rate limits": &rates{}, "pools": &pools{}, "conditionals": &conditionals{}}
+	for name, x := range separate {
+		if w.opts.has(name) {
+			x.begin(w, &users)
+		}
 	}
 	users.Go(w.nemesis)
-	var p permits
-	p.begin(w, &users)
-	var r rates
-	r.begin(w, &users)
-	var pool pools
-	pool.begin(w, &users)
 	users.Wait()
-	p.verify(w)
-	r.verify(w)
-	pool.verify(w)
+	for _, x := range separate {
+		x.verify(w)
+	}
 	w.finish()
 	w.stopCluster()
 	w.check()
@@ -227,6 +273,11 @@ func (w *world) report(t *testing.T) {
 		return
 	}
 	t.Logf("timeline:\n%s", strings.Join(w.timelineExcerpt(400, 50), "\n"))
+	var faults []string
+	for _, f := range w.opts.faults {
+		faults = append(faults, f.name)
+	}
+	t.Logf("faults: %q\nworkloads: %q", faults, w.opts.workloads)
 	t.Logf("counts:\n%s", w.count)
 	if n := len(w.violations); n > 0 {
 		t.Errorf("%d violations, the first:\n%s", n, strings.Join(w.violations[:min(n, 15)], "\n"))

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -103,11 +101,7 @@ func (c *client) claimWithRetries(m *keyUse, a *command.ClaimTask) bool {
 func (c *client) claimOnce(ctx context.Context, m *keyUse, a *command.ClaimTask, copied bool) *attempt {
 	r := &attempt{op: opAcquire, copied: copied, sent: time.Now(), wait: time.Duration(a.Wait)}
 	m.touch(c.world)
-	r.response, r.process = c.call(ctx, c.pick(), func(ctx context.Context, n *node.Node) response {
-		mine := proto.CloneOf(a)
-		o, err := n.Acquire(ctx, mine, node.Policy{})
-		return response{out: o, err: err, requestID: mine.GetRequestId()}
-	})
+	r.response, r.process = c.acquire(ctx, c.pick(), a, node.Policy{})
 	c.finish(m, r)
 	c.saw(a.Name, r)
 	c.checkRevisionOutcome(m.task, r)
@@ -198,18 +192,10 @@ func (c *client) readTasks() {
 func (c *client) readTask(name string) *taskSighting {
 	ctx, cancel := within(clientTimeout)
 	defer cancel()
-	got := make(chan *taskSighting, 1)
-	begin := time.Now()
-	a, _ := c.call(ctx, c.pick(), func(ctx context.Context, n *node.Node) response {
-		s := &taskSighting{name: name, begin: begin}
-		err := n.Read(ctx, func(t *locktable.Table, _ locktable.Time) { s.info, _ = t.Task(name) })
-		got <- s
-		return response{err: err}
-	})
-	if a.err != nil {
+	s := &taskSighting{name: name, begin: time.Now()}
+	if c.read(ctx, c.pick(), func(t *locktable.Table, _ locktable.Time) { s.info, _ = t.Task(name) }) != nil {
 		return nil
 	}
-	s := <-got
 	s.end = time.Now()
 	c.oracle.history.sighted(s)
 	return s

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -34,17 +35,49 @@ func modesConflict(a, b command.Mode) bool {
 	return a != command.Mode_SHARED || b != command.Mode_SHARED
 }
 
-// useTrees uses random locks of the current hierarchy until the simulation ends.
+// useTrees uses random locks of the current hierarchy until the simulation ends: alone, in
+// multi-locks and in sessions.
 func (c *client) useTrees() {
 	for time.Now().Before(c.end) {
-		mode := command.Mode_EXCLUSIVE
-		if c.chance(30) {
-			mode = command.Mode_SHARED
+		switch n := c.rand.IntN(4); {
+		case n == 0 && c.opts.has("sessions"):
+			c.inSession(c.treeLock)
+		case n == 1 && c.opts.has("multi-locks"):
+			c.useTreeSet()
+		default:
+			lock, mode := c.treeLock()
+			c.use(lock, mode, 0)
 		}
-		c.use(c.lock("h", 1)+treePaths[c.rand.IntN(len(treePaths))], mode, 0)
 		c.sleep(10*time.Millisecond, 1500*time.Millisecond)
 	}
 }
+
+// treeLock returns a random lock of the current hierarchy, and a mode.
+func (c *client) treeLock() (lock string, mode command.Mode) {
+	if c.chance(30) {
+		mode = command.Mode_SHARED
+	}
+	return c.lock("h", 1) + treePaths[c.rand.IntN(len(treePaths))], mode
+}
+
+// useTreeSet uses a multi-lock of two unrelated locks of the hierarchy.
+func (c *client) useTreeSet() {
+	var members []*command.SetMember
+	for len(members) < 2 {
+		lock, mode := c.treeLock()
+		if len(members) == 1 && (lock == members[0].GetName() || slices.Contains(relatedLocks(lock), members[0].GetName())) {
+			members = nil
+		}
+		members = append(members, &command.SetMember{Name: lock, Mode: mode, Tree: isTree(lock)})
+	}
+	c.useMembers(members)
+}
+
+func inHierarchy(lock string) bool { return strings.Contains(lock, "/") }
+
+// mayPassWaiters reports whether f may be granted out of order. A session with leases in a
+// hierarchy inherits a head start. The lock table's model test checks the exact rule.
+func mayPassWaiters(f *keyRecord) bool { return f.session != "" && inHierarchy(f.lock) }
 
 // checkTreeGrant checks that no related lock has a conflicting holder (S1), or a conflicting waiter
 // that ranks before f (S8). oc.mu is held.
@@ -52,14 +85,20 @@ func (oc *oracle) checkTreeGrant(i int, f *keyRecord, e locktable.Event) {
 	if e.Tree && e.Waited > 0 {
 		oc.world.count.add("trees granted from the queue", 1)
 	}
+	if e.Tree && f.session != "" {
+		oc.world.count.add("trees in sessions", 1)
+	}
+	if e.Tree && e.Set > 1 {
+		oc.world.count.add("trees in multi-locks", 1)
+	}
 	for _, lock := range relatedLocks(e.Lock) {
 		for _, o := range oc.holders[lock] {
-			if modesConflict(f.mode, o.mode) {
+			if modesConflict(f.mode, o.mode) && (f.session == "" || f.session != o.session) {
 				oc.world.violated("S1", "entry %d grants %s while %s holds %s", oc.entries[i].index, e.Lock, o.key, lock)
 			}
 		}
 		for _, key := range oc.queues[lock] {
-			if o := oc.keys[keyAndLock{key, lock}]; modesConflict(f.mode, o.mode) && o.rank < f.rank {
+			if o := oc.keys[keyAndLock{key, lock}]; modesConflict(f.mode, o.mode) && o.rank < f.rank && !mayPassWaiters(f) && !oc.overdue[o.session] {
 				oc.world.violated("S8", "entry %d grants %s ahead of %s, which waits for %s", oc.entries[i].index, e.Lock, key, lock)
 			}
 		}
@@ -74,6 +113,9 @@ func (w *world) checkTrees(byLock map[string][]*keyUse) {
 		for _, other := range relatedLocks(lock) {
 			for _, a := range uses {
 				for _, b := range byLock[other] {
+					if a.session != nil && a.session == b.session {
+						continue
+					}
 					if wasValid(a) && wasValid(b) && modesConflict(a.mode, b.mode) && a.token < b.token && a.ends().After(b.ack) {
 						w.violated("S2", "%s is held with token %d until %v, and %s with token %d from %v",
 							lock, a.token, a.ends().Sub(w.started), other, b.token, b.ack.Sub(w.started))

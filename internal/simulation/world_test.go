@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +48,8 @@ type process struct {
 	machine *machine
 	rate    float64       // speed of its monotonic clock
 	dead    chan struct{} // closed when the process has exited
+	// The longest delay before it applies an entry, in nanoseconds.
+	applyDelay atomic.Int64
 
 	mu     sync.Mutex    // guards all below
 	node   *node.Node    // nil while it is starting
@@ -132,6 +135,7 @@ type world struct {
 	count     *counters
 	net       *network
 	oracle    *oracle
+	ordering  ordering
 	machines  []*machine
 	members   map[string]string
 	started   time.Time
@@ -177,7 +181,7 @@ func (w *world) note(format string, args ...any) {
 	}
 }
 
-// violated records the violation of a guarantee, named as in docs/contribute/testing.md.
+// violated records the violation of a guarantee, named as in docs/concepts/guarantees.md.
 func (w *world) violated(guarantee, format string, args ...any) {
 	text := guarantee + ": " + fmt.Sprintf(format, args...)
 	w.mu.Lock()
@@ -232,6 +236,7 @@ func newWorld(t *testing.T, o options) *world {
 	w := &world{
 		t: t, opts: o, count: c, net: newNetwork(o.seed, c), members: map[string]string{}, started: time.Now(),
 		rand: rand.New(rand.NewPCG(o.seed, 17)), replacing: make(replaceLock, 1),
+		ordering: ordering{unanswered: map[string]int{}, abandoned: map[string]uint64{}},
 	}
 	w.oracle = newOracle(w)
 	for i := range o.nodes {
