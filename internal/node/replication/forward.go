@@ -94,16 +94,18 @@ func (r *Replicator) forwardOnce(oldest time.Duration, batch []*request) ([]*req
 	}
 	// If the access tokens have changed, the clients must retry and be authorized again.
 	accessChanged := msg.GetAccess() != 0 && msg.GetAccess() < r.fsm.AccessTokens().Seen()
-	var unsent []*request
-	for i, o := range outcomes {
-		if o.GetFailure() == command.WireOutcome_UNAVAILABLE && !accessChanged {
-			unsent, err = append(unsent, batch[i]), cluster.DecodeFailure(o)
-			continue
-		}
+	// Only the end of a batch is retried. An earlier command would overtake those behind it, such as
+	// the Abandon that undoes it.
+	done := len(batch)
+	for done > 0 && outcomes[done-1].GetFailure() == command.WireOutcome_UNAVAILABLE && !accessChanged {
+		done--
+		err = cluster.DecodeFailure(outcomes[done])
+	}
+	for i, o := range outcomes[:done] {
 		batch[i].out = cluster.DecodeOutcome(o)
 		batch[i].finish(cluster.DecodeFailure(o))
 	}
-	return unsent, err
+	return batch[done:], err
 }
 
 // keepResendable fails the requests that must not be sent twice, and returns the others.

@@ -2,6 +2,7 @@ package replication_test
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -113,4 +114,24 @@ func TestCommandsThatAreNotIdempotentAreNotResent(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A stalled leader rejects new locks but accepts releases. If the follower retried the acquire, the
+// commands would take effect in the wrong order, and the lock would stay held.
+func TestRejectedCommandDoesNotOvertakeLaterOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		var batches atomic.Int32
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if outcomes := resp.GetForwarded().GetOutcomes(); len(outcomes) > 0 && batches.Add(1) == 1 {
+				outcomes[0] = &command.WireOutcome{Failure: command.WireOutcome_UNAVAILABLE}
+			}
+			return nil
+		})
+		batch := []node.Proposal{{Command: TryLockCmd("db")}, {Command: command.FromRelease(&command.Release{Name: "db", Key: Key("db")})}}
+		c.Followers()[0].ProposeAll(t.Context(), batch)
+		if !errors.Is(batch[0].Err, node.ErrUnavailable) || batch[1].Err != nil || batches.Load() != 1 {
+			t.Errorf("got the errors %v and %v after %d batches", batch[0].Err, batch[1].Err, batches.Load())
+		}
+	})
 }
