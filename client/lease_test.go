@@ -226,6 +226,24 @@ func TestLeaseExpiresDuringSuspend(t *testing.T) {
 	})
 }
 
+// The server may have restarted the TTL as soon as the renewal was sent.
+func TestSlowRenewalCountsFromItsRequest(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		const ttl = 30 * time.Second
+		l, start := b.lock(b.client(), "x", TTL(ttl)), time.Now()
+		var sent atomic.Int64 // since start
+		b.net.set(func(string, *http.Request) fault {
+			sent.Store(int64(time.Since(start)))
+			return fault{responseLatency: 900 * time.Millisecond}
+		})
+		time.Sleep(ttl / 2)
+		if end, limit := time.Since(start)+l.Remaining(), time.Duration(sent.Load())+ttl; end <= ttl || end >= limit {
+			t.Errorf("the lease is valid until %v, want a time between %v and %v", end, ttl, limit)
+		}
+		_ = l.Unlock(t.Context())
+	})
+}
+
 func TestShortSuspendIsSurvived(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		var suspended atomic.Int64

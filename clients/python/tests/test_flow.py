@@ -366,6 +366,13 @@ class FlowTest(unittest.TestCase):
         self.assertGreater(max(self.times()), valid.end - 2)
         self.assertIn("refused", valid.why_lost())
 
+    def test_slow_renewal_counts_from_its_request(self) -> None:
+        valid = self.valid()
+        self.script(response(200, {"ttl": 30, "expires_in": 30}), delay=1)
+        self.world.start(renew_until_lost(self.settings(), self.renewal(valid)))
+        self.world.run(15)
+        self.assertAlmostEqual(valid.end, self.times()[0] + 30 * 0.99 - 0.5)
+
     def test_late_renewal_keeps_the_lease(self) -> None:
         valid = self.valid()
         self.script(*[(5, None)] * 3, response(200, {"ttl": 30, "expires_in": 30}))
