@@ -22,13 +22,13 @@
 //   - Slow leaders: a leader with a slow disk crashes, and the nodes with its latest entries are
 //     partitioned.
 //   - Disks: torn writes, and disks that are slow, hung, failing, full or lost.
-//   - Clocks: up to 1 % fast or slow.
+//   - Clocks: up to 1 % fast or slow, and wall clocks that are wrong by up to 3 s.
 //   - Membership: nodes leave and join, and leadership is transferred, also away and back in quick
 //     succession. Snapshots are taken every 20 to 200 entries.
 //   - Clients: they retry through random nodes, hang up, disappear, renew late or with another TTL,
 //     and release twice. They use locks, sessions, multi-locks, pools, semaphores, rate limits,
-//     subtree locks, head starts, conditional commands, transactions, tasks with and without
-//     revisions, and long polls, and take locks in opposite orders.
+//     subtree locks, head starts, conditional commands, transactions, tasks with revisions or
+//     schedules or neither, and long polls, and take locks in opposite orders.
 //   - Operators: they break locks, settle tasks and change limits, sometimes twice.
 //
 // scenarios_test.go adds scripted faults that random runs rarely produce.
@@ -53,6 +53,6 @@
 //     under its old name.
 //
 // A run fails if too little has happened for its success to mean anything. The storage's files,
-// internal/peer, HTTP, task claims in shared sessions, schedules and release requests are not
-// simulated.
+// internal/peer, HTTP, task claims in shared sessions, cron expressions and release requests are
+// not simulated.
 package simulation

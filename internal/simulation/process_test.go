@@ -25,6 +25,7 @@ const (
 // start starts a new process on m in the background.
 func (w *world) start(m *machine) {
 	l := &process{machine: m, dead: make(chan struct{}), rate: 1 + float64(w.intN(2*w.opts.drift+1)-w.opts.drift)/1e6}
+	l.wallError = w.between(-maxWallClockError, maxWallClockError)
 	m.mu.Lock()
 	m.process = l
 	d, join := m.disk, m.join
@@ -86,6 +87,7 @@ func (w *world) open(ctx context.Context, l *process, d *disk, c *node.Cluster) 
 				return storage.OpenOn(o, &medium{disk: d, process: l})
 			},
 			Elapsed:     func(start time.Time) time.Duration { return time.Duration(float64(time.Since(start)) * l.rate) },
+			Wall:        l.wallClock,
 			BeforeApply: func() { w.delayApply(l) },
 			Applied: func(e *raft.Log, table func(func(*locktable.Table))) {
 				if l.awaitRunning(nil) == nil {

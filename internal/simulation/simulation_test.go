@@ -54,6 +54,7 @@ type options struct {
 // The optional workloads. Every run has plain locks, readers and an operator.
 var allWorkloads = []string{
 	"sessions", "multi-locks", "deadlocks", "changing TTLs", "tasks", "revisions", "trees", "permits", "rate limits", "pools", "conditionals",
+	"schedules",
 }
 
 // subset returns the part of all that a seed uses. With few kinds of faults and operations, each
@@ -115,7 +116,7 @@ var minPerHour = map[string]int{
 	"claims": 60, "claims lost": 10, "claims retried": 10, "claims from the queue": 5, "tasks done": 20, "tasks settled": 1,
 	"reports retried": 5, "long polls": 40, "semaphore leases": 40, "rate limit permits": 1000, "locks of a pool": 300, "limits set": 5,
 	"waiters overtaken": 50, "trees granted from the queue": 20, "revisions started": 50, "waiters outdated": 5,
-	"TTLs changed": 100, "conditional changes": 100, "transactions": 100,
+	"TTLs changed": 100, "conditional changes": 100, "transactions": 100, "scheduled runs done": 30,
 }
 
 // Events that must occur at least once across all seeds.
@@ -232,7 +233,9 @@ func (w *world) simulate() {
 			users.Go(w.newClient(95 + i).deployRevisions)
 		}
 	}
-	separate := map[string]workload{"permits": &permits{}, "rate limits": &rates{}, "pools": &pools{}, "conditionals": &conditionals{}}
+	separate := map[string]workload{
+		"permits": &permits{}, "rate limits": &rates{}, "pools": &pools{}, "conditionals": &conditionals{}, "schedules": &schedules{},
+	}
 	for name, x := range separate {
 		if w.opts.has(name) {
 			x.begin(w, &users)

@@ -50,12 +50,15 @@ type process struct {
 	dead    chan struct{} // closed when the process has exited
 	// The longest delay before it applies an entry, in nanoseconds.
 	applyDelay atomic.Int64
+	wallError  time.Duration // of its wall clock
 
 	mu     sync.Mutex    // guards all below
 	node   *node.Node    // nil while it is starting
 	frozen chan struct{} // while it is paused, closed on resume
 	cause  error         // why it exited
 }
+
+func (l *process) wallClock() time.Time { return time.Now().Add(l.wallError) }
 
 func (l *process) isDead() bool {
 	select {
