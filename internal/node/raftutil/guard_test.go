@@ -28,11 +28,11 @@ func TestStaleSnapshotIsNotInstalled(t *testing.T) {
 		addr := raft.ServerAddress(f.Cluster.LeaderAddress())
 		responses := make(chan raft.RPCResponse, 1)
 		g := f.Engine.DetachedGuard()
-		g.Pass(raft.RPC{RespChan: responses, Reader: content, Command: &raft.InstallSnapshotRequest{
+		go g.Pass(raft.RPC{RespChan: responses, Reader: content, Command: &raft.InstallSnapshotRequest{
 			RPCHeader: raft.RPCHeader{ID: []byte(leader), Addr: []byte(addr)}, SnapshotVersion: 1, Term: f.Raft().CurrentTerm(),
 			LastLogIndex: before - 1, LastLogTerm: 1, Size: int64(content.Len()),
 		}})
-		r, ok := (<-responses).Response.(*raft.InstallSnapshotResponse)
+		r, ok := Receive(t, responses).Response.(*raft.InstallSnapshotResponse)
 		if !ok || !r.Success || content.Len() != 0 {
 			t.Errorf("got response %+v, %d bytes left", r, content.Len())
 		}
