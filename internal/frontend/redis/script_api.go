@@ -70,6 +70,8 @@ var redisLibrary = lua.NewLibrary("redis", map[string]lua.Value{
 	"set_repl":           func(*lua.State, lua.Args) []lua.Value { return nil },
 	"log":                func(*lua.State, lua.Args) []lua.Value { return nil },
 
+	"acl_check_cmd": nil, "breakpoint": nil, "debug": nil,
+
 	"LOG_DEBUG": 0.0, "LOG_VERBOSE": 1.0, "LOG_NOTICE": 2.0, "LOG_WARNING": 3.0,
 	"REPL_NONE": 0.0, "REPL_AOF": 1.0, "REPL_SLAVE": 2.0, "REPL_REPLICA": 2.0, "REPL_ALL": 3.0,
 	"REDIS_VERSION": redisVersion, "REDIS_VERSION_NUM": float64(redisVersionNumber),

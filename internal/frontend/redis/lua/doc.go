@@ -4,7 +4,7 @@
 // catch. The latter is the case if it exceeds a limit, uses a library that is missing here, or asks
 // for the length of a table with holes, which depends on the memory layout of Redis's interpreter.
 // What Lua leaves unspecified may differ: the order of pairs, the order of equal elements after
-// table.sort, and the wording of errors.
+// table.sort, the last digits of powers and other inexact math functions, and the wording of errors.
 //
 // The syntax tree comes from gopher-lua's parser, and is compiled to closures (expressions.go,
 // statements.go). gopher-lua's own compiler and library are not used, because they differ from Lua

@@ -100,11 +100,23 @@ func (c *compiler) unary(e ast.Expr, op func(*State, Value) Value) expression {
 
 func (c *compiler) binary(e, lhs, rhs ast.Expr, op func(s *State, a, b Value) Value) expression {
 	left, right, line := c.expression(lhs), c.expression(rhs), e.Line()
+	_, copies := e.(*ast.StringConcatOpExpr)
+	late := !copies && c.isReadLate(lhs)
 	return func(f *frame) Value {
 		a, b := left(f), right(f)
+		if late {
+			a = left(f)
+		}
 		f.at(line)
 		return op(f.State, a, b)
 	}
+}
+
+// isReadLate reports whether e is a local variable of the current function. Redis reads such an
+// operand only when it executes the operation, and so sees what the other operands have assigned.
+func (c *compiler) isReadLate(e ast.Expr) bool {
+	variable, ok := e.(*ast.IdentExpr)
+	return ok && c.slotOf(variable.Value) >= c.current.inherited
 }
 
 func (c *compiler) variable(e *ast.IdentExpr) expression {
@@ -130,9 +142,10 @@ func (c *compiler) closure(parameters []string, e *ast.FunctionExpr) expression 
 // constructor compiles {...}. As in Lua, a positional element overrides a field with its index.
 func (c *compiler) constructor(e *ast.TableExpr) expression {
 	keys, values, line := make([]expression, len(e.Fields)), make([]list, len(e.Fields)), e.Line()
+	late := make([]bool, len(e.Fields))
 	for i, field := range e.Fields {
 		if field.Key != nil {
-			keys[i] = c.expression(field.Key)
+			keys[i], late[i] = c.expression(field.Key), c.isReadLate(field.Key)
 		}
 		values[i] = c.values([]ast.Expr{field.Value}, field.Key == nil && i == len(e.Fields)-1)
 	}
@@ -146,6 +159,9 @@ func (c *compiler) constructor(e *ast.TableExpr) expression {
 				continue
 			}
 			k, v := key(f), values[i](f)[0]
+			if late[i] {
+				k = key(f)
+			}
 			f.at(line)
 			f.rawSet(t, k, v)
 		}

@@ -11,7 +11,7 @@ import (
 
 func stringFunctions() map[string]Value {
 	members := map[string]Value{
-		"byte": stringByte, "char": stringChar, "find": stringFind, "format": stringFormat, "rep": stringRep,
+		"byte": stringByte, "char": stringChar, "find": stringFind, "format": stringFormat, "rep": stringRep, "dump": nil,
 		"len":     func(s *State, a Args) []Value { return []Value{float64(len(s.StringArg(a, 1)))} },
 		"lower":   transform(func(b []byte) { changeCase(b, 'A', 'a') }),
 		"upper":   transform(func(b []byte) { changeCase(b, 'a', 'A') }),

@@ -10,8 +10,8 @@ func tableFunctions() map[string]Value {
 	return map[string]Value{
 		"concat": tableConcat, "insert": tableInsert, "remove": tableRemove, "sort": tableSort, "maxn": tableMaxN,
 		"getn": func(s *State, a Args) []Value { return []Value{float64(s.length(s.tableArg(a, 1)))} },
-		// Portable scripts test for these functions of later Lua versions.
-		"pack": nil, "unpack": nil,
+
+		"foreach": nil, "foreachi": nil, "setn": nil,
 	}
 }
 

@@ -38,6 +38,13 @@ func TestSemantics(t *testing.T) {
 		`return string.format('%f %5s|%-3d|%x %g', '1.5', 'é', 7.9, -1, 1 / 3)`:                       "1.500000    é|7  |ffffffffffffffff 0.333333",
 		`return tostring(tonumber('1_0')) .. tostring(tonumber('0b1')) .. ('\255a'):upper():byte(-2)`: "nilnil255",
 		`return select(2, pcall(function() error('x') end)) .. select(2, pcall(error, 'y'))`:          "user_script:1: xy",
+
+		// Scripts look for the fields of an error in replies that may be strings.
+		`return type(('x').err) .. type(table.unpack) .. type(math.maxinteger)`: "nilnilnil",
+
+		`local a = 1 local function f() a = a + 1 return 0 end return (a + f()) .. (a .. f())`:                          "220",
+		`local a = 1 local function f() a = 2 return 0 end return (function() return a + f() end)()`:                    "1",
+		`local n, t = 1, {} local function f() n = n + 1 return 'x' end t[n] = f() return next(t) .. next({[n] = f()})`: "23",
 	} {
 		if got := run(script); got != want {
 			t.Errorf("%s\n  got  %q\n  want %q", script, got, want)
@@ -61,6 +68,7 @@ func TestAbortsCannotBeCaught(t *testing.T) {
 		`string.gsub('a', 'a', 'b')`:                 "string patterns are not supported",
 		`cjson.encode({})`:                           "cjson is not supported",
 		`string.dump(type)`:                          "string.dump is not supported",
+		`table.foreach({}, type)`:                    "table.foreach is not supported",
 		`getmetatable('')`:                           "metatable of strings is not supported",
 		`return #{1, nil, 3}`:                        "undefined in Lua",
 

@@ -1,6 +1,10 @@
 package lua
 
-import "github.com/yuin/gopher-lua/ast"
+import (
+	"slices"
+
+	"github.com/yuin/gopher-lua/ast"
+)
 
 type statement func(f *frame) flow
 
@@ -130,9 +134,10 @@ func (c *compiler) definition(s *ast.FuncDefStmt) statement {
 
 // target is the left side of an assignment: object[key], a local variable or a global one.
 type target struct {
-	object, key expression
-	slot        int
-	name        string
+	object, key         expression
+	lateObject, lateKey bool // see isReadLate
+	slot                int
+	name                string
 }
 
 // assignment evaluates all expressions before it assigns anything, from right to left as Redis does.
@@ -141,7 +146,14 @@ func (c *compiler) assignment(lhs []ast.Expr, rhs list) statement {
 	for i, e := range lhs {
 		switch e := e.(type) {
 		case *ast.AttrGetExpr:
-			targets[i] = target{object: c.expression(e.Object), key: c.expression(e.Key)}
+			// A variable that a later target assigns is copied first.
+			isLate := func(operand ast.Expr) bool {
+				return c.isReadLate(operand) && !slices.ContainsFunc(lhs[i+1:], func(later ast.Expr) bool {
+					variable, ok := later.(*ast.IdentExpr)
+					return ok && variable.Value == operand.(*ast.IdentExpr).Value
+				})
+			}
+			targets[i] = target{object: c.expression(e.Object), key: c.expression(e.Key), lateObject: isLate(e.Object), lateKey: isLate(e.Key)}
 		case *ast.IdentExpr:
 			targets[i] = target{slot: c.slotOf(e.Value), name: e.Value}
 		}
@@ -158,6 +170,12 @@ func (c *compiler) assignment(lhs []ast.Expr, rhs list) statement {
 		for i := len(targets); i > 0; i-- {
 			switch t, n := targets[i-1], len(operands); {
 			case t.object != nil:
+				if t.lateObject {
+					operands[n-2] = t.object(f)
+				}
+				if t.lateKey {
+					operands[n-1] = t.key(f)
+				}
 				f.setIndex(operands[n-2], operands[n-1], values.At(i))
 				operands = operands[:n-2]
 			case t.slot >= 0:

@@ -49,8 +49,8 @@ func NewRecord(name string, v Value) *Table {
 	return t
 }
 
-// NewLibrary returns a read-only table. Using a member that it lacks aborts the script, unless the
-// member is listed with the value nil.
+// NewLibrary returns a read-only table. A member with the value nil exists in Redis but not here,
+// and using it aborts the script.
 func NewLibrary(name string, members map[string]Value) *Table {
 	t := &Table{library: name, places: make(map[Value]int)}
 	for i, member := range slices.Sorted(maps.Keys(members)) {
@@ -144,8 +144,8 @@ func (s *State) rawGet(t *Table, key Value) Value {
 	s.useKey(key)
 	v := t.Get(key)
 	if name, ok := key.(string); ok && v == nil && t.library != "" {
-		if _, listed := t.places[key]; !listed {
-			s.Abortf("%s.%.40s is not supported: this is DoubleDutch, a lock server", t.library, name)
+		if _, listed := t.places[key]; listed {
+			s.Abortf("%s.%s is not supported: this is DoubleDutch, a lock server", t.library, name)
 		}
 	}
 	return v
