@@ -8,7 +8,14 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// classifyPerKey returns what a script does to each key, or nil if it is not of that shape.
+// With maxKeys keys, a script within these limits stays below those for instructions and replies.
+const (
+	maxPerKeySize   = 50  // statements and numeric expressions
+	maxPerKeyString = 512 // bytes in a constant
+)
+
+// classifyPerKey returns what a script does to each key, or nil if it is not of that shape. The
+// script runs after its writes have been committed, so it must be unable to raise an error.
 func classifyPerKey(chunk []ast.Stmt) *perKeyScript {
 	a := &perKeyAnalysis{}
 	for len(chunk) > 0 && a.accumulator(chunk[0]) {
@@ -18,22 +25,24 @@ func classifyPerKey(chunk []ast.Stmt) *perKeyScript {
 		return nil
 	}
 	a.index, a.key = "", ""
-	if !a.accumulates(chunk[1:], false) {
+	if !a.accumulates(chunk[1:], false) || (a.usesLength && a.leavesHoles) || a.size > maxPerKeySize {
 		return nil
 	}
 	return &a.script
 }
 
 type perKeyAnalysis struct {
-	script       perKeyScript
-	accumulators []string
-	index, key   string // the loop's variables; key is empty in a numeric loop
-	writes       int
+	script          perKeyScript
+	counters, lists []string // the local variables that accumulate the reply
+	index, key      string   // the loop's variables; key is empty in a numeric loop
+	writes, size    int
+	// The length of a list with holes is an error.
+	usesLength, leavesHoles bool
 }
 
 // declare reports whether a new variable shadows nothing that the analysis relies on.
 func (a *perKeyAnalysis) declare(name string) bool {
-	return name != a.index && !slices.Contains(a.accumulators, name) &&
+	return name != a.index && !slices.Contains(a.counters, name) && !slices.Contains(a.lists, name) &&
 		!slices.Contains([]string{"redis", "table", "ipairs", "KEYS", "ARGV"}, name)
 }
 
@@ -43,10 +52,14 @@ func (a *perKeyAnalysis) accumulator(s ast.Stmt) bool {
 	if !ok || len(l.Names) != 1 || len(l.Exprs) != 1 || !a.declare(l.Names[0]) {
 		return false
 	}
-	if table, ok := l.Exprs[0].(*ast.TableExpr); !isInt(l.Exprs[0], 0) && (!ok || len(table.Fields) > 0) {
+	switch table, ok := l.Exprs[0].(*ast.TableExpr); {
+	case ok && len(table.Fields) == 0:
+		a.lists = append(a.lists, l.Names[0])
+	case isInt(l.Exprs[0], 0):
+		a.counters = append(a.counters, l.Names[0])
+	default:
 		return false
 	}
-	a.accumulators = append(a.accumulators, l.Names[0])
 	return true
 }
 
@@ -146,47 +159,84 @@ func (a *perKeyAnalysis) argument(e ast.Expr) (ref argRef, ok bool) {
 // accumulates accepts statements that only build the reply. With mayWrite, they may contain the
 // write, in a place where it is always executed.
 func (a *perKeyAnalysis) accumulates(block []ast.Stmt, mayWrite bool) bool {
-	return !slices.ContainsFunc(block, func(s ast.Stmt) bool {
-		switch s := s.(type) {
-		case *ast.FuncCallStmt:
-			if call, ok := s.Expr.(*ast.FuncCallExpr); ok && isMember(call.Func, "table", "insert") && len(call.Args) == 2 {
-				return !a.isAccumulator(call.Args[0]) || !a.isResult(call.Args[1], mayWrite)
-			}
-			return !mayWrite || !a.write(s.Expr)
-		case *ast.AssignStmt:
-			if len(s.Lhs) != 1 || len(s.Rhs) != 1 {
-				return true
-			}
-			element, ok := s.Lhs[0].(*ast.AttrGetExpr)
-			indexed := ok && a.isAccumulator(element.Object) && a.isResult(element.Key, false)
-			return !(indexed || a.isAccumulator(s.Lhs[0])) || !a.isResult(s.Rhs[0], mayWrite)
-		case *ast.ReturnStmt:
-			return a.index != "" || len(s.Exprs) != 1 || !a.isResult(s.Exprs[0], false)
+	return !slices.ContainsFunc(block, func(s ast.Stmt) bool { return !a.statement(s, mayWrite) })
+}
+
+func (a *perKeyAnalysis) statement(s ast.Stmt, mayWrite bool) bool {
+	a.size++
+	switch s := s.(type) {
+	case *ast.FuncCallStmt:
+		if call, ok := s.Expr.(*ast.FuncCallExpr); ok && isMember(call.Func, "table", "insert") && len(call.Args) == 2 {
+			a.usesLength = true
+			return isOneOf(call.Args[0], a.lists) && a.isScalar(call.Args[1], mayWrite)
 		}
+		return mayWrite && a.write(s.Expr)
+	case *ast.AssignStmt:
+		if len(s.Lhs) != 1 || len(s.Rhs) != 1 {
+			return false
+		}
+		if element, ok := s.Lhs[0].(*ast.AttrGetExpr); ok {
+			return a.isElement(element) && a.isScalar(s.Rhs[0], mayWrite)
+		}
+		return isOneOf(s.Lhs[0], a.counters) && a.isNumber(s.Rhs[0], mayWrite)
+	case *ast.ReturnStmt:
+		return a.index == "" && len(s.Exprs) == 1 && (isOneOf(s.Exprs[0], a.lists) || a.isScalar(s.Exprs[0], false))
+	}
+	return false
+}
+
+// isElement accepts list[i] and list[#list + 1].
+func (a *perKeyAnalysis) isElement(e *ast.AttrGetExpr) bool {
+	list, ok := e.Object.(*ast.IdentExpr)
+	if !ok || !isOneOf(list, a.lists) {
+		return false
+	}
+	if isIdent(e.Key, a.index) {
+		a.leavesHoles = true
 		return true
-	})
+	}
+	sum, ok := e.Key.(*ast.ArithmeticOpExpr)
+	if !ok || sum.Operator != "+" || !isInt(sum.Rhs, 1) {
+		return false
+	}
+	a.usesLength = true
+	length, ok := sum.Lhs.(*ast.UnaryLenOpExpr)
+	return ok && isIdent(length.Expr, list.Value)
 }
 
-func (a *perKeyAnalysis) isAccumulator(e ast.Expr) bool {
-	variable, ok := e.(*ast.IdentExpr)
-	return ok && slices.Contains(a.accumulators, variable.Value)
-}
-
-// isResult accepts an expression over constants, the accumulators and the loop's variables.
-func (a *perKeyAnalysis) isResult(e ast.Expr, mayWrite bool) bool {
+// isScalar accepts a constant, the loop's key, a number, or a comparison of numbers.
+func (a *perKeyAnalysis) isScalar(e ast.Expr, mayWrite bool) bool {
 	switch e := e.(type) {
-	case *ast.NumberExpr, *ast.StringExpr, *ast.TrueExpr, *ast.FalseExpr:
+	case *ast.TrueExpr, *ast.FalseExpr:
+		return true
+	case *ast.StringExpr:
+		return len(e.Value) <= maxPerKeyString
+	case *ast.RelationalOpExpr:
+		return a.isNumber(e.Lhs, mayWrite) && a.isNumber(e.Rhs, mayWrite)
+	}
+	return a.isKey(e) || a.isNumber(e, mayWrite)
+}
+
+// isNumber accepts arithmetic on constants, counters, lengths, the loop's index and the write.
+func (a *perKeyAnalysis) isNumber(e ast.Expr, mayWrite bool) bool {
+	a.size++
+	switch e := e.(type) {
+	case *ast.NumberExpr:
 		return true
 	case *ast.UnaryLenOpExpr:
-		return isKeyCount(e) || a.isAccumulator(e.Expr)
+		a.usesLength = a.usesLength || !isKeyCount(e)
+		return isKeyCount(e) || isOneOf(e.Expr, a.lists)
 	case *ast.ArithmeticOpExpr:
-		return a.isResult(e.Lhs, mayWrite) && a.isResult(e.Rhs, mayWrite)
-	case *ast.RelationalOpExpr:
-		return a.isResult(e.Lhs, mayWrite) && a.isResult(e.Rhs, mayWrite)
+		return a.isNumber(e.Lhs, mayWrite) && a.isNumber(e.Rhs, mayWrite)
 	case *ast.FuncCallExpr:
 		return mayWrite && a.write(e)
 	}
-	return a.isAccumulator(e) || isIdent(e, a.index) || a.isKey(e)
+	return isOneOf(e, a.counters) || isIdent(e, a.index)
+}
+
+func isOneOf(e ast.Expr, variables []string) bool {
+	variable, ok := e.(*ast.IdentExpr)
+	return ok && slices.Contains(variables, variable.Value)
 }
 
 func isMember(e ast.Expr, table, name string) bool {

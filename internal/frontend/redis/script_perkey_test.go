@@ -19,6 +19,7 @@ var perKeyScripts = []string{
 	`local n = 0 for i, k in ipairs(KEYS) do if redis.call('get', k) == ARGV[2] then redis.pcall('del', k) n = n + 1 end end return n == #KEYS`,
 	`local lost = {} for i = 1, #KEYS do if redis.call('get', KEYS[i]) == ARGV[i] then redis.call('pexpire', KEYS[i], ARGV[1]) else lost[#lost + 1] = KEYS[i] end end return lost`,
 	`for i = 1, #KEYS do if redis.call('hexists', KEYS[i], ARGV[i + 1]) == 1 then redis.call('unlink', KEYS[i]) end end`,
+	`local r = {} for i, k in ipairs(KEYS) do if redis.call('get', k) == ARGV[2] then r[i] = redis.call('del', k) else r[i] = 'lost' end end return r`,
 }
 
 func TestClassifyPerKeyRejects(t *testing.T) {
@@ -38,10 +39,22 @@ func TestClassifyPerKeyRejects(t *testing.T) {
 		{"#KEYS, 1", "#KEYS, 2"},
 		{"local r = {}", "local r = {} local ARGV = {}"},
 		{"return r;", "return redis.call('del', KEYS[1])"},
+
+		// These can raise an error, which must undo the writes.
+		{"local r = {}", "local r = 0"},
+		{"table.insert(r, 1);", "r = r + 1"},
+		{"table.insert(r, 1);", "r[i] = 1"},
+		{"table.insert(r, 1);", "r[#r + 2] = 1"},
+		{"table.insert(r, 1);", "r[0 / 0] = 1"},
+		{"table.insert(r, 1);", "table.insert(r, r)"},
+		{"table.insert(r, 1);", "table.insert(r, KEYS[i] + 1)"},
+		{"table.insert(r, 1);", "table.insert(r, KEYS[i] < 1)"},
+		{"table.insert(r, 1);", strings.Repeat("table.insert(r, 1);", 1000)},
+		{"table.insert(r, 1);", "table.insert(r, '" + strings.Repeat("x", 60_000) + "')"},
 	} {
 		p, err := compile(strings.Replace(renewAllScript, change[0], change[1], 1))
 		if err != nil || p.perKey != nil {
-			t.Errorf("with %q instead of %q: got error %v, or the script was recognised", change[1], change[0], err)
+			t.Errorf("with %.60q instead of %q: got error %v, or the script was recognised", change[1], change[0], err)
 		}
 	}
 }
