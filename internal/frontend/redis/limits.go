@@ -33,12 +33,17 @@ const (
 	maxQueued     = 10_000  // commands in a MULTI block
 	maxListed     = 100_000 // keys that it lists
 	maxPage       = 1000    // locks that a listing reads at a time
+	maxPages      = 1000    // such reads, after which it starts no further listing
 	maxConcurrent = 500     // concurrent writes of a sequential commit
 
 	// A transaction that keeps conflicting although it has precedence fails after minAttempts and
 	// retryTimeout. maxAttempts also counts those that wait for the tickets of other nodes.
 	minAttempts, maxAttempts = 10, 1000
 	retryTimeout             = 5 * time.Second
+	// Its turn ends after turnConflicts and turnTime. The first conflict queues its ticket, and
+	// commands that were already on their way can cause the second.
+	turnConflicts = 3
+	turnTime      = 250 * time.Millisecond
 	// ticketPoll is how often a transaction checks whether the tickets ahead of it are gone.
 	ticketPoll = time.Millisecond
 	// handOverWait bounds the wait for a hand-over, which normally takes one log entry.
@@ -49,7 +54,7 @@ const (
 const (
 	maxScript      = 64 << 10 // bytes of source
 	maxScripts     = 1000     // cached scripts
-	maxScriptBytes = 16 << 20 // total source of cached scripts
+	maxScriptBytes = 4 << 20  // total source of cached scripts, whose compiled form can be 60 times larger
 	commandBytes   = 256      // what a script is charged for the table of a status or an error
 	maxScriptReply = 16 << 20 // bytes, counting argOverhead per value
 	maxReplyDepth  = 8

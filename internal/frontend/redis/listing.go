@@ -10,9 +10,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
+var errTooManyListings = errorReply("ERR the transaction calls KEYS, SCAN or DBSIZE too often: the limit is " +
+	strconv.Itoa(maxPages) + " pages of " + strconv.Itoa(maxPage) + " keys")
+
 // eachKey calls f for every key that matches pattern and that the client may read. The listing
 // reflects the transaction's own uncommitted writes.
 func (t *tx) eachKey(pattern string, f func(name string, kind status) error) error {
+	// One listing may have any length, but a script that lists in a loop would run for hours.
+	if t.pages >= maxPages {
+		return errTooManyListings
+	}
+	t.pages += len(t.keys) / maxPage
 	for _, name := range slices.Sorted(maps.Keys(t.keys)) {
 		if t.keys[name].now.exists && !isAuxKey(name) && matchGlob(pattern, name) {
 			if err := f(name, t.keys[name].now.kind()); err != nil {
@@ -34,6 +42,7 @@ func (t *tx) eachKey(pattern string, f func(name string, kind status) error) err
 		if err := t.c.callCluster(func() error { return t.c.svc.Read(t.c.conn, read) }); err != nil {
 			return err
 		}
+		t.pages++
 		for i := range page {
 			if l := &page[i]; t.keys[l.Name] == nil && matchGlob(pattern, l.Name) && lockExists(l, now) {
 				if err := f(l.Name, kindOf(l)); err != nil {

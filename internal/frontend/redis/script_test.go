@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -116,4 +117,11 @@ func BenchmarkScript(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+}
+
+func TestScriptCannotListWithoutBound(t *testing.T) {
+	const script = "for i = 1, tonumber(ARGV[1]) do redis.call('dbsize') end return 1"
+	c := newServer(t).connect()
+	c.expect(":1", "EVAL", script, "0", strconv.Itoa(maxPages))
+	c.expect("-ERR the transaction calls KEYS, SCAN or DBSIZE too often", "EVAL", script, "0", strconv.Itoa(maxPages+1))
 }

@@ -20,6 +20,7 @@ type tx struct {
 	prefetched  map[string]*key // declared keys that have been read but not used yet
 	reads       int             // how often it has read the lock table
 	listed      int             // keys that its listings have returned
+	pages       int             // pages that they have read
 	replyBudget int             // bytes that its scripts may still return
 	scripted    bool            // a script is running
 	sequential  bool            // commit key by key, even if the cluster supports transactions

@@ -22,6 +22,9 @@ import (
 // So nodes take turns, and once a transaction is first, only fast-path commands that are already on
 // their way, expiry and clients of other protocols can make it conflict again. The leader holds
 // nothing back, so no command delays the others in its batch.
+//
+// Precedence does not help against other protocols. A transaction that keeps conflicting therefore
+// goes to the back of both queues, since a renewal may be waiting behind it.
 
 var errBusy = errorReply("BUSY other clients kept changing the keys of this command, so it was not executed; retry it")
 
@@ -32,6 +35,9 @@ type precedence struct {
 	queued *command.Txn // the last commit, while the lock table may have the ticket
 	// blocked says that the last commit failed because of earlier tickets.
 	blocked bool
+	// The conflicts that no earlier ticket has caused, and the time of the first.
+	conflicts int
+	since     time.Time
 }
 
 // transact runs a command until it does not conflict, and returns its last attempt.
@@ -52,6 +58,10 @@ func (c *client) transact(cmd spec, args []string) (t *tx, reply any, err error)
 				c.conflicted = attempt > 0
 			}
 			return t, reply, err
+		}
+		if p.countConflict() {
+			p.end(c, nil)
+			*p = precedence{}
 		}
 		if err = p.enter(t); err != nil {
 			return t, nil, err
@@ -100,6 +110,17 @@ func (p *precedence) enter(t *tx) error {
 		}
 	}
 	return nil
+}
+
+// countConflict records a conflict, and reports whether the transaction has used up its turn.
+func (p *precedence) countConflict() bool {
+	if p.leave == nil || p.blocked {
+		return false
+	}
+	if p.conflicts++; p.conflicts == 1 {
+		p.since = time.Now()
+	}
+	return p.conflicts >= turnConflicts && time.Since(p.since) >= turnTime
 }
 
 // record notes the outcome of a commit that carried the ticket.

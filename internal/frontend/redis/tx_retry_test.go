@@ -122,6 +122,34 @@ func TestTicketOfFailedNodeDelaysReleasesButNotRenewals(t *testing.T) {
 	})
 }
 
+func TestScriptThatKeepsConflictingLetsRenewalsPass(t *testing.T) {
+	for _, sameNode := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newServer(t)
+			scriptNode, holderNode := s.peer(10*time.Millisecond), s.peer(time.Millisecond)
+			if sameNode {
+				holderNode.frontend = scriptNode.frontend
+			}
+			key := s.holdNatively("hot", 0)
+			scriptNode.beforeWrite = func(string) {
+				s.release("hot", key)
+				key = s.holdNatively("hot", 0)
+			}
+			holder, other := holderNode.connect(), scriptNode.connect()
+			holder.expect("+OK", "SET", "job", "x", "NX", "PX", "1000")
+			var wg sync.WaitGroup
+			wg.Go(func() {
+				other.expect("-BUSY", "EVAL", "return redis.call('set', 'out', redis.call('pttl', 'job') + redis.call('exists', 'hot'))", "0")
+			})
+			for range 20 {
+				time.Sleep(333 * time.Millisecond)
+				holder.expect("+OK", "SET", "job", "x", "IFEQ", "x", "PX", "1000")
+			}
+			wg.Wait()
+		})
+	}
+}
+
 // staleTicket returns a transaction that conflicts, and so queues its ticket.
 func staleTicket(lock string) *command.Command {
 	return command.FromTxn(&command.Txn{Ticket: 2, Locks: []*command.TxnLock{{Name: lock, Token: 1 << 50}}})
