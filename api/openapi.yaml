@@ -2275,6 +2275,12 @@ paths:
                 error:
                   type: string
                   description: The error, in up to 16 KiB of text.
+                not_started:
+                  type: boolean
+                  default: false
+                  description: |-
+                    The work never began. The attempt does not count towards `max_attempts`, causes
+                    no `retry_delay`, and is not recorded in the history.
                 session:
                   $ref: "#/components/schemas/Key"
                   description: |-

@@ -2137,9 +2137,11 @@ type FinishTask struct {
 	Key    string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Failed bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The result, or the error message.
-	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	Session       string `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
-	Request       uint64 `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
+	Text    string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Session string `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
+	Request uint64 `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
+	// With `failed`: the work never began, so the attempt does not count.
+	NotStarted    bool `protobuf:"varint,7,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2214,6 +2216,13 @@ func (x *FinishTask) GetRequest() uint64 {
 		return x.Request
 	}
 	return 0
+}
+
+func (x *FinishTask) GetNotStarted() bool {
+	if x != nil {
+		return x.NotStarted
+	}
+	return false
 }
 
 // RenewTask restarts the TTL of the session that owns a task claim.
@@ -6318,7 +6327,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x12\n" +
 	"\x04zone\x18\x03 \x01(\tR\x04zone\x12!\n" +
 	"\fstart_within\x18\x04 \x01(\x03R\vstartWithin\x12#\n" +
-	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\x92\x01\n" +
+	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\xb9\x01\n" +
 	"\n" +
 	"FinishTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -6326,7 +6335,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x06failed\x18\x03 \x01(\bR\x06failed\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
 	"\asession\x18\x05 \x01(\tR\asession\x12\x18\n" +
-	"\arequest\x18\x06 \x01(\x04R\arequest\"\xa5\x01\n" +
+	"\arequest\x18\x06 \x01(\x04R\arequest\x12%\n" +
+	"\vnot_started\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\n" +
+	"notStarted\"\xa5\x01\n" +
 	"\tRenewTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +

@@ -159,7 +159,9 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 		x.text, x.finisher, x.finisherFailed = f.GetText(), f.GetKey(), f.GetFailed()
 		m.drop(c)
 		kind := EventTaskDone
-		if f.GetFailed() {
+		if f.GetFailed() && f.GetNotStarted() {
+			kind = EventTaskTakenBack
+		} else if f.GetFailed() {
 			kind = EventTaskFailed
 		}
 		m.endAttempt(c, kind)

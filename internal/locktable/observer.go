@@ -108,8 +108,8 @@ func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
 	if s := c.Session(); s != nil {
 		repliesOf(s).markSpent(c.Key())
 	}
-	if t.level >= 6 && (h == grant.Finished || h == grant.Failed) {
-		t.spend(c.Key(), finishMark(c.Lock().Name(), h == grant.Failed))
+	if t.level >= 6 && (h == grant.Finished || h == grant.Failed || h == grant.NotStarted) {
+		t.spend(c.Key(), finishMark(c.Lock().Name(), h != grant.Finished))
 		return
 	}
 	t.spend(c.Key(), 0)

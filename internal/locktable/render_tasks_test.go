@@ -33,7 +33,7 @@ func (p *options) taskCommand(verb string, word func(int) string) *command.Comma
 	case "task finish", "task fail":
 		return command.FromFinishTask(&command.FinishTask{
 			Key: pad(word(0)), Name: word(1), Failed: verb == "task fail", Text: p.take("text"), Session: pad(p.take("session")),
-			Request: p.number("request"),
+			Request: p.number("request"), NotStarted: p.number("not-started") > 0,
 		})
 	case "task renew":
 		r := &command.RenewTask{

@@ -58,7 +58,7 @@ func (t observer) attemptStarted(c *grant.Claim) {
 
 // attemptEnded records that the claim c has ended.
 func (t observer) attemptEnded(c *grant.Claim, h grant.EndReason, spent bool) {
-	kind := EventTaskLost
+	kind, counts := EventTaskLost, spent && h != grant.NotStarted
 	switch {
 	case h == grant.Broken:
 		return // the record is being deleted; see Deleting
@@ -66,12 +66,12 @@ func (t observer) attemptEnded(c *grant.Claim, h grant.EndReason, spent bool) {
 		kind = EventTaskDone
 	case h == grant.Failed:
 		kind = EventTaskFailed
-	case !spent:
+	case !counts:
 		kind = EventTaskTakenBack
 	}
 	// A revoked revision returns the record to its previous owner.
 	t.addUsage(ownerName(c), quotaUsage{tasks: -1})
-	t.addUsage(t.tasks.Ended(c, h, spent), quotaUsage{tasks: 1})
+	t.addUsage(t.tasks.Ended(c, h, counts), quotaUsage{tasks: 1})
 	t.emitClaim(c, kind).HeldFor = t.Now().Sub(c.Since())
 }
 

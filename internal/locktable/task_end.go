@@ -60,11 +60,21 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 		if o := t.checkReplacement(x.Text(), f.GetText()); o != nil {
 			return *o
 		}
-		t.tasks.Finish(x, f.GetFailed(), f.GetText())
+		t.tasks.Finish(x, endReasonOf(f), f.GetText())
 		o := Outcome{Code: Finished, Task: t.tasks.Info(x)}
 		t.tasks.Serve(x.Lock())
 		return o
 	})
+}
+
+func endReasonOf(f *command.FinishTask) grant.EndReason {
+	switch {
+	case !f.GetFailed():
+		return grant.Finished
+	case f.GetNotStarted():
+		return grant.NotStarted
+	}
+	return grant.Failed
 }
 
 // retriedFinish handles a FinishTask whose key holds no claim. It succeeds if it is a retry.

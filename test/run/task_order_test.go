@@ -69,3 +69,13 @@ func TestIdleCheckTakesNoLock(t *testing.T) {
 	defer hold(t, address, "job")()
 	runScript(t, address, "job --every 87600h --nonblock --verbose", "echo started").ends(0, "the task is done")
 }
+
+func TestBusyLockUsesNoAttemptOfARevision(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	release := hold(t, address, "prod")
+	const flags = "prod --once job --revision 1 --max-attempts 1 --retry-delay 1h --nonblock"
+	runScript(t, address, flags, "echo started").ends(1, "the lock is held")
+	release()
+	runScript(t, address, flags, "echo started").ends(0, "started")
+}

@@ -33,6 +33,7 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 		j.claim = &taskClaim{claim, work.Done()}
 		j.verbose(fmt.Sprintf("claimed task %q: fencing token %d, attempt %d", claim.Name(), claim.Token(), claim.Attempt))
 		lockErr = j.lockUnderClaim(work)
+		gaveUpOnLock := lockErr != nil
 		switch {
 		case interrupted():
 			lockErr, end = nil, cmdutil.ErrInterrupted
@@ -41,7 +42,9 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 		default:
 			end = j.runCommand(signals)
 		}
-		if !j.commandStarted {
+		switch {
+		case gaveUpOnLock && j.giveBackClaim(ctx, end):
+		case !j.commandStarted:
 			j.rollBackAttempt(ctx)
 		}
 		return "", j.attemptError(end)
@@ -121,9 +124,17 @@ func (j *job) yieldToNewerRevision(ctx context.Context, own uint64, cancel conte
 	}
 }
 
-// rollBackAttempt undoes an attempt whose command never started. The only way to do that is to
-// delete the task, so it is done only for the first attempt of a one-time task. Other records have
-// a history to lose, and keep outdated revisions from running.
+// giveBackClaim ends the claim without using an attempt, and reports whether it did. An older server
+// rejects the request. The failure that Once reports afterwards counts as a retry of it.
+func (j *job) giveBackClaim(ctx context.Context, why error) bool {
+	body := map[string]any{"key": j.claim.Key(), "error": cmdutil.Printable(why.Error()), "not_started": true}
+	_, err := j.server.Do(context.WithoutCancel(ctx), cmdutil.Request{Method: "POST", Path: cmdutil.Name(j.claim.Name()).Path("tasks") + "/fail", Body: body})
+	return err == nil
+}
+
+// rollBackAttempt undoes an attempt whose command never started, by deleting the task. It does so
+// only for the first attempt of a one-time task. Other records have a history to lose, and keep
+// outdated revisions from running.
 func (j *job) rollBackAttempt(ctx context.Context) {
 	if j.claim.Attempt > 1 || j.claim.Revision > 0 || !j.claim.SlotStart.IsZero() {
 		return

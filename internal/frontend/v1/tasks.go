@@ -154,7 +154,7 @@ func (s *Frontend) finish(c *call, fields []field[finishBody], failed bool) (*lo
 	if err != nil {
 		return nil, err
 	}
-	f := &command.FinishTask{Name: c.Params[0], Key: body.key, Failed: failed, Text: body.text, Session: body.session, Request: request}
+	f := &command.FinishTask{Name: c.Params[0], Key: body.key, Failed: failed, NotStarted: body.notStarted, Text: body.text, Session: body.session, Request: request}
 	if err := s.checkTaskName(c, f.GetName()); err != nil {
 		return nil, err
 	}

@@ -189,7 +189,10 @@ func (b *claimBody) schedule() (*schedule.Schedule, error) {
 
 // finishBody is the body of POST /v1/tasks/{name}/complete and /fail. text is the result or the
 // error.
-type finishBody struct{ key, session, text string }
+type finishBody struct {
+	key, session, text string
+	notStarted         bool
+}
 
 func finishFields(text string) []field[finishBody] {
 	return []field[finishBody]{
@@ -201,7 +204,7 @@ func finishFields(text string) []field[finishBody] {
 
 var (
 	completeFields = finishFields("result")
-	failFields     = finishFields("error")
+	failFields     = append(finishFields("error"), bind("not_started", readBool, func(b *finishBody) *bool { return &b.notStarted }))
 )
 
 // renewTaskBody is the body of POST /v1/tasks/{name}/renew.

@@ -28,12 +28,12 @@ func (s *Store) Started(c *grant.Claim) (previousOwner string) {
 	return previousOwner
 }
 
-// Ended records that the claim c has ended: it succeeded, failed or was lost, or it was revoked and
-// is not spent. It returns the owner that the record has now.
-func (s *Store) Ended(c *grant.Claim, why grant.EndReason, spent bool) (owner string) {
+// Ended records that the claim c has ended. counts is false if no work was done under it, because
+// it was revoked or given back. Ended returns the owner that the record has now.
+func (s *Store) Ended(c *grant.Claim, why grant.EndReason, counts bool) (owner string) {
 	x := s.Of(c.Lock())
 	x.mayHaveStale = s.keepsSeries
-	if !spent && x.previous() != nil {
+	if !counts && x.previous() != nil {
 		s.revokeRevision(x)
 		return x.owner
 	}
@@ -47,7 +47,7 @@ func (s *Store) Ended(c *grant.Claim, why grant.EndReason, spent bool) (owner st
 	switch {
 	case why == grant.Finished:
 		s.setOver(x, Done)
-	case !spent:
+	case !counts:
 		x.attempts--
 		s.setOpen(x, 0)
 	case why != grant.Failed && x.terms.atMostOnce:
@@ -57,7 +57,7 @@ func (s *Store) Ended(c *grant.Claim, why grant.EndReason, spent bool) (owner st
 	default:
 		s.setOpen(x, x.terms.retryDelay)
 	}
-	if spent {
+	if counts {
 		s.recordRun(x, why != grant.Finished && why != grant.Failed)
 	}
 	return x.owner
@@ -84,16 +84,13 @@ func (s *Store) setOver(x *Task, status Status) {
 	s.arm(x)
 }
 
-// Finish ends the running attempt of x with a result or an error. The caller must serve x.
-func (s *Store) Finish(x *Task, failed bool, text string) {
+// Finish ends the running attempt of x with a result or an error. why is Finished, Failed or
+// NotStarted. The caller must serve x.
+func (s *Store) Finish(x *Task, why grant.EndReason, text string) {
 	c := x.Claimant()
 	s.host.Changing(x.lock)
 	s.rewrite(x, func() { x.text = strings.Clone(text) })
-	x.finisher, x.finisherFailed = c.Key(), failed
-	why := grant.Finished
-	if failed {
-		why = grant.Failed
-	}
+	x.finisher, x.finisherFailed = c.Key(), why != grant.Finished
 	s.grants.RemoveManual(c, why, true)
 }
 
