@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -127,8 +128,12 @@ func TestRequiredVersionOfEveryCommand(t *testing.T) {
 
 func TestEveryKindOfCommandIsCovered(t *testing.T) {
 	fields := (&Command{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()
-	if got := len(everyKind()); got != fields.Len() {
-		t.Errorf("%d kinds in the tests, %d in the schema", got, fields.Len())
+	kinds := map[reflect.Type]bool{}
+	for _, c := range everyKind() {
+		kinds[reflect.TypeOf(c.GetOp())] = true
+	}
+	if len(kinds) != fields.Len() {
+		t.Errorf("%d kinds in the tests, %d in the schema", len(kinds), fields.Len())
 	}
 	for _, c := range everyKind() {
 		if opMessage(c) == nil {
