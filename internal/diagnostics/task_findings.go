@@ -69,7 +69,11 @@ func (c *TaskClock) overdueCause(r *task.Report, o Overdue) (cause, advice strin
 	case task.RunSucceeded:
 		return "Only another schedule of this task has succeeded since then.", `See the runs with "doubledutch task history".`
 	default:
-		return fmt.Sprintf("The latest attempt, by %s, failed with %q.", Owner(run.Owner), run.Text), "Fix the cause of the failure."
+		cause = fmt.Sprintf("The latest attempt, by %s, failed", Owner(run.Owner))
+		if run.Text != "" {
+			cause += fmt.Sprintf(" with %q", run.Text)
+		}
+		return cause + ".", "Fix the cause of the failure."
 	}
 }
 

@@ -83,13 +83,16 @@ func (c *TaskClock) overdueBy(r *task.Report, k *task.Schedule) (Overdue, bool) 
 	}
 	// The first run of a job was due before the job existed, and gets its full time.
 	from := wall(max(due.UnixNano(), k.FirstSeen))
+	isRunning := r.Status == task.Running && wall(r.SlotStart).Equal(due)
 	deadline := end
-	if k.OverdueAfter > 0 {
+	switch {
+	case k.OverdueAfter > 0:
 		deadline = from.Add(k.OverdueAfter)
+	case isRunning:
+		deadline = from.Add(end.Sub(due))
 	}
 	// A deadline beyond the period can be met by a later run, whatever happens to this one.
 	needsThisRun := k.OverdueAfter <= end.Sub(due)
-	isRunning := r.Status == task.Running && wall(r.SlotStart).Equal(due)
 	if lastStart := from.Add(k.StartWithin); k.StartWithin > 0 && needsThisRun && !isRunning && lastStart.Before(deadline) {
 		deadline = lastStart
 	}

@@ -123,6 +123,13 @@ func TestOverdueAfterCatchesAHungJob(t *testing.T) {
 	j.wantOverdue("")
 }
 
+func TestFirstRunMayLastAWholePeriod(t *testing.T) {
+	j := newJob(t)
+	j.at("11-04 23:55").claim(`"every":86400`, "status=claimed")
+	j.at("11-05 00:05").wantOverdue("")
+	j.at("11-05 23:59").wantOverdue("has been running")
+}
+
 func TestLateRunIsSkippedAndOverdue(t *testing.T) {
 	j, fields := newJob(t), nightly+`,"start_within":3600`
 	j.at("11-04 12:00").claim(fields, "status=done skipped=true").wantOverdue("")
