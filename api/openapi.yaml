@@ -5420,7 +5420,7 @@ components:
         another lock), `asked`, `limit_set`, `limit_removed` and `reset`.
 
         Task events are `task_claimed`, `task_progress`, `task_done`, `task_failed` (an attempt
-        failed), `task_lost` (the claim expired), `task_taken_back` (an undelivered claim was
+        failed), `task_lost` (the claim expired), `task_taken_back` (an unused claim was
         revoked), `task_settled` and `task_forgotten`.
 
         Ignore unknown kinds; more may be added. The `missed` event has only `detail`.
