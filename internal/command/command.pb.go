@@ -726,7 +726,7 @@ type Acquire struct {
 	// The window of a rate limit: permits return after this time, not on release. 0 means none.
 	Per int64 `protobuf:"varint,16,opt,name=per,proto3" json:"per,omitempty"`
 	// Makes `set` a pool: the number of its locks to acquire. 0 means all.
-	Enough uint32 `protobuf:"varint,17,opt,name=enough,proto3" json:"enough,omitempty"`
+	Needed uint32 `protobuf:"varint,17,opt,name=needed,proto3" json:"needed,omitempty"`
 	// Priority: the request is queued as if it had arrived this much earlier.
 	HeadStart int64 `protobuf:"varint,18,opt,name=head_start,json=headStart,proto3" json:"head_start,omitempty"`
 	// Locks the subtree of all names that start with `name`, which must end in a slash.
@@ -879,9 +879,9 @@ func (x *Acquire) GetPer() int64 {
 	return 0
 }
 
-func (x *Acquire) GetEnough() uint32 {
+func (x *Acquire) GetNeeded() uint32 {
 	if x != nil {
-		return x.Enough
+		return x.Needed
 	}
 	return 0
 }
@@ -4590,7 +4590,7 @@ type Claim struct {
 	// The terms of a waiter for a task.
 	Terms *TaskTerms `protobuf:"bytes,20,opt,name=terms,proto3" json:"terms,omitempty"`
 	// On the first record of a waiting pool: the number of locks to acquire.
-	Enough uint32 `protobuf:"varint,21,opt,name=enough,proto3" json:"enough,omitempty"`
+	Needed uint32 `protobuf:"varint,21,opt,name=needed,proto3" json:"needed,omitempty"`
 	// Replaces `permits` for a lease of several permits: the first and last number of each range.
 	PermitRanges []uint32 `protobuf:"varint,22,rep,packed,name=permit_ranges,json=permitRanges,proto3" json:"permit_ranges,omitempty"`
 	// For a waiter: the head start that applies, and its rank in the queue.
@@ -4771,9 +4771,9 @@ func (x *Claim) GetTerms() *TaskTerms {
 	return nil
 }
 
-func (x *Claim) GetEnough() uint32 {
+func (x *Claim) GetNeeded() uint32 {
 	if x != nil {
-		return x.Enough
+		return x.Needed
 	}
 	return 0
 }
@@ -6214,7 +6214,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04take\x18\x0e \x01(\rB\x04\x88\xb5\x18\x04R\x04take\x12\x1a\n" +
 	"\x05asked\x18\x0f \x01(\x03B\x04\x88\xb5\x18\x04R\x05asked\x12\x16\n" +
 	"\x03per\x18\x10 \x01(\x03B\x04\x88\xb5\x18\x04R\x03per\x12\x1c\n" +
-	"\x06enough\x18\x11 \x01(\rB\x04\x88\xb5\x18\x04R\x06enough\x12#\n" +
+	"\x06needed\x18\x11 \x01(\rB\x04\x88\xb5\x18\x04R\x06needed\x12#\n" +
 	"\n" +
 	"head_start\x18\x12 \x01(\x03B\x04\x88\xb5\x18\x05R\theadStart\x12\x18\n" +
 	"\x04tree\x18\x13 \x01(\bB\x04\x88\xb5\x18\x05R\x04tree\x12\"\n" +
@@ -6559,7 +6559,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\apermits\x18\x12 \x03(\rB\x04\x88\xb5\x18\x04R\apermits\x12\x18\n" +
 	"\x04from\x18\x13 \x01(\x03B\x04\x88\xb5\x18\x04R\x04from\x12:\n" +
 	"\x05terms\x18\x14 \x01(\v2\x1e.doubledutch.command.TaskTermsB\x04\x88\xb5\x18\x02R\x05terms\x12\x1c\n" +
-	"\x06enough\x18\x15 \x01(\rB\x04\x88\xb5\x18\x04R\x06enough\x12)\n" +
+	"\x06needed\x18\x15 \x01(\rB\x04\x88\xb5\x18\x04R\x06needed\x12)\n" +
 	"\rpermit_ranges\x18\x16 \x03(\rB\x04\x88\xb5\x18\x05R\fpermitRanges\x12#\n" +
 	"\n" +
 	"head_start\x18\x17 \x01(\x03B\x04\x88\xb5\x18\x05R\theadStart\x123\n" +

@@ -73,6 +73,7 @@ func (d *describer) enum(e protoreflect.EnumDescriptor) {
 // encoding.
 var renamed = strings.NewReplacer(
 	".attachment ", ".request_id ",
+	".enough ", ".needed ",
 	"Access.access ", "AccessToken.access_token ",
 	"Access.", "AccessToken.",
 	"Access\n", "AccessToken\n",

@@ -209,7 +209,7 @@ type PeerRequest struct {
 	//	*PeerRequest_Hello
 	//	*PeerRequest_Join
 	//	*PeerRequest_Change
-	//	*PeerRequest_Tell
+	//	*PeerRequest_PushResults
 	//	*PeerRequest_Adopt
 	//	*PeerRequest_Message
 	Op isPeerRequest_Op `protobuf_oneof:"op"`
@@ -309,10 +309,10 @@ func (x *PeerRequest) GetChange() *Change {
 	return nil
 }
 
-func (x *PeerRequest) GetTell() *Tell {
+func (x *PeerRequest) GetPushResults() *PushResults {
 	if x != nil {
-		if x, ok := x.Op.(*PeerRequest_Tell); ok {
-			return x.Tell
+		if x, ok := x.Op.(*PeerRequest_PushResults); ok {
+			return x.PushResults
 		}
 	}
 	return nil
@@ -367,8 +367,8 @@ type PeerRequest_Change struct {
 	Change *Change `protobuf:"bytes,6,opt,name=change,proto3,oneof"`
 }
 
-type PeerRequest_Tell struct {
-	Tell *Tell `protobuf:"bytes,7,opt,name=tell,proto3,oneof"`
+type PeerRequest_PushResults struct {
+	PushResults *PushResults `protobuf:"bytes,7,opt,name=push_results,json=pushResults,proto3,oneof"`
 }
 
 type PeerRequest_Adopt struct {
@@ -389,7 +389,7 @@ func (*PeerRequest_Join) isPeerRequest_Op() {}
 
 func (*PeerRequest_Change) isPeerRequest_Op() {}
 
-func (*PeerRequest_Tell) isPeerRequest_Op() {}
+func (*PeerRequest_PushResults) isPeerRequest_Op() {}
 
 func (*PeerRequest_Adopt) isPeerRequest_Op() {}
 
@@ -404,7 +404,7 @@ type PeerResponse struct {
 	//	*PeerResponse_Hello
 	//	*PeerResponse_Join
 	//	*PeerResponse_Change
-	//	*PeerResponse_Tell
+	//	*PeerResponse_PushResults
 	//	*PeerResponse_Adopt
 	//	*PeerResponse_Message
 	Op isPeerResponse_Op `protobuf_oneof:"op"`
@@ -496,10 +496,10 @@ func (x *PeerResponse) GetChange() *Changed {
 	return nil
 }
 
-func (x *PeerResponse) GetTell() *TellResponse {
+func (x *PeerResponse) GetPushResults() *PushResultsResponse {
 	if x != nil {
-		if x, ok := x.Op.(*PeerResponse_Tell); ok {
-			return x.Tell
+		if x, ok := x.Op.(*PeerResponse_PushResults); ok {
+			return x.PushResults
 		}
 	}
 	return nil
@@ -554,8 +554,8 @@ type PeerResponse_Change struct {
 	Change *Changed `protobuf:"bytes,5,opt,name=change,proto3,oneof"`
 }
 
-type PeerResponse_Tell struct {
-	Tell *TellResponse `protobuf:"bytes,6,opt,name=tell,proto3,oneof"`
+type PeerResponse_PushResults struct {
+	PushResults *PushResultsResponse `protobuf:"bytes,6,opt,name=push_results,json=pushResults,proto3,oneof"`
 }
 
 type PeerResponse_Adopt struct {
@@ -576,7 +576,7 @@ func (*PeerResponse_Join) isPeerResponse_Op() {}
 
 func (*PeerResponse_Change) isPeerResponse_Op() {}
 
-func (*PeerResponse_Tell) isPeerResponse_Op() {}
+func (*PeerResponse_PushResults) isPeerResponse_Op() {}
 
 func (*PeerResponse_Adopt) isPeerResponse_Op() {}
 
@@ -2260,29 +2260,29 @@ func (*Changed) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{21}
 }
 
-// Tell pushes the outcomes of blocked acquires to the node that parks them. That node would
+// PushResults pushes the outcomes of blocked acquires to the node that parks them. That node would
 // otherwise learn them from the Raft log a few milliseconds later.
-type Tell struct {
+type PushResults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Fates         []*Fate                `protobuf:"bytes,1,rep,name=fates,proto3" json:"fates,omitempty"`
+	Results       []*WaitResult          `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Tell) Reset() {
-	*x = Tell{}
+func (x *PushResults) Reset() {
+	*x = PushResults{}
 	mi := &file_internal_command_wire_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Tell) String() string {
+func (x *PushResults) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Tell) ProtoMessage() {}
+func (*PushResults) ProtoMessage() {}
 
-func (x *Tell) ProtoReflect() protoreflect.Message {
+func (x *PushResults) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_wire_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2294,19 +2294,19 @@ func (x *Tell) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Tell.ProtoReflect.Descriptor instead.
-func (*Tell) Descriptor() ([]byte, []int) {
+// Deprecated: Use PushResults.ProtoReflect.Descriptor instead.
+func (*PushResults) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{22}
 }
 
-func (x *Tell) GetFates() []*Fate {
+func (x *PushResults) GetResults() []*WaitResult {
 	if x != nil {
-		return x.Fates
+		return x.Results
 	}
 	return nil
 }
 
-type Fate struct {
+type WaitResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	RequestId     uint64                 `protobuf:"fixed64,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -2315,20 +2315,20 @@ type Fate struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Fate) Reset() {
-	*x = Fate{}
+func (x *WaitResult) Reset() {
+	*x = WaitResult{}
 	mi := &file_internal_command_wire_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Fate) String() string {
+func (x *WaitResult) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Fate) ProtoMessage() {}
+func (*WaitResult) ProtoMessage() {}
 
-func (x *Fate) ProtoReflect() protoreflect.Message {
+func (x *WaitResult) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_wire_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2340,52 +2340,52 @@ func (x *Fate) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Fate.ProtoReflect.Descriptor instead.
-func (*Fate) Descriptor() ([]byte, []int) {
+// Deprecated: Use WaitResult.ProtoReflect.Descriptor instead.
+func (*WaitResult) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{23}
 }
 
-func (x *Fate) GetKey() string {
+func (x *WaitResult) GetKey() string {
 	if x != nil {
 		return x.Key
 	}
 	return ""
 }
 
-func (x *Fate) GetRequestId() uint64 {
+func (x *WaitResult) GetRequestId() uint64 {
 	if x != nil {
 		return x.RequestId
 	}
 	return 0
 }
 
-func (x *Fate) GetOutcome() *WireOutcome {
+func (x *WaitResult) GetOutcome() *WireOutcome {
 	if x != nil {
 		return x.Outcome
 	}
 	return nil
 }
 
-type TellResponse struct {
+type PushResultsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *TellResponse) Reset() {
-	*x = TellResponse{}
+func (x *PushResultsResponse) Reset() {
+	*x = PushResultsResponse{}
 	mi := &file_internal_command_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *TellResponse) String() string {
+func (x *PushResultsResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*TellResponse) ProtoMessage() {}
+func (*PushResultsResponse) ProtoMessage() {}
 
-func (x *TellResponse) ProtoReflect() protoreflect.Message {
+func (x *PushResultsResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_internal_command_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2397,8 +2397,8 @@ func (x *TellResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use TellResponse.ProtoReflect.Descriptor instead.
-func (*TellResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use PushResultsResponse.ProtoReflect.Descriptor instead.
+func (*PushResultsResponse) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{24}
 }
 
@@ -2505,7 +2505,7 @@ var File_internal_command_wire_proto protoreflect.FileDescriptor
 
 const file_internal_command_wire_proto_rawDesc = "" +
 	"\n" +
-	"\x1binternal/command/wire.proto\x12\x13doubledutch.command\x1a\x1einternal/command/command.proto\"\xf7\x03\n" +
+	"\x1binternal/command/wire.proto\x12\x13doubledutch.command\x1a\x1einternal/command/command.proto\"\x8d\x04\n" +
 	"\vPeerRequest\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x128\n" +
 	"\aforward\x18\x02 \x01(\v2\x1c.doubledutch.command.ForwardH\x00R\aforward\x12?\n" +
@@ -2513,20 +2513,20 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"read_index\x18\x03 \x01(\v2\x1e.doubledutch.command.ReadIndexH\x00R\treadIndex\x122\n" +
 	"\x05hello\x18\x04 \x01(\v2\x1a.doubledutch.command.HelloH\x00R\x05hello\x12/\n" +
 	"\x04join\x18\x05 \x01(\v2\x19.doubledutch.command.JoinH\x00R\x04join\x125\n" +
-	"\x06change\x18\x06 \x01(\v2\x1b.doubledutch.command.ChangeH\x00R\x06change\x12/\n" +
-	"\x04tell\x18\a \x01(\v2\x19.doubledutch.command.TellH\x00R\x04tell\x122\n" +
+	"\x06change\x18\x06 \x01(\v2\x1b.doubledutch.command.ChangeH\x00R\x06change\x12E\n" +
+	"\fpush_results\x18\a \x01(\v2 .doubledutch.command.PushResultsH\x00R\vpushResults\x122\n" +
 	"\x05adopt\x18\b \x01(\v2\x1a.doubledutch.command.AdoptH\x00R\x05adopt\x128\n" +
 	"\amessage\x18\t \x01(\v2\x1c.doubledutch.command.MessageH\x00R\amessage\x12\x12\n" +
 	"\x04term\x18\x0f \x01(\x04R\x04termB\x04\n" +
-	"\x02op\"\xa5\x04\n" +
+	"\x02op\"\xbb\x04\n" +
 	"\fPeerResponse\x12>\n" +
 	"\tforwarded\x18\x01 \x01(\v2\x1e.doubledutch.command.ForwardedH\x00R\tforwarded\x12A\n" +
 	"\n" +
 	"read_index\x18\x02 \x01(\v2 .doubledutch.command.ReadIndexAtH\x00R\treadIndex\x12:\n" +
 	"\x05hello\x18\x03 \x01(\v2\".doubledutch.command.HelloResponseH\x00R\x05hello\x121\n" +
 	"\x04join\x18\x04 \x01(\v2\x1b.doubledutch.command.JoinedH\x00R\x04join\x126\n" +
-	"\x06change\x18\x05 \x01(\v2\x1c.doubledutch.command.ChangedH\x00R\x06change\x127\n" +
-	"\x04tell\x18\x06 \x01(\v2!.doubledutch.command.TellResponseH\x00R\x04tell\x124\n" +
+	"\x06change\x18\x05 \x01(\v2\x1c.doubledutch.command.ChangedH\x00R\x06change\x12M\n" +
+	"\fpush_results\x18\x06 \x01(\v2(.doubledutch.command.PushResultsResponseH\x00R\vpushResults\x124\n" +
 	"\x05adopt\x18\a \x01(\v2\x1c.doubledutch.command.AdoptedH\x00R\x05adopt\x12@\n" +
 	"\amessage\x18\b \x01(\v2$.doubledutch.command.MessageResponseH\x00R\amessage\x124\n" +
 	"\x05error\x18\x0f \x01(\v2\x1e.doubledutch.command.PeerErrorR\x05errorB\x04\n" +
@@ -2704,15 +2704,16 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\aPROMOTE\x10\x02\x12\f\n" +
 	"\bTRANSFER\x10\x03\x12\a\n" +
 	"\x03ADD\x10\x04\"\t\n" +
-	"\aChanged\"7\n" +
-	"\x04Tell\x12/\n" +
-	"\x05fates\x18\x01 \x03(\v2\x19.doubledutch.command.FateR\x05fates\"s\n" +
-	"\x04Fate\x12\x10\n" +
+	"\aChanged\"H\n" +
+	"\vPushResults\x129\n" +
+	"\aresults\x18\x01 \x03(\v2\x1f.doubledutch.command.WaitResultR\aresults\"y\n" +
+	"\n" +
+	"WaitResult\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\x06R\trequestId\x12:\n" +
-	"\aoutcome\x18\x03 \x01(\v2 .doubledutch.command.WireOutcomeR\aoutcome\"\x0e\n" +
-	"\fTellResponse\"V\n" +
+	"\aoutcome\x18\x03 \x01(\v2 .doubledutch.command.WireOutcomeR\aoutcome\"\x15\n" +
+	"\x13PushResultsResponse\"V\n" +
 	"\x05Adopt\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -2735,39 +2736,39 @@ func file_internal_command_wire_proto_rawDescGZIP() []byte {
 var file_internal_command_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_internal_command_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_internal_command_wire_proto_goTypes = []any{
-	(PeerError_Code)(0),      // 0: doubledutch.command.PeerError.Code
-	(WireOutcome_Failure)(0), // 1: doubledutch.command.WireOutcome.Failure
-	(Change_Kind)(0),         // 2: doubledutch.command.Change.Kind
-	(*PeerRequest)(nil),      // 3: doubledutch.command.PeerRequest
-	(*PeerResponse)(nil),     // 4: doubledutch.command.PeerResponse
-	(*PeerError)(nil),        // 5: doubledutch.command.PeerError
-	(*Message)(nil),          // 6: doubledutch.command.Message
-	(*MessageResponse)(nil),  // 7: doubledutch.command.MessageResponse
-	(*Forward)(nil),          // 8: doubledutch.command.Forward
-	(*Forwarded)(nil),        // 9: doubledutch.command.Forwarded
-	(*WireOutcome)(nil),      // 10: doubledutch.command.WireOutcome
-	(*WireTask)(nil),         // 11: doubledutch.command.WireTask
-	(*WireWait)(nil),         // 12: doubledutch.command.WireWait
-	(*WireBlocker)(nil),      // 13: doubledutch.command.WireBlocker
-	(*WireAsk)(nil),          // 14: doubledutch.command.WireAsk
-	(*WireHolder)(nil),       // 15: doubledutch.command.WireHolder
-	(*ReadIndex)(nil),        // 16: doubledutch.command.ReadIndex
-	(*ReadIndexAt)(nil),      // 17: doubledutch.command.ReadIndexAt
-	(*Hello)(nil),            // 18: doubledutch.command.Hello
-	(*HelloResponse)(nil),    // 19: doubledutch.command.HelloResponse
-	(*Member)(nil),           // 20: doubledutch.command.Member
-	(*Join)(nil),             // 21: doubledutch.command.Join
-	(*Joined)(nil),           // 22: doubledutch.command.Joined
-	(*Change)(nil),           // 23: doubledutch.command.Change
-	(*Changed)(nil),          // 24: doubledutch.command.Changed
-	(*Tell)(nil),             // 25: doubledutch.command.Tell
-	(*Fate)(nil),             // 26: doubledutch.command.Fate
-	(*TellResponse)(nil),     // 27: doubledutch.command.TellResponse
-	(*Adopt)(nil),            // 28: doubledutch.command.Adopt
-	(*Adopted)(nil),          // 29: doubledutch.command.Adopted
-	(*Command)(nil),          // 30: doubledutch.command.Command
-	(Mode)(0),                // 31: doubledutch.command.Mode
-	(*SetMember)(nil),        // 32: doubledutch.command.SetMember
+	(PeerError_Code)(0),         // 0: doubledutch.command.PeerError.Code
+	(WireOutcome_Failure)(0),    // 1: doubledutch.command.WireOutcome.Failure
+	(Change_Kind)(0),            // 2: doubledutch.command.Change.Kind
+	(*PeerRequest)(nil),         // 3: doubledutch.command.PeerRequest
+	(*PeerResponse)(nil),        // 4: doubledutch.command.PeerResponse
+	(*PeerError)(nil),           // 5: doubledutch.command.PeerError
+	(*Message)(nil),             // 6: doubledutch.command.Message
+	(*MessageResponse)(nil),     // 7: doubledutch.command.MessageResponse
+	(*Forward)(nil),             // 8: doubledutch.command.Forward
+	(*Forwarded)(nil),           // 9: doubledutch.command.Forwarded
+	(*WireOutcome)(nil),         // 10: doubledutch.command.WireOutcome
+	(*WireTask)(nil),            // 11: doubledutch.command.WireTask
+	(*WireWait)(nil),            // 12: doubledutch.command.WireWait
+	(*WireBlocker)(nil),         // 13: doubledutch.command.WireBlocker
+	(*WireAsk)(nil),             // 14: doubledutch.command.WireAsk
+	(*WireHolder)(nil),          // 15: doubledutch.command.WireHolder
+	(*ReadIndex)(nil),           // 16: doubledutch.command.ReadIndex
+	(*ReadIndexAt)(nil),         // 17: doubledutch.command.ReadIndexAt
+	(*Hello)(nil),               // 18: doubledutch.command.Hello
+	(*HelloResponse)(nil),       // 19: doubledutch.command.HelloResponse
+	(*Member)(nil),              // 20: doubledutch.command.Member
+	(*Join)(nil),                // 21: doubledutch.command.Join
+	(*Joined)(nil),              // 22: doubledutch.command.Joined
+	(*Change)(nil),              // 23: doubledutch.command.Change
+	(*Changed)(nil),             // 24: doubledutch.command.Changed
+	(*PushResults)(nil),         // 25: doubledutch.command.PushResults
+	(*WaitResult)(nil),          // 26: doubledutch.command.WaitResult
+	(*PushResultsResponse)(nil), // 27: doubledutch.command.PushResultsResponse
+	(*Adopt)(nil),               // 28: doubledutch.command.Adopt
+	(*Adopted)(nil),             // 29: doubledutch.command.Adopted
+	(*Command)(nil),             // 30: doubledutch.command.Command
+	(Mode)(0),                   // 31: doubledutch.command.Mode
+	(*SetMember)(nil),           // 32: doubledutch.command.SetMember
 }
 var file_internal_command_wire_proto_depIdxs = []int32{
 	8,  // 0: doubledutch.command.PeerRequest.forward:type_name -> doubledutch.command.Forward
@@ -2775,7 +2776,7 @@ var file_internal_command_wire_proto_depIdxs = []int32{
 	18, // 2: doubledutch.command.PeerRequest.hello:type_name -> doubledutch.command.Hello
 	21, // 3: doubledutch.command.PeerRequest.join:type_name -> doubledutch.command.Join
 	23, // 4: doubledutch.command.PeerRequest.change:type_name -> doubledutch.command.Change
-	25, // 5: doubledutch.command.PeerRequest.tell:type_name -> doubledutch.command.Tell
+	25, // 5: doubledutch.command.PeerRequest.push_results:type_name -> doubledutch.command.PushResults
 	28, // 6: doubledutch.command.PeerRequest.adopt:type_name -> doubledutch.command.Adopt
 	6,  // 7: doubledutch.command.PeerRequest.message:type_name -> doubledutch.command.Message
 	9,  // 8: doubledutch.command.PeerResponse.forwarded:type_name -> doubledutch.command.Forwarded
@@ -2783,7 +2784,7 @@ var file_internal_command_wire_proto_depIdxs = []int32{
 	19, // 10: doubledutch.command.PeerResponse.hello:type_name -> doubledutch.command.HelloResponse
 	22, // 11: doubledutch.command.PeerResponse.join:type_name -> doubledutch.command.Joined
 	24, // 12: doubledutch.command.PeerResponse.change:type_name -> doubledutch.command.Changed
-	27, // 13: doubledutch.command.PeerResponse.tell:type_name -> doubledutch.command.TellResponse
+	27, // 13: doubledutch.command.PeerResponse.push_results:type_name -> doubledutch.command.PushResultsResponse
 	29, // 14: doubledutch.command.PeerResponse.adopt:type_name -> doubledutch.command.Adopted
 	7,  // 15: doubledutch.command.PeerResponse.message:type_name -> doubledutch.command.MessageResponse
 	5,  // 16: doubledutch.command.PeerResponse.error:type_name -> doubledutch.command.PeerError
@@ -2802,8 +2803,8 @@ var file_internal_command_wire_proto_depIdxs = []int32{
 	20, // 29: doubledutch.command.HelloResponse.members:type_name -> doubledutch.command.Member
 	20, // 30: doubledutch.command.Join.member:type_name -> doubledutch.command.Member
 	2,  // 31: doubledutch.command.Change.kind:type_name -> doubledutch.command.Change.Kind
-	26, // 32: doubledutch.command.Tell.fates:type_name -> doubledutch.command.Fate
-	10, // 33: doubledutch.command.Fate.outcome:type_name -> doubledutch.command.WireOutcome
+	26, // 32: doubledutch.command.PushResults.results:type_name -> doubledutch.command.WaitResult
+	10, // 33: doubledutch.command.WaitResult.outcome:type_name -> doubledutch.command.WireOutcome
 	34, // [34:34] is the sub-list for method output_type
 	34, // [34:34] is the sub-list for method input_type
 	34, // [34:34] is the sub-list for extension type_name
@@ -2823,7 +2824,7 @@ func file_internal_command_wire_proto_init() {
 		(*PeerRequest_Hello)(nil),
 		(*PeerRequest_Join)(nil),
 		(*PeerRequest_Change)(nil),
-		(*PeerRequest_Tell)(nil),
+		(*PeerRequest_PushResults)(nil),
 		(*PeerRequest_Adopt)(nil),
 		(*PeerRequest_Message)(nil),
 	}
@@ -2833,7 +2834,7 @@ func file_internal_command_wire_proto_init() {
 		(*PeerResponse_Hello)(nil),
 		(*PeerResponse_Join)(nil),
 		(*PeerResponse_Change)(nil),
-		(*PeerResponse_Tell)(nil),
+		(*PeerResponse_PushResults)(nil),
 		(*PeerResponse_Adopt)(nil),
 		(*PeerResponse_Message)(nil),
 	}

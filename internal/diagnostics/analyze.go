@@ -73,8 +73,8 @@ type Table interface {
 
 // Analyze returns the findings for one lock, most important first. l must include the lock's first
 // holders and waiters, and now is the cluster time. table may be nil if l has neither.
-func Analyze(l *locktable.LockInfo, table Table, t *Trouble, now locktable.Time) []Finding {
-	a := analysis{lock: l, table: table, trouble: t, now: now}
+func Analyze(l *locktable.LockInfo, table Table, t *Incidents, now locktable.Time) []Finding {
+	a := analysis{lock: l, table: table, incidents: t, now: now}
 	a.deadlocks()
 	a.holders()
 	a.subtree()
@@ -86,11 +86,11 @@ func Analyze(l *locktable.LockInfo, table Table, t *Trouble, now locktable.Time)
 }
 
 type analysis struct {
-	lock    *locktable.LockInfo
-	table   Table
-	trouble *Trouble
-	now     locktable.Time
-	found   []Finding
+	lock      *locktable.LockInfo
+	table     Table
+	incidents *Incidents
+	now       locktable.Time
+	found     []Finding
 }
 
 func (a *analysis) add(kind Kind, weight float64, text, advice string, figures ...Figure) {
@@ -98,16 +98,16 @@ func (a *analysis) add(kind Kind, weight float64, text, advice string, figures .
 }
 
 func (a *analysis) deadlocks() {
-	n := a.trouble.Deadlocks
+	n := a.incidents.Deadlocks
 	if n == 0 {
 		return
 	}
 	text := fmt.Sprintf("The server rejected %s in the last hour that would have deadlocked.", count(n, "request", "requests"))
-	if len(a.trouble.Cycle) > 0 {
-		text += " Most recent cycle: " + Chain(a.trouble.Cycle) + "."
+	if len(a.incidents.Cycle) > 0 {
+		text += " Most recent cycle: " + Chain(a.incidents.Cycle) + "."
 	}
 	a.add(Deadlock, 900+float64(n), text, "Acquire these locks in the same order everywhere, or in one multi-lock acquire.", Figure{"deadlocks", float64(n)})
-	for _, w := range a.trouble.Cycle {
+	for _, w := range a.incidents.Cycle {
 		f := &a.found[len(a.found)-1]
 		if f.Others = append(f.Others, w.Lock); w.Via != "" {
 			f.Others = append(f.Others, w.Via)
@@ -116,7 +116,7 @@ func (a *analysis) deadlocks() {
 }
 
 func (a *analysis) lost() {
-	t := a.trouble
+	t := a.incidents
 	if t.Lost == 0 {
 		return
 	}
@@ -152,12 +152,12 @@ func (a *analysis) queue() {
 }
 
 func (a *analysis) polls() {
-	n := a.trouble.Polls
+	n := a.incidents.Polls
 	if n < manyPolls {
 		return
 	}
 	a.add(Polling, 100+float64(min(n, 9999))/100,
-		fmt.Sprintf("Clients are polling: %d try-lock requests failed in the last hour, most recently from %s.", n, Owner(a.trouble.PollOwner)),
+		fmt.Sprintf("Clients are polling: %d try-lock requests failed in the last hour, most recently from %s.", n, Owner(a.incidents.PollOwner)),
 		"Wait in the queue instead (wait, or timeout in the text and classic APIs). It is fair and takes only one request.", Figure{"polls", float64(n)})
 }
 

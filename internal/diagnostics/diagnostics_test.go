@@ -34,57 +34,57 @@ func (h history) History(string, int) []locktable.PastHold  { return h }
 
 func TestAnalyze(t *testing.T) {
 	for _, c := range []struct {
-		name     string
-		lock     *locktable.LockInfo
-		past     []locktable.PastHold
-		trouble  Trouble
-		want     string // expected kinds, in order
-		wantText string
+		name      string
+		lock      *locktable.LockInfo
+		past      []locktable.PastHold
+		incidents Incidents
+		want      string // expected kinds, in order
+		wantText  string
 	}{
-		{"a renewed hold", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
-		{"little history", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(1, time.Second), Trouble{}, "long_hold", "The last lease lasted 1s."},
+		{"a renewed hold", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Incidents{}, "", ""},
+		{"little history", held("a", time.Hour, 25*time.Second, 30*time.Second, 1), past(1, time.Second), Incidents{}, "long_hold", "The last lease lasted 1s."},
 		{
 			"longer than usual", held("a", time.Hour, 25*time.Second, 30*time.Second, 2), past(20, time.Minute),
-			Trouble{},
+			Incidents{},
 			"long_hold", "job has held the lock for 1h00m while 2 clients are waiting. The last 20 leases lasted at most 1m00s.",
 		},
-		{"longer than usual, but no waiters", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Trouble{}, "", ""},
+		{"longer than usual, but no waiters", held("a", time.Hour, 25*time.Second, 30*time.Second, 0), past(20, time.Minute), Incidents{}, "", ""},
 		{
 			"not renewed", held("a", 25*time.Second, 5*time.Second, 30*time.Second, 0), nil,
-			Trouble{},
+			Incidents{},
 			"expiring", "job has not renewed its lease, which expires in 5s.",
 		},
-		{"over already", held("a", 31*time.Second, -time.Second, 30*time.Second, 0), nil, Trouble{}, "", ""},
+		{"over already", held("a", 31*time.Second, -time.Second, 30*time.Second, 0), nil, Incidents{}, "", ""},
 		{
 			"TTL as long as the work", held("a", time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second),
-			Trouble{},
+			Incidents{},
 			"short_ttl", "Set the TTL to 1m27s",
 		},
-		{"TTL as long as the work, renewed", held("a", 20*time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second), Trouble{}, "", ""},
+		{"TTL as long as the work, renewed", held("a", 20*time.Second, 29*time.Second, 30*time.Second, 0), past(5, 29*time.Second), Incidents{}, "", ""},
 		{
 			"many wait", &locktable.LockInfo{Name: "a", NumWaiters: 12, Expected: 90 * time.Second}, nil,
-			Trouble{},
+			Incidents{},
 			"long_queue", "12 clients are waiting. A client that joins the queue now may wait 1m30s.",
 		},
 		{
 			"no wait estimate during a long lease", &locktable.LockInfo{
 				Name: "a", NumHolders: 1, NumWaiters: 12, Expected: 90 * time.Second,
 				Holders: []locktable.HolderInfo{{Since: now.Add(-time.Hour), Deadline: now.Add(time.Hour), TTL: time.Hour}},
-			}, past(20, time.Second), Trouble{}, "long_hold long_queue", "12 clients are waiting. Hold",
+			}, past(20, time.Second), Incidents{}, "long_hold long_queue", "12 clients are waiting. Hold",
 		},
 		{
 			"all that went wrong", &locktable.LockInfo{Name: "a"}, nil,
-			Trouble{
+			Incidents{
 				Lost: 1, LostFor: 30 * time.Second, Deadlocks: 2, Polls: 20, PollOwner: "cron",
 				Cycle: []locktable.Wait{{Owner: "x", Lock: "a", HeldBy: "y"}, {Owner: "y", Lock: "b", HeldBy: "x"}},
 			},
 			"deadlock lost_lease polling", `x waits for "a", held by y; y waits for "b", held by x.`,
 		},
-		{"rate limit", &locktable.LockInfo{Name: "a", NumWaiters: 5, Per: time.Minute}, nil, Trouble{}, "long_queue", "rate limit is exhausted"},
-		{"paused", &locktable.LockInfo{Name: "a", NumWaiters: 5, Paused: true}, nil, Trouble{}, "long_queue", "paused by a limit of 0"},
-		{"few polls", &locktable.LockInfo{Name: "a"}, nil, Trouble{Polls: 19}, "", ""},
+		{"rate limit", &locktable.LockInfo{Name: "a", NumWaiters: 5, Per: time.Minute}, nil, Incidents{}, "long_queue", "rate limit is exhausted"},
+		{"paused", &locktable.LockInfo{Name: "a", NumWaiters: 5, Paused: true}, nil, Incidents{}, "long_queue", "paused by a limit of 0"},
+		{"few polls", &locktable.LockInfo{Name: "a"}, nil, Incidents{Polls: 19}, "", ""},
 	} {
-		found := Analyze(c.lock, history(c.past), &c.trouble, now)
+		found := Analyze(c.lock, history(c.past), &c.incidents, now)
 		var kinds, texts []string
 		for _, f := range found {
 			kinds = append(kinds, string(f.Kind))
@@ -110,29 +110,29 @@ func TestRecorder(t *testing.T) {
 	clock = clock.Add(30 * time.Minute)
 	poll("db")
 	r.Applied(nil, nil, []locktable.Event{{Kind: locktable.EventExpired, Lock: "db", Owner: "job", HeldFor: time.Minute}, {Kind: locktable.EventReleased, Lock: "db"}})
-	if got := r.Trouble("db"); got.Polls != 2 || got.PollOwner != "cron" || got.Lost != 1 || got.LostOwner != "job" || got.LostFor != time.Minute {
+	if got := r.Incidents("db"); got.Polls != 2 || got.PollOwner != "cron" || got.Lost != 1 || got.LostOwner != "job" || got.LostFor != time.Minute {
 		t.Errorf("%+v", got)
 	}
 	clock = clock.Add(40 * time.Minute)
-	if got := r.Trouble("db"); got.Polls != 1 || got.Lost != 1 {
+	if got := r.Incidents("db"); got.Polls != 1 || got.Lost != 1 {
 		t.Errorf("after 70 minutes: %+v", got)
 	}
 	clock = clock.Add(3 * time.Hour)
-	if got := r.Trouble("db"); got.Polls+got.Lost != 0 {
+	if got := r.Incidents("db"); got.Polls+got.Lost != 0 {
 		t.Errorf("after hours: %+v", got)
 	}
-	r.Each(func(name string, _ Trouble) { t.Errorf("%s is still reported", name) })
+	r.Each(func(name string, _ Incidents) { t.Errorf("%s is still reported", name) })
 
 	// A flood of names neither grows memory nor evicts current records.
 	for i := range 3 * maxLocks {
 		poll(fmt.Sprint("flood", i))
 	}
-	if len(r.locks) != maxLocks || r.Trouble("flood0").Polls != 1 {
-		t.Errorf("%d locks are remembered, and %+v of the first", len(r.locks), r.Trouble("flood0"))
+	if len(r.locks) != maxLocks || r.Incidents("flood0").Polls != 1 {
+		t.Errorf("%d locks are remembered, and %+v of the first", len(r.locks), r.Incidents("flood0"))
 	}
 	clock = clock.Add(period)
 	poll("later")
-	if r.Trouble("later").Polls != 1 {
+	if r.Incidents("later").Polls != 1 {
 		t.Error("a problem in a later period was not recorded")
 	}
 }

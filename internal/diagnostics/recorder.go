@@ -25,11 +25,11 @@ type Recorder struct {
 type record struct {
 	lost, deadlocks, polls window
 	newest                 int64 // the period of the most recent problem
-	trouble                Trouble
+	incidents              Incidents
 }
 
-// Trouble summarizes one lock's problems in the last hour.
-type Trouble struct {
+// Incidents summarizes one lock's problems in the last hour.
+type Incidents struct {
 	// The numbers of expired leases, rejected deadlocks, and failed try-locks.
 	Lost, Deadlocks, Polls int
 	// The most recent expired lease: its owner, its TTL, and how long it lasted.
@@ -70,12 +70,12 @@ func (r *Recorder) recordRejection(a *command.Acquire, out *locktable.Outcome) {
 	r.update(name, func(rec *record, period int64) {
 		if out.Code == locktable.Held {
 			rec.polls.add(period)
-			rec.trouble.PollOwner = a.GetOwner()
+			rec.incidents.PollOwner = a.GetOwner()
 			return
 		}
 		rec.deadlocks.add(period)
 		if out.Cycle != nil {
-			rec.trouble.Cycle = out.Cycle.Waits
+			rec.incidents.Cycle = out.Cycle.Waits
 		}
 	})
 }
@@ -83,7 +83,7 @@ func (r *Recorder) recordRejection(a *command.Acquire, out *locktable.Outcome) {
 func (r *Recorder) recordExpiry(e *locktable.Event) {
 	r.update(e.Lock, func(rec *record, period int64) {
 		rec.lost.add(period)
-		rec.trouble.LostOwner, rec.trouble.LostTTL, rec.trouble.LostFor = e.Owner, e.TTL, e.HeldFor
+		rec.incidents.LostOwner, rec.incidents.LostTTL, rec.incidents.LostFor = e.Owner, e.TTL, e.HeldFor
 	})
 }
 
@@ -126,22 +126,22 @@ func (r *Recorder) evictLocked(period int64) bool {
 	return true
 }
 
-// Trouble returns a lock's problems in the last hour.
-func (r *Recorder) Trouble(name string) Trouble {
+// Incidents returns a lock's problems in the last hour.
+func (r *Recorder) Incidents(name string) Incidents {
 	period := periodOf(r.now())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if rec := r.locks[name]; rec != nil {
 		return rec.at(period)
 	}
-	return Trouble{}
+	return Incidents{}
 }
 
 // Each calls f for every lock that had a problem in the last hour, in no particular order.
-func (r *Recorder) Each(f func(name string, t Trouble)) {
+func (r *Recorder) Each(f func(name string, t Incidents)) {
 	period := periodOf(r.now())
 	r.mu.Lock()
-	found := make(map[string]Trouble, len(r.locks))
+	found := make(map[string]Incidents, len(r.locks))
 	for name, rec := range r.locks {
 		if t := rec.at(period); t.Lost+t.Deadlocks+t.Polls > 0 {
 			found[name] = t
@@ -155,8 +155,8 @@ func (r *Recorder) Each(f func(name string, t Trouble)) {
 	}
 }
 
-func (rec *record) at(period int64) Trouble {
-	t := rec.trouble
+func (rec *record) at(period int64) Incidents {
+	t := rec.incidents
 	t.Lost, t.Deadlocks, t.Polls = rec.lost.sum(period), rec.deadlocks.sum(period), rec.polls.sum(period)
 	return t
 }

@@ -79,7 +79,7 @@ func (s *scene) want(name, kinds string, phrases ...string) {
 	s.t.Helper()
 	l, _ := s.table.Lock(name, MaxHolders)
 	var got, texts []string
-	for _, f := range Analyze(&l, s.table, &Trouble{}, s.table.Now()) {
+	for _, f := range Analyze(&l, s.table, &Incidents{}, s.table.Now()) {
 		got, texts = append(got, string(f.Kind)), append(texts, f.Text+" "+f.Advice)
 	}
 	text := strings.Join(texts, "\n")

@@ -28,7 +28,7 @@ func (t *Table) acquire(a *command.Acquire) Outcome {
 	switch {
 	case o.Code == Held && o.Holder == nil: // replayed
 		return t.heldNow(a)
-	case o.Code == Granted && a.GetEnough() > 0:
+	case o.Code == Granted && a.GetNeeded() > 0:
 		o.Locks = JoinNames(lockNames(t.grants.Find(key)))
 	}
 	return o
@@ -45,7 +45,7 @@ func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 	if o := t.prepareRequest(&r, key, a, numLocks(a)); o != nil {
 		return *o
 	}
-	x := arrival{Request: &r, set: len(a.GetSet()) > 0, enough: int(a.GetEnough())}
+	x := arrival{Request: &r, set: len(a.GetSet()) > 0, needed: int(a.GetNeeded())}
 	if x.set {
 		x.locks = t.lockRequests(a)
 	} else {

@@ -121,7 +121,7 @@ func (u *counters) count(c *grant.Claim, sign int) {
 	u.sets += sign
 	for m := range c.Members() {
 		if l := m.Lock(); m.Mode() == grant.Shared || l.Slots() > 0 {
-			if u.fanOut[l] += sign * cmp.Or(c.Enough(), c.SetSize()); u.fanOut[l] == 0 {
+			if u.fanOut[l] += sign * cmp.Or(c.Needed(), c.SetSize()); u.fanOut[l] == 0 {
 				delete(u.fanOut, l)
 			}
 		}

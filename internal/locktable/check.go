@@ -156,7 +156,7 @@ func checkLocks(s *command.Settings, a *command.Acquire) error {
 	if len(a.GetSet()) > 0 {
 		return checkSet(s, a)
 	}
-	if a.GetEnough() > 0 {
+	if a.GetNeeded() > 0 {
 		return errors.New("count requires a pool of locks")
 	}
 	if err := CheckName(s, a.GetName()); err != nil {

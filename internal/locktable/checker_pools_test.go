@@ -5,7 +5,7 @@ import "fmt"
 // chkPools is the checker's state for pools.
 
 type chkPools struct {
-	enough    map[Key]int     // number of locks that a key needs; 0 means all
+	needed    map[Key]int     // number of locks that a key needs; 0 means all
 	settling  map[Key]int     // locks due to each key that left a queue in this entry
 	loose     map[string]bool // sessions granted a pool lock while waiting for another lock
 	poolWaits int
@@ -15,7 +15,7 @@ type chkPools struct {
 func (hc *historyChecker) withdrawn(e Event) error {
 	me := chkKey{e.Key, e.Lock}
 	p := hc.place[me]
-	if p == nil || p.enough == 0 {
+	if p == nil || p.needed == 0 {
 		return fmt.Errorf("the key was not waiting for a pool")
 	}
 	if e.Reason != "" { // the limit became too low, and the pool keeps waiting for its other locks
@@ -28,7 +28,7 @@ func (hc *historyChecker) withdrawn(e Event) error {
 		return nil
 	}
 	if _, known := hc.settling[e.Key]; !known {
-		hc.settling[e.Key] = p.enough
+		hc.settling[e.Key] = p.needed
 		hc.poolWaits++
 		for other, q := range hc.place {
 			if p.session != "" && q.session == p.session && other.key != e.Key {

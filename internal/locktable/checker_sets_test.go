@@ -34,7 +34,7 @@ func (hc *historyChecker) queued(e Event) (rank Time) {
 			at, rank = i, p.rank
 			break
 		}
-		if hc.level >= 2 && session != "" && p.session == session && p.mode == e.Mode && e.Slots == 0 && e.Set == 0 && p.enough == 0 {
+		if hc.level >= 2 && session != "" && p.session == session && p.mode == e.Mode && e.Slots == 0 && e.Set == 0 && p.needed == 0 {
 			at, rank = i+1, p.rank
 		}
 	}
@@ -121,7 +121,7 @@ type chkClaim struct {
 	set    int
 	shared bool // in a shared session
 	held   bool
-	enough int // locks that a pool waiter needs
+	needed int // locks that a pool waiter needs
 }
 
 // onLocks returns all leases on locks, and all waiters in queue order.
@@ -145,7 +145,7 @@ func (hc *historyChecker) onLocks() []*chkClaim {
 		}
 		for _, k := range hc.queues[lock] {
 			p := hc.place[chkKey{k, lock}]
-			out = append(out, &chkClaim{k, who(p.session, k), lock, p.mode, p.slots, p.take, p.set, p.session != "", false, p.enough})
+			out = append(out, &chkClaim{k, who(p.session, k), lock, p.mode, p.slots, p.take, p.set, p.session != "", false, p.needed})
 		}
 	}
 	return out
@@ -168,7 +168,7 @@ func remainingClaims(cs []*chkClaim) []*chkClaim {
 				continue
 			}
 			moved = true
-			if c.enough > 0 { // whichever locks it gets
+			if c.needed > 0 { // whichever locks it gets
 				cs = slices.DeleteFunc(cs, func(x *chkClaim) bool { return x.key == c.key })
 				break
 			}
@@ -192,7 +192,7 @@ func canHave(cs []*chkClaim, c *chkClaim) bool {
 			missing++
 		}
 	}
-	return missing == 0 || c.enough > 0 && available >= c.enough
+	return missing == 0 || c.needed > 0 && available >= c.needed
 }
 
 func canHaveOne(cs []*chkClaim, x *chkClaim) bool {
@@ -282,13 +282,13 @@ func (hc *historyChecker) checkDeadlock(a *command.Acquire, o Outcome) error {
 	}
 	for _, m := range members {
 		if slices.ContainsFunc(cs, func(c *chkClaim) bool {
-			return a.GetSet() != nil && a.GetEnough() == 0 && c.lock == m.GetName() && c.who == a.GetSession()
+			return a.GetSet() != nil && a.GetNeeded() == 0 && c.lock == m.GetName() && c.who == a.GetSession()
 		}) {
 			return nil // the set includes a lock of its own session
 		}
 		cs = append(cs, &chkClaim{
 			key: key, who: a.GetSession(), lock: m.GetName(), mode: m.GetMode(), slots: hc.slotsOf(m.GetName(), m.GetSlots()), take: mTake(m.GetTake()), set: len(a.GetSet()), shared: true,
-			enough: int(a.GetEnough()),
+			needed: int(a.GetNeeded()),
 		})
 	}
 	if !slices.ContainsFunc(remainingClaims(cs), func(c *chkClaim) bool { return c.who == a.GetSession() }) {

@@ -61,7 +61,7 @@ type chkWaiter struct {
 	take      uint32 // permits that count against concurrent holders
 	weight    uint32
 	since     Time
-	enough    int  // of a pool
+	needed    int  // of a pool
 	rank      Time // arrival minus head start, or that of a neighbour
 }
 
@@ -77,7 +77,7 @@ func newHistoryChecker(s *command.Settings) *historyChecker {
 		live: map[chkKey]*chkLease{}, queues: map[string][]Key{}, place: map[chkKey]*chkWaiter{}, sessionOf: map[Key]string{},
 		sessions: map[string]*chkSession{}, retention: time.Duration(Never), maxSpent: 1 << 30,
 		chkTasks: chkTasks{tasks: map[string]*chkTask{}, claims: map[Key]*command.ClaimTask{}},
-		chkPools: chkPools{enough: map[Key]int{}, settling: map[Key]int{}, loose: map[string]bool{}},
+		chkPools: chkPools{needed: map[Key]int{}, settling: map[Key]int{}, loose: map[string]bool{}},
 	}
 	hc.settings(s)
 	hc.newOperator(s)
@@ -150,7 +150,7 @@ func (hc *historyChecker) announce(cmds []*command.Command, outs []Outcome) {
 			}
 			if outs[i].Code == Granted || outs[i].Code == Waiting {
 				hc.sessionOf[k] = a.GetSession()
-				hc.enough[k] = int(a.GetEnough())
+				hc.needed[k] = int(a.GetNeeded())
 			}
 		}
 		hc.announceClaim(c.GetClaimTask(), outs[i])
@@ -187,7 +187,7 @@ func (hc *historyChecker) event(e Event, cmds []*command.Command) error {
 		hc.owners[e.Key] = e.Owner
 		hc.place[chkKey{e.Key, e.Lock}] = &chkWaiter{
 			lock: e.Lock, waitUntil: Never, session: hc.sessionOf[e.Key], mode: e.Mode, slots: e.Slots, set: e.Set, take: concurrentPermits(e.Permits).Take, weight: e.Permits.Take,
-			since: hc.now - Time(e.Waited+e.HeadStart), rank: rank, enough: hc.enough[e.Key],
+			since: hc.now - Time(e.Waited+e.HeadStart), rank: rank, needed: hc.needed[e.Key],
 		}
 		return nil
 	case EventGranted:

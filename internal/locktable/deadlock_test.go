@@ -159,7 +159,7 @@ func (d *dense) acquire() *command.Acquire {
 		a.Set = append(a.Set, one(locks[i]))
 	}
 	if n := len(a.GetSet()); n > 1 && d.rng.Intn(2) == 0 && (a.GetSession() == "" || d.rng.Intn(3) == 0) {
-		a.Enough = uint32(1 + d.rng.Intn(n-1))
+		a.Needed = uint32(1 + d.rng.Intn(n-1))
 		for _, m := range a.GetSet() {
 			if m.Mode = Exclusive; m.GetTree() {
 				m.Name, m.Tree = m.GetName()+"p", false

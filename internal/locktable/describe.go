@@ -21,14 +21,14 @@ func (t *Table) held(w grant.LockRequest, r *grant.Request) Outcome {
 
 // heldSet returns the outcome Held for the first lock that blocks a set, or else for its first
 // lock. For a pool it prefers the lock with the shortest expected wait.
-func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, enough int) Outcome {
-	if enough > 0 {
+func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, needed int) Outcome {
+	if needed > 0 {
 		slices.SortStableFunc(ws, func(a, b grant.LockRequest) int {
 			return cmp.Compare(t.expected(a.Name, a.Take), t.expected(b.Name, b.Take))
 		})
 	}
 	w := ws[max(0, slices.IndexFunc(ws, func(w grant.LockRequest) bool {
-		return !t.grants.Free(w, r) || w.Lock != nil && r.Session != nil && enough == 0 && claimOn(r.Session, w.Lock) != nil
+		return !t.grants.Free(w, r) || w.Lock != nil && r.Session != nil && needed == 0 && claimOn(r.Session, w.Lock) != nil
 	}))]
 	o := t.held(w, r)
 	if t.level >= 5 {
@@ -49,7 +49,7 @@ func (t *Table) heldNow(a *command.Acquire) Outcome {
 	if len(a.GetSet()) == 0 {
 		return t.held(ws[0], r)
 	}
-	return t.heldSet(r, ws, int(a.GetEnough()))
+	return t.heldSet(r, ws, int(a.GetNeeded()))
 }
 
 // describeLock describes l to a rejected client.

@@ -242,7 +242,7 @@ func (g *generator) acquire() *command.Command {
 		g.intoTrees(a)
 	}
 	if c := g.claim(6); c != nil {
-		g.makeRetry(a, c)
+		g.turnIntoRetry(a, c)
 	}
 	if g.c.Intn(200) == 0 {
 		a.Name = pick(g.c, []string{"", ".", "..", "a\n", "\xff", "d", "e/f"})
@@ -281,7 +281,7 @@ func (g *generator) asSet(a *command.Acquire) {
 
 // asPool turns the multi-lock acquire a into a pool request.
 func (g *generator) asPool(a *command.Acquire) {
-	a.Enough = uint32(1 + g.c.Intn(len(a.GetSet())-1))
+	a.Needed = uint32(1 + g.c.Intn(len(a.GetSet())-1))
 	for _, m := range a.GetSet() {
 		if g.c.Intn(20) > 0 {
 			m.Mode = Exclusive
@@ -297,10 +297,10 @@ func (g *generator) claim(n int) *mClaim {
 	return pick(g.c, g.m.claims)
 }
 
-// makeRetry usually turns a into a retry of the request that created c.
-func (g *generator) makeRetry(a *command.Acquire, c *mClaim) {
+// turnIntoRetry usually turns a into a retry of the request that created c.
+func (g *generator) turnIntoRetry(a *command.Acquire, c *mClaim) {
 	a.Key, a.Session, a.Mode, a.Slots, a.Ttl, a.Set = c.key, c.session, c.mode, c.slots, int64(c.ttl), nil
-	a.Take, a.Per, a.Enough, a.Tree = c.takes(), int64(c.per), uint32(c.enough), c.tree && c.group == nil
+	a.Take, a.Per, a.Needed, a.Tree = c.takes(), int64(c.per), uint32(c.needed), c.tree && c.group == nil
 	a.Name = strings.TrimPrefix(c.lock, mTaskMark)
 	if c.group != nil {
 		a.Name, a.Mode, a.Slots, a.Take, a.Per = "", 0, 0, 0, 0

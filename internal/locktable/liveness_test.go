@@ -139,13 +139,13 @@ func checkNeverGranted(table *Table, a *command.Acquire) error {
 		x := arrival{Request: r, locks: twin.lockRequests(a), set: a.GetSet() != nil}
 		if !x.set {
 			x.locks = append(x.locks, twin.lockRequest(a))
-		} else if a.GetEnough() == 0 && firstOwnClaim(r.Session, x.locks) != nil {
+		} else if a.GetNeeded() == 0 && firstOwnClaim(r.Session, x.locks) != nil {
 			return nil // sets are not reentrant
 		}
 		x.rank(g, twin.level)
 		g.IndexTrees(x.locks)
 		if forever := twin.waitDeadlines(-1); x.set {
-			twin.track(g.QueueSet(x.locks, int(a.GetEnough()), r, forever))
+			twin.track(g.QueueSet(x.locks, int(a.GetNeeded()), r, forever))
 		} else {
 			twin.track(g.Queue(x.locks[0], r, forever, true))
 		}
@@ -166,7 +166,7 @@ func checkNeverGranted(table *Table, a *command.Acquire) error {
 func waitsInPoolAndAlone(g *grant.Table) (found bool) {
 	g.Sessions("", func(s *grant.Session) bool {
 		for c := s.First(); c != nil && !found; c = c.NextInSession() {
-			found = c.Enough() > 0 && slices.ContainsFunc(s.WaitersOn(c.Lock()), func(w *grant.Claim) bool { return w.SetSize() == 0 })
+			found = c.Needed() > 0 && slices.ContainsFunc(s.WaitersOn(c.Lock()), func(w *grant.Claim) bool { return w.SetSize() == 0 })
 		}
 		return !found
 	})

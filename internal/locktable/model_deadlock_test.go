@@ -115,10 +115,10 @@ func (m *model) deadlock(session string, wants []*mClaim) *Chain {
 
 func (m *model) hasEarlierTwin(c *mClaim) bool {
 	for _, x := range m.waiters(c.lock) {
-		if x == c || c.enough > 0 {
+		if x == c || c.needed > 0 {
 			return false
 		}
-		if x.enough == 0 && c.session != "" && x.session == c.session && x.mode == c.mode && c.slots == 0 {
+		if x.needed == 0 && c.session != "" && x.session == c.session && x.mode == c.mode && c.slots == 0 {
 			return true
 		}
 	}

@@ -127,7 +127,7 @@ func (m *model) resize(lock string, slots uint32) {
 	for _, c := range m.waiters(lock) {
 		switch {
 		case c.take <= slots || m.paused(lock):
-		case m.level >= 5 && c.enough > 0 && c.enough < len(c.group):
+		case m.level >= 5 && c.needed > 0 && c.needed < len(c.group):
 			m.claims = slices.DeleteFunc(m.claims, func(x *mClaim) bool { return x == c })
 			m.event(EventWithdrawn, c).Reason = mEvicted
 			rest := slices.DeleteFunc(slices.Clone(c.group), func(x *mClaim) bool { return x == c })
@@ -166,7 +166,7 @@ func (m *model) limited(a *command.Acquire) *command.Acquire {
 	usable := slices.DeleteFunc(slices.Clone(a.GetSet()), func(x *command.SetMember) bool {
 		return x.GetSlots() > 0 && x.GetTake() > x.GetSlots() && !m.paused(x.GetName())
 	})
-	if m.level >= 5 && a.GetEnough() > 0 && len(usable) >= int(a.GetEnough()) {
+	if m.level >= 5 && a.GetNeeded() > 0 && len(usable) >= int(a.GetNeeded()) {
 		a.Set = usable
 	}
 	return a

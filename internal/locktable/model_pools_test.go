@@ -17,17 +17,17 @@ func mWorst[T cmp.Ordered](c *mClaim, f func(*mClaim) T) T {
 		all = append(all, f(x))
 	}
 	slices.Sort(all)
-	if c.enough > 0 {
-		return all[c.enough-1]
+	if c.needed > 0 {
+		return all[c.needed-1]
 	}
 	return all[len(all)-1]
 }
 
 // freeOf returns the locks that a can get immediately, sorted by name, or nil.
 func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
-	enough := int(a.GetEnough())
-	if enough == 0 {
-		enough = len(a.GetSet())
+	needed := int(a.GetNeeded())
+	if needed == 0 {
+		needed = len(a.GetSet())
 	}
 	var free []*command.SetMember
 	for _, x := range a.GetSet() {
@@ -35,15 +35,15 @@ func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 			free = append(free, x)
 		}
 	}
-	if len(free) < enough {
+	if len(free) < needed {
 		return nil
 	}
-	return mSorted(free[:enough])
+	return mSorted(free[:needed])
 }
 
 // isValidPoolGrant reports whether c is a valid grant of the pool request a.
 func (m *model) isValidPoolGrant(c *mClaim, a *command.Acquire) bool {
-	if len(c.all()) != int(a.GetEnough()) || a.GetEnough() == 1 && c.group != nil {
+	if len(c.all()) != int(a.GetNeeded()) || a.GetNeeded() == 1 && c.group != nil {
 		return false
 	}
 	for _, x := range c.all() {
@@ -75,7 +75,7 @@ func (m *model) soonest(a *command.Acquire) string {
 func (m *model) settle(c *mClaim) *mClaim {
 	var got []*mClaim
 	for _, x := range c.group {
-		if len(got) < c.enough && m.canHaveOne(x) {
+		if len(got) < c.needed && m.canHaveOne(x) {
 			got = append(got, x)
 		}
 	}
@@ -86,7 +86,7 @@ func (m *model) settle(c *mClaim) *mClaim {
 		}
 	}
 	for _, x := range got {
-		if x.enough, x.group = 0, got; len(got) == 1 {
+		if x.needed, x.group = 0, got; len(got) == 1 {
 			x.group = nil
 		}
 	}

@@ -70,23 +70,23 @@ func mSorted(set []*command.SetMember) []*command.SetMember {
 // okLocks validates the locks of an acquire.
 func (m *model) okLocks(a *command.Acquire) bool {
 	if a.GetSet() == nil {
-		return m.okName(a.GetName()) && m.okKind(a) && mValidTree(a.GetName(), a) && a.GetEnough() == 0
+		return m.okName(a.GetName()) && m.okKind(a) && mValidTree(a.GetName(), a) && a.GetNeeded() == 0
 	}
 	most := int(m.settings.GetMaxSet())
 	if most == 0 {
 		most = 64
 	}
 	if a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0 || a.GetTree() || len(a.GetSet()) > most ||
-		int(a.GetEnough()) >= len(a.GetSet()) {
+		int(a.GetNeeded()) >= len(a.GetSet()) {
 		return false
 	}
 	var names []string
 	for _, x := range a.GetSet() {
-		if !m.okName(x.GetName()) || !m.okKind(x) || slices.Contains(names, x.GetName()) || a.GetEnough() > 0 && x.GetMode() == Shared {
+		if !m.okName(x.GetName()) || !m.okKind(x) || slices.Contains(names, x.GetName()) || a.GetNeeded() > 0 && x.GetMode() == Shared {
 			return false
 		}
 		covered := slices.ContainsFunc(a.GetSet(), func(y *command.SetMember) bool { return y.GetTree() && mCovers(y.GetName(), x.GetName()) })
-		if covered || !mValidTree(x.GetName(), x) || a.GetEnough() > 0 && x.GetTree() {
+		if covered || !mValidTree(x.GetName(), x) || a.GetNeeded() > 0 && x.GetTree() {
 			return false
 		}
 		names = append(names, x.GetName())
@@ -96,10 +96,10 @@ func (m *model) okLocks(a *command.Acquire) bool {
 
 // sameRequest reports whether a is a retry of c.
 func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
-	if a.GetEnough() > 0 && c.held && c.session == a.GetSession() {
+	if a.GetNeeded() > 0 && c.held && c.session == a.GetSession() {
 		return m.isValidPoolGrant(c, a)
 	}
-	if c.enough != int(a.GetEnough()) {
+	if c.needed != int(a.GetNeeded()) {
 		return false
 	}
 	if c.session != a.GetSession() || (c.group != nil) != (a.GetSet() != nil) {
@@ -109,7 +109,7 @@ func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 		return c.lock == a.GetName() && c.mode == a.GetMode() && c.tree == a.GetTree() && m.sameSlots(c, a.GetSlots()) && c.take == mTake(a.GetTake())
 	}
 	set := mSorted(a.GetSet())
-	if c.enough > 0 && m.level >= 5 { // it may have skipped some locks
+	if c.needed > 0 && m.level >= 5 { // it may have skipped some locks
 		set = slices.DeleteFunc(set, func(x *command.SetMember) bool { return !slices.Contains(c.locks(), x.GetName()) })
 	}
 	if len(set) != len(c.group) {
@@ -163,7 +163,7 @@ func (m *model) forEachBlocker(a *command.Acquire) string {
 	if a.GetSet() == nil {
 		return a.GetName()
 	}
-	if a.GetEnough() > 0 {
+	if a.GetNeeded() > 0 {
 		return m.soonest(a)
 	}
 	for _, x := range mSorted(a.GetSet()) {
@@ -221,7 +221,7 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 	set, session := mSorted(a.GetSet()), a.GetSession()
 	var own *mClaim
 	for _, x := range set {
-		if own == nil && a.GetEnough() == 0 {
+		if own == nil && a.GetNeeded() == 0 {
 			own = m.ofSession(session, x.GetName())
 		}
 	}
@@ -240,11 +240,11 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 		set = now
 	}
 	group := m.newGroup(a, set)
-	if free && a.GetEnough() == 1 {
+	if free && a.GetNeeded() == 1 {
 		group[0].group = nil
 	} else if !free {
 		for _, c := range group {
-			c.enough = int(a.GetEnough())
+			c.needed = int(a.GetNeeded())
 		}
 	}
 	if code, full := m.checkSetCapacity(set, group, free); full {
@@ -378,7 +378,7 @@ func (m *model) grantWaiter(c *mClaim) {
 	switch {
 	case c.group == nil:
 		m.grantWithTwins(c)
-	case c.enough == 0:
+	case c.needed == 0:
 		m.grantSet(c)
 	case m.endless:
 		m.drop(c) // whichever locks it gets
@@ -410,7 +410,7 @@ func (m *model) enqueue(c *mClaim) {
 			at, c.rank = i, x.rank
 			break
 		}
-		if m.level >= 2 && c.session != "" && x.session == c.session && x.mode == c.mode && x.slots == 0 && c.group == nil && x.enough == 0 {
+		if m.level >= 2 && c.session != "" && x.session == c.session && x.mode == c.mode && x.slots == 0 && c.group == nil && x.needed == 0 {
 			at, c.rank = i+1, x.rank
 		}
 	}
@@ -427,7 +427,7 @@ func (m *model) canHave(c *mClaim) bool {
 			n++
 		}
 	}
-	return n == len(c.all()) || c.enough > 0 && n >= c.enough
+	return n == len(c.all()) || c.needed > 0 && n >= c.needed
 }
 
 func (m *model) canHaveOne(x *mClaim) bool {

@@ -65,7 +65,7 @@ type mClaim struct {
 	rank             mRank              // of a waiter
 	headStart        time.Duration      // of a waiter
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
-	enough           int                // pool waiter: the number of locks it needs; 0 means all
+	needed           int                // pool waiter: the number of locks it needs; 0 means all
 	asked            *command.ClaimTask // task claim: the request
 	otherSchedule    bool               // task claim: it waits behind the run of another schedule
 }

@@ -257,7 +257,7 @@ func (m *model) leadsEnoughQueues(c *mClaim) bool {
 			n++
 		}
 	}
-	return n >= cmp.Or(c.enough, len(c.all()))
+	return n >= cmp.Or(c.needed, len(c.all()))
 }
 
 func mValidTree(name string, w mLockSpec) bool {

@@ -26,7 +26,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	for i, c := range ws {
 		l.Waiters = append(l.Waiters, WaiterInfo{
 			Owner: m.reportedOwner(c), Metadata: c.meta, Mode: c.mode, Position: i + 1, Since: c.queued, WaitUntil: c.waitUntil,
-			Options: Options{LockDelay: c.delay, HeadStart: c.headStart}, BlockedBy: m.blockedBy(c), Set: len(c.group), Enough: c.enough, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
+			Options: Options{LockDelay: c.delay, HeadStart: c.headStart}, BlockedBy: m.blockedBy(c), Set: len(c.group), Needed: c.needed, Permits: c.permitsOf(), Expected: m.expect(name, i+1, c.take),
 		})
 	}
 	l.Holders = l.Holders[:min(limit, len(l.Holders))]
@@ -51,7 +51,7 @@ func (m *model) Session(id Key, limit int) (SessionInfo, bool) {
 	for _, c := range claims[:min(limit, len(claims))] {
 		k := KeyInfo{Lock: c.lock, Held: c.held, Token: c.token, Mode: c.mode, Slots: c.slots, Permits: c.allPermits(), RequestID: c.requestID}
 		if c.group != nil {
-			k.Names, k.Enough = c.locks(), c.enough
+			k.Names, k.Needed = c.locks(), c.needed
 		}
 		if m.onTask(c) {
 			k.Lock, k.Task = m.taskOf(c).name, true

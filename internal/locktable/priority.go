@@ -15,7 +15,7 @@ type arrival struct {
 	*grant.Request
 	locks  []grant.LockRequest // in name order
 	set    bool                // the locks were named as a set or pool
-	enough int                 // how many locks a pool needs; otherwise 0
+	needed int                 // how many locks a pool needs; otherwise 0
 
 	inherited time.Duration // the part of the head start that the request did not ask for
 }
@@ -36,7 +36,7 @@ func (x *arrival) rank(g *grant.Table, level uint32) {
 // draft returns the waiter that the request would become.
 func (x *arrival) draft(g *grant.Table) *grant.Claim {
 	if x.set {
-		return g.DraftSet(x.locks, x.enough, x.Request)
+		return g.DraftSet(x.locks, x.needed, x.Request)
 	}
 	return g.Draft(x.locks[0], x.Request)
 }
@@ -48,7 +48,7 @@ func (x *arrival) draft(g *grant.Table) *grant.Claim {
 // the head start that it asked for, then the one that it inherited, and is handled like any other.
 func (x *arrival) cycle(g *grant.Table, level uint32) *Chain {
 	own := firstOwnClaim(x.Session, x.locks)
-	if own != nil && x.set && x.enough == 0 { // a pool may have enough other locks
+	if own != nil && x.set && x.needed == 0 { // a pool may have enough other locks
 		return &Chain{Waits: []Wait{waitFor(g.Draft(grant.LockRequest{Lock: own.Lock()}, x.Request), own)}}
 	}
 	awaited := own != nil || deadlock.Possible(g, x.Session)

@@ -252,7 +252,7 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 	}, grant.ClaimState{
 		Token: x.GetToken(), Seq: x.GetSeq(), Since: Time(x.GetSince()), Deadline: Time(x.GetDeadline()), Until: waitUntil(x),
 		Rank:   grant.Rank{Time: Time(x.GetRank().GetTime()), Seq: x.GetRank().GetSeq()},
-		Waited: time.Duration(x.GetWaited()), InSet: len(x.GetSet()) > 0, Enough: int(x.GetEnough()), Take: p.Take, Numbers: p.Numbers, From: Time(x.GetFrom()),
+		Waited: time.Duration(x.GetWaited()), InSet: len(x.GetSet()) > 0, Needed: int(x.GetNeeded()), Take: p.Take, Numbers: p.Numbers, From: Time(x.GetFrom()),
 	})
 	r.awaitMembers(c, x.GetSet()[min(1, len(x.GetSet())):])
 	if !waiting {
@@ -325,9 +325,9 @@ func wellFormed(x *command.Claim, waiting bool) bool {
 	if waiting {
 		until := x.GetWaitUntil()
 		return x.GetToken() == 0 && x.GetWaited() == 0 && x.GetFirst() == nil && (until == waitForever || until > 0 && Time(until) < Never) &&
-			int(x.GetEnough()) <= len(x.GetSet()) && x.GetHeadStart() >= 0 && (x.GetRank().GetSeq() > 0 || x.GetRank() == nil && x.GetHeadStart() == 0)
+			int(x.GetNeeded()) <= len(x.GetSet()) && x.GetHeadStart() >= 0 && (x.GetRank().GetSeq() > 0 || x.GetRank() == nil && x.GetHeadStart() == 0)
 	}
-	return x.GetToken() != 0 && x.GetWaitUntil() == 0 && x.GetWaited() >= 0 && x.GetEnough() == 0 &&
+	return x.GetToken() != 0 && x.GetWaitUntil() == 0 && x.GetWaited() >= 0 && x.GetNeeded() == 0 &&
 		x.GetRank() == nil && x.GetHeadStart() == 0 && (x.GetSession() == "" || x.GetDeadline() == 0)
 }
 

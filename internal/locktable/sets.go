@@ -53,16 +53,16 @@ func setTextBytes(c *grant.Claim) uint64 {
 // requested locks.
 func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	asked := ByName(a.GetSet())
-	want, enough := len(asked), int(a.GetEnough())
+	want, needed := len(asked), int(a.GetNeeded())
 	switch {
-	case c.Waiting() && c.Enough() != enough:
+	case c.Waiting() && c.Needed() != needed:
 		return false
-	case c.Waiting() && enough > 0 && t.level >= 5:
+	case c.Waiting() && needed > 0 && t.level >= 5:
 		want = min(want, c.SetSize()) // it may have skipped some locks
-	case !c.Waiting() && enough == 1:
+	case !c.Waiting() && needed == 1:
 		want = 0 // a lease on one lock is not a set
-	case !c.Waiting() && enough > 1:
-		want = enough
+	case !c.Waiting() && needed > 1:
+		want = needed
 	}
 	if c.SetSize() != want {
 		return false
@@ -97,8 +97,8 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 		return errors.New("a multi-lock request takes name, mode, slots, per, take and tree for each lock, not for the whole request")
 	case len(a.GetSet()) > MaxSet(s):
 		return fmt.Errorf("a request names at most %d locks, and this one names %d", MaxSet(s), len(a.GetSet()))
-	case a.GetEnough() > 0 && int(a.GetEnough()) >= len(a.GetSet()):
-		return fmt.Errorf("a pool must name more locks than it acquires, but this one acquires %d of %d", a.GetEnough(), len(a.GetSet()))
+	case a.GetNeeded() > 0 && int(a.GetNeeded()) >= len(a.GetSet()):
+		return fmt.Errorf("a pool must name more locks than it acquires, but this one acquires %d of %d", a.GetNeeded(), len(a.GetSet()))
 	}
 	last, lastIsTree := "", false
 	for _, m := range ByName(a.GetSet()) {
@@ -111,10 +111,10 @@ func checkSet(s *command.Settings, a *command.Acquire) error {
 		if err := checkKind(s, m); err != nil {
 			return fmt.Errorf("lock %q: %w", m.GetName(), err)
 		}
-		if a.GetEnough() > 0 && m.GetMode() != Exclusive {
+		if a.GetNeeded() > 0 && m.GetMode() != Exclusive {
 			return errors.New("the locks of a pool cannot be acquired in shared mode")
 		}
-		if a.GetEnough() > 0 && m.GetTree() {
+		if a.GetNeeded() > 0 && m.GetTree() {
 			return errors.New("a pool cannot contain subtree locks")
 		}
 		if lastIsTree && Covers(last, m.GetName()) {
@@ -132,8 +132,8 @@ func (t *Table) lockRequests(a *command.Acquire) []grant.LockRequest {
 	for _, m := range ByName(a.GetSet()) {
 		ws = append(ws, t.lockRequest(m))
 	}
-	if a.GetEnough() > 0 && t.level >= 5 && slices.ContainsFunc(ws, exceedsLimit) {
-		if usable := slices.DeleteFunc(slices.Clone(ws), exceedsLimit); len(usable) >= int(a.GetEnough()) {
+	if a.GetNeeded() > 0 && t.level >= 5 && slices.ContainsFunc(ws, exceedsLimit) {
+		if usable := slices.DeleteFunc(slices.Clone(ws), exceedsLimit); len(usable) >= int(a.GetNeeded()) {
 			return usable
 		}
 	}
@@ -142,14 +142,14 @@ func (t *Table) lockRequests(a *command.Acquire) []grant.LockRequest {
 
 // enterSet handles a new key that requests a set or a pool.
 func (t *Table) enterSet(x *arrival, a *command.Acquire) Outcome {
-	r, ws, enough := x.Request, x.locks, x.enough
-	if free := t.freeOf(a, ws, r); free != nil && (enough > 0 || firstOwnClaim(r.Session, ws) == nil) {
-		return t.grantSet(free, r, enough == 1)
+	r, ws, needed := x.Request, x.locks, x.needed
+	if free := t.freeOf(a, ws, r); free != nil && (needed > 0 || firstOwnClaim(r.Session, ws) == nil) {
+		return t.grantSet(free, r, needed == 1)
 	}
 	if a.GetWait() == 0 {
-		return t.heldSet(r, ws, enough)
+		return t.heldSet(r, ws, needed)
 	}
-	if o := cmp.Or(t.checkLockSpace(ws, cmp.Or(enough, len(ws)), true), t.checkTableSpace(r, len(ws), setText(ws)), t.checkQuota(r, ws, true)); o != nil {
+	if o := cmp.Or(t.checkLockSpace(ws, cmp.Or(needed, len(ws)), true), t.checkTableSpace(r, len(ws), setText(ws)), t.checkQuota(r, ws, true)); o != nil {
 		return *o
 	}
 	if !t.grants.IndexTrees(ws) {
@@ -158,7 +158,7 @@ func (t *Table) enterSet(x *arrival, a *command.Acquire) Outcome {
 	if cycle := x.cycle(t.grants, t.level); cycle != nil {
 		return Outcome{Code: Deadlock, Cycle: cycle}
 	}
-	return t.queued(t.grants.QueueSet(ws, enough, r, t.waitDeadlines(a.GetWait())))
+	return t.queued(t.grants.QueueSet(ws, needed, r, t.waitDeadlines(a.GetWait())))
 }
 
 // grantSet grants free locks to a new key. With single, the one lock of a pool becomes an ordinary
@@ -184,7 +184,7 @@ func (t *Table) grantSet(ws []grant.LockRequest, r *grant.Request, single bool) 
 // A pool gets the first free ones in the order in which it names them.
 func (t *Table) freeOf(a *command.Acquire, ws []grant.LockRequest, r *grant.Request) []grant.LockRequest {
 	byName := func(a, b grant.LockRequest) int { return strings.Compare(a.Name, b.Name) }
-	needed := cmp.Or(int(a.GetEnough()), len(ws))
+	needed := cmp.Or(int(a.GetNeeded()), len(ws))
 	free := make([]grant.LockRequest, 0, needed)
 	for _, m := range a.GetSet() {
 		if i, ok := slices.BinarySearchFunc(ws, grant.LockRequest{Name: m.GetName()}, byName); ok && t.grants.Free(ws[i], r) {
@@ -217,7 +217,7 @@ func worstNeeded[T cmp.Ordered](c *grant.Claim, f func(m *grant.Claim) T) T {
 		values = append(values, f(m))
 	}
 	slices.Sort(values)
-	if n := c.Enough(); n > 0 {
+	if n := c.Needed(); n > 0 {
 		return values[n-1]
 	}
 	return values[len(values)-1]

@@ -428,7 +428,7 @@ func (t *Table) claimRecord(c *grant.Claim) *command.Claim {
 		return r
 	}
 	if c.SetSize() > 0 {
-		r.Set, r.Enough = lockNames(c), uint32(c.Enough())
+		r.Set, r.Needed = lockNames(c), uint32(c.Needed())
 	}
 	r.Ttl, r.RequestId = int64(c.TTL()), c.RequestID()
 	putOptions(r, c.Options())

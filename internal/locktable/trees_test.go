@@ -20,7 +20,7 @@ func (g *generator) intoTrees(a *command.Acquire) {
 		case semaphore:
 			return map[string]string{"b": "a/b/c", "c": "a/s"}[name], false
 		case g.c.Intn(5) < 2:
-			return pick(g.c, []string{"a/", "a/", "a/b/"}), a.GetEnough() == 0 && g.c.Intn(20) > 0
+			return pick(g.c, []string{"a/", "a/", "a/b/"}), a.GetNeeded() == 0 && g.c.Intn(20) > 0
 		}
 		return pick(g.c, []string{"a", "a-b", "a//b", "a/b", "a/b", "a/b/c", "ab/c"}), g.c.Intn(100) == 0
 	}

@@ -34,7 +34,7 @@ type WaiterInfo struct {
 	Since           Time
 	WaitUntil       Time // Never if it waits as long as its client polls
 	Set             int  // the number of locks in its set, or 0
-	Enough          int  // for a pool, how many of them it needs
+	Needed          int  // for a pool, how many of them it needs
 
 	// BlockedBy is what blocks the waiter on another lock, or nil.
 	BlockedBy *Blocker
@@ -78,7 +78,7 @@ type KeyInfo struct {
 	Options
 	Lock            string
 	Names           []string // the locks of a set, in name order
-	Enough          int      // for a waiting pool, how many of them it needs
+	Needed          int      // for a waiting pool, how many of them it needs
 	Held            bool
 	Token           uint64
 	Mode            Mode
@@ -227,7 +227,7 @@ func (t *Table) holderInfo(c *grant.Claim) HolderInfo {
 func (t *Table) waiterInfo(c *grant.Claim, position int) WaiterInfo {
 	return WaiterInfo{
 		Owner: t.displayOwner(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Position: position, Since: c.Since(), WaitUntil: c.WaitUntil(),
-		Set: c.SetSize(), Enough: c.Enough(), Permits: permitsOf(c), Options: c.Options(), BlockedBy: optionalBlocker(t.grants.BlockerOf(c)),
+		Set: c.SetSize(), Needed: c.Needed(), Permits: permitsOf(c), Options: c.Options(), BlockedBy: optionalBlocker(t.grants.BlockerOf(c)),
 	}
 }
 
@@ -244,7 +244,7 @@ func (t *Table) keyInfo(c *grant.Claim) KeyInfo {
 	i := KeyInfo{Lock: c.Lock().Name(), Held: !c.Waiting(), Token: c.Token(), Mode: Mode(c.Mode()), Slots: c.Lock().Slots(), Since: c.Since()}
 	i.Permits, i.Members, i.Options = permitsInOutcome(c), membersOf(c), c.Options()
 	if c.SetSize() > 0 {
-		i.Names, i.Enough = lockNames(c), c.Enough()
+		i.Names, i.Needed = lockNames(c), c.Needed()
 	}
 	i.RequestID, i.Task, i.Tree = c.RequestID(), c.Lock().Manual(), c.Lock().Tree()
 	i.TTL, i.Deadline = c.Lease()

@@ -22,9 +22,9 @@ func (n *Node) handlePeer(ctx context.Context, from cluster.Peer, req *command.P
 	case *command.PeerRequest_Adopt:
 		err = p.Membership.HandleAdopt(ctx, from, op.Adopt)
 		resp.Op = &command.PeerResponse_Adopt{Adopt: &command.Adopted{}}
-	case *command.PeerRequest_Tell:
-		p.Waiters.HandleResults(op.Tell.GetFates())
-		resp.Op = &command.PeerResponse_Tell{Tell: &command.TellResponse{}}
+	case *command.PeerRequest_PushResults:
+		p.Waiters.HandleResults(op.PushResults.GetResults())
+		resp.Op = &command.PeerResponse_PushResults{PushResults: &command.PushResultsResponse{}}
 	case *command.PeerRequest_Message:
 		handle, ok := n.topics.Load(op.Message.GetTopic())
 		done := ok && handle.(func([]byte) bool)(op.Message.GetBody())

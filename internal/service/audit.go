@@ -70,12 +70,12 @@ func (s *Service) SetAudit(a Audit) { s.audit = a }
 // which may have changed while the request body was read. An empty perm requires only
 // authentication.
 func (s *Service) RunAudited(c Client, perm acl.Permission, o *AuditEvent, do func() error) error {
-	may := s.Admit(c.Caller())
+	err := s.Admit(c.Caller())
 	if perm != "" {
-		may = s.RequireAudited(c, perm, o)
+		err = s.RequireAudited(c, perm, o)
 	}
-	if may != nil {
-		return may
+	if err != nil {
+		return err
 	}
 	return s.runAudited(c, o, do)
 }

@@ -145,7 +145,7 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 func (s *Service) Deliver(c Client, a Queued, p Policy, write func() error) {
 	if s.DeliverPosition(c, a, p, write) {
 		s.confirmRevision(c, a)
-	} else if !p.ComesBack() {
+	} else if !p.MayResume() {
 		s.undelivered()
 	}
 }

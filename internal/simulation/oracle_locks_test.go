@@ -50,8 +50,8 @@ func (oc *oracle) log(i int, c *command.Command, o locktable.Outcome) {
 			f := oc.key(a.GetKey(), m.GetName(), a.GetSession())
 			f.asked, f.mode, f.headStart = oc.clock, m.GetMode(), time.Duration(a.GetHeadStart())
 		}
-		if a.GetEnough() > 0 {
-			oc.enough[a.GetKey()] = int(a.GetEnough())
+		if a.GetNeeded() > 0 {
+			oc.needed[a.GetKey()] = int(a.GetNeeded())
 		}
 		if o.Code == locktable.Deadlock {
 			oc.world.count.add("deadlocks rejected", 1)

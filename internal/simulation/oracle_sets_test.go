@@ -85,7 +85,7 @@ func (oc *oracle) checkMultiLocks(i int, events []locktable.Event) {
 			}
 		}
 		all := len(oc.byKey[key])
-		if n := oc.enough[key]; n > 0 {
+		if n := oc.needed[key]; n > 0 {
 			if held != 0 && held != n || waiting != 0 && waiting != all || held > 0 && waiting > 0 || len(tokens) > 1 {
 				oc.world.violated("S4", "entry %d leaves a pool of %d with %d of %d leases, and %d queue positions", oc.entries[i].index, all, held, n, waiting)
 			}

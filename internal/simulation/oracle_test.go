@@ -48,7 +48,7 @@ type oracle struct {
 	holders   map[string][]*keyRecord // by lock
 	bySession map[string][]*keyRecord
 	acquires  map[uint64][]*logged // by request ID
-	enough    map[string]int       // by lock key, how many locks of a pool it needs
+	needed    map[string]int       // by lock key, how many locks of a pool it needs
 	renewals  map[int64][]*logged  // by TTL
 	releases  map[string][]*logged // by lock key
 	queues    map[string][]string  // by lock, the waiting keys in order
@@ -116,7 +116,7 @@ type grant struct {
 func newOracle(w *world) *oracle {
 	return &oracle{
 		world: w, at: map[uint64]int{}, table: locktable.New(locktable.DefaultSettings()), hashes: map[uint64][sha256.Size]byte{},
-		last: map[*process]uint64{}, keys: map[keyAndLock]*keyRecord{}, byKey: map[string][]*keyRecord{}, tasks: map[string]*taskRecord{}, holders: map[string][]*keyRecord{}, bySession: map[string][]*keyRecord{}, acquires: map[uint64][]*logged{}, enough: map[string]int{},
+		last: map[*process]uint64{}, keys: map[keyAndLock]*keyRecord{}, byKey: map[string][]*keyRecord{}, tasks: map[string]*taskRecord{}, holders: map[string][]*keyRecord{}, bySession: map[string][]*keyRecord{}, acquires: map[uint64][]*logged{}, needed: map[string]int{},
 		renewals: map[int64][]*logged{}, releases: map[string][]*logged{},
 		queues: map[string][]string{}, wakes: map[wake]time.Time{},
 	}

@@ -38,7 +38,7 @@ func (p *pools) use(c *client) {
 			a.Set = append(a.Set, &command.SetMember{Name: "sp" + strconv.Itoa(i) + generation})
 		}
 		if n := c.rand.IntN(4); n > 0 {
-			a.Enough = uint32(1 + n/3)
+			a.Needed = uint32(1 + n/3)
 		} else {
 			a.Name, a.Set = a.Set[c.rand.IntN(poolSize)].GetName(), nil
 		}
@@ -66,9 +66,9 @@ func (p *pools) use(c *client) {
 
 func (p *pools) note(c *client, a *command.Acquire, o locktable.Outcome, from, until time.Time) {
 	names := []string{a.Name}
-	if a.Enough > 0 {
-		if names = locktable.SplitNames(o.Locks); len(names) != int(a.Enough) {
-			c.violated("S4", "%d locks of a pool were granted, and %d wanted", len(names), a.Enough)
+	if a.Needed > 0 {
+		if names = locktable.SplitNames(o.Locks); len(names) != int(a.Needed) {
+			c.violated("S4", "%d locks of a pool were granted, and %d wanted", len(names), a.Needed)
 		}
 		c.count.add("locks of a pool", len(names))
 	}

@@ -100,7 +100,7 @@ func (s *Frontend) acquireSet(c *call) error {
 	case body.any != nil:
 		a.Set = body.any
 		if count := max(1, body.count); int(count) < len(body.any) { // otherwise it needs them all
-			a.Enough = count
+			a.Needed = count
 		}
 	}
 	return s.start(c, &body, a)

@@ -168,8 +168,8 @@ func (s *Frontend) currentSurvey() (*survey, error) {
 func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []locktable.LockInfo, visible func([]diagnostics.Finding) []diagnostics.Finding) (*survey, error) {
 	v := &survey{}
 	kept := diagnostics.NewSurvey(maxFindings)
-	recent := map[string]diagnostics.Trouble{}
-	s.config.Recent.Each(func(name string, t diagnostics.Trouble) { recent[name] = t })
+	recent := map[string]diagnostics.Incidents{}
+	s.config.Recent.Each(func(name string, t diagnostics.Incidents) { recent[name] = t })
 	seen, first := false, true
 	for after, more := "", true; more; {
 		s.backend.ReadStale(func(t *locktable.Table, index uint64, age time.Duration) {
@@ -180,9 +180,9 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 			more = len(page) == listStep
 			for i := range page {
 				l := &page[i]
-				trouble := recent[l.Name]
+				incidents := recent[l.Name]
 				delete(recent, l.Name)
-				kept.Add(visible(diagnostics.Analyze(l, t, &trouble, t.Now())))
+				kept.Add(visible(diagnostics.Analyze(l, t, &incidents, t.Now())))
 				after = l.Name
 			}
 		})
@@ -191,8 +191,8 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 		}
 	}
 	v.locks = kept.Locks
-	for name, trouble := range recent {
-		kept.Add(visible(diagnostics.Analyze(&locktable.LockInfo{Name: name}, nil, &trouble, 0)))
+	for name, incidents := range recent {
+		kept.Add(visible(diagnostics.Analyze(&locktable.LockInfo{Name: name}, nil, &incidents, 0)))
 	}
 	v.findings, v.counts = kept.Findings(), kept.Count
 	return v, nil

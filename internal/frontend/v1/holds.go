@@ -97,7 +97,7 @@ func appendNames(b []byte, before string, info *locktable.KeyInfo) []byte {
 // nameOf returns the lock name for a command on the key. It is empty for a task, where the key is
 // enough, and for a pool waiter, which may be granted a different lock at any moment.
 func nameOf(info *locktable.KeyInfo) string {
-	if info.Task || info.Enough > 0 {
+	if info.Task || info.Needed > 0 {
 		return ""
 	}
 	return info.Lock

@@ -23,14 +23,14 @@ type lockDetails struct {
 }
 
 // load reads the named lock from the table. key may be empty.
-func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.Time, trouble *diagnostics.Trouble) {
+func (l *lockDetails) load(t *locktable.Table, name, key string, now locktable.Time, incidents *diagnostics.Incidents) {
 	var ok bool
 	if l.lock, ok = t.Lock(name, maxShown); !ok {
 		l.lock = locktable.LockInfo{Name: name, BlockedBy: t.BlockedBy(name)}
 	}
 	l.clock = wallClockOf(t, now, oldest(&l.lock, now))
 	l.chain = t.Explain(name, maxChain)
-	l.found = diagnostics.Analyze(&l.lock, t, trouble, now)
+	l.found = diagnostics.Analyze(&l.lock, t, incidents, now)
 	if k, ok := locktable.ParseKey(key); ok {
 		if info, ok := t.Key(k); ok && !info.Task && (info.Lock == name || slices.Contains(info.Names, name)) {
 			l.mine = &info

@@ -23,8 +23,8 @@ func (s *Frontend) showLock(c *call) error {
 		return err
 	}
 	var l lockDetails
-	name, trouble := c.Params[0], s.config.Recent.Trouble(c.Params[0])
-	st, err := s.readLock(c, name, stale, func(t *locktable.Table, now locktable.Time) { l.load(t, name, key, now, &trouble) })
+	name, incidents := c.Params[0], s.config.Recent.Incidents(c.Params[0])
+	st, err := s.readLock(c, name, stale, func(t *locktable.Table, now locktable.Time) { l.load(t, name, key, now, &incidents) })
 	if err != nil {
 		return err
 	}

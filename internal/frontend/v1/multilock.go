@@ -65,8 +65,8 @@ func (s *Frontend) multiLockError(a *command.Acquire, out *locktable.Outcome) er
 		return e
 	}
 	e.Detail = apierr.HeldDetail(e.HeldName, out)
-	if a.GetEnough() > 0 {
-		e.Detail = fmt.Sprintf("Fewer than %d of the %d locks in the pool are free. %s", a.GetEnough(), len(a.GetSet()), e.Detail)
+	if a.GetNeeded() > 0 {
+		e.Detail = fmt.Sprintf("Fewer than %d of the %d locks in the pool are free. %s", a.GetNeeded(), len(a.GetSet()), e.Detail)
 	}
 	return e
 }
@@ -88,7 +88,7 @@ func (s *Frontend) heldName(names []*command.SetMember, token uint64) (name stri
 
 func appendSetGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 	permits := out.Permits.Numbers
-	if a.GetEnough() == 1 && permits != "" { // a grant of one lock carries no per-lock list
+	if a.GetNeeded() == 1 && permits != "" { // a grant of one lock carries no per-lock list
 		permits = locktable.JoinNumbers([]locktable.Numbers{permits})
 	}
 	b = appendString(b, `{"key":`, a.GetKey())
@@ -100,7 +100,7 @@ func appendSetGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte
 
 // granted returns the locks of a that were granted: all of them, or those chosen from a pool.
 func granted(a *command.Acquire, out *locktable.Outcome) []*command.SetMember {
-	if a.GetEnough() == 0 {
+	if a.GetNeeded() == 0 {
 		return a.GetSet()
 	}
 	got := locktable.SplitNames(out.Locks)

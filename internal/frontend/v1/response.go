@@ -155,7 +155,7 @@ func appendWaiter(b []byte, w *locktable.WaiterInfo, clock *wallClock) []byte {
 	b = appendHeadStart(b, w.HeadStart)
 	b = appendBlocker(b, w.BlockedBy, clock.now)
 	b = appendExpected(b, w.Expected, w.BlockedBy)
-	return append(appendEnough(appendSetSize(b, w.Set), w.Enough), '}')
+	return append(appendNeeded(appendSetSize(b, w.Set), w.Needed), '}')
 }
 
 // appendSetSize appends the number of locks of a multi-lock lease or waiter.
@@ -166,8 +166,8 @@ func appendSetSize(b []byte, n int) []byte {
 	return appendNumber(b, `,"set":`, n)
 }
 
-// appendEnough appends how many locks a pool waiter needs.
-func appendEnough(b []byte, n int) []byte {
+// appendNeeded appends how many locks a pool waiter needs.
+func appendNeeded(b []byte, n int) []byte {
 	if n == 0 {
 		return b
 	}
@@ -190,7 +190,7 @@ func appendSessionKey(b []byte, k *locktable.KeyInfo, clock *wallClock) []byte {
 	b = appendString(b, `{"name":`, k.Lock)
 	b = appendBool(b, `,"held":`, k.Held)
 	if len(k.Names) > 0 {
-		b = appendEnough(appendNames(b, `,"names":`, k), k.Enough)
+		b = appendNeeded(appendNames(b, `,"names":`, k), k.Needed)
 	}
 	if k.Task {
 		b = append(b, `,"task":true`...)

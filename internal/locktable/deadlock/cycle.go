@@ -21,10 +21,10 @@ func (r *reduction) cycle(me *process) []Step {
 		seen := make(map[lockAndMode]bool)
 		var steps []Step
 		p.waiters(func(c *grant.Claim) {
-			if p.granted[c] || steps != nil || c.Lock().Slots() == 0 && c.Enough() == 0 && seen[lockAndMode{c.Lock(), c.Mode()}] {
+			if p.granted[c] || steps != nil || c.Lock().Slots() == 0 && c.Needed() == 0 && seen[lockAndMode{c.Lock(), c.Mode()}] {
 				return // granted together with an earlier waiter
 			}
-			if c.Enough() == 0 {
+			if c.Needed() == 0 {
 				seen[lockAndMode{c.Lock(), c.Mode()}] = true
 			}
 			follow := func(b *grant.Claim) bool {
@@ -91,7 +91,7 @@ func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) 
 	}
 	for ; s.next != nil && s.next != c; s.next = s.next.Next() {
 		r.visits++
-		if s.next.Enough() > 0 { // a pool may get another lock instead
+		if s.next.Needed() > 0 { // a pool may get another lock instead
 			r.include(r.owner(s.next))
 			r.reduce(func() bool { return false })
 		}
@@ -112,7 +112,7 @@ func conflicts(a, b *grant.Claim) bool {
 // whether the reduction has left b in the queue.
 func (r *reduction) blocksInQueue(l *lockState, b, c *grant.Claim, waiting bool) bool {
 	if p := r.existing(b); p != nil && p.granted[b] {
-		return !p.ended && b.Enough() == 0 && conflicts(b, c) && !l.compatible(c)
+		return !p.ended && b.Needed() == 0 && conflicts(b, c) && !l.compatible(c)
 	}
 	return waiting && (conflicts(b, c) || b.SetSize() > 0 || l.related)
 }

@@ -255,15 +255,15 @@ func (r *reduction) passed(c *grant.Claim) bool {
 // eligible reports whether c, the head of the queue of l, can be granted. It includes the other
 // locks of a set.
 func (r *reduction) eligible(l *lockState, c *grant.Claim) bool {
-	if c.Enough() == 0 && !l.compatible(c) {
+	if c.Needed() == 0 && !l.compatible(c) {
 		return false
 	}
 	if c.SetSize() == 0 {
 		return r.unblocked(l, c)
 	}
 	spare := 0
-	if c.Enough() > 0 {
-		spare = c.SetSize() - c.Enough()
+	if c.Needed() > 0 {
+		spare = c.SetSize() - c.Needed()
 	}
 	r.visits += c.SetSize()
 	r.include(r.owner(c))
@@ -344,7 +344,7 @@ func (r *reduction) take(p *process, l *lockState, c *grant.Claim) {
 	p.granted[c] = true
 	p.waitsFor--
 	l.wanted--
-	if c.Enough() > 0 {
+	if c.Needed() > 0 {
 		return
 	}
 	l.holders++
@@ -354,7 +354,7 @@ func (r *reduction) take(p *process, l *lockState, c *grant.Claim) {
 
 // grantSameSession grants the session's other waiters for the lock in the same mode.
 func (r *reduction) grantSameSession(p *process, l *lockState, c *grant.Claim) {
-	if p.session == nil || l.lock.Slots() > 0 || c.Enough() > 0 {
+	if p.session == nil || l.lock.Slots() > 0 || c.Needed() > 0 {
 		return
 	}
 	waiters := p.session.WaitersOn(l.lock)
@@ -373,7 +373,7 @@ func (r *reduction) grantSameSession(p *process, l *lockState, c *grant.Claim) {
 func (r *reduction) end(p *process) {
 	p.ended = true
 	release := func(c *grant.Claim) {
-		if l := r.locks[c.Lock()]; l != nil && c.Enough() == 0 {
+		if l := r.locks[c.Lock()]; l != nil && c.Needed() == 0 {
 			l.holders--
 			l.taken -= uint64(c.Take())
 			r.markPending(l)

@@ -46,7 +46,7 @@ func (r *reduction) treeBlockers(c *grant.Claim) []*grant.Claim {
 // stillBlocks reports whether b, a result of treeBlockers, has yet to get out of the way.
 func (r *reduction) stillBlocks(b *grant.Claim) bool {
 	p := r.owner(b)
-	return !p.ended && (b.Enough() == 0 || !p.granted[b])
+	return !p.ended && (b.Needed() == 0 || !p.granted[b])
 }
 
 // unblocked reports whether no related lock blocks c, a waiter for l. If one does, l is examined

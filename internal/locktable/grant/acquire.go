@@ -126,7 +126,7 @@ func (c *Claim) lastOfSession() (last *Claim) {
 		return nil
 	}
 	for _, x := range c.session.WaitersOn(c.lock) {
-		if x != c && x.mode == c.mode && x.Enough() == 0 {
+		if x != c && x.mode == c.mode && x.Needed() == 0 {
 			last = x
 		}
 	}
@@ -168,11 +168,11 @@ func (t *Table) GrantSet(ws []LockRequest, r *Request) *Claim {
 }
 
 // QueueSet queues a new key for each of its locks, even the free ones. Because it joins all queues
-// in one step, two sets never wait for each other. The key gets all the locks if enough is 0, and
+// in one step, two sets never wait for each other. The key gets all the locks if needed is 0, and
 // otherwise the first that many that become available.
-func (t *Table) QueueSet(ws []LockRequest, enough int, r *Request, p WaitDeadlines) *Claim {
+func (t *Table) QueueSet(ws []LockRequest, needed int, r *Request, p WaitDeadlines) *Claim {
 	c := t.newSet(ws, r)
-	c.set().enough = enough
+	c.set().needed = needed
 	for _, m := range c.set().members {
 		t.joinQueue(m, false)
 	}

@@ -241,7 +241,7 @@ func (c *checker) set(x *Claim) {
 	if set == nil {
 		return
 	}
-	c.must(set.enough == 0 || x.Waiting() && set.enough > 0 && set.enough <= len(set.members), "a pool needs more locks than it has, or was not resolved by its grant")
+	c.must(set.needed == 0 || x.Waiting() && set.needed > 0 && set.needed <= len(set.members), "a pool needs more locks than it has, or was not resolved by its grant")
 	last := ""
 	for _, m := range set.members {
 		c.must(m.set() == set && m.key == x.key && m.session == x.session && m.token == x.token && m.seq == x.seq && m.since == x.since,

@@ -181,7 +181,7 @@ func (c *Claim) details() *extra {
 // request ID, options and attributes.
 type set struct {
 	members []*Claim // sorted by lock name; never empty
-	enough  int      // for a waiting pool, how many locks it needs; otherwise 0
+	needed  int      // for a waiting pool, how many locks it needs; otherwise 0
 }
 
 func (c *Claim) set() *set {
@@ -207,10 +207,10 @@ func (c *Claim) SetSize() int {
 	return 0
 }
 
-// Enough returns how many locks a waiting pool needs, or 0 if c is not one.
-func (c *Claim) Enough() int {
+// Needed returns how many locks a waiting pool needs, or 0 if c is not one.
+func (c *Claim) Needed() int {
 	if s := c.set(); s != nil {
-		return s.enough
+		return s.needed
 	}
 	return 0
 }
@@ -242,7 +242,7 @@ func (s *set) keep(got []*Claim) {
 			m.session.unlink(m)
 		}
 	}
-	s.members, s.enough = s.members[:len(got)], 0
+	s.members, s.needed = s.members[:len(got)], 0
 	if len(got) == 1 {
 		s.members[0].extra.set = nil
 	}

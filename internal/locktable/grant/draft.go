@@ -14,15 +14,15 @@ func (t *Table) Draft(w LockRequest, r *Request) *Claim {
 
 // DraftSet is like Draft for a set or pool that has to wait. It omits the locks that are unknown
 // and unrelated to trees, because they cannot block anything.
-func (t *Table) DraftSet(ws []LockRequest, enough int, r *Request) *Claim {
-	set := &set{enough: enough}
+func (t *Table) DraftSet(ws []LockRequest, needed int, r *Request) *Claim {
+	set := &set{needed: needed}
 	for _, w := range ws {
 		if w.Lock != nil || w.Tree || t.Covered(w.Name) {
 			c := t.Draft(w, r)
 			c.extra.set = set
 			set.members = append(set.members, c)
-		} else if enough > 0 {
-			set.enough--
+		} else if needed > 0 {
+			set.needed--
 		}
 	}
 	return set.members[0]

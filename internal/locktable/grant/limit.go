@@ -23,7 +23,7 @@ func (t *Table) SetLimit(w LockRequest, paused, shrinkPools bool) *Lock {
 	for c, next := l.waiters.head, (*Claim)(nil); c != nil && !paused; c = next {
 		switch next = c.next; {
 		case c.Take() <= l.slots:
-		case shrinkPools && c.Enough() > 0 && c.Enough() < c.SetSize():
+		case shrinkPools && c.Needed() > 0 && c.Needed() < c.SetSize():
 			t.dropFromPool(c)
 		default:
 			t.markAllPending(c)

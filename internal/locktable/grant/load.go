@@ -71,7 +71,7 @@ type ClaimState struct {
 	Rank            Rank          // of a waiter
 	Waited          time.Duration // how long a lease was queued
 	InSet           bool
-	Enough          int     // see Claim.Enough
+	Needed          int     // see Claim.Needed
 	Take            uint32  // see Claim.Take
 	Numbers         Numbers // see Claim.Numbers
 	From            Time    // see Claim.From
@@ -88,7 +88,7 @@ func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 	}
 	c.setTake(s.Take, s.Numbers, s.From)
 	if s.InSet {
-		c.extra.set = &set{members: []*Claim{c}, enough: s.Enough}
+		c.extra.set = &set{members: []*Claim{c}, needed: s.Needed}
 	}
 	l.t.keys.put(c)
 	l.add(c)

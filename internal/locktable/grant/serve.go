@@ -93,8 +93,8 @@ func (t *Table) eligibleIf(w *Claim, isHead func(*Claim) bool) bool {
 		return t.canHold(w)
 	}
 	spare := 0
-	if s.enough > 0 {
-		spare = len(s.members) - s.enough
+	if s.needed > 0 {
+		spare = len(s.members) - s.needed
 	}
 	for _, m := range s.members {
 		if !isHead(m) || !t.canHold(m) {
@@ -130,13 +130,13 @@ func (t *Table) grantWaiter(w *Claim) {
 		}
 	}
 	for _, m := range s.members {
-		if s.enough > 0 && !slices.Contains(got, m) {
+		if s.needed > 0 && !slices.Contains(got, m) {
 			t.withdraw(m)
 		} else {
 			t.leaveQueue(m)
 		}
 	}
-	if s.enough > 0 {
+	if s.needed > 0 {
 		t.observer.Reshape(s.members[0], func() { s.keep(got) })
 	}
 	for _, m := range s.members {
@@ -149,12 +149,12 @@ func (t *Table) grantWaiter(w *Claim) {
 
 // choose returns the members of s to grant: all of a set, or the first eligible ones of a pool.
 func (t *Table) choose(s *set) []*Claim {
-	if s.enough == 0 {
+	if s.needed == 0 {
 		return s.members
 	}
-	got := make([]*Claim, 0, s.enough)
+	got := make([]*Claim, 0, s.needed)
 	for _, m := range s.members {
-		if len(got) < s.enough && t.isFirstAlive(m) && t.canHold(m) {
+		if len(got) < s.needed && t.isFirstAlive(m) && t.canHold(m) {
 			got = append(got, m)
 		}
 	}

@@ -39,9 +39,9 @@ type Policy struct {
 	ttl time.Duration // the TTL that the client asked for; see unconfirmedTTL
 }
 
-// ComesBack reports whether the client knows its lock key and will poll again. A closed connection
+// MayResume reports whether the client knows its lock key and will poll again. A closed connection
 // or an unknown outcome then does not abandon its queue position or grant right away.
-func (p *Policy) ComesBack() bool { return p.Poll > 0 && !p.NewKey }
+func (p *Policy) MayResume() bool { return p.Poll > 0 && !p.NewKey }
 
 // A wait in cluster time may take 1/clockAllowance longer on this node's clock. That is twice the
 // drift that clocks are allowed.

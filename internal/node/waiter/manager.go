@@ -64,7 +64,7 @@ func New(o Options) *Manager {
 	o.ParkAfter = cmp.Or(o.ParkAfter, defaultParkAfter)
 	m := &Manager{
 		opts: o, fsm: o.FSM, replicator: o.Replicator, registry: newRegistry(),
-		remote:       remoteWaiters{nodes: map[uint64]string{}, outbox: map[string][]*command.Fate{}},
+		remote:       remoteWaiters{nodes: map[uint64]string{}, outbox: map[string][]*command.WaitResult{}},
 		disconnected: disconnectedWaiters{byKey: map[locktable.Key]departure{}},
 	}
 	m.lastRequestID.Store(rand.Uint64())

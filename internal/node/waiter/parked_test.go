@@ -28,7 +28,7 @@ func TestParkedRequestIsWokenOnce(t *testing.T) {
 		for _, early := range []bool{true, false} {
 			t.Run(what, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					n := OpenConfig(t, node.Config{Crowd: -1})
+					n := OpenConfig(t, node.Config{ParkAfter: -1})
 					holdLong(t, n)
 					ctx, hangUp := context.WithCancel(t.Context())
 					defer hangUp()

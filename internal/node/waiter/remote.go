@@ -26,7 +26,7 @@ type remoteWaiters struct {
 	mu    sync.Mutex        // guards all below
 	nodes map[uint64]string // node name by request ID
 	// Unsent results by node name. A goroutine is pushing to each node that has an entry.
-	outbox map[string][]*command.Fate
+	outbox map[string][]*command.WaitResult
 }
 
 // TrackForwarded remembers the commands from node that may wait. It must be called before they are
@@ -90,7 +90,7 @@ func (r *remoteWaiters) collect(now locktable.Time, events []locktable.Event, st
 		delete(r.nodes, e.RequestID)
 		result := locktable.WaitOutcome(now, events[i:])
 		unsent, pushing := r.outbox[node]
-		r.outbox[node] = append(unsent, &command.Fate{Key: e.Key.Reveal(), RequestId: e.RequestID, Outcome: cluster.EncodeOutcome(&result)})
+		r.outbox[node] = append(unsent, &command.WaitResult{Key: e.Key.Reveal(), RequestId: e.RequestID, Outcome: cluster.EncodeOutcome(&result)})
 		if !pushing {
 			startPush(node)
 		}
@@ -98,7 +98,7 @@ func (r *remoteWaiters) collect(now locktable.Time, events []locktable.Event, st
 }
 
 // take returns the unsent results for node. When it returns nil, the caller must stop pushing.
-func (r *remoteWaiters) take(node string) []*command.Fate {
+func (r *remoteWaiters) take(node string) []*command.WaitResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	results := r.outbox[node]
@@ -123,21 +123,21 @@ func (m *Manager) startPush(node string) {
 	}()
 }
 
-func (m *Manager) push(node string, results []*command.Fate) {
+func (m *Manager) push(node string, results []*command.WaitResult) {
 	s, ok := m.opts.Cluster.Member(node)
 	if !ok {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pushTimeout)
 	defer cancel()
-	req := &command.PeerRequest{Op: &command.PeerRequest_Tell{Tell: &command.Tell{Fates: results}}}
+	req := &command.PeerRequest{Op: &command.PeerRequest_PushResults{PushResults: &command.PushResults{Results: results}}}
 	if _, err := m.opts.Cluster.Call(ctx, string(s.Address), req); err != nil {
 		m.opts.Logger.Debug("could not push wait results to a follower; it will read them from the log", "name", node, "error", err)
 	}
 }
 
 // HandleResults wakes this node's requests with the results that the leader has pushed.
-func (m *Manager) HandleResults(results []*command.Fate) {
+func (m *Manager) HandleResults(results []*command.WaitResult) {
 	for _, result := range results {
 		if key, ok := locktable.ParseKey(result.GetKey()); ok {
 			m.registry.resolve(key, result.GetRequestId(), cluster.DecodeOutcome(result.GetOutcome()))

@@ -65,7 +65,7 @@ func (m *Manager) confirmGrant(ctx context.Context, q replication.Queued, policy
 // Abandon does not block. If no leader accepts it in time, or this node stops first, the grant or
 // position lasts until its deadline.
 func (m *Manager) Abandon(q replication.Queued, policy Policy) {
-	if policy.ComesBack() {
+	if policy.MayResume() {
 		m.abandonLater(q, true)
 	} else {
 		m.abandonNow(q.GetKey(), q.GetRequestId())
@@ -77,7 +77,7 @@ func (m *Manager) Abandon(q replication.Queued, policy Policy) {
 func (m *Manager) abandonIfUnknown(err error, q replication.Queued, policy *Policy) {
 	switch {
 	case !errors.Is(err, nodeerr.ErrUnknown):
-	case policy.ComesBack():
+	case policy.MayResume():
 		m.abandonLater(q, false)
 	default:
 		m.abandonNow(q.GetKey(), q.GetRequestId())

@@ -70,7 +70,7 @@ func Start(t *testing.T, options ...Option) *Server {
 	s := &Server{T: t, Metrics: server.NewMetrics(), Logs: &Buffer{}}
 	logger := slog.New(slog.NewTextHandler(s.Logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	clock := &node.Simulation{Elapsed: func(start time.Time) time.Duration { return time.Since(start) + time.Duration(s.skipped.Load()) }}
-	n, err := node.Open(t.Context(), node.Config{Simulation: clock, Logger: logger, Observer: s.Metrics, Crowd: -1})
+	n, err := node.Open(t.Context(), node.Config{Simulation: clock, Logger: logger, Observer: s.Metrics, ParkAfter: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

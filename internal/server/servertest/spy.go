@@ -114,7 +114,7 @@ func (s *Spy) record(a node.Queued) {
 
 // Abandon implements server.Backend.
 func (s *Spy) Abandon(a node.Queued, p node.Policy) {
-	if p.ComesBack() {
+	if p.MayResume() {
 		s.AbandonedLater.Add(1)
 	} else {
 		s.Abandoned.Add(1)
