@@ -286,7 +286,7 @@ func (c *checker) session(s *Session) {
 	if s.holdsAndWaits() {
 		c.holdAndWait++
 	}
-	for _, h := range s.holdings {
+	for _, h := range c.t.holdings[s] {
 		for m, want := range s.findHoldings(h.tree).leases {
 			c.must(slices.Equal(h.leases[m].Items(), want.Items()), "its holdings below a tree are wrong")
 		}

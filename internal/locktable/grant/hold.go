@@ -75,7 +75,7 @@ func (t *Table) countHolder(c *Claim) {
 			index.held[c.mode].Set(l.name, l)
 		}
 	}
-	c.addHolding()
+	t.addHolding(c)
 }
 
 // uncountHolder is the inverse of countHolder, for a lease that has left its lock.
@@ -90,7 +90,7 @@ func (t *Table) uncountHolder(c *Claim) {
 			index.held[c.mode].Delete(l.name)
 		}
 	}
-	c.removeHolding()
+	t.removeHolding(c)
 }
 
 func (t *Table) counts(l *Lock) *Counts {

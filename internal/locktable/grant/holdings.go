@@ -18,16 +18,18 @@ const maxHoldings = 128
 
 // leasesBelow returns the leases of s below the named tree, by mode.
 func (t *Table) leasesBelow(s *Session, tree string) [2]*btree.BTreeG[*Claim] {
-	i := slices.IndexFunc(s.holdings, func(h holdings) bool { return h.tree == tree })
-	if i >= 0 {
-		return s.holdings[i].leases
+	cached := t.holdings[s]
+	if i := slices.IndexFunc(cached, func(h holdings) bool { return h.tree == tree }); i >= 0 {
+		return cached[i].leases
 	}
-	if len(s.holdings) == maxHoldings {
-		s.holdings = slices.Delete(s.holdings, 0, 1)
+	if len(cached) == maxHoldings {
+		cached = slices.Delete(cached, 0, 1)
 	}
 	t.CountSteps(s.n)
 	h := s.findHoldings(tree)
-	s.holdings = append(s.holdings, h)
+	if t.Session(s.id) == s { // nothing would remove the entry of a session that is ending
+		t.holdings[s] = append(cached, h)
+	}
 	return h.leases
 }
 
@@ -48,8 +50,8 @@ func (s *Session) findHoldings(tree string) holdings {
 func (h *holdings) covers(c *Claim) bool { return !c.lock.manual && Covers(h.tree, c.lock.name) }
 
 // addHolding adds the new lease c to the holdings of its session.
-func (c *Claim) addHolding() {
-	for _, h := range c.sessionHoldings() {
+func (t *Table) addHolding(c *Claim) {
+	for _, h := range t.holdings[c.session] {
 		if h.covers(c) {
 			h.leases[c.mode].Set(c)
 		}
@@ -57,17 +59,10 @@ func (c *Claim) addHolding() {
 }
 
 // removeHolding is the inverse of addHolding.
-func (c *Claim) removeHolding() {
-	for _, h := range c.sessionHoldings() {
+func (t *Table) removeHolding(c *Claim) {
+	for _, h := range t.holdings[c.session] {
 		if h.covers(c) {
 			h.leases[c.mode].Delete(c)
 		}
 	}
-}
-
-func (c *Claim) sessionHoldings() []holdings {
-	if c.session == nil {
-		return nil
-	}
-	return c.session.holdings
 }

@@ -19,9 +19,8 @@ type Session struct {
 	keys       int // like n, but a set counts once
 	waiting    int // waiters for locks that are not manual
 	timer      HeapIndex
-	oldest     *Claim     // the oldest of those waiters, or nil
-	counted    bool       // it is part of Table.holdAndWait
-	holdings   []holdings // see Table.leasesBelow
+	counted    bool   // it is part of Table.holdAndWait
+	oldest     *Claim // the oldest of those waiters, or nil
 }
 
 // ID returns the session ID.
@@ -197,7 +196,7 @@ func (t *Table) EndSession(s *Session, reason EndReason) (ended int) {
 	t.observer.ChangingSession(s)
 	t.timers.disarm(s)
 	t.sessions.Delete(s.id)
-	s.holdings = nil
+	delete(t.holdings, s)
 	t.observer.SessionEnds(s, reason)
 	for _, c := range s.all() {
 		t.markAllPending(c)

@@ -25,10 +25,11 @@ type Table struct {
 	timers        timers
 	plain, manual Counts
 	nameBytes     uint64
-	uses          int             // buckets in all rate-limit windows
-	gaps          map[*Lock]*gaps // only for queues that have gaps
-	holdAndWait   int             // see Table.HoldAndWait
-	steps         *int            // see Table.CountStepsIn
+	uses          int                     // buckets in all rate-limit windows
+	gaps          map[*Lock]*gaps         // only for queues that have gaps
+	holdings      map[*Session][]holdings // only for sessions that have used trees; see leasesBelow
+	holdAndWait   int                     // see Table.HoldAndWait
+	steps         *int                    // see Table.CountStepsIn
 
 	pending []*Lock                     // locks whose queues must be examined
 	woken   *btree.BTreeG[rankedWaiter] // waiters that a related lock may no longer block
@@ -36,7 +37,7 @@ type Table struct {
 
 // New returns an empty table.
 func New(o Observer) *Table {
-	return &Table{observer: o, version5: true, trees: map[string]*Lock{}, woken: newWaiterIndex()}
+	return &Table{observer: o, version5: true, trees: map[string]*Lock{}, holdings: map[*Session][]holdings{}, woken: newWaiterIndex()}
 }
 
 // MaxNumbered is the largest number of permits for which a lease gets permit numbers.
