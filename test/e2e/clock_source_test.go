@@ -120,6 +120,8 @@ var nowAllowed = map[string]string{
 	"cluster/rpc.go":                 "request deadlines",
 	"fsm/backup.go":                  "a backup's creation time, for display",
 	"fsm/fsm.go":                     "the origin for the age of the last applied entry",
+	"membership/bootstrap.go":        "log rate limiting",
+	"membership/degraded.go":         "how long a disk counts as slow",
 	"membership/failure_detector.go": "leader and election timeouts",
 	"membership/monitor.go":          "how long members have been missing",
 	"membership/transfer.go":         "backoff after a failed leadership transfer",
