@@ -55,6 +55,8 @@ type FSM struct {
 	proposed atomic.Pointer[encodedEntry]
 	term     uint64 // of the last applied entry
 
+	proposedOutcomes []locktable.Outcome // of the last entry that this node has proposed
+
 	mu    sync.Mutex // guards table
 	table *locktable.Table
 
@@ -97,7 +99,8 @@ const VoidEntryLevel = 6
 var ErrVoidEntry = fmt.Errorf("%w: the leader changed before the command was committed", nodeerr.ErrUnavailable)
 
 // Apply executes a committed entry. It returns an error or the []locktable.Outcome of the entry's
-// commands, which is valid until the next entry is applied.
+// commands. For an entry that was passed to SetProposed, they are valid until the next such entry is
+// applied, and otherwise only until any next entry is.
 func (f *FSM) Apply(l *raft.Log) any {
 	if f.opts.BeforeApply != nil {
 		f.opts.BeforeApply()
@@ -107,7 +110,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 			return err // the store has failed and is ending the process
 		}
 	}
-	entry, err := f.decode(l.Data)
+	entry, own, err := f.decode(l.Data)
 	if err != nil {
 		err = fmt.Errorf("log entry %d: %w", l.Index, err)
 		f.opts.Fatal(err)
@@ -134,6 +137,12 @@ func (f *FSM) Apply(l *raft.Log) any {
 	if void {
 		return ErrVoidEntry
 	}
+	if own {
+		// The lock table reuses its slice. If leadership moves, the new leader's entries can be
+		// applied before the proposer has read it, and a client would get another command's outcome.
+		f.proposedOutcomes = append(f.proposedOutcomes[:0], outcomes...)
+		return f.proposedOutcomes
+	}
 	return outcomes
 }
 
@@ -158,11 +167,13 @@ func (f *FSM) SetProposed(data []byte, entry *command.Entry) {
 // ClearProposed forgets the entry passed to SetProposed.
 func (f *FSM) ClearProposed() { f.proposed.Store(nil) }
 
-func (f *FSM) decode(data []byte) (*command.Entry, error) {
+// decode returns the entry in data, and whether it is the one passed to SetProposed.
+func (f *FSM) decode(data []byte) (entry *command.Entry, own bool, err error) {
 	if p := f.proposed.Load(); p != nil && len(data) == len(p.data) && len(data) > 0 && &data[0] == &p.data[0] {
-		return p.entry, nil
+		return p.entry, true, nil
 	}
-	return f.opts.Schema.Decode(data)
+	entry, err = f.opts.Schema.Decode(data)
+	return entry, false, err
 }
 
 func (f *FSM) apply(index uint64, now locktable.Time, cmds []*command.Command) []locktable.Outcome {

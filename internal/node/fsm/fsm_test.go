@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -30,6 +32,33 @@ func TestUnknownCommandIsFatal(t *testing.T) {
 	}
 	if err := Receive(t, fatal); !errors.Is(err, command.ErrNotUnderstood) || !strings.Contains(err.Error(), "kind") {
 		t.Errorf("got fatal error %v", err)
+	}
+}
+
+// A deposed leader may read the outcomes of its last entry only after its successor's first one has
+// been applied.
+func TestProposedOutcomesSurviveLaterEntries(t *testing.T) {
+	f := fsm.New(fsm.Options{Schema: command.Current, Fatal: func(err error) { t.Error(err) }})
+	index := uint64(0)
+	tryLock := func(name, key string, proposed bool) []locktable.Outcome {
+		entry := command.NewEntry(1, 1, []*command.Command{command.FromAcquire(AcquireCmd(name, key, 0))})
+		data, err := command.Encode(entry)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if proposed {
+			f.SetProposed(data, entry)
+			defer f.ClearProposed()
+		}
+		index++
+		outcomes, _ := f.Apply(&raft.Log{Index: index, Term: 1, Data: data}).([]locktable.Outcome)
+		return outcomes
+	}
+	tryLock("db", "a", false)
+	rejected := tryLock("db", "b", true)
+	tryLock("other", "c", false)
+	if len(rejected) != 1 || rejected[0].Code != locktable.Held {
+		t.Errorf("a try-lock on a held lock has the outcomes %+v", rejected)
 	}
 }
 
