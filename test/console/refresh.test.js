@@ -51,7 +51,7 @@ test("a refresh triggered by an event is followed by another one", async (t) => 
 		assert.ok(Date.now() < end, "the page does not show the lock");
 		await page.clock.runFor(100);
 	}
-	const again = page.waitForRequest("**/v1/attention", { timeout: 20_000 });
+	const again = page.waitForRequest("**/v1/attention*", { timeout: 20_000 });
 	await page.clock.runFor(1100);
 	await again;
 });
@@ -80,7 +80,7 @@ test("a tab sends no requests while hidden, and refreshes as soon as it is shown
 
 	// Hidden while a request is in flight.
 	await page.evaluate(setHidden, true);
-	const request = new Promise((resolve) => { void page.route("**/v1/attention", resolve, { times: 1 }); });
+	const request = new Promise((resolve) => { void page.route("**/v1/attention*", resolve, { times: 1 }); });
 	await page.evaluate(setHidden, false);
 	const route = await request;
 	await page.evaluate(setHidden, true);
@@ -93,7 +93,7 @@ test("a tab sends no requests while hidden, and refreshes as soon as it is shown
 	await assertIdle("another view");
 	await page.evaluate(setHidden, false);
 	await page.getByText("This server keeps its locks in memory only.").waitFor();
-	assert.deepEqual(requests, ["cluster"]);
+	assert.deepEqual(requests.filter((path) => path !== "tokens/self"), ["cluster"]);
 });
 
 test("a long-lived page does not leak event listeners", async (t) => {

@@ -17,7 +17,11 @@ test("a failed run is overdue, can be retried, and the next success clears it", 
 	const server = await serve(t), job = { every: year, overdue_after: 0.001, max_attempts: 1 };
 	await attempt(server, "report", job, "fail", { error: "disk <b>full</b>" });
 	const page = await open(t, server.url);
-	await page.getByRole("heading", { name: "Task overdue: report" }).getByRole("link").click();
+	// A slow click, which spans a refresh.
+	await page.getByRole("heading", { name: "Task overdue: report" }).getByRole("link").hover();
+	await page.mouse.down();
+	await page.waitForResponse("**/v1/locks*");
+	await page.mouse.up();
 	await page.getByRole("table", { name: "Runs" }).getByRole("row", { name: /failed 1 host-1 .* disk <b>full<.b>/ }).waitFor();
 	await page.getByRole("button", { name: "Retry…" }).click();
 	await page.getByRole("button", { name: "Retry", exact: true }).click();

@@ -44,6 +44,11 @@ function isRendered(child) {
   return child !== null && child !== undefined && child !== false;
 }
 
+/** The link or button that is being clicked. @type {Element | null} */
+let pressed = null;
+addEventListener("pointerdown", (e) => { pressed = e.button === 0 && e.target instanceof Element ? e.target.closest("a, button") : null; });
+for (const end of ["pointerup", "pointercancel", "contextmenu", "blur"]) addEventListener(end, () => { pressed = null; });
+
 /**
  * Replaces the children of parent. Keyboard focus moves to the new element that has the same
  * data-key as the focused one, so that a refresh does not disrupt keyboard navigation.
@@ -51,6 +56,9 @@ function isRendered(child) {
  * @param {...Child} children
  */
 export function replace(parent, ...children) {
+  // Replacing a link or button between the press and the release would lose the click. The next
+  // refresh catches up.
+  if (pressed && parent.contains(pressed)) return;
   const active = document.activeElement;
   const focused = active && parent.contains(active) ? active.getAttribute("data-key") : null;
   parent.replaceChildren(...children.filter(isRendered).map((c) => (c instanceof Node ? c : String(c))));

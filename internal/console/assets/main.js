@@ -14,6 +14,15 @@ const views = { "": locksView, lock: lockView, elections: electionsView, tasks: 
 
 let currentView = new AbortController();
 
+/**
+ * Calls f now or, if the tab is hidden, when it is shown.
+ * @param {() => unknown} f @param {AbortSignal} signal
+ */
+function whenVisible(f, signal) {
+  if (document.hidden) document.addEventListener("visibilitychange", () => { whenVisible(f, signal); }, { signal, once: true });
+  else f();
+}
+
 function show() {
   currentView.abort();
   currentView = new AbortController();
@@ -29,7 +38,7 @@ function show() {
   notice("");
   replace(content);
   document.title = (name || { "": "Locks", elections: "Elections", tasks: "Tasks", cluster: "Cluster" }[path] || "Locks") + " · DoubleDutch";
-  void loadIdentity(); // an operator may have changed the permissions
+  whenVisible(loadIdentity, currentView.signal); // an operator may have changed the permissions
   void (views[path] ?? locksView)(content, name, currentView.signal);
 }
 
