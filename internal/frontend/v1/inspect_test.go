@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
-	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
@@ -149,13 +148,4 @@ func TestExpectedWait(t *testing.T) {
 	if q := parts(t, m, "queue"); q[1]["expected_wait"] != part(t, m, "place")["expected_wait"] {
 		t.Errorf("the queue is %v", q)
 	}
-}
-
-func mustKey(t *testing.T, s string) locktable.Key {
-	t.Helper()
-	k, ok := locktable.ParseKey(s)
-	if !ok {
-		t.Fatalf("%q is no key", s)
-	}
-	return k
 }

@@ -119,7 +119,7 @@ func TestTLSTimeouts(t *testing.T) {
 func TestSlowTLSRequest(t *testing.T) {
 	inTLSBubble(t, func(t *testing.T, h *testServer, ln *pipes) {
 		c := tls.Client(ln.dial(), tls13)
-		defer c.Close()
+		defer func() { _ = c.Close() }()
 		_, _ = io.WriteString(c, acquireV1[:20])
 		time.Sleep(time.Hour)
 		if res := roundTrip(t, c, acquireV1[20:]); res.StatusCode != http.StatusOK || h.fallback.Load() != 1 {
