@@ -219,7 +219,7 @@ func (k *kubelet) replace(t *testing.T, running []*process, ips []string, held f
 		t.Fatal(err)
 	}
 	p := k.container(pod, ips[2]).start(k.t)
-	if code := p.exit(); code != 1 || !strings.Contains(p.log.String(), "remove it from the cluster and start it with --join") {
+	if code := p.exit(); code != 1 || !strings.Contains(p.log.String(), "(doubledutch cluster remove "+pod+") and start it with --join") {
 		t.Errorf("with an empty disk it ended with %d:\n%s", code, p.log)
 	}
 	if out, code := running[0].exec(t, "cluster", "remove", pod); code != 0 {
