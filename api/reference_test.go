@@ -43,7 +43,7 @@ func TestGeneratedTablesAreCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := readReference(t)
-	tables := 0
+	tables, shown := 0, map[string]bool{}
 	want := generatedTable.ReplaceAllStringFunc(page, func(table string) string {
 		tables++
 		marker := generatedTable.FindStringSubmatch(table)[1]
@@ -52,6 +52,7 @@ func TestGeneratedTablesAreCurrent(t *testing.T) {
 		} else {
 			table = doc.fieldTable(t, strings.Fields(marker))
 		}
+		table = withoutRepeatedRows(table, shown)
 		return "<!-- generated: " + marker + " -->\n" + table + "<!-- end -->"
 	})
 	switch {
@@ -64,6 +65,23 @@ func TestGeneratedTablesAreCurrent(t *testing.T) {
 	case page != want:
 		t.Errorf("the tables in %s are out of date; run go generate ./api", referencePage)
 	}
+}
+
+// withoutRepeatedRows replaces the fields that an earlier table has described with one row.
+func withoutRepeatedRows(table string, shown map[string]bool) (result string) {
+	var repeated []string
+	for row := range strings.Lines(table) {
+		if field, _, _ := strings.Cut(strings.TrimPrefix(row, "| "), " "); shown[row] && strings.HasPrefix(field, "`") {
+			repeated = append(repeated, field)
+			continue
+		}
+		shown[row] = true
+		result += row
+	}
+	if repeated != nil {
+		result += "| " + strings.Join(repeated, ", ") + " | | | As above. |\n"
+	}
+	return result
 }
 
 func TestReferenceListsEveryErrorCode(t *testing.T) {
