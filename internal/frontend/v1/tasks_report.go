@@ -15,7 +15,7 @@ import (
 
 // This file serves the state, the history and the listing of tasks.
 
-// taskClock returns a clock for the schedules of tasks. The cluster's wall clock stands still while
+// taskClock returns a clock for the schedules of tasks. The cluster's wall clock is paused while
 // there is no leader, so this node's clock applies if it is later.
 func (d *wallClock) taskClock() *diagnostics.TaskClock {
 	if now := d.at(d.now); now.After(d.wall) {
