@@ -3921,9 +3921,9 @@ type Ticket struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
 	Deadline int64                  `protobuf:"varint,2,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	// The locks that it lists, and those whose deadline it depends on. Both are sorted.
+	// The locks that it lists, and those that it renews depending on their deadline. Both are sorted.
 	Locks         []string `protobuf:"bytes,3,rep,name=locks,proto3" json:"locks,omitempty"`
-	Deadlines     []string `protobuf:"bytes,4,rep,name=deadlines,proto3" json:"deadlines,omitempty"`
+	Extends       []string `protobuf:"bytes,4,rep,name=extends,proto3" json:"extends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3979,9 +3979,9 @@ func (x *Ticket) GetLocks() []string {
 	return nil
 }
 
-func (x *Ticket) GetDeadlines() []string {
+func (x *Ticket) GetExtends() []string {
 	if x != nil {
-		return x.Deadlines
+		return x.Extends
 	}
 	return nil
 }
@@ -6480,12 +6480,12 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\atickets\x18\x1e \x03(\v2\x1b.doubledutch.command.TicketB\x04\x88\xb5\x18\x06R\atickets\x128\n" +
 	"\x06stamps\x18\x1f \x03(\v2\x1a.doubledutch.command.StampB\x04\x88\xb5\x18\x06R\x06stamps\x12#\n" +
 	"\n" +
-	"last_stamp\x18  \x01(\x04B\x04\x88\xb5\x18\x06R\tlastStamp\"h\n" +
+	"last_stamp\x18  \x01(\x04B\x04\x88\xb5\x18\x06R\tlastStamp\"d\n" +
 	"\x06Ticket\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bdeadline\x18\x02 \x01(\x03R\bdeadline\x12\x14\n" +
-	"\x05locks\x18\x03 \x03(\tR\x05locks\x12\x1c\n" +
-	"\tdeadlines\x18\x04 \x03(\tR\tdeadlines\"1\n" +
+	"\x05locks\x18\x03 \x03(\tR\x05locks\x12\x18\n" +
+	"\aextends\x18\x04 \x03(\tR\aextends\"1\n" +
 	"\x05Stamp\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x04R\x05stamp\"6\n" +

@@ -23,24 +23,33 @@ type mTicket struct {
 func (m *model) txn(x *command.Txn) Outcome {
 	o := m.attemptTxn(x)
 	own := func(t *mTicket) bool { return t.txn.GetTicket() == x.GetTicket() }
+	until := m.now.Add(TicketTTL)
+	for _, l := range x.GetLocks() {
+		if mExtends(l) {
+			until = min(until, m.now/2+Time(l.GetDeadline())/2)
+		}
+	}
 	switch i := slices.IndexFunc(m.tickets, own); {
 	case o.Code != Conflict || x.GetTicket() == 0:
 		m.tickets = slices.DeleteFunc(m.tickets, own)
 	case i < 0:
-		m.tickets = append(m.tickets, &mTicket{x, m.now.Add(TicketTTL)})
+		m.tickets = append(m.tickets, &mTicket{x, until})
 	case o.Position > 0:
-		m.tickets[i] = &mTicket{x, m.now.Add(TicketTTL)}
+		m.tickets[i] = &mTicket{x, until}
 	default:
-		m.tickets[i].txn = x
+		m.tickets[i] = &mTicket{x, min(until, m.tickets[i].until)}
 	}
 	return o
 }
+
+func mExtends(l *command.TxnLock) bool { return l.GetRenewTtl() != 0 && l.Deadline != nil }
 
 func (m *model) expireTickets() {
 	m.tickets = slices.DeleteFunc(m.tickets, func(t *mTicket) bool { return t.until <= m.now })
 }
 
-// ticketsAhead counts the earlier tickets whose conditions x could break.
+// ticketsAhead counts the earlier tickets that list a lock whose holders x changes, or that extend a
+// lease which x extends too.
 func (m *model) ticketsAhead(x *command.Txn) (n int) {
 	for _, t := range m.tickets {
 		if t.txn.GetTicket() == x.GetTicket() {
@@ -50,8 +59,8 @@ func (m *model) ticketsAhead(x *command.Txn) (n int) {
 		for _, condition := range t.txn.GetLocks() {
 			for _, l := range x.GetLocks() {
 				changesHolders := l.GetAcquire() != nil || l.GetRelease() > 0 || l.GetTouch()
-				changesDeadline := l.GetRenewTtl() > 0 && condition.Deadline != nil
-				breaks = breaks || (l.GetName() == condition.GetName() && (changesHolders || changesDeadline))
+				bothExtend := mExtends(l) && mExtends(condition)
+				breaks = breaks || (l.GetName() == condition.GetName() && (changesHolders || bothExtend))
 			}
 		}
 		if breaks {

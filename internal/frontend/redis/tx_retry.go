@@ -14,17 +14,18 @@ import (
 // A transaction that has conflicted gets precedence over later ones, in two steps:
 //
 //  1. It waits for the earlier retries on its own node that share a key (retryQueue). This costs no
-//     log entries, and leaves one contender per key on each node.
+//     log entries, and leaves one contender per key on each node. A renewal skips this step, because
+//     its lease could expire meanwhile.
 //  2. Its next commit carries a ticket. If that conflicts too, the lock table queues the ticket, and
-//     rejects other transactions that would change its keys. The fast path leaves those keys to the
-//     general path as soon as its node has applied the entry (fillWindow).
+//     rejects other transactions that would set or delete its keys. The fast path leaves those keys to
+//     the general path as soon as its node has applied the entry (fillWindow).
 //
 // So nodes take turns, and once a transaction is first, only fast-path commands that are already on
-// their way, expiry and clients of other protocols can make it conflict again. The leader holds
-// nothing back, so no command delays the others in its batch.
+// their way, expiry, renewals and clients of other protocols can make it conflict again. The leader
+// holds nothing back, so no command delays the others in its batch.
 //
-// Precedence does not help against other protocols. A transaction that keeps conflicting therefore
-// goes to the back of both queues, since a renewal may be waiting behind it.
+// Precedence does not help against renewals and other protocols. A transaction that keeps conflicting
+// therefore goes to the back of both queues.
 
 var errBusy = errorReply("BUSY other clients kept changing the keys of this command, so it was not executed; retry it")
 
@@ -34,7 +35,8 @@ type precedence struct {
 	ticket uint64       // 0 before step 2
 	queued *command.Txn // the last commit, while the lock table may have the ticket
 	// blocked says that the last commit failed because of earlier tickets.
-	blocked bool
+	blocked  bool
+	queuedAt locktable.Time // the cluster time of the last commit
 	// The conflicts that no earlier ticket has caused, and the time of the first.
 	conflicts int
 	since     time.Time
@@ -88,8 +90,12 @@ func (p *precedence) enter(t *tx) error {
 		return nil
 	}
 	c := t.c
+	var keys []string
+	if t.changesHolders() {
+		keys = slices.Collect(maps.Keys(t.keys))
+	}
 	var ahead []<-chan struct{}
-	ahead, p.leave = c.frontend.retries.enter(slices.Collect(maps.Keys(t.keys)))
+	ahead, p.leave = c.frontend.retries.enter(keys)
 	if c.svc.Level() >= locktable.TicketLevel {
 		p.ticket = rand.Uint64() | 1
 	}
@@ -112,6 +118,16 @@ func (p *precedence) enter(t *tx) error {
 	return nil
 }
 
+// changesHolders reports whether the transaction does more than read and renew.
+func (t *tx) changesHolders() bool {
+	for name, k := range t.keys {
+		if w, _ := writeOf(name, k); w.acquire || w.release > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // countConflict records a conflict, and reports whether the transaction has used up its turn.
 func (p *precedence) countConflict() bool {
 	if p.leave == nil || p.blocked {
@@ -126,7 +142,7 @@ func (p *precedence) countConflict() bool {
 // record notes the outcome of a commit that carried the ticket.
 func (p *precedence) record(x *command.Txn, out *locktable.Outcome) {
 	if p.queued = nil; out.Code == locktable.Conflict && p.ticket != 0 {
-		p.queued, p.blocked = x, out.Position > 0
+		p.queued, p.queuedAt, p.blocked = x, out.Now, out.Position > 0
 	}
 }
 
@@ -134,8 +150,10 @@ func (p *precedence) record(x *command.Txn, out *locktable.Outcome) {
 // commit. It returns early, because only another commit keeps the transaction's own ticket alive.
 func (p *precedence) awaitTurn(c *client) {
 	p.blocked = false
-	for limit := time.Now().Add(locktable.TicketTTL / 4); time.Now().Before(limit); {
-		if time.Sleep(ticketPoll); c.svc.Tickets().Ahead(p.queued) == 0 {
+	for start := time.Now(); time.Since(start) < locktable.TicketTTL/4; {
+		time.Sleep(ticketPoll)
+		// An expired ticket stays in the lock table until the next log entry.
+		if c.svc.Tickets().At(p.queuedAt.Add(time.Since(start))).Ahead(p.queued) == 0 {
 			return
 		}
 	}

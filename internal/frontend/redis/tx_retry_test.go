@@ -27,31 +27,54 @@ func (s *testServer) peer(latency time.Duration) *testServer {
 
 const incrementScript = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
 
+// extendScript adds to the TTL, like redis-py's Lock.extend.
+const extendScript = "return redis.call('pexpire', KEYS[1], redis.call('pttl', KEYS[1]) + ARGV[1])"
+
+// contend runs a command in a loop at a leader and two followers, with the given number of clients
+// each, and returns how often it ran. No node may starve.
+func (s *testServer) contend(clients int, args ...string) int64 {
+	nodes := []*testServer{s.peer(5 * time.Millisecond), s.peer(11 * time.Millisecond), s.peer(12 * time.Millisecond)}
+	commits, end := make([]atomic.Int64, len(nodes)), time.Now().Add(6*time.Second)
+	var wg sync.WaitGroup
+	for i := range clients * len(nodes) {
+		c := nodes[i%len(nodes)].connect()
+		wg.Go(func() {
+			for time.Now().Before(end) {
+				c.expect(":", args...)
+				commits[i%len(nodes)].Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	leader, follower, other := commits[0].Load(), commits[1].Load(), commits[2].Load()
+	if 3*min(follower, other) < leader {
+		s.t.Errorf("%d clients per node: the followers made %d and %d commits, want a third of the leader's %d", clients, follower, other, leader)
+	}
+	return leader + follower + other
+}
+
 func TestFollowerGetsItsShareOfAContendedKey(t *testing.T) {
 	for _, clients := range []int{1, 8} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newServer(t)
-			nodes := []*testServer{s.peer(5 * time.Millisecond), s.peer(11 * time.Millisecond), s.peer(12 * time.Millisecond)}
-			commits, end := make([]atomic.Int64, len(nodes)), time.Now().Add(6*time.Second)
-			var wg sync.WaitGroup
-			for i := range clients * len(nodes) {
-				c := nodes[i%len(nodes)].connect()
-				wg.Go(func() {
-					for time.Now().Before(end) {
-						c.expect(":", "EVAL", incrementScript, "1", "n")
-						commits[i%len(nodes)].Add(1)
-					}
-				})
-			}
-			wg.Wait()
-			leader, follower, other := commits[0].Load(), commits[1].Load(), commits[2].Load()
-			if 3*min(follower, other) < leader {
-				t.Errorf("%d clients per node: the followers made %d and %d commits, want a third of the leader's %d", clients, follower, other, leader)
-			}
-			if got, want := s.connect().do("GET", "n"), strconv.FormatInt(leader+follower+other, 10); got != want {
+			want := strconv.FormatInt(s.contend(clients, "EVAL", incrementScript, "1", "n"), 10)
+			if got := s.connect().do("GET", "n"); got != want {
 				t.Errorf("the counter is %s after %s increments", got, want)
 			}
 		})
+	}
+}
+
+func TestFollowerGetsItsShareOfAContendedTTL(t *testing.T) {
+	for _, clients := range []int{1, 8} {
+		for _, ttl := range []string{"1000", "60000"} {
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t)
+				c := s.connect()
+				c.expect("+OK", "SET", "a", "x", "PX", ttl)
+				s.contend(clients, "EVAL", "return redis.call('pttl', KEYS[1]) > 0 and redis.call('pexpire', KEYS[1], ARGV[1])", "1", "a", ttl)
+			})
+		}
 	}
 }
 
@@ -104,25 +127,55 @@ func TestRetryWithoutWritesGivesUpItsTicket(t *testing.T) {
 }
 
 func TestTicketOfFailedNodeDelaysReleasesButNotRenewals(t *testing.T) {
+	for name, renewal := range map[string][]string{
+		"fast path":        {"SET", "a", "x", "IFEQ", "x", "PX", "60000"},
+		"general path":     {"PEXPIRE", "a", "60000"},
+		"several keys":     {"EVAL", "for i = 1, #KEYS do if redis.call('get', KEYS[i]) == ARGV[1] then redis.call('pexpire', KEYS[i], ARGV[2]) end end return 1", "2", "a", "b", "x", "60000"},
+		"acquire or renew": {"EVAL", "local v = redis.call('get', KEYS[1]) if not v or v == ARGV[1] then return redis.call('set', KEYS[1], ARGV[1], 'PX', ARGV[2]) end return 0", "1", "a", "x", "60000"},
+		"reads the TTL":    {"EVAL", extendScript, "1", "a", "1000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t)
+				holder, other := s.connect(), s.connect()
+				s.hold("a", "")
+				// After a conflict, the holder's next transaction starts with precedence.
+				s.beforeCommit(func() { s.hold("c", "") })
+				holder.expect("+OK", "SET", "c", "y")
+
+				s.apply(staleTicket(&command.TxnLock{Name: "a", Deadline: new(int64(0))}), locktable.Conflict)
+				start := time.Now()
+				other.send([]string{"DELIFEQ", "a", "x"})
+				synctest.Wait() // the release is now in this node's retry queue
+				if got := holder.do(renewal...); (got != ":1" && got != "+OK") || time.Since(start) > 0 {
+					t.Errorf("the renewal returned %s after %v, want success without a wait", got, time.Since(start))
+				}
+				if got, took := other.reply(), time.Since(start); got != ":1" || took < locktable.TicketTTL || took > 2*locktable.TicketTTL {
+					t.Errorf("the release returned %s after %v, want 1 after about %v", got, took, locktable.TicketTTL)
+				}
+			})
+		})
+	}
+}
+
+func TestLeaseOutlastsTicketOfFailedExtension(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t)
 		c := s.connect()
-		s.hold("a", "")
-		s.apply(staleTicket("a"), locktable.Conflict)
-		start := time.Now()
-		c.expect("+OK", "SET", "a", "x", "IFEQ", "x", "PX", "60000")
-		c.expect(":1", "PEXPIRE", "a", "60000")
-		if took := time.Since(start); took > 0 {
-			t.Errorf("the renewals took %v, want no wait", took)
+		c.expect("+OK", "SET", "a", "x", "PX", "300")
+		lock := &command.TxnLock{Name: "a", Holders: 1, RenewTtl: int64(time.Second)}
+		if err := s.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) {
+			lock.Deadline = new(int64(table.Summary("a").Deadline))
+		}); err != nil {
+			t.Fatal(err)
 		}
-		c.expectPipeline(":1 +OK", []string{"DELIFEQ", "a", "x"}, setNXCommand("a", "y"))
-		if took := time.Since(start); took < locktable.TicketTTL || took > 2*locktable.TicketTTL {
-			t.Errorf("the release took %v, want about %v", took, locktable.TicketTTL)
-		}
+		s.apply(staleTicket(lock), locktable.Conflict)
+		c.expect(":1", "EVAL", extendScript, "1", "a", "1000")
+		c.expect("x", "GET", "a")
 	})
 }
 
-func TestScriptThatKeepsConflictingLetsRenewalsPass(t *testing.T) {
+func TestScriptThatKeepsConflictingLetsOthersPass(t *testing.T) {
 	for _, sameNode := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newServer(t)
@@ -136,14 +189,17 @@ func TestScriptThatKeepsConflictingLetsRenewalsPass(t *testing.T) {
 				key = s.holdNatively("hot", 0)
 			}
 			holder, other := holderNode.connect(), scriptNode.connect()
-			holder.expect("+OK", "SET", "job", "x", "NX", "PX", "1000")
 			var wg sync.WaitGroup
 			wg.Go(func() {
-				other.expect("-BUSY", "EVAL", "return redis.call('set', 'out', redis.call('pttl', 'job') + redis.call('exists', 'hot'))", "0")
+				other.expect("-BUSY", "EVAL", "return redis.call('set', 'out', redis.call('exists', 'job', 'hot'))", "0")
 			})
-			for range 20 {
+			for range 10 {
 				time.Sleep(333 * time.Millisecond)
-				holder.expect("+OK", "SET", "job", "x", "IFEQ", "x", "PX", "1000")
+				start := time.Now()
+				holder.expectPipeline("+OK :1", setNXCommand("job", "x"), []string{"DELIFEQ", "job", "x"})
+				if took := time.Since(start); took > time.Second {
+					t.Errorf("an acquire and its release took %v, want at most a second", took)
+				}
 			}
 			wg.Wait()
 		})
@@ -151,8 +207,9 @@ func TestScriptThatKeepsConflictingLetsRenewalsPass(t *testing.T) {
 }
 
 // staleTicket returns a transaction that conflicts, and so queues its ticket.
-func staleTicket(lock string) *command.Command {
-	return command.FromTxn(&command.Txn{Ticket: 2, Locks: []*command.TxnLock{{Name: lock, Token: 1 << 50}}})
+func staleTicket(lock *command.TxnLock) *command.Command {
+	lock.Token = 1 << 50
+	return command.FromTxn(&command.Txn{Ticket: 2, Locks: []*command.TxnLock{lock}})
 }
 
 func TestWatchSeesChangesThatWereUndone(t *testing.T) {

@@ -22,8 +22,8 @@ import (
 //     recur.
 //  4. A rejected acquire waits in the lock's queue only if no command follows it.
 //  5. Permissions, rate limits and errors apply per command.
-//  6. A command that a transaction has precedence over (tx_retry.go) ends the window, and waits for
-//     its turn on the general path.
+//  6. An acquire or release that a transaction has precedence over (tx_retry.go) ends the window, and
+//     waits for its turn on the general path.
 //  7. If the write fails, only the grants whose replies were not written are revoked: the client
 //     may be using the others.
 type window struct {
@@ -106,7 +106,7 @@ func (c *client) fillWindow(w *window) {
 			return
 		}
 		name, metadata := nameAndMetadata(op.key, op.value)
-		if tickets != nil && tickets.Blocks(name, op.acquireTTL == 0 && !op.release) {
+		if (op.acquireTTL > 0 || op.release) && tickets.Blocks(name) {
 			return
 		}
 		if !c.withinLimits(name, owner, metadata, max(op.acquireTTL, op.renewTTL)) {

@@ -23,8 +23,12 @@ const (
 )
 
 // Tickets is a FIFO queue of the transactions that have conflicted. A ticket blocks every later
-// transaction that would change a lock in a way that its own transaction conflicts with. So the
-// first ticket for a lock is never blocked, and no other transaction makes its next attempt fail.
+// transaction that would change the holders of one of its locks. The first ticket for a lock is never
+// blocked.
+//
+// A ticket does not block renewals, because the lease could expire meanwhile. Only extensions of the
+// same lease take turns, since they would otherwise starve each other. The ticket of an extension
+// therefore lasts for at most half of the time that the lease has left.
 //
 // A Tickets is immutable, and nil is the empty queue.
 type Tickets struct{ list []*command.Ticket }
@@ -47,27 +51,25 @@ func (q *Tickets) Records() []*command.Ticket {
 // RestoreTickets is the inverse of Records.
 func RestoreTickets(list []*command.Ticket) (*Tickets, error) {
 	for _, t := range list {
-		if t.GetId() == 0 || !slices.IsSorted(t.GetLocks()) || !slices.IsSorted(t.GetDeadlines()) {
+		if t.GetId() == 0 || !slices.IsSorted(t.GetLocks()) || !slices.IsSorted(t.GetExtends()) {
 			return nil, errors.New("a ticket is malformed")
 		}
 	}
 	return ticketsOf(list), nil
 }
 
-// blocks reports whether t blocks a change to a lock. Most transactions do not depend on a lock's
-// deadline, and so do not block its renewal.
-func blocks(t *command.Ticket, name string, onlyRenews bool) bool {
-	names := t.GetLocks()
-	if onlyRenews {
-		names = t.GetDeadlines()
-	}
-	_, found := slices.BinarySearch(names, name)
+// isExtension reports whether l is a renewal that depends on the lease's deadline, and so conflicts
+// with any other renewal.
+func isExtension(l *command.TxnLock) bool { return l.GetRenewTtl() != 0 && l.Deadline != nil }
+
+func contains(sorted []string, name string) bool {
+	_, found := slices.BinarySearch(sorted, name)
 	return found
 }
 
-// Blocks reports whether any ticket blocks a change to the named lock.
-func (q *Tickets) Blocks(name string, onlyRenews bool) bool {
-	return slices.ContainsFunc(q.Records(), func(t *command.Ticket) bool { return blocks(t, name, onlyRenews) })
+// Blocks reports whether any ticket blocks a change to the holders of the named lock.
+func (q *Tickets) Blocks(name string) bool {
+	return slices.ContainsFunc(q.Records(), func(t *command.Ticket) bool { return contains(t.GetLocks(), name) })
 }
 
 // Ahead returns how many tickets block x. Only those before its own can.
@@ -77,7 +79,10 @@ func (q *Tickets) Ahead(x *command.Txn) (n int) {
 			break
 		}
 		if slices.ContainsFunc(x.GetLocks(), func(l *command.TxnLock) bool {
-			return l.Changes() && blocks(t, l.GetName(), l.OnlyRenews())
+			if l.OnlyRenews() {
+				return isExtension(l) && contains(t.GetExtends(), l.GetName())
+			}
+			return contains(t.GetLocks(), l.GetName())
 		}) {
 			n++
 		}
@@ -90,8 +95,9 @@ func (q *Tickets) Ahead(x *command.Txn) (n int) {
 func (q *Tickets) With(x *command.Txn, now grant.Time, blocked bool) *Tickets {
 	ticket := &command.Ticket{Id: x.GetTicket(), Deadline: int64(now.Add(TicketTTL))}
 	for _, l := range x.GetLocks() {
-		if ticket.Locks = append(ticket.Locks, l.GetName()); l.Deadline != nil {
-			ticket.Deadlines = append(ticket.Deadlines, l.GetName())
+		if ticket.Locks = append(ticket.Locks, l.GetName()); isExtension(l) {
+			ticket.Extends = append(ticket.Extends, l.GetName())
+			ticket.Deadline = min(ticket.GetDeadline(), int64(now)/2+l.GetDeadline()/2)
 		}
 	}
 	list := slices.Clone(q.Records())
@@ -99,7 +105,7 @@ func (q *Tickets) With(x *command.Txn, now grant.Time, blocked bool) *Tickets {
 		list = append(list, ticket)
 	} else {
 		if !blocked {
-			ticket.Deadline = list[i].GetDeadline()
+			ticket.Deadline = min(ticket.GetDeadline(), list[i].GetDeadline())
 		}
 		list[i] = ticket
 	}
