@@ -73,8 +73,8 @@ func (c *Client) newCall(r *request, accept func(body []byte) bool) *call {
 // open for run.
 func (k *call) tryInline(ctx context.Context, by instant) (done bool, res result) {
 	bearer := k.client.config.bearer()
-	to, pause := k.next()
-	if to == nil || pause > 0 || len(k.request.body) > maxInlineBody || !to.conns.canSend(k.request, bearer) {
+	to, _ := k.next() // a first attempt has no delay
+	if to == nil || len(k.request.body) > maxInlineBody || !to.conns.canSend(k.request, bearer) {
 		return false, result{}
 	}
 	l := to.conns.getIdle()
@@ -209,7 +209,7 @@ func (k *call) ended(ctx context.Context) result {
 func (k *call) end() instant {
 	r, now, end := k.request, k.client.clock.now(), never
 	if r.retryTimeout >= 0 {
-		end = now.add(r.retryTimeout + r.serverWait)
+		end = now.add(r.retryTimeout).add(r.serverWait)
 	}
 	if over, bounded := r.waits.over(); bounded {
 		end = min(end, max(max(over, now).add(finalResponseWait), r.waits.began.add(k.client.config.tryTimeout)))
@@ -224,12 +224,16 @@ func (k *call) tryTimeout() time.Duration {
 		d = min(d, max(k.left()/4, minTry))
 	} else if retryTimeout := k.client.config.retryTimeout; retryTimeout > 0 {
 		// Leave time for a new connection, which may work even if there is no other endpoint.
-		d = min(d, max(retryTimeout/3, minTry))
+		d = min(d, max(retryTimeout/triesPerTimeout, minTry))
 	}
 	// Leave time for the endpoints that have not been tried yet.
 	left := k.over.sub(k.client.clock.now()) - k.request.serverWait
 	return min(d, max(left/time.Duration(1+k.client.balancer.count(k.isUntried)), minTry))
 }
+
+// triesPerTimeout is the least number of attempts that fit into the retry timeout. That many can be
+// open at once, so that a slow response to the first one still counts.
+const triesPerTimeout = 3
 
 // maxCancelled is how many cancelled attempts are tracked. Older ones count as possibly applied.
 const maxCancelled = 16
@@ -251,7 +255,12 @@ func (k *call) next() (*endpoint, time.Duration) {
 	if k.request.once && !k.isUntried(to) {
 		return nil, 0
 	}
-	if k.request.until != 0 {
+	switch {
+	// The backoff is from another request, whose rejection may not apply to this one. If that request
+	// has exceeded a quota, this one may even be the release that it waits for.
+	case k.failed.latest == nil:
+		pause = 0
+	case k.request.until != 0:
 		pause = min(pause, max(k.left()/8, minPause))
 	}
 	if pause > 0 && k.client.clock.now().add(pause) >= k.retryUntil() {
@@ -300,7 +309,7 @@ func (k *call) mustNotRetry() bool {
 
 // launch starts another attempt.
 func (k *call) launch(to *endpoint) {
-	if most := max(2, k.client.balancer.size()); len(k.open) >= most {
+	if most := max(triesPerTimeout, k.client.balancer.size()); len(k.open) >= most {
 		oldest := k.open[0]
 		oldest.cancel()
 		k.drop(oldest)

@@ -120,11 +120,12 @@ const (
 	maxAvoid = 30 * time.Second
 )
 
-// failed puts e into backoff, for at least retryAfter.
+// failed puts e into backoff, for at least retryAfter. A proxy may ask for a delay that would cost a
+// waiter its queue position, so retryAfter counts only up to the length of a poll.
 func (b *balancer) failed(e *endpoint, retryAfter time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	pause := max(backoff(e.failures, minBackoff, maxBackoff), retryAfter)
+	pause := max(backoff(e.failures, minBackoff, maxBackoff), min(retryAfter, maxPoll))
 	e.failures++
 	e.badUntil = max(e.badUntil, b.clock.now().add(jitter(pause)))
 }

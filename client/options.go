@@ -112,7 +112,8 @@ func WithOwner(owner string) Option {
 
 // WithTryTimeout sets how long the client waits for one endpoint before it also tries another, and
 // avoids the first for a while. Renewals fail over sooner as the lease's deadline approaches. The
-// timeout should be longer than a leader election.
+// timeout should be longer than a leader election. It is at most a third of the retry timeout, but a
+// late response still counts.
 func WithTryTimeout(d time.Duration) Option {
 	return func(c *config) error {
 		if d <= 0 {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"math"
 	"net/http"
 	"testing"
 	"time"
@@ -116,6 +117,72 @@ func TestOversizedRequestIsNotRetried(t *testing.T) {
 		_, err := c.Lock(t.Context(), "y")
 		if wantErr(t, err, ErrRefused); time.Since(start) != 0 {
 			t.Errorf("took %v", time.Since(start))
+		}
+	})
+}
+
+// A proxy's maintenance page often asks for a delay that is longer than a queue position is kept.
+func TestLongRetryAfterCostsNoQueuePosition(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		first := b.lock(b.client(), "x")
+		start := time.Now()
+		proxy := roundTripFunc(func(req *http.Request) (*http.Response, error) {
+			if since := time.Since(start); since < 2*time.Second || since > 4*time.Second {
+				return b.net.RoundTrip(req)
+			}
+			page := (&fakeResponse{503, "maintenance"}).response()
+			page.Header.Set("Retry-After", "120")
+			return page, nil
+		})
+		time.AfterFunc(20*time.Second, func() {
+			if n := b.server.waiters("x"); n != 1 {
+				t.Errorf("got %d waiters after the outage, want 1", n)
+			}
+			_ = first.Unlock(t.Context())
+		})
+		b.lock(b.clientOf([]string{"http://a"}, WithHTTPClient(&http.Client{Transport: proxy})), "x")
+	})
+}
+
+type roundTripFunc func(*http.Request) (*http.Response, error)
+
+func (f roundTripFunc) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
+
+func TestRejectedRequestDoesNotDelayOthers(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		b.net.set(func(_ string, req *http.Request) fault {
+			if req.URL.Path == "/v1/locks/crowded" {
+				return fault{response: new(problemResponse(429, "too_many_waiters"))}
+			}
+			return fault{}
+		})
+		c := b.clientOf([]string{"http://a"})
+		go func() { _, _ = c.Lock(t.Context(), "crowded") }()
+		time.Sleep(5 * time.Second)
+		start := time.Now()
+		if err := b.lock(c, "x").Unlock(t.Context()); err != nil || time.Since(start) != 0 {
+			t.Errorf("got %v after %v, want no error and no delay", err, time.Since(start))
+		}
+	})
+}
+
+// The retries that replace a silent connection must not cancel a response that is only slow.
+func TestSlowResponseCountsWithinTheTryTimeout(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		b.net.set(func(string, *http.Request) fault { return fault{responseLatency: 9 * time.Second} })
+		b.lock(b.clientOf([]string{"http://a"}, WithTryTimeout(10*time.Second), WithRetryTimeout(10*time.Second)), "x", Wait(0))
+	})
+}
+
+func TestLongestRetryTimeoutDoesNotOverflow(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		start := time.Now()
+		b.net.set(func(string, *http.Request) fault { return fault{refused: time.Since(start) < time.Minute} })
+		c := b.client(WithRetryTimeout(math.MaxInt64))
+		b.lock(c, "x")
+		start = time.Now()
+		for _, err := range c.Watch(t.Context()) {
+			wantErr(t, err, ErrRefused) // the fake server is back, but has no events
 		}
 	})
 }

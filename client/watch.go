@@ -164,7 +164,7 @@ func (w *watcher) run(ctx context.Context, yield func(Event, error) bool) error 
 // connection alone takes streamIdleTimeout to detect, so that time comes on top.
 func (w *watcher) isOver(outage instant) bool {
 	retryTimeout := w.client.config.retryTimeout
-	return retryTimeout >= 0 && w.client.clock.now().sub(outage) > retryTimeout+streamIdleTimeout
+	return retryTimeout >= 0 && w.client.clock.now() > outage.add(retryTimeout).add(streamIdleTimeout)
 }
 
 // follow yields the events of one connection.
