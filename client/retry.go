@@ -53,7 +53,7 @@ func classify(err error) failureClass {
 // isTransient reports whether p says that the request had no effect and may succeed later.
 func (p *Problem) isTransient() bool {
 	switch p.Code {
-	case "unavailable", "overloaded", "disk_full", "slot_passed", "body_timeout", "too_much_text",
+	case "unavailable", "overloaded", "disk_full", "slot_passed", "body_timeout", "too_much_text", "share_used", "too_fast",
 		"cancelled": // the waiter is gone, or a later attempt has taken its position
 		return true
 	}

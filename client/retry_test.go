@@ -148,6 +148,18 @@ type roundTripFunc func(*http.Request) (*http.Response, error)
 
 func (f roundTripFunc) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
 
+// A quota rejects a request before it has any effect. It may never fit, so even a candidate gives up.
+func TestExceededQuotaEndsWithoutEffect(t *testing.T) {
+	for _, code := range []string{"share_used", "too_fast"} {
+		inBubble(t, func(t *testing.T, b *fixture) {
+			b.net.set(func(string, *http.Request) fault { return fault{response: new(problemResponse(429, code))} })
+			_, err := b.client().Campaign(t.Context(), "x", "")
+			wantErr(t, err, ErrUnavailable)
+			wantNot(t, err, ErrUnknown, ErrRefused)
+		})
+	}
+}
+
 func TestRejectedRequestDoesNotDelayOthers(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		b.net.set(func(_ string, req *http.Request) fault {
