@@ -84,6 +84,8 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 	for restarts := 0; ; {
 		l, again, err := a.poll(ctx, callerCtx)
 		switch {
+		case again && o.candidate:
+			restarts = 0 // a standby may wait for months, and outlasts any number of outages
 		case again:
 		case err != nil && restarts < maxRestarts && a.mayRestart(err):
 			// The lock was granted and expired before the client learned of the grant.

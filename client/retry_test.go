@@ -198,3 +198,31 @@ func TestLongestRetryTimeoutDoesNotOverflow(t *testing.T) {
 		}
 	})
 }
+
+// In each partition, the candidate is elected without learning of it, and its term expires.
+func TestCandidateOutlastsRepeatedPartitions(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		rival := b.clientOf([]string{"http://z"})
+		leader := b.lock(rival, "x")
+		go func() {
+			for range 2 * maxRestarts {
+				if !sleep(t.Context(), 10*time.Second) {
+					return
+				}
+				b.net.set(func(host string, _ *http.Request) fault { return fault{refused: host != "z"} })
+				time.Sleep(maxPoll)
+				_ = leader.Unlock(t.Context())
+				next, err := rival.Lock(t.Context(), "x")
+				if err != nil {
+					return
+				}
+				leader = next
+				b.net.set(nil)
+			}
+			_ = leader.Unlock(t.Context())
+		}()
+		if _, err := b.client().Campaign(t.Context(), "x", ""); err != nil {
+			t.Error(err)
+		}
+	})
+}
