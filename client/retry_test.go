@@ -3,6 +3,7 @@ package client
 import (
 	"math"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 )
@@ -224,5 +225,44 @@ func TestCandidateOutlastsRepeatedPartitions(t *testing.T) {
 		if _, err := b.client().Campaign(t.Context(), "x", ""); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// One lock of the session is missing from its listing, and the request that asks why keeps failing.
+func TestSessionOutlastsFailingProbe(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		b.net.set(func(_ string, req *http.Request) fault {
+			switch {
+			case req.URL.Path == "/v1/locks/x/renew":
+				return fault{response: new(problemResponse(403, "forbidden"))}
+			case strings.HasPrefix(req.URL.Path, "/v1/sessions"):
+				return fault{response: &fakeResponse{200, map[string]any{"ttl": 30, "expires_in": 30, "locks": []any{}}}}
+			}
+			return fault{}
+		})
+		s, err := b.client().Open(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Lock(t.Context(), "x"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Minute)
+		if err := s.Err(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRejectedSessionLeavesNothingToEnd(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		b.net.set(func(_ string, req *http.Request) fault {
+			if req.Method != http.MethodPost {
+				t.Errorf("unexpected %s request", req.Method)
+			}
+			return fault{response: new(problemResponse(401, "unauthorized"))}
+		})
+		_, err := b.client().Open(t.Context())
+		wantErr(t, err, ErrRefused)
 	})
 }

@@ -67,8 +67,8 @@ func (c *Client) openSession(ctx context.Context, o *commonOptions) (*Session, e
 	s := &Session{client: c, id: body.ID, callerID: o.key != "", leases: map[*Lease]struct{}{}, ended: make(chan struct{})}
 	s.renewer = c.newRenewer(callerCtx, s)
 	s.renewer.renew = s.renew
-	err = s.open(ctx, body)
-	if err != nil && o.key == "" {
+	onServer, err := s.open(ctx, body)
+	if err != nil && onServer && o.key == "" {
 		c.abandon(callerCtx, s.endRequest())
 	}
 	if err != nil {
@@ -77,18 +77,20 @@ func (c *Client) openSession(ctx context.Context, o *commonOptions) (*Session, e
 	return s, nil
 }
 
-func (s *Session) open(ctx context.Context, body openBody) error {
+// open creates the session and starts renewing it. onServer means that the server may have the
+// session, even if there is an error.
+func (s *Session) open(ctx context.Context, body openBody) (onServer bool, err error) {
 	var g granted
 	r := &request{method: http.MethodPost, path: "/v1/sessions", body: toJSON(body), retryTimeout: s.client.config.retryTimeout}
 	res := s.client.do(ctx, r, func(body []byte) bool { return g.read(body) == nil && g.TTL > 0 })
 	if res.response == nil {
-		return res.asError()
+		return res.maybeApplied, res.asError()
 	}
 	if err := s.client.checkSameCluster(ctx, res.response.from); err != nil {
-		return err
+		return true, err
 	}
 	s.renewer.acknowledge(res.response.sent, &g)
-	return s.renewer.begin(ctx)
+	return true, s.renewer.begin(ctx)
 }
 
 // path returns the session's URL path. It contains the session ID, which is a secret.
@@ -155,6 +157,9 @@ func (s *Session) review(ctx context.Context) {
 	if len(held) == 0 {
 		return
 	}
+	// The session's next renewal waits for this review, however many of its requests fail.
+	ctx, cancel := context.WithTimeout(ctx, s.renewer.remaining()/2)
+	defer cancel()
 	var now struct {
 		KeyCount int `json:"key_count"`
 		Locks    []struct {
@@ -163,7 +168,7 @@ func (s *Session) review(ctx context.Context) {
 			Asked *askJSON `json:"asked"`
 		} `json:"locks"`
 	}
-	r := &request{method: http.MethodGet, path: s.path(), retryTimeout: s.renewer.remaining() / 2}
+	r := &request{method: http.MethodGet, path: s.path(), retryTimeout: -1}
 	res := s.client.do(ctx, r, func(body []byte) bool { return json.Unmarshal(body, &now) == nil && now.Locks != nil })
 	if res.response == nil {
 		return
