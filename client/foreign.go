@@ -42,10 +42,11 @@ func checkForRoute(method, target string) func(body []byte) bool {
 	return func(body []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) && json.Valid(body) }
 }
 
-// isExpectedStream reports whether a long 2xx response to r can have the given content type.
-func isExpectedStream(r *request, contentType string) bool {
-	if r.events {
-		return contentType == "" || strings.HasPrefix(contentType, "text/event-stream")
+// isExpectedStream reports whether a long 2xx response to r can have the given header.
+func isExpectedStream(r *request, h http.Header) bool {
+	contentType := h.Get("Content-Type")
+	if r.events { // unlike a proxy's empty page, an event stream has no length
+		return (contentType == "" && h.Get("Content-Length") == "") || strings.HasPrefix(contentType, "text/event-stream")
 	}
 	return !strings.HasPrefix(r.path, "/v1/") || !strings.HasPrefix(contentType, "text/html")
 }

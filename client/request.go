@@ -153,7 +153,7 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 	}
 	s.ReadCloser = resp.Body
 	success := resp.StatusCode/100 == 2
-	if success && isExpectedStream(r, resp.Header.Get("Content-Type")) {
+	if success && isExpectedStream(r, resp.Header) {
 		s.alive.Stop()
 		c.contacted.Store(true)
 		c.balancer.ok(to)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"math"
 	"net/http"
 	"strings"
@@ -264,5 +265,19 @@ func TestRejectedSessionLeavesNothingToEnd(t *testing.T) {
 		})
 		_, err := b.client().Open(t.Context())
 		wantErr(t, err, ErrRefused)
+	})
+}
+
+// Caddy responds like this to a request that matches none of its routes.
+func TestEmptyPageIsNoEventStream(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		proxy := roundTripFunc(func(*http.Request) (*http.Response, error) {
+			return &http.Response{StatusCode: 200, Header: http.Header{"Content-Length": {"0"}}, Body: http.NoBody}, nil
+		})
+		for event, err := range b.client(WithHTTPClient(&http.Client{Transport: proxy})).Watch(t.Context()) {
+			if !errors.Is(err, ErrUnavailable) {
+				t.Fatalf("got the event %q and the error %v, want only ErrUnavailable", event.Kind, err)
+			}
+		}
 	})
 }
