@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"bufio"
 	"bytes"
 	"io"
 	"net/http"
@@ -197,6 +198,29 @@ func TestElectReactsToAsk(t *testing.T) {
 		}
 		s.client("acquire", onAsk, "--wait", "1m").check(exitcode.OK, "acquired")
 		s.client("history", onAsk, "--json").check(exitcode.OK, `"end": "`+end+`"`)
+	}
+}
+
+// A script may read the fencing token with "elect 2>&1 | head -n 1".
+func TestElectOutlivesTheReaderOfItsOutput(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	campaign := s.client("elect", "e", "--ttl", "9s", "--on-ask", "resign").command(t.Context())
+	output, err := campaign.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	campaign.Stderr = campaign.Stdout
+	if err := campaign.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := bufio.NewReader(output).ReadString('\n'); err != nil {
+		t.Fatal(err)
+	}
+	_ = output.Close()
+	s.client("ask", "e", "--reason", "failback").check(exitcode.OK, "asked")
+	if err := campaign.Wait(); campaign.ProcessState.ExitCode() != exitcode.NotHeld {
+		t.Errorf("got %v, want exit code %d", err, exitcode.NotHeld)
 	}
 }
 

@@ -36,6 +36,7 @@ Examples:
 }
 
 func (e *ElectCmd) Run(c *cmdutil.Console) error {
+	cmdutil.IgnoreSIGPIPE() // the reader of the output may exit once it has the fencing token
 	return e.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		var response json.RawMessage
 		options := &Options{Owner: e.Owner, HeadStart: e.HeadStart, Election: true, names: []string{string(e.Name)}}
