@@ -2,11 +2,13 @@ package locks
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 
+	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
@@ -33,6 +35,32 @@ func outerKeys() (keys []string) {
 		}
 	}
 	return keys
+}
+
+// outerLock returns the state of the named lock if an enclosing run holds it with the given lock key,
+// and otherwise nil.
+func (r *Request) outerLock(ctx context.Context, name, key string) *lockResponse {
+	var l lockResponse
+	if !r.readOuter(ctx, cmdutil.Name(name).Path("locks"), key, &l) || l.Hold == nil {
+		return nil
+	}
+	return &l
+}
+
+// readOuter decodes the response to a read with the lock key of an enclosing run, and reports whether
+// there was one. After a failure that may be temporary, it skips the remaining reads of the check:
+// the acquire retries or reports an outage, and repeats the check once it is queued.
+func (r *Request) readOuter(ctx context.Context, path, key string, into any) bool {
+	if r.outerReadFailed {
+		return false
+	}
+	got, err := r.Server.Do(ctx, cmdutil.Request{Path: path, Key: key})
+	if err != nil {
+		p, ok := errors.AsType[*dd.Problem](err)
+		r.outerReadFailed = !ok || p.Code == "" || p.Code == "unauthorized" || errors.Is(err, dd.ErrUnavailable)
+		return false
+	}
+	return cmdutil.Decode(got, into) == nil
 }
 
 // IsOuterTask reports whether the run that encloses this process holds the claim on the task.

@@ -6,43 +6,52 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
-	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// If an enclosing run holds one item and a tree above it is then requested, a nested run for a
-// second item would wait for the tree, which waits for the enclosing run. The server solves that
-// for a session by giving it a head start, but it does not know that two runs belong together. So
-// the nested run asks for the same head start itself, and fails if it ends up behind the tree all
-// the same.
+// A nested run must not queue behind a waiter that waits for the enclosing run: a tree above the
+// locks of both, a writer between two readers, or a request for more permits than the enclosing run
+// leaves. The server solves that for a session, but it does not know that two runs belong together.
+// So the nested run asks for a head start past such a waiter, and fails if it ends up behind the
+// waiter all the same.
 
 // headStartMargin covers the time between reading a queue and joining it.
 const headStartMargin = time.Second
 
-// outerItem is a lock of an enclosing run that lies below a possible tree, together with a lock
-// that this request needs.
+// outerItem is a lock of the enclosing runs, together with a queue whose waiters may both wait for
+// that lock and block this request.
 type outerItem struct {
-	tree, name string
-	shared     bool
+	name         string
+	tree, shared bool
+	permits      uint64 // of all enclosing runs together
+
+	queue    string
+	onlyTree bool // the queue blocks the request only if its lock is a subtree lock
 }
 
-// outerItems returns the ways in which a tree could come between the enclosing runs and r.
+// outerItems returns the ways in which a waiter could come between the enclosing runs and r.
 func (r *Request) outerItems(ctx context.Context, keys []string) (items []outerItem) {
-	if !slices.ContainsFunc(r.Options.names, func(name string) bool { return strings.Contains(name, "/") }) {
-		return nil
-	}
+	permits := map[string]uint64{}
 	for _, key := range keys {
-		for _, name := range locksOfKey(ctx, r.Server, key) {
-			trees := r.commonTrees(name)
-			if trees == nil {
+		for _, name := range r.locksOfKey(ctx, key) {
+			queues := append(r.commonTrees(name), r.overlaps(name)...)
+			if queues == nil {
 				continue
 			}
-			if l, err := getLock(ctx, r.Server, name, key); err == nil && l.Hold != nil {
-				for _, tree := range trees {
-					items = append(items, outerItem{tree, name, l.heldShared()})
+			l := r.outerLock(ctx, name, key)
+			if l == nil {
+				continue
+			}
+			weight, _ := l.ownWeight()
+			permits[name] += weight
+			slices.Sort(queues)
+			for _, queue := range slices.Compact(queues) {
+				if l.Tree || !covers(name, queue) {
+					items = append(items, outerItem{
+						name: name, tree: l.Tree, shared: l.heldShared(), permits: permits[name], queue: queue, onlyTree: !r.includes(queue),
+					})
 				}
 			}
 		}
@@ -65,42 +74,117 @@ func (r *Request) commonTrees(outer string) (trees []string) {
 	return trees
 }
 
-// firstHeldUp returns the first waiter for the tree that conflicts with the item, or nil.
-func (item outerItem) firstHeldUp(ctx context.Context, server *cmdutil.Client) *waiterResponse {
-	l, err := getLock(ctx, server, item.tree, "")
-	if err != nil || !l.Tree { // if the server cannot be reached, the acquire will report it
+// overlaps returns the locks that r and a holder of outer would both hold or cover, if outer is a
+// tree where its name allows that. A pool has none, because it may be granted other locks.
+func (r *Request) overlaps(outer string) (names []string) {
+	if r.Options.IsPool() {
 		return nil
 	}
-	for i := range l.Queue {
-		if w := &l.Queue[i]; !item.shared || w.Mode != "shared" {
-			return w
+	for _, name := range r.Options.names {
+		switch {
+		case name == outer, r.Options.isTree(name) && covers(name, outer):
+			names = append(names, name, outer)
+		case covers(outer, name):
+			for i := len(outer); i < len(name); i++ {
+				if name[i] == '/' {
+					names = append(names, name[:i+1])
+				}
+			}
+			names = append(names, name)
 		}
+	}
+	return names
+}
+
+// includes reports whether r asks for the named lock, or for a tree that covers it.
+func (r *Request) includes(name string) bool {
+	return slices.ContainsFunc(r.Options.names, func(own string) bool {
+		return own == name || (r.Options.isTree(own) && covers(own, name))
+	})
+}
+
+// firstHeldUp returns the first waiter in the item's queue that waits for the item, or nil.
+func (r *Request) firstHeldUp(ctx context.Context, item outerItem) *waiterResponse {
+	l, err := getLock(ctx, r.Server, item.queue, "")
+	if err != nil || (item.onlyTree && !l.Tree) { // after an error, the next poll checks again
+		return nil
+	}
+	conflicts := func(w waiterResponse) bool { return !item.shared || w.Mode != "shared" }
+	if item.queue == item.name && l.hasPermits() {
+		conflicts = func(w waiterResponse) bool {
+			return l.Per == 0 && !l.paused() && uint64(max(1, w.Take))+item.permits > uint64(l.Slots)
+		}
+	}
+	if i := slices.IndexFunc(l.Queue, conflicts); i >= 0 {
+		return &l.Queue[i]
 	}
 	return nil
 }
 
-// sendPastTrees is like send, but passes the waiters that one of items holds up, and fails if it
-// has to wait for one of them.
-func (r *Request) sendPastTrees(ctx context.Context, items []outerItem, options []dd.LockOption) (*dd.Lease, error) {
+// priority returns how long ago the waiter counts as having arrived.
+func (w *waiterResponse) priority() time.Duration {
+	return time.Duration((w.Waited + w.HeadStart) * float64(time.Second))
+}
+
+// sendNested is like send for a request inside the runs with the given lock keys. It fails instead
+// of waiting for one of those runs, directly or behind another waiter.
+func (r *Request) sendNested(ctx context.Context, keys []string, options []dd.LockOption) (*dd.Lease, error) {
+	items, err := r.checkOuterRuns(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	options = append(options, dd.OnPlace(func(p dd.Place) {
-		r.position.Store(&p)
-		go func() { // OnPlace must not block
-			if err := r.checkBlocker(ctx, items, p.BlockedBy); err != nil {
-				cancel(err)
-			}
-		}()
-	}))
 	headStart := max(r.headStartPast(ctx, items), r.Options.HeadStart.Value())
-	lease, err := r.send(ctx, append(slices.Clone(options), dd.HeadStart(headStart)))
-	if headStart > r.Options.HeadStart.Value() && mayRejectHeadStart(err) {
-		lease, err = r.send(ctx, options)
+	arrivals := make(chan time.Time, 1) // OnPlace must not block, so a goroutine does the checks
+	go func() { cancel(r.checkWhileQueued(ctx, keys, items, arrivals)) }()
+	send := func(headStart time.Duration) (*dd.Lease, error) {
+		arrival := time.Now().Add(-headStart)
+		return r.send(ctx, append(slices.Clone(options), dd.HeadStart(headStart), dd.OnPlace(func(p dd.Place) {
+			r.position.Store(&p)
+			select {
+			case arrivals <- arrival:
+			default:
+			}
+		})))
 	}
-	if cause := context.Cause(ctx); err != nil && errors.Is(cause, dd.ErrDeadlock) {
+	lease, err := send(headStart)
+	if headStart > r.Options.HeadStart.Value() && mayRejectHeadStart(err) {
+		lease, err = send(r.Options.HeadStart.Value())
+	}
+	if cause := context.Cause(ctx); err != nil && (errors.Is(cause, dd.ErrDeadlock) || errors.Is(cause, dd.ErrHeld)) {
 		return nil, cause
 	}
 	return lease, err
+}
+
+// checkOuterRuns returns an error if the enclosing runs hold what r needs, and otherwise their items.
+func (r *Request) checkOuterRuns(ctx context.Context, keys []string) ([]outerItem, error) {
+	r.outerReadFailed = false
+	if name := r.blockedByOuterRun(ctx, keys); name != "" {
+		text := fmt.Sprintf("%q is held by the run that started this command, so it would wait for itself", name)
+		return nil, &dd.Problem{Status: http.StatusConflict, Code: "held", Detail: text}
+	}
+	return r.outerItems(ctx, keys), nil
+}
+
+// checkWhileQueued returns an error as soon as r turns out to wait for an enclosing run, and nil when
+// ctx is done. After each poll, arrivals delivers when r counts as having arrived.
+func (r *Request) checkWhileQueued(ctx context.Context, keys []string, items []outerItem, arrivals <-chan time.Time) (err error) {
+	for err == nil {
+		select {
+		case <-ctx.Done():
+			return nil
+		case arrival := <-arrivals:
+			if r.outerReadFailed { // the acquire has outlasted an outage that the check did not
+				if items, err = r.checkOuterRuns(ctx, keys); err != nil {
+					return err
+				}
+			}
+			err = r.checkBlockers(ctx, items, r.position.Load(), arrival)
+		}
+	}
+	return err
 }
 
 // mayRejectHeadStart reports whether err is how a server rejects a head start that is too long,
@@ -113,26 +197,44 @@ func mayRejectHeadStart(err error) bool {
 // headStartPast returns the head start that passes the waiters that items hold up, or 0.
 func (r *Request) headStartPast(ctx context.Context, items []outerItem) (d time.Duration) {
 	for _, item := range items {
-		if w := item.firstHeldUp(ctx, r.Server); w != nil {
-			d = max(d, time.Duration((w.Waited+w.HeadStart)*float64(time.Second))+headStartMargin)
+		if w := r.firstHeldUp(ctx, item); w != nil {
+			d = max(d, w.priority()+headStartMargin)
 		}
 	}
 	return d
 }
 
-// checkBlocker returns an error if b, which may be nil, is a waiter that one of items holds up.
-func (r *Request) checkBlocker(ctx context.Context, items []outerItem, b *dd.Blocker) error {
+// checkBlockers returns an error if r is queued behind a waiter that one of items holds up.
+func (r *Request) checkBlockers(ctx context.Context, items []outerItem, p *dd.Place, arrival time.Time) error {
 	for _, item := range items {
-		if b == nil || !b.Queued || b.Name != item.tree {
-			continue
-		}
-		// A shared request is blocked only by an exclusive waiter, and an exclusive request by the
-		// first waiter.
-		w := item.firstHeldUp(ctx, r.Server)
-		if w != nil && (w.Position == 1 || !slices.ContainsFunc(r.Options.names, func(name string) bool { return !r.Options.isShared(name) })) {
+		if b := r.blocker(ctx, item, p, arrival); b != nil {
 			text := fmt.Sprintf("the request would cause a deadlock: it is blocked by %s, which waits for %q, held by the run that started this command; "+
 				"acquire both locks with one run", blockerText(b), item.name)
 			return &dd.Problem{Status: http.StatusConflict, Code: "deadlock", Detail: text} // as for a session
+		}
+	}
+	return nil
+}
+
+// blocker returns the waiter that the item holds up if it blocks r, and otherwise nil.
+func (r *Request) blocker(ctx context.Context, item outerItem, p *dd.Place, arrival time.Time) *dd.Blocker {
+	names := r.Options.names
+	switch b := p.BlockedBy; {
+	case b != nil && b.Queued && b.Name == item.queue:
+		// A shared request is blocked only by an exclusive waiter, and an exclusive request by the
+		// first waiter.
+		w := r.firstHeldUp(ctx, item)
+		if w != nil && (w.Position == 1 || !slices.ContainsFunc(names, func(name string) bool { return !r.Options.isShared(name) })) {
+			return b
+		}
+	// A request for a tree cannot read all the queues below it beforehand.
+	case b != nil && b.Queued && item.tree && covers(item.name, b.Name) && !r.Options.IsPool():
+		return b
+	case p.Position > 1 && !r.Options.IsPool() && slices.Contains(names, item.queue):
+		// The position of a multi-lock request is its worst one, which may be in another queue.
+		w := r.firstHeldUp(ctx, item)
+		if w != nil && w.Position < p.Position && (len(names) == 1 || w.priority() > time.Since(arrival)) {
+			return &dd.Blocker{Name: item.queue, Queued: true, Owner: w.Owner, Identity: w.Identity}
 		}
 	}
 	return nil

@@ -64,13 +64,13 @@ func (r *Request) relatedConflict(ctx context.Context, name string, keys []strin
 		return ""
 	}
 	for _, key := range keys {
-		for _, other := range locksOfKey(ctx, r.Server, key) {
+		for _, other := range r.locksOfKey(ctx, key) {
 			above, below := covers(other, name), r.Options.isTree(name) && covers(name, other)
 			if !above && !below {
 				continue
 			}
-			l, err := getLock(ctx, r.Server, other, key)
-			if err == nil && l.Hold != nil && (below || l.Tree) && !(r.Options.isShared(name) && l.heldShared()) {
+			l := r.outerLock(ctx, other, key)
+			if l != nil && (below || l.Tree) && !(r.Options.isShared(name) && l.heldShared()) {
 				return other
 			}
 		}
@@ -80,15 +80,14 @@ func (r *Request) relatedConflict(ctx context.Context, name string, keys []strin
 
 // locksOfKey returns the names of the locks that a lock key holds or waits for. It returns nil if
 // the server does not report any.
-func locksOfKey(ctx context.Context, server *cmdutil.Client, key string) []string {
+func (r *Request) locksOfKey(ctx context.Context, key string) []string {
 	var holds struct {
 		Locks []struct {
 			Name  string
 			Names []string
 		}
 	}
-	got, err := server.Do(ctx, cmdutil.Request{Path: "/v1/holds", Key: key})
-	if err != nil || cmdutil.Decode(got, &holds) != nil || len(holds.Locks) == 0 {
+	if !r.readOuter(ctx, "/v1/holds", key, &holds) || len(holds.Locks) == 0 {
 		return nil
 	}
 	if lease := holds.Locks[0]; len(lease.Names) > 0 {

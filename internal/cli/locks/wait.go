@@ -9,7 +9,6 @@ import (
 	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
-	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
@@ -22,6 +21,8 @@ type Request struct {
 	Verbose bool          // report progress even without a terminal
 
 	position atomic.Pointer[dd.Place] // nil until the server has reported it
+	// outerReadFailed means that the last check of the enclosing runs was incomplete.
+	outerReadFailed bool
 }
 
 // Acquire acquires the requested locks, all or none. The options in more are passed to the client.
@@ -34,14 +35,9 @@ func (r *Request) Acquire(ctx context.Context, more ...dd.LockOption) (*dd.Lease
 		lease, err := r.send(ctx, options)
 		return lease, cmdutil.Explain(err)
 	}
-	keys := outerKeys()
-	if name := r.blockedByOuterRun(ctx, keys); name != "" {
-		text := fmt.Sprintf("%q is held by the run that started this command, so it would wait for itself", name)
-		return nil, exitcode.With(exitcode.Held, cmdutil.Reword(dd.ErrHeld, text))
-	}
 	stop := ReportProgress(r.Console, r.Verbose, r.status)
-	if items := r.outerItems(ctx, keys); items != nil {
-		lease, err := r.sendPastTrees(ctx, items, options)
+	if keys := outerKeys(); keys != nil {
+		lease, err := r.sendNested(ctx, keys, options)
 		return lease, stop(err)
 	}
 	lease, err := r.send(ctx, append(options, dd.OnPlace(func(p dd.Place) { r.position.Store(&p) })))
@@ -82,9 +78,8 @@ func (r *Request) blockedByOuterRun(ctx context.Context, keys []string) string {
 func (r *Request) conflicts(ctx context.Context, name string, keys []string) bool {
 	permits := uint64(max(1, r.Options.Take.get(name)))
 	for _, key := range keys {
-		l, err := getLock(ctx, r.Server, name, key)
-		switch {
-		case err != nil || l.Hold == nil:
+		switch l := r.outerLock(ctx, name, key); {
+		case l == nil:
 		case l.Per > 0 || l.paused(): // time or an operator ends this wait, not a release
 		case l.Slots > 0:
 			weight, _ := l.ownWeight()
