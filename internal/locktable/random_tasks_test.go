@@ -5,13 +5,15 @@ import (
 	"math/rand"
 	"slices"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
 // sameTasks compares all tasks, listed in pages of two.
 func (w *world) sameTasks() error {
-	var all []TaskInfo
+	var all []task.Report
 	for after := ""; ; after = all[len(all)-1].Name {
-		page := w.t.Tasks("", after, 2)
+		page := w.t.TaskReports(task.All, "", after, 2)
 		all = append(all, page...)
 		if len(page) < 2 {
 			break
@@ -21,7 +23,7 @@ func (w *world) sameTasks() error {
 		return fmt.Errorf("%d tasks, the model has %d", len(all), len(w.m.tasks))
 	}
 	for i, x := range w.m.tasks {
-		if err := sameTask(&all[i], w.m.taskInfo(x)); err != nil {
+		if err := sameTask(&all[i].Info, w.m.taskInfo(x)); err != nil {
 			return err
 		}
 	}

@@ -111,17 +111,12 @@ func (t *Table) Task(name string) (TaskInfo, bool) {
 	return *t.tasks.Info(x), true
 }
 
-// Tasks lists up to limit tasks whose names start with prefix and sort after the name after, in
-// byte order.
-func (t *Table) Tasks(prefix, after string, limit int) []TaskInfo {
-	return t.tasks.List(prefix, after, limit)
-}
-
 // TaskReport describes a task with its schedules and history. It returns false if there is no
 // record. It takes time linear in the task's queue.
 func (t *Table) TaskReport(name string) (task.Report, bool) { return t.tasks.Report(name) }
 
-// TaskReports is like Tasks, for the tasks in an index. The reports omit the waiting revisions.
+// TaskReports lists up to limit tasks of an index whose names start with prefix and sort after the
+// name after, in byte order. The reports omit the waiting revisions.
 func (t *Table) TaskReports(index task.Index, prefix, after string, limit int) []task.Report {
 	return t.tasks.Reports(index, prefix, after, limit)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
 func apply(tb testing.TB, t *Table, lines ...string) []Outcome {
@@ -96,7 +97,7 @@ func TestTaskListing(t *testing.T) {
 		{"x", "", 100, ""},
 	} {
 		var got []string
-		for _, x := range table.Tasks(c.prefix, c.after, c.limit) {
+		for _, x := range table.TaskReports(task.All, c.prefix, c.after, c.limit) {
 			got = append(got, x.Name)
 		}
 		if s := strings.Join(got, " "); s != c.want {
@@ -113,7 +114,7 @@ func TestTaskKeysAreNotShown(t *testing.T) {
 	table := newTable(testSettings())
 	outs := apply(t, table, "task claim secret1 t ttl=9", "task claim secret2 t ttl=9 wait=9", "task fail secret1 t", "task renew secret2 t progress=x")
 	one, _ := table.Task("t")
-	output := fmt.Sprintf("%v %+v %+v %+v %#v", outs, *outs[2].Task, one, table.Tasks("", "", 9), one)
+	output := fmt.Sprintf("%v %+v %+v %+v %#v", outs, *outs[2].Task, one, table.TaskReports(task.All, "", "", 9), one)
 	if strings.Contains(output, "secret") {
 		t.Errorf("the output reveals a lock key: %s", output)
 	}

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
@@ -118,24 +116,4 @@ func (s *Store) Describe(name string) *Info {
 		return s.Info(x)
 	}
 	return &Info{Name: strings.Clone(name)}
-}
-
-// List describes up to limit tasks whose names start with prefix and sort after the name after, in
-// byte order.
-func (s *Store) List(prefix, after string, limit int) []Info {
-	return list(&s.tasks, prefix, after, limit, func(x *Task) Info { return *s.Info(x) })
-}
-
-func list[T any](index *btree.Map[string, *Task], prefix, after string, limit int, describe func(*Task) T) []T {
-	var out []T
-	index.Ascend(max(prefix, after), func(name string, x *Task) bool {
-		if len(out) >= limit || !strings.HasPrefix(name, prefix) {
-			return false
-		}
-		if name > after {
-			out = append(out, describe(x))
-		}
-		return true
-	})
-	return out
 }

@@ -2,6 +2,7 @@ package task
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/tidwall/btree"
 )
@@ -62,10 +63,21 @@ func (s *Store) Report(name string) (Report, bool) {
 	return r, true
 }
 
-// Reports is like List for the tasks in an index. It omits the waiting revisions.
+// Reports describes up to limit tasks of an index whose names start with prefix and sort after the
+// name after, in byte order. It omits the waiting revisions.
 func (s *Store) Reports(index Index, prefix, after string, limit int) []Report {
 	tasks := [...]*btree.Map[string, *Task]{All: &s.tasks, Scheduled: &s.scheduled, Unresolved: &s.failed}[index]
-	return list(tasks, prefix, after, limit, s.report)
+	var out []Report
+	tasks.Ascend(max(prefix, after), func(name string, x *Task) bool {
+		if len(out) >= limit || !strings.HasPrefix(name, prefix) {
+			return false
+		}
+		if name > after {
+			out = append(out, s.report(x))
+		}
+		return true
+	})
+	return out
 }
 
 func (s *Store) report(x *Task) Report {
