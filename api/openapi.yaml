@@ -1967,6 +1967,14 @@ paths:
         ask and what their clocks say. A retry with the same `key` is idempotent.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
+        - name: Task-Reserve
+          in: header
+          description: |-
+            Asks for a reserved claim, whose work starts only after a renewal with `start` has
+            succeeded. A claim that fails or expires before that uses no attempt, and outdates no
+            revision. Below cluster version 6, the header is ignored.
+          schema:
+            type: boolean
         - name: Task-Start-Within
           in: header
           description: |-
@@ -2275,12 +2283,6 @@ paths:
                 error:
                   type: string
                   description: The error, in up to 16 KiB of text.
-                not_started:
-                  type: boolean
-                  default: false
-                  description: |-
-                    The work never began. The attempt does not count towards `max_attempts`, causes
-                    no `retry_delay`, and is not recorded in the history.
                 session:
                   $ref: "#/components/schemas/Key"
                   description: |-
@@ -2362,6 +2364,10 @@ paths:
                   type: string
                   description: |-
                     A progress report in up to 16 KiB of text. It replaces the previous report.
+                start:
+                  type: boolean
+                  default: false
+                  description: Starts the work of a reserved claim; see `Task-Reserve`.
                 session:
                   $ref: "#/components/schemas/Key"
                   description: |-
@@ -5142,6 +5148,10 @@ components:
         - $ref: "#/components/schemas/Claimed"
         - $ref: "#/components/schemas/Task"
         - $ref: "#/components/schemas/Outdated"
+    Reserved:
+      type: boolean
+      const: true
+      description: Present if the claim is reserved, and its work has not started; see `Task-Reserve`.
     Claimed:
       type: object
       required: [name, status, key, token, attempt, ttl, expires_in, waited]
@@ -5161,6 +5171,8 @@ components:
           description: The number of this attempt within the run, starting at 1.
         revision:
           $ref: "#/components/schemas/Revision"
+        reserved:
+          $ref: "#/components/schemas/Reserved"
         ttl:
           $ref: "#/components/schemas/TTL"
         expires_in:
@@ -5222,6 +5234,8 @@ components:
           description: The number of attempts started in this run, including a running one.
         revision:
           $ref: "#/components/schemas/Revision"
+        reserved:
+          $ref: "#/components/schemas/Reserved"
         skipped:
           type: boolean
           const: true
@@ -5420,8 +5434,8 @@ components:
         another lock), `asked`, `limit_set`, `limit_removed` and `reset`.
 
         Task events are `task_claimed`, `task_progress`, `task_done`, `task_failed` (an attempt
-        failed), `task_lost` (the claim expired), `task_taken_back` (an unused claim was
-        revoked), `task_settled` and `task_forgotten`.
+        failed), `task_lost` (the claim expired), `task_taken_back` (a claim ended before
+        its work started), `task_settled` and `task_forgotten`.
 
         Ignore unknown kinds; more may be added. The `missed` event has only `detail`.
       properties:

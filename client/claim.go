@@ -13,11 +13,12 @@ import (
 // Claim is the exclusive right to work on a task. Like a lease, it is renewed in the background.
 // [Client.Claim] returns a claim, and [Client.Once] passes one to its function.
 type Claim struct {
-	client  *Client
-	name    string
-	body    claimBody
-	token   uint64
-	renewer *renewer
+	client   *Client
+	name     string
+	body     claimBody
+	token    uint64
+	renewer  *renewer
+	reserved bool // the server granted the claim as reserved
 
 	// Attempt is the number of this attempt within the current run, starting at 1.
 	Attempt int
@@ -56,6 +57,7 @@ func (c *Claim) GoString() string { return c.String() }
 type renewTaskBody struct {
 	Key      string `json:"key"`
 	Progress string `json:"progress,omitempty"`
+	Start    bool   `json:"start,omitempty"`
 }
 
 func (c *Claim) renew(ctx context.Context, until instant, use func(instant, *granted)) result {
@@ -64,17 +66,26 @@ func (c *Claim) renew(ctx context.Context, until instant, use func(instant, *gra
 
 // Progress publishes a progress report of at most 16 KiB. It also renews the claim.
 func (c *Claim) Progress(ctx context.Context, text string) error {
-	return wrap("report progress", c.progress(ctx, text))
+	return wrap("report progress", c.renewNow(ctx, renewTaskBody{Key: c.body.Key, Progress: text}))
 }
 
-func (c *Claim) progress(ctx context.Context, text string) error {
+// Start tells the server that the work of a claim made with [Reserve] starts. If it returns an
+// error, do not start the work. For other claims, it does nothing.
+func (c *Claim) Start(ctx context.Context) error {
+	if !c.reserved {
+		return nil
+	}
+	return wrap("start "+c.String(), c.renewNow(ctx, renewTaskBody{Key: c.body.Key, Start: true}))
+}
+
+func (c *Claim) renewNow(ctx context.Context, body renewTaskBody) error {
 	ctx, end, err := c.client.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
 	until := c.client.clock.now().add(c.renewer.remaining())
-	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", renewTaskBody{Key: c.body.Key, Progress: text}, until, c.renewer.extend)
+	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", body, until, c.renewer.extend)
 	return res.asError()
 }
 

@@ -234,10 +234,14 @@ func (c *Client) pollTask(ctx context.Context, name string, o *taskOptions, body
 	b.Wait, b.Poll = inSeconds(left), inSeconds(poll)
 	r := &request{
 		method: http.MethodPost, path: taskPath(name), body: toJSON(b), serverWait: serverWait(left, poll), retryTimeout: c.config.retryTimeout,
-		waits: waits,
+		waits: waits, header: map[string]string{},
 	}
-	if o.startWithin > 0 { // a header, because older servers reject unknown fields
-		r.header = map[string]string{"Task-Start-Within": strconv.FormatFloat(o.startWithin.Seconds(), 'f', -1, 64)}
+	// These options are headers, because older servers reject unknown fields.
+	if o.startWithin > 0 {
+		r.header["Task-Start-Within"] = strconv.FormatFloat(o.startWithin.Seconds(), 'f', -1, 64)
+	}
+	if o.reserve {
+		r.header["Task-Reserve"] = "true"
 	}
 	if waits.isQueued() {
 		c.persist(r, waits.ttl)
@@ -290,7 +294,7 @@ func (a *taskResponse) outcome() (*Done, error) {
 func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
 	claim := &Claim{
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
-		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision,
+		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision, reserved: a.Reserved,
 	}
 	claim.renewer = c.newRenewer(callerCtx, claim)
 	claim.renewer.renew = claim.renew

@@ -158,7 +158,8 @@ type TaskInfo struct {
 	Name        string
 	Status      string
 	Attempt     int    // number of attempts started
-	Revision    uint64 // the highest revision that has started; 0 if there is none
+	Revision    uint64 // the highest revision that has started or is reserved; 0 if there is none
+	Reserved    bool   // the claimant has yet to start its work; see [Reserve]
 	MaxAttempts int    // 0 for no limit
 	AtMostOnce  bool
 	Token       uint64        // fencing token of the latest attempt

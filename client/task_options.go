@@ -15,6 +15,7 @@ type taskOptions struct {
 	maxAttempts  int
 	retryDelay   time.Duration
 	atMostOnce   bool
+	reserve      bool
 	every        time.Duration
 	cron, zone   string
 	atLeast      time.Duration
@@ -90,6 +91,11 @@ func AtLeast(d time.Duration) TaskOption { return taskOption(func(o *taskOptions
 // remembers that revision for as long as it keeps the record ([Keep]). Revision cannot be combined
 // with [Every], [Cron] or [AtLeast].
 func Revision(n uint64) TaskOption { return taskOption(func(o *taskOptions) { o.revision = &n }) }
+
+// Reserve is for a caller that needs something else, such as a lock, between its claim and the work.
+// It must call [Claim.Start] before the work. A claim that fails or is lost before that uses no
+// attempt, and its [Revision] outdates no other. Below cluster version 6, Reserve has no effect.
+func Reserve() TaskOption { return taskOption(func(o *taskOptions) { o.reserve = true }) }
 
 type claimBody struct {
 	TTL          seconds  `json:"ttl,omitempty"`

@@ -62,7 +62,7 @@ func everyKind() []*Command {
 			Stamp: proto.Uint64(7), IfMetadata: proto.String("m"), Touch: true,
 		}}}),
 		FromClaimTask(&ClaimTask{Name: "t", Key: key, Ttl: 1, SlotEnd: 2, Schedule: &TaskSchedule{Cron: "@daily", Zone: "UTC", OverdueAfter: 3}}),
-		FromFinishTask(&FinishTask{Name: "t", Key: key, Failed: true, NotStarted: true}),
+		FromClaimTask(&ClaimTask{Name: "t", Key: key, Ttl: 1, Reserve: true}), FromRenewTask(&RenewTask{Name: "t", Key: key, Start: true}),
 		FromResetLock(&ResetLock{Name: "db"}), FromEndSessions(&EndSessions{AccessToken: "ci"}),
 	)
 }

@@ -1888,7 +1888,9 @@ type ClaimTask struct {
 	// 0 means none.
 	Revision uint64 `protobuf:"varint,17,opt,name=revision,proto3" json:"revision,omitempty"`
 	// The schedule from which the proposer computed the period.
-	Schedule      *TaskSchedule `protobuf:"bytes,18,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Schedule *TaskSchedule `protobuf:"bytes,18,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// The work does not start until RenewTask says so.
+	Reserve       bool `protobuf:"varint,19,opt,name=reserve,proto3" json:"reserve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2049,6 +2051,13 @@ func (x *ClaimTask) GetSchedule() *TaskSchedule {
 	return nil
 }
 
+func (x *ClaimTask) GetReserve() bool {
+	if x != nil {
+		return x.Reserve
+	}
+	return false
+}
+
 // TaskSchedule says when the runs of a task are due. The lock table stores and compares it, but
 // never evaluates it.
 type TaskSchedule struct {
@@ -2137,11 +2146,9 @@ type FinishTask struct {
 	Key    string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Failed bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The result, or the error message.
-	Text    string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	Session string `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
-	Request uint64 `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
-	// With `failed`: the work never began, so the attempt does not count.
-	NotStarted    bool `protobuf:"varint,7,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"`
+	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Session       string `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
+	Request       uint64 `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2218,13 +2225,6 @@ func (x *FinishTask) GetRequest() uint64 {
 	return 0
 }
 
-func (x *FinishTask) GetNotStarted() bool {
-	if x != nil {
-		return x.NotStarted
-	}
-	return false
-}
-
 // RenewTask restarts the TTL of the session that owns a task claim.
 type RenewTask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2233,9 +2233,11 @@ type RenewTask struct {
 	// 0 keeps the current TTL.
 	Ttl int64 `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	// If set, replaces the previous progress report.
-	Progress      *string `protobuf:"bytes,4,opt,name=progress,proto3,oneof" json:"progress,omitempty"`
-	Session       string  `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
-	Request       uint64  `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
+	Progress *string `protobuf:"bytes,4,opt,name=progress,proto3,oneof" json:"progress,omitempty"`
+	Session  string  `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
+	Request  uint64  `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
+	// Starts the work of a reserved claim.
+	Start         bool `protobuf:"varint,7,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2310,6 +2312,13 @@ func (x *RenewTask) GetRequest() uint64 {
 		return x.Request
 	}
 	return 0
+}
+
+func (x *RenewTask) GetStart() bool {
+	if x != nil {
+		return x.Start
+	}
+	return false
 }
 
 // ForgetTask deletes the record of a task. Deleting a running task requires `token`.
@@ -4923,6 +4932,7 @@ type TaskTerms struct {
 	Revision    uint64                 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
 	// The waiter's schedule is not that of the current run.
 	OtherSchedule bool `protobuf:"varint,7,opt,name=other_schedule,json=otherSchedule,proto3" json:"other_schedule,omitempty"`
+	Reserved      bool `protobuf:"varint,8,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5006,6 +5016,13 @@ func (x *TaskTerms) GetOtherSchedule() bool {
 	return false
 }
 
+func (x *TaskTerms) GetReserved() bool {
+	if x != nil {
+		return x.Reserved
+	}
+	return false
+}
+
 // TaskRecord is one task, with the terms of its newest claim.
 type TaskRecord struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -5042,7 +5059,9 @@ type TaskRecord struct {
 	Revision      uint64 `protobuf:"varint,25,opt,name=revision,proto3" json:"revision,omitempty"`
 	ClaimRevision uint64 `protobuf:"varint,26,opt,name=claim_revision,json=claimRevision,proto3" json:"claim_revision,omitempty"`
 	// Absent for a task that has had neither a schedule nor a revision.
-	Series        *TaskSeries `protobuf:"bytes,27,opt,name=series,proto3" json:"series,omitempty"`
+	Series *TaskSeries `protobuf:"bytes,27,opt,name=series,proto3" json:"series,omitempty"`
+	// The claimant has not started its work.
+	Reserved      bool `protobuf:"varint,28,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5264,6 +5283,13 @@ func (x *TaskRecord) GetSeries() *TaskSeries {
 		return x.Series
 	}
 	return nil
+}
+
+func (x *TaskRecord) GetReserved() bool {
+	if x != nil {
+		return x.Reserved
+	}
+	return false
 }
 
 // TaskSeries is what a task with a schedule or revisions remembers beyond its current run. The
@@ -6297,7 +6323,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"F\n" +
 	"\vEndSessions\x12!\n" +
 	"\faccess_token\x18\x01 \x01(\tR\vaccessToken\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\tR\x05after\"\x92\x04\n" +
+	"\x05after\x18\x02 \x01(\tR\x05after\"\xb2\x04\n" +
 	"\tClaimTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -6321,13 +6347,14 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"request_id\x18\x0f \x01(\x06R\trequestId\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\x04R\arequest\x12 \n" +
 	"\brevision\x18\x11 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12C\n" +
-	"\bschedule\x18\x12 \x01(\v2!.doubledutch.command.TaskScheduleB\x04\x88\xb5\x18\x06R\bschedule\"\x94\x01\n" +
+	"\bschedule\x18\x12 \x01(\v2!.doubledutch.command.TaskScheduleB\x04\x88\xb5\x18\x06R\bschedule\x12\x1e\n" +
+	"\areserve\x18\x13 \x01(\bB\x04\x88\xb5\x18\x06R\areserve\"\x94\x01\n" +
 	"\fTaskSchedule\x12\x14\n" +
 	"\x05every\x18\x01 \x01(\x03R\x05every\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x12\n" +
 	"\x04zone\x18\x03 \x01(\tR\x04zone\x12!\n" +
 	"\fstart_within\x18\x04 \x01(\x03R\vstartWithin\x12#\n" +
-	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\xb9\x01\n" +
+	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\x92\x01\n" +
 	"\n" +
 	"FinishTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -6335,16 +6362,15 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x06failed\x18\x03 \x01(\bR\x06failed\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
 	"\asession\x18\x05 \x01(\tR\asession\x12\x18\n" +
-	"\arequest\x18\x06 \x01(\x04R\arequest\x12%\n" +
-	"\vnot_started\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\n" +
-	"notStarted\"\xa5\x01\n" +
+	"\arequest\x18\x06 \x01(\x04R\arequest\"\xc1\x01\n" +
 	"\tRenewTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
 	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\x12\x1f\n" +
 	"\bprogress\x18\x04 \x01(\tH\x00R\bprogress\x88\x01\x01\x12\x18\n" +
 	"\asession\x18\x05 \x01(\tR\asession\x12\x18\n" +
-	"\arequest\x18\x06 \x01(\x04R\arequestB\v\n" +
+	"\arequest\x18\x06 \x01(\x04R\arequest\x12\x1a\n" +
+	"\x05start\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\x05startB\v\n" +
 	"\t_progress\"6\n" +
 	"\n" +
 	"ForgetTask\x12\x12\n" +
@@ -6571,7 +6597,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"FirstGrant\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
-	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\xef\x01\n" +
+	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\x91\x02\n" +
 	"\tTaskTerms\x12\x12\n" +
 	"\x04keep\x18\x01 \x01(\x03R\x04keep\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x1f\n" +
@@ -6581,7 +6607,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"atMostOnce\x12\x19\n" +
 	"\bat_least\x18\x05 \x01(\x03R\aatLeast\x12 \n" +
 	"\brevision\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12+\n" +
-	"\x0eother_schedule\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\rotherSchedule\"\xdb\x06\n" +
+	"\x0eother_schedule\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\rotherSchedule\x12 \n" +
+	"\breserved\x18\b \x01(\bB\x04\x88\xb5\x18\x06R\breserved\"\xfd\x06\n" +
 	"\n" +
 	"TaskRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -6614,7 +6641,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\blast_run\x18\x18 \x01(\x03R\alastRun\x12 \n" +
 	"\brevision\x18\x19 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12+\n" +
 	"\x0eclaim_revision\x18\x1a \x01(\x04B\x04\x88\xb5\x18\x05R\rclaimRevision\x12=\n" +
-	"\x06series\x18\x1b \x01(\v2\x1f.doubledutch.command.TaskSeriesB\x04\x88\xb5\x18\x06R\x06series\"\xe0\x01\n" +
+	"\x06series\x18\x1b \x01(\v2\x1f.doubledutch.command.TaskSeriesB\x04\x88\xb5\x18\x06R\x06series\x12 \n" +
+	"\breserved\x18\x1c \x01(\bB\x04\x88\xb5\x18\x06R\breserved\"\xe0\x01\n" +
 	"\n" +
 	"TaskSeries\x12@\n" +
 	"\tschedules\x18\x01 \x03(\v2\".doubledutch.command.KnownScheduleR\tschedules\x120\n" +

@@ -37,6 +37,7 @@ type chkTask struct {
 	ran        bool
 	lastRun    Time
 	forgotten  bool
+	reserved   bool // the claim is not known to have started
 	completion int
 	revision   uint64
 	replaced   *chkTask // the state before the current revision started
@@ -183,6 +184,7 @@ func (hc *historyChecker) taskClaimed(x *chkTask, e Event, cmds []*command.Comma
 	}
 	x.status, x.terms, x.token, x.delayed = TaskRunning, a, e.Token, false
 	x.slotStart, x.scheduled = e.Task.SlotStart, e.Task.SlotEnd != 0
+	x.reserved = e.Task.Reserved
 	hc.lastToken = e.Token
 	delete(hc.place, chkKey{e.Key, chkTaskMark + e.Lock})
 	hc.live[chkKey{e.Key, chkTaskMark + e.Lock}] = &chkLease{chkTaskMark + e.Lock, Exclusive, 0, e.Token, e.Deadline, hc.now, session, 0, Permits{}, false}
@@ -274,6 +276,8 @@ func (hc *historyChecker) attemptEnded(x *chkTask, e Event, cmds []*command.Comm
 	}
 	if e.Kind != EventTaskTakenBack {
 		hc.spend(e.Key)
+	} else if x.reserved {
+		hc.spend(Key{}) // its key is spent unless the claim was abandoned
 	}
 	x.status, x.ended, x.delayed = TaskOpen, hc.now, true
 	usedUp := x.terms.GetMaxAttempts() > 0 && x.attempts >= x.terms.GetMaxAttempts()
@@ -326,7 +330,7 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 			return fmt.Errorf("S5: lost early")
 		}
 	case EventTaskTakenBack:
-		if _, abandoned := hc.releasedBy(cmds, e.Key, "", h.session, 0); !abandoned {
+		if _, abandoned := hc.releasedBy(cmds, e.Key, "", h.session, 0); !abandoned && !x.reserved {
 			return fmt.Errorf("S4: revoked without an Abandon")
 		}
 	}
@@ -398,6 +402,9 @@ func (hc *historyChecker) taskOutcome(c *command.Command, o Outcome, events []Ev
 	}
 	if r := c.GetRenewTask(); r != nil && o.Code == Renewed {
 		if k, ok := ParseKey(r.GetKey()); ok {
+			if r.GetStart() && r.GetRequest() == 0 && !mentions(events, k) {
+				hc.task(r.GetName()).reserved = false
+			}
 			return hc.renewed(k, chkTaskMark+r.GetName(), o, events, r.GetRequest() != 0)
 		}
 	}

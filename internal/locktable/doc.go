@@ -329,6 +329,13 @@
 // its attempt ends. Meanwhile no waiter is dismissed, and a lower revision may still wait unless
 // the previous run had outdated it. If the claim is revoked, the previous run is restored.
 //
+// # Reserved claims
+//
+// A claim with Reserve stays unconfirmed until a RenewTask with Start, which its client must see
+// succeed before it starts the work. If the claim ends earlier, other than by completing the task,
+// it counts as revoked (EventTaskTakenBack), but spends its key. A lower revision that could wait
+// for a reserved claim is NotClaimable instead of Outdated if it does not wait.
+//
 // # Run history
 //
 // A task with a schedule or revisions keeps its last task.MaxRuns runs, including revisions that

@@ -40,7 +40,7 @@ func (g *generator) claimTask() *command.Command {
 	a := &command.ClaimTask{
 		Name: pick(g.c, testTasks), Key: g.key(), Wait: pick(g.c, []int64{0, -1, -1, 2e9, 3e9, 5e9, 8e9}), Owner: g.text(),
 		RequestId: uint64(g.c.Intn(3)), Keep: pick(g.c, []int64{0, -1, 1e9, 2e9, 4e9}), MaxAttempts: uint32(g.c.Intn(4)),
-		RetryDelay: pick(g.c, []int64{0, 0, 1e9, 2e9}), AtMostOnce: g.c.Intn(4) == 0,
+		RetryDelay: pick(g.c, []int64{0, 0, 1e9, 2e9}), AtMostOnce: g.c.Intn(4) == 0, Reserve: g.m.level >= 6 && g.c.Intn(4) == 0,
 	}
 	if g.c.Intn(8) > 3 && (len(g.m.sessions) > 0 || g.c.Intn(8) == 0) {
 		a.Session, a.Request = g.session(), g.number()
@@ -150,7 +150,7 @@ func (g *generator) finishTask() *command.Command {
 
 func (g *generator) renewTask() *command.Command {
 	name, key, session := g.pickTask()
-	r := &command.RenewTask{Name: name, Key: key, Ttl: g.sometimes(g.duration(8, 30))}
+	r := &command.RenewTask{Name: name, Key: key, Ttl: g.sometimes(g.duration(8, 30)), Start: g.m.level >= 6 && g.c.Intn(2) == 0}
 	if g.c.Intn(2) == 0 {
 		r.Progress = proto.String(g.result())
 	}

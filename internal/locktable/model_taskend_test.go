@@ -12,8 +12,11 @@ import (
 // endAttempt is called after the task claim c has been removed.
 func (m *model) endAttempt(c *mClaim, kind EventKind) {
 	x := m.taskOf(c)
+	if x.reserved && kind != EventTaskDone {
+		kind = EventTaskTakenBack
+	}
 	replaced := x.replaced
-	x.replaced = nil
+	x.replaced, x.reserved = nil, false
 	x.owner, x.meta, x.ended = m.effectiveOwner(c), c.meta, m.now
 	usedUp := x.terms.GetMaxAttempts() > 0 && x.attempts >= x.terms.GetMaxAttempts()
 	switch {
@@ -159,9 +162,7 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 		x.text, x.finisher, x.finisherFailed = f.GetText(), f.GetKey(), f.GetFailed()
 		m.drop(c)
 		kind := EventTaskDone
-		if f.GetFailed() && f.GetNotStarted() {
-			kind = EventTaskTakenBack
-		} else if f.GetFailed() {
+		if f.GetFailed() {
 			kind = EventTaskFailed
 		}
 		m.endAttempt(c, kind)
@@ -204,7 +205,9 @@ func (m *model) renewTask(r *command.RenewTask) Outcome {
 			return Outcome{Code: TooMuchText}
 		}
 		o := m.renewClaim(c, r.GetTtl())
-		x.replaced = nil
+		if r.GetStart() || !x.reserved {
+			x.replaced, x.reserved = nil, false
+		}
 		m.dismissAll(x, EventTaskOutdated, x.outdates)
 		if r.Progress != nil && r.GetProgress() != x.progress {
 			x.progress = r.GetProgress()
@@ -299,6 +302,7 @@ func (m *model) runInfo(of *mTask, x *mRun) *TaskInfo {
 		Name: of.name, Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.GetMaxAttempts(), Token: x.token,
 		AtMostOnce: x.terms.GetAtMostOnce(), Owner: x.owner, Metadata: x.meta, Text: x.text, Progress: x.progress, Since: x.since,
 		Ended: x.ended, SlotStart: x.slot.start, SlotEnd: x.slot.end, Waiters: len(m.waitersFor(of)), Revision: x.revision,
+		Reserved: x.reserved,
 	}
 	if c := m.claimant(of); c != nil && x.status == TaskRunning {
 		i.Owner, i.Metadata = m.effectiveOwner(c), c.meta

@@ -31,6 +31,7 @@ type mRun struct {
 	status         TaskStatus
 	attempts       uint32
 	terms          *command.ClaimTask // the newest claim
+	reserved       bool
 	token          uint64
 	revision       uint64
 	slot           mSlot
@@ -252,7 +253,7 @@ func (m *model) blankTask(name string) *mTask {
 func (m *model) claimRecord(x *mTask, a *command.ClaimTask) Outcome {
 	if revision := a.GetRevision(); revision > 0 && revision < x.revision {
 		mayStillRun := x.replaced != nil && revision >= x.replaced.revision
-		if mayStillRun && a.GetWait() != 0 {
+		if mayStillRun && (a.GetWait() != 0 || x.reserved) {
 			return m.queueForTask(x, a)
 		}
 		return m.aboutTask(Outdated, a)
@@ -349,7 +350,7 @@ func (m *model) claimed(c *mClaim) Outcome {
 // schedule's run.
 func (m *model) beginAttempt(x *mTask, c *mClaim, otherSchedule bool) {
 	if revision := c.asked.GetRevision(); revision > x.revision {
-		if before := x.mRun; m.level >= 6 && c.requestID != 0 {
+		if before := x.mRun; m.level >= 6 && (c.requestID != 0 || c.asked.GetReserve()) {
 			x.replaced = &before
 		}
 		x.revision, x.attempts, x.text = revision, 0, ""
@@ -362,6 +363,7 @@ func (m *model) beginAttempt(x *mTask, c *mClaim, otherSchedule bool) {
 	}
 	x.status, x.terms, x.token, x.since, x.ended = TaskRunning, c.asked, c.token, m.now, 0
 	x.owner, x.meta, x.progress = "", "", ""
+	x.reserved = c.asked.GetReserve()
 	x.attempts++
 	m.until(x, 0)
 	m.taskEvent(EventTaskClaimed, c)

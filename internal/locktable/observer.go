@@ -108,7 +108,7 @@ func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
 	if s := c.Session(); s != nil {
 		repliesOf(s).markSpent(c.Key())
 	}
-	if t.level >= 6 && (h == grant.Finished || h == grant.Failed || h == grant.NotStarted) {
+	if t.level >= 6 && (h == grant.Finished || h == grant.Failed) {
 		t.spend(c.Key(), finishMark(c.Lock().Name(), h != grant.Finished))
 		return
 	}

@@ -28,16 +28,17 @@ func (p *options) taskCommand(verb string, word func(int) string) *command.Comma
 			Keep: p.seconds("keep"), MaxAttempts: uint32(p.number("attempts")), RetryDelay: p.seconds("retry"),
 			AtMostOnce: p.number("at-most-once") > 0, AtLeast: p.seconds("at-least"), SlotStart: p.seconds("from"),
 			SlotEnd: p.seconds("to"), Owner: p.take("owner"), Metadata: p.take("metadata"), RequestId: p.number("via"), Revision: p.number("revision"),
-			Request: p.number("request"),
+			Request: p.number("request"), Reserve: p.number("reserve") > 0,
 		})
 	case "task finish", "task fail":
 		return command.FromFinishTask(&command.FinishTask{
 			Key: pad(word(0)), Name: word(1), Failed: verb == "task fail", Text: p.take("text"), Session: pad(p.take("session")),
-			Request: p.number("request"), NotStarted: p.number("not-started") > 0,
+			Request: p.number("request"),
 		})
 	case "task renew":
 		r := &command.RenewTask{
 			Key: pad(word(0)), Name: word(1), Ttl: p.seconds("ttl"), Session: pad(p.take("session")), Request: p.number("request"),
+			Start: p.number("start") > 0,
 		}
 		if _, ok := p.opt["progress"]; ok {
 			r.Progress = proto.String(p.take("progress"))
@@ -73,6 +74,9 @@ func showTask(x TaskInfo) string {
 	}
 	if x.AtMostOnce {
 		b.WriteString(" at-most-once")
+	}
+	if x.Reserved {
+		b.WriteString(" reserved")
 	}
 	optional := func(name, value string) {
 		if value != "" {

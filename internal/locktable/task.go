@@ -58,16 +58,16 @@ func (t observer) attemptStarted(c *grant.Claim) {
 
 // attemptEnded records that the claim c has ended.
 func (t observer) attemptEnded(c *grant.Claim, h grant.EndReason, spent bool) {
-	kind, counts := EventTaskLost, spent && h != grant.NotStarted
+	kind, counts := EventTaskLost, spent && (h == grant.Finished || !t.tasks.Of(c.Lock()).Reserved())
 	switch {
 	case h == grant.Broken:
 		return // the record is being deleted; see Deleting
+	case !counts:
+		kind = EventTaskTakenBack
 	case h == grant.Finished:
 		kind = EventTaskDone
 	case h == grant.Failed:
 		kind = EventTaskFailed
-	case !counts:
-		kind = EventTaskTakenBack
 	}
 	// A revoked revision returns the record to its previous owner.
 	t.addUsage(ownerName(c), quotaUsage{tasks: -1})

@@ -60,21 +60,11 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 		if o := t.checkReplacement(x.Text(), f.GetText()); o != nil {
 			return *o
 		}
-		t.tasks.Finish(x, endReasonOf(f), f.GetText())
+		t.tasks.Finish(x, f.GetFailed(), f.GetText())
 		o := Outcome{Code: Finished, Task: t.tasks.Info(x)}
 		t.tasks.Serve(x.Lock())
 		return o
 	})
-}
-
-func endReasonOf(f *command.FinishTask) grant.EndReason {
-	switch {
-	case !f.GetFailed():
-		return grant.Finished
-	case f.GetNotStarted():
-		return grant.NotStarted
-	}
-	return grant.Failed
 }
 
 // retriedFinish handles a FinishTask whose key holds no claim. It succeeds if it is a retry.
@@ -125,7 +115,9 @@ func (t *Table) renewTask(r *command.RenewTask) Outcome {
 			return *o
 		}
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
-		t.tasks.Confirm(x)
+		if r.GetStart() || !x.Reserved() {
+			t.tasks.Confirm(x)
+		}
 		if r.Progress != nil && r.GetProgress() != x.Progress() {
 			t.tasks.SetProgress(x, r.GetProgress())
 			t.emitClaim(c, EventTaskProgress)

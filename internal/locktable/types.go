@@ -298,7 +298,7 @@ const (
 	EventTaskFailed
 	// EventTaskLost means that the claimant's session ended before the attempt did.
 	EventTaskLost
-	// EventTaskTakenBack means that a claim was revoked or given back. It is not counted as an
+	// EventTaskTakenBack means that a claim was revoked, or ended while reserved. It is not counted as an
 	// attempt.
 	EventTaskTakenBack
 	// EventTaskSettled means that an operator resolved the task.

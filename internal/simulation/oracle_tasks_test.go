@@ -15,6 +15,7 @@ func taskLock(name string) string { return "task " + name }
 type taskRecord struct {
 	claimant string // empty if it is not claimed
 	token    uint64
+	started  uint64 // the fencing token of the latest reserved claim that has started
 	attempts uint32
 	over     locktable.TaskStatus // 0 if it can be claimed
 	text     string
@@ -35,6 +36,9 @@ func (oc *oracle) logTask(i int, c *command.Command, l *logged, o locktable.Outc
 		r := c.GetRenewTask()
 		oc.renewals[r.GetTtl()] = append(oc.renewals[r.GetTtl()], l)
 		oc.recordRenewal(i, r.GetKey(), l, o)
+		if x := oc.tasks[r.GetName()]; x != nil && r.GetStart() && o.Code == locktable.Renewed {
+			x.started = o.Task.Token
+		}
 	case c.GetFinishTask() != nil:
 		f := c.GetFinishTask()
 		oc.releases[f.GetKey()] = append(oc.releases[f.GetKey()], l)
@@ -119,6 +123,9 @@ func (oc *oracle) attemptEnded(i int, x *taskRecord, f *keyRecord, e locktable.E
 	if x.claimant != f.key || x.token != e.Token {
 		oc.world.violated("S12", "entry %d ends (%d) task %s for a key that is not its claimant", oc.entries[i].index, e.Kind, e.Lock)
 	}
+	if e.Kind == locktable.EventTaskTakenBack && e.Token == x.started {
+		oc.world.violated("S12", "entry %d undoes an attempt of task %s that has started", oc.entries[i].index, e.Lock)
+	}
 	x.claimant = ""
 	if g := f.live(); g != nil {
 		g.end, g.how = oc.entries[i].first, e.Kind
@@ -182,8 +189,8 @@ func (w *world) checkTasks(byLock map[string][]*keyUse) {
 	w.checkOnce(byLock)
 }
 
-// checkOnce checks at-most-once tasks that no operator has settled. A claimant that did not report
-// a failure was the last one.
+// checkOnce checks at-most-once tasks that no operator has settled. A claimant that started and
+// did not report a failure was the last one.
 func (w *world) checkOnce(byLock map[string][]*keyUse) {
 	for lock, cs := range byLock {
 		if !strings.HasPrefix(lock, taskLock("o")) || slices.Contains(w.oracle.history.settled, lock) {
@@ -191,7 +198,7 @@ func (w *world) checkOnce(byLock map[string][]*keyUse) {
 		}
 		for _, c := range cs {
 			for _, d := range cs {
-				if c.token != 0 && !c.ack.IsZero() && d.token > c.token && !c.task.reported {
+				if c.token != 0 && !c.ack.IsZero() && d.token > c.token && !c.task.reported && !c.task.reserved {
 					w.violated("S12", "task %s was given out with token %d after its claimant with %d was lost", c.task.name, d.token, c.token)
 				}
 			}

@@ -22,6 +22,7 @@ type taskUse struct {
 	revision       uint64 // 0 if it has none
 	text           string
 	done, reported bool // the reported result, and whether it was reported
+	reserved       bool // the claim is reserved, and no start has been acknowledged
 }
 
 // taskSighting is the state of a task as observed at some time between begin and end.
@@ -53,9 +54,10 @@ func (c *client) runTask(x *taskUse) {
 	c.oracle.history.begin(m)
 	ttl := c.duration(time.Second, 4*time.Second)
 	most, once := taskOptions(x.name)
+	x.reserved = c.chance(30)
 	a := &command.ClaimTask{
 		Name: x.name, Key: m.key, Ttl: int64(ttl), Owner: m.key, MaxAttempts: most, AtMostOnce: once, Keep: -1,
-		RetryDelay: int64(c.duration(0, 2*time.Second)), Revision: x.revision,
+		RetryDelay: int64(c.duration(0, 2*time.Second)), Revision: x.revision, Reserve: x.reserved,
 	}
 	if !strings.HasPrefix(x.name, permanentPrefix) {
 		a.Keep = int64(taskRetention)
@@ -79,7 +81,7 @@ func (c *client) runTask(x *taskUse) {
 		m.leaving(time.Now()) // releasing the lock key abandons the attempt
 		c.releaseOnce(&keyUse{key: m.key, lock: m.lock, task: x})
 	default:
-		c.report(m, n < 8)
+		c.report(m, n < 8 && !x.reserved)
 	}
 }
 
@@ -132,15 +134,20 @@ func (h *history) sighted(s *taskSighting) {
 	h.sightings = append(h.sightings, s)
 }
 
-// renewTask reports progress, and returns false if the claim is lost.
+// renewTask reports progress, and may start a reserved claim. It returns false if the claim is lost.
 func (c *client) renewTask(m *keyUse, ttl time.Duration) bool {
 	ctx, cancel := within(ttl)
 	defer cancel()
 	progress := "half"
 	ren := &command.RenewTask{Name: m.task.name, Key: m.key, Ttl: c.oracle.uniqueTTL(ttl), Progress: &progress}
+	ren.Start = m.task.reserved && c.chance(60)
 	r := &attempt{op: opRenew, sent: time.Now(), ttl: ren.Ttl}
 	r.response, r.process = c.propose(ctx, c.pick(), command.FromRenewTask(ren))
 	c.finish(m, r)
+	if ren.Start && r.err == nil && r.out.Code == locktable.Renewed {
+		m.task.reserved = false
+		c.count.add("reserved claims started", 1)
+	}
 	return r.err != nil || r.out.Code == locktable.Renewed
 }
 

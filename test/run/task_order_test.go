@@ -3,17 +3,27 @@
 package run
 
 import (
+	"syscall"
 	"testing"
 )
 
 // These tests cover the order in which "run" takes its lock and claims its task.
 
-func awaitTask(t *testing.T, address, status string, waiters int) {
+func awaitReservation(t *testing.T, address string, revision uint64, waiters int) {
 	t.Helper()
 	c := newClient(t, address)
-	eventually(t, "the task is "+status, func() bool {
+	eventually(t, "the task is reserved", func() bool {
 		info, err := c.Task(t.Context(), "job")
-		return err == nil && info.Status == status && info.QueueLength == waiters
+		return err == nil && info.Reserved && info.Revision == revision && info.QueueLength == waiters
+	})
+}
+
+func awaitLockWaiter(t *testing.T, address string) {
+	t.Helper()
+	c := newClient(t, address)
+	eventually(t, "a job waits for the lock", func() bool {
+		info, err := c.Get(t.Context(), "prod")
+		return err == nil && info.QueueLength == 1
 	})
 }
 
@@ -22,11 +32,53 @@ func TestOnlyTheNewestRevisionWaitsForTheLock(t *testing.T) {
 	_, address := serve(t, "127.0.0.1:0")
 	release := hold(t, address, "prod")
 	stale := runScript(t, address, "prod --once job --revision 1 --skipped-exit-code 75", "echo started")
-	awaitTask(t, address, "running", 0)
+	awaitReservation(t, address, 1, 0)
 	newest := runScript(t, address, "prod --once job --revision 2 --head-start 1h", "echo started with $DOUBLEDUTCH_LOCK")
-	stale.ends(75, "outdated: revision 2")
+	awaitReservation(t, address, 2, 1)
 	release()
 	newest.ends(0, "started with prod")
+	stale.ends(75, "outdated: revision 2")
+}
+
+func TestOlderRevisionRunsIfTheNewestNeverGetsTheLock(t *testing.T) {
+	t.Parallel()
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		t.Run(signal.String(), func(t *testing.T) {
+			t.Parallel()
+			_, address := serve(t, "127.0.0.1:0")
+			release := hold(t, address, "prod")
+			newest := runScript(t, address, "prod --once job --revision 2 --ttl 5s --at-most-once", "echo started")
+			awaitReservation(t, address, 2, 0)
+			runScript(t, address, "prod --once job --revision 1 --nonblock", "echo started").ends(1, "the task is running")
+			older := runScript(t, address, "prod --once job --revision 1", "echo started")
+			awaitReservation(t, address, 2, 1)
+			newest.signal(signal)
+			awaitReservation(t, address, 1, 0)
+			release()
+			older.ends(0, "started")
+		})
+	}
+}
+
+func TestOuterLockDoesNotDeadlockWithAReservation(t *testing.T) {
+	t.Parallel()
+	for revision, want := range map[string]struct {
+		code   int
+		output string
+	}{"1": {1, "deadlock"}, "2": {1, "deadlock"}, "3": {0, "started"}} {
+		t.Run(revision, func(t *testing.T) {
+			t.Parallel()
+			_, address := serve(t, "127.0.0.1:0")
+			release := hold(t, address, "prod")
+			nested := runScript(t, address, "prod", program+" run --once job --revision "+revision+" -- echo started")
+			awaitLockWaiter(t, address)
+			combined := runScript(t, address, "prod --once job --revision 2", "true")
+			awaitReservation(t, address, 2, 0)
+			release()
+			nested.ends(want.code, want.output)
+			combined.ends(0, "")
+		})
+	}
 }
 
 func TestLockFirstAndClaimFirstDoNotDeadlock(t *testing.T) {
@@ -34,12 +86,9 @@ func TestLockFirstAndClaimFirstDoNotDeadlock(t *testing.T) {
 	_, address := serve(t, "127.0.0.1:0")
 	release := hold(t, address, "prod")
 	lockFirst := runScript(t, address, "prod --once job", "echo started")
-	eventually(t, "a job waits for the lock", func() bool {
-		info, err := newClient(t, address).Get(t.Context(), "prod")
-		return err == nil && info.QueueLength == 1
-	})
+	awaitLockWaiter(t, address)
 	claimFirst := runScript(t, address, "prod --once job --revision 1", "echo started")
-	awaitTask(t, address, "running", 0)
+	awaitReservation(t, address, 1, 0)
 	release()
 	claimFirst.ends(0, "started")
 	lockFirst.ends(0, "the task is done")

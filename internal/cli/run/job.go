@@ -72,9 +72,10 @@ func (j *job) reason() string {
 // run acquires the lock, claims the task, runs the command, and releases both.
 //
 // A revision claims its task first, so that outdated revisions never queue for the lock. So does a
-// job that expects nothing to do, which then takes no lock. Other jobs take the lock first, so that
-// a busy lock costs no attempt. The two orders cannot deadlock, because a job that holds the lock
-// does not wait for the task: it releases the lock and changes to the other order.
+// job that expects nothing to do, which then takes no lock. Such a claim is only reserved until the
+// job has the lock. Other jobs take the lock first. The two orders cannot deadlock, because a job
+// that holds the lock does not wait for the task: it releases the lock and changes to the other
+// order.
 func (j *job) run(signals *supervise.Signals) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

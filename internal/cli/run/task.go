@@ -18,6 +18,8 @@ import (
 // errClaimAgain means that the job holds no claim, and must start over without its lock.
 var errClaimAgain = errors.New("the task must be claimed again")
 
+var errDeadlock = errors.New("deadlock")
+
 // runOnce claims the task, acquires the lock if that is still to do, runs the command unless the
 // task is already done, and reports the outcome.
 func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *supervise.Signals) error {
@@ -28,12 +30,21 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 	j.claim = nil
 	var lockErr, end error
 	stop := locks.ReportProgress(j.console, j.cmd.Verbose, func(ctx context.Context) locks.WaitStatus { return locks.TaskStatus(ctx, j.server, name) })
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	waiting, stopWaiting := context.WithCancel(ctx)
+	defer stopWaiting()
+	if locks.OuterLockNames() != "" {
+		go j.abortOnDeadlock(waiting, abort)
+	}
 	done, err := j.server.Once(ctx, string(name), func(work context.Context, claim *dd.Claim) (string, error) {
 		_ = stop(nil)
+		stopWaiting()
 		j.claim = &taskClaim{claim, work.Done()}
 		j.verbose(fmt.Sprintf("claimed task %q: fencing token %d, attempt %d", claim.Name(), claim.Token(), claim.Attempt))
-		lockErr = j.lockUnderClaim(work)
-		gaveUpOnLock := lockErr != nil
+		if lockErr = j.lockUnderClaim(work); lockErr == nil {
+			lockErr = claim.Start(work)
+		}
 		switch {
 		case interrupted():
 			lockErr, end = nil, cmdutil.ErrInterrupted
@@ -42,14 +53,14 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 		default:
 			end = j.runCommand(signals)
 		}
-		switch {
-		case gaveUpOnLock && j.giveBackClaim(ctx, end):
-		case !j.commandStarted:
+		if !j.commandStarted {
 			j.rollBackAttempt(ctx)
 		}
 		return "", j.attemptError(end)
 	}, j.taskOptions()...)
 	switch err = stop(err); {
+	case j.claim == nil && errors.Is(context.Cause(ctx), errDeadlock):
+		return exitcode.With(int(j.cmd.ConflictExitCode), context.Cause(ctx))
 	case j.claim == nil:
 		return j.notClaimed(done, err, interrupted)
 	case errors.Is(lockErr, errClaimAgain):
@@ -89,17 +100,18 @@ func (j *job) notClaimed(done *dd.Done, err error, interrupted func() bool) erro
 	return j.skipped()
 }
 
+// needsLock reports whether the job has yet to acquire its lock.
+func (j *job) needsLock() bool { return j.cmd.HasLock() && j.lock == nil }
+
 // lockUnderClaim acquires the lock for a job that has claimed its task first. work ends with the
 // claim.
 func (j *job) lockUnderClaim(work context.Context) error {
-	if !j.cmd.HasLock() || j.lock != nil {
+	if !j.needsLock() {
 		return nil
 	}
 	ctx, cancel := context.WithCancelCause(work)
 	defer cancel(nil)
-	if j.cmd.Revision != nil {
-		go j.yieldToNewerRevision(ctx, *j.cmd.Revision, cancel)
-	}
+	go j.yieldToNewerRevision(ctx, j.claim.Revision, cancel)
 	err := j.acquireLock(ctx)
 	if problem, ok := errors.AsType[*dd.Problem](err); ok && problem.Code == "forbidden" && j.cmd.IfLockDenied == "warn" {
 		j.print(fmt.Sprintf("warning: running without the lock, so only jobs with a revision are kept out; add the permission lock:%s to the access token", j.cmd.List()))
@@ -111,25 +123,28 @@ func (j *job) lockUnderClaim(work context.Context) error {
 	return err
 }
 
-// newerRevisionInterval is how often a job that waits for its lock looks for a newer revision.
-const newerRevisionInterval = 2 * time.Second
+// peekInterval is how often a waiting job checks whether it should stop waiting.
+const peekInterval = 2 * time.Second
 
 // yieldToNewerRevision cancels the wait for the lock once a higher revision waits for the task.
 // This build is then stale, and the newer one may even hold the lock, through an enclosing run.
 func (j *job) yieldToNewerRevision(ctx context.Context, own uint64, cancel context.CancelCauseFunc) {
-	for cmdutil.Sleep(ctx, newerRevisionInterval) == nil {
+	for cmdutil.Sleep(ctx, peekInterval) == nil {
 		if newest := locks.NewestWaitingRevision(ctx, j.server, cmdutil.Name(j.cmd.task())); newest > own {
 			cancel(cmdutil.Reword(errClaimAgain, fmt.Sprintf("yielded to revision %d while waiting for the lock", newest)))
 		}
 	}
 }
 
-// giveBackClaim ends the claim without using an attempt, and reports whether it did. An older server
-// rejects the request. The failure that Once reports afterwards counts as a retry of it.
-func (j *job) giveBackClaim(ctx context.Context, why error) bool {
-	body := map[string]any{"key": j.claim.Key(), "error": cmdutil.Printable(why.Error()), "not_started": true}
-	_, err := j.server.Do(context.WithoutCancel(ctx), cmdutil.Request{Method: "POST", Path: cmdutil.Name(j.claim.Name()).Path("tasks") + "/fail", Body: body})
-	return err == nil
+// abortOnDeadlock ends the wait for the task if its claimant waits for a lock of the enclosing run.
+// Unlike its own lock, the job cannot release that one.
+func (j *job) abortOnDeadlock(ctx context.Context, abort context.CancelCauseFunc) {
+	task, revision := cmdutil.Name(j.cmd.task()), *cmp.Or(j.cmd.Revision, new(uint64))
+	for cmdutil.Sleep(ctx, peekInterval) == nil {
+		if lock := locks.OuterLockBlockingClaimant(ctx, j.server, task, revision); lock != "" {
+			abort(fmt.Errorf("%w: the claimant of task %q waits for %q, which the run that started this command holds; name the lock and the task in one run", errDeadlock, task, lock))
+		}
+	}
 }
 
 // rollBackAttempt undoes an attempt whose command never started, by deleting the task. It does so
@@ -159,6 +174,9 @@ func (j *job) taskOptions() []dd.TaskOption {
 	options := append(c.TaskOptions(), dd.TTL(c.TTL.Value()), dd.Owner(cmp.Or(c.Owner, locks.DefaultOwner())), dd.Metadata(j.reason()))
 	if j.lock != nil {
 		return append(options, dd.Wait(0)) // see job.run
+	}
+	if j.needsLock() {
+		options = append(options, dd.Reserve())
 	}
 	if left := j.remainingWait(); left >= 0 {
 		options = append(options, dd.Wait(left))

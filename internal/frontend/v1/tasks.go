@@ -27,7 +27,7 @@ func (s *Frontend) postTask(c *call) error {
 	if err != nil {
 		return err
 	}
-	a.Name = c.Params[0]
+	a.Name, a.Reserve = c.Params[0], s.reserves(c)
 	if a.Request, err = sequenceNumberWithKey(c, a.GetSession(), a.GetKey()); err != nil {
 		return err
 	}
@@ -46,6 +46,17 @@ func (s *Frontend) postTask(c *call) error {
 		return err
 	}
 	return s.respondClaim(c, a, policy, &out)
+}
+
+// reserveLevel is the cluster version from which a claim can be reserved.
+const reserveLevel = 6
+
+// reserves reports whether the request asks for a reserved claim, and the cluster supports that.
+func (s *Frontend) reserves(c *call) (ok bool) {
+	if c.R.Header.Get(headerReserve) == "true" {
+		s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) { ok = t.Level() >= reserveLevel })
+	}
+	return ok
 }
 
 func (s *Frontend) checkTaskName(c *call, name string) error {
@@ -96,9 +107,10 @@ func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy ser
 // was replayed, or if this node's table lags behind the leader's.
 func (s *Frontend) appendUnclaimed(b []byte, a *command.ClaimTask, out *locktable.Outcome) (_ []byte, final bool) {
 	task, clock := *out.Task, s.wallClockSince(out.Now, 0)
+	// A lower revision can still run if the claim of the higher one is revoked, or never starts.
+	mayStillRun := out.Code == locktable.Waiting || (out.Code == locktable.NotClaimable && task.Reserved)
 	switch revision := a.GetRevision(); {
-	case revision > 0 && revision < task.Revision && out.Code != locktable.Waiting:
-		// A lower revision that still waits will run if the grant of the higher one is revoked.
+	case revision > 0 && revision < task.Revision && !mayStillRun:
 		return appendOutdated(b, &task), true
 	case revision > 0 && revision != task.Revision && task.Status >= locktable.TaskDone:
 		task.Status, task.Text, task.ClaimableAt = locktable.TaskOpen, "", out.Now
@@ -154,7 +166,7 @@ func (s *Frontend) finish(c *call, fields []field[finishBody], failed bool) (*lo
 	if err != nil {
 		return nil, err
 	}
-	f := &command.FinishTask{Name: c.Params[0], Key: body.key, Failed: failed, NotStarted: body.notStarted, Text: body.text, Session: body.session, Request: request}
+	f := &command.FinishTask{Name: c.Params[0], Key: body.key, Failed: failed, Text: body.text, Session: body.session, Request: request}
 	if err := s.checkTaskName(c, f.GetName()); err != nil {
 		return nil, err
 	}
@@ -182,7 +194,7 @@ func (s *Frontend) renewTask(c *call) error {
 	if err != nil {
 		return err
 	}
-	r := &command.RenewTask{Name: c.Params[0], Key: body.key, Ttl: int64(body.ttl), Progress: body.progress, Session: body.session, Request: request}
+	r := &command.RenewTask{Name: c.Params[0], Key: body.key, Ttl: int64(body.ttl), Progress: body.progress, Start: body.start, Session: body.session, Request: request}
 	if err := s.checkTaskName(c, r.GetName()); err != nil {
 		return err
 	}

@@ -144,6 +144,10 @@ func errNeedsSchedule(field string) error {
 // server can monitor it. It is a header because older servers reject unknown fields.
 const headerStartWithin = "Task-Start-Within"
 
+// headerReserve asks for a reserved claim. It is a header because older servers reject unknown
+// fields.
+const headerReserve = "Task-Reserve"
+
 // announcedStartWithin returns the deadline in headerStartWithin, or 0 if there is no usable one.
 func announcedStartWithin(c *call) time.Duration {
 	seconds, err := strconv.ParseFloat(c.R.Header.Get(headerStartWithin), 64)
@@ -191,7 +195,6 @@ func (b *claimBody) schedule() (*schedule.Schedule, error) {
 // error.
 type finishBody struct {
 	key, session, text string
-	notStarted         bool
 }
 
 func finishFields(text string) []field[finishBody] {
@@ -204,7 +207,7 @@ func finishFields(text string) []field[finishBody] {
 
 var (
 	completeFields = finishFields("result")
-	failFields     = append(finishFields("error"), bind("not_started", readBool, func(b *finishBody) *bool { return &b.notStarted }))
+	failFields     = finishFields("error")
 )
 
 // renewTaskBody is the body of POST /v1/tasks/{name}/renew.
@@ -212,12 +215,14 @@ type renewTaskBody struct {
 	key, session string
 	ttl          time.Duration
 	progress     *string
+	start        bool
 }
 
 var renewTaskFields = []field[renewTaskBody]{
 	bind("key", readKey, func(b *renewTaskBody) *string { return &b.key }),
 	bind("ttl", readTTL, func(b *renewTaskBody) *time.Duration { return &b.ttl }),
 	bind("session", readKey, func(b *renewTaskBody) *string { return &b.session }),
+	bind("start", readBool, func(b *renewTaskBody) *bool { return &b.start }),
 	{Name: "progress", Read: func(b *renewTaskBody, v jsontext.Value) error {
 		s, err := readString(v)
 		b.progress = &s

@@ -19,7 +19,7 @@ func appendClaim(b []byte, a *command.ClaimTask, out *locktable.Outcome) []byte 
 	b = appendString(b, `,"status":"claimed","key":`, a.GetKey())
 	b = appendNumber(b, `,"token":`, out.Token)
 	b = appendNumber(b, `,"attempt":`, max(out.Task.Attempts, 1))
-	b = appendRevision(b, out.Task)
+	b = appendReserved(appendRevision(b, out.Task), out.Task)
 	b = appendLease(b, out)
 	b = appendMillis(b, `,"waited":`, out.Waited)
 	b = appendText(b, "error", out.Task.Text)
@@ -32,7 +32,7 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	b = appendString(b, `{"name":`, t.Name)
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
-	b = appendRevision(b, t)
+	b = appendReserved(appendRevision(b, t), t)
 	if t.Skipped() {
 		b = append(b, `,"skipped":true`...)
 	}
@@ -73,6 +73,14 @@ func appendRevision(b []byte, t *locktable.TaskInfo) []byte {
 		return b
 	}
 	return appendNumber(b, `,"revision":`, t.Revision)
+}
+
+// appendReserved marks a task whose claimant has yet to start its work.
+func appendReserved(b []byte, t *locktable.TaskInfo) []byte {
+	if !t.Reserved {
+		return b
+	}
+	return append(b, `,"reserved":true`...)
 }
 
 // appendTaskBriefly appends the task's state to a problem document.

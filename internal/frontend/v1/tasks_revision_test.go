@@ -64,6 +64,17 @@ func TestNewestWaitingRevisionRunsNext(t *testing.T) {
 	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(3, poll)), "status=outdated revision=4 waiting=<nil>")
 }
 
+func TestReservedRevisionOutdatesOthersOnlyOnceItStarts(t *testing.T) {
+	srv := servertest.Start(t)
+	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(2, `,"ttl":600`), "Task-Reserve", "true"), "status=claimed reserved=true")
+	srv.OK("POST", "/v1/tasks/t/renew", `{"key":"`+key(2)+`"}`)
+	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(1, "")), "status=running reserved=true")
+	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(1, `,"wait":0.001`)), "status=running reserved=true")
+	srv.OK("POST", "/v1/tasks/t/renew", `{"key":"`+key(2)+`","start":true}`)
+	wantFields(t, srv.OK("GET", "/v1/tasks/t", ""), "status=running reserved=<nil>")
+	wantFields(t, srv.OK("POST", "/v1/tasks/t", revisionBody(1, "")), "status=outdated revision=2")
+}
+
 func TestReplayedClaimDoesNotGetAnOlderResult(t *testing.T) {
 	srv := servertest.Start(t)
 	srv.OK("POST", "/v1/sessions", `{"id":"`+key(100)+`","ttl":600}`)

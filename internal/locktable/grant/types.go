@@ -109,8 +109,6 @@ const (
 	Evicted
 	// Outdated means that the caller dismissed a waiter for a manual lock in favour of a newer one.
 	Outdated
-	// NotStarted means that the holder of a manual lock gave it back before it began its work.
-	NotStarted
 )
 
 // Lost reports whether the holder may be unaware that it lost the lease, so that its lock delay

@@ -29,10 +29,10 @@ func (s *Store) Started(c *grant.Claim) (previousOwner string) {
 }
 
 // Ended records that the claim c has ended. counts is false if no work was done under it, because
-// it was revoked or given back. Ended returns the owner that the record has now.
+// it was revoked or only reserved. Ended returns the owner that the record has now.
 func (s *Store) Ended(c *grant.Claim, why grant.EndReason, counts bool) (owner string) {
 	x := s.Of(c.Lock())
-	x.mayHaveStale = s.keepsSeries
+	x.mayHaveStale, x.terms.reserved = s.keepsSeries, false
 	if !counts && x.previous() != nil {
 		s.revokeRevision(x)
 		return x.owner
@@ -84,13 +84,15 @@ func (s *Store) setOver(x *Task, status Status) {
 	s.arm(x)
 }
 
-// Finish ends the running attempt of x with a result or an error. why is Finished, Failed or
-// NotStarted. The caller must serve x.
-func (s *Store) Finish(x *Task, why grant.EndReason, text string) {
-	c := x.Claimant()
+// Finish ends the running attempt of x with a result or an error. The caller must serve x.
+func (s *Store) Finish(x *Task, failed bool, text string) {
+	c, why := x.Claimant(), grant.Finished
+	if failed {
+		why = grant.Failed
+	}
 	s.host.Changing(x.lock)
 	s.rewrite(x, func() { x.text = strings.Clone(text) })
-	x.finisher, x.finisherFailed = c.Key(), why != grant.Finished
+	x.finisher, x.finisherFailed = c.Key(), failed
 	s.grants.RemoveManual(c, why, true)
 }
 

@@ -48,7 +48,7 @@ func (s *Store) checkState(x *state) string {
 	switch now := s.now(); {
 	case x.status < Open || x.status > Unknown:
 		return "its status is invalid"
-	case !x.terms.valid():
+	case !s.validTerms(&x.terms) || (x.terms.reserved && x.status != Running):
 		return "its terms are invalid"
 	case x.terms.maxAttempts > 0 && x.attempts > x.terms.maxAttempts:
 		return "it has too many attempts"
@@ -94,8 +94,9 @@ func (s *Store) checkSeries(x *Task) string {
 	return ""
 }
 
-func (m *Terms) valid() bool {
-	return m.keep >= -1 && m.retryDelay >= 0 && m.atLeast >= 0 && max(m.keep, m.retryDelay, m.atLeast) <= MaxDuration
+func (s *Store) validTerms(m *Terms) bool {
+	validDurations := m.keep >= -1 && m.retryDelay >= 0 && m.atLeast >= 0 && max(m.keep, m.retryDelay, m.atLeast) <= MaxDuration
+	return validDurations && (s.keepsSeries || !m.reserved)
 }
 
 func (s *Store) checkTimer(x *Task) string {
@@ -131,7 +132,7 @@ func checkClaimant(x *Task) string {
 func (s *Store) checkWaiters(x *Task) string {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
 		switch terms := TermsOf(w); {
-		case terms == nil || !terms.valid():
+		case terms == nil || !s.validTerms(terms):
 			return "a waiter has no valid terms"
 		case x.Over():
 			return "it has ended but has waiters"

@@ -35,7 +35,7 @@ func (s *Store) Decide(x *Task, a *command.ClaimTask) Decision {
 	terms, parked := newTerms(a), x.parkedRun(a)
 	switch {
 	case terms.revision > 0 && terms.revision < x.revision:
-		if previous := x.previous(); previous != nil && terms.revision >= previous.revision && a.GetWait() != 0 {
+		if previous := x.previous(); previous != nil && terms.revision >= previous.revision && (a.GetWait() != 0 || x.Reserved()) {
 			return Wait // the newer revision may yet be revoked
 		}
 		return Outdated
@@ -72,6 +72,7 @@ func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Cl
 		x = s.add(&Task{lock: grant.NewManual(a.GetName()), state: s.newState()})
 	}
 	s.host.Changing(x.lock)
+	terms := newTerms(a)
 	parked, otherSchedule, newRevision := x.parkedRun(a), x.isOtherSchedule(a), a.GetRevision() > x.revision
 	switch {
 	case parked != nil:
@@ -79,9 +80,9 @@ func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Cl
 	case x.startsNewSlot(a):
 		s.switchRun(x, a, &state{slot: periodOf(a)})
 	case newRevision:
-		s.startRevision(x, a.GetRevision(), r.RequestID)
+		s.startRevision(x, &terms, r.RequestID)
 	}
-	x.terms = newTerms(a)
+	x.terms = terms
 	c := s.grants.Grant(grant.LockRequest{Lock: x.lock}, r)
 	if otherSchedule {
 		s.dismiss(x, grant.Outdated, func(terms *Terms) bool { return terms.revision == 0 })

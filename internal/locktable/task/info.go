@@ -33,9 +33,11 @@ type Info struct {
 	Attempts, MaxAttempts uint32
 	// Token is the fencing token of the newest attempt.
 	Token uint64
-	// Revision is the highest revision that has started; 0 if there is none.
+	// Revision is the highest revision that has started or is reserved; 0 if there is none.
 	Revision   uint64
 	AtMostOnce bool
+	// Reserved means that the claimant of a running task has yet to start its work.
+	Reserved bool
 	// Owner and Metadata describe the newest claimant.
 	Owner, Metadata string
 	// Text is the result of a task that is done, and otherwise the last error of the run, if any.
@@ -83,7 +85,7 @@ func (s *Store) describe(l *grant.Lock, x *state) *Info {
 		Name: l.Name(), Status: x.status, Attempts: x.attempts, MaxAttempts: x.terms.maxAttempts, Token: x.token,
 		AtMostOnce: x.terms.atMostOnce, Owner: x.owner, Metadata: x.metadata, Text: x.text, Progress: x.progress,
 		Since: x.since, Ended: x.ended, SlotStart: x.slot.start, SlotEnd: x.slot.end, Waiters: l.Waiters().Len(),
-		Revision: x.revision,
+		Revision: x.revision, Reserved: x.terms.reserved,
 	}
 	switch x.status {
 	case Running:

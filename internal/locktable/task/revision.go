@@ -3,8 +3,8 @@ package task
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
 // A higher revision replaces the current run and outdates older waiters. Both must be undone if
-// its grant turns out to be undeliverable, or nothing would run. So the task keeps the previous run
-// and the older waiters until the claim is confirmed: it is renewed, or its attempt ends.
+// its work never starts, or nothing would run. So the task keeps the previous run and the older
+// waiters until the claim is confirmed, or its attempt ends.
 
 // previous returns the run that an unconfirmed revision has replaced, or nil.
 func (x *Task) previous() *state {
@@ -14,23 +14,27 @@ func (x *Task) previous() *state {
 	return x.series.previous
 }
 
-// startRevision resets x for the run of a higher revision. A claim without a request ID cannot be
-// revoked, and so needs no confirmation.
-func (s *Store) startRevision(x *Task, revision, requestID uint64) {
+// startRevision resets x for the run of the higher revision in terms. A claim that has no request
+// ID and is not reserved cannot be undone, and so needs no confirmation.
+func (s *Store) startRevision(x *Task, terms *Terms, requestID uint64) {
 	s.host.Changing(x.lock)
 	s.rewrite(x, func() {
 		if s.keepsSeries && x.series == nil {
 			x.series = new(series)
 		}
-		if previous := x.state; s.keepsSeries && requestID != 0 {
+		if previous := x.state; s.keepsSeries && (requestID != 0 || terms.reserved) {
 			x.series.previous = &previous
 		}
-		x.revision, x.attempts, x.text = revision, 0, ""
+		x.revision, x.attempts, x.text = terms.revision, 0, ""
 	})
 }
 
-// Confirm records that the claimant of x knows about its claim.
+// Confirm records that the claimant of x may have started its work.
 func (s *Store) Confirm(x *Task) {
+	if x.Reserved() {
+		s.host.Changing(x.lock)
+		x.terms.reserved = false
+	}
 	if x.previous() != nil {
 		s.host.Changing(x.lock)
 		s.rewrite(x, func() { x.series.previous = nil })
@@ -64,7 +68,7 @@ func (s *Store) startNewestRevision(x *Task) bool {
 	if newest == nil {
 		return false
 	}
-	s.startRevision(x, revision, newest.RequestID())
+	s.startRevision(x, TermsOf(newest), newest.RequestID())
 	s.grants.GrantManual(newest)
 	if x.previous() == nil {
 		s.dismissOutdated(x)

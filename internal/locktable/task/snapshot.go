@@ -66,7 +66,7 @@ func (x *state) record() *command.TaskRecord {
 		AtMostOnce: x.terms.atMostOnce, Keep: int64(x.terms.keep), RetryDelay: int64(x.terms.retryDelay),
 		AtLeast: int64(x.terms.atLeast), SlotStart: x.slot.start, SlotEnd: x.slot.end, Text: x.text, Progress: x.progress,
 		Owner: x.owner, Metadata: x.metadata, Since: int64(x.since), Ended: int64(x.ended), TimerAt: int64(x.at),
-		LastRun: int64(x.lastRun), Revision: x.revision, ClaimRevision: x.terms.revision,
+		LastRun: int64(x.lastRun), Revision: x.revision, ClaimRevision: x.terms.revision, Reserved: x.terms.reserved,
 	}
 	if x.at == grant.Never {
 		r.TimerAt = never
@@ -85,7 +85,7 @@ func restoreState(r *command.TaskRecord) *state {
 		lastRun: grant.Time(r.GetLastRun()),
 		terms: Terms{
 			keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
-			maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetClaimRevision(),
+			maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetClaimRevision(), reserved: r.GetReserved(),
 		},
 	}
 	if r.GetTimerAt() == never {
@@ -142,7 +142,7 @@ func restoreSeries(r *command.TaskSeries) *series {
 func (m *Terms) Record() *command.TaskTerms {
 	return &command.TaskTerms{
 		Keep: int64(m.keep), MaxAttempts: m.maxAttempts, RetryDelay: int64(m.retryDelay), AtMostOnce: m.atMostOnce,
-		AtLeast: int64(m.atLeast), Revision: m.revision, OtherSchedule: m.otherSchedule,
+		AtLeast: int64(m.atLeast), Revision: m.revision, OtherSchedule: m.otherSchedule, Reserved: m.reserved,
 	}
 }
 
@@ -151,5 +151,6 @@ func RestoreTerms(r *command.TaskTerms) *Terms {
 	return &Terms{
 		keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
 		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(), otherSchedule: r.GetOtherSchedule(),
+		reserved: r.GetReserved(),
 	}
 }

@@ -64,6 +64,7 @@ type Terms struct {
 	keep, retryDelay, atLeast time.Duration
 	maxAttempts               uint32
 	atMostOnce                bool
+	reserved                  bool // the work does not start until the claimant says so
 	otherSchedule             bool // the waiter's schedule is not that of the current run
 	revision                  uint64
 }
@@ -127,6 +128,9 @@ func (x *Task) Text() string { return x.text }
 // Progress returns the latest progress report of the newest attempt.
 func (x *Task) Progress() string { return x.progress }
 
+// Reserved reports whether x has a claimant that has yet to start its work.
+func (x *Task) Reserved() bool { return x.terms.reserved }
+
 // Lock returns the manual lock that has the claimant and the waiters.
 func (x *Task) Lock() *grant.Lock { return x.lock }
 
@@ -165,6 +169,6 @@ func TermsOf(c *grant.Claim) *Terms {
 func newTerms(a *command.ClaimTask) Terms {
 	return Terms{
 		keep: max(time.Duration(a.GetKeep()), -1), retryDelay: time.Duration(a.GetRetryDelay()), atLeast: time.Duration(a.GetAtLeast()),
-		maxAttempts: a.GetMaxAttempts(), atMostOnce: a.GetAtMostOnce(), revision: a.GetRevision(),
+		maxAttempts: a.GetMaxAttempts(), atMostOnce: a.GetAtMostOnce(), revision: a.GetRevision(), reserved: a.GetReserve(),
 	}
 }
