@@ -1385,8 +1385,8 @@ type TxnLock struct {
 	Deadline  *int64  `protobuf:"varint,5,opt,name=deadline,proto3,oneof" json:"deadline,omitempty"`
 	LastEnded *uint64 `protobuf:"varint,6,opt,name=last_ended,json=lastEnded,proto3,oneof" json:"last_ended,omitempty"`
 	Stamp     *uint64 `protobuf:"varint,11,opt,name=stamp,proto3,oneof" json:"stamp,omitempty"`
-	// Replaces the expected state: the lock is renewed or released entirely if its first holder has
-	// this metadata, and is otherwise left alone. Only renew_ttl or release may accompany it.
+	// Replaces the expected state: the first holder's leases are renewed or released if it has this
+	// metadata, and are otherwise left alone. Only renew_ttl or release may accompany it.
 	IfMetadata *string `protobuf:"bytes,12,opt,name=if_metadata,json=ifMetadata,proto3,oneof" json:"if_metadata,omitempty"`
 	// Acquires the lock exclusively. Only key, session, ttl, metadata and request_id are used. If the
 	// lock is free, a named session is opened with the TTL. If it is held, the acquire is reentrant

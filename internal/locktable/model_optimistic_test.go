@@ -82,10 +82,13 @@ func (m *model) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []
 			continue
 		}
 		first := holders[0]
-		if mIdentity(m.effectiveOwner(first)) != mIdentity(x.GetOwner()) || first.group != nil || (len(holders) > 1 && first.session == "") {
+		if mIdentity(m.effectiveOwner(first)) != mIdentity(x.GetOwner()) || first.group != nil {
 			return nil, nil
 		}
-		change.RenewTtl, change.Release = l.GetRenewTtl(), min(1, l.GetRelease())*uint32(len(holders))
+		change.RenewTtl = l.GetRenewTtl()
+		for l.GetRelease() > 0 && int(change.Release) < len(holders) && holders[change.Release].token == first.token {
+			change.Release++
+		}
 		matched = append(matched, l.GetName())
 	}
 	return resolved, matched

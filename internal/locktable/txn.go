@@ -233,13 +233,12 @@ func (t *Table) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []
 		if s.Holders == 0 || s.Metadata != l.GetIfMetadata() {
 			continue
 		}
-		// Only the leases of one session are a single holder's.
-		if identityOf(s.Owner) != identityOf(x.GetOwner()) || s.Set > 0 || (s.Holders > 1 && s.Session == "") {
+		if identityOf(s.Owner) != identityOf(x.GetOwner()) || s.Set > 0 {
 			return nil, nil, false
 		}
 		change := t.Version(l.GetName(), t.Now()).Condition(l.GetName(), false, false)
 		if change.RenewTtl = l.GetRenewTtl(); l.GetRelease() > 0 {
-			change.Release = change.GetHolders()
+			change.Release = uint32(t.HoldCount(l.GetName()))
 		}
 		resolved.Locks, matched = append(resolved.Locks, change), append(matched, l.GetName())
 	}
@@ -337,6 +336,18 @@ func (t *Table) Replaceable(name string) bool {
 	l := t.grants.Lock(name)
 	return l != nil && l.Holders().Len() > 0 && l.Holders().First().SetSize() == 0 &&
 		l.Per() == 0 && l.BlockedUntil() == 0 && !l.Paused() && !t.grants.Related(l)
+}
+
+// HoldCount returns how often the first holder of a lock has acquired it reentrantly. A semaphore can
+// have further holders, which have other fencing tokens.
+func (t *Table) HoldCount(name string) (n int) {
+	if l := t.grants.Lock(name); l != nil {
+		first := l.Holders().First()
+		for c := first; c != nil && c.Token() == first.Token(); c = c.Next() {
+			n++
+		}
+	}
+	return n
 }
 
 // countInSession returns how many acquires of x belong to a session.

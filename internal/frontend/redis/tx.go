@@ -162,7 +162,7 @@ func (c *client) readKey(table *locktable.Table, name string, now locktable.Time
 	case k.version.Holders > 0:
 		v, ours := parseMetadata(lock.Metadata)
 		if v.exists = true; v.hash {
-			v.count = lock.Holders
+			v.count = table.HoldCount(name)
 		}
 		if !isPersistent(lock.TTL) {
 			v.ttl = lock.Deadline.Sub(now)

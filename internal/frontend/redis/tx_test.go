@@ -135,6 +135,23 @@ func (s *testServer) connectWithQuota() *testClient {
 	return s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*", "break:*"}, MaxLocks: 1})
 }
 
+func TestDeletingHashKeepsOtherHoldersOfSemaphore(t *testing.T) {
+	for _, release := range [][]string{
+		{"DEL", "a"},
+		{"EVAL", "for _, k in ipairs(KEYS) do if redis.call('hexists', k, ARGV[1]) == 1 then redis.call('del', k) end end return 1", "1", "a", "me"},
+	} {
+		s := newServer(t)
+		c := s.connect()
+		s.apply(command.FromPutLimit(&command.PutLimit{Name: "a", Slots: 2}), locktable.Done)
+		c.expect(":1", "HINCRBY", "a", "me", "1")
+		other := s.holdNatively("a", 0)
+		c.expect("1", "HGET", "a", "me")
+		c.expect(":1", release...)
+		s.release("a", other)
+		c.expect(":0", "EXISTS", "a")
+	}
+}
+
 func TestRejectedReplacementChangesNothing(t *testing.T) {
 	atEachLevel(t, func(_ *testing.T, s *testServer) {
 		s.hold("job", "")
