@@ -43,9 +43,9 @@ func hincrby(t *tx, args []string) (any, error) {
 		return nil, errOneField
 	}
 	v.count += int(n)
-	renewed := k.renewed
+	renewed := k.renewed || !k.now.exists // HINCRBY keeps the TTL of an existing key
 	err = t.put(args[0], k, v)
-	k.renewed = renewed // HINCRBY does not reset the TTL
+	k.renewed = renewed
 	return int64(v.count), err
 }
 

@@ -135,6 +135,13 @@ func (s *testServer) connectWithQuota() *testClient {
 	return s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*", "break:*"}, MaxLocks: 1})
 }
 
+func TestHashThatIsDeletedAndSetAgainHasNoTTL(t *testing.T) {
+	c := newServer(t).connect()
+	c.expectMulti("[:1 :1]", "HINCRBY a me 1", "PEXPIRE a 60000")
+	c.expectMulti("[:1 :1]", "DEL a", "HINCRBY a me 1")
+	c.expect(":-1", "PTTL", "a")
+}
+
 func TestDeletingHashKeepsOtherHoldersOfSemaphore(t *testing.T) {
 	for _, release := range [][]string{
 		{"DEL", "a"},
