@@ -135,7 +135,8 @@ func quoteNames(names []string) string {
 //     has not expired the lease yet;
 //   - [ErrUnknown] if no server confirmed the release. The lock becomes free at the latest when its
 //     TTL expires;
-//   - [ErrRefused] if the lock was released but a report from [Lease.Used] was invalid.
+//   - [ErrRefused] if the server rejected the credential, so that the lock stays held until its TTL
+//     expires, or if the lock was released but a report from [Lease.Used] was invalid.
 //
 // Unlock works even if ctx is already done, as it often is in a deferred call. ctx bounds how long
 // Unlock waits for the server, but never to less than a second. The client retries for five
