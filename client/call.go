@@ -350,6 +350,10 @@ func (k *call) stall() {
 	k.client.dropIdle(newest.to)
 	k.client.log.Debug("doubledutch client: endpoint timed out; trying another", "endpoint", newest.to.base)
 	k.timedOut(newest)
+	// The last attempts before a deadline have too little time to show that a denial is over.
+	if k.client.clock.now().sub(newest.sent) >= k.request.serverWait+finalResponseWait {
+		k.failed.denialStands = false
+	}
 }
 
 // timedOut records that a has had no response in time. An earlier error response of the same

@@ -91,6 +91,8 @@ type failures struct {
 	latest    map[*endpoint]error
 	wasDenied bool
 	deniedAt  instant // of the first denial
+	// denialStands means that no attempt since the latest denial may have been accepted.
+	denialStands bool
 }
 
 // set records the latest failure of e.
@@ -114,6 +116,9 @@ func (f *failures) add(e *endpoint, why error) (ends bool) {
 		}
 	}
 	class := classify(why)
+	if lost, ok := errors.AsType[*noResponseError](why); !ok || !lost.unsent {
+		f.denialStands = class == denied
+	}
 	if class == denied && !f.wasDenied {
 		f.wasDenied, f.deniedAt = true, c.clock.now()
 	}
@@ -128,8 +133,11 @@ func (f *failures) add(e *endpoint, why error) (ends bool) {
 		c.balancer.all(func(e *endpoint) bool { return classify(f.latest[e]) == foreign })
 }
 
-// denial returns the latest failure of an endpoint that rejects the credential, or nil.
+// denial returns the latest failure of an endpoint that still rejects the credential, or nil.
 func (f *failures) denial() *Problem {
+	if !f.denialStands {
+		return nil
+	}
 	for _, why := range f.latest {
 		if p, ok := errors.AsType[*Problem](why); ok && classify(p) == denied {
 			return p

@@ -281,3 +281,36 @@ func TestEmptyPageIsNoEventStream(t *testing.T) {
 		}
 	})
 }
+
+// The credential is rotated, and the cluster fails before it has responded to the new one. A node
+// that is simply down says nothing about the credential.
+func TestDenialIsReportedOnlyIfItStillStands(t *testing.T) {
+	denied := fault{response: new(problemResponse(401, "unauthorized"))}
+	for _, tc := range []struct {
+		name    string
+		later   func(host string) fault
+		wantErr error
+	}{
+		{"silent", func(string) fault { return fault{blackHole: true} }, ErrUnknown},
+		{"one node down", func(host string) fault { return map[string]fault{"a": denied, "b": denied, "c": {refused: true}}[host] }, ErrRefused},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				b.lock(b.clientOf([]string{"http://z"}), "x")
+				start := time.Now()
+				b.net.set(func(host string, _ *http.Request) fault {
+					switch since := time.Since(start); {
+					case host == "z", since < 10*time.Second:
+						return fault{}
+					case since < 20*time.Second:
+						return denied
+					}
+					return tc.later(host)
+				})
+				_, err := b.client().Lock(t.Context(), "x")
+				wantErr(t, err, tc.wantErr)
+				wantNot(t, err, map[error]error{ErrRefused: ErrUnknown, ErrUnknown: ErrRefused}[tc.wantErr])
+			})
+		})
+	}
+}
