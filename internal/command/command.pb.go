@@ -4930,8 +4930,8 @@ type TaskTerms struct {
 	AtMostOnce  bool                   `protobuf:"varint,4,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
 	AtLeast     int64                  `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
 	Revision    uint64                 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
-	// The waiter's schedule is not that of the current run.
-	OtherSchedule bool `protobuf:"varint,7,opt,name=other_schedule,json=otherSchedule,proto3" json:"other_schedule,omitempty"`
+	// The waiter has a schedule, and claims a run other than the current one.
+	OtherRun      bool `protobuf:"varint,7,opt,name=other_run,json=otherRun,proto3" json:"other_run,omitempty"`
 	Reserved      bool `protobuf:"varint,8,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5009,9 +5009,9 @@ func (x *TaskTerms) GetRevision() uint64 {
 	return 0
 }
 
-func (x *TaskTerms) GetOtherSchedule() bool {
+func (x *TaskTerms) GetOtherRun() bool {
 	if x != nil {
-		return x.OtherSchedule
+		return x.OtherRun
 	}
 	return false
 }
@@ -6597,7 +6597,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"FirstGrant\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
-	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\x91\x02\n" +
+	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\x87\x02\n" +
 	"\tTaskTerms\x12\x12\n" +
 	"\x04keep\x18\x01 \x01(\x03R\x04keep\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x1f\n" +
@@ -6606,8 +6606,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\fat_most_once\x18\x04 \x01(\bR\n" +
 	"atMostOnce\x12\x19\n" +
 	"\bat_least\x18\x05 \x01(\x03R\aatLeast\x12 \n" +
-	"\brevision\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12+\n" +
-	"\x0eother_schedule\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\rotherSchedule\x12 \n" +
+	"\brevision\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12!\n" +
+	"\tother_run\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\botherRun\x12 \n" +
 	"\breserved\x18\b \x01(\bB\x04\x88\xb5\x18\x06R\breserved\"\xfd\x06\n" +
 	"\n" +
 	"TaskRecord\x12\x12\n" +

@@ -303,9 +303,9 @@
 // Schedules that yield the same slot share that run. A record without a schedule adopts that of its
 // next claim. A schedule lapses if it is not claimed for a whole period while another one is.
 //
-// There is still one claimant at a time. A claim that waits behind another schedule's attempt is
-// dismissed when that attempt ends (EventTaskOutdated), and must claim again. So are the waiters of
-// a run when another schedule's attempt starts.
+// There is still one claimant at a time. A claim with a schedule that waits behind an attempt of
+// another run is dismissed when that attempt ends (EventTaskOutdated), and must claim again. So are
+// the waiters of a run when another schedule's attempt starts.
 //
 // AtLeast, the larger of the values in this claim and the previous one, forbids a new run for that
 // long after the last run was done or failed (NotClaimable, with ClaimableAt), and keeps the record

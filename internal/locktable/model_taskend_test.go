@@ -63,7 +63,7 @@ func (m *model) serveTask(x *mTask) {
 	if x == nil || x.status == TaskRunning {
 		return
 	}
-	m.dismissAll(x, EventTaskOutdated, func(w *mClaim) bool { return w.otherSchedule || x.outdates(w) })
+	m.dismissAll(x, EventTaskOutdated, func(w *mClaim) bool { return w.otherRun || x.outdates(w) })
 	m.dismissAll(x, EventTaskWaitEnded, func(w *mClaim) bool { return x.over() && w.asked.GetRevision() <= x.revision })
 	if next := m.nextClaimant(x); next != nil {
 		m.beginAttempt(x, next, false)

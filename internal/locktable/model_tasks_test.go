@@ -318,7 +318,8 @@ func (m *model) queueForTask(x *mTask, a *command.ClaimTask) Outcome {
 		return Outcome{Code: code}
 	}
 	c := m.newTaskClaim(a)
-	c.otherSchedule = x.isOtherSchedule(a)
+	_, isNew := x.runOf(a)
+	c.otherRun = x.isOtherSchedule(a) || (a.GetSchedule() != nil && isNew)
 	m.taskEvent(EventTaskQueued, c)
 	return m.waitingForTask(c)
 }

@@ -67,7 +67,7 @@ type mClaim struct {
 	group            []*mClaim          // of a set: the claims that share its key, in the order of names
 	needed           int                // pool waiter: the number of locks it needs; 0 means all
 	asked            *command.ClaimTask // task claim: the request
-	otherSchedule    bool               // task claim: it waits behind the run of another schedule
+	otherRun         bool               // task claim: it has a schedule, and waits behind another run
 }
 
 type mSession struct {

@@ -16,7 +16,7 @@ import (
 
 // This file turns a schedule into claims on its runs.
 
-// claim submits the claim a. If it waits behind the run of another schedule, the lock table
+// claim submits the claim a. If it waits behind another scheduled run, the lock table
 // dismisses it when that attempt ends, and it is submitted again for what is left of its wait.
 // claim returns the command that it submitted last.
 func (s *Frontend) claim(c *call, a *command.ClaimTask, body *claimBody, plan *schedule.Schedule, policy service.Policy) (made *command.ClaimTask, out locktable.Outcome, err error) {

@@ -228,6 +228,32 @@ func TestTwoSchedulesEachGetTheirRuns(t *testing.T) {
 	}
 }
 
+func TestClaimThatWaitsBehindAnEarlierRunGetsItsOwn(t *testing.T) {
+	for _, verb := range []string{"complete", "fail"} {
+		j := newJob(t)
+		j.at("11-04 02:30").claim(nightly, "status=claimed")
+		j.at("11-05 02:31")
+		claimed := make(chan *servertest.Response, 1)
+		go func() {
+			response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,`+nightly+`}`)
+			if err != nil {
+				response = &servertest.Response{Body: err.Error()}
+			}
+			claimed <- response
+		}()
+		j.srv.Await("a waiter", func(table *locktable.Table) bool {
+			task, _ := table.Task("t")
+			return task.Waiters == 1
+		})
+		j.srv.OK("POST", "/v1/tasks/t/"+verb, `{"key":"`+j.key+`"}`)
+		response := (<-claimed).JSON(t)
+		wantFields(t, response, "status=claimed attempt=1")
+		if slot := fmt.Sprint(response["slot"]); !strings.Contains(slot, "start:2126-11-05") {
+			t.Errorf("after %s, the waiter got the run %s", verb, slot)
+		}
+	}
+}
+
 func TestRecordOfAnEarlierReleaseAdoptsItsSchedule(t *testing.T) {
 	j := newJob(t).at("11-04 02:30")
 	start := time.Date(2126, 11, 4, 2, 30, 0, 0, time.UTC)

@@ -138,8 +138,8 @@ func (s *Store) checkWaiters(x *Task) string {
 			return "it has ended but has waiters"
 		case x.outdates(terms) && (x.previous() == nil || terms.revision < x.previous().revision):
 			return "a waiter is outdated"
-		case terms.otherSchedule && (x.status != Running || !s.keepsSeries):
-			return "a waiter of another schedule should have been dismissed"
+		case terms.otherRun && (x.status != Running || !s.keepsSeries):
+			return "a waiter for another run should have been dismissed"
 		case terms.revision > x.revision && x.status != Running:
 			return "a waiter should have started its run"
 		case w.Mode() != 0 || w.Options() != (grant.Options{}):

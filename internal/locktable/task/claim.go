@@ -96,7 +96,7 @@ func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Cl
 // Queue makes r a waiter for x. The decision about a must be Wait.
 func (s *Store) Queue(x *Task, a *command.ClaimTask, r *grant.Request, deadlines grant.WaitDeadlines) *grant.Claim {
 	terms := newTerms(a)
-	terms.otherSchedule = x.isOtherSchedule(a)
+	terms.otherRun = x.isOtherSchedule(a) || (a.GetSchedule() != nil && x.startsNewSlot(a))
 	r.Attrs.UserData = &terms
 	x.mayHaveNewer = x.mayHaveNewer || terms.revision > x.revision
 	return s.grants.Queue(grant.LockRequest{Lock: x.lock}, r, deadlines, false)

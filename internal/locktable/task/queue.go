@@ -12,7 +12,7 @@ func (s *Store) Serve(l *grant.Lock) {
 		return
 	}
 	if x.mayHaveStale {
-		s.dismiss(x, grant.Outdated, func(terms *Terms) bool { return terms.otherSchedule || x.outdates(terms) })
+		s.dismiss(x, grant.Outdated, func(terms *Terms) bool { return terms.otherRun || x.outdates(terms) })
 		x.mayHaveStale = false
 	}
 	if x.Over() && !x.passedOver {

@@ -142,7 +142,7 @@ func restoreSeries(r *command.TaskSeries) *series {
 func (m *Terms) Record() *command.TaskTerms {
 	return &command.TaskTerms{
 		Keep: int64(m.keep), MaxAttempts: m.maxAttempts, RetryDelay: int64(m.retryDelay), AtMostOnce: m.atMostOnce,
-		AtLeast: int64(m.atLeast), Revision: m.revision, OtherSchedule: m.otherSchedule, Reserved: m.reserved,
+		AtLeast: int64(m.atLeast), Revision: m.revision, OtherRun: m.otherRun, Reserved: m.reserved,
 	}
 }
 
@@ -150,7 +150,7 @@ func (m *Terms) Record() *command.TaskTerms {
 func RestoreTerms(r *command.TaskTerms) *Terms {
 	return &Terms{
 		keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
-		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(), otherSchedule: r.GetOtherSchedule(),
+		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(), otherRun: r.GetOtherRun(),
 		reserved: r.GetReserved(),
 	}
 }

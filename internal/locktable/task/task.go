@@ -65,7 +65,7 @@ type Terms struct {
 	maxAttempts               uint32
 	atMostOnce                bool
 	reserved                  bool // the work does not start until the claimant says so
-	otherSchedule             bool // the waiter's schedule is not that of the current run
+	otherRun                  bool // the waiter has a schedule, and claims a run other than the current one
 	revision                  uint64
 }
 
