@@ -116,3 +116,12 @@ func (m *model) switchRun(x *mTask, a *command.ClaimTask) {
 func (x *mTask) hadEarlierPeriod() bool {
 	return slices.ContainsFunc(x.schedules, func(k *mSchedule) bool { return k.slot != x.slot || k.firstSeen < x.slot.start })
 }
+
+// lastSlotEnd returns when the last of the runs that x remembers ends, or 0.
+func (x *mTask) lastSlotEnd() int64 {
+	end := x.slot.end
+	for _, k := range x.schedules {
+		end = max(end, k.slot.end)
+	}
+	return end
+}

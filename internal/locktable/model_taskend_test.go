@@ -52,8 +52,8 @@ func (m *model) runEnds(x *mTask, status TaskStatus) {
 		return
 	}
 	at := max(m.now.Add(time.Duration(x.terms.GetKeep())), m.now.Add(time.Duration(x.terms.GetAtLeast())))
-	if x.slot.end != 0 {
-		at = max(at, m.wallToCluster(x.slot.end))
+	if end := x.lastSlotEnd(); end != 0 {
+		at = max(at, m.wallToCluster(end))
 	}
 	m.until(x, at)
 }
@@ -97,8 +97,8 @@ func (m *model) taskTimer(x *mTask) {
 		m.serveTask(x)
 		return
 	}
-	if x.slot.end != 0 && m.wall() < x.slot.end {
-		m.until(x, m.wallToCluster(x.slot.end))
+	if end := x.lastSlotEnd(); end != 0 && m.wall() < end {
+		m.until(x, m.wallToCluster(end))
 		return
 	}
 	m.forgetTask(x)

@@ -228,6 +228,15 @@ func TestTwoSchedulesEachGetTheirRuns(t *testing.T) {
 	}
 }
 
+func TestRecordIsKeptForTheLongestOfItsSchedules(t *testing.T) {
+	j := newJob(t)
+	j.at("11-04 02:30").succeed(`"every":86400,"keep":0`)
+	j.succeed(`"every":3600,"keep":0`)
+	if left, _ := j.srv.OK("GET", "/v1/tasks/t", "")["forgotten_in"].(float64); left < (20 * time.Hour).Seconds() {
+		t.Errorf("the record expires in %v s, after which the daily run could start again", left)
+	}
+}
+
 func TestClaimThatWaitsBehindAnEarlierRunGetsItsOwn(t *testing.T) {
 	for _, verb := range []string{"complete", "fail"} {
 		j := newJob(t)

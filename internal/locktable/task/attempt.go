@@ -75,7 +75,7 @@ func (s *Store) setOver(x *Task, status Status) {
 	if status != Unknown {
 		x.lastRun = s.now()
 		if x.terms.keep >= 0 {
-			x.at = max(s.now().Add(x.terms.keep), s.slotOver(&x.state), x.earliestNextRun(0))
+			x.at = max(s.now().Add(x.terms.keep), s.slotsOver(x), x.earliestNextRun(0))
 		}
 	}
 	if status == Done {

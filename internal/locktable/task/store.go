@@ -159,13 +159,25 @@ func (s *Store) Fire(x *Task) {
 		s.Serve(x.lock)
 		return
 	}
-	if at := s.slotOver(&x.state); at > s.now() {
+	if at := s.slotsOver(x); at > s.now() {
 		// The wall clock was set back, so the slot has not ended yet.
 		x.at = at
 		s.arm(x)
 		return
 	}
 	s.Forget(x)
+}
+
+// slotsOver returns when the slots of all remembered runs of x have ended. If the record expired
+// earlier, one of these runs could start again.
+func (s *Store) slotsOver(x *Task) grant.Time {
+	at := s.slotOver(&x.state)
+	for _, k := range x.schedules() {
+		if k.parked != nil {
+			at = max(at, s.slotOver(k.parked))
+		}
+	}
+	return at
 }
 
 // slotOver returns when the slot of x ends, or now if it has none.
