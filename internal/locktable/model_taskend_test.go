@@ -159,7 +159,10 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 		if !m.fits(x.text, f.GetText()) {
 			return Outcome{Code: TooMuchText}
 		}
-		x.text, x.finisher, x.finisherFailed = f.GetText(), f.GetKey(), f.GetFailed()
+		if !f.GetFailed() || !x.reserved {
+			x.text = f.GetText()
+		}
+		x.finisher, x.finisherFailed = f.GetKey(), f.GetFailed()
 		m.drop(c)
 		kind := EventTaskDone
 		if f.GetFailed() {

@@ -91,7 +91,9 @@ func (s *Store) Finish(x *Task, failed bool, text string) {
 		why = grant.Failed
 	}
 	s.host.Changing(x.lock)
-	s.rewrite(x, func() { x.text = strings.Clone(text) })
+	if !failed || !x.Reserved() { // otherwise no attempt has failed, so the last error stands
+		s.rewrite(x, func() { x.text = strings.Clone(text) })
+	}
 	x.finisher, x.finisherFailed = c.Key(), failed
 	s.grants.RemoveManual(c, why, true)
 }
