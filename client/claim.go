@@ -13,17 +13,18 @@ import (
 // Claim is the exclusive right to work on a task. Like a lease, it is renewed in the background.
 // [Client.Claim] returns a claim, and [Client.Once] passes one to its function.
 type Claim struct {
-	client   *Client
-	name     string
-	body     claimBody
-	token    uint64
-	renewer  *renewer
-	reserved bool // the server granted the claim as reserved
+	client  *Client
+	name    string
+	body    claimBody
+	token   uint64
+	renewer *renewer
 
 	// Attempt is the number of this attempt within the current run, starting at 1.
 	Attempt int
 	// Revision is the revision of the current run, or 0 if it has none.
 	Revision uint64
+	// Reserved reports whether the server granted the claim as reserved; see [Reserve].
+	Reserved bool
 	// LastError is the error of the previous attempt, if there was one.
 	LastError string
 	// SlotStart and SlotEnd are the period of the scheduled run, by the cluster's wall clock. They
@@ -72,7 +73,7 @@ func (c *Claim) Progress(ctx context.Context, text string) error {
 // Start tells the server that the work of a claim made with [Reserve] starts. If it returns an
 // error, do not start the work. For other claims, it does nothing.
 func (c *Claim) Start(ctx context.Context) error {
-	if !c.reserved {
+	if !c.Reserved {
 		return nil
 	}
 	return wrap("start "+c.String(), c.renewNow(ctx, renewTaskBody{Key: c.body.Key, Start: true}))

@@ -294,7 +294,7 @@ func (a *taskResponse) outcome() (*Done, error) {
 func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
 	claim := &Claim{
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
-		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision, reserved: a.Reserved,
+		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision, Reserved: a.Reserved,
 	}
 	claim.renewer = c.newRenewer(callerCtx, claim)
 	claim.renewer.renew = claim.renew

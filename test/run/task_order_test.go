@@ -3,8 +3,12 @@
 package run
 
 import (
+	"errors"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client"
 )
 
 // These tests cover the order in which "run" takes its lock and claims its task.
@@ -127,4 +131,30 @@ func TestBusyLockUsesNoAttemptOfARevision(t *testing.T) {
 	runScript(t, address, flags, "echo started").ends(1, "the lock is held")
 	release()
 	runScript(t, address, flags, "echo started").ends(0, "started")
+}
+
+func TestScheduledRunIsClaimedAgainAfterALongWaitForTheLock(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	c := newClient(t, address)
+	claim, _, err := c.Claim(t.Context(), "job", client.Every(87600*time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := runScript(t, address, "prod --once job --every 87600h --max-attempts 2 --verbose", "echo attempt $DOUBLEDUTCH_TASK_ATTEMPT starts")
+	eventually(t, "the job waits for the task", func() bool {
+		info, err := c.Task(t.Context(), "job")
+		return err == nil && info.QueueLength == 1
+	})
+	release := hold(t, address, "prod")
+	if err := claim.Fail(t.Context(), errors.New("disk full")); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the job has waited for the lock", func() bool {
+		info, err := c.Get(t.Context(), "prod")
+		return err == nil && len(info.Queue) == 1 && info.Queue[0].Waited > 2*time.Second
+	})
+	release()
+	job.ends(0, "attempt 2 starts")
+	job.ends(0, "still due")
 }

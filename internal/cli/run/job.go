@@ -96,7 +96,6 @@ func (j *job) run(signals *supervise.Signals) error {
 		if err := j.runOnce(ctx, interrupted, signals); !errors.Is(err, errClaimAgain) {
 			return err
 		}
-		j.release()
 	}
 }
 

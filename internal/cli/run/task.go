@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// errClaimAgain means that the job holds no claim, and must start over without its lock.
+// errClaimAgain means that the job holds no claim, and must start over.
 var errClaimAgain = errors.New("the task must be claimed again")
 
 var errDeadlock = errors.New("deadlock")
@@ -83,6 +83,7 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 func (j *job) notClaimed(done *dd.Done, err error, interrupted func() bool) error {
 	switch {
 	case errors.Is(err, dd.ErrHeld) && j.lock != nil && j.remainingWait() != 0:
+		j.release()
 		return errClaimAgain
 	case interrupted():
 		return cmdutil.ErrInterrupted
@@ -103,6 +104,11 @@ func (j *job) notClaimed(done *dd.Done, err error, interrupted func() bool) erro
 // needsLock reports whether the job has yet to acquire its lock.
 func (j *job) needsLock() bool { return j.cmd.HasLock() && j.lock == nil }
 
+// maxLockWaitOfARun is how long a scheduled job may wait for its lock and still trust its claim.
+// Later, the starting deadline or the period may have passed. It is not 0, so that two jobs that
+// hold the lock only briefly cannot keep each other from starting.
+const maxLockWaitOfARun = time.Second
+
 // lockUnderClaim acquires the lock for a job that has claimed its task first. work ends with the
 // claim.
 func (j *job) lockUnderClaim(work context.Context) error {
@@ -112,7 +118,11 @@ func (j *job) lockUnderClaim(work context.Context) error {
 	ctx, cancel := context.WithCancelCause(work)
 	defer cancel(nil)
 	go j.yieldToNewerRevision(ctx, j.claim.Revision, cancel)
+	began := time.Now()
 	err := j.acquireLock(ctx)
+	if err == nil && j.cmd.Scheduled() && j.claim.Reserved && time.Since(began) > maxLockWaitOfARun {
+		return cmdutil.Reword(errClaimAgain, "waited for the lock, so checking whether the scheduled run is still due")
+	}
 	if problem, ok := errors.AsType[*dd.Problem](err); ok && problem.Code == "forbidden" && j.cmd.IfLockDenied == "warn" {
 		j.print(fmt.Sprintf("warning: running without the lock, so only jobs with a revision are kept out; add the permission lock:%s to the access token", j.cmd.List()))
 		return nil
