@@ -44,6 +44,21 @@ func TestOnlyTheNewestRevisionWaitsForTheLock(t *testing.T) {
 	stale.ends(75, "outdated: revision 2")
 }
 
+func TestJobThatHasYieldedCanBeInterrupted(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	defer hold(t, address, "prod")()
+	stale := runScript(t, address, "prod --once job --revision 1", "echo started")
+	awaitReservation(t, address, 1, 0)
+	runScript(t, address, "prod --once job --revision 2", "echo started")
+	awaitReservation(t, address, 2, 1)
+	stale.signal(syscall.SIGTERM)
+	awaitReservation(t, address, 2, 0)
+	if stale.code() == 0 {
+		t.Errorf("the interrupted job succeeded:\n%s", stale.stderr)
+	}
+}
+
 func TestOlderRevisionRunsIfTheNewestNeverGetsTheLock(t *testing.T) {
 	t.Parallel()
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {

@@ -46,6 +46,8 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 			lockErr = claim.Start(work)
 		}
 		switch {
+		case errors.Is(lockErr, errClaimAgain):
+			end = lockErr // without calling interrupted, after which signals would not end the next wait
 		case interrupted():
 			lockErr, end = nil, cmdutil.ErrInterrupted
 		case lockErr != nil:
