@@ -181,7 +181,9 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	}
 	why := got.err
 	if why != nil {
-		k.client.dropIdle(a.to)
+		if a.mayHaveArrived(why) { // a failure to connect says nothing about the open connections
+			k.client.dropIdle(a.to)
+		}
 		k.maybeApplied = k.maybeApplied || a.mayHaveArrived(why)
 	} else {
 		why = got.problem
