@@ -77,7 +77,9 @@ func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult 
 		case err == nil:
 			stop := l.closeOn(ctx)
 			a.out.Store(true)
-			return a.readResponse(l, r, time.Time{}, l.send(r, bearer), stop)
+			if got := a.readResponse(l, r, time.Time{}, l.send(r, bearer), stop); !errors.Is(got.err, errConnectionLimit) {
+				return got
+			}
 		case !errors.Is(err, errUseNetHTTP):
 			return a.failed(err)
 		}
@@ -166,6 +168,7 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 	if err != nil {
 		return nil, err
 	}
+	to.conns.noteFallback(resp)
 	resp.Request = req // a custom transport may not have set it
 	return resp, nil
 }

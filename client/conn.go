@@ -221,11 +221,18 @@ func (p *connPool) end() {
 	}
 }
 
-// dropIdle closes all idle connections.
+// dropIdle closes all idle connections. The caller also closes those of net/http.
 func (p *connPool) dropIdle() {
 	if p == nil {
 		return
 	}
+	if p.tls != nil {
+		p.tls.fallbackUntil.Store(nil)
+	}
+	p.closeIdle()
+}
+
+func (p *connPool) closeIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.idle {
@@ -334,8 +341,8 @@ func (c *httpConn) receive(r *request, by time.Time) (status int, resp *http.Res
 	if resp, body, err = c.readGeneral(r); err != nil {
 		return 0, nil, nil, false, err
 	}
-	if c.conns.tls != nil && isConnectionLimit(resp) {
-		c.conns.pause()
+	if c.conns.yieldToFallback(resp, body) {
+		return 0, nil, nil, false, errConnectionLimit
 	}
 	return resp.StatusCode, resp, body, !resp.Close && len(body) < maxResponse && resp.StatusCode != http.StatusSwitchingProtocols, nil
 }

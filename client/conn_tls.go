@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -17,12 +18,19 @@ import (
 // sides much less than one over HTTP/2, but it occupies the connection, and each connection costs a
 // handshake. The pool is therefore limited to maxTLSConns. Requests that find it exhausted, and
 // waiters from their second poll on, go through net/http and share HTTP/2 connections.
+//
+// The pool is only an optimization, so it must not make a request fail that net/http could have
+// delivered. It therefore grows beyond one connection only while net/http has a working connection
+// to fall back on. Otherwise a burst of requests could exhaust the server's connection limit, and
+// leave no room for HTTP/2.
 
 const (
 	maxTLSConns      = maxIdleConns
 	handshakeTimeout = 10 * time.Second
 	// poolPause is how long the pool is not used after the server has rejected its connections.
 	poolPause = time.Minute
+	// fallbackValidity is how long after a response net/http is assumed to keep its connection.
+	fallbackValidity = 5 * time.Second
 	// maxTurn is how long one request can keep others from opening an HTTP/2 connection.
 	maxTurn = time.Second
 )
@@ -30,13 +38,18 @@ const (
 // errUseNetHTTP means that the pool has no connection for a request.
 var errUseNetHTTP = errors.New("no pooled connection is available")
 
+// errConnectionLimit means that the server rejected a pooled connection, and that the request can be
+// sent through net/http instead.
+var errConnectionLimit = &noResponseError{text: "the server has too many connections", unsent: true}
+
 // poolTLS is the part of a connPool that only https endpoints have.
 type poolTLS struct {
 	source     tlsSource
 	serverName string
 
-	open        atomic.Int32 // connections that are open or being opened
-	pausedUntil atomic.Pointer[time.Time]
+	open          atomic.Int32 // connections that are open or being opened
+	pausedUntil   atomic.Pointer[time.Time]
+	fallbackUntil atomic.Pointer[time.Time] // nil if net/http may have no connection
 
 	ctx    context.Context //nolint:containedctx // bounds the lifetime of this value
 	cancel context.CancelFunc
@@ -58,20 +71,41 @@ func (t *poolTLS) accepts(r *request) bool {
 	return !queued && !t.paused()
 }
 
-func (t *poolTLS) paused() bool {
-	until := t.pausedUntil.Load()
-	return until != nil && time.Now().Before(*until)
+func (t *poolTLS) paused() bool { return isFuture(t.pausedUntil.Load()) }
+
+// hasFallback reports whether net/http has recently had a working connection to the endpoint.
+func (t *poolTLS) hasFallback() bool { return isFuture(t.fallbackUntil.Load()) }
+
+func isFuture(t *time.Time) bool { return t != nil && time.Now().Before(*t) }
+
+// noteFallback records a response that net/http has received.
+func (p *connPool) noteFallback(resp *http.Response) {
+	if p != nil && p.tls != nil && !mayBeConnectionLimit(resp) {
+		p.tls.fallbackUntil.Store(new(time.Now().Add(fallbackValidity)))
+	}
 }
 
 // pause sends all requests through net/http for a while.
 func (p *connPool) pause() {
 	p.tls.pausedUntil.Store(new(time.Now().Add(poolPause)))
-	p.dropIdle()
+	p.closeIdle()
 }
 
-// isConnectionLimit reports whether resp may be the server's response to a connection that exceeds
-// its limits. HTTP/2 needs fewer connections, so it may still get through.
-func isConnectionLimit(resp *http.Response) bool {
+// yieldToFallback pauses the pool if resp rejects a connection for the server's limits, and
+// net/http can take over. Without a fallback, the pool keeps its connections, because a full server
+// would accept no others.
+func (p *connPool) yieldToFallback(resp *http.Response, body []byte) bool {
+	// Only the server's own message proves that the request had no effect.
+	if p.tls == nil || !p.tls.hasFallback() || !mayBeConnectionLimit(resp) || !bytes.Contains(body, []byte("raise --max-connections")) {
+		return false
+	}
+	p.pause()
+	return true
+}
+
+// mayBeConnectionLimit reports whether resp has the status and header with which the server rejects
+// a connection that exceeds its limits.
+func mayBeConnectionLimit(resp *http.Response) bool {
 	return resp.Close && (resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable)
 }
 
@@ -79,7 +113,8 @@ func isConnectionLimit(resp *http.Response) bool {
 // still completed and pooled. Otherwise a caller whose deadlines are shorter than a handshake would
 // never get one.
 func (p *connPool) connectTLS(ctx context.Context) (*httpConn, error) {
-	if p.tls.open.Add(1) > maxTLSConns {
+	hasFallback := p.tls.hasFallback()
+	if n := p.tls.open.Add(1); n > maxTLSConns || (n > 1 && !hasFallback) {
 		p.tls.open.Add(-1)
 		return nil, errUseNetHTTP
 	}
@@ -98,6 +133,9 @@ func (p *connPool) connectTLS(ctx context.Context) (*httpConn, error) {
 	})
 	select {
 	case err := <-done:
+		if err != nil && hasFallback { // if the fallback fails too, net/http reports the cause
+			return nil, errUseNetHTTP
+		}
 		return c, err
 	case <-ctx.Done():
 		return nil, ctx.Err()

@@ -212,20 +212,84 @@ func TestWrongPortIsExplained(t *testing.T) {
 	wantFetch(t, clientFor(t, nil, s), request{}, "does not speak HTTPS")
 }
 
-// After the server has rejected a connection for its limits, the client uses as few as possible.
-func TestConnectionLimitPausesThePool(t *testing.T) {
-	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.ProtoMajor == 1 {
+// holdPool occupies the pool's idle connection until release is called.
+func holdPool(t *testing.T, c *Client) (release func()) {
+	t.Helper()
+	pool := c.balancer.endpoints[0].conns
+	conn := pool.getIdle()
+	if conn == nil {
+		t.Fatal("the pool has no idle connection")
+	}
+	return func() { pool.put(conn) }
+}
+
+// keepFallback extends a fallback that is valid, so that the test does not depend on the time.
+func keepFallback(c *Client) {
+	if pool := c.balancer.endpoints[0].conns.tls; pool.fallbackUntil.Load() != nil {
+		pool.fallbackUntil.Store(new(time.Now().Add(time.Hour)))
+	}
+}
+
+// limitedServer rejects the connections beyond the first few in the two ways that the real server
+// does: with a response over HTTP/1.1, or silently.
+func limitedServer(t *testing.T, most int64, silently bool) *tlsServer {
+	var s *tlsServer
+	var handshakes atomic.Int64
+	server := bothProtocols()
+	server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		switch {
+		case handshakes.Add(1) <= most:
+			return nil, nil
+		case silently:
+			return nil, hello.Conn.Close()
+		}
+		return &tls.Config{Certificates: s.TLS.Certificates}, nil
+	}
+	s = startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS.NegotiatedProtocol == "" {
 			w.Header().Set("Connection", "close")
-			w.WriteHeader(http.StatusTooManyRequests)
+			http.Error(w, "The server has too many connections. Retry later, or raise --max-connections.", http.StatusServiceUnavailable)
+			return
 		}
 		echoProtocol(w, r)
-	}, bothProtocols())
-	c := s.client(t, s.trust())
-	wantFetch(t, c, request{}, "429")
-	wantFetch(t, c, request{}, "HTTP/2.0")
-	c.balancer.endpoints[0].conns.tls.pausedUntil.Store(new(time.Now()))
-	wantFetch(t, c, request{}, "429")
+	}, server)
+	return s
+}
+
+// The pool grows only once there is an HTTP/2 connection, which takes the requests whose pooled
+// connection is rejected.
+func TestPoolGrowthDoesNotFailRequests(t *testing.T) {
+	for _, silently := range []bool{false, true} {
+		s := limitedServer(t, 3, silently)
+		c := s.client(t, s.trust())
+		wantFetch(t, c, request{}, "HTTP/1.1")
+		defer holdPool(t, c)()
+		wantFetch(t, c, request{}, "HTTP/2.0")
+		keepFallback(c)
+		wantFetch(t, c, request{}, "HTTP/1.1")
+		defer holdPool(t, c)()
+		wantFetch(t, c, request{}, "HTTP/2.0")
+		if paused := c.balancer.endpoints[0].conns.tls.paused(); paused == silently {
+			t.Errorf("rejected silently: %v, paused: %v", silently, paused)
+		}
+	}
+}
+
+// A client whose further connections are rejected keeps the one that renews its leases.
+func TestFullServerLeavesTheOpenConnection(t *testing.T) {
+	for _, silently := range []bool{false, true} {
+		s, rejected := limitedServer(t, 1, silently), "too many connections"
+		if silently {
+			rejected = "lost the connection"
+		}
+		c := s.client(t, s.trust())
+		wantFetch(t, c, request{}, "HTTP/1.1")
+		release := holdPool(t, c)
+		wantFetch(t, c, request{}, rejected)
+		release()
+		wantFetch(t, c, byProtocol["HTTP/2.0"], rejected)
+		wantFetch(t, c, request{}, "HTTP/1.1")
+	}
 }
 
 // A handshake outlives the request that started it, but not the client.

@@ -42,6 +42,8 @@ func explain(base string, err error) *noResponseError {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
 	switch {
+	case errors.Is(err, errConnectionLimit):
+		return errConnectionLimit
 	case errors.Is(err, errTimeout), errors.Is(err, context.DeadlineExceeded):
 		return &noResponseError{text: "timed out waiting for a response from " + base}
 	case errors.As(err, &certificate):
