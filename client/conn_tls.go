@@ -188,6 +188,9 @@ func (p *connPool) takeTurn(ctx context.Context) (_ context.Context, end func())
 				timer.Stop()
 				pass()
 			}
+			if t.onlyHTTP1.Load() { // found out during the wait; there is no connection to share
+				end()
+			}
 		case <-ctx.Done():
 		}
 	}

@@ -11,12 +11,14 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -138,6 +140,25 @@ func TestManyWaitersWithoutHTTP2(t *testing.T) {
 		finished.Go(func() { wantFetch(t, c, request{serverWait: time.Hour}, "HTTP/1.1") })
 	}
 	finished.Wait()
+}
+
+// Once the endpoint turns out to lack HTTP/2, the requests that wait for their turn dial at once.
+func TestTurnsEndWithoutHTTP2(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &connPool{tls: newPoolTLS(nil, "")}
+		defer p.end()
+		first, _ := p.takeTurn(t.Context())
+		var others sync.WaitGroup
+		for range 10 {
+			others.Go(func() { p.takeTurn(t.Context()) })
+		}
+		synctest.Wait()
+		start := time.Now()
+		httptrace.ContextClientTrace(first).GotConn(httptrace.GotConnInfo{Conn: tls.Client(nil, &tls.Config{})})
+		if others.Wait(); time.Since(start) != 0 {
+			t.Errorf("the last request waited for %v", time.Since(start))
+		}
+	})
 }
 
 func TestPoolAppliesTheTLSConfig(t *testing.T) {
