@@ -46,7 +46,7 @@ type httpConn struct {
 	by    time.Time // the current read deadline; zero for none
 	since time.Time // when the connection became idle
 
-	config  *tls.Config // the source's configuration when a TLS connection was opened
+	config  *tls.Config // a configuration with the connection's client certificate
 	socket  net.Conn
 	closed  atomic.Bool // it no longer counts against maxTLSConns
 	raw     syscall.RawConn
@@ -123,8 +123,12 @@ func (p *connPool) getIdle() *httpConn {
 
 // isReusable reports whether an idle connection can take another request.
 func (c *httpConn) isReusable() bool {
-	if t := c.conns.tls; t != nil && c.config != t.source() {
-		return false
+	if t := c.conns.tls; t != nil {
+		config := t.source()
+		if !sameClientCertificate(c.config, config) {
+			return false
+		}
+		c.config = config
 	}
 	return c.in.Buffered() == 0 && (time.Since(c.since) < skipProbeWithin || c.isHealthy())
 }

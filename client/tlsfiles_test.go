@@ -100,6 +100,21 @@ func TestReplacedCAIsTrusted(t *testing.T) {
 	}
 }
 
+// A CA file that is replaced before the server's certificate does not interrupt renewals.
+func TestReplacedCAKeepsPooledConnections(t *testing.T) {
+	s := startTLS(t, echoProtocol, bothProtocols())
+	path := filepath.Join(t.TempDir(), "ca.pem")
+	writePEM(t, path, &pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
+	c := clientFor(t, []Option{WithCACertFile(path), WithTryTimeout(time.Hour)}, s.Server)
+	wantFetch(t, c, request{}, "HTTP/1.1")
+	writeSelfSigned(t, path, "new CA")
+	if err := c.config.caFile.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	wantFetch(t, c, byProtocol["HTTP/2.0"], "cannot verify")
+	wantFetch(t, c, request{}, "HTTP/1.1")
+}
+
 func TestRejectedClientCertificateIsExplained(t *testing.T) {
 	// With TLS 1.3, the client may see a TCP reset before it has read the alert.
 	s := startTLS(t, echoProtocol, &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, MaxVersion: tls.VersionTLS12})
