@@ -64,8 +64,13 @@ func (w *response) WatchCloseNotify(closed func()) (onInput, stop func()) {
 	// deadline, Read returns only what the TLS layer has buffered.
 	_ = a.conn.SetReadDeadline(past)
 	a.read()
-	_ = a.conn.SetReadDeadline(time.Time{})
-	return a.start, a.stop
+	// The read writes if the client updates its keys, which it may do at any time during the wait.
+	w.c.writeDeadline = time.Time{}
+	_ = a.conn.SetDeadline(time.Time{})
+	return a.start, func() {
+		_ = a.conn.SetWriteDeadline(time.Now().Add(w.c.ln.config.WriteTimeout))
+		a.stop()
+	}
 }
 
 // past is a deadline that has expired.

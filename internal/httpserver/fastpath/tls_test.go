@@ -144,6 +144,24 @@ func TestIdleTLSConnectionStaysWritable(t *testing.T) {
 	})
 }
 
+// The same holds while a request waits, however long that takes.
+func TestWaitingTLSConnectionStaysWritable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		defer client.Close()
+		go ends(client)
+		c := newConn(&Listener{config: Config{WriteTimeout: time.Second}}, tls.Server(server, nil), t.Context())
+		c.nc.(*tlsConn).unread = []byte("x") // so that nothing is read
+		_ = server.SetWriteDeadline(time.Now().Add(time.Minute))
+		_, stop := c.res.WatchCloseNotify(func() {})
+		defer stop()
+		time.Sleep(time.Hour)
+		if _, err := server.Write([]byte{0}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // Clients that do not read their close_notify, or never finish the handshake, do not add up.
 func TestTLSShutdown(t *testing.T) {
 	inTLSBubble(t, func(t *testing.T, h *testServer, ln *pipes) {
