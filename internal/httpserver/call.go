@@ -28,6 +28,7 @@ type Call struct {
 	allow string
 	// bodyRead is set once reading the body has been attempted.
 	bodyRead bool
+	waited   bool // Wait has been called
 	canPark  bool
 	parked   *service.Parked // see Park
 	resume   func() error

@@ -57,7 +57,7 @@ func (c *Call) Wait() (ctx context.Context, end func()) {
 	// WriteTimeout counts from the start of the request, and HTTP/2 would reset the stream when it
 	// passes. ReadTimeout is harmless, because it ends with the body.
 	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Time{})
-	ctx = c.R.Context()
+	ctx, c.waited = c.R.Context(), true
 	from := http1Conn(c.R)
 	if from == nil {
 		return ctx, c.ExtendWriteDeadline
@@ -82,6 +82,7 @@ func (c *Call) Wait() (ctx context.Context, end func()) {
 // a request, so it must be asked to look for the end of a TLS session.
 type closeNotifyWatcher interface {
 	WatchCloseNotify(closed func()) (onInput, stop func())
+	SawCloseNotify(readable bool) bool
 }
 
 // ExtendWriteDeadline allows DeliverTimeout for writing the response, or its next chunk.
@@ -92,7 +93,18 @@ func (c *Call) ExtendWriteDeadline() {
 // Disconnected implements service.Client.
 func (c *Call) Disconnected() bool {
 	from := http1Conn(c.R)
-	return c.R.Context().Err() != nil || from != nil && netutil.SeesHangups && netutil.HungUp(from)
+	if c.R.Context().Err() != nil {
+		return true
+	}
+	if from == nil || !netutil.SeesHangups {
+		return false
+	}
+	// During a wait, close_notify cancels the wait's context instead.
+	if w, ok := c.W.(closeNotifyWatcher); ok && c.R.TLS != nil && !c.waited {
+		readable := netutil.Readable(from) // usually false, so one system call is enough
+		return (readable && netutil.HungUp(from)) || w.SawCloseNotify(readable)
+	}
+	return netutil.HungUp(from)
 }
 
 // MayHaveReceived implements service.Client.

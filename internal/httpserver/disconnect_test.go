@@ -161,6 +161,34 @@ func TestCloseNotifyEndsAWait(t *testing.T) {
 	}
 }
 
+// The same holds for a client that is willing to wait, but finds the lock free.
+func TestImmediateGrantAfterCloseNotifyIsRevoked(t *testing.T) {
+	if !netutil.SeesHangups {
+		t.Skip("this system does not tell")
+	}
+	for _, together := range []bool{false, true} {
+		srv, _ := openFor(t, true)
+		socket := &corkedConn{Conn: srv.Dial()}
+		conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true})
+		servertest.RoundTrip(t, conn, nextOne)
+		leave := func() {
+			socket.corked = false
+			_ = conn.CloseWrite()
+		}
+		if socket.corked = together; !together {
+			srv.UseBackend(&leavesAfterGrant{srv.Backend, leave})
+		}
+		servertest.Send(t, conn, waitV1)
+		if together {
+			leave()
+		}
+		if got, _ := io.ReadAll(conn); len(got) != 0 {
+			t.Fatalf("together %v: got the response %q, want none", together, got)
+		}
+		srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
+	}
+}
+
 // corkedConn holds back what is written while it is corked, and sends it with the next write.
 type corkedConn struct {
 	net.Conn

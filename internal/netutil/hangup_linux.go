@@ -17,6 +17,10 @@ func HungUp(raw syscall.RawConn) bool {
 	return raw == nil || poll(raw, unix.POLLRDHUP)
 }
 
+// Readable reports whether a read from the socket would return at once, with data or because the
+// connection has ended.
+func Readable(raw syscall.RawConn) bool { return poll(raw, unix.POLLIN|unix.POLLRDHUP) }
+
 // wasReset reports whether the connection is broken, so that nothing more can be sent.
 func wasReset(raw syscall.RawConn) bool { return poll(raw, 0) }
 

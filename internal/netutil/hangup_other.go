@@ -19,4 +19,7 @@ func Forget(syscall.RawConn, uint64) {}
 // HungUp always returns false, because this platform cannot tell.
 func HungUp(syscall.RawConn) bool { return false }
 
+// Readable always returns false, because this platform cannot tell.
+func Readable(syscall.RawConn) bool { return false }
+
 func wasReset(syscall.RawConn) bool { return false }

@@ -73,6 +73,25 @@ func (w *response) WatchCloseNotify(closed func()) (onInput, stop func()) {
 	}
 }
 
+// SawCloseNotify reports whether the client has ended the TLS session since it sent its request.
+// readable says whether the socket has data. It must not be called on a connection without TLS, or
+// while WatchCloseNotify is in effect.
+func (w *response) SawCloseNotify(readable bool) (closed bool) {
+	a := readAhead{conn: w.c.nc.(*tlsConn), closed: func() { closed = true }}
+	deadline := past
+	if readable {
+		deadline = time.Now().Add(recordTimeout)
+	}
+	w.c.readDeadline = time.Time{}
+	_ = a.conn.SetReadDeadline(deadline)
+	a.read()
+	return closed
+}
+
+// recordTimeout is how long a response is delayed if the socket has data that does not decrypt to
+// anything yet, such as part of a record.
+const recordTimeout = 250 * time.Millisecond
+
 // past is a deadline that has expired.
 var past = time.Unix(1, 0)
 
