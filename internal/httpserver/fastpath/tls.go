@@ -3,6 +3,7 @@ package fastpath
 import (
 	"crypto/tls"
 	"errors"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -41,12 +42,22 @@ func (c *conn) handshake(tc *tls.Conn) (ok bool) {
 	if c.ln.closing.Load() {
 		c.closeIfIdle() // the new deadline may have overwritten the one that closeIfIdle set
 	}
-	if tc.Handshake() != nil {
+	if err := tc.Handshake(); err != nil {
+		explainPlainHTTP(err)
 		return false
 	}
 	state := tc.ConnectionState()
 	c.req.TLS = &state
 	return state.NegotiatedProtocol == "" || state.NegotiatedProtocol == "http/1.1"
+}
+
+// explainPlainHTTP responds if the handshake failed because the client sent a plain HTTP request
+// with a method that net/http does not recognize. net/http sends the same response for the others.
+func explainPlainHTTP(handshakeErr error) {
+	e, ok := errors.AsType[tls.RecordHeaderError](handshakeErr)
+	if start := string(e.RecordHeader[:]); ok && e.Conn != nil && (start == "DELET" || start == "PATCH") {
+		_, _ = io.WriteString(e.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n")
+	}
 }
 
 // WatchCloseNotify calls closed if the client ends the TLS session while its request waits. Some

@@ -73,8 +73,11 @@ func TestHTTP2GoesToNetHTTP(t *testing.T) {
 func TestFailedHandshakeGoesToNetHTTP(t *testing.T) {
 	h := open(withTLS(t, listen(t)))
 	defer h.close()
-	if got := exchange(t, h.ln.Addr(), []byte(acquireText)); !strings.Contains(string(got), "HTTP request to an HTTPS server") {
-		t.Errorf("got %q", got)
+	for _, method := range []string{"GET", "POST", "PUT", "DELETE", "PATCH"} {
+		got := exchange(t, h.ln.Addr(), []byte(method+" /a HTTP/1.1\r\nHost: a\r\n\r\n"))
+		if strings.Count(string(got), "HTTP request to an HTTPS server") != 1 {
+			t.Errorf("%s: got %q", method, got)
+		}
 	}
 }
 
