@@ -119,6 +119,9 @@ func (p *Peer) serverTLS(ctx context.Context, c *conn) error {
 		p.rejectHandshake(c, 0, errors.New("the accepting node requires TLS; start the dialing node with --cluster-cert, --cluster-key and --cluster-ca"))
 		return err
 	}
+	if looksLikeHTTP(notTLS.RecordHeader[:]) {
+		return errLooksHTTP
+	}
 	if err != nil && !isNetworkError(err) {
 		linger(c.raw) // let the TLS alert reach the other side
 	}
@@ -132,6 +135,15 @@ func (p *Peer) rejectHandshake(c *conn, version uint8, why error) {
 		return
 	}
 	linger(c.raw)
+}
+
+// rejectHTTP tells an HTTP client that it has the wrong port.
+func rejectHTTP(raw net.Conn) {
+	_ = raw.SetDeadline(time.Now().Add(lingerTimeout))
+	const response = "HTTP/1.0 400 Bad Request\r\n\r\nThis is a peer port; use the node's client port (--listen, 7333 by default).\n"
+	if _, err := io.WriteString(raw, response); err == nil {
+		linger(raw)
+	}
 }
 
 // linger briefly drains the connection so that the other side can read our last message. Closing a
@@ -161,6 +173,9 @@ func (p *Peer) dropConn(c *conn, h hello, err error) {
 	}
 	if errors.Is(err, errLooksTLS) {
 		p.rejectHandshake(c, 0, errors.New("the accepting node does not use TLS"))
+	}
+	if errors.Is(err, errLooksHTTP) {
+		rejectHTTP(c.raw)
 	}
 	p.stats.unauthenticated.Add(1)
 	if suppressed, ok := p.unauthLog.allow(); ok {

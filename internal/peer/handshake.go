@@ -78,6 +78,7 @@ const (
 var (
 	errBadProtocol = errors.New("the remote side does not speak the peer protocol")
 	errLooksTLS    = fmt.Errorf("%w: it sent a TLS record", errBadProtocol)
+	errLooksHTTP   = fmt.Errorf("%w: it sent an HTTP request", errBadProtocol)
 )
 
 type hello struct {
@@ -198,6 +199,9 @@ func readMagic(r io.Reader, head []byte) error {
 	if head[0] >= 0x14 && head[0] <= 0x17 && head[1] == 3 {
 		return errLooksTLS
 	}
+	if looksLikeHTTP(head) {
+		return errLooksHTTP
+	}
 	if string(head[:2]) != magic[:2] {
 		return errBadProtocol
 	}
@@ -209,6 +213,15 @@ func readMagic(r io.Reader, head []byte) error {
 	}
 	_, err := io.ReadFull(r, head[len(magic):])
 	return err
+}
+
+// looksLikeHTTP reports whether b starts with the first two letters of a method that clients use.
+func looksLikeHTTP(b []byte) bool {
+	switch string(b[:2]) {
+	case "GE", "PO", "PU", "PA", "DE":
+		return true
+	}
+	return false
 }
 
 func readBody(r io.Reader, head int, size uint16) ([]byte, error) {

@@ -137,7 +137,7 @@ func TestInvalidHandshakesAreDroppedAndCounted(t *testing.T) {
 	badName := appendHello(nil, hello{1, 1, Call, Identity{"c1", "n1\nn2", "i"}})
 	noInstance := appendHello(nil, hello{1, 1, Call, Identity{"c1", "n1", ""}})
 	for i, garbage := range [][]byte{
-		[]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
+		[]byte("SSH-2.0-x\r\n"),
 		{0, 'd', 'x', 0, 0, 0, 0, 0},
 		tooLong, badIdentity, badName, noInstance,
 		bytes.Repeat([]byte{0xFF}, 1000),
@@ -156,6 +156,18 @@ func TestInvalidHandshakesAreDroppedAndCounted(t *testing.T) {
 	}
 	if got := mustCall(t, start(t, "n1"), b.Addr(), "x"); got != "x" {
 		t.Errorf("call after the garbage: got %q, want x", got)
+	}
+}
+
+func TestHTTPClientIsToldAboutThePort(t *testing.T) {
+	for _, p := range []*Peer{start(t, "n1"), start(t, "n2", withTLS(certs(t, "n2")["n2"]))} {
+		c := rawDial(t, p)
+		if _, err := io.WriteString(c, "DELETE /v1/locks/a HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(c); err != nil || !strings.Contains(string(got), "use the node's client port") {
+			t.Errorf("got %q, %v", got, err)
+		}
 	}
 }
 
