@@ -30,7 +30,8 @@ func (hc *historyChecker) queued(e Event) (rank Time) {
 	session := hc.sessionOf[e.Key]
 	for i, k := range q {
 		p := hc.place[chkKey{k, e.Lock}]
-		if e.Waited > 0 && p.since > hc.now-3*Time(e.Waited) && p.set == 0 && p.weight < 2 {
+		since := hc.now - 3*Time(e.Waited)
+		if e.Waited > 0 && p.since > since && (hc.level < 6 || p.rank > since) && p.set == 0 && p.weight < 2 {
 			at, rank = i, p.rank
 			break
 		}

@@ -82,9 +82,9 @@
 // Some clients cannot wait and poll instead. To keep them from starving, an Acquire may state how
 // long its client has been polling, and wait for up to a second. It counts as having waited since
 // then, and is queued as if that were three times as long ago, because the lock was granted to
-// others between its attempts. It goes before the first of the first 100 waiters that arrived later
-// and wants one permit of one lock, or else to the end. Such a waiter can cause a deadlock for as
-// long as it exists.
+// others between its attempts. It goes before the first of the first 100 waiters that arrived and
+// ranks later and wants one permit of one lock, and takes that waiter's rank. Otherwise it goes to
+// the end. Such a waiter can cause a deadlock for as long as it exists.
 //
 // # Priority
 //
@@ -376,6 +376,7 @@
 //     locks block trees, a tree that covers too much is TooManyLocks, and every head start on or
 //     below a tree needs a deadlock search. At 5, an idle rate limit or delayed lock counts as one
 //     claim of the access token that used it first or lost it.
+//   - Below 6, a polling client ignores ranks, so it can follow another one past an earlier waiter.
 //   - Below 6, tasks have no schedules or history, a revoked claim keeps its revision, and only the
 //     key that finished last can retry its FinishTask.
 package locktable

@@ -406,7 +406,9 @@ func (m *model) enqueue(c *mClaim) {
 		at = i
 	}
 	for i, x := range all {
-		if c.queued < m.now && x.queued-Time(x.headStart) > m.now-3*(m.now-c.queued) && x.group == nil && x.take == 1 {
+		since := m.now - 3*(m.now-c.queued)
+		later := x.queued-Time(x.headStart) > since && (m.level < 6 || x.rank.time > since)
+		if c.queued < m.now && later && x.group == nil && x.take == 1 {
 			at, c.rank = i, x.rank
 			break
 		}

@@ -1,6 +1,7 @@
 package grant
 
 import (
+	"math"
 	"strings"
 	"time"
 )
@@ -94,13 +95,20 @@ const pollingWeight = 3
 // one near the head that arrived after the client started polling. So that the insertion adds no
 // dependencies between locks, c must be exclusive and for one permit of one lock, and so must that
 // waiter.
+//
+// The client takes that waiter's rank, so the rank must be late enough too. Otherwise pollers could
+// hand an early rank on to each other, and starve the waiters and trees that rank after it.
 func (t *Table) pollerPosition(c *Claim) *Claim {
 	if c.since == t.now {
 		return nil
 	}
 	w, since := c.lock.waiters.head, t.now-pollingWeight*(t.now-c.since)
 	for range maxOvertaken {
-		if w == nil || w.since.Add(-w.extra.HeadStart) > since && w.set() == nil && w.Take() == 1 {
+		if w == nil {
+			break
+		}
+		later := w.since.Add(-w.extra.HeadStart) > since && (t.version5 || Rank{since, math.MaxUint64}.Before(w.Rank()))
+		if later && w.set() == nil && w.Take() == 1 {
 			return w
 		}
 		w = w.next

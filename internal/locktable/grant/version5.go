@@ -1,7 +1,7 @@
 package grant
 
 // This file keeps the rules that cluster version 5 has for waiters on and below trees, so that its
-// logs replay unchanged.
+// logs replay unchanged. Table.joinQueue also places some waiters differently in that version.
 
 // LeaveVersion5 switches to the current rules: MayPass allows nothing, and the waiters for paused
 // locks no longer hold back trees. It grants the trees that only such waiters blocked.
