@@ -27,7 +27,7 @@ func (hc *historyChecker) queued(e Event) (rank Time) {
 	if i := slices.IndexFunc(q, func(k Key) bool { return hc.place[chkKey{k, e.Lock}].rank > rank }); i >= 0 {
 		at = i
 	}
-	session := hc.sessionOf[e.Key]
+	session, found := hc.sessionOf[e.Key], false
 	for i, k := range q {
 		p := hc.place[chkKey{k, e.Lock}]
 		since := hc.now - 3*Time(e.Waited)
@@ -35,8 +35,9 @@ func (hc *historyChecker) queued(e Event) (rank Time) {
 			at, rank = i, p.rank
 			break
 		}
-		if hc.level >= 2 && session != "" && p.session == session && p.mode == e.Mode && e.Slots == 0 && e.Set == 0 && p.needed == 0 {
-			at, rank = i+1, p.rank
+		twin := hc.level >= 2 && session != "" && p.session == session && p.mode == e.Mode && e.Slots == 0 && e.Set == 0
+		if twin && (p.needed == 0 || (hc.level >= 6 && !found)) {
+			at, rank, found = i+1, p.rank, true
 		}
 	}
 	hc.queues[e.Lock] = slices.Insert(slices.Clone(q), at, e.Key)
@@ -287,10 +288,18 @@ func (hc *historyChecker) checkDeadlock(a *command.Acquire, o Outcome) error {
 		}) {
 			return nil // the set includes a lock of its own session
 		}
-		cs = append(cs, &chkClaim{
+		asked := &chkClaim{
 			key: key, who: a.GetSession(), lock: m.GetName(), mode: m.GetMode(), slots: hc.slotsOf(m.GetName(), m.GetSlots()), take: mTake(m.GetTake()), set: len(a.GetSet()), shared: true,
 			needed: int(a.GetNeeded()),
+		}
+		at := len(cs)
+		twin := slices.IndexFunc(cs, func(c *chkClaim) bool {
+			return !c.held && c.who == asked.who && c.lock == asked.lock && c.mode == asked.mode
 		})
+		if hc.level >= 6 && twin >= 0 && asked.set == 0 && asked.slots == 0 {
+			at = twin + 1
+		}
+		cs = slices.Insert(cs, at, asked)
 	}
 	if !slices.ContainsFunc(remainingClaims(cs), func(c *chkClaim) bool { return c.who == a.GetSession() }) {
 		return fmt.Errorf("a deadlock was reported, but there is none")

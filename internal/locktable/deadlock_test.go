@@ -212,7 +212,7 @@ func TestRandomDeadlocks(t *testing.T) {
 		for range 150 {
 			c := d.command()
 			err := w.apply(Time(w.steps/2), []*command.Command{c})
-			if err == nil && w.t.outcomes != nil && w.t.outcomes[0].Code == Deadlock {
+			if err == nil && w.t.level >= 6 && w.t.outcomes != nil && w.t.outcomes[0].Code == Deadlock {
 				err = checkNeverGranted(w.t, c.GetAcquire())
 			}
 			if err != nil {

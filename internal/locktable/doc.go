@@ -194,11 +194,10 @@
 // are ignored, so the client is rejected at once, as with MySQL's GET_LOCK.
 //
 // No grant, release or cancellation closes a cycle, so sessions never deadlock. Apart from polling
-// clients and lowered limits, there are two exceptions. A search that visits more than
-// deadlock.MaxVisits claims gives up and lets the client wait. And a pool is assumed to keep none
-// of its locks, so a session that waits for something else too may deadlock through the lock it
-// gets. For the same reason, a session that waits for a lock both in a pool and by itself may be
-// rejected although the two would have been granted together.
+// clients, lowered limits and locks that are resumed below a tree, there are two exceptions. A
+// search that visits more than deadlock.MaxVisits claims gives up and lets the client wait. And a
+// pool is assumed to keep none of its locks, so a session that waits for something else too may
+// deadlock through the lock it gets.
 //
 // # Ask, break and hand-over
 //
@@ -377,6 +376,7 @@
 //     below a tree needs a deadlock search. At 5, an idle rate limit or delayed lock counts as one
 //     claim of the access token that used it first or lost it.
 //   - Below 6, a polling client ignores ranks, so it can follow another one past an earlier waiter.
+//     A single lock is not queued directly behind its session's pool.
 //   - Below 6, tasks have no schedules or history, a revoked claim keeps its revision, and only the
 //     key that finished last can retry its FinishTask.
 package locktable

@@ -149,9 +149,6 @@ func checkNeverGranted(table *Table, a *command.Acquire) error {
 		} else {
 			twin.track(g.Queue(x.locks[0], r, forever, true))
 		}
-		if waitsInPoolAndAlone(g) {
-			return nil
-		}
 		for endOneHolder(twin) {
 		}
 		if g.Session(a.GetSession()) == nil {
@@ -159,18 +156,6 @@ func checkNeverGranted(table *Table, a *command.Acquire) error {
 		}
 	}
 	return nil
-}
-
-// waitsInPoolAndAlone reports whether a session waits for one lock both in a pool and by itself.
-// Deadlock detection does not count on the pool getting that lock; see the package documentation.
-func waitsInPoolAndAlone(g *grant.Table) (found bool) {
-	g.Sessions("", func(s *grant.Session) bool {
-		for c := s.First(); c != nil && !found; c = c.NextInSession() {
-			found = c.Needed() > 0 && slices.ContainsFunc(s.WaitersOn(c.Lock()), func(w *grant.Claim) bool { return w.SetSize() == 0 })
-		}
-		return !found
-	})
-	return found
 }
 
 // endOneHolder ends a session that holds a lock and waits for none, and reports whether there was

@@ -398,13 +398,14 @@ func (m *model) head(lock string) *mClaim {
 }
 
 // enqueue inserts c into its queue: before a later waiter if its client has been polling, behind
-// its session's last waiter in the same mode, or else by rank.
+// its session's last waiter in the same mode or else its first pool, or else by rank.
 func (m *model) enqueue(c *mClaim) {
 	all := m.waiters(c.lock)
 	at := len(all)
 	if i := slices.IndexFunc(all, func(x *mClaim) bool { return c.rank.before(x.rank) }); i >= 0 {
 		at = i
 	}
+	found := false
 	for i, x := range all {
 		since := m.now - 3*(m.now-c.queued)
 		later := x.queued-Time(x.headStart) > since && (m.level < 6 || x.rank.time > since)
@@ -412,8 +413,9 @@ func (m *model) enqueue(c *mClaim) {
 			at, c.rank = i, x.rank
 			break
 		}
-		if m.level >= 2 && c.session != "" && x.session == c.session && x.mode == c.mode && x.slots == 0 && c.group == nil && x.needed == 0 {
-			at, c.rank = i+1, x.rank
+		twin := m.level >= 2 && c.session != "" && x.session == c.session && x.mode == c.mode && x.slots == 0 && c.group == nil
+		if twin && (x.needed == 0 || (m.level >= 6 && !found)) {
+			at, c.rank, found = i+1, x.rank, true
 		}
 	}
 	for i, x := range slices.Insert(all, at, c) {

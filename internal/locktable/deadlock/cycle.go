@@ -77,7 +77,7 @@ func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) 
 	s := &l.searched[class]
 	// a holder that did not block a smaller request may block c
 	if !s.begun || c.Take() > s.take && !l.compatible(c) {
-		*s = search{begun: true, take: c.Take(), next: l.lock.Waiters().First(), seen: make(map[*grant.Claim]bool)}
+		*s = search{begun: true, take: c.Take(), next: r.withDraft(l, l.lock.Waiters().First()), seen: make(map[*grant.Claim]bool)}
 		for h := l.lock.Holders().First(); h != nil && !l.compatible(c); h = h.Next() {
 			r.visits++
 			if r.holder(h) != nil && conflicts(h, c) && !f(h) {
@@ -89,18 +89,35 @@ func (r *reduction) forEachBlocker(c *grant.Claim, f func(b *grant.Claim) bool) 
 	if s.seen[c] {
 		return // an earlier search has covered the queue up to c
 	}
-	for ; s.next != nil && s.next != c; s.next = s.next.Next() {
+	for ; s.next != nil && s.next != c; s.next = r.behind(l, s.next) {
 		r.visits++
 		if s.next.Needed() > 0 { // a pool may get another lock instead
 			r.include(r.owner(s.next))
 			r.reduce(func() bool { return false })
 		}
-		s.waiting = s.waiting || s.next == l.head
+		s.waiting = s.waiting || s.next == l.first()
 		s.seen[s.next] = true
 		if r.blocksInQueue(l, s.next, c, s.waiting) && !f(s.next) {
 			return
 		}
 	}
+}
+
+// behind returns the waiter that follows c in the queue of l, counting the draft as queued.
+func (r *reduction) behind(l *lockState, c *grant.Claim) *grant.Claim {
+	if c == r.draft {
+		return c.Next()
+	}
+	return r.withDraft(l, c.Next())
+}
+
+// withDraft returns the draft if it goes directly before next in the queue of l, and otherwise
+// next, which is nil at the end of the queue.
+func (r *reduction) withDraft(l *lockState, next *grant.Claim) *grant.Claim {
+	if r.draft.Lock() == l.lock && r.draft.Next() == next {
+		return r.draft
+	}
+	return next
 }
 
 // conflicts reports whether two claims on the same lock can exclude each other.

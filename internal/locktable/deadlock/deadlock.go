@@ -68,8 +68,8 @@ func Independent(t *grant.Table, c *grant.Claim) bool {
 	return c.Lock().DependentWaiters() == 0 && holdersProceed(c.Lock())
 }
 
-// Cycle returns the cycle that queueing the draft claim c at the end of its queues would close, or
-// nil. c must belong to a shared session.
+// Cycle returns the cycle that queueing the draft claim c would close, or nil. c must belong to a
+// shared session, and must not overtake a waiter through a head start.
 func Cycle(t *grant.Table, c *grant.Claim) []Step {
 	r := reduceWith(t, c)
 	defer func() { t.CountSteps(r.visits) }()

@@ -56,9 +56,9 @@ func (t *Table) Reenter(held *Claim, r *Request) *Claim {
 // the client must poll again.
 type WaitDeadlines struct{ Until, Grace Time }
 
-// Queue adds a waiter for a new key. With together, it goes directly behind its session's last
-// waiter in the same mode: both are granted together, and if the first gives up, the second keeps
-// the position. For a client that has been polling, see pollerPosition.
+// Queue adds a waiter for a new key. With together, it goes directly behind its session's waiter in
+// the same mode: both are granted together, and if the first leaves the queue, the second keeps the
+// position. For a client that has been polling, see pollerPosition.
 func (t *Table) Queue(w LockRequest, r *Request, p WaitDeadlines, together bool) *Claim {
 	c := t.newClaim(t.prepare(w), w.Mode, w.Take, r)
 	t.joinQueue(c, together)
@@ -70,7 +70,7 @@ func (t *Table) Queue(w LockRequest, r *Request, p WaitDeadlines, together bool)
 // neighbour's rank, so that the queue stays sorted.
 func (t *Table) joinQueue(c *Claim, together bool) {
 	x, next := c.ensureExtra(), t.pollerPosition(c)
-	switch other := c.lastOfSession(); {
+	switch other := t.companion(c); {
 	case other != nil && together:
 		x.rank, next = other.Rank(), other.next
 	case next != nil:
@@ -127,14 +127,16 @@ func (t *Table) countWaiter(c *Claim) {
 	}
 }
 
-// lastOfSession returns the last waiter that would be granted together with c, which is not queued
-// yet, or nil. Pools are excluded because they may get another lock.
-func (c *Claim) lastOfSession() (last *Claim) {
+// companion returns the waiter that c, which is not queued yet, goes directly behind, or nil: the
+// last one that is granted together with c, or else the session's first pool. A pool takes c along
+// only if it gets this lock. Directly behind the pool, c passes the same waiters whichever lock the
+// pool gets, so that deadlock detection need not know.
+func (t *Table) companion(c *Claim) (last *Claim) {
 	if c.session == nil || c.session.waiting == 0 || c.lock.slots > 0 || c.lock.manual || c.set() != nil {
 		return nil
 	}
 	for _, x := range c.session.WaitersOn(c.lock) {
-		if x != c && x.mode == c.mode && x.Needed() == 0 {
+		if x != c && x.mode == c.mode && (x.Needed() == 0 || (last == nil && !t.version5)) {
 			last = x
 		}
 	}

@@ -28,10 +28,10 @@
 //
 // Queues are sorted by [Rank]: arrival time minus head start. A request is granted at once if no
 // waiter ranks before it and it fits beside the holders. Otherwise it joins the queue, or goes
-// directly behind its session's waiters in the same mode. The head of a queue is granted as soon as
-// it fits, together with the other waiters of its session in the same mode. Two operations bypass
-// the queue: [Table.Reenter] grants a read-write lock again to a session that holds it, and
-// [Table.HandOver] grants it to a successor.
+// directly behind its session's waiters in the same mode, even those of a pool. The head of a queue
+// is granted as soon as it fits, together with the other waiters of its session in the same mode.
+// Two operations bypass the queue: [Table.Reenter] grants a read-write lock again to a session that
+// holds it, and [Table.HandOver] grants it to a successor.
 //
 // When a lease, waiter or lock delay ends, its locks are appended to the pending list in name
 // order, unless they are already on it. Once all the claims concerned have ended, the pending

@@ -1,8 +1,16 @@
 package grant
 
 // Draft returns the waiter that Queue would create, for deadlock detection. It is not in the table
-// or in any queue. Its Next is the first waiter that its head start overtakes.
+// or in any queue. Its Next is the first waiter that it would pass.
 func (t *Table) Draft(w LockRequest, r *Request) *Claim {
+	c := t.draftByRank(w, r)
+	if other := t.companion(c); other != nil && !t.version5 {
+		c.extra.rank, c.next = other.Rank(), other.next
+	}
+	return c
+}
+
+func (t *Table) draftByRank(w LockRequest, r *Request) *Claim {
 	if w.Lock == nil {
 		w.Lock = &Lock{name: w.Name, slots: w.Slots, extra: &lockExtra{below: w.below}}
 	}
@@ -18,7 +26,7 @@ func (t *Table) DraftSet(ws []LockRequest, needed int, r *Request) *Claim {
 	set := &set{needed: needed}
 	for _, w := range ws {
 		if w.Lock != nil || w.Tree || t.Covered(w.Name) {
-			c := t.Draft(w, r)
+			c := t.draftByRank(w, r)
 			c.extra.set = set
 			set.members = append(set.members, c)
 		} else if needed > 0 {

@@ -1,7 +1,8 @@
 package grant
 
 // This file keeps the rules that cluster version 5 has for waiters on and below trees, so that its
-// logs replay unchanged. Table.joinQueue also places some waiters differently in that version.
+// logs replay unchanged. That version also places polling clients and the companions of pools
+// differently; see Table.joinQueue.
 
 // LeaveVersion5 switches to the current rules: MayPass allows nothing, and the waiters for paused
 // locks no longer hold back trees. It grants the trees that only such waiters blocked.
