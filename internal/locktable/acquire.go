@@ -55,10 +55,15 @@ func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 		return *o
 	}
 	x.rank(t.grants, t.level)
+	var o Outcome
+	created := newRates(x.locks)
 	if x.set {
-		return t.enterSet(&x, a)
+		o = t.enterSet(&x, a)
+	} else {
+		o = t.enter(&x, a)
 	}
-	return t.enter(&x, a)
+	t.sponsorRates(key, created)
+	return o
 }
 
 // isRetryOf reports whether a requests the same as the existing claim c.

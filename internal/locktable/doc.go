@@ -353,7 +353,7 @@
 // MaxFanOut bounds the work that sets add to a command on one lock.
 //
 // An access token's quotas count its claims (once per lock of a set), its waiters, its shared
-// sessions, the task records that it claimed last, and the rate limits that it was granted first,
+// sessions, the task records that it claimed last, and the rate limits that its requests created,
 // until they have no claims and no used permits or an operator sets their limit. Operators can
 // clear all of these with Break, ResetLock, EndSessions and ForgetTask.
 //
@@ -376,7 +376,8 @@
 //     below a tree needs a deadlock search. At 5, an idle rate limit or delayed lock counts as one
 //     claim of the access token that used it first or lost it.
 //   - Below 6, a polling client ignores ranks, so it can follow another one past an earlier waiter.
-//     A single lock is not queued directly behind its session's pool.
+//     A single lock is not queued directly behind its session's pool. A rate limit is charged to
+//     the first access token that is granted it.
 //   - Below 6, tasks have no schedules or history, a revoked claim keeps its revision, and only the
 //     key that finished last can retry its FinishTask.
 package locktable

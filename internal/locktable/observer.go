@@ -28,7 +28,7 @@ func (t observer) Granted(c *grant.Claim) {
 		t.attemptStarted(c)
 		return
 	}
-	if l := c.Lock(); l.Per() > 0 && !l.Limited() && l.Sponsor() == "" {
+	if l := c.Lock(); t.level < 6 && l.Per() > 0 && !l.Limited() && l.Sponsor() == "" {
 		t.sponsor(c)
 	}
 	t.emitGrant(c, EventGranted)

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -71,7 +72,7 @@ func (t *Table) checkQuota(r *grant.Request, ws []grant.LockRequest, waiting boo
 	case locks > limit:
 		return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks; its quota (max_locks) is %d", a.GetName(), q.claims, limit)
 	}
-	if limit, n := int(a.GetMaxRateLimits()), countNewRates(ws); limit > 0 && n > 0 && q.rates+n > limit {
+	if limit, n := int(a.GetMaxRateLimits()), len(newRates(ws)); limit > 0 && n > 0 && q.rates+n > limit {
 		return t.reject(ShareUsed, "", "access token %q has created %d rate limits that are still in use; its quota (max_rate_limits) is %d", a.GetName(), q.rates, limit)
 	}
 	if limit := int(a.GetMaxWaiting()); waiting && limit > 0 && q.claims-q.holds+len(ws) > limit {
@@ -91,14 +92,32 @@ func countIdleOf(name string, ws []grant.LockRequest) (n int) {
 	return n
 }
 
-// countNewRates returns how many of ws would create a rate limit.
-func countNewRates(ws []grant.LockRequest) (n int) {
+// newRates returns the names of the rate limits that ws would create.
+func newRates(ws []grant.LockRequest) (names []string) {
 	for _, w := range ws {
 		if w.Per > 0 && (w.Lock == nil || !w.Lock.Fixed()) {
-			n++
+			names = append(names, w.Name)
 		}
 	}
-	return n
+	return names
+}
+
+// sponsorRates charges the rate limits that the request with this key has created to its access
+// token, even if the request has to wait. created is the result of newRates before the request.
+// Level 5 charges the first grant that has an access token instead; see observer.Granted.
+func (t *Table) sponsorRates(key Key, created []string) {
+	if t.level < 6 || len(created) == 0 {
+		return
+	}
+	c := t.grants.Find(key)
+	if c == nil {
+		return // the request was rejected
+	}
+	for m := range c.Members() {
+		if slices.Contains(created, m.Lock().Name()) {
+			t.sponsor(m)
+		}
+	}
 }
 
 // checkSessionQuota checks that the access token in a verified owner may open n more sessions.
@@ -118,7 +137,7 @@ func (t *Table) checkTaskQuota(verifiedOwner string) *Outcome {
 }
 
 // charge adds l to the usage of its sponsor, or with sign = -1 subtracts it. A rate limit counts
-// from its first grant until it has no claims and no used permits, unless an operator defines it.
+// from its first claim until it has no claims and no used permits, unless an operator defines it.
 func (u *counters) charge(l *grant.Lock, sign int) {
 	if l.Per() > 0 && l.Fixed() && !l.Limited() {
 		u.addUsageOf(l.Sponsor(), quotaUsage{rates: sign})

@@ -141,6 +141,18 @@ func TestRateLimitQuota(t *testing.T) {
 	expect("acquire h r6"+rate+"; release h; acquire i r7"+rate, ShareUsed) // a held one counts too
 }
 
+// A rate limit counts against the access token that created it, from the request on.
+func TestRateLimitsCountAgainstTheirCreator(t *testing.T) {
+	_, expect := quotaTable(t)
+	const rate = " slots=5 per=100 ttl=1"
+	expect("acquire a theirs"+rate+"; acquire b theirs"+rate+" @web; release b", Released)
+	expect("acquire c r1"+rate+" @web; release c", Released)
+	expect("acquire tree t/ tree=1 ttl=1; acquire d t/r2"+rate+" wait=1 @web", Waiting)
+	expect("acquire e t/r3"+rate+" wait=1 @web", ShareUsed)
+	expect("release d; acquire e t/r3"+rate+" wait=1 @web", Waiting)
+	expect("release tree; release e; acquire f r4"+rate+" @web", ShareUsed)
+}
+
 func TestIdleLocksDoNotCountAgainstMaxLocks(t *testing.T) {
 	table, expect := quotaTable(t)
 	const rate = " slots=5 per=100 ttl=1 @web"
