@@ -181,7 +181,8 @@ def call(
                 return result
         verdict = _failure(endpoint, reply, outcome, problem)
         out_of_time = result is None and settings.clock() >= deadline
-        if not out_of_time:
+        # A final attempt that had too little time does not show that a denial is over.
+        if not out_of_time or attempt_timeout >= RESPONSE_GRACE:
             is_rejection = outcome is Outcome.DENIED or (outcome is Outcome.FOREIGN and not settings.has_made_contact)
             rejection = result if is_rejection else None
         # An earlier error explains more than a final attempt that ran out of time.

@@ -283,7 +283,7 @@ def means_ended(problem: Problem) -> bool:
     return problem.status in (404, 409) and bool(problem.code)
 
 
-NO_EFFECT_CODES = frozenset(("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout"))
+NO_EFFECT_CODES = frozenset(("unavailable", "overloaded", "slot_passed", "disk_full", "body_timeout", "share_used", "too_fast"))
 """Error codes that guarantee that the request had no effect, as do all that start with too_m."""
 
 
@@ -292,10 +292,14 @@ def had_no_effect(problem: Problem) -> bool:
     return problem.code in NO_EFFECT_CODES or problem.code.startswith("too_m")
 
 
+MAX_RETRY_AFTER = 5.0
+"""The length of a long poll. A proxy may ask for a delay that would cost a waiter its position."""
+
+
 def retry_after(response: Response) -> float:
-    """Returns the Retry-After header in seconds, capped at 60, or 0 if there is none."""
+    """Returns the Retry-After header in seconds, up to MAX_RETRY_AFTER, or 0 if there is none."""
     text = response.headers.get("retry-after", "")
-    return min(float(text), 60.0) if text.isdigit() else 0.0
+    return min(float(text), MAX_RETRY_AFTER) if text.isdigit() else 0.0
 
 
 def valid_results(fields: Json) -> list[bool]:

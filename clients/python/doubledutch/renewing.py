@@ -72,6 +72,7 @@ def check_session_locks(settings: Settings, session: str, validity: Validity, lo
     """Detects broken locks of a session, which session renewals do not report."""
     if not locks:
         return
+    reserved = validity.remaining() / 2  # for the next renewal, which waits for this check
     try:
         result = yield from call(settings, protocol.show_session(session), validity.remaining() / 4, settings.try_timeout)
         listing = result.fields.get("locks")
@@ -81,6 +82,8 @@ def check_session_locks(settings: Settings, session: str, validity: Validity, lo
         for lock in locks:
             if lock.token in held:
                 continue
+            if validity.remaining() <= reserved:
+                return
             # The listing may predate the grant. Only a renewal by lock key is conclusive.
             result = yield from call(settings, lock.request, validity.remaining() / 4, settings.try_timeout)
             problem = result.problem

@@ -28,7 +28,7 @@ from doubledutch.errors import (
 from doubledutch.flow import Send, call
 from doubledutch.model import EventReader
 from doubledutch.releasing import release
-from doubledutch.renewing import Renewal, renew_until_lost
+from doubledutch.renewing import Renewal, SessionLock, check_session_locks, renew_until_lost
 from doubledutch.validity import Validity
 from doubledutch.wire import Proxy, Response, TransportFailure
 
@@ -98,6 +98,43 @@ class FlowTest(unittest.TestCase):
         rotating = self.settings(1, api_key=lambda: "old" if len(self.sent) < 2 else "new")
         self.world.result(acquire(rotating, self.acquisition()))
         self.assertEqual([headers["Authorization"] for *_, headers in self.sent], ["Bearer old", "Bearer old", "Bearer new"])
+
+    def test_outage_after_a_rotation_is_not_reported_as_a_denial(self) -> None:
+        queued, denied = response(202, {"waiting": True}), problem(401, "unauthorized")
+        # An attempt that starts just before the deadline has too little time to show anything.
+        for denial_delay, error in ((0, Unknown), (2.5, Refused)):
+            with self.subTest(denial_delay=denial_delay):
+                self.setUp()
+                self.script(queued, (2 + denial_delay, denied), None)
+                with self.assertRaises(error):
+                    self.world.result(
+                        acquire(self.settings(1, retry_timeout=3, retry_timeout_is_explicit=True), self.acquisition())
+                    )
+
+    def test_long_retry_after_does_not_cost_the_queue_position(self) -> None:
+        self.script(response(202, {"waiting": True}), Response(503, {"retry-after": "120"}, b""), response(200, GRANT))
+        self.world.result(acquire(self.settings(1), self.acquisition()))
+        self.assertEqual(self.times(), [0, 0, 5])
+
+    def test_exceeded_quota_had_no_effect(self) -> None:
+        for code in ("share_used", "too_fast"):
+            self.script(problem(429, code))
+            with self.assertRaises(Unavailable) as caught:
+                self.world.result(acquire(self.settings(), self.acquisition(0)))
+            self.assertNotIsInstance(caught.exception, Unknown)
+
+    def test_denied_lock_checks_leave_time_to_renew_the_session(self) -> None:
+        self.script(response(200, {"locks": [], "key_count": 0}), problem(403, "forbidden"), delay=0.1)
+        validity = Validity(self.world.clock, 0, 20, 0)
+        renewal = protocol.renew(protocol.lock_target("db"), protocol.new_key())
+        locks = [SessionLock(token, renewal, self.fail) for token in range(500)]
+        self.world.result(check_session_locks(self.settings(), "id", validity, locks))
+        self.assertGreater(validity.remaining(), 9)
+
+    def test_candidate_survives_any_number_of_missed_terms(self) -> None:
+        missed_term = (response(202, {"waiting": True}), problem(409, "key_spent"))
+        self.script(*missed_term * 10, response(200, GRANT))
+        self.assertEqual(self.world.result(acquire(self.settings(), self.acquisition(is_campaign=True))).fields["token"], 7)
 
     # Retries and failover.
 
