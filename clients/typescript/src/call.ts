@@ -151,6 +151,7 @@ class Call {
 				// An earlier error explains more than a final attempt that ran out of time.
 				for (const { to } of this.#open) if (!this.#errors.has(to)) this.#errors.set(to, describeFailure(to.base, new TransportError("", false, "late")));
 				for (const { to } of this.#open) this.caller.platform.closeIdle(to.base);
+				this.#forgetOutdatedRejection();
 				this.#giveUp(this.#combinedError(), false);
 			});
 		}
@@ -174,7 +175,10 @@ class Call {
 		const { platform, pool } = this.caller;
 		const picked = pool.pick((e) => this.#stateOf(e));
 		const { until } = this.request;
-		const pause = until === undefined ? picked.pause : Math.min(picked.pause, Math.max(this.#left(until) / 8, MIN_PAUSE));
+		// A first attempt is not delayed: the backoff is from another request, whose rejection may
+		// not apply to this one. This one may even be the release that frees an exhausted quota.
+		const backoff = this.#errors.size === 0 ? 0 : picked.pause;
+		const pause = until === undefined ? backoff : Math.min(backoff, Math.max(this.#left(until) / 8, MIN_PAUSE));
 		if (this.#allPermanent() || (pause > 0 && platform.now() + pause >= this.#retryDeadline())) {
 			this.#timer?.cancel();
 			if (this.#open.length === 0) this.#giveUp(this.#combinedError(), false);
@@ -277,11 +281,22 @@ class Call {
 	#stall(): void {
 		const newest = this.#open.at(-1);
 		if (!newest) return;
+		this.#forgetOutdatedRejection();
 		newest.stalled = true;
 		this.caller.pool.stalled(newest.to);
 		this.caller.platform.closeIdle(newest.to.base);
 		this.caller.debug(`${newest.to.base} has not responded; trying another server`);
 		this.#errors.set(newest.to, describeFailure(newest.to.base, new TransportError("", false, "late")));
+	}
+
+	/**
+	 * Forgets a rejection when the attempt after it times out, since that attempt may have had a
+	 * new credential. The last attempts before a deadline have too little time to count.
+	 */
+	#forgetOutdatedRejection(): void {
+		const newest = this.#open.at(-1);
+		if (!newest || newest.stalled) return;
+		if (this.caller.platform.now() - newest.sent >= (this.request.pollMs ?? 0) + RESPONSE_GRACE) this.#rejection = undefined;
 	}
 
 	#drop(attempt: Attempt): void {

@@ -26,6 +26,8 @@ const FRESH_BONUS = 3_600_000;
 
 const MIN_BACKOFF = 50;
 const MAX_BACKOFF = 2_000;
+/** The length of a long poll. A proxy may ask for a delay that would cost a waiter its position. */
+const MAX_SERVER_DELAY = 5_000;
 /** An unresponsive endpoint is avoided for longer, because each attempt costs a full timeout. */
 const MIN_AVOID = 5_000;
 const MAX_AVOID = 30_000;
@@ -79,7 +81,7 @@ export class Pool {
 
 	/** Records a failure, with the delay from a Retry-After header if there was one. */
 	failed(e: Endpoint, retryAfter = 0): void {
-		const pause = Math.max(backoff(e.failures, MIN_BACKOFF, MAX_BACKOFF), retryAfter);
+		const pause = Math.max(backoff(e.failures, MIN_BACKOFF, MAX_BACKOFF), Math.min(retryAfter, MAX_SERVER_DELAY));
 		e.failures++;
 		e.badUntil = Math.max(e.badUntil, this.#platform.now() + this.#jitter(pause));
 	}

@@ -34,7 +34,7 @@ export interface Problem {
 	readonly retryAfterMs: number;
 }
 
-/** The longest `Retry-After` delay that the client honors. */
+/** The longest `Retry-After` delay that a problem reports. */
 const MAX_RETRY_AFTER = 30_000;
 
 /** Summarizes a response body that is not from DoubleDutch, such as a proxy's error page. */
@@ -106,6 +106,8 @@ const NOT_DONE = new Set([
 	"slot_passed",
 	"body_timeout",
 	"too_much_text",
+	"share_used",
+	"too_fast",
 	"cancelled", // the queue position is gone, or a later attempt has taken it over
 ]);
 

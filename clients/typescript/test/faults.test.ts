@@ -43,6 +43,73 @@ describe("how long a wait survives each class of error, with a TTL of 60 s", () 
 	}
 });
 
+describe("retries", () => {
+	/** A network that queues the first poll, and passes all later requests to `then`. */
+	function queuing(then: Network): Network {
+		let polls = 0;
+		return (request, signal) => {
+			if (polls++ > 0) return then(request, signal);
+			const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
+			return Promise.resolve(replyOf({ status: 202, body: { key, waiting: true } }));
+		};
+	}
+
+	it("a long Retry-After does not cost a waiter its queue position", async () => {
+		const world = new World();
+		const server = perfect(new SimServer(world));
+		const page = { ...replyOf({ status: 503, body: {} }), retryAfter: "120" };
+		const network = queuing((request, signal) => (world.now === 0 ? Promise.resolve(page) : server(request, signal)));
+		await world.run(new SimClient(world.platform(network)).lock("db"));
+		assert.ok(world.now >= 5_000 && world.now < 7_000, `it took ${String(world.now)} ms`);
+	});
+
+	it("one request's rejection does not delay other requests", async () => {
+		const world = new World();
+		const server = perfect(new SimServer(world));
+		const full = { ...replyOf(problem(429, "share_used")), retryAfter: "5" };
+		const dd = new SimClient(world.platform((request, signal) => (request.url.endsWith("/other") ? Promise.resolve(full) : server(request, signal))));
+		const lease = await world.run(dd.lock("db"));
+		await assert.rejects(world.run(dd.tryLock("other")), UnavailableError);
+		await world.run(lease.release());
+		assert.equal(world.now, 0);
+	});
+
+	it("an exceeded quota had no effect", async () => {
+		for (const code of ["share_used", "too_fast"]) {
+			const world = new World();
+			const dd = new SimClient(world.platform(scripted(() => problem(429, code))));
+			await assert.rejects(world.run(dd.tryLock("db")), { code: "unavailable" });
+		}
+	});
+
+	// A last attempt that starts just before the deadline has too little time to show anything.
+	for (const [deniedUntil, thrown] of [[1, UnknownOutcomeError], [27_000, UnknownOutcomeError], [31_000, RefusedError]] as const) {
+		it(`an outage after ${String(deniedUntil)} ms of denials is reported as ${thrown.name}`, async () => {
+			const world = new World();
+			const network = queuing(async (request, signal) => {
+				request.onSend();
+				if (world.now >= deniedUntil) return untilAborted(signal);
+				await world.sleep(deniedUntil);
+				return replyOf(problem(401, "unauthorized"));
+			});
+			const dd = new SimClient(world.platform(network), { retryTimeout: "30s", tryTimeout: deniedUntil > 1 ? "60s" : "3s" });
+			await assert.rejects(world.run(dd.lock("db", { ttl: "60s" })), thrown);
+		});
+	}
+
+	it("a candidate survives any number of missed terms", async () => {
+		const world = new World();
+		const server = perfect(new SimServer(world));
+		let polls = 0;
+		const network: Network = (request, signal) => {
+			if (++polls > 20) return server(request, signal);
+			const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
+			return Promise.resolve(replyOf(polls % 2 === 1 ? { status: 202, body: { key, waiting: true } } : problem(409, "key_spent")));
+		};
+		assert.ok((await world.run(new SimClient(world.platform(network)).campaign("db"))).held);
+	});
+});
+
 describe("faults", () => {
 	it("the signal shows an expiry before any timer has run", async () => {
 		const world = new World();
