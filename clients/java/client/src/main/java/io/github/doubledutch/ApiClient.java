@@ -18,8 +18,8 @@ import java.util.stream.Collectors;
  * Sends requests with retries and failover. Safe for concurrent use.
  *
  * <p>A call tries each server in turn without delay, starting with the one that responded last.
- * After a full round it backs off exponentially, or for as long as Retry-After asks. It fails when
- * its {@link RetryPolicy} runs out, and then reports whether the request may have taken effect.
+ * After a full round it backs off exponentially, or as Retry-After asks, up to a limit. It fails
+ * when its {@link RetryPolicy} runs out, and reports whether the request may have taken effect.
  */
 final class ApiClient {
 	static final System.Logger LOG = System.getLogger("io.github.doubledutch");
@@ -29,12 +29,14 @@ final class ApiClient {
 	/** Extra time for a response that is in flight when the caller's wait ends. */
 	private static final double FINAL_RESPONSE_GRACE = 1;
 	private static final double MIN_TRY_TIMEOUT = 0.02;
+	/** The length of a long poll. A proxy may ask for a delay that would cost a waiter its position. */
+	private static final double MAX_RETRY_AFTER = 5;
 	/** How long a closed client keeps the connections that later calls open. */
 	private static final double LINGER_AFTER_CLOSE = 10;
 
 	/** Error codes that mean the request had no effect, as do too_many_* and too_much_*. */
 	private static final Set<String> NO_EFFECT_CODES = Set.of("unavailable", "overloaded", "slot_passed", "disk_full",
-			"body_timeout");
+			"body_timeout", "share_used", "too_fast");
 
 	final Settings settings;
 	private final Transport transport;
@@ -123,7 +125,8 @@ final class ApiClient {
 			boolean hitDeadline = reply instanceof Reply.Failed && clock.now() >= deadline;
 			if (!hitDeadline || !failures.containsKey(server)) failures.put(server, failure);
 			boolean isRejection = outcome == Outcome.DENIED || (outcome == Outcome.FOREIGN && !hasMadeContact);
-			if (!hitDeadline) rejection = isRejection ? response : null;
+			// A last try that had too little time does not show that a denial is over.
+			if (!hitDeadline || timeout >= FINAL_RESPONSE_GRACE) rejection = isRejection ? response : null;
 			mayHaveApplied |= failure.mayHaveApplied;
 			if (preferred == index) preferred = (index + 1) % servers.size();
 
@@ -193,7 +196,8 @@ final class ApiClient {
 		boolean hadNoEffect = outcome != Outcome.TEMPORARY || NO_EFFECT_CODES.contains(problem.code())
 				|| problem.code().startsWith("too_m");
 		boolean clusterWide = received.status() == 429 || received.status() == 507;
-		return new Failure(outcome, problem.toString(), problem, !hadNoEffect, received.retryAfter(), clusterWide, true);
+		double retryAfter = Math.min(received.retryAfter(), MAX_RETRY_AFTER);
+		return new Failure(outcome, problem.toString(), problem, !hadNoEffect, retryAfter, clusterWide, true);
 	}
 
 	/**

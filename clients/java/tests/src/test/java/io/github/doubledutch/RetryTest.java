@@ -5,8 +5,10 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.github.doubledutch.wire.Reply;
+import io.github.doubledutch.wire.Request;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -40,12 +42,16 @@ class RetryTest {
 			leaderless,free      |  0   |               | granted     |  0       |  0
 			untrusted            | 60   |               | unavailable |  0       |  0
 			maintenance          |  0   |               | unknown     |  2       |  3
+			share-used           |  0   |               | unavailable |  2       |  3
+			too-fast             |  0   |               | unavailable |  2       |  3
 			""")
 	void acquireEndsOnTime(String servers, int wait, Integer retryTimeout, String outcome, double atLeast, double atMost) {
 		network.server = (server, request) -> switch (server.host()) {
 			case "free" -> FakeNetwork.success(request);
 			case "held" -> FakeNetwork.problem(409, "held", 0);
 			case "leaderless" -> FakeNetwork.problem(503, "unavailable", 1);
+			case "share-used" -> FakeNetwork.problem(429, "share_used", 1);
+			case "too-fast" -> FakeNetwork.problem(429, "too_fast", 1);
 			case "maintenance" -> FakeNetwork.page(200);
 			case "down" -> new Reply.Failed("connection refused", false, false);
 			case "untrusted" -> new Reply.Failed("bad certificate", false, true);
@@ -71,6 +77,46 @@ class RetryTest {
 		DoubleDutch dd = network.client("a").build();
 		String message = assertThrows(UnavailableException.class, () -> dd.tryLock("x")).getMessage();
 		assertTrue(message.contains("disk_full"), message);
+	}
+
+	private static Reply queued(Request request) {
+		return FakeNetwork.json(202, 0, Map.of("key", request.body().get("key"), "waiting", true));
+	}
+
+	@Test
+	void longRetryAfterDoesNotCostTheQueuePosition() {
+		network.server = (server, request) -> switch (network.requests.size()) {
+			case 1 -> queued(request);
+			case 2 -> FakeNetwork.json(503, 120, Map.of());
+			default -> FakeNetwork.success(request);
+		};
+		network.client("a").build().lock("x").close();
+		assertEquals(5, network.now(), 1e-9);
+	}
+
+	/** An attempt that starts just before the deadline has too little time to show anything. */
+	@ParameterizedTest
+	@CsvSource({"2, UnknownOutcomeException", "4.5, RefusedException"})
+	void outageAfterARotationIsNotReportedAsADenial(double denialDelay, String thrown) {
+		network.server = (server, request) -> {
+			if (network.requests.size() == 1) return queued(request);
+			if (network.requests.size() > 2) return null;
+			network.sleep(denialDelay);
+			return FakeNetwork.problem(401, "unauthorized", 0);
+		};
+		DoubleDutch dd = network.client("a").retryTimeout(Duration.ofSeconds(3)).build();
+		assertEquals(thrown, assertThrows(DoubleDutchException.class, () -> dd.lock("x")).getClass().getSimpleName());
+	}
+
+	@Test
+	void candidateSurvivesAnyNumberOfMissedTerms() {
+		network.server = (server, request) -> {
+			if (network.requests.size() > 20) return FakeNetwork.success(request);
+			return network.requests.size() % 2 == 1 ? queued(request) : FakeNetwork.problem(409, "key_spent", 0);
+		};
+		try (Lease lease = network.client("a").build().request("x").campaign().lock()) {
+			assertTrue(lease.isHeld());
+		}
 	}
 
 	@Test
