@@ -3,6 +3,7 @@ package simulation
 import (
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -18,16 +19,19 @@ func (c *client) deployRevisions() {
 }
 
 // checkRevisionOutcome checks that the response to a claim is about the claim's own revision.
-func (c *client) checkRevisionOutcome(x *taskUse, r *attempt) {
-	if x.revision == 0 || r.err != nil || r.out.Task == nil {
+func (c *client) checkRevisionOutcome(a *command.ClaimTask, r *attempt) {
+	if a.Revision == 0 || r.err != nil || r.out.Task == nil {
 		return
 	}
+	// A delayed copy of a reserved claim that has failed finds the previous run restored. The
+	// frontend reports that as open.
+	mayBeUndone := r.copied && a.Reserve
 	switch task := r.out.Task; {
-	case r.out.Code == locktable.Outdated && task.Revision <= x.revision,
-		r.out.Code == locktable.Granted && task.Revision != x.revision,
-		r.out.Code == locktable.NotClaimable && task.Status == locktable.TaskDone && task.Revision < x.revision:
+	case r.out.Code == locktable.Outdated && task.Revision <= a.Revision,
+		r.out.Code == locktable.Granted && task.Revision != a.Revision,
+		r.out.Code == locktable.NotClaimable && task.Status == locktable.TaskDone && task.Revision < a.Revision && !mayBeUndone:
 		c.violated("S12", "a claim of revision %d of task %s got code %d with status %d and revision %d",
-			x.revision, x.name, r.out.Code, task.Status, task.Revision)
+			a.Revision, a.Name, r.out.Code, task.Status, task.Revision)
 	}
 }
 

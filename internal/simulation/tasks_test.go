@@ -106,7 +106,7 @@ func (c *client) claimOnce(ctx context.Context, m *keyUse, a *command.ClaimTask,
 	r.response, r.process = c.acquire(ctx, c.pick(), a, node.Policy{})
 	c.finish(m, r)
 	c.saw(a.Name, r)
-	c.checkRevisionOutcome(m.task, r)
+	c.checkRevisionOutcome(a, r)
 	if !copied && c.chance(8) {
 		late := c.duration(200*time.Millisecond, 6*time.Second)
 		other := c.world.newClient(c.id<<8 + c.keys + 1000)
