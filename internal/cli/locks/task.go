@@ -105,6 +105,9 @@ func (a *taskResponse) summary() string {
 	switch a.Status {
 	case "running":
 		text := fmt.Sprintf("the task is running, attempt %d%s; the claim expires in %s unless renewed", a.Attempt, who, cmdutil.FormatSeconds(a.ExpiresIn))
+		if a.Reserved {
+			text += "; the claim is reserved, and its work has not started"
+		}
 		if a.Progress != "" {
 			text += "; " + a.Progress
 		}
