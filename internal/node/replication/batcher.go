@@ -9,8 +9,12 @@ import "time"
 const (
 	// The fraction of the expected senders to wait for.
 	batchFraction = 0.9
-	// A batch waits 1.5 times as long as the previous one took, up to this limit. The limit matters
-	// on slow disks: where a batch took 6 to 10 ms, 10 ms gave an eighth more throughput than 5 ms.
+	// How long a batch may wait, as a multiple of the time that the previous one took. An entry costs
+	// a cluster more, so larger batches are worth a longer wait: 3 instead of 1.5 saves a tenth of
+	// its CPU, but would cost a single server 8 % of its throughput.
+	singleServerDelayFactor, clusterDelayFactor = 1.5, 3
+	// The limit of that wait matters on slow disks: where a batch took 6 to 10 ms, 10 ms gave an
+	// eighth more throughput than 5 ms.
 	maxBatchDelay = 10 * time.Millisecond
 	// With fewer expected senders, waiting would add more latency than it saves.
 	minBatchSenders = 8
@@ -28,15 +32,22 @@ const (
 // It counts senders, not commands: a pipelining client or a forwarding follower sends many commands
 // at once, but nothing more until it has their outcomes.
 type batcher struct {
-	queue    *queue
-	senders  float64       // moving average of the number of concurrent senders
-	lastTook time.Duration // how long the previous batch took
-	timeouts int           // consecutive waits that timed out
-	cooldown int           // batches left to send without waiting
-	timer    *time.Timer
+	queue       *queue
+	delayFactor float64
+	senders     float64       // moving average of the number of concurrent senders
+	lastTook    time.Duration // how long the previous batch took
+	timeouts    int           // consecutive waits that timed out
+	cooldown    int           // batches left to send without waiting
+	timer       *time.Timer
 }
 
-func newBatcher(q *queue) *batcher { return &batcher{queue: q, timer: time.NewTimer(maxBatchDelay)} }
+func newBatcher(q *queue, singleServer bool) *batcher {
+	b := &batcher{queue: q, delayFactor: clusterDelayFactor, timer: time.NewTimer(maxBatchDelay)}
+	if singleServer {
+		b.delayFactor = singleServerDelayFactor
+	}
+	return b
+}
 
 // wait returns when the queued commands should be sent. It does not block if the queue is empty.
 func (b *batcher) wait() {
@@ -48,7 +59,7 @@ func (b *batcher) wait() {
 		b.cooldown--
 		return
 	}
-	b.timer.Reset(min(b.lastTook*3/2, maxBatchDelay))
+	b.timer.Reset(min(time.Duration(b.delayFactor*float64(b.lastTook)), maxBatchDelay))
 	if b.queue.awaitSenders(expected, b.timer.C) {
 		b.timeouts = 0
 	} else if b.timeouts++; b.timeouts > 1 {

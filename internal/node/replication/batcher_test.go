@@ -20,9 +20,10 @@ func putLater(t *testing.T, q *queue, n int, d time.Duration) {
 	}
 }
 
-// warmBatcher returns a batcher that expects n senders, and whose last batch took the given time.
+// warmBatcher returns a single server's batcher that expects n senders, and whose last batch took
+// the given time.
 func warmBatcher(q *queue, n int, took time.Duration) *batcher {
-	g := newBatcher(q)
+	g := newBatcher(q, true)
 	g.senders, g.lastTook = float64(n), took
 	return g
 }
@@ -70,6 +71,16 @@ func TestBatcherWait(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBatcherWaitsLongerInACluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newBatcher(newQueue(), false)
+		g.senders, g.lastTook = 20, time.Millisecond
+		if waited, _ := nextBatch(t, g, 2, time.Hour); waited != 3*time.Millisecond {
+			t.Errorf("waited for %v, want 3ms", waited)
+		}
+	})
 }
 
 // Two timeouts start a cooldown, and so does each further one, until a wait succeeds.
@@ -134,7 +145,7 @@ func TestBatcherAdaptsToSenderCount(t *testing.T) {
 func TestGroupCountsAsOneSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue()
-		g := newBatcher(q)
+		g := newBatcher(q, true)
 		for _, size := range []int{64, 64, 64, 64, 10} {
 			group := new(groupPool).get(size)
 			for i := range group.requests {

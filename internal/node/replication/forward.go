@@ -19,7 +19,7 @@ func (r *Replicator) forward() (stopped bool) {
 	rf := r.engine.Raft()
 	ticker := time.NewTicker(roleCheckInterval)
 	defer ticker.Stop()
-	batcher := newBatcher(r.queue)
+	batcher := newBatcher(r.queue, r.cluster.IsSingleServer())
 	var batch []*request
 	for rf.State() != raft.Leader {
 		batcher.wait()

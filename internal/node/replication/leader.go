@@ -89,7 +89,7 @@ func (r *Replicator) lead() (stopped bool) {
 	}()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	batcher := newBatcher(r.queue)
+	batcher := newBatcher(r.queue, r.cluster.IsSingleServer())
 	var batch []*request
 	for {
 		runtime.Gosched() // runnable goroutines may have a command to add; a lone one is not delayed
