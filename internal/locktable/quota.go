@@ -69,6 +69,8 @@ func (t *Table) checkQuota(r *grant.Request, ws []grant.LockRequest, waiting boo
 			return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks and has %d idle rate limits or lock delays; its quota (max_locks) is %d",
 				a.GetName(), q.claims, q.idle, limit)
 		}
+	case len(ws) > limit && t.level >= 6:
+		return t.reject(ShareUsed, "", "the request is for %d locks, but the whole quota (max_locks) of access token %q is %d", len(ws), a.GetName(), limit)
 	case locks > limit:
 		return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks; its quota (max_locks) is %d", a.GetName(), q.claims, limit)
 	}

@@ -44,6 +44,17 @@ func codesOf(out []Outcome) string {
 	return b.String()
 }
 
+func TestRequestLargerThanTheQuotaIsExplained(t *testing.T) {
+	table := New(DefaultSettings())
+	table.Apply(0, []*command.Command{command.FromRaise(&command.Raise{Version: 6}), quotaCommands()[0]})
+	set := []*command.SetMember{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}
+	out, _ := table.Apply(1, []*command.Command{command.FromAcquire(&command.Acquire{Set: set, Key: pad("k"), Ttl: 1e9, Owner: Verified("web", "")})})
+	const want = `the request is for 4 locks, but the whole quota (max_locks) of access token "web" is 3`
+	if out[0].Code != ShareUsed || out[0].Detail != want {
+		t.Errorf("got code %d and %q, want ShareUsed and %q", out[0].Code, out[0].Detail, want)
+	}
+}
+
 // The clients of one access token cannot exceed its quotas, and each release frees quota.
 func TestLockAndWaiterQuotas(t *testing.T) {
 	table := New(DefaultSettings())
