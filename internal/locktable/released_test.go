@@ -13,6 +13,9 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/test/golden"
 )
@@ -197,7 +200,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	seen := newCoverage(command.Version)
 	m := newModel(DefaultSettings())
 	m.level = 1
-	g := &generator{c: rand.New(rand.NewSource(seed)), m: m, tasks: 30, limits: true}
+	g := &generator{c: rand.New(rand.NewSource(seed)), m: m, tasks: 30, limits: true, schedules: true}
 	r := newReplayer()
 	put := func(now Time, cmds []*command.Command) {
 		e := command.NewEntry(1, int64(now), cmds)
@@ -220,6 +223,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 		}
 		put(0, cmds)
 	}
+	put(0, level6Commands())
 	put(0, []*command.Command{command.FromConfigure(&command.Configure{Settings: smallSettings()})})
 	for _, e := range ties() {
 		put(e.now, e.cmds)
@@ -254,6 +258,20 @@ task settle v done token=$LAST; task forget v
 configure max-waiters=1 max-holders=1 max-keys=1 max-replies=1; session open s9 ttl=1
 acquire h1 h shared session=s9 request=2; acquire h2 h shared ttl=1; acquire h3 i session=s9 request=3; release h1 session=s9 request=1
 acquire h4 h ttl=1 wait=1 owner=bob; acquire h5 h ttl=1 wait=1; hand-over h1 h to=bob; release h4; session end s9`
+
+// level6Commands returns the cases of level 6 that the generator lacks. They leave no claims behind.
+func level6Commands() []*command.Command {
+	quotas := putAccess("api", "lock:*")
+	a := quotas.GetPutAccessToken().GetAccessToken()
+	a.MaxRateLimits, a.MaxHeadStart = 1, new(int64(1e9))
+	rate := func(name string) *command.Command {
+		return command.FromAcquire(&command.Acquire{Name: name, Key: pad(name), Ttl: 1, Slots: 2, Per: 1e9, Owner: Verified("api", "")})
+	}
+	return []*command.Command{
+		quotas, rate("rate1"), rate("rate2"), // the second exceeds the quota
+		command.FromAcquire(&command.Acquire{Name: "leader", Key: pad("leader"), Ttl: 1, Candidate: true}),
+	}
+}
 
 // ties returns entries with equal deadlines, such as a timeout and a grace period, which the
 // generator rarely produces.
@@ -299,6 +317,7 @@ var lastOf = map[uint32]struct {
 	3: {AccessChanged, EventTaskForgotten},
 	4: {TooFewSlots, EventLimitRemoved},
 	5: {Conflict, EventTaskOutdated},
+	6: {Conflict, EventTaskOutdated},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.
@@ -322,20 +341,57 @@ func newCoverage(version uint32) coverage {
 			c[field] = true
 		}
 	}
-	for code := Invalid; code <= lastOf[version].code; code++ {
+	if version >= 6 {
+		c.addFields((&command.Command{}).ProtoReflect().Descriptor(), version)
+	}
+	last, ok := lastOf[version]
+	if !ok {
+		c["entry in lastOf"] = true
+	}
+	for code := Invalid; code <= last.code; code++ {
 		if code != Cancelled { // Apply never returns it
 			c[fmt.Sprint("code ", code)] = true
 		}
 	}
-	for kind := EventGranted; kind <= lastOf[version].kind; kind++ {
+	for kind := EventGranted; kind <= last.kind; kind++ {
 		c[fmt.Sprint("event ", kind)] = true
 	}
 	return c
 }
 
+// addFields requires the fields that a version added to m or to the messages inside it.
+func (c coverage) addFields(m protoreflect.MessageDescriptor, version uint32) {
+	for i := range m.Fields().Len() {
+		f := m.Fields().Get(i)
+		if proto.GetExtension(f.Options(), command.E_AddedIn) == version {
+			c[string(f.FullName())] = true
+		}
+		if f.Message() != nil {
+			c.addFields(f.Message(), version)
+		}
+	}
+}
+
+// noteFields records the fields that are set in m or in the messages inside it.
+func (c coverage) noteFields(m protoreflect.Message) {
+	for f, value := range m.Range {
+		delete(c, string(f.FullName()))
+		switch {
+		case f.Message() == nil || f.IsMap():
+		case f.IsList():
+			for i := range value.List().Len() {
+				c.noteFields(value.List().Get(i).Message())
+			}
+		default:
+			c.noteFields(value.Message())
+		}
+	}
+}
+
 func (c coverage) note(e *command.Entry, outs []Outcome, events []Event) {
 	for _, cmd := range e.GetCommands() {
 		m := cmd.ProtoReflect()
+		c.noteFields(m)
 		op := m.WhichOneof(m.Descriptor().Oneofs().ByName("op"))
 		delete(c, string(op.Name()))
 		for field := range m.Get(op).Message().Range {
