@@ -18,7 +18,8 @@ import (
 //	3  access tokens, identities, renewal of grants that have not been delivered yet
 //	4  weighted and numbered permits, operator limits, rate limits, pools
 //	5  head starts, task revisions, subtree locks, paused limits, quotas for idle rate limits
-//	6  task schedules and run history, one rule for passing a waiting subtree lock, more quotas
+//	6  task schedules, run history and reserved claims, precedence for transactions, marked
+//	   elections, one rule for passing a waiting subtree lock, more quotas
 //
 // To extend the format:
 //
