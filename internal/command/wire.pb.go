@@ -1110,6 +1110,7 @@ type WireTask struct {
 	Name          string                 `protobuf:"bytes,19,opt,name=name,proto3" json:"name,omitempty"`
 	Revision      uint64                 `protobuf:"varint,20,opt,name=revision,proto3" json:"revision,omitempty"`
 	NewSchedule   bool                   `protobuf:"varint,21,opt,name=new_schedule,json=newSchedule,proto3" json:"new_schedule,omitempty"`
+	Reserved      bool                   `protobuf:"varint,22,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1287,6 +1288,13 @@ func (x *WireTask) GetRevision() uint64 {
 func (x *WireTask) GetNewSchedule() bool {
 	if x != nil {
 		return x.NewSchedule
+	}
+	return false
+}
+
+func (x *WireTask) GetReserved() bool {
+	if x != nil {
+		return x.Reserved
 	}
 	return false
 }
@@ -2590,7 +2598,7 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\n" +
 	"OVERLOADED\x10\x05\x12\r\n" +
 	"\tMALFORMED\x10\x06\x12\x15\n" +
-	"\x11NOT_YET_SUPPORTED\x10\a\"\xbe\x04\n" +
+	"\x11NOT_YET_SUPPORTED\x10\a\"\xda\x04\n" +
 	"\bWireTask\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\rR\x06status\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\rR\battempts\x12!\n" +
@@ -2616,7 +2624,8 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x03ttl\x18\x12 \x01(\x03R\x03ttl\x12\x12\n" +
 	"\x04name\x18\x13 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x14 \x01(\x04R\brevision\x12!\n" +
-	"\fnew_schedule\x18\x15 \x01(\bR\vnewSchedule\"\x96\x01\n" +
+	"\fnew_schedule\x18\x15 \x01(\bR\vnewSchedule\x12\x1a\n" +
+	"\breserved\x18\x16 \x01(\bR\breserved\"\x96\x01\n" +
 	"\bWireWait\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1b\n" +
 	"\twaits_for\x18\x02 \x01(\tR\bwaitsFor\x12\x17\n" +
