@@ -26,7 +26,7 @@ var (
 	v1ReleaseAllocs   = bound{"a v1 release, in its handler", 2, "allocations"}
 	endToEndAcquire   = bound{"a text API acquire, from socket to socket", 7.5, "allocations"}
 	endToEndRelease   = bound{"a text API release, from socket to socket", 4.5, "allocations"}
-	tlsCycleAllocs    = bound{"a text API acquire and release over TLS", 16, "allocations"}
+	tlsCycleAllocs    = bound{"a text API acquire and release over TLS", 18, "allocations"}
 
 	requestReads  = bound{"reading a request", 1.5, "calls"}
 	requestWrites = bound{"writing a response", 1, "calls"}

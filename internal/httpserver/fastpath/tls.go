@@ -14,10 +14,21 @@ import (
 type tlsConn struct {
 	*tls.Conn
 	unread unread
+	next   [1]byte // the memory of unread after peek
 }
 
 // Read implements net.Conn.
 func (c *tlsConn) Read(b []byte) (int, error) { return c.unread.read(b, c.Conn) }
+
+// peek reads one byte ahead, unless one is unread already, and reports whether the session has ended.
+func (c *tlsConn) peek() (ended bool) {
+	if len(c.unread) > 0 {
+		return false
+	}
+	n, err := c.Conn.Read(c.next[:])
+	c.unread = c.next[:n]
+	return err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
+}
 
 // serveTLS performs the handshake and then serves the connection. If the client chooses HTTP/2 or
 // the handshake fails, net/http gets the connection. A tls.Conn remembers the result of its
@@ -87,16 +98,14 @@ func (w *response) WatchCloseNotify(closed func()) (onInput, stop func()) {
 // SawCloseNotify reports whether the client has ended the TLS session since it sent its request.
 // readable says whether the socket has data. It must not be called on a connection without TLS, or
 // while WatchCloseNotify is in effect.
-func (w *response) SawCloseNotify(readable bool) (closed bool) {
-	a := readAhead{conn: w.c.nc.(*tlsConn), closed: func() { closed = true }}
-	deadline := past
+func (w *response) SawCloseNotify(readable bool) bool {
+	conn, deadline := w.c.nc.(*tlsConn), past
 	if readable {
 		deadline = time.Now().Add(recordTimeout)
 	}
 	w.c.readDeadline = time.Time{}
-	_ = a.conn.SetReadDeadline(deadline)
-	a.read()
-	return closed
+	_ = conn.SetReadDeadline(deadline)
+	return conn.peek()
 }
 
 // recordTimeout is how long a response is delayed if the socket has data that does not decrypt to
@@ -120,13 +129,7 @@ func (a *readAhead) start() { go a.read() }
 func (a *readAhead) read() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.stopped || len(a.conn.unread) > 0 {
-		return
-	}
-	b := make([]byte, 1)
-	n, err := a.conn.Read(b)
-	a.conn.unread = b[:n]
-	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if !a.stopped && a.conn.peek() {
 		a.closed()
 	}
 }
