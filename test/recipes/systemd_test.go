@@ -4,7 +4,9 @@ package recipes
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -51,6 +53,10 @@ func TestSystemdAcceptsTheUnits(t *testing.T) {
 // The test does what systemd does for "systemctl start", "reload" and "stop".
 func TestSingletonUnitReloadsAndStopsCleanly(t *testing.T) {
 	prereq.Tool(t, "pgrep")
+	// Under nohup, the service would inherit an ignored SIGHUP. A caught one is reset, as by systemd.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	unit := map[string]string{}
 	for line := range strings.Lines(installedUnit(t, "singleton.service")) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
