@@ -2176,7 +2176,10 @@ type Change struct {
 	Kind  Change_Kind            `protobuf:"varint,1,opt,name=kind,proto3,enum=doubledutch.command.Change_Kind" json:"kind,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// For ADD: the address of the waiting node.
-	Address       string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	// The Raft server ID that the sender knows under that name, or empty if it knows none. Older nodes
+	// omit it.
+	ServerId      *string `protobuf:"bytes,4,opt,name=server_id,json=serverId,proto3,oneof" json:"server_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2228,6 +2231,13 @@ func (x *Change) GetName() string {
 func (x *Change) GetAddress() string {
 	if x != nil {
 		return x.Address
+	}
+	return ""
+}
+
+func (x *Change) GetServerId() string {
+	if x != nil && x.ServerId != nil {
+		return *x.ServerId
 	}
 	return ""
 }
@@ -2701,18 +2711,21 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"logVersion\"'\n" +
 	"\x06Joined\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xb5\x01\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xe5\x01\n" +
 	"\x06Change\x124\n" +
 	"\x04kind\x18\x01 \x01(\x0e2 .doubledutch.command.Change.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\"G\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12 \n" +
+	"\tserver_id\x18\x04 \x01(\tH\x00R\bserverId\x88\x01\x01\"G\n" +
 	"\x04Kind\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
 	"\x06REMOVE\x10\x01\x12\v\n" +
 	"\aPROMOTE\x10\x02\x12\f\n" +
 	"\bTRANSFER\x10\x03\x12\a\n" +
-	"\x03ADD\x10\x04\"\t\n" +
+	"\x03ADD\x10\x04B\f\n" +
+	"\n" +
+	"_server_id\"\t\n" +
 	"\aChanged\"H\n" +
 	"\vPushResults\x129\n" +
 	"\aresults\x18\x01 \x03(\v2\x1f.doubledutch.command.WaitResultR\aresults\"y\n" +
@@ -2847,6 +2860,7 @@ func file_internal_command_wire_proto_init() {
 		(*PeerResponse_Adopt)(nil),
 		(*PeerResponse_Message)(nil),
 	}
+	file_internal_command_wire_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

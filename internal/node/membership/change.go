@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
@@ -29,7 +30,10 @@ func (m *Manager) Change(c *command.Change) error {
 		if m.cluster.IsLeader() {
 			return m.HandleChange(c)
 		}
-		_, err := m.cluster.CallLeader(context.Background(), &command.PeerRequest{Op: &command.PeerRequest_Change{Change: c}})
+		known, _ := m.cluster.Member(c.GetName())
+		forwarded := proto.CloneOf(c)
+		forwarded.ServerId = new(string(known.ID))
+		_, err := m.cluster.CallLeader(context.Background(), &command.PeerRequest{Op: &command.PeerRequest_Change{Change: forwarded}})
 		return err
 	})
 }
@@ -57,6 +61,11 @@ func (m *Manager) HandleChange(c *command.Change) error {
 			return raftutil.Classify(err)
 		}
 		return nodeerr.Refusef("there is no node %s in this cluster", c.GetName())
+	}
+	// A delayed request must not remove the replacement of the node that it was meant for. If the
+	// sender is merely behind, it retries with the ID that it has learned meanwhile.
+	if c.ServerId != nil && c.GetServerId() != string(s.ID) {
+		return nodeerr.ErrUnavailable
 	}
 	switch c.GetKind() {
 	case command.Change_REMOVE:

@@ -39,6 +39,44 @@ func TestPromotionDoesNotReaddRemovedNode(t *testing.T) {
 	})
 }
 
+// A request to remove a node arrives only after the node has been replaced under the same name.
+func TestDelayedRemovalSparesTheReplacement(t *testing.T) {
+	for _, senderKnowsIt := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := OpenTrio(t)
+			_, leader := c.Leader()
+			follower := c.Followers()[0]
+			add := func(id raft.ServerID) {
+				if err := leader.Raft().AddNonvoter(id, "addr-of-n4", 0, 0).Error(); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+			}
+			if senderKnowsIt {
+				add("n4.0123abcd")
+			}
+			deliver := c.Withhold(func(r *command.PeerRequest) bool { return r.GetChange() != nil })
+			if err := follower.Remove("n4"); !errors.Is(err, node.ErrUnknown) {
+				t.Fatalf("got error %v, want an unknown outcome", err)
+			}
+			if senderKnowsIt {
+				if err := leader.Remove("n4"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			add("n4.4567ef01")
+			deliver()
+			time.Sleep(time.Second)
+			if _, ok := leader.Cluster.Member("n4"); !ok {
+				t.Error("the delayed request removed the replacement")
+			}
+			if err := follower.Remove("n4"); err != nil {
+				t.Errorf("a new request: %v", err)
+			}
+		})
+	}
+}
+
 // An operator can remove a dead leader without waiting for the election first.
 func TestRemoveWaitsForElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
