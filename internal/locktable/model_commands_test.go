@@ -142,9 +142,6 @@ func (m *model) acquire(a *command.Acquire) Outcome {
 	if r.code != Granted && r.code != Waiting {
 		return Outcome{Code: r.code}
 	}
-	if m.claim(a.GetKey()) == nil && m.isSpent(a.GetKey()) {
-		return m.unlessBroken(a.GetKey(), KeySpent)
-	}
 	// Either the key's state determines the outcome, or it was revoked without being spent. A
 	// mismatched duplicate changes nothing.
 	o = m.acquireKey(a)
