@@ -273,8 +273,13 @@ func (m *model) textWith(lock string) uint64 {
 
 // enter handles an acquire with a new key.
 func (m *model) enter(a *command.Acquire) Outcome {
+	listed := max(1, len(a.GetSet())) // including the members that a pool skips
 	a = m.limited(a)
 	m.arrive(a)
+	session := a.GetSession()
+	if session != "" && len(m.claimsOf(session))+listed > int(m.settings.GetMaxKeysPerSession()) {
+		return Outcome{Code: TooManyKeys}
+	}
 	if a.GetSet() != nil {
 		return m.enterSet(a)
 	}
@@ -282,10 +287,7 @@ func (m *model) enter(a *command.Acquire) Outcome {
 	holders, waiters := m.holders(lock), m.waiters(lock)
 	own := m.ownHold(a.GetSession(), lock)
 	free := own != nil || m.grantableNow(lock, a) || (m.level == 5 && m.mayPassInVersion5(a))
-	session := a.GetSession()
 	switch {
-	case session != "" && len(m.claimsOf(session)) >= int(m.settings.GetMaxKeysPerSession()):
-		return Outcome{Code: TooManyKeys}
 	case m.checkFit(lock, a) != nil:
 		return *m.checkFit(lock, a)
 	case own != nil && own.mode != a.GetMode():

@@ -227,9 +227,6 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 	}
 	now := m.freeOf(a)
 	free := now != nil && own == nil
-	if session != "" && len(m.claimsOf(session))+len(set) > int(m.settings.GetMaxKeysPerSession()) {
-		return Outcome{Code: TooManyKeys}
-	}
 	if o, rejected := m.checkSetFits(set); rejected {
 		return o
 	}
