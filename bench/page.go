@@ -124,11 +124,22 @@ func (r *results) cyclesTable(p printer) {
 			positive(median(s.cycles(compared, acquireP50))), positive(median(s.cycles(compared, acquireP99))), s.cycles(1, perSecond).withRange())
 	}
 	if r.hasHeadline() {
-		rate := func(name string) float64 { return median(r.system(name).cycles(compared, perSecond)) }
-		p("\nOn three nodes with TLS, DoubleDutch has %s times the throughput of etcd, and %s times its own throughput without TLS.",
-			ratio(rate(productionName), rate(etcdName)), ratio(rate(productionName), rate(withoutTLSName)))
+		p("\nCompared round by round, DoubleDutch on three nodes with TLS has %s times the throughput of etcd,", r.throughputRatios(etcdName).withRange())
+		p("and %s times its own throughput without TLS.", r.throughputRatios(withoutTLSName).withRange())
 	}
 	p("\n![Server CPU per cycle](../plots/cpu.svg)\n")
+}
+
+// throughputRatios returns, for each round, the throughput of the production configuration divided
+// by that of another system. That cancels slow changes in the speed of the machine.
+func (r *results) throughputRatios(other string) (ratios figures) {
+	ours, theirs := r.system(productionName).cycles(compared, perSecond), r.system(other).cycles(compared, perSecond)
+	for round := range min(len(ours), len(theirs)) {
+		if theirs[round] > 0 {
+			ratios = append(ratios, ours[round]/theirs[round])
+		}
+	}
+	return ratios
 }
 
 func (r *results) clientsTable(p printer) {

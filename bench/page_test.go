@@ -38,7 +38,7 @@ func TestPageShowsMeasurements(t *testing.T) {
 	text := sample().text()
 	for _, want := range []string{
 		"| **DoubleDutch, three nodes with TLS** | yes, on a quorum | 64,001 (64,000–64,002) | 20.0 (20.0–20.0) | 1.00 / 2.00 | 1,001 (1,000–1,002) |",
-		"3.00 times the throughput of etcd, and 2.00 times its own throughput without TLS",
+		"3.00 (3.00–3.00) times the throughput of etcd,\nand 2.00 (2.00–2.00) times its own throughput without TLS",
 		"| Nothing |  | - | - | - / - | - |",
 		"| Java client | 800 (700–900) | 320 (310–330) |",
 		"| Python client | - | - |",
@@ -52,6 +52,20 @@ func TestPageShowsMeasurements(t *testing.T) {
 	}
 	if strings.Contains(text, "%!") || strings.Contains(text, "NaN") {
 		t.Errorf("a number is missing:\n%s", text)
+	}
+}
+
+func TestThroughputIsComparedRoundByRound(t *testing.T) {
+	r := sample()
+	for name, rates := range map[string][]float64{productionName: {900, 600, 300}, etcdName: {300, 100}} {
+		s := r.system(name)
+		s.Cycles = nil
+		for _, rate := range rates {
+			s.Cycles = append(s.Cycles, cycleRun{Clients: compared, PerSecond: rate})
+		}
+	}
+	if got, want := r.throughputRatios(etcdName), (figures{3, 6}); !slices.Equal(got, want) {
+		t.Errorf("got ratios %v, want %v", got, want)
 	}
 }
 

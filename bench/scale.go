@@ -120,6 +120,9 @@ func onServer(ctx context.Context, o *options, shared string, work func(*scaleSe
 	}
 	s := &scaleServer{bench: bench{host: h, warmUp: o.time / 5, time: o.time}}
 	defer func() { s.host.stop() }()
+	if err := s.configure(ctx); err != nil {
+		return err
+	}
 	if err := s.start(ctx); err != nil {
 		return err
 	}

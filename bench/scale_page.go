@@ -16,7 +16,7 @@ func (r *scaleResults) text() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	r.Machine.describe(p, r.Date)
-	p("Each figure is a single measurement of one durable node with %d connections. The raw results are in [scale.json](../plots/scale.json).\n", scaleConns)
+	p("Each figure is a single measurement of one durable node with %d TLS connections. The raw results are in [scale.json](../plots/scale.json).\n", scaleConns)
 	r.lockTableTable(p)
 	r.heldTable(p)
 	r.snapshotTable(p)

@@ -14,11 +14,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
 
-// scaleServer is a durable DoubleDutch server, with the connections that put it under load.
+// scaleServer is a durable DoubleDutch server with TLS, and the connections that put it under load.
 type scaleServer struct {
 	bench
 	endpoint *loadgen.Endpoint
 	address  string
+	certs    certificates
 	conns    []*doubledutchClient
 	flags    []string // additional flags for the next start
 }
@@ -26,22 +27,25 @@ type scaleServer struct {
 // scaleConns is the number of concurrent connections.
 const scaleConns = 64
 
+// configure chooses the address and creates the certificate, which all starts share.
+func (s *scaleServer) configure(ctx context.Context) (err error) {
+	if s.address, err = address(); err != nil {
+		return err
+	}
+	s.service = &service{dial: func(ctx context.Context, _ int) (client, error) { return s.dialOne(ctx) }}
+	if s.certs, err = makeCertificates(ctx, s.host, s.service, 1); err != nil {
+		return err
+	}
+	s.endpoint, err = loadgen.NewEndpoint("https://"+s.address, s.service.tls)
+	return err
+}
+
 // start starts the server, on the data of the previous start if there was one.
 func (s *scaleServer) start(ctx context.Context) error {
-	if s.address == "" {
-		a, err := address()
-		if err != nil {
-			return err
-		}
-		s.address = a
-		e, err := loadgen.NewEndpoint("http://"+a, nil)
-		if err != nil {
-			return err
-		}
-		s.endpoint = e
-		s.service = &service{dial: func(ctx context.Context, _ int) (client, error) { return s.dialOne(ctx) }}
-	}
-	args := append([]string{s.host.doubledutch(), "serve", "--listen", s.address, "--data-dir", s.data(), "--log-level", "error", "--quiet"}, s.flags...)
+	args := append([]string{
+		s.host.doubledutch(), "serve", "--listen", s.address, "--tls-cert", s.certs.cert(0), "--tls-key", s.certs.key(0),
+		"--data-dir", s.data(), "--log-level", "error", "--quiet",
+	}, s.flags...)
 	err := s.host.start("", args...)
 	if err != nil {
 		return err
