@@ -131,7 +131,7 @@ func (r *results) cyclesTable(p printer) {
 }
 
 // throughputRatios returns, for each round, the throughput of the production configuration divided
-// by that of another system. That cancels slow changes in the speed of the machine.
+// by another system's throughput. That cancels slow changes in the speed of the machine.
 func (r *results) throughputRatios(other string) (ratios figures) {
 	ours, theirs := r.system(productionName).cycles(compared, perSecond), r.system(other).cycles(compared, perSecond)
 	for round := range min(len(ours), len(theirs)) {

@@ -225,7 +225,7 @@ func (p *connPool) end() {
 	}
 }
 
-// dropIdle closes all idle connections. The caller also closes those of net/http.
+// dropIdle closes all idle connections. The caller also closes net/http's connections.
 func (p *connPool) dropIdle() {
 	if p == nil {
 		return

@@ -300,7 +300,7 @@
 // most recently claimed ones, each with its newest run, and the rule above applies to the run of
 // the claim's own schedule. So each schedule gets its runs, and its own count of attempts, and the
 // record outlives all their slots. Schedules that yield the same slot share that run. A record
-// without a schedule adopts that of its next claim. A schedule lapses if it is not claimed for a
+// without a schedule adopts its next claim's schedule. A schedule lapses if it is not claimed for a
 // whole period while another one is.
 //
 // There is still one claimant at a time. A claim with a schedule that waits behind an attempt of

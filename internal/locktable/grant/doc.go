@@ -28,7 +28,7 @@
 //
 // Queues are sorted by [Rank]: arrival time minus head start. A request is granted at once if no
 // waiter ranks before it and it fits beside the holders. Otherwise it joins the queue, or goes
-// directly behind its session's waiters in the same mode, even those of a pool. The head of a queue
+// directly behind its session's waiters in the same mode, including its pools. The head of a queue
 // is granted as soon as it fits, together with the other waiters of its session in the same mode.
 // Two operations bypass the queue: [Table.Reenter] grants a read-write lock again to a session that
 // holds it, and [Table.HandOver] grants it to a successor.
