@@ -84,7 +84,7 @@ func TestExtraBytesDoNotEndAWait(t *testing.T) {
 // The lock is released before the server has noticed the disconnect.
 func TestGrantRightAfterDisconnectIsRevoked(t *testing.T) {
 	if !netutil.SeesHangups {
-		t.Skip("this system does not tell")
+		t.Skip("this platform cannot detect that a client has closed its connection")
 	}
 	srv := servertest.Start(t)
 	holder := srv.Acquire("q")
@@ -164,7 +164,7 @@ func TestCloseNotifyEndsAWait(t *testing.T) {
 // The same holds for a client that is willing to wait, but finds the lock free.
 func TestImmediateGrantAfterCloseNotifyIsRevoked(t *testing.T) {
 	if !netutil.SeesHangups {
-		t.Skip("this system does not tell")
+		t.Skip("this platform cannot detect that a client has closed its connection")
 	}
 	for _, together := range []bool{false, true} {
 		srv, _ := openFor(t, true)
