@@ -109,7 +109,7 @@ func (p *openPort) enter(nc net.Conn) {
 		}
 	}
 	if config != nil && !p.LateTLS {
-		nc, config = tls.Server(nc, config), nil
+		nc, config = netutil.TLSServer(nc, config), nil
 	}
 	c = service.NewConn(nc)
 	c.TLS = config

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -110,6 +111,36 @@ func TestPortWithTLS(t *testing.T) {
 		srv.AwaitWaiters("b", 0)
 		srv.Want(200, "released", "GET", "/releaseLock/b/"+holder, "")
 	}
+}
+
+// corked is a connection that holds back what is written to it until the next read.
+type corked struct {
+	net.Conn
+	held bytes.Buffer
+}
+
+func (c *corked) Write(b []byte) (int, error) { return c.held.Write(b) }
+
+func (c *corked) Read(b []byte) (int, error) {
+	if _, err := c.held.WriteTo(c.Conn); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(b)
+}
+
+// The Redis frontend batches the commands that one read returns.
+func TestPortReadsAllTLSRecordsAtOnce(t *testing.T) {
+	echoOneRead := func(_ *service.Service, c *service.Conn) {
+		b := make([]byte, 100)
+		n, _ := c.Read(b)
+		_, _ = c.Write(b[:n])
+	}
+	srv, _, _ := servertest.StartTLS(t, func(c *server.Config) {
+		c.Ports = []server.Port{{Name: "echo", Listen: "localhost:0", Serve: echoOneRead}}
+	})
+	secure := tls.Client(&corked{Conn: srv.DialPort("echo")}, &tls.Config{InsecureSkipVerify: true})
+	servertest.Send(t, secure, "one record, ")
+	wantReply(t, secure, "and another", "one record, and another")
 }
 
 // At shutdown, a waiting client gets an error and an idle client is disconnected. Both lose their
