@@ -37,7 +37,8 @@ func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 	_ = response.result(r).Write(nc)
 }
 
-// tooManyConnections returns the response for the total or the per-IP connection limit.
+// tooManyConnections returns the response for the total or the per-IP connection limit. The Go
+// client recognizes both by the words "raise --max-connections", so they must not change.
 func tooManyConnections(perIP bool) *bufferedResponse {
 	a, status, text := newBufferedResponse(), http.StatusServiceUnavailable, "The server has too many connections. Retry later, or raise --max-connections.\n"
 	if perIP {
