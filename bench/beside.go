@@ -35,11 +35,11 @@ func printBeside(ctx context.Context, o *options) error {
 	return withBinary(ctx, o, func(shared string) error {
 		r := &results{}
 		r.measureWorkloads(ctx, o, shared, all...)
-		fmt.Printf("| Server CPU per cycle | This source tree, µs | %s, µs | Ratio |\n|---|---|---|---|\n", filepath.Base(binary))
+		fmt.Printf("| Server CPU per cycle | This source tree, µs | %s, µs | Ratio, round by round |\n|---|---|---|---|\n", filepath.Base(binary))
 		for _, s := range ours {
 			for _, w := range s.workloads {
 				a, b := figuresOf(r.workload(s.name, w.name).Runs, serverCPU), figuresOf(r.workload(other+s.name, w.name).Runs, serverCPU)
-				fmt.Printf("| %s: %s | %s | %s | %s |\n", s.name, w.name, a.withRange(), b.withRange(), ratio(median(a), median(b)))
+				fmt.Printf("| %s: %s | %s | %s | %s |\n", s.name, w.name, a.withRange(), b.withRange(), ratiosByRound(a, b).withRange())
 			}
 		}
 		if len(r.Failures) > 0 {

@@ -131,9 +131,14 @@ func (r *results) cyclesTable(p printer) {
 }
 
 // throughputRatios returns, for each round, the throughput of the production configuration divided
-// by another system's throughput. That cancels slow changes in the speed of the machine.
-func (r *results) throughputRatios(other string) (ratios figures) {
-	ours, theirs := r.system(productionName).cycles(compared, perSecond), r.system(other).cycles(compared, perSecond)
+// by another system's throughput.
+func (r *results) throughputRatios(other string) figures {
+	return ratiosByRound(r.system(productionName).cycles(compared, perSecond), r.system(other).cycles(compared, perSecond))
+}
+
+// ratiosByRound divides the figures of each round. That cancels slow changes in the speed of the
+// machine.
+func ratiosByRound(ours, theirs figures) (ratios figures) {
 	for round := range min(len(ours), len(theirs)) {
 		if theirs[round] > 0 {
 			ratios = append(ratios, ours[round]/theirs[round])
@@ -213,14 +218,6 @@ func (f figures) withRange() string {
 		return "-"
 	}
 	return fmt.Sprintf("%s (%s–%s)", digits(median(f)), digits(slices.Min(f)), digits(slices.Max(f)))
-}
-
-// ratio formats a divided by b, or returns a dash if either was not measured.
-func ratio(a, b float64) string {
-	if a == 0 || b == 0 {
-		return "-"
-	}
-	return digits(a / b)
 }
 
 // positive formats a figure, or returns a dash if it was not measured or is negative, as when a

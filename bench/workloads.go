@@ -67,6 +67,7 @@ func (r *results) measureWorkloads(ctx context.Context, o *options, shared strin
 				r.fail(fmt.Errorf("%s: %w", s.name, err))
 			}
 		}
+		slices.Reverse(setups) // so that a drift in the machine's speed favours none
 	}
 }
 
