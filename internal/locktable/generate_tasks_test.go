@@ -105,7 +105,7 @@ func (g *generator) schedule(a *command.ClaimTask) {
 func (g *generator) nameSchedule(a *command.ClaimTask) {
 	every := pick(g.c, []int64{3e9, 3e9, 7e9, 20e9})
 	if a.Schedule = (&command.TaskSchedule{Every: every}); every == 3e9 && g.c.Intn(2) == 0 {
-		a.Schedule = &command.TaskSchedule{Cron: "*/3"}
+		a.Schedule = &command.TaskSchedule{Cron: "*/3", Zone: "UTC", StartWithin: 1e9, OverdueAfter: 2e9}
 	}
 	a.SlotStart = max(g.m.wall(), 0) / every * every
 	a.SlotEnd = a.GetSlotStart() + every

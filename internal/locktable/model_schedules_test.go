@@ -12,16 +12,16 @@ type mSlot struct{ start, end int64 }
 
 func slotOf(a *command.ClaimTask) mSlot { return mSlot{a.GetSlotStart(), a.GetSlotEnd()} }
 
-// mSchedule is a schedule that a task remembers. The tests use no time zones.
+// mSchedule is a schedule that a task remembers.
 type mSchedule struct {
 	every                int64
-	cron                 string
+	cron, zone           string
 	slot                 mSlot // of its newest run
 	firstSeen, seenUntil int64
 }
 
 func (k *mSchedule) isNamedBy(a *command.ClaimTask) bool {
-	return k.every == a.GetSchedule().GetEvery() && k.cron == a.GetSchedule().GetCron()
+	return k.every == a.GetSchedule().GetEvery() && k.cron == a.GetSchedule().GetCron() && k.zone == a.GetSchedule().GetZone()
 }
 
 func okSchedule(a *command.ClaimTask) bool {
@@ -69,7 +69,7 @@ func (x *mTask) noteSchedule(a *command.ClaimTask) {
 }
 
 func (x *mTask) rememberSchedule(a *command.ClaimTask, slot mSlot, firstSeen int64) {
-	k := &mSchedule{a.GetSchedule().GetEvery(), a.GetSchedule().GetCron(), slot, firstSeen, a.GetSlotEnd()}
+	k := &mSchedule{a.GetSchedule().GetEvery(), a.GetSchedule().GetCron(), a.GetSchedule().GetZone(), slot, firstSeen, a.GetSlotEnd()}
 	others := slices.DeleteFunc(x.schedules, func(o *mSchedule) bool { return o.isNamedBy(a) })
 	x.schedules = append([]*mSchedule{k}, others[:min(len(others), 7)]...)
 }

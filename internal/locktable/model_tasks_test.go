@@ -54,7 +54,7 @@ func (x *mTask) taskText() int {
 		n += x.replaced.textLen()
 	}
 	for _, k := range x.schedules {
-		if n += len(k.cron); k.slot != x.slot {
+		if n += len(k.cron) + len(k.zone); k.slot != x.slot {
 			parked := x.parked[k.slot]
 			n += parked.textLen()
 		}
@@ -202,7 +202,7 @@ func (m *model) claimKey(a *command.ClaimTask) Outcome {
 		return Outcome{Code: TooManyKeys}
 	case a.GetSlotEnd() != 0 && !m.inSlot(a):
 		return Outcome{Code: SlotPassed}
-	case x.scheduleOf(a) == nil && !m.fits("", a.GetSchedule().GetCron()):
+	case x.scheduleOf(a) == nil && !m.fits("", a.GetSchedule().GetCron()+a.GetSchedule().GetZone()):
 		return Outcome{Code: TooMuchText}
 	case x == nil:
 		return m.claimNewTask(a)
