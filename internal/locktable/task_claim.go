@@ -121,8 +121,11 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 		o := Outcome{Code: NotClaimable, Task: t.tasks.Info(x)}
 		o.Task.ClaimableAt = x.NextRunAt(a)
 		return o
+	case decision == task.Reject:
+		return Outcome{Code: NotClaimable, Task: t.tasks.InfoFor(x, a)}
 	}
-	return Outcome{Code: NotClaimable, Task: t.tasks.InfoFor(x, a)}
+	// The claim would have to wait for the current run, which may belong to another schedule.
+	return Outcome{Code: NotClaimable}
 }
 
 // startAttempt grants x, which is nil for a new task, if the limits allow it.

@@ -208,6 +208,7 @@ func TestTwoSchedulesEachGetTheirRuns(t *testing.T) {
 	j.at("11-04 03:30").claim(hourly, "status=claimed attempt=1")
 
 	// The nightly job waits for the hourly one, and then continues its own run.
+	wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{`+limited+`}`), "status=running")
 	waited := make(chan *servertest.Response, 1)
 	go func() {
 		response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,"key":"`+key(1)+`",`+limited+`}`)
