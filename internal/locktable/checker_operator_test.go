@@ -14,6 +14,7 @@ type chkOperator struct {
 	level         uint32 // the table's level before the current entry
 	late          bool   // the level was raised when a deadlock may already have existed
 	limits        *command.Settings
+	lockLimits    map[string]uint32 // the slots of each stored limit
 	handed        map[string]string // successor by lock, for handovers not yet granted
 	owners        map[Key]string    // of waiters
 	sessionOwners map[string]map[string]bool
@@ -67,7 +68,7 @@ type chkWall struct {
 func (hc *historyChecker) newOperator(s *command.Settings) {
 	hc.chkOperator = chkOperator{
 		level: command.Version, limits: s, owners: map[Key]string{}, sessionOwners: map[string]map[string]bool{}, groups: map[chkGroupID]*chkGroup{},
-		asks: map[string]*AskInfo{}, brokenKeys: map[string]bool{}, handed: map[string]string{},
+		asks: map[string]*AskInfo{}, brokenKeys: map[string]bool{}, handed: map[string]string{}, lockLimits: map[string]uint32{},
 	}
 }
 

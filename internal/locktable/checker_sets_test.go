@@ -288,6 +288,9 @@ func (hc *historyChecker) checkDeadlock(a *command.Acquire, o Outcome) error {
 		}) {
 			return nil // the set includes a lock of its own session
 		}
+		if limit := hc.lockLimits[m.GetName()]; a.GetNeeded() > 0 && limit > 0 && mTake(m.GetTake()) > limit {
+			continue // the pool skips this lock
+		}
 		asked := &chkClaim{
 			key: key, who: a.GetSession(), lock: m.GetName(), mode: m.GetMode(), slots: hc.slotsOf(m.GetName(), m.GetSlots()), take: mTake(m.GetTake()), set: len(a.GetSet()), shared: true,
 			needed: int(a.GetNeeded()),
@@ -335,6 +338,7 @@ func (hc *historyChecker) sameSlots(e Event) {
 // resized records a new limit. With 0, the limit is removed, and the lock keeps its slots or the
 // permits in use, whichever is greater.
 func (hc *historyChecker) resized(lock string, slots uint32) {
+	hc.lockLimits[lock] = slots
 	taken := uint32(0)
 	for _, h := range hc.live {
 		if h.lock == lock {
