@@ -10,8 +10,8 @@ import (
 
 // TLSServer is like [tls.Server], except that Read returns all the data that has arrived, as it
 // does on a socket. A [tls.Conn] returns one record at a time, so a server would not see that a
-// client has pipelined requests in separate records. The result must be read by one goroutine at a
-// time.
+// client has pipelined requests in separate records. Where [SeesHangups] is false, Read returns
+// only the records that crypto/tls has buffered. The result must be read by one goroutine at a time.
 func TLSServer(nc net.Conn, config *tls.Config) net.Conn {
 	transport := &tlsTransport{Conn: nc, raw: Raw(nc)}
 	return &drainingConn{Conn: tls.Server(transport, config), transport: transport}
