@@ -20,7 +20,7 @@ func TestPoolWaiterRenewsGrantedLock(t *testing.T) {
 	next, placed := make(chan *client.Lease, 1), make(chan struct{})
 	notify := sync.OnceFunc(func() { close(placed) })
 	go func() {
-		l, err := c.LockAny(ctx, phones, client.TTL(time.Minute), client.OnPlace(func(client.Place) { notify() }))
+		l, err := c.LockAny(ctx, phones, client.TTL(time.Hour), client.OnPlace(func(client.Place) { notify() }))
 		if err != nil {
 			t.Error(err)
 		}
@@ -37,9 +37,19 @@ func TestPoolWaiterRenewsGrantedLock(t *testing.T) {
 	}
 	unlock(t, a)
 	unlock(t, must[*client.Lease](t)(c.TryLock(ctx, "phone/a")))
-	before := l.Remaining()
-	l.RenewNow()
-	waitFor(t, func() bool { return l.Remaining() > before })
+	// A lease's first renewal comes by itself within seconds. The second is not due for a third of
+	// the TTL, so only RenewNow can cause it.
+	for range 2 {
+		// Deadline reads the time before Remaining, so it is early by a varying amount. The opposite
+		// order can only be late, which makes it a bound that Deadline exceeds only after a renewal.
+		// The millisecond covers the client's estimate of how long the machine was suspended.
+		remaining := l.Remaining()
+		oldDeadline := time.Now().Add(remaining + time.Millisecond)
+		waitFor(t, func() bool {
+			l.RenewNow() // repeated, because an immediate renewal barely moves the deadline
+			return l.Deadline().After(oldDeadline)
+		})
+	}
 	unlock(t, l)
 	unlock(t, must[*client.Lease](t)(c.TryLockAll(ctx, phones)))
 }
