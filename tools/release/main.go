@@ -202,9 +202,3 @@ func (r *release) tool(env []string, args ...string) error {
 	cmd.Stdout = os.Stderr
 	return cmd.Run()
 }
-
-// writeSBOM writes the binary's software bill of materials in CycloneDX format.
-func (r *release) writeSBOM(binary string) error {
-	return r.tool(nil, "cyclonedx-gomod", "bin", "-json", "-noserial", "-notimestamp", "-version", "v"+r.version,
-		"-output", filepath.Join(r.out, "doubledutch_"+r.version+"_sbom.cdx.json"), binary)
-}
