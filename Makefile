@@ -225,8 +225,8 @@ deadcode: ## check that no function is unreachable, counting tests as callers
 	@dead=$$($(call TOOL,deadcode) $(TAGS) -test $(ALL)); \
 	if [ -n "$$dead" ]; then echo "unreachable:"; echo "$$dead"; exit 1; fi
 
-tidy-check: ## check that go.mod and go.sum are tidy
-	for module in . client tools tools/release $(MODULES); do $(GO) mod tidy -C $$module -diff; done
+tidy-check: ## check that go.mod and go.sum are tidy in every module
+	files=$$(git ls-files go.mod '*/go.mod'); for file in $$files; do $(GO) mod tidy -C "$$(dirname "$$file")" -diff; done
 	$(GO) mod verify
 
 lint: ## check the types and style of the Python, TypeScript and JavaScript code

@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [test, check, race, clients, compat, release]
+        tier: [modules, test, check, race, clients, compat, release]
     # .ci/run installs Debian packages. Fault injection needs namespaces, mounts and ptrace.
     container:
       image: golang:1.26-bookworm
@@ -30,7 +30,7 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # Debian 12 has Node.js 18, which is too old for the TypeScript client.
-      - if: matrix.tier != 'test' && matrix.tier != 'race'
+      - if: matrix.tier != 'modules' && matrix.tier != 'test' && matrix.tier != 'race'
         uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: 20
