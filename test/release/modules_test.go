@@ -29,8 +29,26 @@ func shell(t *testing.T, dir string, env []string, script string) string {
 	return string(out)
 }
 
-// After tools/tag, "go install" works, and the client can be used without the server's
-// dependencies.
+// userTest is an application's test that acquires a lock from a ddtest server.
+const userTest = `package main
+
+import (
+	"testing"
+
+	"` + module + `/client/ddtest"
+)
+
+func TestLock(t *testing.T) {
+	server := ddtest.Start(t)
+	server.Take("reports")
+	if holders := server.Holders("reports"); len(holders) != 1 {
+		t.Errorf("got the holders %v, want one", holders)
+	}
+}
+`
+
+// After tools/tag, "go install" works, the client can be used without the server's dependencies,
+// and an application's tests can start a ddtest server.
 func TestTaggedModulesCanBeInstalled(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -70,5 +88,14 @@ func TestTaggedModulesCanBeInstalled(t *testing.T) {
 	if got, want := shell(t, program, userEnv, "go list -m all"), "example.org/program\n"+module+"/client "+version+"\n"; got != want {
 		t.Errorf("a program with the client depends on\n%s", got)
 	}
-	shell(t, program, userEnv, "go get "+module+"/client/ddtest && go build "+module+"/client/ddtest")
+
+	// raft v1.7.3 does not build with the latest hashicorp/go-metrics and armon/go-metrics, so the
+	// application must inherit their versions from our go.mod files.
+	if err := os.WriteFile(filepath.Join(program, "main_test.go"), []byte(userTest), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out := shell(t, program, userEnv, "go get "+module+"/client/ddtest && go mod tidy && go test -vet=off -v .")
+	if !strings.Contains(out, "--- PASS: TestLock") {
+		t.Errorf("the application's test did not run:\n%s", out)
+	}
 }
