@@ -138,7 +138,7 @@ func (r *release) imageConfig() (*v1.Config, error) {
 	}
 	for _, line := range stage {
 		if err := set(c, line); err != nil {
-			return nil, fmt.Errorf("the Dockerfile:%d: %w", line.StartLine, err)
+			return nil, fmt.Errorf("line %d of the Dockerfile: %w", line.StartLine, err)
 		}
 	}
 	return c, nil
