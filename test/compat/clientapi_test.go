@@ -13,7 +13,7 @@ import (
 
 func TestPythonClientKeepsItsPublicAPI(t *testing.T) {
 	python := prereq.Tool(t, "python3")
-	requireSuperset(t, 500, func(t *testing.T, tr tree) surface {
+	requireSuperset(t, 1300, func(t *testing.T, tr tree) surface {
 		return surfaceOfLines(mustRun(t, ".", python, "-B", "testdata/python_api.py",
 			filepath.Join(tr.root, "clients/python")))
 	})
@@ -25,7 +25,7 @@ func TestTypeScriptClientKeepsItsPublicAPI(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(tools, "node_modules/typescript")); err != nil {
 		mustRun(t, tools, "npm", "ci", "--ignore-scripts", "--loglevel=error")
 	}
-	requireSuperset(t, 2000, func(t *testing.T, tr tree) surface {
+	requireSuperset(t, 7400, func(t *testing.T, tr tree) surface {
 		return surfaceOfLines(mustRun(t, ".", node, "testdata/typescript_api.mjs", tr.root, tools))
 	})
 }

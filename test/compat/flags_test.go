@@ -19,18 +19,17 @@ var (
 )
 
 func TestCLIKeepsCommandsFlagsAndDefaults(t *testing.T) {
-	requireSuperset(t, 500, cliSurface)
+	requireSuperset(t, 1450, cliSurface)
 }
 
-// cliSurface reads commands, exit codes, flags, environment variables and defaults from --help.
+// cliSurface reads commands, exit codes, flags, environment variables and defaults from the help.
 func cliSurface(t *testing.T, tr tree) surface {
 	s := surface{}
-	help := mustRun(t, tr.root, tr.binary, "--help")
-	topic, _ := run(tr.root, tr.binary, "help", "exit-codes") // c19b3751 has the list in --help
-	for _, m := range exitCodeLine.FindAllStringSubmatch(help+topic, -1) {
+	exitCodes := mustRun(t, tr.root, tr.binary, "help", "exit-codes")
+	for _, m := range exitCodeLine.FindAllStringSubmatch(exitCodes, -1) {
 		s.add("exit code %s", m[1])
 	}
-	addCommands(t, s, tr, help)
+	addCommands(t, s, tr, mustRun(t, tr.root, tr.binary, "--help"))
 	return s
 }
 

@@ -18,7 +18,7 @@ var javaType = regexp.MustCompile(`^(?:\w+ )*(?:class|interface) ([\w.$]+)`)
 func TestJavaClientKeepsPublicTypesAndMembers(t *testing.T) {
 	prereq.Tool(t, "javac")
 	prereq.Tool(t, "javap")
-	requireSuperset(t, 200, javaSurface)
+	requireSuperset(t, 265, javaSurface)
 }
 
 // javaSurface lists the public and protected declarations of the client and of ddtest. It leaves

@@ -73,7 +73,7 @@ token revoke web
 `
 
 func TestCLIKeepsJSONFields(t *testing.T) {
-	requireSuperset(t, 500, jsonSurface)
+	requireSuperset(t, 980, jsonSurface)
 }
 
 // jsonSurface lists the exit code of each of jsonCommands, and the fields that it prints with --json.

@@ -27,13 +27,14 @@ const javaTests = "clients/java/tests/src/test/java/io/github/doubledutch/"
 var whiteBoxTests = []string{
 	"clients/typescript/test/exclusion.test.ts", "clients/typescript/test/faults.test.ts",
 	"clients/typescript/test/trust.test.ts", "clients/typescript/test/values.test.ts", "clients/typescript/test/world.ts",
+	javaTests + "BackgroundTest.java", javaTests + "PersistenceTest.java",
 	javaTests + "RenewalTest.java", javaTests + "RetryTest.java", javaTests + "values", javaTests + "wire",
 }
 
 // librarySuites are the tests that use only the public API of a client library. They include the
 // examples on each client's page of the manual.
 var librarySuites = []suite{
-	goSuite("client", 50),
+	goSuite("client", 57),
 	{
 		dir: "test/readme",
 		command: []string{
@@ -41,23 +42,24 @@ var librarySuites = []suite{
 			"-run=^TestDocumentedExamples$/^docs_clients_(go|python)",
 		},
 		parse:   parseGoTest,
-		atLeast: 19,
+		atLeast: 20,
 	},
 	{
 		dir: "clients/python",
 		command: []string{
 			"python3", "-B", "-m", "tests", "tests.test_server", "tests.test_tasks", "tests.test_aio.ServerTest",
 			"tests.test_cleanup.KeyTest", "tests.test_cleanup.SignalTest", "tests.test_exit.ExitTest",
+			"tests.test_busy.UnfinishedWorkTest",
 		},
 		parse:   parseOutcomes,
-		atLeast: 30,
+		atLeast: 63,
 	},
 	{
 		dir:     "clients/typescript",
 		setup:   npmInstall,
 		command: []string{"node", "test/run.mjs", "--lines", "server", "wire", "exit", "install"},
 		parse:   parseOutcomes,
-		atLeast: 20,
+		atLeast: 48,
 	},
 	{
 		dir: "clients/java",
@@ -66,7 +68,7 @@ var librarySuites = []suite{
 			"mvn --batch-mode --no-transfer-progress -Pcheck -Dmaven.test.failure.ignore test && cat tests/target/surefire-reports/TEST-*.xml",
 		},
 		parse:   parseSurefire,
-		atLeast: 70,
+		atLeast: 77,
 	},
 }
 

@@ -11,13 +11,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// previousRelease is the git revision that the current tree must be compatible with.
-const previousRelease = "c19b3751"
+// previousRelease is the git revision that the current tree must be compatible with. It is
+// built with other versions of three dependencies than it was released with: see substitutes.
+const previousRelease = "ccbfea77"
 
 // A tree is a version of the repository with its server binary.
 type tree struct {
@@ -66,7 +66,7 @@ func prepare(dir string) error {
 	return os.Symlink(current.binary, current.binary+"-raced")
 }
 
-// exportPrevious writes the files of the previous release to the new directory dir.
+// exportPrevious writes the files of the previous release to the new directory dir, ready to build.
 func exportPrevious(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
@@ -75,29 +75,19 @@ func exportPrevious(dir string) error {
 	if _, err := run(current.root, "git", "archive", "--output", archive, previousRelease); err != nil {
 		return fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
 	}
-	_, err := run(dir, "tar", "-xf", archive)
-	return err
+	if _, err := run(dir, "tar", "-xf", archive); err != nil {
+		return err
+	}
+	return substituteDependencies(dir)
 }
 
 // serve starts a server of the tree that listens on address, and waits until it is ready.
 func (tr tree) serve(t *testing.T, address string, flags ...string) {
 	t.Helper()
-	var output harness.Output
-	server, err := harness.Start(harness.Command{
-		Argv:   append([]string{tr.binary, "serve", "--data-dir", t.TempDir(), "--listen", address}, flags...),
-		Stdout: &output, Stderr: &output,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(server.KillAll)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if _, err := run(tr.root, tr.binary, "ping", "--server", address); err == nil {
-			return
-		} else if time.Now().After(deadline) {
-			t.Fatalf("%v\n%s", err, &output)
-		}
-	}
+	n := newNode(t, "server", address)
+	n.flags = flags
+	group{n}.start(t, tr)
+	group{n}.awaitReady(t)
 }
 
 // run runs a command in dir and returns its standard output.
@@ -135,6 +125,7 @@ func requireSuperset(t *testing.T, atLeast int, extract func(*testing.T, tree) s
 	if len(before) < atLeast {
 		t.Fatalf("extracted %d facts from %s, want at least %d", len(before), previousRelease, atLeast)
 	}
+	t.Logf("%d facts in %s, %d in the current tree", len(before), previousRelease, len(after))
 	for _, fact := range slices.Sorted(maps.Keys(before)) {
 		if !after[fact] {
 			t.Errorf("removed or changed since %s: %s", previousRelease, fact)

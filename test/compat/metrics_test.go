@@ -15,7 +15,7 @@ import (
 )
 
 func TestMetricsKeepNamesTypesAndLabels(t *testing.T) {
-	requireSuperset(t, 100, metricSurface)
+	requireSuperset(t, 250, metricSurface)
 }
 
 // metricSurface scrapes a one-node cluster after enough requests for its lazily created metrics to

@@ -15,7 +15,7 @@ import (
 )
 
 func TestOpenAPIKeepsOperationsAndFields(t *testing.T) {
-	requireSuperset(t, 1000, func(t *testing.T, tr tree) surface { return loadAPI(t, tr).facts })
+	requireSuperset(t, 90_000, func(t *testing.T, tr tree) surface { return loadAPI(t, tr).facts })
 }
 
 // Requests that were valid must stay valid, so no input may become mandatory.

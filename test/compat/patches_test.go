@@ -17,8 +17,20 @@ var patches = []struct{ file, old, new string }{
 	{"test/run/run_test.go", "--ttl=1s", "--ttl=6s"},
 	// Starting a server for every test at once makes requests time out.
 	{"clients/typescript/test/server.test.ts", "concurrency: true", "concurrency: 2"},
-	// The Go client now starts with HTTP/1.1 over TLS. The test may run with either library.
-	{"client/tls_test.go", "v != 2", "v != 1 && v != 2"},
+	// TestPoolWaiterRenewsGrantedLock misses a renewal that follows the grant closely, because the
+	// remaining time hardly grows. Compare deadlines, as the current client/pool_test.go explains.
+	{"client/pool_test.go", "client.TTL(time.Minute), client.OnPlace(", "client.TTL(time.Hour), client.OnPlace("},
+	{
+		"client/pool_test.go",
+		`before := l.Remaining()
+	l.RenewNow()
+	waitFor(t, func() bool { return l.Remaining() > before })`,
+		`for range 2 {
+		remaining := l.Remaining()
+		oldDeadline := time.Now().Add(remaining + time.Millisecond)
+		waitFor(t, func() bool { l.RenewNow(); return l.Deadline().After(oldDeadline) })
+	}`,
+	},
 	// These tests are about packaging, and would build the client again.
 	{"clients/typescript/test/install.test.ts", `it("into esbuild`, `it.skip("into esbuild`},
 	{"clients/typescript/test/install.test.ts", `it("from git`, `it.skip("from git`},

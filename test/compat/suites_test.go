@@ -34,7 +34,7 @@ type suite struct {
 // suites leaves out tests that say nothing about the server's public interface, and tests that
 // depend on the machine's speed. The other tiers run the current versions of those.
 var suites = []suite{
-	goSuite("test/e2e", 25,
+	goSuite("test/e2e", 27,
 		// Storage internals under injected faults.
 		"TestKillAtEachSync", "TestFailedSync", "TestStalledDisk", "TestFullDisk", "TestFlippedBit",
 		"TestSnapshot",
@@ -46,11 +46,11 @@ var suites = []suite{
 		// Checks of the previous release's own source code.
 		"TestLockTableReadsNoClock", "TestNodeUsesMonotonicTimeOnly",
 	),
-	goSuite("test/run", 20,
+	goSuite("test/run", 34,
 		// These require the command to be killed within a fraction of a second of a deadline.
 		"TestNetworkPartition", "TestServerIsFrozen", "TestWrapperIsStopped", "TestCheckDetectsLateHeartbeats",
 	),
-	goSuite("client", 100),
+	goSuite("client", 150),
 
 	// The remaining Python and TypeScript tests use a fake server, or test packaging, browsers and
 	// how the client handles the end of its process.
@@ -61,14 +61,14 @@ var suites = []suite{
 			"tests.test_cluster", "tests.test_aio.ServerTest", "tests.test_cleanup.KeyTest",
 		},
 		parse:   parseOutcomes,
-		atLeast: 30,
+		atLeast: 48,
 	},
 	{
 		dir:     "clients/typescript",
 		setup:   npmInstall,
 		command: []string{"node", "test/run.mjs", "--lines", "server", "rolling", "wire"},
 		parse:   parseOutcomes,
-		atLeast: 20,
+		atLeast: 34,
 	},
 }
 

@@ -1,0 +1,224 @@
+//go:build linux && compat
+
+package compat
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/harness"
+)
+
+// hang is a deadline that only a hung server misses.
+const hang = 2 * time.Minute
+
+// A node is a data directory with its addresses, on which either release can run.
+type node struct {
+	name, dataDir, address string
+	flags                  []string
+
+	running tree // the release that was started last
+	process *harness.Process
+	output  harness.Output // of all starts
+}
+
+func (n *node) String() string {
+	if n.running == previous {
+		return n.name + " (" + previousRelease + ")"
+	}
+	return n.name + " (current)"
+}
+
+// A group is a set of nodes that start and stop together.
+type group []*node
+
+func newNode(t *testing.T, name, address string) *node {
+	n := &node{name: name, dataDir: t.TempDir(), address: address}
+	t.Cleanup(func() {
+		if n.process != nil && !n.process.IsGone() {
+			n.process.KillAll()
+		}
+		if t.Failed() {
+			t.Logf("output of %s:\n%s", name, &n.output)
+		}
+	})
+	return n
+}
+
+func newSingleServer(t *testing.T) group {
+	return group{newNode(t, "n1", harness.FreeAddresses(1)[0])}
+}
+
+func newCluster(t *testing.T, size int) group {
+	addresses := harness.FreeAddresses(2 * size)
+	clients, peers := addresses[:size], addresses[size:]
+	var cluster group
+	var members []string
+	for i := range size {
+		cluster = append(cluster, newNode(t, fmt.Sprint("n", i+1), clients[i]))
+		members = append(members, cluster[i].name+"="+peers[i])
+	}
+	for i, n := range cluster {
+		n.flags = []string{"--name", n.name, "--cluster-listen", peers[i], "--cluster", strings.Join(members, ",")}
+	}
+	return cluster
+}
+
+// start starts the server of release on each node, and does not wait for it.
+func (g group) start(t *testing.T, release tree) {
+	t.Helper()
+	for _, n := range g {
+		argv := []string{release.binary, "serve", "--data-dir", n.dataDir, "--listen", n.address}
+		process, err := harness.Start(harness.Command{Argv: append(argv, n.flags...), Stdout: &n.output, Stderr: &n.output})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.running, n.process = release, process
+	}
+}
+
+func (g group) awaitReady(t *testing.T) {
+	t.Helper()
+	for _, n := range g {
+		eventually(t, func() error {
+			for _, n := range g {
+				if n.process.IsGone() {
+					t.Fatalf("%v exited with %d", n, n.process.Code())
+				}
+			}
+			_, err := run(n.running.root, n.running.binary, "ping", "--server", n.address)
+			return err
+		})
+	}
+}
+
+// stop sends SIGTERM or SIGKILL to each node, and waits for the exit that the signal should cause.
+func (g group) stop(t *testing.T, signal syscall.Signal) {
+	t.Helper()
+	httpClient.CloseIdleConnections() // a graceful shutdown waits for connections that were never used
+	for _, n := range g {
+		if err := n.process.Signal(signal); err != nil {
+			t.Fatalf("%v: %v", n, err)
+		}
+	}
+	want := 0
+	if signal == syscall.SIGKILL {
+		want = -int(signal)
+	}
+	for _, n := range g {
+		n.awaitExit(t, want)
+	}
+}
+
+func (n *node) awaitExit(t *testing.T, want int) {
+	t.Helper()
+	if code, err := n.process.Exit(hang); err != nil || code != want {
+		t.Fatalf("%v: got the exit code %d, want %d: %v", n, code, want, err)
+	}
+}
+
+// clusterStatus is the response to GET /v1/cluster.
+type clusterStatus struct {
+	Version int `json:"level"`
+	Members []struct {
+		Name      string
+		Supported int `json:"knows_level"`
+	}
+}
+
+func (n *node) status(t *testing.T) (s clusterStatus) {
+	t.Helper()
+	n.get(t, "/v1/cluster", &s)
+	return s
+}
+
+// supportedBy returns the newest cluster version that a member supports.
+func (s clusterStatus) supportedBy(t *testing.T, name string) int {
+	t.Helper()
+	for _, member := range s.Members {
+		if member.Name == name && member.Supported > 0 {
+			return member.Supported
+		}
+	}
+	t.Fatalf("the status does not say which cluster version %s supports: %+v", name, s)
+	return 0
+}
+
+var httpClient = &http.Client{Timeout: hang, Transport: &http.Transport{MaxIdleConnsPerHost: batchSize}}
+
+// A request is an idempotent request of the HTTP API, or a release.
+type request struct {
+	method, path string
+	lockKey      string // optional header
+	body         any    // optional, sent as JSON
+}
+
+func (n *node) get(t *testing.T, path string, response any) {
+	t.Helper()
+	if err := n.call(request{method: http.MethodGet, path: path}, response); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// call sends r and decodes the response. It retries while the node is unavailable, because a busy
+// machine can cause an election at any time.
+func (n *node) call(r request, response any) error {
+	deadline := time.Now().Add(hang)
+	for isRetry := false; ; isRetry = true {
+		status, body, err := n.send(r)
+		wasReleasedByEarlierTry := isRetry && r.method == http.MethodDelete && status == http.StatusNotFound
+		switch {
+		case err != nil:
+			return fmt.Errorf("%v: %w", n, err)
+		case status == http.StatusOK || wasReleasedByEarlierTry:
+			return json.Unmarshal(body, response)
+		case status != http.StatusServiceUnavailable || time.Now().After(deadline):
+			return fmt.Errorf("%v: %s %s: status %d: %s", n, r.method, r.path, status, body)
+		}
+		time.Sleep(pollInterval)
+	}
+}
+
+func (n *node) send(r request) (status int, body []byte, err error) {
+	if r.body != nil {
+		if body, err = json.Marshal(r.body); err != nil {
+			return 0, nil, err
+		}
+	}
+	req, err := http.NewRequest(r.method, "http://"+n.address+r.path, bytes.NewReader(body))
+	if err != nil {
+		return 0, nil, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	if r.lockKey != "" {
+		req.Header.Set("Lock-Key", r.lockKey)
+	}
+	resp, err := httpClient.Do(req)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, err = io.ReadAll(resp.Body)
+	return resp.StatusCode, body, err
+}
+
+const pollInterval = 50 * time.Millisecond
+
+// eventually polls until check returns nil.
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	for deadline := time.Now().Add(hang); ; time.Sleep(pollInterval) {
+		if err := check(); err == nil {
+			return
+		} else if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
