@@ -59,7 +59,7 @@ func syncDir(g *guard, path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(g.step("sync "+path, d.Sync), d.Close())
+	return errors.Join(g.step("sync "+path, func() error { return g.fs.Sync(d) }), d.Close())
 }
 
 // writeFile creates a new file that contains data and fsyncs it. It does not sync the directory.
@@ -69,8 +69,7 @@ func writeFile(g *guard, path string, data []byte) error {
 		return err
 	}
 	err = g.step("write "+path, func() error {
-		_, err := f.Write(data)
-		return errors.Join(err, f.Sync())
+		return errors.Join(g.fs.WriteAt(f, data, 0), g.fs.Sync(f))
 	})
 	return errors.Join(err, f.Close())
 }
@@ -85,7 +84,7 @@ func writeFileAtomic(g *guard, path string, data []byte) error {
 	if err := writeFile(g, tmp, data); err != nil {
 		return err
 	}
-	if err := os.Rename(tmp, path); err != nil {
+	if err := g.fs.Rename(tmp, path); err != nil {
 		return err
 	}
 	return syncDir(g, filepath.Dir(path))

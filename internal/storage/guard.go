@@ -13,6 +13,7 @@ import (
 // rejects all later writes, and tracks the operations in flight for the watchdog. It is safe for
 // concurrent use.
 type guard struct {
+	fs     fileSystem
 	fatal  func(error)
 	logger *slog.Logger
 
@@ -37,13 +38,13 @@ type operation struct {
 }
 
 func newGuard(o Options) *guard {
-	return &guard{fatal: o.Fatal, logger: o.Logger}
+	return &guard{fs: o.fs, fatal: o.Fatal, logger: o.Logger}
 }
 
 // newQuietGuard returns a guard that neither logs nor calls Fatal. Open uses it, because Open
 // returns its errors instead. See arm.
-func newQuietGuard() *guard {
-	return &guard{fatal: func(error) {}, logger: slog.New(slog.DiscardHandler)}
+func newQuietGuard(fs fileSystem) *guard {
+	return &guard{fs: fs, fatal: func(error) {}, logger: slog.New(slog.DiscardHandler)}
 }
 
 // arm makes a quiet guard log and call Fatal. It must not run concurrently with other methods.
@@ -118,11 +119,9 @@ func (g *guard) track(op string) int {
 }
 
 // step runs one write or sync under the watchdog. It returns a failure as a *FailedError but does
-// not latch it, because only the caller knows whether it is fatal. A nil guard just runs do.
+// not latch it, because only the caller knows whether it is fatal.
 func (g *guard) step(op string, do func() error) error {
-	if g != nil {
-		defer g.untrack(g.track(op))
-	}
+	defer g.untrack(g.track(op))
 	if err := do(); err != nil {
 		return failed(op, err)
 	}

@@ -22,6 +22,8 @@ func options(t testing.TB, dir string) Options {
 	return Options{Dir: dir, SegmentSize: minSegmentSize, Fatal: func(err error) { t.Errorf("Fatal: %v", err) }}
 }
 
+func testGuard() *guard { return newQuietGuard(osFileSystem{}) }
+
 func mustOpen(t testing.TB, o Options) *Store {
 	t.Helper()
 	seen := readView(t, o.Dir)

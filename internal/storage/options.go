@@ -57,9 +57,14 @@ type Options struct {
 	// SegmentSize is the size of a log segment in bytes, from 64 KiB to 1 GiB. The default is 16
 	// MiB or a sixteenth of the file system, whichever is smaller, but at least 1 MiB.
 	SegmentSize int
+
+	fs fileSystem // set only by tests
 }
 
 func (o Options) withDefaults() Options {
+	if o.fs == nil {
+		o.fs = osFileSystem{}
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -81,7 +81,7 @@ func (p *pool) refill(g *guard) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	if err := os.Rename(path+tmpSuffix, path); err != nil {
+	if err := g.fs.Rename(path+tmpSuffix, path); err != nil {
 		return err
 	}
 	if err := syncDir(g, p.dir); err != nil {
@@ -107,7 +107,7 @@ func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 	if used == "" {
 		return prepare(g, path, size)
 	}
-	if err := os.Rename(used, path); err != nil {
+	if err := g.fs.Rename(used, path); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -120,7 +120,7 @@ func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 // recycle durably moves the segment at path from the log into the pool. A missing file is ignored.
 func (p *pool) recycle(g *guard, path string) error {
 	used := p.next("used") + tmpSuffix
-	if err := os.Rename(path, used); errors.Is(err, os.ErrNotExist) {
+	if err := g.fs.Rename(path, used); errors.Is(err, os.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
@@ -182,7 +182,7 @@ func (p *pool) install(g *guard, spare, path string) (*os.File, error) {
 	} else if taken {
 		return nil, fmt.Errorf("%s already exists", path)
 	}
-	if err := os.Rename(spare, path); err != nil {
+	if err := g.fs.Rename(spare, path); err != nil {
 		return nil, err
 	}
 	if err := syncDir(g, filepath.Dir(path)); err != nil {
@@ -223,22 +223,22 @@ func allocate(g *guard, f *os.File, from, to int64) error {
 	op := "preallocate " + f.Name()
 	err := g.step(op, func() error { return fallocate(f, from, to) })
 	for off := from; off < to && err == nil; off += allocateStep {
-		err = g.step(op, func() error { return writeZeros(f, off, min(to, off+allocateStep)) })
+		err = g.step(op, func() error { return writeZeros(g.fs, f, off, min(to, off+allocateStep)) })
 	}
 	if err != nil {
 		return err
 	}
-	return g.step(op, f.Sync)
+	return g.step(op, func() error { return g.fs.Sync(f) })
 }
 
 // writeZeros writes zeros to the range [from, to) of f and syncs them.
-func writeZeros(f *os.File, from, to int64) error {
+func writeZeros(fs fileSystem, f *os.File, from, to int64) error {
 	for off := from; off < to; off += int64(len(zeros)) {
-		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), to-off)], off); err != nil {
+		if err := fs.WriteAt(f, zeros[:min(int64(len(zeros)), to-off)], off); err != nil {
 			return err
 		}
 	}
-	return fdatasync(f)
+	return fs.SyncData(f)
 }
 
 // allZero reports whether the file at path is readable and contains only zeros.

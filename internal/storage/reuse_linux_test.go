@@ -179,7 +179,7 @@ func TestSnapshotFailsOnWritebackError(t *testing.T) {
 	if err := os.Mkdir(dir, dirMode); err != nil {
 		t.Fatal(err)
 	}
-	s, err := openSnapshots(dir, slog.New(slog.DiscardHandler), newQuietGuard())
+	s, err := openSnapshots(dir, slog.New(slog.DiscardHandler), testGuard())
 	if err != nil {
 		t.Fatal(err)
 	}

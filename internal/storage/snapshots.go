@@ -97,7 +97,7 @@ func (s *snapshotStore) begin(tmp string) (*writebackFile, error) {
 		return nil, err
 	}
 	path := filepath.Join(tmp, stateFile)
-	if err := os.Rename(s.spare(), path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := s.g.fs.Rename(s.spare(), path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	return openWriteback(path)
@@ -136,7 +136,7 @@ func (s *snapshotStore) retire(id string) error {
 		return err
 	}
 	old := filepath.Join(s.dir, id)
-	if err := os.Rename(old, gone); errors.Is(err, syscall.EXDEV) {
+	if err := s.g.fs.Rename(old, gone); errors.Is(err, syscall.EXDEV) {
 		// overlayfs cannot rename a directory from a lower layer, such as a container image. If a
 		// crash leaves this older snapshot partly deleted, the next start removes the rest.
 		return errors.Join(os.RemoveAll(old), syncDir(s.g, s.dir))
@@ -147,7 +147,7 @@ func (s *snapshotStore) retire(id string) error {
 		return err
 	}
 	if s.readers[id] == 0 {
-		if err := os.Rename(filepath.Join(gone, stateFile), s.spare()); err != nil {
+		if err := s.g.fs.Rename(filepath.Join(gone, stateFile), s.spare()); err != nil {
 			return err
 		}
 	}

@@ -67,7 +67,8 @@ func (s *snapshotSink) Close() error {
 
 // finish syncs the snapshot and then renames it into place.
 func (s *snapshotSink) finish() error {
-	if err := errors.Join(s.file.f.Sync(), s.file.Close()); err != nil {
+	g := s.store.g
+	if err := errors.Join(g.fs.Sync(s.file.f), s.file.Close()); err != nil {
 		return err
 	}
 	s.meta.Size, s.meta.CRC = s.file.size, s.sum.Sum(nil)
@@ -75,7 +76,6 @@ func (s *snapshotSink) finish() error {
 	if err != nil {
 		return err
 	}
-	g := s.store.g
 	if err := writeFile(g, filepath.Join(s.tmp, metaJSON), raw); err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *snapshotSink) finish() error {
 	if err := syncDir(g, s.tmp); err != nil {
 		return err
 	}
-	if err := os.Rename(s.tmp, strings.TrimSuffix(s.tmp, tmpSuffix)); err != nil {
+	if err := g.fs.Rename(s.tmp, strings.TrimSuffix(s.tmp, tmpSuffix)); err != nil {
 		return err
 	}
 	return syncDir(g, s.store.dir)

@@ -30,12 +30,14 @@ func newSpaceMonitor(o Options, p *pool, full *atomic.Bool) *spaceMonitor {
 	}
 }
 
-// run calls check periodically until stop is closed.
-func (s *spaceMonitor) run(stop <-chan struct{}) {
+// run calls check periodically until stop is closed. It uses a guard of its own, which has no
+// watchdog, because no client waits for a spare segment.
+func (s *spaceMonitor) run(fs fileSystem, stop <-chan struct{}) {
+	g := newQuietGuard(fs)
 	t := time.NewTicker(spaceInterval)
 	defer t.Stop()
 	for {
-		_ = s.check(nil) // check logs its errors
+		_ = s.check(g) // check logs its errors
 		select {
 		case <-stop:
 			return

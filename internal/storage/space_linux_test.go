@@ -203,7 +203,7 @@ func TestPreallocationFailureIsLoggedOnce(t *testing.T) {
 	o := Options{Dir: t.TempDir(), Logger: recorder.logger()}.withDefaults()
 	s := newSpaceMonitor(o, &pool{dir: reserve, size: minSegmentSize, want: reserveSegments}, &full)
 	for range 3 {
-		if err := s.check(nil); !errors.Is(err, os.ErrNotExist) || !full.Load() {
+		if err := s.check(testGuard()); !errors.Is(err, os.ErrNotExist) || !full.Load() {
 			t.Fatal(err, full.Load())
 		}
 	}
@@ -213,7 +213,7 @@ func TestPreallocationFailureIsLoggedOnce(t *testing.T) {
 	if err := os.Mkdir(reserve, dirMode); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.check(nil); err != nil || full.Load() {
+	if err := s.check(testGuard()); err != nil || full.Load() {
 		t.Error(err, full.Load())
 	}
 }

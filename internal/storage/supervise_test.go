@@ -13,7 +13,7 @@ func TestHangingStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var recorder logRecorder
 		o := Options{Logger: recorder.logger(), HangTimeout: 10 * time.Second}.withDefaults()
-		g := newQuietGuard()
+		g := testGuard()
 		block := make(chan struct{})
 		late := OpenVolatile(Options{})
 		began := time.Now()
@@ -41,7 +41,7 @@ func TestSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var recorder logRecorder
 		o := Options{Logger: recorder.logger(), HangTimeout: 10 * time.Second}.withDefaults()
-		g := newQuietGuard()
+		g := testGuard()
 		want := OpenVolatile(Options{})
 		s, err := supervise(o, g, func() (*Store, error) {
 			for range 5 {
@@ -72,7 +72,7 @@ func TestQuickStartIsSilent(t *testing.T) {
 
 // Disk failures are distinguished from other errors, and the first failure takes precedence.
 func TestClassifyOpenError(t *testing.T) {
-	g := newQuietGuard()
+	g := testGuard()
 	var f *FailedError
 	for _, err := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, failed("x", syscall.EROFS)} {
 		if got := classifyOpenError("d", g, err); !errors.As(got, &f) || !errors.Is(got, err) {

@@ -42,7 +42,7 @@ func TestWritebackOverwritesAndTruncates(t *testing.T) {
 	if _, err := w.Write([]byte("short")); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.truncate(nil); err != nil {
+	if err := w.truncate(testGuard()); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(path); err != nil || string(got) != "short" {
