@@ -2,47 +2,47 @@ package storage
 
 import "time"
 
-// verify cross-checks the log, the snapshots and the clean-shutdown marker. It repairs the effects
-// of a crash and reports any other inconsistency as a *CorruptError.
-func (s *Store) verify(log *logCheck, snaps *snapshotStore) error {
+// verify cross-checks the log, the snapshots and the clean-shutdown marker, and returns the log. It
+// changes nothing on disk, and reports what a crash cannot explain as a *CorruptError.
+func (s *Store) verify(meta *metaFile, snaps *snapshotStore) (*verifiedLog, error) {
 	start := time.Now()
 	mark, clean, err := readMarker(s.dir.marker())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	log.clean = clean
-	if err := log.run(); err != nil {
-		return err
-	}
-	snapshot, seen, err := snaps.verify(log.first, log.last)
+	log, err := verifyLog(s.dir.log(), meta, clean)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if clean && (log.last != mark.last || seen != mark.snapshot) {
-		return corrupt(string(s.dir), "at the last shutdown the log ended at entry %d and the newest snapshot at entry %d, "+
-			"but they now end at %d and %d", mark.last, mark.snapshot, log.last, seen)
+	first, last := log.segments.bounds()
+	snapshot, seen, err := snaps.verify(first, last)
+	if err != nil {
+		return nil, err
+	}
+	if clean && (last != mark.last || seen != mark.snapshot) {
+		return nil, corrupt(string(s.dir), "at the last shutdown the log ended at entry %d and the newest snapshot at entry %d, "+
+			"but they now end at %d and %d", mark.last, mark.snapshot, last, seen)
 	}
 	if err := s.checkContiguous(log, snapshot); err != nil {
-		return err
+		return nil, err
 	}
-	if log.last == 0 && snapshot == 0 {
-		return nil // a new data directory
+	if last != 0 || snapshot != 0 { // not a new data directory
+		s.o.Logger.Info("data directory verified", "dir", string(s.dir), "clean", clean, "first_index", first,
+			"last_index", last, "snapshot_index", snapshot, "took", time.Since(start).Round(time.Microsecond))
 	}
-	s.o.Logger.Info("data directory verified", "dir", string(s.dir), "clean", clean, "first_index", log.first,
-		"last_index", log.last, "snapshot_index", snapshot, "took", time.Since(start).Round(time.Microsecond))
-	return nil
+	return log, nil
 }
 
 // checkContiguous checks that there is no gap between the newest snapshot and the log.
-func (s *Store) checkContiguous(log *logCheck, snapshot uint64) error {
-	switch {
-	case log.last == 0:
+func (s *Store) checkContiguous(log *verifiedLog, snapshot uint64) error {
+	switch first, last := log.segments.bounds(); {
+	case last == 0:
 		return nil
-	case log.first > snapshot+1:
-		return corrupt(string(s.dir), "the log starts at entry %d, but the newest snapshot ends at entry %d", log.first, snapshot)
-	case log.last < snapshot && log.torn > 0:
-		return corrupt(string(s.dir), "the log ends at entry %d, before the newest snapshot at entry %d", log.last, snapshot)
-	case log.last < snapshot:
+	case first > snapshot+1:
+		return corrupt(string(s.dir), "the log starts at entry %d, but the newest snapshot ends at entry %d", first, snapshot)
+	case last < snapshot && log.tail.torn > 0:
+		return corrupt(string(s.dir), "the log ends at entry %d, before the newest snapshot at entry %d", last, snapshot)
+	case last < snapshot:
 		s.stale = true
 	}
 	return nil

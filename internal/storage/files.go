@@ -62,6 +62,16 @@ func syncDir(g *guard, path string) error {
 	return errors.Join(g.step("sync "+path, func() error { return g.fs.Sync(d) }), d.Close())
 }
 
+// overwrite durably writes data at offset off of f, into blocks that are already allocated.
+func overwrite(g *guard, f *os.File, data []byte, off int64) error {
+	return g.step("write "+f.Name(), func() error {
+		if err := g.fs.WriteAt(f, data, off); err != nil {
+			return err
+		}
+		return g.fs.SyncData(f)
+	})
+}
+
 // writeFile creates a new file that contains data and fsyncs it. It does not sync the directory.
 func writeFile(g *guard, path string, data []byte) error {
 	f, err := createFile(path)

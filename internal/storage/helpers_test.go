@@ -277,3 +277,10 @@ func trials(n int) int {
 	}
 	return n
 }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

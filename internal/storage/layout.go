@@ -164,6 +164,17 @@ func (l layout) tidy(g *guard) error {
 	return l.checkComplete()
 }
 
+// syncDirs makes durable what a killed process has created, renamed or removed without a sync.
+// Otherwise a later power loss could undo a change on which this process has already built.
+func (l layout) syncDirs(g *guard) error {
+	for _, dir := range []string{string(l), l.log(), l.snapshots()} {
+		if err := syncDir(g, dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // checkComplete checks that log/, snapshots/ and the meta file exist.
 func (l layout) checkComplete() error {
 	for _, path := range []string{l.log(), l.snapshots(), l.meta()} {

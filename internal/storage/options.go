@@ -11,8 +11,12 @@ const (
 	defaultMinFree     = 32 << 20
 	defaultSegmentSize = 16 << 20
 	minSegmentSize     = 64 << 10 // smaller segments would rotate on almost every batch
-	maxSegmentSize     = 1 << 30  // offsets in a segment are 32 bits
-	smallestDefault    = 1 << 20  // lower bound when the default is scaled down
+	maxSegmentSize     = 1 << 30
+	smallestDefault    = 1 << 20 // lower bound when the default is scaled down
+
+	maxSegmentFile = 2 << 30  // a segment with a last batch that overruns it; offsets are 32 bits
+	maxEntrySize   = 64 << 20 // earlier releases cannot read a larger entry
+	maxKeptBuffer  = 1 << 20  // a larger batch is encoded in a buffer that is not reused
 
 	reserveSegments   = 2  // one for the next rotation, and a spare
 	segmentsPerDisk   = 16 // the default segment is at most 1/16 of the file system

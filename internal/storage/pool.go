@@ -15,7 +15,7 @@ import (
 // stall the disk (see snapshotStore). It is safe for concurrent use.
 type pool struct {
 	dir  string // the reserve/ directory
-	size int64  // the segment size that raft-wal requests, in bytes
+	size int64  // the nominal size of a spare segment, in bytes
 	want int    // the number of segments to keep ready
 
 	mu    sync.Mutex // guards the fields below
@@ -25,7 +25,7 @@ type pool struct {
 }
 
 // allocatedSize returns the file size for a segment of nominal size. The margin is for the batch
-// that crosses the nominal size and for the index, which raft-wal appends to seal the segment.
+// that crosses the nominal size and for the index that ends the segment.
 func allocatedSize(size int64) int64 { return size + size/8 + 256<<10 }
 
 // openPool adopts the spare segments in dir, which must exist, and deletes all other files there.
@@ -117,20 +117,25 @@ func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 	return zeroFill(g, f, size)
 }
 
-// recycle durably moves the segment at path from the log into the pool. A missing file is ignored.
-func (p *pool) recycle(g *guard, path string) error {
-	used := p.next("used") + tmpSuffix
-	if err := g.fs.Rename(path, used); errors.Is(err, os.ErrNotExist) {
+// recycle durably moves the named segment files from the log's directory into the pool.
+func (p *pool) recycle(g *guard, dir string, names []string) error {
+	if len(names) == 0 {
 		return nil
-	} else if err != nil {
-		return err
 	}
-	if err := syncDir(g, filepath.Dir(path)); err != nil {
+	var used []string
+	for _, name := range names {
+		to := p.next("used") + tmpSuffix
+		if err := g.fs.Rename(filepath.Join(dir, name), to); err != nil {
+			return err
+		}
+		used = append(used, to)
+	}
+	if err := syncDir(g, dir); err != nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.used = append(p.used, used)
+	p.used = append(p.used, used...)
 	return nil
 }
 

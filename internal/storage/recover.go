@@ -2,51 +2,79 @@ package storage
 
 import (
 	"errors"
+	"log/slog"
 	"os"
-	"path/filepath"
-	"slices"
 )
 
-// openWAL opens the log that check has verified.
-func openWAL(check *logCheck, pool *pool, size int) (*wal, error) {
-	list := check.meta.segments()
-	w := &wal{dir: check.dir, size: size, meta: check.meta, pool: pool, g: check.g, nextID: list.NextSegmentID}
-	for _, r := range list.Segments {
-		s, path := &segment{segmentRecord: r}, check.path(r)
-		if i := slices.IndexFunc(check.parts, func(p logPart) bool { return p.path == path }); i >= 0 {
-			s.offsets, s.end = check.parts[i].offsets, check.parts[i].end
-		}
-		var err error
-		if s.f, err = os.OpenFile(path, os.O_RDWR, fileMode); errors.Is(err, os.ErrNotExist) {
-			err = w.create(s)
-		}
-		if err != nil {
-			return nil, errors.Join(err, w.closeFiles())
-		}
-		w.segments = append(w.segments, s)
+// openWAL opens a log that verifyLog has accepted, and completes whatever a crash interrupted. When
+// it returns, every entry that the log shows is durable. The caller must have synced the directory.
+func openWAL(found *verifiedLog, meta *metaFile, pool *pool, o Options, g *guard) (*wal, error) {
+	w := &wal{
+		dir: found.dir, segmentSize: o.SegmentSize, meta: meta, pool: pool, g: g,
+		nextID: meta.segments().NextSegmentID, segments: found.segments,
 	}
-	err := w.recycleUnlisted()
-	if err == nil && len(w.segments) == 0 {
-		err = w.commit(nil, 1)
-	}
-	if err != nil {
-		return nil, errors.Join(err, w.closeFiles())
+	if err := w.recover(found, o.Logger); err != nil {
+		return nil, errors.Join(err, w.Close())
 	}
 	return w, nil
 }
 
-// recycleUnlisted moves the segment files that are not in the list into the pool.
-func (w *wal) recycleUnlisted() error {
-	files, err := os.ReadDir(w.dir)
-	for _, f := range files {
-		path, listed := filepath.Join(w.dir, f.Name()), func(s *segment) bool { return s.fileName() == f.Name() }
-		if err != nil || filepath.Ext(path) != segmentSuffix || slices.ContainsFunc(w.segments, listed) {
-			continue
-		}
-		if _, _, err := parseSegmentName(f.Name()); err != nil {
-			return corrupt(w.dir, "%v", err)
-		}
-		err = w.pool.recycle(w.g, path)
+// recover opens the files and makes the repairs. Each step relies only on what earlier steps have
+// made durable, so recover can itself be interrupted at any point.
+func (w *wal) recover(found *verifiedLog, logger *slog.Logger) error {
+	// Recycle first: on a full disk, these files may be the only space for a new segment.
+	if err := w.pool.recycle(w.g, w.dir, found.unlisted); err != nil {
+		return err
 	}
-	return err
+	if len(w.segments) == 0 {
+		return w.setSegments(segmentChain{w.newSegment(1)})
+	}
+	for i := range w.segments {
+		s := &w.segments[i]
+		if !s.sealed() && found.tail.noFile {
+			return w.createFile(s)
+		}
+		var err error
+		if s.file, err = os.OpenFile(w.path(*s), os.O_RDWR, fileMode); err != nil {
+			return err
+		}
+	}
+	if err := w.repairTail(found.tail, logger); err != nil {
+		return err
+	}
+	// The crash may have come before this mark, without which a loss of the file goes unnoticed.
+	if id := w.segments.tail().ID; !w.meta.wasCreated(id) {
+		if err := w.meta.markCreated(id); err != nil {
+			return err
+		}
+	}
+	return w.rotateIfFull()
+}
+
+// repairTail makes the last segment durable as the log shows it: valid batches followed by zeros.
+func (w *wal) repairTail(found tailState, logger *slog.Logger) error {
+	s := w.segments.tail()
+	if found.lostZeros > 0 {
+		size := allocatedSize(int64(s.SizeLimit))
+		if err := allocate(w.g, s.file, size-found.lostZeros, size); err != nil {
+			return err
+		}
+		logger.Warn("last WAL segment was truncated; restored its preallocated space, no entries lost", "file", s.file.Name(), "bytes", found.lostZeros)
+	}
+	// The last batch may exist only in the page cache. It is written again and not just synced,
+	// because Linux marks pages as clean even if their sync has failed. A torn batch is overwritten
+	// with zeros, so that the next start does not find its remains behind newer batches.
+	tail := make([]byte, s.end-found.lastBatch+found.torn)
+	if err := w.g.fs.ReadAt(s.file, tail[:s.end-found.lastBatch], int64(found.lastBatch)); err != nil {
+		return err
+	}
+	if err := overwrite(w.g, s.file, tail, int64(found.lastBatch)); err != nil {
+		return err
+	}
+	if found.torn > 0 {
+		_, last := w.segments.bounds()
+		logger.Warn("dropped a torn batch from the end of the WAL; a crash interrupted it before it was acknowledged",
+			"file", s.file.Name(), "bytes", found.torn, "entries_seen", found.tornEntries, "last_index", last)
+	}
+	return nil
 }

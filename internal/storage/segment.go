@@ -6,99 +6,159 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// segmentRecord describes a segment in the meta file. The field names are part of the format.
+// A segmentRecord describes a segment in the meta file. The field names are part of the format.
 type segmentRecord struct {
-	ID, BaseIndex, MinIndex, MaxIndex, Codec, IndexStart uint64
-	CreateTime, SealTime                                 time.Time
-	SizeLimit                                            uint32
+	ID         uint64 // never reused within a data directory
+	BaseIndex  uint64 // index of the first entry in the file
+	MinIndex   uint64 // index of the first entry that has not been deleted
+	MaxIndex   uint64 // index of the last entry that has not been deleted; 0 until sealed
+	Codec      uint64 // always codecID
+	IndexStart uint64 // offset of the index frame's payload; 0 until sealed
+	CreateTime time.Time
+	SealTime   time.Time // zero until sealed; the value has no other meaning
+	SizeLimit  uint32    // the nominal size in bytes; see allocatedSize
 }
 
-// segmentList is the list of segments in the meta file. Only the last one is unsealed.
-type segmentList struct {
-	NextSegmentID uint64
-	Segments      []segmentRecord
+func (r segmentRecord) sealed() bool { return !r.SealTime.IsZero() }
+
+const segmentNameFormat = "%020d-%016x" + segmentSuffix
+
+func (r segmentRecord) fileName() string { return fmt.Sprintf(segmentNameFormat, r.BaseIndex, r.ID) }
+
+// parseSegmentName extracts the base index and the ID from a segment's file name.
+func parseSegmentName(name string) (base, id uint64, err error) {
+	_, err = fmt.Sscanf(name, segmentNameFormat, &base, &id)
+	if err != nil || name != fmt.Sprintf(segmentNameFormat, base, id) {
+		return 0, 0, fmt.Errorf("%q is not the name of a log segment", name)
+	}
+	return base, id, nil
 }
 
-func (r segmentRecord) fileName() string {
-	return fmt.Sprintf("%020d-%016x"+segmentSuffix, r.BaseIndex, r.ID)
-}
-
-// segment is an open segment file.
+// A segment is one file of the log. It is a value: its methods return a changed copy, which the
+// wal publishes once the change is durable.
 type segment struct {
 	segmentRecord
-	f       *os.File
-	offsets []uint32 // of the entry frames, starting at BaseIndex
-	end     int      // where the next batch goes
+	contents
+	file *os.File // nil unless a wal has opened it
 }
 
-// last returns the index of the last live entry, which is below MinIndex if there is none.
-func (s *segment) last() uint64 {
-	if !s.SealTime.IsZero() {
+// contents describes the valid batches of a segment file.
+type contents struct {
+	offsets    []uint32 // of the entry frames, starting at BaseIndex, including deleted entries
+	end        int      // offset just past the last batch
+	indexStart uint64   // offset of the index frame's payload; 0 if more batches may follow
+}
+
+// lastIndex returns the index of the last entry, or MinIndex-1 if there is none.
+func (s segment) lastIndex() uint64 {
+	if s.sealed() {
 		return s.MaxIndex
 	}
 	return s.BaseIndex + uint64(len(s.offsets)) - 1
 }
 
-// writeBatch appends and syncs one batch. If the segment is full or seal is set, the batch ends
-// with the index, whose offset is returned.
-func (w *wal) writeBatch(s *segment, logs []*raft.Log, seal bool) (indexStart uint64, err error) {
-	b, offsets, le := w.buf[:0], s.offsets, binary.LittleEndian
-	frame := func(kind byte, value int) { b = le.AppendUint32(append(b, kind, 0, 0, 0), uint32(value)) }
-	pad := func() { b = append(b, zeros[:-len(b)&(frameHeader-1)]...) }
+// span returns a byte range that starts with the frame of entry index and contains all of it.
+func (s segment) span(index uint64) (from, to int) {
+	i := int(index - s.BaseIndex)
+	if i+1 < len(s.offsets) {
+		return int(s.offsets[i]), int(s.offsets[i+1])
+	}
+	return int(s.offsets[i]), s.end
+}
+
+// sealedAt returns s with last as its final entry. The file must already have its index.
+func (s segment) sealedAt(last uint64) segment {
+	s.SealTime, s.MaxIndex, s.IndexStart = time.Now(), last, s.indexStart
+	return s
+}
+
+// encodeBatch encodes logs as the next batch of s, reusing buf, and returns what the file contains
+// once the batch is written at s.end. The batch ends with the segment's index if it fills the
+// segment, or if it has no entries.
+func (s segment) encodeBatch(buf []byte, logs []*raft.Log) ([]byte, contents) {
+	b, c := buf[:0], s.contents
 	if s.end == 0 {
 		for _, field := range []uint64{segmentMagic, s.BaseIndex, s.ID, s.Codec} {
-			b = le.AppendUint64(b, field)
+			b = binary.LittleEndian.AppendUint64(b, field)
 		}
 	}
 	for _, l := range logs {
-		offsets = append(offsets, uint32(s.end+len(b)))
-		frame(frameEntry, entryHeader+len(l.Extensions)+len(l.Data))
-		b = appendEntry(b, l)
-		pad()
+		c.offsets = append(c.offsets, uint32(s.end+len(b)))
+		b = appendFrameHeader(b, frameEntry, uint32(entrySize(l)))
+		b = appendPadding(appendEntry(b, l))
 	}
-	if seal || s.end+len(b)+frameHeader+(len(offsets)+1)/2*8 > int(s.SizeLimit) {
-		frame(frameIndex, 4*len(offsets))
-		indexStart = uint64(s.end + len(b))
-		for _, off := range offsets {
-			b = le.AppendUint32(b, off)
+	indexSize := 4 * len(c.offsets)
+	if full := s.end+len(b)+paddedFrameSize(indexSize) > int(s.SizeLimit); full || len(logs) == 0 {
+		b = appendFrameHeader(b, frameIndex, uint32(indexSize))
+		c.indexStart = uint64(s.end + len(b))
+		for _, off := range c.offsets {
+			b = binary.LittleEndian.AppendUint32(b, off)
 		}
-		pad()
+		b = appendPadding(b)
 	}
-	frame(frameCommit, int(crc32.Checksum(b, castagnoli)))
-	if cap(b) <= 1<<20 {
-		w.buf = b
-	}
-	// Unwritten sectors must read as zeros after a crash, even beyond the preallocated part.
-	if size, end := allocatedSize(int64(s.SizeLimit)), int64(s.end+len(b)); end > size {
-		if err := allocate(w.g, s.f, size, end); err != nil {
-			return 0, w.g.fail("extend "+s.f.Name(), err)
-		}
-	}
-	if err := w.g.fs.WriteAt(s.f, b, int64(s.end)); err != nil {
-		return 0, w.g.fail("write "+s.f.Name(), err)
-	}
-	if err := w.g.fs.SyncData(s.f); err != nil {
-		return 0, w.g.fail("sync "+s.f.Name(), err)
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	s.offsets, s.end = offsets, s.end+len(b)
-	return indexStart, nil
+	b = appendFrameHeader(b, frameCommit, crc32.Checksum(b, castagnoli))
+	c.end += len(b)
+	return b, c
 }
 
-// parseSegmentName extracts the base index and the ID from a segment's file name.
-func parseSegmentName(name string) (base, id uint64, err error) {
-	n, err := fmt.Sscanf(name, "%020d-%016x"+segmentSuffix, &base, &id)
-	if err != nil || n != 2 || !strings.HasSuffix(name, segmentSuffix) {
-		return 0, 0, fmt.Errorf("%q is not the name of a log segment", name)
+// sizeWith returns the number of bytes that s would use if logs were its last batch.
+func (s segment) sizeWith(logs []*raft.Log) int64 {
+	size := int64(max(s.end, segmentHeader))
+	for _, l := range logs {
+		size += int64(paddedFrameSize(entrySize(l)))
 	}
-	return base, id, nil
+	return size + int64(paddedFrameSize(4*(len(s.offsets)+len(logs)))) + frameHeader
+}
+
+func appendFrameHeader(b []byte, kind byte, value uint32) []byte {
+	return binary.LittleEndian.AppendUint32(append(b, kind, 0, 0, 0), value)
+}
+
+// appendPadding pads the frame at the end of b, which starts at a frame boundary.
+func appendPadding(b []byte) []byte { return append(b, zeros[:padded(len(b))-len(b)]...) }
+
+// decodeFrame decodes the entry frame at the start of b into out.
+func decodeFrame(b []byte, out *raft.Log) error {
+	if len(b) < frameHeader || b[0] != frameEntry || frameSize(b) > len(b) {
+		return errBadEntry
+	}
+	return decodeEntry(payload(b, 0), out)
+}
+
+// A segmentChain is the segments of a log in index order, without gaps. All but the last are sealed
+// and have entries.
+type segmentChain []segment
+
+// bounds returns the first and last index, which are 0 for an empty log.
+func (c segmentChain) bounds() (first, last uint64) {
+	if len(c) == 0 || c.tail().lastIndex() < c[0].MinIndex {
+		return 0, 0
+	}
+	return c[0].MinIndex, c.tail().lastIndex()
+}
+
+// tail returns the segment that receives appends.
+func (c segmentChain) tail() *segment { return &c[len(c)-1] }
+
+// find returns the position of the segment that has entry index, or -1.
+func (c segmentChain) find(index uint64) int {
+	for i, s := range slices.Backward(c) { // most reads are of recent entries
+		if s.MinIndex <= index && index <= s.lastIndex() {
+			return i
+		}
+	}
+	return -1
+}
+
+// has reports whether the segment with this ID is part of the log.
+func (c segmentChain) has(id uint64) bool {
+	return slices.ContainsFunc(c, func(s segment) bool { return s.ID == id })
 }
 
 var zeros [64 << 10]byte

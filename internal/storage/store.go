@@ -27,7 +27,9 @@ type Store struct {
 	space *spaceMonitor // nil for a volatile store
 	media Media         // replaces the directory; nil unless opened with OpenOn
 
-	wal  closer // nil for a volatile store
+	// These are nil unless the Store has a directory.
+	wal  *wal
+	meta *metaFile
 	lock *os.File
 
 	stale bool // the log ends before the newest snapshot; only used by Open
@@ -36,9 +38,6 @@ type Store struct {
 	running sync.WaitGroup
 	closed  sync.Once
 }
-
-// closer is the part of the log that Close needs.
-type closer interface{ Close() error }
 
 // Log returns the log. It implements raft.MonotonicLogStore.
 func (s *Store) Log() raft.LogStore { return s.log }
@@ -101,7 +100,7 @@ func (s *Store) shutDown() error {
 		return nil
 	}
 	last, err := s.log.LastIndex()
-	err = errors.Join(err, s.wal.Close())
+	err = errors.Join(err, s.wal.Close(), s.meta.Close())
 	if err == nil && s.g.err() == nil {
 		err = s.leaveMarker(last)
 	}

@@ -27,7 +27,7 @@ func sample(t *testing.T) (dir string, first, last uint64) {
 		fill(t, s, last+1, last+5, 5)
 		last += 5
 		dir := string(s.dir)
-		if _, _, scan := tailOf(t, dir); !scan.sealed && len(scan.offsets) > 20 {
+		if _, _, scan := tailOf(t, dir); scan.indexStart == 0 && len(scan.offsets) > 20 {
 			break
 		}
 	}
@@ -229,7 +229,7 @@ func TestBatchLargerThanItsSegment(t *testing.T) {
 	if err := s.Log().StoreLog(big); err != nil {
 		t.Fatal(err)
 	}
-	fill(t, s, 12, 12, 1) // waits for the rotation
+	fill(t, s, 12, 12, 1)
 	dir := crashed(t, s)
 	again := mustOpen(t, options(t, dir))
 	var l raft.Log
