@@ -2,8 +2,10 @@ package storage
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,4 +46,46 @@ func BenchmarkStoreLogs(b *testing.B) {
 	}
 	b.ReportMetric(float64(ours)/float64(plain), "x-plain")
 	b.ReportMetric(float64(ours.Microseconds())/float64(b.N), "µs/append")
+}
+
+// BenchmarkRotation shows what rotations add to the latency of appends, with segments of the
+// default size. "x-append" is the median append that rotates over the median of the others.
+// "x-p99", "x-p99.9" and "x-mean" are that statistic of all appends over that of the others. Run it
+// for long enough to fill several segments: -benchtime 20s.
+func BenchmarkRotation(b *testing.B) {
+	for _, size := range []int{1 << 10, 16 << 10, 256 << 10} { // 256 KiB is the largest batch of commands
+		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
+			s, data := mustOpen(b, Options{Dir: b.TempDir()}), bytes.Repeat([]byte("x"), size)
+			var rotating, others []time.Duration
+			for index := uint64(1); b.Loop(); index++ {
+				nextID, start := s.wal.nextID, time.Now()
+				must(b, s.Log().StoreLog(&raft.Log{Index: index, Term: 1, Data: data}))
+				if took := time.Since(start); s.wal.nextID == nextID {
+					others = append(others, took)
+				} else if rotating = append(rotating, took); len(rotating)%4 == 0 { // as after a snapshot
+					must(b, s.Log().DeleteRange(0, index-1))
+				}
+			}
+			if len(rotating) == 0 {
+				b.Skip("no segment was filled; raise -benchtime")
+			}
+			all := slices.Concat(rotating, others)
+			b.ReportMetric(float64(len(all))/float64(len(rotating)), "appends/rotation")
+			b.ReportMetric(quantile(rotating, 0.5)/quantile(others, 0.5), "x-append")
+			b.ReportMetric(quantile(all, 0.99)/quantile(others, 0.99), "x-p99")
+			b.ReportMetric(quantile(all, 0.999)/quantile(others, 0.999), "x-p99.9")
+			b.ReportMetric(mean(all)/mean(others), "x-mean")
+		})
+	}
+}
+
+func quantile(d []time.Duration, q float64) float64 {
+	return float64(slices.Sorted(slices.Values(d))[int(q*float64(len(d)))])
+}
+
+func mean(d []time.Duration) (m float64) {
+	for _, each := range d {
+		m += float64(each) / float64(len(d))
+	}
+	return m
 }
