@@ -104,7 +104,6 @@ var bans = []struct {
 	{"internal/httpserver", module + "internal/server", "imports go down"},
 	{"internal/httpserver", module + "internal/frontend/", "imports go down: frontends import it"},
 	{"internal/server", "github.com/hashicorp/raft", "consensus is hidden behind the node"},
-	{"internal/server", "github.com/hashicorp/raft-wal", "log storage is hidden behind the node"},
 	{"internal/server", module + "internal/storage", "the server gets the disk status from the node"},
 	{"client/fence", module, "it talks only to the application's database"},
 	{"client/fence", "github.com/", "fencing must not add dependencies to an application"},

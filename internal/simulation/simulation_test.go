@@ -191,7 +191,7 @@ func run(t *testing.T, o options, all *counters) {
 }
 
 // ignoreStuckTransfer recovers from synctest's panic about leaked goroutines if one of them is a
-// leadership transfer, which hashicorp/raft v1.8.0 can leave behind for good. Other leaks fail the
+// leadership transfer, which hashicorp/raft v1.7.3 can leave behind for good. Other leaks fail the
 // run.
 func ignoreStuckTransfer(t *testing.T) {
 	r := recover()

@@ -17,7 +17,7 @@ import (
 
 const (
 	changeTimeout = 10 * time.Second
-	// Raft can make a change conditional on the index of the current configuration, but v1.8.0
+	// Raft can make a change conditional on the index of the current configuration, but v1.7.3
 	// always reports that index as 0, which disables the check. Manager.changing serializes the
 	// changes of one leader instead, and Raft rejects changes on any other node.
 	anyIndex = 0

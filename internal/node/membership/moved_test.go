@@ -1,6 +1,6 @@
 //go:build !race
 
-// When the address of a member changes, hashicorp/raft v1.8.0 replaces its record while another
+// When the address of a member changes, hashicorp/raft v1.7.3 replaces its record while another
 // goroutine reads the unchanged ID in it. That is harmless, but the race detector reports it.
 
 package membership_test

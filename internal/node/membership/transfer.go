@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// After a failed transfer, its target is not tried again for this long. hashicorp/raft v1.8.0 may
+// After a failed transfer, its target is not tried again for this long. hashicorp/raft v1.7.3 may
 // have left a message for the goroutine that replicates to the target, and a second transfer can
 // get stuck until that is read. The goroutine may back off for 10 s, plus an RPC timeout.
 const transferCooldown = 15 * time.Second

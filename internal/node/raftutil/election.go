@@ -71,7 +71,7 @@ func (g *guard) becomeFollower(r *raft.Raft) {
 
 // clearStaleLeader makes a candidate forget its leader.
 //
-// Raft v1.8.0 handles heartbeats outside its main loop. One that is handled just as the node
+// Raft v1.7.3 handles heartbeats outside its main loop. One that is handled just as the node
 // becomes a candidate leaves the old leader set for as long as the node stays a candidate. The node
 // then denies all votes because it "has a leader", and if the others have newer logs, no leader is
 // ever elected.
@@ -90,7 +90,7 @@ func (g *guard) clearStaleLeader() {
 //
 // A server must grant its vote to a candidate with an up-to-date log even if its own configuration
 // does not list that candidate as a voter, because the configuration may be stale (Ongaro,
-// Consensus: Bridging Theory and Practice, 2014, section 4.1). Raft v1.8.0 denies the vote. If a
+// Consensus: Bridging Theory and Practice, 2014, section 4.1). Raft v1.7.3 denies the vote. If a
 // leader promotes a node and fails for good before another node learns of it, no leader can be
 // elected: the new voter is rejected, and the other node's log is too old.
 //

@@ -1,7 +1,7 @@
 // Package raftutil runs hashicorp/raft and contains all adapters and workarounds for that library.
 //
 // [Engine] starts Raft between three layers:
-//   - a transport wrapper that filters or rewrites the messages that v1.8.0 mishandles (guard.go),
+//   - a transport wrapper that filters or rewrites the messages that v1.7.3 mishandles (guard.go),
 //     and that advances a follower's commit index for reads (commit_hint.go);
 //   - a log store that lets a leader write to its disk in parallel with its followers
 //     (parallel_log.go);

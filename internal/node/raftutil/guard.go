@@ -10,7 +10,7 @@ import (
 )
 
 // guard is a raft.Transport that sits between the network and Raft, and works around bugs in
-// hashicorp/raft v1.8.0. Each workaround is explained at its method:
+// hashicorp/raft v1.7.3. Each workaround is explained at its method:
 //   - InstallSnapshot: isStale, and the snapshot lock in pass.
 //   - AppendEntries: trimCommitted and phantomEntry when receiving, awaitNewConfiguration when
 //     sending.

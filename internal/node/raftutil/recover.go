@@ -32,7 +32,7 @@ func (e *Engine) HasState() (bool, error) {
 }
 
 // dropCoveredLog completes a snapshot installation that was interrupted before the old log was
-// removed. Raft v1.8.0 would append after the snapshot, and the log store rejects the gap.
+// removed. Raft v1.7.3 would append after the snapshot, and the log store rejects the gap.
 func dropCoveredLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 	last, err := log.LastIndex()
 	if err != nil || last == 0 {

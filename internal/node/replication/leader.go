@@ -228,7 +228,7 @@ const maxTransferDuration = 5 * time.Second
 
 // transferWatchdog measures how long Raft's leader has rejected entries because of a transfer.
 //
-// hashicorp/raft v1.8.0 never ends a transfer if the goroutine that replicates to the target has
+// hashicorp/raft v1.7.3 never ends a transfer if the goroutine that replicates to the target has
 // exited, which it has if leadership was lost meanwhile. Whenever that node leads again, it accepts
 // no command and keeps the others from electing a leader. Only a restart helps.
 type transferWatchdog struct {
