@@ -154,7 +154,7 @@ night: MINUTES := 60
 night: FUZZTIME := 10000x
 night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 night: export VET_PLATFORMS := true
-night: fuzz search simulate torture mutants test-release ## run all long searches with new seeds (SEED=N repeats them), the mutants, and the release tier
+night: fuzz search power-loss simulate torture mutants test-release ## run all long searches with new seeds (SEED=N repeats them), the mutants, and the release tier
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends
 # (go.dev/issue/75804).
@@ -177,6 +177,10 @@ SEED ?= 1
 STEPS ?= 50000000
 search: ## compare the lock table with its model for STEPS entries, starting at SEED
 	LOCKTABLE_SEED=$(SEED) $(GO) test ./internal/locktable -run '^TestRandom$$' -v -timeout 0 -locktable.steps=$(STEPS)
+
+WORKLOADS ?= 100
+power-loss: ## cut the power at every sync and rename of WORKLOADS random storage workloads, starting at SEED
+	$(GO) test ./internal/storage -run '^TestPowerLossInRandomWorkloads$$' -v -timeout 0 -storage.seed=$(SEED) -storage.seeds=$(WORKLOADS)
 
 HOURS ?= 8
 simulate: ## simulate clusters with faults for HOURS of virtual time, starting at SEED
