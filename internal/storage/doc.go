@@ -1,10 +1,11 @@
 // Package storage implements hashicorp/raft's storage interfaces on a data directory: the
 // write-ahead log (WAL), the stable store for term and vote, and the snapshots. It does not
-// interpret the bytes that it stores. DESIGN.md describes the files and the recovery rules.
+// interpret the bytes that it stores. DESIGN.md describes the formats and the recovery rules.
 //
 // # Guarantees
 //
-//   - A write that returns nil has been fsynced and survives a crash.
+//   - A write that returns nil has been fsynced and survives a crash. So does everything that a
+//     Store shows after Open, even if the process that wrote it was killed before its sync.
 //   - The store is fail-stop. The first write or sync that fails or hangs calls Options.Fatal once,
 //     and every later write fails. A file is never written again after an error.
 //   - Entries, votes and snapshots are checksummed. A read returns what was written, or an error.
@@ -36,7 +37,7 @@
 //     without comparing logs. The store therefore clears the candidate whenever the term changes.
 //   - TrailingLogs and SnapshotThreshold count entries, not bytes. They determine startup time and
 //     disk usage.
-//   - Reading an entry takes about 6 µs (raft-wal reads 64 KiB at a time). At startup, Raft reads
+//   - Reading an entry costs one system call, and never waits for a write. At startup, Raft reads
 //     every entry after the snapshot twice.
 //   - An entry may be up to 64 MiB, but only batches below 256 KiB are sure to fit into the reserve
 //     when the disk is full.
