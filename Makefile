@@ -178,7 +178,7 @@ STEPS ?= 50000000
 search: ## compare the lock table with its model for STEPS entries, starting at SEED
 	LOCKTABLE_SEED=$(SEED) $(GO) test ./internal/locktable -run '^TestRandom$$' -v -timeout 0 -locktable.steps=$(STEPS)
 
-WORKLOADS ?= 100
+WORKLOADS ?= 200
 power-loss: ## cut the power at every sync and rename of WORKLOADS random storage workloads, starting at SEED
 	$(GO) test ./internal/storage -run '^TestPowerLossInRandomWorkloads$$' -v -timeout 0 -storage.seed=$(SEED) -storage.seeds=$(WORKLOADS)
 

@@ -40,17 +40,15 @@ func createFile(path string) (*os.File, error) {
 	return f, nil
 }
 
-// makeDir durably creates a directory with mode 0700, unless path already exists.
-func makeDir(g *guard, path string) error {
+// makeDir creates a directory with mode 0700, unless path already exists. The caller must sync the
+// parent in either case, because a killed process may have created path.
+func makeDir(path string) error {
 	if err := os.Mkdir(path, dirMode); errors.Is(err, os.ErrExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	if err := os.Chmod(path, dirMode); err != nil {
-		return err
-	}
-	return syncDir(g, filepath.Dir(path))
+	return os.Chmod(path, dirMode)
 }
 
 // syncDir fsyncs a directory, which makes its entries durable.

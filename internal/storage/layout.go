@@ -130,14 +130,14 @@ func (l layout) initialize(g *guard, name string) (identity, error) {
 // createContents creates everything in a fresh directory except the format file.
 func (l layout) createContents(g *guard, id identity) error {
 	for _, dir := range []string{l.log(), l.reserve(), l.snapshots()} {
-		if err := makeDir(g, dir); err != nil {
+		if err := makeDir(dir); err != nil {
 			return err
 		}
 	}
 	if err := createMeta(g, l.meta(), id.node); err != nil {
 		return err
 	}
-	return syncDir(g, l.log())
+	return l.syncDirs(g)
 }
 
 // requireSameMount returns an error if log/ and reserve/ are on different mounts, because segments
@@ -154,18 +154,19 @@ func (l layout) requireSameMount() error {
 
 // tidy removes the leftovers of an interrupted format file update or restore, recreates reserve/ if
 // necessary, and then calls checkComplete.
-func (l layout) tidy(g *guard) error {
+func (l layout) tidy() error {
 	if err := errors.Join(os.RemoveAll(l.format()+tmpSuffix), os.RemoveAll(l.restoreMarker())); err != nil {
 		return err
 	}
-	if err := makeDir(g, l.reserve()); err != nil {
+	if err := makeDir(l.reserve()); err != nil {
 		return err
 	}
 	return l.checkComplete()
 }
 
-// syncDirs makes durable what a killed process has created, renamed or removed without a sync.
-// Otherwise a later power loss could undo a change on which this process has already built.
+// syncDirs makes the entries of the directories durable, including what a killed process has
+// created, renamed or removed. Otherwise a power loss could undo a change on which this process has
+// already built. It omits reserve/, whose files are disposable.
 func (l layout) syncDirs(g *guard) error {
 	for _, dir := range []string{string(l), l.log(), l.snapshots()} {
 		if err := syncDir(g, dir); err != nil {

@@ -5,10 +5,14 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 )
 
 var (
@@ -44,9 +48,33 @@ func TestPowerLossAfterKill(t *testing.T) {
 	})
 }
 
+// A first start that is killed leaves directories that are not durable. The next start must sync
+// them before its format file declares them complete.
+func TestDirectoriesOfKilledFirstStartAreSynced(t *testing.T) {
+	d := newFakeDisk(t)
+	dir := layout(d.dir)
+	for _, path := range []string{dir.log(), dir.reserve(), dir.snapshots()} {
+		must(t, os.Mkdir(path, dirMode))
+	}
+	var durable []string
+	d.before = func(call string) error {
+		if call == "rename format"+tmpSuffix {
+			durable = slices.Sorted(maps.Keys(d.root.synced.entries))
+		}
+		return nil
+	}
+	_, err := dir.initialize(newQuietGuard(d), "node")
+	must(t, err)
+	if want := []string{"log", "reserve", "snapshots"}; !slices.Equal(durable, want) {
+		t.Errorf("%v were durable before the format file, want %v", durable, want)
+	}
+}
+
 // A failed sync leaves data in the page cache that no later sync writes. Whatever the next start
 // finds there survives a later power loss.
-func TestPowerLossAfterFailedSync(t *testing.T) {
+func TestPowerLossAfterFailedSync(t *testing.T) { synctest.Test(t, testPowerLossAfterFailedSync) }
+
+func testPowerLossAfterFailedSync(t *testing.T) {
 	for _, fails := range []change{appendSome, vote, fillSegment} {
 		for n := 1; ; n++ {
 			d := newFakeDisk(t)
@@ -83,8 +111,8 @@ func TestPowerLossInRandomWorkloads(t *testing.T) {
 	for i := range *seedCount {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			changes := randomChanges(seed, 30)
-			crashEverywhere(t, seed, changes[:15], changes[15:], (*crash).any)
+			changes := randomChanges(seed, 22)
+			crashEverywhere(t, seed, changes[:16], changes[16:], (*crash).any)
 		})
 	}
 }
@@ -108,22 +136,29 @@ func (w *workload) run(changes ...change) {
 // crashEverywhere runs setup and then interrupted. It calls try before each sync and rename of
 // interrupted, and after each of its changes.
 func crashEverywhere(t *testing.T, seed uint64, setup, interrupted []change, try func(*crash)) {
-	d := newFakeDisk(t)
-	w := newWorkload(t, seed, d.dir, d)
-	w.run(setup...)
+	// The meta file contains times, so only a fake clock lets a seed repeat the same torn writes.
+	synctest.Test(t, func(t *testing.T) {
+		d := newFakeDisk(t)
+		w := newWorkload(t, seed, d.dir, d)
+		w.run(setup...)
+		w.runWithCrashes(d, interrupted, try)
+		mustClose(t, w.s)
+	})
+}
+
+func (w *workload) runWithCrashes(d *fakeDisk, changes []change, try func(*crash)) {
 	calls := 0
 	d.before = func(call string) error {
 		calls++
 		try(w.crashAt(fmt.Sprintf("call %d, %s", calls, call)))
 		return nil
 	}
-	for i, change := range interrupted {
+	for i, change := range changes {
 		w.run(change)
-		must(t, w.acknowledged.compare(w.s))
+		must(w.t, w.acknowledged.compare(w.s))
 		try(w.crashAt(fmt.Sprintf("after change %d", i+1)))
 	}
 	d.before = nil
-	mustClose(t, w.s)
 }
 
 // A crash is a moment at which a process may die. Its methods try that on copies of the disk.

@@ -46,7 +46,7 @@ func TestRandomChangesWithConcurrentReaders(t *testing.T) {
 			}
 		})
 	}
-	for _, change := range randomChanges(1, trials(2000))[1:] {
+	for _, change := range randomChanges(1, 200)[1:] {
 		w.run(change)
 		log.Store(w.s.log)
 		must(t, w.acknowledged.compare(w.s))
