@@ -194,8 +194,12 @@ func TestSizeOfLastBatch(t *testing.T) {
 
 func TestDeleteRangeBeyondTheLog(t *testing.T) {
 	for _, c := range []struct{ lo, hi, first, last uint64 }{
-		{0, 10, 11, 20}, {21, math.MaxUint64, 11, 20}, {15, 14, 11, 20},
-		{0, 11, 12, 20}, {20, math.MaxUint64, 11, 19}, {0, math.MaxUint64, 0, 0},
+		{0, 10, 11, 20},
+		{21, math.MaxUint64, 11, 20},
+		{15, 14, 11, 20},
+		{0, 11, 12, 20},
+		{20, math.MaxUint64, 11, 19},
+		{0, math.MaxUint64, 0, 0},
 	} {
 		o := options(t, t.TempDir())
 		o.fs = unsynced{}
