@@ -64,9 +64,5 @@ func (s *Store) dropStale() error {
 		return err
 	}
 	s.o.Logger.Warn("discarded the WAL because it ends before the newest snapshot", "first_index", first, "last_index", last)
-	// Bypass logStore, so that HangTimeout applies to each step and not to the whole deletion.
-	if err := s.log.in.DeleteRange(first, last); err != nil {
-		return s.g.fail("empty the log", err)
-	}
-	return s.g.err()
+	return s.log.DeleteRange(first, last)
 }

@@ -297,8 +297,8 @@ func TestFakeDiskKeepsOnlyWhatWasSynced(t *testing.T) {
 	}
 	f, err := createFile(filepath.Join(d.dir, "a"))
 	must(t, err)
-	defer f.Close()
-	must(t, overwrite(g, f, []byte("one"), 0))
+	defer func() { _ = f.Close() }()
+	must(t, overwrite(g, "write", f, []byte("one"), 0))
 	want(d, "a", "missing")
 	must(t, syncDir(g, d.dir))
 	must(t, d.WriteAt(f, []byte("two"), 0))
@@ -313,7 +313,7 @@ func TestFakeDiskKeepsOnlyWhatWasSynced(t *testing.T) {
 	d.before = nil
 	must(t, d.Sync(f))
 	want(d, "a", "one")
-	must(t, overwrite(g, f, []byte("two"), 0))
+	must(t, overwrite(g, "write", f, []byte("two"), 0))
 	want(d, "a", "two")
 
 	must(t, d.Rename(f.Name(), filepath.Join(d.dir, "b")))

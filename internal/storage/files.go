@@ -61,8 +61,8 @@ func syncDir(g *guard, path string) error {
 }
 
 // overwrite durably writes data at offset off of f, into blocks that are already allocated.
-func overwrite(g *guard, f *os.File, data []byte, off int64) error {
-	return g.step("write "+f.Name(), func() error {
+func overwrite(g *guard, op string, f *os.File, data []byte, off int64) error {
+	return g.step(op, func() error {
 		if err := g.fs.WriteAt(f, data, off); err != nil {
 			return err
 		}

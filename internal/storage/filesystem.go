@@ -29,6 +29,6 @@ func (osFileSystem) WriteAt(f *os.File, p []byte, off int64) error {
 	return err
 }
 
-func (osFileSystem) Sync(f *os.File) error        { return f.Sync() }
 func (osFileSystem) SyncData(f *os.File) error    { return fdatasync(f) }
+func (osFileSystem) Sync(f *os.File) error        { return f.Sync() }
 func (osFileSystem) Rename(from, to string) error { return os.Rename(from, to) }

@@ -35,6 +35,9 @@ type failure struct {
 type operation struct {
 	op    string
 	start time.Time
+	// A sequence consists of steps, which are timed on their own. Its timer restarts after each
+	// step, so that a slow disk does not add up to a hung one.
+	sequence bool
 }
 
 func newGuard(o Options) *guard {
@@ -103,18 +106,30 @@ func (g *guard) begin(op string) (int, error) {
 	return g.track(op), nil
 }
 
+// sequence runs do, which may make several calls of step, and latches its error. The watchdog times
+// each step, and whatever do does between two steps.
+func (g *guard) sequence(op string, do func() error) error {
+	if err := g.awaitErr(); err != nil {
+		return err
+	}
+	n := g.register(operation{op: op, sequence: true})
+	return g.end(n, do())
+}
+
 // track registers the start of op and returns a handle for untrack.
-func (g *guard) track(op string) int {
+func (g *guard) track(op string) int { return g.register(operation{op: op}) }
+
+func (g *guard) register(o operation) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	now := time.Now()
+	o.start = time.Now()
 	for i := range g.inFlight {
 		if g.inFlight[i].start.IsZero() {
-			g.inFlight[i] = operation{op, now}
+			g.inFlight[i] = o
 			return i
 		}
 	}
-	g.inFlight = append(g.inFlight, operation{op, now})
+	g.inFlight = append(g.inFlight, o)
 	return len(g.inFlight) - 1
 }
 
@@ -125,7 +140,20 @@ func (g *guard) step(op string, do func() error) error {
 	if err := do(); err != nil {
 		return failed(op, err)
 	}
+	g.restartSequences()
 	return nil
+}
+
+// restartSequences notes that the disk has responded. It need not know which sequence the step
+// belonged to: if another sequence hangs in a step, that step's own timer keeps running.
+func (g *guard) restartSequences() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i := range g.inFlight {
+		if g.inFlight[i].sequence {
+			g.inFlight[i].start = time.Now()
+		}
+	}
 }
 
 // end completes operation n with the result err. It returns an error if this or any earlier

@@ -68,7 +68,7 @@ func (w *wal) repairTail(found tailState, logger *slog.Logger) error {
 	if err := w.g.fs.ReadAt(s.file, tail[:s.end-found.lastBatch], int64(found.lastBatch)); err != nil {
 		return err
 	}
-	if err := overwrite(w.g, s.file, tail, int64(found.lastBatch)); err != nil {
+	if err := overwrite(w.g, "write "+s.file.Name(), s.file, tail, int64(found.lastBatch)); err != nil {
 		return err
 	}
 	if found.torn > 0 {

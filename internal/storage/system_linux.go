@@ -14,8 +14,11 @@ func checkPlatform() error { return nil }
 func fdatasync(f *os.File) error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))
+		if err == nil {
+			return nil
+		}
 		if !errors.Is(err, unix.EINTR) {
-			return err
+			return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
 		}
 	}
 }
