@@ -146,8 +146,9 @@ func (w *workload) appendBatch(n, size int) error {
 	_, last := m.bounds()
 	batch := make([]*raft.Log, n)
 	for i := range batch {
-		// Entries differ from those that they replace, and have no sector of zeros.
-		data := bytes.Repeat([]byte{byte(4 + w.r.IntN(252))}, size/2+w.r.IntN(size/2))
+		// The data resembles frames, and differs from that of an entry that it replaces.
+		word := []byte{byte(1 + w.r.IntN(4)), 0, 0, 0, byte(w.r.IntN(256)), 0, 0, 0}
+		data := bytes.Repeat(word, size/len(word)+1)[w.r.IntN(len(word)):][:size/2+w.r.IntN(size/2)]
 		batch[i] = &raft.Log{Index: max(last, m.snapshot) + 1 + uint64(i), Term: w.r.Uint64(), Data: data}
 	}
 	m.log = slices.Concat(m.log, batch)

@@ -290,3 +290,36 @@ func TestTruncatedLastSegment(t *testing.T) {
 		}
 	}
 }
+
+// segmentWith returns a segment that has batch as its only batch.
+func segmentWith(batch ...*raft.Log) ([]byte, segmentRecord) {
+	s := segment{segmentRecord: segmentInfo(batch[0].Index, 0)}
+	data, _ := s.encodeBatch(nil, batch)
+	return append(data, make([]byte, int(allocatedSize(minSegmentSize))-len(data))...), s.segmentRecord
+}
+
+// A batch that is torn at a sector boundary is never mistaken for corruption, even if the last bytes
+// before the tear look like a commit frame. Those of an entry header do for indexes from 3<<24 on.
+func TestTornBatchThatResemblesACommit(t *testing.T) {
+	commits := bytes.Repeat([]byte{frameCommit, 0, 0, 0}, 200)
+	for size := range sectorSize {
+		data, info := segmentWith(
+			&raft.Log{Index: 3 << 24, Term: 1, Data: commits[:size]},
+			&raft.Log{Index: 3<<24 + 1, Term: 1, Data: commits[2:]})
+		clear(data[sectorSize:])
+		if s := scanSegment(data, info); s.corruption != "" || s.torn == 0 {
+			t.Fatalf("with a first entry of %d bytes: %d bytes are torn; %s", size, s.torn, s.corruption)
+		}
+	}
+}
+
+// An entry that ends in zeros does not make a sector look unwritten if the commit frame is in it.
+func TestFlippedBitInEntryThatEndsInZeros(t *testing.T) {
+	l := &raft.Log{Index: 1, Data: bytes.Repeat([]byte("x"), sectorSize-segmentHeader-frameHeader-entryHeader)}
+	l.Data = append(l.Data, 0)
+	data, info := segmentWith(l)
+	data[sectorSize/2] ^= 1
+	if s := scanSegment(data, info); s.corruption == "" {
+		t.Error("the batch was misclassified as torn")
+	}
+}
