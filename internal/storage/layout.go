@@ -32,18 +32,22 @@ func (l layout) restoreMarker() string { return l.path("restoring") } // exists 
 // ownEntries lists the entries that a first start may create before it writes the format file.
 var ownEntries = []string{"LOCK", "format.tmp", "log", "reserve", "snapshots"}
 
-// create creates the directory if it does not exist.
+// create durably creates the directory and its parents, unless it exists.
 func (l layout) create(g *guard) error {
 	if ok, err := exists(string(l)); ok || err != nil {
 		return err
 	}
-	if err := os.MkdirAll(string(l), dirMode); err != nil {
+	dir := filepath.Clean(string(l))
+	parent := filepath.Dir(dir)
+	if parent != dir {
+		if err := layout(parent).create(g); err != nil {
+			return err
+		}
+	}
+	if err := makeDir(dir); err != nil {
 		return err
 	}
-	if err := os.Chmod(string(l), dirMode); err != nil {
-		return err
-	}
-	return syncDir(g, filepath.Dir(string(l)))
+	return syncDir(g, parent)
 }
 
 // requireData returns an error if the directory is missing, empty or not a data directory.

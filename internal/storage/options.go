@@ -14,7 +14,7 @@ const (
 	maxSegmentSize     = 1 << 30
 	smallestDefault    = 1 << 20 // lower bound when the default is scaled down
 
-	maxSegmentFile = 2 << 30  // a segment with a last batch that overruns it; offsets are 32 bits
+	maxSegmentFile = 2 << 30  // including a last batch of any size; offsets are 32 bits
 	maxEntrySize   = 64 << 20 // earlier releases cannot read a larger entry
 	maxKeptBuffer  = 1 << 20  // a larger batch is encoded in a buffer that is not reused
 

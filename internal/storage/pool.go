@@ -117,7 +117,8 @@ func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 	return zeroFill(g, f, size)
 }
 
-// recycle durably moves the named segment files from the log's directory into the pool.
+// recycle durably moves the named segment files from the log's directory into the pool. A missing
+// file is ignored.
 func (p *pool) recycle(g *guard, dir string, names []string) error {
 	if len(names) == 0 {
 		return nil
@@ -125,7 +126,9 @@ func (p *pool) recycle(g *guard, dir string, names []string) error {
 	var used []string
 	for _, name := range names {
 		to := p.next("used") + tmpSuffix
-		if err := g.fs.Rename(filepath.Join(dir, name), to); err != nil {
+		if err := g.fs.Rename(filepath.Join(dir, name), to); errors.Is(err, os.ErrNotExist) {
+			continue
+		} else if err != nil {
 			return err
 		}
 		used = append(used, to)

@@ -70,6 +70,58 @@ func TestDirectoriesOfKilledFirstStartAreSynced(t *testing.T) {
 	}
 }
 
+func TestNewParentsOfDataDirectorySurvivePowerLoss(t *testing.T) {
+	d := newFakeDisk(t)
+	w := newWorkload(t, 1, d.dir+"/a/b/data/", d)
+	w.run(start, appendSome)
+	w.abandon()
+	d = d.afterPowerLoss(nothing)
+	w.o.Dir, w.o.fs = d.dir+"/a/b/data", d
+	w.run(start)
+	defer w.abandon()
+	must(t, w.acknowledged.compare(w.s))
+}
+
+// The only valid slot of the meta file is durable before the other one is overwritten.
+func TestMetaRepairSyncsValidSlotFirst(t *testing.T) {
+	for _, bad := range []int{0, metaSlot} {
+		d := newFakeDisk(t)
+		g, path := newQuietGuard(d), filepath.Join(d.dir, "meta")
+		must(t, createMeta(g, path, "node"))
+		flip(t, path, bad, 0)
+		var differed []bool
+		d.before = func(string) error {
+			_, differ, err := readMeta(path, "node")
+			differed = append(differed, differ)
+			return err
+		}
+		m, _, err := openMeta(path, "node", g)
+		must(t, err)
+		must(t, m.Close())
+		if !slices.Equal(differed, []bool{true, false}) {
+			t.Errorf("slot at %d: the slots differed at each sync: %v, want only at the first of two", bad, differed)
+		}
+	}
+}
+
+// A batch that extends its file must not be written before the new size is durable. A power loss
+// could otherwise keep its first frame but not the size, and the frame would end outside the file.
+func TestFileIsExtendedBeforeBatchIsWritten(t *testing.T) {
+	d := newFakeDisk(t)
+	w := newWorkload(t, 1, d.dir, d)
+	w.run(start, appendSome)
+	defer w.abandon()
+	file, end := d.stateOf(segments(t, d.dir)[0]), w.s.wal.segments.tail().end
+	d.before = func(string) error {
+		d.loadAll(d.dir)
+		if _, written := file.cached.sectors[end/sectorSize+1]; written && file.cached.size != file.synced.size {
+			t.Errorf("the batch is written, but only %d of the file's %d bytes are durable", file.synced.size, file.cached.size)
+		}
+		return nil
+	}
+	w.run(appendHuge)
+}
+
 // A failed sync leaves data in the page cache that no later sync writes. Whatever the next start
 // finds there survives a later power loss.
 func TestPowerLossAfterFailedSync(t *testing.T) { synctest.Test(t, testPowerLossAfterFailedSync) }

@@ -64,11 +64,8 @@ func (w *wal) repairTail(found tailState, logger *slog.Logger) error {
 	// The last batch may exist only in the page cache. It is written again and not just synced,
 	// because Linux marks pages as clean even if their sync has failed. A torn batch is overwritten
 	// with zeros, so that the next start does not find its remains behind newer batches.
-	tail := make([]byte, s.end-found.lastBatch+found.torn)
-	if err := w.g.fs.ReadAt(s.file, tail[:s.end-found.lastBatch], int64(found.lastBatch)); err != nil {
-		return err
-	}
-	if err := overwrite(w.g, "write "+s.file.Name(), s.file, tail, int64(found.lastBatch)); err != nil {
+	tail := append(found.lastBatch, make([]byte, found.torn)...)
+	if err := overwrite(w.g, "write "+s.file.Name(), s.file, tail, int64(s.end-len(found.lastBatch))); err != nil {
 		return err
 	}
 	if found.torn > 0 {

@@ -72,14 +72,14 @@ func (s segment) span(index uint64) (from, to int) {
 	return int(s.offsets[i]), s.end
 }
 
-// sealedAt returns s with last as its final entry. The file must already have its index.
+// sealedAt returns s with last as its final entry. The file must already have its index frame.
 func (s segment) sealedAt(last uint64) segment {
 	s.SealTime, s.MaxIndex, s.IndexStart = time.Now(), last, s.indexStart
 	return s
 }
 
 // encodeBatch encodes logs as the next batch of s, reusing buf, and returns what the file contains
-// once the batch is written at s.end. The batch ends with the segment's index if it fills the
+// once the batch is written at s.end. The batch ends with the index frame if it fills the
 // segment, or if it has no entries.
 func (s segment) encodeBatch(buf []byte, logs []*raft.Log) ([]byte, contents) {
 	b, c := buf[:0], s.contents

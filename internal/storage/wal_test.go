@@ -9,7 +9,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -130,6 +132,69 @@ func TestReadsDoNotWaitForSync(t *testing.T) {
 		err := before.compareLog(w.s)
 		close(fs.resume)
 		must(t, errors.Join(err, <-written, w.s.Close()))
+	}
+}
+
+// Raft compacts the log in one goroutine while another appends, and a shutdown can overlap both.
+func TestWritesAreSerialized(t *testing.T) {
+	for name, write := range map[string]func(*wal) error{
+		"append":  func(w *wal) error { return w.StoreLog(entry(22)) },
+		"compact": func(w *wal) error { return w.DeleteRange(1, 5) },
+		"close":   (*wal).Close,
+	} {
+		t.Run(name, func(t *testing.T) {
+			fs := newPausingFS()
+			w := newWorkload(t, 1, t.TempDir(), fs)
+			w.run(start)
+			defer w.abandon()
+			fill(t, w.s, 1, 20, 5)
+			results := make(chan error, 2)
+			fs.pauseSync.Store(true)
+			go func() { results <- w.s.wal.StoreLog(entry(21)) }()
+			<-fs.paused
+			go func() { results <- write(w.s.wal) }()
+			// No event shows that a goroutine waits for a mutex. If this is too short for the second
+			// write to start, the test passes without having checked anything, but it does not fail.
+			select {
+			case err := <-results:
+				t.Errorf("returned %v while an append was in progress", err)
+				results <- nil
+			case <-time.After(50 * time.Millisecond):
+			}
+			close(fs.resume)
+			must(t, errors.Join(<-results, <-results))
+		})
+	}
+}
+
+// Compaction closes the files that it drops, and does not mind if one of them is already gone.
+func TestCompactionReleasesFiles(t *testing.T) {
+	w := newWorkload(t, 1, t.TempDir(), unsynced{})
+	w.run(start, fillSegment, fillSegment)
+	defer w.abandon()
+	dropped := w.s.wal.segments[:2]
+	must(t, os.Remove(dropped[0].file.Name()))
+	w.run(compactAll)
+	for _, s := range dropped {
+		if _, err := s.file.Stat(); !errors.Is(err, os.ErrClosed) {
+			t.Errorf("%s is still open", s.fileName())
+		}
+	}
+}
+
+type unreadable struct{ unsynced }
+
+func (unreadable) ReadAt(*os.File, []byte, int64) error { return syscall.EIO }
+
+// A read error is a failure of the disk, which has another exit code and fix than corruption.
+func TestReadErrorIsNotCorruption(t *testing.T) {
+	w := newWorkload(t, 1, t.TempDir(), unreadable{})
+	w.o.Fatal = func(error) {}
+	w.run(start, appendSome)
+	defer w.abandon()
+	var failure *FailedError
+	if err := w.s.Log().GetLog(1, new(raft.Log)); !errors.As(err, &failure) || !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v, want a FailedError for EIO", err)
 	}
 }
 
