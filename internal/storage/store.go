@@ -114,5 +114,10 @@ func (s *Store) leaveMarker(last uint64) error {
 	if err != nil {
 		return err
 	}
-	return writeMarker(s.g, s.dir.marker(), marker{last: last, snapshot: snapshot})
+	err = writeMarker(s.g, s.dir.marker(), marker{last: last, snapshot: snapshot})
+	if noSpace(err) { // nothing is lost: the next start is like one after a crash
+		s.o.Logger.Warn("not enough disk space to record a clean shutdown", "error", err)
+		return nil
+	}
+	return err
 }
