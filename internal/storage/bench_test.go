@@ -50,7 +50,7 @@ func BenchmarkStoreLogs(b *testing.B) {
 
 // BenchmarkRotation shows what rotations add to the latency of appends, with segments of the
 // default size. "x-append" is the median append that rotates over the median of the others.
-// "x-p99", "x-p99.9" and "x-mean" are that statistic of all appends over that of the others. Run it
+// "x-p99", "x-p99.9" and "x-mean" compare all appends with those that do not rotate. Run it
 // for long enough to fill several segments: -benchtime 20s.
 func BenchmarkRotation(b *testing.B) {
 	for _, size := range []int{1 << 10, 16 << 10, 256 << 10} { // 256 KiB is the largest batch of commands

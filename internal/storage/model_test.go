@@ -146,7 +146,7 @@ func (w *workload) appendBatch(n, size int) error {
 	_, last := m.bounds()
 	batch := make([]*raft.Log, n)
 	for i := range batch {
-		// The data resembles frames, and differs from that of an entry that it replaces.
+		// The data resembles frames, and differs between an entry and its replacement.
 		word := []byte{byte(1 + w.r.IntN(4)), 0, 0, 0, byte(w.r.IntN(256)), 0, 0, 0}
 		data := bytes.Repeat(word, size/len(word)+1)[w.r.IntN(len(word)):][:size/2+w.r.IntN(size/2)]
 		batch[i] = &raft.Log{Index: max(last, m.snapshot) + 1 + uint64(i), Term: w.r.Uint64(), Data: data}

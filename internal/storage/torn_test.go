@@ -299,7 +299,7 @@ func segmentWith(batch ...*raft.Log) ([]byte, segmentRecord) {
 }
 
 // A batch that is torn at a sector boundary is never mistaken for corruption, even if the last bytes
-// before the tear look like a commit frame. Those of an entry header do for indexes from 3<<24 on.
+// before the tear look like a commit frame. An entry header has such bytes at index 3<<24.
 func TestTornBatchThatResemblesACommit(t *testing.T) {
 	commits := bytes.Repeat([]byte{frameCommit, 0, 0, 0}, 200)
 	for size := range sectorSize {

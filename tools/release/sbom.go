@@ -59,8 +59,8 @@ func newSBOM(info *buildinfo.BuildInfo, version string) (*cdx.BOM, error) {
 	return bom, nil
 }
 
-// moduleComponent describes the code that was linked for a module, which is that of its replacement
-// if it has one.
+// moduleComponent describes the code that was linked for a module. If the module is replaced, it
+// describes the replacement.
 func moduleComponent(module *debug.Module, mainPath, releaseVersion string) (cdx.Component, error) {
 	linked := module
 	if module.Replace != nil {
