@@ -78,7 +78,7 @@ func mustEncode(t testing.TB, cmds ...*Command) []byte {
 
 func TestRoundTrip(t *testing.T) {
 	newest := FromPutAccessToken(&PutAccessToken{AccessToken: &AccessToken{Name: "ci", MaxHeadStart: proto.Int64(0)}})
-	for version, cmds := range map[uint32][]*Command{1: everyCommand(), Version: append(everyKind(), newest)} {
+	for version, cmds := range map[uint32][]*Command{1: everyCommand(), 6: append(everyKind(), newest)} {
 		e, err := Decode(mustEncode(t, cmds...))
 		if err != nil {
 			t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 //	5  head starts, task revisions, subtree locks, paused limits, quotas for idle rate limits
 //	6  task schedules, run history and reserved claims, precedence for transactions, marked
 //	   elections, one rule for passing a waiting subtree lock, more quotas
+//	7  one gate for the start of every task attempt
 //
 // To extend the format:
 //
@@ -29,7 +30,7 @@ import (
 //     Settings are 0 below their version, and CheckSettings must allow that.
 //  3. Run "make golden" when the version is complete. Keep the older golden files: every later
 //     release must replay them with the same hashes, outcomes and bytes.
-const Version = 6
+const Version = 7
 
 // raiseSince is the lowest version that a Raise can name.
 const raiseSince = 2

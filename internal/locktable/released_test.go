@@ -318,6 +318,7 @@ var lastOf = map[uint32]struct {
 	4: {TooFewSlots, EventLimitRemoved},
 	5: {Conflict, EventTaskOutdated},
 	6: {Conflict, EventTaskOutdated},
+	7: {Conflict, EventTaskOutdated},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.
