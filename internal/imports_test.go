@@ -27,7 +27,7 @@ var bans = []struct {
 	{"internal/backup", module, "the backup format treats the state as opaque bytes"},
 	{"internal/backup", "os", "the caller opens the file"},
 	{"internal/backup", "net/http", "the backup format is independent of client protocols"},
-	{"internal/locktable/grant", module, "mutual exclusion must be verifiable from this package alone"},
+	{"internal/locktable/ordered", module, "it knows nothing about what it sorts"},
 	{"internal/locktable/deadlock", module + "internal/command", "it inspects holders and queues, not commands"},
 	{"internal/locktable/deadlock", module + "internal/locktable", "imports go down: the lock table calls it"},
 	{"internal/locktable/task", module + "internal/locktable/history", "the stores are independent; the lock table connects them"},
@@ -124,6 +124,20 @@ func TestImportBans(t *testing.T) {
 				if imp == b.banned || (strings.HasSuffix(b.banned, "/") && strings.HasPrefix(imp, b.banned)) {
 					t.Errorf("%s imports %s: %s", pkg, imp, b.why)
 				}
+			}
+		}
+	}
+}
+
+func TestLockTableImports(t *testing.T) {
+	const ordered = module + "internal/locktable/ordered"
+	for pkg, imports := range listImports(t) {
+		for _, imp := range imports {
+			switch {
+			case imp == "github.com/tidwall/btree" && pkg != ordered:
+				t.Errorf("%s imports %s: use %s, or every importer compiles the B-tree's methods again", pkg, imp, ordered)
+			case pkg == module+"internal/locktable/grant" && strings.HasPrefix(imp, module) && imp != ordered:
+				t.Errorf("%s imports %s: mutual exclusion must be verifiable from this package alone", pkg, imp)
 			}
 		}
 	}

@@ -7,13 +7,13 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
@@ -44,12 +44,12 @@ type Snapshot struct {
 	part     part
 	cursor   string // the last name or ID written in this part
 	header   *command.SnapshotHeader
-	sessions *btree.Map[string, *grant.Session]
-	locks    *btree.Map[string, *grant.Lock]
+	sessions *ordered.Map[string, *grant.Session]
+	locks    *ordered.Map[string, *grant.Lock]
 	spent    spent.Snapshot
-	tasks    *btree.Map[string, *task.Task]
+	tasks    *ordered.Map[string, *task.Task]
 	past     history.Snapshot
-	receipts *btree.Map[string, *receipt]
+	receipts *ordered.Map[string, *receipt]
 
 	taskImages    map[*grant.Lock]*command.TaskRecord
 	lockImages    map[*grant.Lock]*lockImage
@@ -331,7 +331,7 @@ func (t *Table) beforeSessionChange(s *grant.Session) {
 
 // existedAtStart reports whether x existed when the snapshot started. Images of newer objects would
 // never be written, and would pile up while a slow client reads a backup.
-func existedAtStart[T comparable](all *btree.Map[string, T], name string, x T) bool {
+func existedAtStart[T comparable](all *ordered.Map[string, T], name string, x T) bool {
 	found, _ := all.Get(name)
 	return found == x
 }

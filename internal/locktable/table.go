@@ -3,13 +3,13 @@ package locktable
 import (
 	"time"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/optimistic"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
@@ -28,11 +28,11 @@ type Table struct {
 	past     history.Log
 	calendar wallclock.Clock
 	access   *AccessTokens
-	limited  btree.Map[string, *grant.Lock] // locks with an operator's limit
+	limited  *ordered.Map[string, *grant.Lock] // locks with an operator's limit
 
 	receipts receipts
 	tickets  *optimistic.Tickets
-	stamps   optimistic.Stamps
+	stamps   *optimistic.Stamps
 
 	counters
 
@@ -51,7 +51,10 @@ func New(s *command.Settings) *Table {
 	if err := CheckSettings(s); err != nil {
 		panic("locktable: " + err.Error())
 	}
-	t := &Table{level: 1, settings: proto.CloneOf(s), access: &AccessTokens{}, counters: newCounters()}
+	t := &Table{
+		level: 1, settings: proto.CloneOf(s), access: &AccessTokens{}, counters: newCounters(),
+		limited: ordered.NewMap[string, *grant.Lock](), receipts: newReceipts(), stamps: optimistic.NewStamps(),
+	}
 	t.grants = grant.New(observer{t})
 	t.tasks = task.NewStore(t.grants, &t.calendar, observer{t})
 	return t

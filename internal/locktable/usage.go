@@ -8,10 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // This file handles the usage that a Release reports for rate limits, including reports that arrive
@@ -105,16 +104,20 @@ func (p *receipt) lockName() string { return p.id[KeyLen:] }
 
 // receipts holds the receipts whose permits are still in their windows.
 type receipts struct {
-	byID    btree.Map[string, *receipt]
-	byUntil *btree.BTreeG[*receipt]
+	byID    *ordered.Map[string, *receipt]
+	byUntil *ordered.Set[*receipt]
+}
+
+func newReceipts() receipts {
+	return receipts{
+		byID: ordered.NewMap[string, *receipt](),
+		byUntil: ordered.NewSet(func(a, b *receipt) bool {
+			return cmp.Or(cmp.Compare(a.until, b.until), strings.Compare(a.id, b.id)) < 0
+		}),
+	}
 }
 
 func (rs *receipts) add(p *receipt) {
-	if rs.byUntil == nil {
-		rs.byUntil = btree.NewBTreeGOptions(func(a, b *receipt) bool {
-			return cmp.Or(cmp.Compare(a.until, b.until), strings.Compare(a.id, b.id)) < 0
-		}, btree.Options{NoLocks: true})
-	}
 	if old, replaced := rs.byID.Set(p.id, p); replaced {
 		rs.byUntil.Delete(old)
 	}

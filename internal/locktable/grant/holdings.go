@@ -3,21 +3,21 @@ package grant
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // holdings are the leases that one session has below one tree. They are a cache, so that a session
 // with thousands of leases is not scanned for each request or release below the tree.
 type holdings struct {
 	tree   string
-	leases [2]*btree.BTreeG[*Claim] // by mode, oldest request first
+	leases [2]*ordered.Set[*Claim] // by mode, oldest request first
 }
 
 // maxHoldings is the number of trees for which a session caches its holdings.
 const maxHoldings = 128
 
 // leasesBelow returns the leases of s below the named tree, by mode.
-func (t *Table) leasesBelow(s *Session, tree string) [2]*btree.BTreeG[*Claim] {
+func (t *Table) leasesBelow(s *Session, tree string) [2]*ordered.Set[*Claim] {
 	cached := t.holdings[s]
 	if i := slices.IndexFunc(cached, func(h holdings) bool { return h.tree == tree }); i >= 0 {
 		return cached[i].leases
@@ -37,7 +37,7 @@ func (s *Session) findHoldings(tree string) holdings {
 	older := func(a, b *Claim) bool { return a.seq < b.seq || (a.seq == b.seq && a.lock.name < b.lock.name) }
 	h := holdings{tree: tree}
 	for m := range h.leases {
-		h.leases[m] = btree.NewBTreeGOptions(older, btree.Options{NoLocks: true})
+		h.leases[m] = ordered.NewSet(older)
 	}
 	for c := s.head; c != nil; c = c.extra.sessionNext {
 		if !c.Waiting() && h.covers(c) {

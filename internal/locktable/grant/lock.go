@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // Lock is a named lock. It exists only while it has claims, a lock delay, a limit or used permits.
@@ -28,8 +28,8 @@ type lockExtra struct {
 	sponsor string   // see Lock.Sponsor
 	below   *subtree // nil unless the lock is a tree
 
-	ranks     *btree.BTreeG[rankedWaiter] // see Lock.rankIndex
-	dependent int                         // see Lock.DependentWaiters
+	ranks     *ordered.Set[rankedWaiter] // see Lock.rankIndex
+	dependent int                        // see Lock.DependentWaiters
 }
 
 // permits tracks the semaphore permits that are in use.

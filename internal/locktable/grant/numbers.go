@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // Numbers is an immutable list of permit numbers. It is stored as ranges of consecutive numbers, so
@@ -142,8 +142,8 @@ func (c *Claim) setTake(count uint32, n Numbers, from Time) {
 // freeList allocates the lowest free permit numbers, starting at 1. Each operation takes
 // logarithmic time per range.
 type freeList struct {
-	last uint32                     // the highest number in use, or 0
-	gaps *btree.Map[uint32, uint32] // the free ranges below it, from last number to first
+	last uint32                       // the highest number in use, or 0
+	gaps *ordered.Map[uint32, uint32] // the free ranges below it, from last number to first
 }
 
 // take allocates the count lowest free numbers.
@@ -199,7 +199,7 @@ func (f *freeList) addGap(first, last uint32) {
 		return
 	}
 	if f.gaps == nil {
-		f.gaps = new(btree.Map[uint32, uint32])
+		f.gaps = ordered.NewMap[uint32, uint32]()
 	}
 	f.gaps.Set(last, first)
 }

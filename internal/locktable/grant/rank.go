@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // Every queue is sorted by rank, and waiters of equal rank stay in insertion order. A rank never
@@ -65,14 +65,14 @@ func (t *Table) firstAfter(l *Lock, rank Rank) (first *Claim) {
 
 // rankIndex returns the first waiter of each rank in the queue of l. Most queues only grow at their
 // ends, so it is nil until a request belongs in the middle, and again once the queue is empty.
-func (l *Lock) rankIndex() *btree.BTreeG[rankedWaiter] {
+func (l *Lock) rankIndex() *ordered.Set[rankedWaiter] {
 	if l.extra == nil {
 		return nil
 	}
 	return l.extra.ranks
 }
 
-func indexRanks(l *Lock) *btree.BTreeG[rankedWaiter] {
+func indexRanks(l *Lock) *ordered.Set[rankedWaiter] {
 	index := newWaiterIndex()
 	for c := l.waiters.head; c != nil; c = c.next {
 		if c.firstOfRank() {

@@ -4,19 +4,19 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // subtree indexes the delays, leases and waiters below a tree, so that no operation on an existing
 // tree has to scan the locks that it covers. It is derived state and not part of a snapshot.
 type subtree struct {
-	delayed btree.Map[string, *Lock]
-	held    [2]btree.Map[string, *Lock]    // by the mode of the holders
+	delayed *ordered.Map[string, *Lock]
+	held    [2]*ordered.Map[string, *Lock] // by the mode of the holders
 	leases  [2]int                         // by mode
-	waiting [2]*btree.BTreeG[rankedWaiter] // by mode; see Table.holdsBackTrees
+	waiting [2]*ordered.Set[rankedWaiter]  // by mode; see Table.holdsBackTrees
 	// writers are the exclusive waiters for the tree itself, so that a shared claim need not walk
 	// past the shared ones.
-	writers *btree.BTreeG[rankedWaiter]
+	writers *ordered.Set[rankedWaiter]
 }
 
 // rankedWaiter is a waiter with a copy of its sort key.
@@ -29,13 +29,13 @@ type rankedWaiter struct {
 
 func rankedWaiterOf(c *Claim) rankedWaiter { return rankedWaiter{c.Rank(), c.seq, c.lock.name, c} }
 
-func newWaiterIndex() *btree.BTreeG[rankedWaiter] {
-	return btree.NewBTreeGOptions(func(a, b rankedWaiter) bool {
+func newWaiterIndex() *ordered.Set[rankedWaiter] {
+	return ordered.NewSet(func(a, b rankedWaiter) bool {
 		if order := a.rank.compare(b.rank); order != 0 {
 			return order < 0
 		}
 		return a.seq < b.seq || (a.seq == b.seq && a.name < b.name)
-	}, btree.Options{NoLocks: true})
+	})
 }
 
 // locksBelow yields the locks that a tree with this name covers, in name order.
@@ -54,7 +54,10 @@ func (t *Table) holdsBackTrees(l *Lock) bool { return !l.paused || t.version5 }
 
 // indexBelow builds the index for a tree with this name.
 func (t *Table) indexBelow(tree string) *subtree {
-	s := &subtree{waiting: [2]*btree.BTreeG[rankedWaiter]{newWaiterIndex(), newWaiterIndex()}, writers: newWaiterIndex()}
+	s := &subtree{delayed: newLockIndex(), writers: newWaiterIndex()}
+	for m := range s.held {
+		s.held[m], s.waiting[m] = newLockIndex(), newWaiterIndex()
+	}
 	for l := range t.locksBelow(tree) {
 		if l.activeDelay() != nil {
 			s.delayed.Load(l.name, l)

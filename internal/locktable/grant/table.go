@@ -3,7 +3,7 @@ package grant
 import (
 	"math"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // Table holds all locks, claims and sessions. It is not safe for concurrent use.
@@ -11,8 +11,8 @@ type Table struct {
 	now       Time
 	lastToken uint64
 	lastSeq   uint64
-	locks     btree.Map[string, *Lock] // excludes manual locks
-	sessions  btree.Map[string, *Session]
+	locks     *ordered.Map[string, *Lock] // excludes manual locks
+	sessions  *ordered.Map[string, *Session]
 	observer  Observer
 	numbered  bool // semaphore permits get numbers
 	ranked    bool // waiters get ranks
@@ -20,8 +20,8 @@ type Table struct {
 
 	// Derived state.
 	keys          keyIndex
-	trees         map[string]*Lock         // the subtree locks
-	rates         btree.Map[string, *Lock] // the locks that have a window
+	trees         map[string]*Lock            // the subtree locks
+	rates         *ordered.Map[string, *Lock] // the locks that have a window
 	timers        timers
 	plain, manual Counts
 	nameBytes     uint64
@@ -31,14 +31,19 @@ type Table struct {
 	holdAndWait   int                     // see Table.HoldAndWait
 	steps         *int                    // see Table.CountStepsIn
 
-	pending []*Lock                     // locks whose queues must be examined
-	woken   *btree.BTreeG[rankedWaiter] // waiters that a related lock may no longer block
+	pending []*Lock                    // locks whose queues must be examined
+	woken   *ordered.Set[rankedWaiter] // waiters that a related lock may no longer block
 }
 
 // New returns an empty table.
 func New(o Observer) *Table {
-	return &Table{observer: o, version5: true, trees: map[string]*Lock{}, holdings: map[*Session][]holdings{}, woken: newWaiterIndex()}
+	return &Table{
+		observer: o, version5: true, locks: newLockIndex(), sessions: ordered.NewMap[string, *Session](),
+		trees: map[string]*Lock{}, rates: newLockIndex(), holdings: map[*Session][]holdings{}, woken: newWaiterIndex(),
+	}
 }
+
+func newLockIndex() *ordered.Map[string, *Lock] { return ordered.NewMap[string, *Lock]() }
 
 // MaxNumbered is the largest number of permits for which a lease gets permit numbers.
 const MaxNumbered = 1000
@@ -129,7 +134,7 @@ func (t *Table) Locks(from string, f func(name string, l *Lock) bool) {
 }
 
 // CopyLocks returns a copy-on-write copy of the lock index in constant time.
-func (t *Table) CopyLocks() *btree.Map[string, *Lock] { return t.locks.Copy() }
+func (t *Table) CopyLocks() *ordered.Map[string, *Lock] { return t.locks.Copy() }
 
 // Session returns the shared session with the given ID, or nil.
 func (t *Table) Session(id string) *Session {
@@ -146,7 +151,7 @@ func (t *Table) Sessions(from string, f func(s *Session) bool) {
 func (t *Table) NumSessions() int { return t.sessions.Len() }
 
 // CopySessions returns a copy-on-write copy of the session index in constant time.
-func (t *Table) CopySessions() *btree.Map[string, *Session] { return t.sessions.Copy() }
+func (t *Table) CopySessions() *ordered.Map[string, *Session] { return t.sessions.Copy() }
 
 // Find returns the single or primary claim of k, or nil.
 func (t *Table) Find(k Key) *Claim { return t.keys.get(k) }

@@ -26,7 +26,7 @@ func TestTicketsAreBounded(t *testing.T) {
 }
 
 func TestOnlyOldStampsAreDropped(t *testing.T) {
-	var s Stamps
+	s := NewStamps()
 	s.Watch("old")
 	before := s.Of("old")
 	for i := range 3 * MaxStamps {

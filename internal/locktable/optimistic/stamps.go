@@ -3,9 +3,8 @@ package optimistic
 import (
 	"errors"
 
-	"github.com/tidwall/btree"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // MaxStamps is how many locks can have a stamp.
@@ -15,11 +14,14 @@ const MaxStamps = 10_000
 // is used twice, so a lock that has the same stamp as before has lost no lease in between.
 //
 // Watchers do not unregister. When there are too many stamps, the older half is dropped, which a
-// watcher must treat as a change. The zero value is empty.
+// watcher must treat as a change.
 type Stamps struct {
-	byName btree.Map[string, uint64]
+	byName *ordered.Map[string, uint64]
 	last   uint64
 }
+
+// NewStamps returns Stamps in which no lock is watched.
+func NewStamps() *Stamps { return &Stamps{byName: ordered.NewMap[string, uint64]()} }
 
 // Of returns the stamp of a lock, or 0 if it has none.
 func (s *Stamps) Of(name string) uint64 {

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // This file keeps the past runs of tasks that have a schedule or revisions.
@@ -156,7 +156,7 @@ func shorten(text string) string {
 
 // runIndex accounts for the histories of all tasks.
 type runIndex struct {
-	byLength *btree.BTreeG[*Task] // the tasks that have past runs
+	byLength *ordered.Set[*Task] // the tasks that have past runs
 	runs     int
 	text     uint64
 }
@@ -165,7 +165,7 @@ func newRunIndex() runIndex {
 	shorter := func(a, b *Task) bool {
 		return cmp.Or(cmp.Compare(len(a.series.runs), len(b.series.runs)), cmp.Compare(a.Name(), b.Name())) < 0
 	}
-	return runIndex{byLength: btree.NewBTreeGOptions(shorter, btree.Options{NoLocks: true})}
+	return runIndex{byLength: ordered.NewSet(shorter)}
 }
 
 // count adds the history of x to the index, or removes it if sign is negative.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // Report is what an operator can learn about a task. It stays valid when the task changes.
@@ -66,7 +66,7 @@ func (s *Store) Report(name string) (Report, bool) {
 // Reports describes up to limit tasks of an index whose names start with prefix and sort after the
 // name after, in byte order. It omits the waiting revisions.
 func (s *Store) Reports(index Index, prefix, after string, limit int) []Report {
-	tasks := [...]*btree.Map[string, *Task]{All: &s.tasks, Scheduled: &s.scheduled, Unresolved: &s.failed}[index]
+	tasks := [...]*ordered.Map[string, *Task]{All: s.tasks, Scheduled: s.scheduled, Unresolved: s.failed}[index]
 	var out []Report
 	tasks.Ascend(max(prefix, after), func(name string, x *Task) bool {
 		if len(out) >= limit || !strings.HasPrefix(name, prefix) {

@@ -7,9 +7,8 @@ package task
 import (
 	"iter"
 
-	"github.com/tidwall/btree"
-
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
 )
 
@@ -29,21 +28,22 @@ type Store struct {
 	clock  *wallclock.Clock
 	host   Host
 
-	tasks btree.Map[string, *Task]
+	tasks *ordered.Map[string, *Task]
 	// keepsSeries enables schedules, run histories and the rollback of revoked revisions.
 	keepsSeries bool
 
 	// Derived state.
 	text      uint64
-	scheduled btree.Map[string, *Task] // the tasks that know a schedule
-	failed    btree.Map[string, *Task] // the tasks that are failed or unknown
+	scheduled *ordered.Map[string, *Task] // the tasks that know a schedule
+	failed    *ordered.Map[string, *Task] // the tasks that are failed or unknown
 	history   runIndex
 }
 
 // NewStore returns an empty store whose claims and timers are in grants. The observer of grants
 // must call Started, Ended, Serve and Fire.
 func NewStore(grants *grant.Table, clock *wallclock.Clock, host Host) *Store {
-	return &Store{grants: grants, clock: clock, host: host, history: newRunIndex()}
+	newIndex := ordered.NewMap[string, *Task]
+	return &Store{grants: grants, clock: clock, host: host, tasks: newIndex(), scheduled: newIndex(), failed: newIndex(), history: newRunIndex()}
 }
 
 // EnableSeries makes tasks with a schedule or revisions keep more than their current run.
@@ -87,7 +87,7 @@ func (s *Store) Of(l *grant.Lock) *Task {
 func (s *Store) All() iter.Seq2[string, *Task] { return s.tasks.Scan }
 
 // Copy returns a copy-on-write copy of the index in constant time.
-func (s *Store) Copy() *btree.Map[string, *Task] { return s.tasks.Copy() }
+func (s *Store) Copy() *ordered.Map[string, *Task] { return s.tasks.Copy() }
 
 func (s *Store) add(x *Task) *Task {
 	s.tasks.Set(x.Name(), x)
