@@ -64,6 +64,13 @@ func (l *layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	return c, nil
 }
 
+// RemoteIdentity returns the identity of the node at the other end of a connection that a layer has
+// dialled.
+func RemoteIdentity(dialled net.Conn) Identity {
+	remote, _ := dialled.(*conn).remoteInfo()
+	return remote
+}
+
 // Addr returns the advertised address.
 func (l *layer) Addr() net.Addr { return l.p.addr }
 

@@ -50,8 +50,8 @@ type network struct {
 	arrived   time.Time // when the last message in flight arrives
 
 	// For scripted scenarios.
-	dropAppendsTo string // this address gets heartbeats, but no other AppendEntries requests
-	unsoundReads  bool   // see commitUnchecked
+	dropAppendsTo string    // this address gets heartbeats, but no other AppendEntries requests
+	unsoundReads  *raft.Log // see commitUnchecked
 }
 
 // update calls f with the network locked.
@@ -260,9 +260,9 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		if err := e.process.awaitRunning(ctx.Done()); err != nil {
 			return nil, err
 		}
-		var unsound bool
-		if e.net.update(func() { unsound = e.net.unsoundReads }); unsound {
-			e.commitUnchecked(a.data)
+		var last *raft.Log
+		if e.net.update(func() { last = e.net.unsoundReads }); last != nil {
+			e.commitUnchecked(a.data, last)
 		}
 		return a.data, a.err
 	case <-ctx.Done():

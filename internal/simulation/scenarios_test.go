@@ -78,7 +78,13 @@ func TestSimulationCatchesUnsoundFollowerReads(t *testing.T) {
 			for range 3 {
 				w.awaitWrite(w.other(old), time.Now())
 			}
-			w.net.update(func() { w.net.dropAppendsTo, w.net.unsoundReads = old.addr, unsound })
+			var last *raft.Log
+			if unsound {
+				last = &raft.Log{}
+				last.Index, last.Term = n.Components().Engine.LastEntry()
+			}
+			w.net.update(func() { w.net.dropAppendsTo, w.net.unsoundReads = old.addr, last })
+			defer w.net.update(func() { w.net.unsoundReads = nil })
 			heal()
 			time.Sleep(5 * time.Second) // until heartbeats have announced the new leader
 			ctx, cancel := within(clientTimeout)
@@ -95,8 +101,8 @@ func TestSimulationCatchesUnsoundFollowerReads(t *testing.T) {
 }
 
 // commitUnchecked is the unsound variant of a follower read. If response is a read index, it makes
-// Raft commit up to that index without checking that the local log matches the leader's.
-func (e *endpoint) commitUnchecked(response []byte) {
+// Raft commit up to that index, taking the node's own last entry for the leader's.
+func (e *endpoint) commitUnchecked(response []byte, last *raft.Log) {
 	var resp command.PeerResponse
 	if proto.Unmarshal(response, &resp) != nil || resp.GetReadIndex() == nil {
 		return
@@ -106,6 +112,6 @@ func (e *endpoint) commitUnchecked(response []byte) {
 		RPCHeader: raft.RPCHeader{
 			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(at.GetLeaderId()), Addr: []byte(at.GetLeaderAddress()),
 		},
-		Term: at.GetTerm(), LeaderCommitIndex: at.GetIndex(),
+		Term: at.GetTerm(), PrevLogEntry: last.Index, PrevLogTerm: last.Term, LeaderCommitIndex: at.GetIndex(),
 	}}
 }

@@ -126,6 +126,7 @@ var nowAllowed = map[string]string{
 	"membership/monitor.go":          "how long members have been missing",
 	"membership/transfer.go":         "backoff after a failed leadership transfer",
 	"raftutil/backoff.go":            "retry backoff",
+	"raftutil/heartbeat.go":          "when the leader was last heard from",
 	"raftutil/logger.go":             "log rate limiting",
 	"raftutil/single_node.go":        "an entry's append time, for Raft's metrics",
 	"raftutil/transport.go":          "RPC deadlines",

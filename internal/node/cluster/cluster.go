@@ -138,7 +138,7 @@ func (c *Cluster) LeaderAddress() string {
 
 // LastLeaderContact returns when this node last heard from a leader, or else when it was started.
 func (c *Cluster) LastLeaderContact() time.Time {
-	if at := c.engine.Raft().LastContact(); !at.IsZero() {
+	if at := c.engine.LastContact(); !at.IsZero() {
 		return at
 	}
 	return c.created

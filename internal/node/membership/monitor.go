@@ -42,7 +42,7 @@ func (m *Manager) watchMembership() {
 		}
 		isMember := m.cluster.HasMember(m.cluster.ID())
 		wasMember = wasMember || isMember
-		leaderless := !m.cluster.IsLeader() && time.Since(m.engine.Raft().LastContact()) >= leaderlessAfter
+		leaderless := !m.cluster.IsLeader() && time.Since(m.engine.LastContact()) >= leaderlessAfter
 		if leaderless {
 			m.announceAddress()
 		}

@@ -31,7 +31,7 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	if m.cluster.IsLeader() {
 		g.CommittedIndex = m.engine.LastCommittedCommand(m.opts.FSM.AppliedIndex)
 	} else {
-		g.LastContact = int64(max(1, time.Since(r.LastContact())))
+		g.LastContact = int64(max(1, time.Since(m.engine.LastContact())))
 	}
 	if m.leaderHasFailed() {
 		g.MissesLeader = true

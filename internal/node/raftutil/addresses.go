@@ -77,6 +77,9 @@ func (g *guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *
 	if err != nil {
 		return err
 	}
+	if err := g.checkTerm(req.Term); err != nil {
+		return err
+	}
 	return g.Transport.InstallSnapshot(id, to, req, resp, data)
 }
 

@@ -98,7 +98,10 @@ func (g *guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft
 	for first := time.Now(); ; {
 		sent := time.Now()
 		err := g.Transport.RequestVote(id, to, req, resp)
-		timedOut, r := err != nil && time.Since(sent) > rpcTimeout/2, g.engine.Raft()
+		if err == nil {
+			return checkResponder(id, resp.RPCHeader)
+		}
+		timedOut, r := time.Since(sent) > rpcTimeout/2, g.engine.Raft()
 		if !timedOut || time.Since(first) > maxElectionTimeout ||
 			r == nil || r.State() != raft.Candidate || r.CurrentTerm() != req.Term {
 			return err

@@ -42,7 +42,7 @@ func (e *Engine) HintCommit(h CommitHint) {
 // caller holds g.passing.
 func (g *guard) applyHint() {
 	h, r := g.hint.Load(), g.engine.Raft()
-	if h == nil || r == nil || r.CommitIndex() >= h.Index || r.LastIndex() < h.Index ||
+	if h == nil || r.CommitIndex() >= h.Index || r.LastIndex() < h.Index ||
 		r.CurrentTerm() != h.Term || r.State() != raft.Follower {
 		return
 	}

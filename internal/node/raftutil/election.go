@@ -1,6 +1,8 @@
 package raftutil
 
 import (
+	"errors"
+	"io"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -52,7 +54,7 @@ func (e *Engine) StartElection(term uint64) bool {
 		return false
 	}
 	if r.State() == raft.Candidate { // a candidate would ignore TimeoutNow
-		g.becomeFollower(r)
+		g.becomeFollower(term)
 	}
 	if r.State() == raft.Follower {
 		g.exchange(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: anonymousHeader}})
@@ -63,25 +65,61 @@ func (e *Engine) StartElection(term uint64) bool {
 // anonymousHeader is the header of messages that the guard makes up.
 var anonymousHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 
-// becomeFollower turns a candidate into a follower without a leader, by means of an AppendEntries
-// request of the current term that has no sender.
-func (g *guard) becomeFollower(r *raft.Raft) {
-	g.exchange(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: anonymousHeader, Term: r.CurrentTerm()}})
+// becomeFollower turns a candidate in term into a follower without a leader, by means of an
+// AppendEntries request that has no sender. Raft ignores it for the rest of an election round in
+// which it has received TimeoutNow.
+func (g *guard) becomeFollower(term uint64) {
+	g.exchange(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: anonymousHeader, Term: term}})
+}
+
+// A candidate that hears from the leader of its term must become a follower (Raft paper, figure 2).
+// Raft stays a candidate if the message is a snapshot, or if it has received TimeoutNow. It then
+// accepts a new configuration, but keeps the quorum size with which it began the round, and could be
+// elected by a minority. So a candidate accepts neither entries nor a snapshot.
+var errCandidate = errors.New("the node is a candidate in an election")
+
+// staysCandidate makes a candidate in term a follower, and reports whether that failed. A node that
+// becomes a candidate after this check has not received TimeoutNow, so Raft itself converts it.
+func (g *guard) staysCandidate(term uint64) bool {
+	r := g.engine.Raft()
+	isCandidate := func() bool { return r.State() == raft.Candidate && r.CurrentTerm() == term }
+	if !isCandidate() {
+		return false
+	}
+	g.becomeFollower(term)
+	return isCandidate()
+}
+
+// followerOnly is the content of a snapshot. Its first read fails on a candidate, which aborts the
+// installation. The main loop makes that read, so no timer can change the role after the check.
+type followerOnly struct {
+	io.Reader
+	raft    *raft.Raft
+	checked bool
+}
+
+func (f *followerOnly) Read(p []byte) (int, error) {
+	if !f.checked {
+		f.checked = true
+		if f.raft.State() == raft.Candidate {
+			return 0, errCandidate
+		}
+	}
+	return f.Reader.Read(p)
 }
 
 // clearStaleLeader makes a candidate forget its leader.
 //
-// Raft v1.7.3 handles heartbeats outside its main loop. One that is handled just as the node
-// becomes a candidate leaves the old leader set for as long as the node stays a candidate. The node
-// then denies all votes because it "has a leader", and if the others have newer logs, no leader is
-// ever elected.
+// A candidate that hears from a leader without becoming a follower (see errCandidate) keeps that
+// leader for as long as it stays a candidate. If the leader fails, the node denies all votes because
+// it "has a leader", and if the others have newer logs, no leader is ever elected.
 func (g *guard) clearStaleLeader() {
 	r := g.engine.Raft()
-	if r == nil || r.State() != raft.Candidate {
+	if r.State() != raft.Candidate {
 		return
 	}
 	if leader, _ := r.LeaderWithID(); leader != "" {
-		g.becomeFollower(r)
+		g.becomeFollower(r.CurrentTerm())
 	}
 }
 

@@ -48,7 +48,7 @@ func TestCandidateClearsStaleLeader(t *testing.T) {
 	})
 }
 
-// setLeader has the effect of a heartbeat that is handled too late.
+// setLeader has the effect of a message from the leader that leaves the node a candidate.
 func setLeader(r *raft.Raft, leader raft.ServerAddress) {
 	lock := (*sync.RWMutex)(RaftField(r, "leaderLock"))
 	lock.Lock()

@@ -78,7 +78,7 @@ type Engine struct {
 func New(o Options) *Engine {
 	o.TrailingLogs = cmp.Or(o.TrailingLogs, defaultTrailingLogs)
 	e := &Engine{opts: o, snapshots: NewMutex()}
-	e.backoff.StableStore, e.backoff.engine = o.Store.Stable(), e
+	e.backoff.StableStore, e.backoff.engine = monotonicTerm{o.Store.Stable(), o.Fatal}, e
 	return e
 }
 
@@ -87,7 +87,7 @@ func New(o Options) *Engine {
 func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transport, bootstrap *raft.Configuration) error {
 	store, clustered := e.opts.Store, newTransport != nil
 	config := e.config(clustered)
-	log, stable := store.Log(), store.Stable()
+	log, stable := store.Log(), e.backoff.StableStore
 	var transport raft.Transport
 	if clustered {
 		transport, stable = newTransport(config.Logger), &e.backoff
@@ -101,8 +101,8 @@ func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transp
 		return clustered && e.opts.Durable && r != nil && r.State() == raft.Leader
 	})
 	log = e.log
-	if err := dropCoveredLog(log, store.Snapshots()); err != nil {
-		return fmt.Errorf("remove log entries covered by a snapshot: %w", err)
+	if err := dropSupersededLog(log, store.Snapshots()); err != nil {
+		return fmt.Errorf("remove the log that a snapshot has superseded: %w", err)
 	}
 	if e.opts.Durable {
 		cached, err := raft.NewLogCache(logCacheEntries, log)
@@ -119,7 +119,6 @@ func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transp
 		}
 	}
 	e.guard = newGuard(e, transport)
-	e.guard.start()
 	r, err := raft.NewRaft(config, fsm, log, stable, store.Snapshots(), e.guard)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), e.guard.Close())
@@ -129,6 +128,7 @@ func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transp
 		e.backoff.resetOnLeader(r)
 	}
 	e.raft.Store(r)
+	e.guard.start()
 	return nil
 }
 

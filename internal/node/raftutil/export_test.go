@@ -10,10 +10,16 @@ const (
 )
 
 var (
-	ErrTwoWriters  = errTwoWriters
-	DropCoveredLog = dropCoveredLog
-	NewParallelLog = newParallelLog
+	ErrTwoWriters     = errTwoWriters
+	DropSupersededLog = dropSupersededLog
+	NewParallelLog    = newParallelLog
 )
+
+func MonotonicTerm(s raft.StableStore, fatal func(error)) raft.StableStore {
+	return monotonicTerm{s, fatal}
+}
+
+func (e *Engine) Guard() *guard { return e.guard }
 
 // DetachedGuard returns a second guard for e, whose messages the test receives instead of Raft.
 func (e *Engine) DetachedGuard() *guard { return newGuard(e, nil) }
@@ -23,7 +29,7 @@ func (g *guard) Pass(rpc raft.RPC)                             { g.pass(rpc) }
 func (g *guard) IsStale(req *raft.InstallSnapshotRequest) bool { return g.isStale(req) }
 
 func (g *guard) TrimCommitted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	return g.trimCommitted(req)
+	return g.trimCommitted(capAtVerified(req))
 }
 
 func (l *parallelLog) AwaitSynced(index uint64) error { return l.awaitSynced(index) }

@@ -1,32 +1,55 @@
 package raftutil
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// guard is a raft.Transport that sits between the network and Raft, and works around bugs in
-// hashicorp/raft v1.7.3. Each workaround is explained at its method:
-//   - InstallSnapshot: isStale, and the snapshot lock in pass.
-//   - AppendEntries: trimCommitted and phantomEntry when receiving, awaitNewConfiguration when
-//     sending.
-//   - RequestVote: clearStaleLeader and hideCandidate.
-//   - Heartbeats: SetHeartbeatHandler.
+// guard is a raft.Transport that sits between the network and Raft. It enforces the rules of the
+// Raft paper (figures 2 and 13) where hashicorp/raft v1.7.3 does not. Each workaround is explained
+// at its function:
+//   - Heartbeats: heartbeat.go.
+//   - AppendEntries: capAtVerified, trimCommitted, phantomEntry and staysCandidate when receiving;
+//     checkTerm, checkResponder and awaitNewConfiguration when sending.
+//   - InstallSnapshot: isStale, followerOnly, and the snapshot lock in handle when receiving;
+//     checkTerm when sending.
+//   - RequestVote: clearStaleLeader and hideCandidate when receiving; checkResponder when sending.
 //
-// Incoming messages other than heartbeats reach Raft one at a time, each after the previous one has
-// been handled. So the guard always decides on Raft's current commit index and log.
+// These goroutines write Raft's state:
+//
+//	Goroutine               Term, vote  Role  Commit index  Log
+//	Engine.Start            yes         yes   no            bootstraps; drops a superseded log
+//	Raft's main loop        yes         yes   yes           appends, truncates, installs snapshots
+//	Raft's snapshot loop    no          no    no            removes applied entries
+//	parallelLog.write       no          no    no            writes what the main loop has appended
+//	Engine.Shutdown         no          yes   no            no
+//	Apply, single server    no          no    no            appends, once the main loop must not
+//	SaveSnapshot, the same  no          no    no            removes applied entries
+//
+// Start finishes its writes before the other goroutines exist, and Shutdown only sets the final
+// role. Raft's replication goroutines, one for each follower and term, read the log and record
+// acknowledgements, from which the main loop takes the commit index. Its heartbeat handler would
+// write the term and the role from any connection's goroutine, and is never installed.
+//
+// Incoming messages reach the main loop one at a time, each after the previous one has been handled.
+// A follower's commit index and log therefore cannot change between the guard's decision and Raft's.
+// Its role can, because the main loop has timers.
 type guard struct {
 	raft.Transport
-	engine     *Engine
-	out        chan raft.RPC // to Raft
-	closed     chan struct{}
-	closeOnce  sync.Once
-	passing    Mutex // held while Raft handles a message
-	heartbeats gate
+	engine    *Engine
+	out       chan raft.RPC // to Raft
+	closed    chan struct{}
+	closeOnce sync.Once
+	passing   Mutex // held while Raft handles a message
+
+	lastHeartbeat atomic.Pointer[time.Time] // when the guard last responded to one itself
 
 	hint   atomic.Pointer[CommitHint] // the one with the highest index
 	hinted chan struct{}              // signals that hint has changed
@@ -44,8 +67,10 @@ func newGuard(e *Engine, t raft.Transport) *guard {
 	}
 }
 
-// start passes incoming messages to Raft until the guard is closed.
+// start passes incoming messages to Raft until the guard is closed. The engine must have its Raft
+// instance, without which the guard could not judge them.
 func (g *guard) start() {
+	g.Transport.SetHeartbeatHandler(g.heartbeat)
 	if t, ok := g.Transport.(*entryTransport); ok {
 		go t.serve(g.pass)
 	}
@@ -70,6 +95,16 @@ func (g *guard) Consumer() <-chan raft.RPC { return g.out }
 
 // pass hands an incoming message to Raft and returns when it has been responded to.
 func (g *guard) pass(rpc raft.RPC) {
+	resp := g.handle(rpc)
+	if rpc.Reader != nil && resp.Error == nil {
+		// A snapshot that was not installed is still arriving. Heartbeats reach Raft meanwhile.
+		_, resp.Error = io.Copy(io.Discard, rpc.Reader)
+	}
+	rpc.RespChan <- resp
+}
+
+// handle returns the response to an incoming message.
+func (g *guard) handle(rpc raft.RPC) raft.RPCResponse {
 	g.passing.Lock()
 	defer g.passing.Unlock()
 	switch req := rpc.Command.(type) {
@@ -80,13 +115,15 @@ func (g *guard) pass(rpc raft.RPC) {
 		// that never had them. So the request fails, and the leader retries.
 		stale := g.isStale(req)
 		if stale || !g.engine.snapshots.tryLock() {
-			_, err := io.Copy(io.Discard, rpc.Reader)
-			rpc.Respond(&raft.InstallSnapshotResponse{Term: req.Term, Success: stale && err == nil}, err)
-			return
+			return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: req.Term, Success: stale}}
 		}
 		defer g.engine.snapshots.Unlock()
+		rpc.Reader = &followerOnly{Reader: rpc.Reader, raft: g.engine.Raft()}
 	case *raft.AppendEntriesRequest:
-		req = g.trimCommitted(req)
+		if len(req.Entries) > 0 && g.staysCandidate(req.Term) {
+			return raft.RPCResponse{Response: &raft.AppendEntriesResponse{}, Error: errCandidate}
+		}
+		req = g.trimCommitted(capAtVerified(req))
 		rpc.Command = req
 		g.engine.log.phantom.Store(g.phantomEntry(req))
 		defer g.engine.log.phantom.Store(0)
@@ -94,8 +131,9 @@ func (g *guard) pass(rpc raft.RPC) {
 		g.clearStaleLeader()
 		rpc.Command = g.hideCandidate(req)
 	}
-	rpc.RespChan <- g.exchange(rpc)
+	resp := g.exchange(rpc)
 	g.applyHint() // the hinted entry may have just arrived
+	return resp
 }
 
 // exchange sends a message to Raft's main loop and waits for the response.
@@ -122,7 +160,7 @@ func (g *guard) exchange(rpc raft.RPC) raft.RPCResponse {
 // another. Raft would install it, discard entries that it has acknowledged, and panic on the gap.
 func (g *guard) isStale(req *raft.InstallSnapshotRequest) bool {
 	r, log := g.engine.Raft(), g.engine.log
-	if r == nil || req.Term < r.CurrentTerm() {
+	if req.Term < r.CurrentTerm() {
 		return false
 	}
 	if req.LastLogIndex <= max(r.CommitIndex(), r.AppliedIndex()) {
@@ -141,13 +179,26 @@ func (g *guard) isStale(req *raft.InstallSnapshotRequest) bool {
 // request, and the leader would resend the snapshot forever.
 func (g *guard) phantomEntry(req *raft.AppendEntriesRequest) uint64 {
 	r := g.engine.Raft()
-	if r == nil || len(req.Entries) == 0 || req.Entries[0].Index > r.LastIndex() {
+	if len(req.Entries) == 0 || req.Entries[0].Index > r.LastIndex() {
 		return 0
 	}
 	if last, err := g.engine.log.LastIndex(); err != nil || last >= req.Entries[0].Index {
 		return 0
 	}
 	return req.Entries[0].Index
+}
+
+// capAtVerified returns req, or a copy whose commit index does not pass the last entry that req
+// proves to be the leader's (Raft paper, figure 2). Raft would commit up to its own last entry, which
+// on a former leader may be one that was never replicated.
+func capAtVerified(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	verified := req.PrevLogEntry + uint64(len(req.Entries))
+	if req.LeaderCommitIndex <= verified {
+		return req
+	}
+	capped := *req
+	capped.LeaderCommitIndex = verified
+	return &capped
 }
 
 // trimCommitted removes the entries that this node has committed from a request whose previous
@@ -159,7 +210,7 @@ func (g *guard) phantomEntry(req *raft.AppendEntriesRequest) uint64 {
 // paper, section 5.4), so the consistency check is unnecessary.
 func (g *guard) trimCommitted(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	r := g.engine.Raft()
-	if r == nil || req.PrevLogEntry == 0 || req.Term < r.CurrentTerm() {
+	if req.PrevLogEntry == 0 || req.Term < r.CurrentTerm() {
 		return req
 	}
 	committed := max(r.CommitIndex(), r.AppliedIndex())
@@ -171,26 +222,7 @@ func (g *guard) trimCommitted(req *raft.AppendEntriesRequest) *raft.AppendEntrie
 	for len(trimmed.Entries) > 0 && trimmed.Entries[0].Index <= committed {
 		trimmed.Entries = trimmed.Entries[1:]
 	}
-	// The commit index must not pass the last entry that is known to match the leader's.
-	matched := committed
-	if n := len(trimmed.Entries); n > 0 {
-		matched = trimmed.Entries[n-1].Index
-	}
-	trimmed.LeaderCommitIndex = min(trimmed.LeaderCommitIndex, matched)
 	return &trimmed
-}
-
-// SetHeartbeatHandler passes heartbeats to Raft only until the guard is closed. Raft handles them
-// even after shutdown, and panics if one makes it write its term to a closed store.
-func (g *guard) SetHeartbeatHandler(handle func(raft.RPC)) {
-	g.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if !g.heartbeats.enter() {
-			rpc.Respond(nil, raft.ErrTransportShutdown)
-			return
-		}
-		defer g.heartbeats.leave()
-		handle(rpc)
-	})
 }
 
 // AppendEntries implements raft.Transport.
@@ -199,10 +231,38 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 	if err != nil {
 		return err
 	}
+	if err := g.checkTerm(req.Term); err != nil {
+		return err
+	}
 	if slices.ContainsFunc(req.Entries, isConfiguration) {
 		g.awaitNewConfiguration()
 	}
-	return g.Transport.AppendEntries(id, to, g.engine.log.capCommitIndex(req), resp)
+	if err := g.Transport.AppendEntries(id, to, g.engine.log.capCommitIndex(req), resp); err != nil {
+		return err
+	}
+	return checkResponder(id, resp.RPCHeader)
+}
+
+var errDeposed = errors.New("the term of the request has ended")
+
+// checkTerm fails if this node has left the term of a request that Raft has built. Raft's
+// replication goroutines outlive their term, and go on reading a log that the next leader rewrites.
+// The term rises before the log changes, so a request that passes has only this leader's entries.
+func (g *guard) checkTerm(term uint64) error {
+	if r := g.engine.Raft(); r != nil && r.CurrentTerm() != term {
+		return errDeposed
+	}
+	return nil
+}
+
+// checkResponder fails if a response is from another server than id. Raft credits it to whichever
+// member it expected at the address, so a node that has taken over another member's address would
+// count twice towards a quorum.
+func checkResponder(id raft.ServerID, response raft.RPCHeader) error {
+	if len(response.ID) > 0 && string(response.ID) != string(id) {
+		return fmt.Errorf("server %s responds at the address of server %s", response.ID, id)
+	}
+	return nil
 }
 
 func isConfiguration(entry *raft.Log) bool { return entry.Type == raft.LogConfiguration }
@@ -225,11 +285,9 @@ func (g *guard) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.A
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// Close stops passing messages, waits for heartbeats in progress, and closes the transport. Raft
-// also calls it at shutdown.
+// Close stops passing messages and closes the transport. Raft also calls it at shutdown.
 func (g *guard) Close() error {
 	g.closeOnce.Do(func() { close(g.closed) })
-	g.heartbeats.close()
 	if c, ok := g.Transport.(raft.WithClose); ok {
 		return c.Close()
 	}

@@ -110,7 +110,7 @@ func TestTrimCommitted(t *testing.T) {
 			"only in the snapshot":                     {first - 2, last, term, last + 9, true, 0, last},
 			"only in the snapshot, with new entries":   {first - 1, last + 2, term, last + 9, true, 2, last + 2},
 			"only in the snapshot, lower commit index": {first - 2, last + 2, term, last - 1, true, 2, last - 1},
-			"without entries":                          {first - 1, first - 1, term, last, true, 0, last},
+			"without entries":                          {first - 1, first - 1, term, last, true, 0, first - 1},
 			"of a new term":                            {first - 1, last + 1, term + 1, last, true, 1, last},
 			"of an old term":                           {first - 1, last + 1, term - 1, last, false, 0, 0},
 			"in the log":                               {first, last + 1, term, last, false, 0, 0},

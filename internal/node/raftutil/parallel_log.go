@@ -25,7 +25,7 @@ import (
 // covers single servers, which have no follower to overlap with.
 type parallelLog struct {
 	raft.LogStore
-	isLeader func() bool // called on Raft's main goroutine, the only one that makes a node leader
+	isLeader func() bool // called on Raft's main goroutine, the only one that changes the role
 
 	firstPending atomic.Uint64 // index of the first entry not yet on disk; 0 if none
 	// The index of a removed entry for which GetLog returns a placeholder with term 0, or 0. Raft

@@ -1,6 +1,10 @@
 package raftutil
 
-import "github.com/hashicorp/raft"
+import (
+	"errors"
+
+	"github.com/hashicorp/raft"
+)
 
 // The stable store key and the term that raft.BootstrapCluster writes. Elections use later terms.
 const (
@@ -31,15 +35,21 @@ func (e *Engine) HasState() (bool, error) {
 	return false, store.Stable().SetUint64([]byte(keyCurrentTerm), 0)
 }
 
-// dropCoveredLog completes a snapshot installation that was interrupted before the old log was
-// removed. Raft v1.7.3 would append after the snapshot, and the log store rejects the gap.
-func dropCoveredLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
+// dropSupersededLog completes a snapshot installation that was interrupted before the old log was
+// removed (Raft paper, figure 13). If that log ends before the snapshot, Raft would append after the
+// snapshot, and the log store rejects the gap. If it conflicts with the snapshot, Raft would reject
+// the entries that follow the snapshot (hashicorp/raft issue 697).
+func dropSupersededLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 	last, err := log.LastIndex()
 	if err != nil || last == 0 {
 		return err
 	}
 	metas, err := snapshots.List() // newest first
-	if err != nil || len(metas) == 0 || metas[0].Index <= last {
+	if err != nil || len(metas) == 0 {
+		return err
+	}
+	conflicts, err := ConflictsWithSnapshot(log.GetLog, metas[0].Index, metas[0].Term)
+	if err != nil || !conflicts && metas[0].Index <= last {
 		return err
 	}
 	first, err := log.FirstIndex()
@@ -47,4 +57,15 @@ func dropCoveredLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 		return err
 	}
 	return log.DeleteRange(first, last)
+}
+
+// ConflictsWithSnapshot reports whether a log has another entry at the index at which a snapshot
+// ends. Its later entries were then never committed, and do not continue that snapshot.
+func ConflictsWithSnapshot(getLog func(uint64, *raft.Log) error, index, term uint64) (bool, error) {
+	var entry raft.Log
+	err := getLog(index, &entry)
+	if errors.Is(err, raft.ErrLogNotFound) {
+		return false, nil
+	}
+	return err == nil && entry.Term != term, err
 }

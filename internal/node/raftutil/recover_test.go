@@ -49,7 +49,7 @@ func TestHasState(t *testing.T) {
 		}, true},
 		"the first term and a snapshot": {func(t *testing.T, s *storage.Store) {
 			setTerm(raftutil.BootstrapTerm)(t, s)
-			storeSnapshot(t, s, 1)
+			storeSnapshot(t, s, 1, 1)
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,10 +96,10 @@ func storeEntry(t *testing.T, s *storage.Store, index uint64) {
 	}
 }
 
-func storeSnapshot(t *testing.T, s *storage.Store, index uint64) {
+func storeSnapshot(t *testing.T, s *storage.Store, index, term uint64) {
 	t.Helper()
 	_, transport := raft.NewInmemTransport("")
-	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 1, transport)
+	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, index, term, raft.Configuration{}, 1, transport)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,28 +109,28 @@ func storeSnapshot(t *testing.T, s *storage.Store, index uint64) {
 }
 
 // A crash between installing a snapshot and removing the old log leaves a log that ends before the
-// snapshot. Such a log is dropped, and one that reaches the snapshot is kept.
-func TestDropCoveredLog(t *testing.T) {
+// snapshot, or conflicts with it. Such a log is dropped, and one that continues the snapshot is kept.
+func TestDropSupersededLog(t *testing.T) {
 	for _, c := range []struct {
-		snapshot uint64
-		kept     bool
-	}{{0, true}, {5, true}, {10, true}, {11, false}, {30, false}} {
+		snapshot, term uint64
+		kept           bool
+	}{{0, 1, true}, {5, 1, true}, {10, 1, true}, {11, 1, false}, {30, 1, false}, {5, 2, false}, {10, 2, false}} {
 		s := OpenStore(t, t.TempDir())
 		for i := range uint64(10) {
 			storeEntry(t, s, i+1)
 		}
 		if c.snapshot > 0 {
-			storeSnapshot(t, s, c.snapshot)
+			storeSnapshot(t, s, c.snapshot, c.term)
 		}
-		if err := raftutil.DropCoveredLog(s.Log(), s.Snapshots()); err != nil {
+		if err := raftutil.DropSupersededLog(s.Log(), s.Snapshots()); err != nil {
 			t.Fatal(err)
 		}
 		last, err := s.Log().LastIndex()
 		if err != nil || (last == 10) != c.kept {
-			t.Errorf("snapshot %d: the log ends at %d, %v", c.snapshot, last, err)
+			t.Errorf("snapshot %d of term %d: the log ends at %d, %v", c.snapshot, c.term, last, err)
 		}
-		if err := s.Log().StoreLog(&raft.Log{Index: max(10, c.snapshot) + 1, Term: 2, Type: raft.LogNoop}); err != nil {
-			t.Errorf("snapshot %d: what comes next: %v", c.snapshot, err)
+		if err := s.Log().StoreLog(&raft.Log{Index: max(last, c.snapshot) + 1, Term: 2, Type: raft.LogNoop}); err != nil {
+			t.Errorf("snapshot %d of term %d: what comes next: %v", c.snapshot, c.term, err)
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)

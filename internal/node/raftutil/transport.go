@@ -41,8 +41,9 @@ type entryTransport struct {
 // entryConn is a connection from a leader to a follower.
 type entryConn struct {
 	net.Conn
-	in  decoder
-	buf []byte
+	follower []byte // its server ID, which the responses omit
+	in       decoder
+	buf      []byte
 }
 
 // ClosableTransport is a Raft transport that must be closed.
@@ -61,7 +62,7 @@ func NewTransport(p *peer.Peer, logger hclog.Logger) ClosableTransport {
 	return &entryTransport{NetworkTransport: t, peer: p, layer: p.EntriesLayer(), idle: map[raft.ServerAddress]*entryConn{}}
 }
 
-// isHeartbeat reports whether Raft's transport would handle req on its heartbeat fast path.
+// isHeartbeat reports whether Raft's transport would pass req to its heartbeat handler.
 func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return len(req.Entries) == 0 && req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && req.LeaderCommitIndex == 0
 }
@@ -80,7 +81,8 @@ func (t *entryTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		if err != nil {
 			return err
 		}
-		c = &entryConn{Conn: conn, in: decoder{in: bufio.NewReader(conn)}}
+		remote := peer.RemoteIdentity(conn)
+		c = &entryConn{Conn: conn, follower: []byte(ServerID(remote.Name, remote.Instance)), in: decoder{in: bufio.NewReader(conn)}}
 	}
 	err := c.roundTrip(req, resp)
 	if remote := (*peer.RemoteError)(nil); err != nil && !errors.As(err, &remote) {
@@ -103,6 +105,7 @@ func (c *entryConn) roundTrip(req *raft.AppendEntriesRequest, resp *raft.AppendE
 	if err != nil {
 		return err
 	}
+	resp.ID = c.follower
 	return c.in.response(resp)
 }
 
