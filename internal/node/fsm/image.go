@@ -74,7 +74,11 @@ func readView(v *storage.View, serverVersion string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	for last := v.LastIndex(); index < last; {
+	superseded, err := raftutil.ConflictsWithSnapshot(v.GetLog, index, term)
+	if err != nil {
+		return nil, fmt.Errorf("read log entry %d: %w", index, err)
+	}
+	for last := v.LastIndex(); index < last && !superseded; {
 		var entry raft.Log
 		if err := v.GetLog(index+1, &entry); err != nil {
 			return nil, fmt.Errorf("read log entry %d: %w", index+1, err)
@@ -83,7 +87,7 @@ func readView(v *storage.View, serverVersion string) (*Image, error) {
 		if entry.Type != raft.LogCommand {
 			continue
 		}
-		if err, failed := f.Apply(&entry).(error); failed {
+		if err, failed := f.Apply(&entry).(error); failed && !errors.Is(err, ErrVoidEntry) {
 			return nil, err
 		}
 	}

@@ -58,35 +58,78 @@ func TestReadDir(t *testing.T) {
 	}
 }
 
-// The last entries in a follower's log may be committed without the follower knowing.
+// The last entries in a follower's log may be committed without the follower knowing. ReadDir
+// treats them as a running node would.
 func TestReadDirAppliesUncommittedTail(t *testing.T) {
-	dir := t.TempDir()
+	for name, c := range map[string]struct {
+		builtIn uint64
+		holds   int
+	}{"an ordinary entry": {9, 2}, "a void entry": {8, 1}} {
+		dir, s := stoppedWithOneLease(t)
+		index := appendAcquire(t, s, c.builtIn, 9)
+		if h := closeAndRead(t, s, dir); h.Index != index || h.Term != 9 || h.Holds != c.holds || h.LastToken != uint64(c.holds) {
+			t.Errorf("%s: got %+v", name, h)
+		}
+	}
+}
+
+// A crash during the installation of a snapshot can leave a former leader's log behind it.
+func TestReadDirIgnoresLogThatConflictsWithSnapshot(t *testing.T) {
+	dir, s := stoppedWithOneLease(t)
+	index := appendAcquire(t, s, 8, 8)
+	appendAcquire(t, s, 8, 8)
+	sink, err := s.Snapshots().Create(raft.SnapshotVersionMax, index, 9, raft.Configuration{}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	empty, _, _ := fsm.New(fsm.Options{}).BeginSnapshot()
+	if err := empty.Persist(sink); err != nil {
+		t.Fatal(err)
+	}
+	if h := closeAndRead(t, s, dir); h.Index != index || h.Term != 9 || h.Holds != 0 {
+		t.Errorf("got %+v, want the empty snapshot at index %d", h, index)
+	}
+}
+
+func stoppedWithOneLease(t *testing.T) (dir string, s *storage.Store) {
+	t.Helper()
+	dir = t.TempDir()
 	n := Open(t, dir)
 	MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s := OpenStore(t, dir)
+	return dir, OpenStore(t, dir)
+}
+
+// appendAcquire appends an acquire that was built in one term and stored in another, and returns its
+// index.
+func appendAcquire(t *testing.T, s *storage.Store, builtIn, storedIn uint64) uint64 {
+	t.Helper()
 	last, err := s.Log().LastIndex()
 	if err != nil {
 		t.Fatal(err)
 	}
-	entry := &command.Entry{Version: command.Version, Term: 9, Commands: []*command.Command{command.FromAcquire(AcquireCmd("tail", "z", 0))}}
-	data, err := proto.Marshal(entry)
+	data, err := proto.Marshal(&command.Entry{Version: command.Version, Term: builtIn, Commands: []*command.Command{TryLockCmd("tail")}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = s.Log().StoreLogs([]*raft.Log{{Index: last + 1, Term: 9, Type: raft.LogCommand, Data: data}})
-	if err = errors.Join(err, s.Close()); err != nil {
+	if err := s.Log().StoreLog(&raft.Log{Index: last + 1, Term: storedIn, Type: raft.LogCommand, Data: data}); err != nil {
+		t.Fatal(err)
+	}
+	return last + 1
+}
+
+func closeAndRead(t *testing.T, s *storage.Store, dir string) backup.Header {
+	t.Helper()
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	i, err := node.ReadDir(dir, nil, "v")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h := i.Header(); h.Index != last+1 || h.Term != 9 || h.Holds != 2 || h.LastToken != 2 {
-		t.Errorf("got %+v", h)
-	}
+	return i.Header()
 }
 
 func TestReadDirWithoutLogFails(t *testing.T) {
