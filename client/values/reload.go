@@ -20,7 +20,8 @@ type Reloader[T any] struct {
 	load   func() (T, error)
 	report func(error)
 
-	mu      sync.Mutex // guards the fields below; held while the files are read
+	mu      sync.Mutex                  // guards the fields below; held while the files are read
+	accept  func(current, next T) error // may be nil
 	value   T
 	loaded  digest // of the files that value comes from
 	failed  digest // of the files that last failed to load; zero if they have changed since
@@ -57,19 +58,43 @@ func (r *Reloader[T]) Current() T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.checked) >= ReloadInterval {
-		r.checked = time.Now()
 		r.checkLocked()
 	}
 	return r.value
 }
 
+// Check is like [Reloader.Current], but checks the files however recent the last check was.
+func (r *Reloader[T]) Check() T {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.checkLocked()
+	return r.value
+}
+
+// AcceptIf makes a reload fail if accept returns an error. As with an invalid file, the current
+// value stays in use, and each later check tries again. accept must not call the Reloader.
+func (r *Reloader[T]) AcceptIf(accept func(current, next T) error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.accept = accept
+}
+
+func (r *Reloader[T]) loadLocked() (T, error) {
+	value, err := r.load()
+	if err == nil && r.accept != nil {
+		err = r.accept(r.value, value)
+	}
+	return value, err
+}
+
 func (r *Reloader[T]) checkLocked() {
+	r.checked = time.Now()
 	now := r.digest()
 	if now == r.loaded {
 		r.failed = digest{}
 		return
 	}
-	value, err := r.load()
+	value, err := r.loadLocked()
 	switch {
 	case r.digest() != now: // value may mix two versions, so leave it to the next check
 	case err == nil:
@@ -86,7 +111,7 @@ func (r *Reloader[T]) Reload() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.digest()
-	value, err := r.load()
+	value, err := r.loadLocked()
 	if err == nil {
 		r.value, r.loaded = value, now
 	}
