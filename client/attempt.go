@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -36,6 +37,8 @@ type request struct {
 	once bool
 	// events means that the response is an event stream.
 	events bool
+	// singleUse means that the connection that carries the request takes no further ones.
+	singleUse bool
 }
 
 // response is a 2xx response.
@@ -50,6 +53,7 @@ type response struct {
 type attempt struct {
 	to      *endpoint
 	sent    instant
+	bearer  string // the API key at that instant
 	cancel  context.CancelFunc
 	stalled bool // the attempt has timed out, but a late response still counts
 	// out is set before any part of the request can be sent. If the transport does not report that
@@ -57,6 +61,10 @@ type attempt struct {
 	out   atomic.Bool
 	ended chan struct{} // closed when the attempt has finished
 	got   response      // storage for the response, to save an allocation
+}
+
+func (c *Client) newAttempt(to *endpoint) *attempt {
+	return &attempt{to: to, sent: c.clock.now(), bearer: c.config.bearer()}
 }
 
 // attemptResult is the outcome of an attempt. Exactly one of response, problem and err is set.
@@ -72,12 +80,12 @@ const maxResponse = 64 << 20
 
 // try sends r to one endpoint, once.
 func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult {
-	if bearer := c.config.bearer(); a.to.conns.canSend(r, bearer) {
+	if a.to.conns.canSend(r, a.bearer) {
 		switch l, err := a.to.conns.get(ctx); {
 		case err == nil:
 			stop := l.closeOn(ctx)
 			a.out.Store(true)
-			if got := a.readResponse(l, r, time.Time{}, l.send(r, bearer), stop); !errors.Is(got.err, errConnectionLimit) {
+			if got := a.readResponse(l, r, time.Time{}, l.send(r, a.bearer), stop); !errors.Is(got.err, errConnectionLimit) {
 				return got
 			}
 		case !errors.Is(err, errUseNetHTTP):
@@ -151,6 +159,7 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 	if err != nil {
 		return nil, err
 	}
+	req.Close = r.singleUse
 	req.Header.Set("User-Agent", userAgent)
 	if r.body != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -164,7 +173,7 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 	for name, value := range r.header {
 		req.Header[name] = []string{value} // not canonicalized; see Session.number
 	}
-	resp, err := c.http.Do(req)
+	resp, err := cmp.Or(to.http, c.http).Do(req)
 	if err != nil {
 		return nil, err
 	}

@@ -46,6 +46,8 @@ type call struct {
 	maybeApplied bool       // a finished attempt may have taken effect
 	over         instant    // when the call gives up
 	failed       failures
+	reauth       reauthenticator
+	metSilence   bool // an attempt has timed out
 }
 
 // do sends r until a server gives a final response, the retry timeout expires or ctx is done, in
@@ -82,7 +84,7 @@ func (k *call) tryInline(ctx context.Context, by instant) (done bool, res result
 		return false, result{}
 	}
 	a := &k.first
-	a.to, a.sent = to, k.client.clock.now()
+	a.to, a.sent, a.bearer = to, k.client.clock.now(), bearer
 	a.out.Store(true)
 	by = min(by, k.over, a.sent.add(k.request.serverWait+k.tryTimeout()))
 	limit := time.Now().Add(by.sub(a.sent))
@@ -126,7 +128,6 @@ func (k *call) run(ctx context.Context) result {
 			return k.ended(ctx)
 		case <-deadline.C:
 			for _, a := range k.open {
-				k.client.dropIdle(a.to)
 				k.timedOut(a)
 			}
 			return k.giveUp()
@@ -182,7 +183,7 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	why := got.err
 	if why != nil {
 		if a.mayHaveArrived(why) { // a failure to connect says nothing about the open connections
-			k.client.dropIdle(a.to)
+			k.client.replaceConnections(a.to, a.sent)
 		}
 		k.maybeApplied = k.maybeApplied || a.mayHaveArrived(why)
 	} else {
@@ -190,7 +191,7 @@ func (k *call) receive(got attemptResult) (bool, result) {
 		k.maybeApplied = k.maybeApplied || got.problem.mayHaveApplied()
 	}
 	switch {
-	case !k.failed.add(a.to, k.client.config.explainWithheld(why)):
+	case k.reauth.shouldRetry(k.client, a, why), !k.failed.add(a.to, k.client.config.explainCredentials(why)):
 		return false, result{}
 	case got.problem == nil:
 		return true, k.giveUp()
@@ -320,10 +321,16 @@ func (k *call) launch(to *endpoint) {
 			k.cancelled, k.maybeApplied = k.cancelled[1:], true
 		}
 	}
-	a := &attempt{to: to, sent: k.client.clock.now()}
+	a, r := k.client.newAttempt(to), k.request
+	if k.metSilence && to.transport == nil {
+		// The busy HTTP/2 connections of the application's client cannot be replaced. This retry may
+		// get the silent one again, but it is the last request that does.
+		r = new(*r)
+		r.singleUse = true
+	}
 	a.out.Store(!k.client.traced)
 	k.open = append(k.open, a)
-	k.background(a, func(ctx context.Context) attemptResult { return k.client.try(ctx, k.request, a) })
+	k.background(a, func(ctx context.Context) attemptResult { return k.client.try(ctx, r, a) })
 }
 
 // background runs an attempt in a new goroutine.
@@ -347,9 +354,8 @@ func (k *call) background(a *attempt, try func(ctx context.Context) attemptResul
 // stall marks the newest attempt as timed out, but leaves it open.
 func (k *call) stall() {
 	newest := k.open[len(k.open)-1]
-	newest.stalled = true
+	newest.stalled, k.metSilence = true, true
 	k.client.balancer.stalled(newest.to)
-	k.client.dropIdle(newest.to)
 	k.client.log.Debug("doubledutch client: endpoint timed out; trying another", "endpoint", newest.to.base)
 	k.timedOut(newest)
 	// The last attempts before a deadline have too little time to show that a denial is over.
@@ -361,6 +367,9 @@ func (k *call) stall() {
 // timedOut records that a has had no response in time. An earlier error response of the same
 // endpoint stays, because it explains more than a last attempt that had little time left.
 func (k *call) timedOut(a *attempt) {
+	if a.mayHaveArrived(nil) { // a slow handshake says nothing about the open connections
+		k.client.replaceConnections(a.to, a.sent)
+	}
 	if _, responded := errors.AsType[*Problem](k.failed.latest[a.to]); !responded {
 		k.failed.set(a.to, explain(a.to.base, errTimeout))
 	}

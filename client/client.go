@@ -2,12 +2,10 @@ package client
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,7 +19,7 @@ import (
 // reuse it.
 type Client struct {
 	config   config
-	http     *http.Client
+	http     *http.Client // the application's HTTP client, or nil
 	clock    *clock
 	balancer *balancer
 	log      *slog.Logger
@@ -43,8 +41,6 @@ type Client struct {
 
 	// contacted means that a DoubleDutch server has responded, so the addresses are not all wrong.
 	contacted atomic.Bool
-
-	idle func() // closes the client's own connections
 
 	mu         sync.Mutex // guards the fields below
 	closed     bool
@@ -98,53 +94,32 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 		clustersKnown: make(chan struct{}), cancels: map[uint64]context.CancelCauseFunc{},
 	}
 	c.balancer = newBalancer(servers, c.clock)
-	source := cfg.tlsSource()
-	c.http, c.idle = httpClient(&cfg, source)
 	if c.traced = cfg.http == nil; c.traced {
-		c.idle = c.balancer.connect(source, c.idle)
+		c.balancer.connect(cfg.tlsSource())
+	} else {
+		c.http = withoutRedirects(*cfg.http)
 	}
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	c.closing, c.stop = context.WithCancelCause(c.ctx)
 	return c, nil
 }
 
-// httpClient returns the HTTP client to use, and a function that closes its idle connections.
-func httpClient(cfg *config, source tlsSource) (*http.Client, func()) {
-	h, idle := &http.Client{}, func() {}
-	if cfg.http != nil {
-		copied := *cfg.http
-		h = &copied
-	} else {
-		t := newReloadingTransport(source)
-		h.Transport, idle = t, t.CloseIdleConnections
-	}
+func withoutRedirects(h http.Client) *http.Client {
 	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return h, idle
+	return &h
 }
 
-func transport(cfg *tls.Config) *http.Transport {
-	t := &http.Transport{
-		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           (&net.Dialer{Timeout: DefaultPatience, KeepAlive: DefaultTryTimeout}).DialContext,
-		TLSClientConfig:       cfg.Clone(), // net/http modifies it
-		TLSHandshakeTimeout:   handshakeTimeout,
-		ForceAttemptHTTP2:     true,
-		MaxIdleConnsPerHost:   64,
-		IdleConnTimeout:       45 * time.Second, // the server closes idle connections after 60 s
-		ExpectContinueTimeout: time.Second,
-		// Cancelling a request does not close its HTTP/2 connection, so pings must detect a dead
-		// one.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: DefaultTryTimeout, PingTimeout: DefaultTryTimeout},
+// replaceConnections makes later requests to an endpoint use new connections, after a request that
+// was sent at the given instant has met silence, a broken connection or a 401. A load balancer that
+// has dropped one connection has usually dropped them all, and finding that out one retry at a time
+// could outlast a lease.
+func (c *Client) replaceConnections(e *endpoint, sent instant) {
+	if e.transport == nil {
+		c.http.CloseIdleConnections()
+		return
 	}
-	return t
-}
-
-// dropIdle closes the idle connections to an endpoint after a timeout or a broken connection. A
-// load balancer that has dropped one pooled connection has usually dropped them all, and finding
-// that out one retry at a time could outlast a lease. For net/http this affects all endpoints.
-func (c *Client) dropIdle(e *endpoint) {
 	e.conns.dropIdle()
-	c.http.CloseIdleConnections()
+	e.transport.retire(sent)
 }
 
 func defaultOwner() string {
@@ -185,7 +160,7 @@ func (c *Client) Close() error {
 	enough.Stop()
 	c.end(ErrClosed)
 	c.running.wait()
-	c.idle()
+	c.balancer.disconnect()
 	return nil
 }
 

@@ -40,7 +40,7 @@ func (c *Client) probeClusters() {
 func (c *Client) fetchClusterID(ctx context.Context, e *endpoint) {
 	ctx, cancel := context.WithTimeout(ctx, clusterProbeTimeout)
 	defer cancel()
-	got := c.try(ctx, &request{method: http.MethodGet, path: "/v1/cluster/id"}, &attempt{to: e, sent: c.clock.now()})
+	got := c.try(ctx, &request{method: http.MethodGet, path: "/v1/cluster/id"}, c.newAttempt(e))
 	var reply struct {
 		ID string `json:"cluster_id"`
 	}

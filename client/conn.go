@@ -225,7 +225,7 @@ func (p *connPool) end() {
 	}
 }
 
-// dropIdle closes all idle connections. The caller also closes net/http's connections.
+// dropIdle closes all idle connections. The caller also replaces net/http's connections.
 func (p *connPool) dropIdle() {
 	if p == nil {
 		return
@@ -348,7 +348,8 @@ func (c *httpConn) receive(r *request, by time.Time) (status int, resp *http.Res
 	if c.conns.yieldToFallback(resp, body) {
 		return 0, nil, nil, false, errConnectionLimit
 	}
-	return resp.StatusCode, resp, body, !resp.Close && len(body) < maxResponse && resp.StatusCode != http.StatusSwitchingProtocols, nil
+	keep = !resp.Close && len(body) < maxResponse && resp.StatusCode != http.StatusSwitchingProtocols && resp.StatusCode != http.StatusUnauthorized
+	return resp.StatusCode, resp, body, keep, nil
 }
 
 // readSimple parses the common case: a 2xx response that is completely buffered. For any other

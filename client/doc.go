@@ -36,6 +36,8 @@
 // timeout ([WithRetryTimeout]) or the time given with [Wait]. At first contact, a wrong scheme, an
 // untrusted certificate or another service at the address fails immediately. Later, the client
 // retries these too: a proxy's own page is neither a success nor a rejection, whatever its status.
+// A new call whose credential or client certificate is rejected fails immediately, unless the
+// credential has changed meanwhile.
 //
 // A waiter keeps its queue position across lost connections, server restarts and leader elections,
 // as long as it reaches some server every few seconds. Like a holder, it outlasts an outage or a

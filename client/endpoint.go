@@ -11,7 +11,11 @@ import (
 // endpoint is one node of the cluster, or a proxy in front of the cluster.
 type endpoint struct {
 	base  string    // scheme://host[:port][/path], without a trailing slash
-	conns *connPool // nil if requests go through net/http
+	conns *connPool // nil if all requests go through net/http
+	// http sends the other requests through transport. Both are nil if the application has supplied
+	// its own HTTP client.
+	http      *http.Client
+	transport *endpointTransport
 
 	// The fields below are guarded by the balancer's mutex.
 	failures   int     // consecutive failures
@@ -41,17 +45,22 @@ func newBalancer(bases []string, clock *clock) *balancer {
 	return b
 }
 
-// connect gives each endpoint a connection pool, where possible. It returns a function that calls
-// end and closes the pools.
-func (b *balancer) connect(source tlsSource, end func()) func() {
+// connect gives each endpoint a transport and, where possible, a connection pool.
+func (b *balancer) connect(source tlsSource) {
 	for _, e := range b.endpoints {
 		e.conns = newConnPool(e.base, source, http.ProxyFromEnvironment)
+		e.transport = &endpointTransport{source: source, clock: b.clock}
+		e.http = withoutRedirects(http.Client{Transport: e.transport})
 	}
-	return func() {
-		end()
-		for _, e := range b.endpoints {
-			e.conns.end()
+}
+
+// disconnect closes the connections of the transports and pools, once their requests have finished.
+func (b *balancer) disconnect() {
+	for _, e := range b.endpoints {
+		if e.transport != nil {
+			e.transport.retire(never)
 		}
+		e.conns.end()
 	}
 }
 

@@ -74,7 +74,7 @@ func subset(some, all []string) bool {
 	})
 }
 
-// withhold records why the environment's credentials are not in use, for explainWithheld.
+// withhold records why the environment's credentials are not in use, for explainCredentials.
 func (c *config) withhold(reason string) {
 	for _, variable := range []string{apiKeyVariable, apiKeyFileVariable} {
 		if os.Getenv(variable) != "" && !c.apiKeyGiven && c.bearer() == "" {
@@ -86,14 +86,17 @@ func (c *config) withhold(reason string) {
 	}
 }
 
-// explainWithheld extends an authentication or certificate error, in place, with the reason why
-// the client did not use the environment's credentials. It returns err.
-func (c *config) explainWithheld(err error) error {
+// explainCredentials extends an authentication or certificate error, in place, with what only the
+// client knows: why it did not use the environment's credentials, or what is wrong with its
+// certificate. It returns err.
+func (c *config) explainCredentials(err error) error {
 	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusUnauthorized {
 		p.Detail += c.keyWithheld
 	}
 	if e, ok := errors.AsType[*noResponseError](err); ok && e.untrusted {
 		e.text += c.caWithheld
+	} else if ok && e.rejectedCertificate {
+		e.text += c.certificateDefect()
 	}
 	return err
 }

@@ -49,8 +49,10 @@ const (
 
 // WithHTTPClient sends all requests through h. Its Timeout must be 0, because a request may wait a
 // long time for a lock; the client applies its own timeouts. Redirects are never followed. The
-// client closes the idle connections of h after a timeout or a connection error, but not in Close.
-// The transport must not limit the number of connections, or renewals can queue behind waits.
+// client closes the idle connections of h after a timeout, a connection error or a 401, but not in
+// Close. The transport must not limit the number of connections, or renewals can queue behind waits.
+// With HTTP/2, enable its pings ([http.HTTP2Config]): the client needs one more retry to leave a
+// silent connection of h than to leave one of its own.
 //
 // Without this option, each request in progress has its own connection. An https endpoint gets at
 // most 64 of those; further requests, and those that have waited for a second, share HTTP/2
@@ -89,8 +91,8 @@ func WithAPIKey(key string) Option {
 }
 
 // WithAPIKeyFile sends the API key or access token in a file. The client rereads the file when its
-// copy is more than a second old, so the key can be rotated while the application runs, as
-// Kubernetes does.
+// copy is more than a second old or has been rejected, so the key can be rotated while the
+// application runs, as Kubernetes does.
 func WithAPIKeyFile(path string) Option {
 	return func(c *config) (err error) {
 		if c.apiKeyFile, err = c.openKeyFile(path); err != nil {

@@ -139,15 +139,26 @@ type streamBody struct {
 // open sends r to one endpoint. The response must start within the given time. The caller must then
 // set the idle timeout.
 func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time.Duration) (*streamBody, error) {
+	var reauth reauthenticator
+	for {
+		a := c.newAttempt(to)
+		if s, err := c.openOnce(ctx, r, a, within); !reauth.shouldRetry(c, a, err) {
+			return s, c.config.explainCredentials(err)
+		}
+	}
+}
+
+func (c *Client) openOnce(ctx context.Context, r *request, a *attempt, within time.Duration) (*streamBody, error) {
+	to := a.to
 	s := &streamBody{from: to}
 	s.ctx, s.end = context.WithCancelCause(ctx)
 	s.alive = time.AfterFunc(within, func() { s.end(errTimeout) })
 	resp, err := c.send(s.ctx, r, to)
 	if err != nil {
 		if ctx.Err() == nil {
-			c.dropIdle(to)
+			c.replaceConnections(to, a.sent)
 		}
-		err = c.config.explainWithheld(s.explain(err))
+		err = s.explain(err)
 		s.end(nil)
 		return nil, err
 	}
@@ -167,7 +178,7 @@ func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time
 	if success {
 		return nil, foreignSuccess(to.base, resp.StatusCode, body)
 	}
-	return nil, c.config.explainWithheld(newProblem(resp, body))
+	return nil, newProblem(resp, body)
 }
 
 // Read fails if no data arrives within the idle timeout. Time between calls does not count.

@@ -128,6 +128,10 @@ func (f *failures) add(e *endpoint, why error) (ends bool) {
 	}
 	c.balancer.failed(e, retryAfter)
 	c.log.Debug("doubledutch client: request to endpoint failed", "endpoint", e.base, "error", why)
+	isNew := f.request.denialTimeout == 0
+	if isNew && c.balancer.all(func(e *endpoint) bool { return isRejectedCertificate(f.latest[e]) }) {
+		return true
+	}
 	// A request that is sent only once has no later attempt that could find the server back.
 	return (f.request.once || !c.contacted.Load()) &&
 		c.balancer.all(func(e *endpoint) bool { return classify(f.latest[e]) == foreign })

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 
@@ -38,6 +37,7 @@ func WithClientCertFiles(certPath, keyPath string) Option {
 		if c.certFiles, err = values.NewReloader(load, c.logReload, certPath, keyPath); err != nil {
 			return fmt.Errorf("doubledutch: %w", err)
 		}
+		c.certFiles.AcceptIf(values.CheckReplacement)
 		return nil
 	}
 }
@@ -97,36 +97,4 @@ func withFiles(base *tls.Config, roots *x509.CertPool, pair *tls.Certificate) *t
 		config.ClientSessionCache = nil // a resumed session would keep the previous certificate
 	}
 	return config
-}
-
-// reloadingTransport is an http.Transport that is replaced when its TLS configuration changes.
-type reloadingTransport struct {
-	source tlsSource
-
-	mu      sync.Mutex // guards the fields below
-	config  *tls.Config
-	current *http.Transport
-}
-
-func newReloadingTransport(source tlsSource) *reloadingTransport {
-	config := source()
-	return &reloadingTransport{source: source, config: config, current: transport(config)}
-}
-
-// RoundTrip implements http.RoundTripper.
-func (t *reloadingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	return t.get().RoundTrip(r)
-}
-
-// CloseIdleConnections is called by http.Client's method of the same name.
-func (t *reloadingTransport) CloseIdleConnections() { t.get().CloseIdleConnections() }
-
-func (t *reloadingTransport) get() *http.Transport {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if config := t.source(); config != t.config {
-		t.current.CloseIdleConnections() // the others finish their requests, and then time out
-		t.config, t.current = config, transport(config)
-	}
-	return t.current
 }

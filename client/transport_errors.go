@@ -24,6 +24,8 @@ type noResponseError struct {
 	permanent bool
 	// untrusted means that the server's certificate failed verification.
 	untrusted bool
+	// rejectedCertificate means that the server did not accept the client's certificate.
+	rejectedCertificate bool
 }
 
 func (e *noResponseError) Error() string { return e.text }
@@ -65,7 +67,10 @@ func explain(base string, err error) *noResponseError {
 		}
 	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate"):
 		// TLS 1.3 reports this after the request was written, but the server has not read it.
-		return &noResponseError{text: fmt.Sprintf("%s rejected the client certificate: %v", base, op.Err), unsent: true}
+		return &noResponseError{
+			text:   fmt.Sprintf("%s rejected the client certificate: %v", base, op.Err),
+			unsent: true, permanent: true, rejectedCertificate: true,
+		}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return &noResponseError{text: "cannot reach " + base + ": is the server running?", unsent: true}
 	case errors.As(err, &op) && isSandboxed(op):
@@ -99,6 +104,10 @@ const noProtocolAlert = "tls: no application protocol"
 
 // http2Response is part of the error from net/http when a server responds with an HTTP/2 frame.
 const http2Response = `malformed HTTP response "\x00\x00`
+
+// http2NotEstablished ends the error from net/http when an HTTP/2 connection closes before its
+// first request.
+const http2NotEstablished = "client conn could not be established"
 
 var errHTTP2Only = errors.New("the server speaks only HTTP/2")
 

@@ -193,6 +193,9 @@ func (w *watcher) follow(ctx context.Context, r request, to *endpoint, yield fun
 	for {
 		line, err := lines.ReadString('\n')
 		if err != nil {
+			if errors.Is(context.Cause(body.ctx), errTimeout) {
+				w.client.replaceConnections(to, w.client.clock.now().add(-streamIdleTimeout))
+			}
 			return err
 		}
 		w.received = true

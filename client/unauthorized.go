@@ -1,0 +1,80 @@
+package client
+
+import (
+	"crypto/x509"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file handles a credential that the server has rejected: with status 401, or in the TLS
+// handshake.
+
+// reauthenticator decides whether one request is sent again after a 401.
+type reauthenticator struct {
+	triedNewHandshake bool
+}
+
+// shouldRetry reports whether err is a 401 that a retry may avoid, because the credential has
+// changed since a was sent. After any 401, it rereads the credentials and replaces the endpoint's
+// connections, which keep the certificate that they were opened with.
+func (r *reauthenticator) shouldRetry(c *Client, a *attempt, err error) bool {
+	if p, ok := errors.AsType[*Problem](err); !ok || p.Status != http.StatusUnauthorized {
+		return false
+	}
+	c.config.checkCredentialFiles()
+	c.replaceConnections(a.to, a.sent)
+	if bearer := c.config.bearer(); bearer != "" {
+		return bearer != a.bearer
+	}
+	// Only a handshake shows which certificate a callback or the application's transport has now.
+	retry := !r.triedNewHandshake && strings.HasPrefix(a.to.base, "https:") && c.config.certificateMayChange()
+	r.triedNewHandshake = true
+	return retry
+}
+
+// checkCredentialFiles looks for changes now, however recent the last check was.
+func (c *config) checkCredentialFiles() {
+	if c.apiKeyFile != nil {
+		c.apiKeyFile.Check()
+	}
+	if c.certFiles != nil {
+		c.certFiles.Check()
+	}
+}
+
+func (c *config) certificateMayChange() bool {
+	return c.certFiles != nil || c.http != nil || (c.tls != nil && c.tls.GetClientCertificate != nil)
+}
+
+// isRejectedCertificate reports whether err is a handshake that failed on the client certificate.
+func isRejectedCertificate(err error) bool {
+	e, ok := errors.AsType[*noResponseError](err)
+	return ok && e.rejectedCertificate
+}
+
+// certificateDefect returns a clause about what is evidently wrong with the client certificate, or
+// "". A TLS alert has no details, and often not even the reason.
+func (c *config) certificateDefect() string {
+	var leaf *x509.Certificate
+	switch {
+	case c.certFiles != nil:
+		leaf = c.certFiles.Current().Leaf
+	case c.tls != nil && len(c.tls.Certificates) == 1:
+		leaf = c.tls.Certificates[0].Leaf
+	}
+	allowsClients := func(u x509.ExtKeyUsage) bool { return u == x509.ExtKeyUsageClientAuth || u == x509.ExtKeyUsageAny }
+	switch now := time.Now(); {
+	case leaf == nil:
+		return ""
+	case now.After(leaf.NotAfter):
+		return "; it expired at " + leaf.NotAfter.UTC().Format(time.RFC3339)
+	case now.Before(leaf.NotBefore):
+		return "; it is not valid before " + leaf.NotBefore.UTC().Format(time.RFC3339)
+	case len(leaf.ExtKeyUsage) > 0 && !slices.ContainsFunc(leaf.ExtKeyUsage, allowsClients):
+		return "; its extended key usage lacks clientAuth"
+	}
+	return ""
+}
