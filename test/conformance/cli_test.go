@@ -27,6 +27,7 @@ func init() {
 		exempt: map[string]string{
 			"waiters/later call":               "each command is a first contact",
 			"close/":                           "a command has no client to close",
+			"connections/holder":               "connections do not outlive a command",
 			"network/dead pooled":              "connections do not outlive a command",
 			"environment/API key is withheld":  "the variable is the default of --api-key, so it applies to any --server",
 			"outages/try honours an explicit ": "--timeout bounds one request; --wait waits for a server",
@@ -74,9 +75,12 @@ func (d *cliDriver) handle(r request) reply {
 		if timeout := cmp.Or(r["try_timeout"], r["retry_timeout"]); timeout != nil {
 			c.flags = append(c.flags, "--timeout="+flagValue(timeout))
 		}
+		if path, ok := r["cert_file"].(string); ok {
+			c.flags = append(c.flags, "--tls-client-cert="+path, "--tls-client-key="+path)
+		}
 		d.handles.Store(r["client"], c)
 		return reply{}
-	case "close":
+	case "close", "reload_certificate":
 		return reply{}
 	case "acquire":
 		return d.acquire(r)

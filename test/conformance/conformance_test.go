@@ -109,22 +109,28 @@ func runScenario(t *testing.T, d driver, s scenario, server string, send transpo
 		server = startServer(t, "--api-key", apiKey)
 	}
 	r := &run{t: t, name: s.Name, server: server, send: send, pending: map[any]chan reply{}}
-	var urls []string
+	var urls, env []string
 	for _, kind := range orBlank(s.Servers) {
 		kind, https := strings.CutPrefix(kind, "https+")
 		p := newProxy(t, server)
+		url := map[bool]string{false: "http://", true: "https://"}[https] + p.address
+		if s.route != "" {
+			url, env = r.setUpRoute(s.route, p)
+		}
 		if kind != "down" {
 			p.inject(fault{Kind: strings.TrimPrefix(kind, "healthy")})
 			p.listen(t)
 		}
-		r.proxies = append(r.proxies, p)
-		urls = append(urls, map[bool]string{false: "http://", true: "https://"}[https]+p.address)
+		r.proxies, urls = append(r.proxies, p), append(urls, url)
 	}
 	if s.Env != nil {
 		_, port, _ := strings.Cut(r.proxies[0].address, ":")
 		r.apiKey = apiKey
 		fill := strings.NewReplacer("{secret_file}", r.createAccessToken(), "{port}", port, "{api_key}", apiKey, "{server}", server)
-		r.send = d.start(t, strings.Split(fill.Replace(strings.Join(s.Env, "\n")), "\n"))
+		env = append(env, strings.Split(fill.Replace(strings.Join(s.Env, "\n")), "\n")...)
+	}
+	if env != nil {
+		r.send = d.start(t, env)
 	}
 
 	if s.Application {
@@ -134,6 +140,13 @@ func runScenario(t *testing.T, d driver, s scenario, server string, send transpo
 	connect := request{"op": "connect", "servers": urls}
 	if s.Servers == nil { // the default of 3 s could expire on an overloaded machine
 		connect["try_timeout"] = 30
+	}
+	if s.Certificate != "" {
+		r.ca.writeClientCertificate(s.Certificate)
+		connect["cert_file"] = r.ca.clientFile
+	}
+	if strings.HasSuffix(s.route, "-proxy") {
+		connect["use_proxy"] = true
 	}
 	maps.Copy(connect, s.Client)
 	r.step("connect", connect)

@@ -123,6 +123,9 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 	switch op := pop(r, "op"); op {
 	case "connect":
 		return d.connect(r)
+	case "reload_certificate": // the client watches the file
+		delete(r, "client")
+		return nil
 	case "close":
 		return lookUp[*client.Client](d, pop(r, "client")).Close()
 	case "acquire":
@@ -214,6 +217,10 @@ func (d *goDriver) connect(r request) error {
 	if v := pop(r, "retry_timeout"); v != nil {
 		options = append(options, client.WithRetryTimeout(duration(v)))
 	}
+	if path, ok := pop(r, "cert_file").(string); ok {
+		options = append(options, client.WithClientCertFiles(path, path))
+	}
+	delete(r, "use_proxy") // the default
 	c, err := client.New(convert[[]string](pop(r, "servers")), options...)
 	d.handles.Store(pop(r, "client"), c)
 	return err

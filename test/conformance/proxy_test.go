@@ -2,6 +2,9 @@ package conformance
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -59,6 +62,8 @@ type proxy struct {
 	socket  *os.File
 	server  *http.Server
 	forward *httputil.ReverseProxy
+	tls     *tls.Config   // nil for plain HTTP
+	resume  chan struct{} // lets a request with the fault "hold" continue
 
 	mu    sync.Mutex // guards the fields below
 	fault fault
@@ -66,6 +71,12 @@ type proxy struct {
 	generation   int
 	deadFault    string
 	deadRequests int
+	// requestsAfter401 counts the requests on connections that have carried a 401.
+	requestsAfter401 int
+	// certificate, if not nil, is the only client certificate that does not get a 401.
+	certificate *x509.Certificate
+	// rejectsCertificates makes every handshake fail.
+	rejectsCertificates bool
 	// While barrier is open, requests wait until missing more have arrived.
 	barrier chan struct{}
 	missing int
@@ -82,7 +93,17 @@ type response struct {
 	Stream       bool
 }
 
-type generationKey struct{}
+// A connection is what the proxy knows about one. It is guarded by the proxy's mutex.
+type connection struct {
+	generation int
+	sent401    bool
+}
+
+type connectionKey struct{}
+
+func connectionOf(r *http.Request) *connection {
+	return r.Context().Value(connectionKey{}).(*connection)
+}
 
 func newProxy(t *testing.T, target string) *proxy {
 	t.Helper()
@@ -101,13 +122,14 @@ func newProxy(t *testing.T, target string) *proxy {
 	p := &proxy{
 		address: fmt.Sprintf("127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port),
 		cancels: map[*http.Request]context.CancelFunc{},
+		resume:  make(chan struct{}, 1),
 		socket:  os.NewFile(uintptr(fd), "proxy"),
 		forward: &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(upstream) }, ErrorLog: quiet},
 	}
 	p.server = &http.Server{Handler: p, ErrorLog: quiet, ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return context.WithValue(ctx, generationKey{}, p.generation)
+		return context.WithValue(ctx, connectionKey{}, &connection{generation: p.generation})
 	}}
 	t.Cleanup(func() { _, _ = p.server.Close(), p.socket.Close() })
 	return p
@@ -118,6 +140,9 @@ func (p *proxy) listen(t *testing.T) {
 	check(t, syscall.Listen(int(p.socket.Fd()), 128))
 	listener, err := net.FileListener(p.socket)
 	check(t, err)
+	if p.tls != nil {
+		listener = tls.NewListener(lingeringListener{listener}, p.tls)
+	}
 	go func() { _ = p.server.Serve(listener) }()
 }
 
@@ -156,6 +181,35 @@ func (p *proxy) killConnections(kind string) {
 	p.deadFault = kind
 }
 
+// acceptOnly treats all other client certificates as if they had expired after the handshake.
+func (p *proxy) acceptOnly(c *x509.Certificate) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.certificate = c
+}
+
+func (p *proxy) acceptsCertificate(r *http.Request) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.certificate == nil || slices.ContainsFunc(r.TLS.PeerCertificates, p.certificate.Equal)
+}
+
+// rejectCertificates treats all client certificates as expired, in new handshakes too.
+func (p *proxy) rejectCertificates() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.certificate, p.rejectsCertificates = &x509.Certificate{}, true
+}
+
+func (p *proxy) verifyConnection(tls.ConnectionState) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.rejectsCertificates {
+		return errors.New("the client certificate is rejected")
+	}
+	return nil
+}
+
 // holdUntil delays requests until n are in flight, which makes a client open n connections.
 func (p *proxy) holdUntil(n int) {
 	p.mu.Lock()
@@ -167,13 +221,16 @@ func (p *proxy) holdUntil(n int) {
 func (p *proxy) admit(r *http.Request) (kind string, barrier <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if connectionOf(r).sent401 {
+		p.requestsAfter401++
+	}
 	if p.missing > 0 {
 		if p.missing--; p.missing == 0 {
 			close(p.barrier)
 		}
 		return "", p.barrier
 	}
-	if r.Context().Value(generationKey{}) != p.generation {
+	if connectionOf(r).generation != p.generation {
 		p.deadRequests++
 		return p.deadFault, nil
 	}
@@ -198,7 +255,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		defer p.mu.Unlock()
 		delete(p.cancels, r)
 	}()
-	recorded := &recorder{ResponseWriter: w, proxy: p, response: response{Method: r.Method, Path: r.URL.Path}}
+	recorded := &recorder{ResponseWriter: w, proxy: p, conn: connectionOf(r), response: response{Method: r.Method, Path: r.URL.Path}}
 	p.serve(recorded, r.WithContext(ctx))
 	recorded.record()
 }
@@ -207,6 +264,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type recorder struct {
 	http.ResponseWriter
 	proxy    *proxy
+	conn     *connection
 	response response
 	once     sync.Once
 }
@@ -214,6 +272,12 @@ type recorder struct {
 func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
 func (r *recorder) WriteHeader(status int) {
+	if status == http.StatusUnauthorized {
+		r.proxy.mu.Lock()
+		r.conn.sent401 = true
+		r.proxy.mu.Unlock()
+		r.Header().Del("Connection") // leaving the connection is up to the client
+	}
 	r.response.Status = status
 	r.response.Stream = strings.HasPrefix(r.Header().Get("Content-Type"), "text/event-stream")
 	r.ResponseWriter.WriteHeader(status)
@@ -244,6 +308,16 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) {
 		case <-barrier:
 		case <-r.Context().Done():
 		}
+	}
+	if kind == "hold" {
+		kind = ""
+		select {
+		case <-p.resume:
+		case <-r.Context().Done():
+		}
+	}
+	if !p.acceptsCertificate(r) {
+		kind = "unauthorized"
 	}
 	switch kind {
 	case "":

@@ -23,6 +23,7 @@ type scenario struct {
 	Name    string
 	Forms   []string
 	Each    []string
+	Routes  []string
 	Close   string
 	Servers []string
 	Client  map[string]any
@@ -30,9 +31,12 @@ type scenario struct {
 	Steps   []map[string]any
 
 	Application bool
+	Certificate string
+
+	route string // one of Routes
 }
 
-// loadScenarios reads all scenarios, with one copy for each form and each value of "each".
+// loadScenarios reads all scenarios, with one copy for each form, route and value of "each".
 func loadScenarios(t *testing.T) (all []scenario) {
 	t.Helper()
 	files, err := filepath.Glob("scenarios/*.yaml")
@@ -50,7 +54,9 @@ func loadScenarios(t *testing.T) (all []scenario) {
 			s.Name = strings.TrimSuffix(filepath.Base(file), ".yaml") + "/" + s.Name
 			for _, form := range orBlank(s.Forms) {
 				for _, each := range orBlank(s.Each) {
-					all = append(all, s.instance(len(all), form, each))
+					for _, s.route = range orBlank(s.Routes) {
+						all = append(all, s.instance(len(all), form, each))
+					}
 				}
 			}
 		}
@@ -73,7 +79,7 @@ var (
 // instance returns a copy of s in the given form, with all placeholders filled in. The number makes
 // its lock names unique.
 func (s scenario) instance(number int, form, each string) scenario {
-	s.Name = strings.Join(slices.DeleteFunc([]string{s.Name, form, each}, func(s string) bool { return s == "" }), "/")
+	s.Name = strings.Join(slices.DeleteFunc([]string{s.Name, form, each, s.route}, func(s string) bool { return s == "" }), "/")
 	quoted, _ := json.Marshal(each)
 	text := string(convert[json.RawMessage](s.Steps))
 	text = nameList.ReplaceAllStringFunc(text, func(match string) string {

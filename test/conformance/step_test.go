@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,6 +32,8 @@ type run struct {
 
 	// These are set if the server requires credentials.
 	apiKey, secret, secretFile string
+
+	ca *ca // set if the scenario has routes
 }
 
 // step performs one step and ends the test unless the step's expectations hold.
@@ -142,16 +143,20 @@ func (r *run) perform(step request, want any) (got reply) {
 		r.fillPool(convert[int](step["count"]))
 		proxy.killConnections(step["kind"].(string))
 	case "dead_requests":
-		proxy.mu.Lock()
-		defer proxy.mu.Unlock()
-		if proxy.deadRequests > convert[int](step["at_most"]) {
-			return reply{"error": "other", "message": fmt.Sprintf("%d requests on dead connections", proxy.deadRequests)}
-		}
+		return r.checkCount(step, &proxy.deadRequests)
+	case "requests_after_401":
+		return r.checkCount(step, &proxy.requestsAfter401)
+	case "resume":
+		proxy.resume <- struct{}{}
+	case "renew_certificate":
+		proxy.acceptOnly(r.ca.writeClientCertificate("valid"))
+	case "reject_certificates":
+		proxy.rejectCertificates()
 	case "await":
 		return r.await(r.pending[step["lease"]])
 	default:
 		lease, background := step["lease"], pop(step, "background")
-		if step["op"] == "once" || step["op"] == "watch" {
+		if step["op"] == "once" || step["op"] == "watch" || step["op"] == "inspect" {
 			delete(step, "lease") // only "await" needs the handle
 		}
 		result := r.start(step)
@@ -161,6 +166,22 @@ func (r *run) perform(step request, want any) (got reply) {
 		r.pending[lease] = result
 	}
 	return reply{}
+}
+
+// checkCount waits until a counter of the first proxy has reached the step's "at_least", and fails if
+// it exceeds its "at_most".
+func (r *run) checkCount(step request, counter *int) reply {
+	var n int
+	got := r.awaitProxy(func() bool {
+		r.proxies[0].mu.Lock()
+		defer r.proxies[0].mu.Unlock()
+		n = *counter
+		return n >= convert[int](step["at_least"])
+	})
+	if n > convert[int](step["at_most"]) {
+		return reply{"error": "other", "message": fmt.Sprintf("%d such requests", n)}
+	}
+	return got
 }
 
 // awaitProxy waits for a condition of the proxy. A background step that fails meanwhile would never
@@ -202,8 +223,7 @@ func (r *run) createAccessToken() string {
 
 // storeSecret atomically replaces the file with the access token's secret.
 func (r *run) storeSecret() {
-	check(r.t, os.WriteFile(r.secretFile+".new", []byte(r.secret+"\n"), 0o600))
-	check(r.t, os.Rename(r.secretFile+".new", r.secretFile))
+	replaceFile(r.t, r.secretFile, []byte(r.secret+"\n"))
 }
 
 // start sends a request to the driver, with its handles made unique to this run.

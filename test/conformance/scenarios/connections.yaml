@@ -1,0 +1,94 @@
+# A connection does not outlive its credential, or its usefulness.
+# The fault "hold" keeps a request on its way until "resume", while its credential is replaced.
+
+- name: new secret after a 401
+  routes: &all [http1, http2, http1-proxy, http2-proxy]
+  env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
+  steps:
+    - {op: fault, kind: hold, method: POST, times: 1}
+    - {op: acquire, lock: $a, ttl: 600, lease: l, background: true}
+    - {op: fault_over}
+    - {op: rotate}
+    - {op: store_secret}
+    - {op: resume}
+    - {op: await, lease: l}
+
+    - {op: fault, kind: hold, method: GET, times: 1}
+    - {op: inspect, name: $a, lease: read, background: true}
+    - {op: fault_over}
+    - {op: rotate}
+    - {op: store_secret}
+    - {op: resume}
+    - {op: await, lease: read, want: {held: true}}
+
+    - {op: fault, kind: hold, path: /events, times: 1}
+    - {op: watch, name: $b, lease: w, background: true}
+    - {op: fault_over}
+    - {op: rotate}
+    - {op: store_secret}
+    - {op: resume}
+    - {op: responded, method: GET, status: 200, stream: true}
+    - {op: rival, name: $b}
+    - {op: await, lease: w}
+
+    - {op: release, lease: l}
+    - {op: revoke}
+    - {op: acquire, lock: $a, wait: 60, want: rejected, within: 0}
+    - {op: acquire, lock: $a, wait: 60, want: rejected, within: 0}
+    - {op: requests_after_401, at_most: 0}
+
+- name: renewed certificate after a 401
+  routes: *all
+  certificate: valid
+  steps:
+    - {op: inspect, name: $a}
+    - {op: fault, kind: hold, method: POST, times: 1}
+    - {op: acquire, lock: $a, ttl: 600, lease: l, background: true}
+    - {op: fault_over}
+    - {op: renew_certificate}
+    - {op: reload_certificate}
+    - {op: resume}
+    - {op: await, lease: l}
+    - {op: release, lease: l}
+    - {op: requests_after_401, at_most: 0}
+
+    - {op: reject_certificates}
+    - {op: acquire, lock: $a, wait: 60, want: rejected|unavailable|unknown, says: [client certificate], within: 0}
+
+- name: expired certificate
+  routes: *all
+  certificate: expired
+  steps:
+    - {op: acquire, lock: $a, wait: -1, want: rejected|unavailable, says: [client certificate, expired], within: 0}
+
+- name: certificate for servers only
+  routes: [http1, http2-proxy]
+  certificate: server_only
+  steps:
+    - {op: acquire, lock: $a, wait: -1, want: rejected|unavailable, says: [client certificate], within: 0}
+
+- name: holder leaves a silent connection
+  routes: *all
+  servers: [healthy]
+  steps:
+    - {op: acquire, lock: $a, ttl: 9, lease: l}
+    - {op: kill_connections, count: 4, kind: silent}
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: check, lease: l}
+    - {op: dead_requests, at_least: 1, at_most: 1}
+
+- name: waiter leaves a silent connection
+  routes: *all
+  servers: [healthy]
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, ttl: 6, wait: -1, lease: l, background: true}
+    # A client may move a waiter to another connection after its first poll.
+    - {op: responded, method: POST, status: 202}
+    - {op: fault}
+    - {op: responded, method: POST, status: 202}
+    - {op: kill_connections, count: 0, kind: silent}
+    - {op: dead_requests, at_least: 1, at_most: 1}
+    - {op: break, name: $a}
+    - {op: await, lease: l}
+    - {op: dead_requests, at_most: 1}
