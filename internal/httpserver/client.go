@@ -30,7 +30,7 @@ func withConn(ctx context.Context, nc net.Conn) context.Context {
 }
 
 // http1Conn returns the socket of an HTTP/1 request. It returns nil for HTTP/2, which cancels each
-// stream itself, and for in-memory connections.
+// stream itself, and for a connection without a socket.
 func http1Conn(r *http.Request) syscall.RawConn {
 	if r.ProtoMajor != 1 {
 		return nil

@@ -19,6 +19,17 @@ const (
 	resetChecks = 20
 )
 
+// EmulatedSocket is the socket of an in-memory connection in a test. It has no file descriptor, so
+// it reports by itself what this package would ask the kernel.
+type EmulatedSocket interface {
+	syscall.RawConn
+	// State returns whether a read would return at once, whether the peer has at least half-closed
+	// the connection, and whether the connection is broken.
+	State() (readable, hungUp, reset bool)
+	// Watch is like [WatchInput], and replaces the previous watch.
+	Watch(gone, input func())
+}
+
 // Raw returns the socket underneath a connection, unwrapping TLS. It returns nil if there is none.
 func Raw(nc net.Conn) syscall.RawConn {
 	if above, ok := nc.(interface{ NetConn() net.Conn }); ok {

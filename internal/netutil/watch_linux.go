@@ -37,6 +37,10 @@ func Watch(raw syscall.RawConn, gone func()) uint64 { return WatchInput(raw, gon
 // WatchInput is like [Watch], and also calls input once, when the socket has data to read. input
 // may be nil. Neither function may block.
 func WatchInput(raw syscall.RawConn, gone, input func()) uint64 {
+	if s, ok := raw.(EmulatedSocket); ok {
+		s.Watch(gone, input)
+		return 1
+	}
 	hangups.start.Do(hangups.open)
 	name := hangups.enter(callbacks{gone, input})
 	events := uint32(unix.EPOLLRDHUP | unix.EPOLLONESHOT)
@@ -54,6 +58,10 @@ func WatchInput(raw syscall.RawConn, gone, input func()) uint64 {
 
 // Forget cancels a watch. A call of its callback may still be in progress.
 func Forget(raw syscall.RawConn, name uint64) {
+	if s, ok := raw.(EmulatedSocket); ok {
+		s.Watch(nil, nil)
+		return
+	}
 	hangups.leave(name)
 	if raw != nil && hangups.fd >= 0 {
 		// This fails harmlessly if the connection is closed, which has removed it from the

@@ -43,7 +43,7 @@ type openPort struct {
 // listenPorts opens the listeners of all ports. If one fails, it closes the others.
 func (s *Server) listenPorts() error {
 	for _, p := range s.config.Ports {
-		ln, err := netutil.Listen(p.Listen)
+		ln, err := s.listen(p.Listen)
 		if err != nil {
 			for _, open := range s.ports {
 				_ = open.listener.Close()

@@ -55,7 +55,7 @@ func (s *Server) Handler() *httpserver.Handler { return s.handler }
 // Listen opens the HTTP listener and those of all ports. Clients can then connect, and are served
 // once Serve runs.
 func (s *Server) Listen() error {
-	ln, err := netutil.Listen(s.config.Listen)
+	ln, err := s.listen(s.config.Listen)
 	if err != nil {
 		return err
 	}
@@ -67,6 +67,13 @@ func (s *Server) Listen() error {
 		return err
 	}
 	return nil
+}
+
+func (s *Server) listen(hostport string) (net.Listener, error) {
+	if s.config.ListenFunc != nil {
+		return s.config.ListenFunc(hostport)
+	}
+	return netutil.Listen(hostport)
 }
 
 // Addr returns the address of the HTTP listener, or nil before Listen.

@@ -18,6 +18,9 @@ func (c *conn) firstRead() error {
 		c.readFunc = c.tryRead
 	}
 	err := c.raw.Read(c.readFunc)
+	if errors.Is(err, errors.ErrUnsupported) { // there is no file descriptor
+		return c.blockingRead()
+	}
 	return errors.Join(err, c.failed)
 }
 

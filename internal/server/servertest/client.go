@@ -162,7 +162,7 @@ func (s *Server) DialPort(name string) net.Conn {
 
 func (s *Server) dial(addr string) net.Conn {
 	s.T.Helper()
-	c, err := net.Dial("tcp", addr)
+	c, err := s.DialContext(s.T.Context(), "tcp", addr)
 	if err != nil {
 		s.T.Fatal(err)
 	}

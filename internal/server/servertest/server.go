@@ -4,6 +4,9 @@
 // Every test that uses [Start] gets two checks without asking for them: each HTTP response is
 // validated against the OpenAPI document, and at the end of the test the server log and the
 // metrics are searched for lock keys and other secrets.
+//
+// Call Start in a testing/synctest bubble, so that the test depends on no real time. The server then
+// listens on an in-memory network.
 package servertest
 
 import (
@@ -12,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"regexp"
 	"slices"
@@ -28,6 +32,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/test/memnet"
 )
 
 // Timeout bounds every wait in a test. It is so generous that only a hang reaches it.
@@ -59,15 +64,21 @@ type Server struct {
 	// below it, for tests that must bypass the validation.
 	Client    *http.Client
 	Transport *http.Transport
+	// DialContext connects to the server's network.
+	DialContext func(ctx context.Context, network, hostport string) (net.Conn, error)
 
 	skipped atomic.Int64              // see Advance
 	front   *struct{ server.Backend } // the backend as the server sees it; see UseBackend
 }
 
-// Start starts a server on a free loopback port and stops it when the test ends.
+// inBubble reports whether the caller is in a synctest bubble, whose clock starts in the year 2000.
+func inBubble() bool { return time.Now().Year() < 2020 }
+
+// Start starts a server and stops it when the test ends. It listens on an in-memory network in a
+// synctest bubble, and on a free loopback port outside of one.
 func Start(t *testing.T, options ...Option) *Server {
 	t.Helper()
-	s := &Server{T: t, Metrics: server.NewMetrics(), Logs: &Buffer{}}
+	s := &Server{T: t, Metrics: server.NewMetrics(), Logs: &Buffer{}, DialContext: new(net.Dialer).DialContext}
 	logger := slog.New(slog.NewTextHandler(s.Logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	clock := &node.Simulation{Elapsed: func(start time.Time) time.Duration { return time.Since(start) + time.Duration(s.skipped.Load()) }}
 	n, err := node.Open(t.Context(), node.Config{Simulation: clock, Logger: logger, Observer: s.Metrics, ParkAfter: -1})
@@ -79,6 +90,10 @@ func Start(t *testing.T, options ...Option) *Server {
 	c := server.Config{
 		Backend: s.front, Listen: "127.0.0.1:0", Version: "test", Terraform: true, Logger: logger,
 		Metrics: s.Metrics,
+	}
+	if inBubble() {
+		network := new(memnet.Network)
+		c.ListenFunc, s.DialContext = network.Listen, network.DialContext
 	}
 	for _, option := range options {
 		option(&c)
@@ -93,7 +108,7 @@ func Start(t *testing.T, options ...Option) *Server {
 	go func() { served <- s.Server.Serve() }()
 	s.Addr = s.Server.Addr().String()
 	s.URL = "http://" + s.Addr
-	s.Transport = &http.Transport{MaxIdleConnsPerHost: 100}
+	s.Transport = &http.Transport{MaxIdleConnsPerHost: 100, DialContext: s.DialContext}
 	s.Client = &http.Client{Transport: validator{s}}
 	t.Cleanup(func() {
 		s.Transport.CloseIdleConnections()

@@ -68,5 +68,5 @@ func (s *Server) UseTLS(h2 bool) {
 	var p http.Protocols
 	p.SetHTTP1(!h2)
 	p.SetHTTP2(h2)
-	s.Transport = &http.Transport{Protocols: &p, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	s.Transport = &http.Transport{Protocols: &p, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DialContext: s.DialContext}
 }
