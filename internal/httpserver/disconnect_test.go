@@ -9,11 +9,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+	"github.com/doubledutch-lock/doubledutch/test/memnet"
 )
 
 const (
@@ -41,22 +43,24 @@ func TestDisconnectAfterExtraBytes(t *testing.T) {
 		{"TLS, pipelined at once", waitV1 + nextOne, "", true},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			srv, dial := openFor(t, c.encrypted)
-			holder := srv.Acquire("q")
-			conn := dial()
-			servertest.Send(t, conn, c.request)
-			srv.AwaitWaiters("q", 1)
-			if c.later != "" {
-				servertest.Send(t, conn, c.later)
-			}
-			left := time.Now()
-			_ = conn.Close()
-			srv.AwaitWaiters("q", 0)
-			if late := time.Since(left); late > servertest.Timeout/6 {
-				t.Errorf("the waiter left the queue only after %v", late)
-			}
-			srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
-			srv.Acquire("q") // fallback was granted the lock
+			synctest.Test(t, func(t *testing.T) {
+				srv, dial := openFor(t, c.encrypted)
+				holder := srv.Acquire("q")
+				conn := dial()
+				servertest.Send(t, conn, c.request)
+				srv.AwaitWaiters("q", 1)
+				if c.later != "" {
+					servertest.Send(t, conn, c.later)
+				}
+				left := time.Now()
+				_ = conn.Close()
+				srv.AwaitWaiters("q", 0)
+				if late := time.Since(left); late > servertest.Timeout/6 {
+					t.Errorf("the waiter left the queue only after %v", late)
+				}
+				srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
+				srv.Acquire("q") // fallback was granted the lock
+			})
 		})
 	}
 }
@@ -64,129 +68,141 @@ func TestDisconnectAfterExtraBytes(t *testing.T) {
 // A client that sends more bytes and stays connected keeps its queue position and gets all its
 // responses.
 func TestExtraBytesDoNotEndAWait(t *testing.T) {
-	for _, encrypted := range []bool{false, true} {
-		srv, dial := openFor(t, encrypted)
-		srv.Acquire("q")
-		conn := dial()
-		servertest.Send(t, conn, "GET /getLock/q?timeout=0.9 HTTP/1.1\r\nHost: localhost\r\n\r\n")
-		srv.AwaitWaiters("q", 1)
-		servertest.Send(t, conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
-		got, _ := io.ReadAll(conn)
-		if s := string(got); strings.Count(s, "HTTP/1.1 200 OK") != 2 || !strings.Contains(s, "false") || !strings.HasSuffix(s, "ok") {
-			t.Errorf("TLS %v: %q", encrypted, s)
+	synctest.Test(t, func(t *testing.T) {
+		for _, encrypted := range []bool{false, true} {
+			srv, dial := openFor(t, encrypted)
+			srv.Acquire("q")
+			conn := dial()
+			servertest.Send(t, conn, "GET /getLock/q?timeout=0.9 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+			srv.AwaitWaiters("q", 1)
+			servertest.Send(t, conn, "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+			got, _ := io.ReadAll(conn)
+			if s := string(got); strings.Count(s, "HTTP/1.1 200 OK") != 2 || !strings.Contains(s, "false") || !strings.HasSuffix(s, "ok") {
+				t.Errorf("TLS %v: %q", encrypted, s)
+			}
+			if n := srv.Backend.Abandoned.Load(); n != 0 {
+				t.Errorf("TLS %v: got %d abandoned grants", encrypted, n)
+			}
 		}
-		if n := srv.Backend.Abandoned.Load(); n != 0 {
-			t.Errorf("TLS %v: got %d abandoned grants", encrypted, n)
-		}
-	}
+	})
 }
 
 // The lock is released before the server has noticed the disconnect.
 func TestGrantRightAfterDisconnectIsRevoked(t *testing.T) {
-	if !netutil.SeesHangups {
-		t.Skip("this platform cannot detect that a client has closed its connection")
-	}
-	srv := servertest.Start(t)
-	holder := srv.Acquire("q")
-	conn := srv.Dial()
-	servertest.Send(t, conn, waitText)
-	srv.AwaitWaiters("q", 1)
-	servertest.Send(t, conn, lateLine)
-	_ = conn.Close()
-	srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
-	srv.AwaitWaiters("q", 0)
-	srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		if !netutil.SeesHangups {
+			t.Skip("this platform cannot detect that a client has closed its connection")
+		}
+		srv := servertest.Start(t)
+		holder := srv.Acquire("q")
+		conn := srv.Dial()
+		servertest.Send(t, conn, waitText)
+		srv.AwaitWaiters("q", 1)
+		servertest.Send(t, conn, lateLine)
+		_ = conn.Close()
+		srv.Want(200, "released", "GET", "/releaseLock/q/"+holder, "")
+		srv.AwaitWaiters("q", 0)
+		srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
+	})
 }
 
 // A client that is willing to wait and half-closes its connection counts as disconnected, even if
 // the lock is free. The server cannot rely on a TCP reset, because the client may be far away or
 // behind a proxy.
 func TestImmediateGrantToHalfClosedWaiterIsRevoked(t *testing.T) {
-	for _, request := range []string{waitText, waitV1} {
-		srv := servertest.Start(t)
-		conn := dialTCP(t, srv)
-		srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.CloseWrite() }})
-		servertest.Send(t, conn, request)
-		if got, _ := io.ReadAll(conn); len(got) != 0 {
-			t.Errorf("%q got the response %q, want none", request, got)
+	synctest.Test(t, func(t *testing.T) {
+		for _, request := range []string{waitText, waitV1} {
+			srv := servertest.Start(t)
+			conn := dialTCP(t, srv)
+			srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.CloseWrite() }})
+			servertest.Send(t, conn, request)
+			if got, _ := io.ReadAll(conn); len(got) != 0 {
+				t.Errorf("%q got the response %q, want none", request, got)
+			}
+			srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
 		}
-		srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
-	}
+	})
 }
 
 // A waiter that half-closes its connection counts as disconnected, and must not receive anything
 // that looks like a grant.
 func TestHalfCloseEndsAWait(t *testing.T) {
-	for _, request := range []string{waitText, waitV1, "GET /getlock?lockname=q&timeout=60 HTTP/1.0\r\n\r\n"} {
-		srv := servertest.Start(t)
-		srv.Acquire("q")
-		conn := srv.Dial()
-		servertest.Send(t, conn, request)
-		srv.AwaitWaiters("q", 1)
-		tcp, _ := conn.(*net.TCPConn)
-		if err := tcp.CloseWrite(); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, request := range []string{waitText, waitV1, "GET /getlock?lockname=q&timeout=60 HTTP/1.0\r\n\r\n"} {
+			srv := servertest.Start(t)
+			srv.Acquire("q")
+			conn := srv.Dial()
+			servertest.Send(t, conn, request)
+			srv.AwaitWaiters("q", 1)
+			tcp, _ := conn.(*memnet.Conn)
+			if err := tcp.CloseWrite(); err != nil {
+				t.Fatal(err)
+			}
+			srv.AwaitWaiters("q", 0)
+			if got, _ := io.ReadAll(conn); len(got) != 0 {
+				t.Errorf("%q got the response %q, want none", request, got)
+			}
 		}
-		srv.AwaitWaiters("q", 0)
-		if got, _ := io.ReadAll(conn); len(got) != 0 {
-			t.Errorf("%q got the response %q, want none", request, got)
-		}
-	}
+	})
 }
 
 // A client that ends its TLS session has disconnected, even if it keeps the socket open. The alert
 // may follow the request, or arrive in the same TCP segment.
 func TestCloseNotifyEndsAWait(t *testing.T) {
-	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-		for _, together := range []bool{false, true} {
-			srv, _ := openFor(t, true)
-			srv.Acquire("q")
-			socket := &corkedConn{Conn: srv.Dial()}
-			conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, MaxVersion: version})
-			servertest.RoundTrip(t, conn, nextOne)
-			socket.corked = together
-			servertest.Send(t, conn, waitV1)
-			if !together {
-				srv.AwaitWaiters("q", 1)
+	synctest.Test(t, func(t *testing.T) {
+		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+			for _, together := range []bool{false, true} {
+				srv, _ := openFor(t, true)
+				srv.Acquire("q")
+				socket := &corkedConn{Conn: srv.Dial()}
+				conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, MaxVersion: version})
+				servertest.RoundTrip(t, conn, nextOne)
+				socket.corked = together
+				servertest.Send(t, conn, waitV1)
+				if !together {
+					srv.AwaitWaiters("q", 1)
+				}
+				socket.corked = false
+				if err := conn.CloseWrite(); err != nil {
+					t.Fatal(err)
+				}
+				if got, err := io.ReadAll(conn); len(got) != 0 || err != nil {
+					t.Errorf("TLS %x, together %v: got %q, %v, want the server to close the connection", version, together, got, err)
+				}
+				srv.AwaitWaiters("q", 0)
 			}
-			socket.corked = false
-			if err := conn.CloseWrite(); err != nil {
-				t.Fatal(err)
-			}
-			if got, err := io.ReadAll(conn); len(got) != 0 || err != nil {
-				t.Errorf("TLS %x, together %v: got %q, %v, want the server to close the connection", version, together, got, err)
-			}
-			srv.AwaitWaiters("q", 0)
 		}
-	}
+	})
 }
 
 // The same holds for a client that is willing to wait, but finds the lock free.
 func TestImmediateGrantAfterCloseNotifyIsRevoked(t *testing.T) {
-	if !netutil.SeesHangups {
-		t.Skip("this platform cannot detect that a client has closed its connection")
-	}
-	for _, together := range []bool{false, true} {
-		srv, _ := openFor(t, true)
-		socket := &corkedConn{Conn: srv.Dial()}
-		conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true})
-		servertest.RoundTrip(t, conn, nextOne)
-		leave := func() {
-			socket.corked = false
-			_ = conn.CloseWrite()
+	synctest.Test(t, func(t *testing.T) {
+		if !netutil.SeesHangups {
+			t.Skip("this platform cannot detect that a client has closed its connection")
 		}
-		if socket.corked = together; !together {
-			srv.UseBackend(&leavesAfterGrant{srv.Backend, leave})
+		for _, together := range []bool{false, true} {
+			srv, _ := openFor(t, true)
+			socket := &corkedConn{Conn: srv.Dial()}
+			conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true})
+			servertest.RoundTrip(t, conn, nextOne)
+			leave := func() {
+				socket.corked = false
+				_ = conn.CloseWrite()
+			}
+			if socket.corked = together; !together {
+				srv.UseBackend(&leavesAfterGrant{srv.Backend, leave})
+			}
+			servertest.Send(t, conn, waitV1)
+			if together {
+				leave()
+			}
+			if got, _ := io.ReadAll(conn); len(got) != 0 {
+				t.Fatalf("together %v: got the response %q, want none", together, got)
+			}
+			srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
 		}
-		servertest.Send(t, conn, waitV1)
-		if together {
-			leave()
-		}
-		if got, _ := io.ReadAll(conn); len(got) != 0 {
-			t.Fatalf("together %v: got the response %q, want none", together, got)
-		}
-		srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
-	}
+	})
 }
 
 // corkedConn holds back what is written while it is corked, and sends it with the next write.
@@ -206,30 +222,32 @@ func (c *corkedConn) Write(b []byte) (n int, err error) {
 
 // No route may give a disconnected client an implicit, empty 200.
 func TestNoImplicitOKAfterDisconnect(t *testing.T) {
-	srv := servertest.Start(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	for _, c := range [][2]string{
-		{"GET", "/getLock/a"},
-		{"GET", "/getLock/a/5"},
-		{"GET", "/releaseLock/a/" + servertest.Key(1)},
-		{"GET", "/getlock?lockname=a"},
-		{"GET", "/status"},
-		{"POST", "/v1/locks/a"},
-		{"GET", "/v1/locks"},
-		{"HEAD", "/v1/locks"},
-		{"HEAD", "/v1/locks/a"},
-		{"POST", "/v1/sessions"},
-		{"HEAD", "/v1/sessions/" + servertest.Key(1)},
-	} {
-		r := httptest.NewRequestWithContext(ctx, c[0], c[1], http.NoBody)
-		r.Host = "localhost"
-		// A request that does not wait still gets a response, since the client may have only
-		// half-closed.
-		if w := httptest.NewRecorder(); !aborts(srv.Server, w, r) && w.Header().Get("Content-Type") == "" {
-			t.Errorf("%s %s: %d %q", c[0], c[1], w.Code, w.Body)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		for _, c := range [][2]string{
+			{"GET", "/getLock/a"},
+			{"GET", "/getLock/a/5"},
+			{"GET", "/releaseLock/a/" + servertest.Key(1)},
+			{"GET", "/getlock?lockname=a"},
+			{"GET", "/status"},
+			{"POST", "/v1/locks/a"},
+			{"GET", "/v1/locks"},
+			{"HEAD", "/v1/locks"},
+			{"HEAD", "/v1/locks/a"},
+			{"POST", "/v1/sessions"},
+			{"HEAD", "/v1/sessions/" + servertest.Key(1)},
+		} {
+			r := httptest.NewRequestWithContext(ctx, c[0], c[1], http.NoBody)
+			r.Host = "localhost"
+			// A request that does not wait still gets a response, since the client may have only
+			// half-closed.
+			if w := httptest.NewRecorder(); !aborts(srv.Server, w, r) && w.Header().Get("Content-Type") == "" {
+				t.Errorf("%s %s: %d %q", c[0], c[1], w.Code, w.Body)
+			}
 		}
-	}
+	})
 }
 
 // aborts reports whether the handler aborts the connection.

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -210,30 +211,34 @@ func TestForwardAuthPassesBrowsers(t *testing.T) {
 }
 
 func TestHostsOnLoopback(t *testing.T) {
-	srv := servertest.Start(t, func(c *server.Config) {
-		c.AllowedHosts = []string{"Locks.Example", " b.example", "c.example:7333", "https://d.example/"}
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(c *server.Config) {
+			c.AllowedHosts = []string{"Locks.Example", " b.example", "c.example:7333", "https://d.example/"}
+		})
+		for host, status := range map[string]int{
+			"localhost": 200, "LOCALHOST:80": 200, "a.localhost:1": 200, "127.0.0.1": 200, "127.9.9.9:7": 200, "[::1]:7333": 200, "[::1]": 200,
+			"localhost.": 200, "locks.example": 200, "locks.example:7333": 200, "LOCKS.example.": 200,
+			"b.example": 200, "c.example": 200, "d.example:7333": 200,
+			"evil.example": 421, "evil.example:7333": 421, "localhost.evil.example": 421, "127.0.0.1.nip.io": 421, "192.168.0.1": 421,
+			"notlocalhost": 421, "[::2]:80": 421, "127.0.0.1.evil": 421, "0.0.0.0": 421,
+		} {
+			for _, path := range []string{"/v1/locks", "/status", "/openapi.json", "/metrics"} {
+				srv.Want(status, "*", "GET", path, "", "Host", host)
+			}
+			srv.Want(200, "ok", "GET", "/healthz", "", "Host", host)
+			if a := srv.Get("/getLock/a", "Host", host); a.Status != status {
+				t.Errorf("text API with %s: %d", host, a.Status)
+			}
+		}
+		if got := srv.Raw("GET /getLock/old HTTP/1.0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.0 200") {
+			t.Errorf("a client without Host got %q", got)
+		}
 	})
-	for host, status := range map[string]int{
-		"localhost": 200, "LOCALHOST:80": 200, "a.localhost:1": 200, "127.0.0.1": 200, "127.9.9.9:7": 200, "[::1]:7333": 200, "[::1]": 200,
-		"localhost.": 200, "locks.example": 200, "locks.example:7333": 200, "LOCKS.example.": 200,
-		"b.example": 200, "c.example": 200, "d.example:7333": 200,
-		"evil.example": 421, "evil.example:7333": 421, "localhost.evil.example": 421, "127.0.0.1.nip.io": 421, "192.168.0.1": 421,
-		"notlocalhost": 421, "[::2]:80": 421, "127.0.0.1.evil": 421, "0.0.0.0": 421,
-	} {
-		for _, path := range []string{"/v1/locks", "/status", "/openapi.json", "/metrics"} {
-			srv.Want(status, "*", "GET", path, "", "Host", host)
-		}
-		srv.Want(200, "ok", "GET", "/healthz", "", "Host", host)
-		if a := srv.Get("/getLock/a", "Host", host); a.Status != status {
-			t.Errorf("text API with %s: %d", host, a.Status)
-		}
-	}
-	if got := srv.Raw("GET /getLock/old HTTP/1.0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.0 200") {
-		t.Errorf("a client without Host got %q", got)
-	}
 }
 
 func TestAnyHostWithKey(t *testing.T) {
-	srv := servertest.Start(t, servertest.WithAPIKey)
-	srv.Want(200, "*", "GET", "/v1/locks", "", "Host", "locks.example", "Authorization", "Bearer "+servertest.CanaryAPIKey)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, servertest.WithAPIKey)
+		srv.Want(200, "*", "GET", "/v1/locks", "", "Host", "locks.example", "Authorization", "Bearer "+servertest.CanaryAPIKey)
+	})
 }

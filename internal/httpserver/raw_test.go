@@ -4,6 +4,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
@@ -49,21 +50,23 @@ func TestRawRequests(t *testing.T) {
 	} {
 		for name, encrypted := range map[string]bool{c.what: false, c.what + " over TLS": true} {
 			t.Run(name, func(t *testing.T) {
-				srv, dial := openFor(t, encrypted)
-				conn := dial()
-				_, _ = io.WriteString(conn, c.request) // the server may reject it before its end
-				got, _ := io.ReadAll(conn)
-				if !strings.HasPrefix(string(got), c.want) {
-					t.Errorf("%.200q, want %s…", got, c.want)
-				}
-				if taken := len(srv.Backend.Acquires()) == 1; taken != c.taken || len(srv.Backend.Acquires()) > 1 {
-					t.Errorf("got %d acquires at the backend", len(srv.Backend.Acquires()))
-				}
-				for _, a := range srv.Backend.Acquires() {
-					if a.GetName() != "a" {
-						t.Errorf("got an acquire of %q, want only a", a.GetName())
+				synctest.Test(t, func(t *testing.T) {
+					srv, dial := openFor(t, encrypted)
+					conn := dial()
+					_, _ = io.WriteString(conn, c.request) // the server may reject it before its end
+					got, _ := io.ReadAll(conn)
+					if !strings.HasPrefix(string(got), c.want) {
+						t.Errorf("%.200q, want %s…", got, c.want)
 					}
-				}
+					if taken := len(srv.Backend.Acquires()) == 1; taken != c.taken || len(srv.Backend.Acquires()) > 1 {
+						t.Errorf("got %d acquires at the backend", len(srv.Backend.Acquires()))
+					}
+					for _, a := range srv.Backend.Acquires() {
+						if a.GetName() != "a" {
+							t.Errorf("got an acquire of %q, want only a", a.GetName())
+						}
+					}
+				})
 			})
 		}
 	}
@@ -71,26 +74,30 @@ func TestRawRequests(t *testing.T) {
 
 // net/http accepts a bare LF as a line ending. That must not let a second request through.
 func TestBareLineFeeds(t *testing.T) {
-	srv := servertest.Start(t)
-	srv.Raw("GET /getLock/a HTTP/1.1\nHost: localhost\nConnection: close\n\nGET /getLock/b HTTP/1.1\nHost: localhost\n\n")
-	if n := len(srv.Backend.Acquires()); n > 1 {
-		t.Errorf("got %d acquires at the backend", n)
-	}
-	// A bare LF in a chunk size is rejected.
-	got := srv.Raw("POST /v1/locks/c HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n2;x=\n\n{}\r\n0\r\n\r\n")
-	if !strings.HasPrefix(got, "HTTP/1.1 400") || strings.Count(got, "HTTP/1.1") != 1 {
-		t.Errorf("unexpected result: %q", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Raw("GET /getLock/a HTTP/1.1\nHost: localhost\nConnection: close\n\nGET /getLock/b HTTP/1.1\nHost: localhost\n\n")
+		if n := len(srv.Backend.Acquires()); n > 1 {
+			t.Errorf("got %d acquires at the backend", n)
+		}
+		// A bare LF in a chunk size is rejected.
+		got := srv.Raw("POST /v1/locks/c HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n2;x=\n\n{}\r\n0\r\n\r\n")
+		if !strings.HasPrefix(got, "HTTP/1.1 400") || strings.Count(got, "HTTP/1.1") != 1 {
+			t.Errorf("unexpected result: %q", got)
+		}
+	})
 }
 
 // MaxBody also applies to chunked bodies.
 func TestChunkedBody(t *testing.T) {
-	srv := servertest.Start(t)
-	head := "POST /v1/locks/c HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
-	if got := srv.Raw(head + "2\r\n{}\r\n0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 200") {
-		t.Errorf("unexpected result: %q", got)
-	}
-	if got := srv.Raw(head + "20000\r\n" + strings.Repeat(" ", 0x20000) + "\r\n0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 413") {
-		t.Errorf("unexpected result: %q", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		head := "POST /v1/locks/c HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
+		if got := srv.Raw(head + "2\r\n{}\r\n0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 200") {
+			t.Errorf("unexpected result: %q", got)
+		}
+		if got := srv.Raw(head + "20000\r\n" + strings.Repeat(" ", 0x20000) + "\r\n0\r\n\r\n"); !strings.HasPrefix(got, "HTTP/1.1 413") {
+			t.Errorf("unexpected result: %q", got)
+		}
+	})
 }

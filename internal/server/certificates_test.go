@@ -14,18 +14,20 @@ import (
 )
 
 func TestCertificateExpiryIsExportedForEveryFile(t *testing.T) {
-	dir := t.TempDir()
-	peer, peerKey := filepath.Join(dir, "peer.pem"), filepath.Join(dir, "peer.key")
-	servertest.WriteCertificate(t, peer, peerKey, "peer", time.Unix(1000, 0))
-	srv, _, _ := servertest.StartTLS(t, func(c *server.Config) {
-		c.TLSClientCA, c.IssuerCA, c.PeerCert, c.PeerKey, c.PeerCA = peer, peer, peer, peerKey, peer
-	})
-	for _, use := range []string{"server", "client_ca", "issuer_ca", "peer", "peer_ca"} {
-		left := time.Until(time.Unix(int64(srv.Metric("certificate_expiry_timestamp_seconds", use)), 0))
-		if left <= 0 || left > time.Hour {
-			t.Errorf("%s: expires in %v, want within an hour", use, left)
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		peer, peerKey := filepath.Join(dir, "peer.pem"), filepath.Join(dir, "peer.key")
+		servertest.WriteCertificate(t, peer, peerKey, "peer", time.Unix(1000, 0))
+		srv, _, _ := servertest.StartTLS(t, func(c *server.Config) {
+			c.TLSClientCA, c.IssuerCA, c.PeerCert, c.PeerKey, c.PeerCA = peer, peer, peer, peerKey, peer
+		})
+		for _, use := range []string{"server", "client_ca", "issuer_ca", "peer", "peer_ca"} {
+			left := time.Until(time.Unix(int64(srv.Metric("certificate_expiry_timestamp_seconds", use)), 0))
+			if left <= 0 || left > time.Hour {
+				t.Errorf("%s: expires in %v, want within an hour", use, left)
+			}
 		}
-	}
+	})
 }
 
 func TestCertificateExpiryFollowsRotationAndIsLogged(t *testing.T) {

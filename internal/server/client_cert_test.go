@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
@@ -71,88 +72,90 @@ func (a *testCA) client(c *x509.Certificate) tls.Certificate {
 }
 
 func TestClientCertificates(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "clients.pem")
-	ca := newTestCA(t, file, time.Unix(1000, 0))
-	srv, _, _ := servertest.StartTLS(t, withPort(false), func(c *server.Config) { c.APIKey, c.TLSClientCA = servertest.CanaryAPIKey, file })
-	for name, title := range map[string]string{"dns": "worker.example", "uri": "spiffe://example/ns/ci", "mail": "ann@example.org", "cn": "worker 7"} {
-		srv.PutToken(&command.AccessToken{Name: name, Rights: []string{"lock:" + name + "-*"}, Certificate: title})
-	}
-	spiffe, err := url.Parse("spiffe://example/ns/ci")
-	if err != nil {
-		t.Fatal(err)
-	}
-	certificates := map[string]tls.Certificate{
-		"dns": ca.client(&x509.Certificate{DNSNames: []string{"other.example", "worker.example"}}), "uri": ca.client(&x509.Certificate{URIs: []*url.URL{spiffe}}),
-		"mail": ca.client(&x509.Certificate{EmailAddresses: []string{"ann@example.org"}}), "cn": ca.client(&x509.Certificate{Subject: pkix.Name{CommonName: "worker 7"}}),
-	}
-	show := func(h2 bool, c ...tls.Certificate) {
-		srv.Transport.CloseIdleConnections()
-		srv.UseTLS(h2)
-		srv.Transport.TLSClientConfig.Certificates = c
-	}
-	for _, h2 := range []bool{false, true} {
-		for name, c := range certificates {
-			show(h2, c)
-			srv.Want(200, "*", "GET", choose2(h2, "/getLock/"+name+"-2", "/getLock/"+name+"-1"), "")
-			srv.Want(403, "*", "GET", "/getLock/other", "")
-			srv.Want(401, "*", "GET", "/getLock/"+name+"-3", "", "Authorization", "Bearer wrong")
-			srv.Want(200, "*", "GET", choose2(h2, "/getLock/x2-"+name, "/getLock/x1-"+name), "", "Authorization", "Bearer "+servertest.CanaryAPIKey)
+	synctest.Test(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "clients.pem")
+		ca := newTestCA(t, file, time.Unix(1000, 0))
+		srv, _, _ := servertest.StartTLS(t, withPort(false), func(c *server.Config) { c.APIKey, c.TLSClientCA = servertest.CanaryAPIKey, file })
+		for name, title := range map[string]string{"dns": "worker.example", "uri": "spiffe://example/ns/ci", "mail": "ann@example.org", "cn": "worker 7"} {
+			srv.PutToken(&command.AccessToken{Name: name, Rights: []string{"lock:" + name + "-*"}, Certificate: title})
 		}
-		// A browser also presents the certificate for cross-origin requests.
-		show(h2, certificates["dns"])
-		for _, from := range [][]string{{"Sec-Fetch-Site", "same-site"}, {"Origin", "https://127.0.0.1:1"}} {
-			srv.Want(403, "*", "POST", "/v1/locks/dns-page", "", from...)
+		spiffe, err := url.Parse("spiffe://example/ns/ci")
+		if err != nil {
+			t.Fatal(err)
 		}
-		show(h2, ca.client(&x509.Certificate{DNSNames: []string{"nobody.example"}}))
-		if a := srv.Get("/v1/locks?prefix=none"); a.Status != 401 || !strings.Contains(a.Body, "nobody.example") {
-			t.Errorf("unexpected result: %d %s", a.Status, a.Body)
+		certificates := map[string]tls.Certificate{
+			"dns": ca.client(&x509.Certificate{DNSNames: []string{"other.example", "worker.example"}}), "uri": ca.client(&x509.Certificate{URIs: []*url.URL{spiffe}}),
+			"mail": ca.client(&x509.Certificate{EmailAddresses: []string{"ann@example.org"}}), "cn": ca.client(&x509.Certificate{Subject: pkix.Name{CommonName: "worker 7"}}),
 		}
-		show(h2)
-		srv.Want(401, "*", "GET", "/getLock/dns-3", "")
-		srv.Want(200, "*", "GET", "/v1/locks?prefix=none", "", "Authorization", "Bearer "+servertest.CanaryAPIKey)
-	}
+		show := func(h2 bool, c ...tls.Certificate) {
+			srv.Transport.CloseIdleConnections()
+			srv.UseTLS(h2)
+			srv.Transport.TLSClientConfig.Certificates = c
+		}
+		for _, h2 := range []bool{false, true} {
+			for name, c := range certificates {
+				show(h2, c)
+				srv.Want(200, "*", "GET", choose2(h2, "/getLock/"+name+"-2", "/getLock/"+name+"-1"), "")
+				srv.Want(403, "*", "GET", "/getLock/other", "")
+				srv.Want(401, "*", "GET", "/getLock/"+name+"-3", "", "Authorization", "Bearer wrong")
+				srv.Want(200, "*", "GET", choose2(h2, "/getLock/x2-"+name, "/getLock/x1-"+name), "", "Authorization", "Bearer "+servertest.CanaryAPIKey)
+			}
+			// A browser also presents the certificate for cross-origin requests.
+			show(h2, certificates["dns"])
+			for _, from := range [][]string{{"Sec-Fetch-Site", "same-site"}, {"Origin", "https://127.0.0.1:1"}} {
+				srv.Want(403, "*", "POST", "/v1/locks/dns-page", "", from...)
+			}
+			show(h2, ca.client(&x509.Certificate{DNSNames: []string{"nobody.example"}}))
+			if a := srv.Get("/v1/locks?prefix=none"); a.Status != 401 || !strings.Contains(a.Body, "nobody.example") {
+				t.Errorf("unexpected result: %d %s", a.Status, a.Body)
+			}
+			show(h2)
+			srv.Want(401, "*", "GET", "/getLock/dns-3", "")
+			srv.Want(200, "*", "GET", "/v1/locks?prefix=none", "", "Authorization", "Bearer "+servertest.CanaryAPIKey)
+		}
 
-	// A client on a protocol port, whose access token is revoked while it is connected.
-	conn := srv.DialPort("words")
-	secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["dns"]}})
-	wantReply(t, secure, "dns-port", "ok")
-	wantReply(t, secure, "uri-port", string(apierr.CodeForbidden))
-	srv.RemoveToken("dns")
-	wantReply(t, secure, "dns-port2", string(apierr.CodeUnauthorized))
-	wantReply(t, tls.Client(srv.DialPort("words"), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(apierr.CodeUnauthorized))
+		// A client on a protocol port, whose access token is revoked while it is connected.
+		conn := srv.DialPort("words")
+		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["dns"]}})
+		wantReply(t, secure, "dns-port", "ok")
+		wantReply(t, secure, "uri-port", string(apierr.CodeForbidden))
+		srv.RemoveToken("dns")
+		wantReply(t, secure, "dns-port2", string(apierr.CodeUnauthorized))
+		wantReply(t, tls.Client(srv.DialPort("words"), &tls.Config{InsecureSkipVerify: true}), "dns-port", string(apierr.CodeUnauthorized))
 
-	// After the CA is replaced, the old CA's certificates are rejected, even in resumed TLS
-	// sessions.
-	resumed := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["uri"]}, ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"http/1.1"}}
-	if got := overResumed(t, srv.Addr, resumed); !strings.HasPrefix(got, "HTTP/1.1 200") {
-		t.Errorf("unexpected result: %q", got)
-	}
-	other := newTestCA(t, file, time.Unix(2000, 0))
-	if err := srv.Server.ReloadCertificate(); err != nil {
-		t.Fatal(err)
-	}
-	if got := overResumed(t, srv.Addr, resumed); strings.HasPrefix(got, "HTTP/1.1 200") {
-		t.Errorf("unexpected result: %q", got)
-	}
-	for _, h2 := range []bool{false, true} {
-		show(h2, other.client(&x509.Certificate{URIs: []*url.URL{spiffe}}))
-		srv.Want(200, "*", "GET", "/v1/locks?prefix=none", "")
-		if r, err := srv.Client.Get(srv.URL + "/healthz"); err != nil || (r.ProtoMajor == 2) != h2 {
-			t.Errorf("HTTP/2 %v: %v, %v", h2, r, err)
+		// After the CA is replaced, the old CA's certificates are rejected, even in resumed TLS
+		// sessions.
+		resumed := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates["uri"]}, ClientSessionCache: tls.NewLRUClientSessionCache(1), NextProtos: []string{"http/1.1"}}
+		if got := overResumed(t, srv, resumed); !strings.HasPrefix(got, "HTTP/1.1 200") {
+			t.Errorf("unexpected result: %q", got)
 		}
-	}
-	forged := newTestCA(t, filepath.Join(t.TempDir(), "forged.pem"), time.Unix(1000, 0)).client(&x509.Certificate{URIs: []*url.URL{spiffe}})
-	show(false)
-	srv.Transport.TLSClientConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &forged, nil }
-	if r, err := srv.Client.Get(srv.URL + "/healthz"); err == nil {
-		t.Errorf("a forged certificate got %s", r.Status)
-	}
+		other := newTestCA(t, file, time.Unix(2000, 0))
+		if err := srv.Server.ReloadCertificate(); err != nil {
+			t.Fatal(err)
+		}
+		if got := overResumed(t, srv, resumed); strings.HasPrefix(got, "HTTP/1.1 200") {
+			t.Errorf("unexpected result: %q", got)
+		}
+		for _, h2 := range []bool{false, true} {
+			show(h2, other.client(&x509.Certificate{URIs: []*url.URL{spiffe}}))
+			srv.Want(200, "*", "GET", "/v1/locks?prefix=none", "")
+			if r, err := srv.Client.Get(srv.URL + "/healthz"); err != nil || (r.ProtoMajor == 2) != h2 {
+				t.Errorf("HTTP/2 %v: %v, %v", h2, r, err)
+			}
+		}
+		forged := newTestCA(t, filepath.Join(t.TempDir(), "forged.pem"), time.Unix(1000, 0)).client(&x509.Certificate{URIs: []*url.URL{spiffe}})
+		show(false)
+		srv.Transport.TLSClientConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &forged, nil }
+		if r, err := srv.Client.Get(srv.URL + "/healthz"); err == nil {
+			t.Errorf("a forged certificate got %s", r.Status)
+		}
+	})
 }
 
 // overResumed lists the locks on a new connection, and returns the status line or the error.
-func overResumed(t *testing.T, addr string, config *tls.Config) string {
+func overResumed(t *testing.T, srv *servertest.Server, config *tls.Config) string {
 	t.Helper()
-	c, err := tls.Dial("tcp", addr, config)
+	c, err := srv.DialTLS(config)
 	if err != nil {
 		return err.Error()
 	}

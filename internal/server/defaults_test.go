@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/getkin/kin-openapi/openapi3"
 
@@ -32,49 +33,51 @@ var validBodies = map[string][]string{
 // Generated clients send every default that the document declares, so sending a default must be the
 // same as omitting it.
 func TestDeclaredDefaultsAreAccepted(t *testing.T) {
-	srv := servertest.Start(t)
-	names, tested := 0, 0
-	send := func(method, path string, query url.Values, body string) *servertest.Response {
-		names++
-		name := fmt.Sprintf("n%d", names)
-		path = strings.NewReplacer("{name}", name+"%2F", "{lifetime}", "30").Replace(path) // the slash is for subtree locks
-		return srv.Do(method, path+"?"+query.Encode(), strings.ReplaceAll(body, "@", name))
-	}
-	for path, item := range servertest.Document(t).Paths.Map() {
-		for method, op := range item.Operations() {
-			required, all := url.Values{}, url.Values{}
-			for _, p := range slices.Concat(item.Parameters, op.Parameters) {
-				switch value := p.Value.Schema.Value.Default; {
-				case value != nil && p.Value.In != "query":
-					t.Errorf("%s %s: this test cannot send the default of the %s %s", method, path, p.Value.In, p.Value.Name)
-				case value != nil:
-					all.Set(p.Value.Name, fmt.Sprint(value))
-				case p.Value.Required && p.Value.In == "query":
-					required.Set(p.Value.Name, "1")
-					all.Set(p.Value.Name, "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		names, tested := 0, 0
+		send := func(method, path string, query url.Values, body string) *servertest.Response {
+			names++
+			name := fmt.Sprintf("n%d", names)
+			path = strings.NewReplacer("{name}", name+"%2F", "{lifetime}", "30").Replace(path) // the slash is for subtree locks
+			return srv.Do(method, path+"?"+query.Encode(), strings.ReplaceAll(body, "@", name))
+		}
+		for path, item := range servertest.Document(t).Paths.Map() {
+			for method, op := range item.Operations() {
+				required, all := url.Values{}, url.Values{}
+				for _, p := range slices.Concat(item.Parameters, op.Parameters) {
+					switch value := p.Value.Schema.Value.Default; {
+					case value != nil && p.Value.In != "query":
+						t.Errorf("%s %s: this test cannot send the default of the %s %s", method, path, p.Value.In, p.Value.Name)
+					case value != nil:
+						all.Set(p.Value.Name, fmt.Sprint(value))
+					case p.Value.Required && p.Value.In == "query":
+						required.Set(p.Value.Name, "1")
+						all.Set(p.Value.Name, "1")
+					}
 				}
-			}
-			bodies := validBodies[method+" "+path]
-			if bodies == nil {
-				bodies = []string{""}
-			}
-			for _, body := range bodies {
-				filled := withDefaults(t, op, body)
-				if filled == body && len(all) == len(required) {
-					continue
+				bodies := validBodies[method+" "+path]
+				if bodies == nil {
+					bodies = []string{""}
 				}
-				tested++
-				without, with := send(method, path, required, body), send(method, path, all, filled)
-				if without.Status == 400 || with.Status != without.Status {
-					t.Errorf("%s %s: got %d %s for %s, and %d %s for %s and ?%s",
-						method, path, without.Status, without.Body, body, with.Status, with.Body, filled, all.Encode())
+				for _, body := range bodies {
+					filled := withDefaults(t, op, body)
+					if filled == body && len(all) == len(required) {
+						continue
+					}
+					tested++
+					without, with := send(method, path, required, body), send(method, path, all, filled)
+					if without.Status == 400 || with.Status != without.Status {
+						t.Errorf("%s %s: got %d %s for %s, and %d %s for %s and ?%s",
+							method, path, without.Status, without.Body, body, with.Status, with.Body, filled, all.Encode())
+					}
 				}
 			}
 		}
-	}
-	if tested < 25 {
-		t.Errorf("tested %d requests, want at least 25", tested)
-	}
+		if tested < 25 {
+			t.Errorf("tested %d requests, want at least 25", tested)
+		}
+	})
 }
 
 // withDefaults returns body with the defaults of the fields that it lacks.

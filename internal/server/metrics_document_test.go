@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/server"
@@ -41,38 +42,40 @@ func documentedMetrics(t *testing.T, path string) []string {
 
 // TestMetricsAreDocumented: the documents list what is served, no more and no less, each once.
 func TestMetricsAreDocumented(t *testing.T) {
-	srv := servertest.Start(t, func(c *server.Config) {
-		dir := t.TempDir()
-		c.PeerCert, c.PeerKey = dir+"/cert.pem", dir+"/key.pem"
-		servertest.WriteCertificate(t, c.PeerCert, c.PeerKey, "peer", time.Now())
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(c *server.Config) {
+			dir := t.TempDir()
+			c.PeerCert, c.PeerKey = dir+"/cert.pem", dir+"/key.pem"
+			servertest.WriteCertificate(t, c.PeerCert, c.PeerKey, "peer", time.Now())
+		})
+		srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // starts the cluster's wall clock
+		srv.Metrics.ObserveRequest("toy")                     // as if a protocol port were in use
+		families, err := srv.Metrics.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var served []string
+		for _, f := range families {
+			if strings.HasPrefix(f.GetName(), "doubledutch_") {
+				served = append(served, f.GetName())
+			}
+		}
+		slices.Sort(served)
+		documented := documentedMetrics(t, "docs/reference/metrics.md")
+		for _, name := range served {
+			if !slices.Contains(documented, name) {
+				t.Errorf("%s is served and not documented", name)
+			}
+		}
+		for i, name := range documented {
+			switch {
+			case !slices.Contains(served, name):
+				t.Errorf("%s is documented and not served", name)
+			case i > 0 && documented[i-1] == name:
+				t.Errorf("%s is documented twice", name)
+			}
+		}
 	})
-	srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // starts the cluster's wall clock
-	srv.Metrics.ObserveRequest("toy")                     // as if a protocol port were in use
-	families, err := srv.Metrics.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var served []string
-	for _, f := range families {
-		if strings.HasPrefix(f.GetName(), "doubledutch_") {
-			served = append(served, f.GetName())
-		}
-	}
-	slices.Sort(served)
-	documented := documentedMetrics(t, "docs/reference/metrics.md")
-	for _, name := range served {
-		if !slices.Contains(documented, name) {
-			t.Errorf("%s is served and not documented", name)
-		}
-	}
-	for i, name := range documented {
-		switch {
-		case !slices.Contains(served, name):
-			t.Errorf("%s is documented and not served", name)
-		case i > 0 && documented[i-1] == name:
-			t.Errorf("%s is documented twice", name)
-		}
-	}
 }
 
 // TestMonitoringAsksForMetricsThatExist: the alert rules and the dashboard name no metric that the

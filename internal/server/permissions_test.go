@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
@@ -122,56 +123,58 @@ func startRequest(srv *servertest.Server, method, path, body string, headers []s
 // TestPermissionMatrix tries every route with every permission, on the route's name and on another.
 // Each new route must be added to routePermissions.
 func TestPermissionMatrix(t *testing.T) {
-	srv := servertest.Start(t)
-	all := []string{"look", "lock", "task", "break"}
-	for _, perm := range all {
-		srv.AddToken(perm, perm+":a", perm+":a2")
-		srv.AddToken(perm+"-other", perm+":b*")
-	}
-	srv.AddToken("admin", "admin")
-	known := map[string]bool{}
-	for _, rt := range server.RouteTable() {
-		if rt.Auth == httpserver.AuthNone {
-			continue
-		}
-		name := rt.Name()
-		rule, ok := routePermissions[name]
-		if !ok {
-			t.Errorf("%s: missing from routePermissions", name)
-			continue
-		}
-		known[name] = true
-		passes := func(secret string) bool {
-			path, body, headers := requestFor(&rt)
-			if b := bodies[name]; b != "" {
-				body = b
-			}
-			if rt.Pattern == "/v1/locks/{name}/holders" {
-				path += "?reason=r"
-			}
-			headers = append(headers, "Authorization", "Bearer "+secret, "Lock-Name", "a", "Lock-Token", "1")
-			status, text := startRequest(srv, rt.Method, path, body, headers)
-			if status == http.StatusUnauthorized {
-				t.Errorf("%s: %s was not authenticated", name, secret)
-			}
-			return status != http.StatusForbidden || !strings.Contains(text, "Permission denied")
-		}
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		all := []string{"look", "lock", "task", "break"}
 		for _, perm := range all {
-			may := rule == "anyone" || strings.Contains(rule, perm)
-			if got := passes(perm); got != may {
-				t.Errorf("%s with the permission %s: %v", name, perm, got)
+			srv.AddToken(perm, perm+":a", perm+":a2")
+			srv.AddToken(perm+"-other", perm+":b*")
+		}
+		srv.AddToken("admin", "admin")
+		known := map[string]bool{}
+		for _, rt := range server.RouteTable() {
+			if rt.Auth == httpserver.AuthNone {
+				continue
 			}
-			if got := passes(perm + "-other"); got != (rule == "anyone") {
-				t.Errorf("%s with the permission %s on another name: %v", name, perm, got)
+			name := rt.Name()
+			rule, ok := routePermissions[name]
+			if !ok {
+				t.Errorf("%s: missing from routePermissions", name)
+				continue
+			}
+			known[name] = true
+			passes := func(secret string) bool {
+				path, body, headers := requestFor(&rt)
+				if b := bodies[name]; b != "" {
+					body = b
+				}
+				if rt.Pattern == "/v1/locks/{name}/holders" {
+					path += "?reason=r"
+				}
+				headers = append(headers, "Authorization", "Bearer "+secret, "Lock-Name", "a", "Lock-Token", "1")
+				status, text := startRequest(srv, rt.Method, path, body, headers)
+				if status == http.StatusUnauthorized {
+					t.Errorf("%s: %s was not authenticated", name, secret)
+				}
+				return status != http.StatusForbidden || !strings.Contains(text, "Permission denied")
+			}
+			for _, perm := range all {
+				may := rule == "anyone" || strings.Contains(rule, perm)
+				if got := passes(perm); got != may {
+					t.Errorf("%s with the permission %s: %v", name, perm, got)
+				}
+				if got := passes(perm + "-other"); got != (rule == "anyone") {
+					t.Errorf("%s with the permission %s on another name: %v", name, perm, got)
+				}
+			}
+			if !passes("admin") {
+				t.Errorf("%s: denied to an administrator", name)
 			}
 		}
-		if !passes("admin") {
-			t.Errorf("%s: denied to an administrator", name)
+		for name := range routePermissions {
+			if !known[name] {
+				t.Errorf("there is no route %s", name)
+			}
 		}
-	}
-	for name := range routePermissions {
-		if !known[name] {
-			t.Errorf("there is no route %s", name)
-		}
-	}
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
@@ -67,50 +68,54 @@ func wantReply(t *testing.T, conn net.Conn, line, want string) {
 
 // Locks are shared between protocols.
 func TestPort(t *testing.T) {
-	srv := servertest.Start(t, withPort(false))
-	conn := srv.DialPort("words")
-	wantReply(t, conn, "a", "ok")
-	srv.Want(200, "false", "GET", "/getLock/a", "")
-	_ = conn.Close()
-	srv.Await("the release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
-	if m := srv.Get("/metrics").Body; !strings.Contains(m, `doubledutch_door_requests_total{door="words",outcome="ok",request="lock"} 1`) {
-		t.Error("the request was not counted")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, withPort(false))
+		conn := srv.DialPort("words")
+		wantReply(t, conn, "a", "ok")
+		srv.Want(200, "false", "GET", "/getLock/a", "")
+		_ = conn.Close()
+		srv.Await("the release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 })
+		if m := srv.Get("/metrics").Body; !strings.Contains(m, `doubledutch_door_requests_total{door="words",outcome="ok",request="lock"} 1`) {
+			t.Error("the request was not counted")
+		}
 
-	holder := srv.Acquire("b")
-	waiter := srv.DialPort("words")
-	servertest.Send(t, waiter, "b\nb\n")
-	srv.AwaitWaiters("b", 1)
-	_ = waiter.Close()
-	srv.AwaitWaiters("b", 0)
-	srv.Want(200, "released", "GET", "/releaseLock/b/"+holder, "")
-	srv.Acquire("b")
+		holder := srv.Acquire("b")
+		waiter := srv.DialPort("words")
+		servertest.Send(t, waiter, "b\nb\n")
+		srv.AwaitWaiters("b", 1)
+		_ = waiter.Close()
+		srv.AwaitWaiters("b", 0)
+		srv.Want(200, "released", "GET", "/releaseLock/b/"+holder, "")
+		srv.Acquire("b")
 
-	broken := srv.DialPort("words")
-	servertest.Send(t, broken, "panic\n")
-	if _, err := io.ReadAll(broken); err != nil {
-		t.Error(err)
-	}
-	wantReply(t, srv.DialPort("words"), "a", "ok")
+		broken := srv.DialPort("words")
+		servertest.Send(t, broken, "panic\n")
+		if _, err := io.ReadAll(broken); err != nil {
+			t.Error(err)
+		}
+		wantReply(t, srv.DialPort("words"), "a", "ok")
+	})
 }
 
 func TestPortWithTLS(t *testing.T) {
-	for _, late := range []bool{false, true} {
-		srv, _, _ := servertest.StartTLS(t, withPort(late))
-		srv.UseTLS(false)
-		conn := srv.DialPort("words")
-		if late {
-			wantReply(t, conn, "secure", "go on")
+	synctest.Test(t, func(t *testing.T) {
+		for _, late := range []bool{false, true} {
+			srv, _, _ := servertest.StartTLS(t, withPort(late))
+			srv.UseTLS(false)
+			conn := srv.DialPort("words")
+			if late {
+				wantReply(t, conn, "secure", "go on")
+			}
+			secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
+			wantReply(t, secure, "a", "ok")
+			holder := srv.Acquire("b")
+			servertest.Send(t, secure, "b\n")
+			srv.AwaitWaiters("b", 1)
+			_ = conn.Close()
+			srv.AwaitWaiters("b", 0)
+			srv.Want(200, "released", "GET", "/releaseLock/b/"+holder, "")
 		}
-		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		wantReply(t, secure, "a", "ok")
-		holder := srv.Acquire("b")
-		servertest.Send(t, secure, "b\n")
-		srv.AwaitWaiters("b", 1)
-		_ = conn.Close()
-		srv.AwaitWaiters("b", 0)
-		srv.Want(200, "released", "GET", "/releaseLock/b/"+holder, "")
-	}
+	})
 }
 
 // corked is a connection that holds back what is written to it until the next read.
@@ -130,41 +135,45 @@ func (c *corked) Read(b []byte) (int, error) {
 
 // The Redis frontend batches the commands that one read returns.
 func TestPortReadsAllTLSRecordsAtOnce(t *testing.T) {
-	echoOneRead := func(_ *service.Service, c *service.Conn) {
-		b := make([]byte, 100)
-		n, _ := c.Read(b)
-		_, _ = c.Write(b[:n])
-	}
-	srv, _, _ := servertest.StartTLS(t, func(c *server.Config) {
-		c.Ports = []server.Port{{Name: "echo", Listen: "localhost:0", Serve: echoOneRead}}
+	synctest.Test(t, func(t *testing.T) {
+		echoOneRead := func(_ *service.Service, c *service.Conn) {
+			b := make([]byte, 100)
+			n, _ := c.Read(b)
+			_, _ = c.Write(b[:n])
+		}
+		srv, _, _ := servertest.StartTLS(t, func(c *server.Config) {
+			c.Ports = []server.Port{{Name: "echo", Listen: "localhost:0", Serve: echoOneRead}}
+		})
+		secure := tls.Client(&corked{Conn: srv.DialPort("echo")}, &tls.Config{InsecureSkipVerify: true})
+		servertest.Send(t, secure, "one record, ")
+		wantReply(t, secure, "and another", "one record, and another")
 	})
-	secure := tls.Client(&corked{Conn: srv.DialPort("echo")}, &tls.Config{InsecureSkipVerify: true})
-	servertest.Send(t, secure, "one record, ")
-	wantReply(t, secure, "and another", "one record, and another")
 }
 
 // At shutdown, a waiting client gets an error and an idle client is disconnected. Both lose their
 // locks.
 func TestShutdownOfPort(t *testing.T) {
-	srv := servertest.Start(t, withPort(false))
-	idle, waits := srv.DialPort("words"), srv.DialPort("words")
-	wantReply(t, idle, "a", "ok")
-	wantReply(t, waits, "b", "ok")
-	srv.Acquire("c")
-	servertest.Send(t, waits, "c\n")
-	srv.AwaitWaiters("c", 1)
-	ctx, cancel := context.WithTimeout(t.Context(), servertest.Timeout)
-	defer cancel()
-	if err := srv.Server.Shutdown(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := io.ReadAll(waits); err != nil || string(got) != "unavailable\n" {
-		t.Errorf("unexpected result: %q, %v", got, err)
-	}
-	if got, err := io.ReadAll(idle); err != nil || len(got) != 0 {
-		t.Errorf("unexpected result: %q, %v", got, err)
-	}
-	srv.Await("the releases", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, withPort(false))
+		idle, waits := srv.DialPort("words"), srv.DialPort("words")
+		wantReply(t, idle, "a", "ok")
+		wantReply(t, waits, "b", "ok")
+		srv.Acquire("c")
+		servertest.Send(t, waits, "c\n")
+		srv.AwaitWaiters("c", 1)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.Timeout)
+		defer cancel()
+		if err := srv.Server.Shutdown(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(waits); err != nil || string(got) != "unavailable\n" {
+			t.Errorf("unexpected result: %q, %v", got, err)
+		}
+		if got, err := io.ReadAll(idle); err != nil || len(got) != 0 {
+			t.Errorf("unexpected result: %q, %v", got, err)
+		}
+		srv.Await("the releases", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
+	})
 }
 
 func TestPortIsNotExposed(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // collect starts a trace collector, and returns its URL and a function that returns the spans
@@ -119,6 +120,7 @@ func TestTrace(t *testing.T) {
 
 // A client that disconnects is not a server error.
 func TestTraceOfADisconnectedClient(t *testing.T) {
+	prereq.RealTime(t) // the exporter dials real sockets
 	url, got := collect(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", url)
 	tracer, err := tracing.New(t.Context(), "test", slog.New(slog.DiscardHandler))

@@ -5,8 +5,10 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+	"github.com/doubledutch-lock/doubledutch/test/memnet"
 )
 
 func TestWrongProtocolIsLogged(t *testing.T) {
@@ -23,24 +25,26 @@ func TestWrongProtocolIsLogged(t *testing.T) {
 		{"no mistake", false, request, ""},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			var srv *servertest.Server
-			if c.secure {
-				srv, _, _ = servertest.StartTLS(t, withPort(false))
-			} else {
-				srv = servertest.Start(t, withPort(false))
-			}
-			for _, conn := range []net.Conn{srv.Dial(), srv.Dial(), srv.DialPort("words"), srv.DialPort("words")} {
-				servertest.Send(t, conn, c.first)
-				_ = conn.(*net.TCPConn).CloseWrite() // fails if the server has reset the connection
-				_, _ = io.Copy(io.Discard, conn)
-			}
-			log := srv.Logs.String()
-			if c.want == "" && strings.Contains(log, "WARN") {
-				t.Errorf("got a warning: %s", log)
-			}
-			if n := strings.Count(log, c.want); c.want != "" && n != 2 {
-				t.Errorf("got %d warnings, want one per port: %s", n, log)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				var srv *servertest.Server
+				if c.secure {
+					srv, _, _ = servertest.StartTLS(t, withPort(false))
+				} else {
+					srv = servertest.Start(t, withPort(false))
+				}
+				for _, conn := range []net.Conn{srv.Dial(), srv.Dial(), srv.DialPort("words"), srv.DialPort("words")} {
+					servertest.Send(t, conn, c.first)
+					_ = conn.(*memnet.Conn).CloseWrite() // fails if the server has reset the connection
+					_, _ = io.Copy(io.Discard, conn)
+				}
+				log := srv.Logs.String()
+				if c.want == "" && strings.Contains(log, "WARN") {
+					t.Errorf("got a warning: %s", log)
+				}
+				if n := strings.Count(log, c.want); c.want != "" && n != 2 {
+					t.Errorf("got %d warnings, want one per port: %s", n, log)
+				}
+			})
 		})
 	}
 }

@@ -1,4 +1,4 @@
-// Package prereq decides what happens to a test when a tool that it needs is not installed.
+// Package prereq decides what happens to a test that needs real time, or a tool that is not installed.
 //
 // "make test" and plain "go test" need only Go, so they skip such a test. Every other tier exists
 // to run it, so there it fails. The Makefile names the tier in the environment variable TEST_TIER.

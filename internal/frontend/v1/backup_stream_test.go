@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/backup"
@@ -48,61 +49,65 @@ func (m *fakeBackup) Close() error {
 }
 
 func TestBackup(t *testing.T) {
-	srv := servertest.Start(t)
-	srv.Acquire("a")
-	a := srv.Want(200, "*", "GET", backupPath, "")
-	if a.Header.Get("Content-Type") != "application/octet-stream" || !strings.Contains(a.Header.Get("Content-Disposition"), "attachment") {
-		t.Errorf("unexpected result: %v", a.Header)
-	}
-	i, err := node.ReadBackup(strings.NewReader(a.Body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if h := i.Header(); h.Holds != 1 || h.Server != "test" || h.ClusterID != srv.Backend.Status().ClusterID {
-		t.Errorf("unexpected result: %+v", h)
-	}
-	if !strings.Contains(srv.Logs.String(), "backup requested") {
-		t.Error("the backup was not logged")
-	}
-	srv.Want(405, "*", "HEAD", backupPath, "")
-	srv.Want(200, "*", "GET", backupPath, "") // the first one was closed
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Acquire("a")
+		a := srv.Want(200, "*", "GET", backupPath, "")
+		if a.Header.Get("Content-Type") != "application/octet-stream" || !strings.Contains(a.Header.Get("Content-Disposition"), "attachment") {
+			t.Errorf("unexpected result: %v", a.Header)
+		}
+		i, err := node.ReadBackup(strings.NewReader(a.Body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if h := i.Header(); h.Holds != 1 || h.Server != "test" || h.ClusterID != srv.Backend.Status().ClusterID {
+			t.Errorf("unexpected result: %+v", h)
+		}
+		if !strings.Contains(srv.Logs.String(), "backup requested") {
+			t.Error("the backup was not logged")
+		}
+		srv.Want(405, "*", "HEAD", backupPath, "")
+		srv.Want(200, "*", "GET", backupPath, "") // the first one was closed
+	})
 }
 
 func TestBackupErrors(t *testing.T) {
-	srv := servertest.Start(t)
-	b := &fakeBackups{Backend: srv.Backend.Backend}
-	srv.Backend.Backend = b
-	for _, tt := range []struct {
-		err    error
-		status int
-		code   apierr.Code
-		detail string
-	}{
-		{node.ErrUnavailable, 503, apierr.CodeUnavailable, "quorum"},
-		{node.ErrStopping, 503, apierr.CodeUnavailable, "shutting down"},
-		{node.ErrOverloaded, 429, apierr.CodeOverloaded, "Another backup"},
-		{errors.New("odd"), 500, apierr.CodeInternal, "Internal server error"},
-	} {
-		b.err = tt.err
-		p := srv.Problem(tt.status, tt.code, "GET", backupPath, "")
-		if detail, _ := p["detail"].(string); !strings.Contains(detail, tt.detail) {
-			t.Errorf("%v: got %q", tt.err, detail)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		b := &fakeBackups{Backend: srv.Backend.Backend}
+		srv.Backend.Backend = b
+		for _, tt := range []struct {
+			err    error
+			status int
+			code   apierr.Code
+			detail string
+		}{
+			{node.ErrUnavailable, 503, apierr.CodeUnavailable, "quorum"},
+			{node.ErrStopping, 503, apierr.CodeUnavailable, "shutting down"},
+			{node.ErrOverloaded, 429, apierr.CodeOverloaded, "Another backup"},
+			{errors.New("odd"), 500, apierr.CodeInternal, "Internal server error"},
+		} {
+			b.err = tt.err
+			p := srv.Problem(tt.status, tt.code, "GET", backupPath, "")
+			if detail, _ := p["detail"].(string); !strings.Contains(detail, tt.detail) {
+				t.Errorf("%v: got %q", tt.err, detail)
+			}
 		}
-	}
-	// An error before the first chunk is reported; a later one aborts the response.
-	b.err = nil
-	b.read = iotest.ErrReader(node.ErrStopping)
-	srv.Problem(503, apierr.CodeUnavailable, "GET", backupPath, "")
-	b.read = io.MultiReader(bytes.NewReader(make([]byte, 3*64<<10/2)), iotest.ErrReader(node.ErrStopping))
-	if a, err := getUnvalidated(srv, backupPath); err == nil {
-		t.Errorf("a truncated backup was sent as complete: %d, %d bytes", a.Status, len(a.Body))
-	}
-	if n := b.closed.Load(); n != 2 {
-		t.Errorf("%d of 2 were closed", n)
-	}
-	if strings.Contains(srv.Logs.String(), "complete=true") {
-		t.Error("a truncated backup was logged as complete")
-	}
+		// An error before the first chunk is reported; a later one aborts the response.
+		b.err = nil
+		b.read = iotest.ErrReader(node.ErrStopping)
+		srv.Problem(503, apierr.CodeUnavailable, "GET", backupPath, "")
+		b.read = io.MultiReader(bytes.NewReader(make([]byte, 3*64<<10/2)), iotest.ErrReader(node.ErrStopping))
+		if a, err := getUnvalidated(srv, backupPath); err == nil {
+			t.Errorf("a truncated backup was sent as complete: %d, %d bytes", a.Status, len(a.Body))
+		}
+		if n := b.closed.Load(); n != 2 {
+			t.Errorf("%d of 2 were closed", n)
+		}
+		if strings.Contains(srv.Logs.String(), "complete=true") {
+			t.Error("a truncated backup was logged as complete")
+		}
+	})
 }
 
 // getUnvalidated bypasses the OpenAPI validation, which needs a complete response.
@@ -121,29 +126,31 @@ func getUnvalidated(srv *servertest.Server, path string) (*servertest.Response, 
 }
 
 func TestUnauthenticatedBackupIsLoopbackOnly(t *testing.T) {
-	srv := servertest.Start(t)
-	ask := func(from, auth string) *httptest.ResponseRecorder {
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, backupPath, nil)
-		r.RemoteAddr, r.Host, r.Header = from, "localhost", http.Header{}
-		if auth != "" {
-			r.Header.Set("Authorization", "Bearer "+auth)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		ask := func(from, auth string) *httptest.ResponseRecorder {
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, backupPath, nil)
+			r.RemoteAddr, r.Host, r.Header = from, "localhost", http.Header{}
+			if auth != "" {
+				r.Header.Set("Authorization", "Bearer "+auth)
+			}
+			w := httptest.NewRecorder()
+			srv.Server.ServeHTTP(w, r)
+			return w
 		}
-		w := httptest.NewRecorder()
-		srv.Server.ServeHTTP(w, r)
-		return w
-	}
-	if w := ask("10.0.0.1:5", ""); w.Code != 401 || bytes.Contains(w.Body.Bytes(), []byte("doubledutch-backup")) {
-		t.Errorf("from elsewhere without an API key: %d", w.Code)
-	}
-	if w := ask("127.0.0.1:5", ""); w.Code != 200 {
-		t.Errorf("from here: %d", w.Code)
-	}
-	srv = servertest.Start(t, servertest.WithAPIKey)
-	if w := ask("127.0.0.1:5", ""); w.Code != 401 {
-		t.Errorf("from here without the API key: %d", w.Code)
-	}
-	w := ask("10.0.0.1:5", servertest.CanaryAPIKey)
-	if _, _, err := backup.Verify(w.Body); w.Code != 200 || err != nil {
-		t.Errorf("from elsewhere with the API key: %d, %v", w.Code, err)
-	}
+		if w := ask("10.0.0.1:5", ""); w.Code != 401 || bytes.Contains(w.Body.Bytes(), []byte("doubledutch-backup")) {
+			t.Errorf("from elsewhere without an API key: %d", w.Code)
+		}
+		if w := ask("127.0.0.1:5", ""); w.Code != 200 {
+			t.Errorf("from here: %d", w.Code)
+		}
+		srv = servertest.Start(t, servertest.WithAPIKey)
+		if w := ask("127.0.0.1:5", ""); w.Code != 401 {
+			t.Errorf("from here without the API key: %d", w.Code)
+		}
+		w := ask("10.0.0.1:5", servertest.CanaryAPIKey)
+		if _, _, err := backup.Verify(w.Body); w.Code != 200 || err != nil {
+			t.Errorf("from elsewhere with the API key: %d, %v", w.Code, err)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
@@ -33,86 +34,90 @@ func TestForwardAuthWithEachProxy(t *testing.T) {
 	for proxy, request := range proxyRequests {
 		for _, apiKey := range []string{"", servertest.CanaryAPIKey} {
 			t.Run(fmt.Sprintf("%s, key %t", proxy, apiKey != ""), func(t *testing.T) {
-				srv := servertest.Start(t, func(c *server.Config) { c.APIKey = apiKey })
-				ask := func(token, apiKey string, status int, want string) {
-					t.Helper()
-					a := servertest.RoundTrip(srv.T, srv.Dial(), strings.NewReplacer("{token}", token, "{key}", apiKey).Replace(request))
-					if a.Status != status || !strings.Contains(a.Body, want) {
-						t.Errorf("token %q: %d %q", token, a.Status, a.Body)
+				synctest.Test(t, func(t *testing.T) {
+					srv := servertest.Start(t, func(c *server.Config) { c.APIKey = apiKey })
+					ask := func(token, apiKey string, status int, want string) {
+						t.Helper()
+						a := servertest.RoundTrip(srv.T, srv.Dial(), strings.NewReplacer("{token}", token, "{key}", apiKey).Replace(request))
+						if a.Status != status || !strings.Contains(a.Body, want) {
+							t.Errorf("token %q: %d %q", token, a.Status, a.Body)
+						}
+						if status == 200 && (a.Body != "" || a.Header.Get("Lock-Name") != "report" || a.Header.Get("Lock-Token") != token) {
+							t.Errorf("token %q: %v %q", token, a.Header, a.Body)
+						}
 					}
-					if status == 200 && (a.Body != "" || a.Header.Get("Lock-Name") != "report" || a.Header.Get("Lock-Token") != token) {
-						t.Errorf("token %q: %v %q", token, a.Header, a.Body)
+					bearer := []string{"Authorization", "Bearer " + apiKey}
+					g := srv.Do("POST", "/v1/locks/report", `{"key":"`+key(1)+`"}`, bearer...).JSON(t)
+					m := srv.Do("POST", "/v1/locks/mine", `{"key":"`+key(2)+`"}`, bearer...).JSON(t)
+					token, mine := fmt.Sprintf("%.0f", g["token"]), fmt.Sprintf("%.0f", m["token"])
+					ask(token, apiKey, 200, "")
+					ask(mine, apiKey, 403, `"code":"stale_token"`) // valid, but for another lock
+					for _, bad := range []string{"0", "-1", "1e3", "x", "9007199254740993", token + "," + token} {
+						ask(bad, apiKey, 403, `"code":"stale_token"`)
 					}
-				}
-				bearer := []string{"Authorization", "Bearer " + apiKey}
-				g := srv.Do("POST", "/v1/locks/report", `{"key":"`+key(1)+`"}`, bearer...).JSON(t)
-				m := srv.Do("POST", "/v1/locks/mine", `{"key":"`+key(2)+`"}`, bearer...).JSON(t)
-				token, mine := fmt.Sprintf("%.0f", g["token"]), fmt.Sprintf("%.0f", m["token"])
-				ask(token, apiKey, 200, "")
-				ask(mine, apiKey, 403, `"code":"stale_token"`) // valid, but for another lock
-				for _, bad := range []string{"0", "-1", "1e3", "x", "9007199254740993", token + "," + token} {
-					ask(bad, apiKey, 403, `"code":"stale_token"`)
-				}
-				ask("", apiKey, 401, `"code":"token_missing"`)
-				if apiKey != "" {
-					ask(token, "wrong", 401, `"code":"unauthorized"`)
-				}
-				srv.Do("DELETE", "/v1/locks/report", "", append(bearer, "Lock-Key", key(1))...)
-				ask(token, apiKey, 403, `"code":"stale_token"`)
+					ask("", apiKey, 401, `"code":"token_missing"`)
+					if apiKey != "" {
+						ask(token, "wrong", 401, `"code":"unauthorized"`)
+					}
+					srv.Do("DELETE", "/v1/locks/report", "", append(bearer, "Lock-Key", key(1))...)
+					ask(token, apiKey, 403, `"code":"stale_token"`)
+				})
 			})
 		}
 	}
 }
 
 func TestForwardAuth(t *testing.T) {
-	srv := servertest.Start(t)
-	token := fmt.Sprintf("%.0f", srv.OK("POST", "/v1/locks/caf%C3%A9%20%2F1", `{}`)["token"])
-	name := "café /1"
-	for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "PROPFIND"} {
-		for _, path := range []string{"/v1/forward-auth", "/v1/forward-auth?", "/v1/forward-auth/", "/v1/forward-auth/a", "/v1/forward-auth/a/b/c/d/e/f/g/h?name=x"} {
-			a := srv.Want(200, "", method, path, "", "Lock-Name", name, "Lock-Token", token)
-			if a.Header.Get("Lock-Name") != name || a.Header.Get("Lock-Token") != token {
-				t.Errorf("%s %s: %v", method, path, a.Header)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		token := fmt.Sprintf("%.0f", srv.OK("POST", "/v1/locks/caf%C3%A9%20%2F1", `{}`)["token"])
+		name := "café /1"
+		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "PROPFIND"} {
+			for _, path := range []string{"/v1/forward-auth", "/v1/forward-auth?", "/v1/forward-auth/", "/v1/forward-auth/a", "/v1/forward-auth/a/b/c/d/e/f/g/h?name=x"} {
+				a := srv.Want(200, "", method, path, "", "Lock-Name", name, "Lock-Token", token)
+				if a.Header.Get("Lock-Name") != name || a.Header.Get("Lock-Token") != token {
+					t.Errorf("%s %s: %v", method, path, a.Header)
+				}
+			}
+			srv.Want(200, "", method, "/v1/forward-auth?name=caf%C3%A9%20/1&other=1", "", "Lock-Token", token)
+			srv.Want(200, "", method, "/v1/forward-auth?name=caf%C3%A9+/1", "", "Lock-Token", token, "Lock-Name", name)
+		}
+		srv.Want(200, "", "POST", "/v1/forward-auth", `{"a body":"that nobody reads`, "Lock-Name", name, "Lock-Token", token)
+		for _, c := range []struct {
+			status int
+			code   apierr.Code
+			path   string
+			header []string
+		}{
+			{401, httpserver.CodeTokenMissing, "/v1/forward-auth", nil},
+			{401, httpserver.CodeTokenMissing, "/v1/forward-auth", []string{"Lock-Token", token}},
+			{401, httpserver.CodeTokenMissing, "/v1/forward-auth?name=x", []string{"Lock-Name", "x"}},
+			{401, httpserver.CodeTokenMissing, "/v1/forward-auth/x?name=x", []string{"Lock-Token", token}}, // the query is the client's
+			{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=x", []string{"Lock-Token", token}},
+			{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=x", []string{"Lock-Token", token, "Lock-Name", name}},
+			{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=caf%C3%A9+/1", []string{"Lock-Token", token, "Lock-Name", "x"}},
+			{400, apierr.CodeInvalidField, "/v1/forward-auth?name=x&name=x", []string{"Lock-Token", token}},
+			{400, apierr.CodeInvalidField, "/v1/forward-auth?name=", []string{"Lock-Token", token, "Lock-Name", name}},
+			{400, apierr.CodeInvalidField, "/v1/forward-auth?Name=x", []string{"Lock-Token", token, "Lock-Name", name}},
+			{400, apierr.CodeInvalidField, "/v1/forward-auth?lock=x&auth=", []string{"Lock-Token", token, "Lock-Name", name}},
+			{400, apierr.CodeInvalidRequest, "/v1/forward-auth?name=x;y", []string{"Lock-Token", token}},
+			{400, apierr.CodeInvalidName, "/v1/forward-auth?name=..", []string{"Lock-Token", token}},
+			{404, httpserver.CodeNotFound, "/v1/forward-authx", []string{"Lock-Token", token, "Lock-Name", name}},
+			{404, httpserver.CodeNotFound, "/v1%2Fforward-auth/x", []string{"Lock-Token", token, "Lock-Name", name}},
+		} {
+			a := srv.Do("GET", c.path, "", c.header...)
+			if a.Status != c.status || a.JSON(t)["code"] != string(c.code) {
+				t.Errorf("%s with %v: %d %s", c.path, c.header, a.Status, a.Body)
+			}
+			if (a.Header.Get("WWW-Authenticate") != "") != (c.status == 401) {
+				t.Errorf("%s: WWW-Authenticate is %q", c.path, a.Header.Get("WWW-Authenticate"))
 			}
 		}
-		srv.Want(200, "", method, "/v1/forward-auth?name=caf%C3%A9%20/1&other=1", "", "Lock-Token", token)
-		srv.Want(200, "", method, "/v1/forward-auth?name=caf%C3%A9+/1", "", "Lock-Token", token, "Lock-Name", name)
-	}
-	srv.Want(200, "", "POST", "/v1/forward-auth", `{"a body":"that nobody reads`, "Lock-Name", name, "Lock-Token", token)
-	for _, c := range []struct {
-		status int
-		code   apierr.Code
-		path   string
-		header []string
-	}{
-		{401, httpserver.CodeTokenMissing, "/v1/forward-auth", nil},
-		{401, httpserver.CodeTokenMissing, "/v1/forward-auth", []string{"Lock-Token", token}},
-		{401, httpserver.CodeTokenMissing, "/v1/forward-auth?name=x", []string{"Lock-Name", "x"}},
-		{401, httpserver.CodeTokenMissing, "/v1/forward-auth/x?name=x", []string{"Lock-Token", token}}, // the query is the client's
-		{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=x", []string{"Lock-Token", token}},
-		{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=x", []string{"Lock-Token", token, "Lock-Name", name}},
-		{403, httpserver.CodeStaleToken, "/v1/forward-auth?name=caf%C3%A9+/1", []string{"Lock-Token", token, "Lock-Name", "x"}},
-		{400, apierr.CodeInvalidField, "/v1/forward-auth?name=x&name=x", []string{"Lock-Token", token}},
-		{400, apierr.CodeInvalidField, "/v1/forward-auth?name=", []string{"Lock-Token", token, "Lock-Name", name}},
-		{400, apierr.CodeInvalidField, "/v1/forward-auth?Name=x", []string{"Lock-Token", token, "Lock-Name", name}},
-		{400, apierr.CodeInvalidField, "/v1/forward-auth?lock=x&auth=", []string{"Lock-Token", token, "Lock-Name", name}},
-		{400, apierr.CodeInvalidRequest, "/v1/forward-auth?name=x;y", []string{"Lock-Token", token}},
-		{400, apierr.CodeInvalidName, "/v1/forward-auth?name=..", []string{"Lock-Token", token}},
-		{404, httpserver.CodeNotFound, "/v1/forward-authx", []string{"Lock-Token", token, "Lock-Name", name}},
-		{404, httpserver.CodeNotFound, "/v1%2Fforward-auth/x", []string{"Lock-Token", token, "Lock-Name", name}},
-	} {
-		a := srv.Do("GET", c.path, "", c.header...)
-		if a.Status != c.status || a.JSON(t)["code"] != string(c.code) {
-			t.Errorf("%s with %v: %d %s", c.path, c.header, a.Status, a.Body)
+		a := servertest.RoundTrip(srv.T, srv.Dial(), "GET /v1/forward-auth HTTP/1.1\r\nHost: localhost\r\nLock-Name: x\r\nLock-Token: 1\r\nLock-Token: 2\r\n\r\n")
+		if a.Status != 400 || !strings.Contains(a.Body, "more than once") {
+			t.Errorf("unexpected result: %d %s", a.Status, a.Body)
 		}
-		if (a.Header.Get("WWW-Authenticate") != "") != (c.status == 401) {
-			t.Errorf("%s: WWW-Authenticate is %q", c.path, a.Header.Get("WWW-Authenticate"))
-		}
-	}
-	a := servertest.RoundTrip(srv.T, srv.Dial(), "GET /v1/forward-auth HTTP/1.1\r\nHost: localhost\r\nLock-Name: x\r\nLock-Token: 1\r\nLock-Token: 2\r\n\r\n")
-	if a.Status != 400 || !strings.Contains(a.Body, "more than once") {
-		t.Errorf("unexpected result: %d %s", a.Status, a.Body)
-	}
+	})
 }
 
 // The response does not wait for a body that never arrives.
@@ -133,40 +138,42 @@ func TestForwardAuthReadsNoBody(t *testing.T) {
 }
 
 func TestVerifyMany(t *testing.T) {
-	srv := servertest.Start(t)
-	token := func(name, body string) string {
-		t.Helper()
-		return fmt.Sprintf("%.0f", srv.OK("POST", "/v1/locks/"+name, body)["token"])
-	}
-	a := token("a", `{"key":"`+key(1)+`"}`)
-	old, s := token("s", `{"mode":"shared"}`), token("s", `{"mode":"shared"}`)
-	element := func(name, token string) string { return `{"name":"` + name + `","token":` + token + `}` }
-	ask := func(all bool, elements ...string) {
-		t.Helper()
-		p := srv.OK("POST", "/v1/verify", `{"tokens":[`+strings.Join(elements, ",")+`]}`)
-		if results, _ := p["results"].([]any); p["valid"] != all || len(results) != len(elements) {
-			t.Errorf("%v: %v", elements, p)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		token := func(name, body string) string {
+			t.Helper()
+			return fmt.Sprintf("%.0f", srv.OK("POST", "/v1/locks/"+name, body)["token"])
 		}
-	}
-	ask(true, element("a", a))
-	ask(true, element("a", a), element("s", s), element("a", a))
-	ask(false, element("a", a), element("s", old))
-	many := make([]string, 1000)
-	for i := range many {
-		many[i] = element("a", a)
-	}
-	ask(true, many...)
-	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"tokens":[`+strings.Join(append(many, many[0]), ",")+`]}`)
-	srv.Want(200, `{"valid":false,"results":[{"name":"a","token":`+s+`,"valid":false},{"name":"b","token":1,"valid":false},{"name":"a","token":`+a+`,"valid":true}]}`,
-		"POST", "/v1/verify", `{"tokens":[`+element("a", s)+`,`+element("b", "1")+`,`+element("a", a)+`]}`)
-	srv.Want(200, `{"released":true}`, "DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
-	ask(false, element("a", a))
-	for _, bad := range []string{
-		`[]`, `{}`, `7`, `null`, `[7]`, `["a"]`, `[{}]`, `[{"name":"a"}]`, `[{"token":1}]`, `[{"name":"","token":1}]`, `[{"name":"a","token":0}]`,
-		`[{"name":"a","token":1.5}]`, `[{"name":"a","token":1,"x":1}]`, `[{"name":"a","name":"a","token":1}]`,
-	} {
-		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"tokens":`+bad+`}`)
-	}
-	srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"name":"a","token":1,"tokens":[`+element("a", a)+`]}`)
-	srv.Problem(400, apierr.CodeInvalidName, "POST", "/v1/verify", `{"tokens":[`+element("a", a)+`,`+element("..", a)+`]}`)
+		a := token("a", `{"key":"`+key(1)+`"}`)
+		old, s := token("s", `{"mode":"shared"}`), token("s", `{"mode":"shared"}`)
+		element := func(name, token string) string { return `{"name":"` + name + `","token":` + token + `}` }
+		ask := func(all bool, elements ...string) {
+			t.Helper()
+			p := srv.OK("POST", "/v1/verify", `{"tokens":[`+strings.Join(elements, ",")+`]}`)
+			if results, _ := p["results"].([]any); p["valid"] != all || len(results) != len(elements) {
+				t.Errorf("%v: %v", elements, p)
+			}
+		}
+		ask(true, element("a", a))
+		ask(true, element("a", a), element("s", s), element("a", a))
+		ask(false, element("a", a), element("s", old))
+		many := make([]string, 1000)
+		for i := range many {
+			many[i] = element("a", a)
+		}
+		ask(true, many...)
+		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"tokens":[`+strings.Join(append(many, many[0]), ",")+`]}`)
+		srv.Want(200, `{"valid":false,"results":[{"name":"a","token":`+s+`,"valid":false},{"name":"b","token":1,"valid":false},{"name":"a","token":`+a+`,"valid":true}]}`,
+			"POST", "/v1/verify", `{"tokens":[`+element("a", s)+`,`+element("b", "1")+`,`+element("a", a)+`]}`)
+		srv.Want(200, `{"released":true}`, "DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
+		ask(false, element("a", a))
+		for _, bad := range []string{
+			`[]`, `{}`, `7`, `null`, `[7]`, `["a"]`, `[{}]`, `[{"name":"a"}]`, `[{"token":1}]`, `[{"name":"","token":1}]`, `[{"name":"a","token":0}]`,
+			`[{"name":"a","token":1.5}]`, `[{"name":"a","token":1,"x":1}]`, `[{"name":"a","name":"a","token":1}]`,
+		} {
+			srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"tokens":`+bad+`}`)
+		}
+		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/verify", `{"name":"a","token":1,"tokens":[`+element("a", a)+`]}`)
+		srv.Problem(400, apierr.CodeInvalidName, "POST", "/v1/verify", `{"tokens":[`+element("a", a)+`,`+element("..", a)+`]}`)
+	})
 }

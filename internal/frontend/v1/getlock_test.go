@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -126,170 +127,206 @@ func wantResult(t *testing.T, what, got, want string) {
 }
 
 func TestGetLockSucceeds(t *testing.T) {
-	srv := servertest.Start(t)
-	wantResult(t, "GET_LOCK of a free lock", connect(srv, 1).getLock("n", "10"), "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		wantResult(t, "GET_LOCK of a free lock", connect(srv, 1).getLock("n", "10"), "1")
+	})
 }
 
 func TestGetLockTimesOut(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	wantResult(t, "GET_LOCK", a.getLock("n", "0"), "1")
-	wantResult(t, "GET_LOCK without a wait", b.getLock("n", "0"), "0")
-	wantResult(t, "GET_LOCK with a wait", b.getLock("n", "0.05"), "0")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		wantResult(t, "GET_LOCK", a.getLock("n", "0"), "1")
+		wantResult(t, "GET_LOCK without a wait", b.getLock("n", "0"), "0")
+		wantResult(t, "GET_LOCK with a wait", b.getLock("n", "0.05"), "0")
+	})
 }
 
 func TestGetLockWaits(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	a.getLock("n", "0")
-	got := b.later("n", "60", 1)
-	wantResult(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
-	wantResult(t, "GET_LOCK after a wait", <-got, "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		a.getLock("n", "0")
+		got := b.later("n", "60", 1)
+		wantResult(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
+		wantResult(t, "GET_LOCK after a wait", <-got, "1")
+	})
 }
 
 func TestGetLockWithNegativeTimeoutWaitsForever(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	a.getLock("n", "0")
-	got := b.later("n", "-1", 1)
-	if q := parts(t, srv.OK("GET", "/v1/locks/n", ""), "queue"); len(q) != 1 || q[0]["gives_up_in"] != nil {
-		t.Errorf("the wait ends: %v", q)
-	}
-	a.releaseLock("n")
-	wantResult(t, "GET_LOCK with a negative timeout", <-got, "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		a.getLock("n", "0")
+		got := b.later("n", "-1", 1)
+		if q := parts(t, srv.OK("GET", "/v1/locks/n", ""), "queue"); len(q) != 1 || q[0]["gives_up_in"] != nil {
+			t.Errorf("the wait ends: %v", q)
+		}
+		a.releaseLock("n")
+		wantResult(t, "GET_LOCK with a negative timeout", <-got, "1")
+	})
 }
 
 func TestGetLockInterruptedIsNull(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	a.getLock("n", "0")
-	got := b.later("n", "60", 1)
-	srv.OK("DELETE", "/v1/sessions/"+b.session, "") // KILL
-	wantResult(t, "GET_LOCK of a killed connection", <-got, null)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		a.getLock("n", "0")
+		got := b.later("n", "60", 1)
+		srv.OK("DELETE", "/v1/sessions/"+b.session, "") // KILL
+		wantResult(t, "GET_LOCK of a killed connection", <-got, null)
+	})
 }
 
 func TestGetLockOfSeveralNames(t *testing.T) {
-	srv := servertest.Start(t)
-	a := connect(srv, 1)
-	wantResult(t, "the first GET_LOCK", a.getLock("n", "0"), "1")
-	wantResult(t, "the second GET_LOCK", a.getLock("m", "0"), "1")
-	wantResult(t, "IS_FREE_LOCK of the first", a.isFreeLock("n"), "0")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a := connect(srv, 1)
+		wantResult(t, "the first GET_LOCK", a.getLock("n", "0"), "1")
+		wantResult(t, "the second GET_LOCK", a.getLock("m", "0"), "1")
+		wantResult(t, "IS_FREE_LOCK of the first", a.isFreeLock("n"), "0")
+	})
 }
 
 func TestGetLockIsReentrant(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	for range 2 {
-		wantResult(t, "GET_LOCK", a.getLock("n", "0"), "1")
-	}
-	wantResult(t, "the first RELEASE_LOCK", a.releaseLock("n"), "1")
-	wantResult(t, "GET_LOCK of another, after one of two", b.getLock("n", "0"), "0")
-	wantResult(t, "the second RELEASE_LOCK", a.releaseLock("n"), "1")
-	wantResult(t, "the third RELEASE_LOCK", a.releaseLock("n"), null)
-	wantResult(t, "GET_LOCK of another, after both", b.getLock("n", "0"), "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		for range 2 {
+			wantResult(t, "GET_LOCK", a.getLock("n", "0"), "1")
+		}
+		wantResult(t, "the first RELEASE_LOCK", a.releaseLock("n"), "1")
+		wantResult(t, "GET_LOCK of another, after one of two", b.getLock("n", "0"), "0")
+		wantResult(t, "the second RELEASE_LOCK", a.releaseLock("n"), "1")
+		wantResult(t, "the third RELEASE_LOCK", a.releaseLock("n"), null)
+		wantResult(t, "GET_LOCK of another, after both", b.getLock("n", "0"), "1")
+	})
 }
 
 func TestGetLockNames(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	wantResult(t, "GET_LOCK of an empty name", a.getLock("", "0"), "3057")
-	wantResult(t, "GET_LOCK of 64 characters", a.getLock(strings.Repeat("ü", 64), "0"), "1")
-	wantResult(t, "GET_LOCK of 512 bytes", a.getLock(strings.Repeat("n", 512), "0"), "1")
-	wantResult(t, "GET_LOCK of 513 bytes", a.getLock(strings.Repeat("n", 513), "0"), "3057")
-	wantResult(t, "GET_LOCK", a.getLock("Name", "0"), "1")
-	wantResult(t, "GET_LOCK in another case, which MySQL takes for the same", b.getLock("name", "0"), "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		wantResult(t, "GET_LOCK of an empty name", a.getLock("", "0"), "3057")
+		wantResult(t, "GET_LOCK of 64 characters", a.getLock(strings.Repeat("ü", 64), "0"), "1")
+		wantResult(t, "GET_LOCK of 512 bytes", a.getLock(strings.Repeat("n", 512), "0"), "1")
+		wantResult(t, "GET_LOCK of 513 bytes", a.getLock(strings.Repeat("n", 513), "0"), "3057")
+		wantResult(t, "GET_LOCK", a.getLock("Name", "0"), "1")
+		wantResult(t, "GET_LOCK in another case, which MySQL takes for the same", b.getLock("name", "0"), "1")
+	})
 }
 
 func TestGetLockErrorIsNull(t *testing.T) {
-	srv := servertest.Start(t)
-	a := connect(srv, 1)
-	srv.Backend.RespondWith(locktable.Outcome{Code: locktable.TooManyLocks})
-	wantResult(t, "GET_LOCK of a full server", a.getLock("n", "0"), null)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a := connect(srv, 1)
+		srv.Backend.RespondWith(locktable.Outcome{Code: locktable.TooManyLocks})
+		wantResult(t, "GET_LOCK of a full server", a.getLock("n", "0"), null)
+	})
 }
 
 func TestReleaseLockByItsHolder(t *testing.T) {
-	srv := servertest.Start(t)
-	a := connect(srv, 1)
-	a.getLock("n", "0")
-	wantResult(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
-	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a := connect(srv, 1)
+		a.getLock("n", "0")
+		wantResult(t, "RELEASE_LOCK", a.releaseLock("n"), "1")
+		wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
+	})
 }
 
 func TestReleaseLockOfAnotherIsZero(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	a.getLock("n", "0")
-	wantResult(t, "RELEASE_LOCK", b.releaseLock("n"), "0")
-	wantResult(t, "IS_FREE_LOCK", b.isFreeLock("n"), "0")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		a.getLock("n", "0")
+		wantResult(t, "RELEASE_LOCK", b.releaseLock("n"), "0")
+		wantResult(t, "IS_FREE_LOCK", b.isFreeLock("n"), "0")
+	})
 }
 
 func TestReleaseLockOfFreeLockIsNull(t *testing.T) {
-	srv := servertest.Start(t)
-	wantResult(t, "RELEASE_LOCK", connect(srv, 1).releaseLock("n"), null)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		wantResult(t, "RELEASE_LOCK", connect(srv, 1).releaseLock("n"), null)
+	})
 }
 
 func TestIsFreeLock(t *testing.T) {
-	srv := servertest.Start(t)
-	a := connect(srv, 1)
-	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
-	a.getLock("n", "0")
-	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "0")
-	wantResult(t, "IS_FREE_LOCK of an empty name", a.isFreeLock(""), null)
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a := connect(srv, 1)
+		wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "1")
+		a.getLock("n", "0")
+		wantResult(t, "IS_FREE_LOCK", a.isFreeLock("n"), "0")
+		wantResult(t, "IS_FREE_LOCK of an empty name", a.isFreeLock(""), null)
+	})
 }
 
 func TestIsUsedLock(t *testing.T) {
-	srv := servertest.Start(t)
-	a := connect(srv, 1)
-	wantResult(t, "IS_USED_LOCK", a.isUsedLock("n"), null)
-	srv.OK("POST", "/v1/locks/n", `{"owner":"connection 7"}`)
-	wantResult(t, "IS_USED_LOCK", a.isUsedLock("n"), "connection 7")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a := connect(srv, 1)
+		wantResult(t, "IS_USED_LOCK", a.isUsedLock("n"), null)
+		srv.OK("POST", "/v1/locks/n", `{"owner":"connection 7"}`)
+		wantResult(t, "IS_USED_LOCK", a.isUsedLock("n"), "connection 7")
+	})
 }
 
 func TestReleaseAllLocks(t *testing.T) {
-	srv := servertest.Start(t)
-	a := connect(srv, 1)
-	for _, name := range []string{"n", "m", "m"} {
-		a.getLock(name, "0")
-	}
-	wantResult(t, "RELEASE_ALL_LOCKS", a.releaseAllLocks(), "3")
-	wantResult(t, "IS_FREE_LOCK", a.isFreeLock("m"), "1")
-	wantResult(t, "RELEASE_ALL_LOCKS of nothing", connect(srv, 2).releaseAllLocks(), "0")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a := connect(srv, 1)
+		for _, name := range []string{"n", "m", "m"} {
+			a.getLock(name, "0")
+		}
+		wantResult(t, "RELEASE_ALL_LOCKS", a.releaseAllLocks(), "3")
+		wantResult(t, "IS_FREE_LOCK", a.isFreeLock("m"), "1")
+		wantResult(t, "RELEASE_ALL_LOCKS of nothing", connect(srv, 2).releaseAllLocks(), "0")
+	})
 }
 
 func TestSessionEndReleasesItsLocks(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	a.getLock("n", "0")
-	got := b.later("n", "60", 1)
-	// A lost connection stops renewing. A short TTL simulates that.
-	srv.OK("POST", "/v1/sessions/"+a.session+"/renew", `{"ttl":0.001}`)
-	wantResult(t, "GET_LOCK after the releaseer's session", <-got, "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		a.getLock("n", "0")
+		got := b.later("n", "60", 1)
+		// A lost connection stops renewing. A short TTL simulates that.
+		srv.OK("POST", "/v1/sessions/"+a.session+"/renew", `{"ttl":0.001}`)
+		wantResult(t, "GET_LOCK after the releaseer's session", <-got, "1")
+	})
 }
 
 func TestGetLockOutlivesTransactions(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	a.getLock("n", "0")
-	srv.OK("POST", "/v1/sessions/"+a.session+"/renew", "") // unrelated requests in between
-	srv.OK("POST", "/v1/locks/m", "")
-	wantResult(t, "GET_LOCK of another", b.getLock("n", "0"), "0")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		a.getLock("n", "0")
+		srv.OK("POST", "/v1/sessions/"+a.session+"/renew", "") // unrelated requests in between
+		srv.OK("POST", "/v1/locks/m", "")
+		wantResult(t, "GET_LOCK of another", b.getLock("n", "0"), "0")
+	})
 }
 
 // As with MySQL's error 3058, the request that would complete the cycle is rejected immediately.
 // The other keeps waiting, and gets the lock when it is released.
 func TestGetLockDeadlockIsRejected(t *testing.T) {
-	srv := servertest.Start(t)
-	a, b := connect(srv, 1), connect(srv, 2)
-	a.getLock("n", "0")
-	b.getLock("m", "0")
-	waits := a.later("m", "60", 1)
-	wantResult(t, "GET_LOCK that completes a cycle", b.getLock("n", "60"), "3058")
-	p := srv.Problem(409, "deadlock", "POST", "/v1/locks/n", `{"session":"`+b.session+`","key":"`+key(1)+`","wait":60}`)
-	cycle := parts(t, p, "cycle")
-	if len(cycle) != 2 || cycle[0]["owner"] != "connection 2" || cycle[0]["waits_for"] != "n" || cycle[0]["held_by"] != "connection 1" ||
-		cycle[1]["owner"] != "connection 1" || cycle[1]["waits_for"] != "m" || cycle[1]["held_by"] != "connection 2" {
-		t.Errorf("cycle: got %v", cycle)
-	}
-	wantResult(t, "RELEASE_LOCK", b.releaseLock("m"), "1")
-	wantResult(t, "GET_LOCK of the other", <-waits, "1")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		a, b := connect(srv, 1), connect(srv, 2)
+		a.getLock("n", "0")
+		b.getLock("m", "0")
+		waits := a.later("m", "60", 1)
+		wantResult(t, "GET_LOCK that completes a cycle", b.getLock("n", "60"), "3058")
+		p := srv.Problem(409, "deadlock", "POST", "/v1/locks/n", `{"session":"`+b.session+`","key":"`+key(1)+`","wait":60}`)
+		cycle := parts(t, p, "cycle")
+		if len(cycle) != 2 || cycle[0]["owner"] != "connection 2" || cycle[0]["waits_for"] != "n" || cycle[0]["held_by"] != "connection 1" ||
+			cycle[1]["owner"] != "connection 1" || cycle[1]["waits_for"] != "m" || cycle[1]["held_by"] != "connection 2" {
+			t.Errorf("cycle: got %v", cycle)
+		}
+		wantResult(t, "RELEASE_LOCK", b.releaseLock("m"), "1")
+		wantResult(t, "GET_LOCK of the other", <-waits, "1")
+	})
 }

@@ -19,6 +19,7 @@ var (
 // setCalendar sets the cluster's wall clock. From then on, the lock table also records history.
 func setCalendar(srv *servertest.Server, at time.Time) {
 	srv.T.Helper()
+	srv.Advance(time.Millisecond) // earlier events must not share their cluster time with the change
 	c := &command.Calendar{At: at.UnixNano(), Force: true}
 	if out, err := srv.Backend.Backend.Propose(srv.T.Context(), command.FromCalendar(c)); err != nil || out.Code != locktable.Done {
 		srv.T.Fatal(out, err)

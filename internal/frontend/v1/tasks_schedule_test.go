@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
@@ -91,59 +92,67 @@ func (j *job) wantHistory(want string) {
 const nightly = `"cron":"30 2 * * *"`
 
 func TestJobThatStopsSucceedingIsOverdue(t *testing.T) {
-	j := newJob(t)
-	j.at("11-04 02:30").succeed(nightly)
-	j.at("11-06 02:29").wantOverdue("")
-	j.at("11-06 02:31").wantOverdue("No host has called")
-	j.fail(nightly)
-	j.wantOverdue("disk full")
-	j.wantHistory("open missed succeeded")
-	j.at("11-08 02:31").claim(nightly, "status=claimed").wantOverdue("has been running")
-	j.wantHistory("running missed failed missed succeeded")
-	j.complete()
-	j.wantOverdue("")
-	if got := j.srv.OK("GET", "/v1/tasks/t", "")["last_success"]; !strings.HasPrefix(fmt.Sprint(got), "2126-11-08T02:3") {
-		t.Errorf("the last success is %v", got)
-	}
-	j.at("11-11 12:00").srv.OK("DELETE", "/v1/tasks/t", "")
-	if n := j.srv.Metric("overdue_tasks"); n != 0 {
-		t.Errorf("%v tasks are overdue after the job was retired", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(nightly)
+		j.at("11-06 02:29").wantOverdue("")
+		j.at("11-06 02:31").wantOverdue("No host has called")
+		j.fail(nightly)
+		j.wantOverdue("disk full")
+		j.wantHistory("open missed succeeded")
+		j.at("11-08 02:31").claim(nightly, "status=claimed").wantOverdue("has been running")
+		j.wantHistory("running missed failed missed succeeded")
+		j.complete()
+		j.wantOverdue("")
+		if got := j.srv.OK("GET", "/v1/tasks/t", "")["last_success"]; !strings.HasPrefix(fmt.Sprint(got), "2126-11-08T02:3") {
+			t.Errorf("the last success is %v", got)
+		}
+		j.at("11-11 12:00").srv.OK("DELETE", "/v1/tasks/t", "")
+		if n := j.srv.Metric("overdue_tasks"); n != 0 {
+			t.Errorf("%v tasks are overdue after the job was retired", n)
+		}
+	})
 }
 
 func TestOverdueAfterCatchesAHungJob(t *testing.T) {
-	j, fields := newJob(t), nightly+`,"overdue_after":7200`
-	j.at("11-04 12:00").claim(fields, "status=claimed").wantOverdue("") // a first run gets its full time
-	j.complete()
-	j.at("11-05 02:30").claim(fields, "status=claimed")
-	j.at("11-05 04:29").wantOverdue("")
-	j.at("11-05 04:31").wantOverdue("has been running attempt 1 for 2h")
-	// Being overdue does not end the claim, and a late success also covers the periods it blocked.
-	j.at("11-07 12:00").complete()
-	j.wantOverdue("")
+	synctest.Test(t, func(t *testing.T) {
+		j, fields := newJob(t), nightly+`,"overdue_after":7200`
+		j.at("11-04 12:00").claim(fields, "status=claimed").wantOverdue("") // a first run gets its full time
+		j.complete()
+		j.at("11-05 02:30").claim(fields, "status=claimed")
+		j.at("11-05 04:29").wantOverdue("")
+		j.at("11-05 04:31").wantOverdue("has been running attempt 1 for 2h")
+		// Being overdue does not end the claim, and a late success also covers the periods it blocked.
+		j.at("11-07 12:00").complete()
+		j.wantOverdue("")
+	})
 }
 
 func TestFirstRunMayLastAWholePeriod(t *testing.T) {
-	j := newJob(t)
-	j.at("11-04 23:55").claim(`"every":86400`, "status=claimed")
-	j.at("11-05 00:05").wantOverdue("")
-	j.at("11-05 23:59").wantOverdue("has been running")
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 23:55").claim(`"every":86400`, "status=claimed")
+		j.at("11-05 00:05").wantOverdue("")
+		j.at("11-05 23:59").wantOverdue("has been running")
+	})
 }
 
 func TestLateRunIsSkippedAndOverdue(t *testing.T) {
-	j, fields := newJob(t), nightly+`,"start_within":3600`
-	j.at("11-04 12:00").claim(fields, "status=done skipped=true").wantOverdue("")
-	j.at("11-05 03:00").claim(fields, "status=claimed")
-	j.at("11-05 05:00").wantOverdue("") // it started in time
-	j.complete()
-	j.at("11-06 03:31").wantOverdue("No host has called")
-	j.claim(fields, "status=done skipped=true").wantOverdue("was skipped")
-	j.at("11-07 02:30").fail(fields)
-	j.at("11-07 04:00").claim(fields, "status=done skipped=true").wantOverdue("disk full")
-	j.wantHistory("failed skipped succeeded skipped")
-	if done, skipped := j.srv.Metric("task_events_total", "done"), j.srv.Metric("task_events_total", "skipped"); done != 1 || skipped != 3 {
-		t.Errorf("%v runs count as done and %v as skipped, want 1 and 3", done, skipped)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		j, fields := newJob(t), nightly+`,"start_within":3600`
+		j.at("11-04 12:00").claim(fields, "status=done skipped=true").wantOverdue("")
+		j.at("11-05 03:00").claim(fields, "status=claimed")
+		j.at("11-05 05:00").wantOverdue("") // it started in time
+		j.complete()
+		j.at("11-06 03:31").wantOverdue("No host has called")
+		j.claim(fields, "status=done skipped=true").wantOverdue("was skipped")
+		j.at("11-07 02:30").fail(fields)
+		j.at("11-07 04:00").claim(fields, "status=done skipped=true").wantOverdue("disk full")
+		j.wantHistory("failed skipped succeeded skipped")
+		if done, skipped := j.srv.Metric("task_events_total", "done"), j.srv.Metric("task_events_total", "skipped"); done != 1 || skipped != 3 {
+			t.Errorf("%v runs count as done and %v as skipped, want 1 and 3", done, skipped)
+		}
+	})
 }
 
 func TestHealthyJobIsNeverOverdue(t *testing.T) {
@@ -158,148 +167,170 @@ func TestHealthyJobIsNeverOverdue(t *testing.T) {
 		"at_least":    {`"every":3600,"at_least":36000,"overdue_after":600`, []string{"11-04 00:05"}, "11-04 10:59"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			j := newJob(t)
-			for i, at := range c.runs {
-				if j.at(at); i > 0 {
-					j.wantOverdue("")
+			synctest.Test(t, func(t *testing.T) {
+				j := newJob(t)
+				for i, at := range c.runs {
+					if j.at(at); i > 0 {
+						j.wantOverdue("")
+					}
+					j.succeed(c.fields)
 				}
-				j.succeed(c.fields)
-			}
-			j.at(c.checkAt).wantOverdue("")
-			j.wantHistory(strings.TrimSpace(strings.Repeat("succeeded ", len(c.runs))))
+				j.at(c.checkAt).wantOverdue("")
+				j.wantHistory(strings.TrimSpace(strings.Repeat("succeeded ", len(c.runs))))
+			})
 		})
 	}
 }
 
 func TestEditedScheduleStartsNothing(t *testing.T) {
-	j, edited := newJob(t), `"cron":"0 5 * * *"`
-	j.at("11-04 02:30").succeed(nightly)
-	j.at("11-04 12:00").claim(edited, "status=done skipped=true").claim(nightly, "status=done skipped=<nil> result=ok")
-	for _, day := range []string{"11-05", "11-06", "11-07"} {
-		j.at(day + " 05:00").succeed(edited)
-		j.at(day + " 23:00").wantOverdue("")
-	}
-	j.wantHistory("succeeded succeeded succeeded skipped succeeded")
-	j.claim(nightly, "status=done skipped=true") // reverting the edit is an edit too
+	synctest.Test(t, func(t *testing.T) {
+		j, edited := newJob(t), `"cron":"0 5 * * *"`
+		j.at("11-04 02:30").succeed(nightly)
+		j.at("11-04 12:00").claim(edited, "status=done skipped=true").claim(nightly, "status=done skipped=<nil> result=ok")
+		for _, day := range []string{"11-05", "11-06", "11-07"} {
+			j.at(day + " 05:00").succeed(edited)
+			j.at(day + " 23:00").wantOverdue("")
+		}
+		j.wantHistory("succeeded succeeded succeeded skipped succeeded")
+		j.claim(nightly, "status=done skipped=true") // reverting the edit is an edit too
+	})
 }
 
 func TestEditDoesNotClearOverdue(t *testing.T) {
-	j, edited := newJob(t), `"cron":"0 5 * * *"`
-	j.at("11-04 02:30").succeed(nightly)
-	j.at("11-07 12:00").claim(edited, "status=done skipped=true").wantOverdue("was skipped")
-	j.at("11-08 05:00").succeed(edited)
-	j.wantOverdue("")
+	synctest.Test(t, func(t *testing.T) {
+		j, edited := newJob(t), `"cron":"0 5 * * *"`
+		j.at("11-04 02:30").succeed(nightly)
+		j.at("11-07 12:00").claim(edited, "status=done skipped=true").wantOverdue("was skipped")
+		j.at("11-08 05:00").succeed(edited)
+		j.wantOverdue("")
+	})
 }
 
 func TestTwoSpellingsShareARun(t *testing.T) {
-	j := newJob(t)
-	j.at("11-04 00:00").succeed(`"cron":"@daily"`)
-	j.claim(`"every":86400`, "status=done result=ok")
-	j.at("11-05 00:00").succeed(`"every":86400`)
-	j.claim(`"cron":"@daily"`, "status=done result=ok")
-	wantFields(t, j.srv.OK("GET", "/v1/tasks/t", ""), "attention=<nil>")
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 00:00").succeed(`"cron":"@daily"`)
+		j.claim(`"every":86400`, "status=done result=ok")
+		j.at("11-05 00:00").succeed(`"every":86400`)
+		j.claim(`"cron":"@daily"`, "status=done result=ok")
+		wantFields(t, j.srv.OK("GET", "/v1/tasks/t", ""), "attention=<nil>")
+	})
 }
 
 func TestTwoSchedulesEachGetTheirRuns(t *testing.T) {
-	j, hourly, limited := newJob(t), `"cron":"30 * * * *"`, nightly+`,"max_attempts":2`
-	j.at("11-04 02:30").succeed(hourly)
-	j.fail(limited)
-	j.claim(hourly, "status=done result=ok")
-	j.at("11-04 03:30").claim(hourly, "status=claimed attempt=1")
+	synctest.Test(t, func(t *testing.T) {
+		j, hourly, limited := newJob(t), `"cron":"30 * * * *"`, nightly+`,"max_attempts":2`
+		j.at("11-04 02:30").succeed(hourly)
+		j.fail(limited)
+		j.claim(hourly, "status=done result=ok")
+		j.at("11-04 03:30").claim(hourly, "status=claimed attempt=1")
 
-	// The nightly job waits for the hourly one, and then continues its own run.
-	wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{`+limited+`}`), "status=running")
-	waited := make(chan *servertest.Response, 1)
-	go func() {
-		response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,"key":"`+key(1)+`",`+limited+`}`)
-		if err != nil {
-			response = &servertest.Response{Body: err.Error()}
-		}
-		waited <- response
-	}()
-	j.srv.Await("a waiter", func(table *locktable.Table) bool { return table.Stats().TaskWaiters == 1 })
-	j.complete()
-	wantFields(t, (<-waited).JSON(t), "status=claimed attempt=2")
-	wantFields(t, j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+key(1)+`"}`), "status=failed")
-	j.claim(hourly, "status=done").claim(limited, "status=failed")
-
-	found := parts(t, j.srv.OK("GET", "/v1/tasks/t", ""), "attention")
-	if len(found) != 2 || found[0]["kind"] != "task_name_reused" || found[1]["kind"] != "task_failed" || j.srv.Metric("failed_tasks") != 1 {
-		t.Errorf("got the findings %v, want a shared name and a failure", found)
-	}
-}
-
-func TestRecordIsKeptForTheLongestOfItsSchedules(t *testing.T) {
-	j := newJob(t)
-	j.at("11-04 02:30").succeed(`"every":86400,"keep":0`)
-	j.succeed(`"every":3600,"keep":0`)
-	if left, _ := j.srv.OK("GET", "/v1/tasks/t", "")["forgotten_in"].(float64); left < (20 * time.Hour).Seconds() {
-		t.Errorf("the record expires in %v s, after which the daily run could start again", left)
-	}
-}
-
-func TestClaimThatWaitsBehindAnEarlierRunGetsItsOwn(t *testing.T) {
-	for _, verb := range []string{"complete", "fail"} {
-		j := newJob(t)
-		j.at("11-04 02:30").claim(nightly, "status=claimed")
-		j.at("11-05 02:31")
-		claimed := make(chan *servertest.Response, 1)
+		// The nightly job waits for the hourly one, and then continues its own run.
+		wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{`+limited+`}`), "status=running")
+		waited := make(chan *servertest.Response, 1)
 		go func() {
-			response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,`+nightly+`}`)
+			response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,"key":"`+key(1)+`",`+limited+`}`)
 			if err != nil {
 				response = &servertest.Response{Body: err.Error()}
 			}
-			claimed <- response
+			waited <- response
 		}()
-		j.srv.Await("a waiter", func(table *locktable.Table) bool {
-			task, _ := table.Task("t")
-			return task.Waiters == 1
-		})
-		j.srv.OK("POST", "/v1/tasks/t/"+verb, `{"key":"`+j.key+`"}`)
-		response := (<-claimed).JSON(t)
-		wantFields(t, response, "status=claimed attempt=1")
-		if slot := fmt.Sprint(response["slot"]); !strings.Contains(slot, "start:2126-11-05") {
-			t.Errorf("after %s, the waiter got the run %s", verb, slot)
+		j.srv.Await("a waiter", func(table *locktable.Table) bool { return table.Stats().TaskWaiters == 1 })
+		j.complete()
+		wantFields(t, (<-waited).JSON(t), "status=claimed attempt=2")
+		wantFields(t, j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+key(1)+`"}`), "status=failed")
+		j.claim(hourly, "status=done").claim(limited, "status=failed")
+
+		found := parts(t, j.srv.OK("GET", "/v1/tasks/t", ""), "attention")
+		if len(found) != 2 || found[0]["kind"] != "task_name_reused" || found[1]["kind"] != "task_failed" || j.srv.Metric("failed_tasks") != 1 {
+			t.Errorf("got the findings %v, want a shared name and a failure", found)
 		}
-	}
+	})
+}
+
+func TestRecordIsKeptForTheLongestOfItsSchedules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(`"every":86400,"keep":0`)
+		j.succeed(`"every":3600,"keep":0`)
+		if left, _ := j.srv.OK("GET", "/v1/tasks/t", "")["forgotten_in"].(float64); left < (20 * time.Hour).Seconds() {
+			t.Errorf("the record expires in %v s, after which the daily run could start again", left)
+		}
+	})
+}
+
+func TestClaimThatWaitsBehindAnEarlierRunGetsItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, verb := range []string{"complete", "fail"} {
+			j := newJob(t)
+			j.at("11-04 02:30").claim(nightly, "status=claimed")
+			j.at("11-05 02:31")
+			claimed := make(chan *servertest.Response, 1)
+			go func() {
+				response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,`+nightly+`}`)
+				if err != nil {
+					response = &servertest.Response{Body: err.Error()}
+				}
+				claimed <- response
+			}()
+			j.srv.Await("a waiter", func(table *locktable.Table) bool {
+				task, _ := table.Task("t")
+				return task.Waiters == 1
+			})
+			j.srv.OK("POST", "/v1/tasks/t/"+verb, `{"key":"`+j.key+`"}`)
+			response := (<-claimed).JSON(t)
+			wantFields(t, response, "status=claimed attempt=1")
+			if slot := fmt.Sprint(response["slot"]); !strings.Contains(slot, "start:2126-11-05") {
+				t.Errorf("after %s, the waiter got the run %s", verb, slot)
+			}
+		}
+	})
 }
 
 func TestRecordOfAnEarlierReleaseAdoptsItsSchedule(t *testing.T) {
-	j := newJob(t).at("11-04 02:30")
-	start := time.Date(2126, 11, 4, 2, 30, 0, 0, time.UTC)
-	old := &command.ClaimTask{Name: "t", Key: key(1), Ttl: int64(time.Hour), Keep: -1, SlotStart: start.UnixNano(), SlotEnd: start.AddDate(0, 0, 1).UnixNano()}
-	if out, err := j.srv.Backend.Propose(t.Context(), command.FromClaimTask(old)); err != nil || out.Code != locktable.Granted {
-		t.Fatal(out, err)
-	}
-	j.key = key(1)
-	j.complete()
-	j.at("11-05 12:00").claim(nightly, "status=claimed").complete() // late, but not a first run
-	j.at("11-07 12:00").wantOverdue("No host has called")
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t).at("11-04 02:30")
+		start := time.Date(2126, 11, 4, 2, 30, 0, 0, time.UTC)
+		old := &command.ClaimTask{Name: "t", Key: key(1), Ttl: int64(time.Hour), Keep: -1, SlotStart: start.UnixNano(), SlotEnd: start.AddDate(0, 0, 1).UnixNano()}
+		if out, err := j.srv.Backend.Propose(t.Context(), command.FromClaimTask(old)); err != nil || out.Code != locktable.Granted {
+			t.Fatal(out, err)
+		}
+		j.key = key(1)
+		j.complete()
+		j.at("11-05 12:00").claim(nightly, "status=claimed").complete() // late, but not a first run
+		j.at("11-07 12:00").wantOverdue("No host has called")
+	})
 }
 
 func TestHistoryOfRevisions(t *testing.T) {
-	j := newJob(t).at("11-04 02:30")
-	j.fail(`"revision":1`)
-	j.claim(`"revision":3`, "status=claimed").claim(`"revision":2`, "status=outdated").complete()
-	j.claim(`"revision":4`, "status=claimed")
-	j.srv.OK("POST", "/v1/tasks/t", revisionBody(6, `,"wait":60,"poll":0.001`))
-	j.wantHistory("running succeeded outdated failed")
-	wantFields(t, j.srv.OK("GET", "/v1/tasks/t", ""), "waiting_revisions=[6]")
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t).at("11-04 02:30")
+		j.fail(`"revision":1`)
+		j.claim(`"revision":3`, "status=claimed").claim(`"revision":2`, "status=outdated").complete()
+		j.claim(`"revision":4`, "status=claimed")
+		j.srv.OK("POST", "/v1/tasks/t", revisionBody(6, `,"wait":60,"poll":0.001`))
+		j.wantHistory("running succeeded outdated failed")
+		wantFields(t, j.srv.OK("GET", "/v1/tasks/t", ""), "waiting_revisions=[6]")
+	})
 }
 
 func TestDeadlinesNeedASchedule(t *testing.T) {
-	srv := servertest.Start(t)
-	for _, body := range []string{`{"overdue_after":5}`, `{"start_within":5}`, `{"every":5,"overdue_after":0}`, `{"every":5,"start_within":-1}`} {
-		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/t", body)
-	}
-	srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/tasks?only=late", "")
-	srv.Problem(404, apierr.CodeNoTask, "GET", "/v1/tasks/t/history", "")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		for _, body := range []string{`{"overdue_after":5}`, `{"start_within":5}`, `{"every":5,"overdue_after":0}`, `{"every":5,"start_within":-1}`} {
+			srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/t", body)
+		}
+		srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/tasks?only=late", "")
+		srv.Problem(404, apierr.CodeNoTask, "GET", "/v1/tasks/t/history", "")
+	})
 }
 
 func TestAnnouncedStartingDeadlineIsMonitoredButNotEnforced(t *testing.T) {
-	j := newJob(t).at("11-04 12:00")
-	wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(1)+`",`+nightly+`}`, "Task-Start-Within", "60"), "status=claimed")
-	j.key = key(1)
-	j.complete()
-	j.at("11-05 02:32").wantOverdue("No host has called")
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t).at("11-04 12:00")
+		wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(1)+`",`+nightly+`}`, "Task-Start-Within", "60"), "status=claimed")
+		j.key = key(1)
+		j.complete()
+		j.at("11-05 02:32").wantOverdue("No host has called")
+	})
 }

@@ -3,6 +3,7 @@ package v1_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -27,19 +28,21 @@ func (b acquiresAt) AcquireOrPark(ctx context.Context, a node.Queued, p node.Pol
 }
 
 func TestVersion5FieldsGet501BeforeTheUpgrade(t *testing.T) {
-	mixed := nodetest.OpenCluster(t, nodetest.AtVersion(5), nodetest.AtVersion(4), nodetest.AtVersion(4))
-	srv := servertest.Start(t)
-	srv.UseBackend(acquiresAt{srv.Backend, mixed.Nodes["n1"].Node})
-	for _, request := range [][2]string{
-		{"/v1/locks/a", `{"head_start":1}`},
-		{"/v1/locks/a", `{"head_start":1,"wait":60}`},
-		{"/v1/locks", `{"any":["a","b"],"head_start":1}`},
-		{"/v1/tasks/a", `{"revision":1}`},
-		{"/v1/locks/a%2F", `{"tree":true}`},
-		{"/v1/locks", `{"names":["b",{"name":"a/","tree":true}]}`},
-	} {
-		srv.Problem(501, apierr.CodeNotYetSupported, "POST", request[0], request[1])
-	}
+	synctest.Test(t, func(t *testing.T) {
+		mixed := nodetest.OpenCluster(t, nodetest.AtVersion(5), nodetest.AtVersion(4), nodetest.AtVersion(4))
+		srv := servertest.Start(t)
+		srv.UseBackend(acquiresAt{srv.Backend, mixed.Nodes["n1"].Node})
+		for _, request := range [][2]string{
+			{"/v1/locks/a", `{"head_start":1}`},
+			{"/v1/locks/a", `{"head_start":1,"wait":60}`},
+			{"/v1/locks", `{"any":["a","b"],"head_start":1}`},
+			{"/v1/tasks/a", `{"revision":1}`},
+			{"/v1/locks/a%2F", `{"tree":true}`},
+			{"/v1/locks", `{"names":["b",{"name":"a/","tree":true}]}`},
+		} {
+			srv.Problem(501, apierr.CodeNotYetSupported, "POST", request[0], request[1])
+		}
+	})
 }
 
 // atVersion5 is a backend whose cluster has not been upgraded yet.
@@ -48,8 +51,10 @@ type atVersion5 struct{ server.Backend }
 func (atVersion5) Level() uint32 { return 5 }
 
 func TestCampaignIsUnmarkedBeforeTheUpgrade(t *testing.T) {
-	srv := servertest.Start(t)
-	srv.UseBackend(atVersion5{srv.Backend})
-	srv.OK("POST", "/v1/locks/scheduler", "", "Lock-Election", "true")
-	wantFields(t, srv.OK("GET", "/v1/locks/scheduler", ""), "held=true election=<nil>")
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.UseBackend(atVersion5{srv.Backend})
+		srv.OK("POST", "/v1/locks/scheduler", "", "Lock-Election", "true")
+		wantFields(t, srv.OK("GET", "/v1/locks/scheduler", ""), "held=true election=<nil>")
+	})
 }

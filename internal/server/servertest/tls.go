@@ -63,6 +63,17 @@ func StartTLS(t *testing.T, change ...func(*server.Config)) (s *Server, cert, ke
 	return s, cert, key
 }
 
+// DialTLS opens a connection to the HTTP port, and completes a TLS handshake.
+func (s *Server) DialTLS(config *tls.Config) (*tls.Conn, error) {
+	s.T.Helper()
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName = "127.0.0.1"
+	}
+	c := tls.Client(s.Dial(), config)
+	return c, c.Handshake()
+}
+
 // UseTLS makes the client use TLS without verifying the server, over HTTP/2 if h2 is set.
 func (s *Server) UseTLS(h2 bool) {
 	var p http.Protocols
