@@ -70,6 +70,9 @@ func runExitingApp(how, url string) {
 
 // Covers every row of the table "When the program ends" in docs/clients/go.md.
 func TestLockStateAfterProcessExit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes real time; runs without -short")
+	}
 	for _, tt := range []struct {
 		how    string
 		signal syscall.Signal
@@ -87,9 +90,6 @@ func TestLockStateAfterProcessExit(t *testing.T) {
 		{"waits plain", syscall.SIGKILL, false},
 	} {
 		t.Run(fmt.Sprint(tt.how, " ", tt.signal), func(t *testing.T) {
-			if testing.Short() && !tt.free {
-				t.Skip("waits in real time for the server to notice")
-			}
 			t.Parallel()
 			url, stop := serve()
 			t.Cleanup(stop)

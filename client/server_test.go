@@ -2,6 +2,8 @@ package client_test
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
 )
@@ -86,14 +89,6 @@ func serve() (url string, stop func()) {
 	}
 }
 
-// open starts a server for the test and returns a client of it.
-func open(t *testing.T, options ...client.Option) *client.Client {
-	t.Helper()
-	url, stop := serve()
-	t.Cleanup(stop)
-	return dial(t, url, options...)
-}
-
 func dial(t *testing.T, url string, options ...client.Option) *client.Client {
 	t.Helper()
 	c, err := client.New([]string{url}, options...)
@@ -106,4 +101,41 @@ func dial(t *testing.T, url string, options ...client.Option) *client.Client {
 		}
 	})
 	return c
+}
+
+// hang is a timeout that only a hang reaches.
+const hang = 30 * time.Second
+
+func within(t *testing.T) context.Context {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func must[T any](t *testing.T) func(T, error) T {
+	t.Helper()
+	return func(v T, err error) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+func unlock(t *testing.T, leases ...*client.Lease) {
+	t.Helper()
+	for _, l := range leases {
+		if err := l.Unlock(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func wantErr(t *testing.T, err, kind error) {
+	t.Helper()
+	if !errors.Is(err, kind) {
+		t.Errorf("got error %v, want %q", err, kind)
+	}
 }

@@ -98,7 +98,17 @@ func replaceLibraries(t *testing.T, root string) {
 		}
 	}
 	files := slices.DeleteFunc(list("--cached", "--others", "--exclude-standard"), func(file string) bool {
-		return strings.HasSuffix(file, "_test.go") && file != "client/export_test.go"
+		return strings.HasSuffix(file, "_test.go")
 	})
 	mustRun(t, current.root, append([]string{"cp", "--parents", "-t", root}, files...)...)
+	if err := os.WriteFile(filepath.Join(root, "client", "export_test.go"), []byte(goTestHooks), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }
+
+// goTestHooks is what the previous release's tests use of the Go client's internals.
+const goTestHooks = `package client
+
+func (l *Lease) RenewNow()   { l.renewer.wake() }
+func (s *Session) RenewNow() { s.renewer.wake() }
+`
