@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // modeVariable turns the test binary into a helper process.
@@ -38,6 +40,7 @@ func TestMain(m *testing.M) {
 	case "log-signals":
 		os.Exit(logSignals(os.Args[1]))
 	case "":
+		prereq.ShortTests("TestExitCodesMatchAShell", "TestStreamsArePassedThrough", "TestSleepIsSubtractedUntilTheSecondRenewal")
 		os.Exit(m.Run())
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // runMainVariable makes the test binary run the command line instead of the tests.
@@ -32,6 +33,8 @@ func TestMain(m *testing.M) {
 	if os.Getenv(runMainVariable) != "" {
 		cli.Main("")
 	}
+	prereq.ShortTests("TestVersion", "TestHelpListsTheExitCodes", "TestManualListsCommandsAndExitCodes", "TestServeWithAPIKey",
+		"TestServeKeepsLocksOverRestarts", "TestTaskCommands", "TestBackupFiles", "TestClusterOfThree")
 	closedAddress = harness.FreeAddresses(2)
 	os.Exit(m.Run())
 }

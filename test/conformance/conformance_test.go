@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 const (
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 		serveGoDriver()
 		return
 	}
+	prereq.ShortTests("TestScenariosCoverAcquireSchema")
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "DOUBLEDUTCH_") {
 			_ = os.Unsetenv(name)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // minParallel is the minimum test parallelism. These tests mostly wait, so it can exceed the CPUs.
@@ -27,7 +28,8 @@ func TestMain(m *testing.M) {
 	if os.Getenv(clockOffsetEnv) != "" {
 		os.Exit(runWithShiftedClock(os.Args[1:]))
 	}
-	flag.Parse()
+	prereq.ShortTests("TestREADMERequests", "TestEveryProtocolSharesTheLocks", "TestQueuePositionsSurviveKill", "TestSessionsSurviveKill",
+		"TestDataDirInUseIsRejected", "TestTLSVersions", "TestLockTableReadsNoClock", "TestNodeUsesMonotonicTimeOnly")
 	os.Exit(run(m))
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // hangTimeout is a timeout that only a hang exceeds.
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(heartVariable); dir != "" {
 		heartbeat(dir, os.Args[1])
 	}
-	flag.Parse()
+	prereq.ShortTests("TestEnvironment", "TestCommandThatCannotStart")
 	if p := flag.Lookup("test.parallel"); p != nil {
 		if n, err := strconv.Atoi(p.Value.String()); err == nil && n < minParallel {
 			_ = flag.Set("test.parallel", strconv.Itoa(minParallel))

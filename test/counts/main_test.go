@@ -1,0 +1,14 @@
+//go:build linux && !race
+
+package counts
+
+import (
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
+)
+
+func TestMain(m *testing.M) {
+	prereq.ShortTests("TestEntriesOfOneClient", "TestEntriesOfAHandOff", "TestHandlerAllocations", "TestHeldLocksAreSmall")
+	m.Run()
+}
