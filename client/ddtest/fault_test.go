@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
@@ -56,27 +57,29 @@ func TestSwallow(t *testing.T) {
 		"answer":  {(*ddtest.Plan).SwallowAnswer, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := ddtest.Start(t)
-			f := c.plan(s.Next(ddtest.Acquire))
-			ctx, giveUp := context.WithCancel(t.Context())
-			ended := make(chan error, 1)
-			go func() {
-				_, err := send(ctx, s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", body)
-				ended <- err
-			}()
-			<-f.Done()
-			select {
-			case err := <-ended:
-				t.Errorf("the request ended by itself: %v", err)
-			case <-time.After(50 * time.Millisecond):
-			}
-			giveUp()
-			if err := <-ended; !errors.Is(err, context.Canceled) {
-				t.Errorf("the request ended with %v", err)
-			}
-			if h := s.Holders("a"); len(h) != c.held {
-				t.Errorf("got the unexpected holders %+v", h)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := ddtest.Start(t, ddtest.InMemory())
+				f := c.plan(s.Next(ddtest.Acquire))
+				ctx, giveUp := context.WithCancel(t.Context())
+				ended := make(chan error, 1)
+				go func() {
+					_, err := send(ctx, s.HTTPClient(), "POST", s.URL()+"/v1/locks/a", body)
+					ended <- err
+				}()
+				<-f.Done()
+				select {
+				case err := <-ended:
+					t.Errorf("the request ended by itself: %v", err)
+				case <-time.After(time.Second):
+				}
+				giveUp()
+				if err := <-ended; !errors.Is(err, context.Canceled) {
+					t.Errorf("the request ended with %v", err)
+				}
+				if h := s.Holders("a"); len(h) != c.held {
+					t.Errorf("got the unexpected holders %+v", h)
+				}
+			})
 		})
 	}
 }
@@ -114,25 +117,27 @@ func TestRefuse(t *testing.T) {
 }
 
 func TestHang(t *testing.T) {
-	s := ddtest.Start(t)
-	acquire(t, s, "a", body)
-	s.Hang()
-	got := make(chan reply, 1)
-	go func() {
-		r, err := send(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
-		if err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		s := ddtest.Start(t, ddtest.InMemory())
+		acquire(t, s, "a", body)
+		s.Hang()
+		got := make(chan reply, 1)
+		go func() {
+			r, err := send(t.Context(), s.HTTPClient(), "POST", s.URL()+"/v1/locks/a/renew", `{"key":"`+keyA+`"}`)
+			if err != nil {
+				t.Error(err)
+			}
+			got <- r
+		}()
+		select {
+		case r := <-got:
+			t.Errorf("got %+v, want no response", r)
+		case <-time.After(time.Second):
 		}
-		got <- r
-	}()
-	select {
-	case r := <-got:
-		t.Errorf("got %+v, want no response", r)
-	case <-time.After(50 * time.Millisecond):
-	}
-	s.Expire("a") // the server keeps running
-	s.Resume()
-	want(t, <-got, 404, "not_held")
+		s.Expire("a") // the server keeps running
+		s.Resume()
+		want(t, <-got, 404, "not_held")
+	})
 }
 
 func TestMatches(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 func from(i *issuertest.Issuer, name, claim, value string, permissions ...string) *command.AccessToken {
@@ -23,6 +24,7 @@ func from(i *issuertest.Issuer, name, claim, value string, permissions ...string
 }
 
 func TestOIDCAuthentication(t *testing.T) {
+	prereq.RealTime(t)
 	issuer, untrusted := issuertest.New(t), issuertest.New(t)
 	srv := servertest.Start(t, func(c *server.Config) { c.APIKey, c.IssuerCA = servertest.CanaryAPIKey, issuer.CA })
 	bearer := func(claims map[string]any) []string {

@@ -12,9 +12,12 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 func TestResponsesArriveOutOfOrder(t *testing.T) {
+	prereq.RealTime(t)
 	const n = 200
 	var arrived sync.WaitGroup
 	arrived.Add(n)
@@ -199,6 +202,7 @@ func TestFailedSessionDiscardsUnsentData(t *testing.T) {
 }
 
 func TestClosedPortReturnsErrUnreachable(t *testing.T) {
+	prereq.RealTime(t)
 	a, b := start(t, "n1"), start(t, "n2")
 	addr := b.Addr()
 	_ = b.Close()
@@ -304,6 +308,7 @@ func TestRecheckDisconnects(t *testing.T) {
 }
 
 func TestCloseEndsEverything(t *testing.T) {
+	prereq.RealTime(t)
 	began := make(chan struct{}, 3)
 	stuck := handling(func(ctx context.Context, _ Identity, _ []byte) ([]byte, error) {
 		began <- struct{}{}
@@ -395,6 +400,7 @@ func TestCallLimitAppliesBackpressure(t *testing.T) {
 }
 
 func TestInvalidFrameClosesConnection(t *testing.T) {
+	prereq.RealTime(t)
 	b := start(t, "n2")
 	a := start(t, "n1")
 	for name, input := range map[string][]byte{
@@ -425,6 +431,7 @@ func TestInvalidFrameClosesConnection(t *testing.T) {
 }
 
 func TestConnectionsPerInstanceAreLimited(t *testing.T) {
+	prereq.RealTime(t)
 	a, b := start(t, "n1"), start(t, "n2")
 	for range maxConnsPerInstance {
 		conn, err := a.dial(testContext(t), b.Addr(), Call)

@@ -11,11 +11,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 var errRejected = errors.New("node n1 has lost its disk; remove it and join it again")
 
 func TestHandshakeAcceptsAndRejects(t *testing.T) {
+	prereq.RealTime(t)
 	reject := admitting(func(Identity, Kind) error { return errRejected })
 	wiped := func(r Identity, _ Kind) error {
 		if r.Name == "n1" && r.Instance != "n1-disk" {
@@ -130,6 +133,7 @@ func rawDial(t *testing.T, p *Peer) net.Conn {
 }
 
 func TestInvalidHandshakesAreDroppedAndCounted(t *testing.T) {
+	prereq.RealTime(t)
 	log := newSyncBuffer()
 	b := start(t, "n2", logging(log))
 	tooLong := append([]byte(magic), 1, 1, 2, 0, 0xFF, 0xFF)

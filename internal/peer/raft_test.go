@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // raftNode is a cluster member with in-memory stores.
@@ -57,6 +59,7 @@ func startRaftNode(t *testing.T, p *Peer, name string, members raft.Configuratio
 }
 
 func TestRaftElectsAndReplicates(t *testing.T) {
+	prereq.RealTime(t)
 	names := []string{"n1", "n2", "n3"}
 	files := certs(t, names...)
 	var members raft.Configuration

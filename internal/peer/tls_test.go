@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // certs creates a CA and certificates for the named nodes.
@@ -132,6 +134,7 @@ func TestTLSHandshakeMatrix(t *testing.T) {
 }
 
 func TestClientCertificateIsRequired(t *testing.T) {
+	prereq.RealTime(t)
 	b := start(t, "n2", withTLS(certs(t, "n2")["n2"]))
 	for _, version := range []uint16{tls.VersionTLS13, tls.VersionTLS12} {
 		c := tls.Client(rawDial(t, b), &tls.Config{InsecureSkipVerify: true, MinVersion: version, MaxVersion: version})

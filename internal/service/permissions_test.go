@@ -45,32 +45,34 @@ func (s *testServer) owner(name string) (identity, owner string) {
 }
 
 func TestTokens(t *testing.T) {
-	s := startServer(t, false)
-	before := s.dial()
-	before.expect("lock db", "ok 1")
-	s.authorize("web", "w", nil, "lock:web/*")
-	before.expect("lock db2", "no unauthorized This server requires authentication.")
-	c := s.dial()
-	c.expect("auth x", "no unauthorized The secret matches neither")
-	c.expect("auth w", "ok")
-	c.expect("lock web/1", "ok 2")
-	c.expect("lock db", "no forbidden Permission denied: your access token lacks the permission lock:db.")
-	if identity, owner := s.owner("web/1"); identity != "web" || owner != "toy" {
-		t.Errorf("held by %q %q", identity, owner)
-	}
-	s.authorize("web", "w", nil, "lock:*") // new permissions take effect immediately
-	c.expect("lock db3", "ok 3")
-	s.authorize("web", "w2", nil, "lock:*")
-	c.expect("lock db4", "no unauthorized The secret matches neither")
-	s.change(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "web"}))
-	s.dial().expect("lock db4", "ok 4")
-	s.svc.SetAPIKey("all")
-	d := s.dial()
-	d.expect("auth all", "ok")
-	d.expect("lock db5", "ok 5")
-	if identity, _ := s.owner("db5"); identity != "" {
-		t.Errorf("the API key has the identity %q", identity)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, false)
+		before := s.dial()
+		before.expect("lock db", "ok 1")
+		s.authorize("web", "w", nil, "lock:web/*")
+		before.expect("lock db2", "no unauthorized This server requires authentication.")
+		c := s.dial()
+		c.expect("auth x", "no unauthorized The secret matches neither")
+		c.expect("auth w", "ok")
+		c.expect("lock web/1", "ok 2")
+		c.expect("lock db", "no forbidden Permission denied: your access token lacks the permission lock:db.")
+		if identity, owner := s.owner("web/1"); identity != "web" || owner != "toy" {
+			t.Errorf("held by %q %q", identity, owner)
+		}
+		s.authorize("web", "w", nil, "lock:*") // new permissions take effect immediately
+		c.expect("lock db3", "ok 3")
+		s.authorize("web", "w2", nil, "lock:*")
+		c.expect("lock db4", "no unauthorized The secret matches neither")
+		s.change(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "web"}))
+		s.dial().expect("lock db4", "ok 4")
+		s.svc.SetAPIKey("all")
+		d := s.dial()
+		d.expect("auth all", "ok")
+		d.expect("lock db5", "ok 5")
+		if identity, _ := s.owner("db5"); identity != "" {
+			t.Errorf("the API key has the identity %q", identity)
+		}
+	})
 }
 
 // A connection loses its locks when its access token is revoked or expires.

@@ -18,6 +18,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
+	"github.com/doubledutch-lock/doubledutch/test/memnet"
 )
 
 // timeout is so generous that only a hang reaches it.
@@ -104,12 +105,13 @@ func (s *testServer) connect() (client, server net.Conn) {
 	if s.pipe {
 		return net.Pipe()
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	var network memnet.Network
+	ln, err := network.Listen("127.0.0.1:0")
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	defer ln.Close()
-	if client, err = net.Dial("tcp", ln.Addr().String()); err != nil {
+	if client, err = network.DialContext(s.t.Context(), "tcp", ln.Addr().String()); err != nil {
 		s.t.Fatal(err)
 	}
 	if server, err = ln.Accept(); err != nil {
@@ -165,10 +167,12 @@ func (s *testServer) until(what string, ok func() bool) {
 	}
 }
 
-// onBoth runs f over TCP and over pipes, where only a read detects a disconnect.
+// onBoth runs f over emulated sockets and over pipes, where only a read detects a disconnect.
 func onBoth(t *testing.T, f func(t *testing.T, s *testServer)) {
 	for _, pipe := range []bool{false, true} {
-		t.Run(fmt.Sprintf("pipe=%t", pipe), func(t *testing.T) { f(t, startServer(t, pipe)) })
+		t.Run(fmt.Sprintf("pipe=%t", pipe), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { f(t, startServer(t, pipe)) })
+		})
 	}
 }
 
@@ -200,48 +204,52 @@ func TestSessionLocks(t *testing.T) {
 
 // A lease with a lock key outlives its connection, unless the key was never delivered.
 func TestKeyedLeaseOutlivesItsConnection(t *testing.T) {
-	s := startServer(t, false)
-	a, b := s.dial(), s.dial()
-	a.send("take x 60\n")
-	key, _ := strings.CutPrefix(a.next(), "ok ")
-	_ = a.Close()
-	b.expect("take x 60", "no held The lock is held by another client.")
-	b.expect("give x nonsense", "no not_held")
-	b.expect("give x "+key, "ok")
-	b.expect("give x "+key, "no not_held")
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, false)
+		a, b := s.dial(), s.dial()
+		a.send("take x 60\n")
+		key, _ := strings.CutPrefix(a.next(), "ok ")
+		_ = a.Close()
+		b.expect("take x 60", "no held The lock is held by another client.")
+		b.expect("give x nonsense", "no not_held")
+		b.expect("give x "+key, "ok")
+		b.expect("give x "+key, "no not_held")
 
-	s.node.slow.Store(true)
-	c := s.dial()
-	c.send("take x 60\n")
-	s.until("a grant", func() bool { return s.lock("x").NumHolders == 1 })
-	_ = c.Close()
-	s.node.slow.Store(false)
-	s.until("the revocation", func() bool { return s.lock("x").NumHolders == 0 })
+		s.node.slow.Store(true)
+		c := s.dial()
+		c.send("take x 60\n")
+		s.until("a grant", func() bool { return s.lock("x").NumHolders == 1 })
+		_ = c.Close()
+		s.node.slow.Store(false)
+		s.until("the revocation", func() bool { return s.lock("x").NumHolders == 0 })
+	})
 }
 
 // A connection may have several waiting requests, and each of them notices the disconnect.
 func TestManyWaitsOfOneClient(t *testing.T) {
-	s := startServer(t, false)
-	client, server := s.connect()
-	c := service.NewConn(server)
-	defer func() { _ = c.Close() }()
-	first, endFirst := c.Wait()
-	second, endSecond := c.Wait()
-	endFirst()
-	if first.Err() == nil || second.Err() != nil {
-		t.Error("ending one wait must cancel only that wait")
-	}
-	third, endThird := c.Wait()
-	_ = client.Close()
-	for _, ctx := range []context.Context{second, third} {
-		select {
-		case <-ctx.Done():
-		case <-time.After(timeout):
-			t.Fatal("the disconnect was not noticed")
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, false)
+		client, server := s.connect()
+		c := service.NewConn(server)
+		defer func() { _ = c.Close() }()
+		first, endFirst := c.Wait()
+		second, endSecond := c.Wait()
+		endFirst()
+		if first.Err() == nil || second.Err() != nil {
+			t.Error("ending one wait must cancel only that wait")
 		}
-	}
-	endSecond()
-	endThird()
+		third, endThird := c.Wait()
+		_ = client.Close()
+		for _, ctx := range []context.Context{second, third} {
+			select {
+			case <-ctx.Done():
+			case <-time.After(timeout):
+				t.Fatal("the disconnect was not noticed")
+			}
+		}
+		endSecond()
+		endThird()
+	})
 }
 
 // A disconnect is noticed even behind unread input, except on a pipe, which must be drained first.
@@ -280,22 +288,24 @@ func TestPipelinedLinesAreKept(t *testing.T) {
 }
 
 func TestAPIKey(t *testing.T) {
-	s := startServer(t, false)
-	s.svc.SetAPIKey("open sesame")
-	c := s.dial()
-	c.expect("lock x", "no unauthorized This server requires authentication.")
-	c.expect("auth sesame", "no unauthorized The secret matches neither")
-	c.expect("lock x", "no unauthorized")
-	s.svc.SetAPIKey("sesame")
-	c.expect("auth sesame", "ok")
-	c.expect("lock x", "ok 1")
-	s.svc.SetAPIKey("sesame") // reloading the same key changes nothing
-	c.expect("unlock x", "ok")
-	s.svc.SetAPIKey("another")
-	c.expect("lock x", "no unauthorized")
-	s.svc.SetAPIKey("")
-	c.expect("auth whatever", "ok")
-	c.expect("lock x", "ok 2")
+	synctest.Test(t, func(t *testing.T) {
+		s := startServer(t, false)
+		s.svc.SetAPIKey("open sesame")
+		c := s.dial()
+		c.expect("lock x", "no unauthorized This server requires authentication.")
+		c.expect("auth sesame", "no unauthorized The secret matches neither")
+		c.expect("lock x", "no unauthorized")
+		s.svc.SetAPIKey("sesame")
+		c.expect("auth sesame", "ok")
+		c.expect("lock x", "ok 1")
+		s.svc.SetAPIKey("sesame") // reloading the same key changes nothing
+		c.expect("unlock x", "ok")
+		s.svc.SetAPIKey("another")
+		c.expect("lock x", "no unauthorized")
+		s.svc.SetAPIKey("")
+		c.expect("auth whatever", "ok")
+		c.expect("lock x", "ok 2")
+	})
 }
 
 // inBubble runs f against the example frontend on a fake clock.

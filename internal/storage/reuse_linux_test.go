@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // inode returns the inode number of path, which identifies a file across renames.
@@ -133,6 +135,7 @@ func TestSegmentsAreRecycled(t *testing.T) {
 
 // Segments that are waiting to be recycled are deleted when disk space runs low.
 func TestObsoleteSegmentsAreDeletedOnLowSpace(t *testing.T) {
+	prereq.RealTime(t)
 	disk := mountTmpfs(t, "64m")
 	o := options(t, filepath.Join(disk, "data"))
 	o.SegmentSize = 1 << 20

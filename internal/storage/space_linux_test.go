@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // mountTmpfs mounts a tmpfs of the given size; see mount.
@@ -43,6 +45,7 @@ func small(index uint64) *raft.Log {
 }
 
 func TestDiskFull(t *testing.T) {
+	prereq.RealTime(t)
 	disk := mountTmpfs(t, "64m")
 	dir := filepath.Join(disk, "data")
 	var recorder logRecorder
@@ -133,6 +136,7 @@ func snapshotOnFullDisk(t *testing.T, s *Store) {
 
 // Once the reserve is exhausted, the next write fails the Store. No acknowledged entry is lost.
 func TestDiskFullWithReserveExhausted(t *testing.T) {
+	prereq.RealTime(t)
 	disk := mountTmpfs(t, "24m")
 	o := options(t, filepath.Join(disk, "data"))
 	o.SegmentSize = 1 << 20
@@ -220,6 +224,7 @@ func TestPreallocationFailureIsLoggedOnce(t *testing.T) {
 
 // A spare segment that is not all zeros or has the wrong size is discarded.
 func TestUnusableReserve(t *testing.T) {
+	prereq.RealTime(t)
 	o := options(t, t.TempDir())
 	s := mustOpen(t, o)
 	eventually(t, "a filled reserve", func() bool { return s.space.pool.missing() == 0 })

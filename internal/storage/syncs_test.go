@@ -20,6 +20,7 @@ const (
 // TestHelperSyncs is the subprocess that TestEveryBatchIsSynced traces. It writes marks directly to
 // stdout, bypassing the testing package's buffers, so that they appear in order in the trace.
 func TestHelperSyncs(t *testing.T) {
+	prereq.RealTime(t)
 	dir := os.Getenv("STORAGE_TEST_SYNCS")
 	if dir == "" {
 		t.Skip("only runs as a helper of TestEveryBatchIsSynced")

@@ -6,12 +6,12 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -153,13 +153,11 @@ func TestWritesAreSerialized(t *testing.T) {
 			go func() { results <- w.s.wal.StoreLog(entry(21)) }()
 			<-fs.paused
 			go func() { results <- write(w.s.wal) }()
-			// No event shows that a goroutine waits for a mutex. If this is too short for the second
-			// write to start, the test passes without having checked anything, but it does not fail.
-			select {
-			case err := <-results:
-				t.Errorf("returned %v while an append was in progress", err)
-				results <- nil
-			case <-time.After(50 * time.Millisecond):
+			for len(results) == 0 && !waitsForMutex() {
+				runtime.Gosched()
+			}
+			if len(results) > 0 {
+				t.Error("returned while an append was in progress")
 			}
 			close(fs.resume)
 			must(t, errors.Join(<-results, <-results))
@@ -304,4 +302,15 @@ func TestStartRecyclesBeforeItCreates(t *testing.T) {
 	if data, err := os.ReadFile(files[0]); err != nil || len(bytes.Trim(data, "\x00")) > 0 {
 		t.Errorf("the new segment is not empty (%v)", err)
 	}
+}
+
+// waitsForMutex reports whether a method of the log is blocked on a mutex. No event shows that.
+func waitsForMutex() bool {
+	buf := make([]byte, 1<<18)
+	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+		if strings.Contains(stack, "[sync.Mutex.Lock") && strings.Contains(stack, "(*wal).") {
+			return true
+		}
+	}
+	return false
 }

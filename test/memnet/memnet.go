@@ -15,9 +15,6 @@ import (
 	"syscall"
 )
 
-// firstPort is the first port that a Network assigns.
-const firstPort = 20000
-
 // backlog is how many connections can wait to be accepted.
 const backlog = 1024
 
@@ -67,9 +64,10 @@ func (n *Network) DialContext(_ context.Context, _, hostport string) (net.Conn, 
 	return near, nil
 }
 
+// nextPort starts at 1, so that a client that dials the real network by mistake finds no server.
 func (n *Network) nextPort() int {
 	n.assigned++
-	return firstPort + n.assigned
+	return n.assigned
 }
 
 // parse returns the address of hostport. Every host name resolves to the loopback address.

@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // A long-running command picks up a replaced CA file and a renewed client certificate.
 func TestClientReloadsTLSFiles(t *testing.T) {
+	prereq.RealTime(t)
 	issue := func(name string) peer.TLSFiles {
 		dir := t.TempDir()
 		if err := peer.MakeCA(dir); err != nil {

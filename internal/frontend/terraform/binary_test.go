@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
 // The tests in this file run the real Terraform, with a configuration that needs no provider.
@@ -144,7 +146,7 @@ func (p *project) slowApply() *slowApply {
 	p.t.Cleanup(func() { _ = syscall.Kill(-a.Process.Pid, syscall.SIGKILL) })
 	// Wait until the run is working. A holder in the lock table is not enough, because the server
 	// rolls back a grant whose client dies before it gets the response.
-	p.waitFor("the run to start working", func() bool {
+	p.Await("the run to start working", func(*locktable.Table) bool {
 		var err error
 		// fails until the run opens it
 		a.gate, err = os.OpenFile(gate, os.O_WRONLY|syscall.O_NONBLOCK, 0)
@@ -225,7 +227,7 @@ func TestRunFailsIfLeaseExpires(t *testing.T) {
 	p := openProject(t, "")
 	p.env = append(p.env, "TF_HTTP_LOCK_ADDRESS="+p.url+"prod?ttl=3s", "TF_HTTP_UNLOCK_ADDRESS="+p.url+"prod")
 	slow := p.slowApply()
-	p.waitFor("the lease to expire", func() bool { return p.lock("prod").NumHolders == 0 })
+	p.Await("the lease to expire", func(t *locktable.Table) bool { return t.Stats().Holders == 0 })
 	if err := slow.finish(); err == nil || !strings.Contains(slow.out.String(), "404") {
 		t.Errorf("%v, %s", err, slow.out.String())
 	}
