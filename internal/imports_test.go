@@ -1,5 +1,5 @@
 // Package internal_test enforces repository-wide rules: the import restrictions described in
-// ARCHITECTURE.md, and that log messages are documented.
+// ARCHITECTURE.md, that log messages are documented, and that short tests use no real time.
 package internal_test
 
 import (
@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -194,10 +195,12 @@ func TestEveryPackageHasABan(t *testing.T) {
 	}
 }
 
+var goList = sync.OnceValues(exec.Command("go", "list", "-json=ImportPath,Imports", "../...", module+"client/...").Output)
+
 // listImports returns the direct, non-test imports of every server and client package.
 func listImports(t *testing.T) map[string][]string {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-json=ImportPath,Imports", "../...", module+"client/...").Output()
+	out, err := goList()
 	if err != nil {
 		t.Fatal(err)
 	}
