@@ -69,6 +69,9 @@ type Simulation struct {
 	Elapsed func(start time.Time) time.Duration
 	// Wall reads the wall clock. It must not block.
 	Wall func() time.Time
+	// BeforePropose is called when the leader has built an entry, before Raft gets it. It may block
+	// to simulate a goroutine that is not scheduled.
+	BeforePropose func()
 	// BeforeApply is called before each command entry. It may block to simulate a slow apply loop.
 	BeforeApply func()
 	// Applied is called after each command entry, one at a time, also during replay. view gives

@@ -128,7 +128,7 @@ func (n *Node) assemble(store *storage.Store) {
 	p.Replicator = replication.New(replication.Options{
 		Store: store, Engine: p.Engine, FSM: p.FSM, Cluster: p.Cluster, Schema: schema,
 		Unlogged:      n.inMemory() && c.Cluster == nil && sim.Applied == nil,
-		SnapshotBytes: c.SnapshotBytes, SnapshotEntries: sim.SnapshotEntries, Wall: sim.Wall,
+		SnapshotBytes: c.SnapshotBytes, SnapshotEntries: sim.SnapshotEntries, Wall: sim.Wall, BeforePropose: sim.BeforePropose,
 		Committed: c.Observer.Committed, Logger: c.Logger, Fatal: c.Fatal, Stop: n.stop,
 	})
 	p.Membership = membership.New(membership.Options{

@@ -208,6 +208,9 @@ func (r *Replicator) commitEntry(term uint64, now locktable.Time, batch []*reque
 	r.fsm.SetProposed(data, entry)
 	defer r.fsm.ClearProposed()
 	r.stall.begin(oldest, batch)
+	if r.opts.BeforePropose != nil {
+		r.opts.BeforePropose()
+	}
 	response, err := r.engine.Apply(term, data)
 	r.stall.end()
 	if err != nil {

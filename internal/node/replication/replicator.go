@@ -49,6 +49,8 @@ type Options struct {
 	SnapshotEntries int64
 	// Wall reads the wall clock. The default is time.Now.
 	Wall func() time.Time
+	// BeforePropose, if set, is called before an entry is passed to Raft. It is for tests.
+	BeforePropose func()
 	// Committed is called on the leader for each entry, with its number of client commands.
 	Committed func(commands int, latency time.Duration)
 	Logger    *slog.Logger
