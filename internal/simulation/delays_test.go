@@ -29,28 +29,30 @@ type connection struct {
 type hold struct {
 	// Messages are held until this time.
 	until time.Time
+	// If not nil, messages are held until this channel is closed instead.
+	released <-chan struct{}
 	// If not 0, only this fraction of the messages is held, each for a time of its own.
 	fraction float64
 	// The sender sees the connection break and opens another one, but the message still arrives.
 	breaks bool
 }
 
-// holdFor returns how long a message on c is held back, and whether its connection breaks. w.mu is
-// held.
-func (w *network) holdFor(c connection) (delay time.Duration, breaks bool) {
-	h, ok := w.holds[c]
-	switch {
-	case !ok || !time.Now().Before(h.until):
-		return 0, false
+// applyHold adds the hold on c, if there is one, to the delivery of a message. w.mu is held.
+func (w *network) applyHold(c connection, f *delivery) {
+	switch h := w.holds[c]; {
+	case h.released != nil && !isClosed(h.released):
+		f.released = h.released
+	case !time.Now().Before(h.until):
+		return
 	case h.fraction == 0:
-		delay = time.Until(h.until)
+		f.delay += time.Until(h.until)
 	case w.rand.Float64() < h.fraction:
-		delay = time.Duration(w.rand.Int64N(int64(longestHold)))
+		f.delay += time.Duration(w.rand.Int64N(int64(longestHold)))
 	default:
-		return 0, false
+		return
 	}
 	w.count.add("held messages", 1)
-	return delay, h.breaks
+	f.held, f.breaks = true, w.holds[c].breaks
 }
 
 // holdConnection stalls one connection, after which all of its messages arrive.

@@ -18,6 +18,13 @@ import (
 
 var errDead = errors.New("the process has ended")
 
+// The keys under which Raft stores its term and its vote.
+const (
+	keyTerm          = "CurrentTerm"
+	keyVoteTerm      = "LastVoteTerm"
+	keyVoteCandidate = "LastVoteCand"
+)
+
 // disk outlives the processes of a machine. A write takes time, and is durable once it returns. A
 // crash in between keeps either all of the write or none of it.
 type disk struct {
@@ -31,12 +38,12 @@ type disk struct {
 	stable   map[string][]byte
 	snapshot *snapshot // the latest, or nil
 	seq      int
-	pending  []*write // canWrite in progress
+	pending  []*write // writes in progress
 
 	// Faults.
 	latency time.Duration // added to every write
 	slow    time.Duration // the maximum random delay of a write
-	hangs   bool          // canWrite do not return
+	hangs   bool          // writes do not return
 	broken  bool          // the next write fails
 	full    bool
 	failed  int // number of failed writes
@@ -54,6 +61,37 @@ type snapshot struct {
 
 func newDisk(seed uint64, c *counters) *disk {
 	return &disk{count: c, rand: rand.New(rand.NewPCG(seed, 13)), stable: map[string][]byte{}}
+}
+
+// The next four methods read what is durable. d.mu is held.
+
+func (d *disk) term() uint64 { return decodeUint64(d.stable[keyTerm]) }
+
+func (d *disk) lastIndex() uint64 {
+	if len(d.logs) == 0 {
+		return 0
+	}
+	return d.logs[len(d.logs)-1].Index
+}
+
+func (d *disk) snapshotIndex() uint64 {
+	if d.snapshot == nil {
+		return 0
+	}
+	return d.snapshot.meta.Index
+}
+
+// termAt returns the term of an entry, or 0 if it is neither in the log nor the snapshot's last.
+func (d *disk) termAt(index uint64) uint64 {
+	switch {
+	case index == 0:
+		return 0
+	case index == d.snapshotIndex():
+		return d.snapshot.meta.Term
+	case index >= d.first && index <= d.lastIndex():
+		return d.logs[index-d.first].Term
+	}
+	return 0
 }
 
 // crash ends all writes in progress. A random prefix of them becomes durable.
@@ -76,6 +114,14 @@ func (d *disk) crash() {
 type medium struct {
 	*disk
 	process *process
+	rules   *rules
+	events  *events
+	// Held during a write of the term or the vote. As in the real storage, they never overlap.
+	storing bubbleLock
+}
+
+func (w *world) mediumOf(l *process) *medium {
+	return &medium{disk: l.disk, process: l, rules: w.rules, events: &w.events, storing: make(bubbleLock, 1)}
 }
 
 var _ storage.Media = (*medium)(nil)
@@ -109,7 +155,7 @@ func (m *medium) Full() bool {
 }
 
 // write runs apply after the disk's latency, or fails.
-func (m *medium) write(apply func()) error {
+func (m *medium) write(kind eventKind, apply func()) error {
 	if err := m.process.awaitRunning(nil); err != nil {
 		return err
 	}
@@ -118,6 +164,7 @@ func (m *medium) write(apply func()) error {
 	if err != nil {
 		return err
 	}
+	m.events.emit(kind, m.process)
 	for hangs {
 		select {
 		case <-m.process.dead:
@@ -193,10 +240,7 @@ func (l *mediumLog) FirstIndex() (uint64, error) {
 func (l *mediumLog) LastIndex() (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.logs) == 0 {
-		return 0, nil
-	}
-	return l.first + uint64(len(l.logs)) - 1, nil
+	return l.lastIndex(), nil
 }
 
 func (l *mediumLog) GetLog(index uint64, out *raft.Log) error {
@@ -218,7 +262,7 @@ func (l *mediumLog) StoreLogs(logs []*raft.Log) error {
 		copies[i].Data = slices.Clone(log.Data)
 	}
 	bad := error(nil)
-	err := (*medium)(l).write(func() {
+	err := (*medium)(l).write(appendEvent(l.process, logs), func() {
 		for _, log := range copies {
 			if len(l.logs) == 0 {
 				l.first = log.Index
@@ -227,6 +271,7 @@ func (l *mediumLog) StoreLogs(logs []*raft.Log) error {
 				bad = fmt.Errorf("entry %d can't follow entry %d", log.Index, next-1)
 				return
 			}
+			l.rules.appending(l.process, &log)
 			l.logs = append(l.logs, log)
 		}
 	})
@@ -235,7 +280,8 @@ func (l *mediumLog) StoreLogs(logs []*raft.Log) error {
 
 func (l *mediumLog) DeleteRange(lo, hi uint64) error {
 	bad := error(nil)
-	err := (*medium)(l).write(func() {
+	err := (*medium)(l).write(logDeletion, func() {
+		l.rules.deleting(l.process, lo, hi)
 		last := l.first + uint64(len(l.logs)) - 1
 		switch {
 		case len(l.logs) == 0 || lo > hi || hi < l.first || lo > last:
@@ -263,20 +309,34 @@ func (s *mediumStable) Get(key []byte) ([]byte, error) {
 
 func (s *mediumStable) GetUint64(key []byte) (uint64, error) {
 	b, err := s.Get(key)
-	var n uint64
+	return decodeUint64(b), err
+}
+
+func decodeUint64(b []byte) (n uint64) {
 	for _, x := range b {
 		n = n<<8 | uint64(x)
 	}
-	return n, err
+	return n
 }
 
 // Set behaves like the real storage's meta file: writing the term of a new vote clears the previous
 // candidate.
 func (s *mediumStable) Set(key, value []byte) error {
 	k, v := string(key), slices.Clone(value)
-	return (*medium)(s).write(func() {
-		if k == "LastVoteTerm" && !bytes.Equal(v, s.stable[k]) {
-			delete(s.stable, "LastVoteCand")
+	kind := voteWrite
+	if k == keyTerm {
+		kind = termWrite
+	}
+	s.storing.Lock()
+	defer s.storing.Unlock()
+	return (*medium)(s).write(kind, func() {
+		switch {
+		case k == keyTerm:
+			s.rules.storingTerm(s.process, decodeUint64(v))
+		case k == keyVoteCandidate:
+			s.rules.storingVote(s.process, decodeUint64(s.stable[keyVoteTerm]), string(v))
+		case k == keyVoteTerm && !bytes.Equal(v, s.stable[k]):
+			delete(s.stable, keyVoteCandidate)
 		}
 		s.stable[k] = v
 	})
@@ -299,7 +359,7 @@ func (s *mediumSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 		s.count.add("snapshots without disk space", 1)
 		return nil, syscall.ENOSPC
 	}
-	if err := (*medium)(s).write(func() {}); err != nil {
+	if err := (*medium)(s).write(noEvent, func() {}); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
@@ -351,7 +411,8 @@ func (k *sink) Close() error {
 	}
 	k.done = true
 	k.meta.Size = int64(len(k.data))
-	return (*medium)(k.on).write(func() {
+	return (*medium)(k.on).write(snapshotWrite, func() {
+		k.on.rules.storingSnapshot(k.on.process, &k.meta)
 		k.on.count.add("snapshots", 1)
 		if n := k.on.snapshot; n == nil || n.meta.Index <= k.meta.Index {
 			k.on.disk.snapshot = &k.snapshot

@@ -5,9 +5,12 @@
 // A seed determines the cluster, and which of the faults and workloads below it uses. Go's scheduler
 // is not deterministic, so a failing seed may need several runs.
 //
-//	go test ./internal/simulation                                           # 8 seeds, 2.1 virtual hours
-//	go test ./internal/simulation -v -simulate.seed=7 -simulate.minutes=20  # one seed
-//	make simulate HOURS=48 SEED=1000                                        # a long run
+// TestSimulation injects faults at random times, under all workloads. TestTriggeredFaults searches
+// for races in replication, with triggered faults only and few clients.
+//
+//	go test ./internal/simulation                                          # 2 virtual hours of each
+//	go test ./internal/simulation -v -run TestSimulation$ -simulate.seed=7 # one seed
+//	make simulate HOURS=48 SEED=1000                                       # a long run
 //
 // -simulate.logs adds the server logs to the timeline. -simulate.timeline prints the timeline
 // immediately, for runs that panic. -simulate.stop ends a search at the first failing seed.
@@ -25,6 +28,9 @@
 //   - Clocks: up to 1 % fast or slow, and wall clocks that are wrong by up to 3 s.
 //   - Membership: nodes leave and join, and leadership is transferred, also away and back in quick
 //     succession. Snapshots are taken every 20 to 200 entries.
+//   - Triggered faults (triggers_test.go): a stall, partition, held message, crash, pause or transfer
+//     starts and ends at events inside the nodes, such as a write of the term or a leader's first
+//     commit.
 //   - Clients: they retry through random nodes, hang up, disappear, renew late or with another TTL,
 //     and release twice. They use locks, sessions, multi-locks, pools, semaphores, rate limits,
 //     subtree locks, head starts, conditional commands, transactions, tasks with revisions or
@@ -34,6 +40,8 @@
 // scenarios_test.go adds scripted faults that random runs rarely produce.
 //
 // # Checks
+//
+// Raft's safety rules are checked on every message and disk write (rules_test.go).
 //
 // An oracle (oracle_test.go) applies every entry again when the first node applies it, and records
 // the real time. The clients' responses are compared with that record. The guarantees S1 to S15 and
@@ -47,7 +55,8 @@
 //   - S13, S15: no read is older than anything that a client has been told, and no command takes
 //     effect after its sender was answered, whether or not a client could notice.
 //   - S7 to S12: the log obeys the rules for durability, queues, lock keys, sessions and tasks.
-//   - S14: every 48 entries, each node's table equals the oracle's.
+//   - S14: every 48 entries, each node's table equals the oracle's. So does an offline backup of each
+//     node at the end of the run.
 //   - L1, L2, L3: waits and leases end in time, and writes succeed 10 s after the last fault.
 //   - A process exits after a failed or hung write, and a node that has lost its disk is rejected
 //     under its old name.

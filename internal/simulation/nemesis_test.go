@@ -71,6 +71,7 @@ var allFaults = []fault{
 	{"held messages", 8, (*world).holdMessages},
 	{"election burst", 6, (*world).electionBurst},
 	{"slow apply", 8, (*world).slowApply},
+	{"triggered faults", 12, (*world).triggeredFaults},
 }
 
 // choose returns one of the run's faults, by weight.
@@ -228,6 +229,8 @@ func (w *world) down(m *machine, downtime time.Duration) {
 
 // revive starts a process on m unless one is running.
 func (w *world) revive(m *machine) {
+	m.reviving.Lock()
+	defer m.reviving.Unlock()
 	if l, _ := m.current(); l.isDead() {
 		w.start(m)
 	}

@@ -38,6 +38,7 @@ var (
 
 // network carries messages between the machines.
 type network struct {
+	world *world
 	count *counters
 
 	mu    sync.Mutex // guards all below
@@ -67,9 +68,9 @@ type installation struct {
 	index    uint64
 }
 
-func newNetwork(seed uint64, c *counters) *network {
+func newNetwork(w *world) *network {
 	return &network{
-		count: c, rand: rand.New(rand.NewPCG(seed, 11)), links: map[[2]string]link{}, ends: map[string]*endpoint{},
+		world: w, count: w.count, rand: rand.New(rand.NewPCG(w.opts.seed, 11)), links: map[[2]string]link{}, ends: map[string]*endpoint{},
 		holds: map[connection]hold{}, installed: map[installation]int{},
 	}
 }
@@ -93,8 +94,17 @@ func (w *network) heal() {
 type delivery struct {
 	to                    *endpoint
 	lost, refused         bool
-	held, breaks          bool          // see hold
-	delay, duplicateDelay time.Duration // the second is the delay of a duplicate, or 0
+	held, breaks          bool            // see hold
+	released              <-chan struct{} // see hold
+	delay, duplicateDelay time.Duration   // the second is the delay of a duplicate, or 0
+}
+
+// travel blocks until a message with the given delay arrives.
+func (f *delivery) travel(delay time.Duration) {
+	time.Sleep(delay)
+	if f.released != nil {
+		<-f.released
+	}
 }
 
 func (w *network) route(from, to string, kind traffic) delivery {
@@ -106,8 +116,7 @@ func (w *network) route(from, to string, kind traffic) delivery {
 		f.delay += time.Duration(w.rand.Int64N(int64(r.delay)))
 		w.count.add("delayed messages", 1)
 	}
-	held, breaks := w.holdFor(connection{from, to, kind})
-	f.delay, f.held, f.breaks = f.delay+held, held > 0, breaks
+	w.applyHold(connection{from, to, kind}, &f)
 	switch {
 	case f.to == nil:
 		f.lost, f.refused = true, true
@@ -222,7 +231,7 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		remoteCtx = context.WithoutCancel(ctx)
 	}
 	serve := func(after time.Duration) {
-		time.Sleep(after)
+		f.travel(after)
 		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
@@ -245,7 +254,7 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 			got <- response{err: errBroken}
 			return
 		}
-		time.Sleep(back.delay)
+		back.travel(back.delay)
 		got <- a
 	}
 	if !f.lost {
@@ -333,10 +342,10 @@ func copyAppend(a *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 
 // send performs a Raft RPC. The request may be duplicated, and the second response is discarded.
 func send[R any](e *endpoint, to raft.ServerAddress, message func() any, resp *R, mayDuplicate bool) error {
-	if err := e.process.awaitRunning(nil); err != nil {
+	m := message()
+	if err := e.net.world.sending(e.process, m); err != nil {
 		return err
 	}
-	m := message()
 	f := e.net.route(e.addr, string(to), trafficOf(m))
 	if f.refused {
 		return errors.New("connection refused")
@@ -381,10 +390,11 @@ func (e *endpoint) await(got <-chan raft.RPCResponse, to *process, clientTimeout
 
 // deliver passes a message to the receiver and carries the response back.
 func (e *endpoint) deliver(f delivery, after time.Duration, rpc raft.RPC, got chan<- raft.RPCResponse) {
-	time.Sleep(after)
+	f.travel(after)
 	if f.to.process.awaitRunning(nil) != nil {
 		return
 	}
+	responding := e.net.world.rules.receiving(f.to.process, rpc.Command)
 	response := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = response
 	if h := f.to.heartbeatFor(rpc.Command); h != nil {
@@ -401,11 +411,16 @@ func (e *endpoint) deliver(f delivery, after time.Duration, rpc raft.RPC, got ch
 		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
+		responding(r.Response)
+		e.net.world.events.emit(messageEvent(r.Response), f.to.process)
+		if f.to.process.awaitRunning(nil) != nil {
+			return
+		}
 		back := e.net.route(f.to.addr, e.addr, trafficOf(rpc.Command))
 		if back.lost {
 			return
 		}
-		time.Sleep(back.delay)
+		back.travel(back.delay)
 		got <- r
 	case <-f.to.process.dead:
 	}

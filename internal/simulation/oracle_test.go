@@ -264,6 +264,13 @@ func (f *keyRecord) live() *grant {
 	return nil
 }
 
+// lastIndex returns the index of the last entry that any node has applied.
+func (oc *oracle) lastIndex() uint64 {
+	oc.mu.Lock()
+	defer oc.mu.Unlock()
+	return oc.entries[len(oc.entries)-1].index
+}
+
 // final returns the index of the last entry and the hash of the resulting state.
 func (oc *oracle) final() (last uint64, hash [sha256.Size]byte) {
 	oc.mu.Lock()

@@ -28,7 +28,8 @@ func (w *world) start(m *machine) {
 	l.wallError = w.between(-maxWallClockError, maxWallClockError)
 	m.mu.Lock()
 	m.process = l
-	d, join := m.disk, m.join
+	l.disk = m.disk
+	join := m.join
 	m.mu.Unlock()
 	w.note("start %s, clock %+.2f %%", m.name, (l.rate-1)*100)
 	cluster := &node.Cluster{Name: m.name, Members: w.members, Listen: w.net.listen(l, m.addr), Timing: w.opts.timing}
@@ -45,7 +46,7 @@ func (w *world) start(m *machine) {
 			case <-ctx.Done():
 			}
 		}()
-		n, err := w.open(ctx, l, d, cluster)
+		n, err := w.open(ctx, l, cluster)
 		if err != nil {
 			w.note("%s did not start: %v", m.name, err)
 			if strings.Contains(err.Error(), "with another data directory; remove it first") {
@@ -67,8 +68,8 @@ func (w *world) start(m *machine) {
 	})
 }
 
-func (w *world) open(ctx context.Context, l *process, d *disk, c *node.Cluster) (*node.Node, error) {
-	return node.Open(ctx, node.Config{
+func (w *world) open(ctx context.Context, l *process, c *node.Cluster) (*node.Node, error) {
+	n := node.New(node.Config{
 		Dir: "simulated", Logger: w.logger(l), Cluster: c, Settings: w.opts.settings, HangTimeout: hangTimeout,
 		Observer: &wakeObserver{oracle: w.oracle, process: l},
 		Fatal: func(err error) {
@@ -84,11 +85,15 @@ func (w *world) open(ctx context.Context, l *process, d *disk, c *node.Cluster) 
 		},
 		Simulation: &node.Simulation{
 			Open: func(o storage.Options) (*storage.Store, error) {
-				return storage.OpenOn(o, &medium{disk: d, process: l})
+				return storage.OpenOn(o, w.mediumOf(l))
 			},
-			Elapsed:     func(start time.Time) time.Duration { return time.Duration(float64(time.Since(start)) * l.rate) },
-			Wall:        l.wallClock,
-			BeforeApply: func() { w.delayApply(l) },
+			Elapsed:       func(start time.Time) time.Duration { return time.Duration(float64(time.Since(start)) * l.rate) },
+			Wall:          l.wallClock,
+			BeforePropose: func() { w.events.emit(proposal, l) },
+			BeforeApply: func() {
+				w.events.emit(entryApply, l)
+				w.delayApply(l)
+			},
 			Applied: func(e *raft.Log, table func(func(*locktable.Table))) {
 				if l.awaitRunning(nil) == nil {
 					w.oracle.applied(l, e, table)
@@ -97,6 +102,8 @@ func (w *world) open(ctx context.Context, l *process, d *disk, c *node.Cluster) 
 			SnapshotEntries: w.opts.snapshotEntries, TrailingLogs: w.opts.trailing,
 		},
 	})
+	l.opening.Store(n)
+	return n, n.Open(ctx, func(*locktable.AccessTokens) error { return nil })
 }
 
 // logger returns a logger that writes to the timeline, or nil without -simulate.logs.

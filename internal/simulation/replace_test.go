@@ -9,13 +9,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// replaceLock prevents two machines from being replaced at once, which could cost the quorum.
-// Unlike with a sync.Mutex, its waiters count as durably blocked in a synctest bubble.
-type replaceLock chan struct{}
-
-func (l replaceLock) Lock()   { l <- struct{}{} }
-func (l replaceLock) Unlock() { <-l }
-
 // lostDisk wipes a machine's disk. The node must be rejected under its old name, and be able to
 // join after it has been removed.
 func (w *world) lostDisk() {
@@ -67,11 +60,11 @@ func (w *world) expectRejection(m *machine) {
 	l := &process{machine: m, dead: make(chan struct{}), rate: 1}
 	m.mu.Lock()
 	m.process = l
-	d := m.disk
+	l.disk = m.disk
 	m.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	n, err := w.open(ctx, l, d, &node.Cluster{Name: m.name, Members: w.members, Listen: w.net.listen(l, m.addr), Timing: w.opts.timing})
+	n, err := w.open(ctx, l, &node.Cluster{Name: m.name, Members: w.members, Listen: w.net.listen(l, m.addr), Timing: w.opts.timing})
 	if err == nil {
 		w.violated("wiped node", "%s came back without its disk under its old name and serves", m.name)
 		_ = n.Close()

@@ -27,7 +27,7 @@ func (w *world) settle() {
 	for _, m := range w.machines {
 		w.awaitWrite(m, start)
 	}
-	last, _ := w.oracle.final()
+	last := w.oracle.lastIndex()
 	for _, m := range w.machines {
 		w.awaitEntry(m, last, start)
 	}
@@ -61,10 +61,7 @@ func (w *world) awaitWrite(m *machine, start time.Time) {
 // done so.
 func (w *world) awaitEntry(m *machine, last uint64, start time.Time) {
 	for ; ; time.Sleep(100 * time.Millisecond) {
-		var applied uint64
-		if n := w.serving(m); n != nil {
-			n.ReadStale(func(_ *locktable.Table, index uint64, _ time.Duration) { applied = index })
-		}
+		applied := w.appliedIndex(m)
 		if applied >= last {
 			return
 		}
@@ -73,6 +70,14 @@ func (w *world) awaitEntry(m *machine, last uint64, start time.Time) {
 			return
 		}
 	}
+}
+
+// appliedIndex returns the last entry that m has applied, or 0 if it does not serve.
+func (w *world) appliedIndex(m *machine) (applied uint64) {
+	if n := w.serving(m); n != nil {
+		n.ReadStale(func(_ *locktable.Table, index uint64, _ time.Duration) { applied = index })
+	}
+	return applied
 }
 
 func (w *world) anyCanWrite() bool {
@@ -88,6 +93,11 @@ func (w *world) anyCanWrite() bool {
 func (w *world) canWrite(n *node.Node) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Second)
 	defer cancel()
+	return writeThrough(ctx, n)
+}
+
+// writeThrough proposes a command that changes nothing, and reports whether it was applied.
+func writeThrough(ctx context.Context, n *node.Node) bool {
 	o, err := n.Propose(ctx, command.FromRenewSession(&command.RenewSession{Id: fmt.Sprintf("%032d", 0)}))
 	return err == nil && o.Code == locktable.NoSession
 }

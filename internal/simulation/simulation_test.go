@@ -2,9 +2,11 @@ package simulation
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
@@ -24,8 +26,8 @@ import (
 var (
 	seedFlag    = flag.Uint64("simulate.seed", 0, "run only this seed (0: run several)")
 	firstFlag   = flag.Uint64("simulate.first", 1, "first of several seeds")
-	minutesFlag = flag.Int("simulate.minutes", 16, "virtual minutes of each simulation")
-	seedsFlag   = flag.Int("simulate.seeds", 8, "number of simulations")
+	minutesFlag = flag.Int("simulate.minutes", 0, "virtual minutes of each simulation (0: the test's default)")
+	seedsFlag   = flag.Int("simulate.seeds", 0, "number of simulations (0: the test's default)")
 	stopFlag    = flag.Bool("simulate.stop", false, "start no more seeds after one has failed")
 	logsFlag    = flag.Bool("simulate.logs", false, "add the server logs to the timeline")
 	timeFlag    = flag.Bool("simulate.timeline", false, "print the timeline immediately, for runs that panic")
@@ -47,6 +49,7 @@ type options struct {
 	pace            time.Duration // the longest time between two faults
 	lossy           int           // lost client requests, and lost responses, per thousand
 	settings        *command.Settings
+	nemesis         func(*world) // injects the faults
 	faults          []fault
 	workloads       []string
 }
@@ -85,6 +88,7 @@ func optionsOf(seed uint64, length time.Duration) options {
 	o := options{
 		seed: seed, length: length, nodes: 3, clients: 7, timing: node.LAN, snapshotEntries: 20, trailing: 8,
 		drift: 10_000, pace: 3 * time.Second, lossy: 10, settings: s, faults: subset(seed, allFaults), workloads: subset(seed, allWorkloads),
+		nemesis: (*world).nemesis,
 	}
 	switch seed % 4 {
 	case 1:
@@ -128,39 +132,62 @@ var requiredEvents = []string{
 	"fault: isolate", "fault: one-way", "fault: minority", "fault: ring", "fault: flap", "fault: lossy network", "fault: crash",
 	"fault: crash all", "fault: pause", "fault: paused leader", "fault: slow disk", "fault: slow leader", "fault: hung disk", "fault: failing disk", "fault: full disk",
 	"fault: lost disk", "fault: transfer", "fault: replace", "fault: held connection", "fault: held messages", "fault: slow apply",
+	"fault: triggered faults", "backups compared",
 	"held messages", "leaders elected again", "transactions in conflict", "trees in sessions", "trees in multi-locks",
 }
 
 // TestSimulation runs random faults against random clients. With -short, it simulates a few
 // minutes.
 func TestSimulation(t *testing.T) {
-	length := time.Duration(*minutesFlag) * time.Minute
-	if *seedFlag != 0 {
-		run(t, optionsOf(*seedFlag, length), newCounters())
-		return
-	}
-	seeds := *seedsFlag
+	all, hours := runSeeds(t, runs{seeds: 8, length: 16 * time.Minute}, runs{seeds: 2, length: 90 * time.Second}, optionsOf)
+	checkCoverage(t, all, hours, minPerHour, requiredEvents)
+}
+
+// runs is how much a test simulates unless the flags say otherwise.
+type runs struct {
+	seeds  int
+	length time.Duration
+}
+
+// runSeeds runs simulations in parallel, and returns their counts and their total length.
+func runSeeds(t *testing.T, full, short runs, optionsOf func(seed uint64, length time.Duration) options) (all *counters, hours float64) {
+	defaults := full
 	if testing.Short() {
-		seeds, length = 2, 4*time.Minute
+		defaults = short
 	}
-	all := newCounters()
+	first, seeds := *firstFlag, cmp.Or(*seedsFlag, defaults.seeds)
+	length := cmp.Or(time.Duration(*minutesFlag)*time.Minute, defaults.length)
+	if *seedFlag != 0 {
+		first, seeds = *seedFlag, 1
+	}
+	all, test := newCounters(), t.Name()
 	var failed atomic.Bool
 	t.Run("seeds", func(t *testing.T) {
 		for i := range seeds {
-			seed := *firstFlag + uint64(i)
+			seed := first + uint64(i)
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 				t.Parallel()
 				if *stopFlag && failed.Load() {
 					t.Skip("another seed has failed")
 				}
-				defer func() { failed.CompareAndSwap(false, t.Failed()) }()
+				defer func() {
+					if t.Failed() {
+						failed.Store(true)
+						t.Logf("to reproduce: go test ./internal/simulation -run '^%s$' -v -simulate.seed=%d -simulate.minutes=%.0f", test, seed, math.Ceil(length.Minutes()))
+					}
+				}()
 				run(t, optionsOf(seed, length), all)
 			})
 		}
 	})
-	hours := float64(seeds) * length.Hours()
+	hours = float64(seeds) * length.Hours()
 	t.Logf("%.1f virtual hours:\n%s", hours, all)
-	if t.Failed() || hours < 1 {
+	return all, hours
+}
+
+// checkCoverage fails a long test in which too little has happened.
+func checkCoverage(t *testing.T, all *counters, hours float64, minPerHour map[string]int, required []string) {
+	if t.Failed() || hours < 1 || *seedFlag != 0 {
 		return
 	}
 	for what, least := range minPerHour {
@@ -168,7 +195,7 @@ func TestSimulation(t *testing.T) {
 			t.Errorf("insufficient coverage: %s %d times, expected %d at least", what, have, want)
 		}
 	}
-	for _, what := range requiredEvents {
+	for _, what := range required {
 		if all.get(what) == 0 && hours >= 2 {
 			t.Errorf("insufficient coverage: %s never", what)
 		}
@@ -185,9 +212,6 @@ func run(t *testing.T, o options, all *counters) {
 		all.addAll(w.count)
 	})
 	t.Logf("%v of virtual time in %v", o.length, time.Since(started).Round(time.Millisecond))
-	if t.Failed() {
-		t.Logf("to reproduce: go test ./internal/simulation -run '^TestSimulation$' -v -simulate.seed=%d -simulate.minutes=%d", o.seed, int(o.length.Minutes()))
-	}
 }
 
 // ignoreStuckTransfer recovers from synctest's panic about leaked goroutines if one of them is a
@@ -241,13 +265,14 @@ func (w *world) simulate() {
 			x.begin(w, &users)
 		}
 	}
-	users.Go(w.nemesis)
+	users.Go(func() { w.opts.nemesis(w) })
 	users.Wait()
 	for _, x := range separate {
 		x.verify(w)
 	}
 	w.finish()
 	w.stopCluster()
+	w.checkBackups()
 	w.check()
 }
 

@@ -13,7 +13,7 @@ import (
 func (e *endpoint) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	if err := e.process.awaitRunning(nil); err != nil {
+	if err := e.net.world.sending(e.process, args); err != nil {
 		return err
 	}
 	content, err := io.ReadAll(data)

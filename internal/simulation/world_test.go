@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
@@ -43,14 +45,26 @@ func (c *counters) get(what string) int {
 	return c.n[what]
 }
 
+// bubbleLock is a lock that may be held while time passes. Unlike with a sync.Mutex, its waiters
+// count as durably blocked in a synctest bubble.
+type bubbleLock chan struct{}
+
+func (l bubbleLock) Lock()   { l <- struct{}{} }
+func (l bubbleLock) Unlock() { <-l }
+
 // process is one run of a node, from its start until it exits or is killed.
 type process struct {
 	machine *machine
+	disk    *disk
 	rate    float64       // speed of its monotonic clock
 	dead    chan struct{} // closed when the process has exited
 	// The longest delay before it applies an entry, in nanoseconds.
 	applyDelay atomic.Int64
 	wallError  time.Duration // of its wall clock
+	// The node, from the moment when it starts to open. Its Raft runs before it serves.
+	opening atomic.Pointer[node.Node]
+	// The last term in which it has committed an entry as the leader.
+	committedTerm atomic.Uint64
 
 	mu     sync.Mutex    // guards all below
 	node   *node.Node    // nil while it is starting
@@ -60,9 +74,11 @@ type process struct {
 
 func (l *process) wallClock() time.Time { return time.Now().Add(l.wallError) }
 
-func (l *process) isDead() bool {
+func (l *process) isDead() bool { return isClosed(l.dead) }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-l.dead:
+	case <-c:
 		return true
 	default:
 		return false
@@ -115,9 +131,30 @@ func (l *process) running() *node.Node {
 	return l.node
 }
 
+// raft returns the node's Raft instance, or nil if that has not been started.
+func (l *process) raft() *raft.Raft {
+	if n := l.opening.Load(); n != nil {
+		return n.Components().Engine.Raft()
+	}
+	return nil
+}
+
+func (l *process) commitIndex() uint64 {
+	if r := l.raft(); r != nil {
+		return r.CommitIndex()
+	}
+	return 0
+}
+
+func (l *process) isLeader() bool {
+	r := l.raft()
+	return r != nil && r.State() == raft.Leader
+}
+
 // machine runs the processes of one node name, one after another.
 type machine struct {
 	name, addr string
+	reviving   sync.Mutex // held while a process is started in place of a dead one
 
 	mu      sync.Mutex // guards all below
 	disk    *disk
@@ -138,13 +175,16 @@ type world struct {
 	count     *counters
 	net       *network
 	oracle    *oracle
+	rules     *rules
+	events    events
+	episodes  atomic.Uint64 // how many have begun
 	ordering  ordering
 	machines  []*machine
 	members   map[string]string
 	started   time.Time
 	end       time.Time // no fault starts after this
 	closing   sync.WaitGroup
-	replacing replaceLock
+	replacing bubbleLock // replacing two machines at once could cost the quorum
 
 	mu         sync.Mutex // guards all below
 	rand       *rand.Rand
@@ -184,13 +224,21 @@ func (w *world) note(format string, args ...any) {
 	}
 }
 
-// violated records the violation of a guarantee, named as in docs/concepts/guarantees.md.
+// violated records the violation of a guarantee, named as in docs/concepts/guarantees.md, or of
+// another rule.
 func (w *world) violated(guarantee, format string, args ...any) {
 	text := guarantee + ": " + fmt.Sprintf(format, args...)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.violations = append(w.violations, w.at()+" "+text)
 	w.timeline = append(w.timeline, w.at()+" *** "+text)
+}
+
+// hasFailed reports whether anything has been violated.
+func (w *world) hasFailed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.violations) > 0
 }
 
 // fault records that a fault is active until the returned function is called.
@@ -237,11 +285,11 @@ func (w *world) faultTime(begin, end time.Time) time.Duration {
 func newWorld(t *testing.T, o options) *world {
 	c := newCounters()
 	w := &world{
-		t: t, opts: o, count: c, net: newNetwork(o.seed, c), members: map[string]string{}, started: time.Now(),
-		rand: rand.New(rand.NewPCG(o.seed, 17)), replacing: make(replaceLock, 1),
+		t: t, opts: o, count: c, members: map[string]string{}, started: time.Now(),
+		rand: rand.New(rand.NewPCG(o.seed, 17)), replacing: make(bubbleLock, 1),
 		ordering: ordering{unanswered: map[string]int{}, abandoned: map[string]uint64{}},
 	}
-	w.oracle = newOracle(w)
+	w.net, w.oracle, w.rules = newNetwork(w), newOracle(w), newRules(w)
 	for i := range o.nodes {
 		m := &machine{name: fmt.Sprint("n", i+1), addr: fmt.Sprint("addr", i+1)}
 		m.disk = w.newDisk()
