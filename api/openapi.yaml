@@ -2715,6 +2715,62 @@ paths:
           $ref: "#/components/responses/Internal"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/findings:
+    get:
+      operationId: listFindings
+      tags: [locks]
+      summary: List the problems of nodes, locks and tasks
+      description: |-
+        Returns the table that the console and `doubledutch findings` show, with one row per
+        problem. It covers only the locks and tasks that the caller may read. Findings about this
+        node's certificates and clock need the permission `read:*`.
+
+        The node reads its local state, so this works without a leader. It waits up to a second for
+        the other members. With many locks, their findings are cached for a while; `looked_at` says
+        when they were computed.
+      responses:
+        "200":
+          description: The rows, the worst first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [findings, truncated, locks, looked_at, consistency, applied_index, age]
+                properties:
+                  findings:
+                    type: array
+                    items:
+                      $ref: "#/components/schemas/FindingRow"
+                  truncated:
+                    type: boolean
+                    description: |-
+                      True if errors were left out. The table has room for 200 about locks, and 200
+                      about tasks and nodes.
+                  locks:
+                    type: integer
+                    minimum: 0
+                    description: The number of locks that were examined.
+                  looked_at:
+                    type: string
+                    format: date-time
+                  consistency:
+                    $ref: "#/components/schemas/Consistency"
+                  applied_index:
+                    $ref: "#/components/schemas/AppliedIndex"
+                  age:
+                    $ref: "#/components/schemas/Age"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "500":
+          $ref: "#/components/responses/Internal"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/attention:
     get:
       operationId: showAttention
@@ -2724,7 +2780,7 @@ paths:
         Reports likely problems: rejected deadlocks, unusually long leases that have waiters, leases
         that are not being renewed, lost leases, long queues, TTLs that are too short, and clients
         that poll instead of waiting. It also reports tasks that are overdue or have failed (counting
-        up to 200 of the latter), and task names that several schedules share. Each finding includes
+        up to 200 failed tasks without a schedule), and task names that several schedules share. Each finding includes
         figures and advice.
 
         The node reads its local state, so this works without a leader. With many locks, the result
@@ -4452,6 +4508,58 @@ components:
           $ref: "#/components/schemas/BlockedBy"
         expected_wait:
           $ref: "#/components/schemas/ExpectedWait"
+    Severity:
+      type: string
+      enum: [error, notice]
+      description: An `error` needs action. A healthy system may have a `notice`.
+    FindingRow:
+      type: object
+      required: [id, kind, subject, names, count, severity, title, summary, text, advice, figures]
+      description: |-
+        One problem. All notices of one kind share a row, whose texts describe the first of `names`,
+        or the total of expired leases.
+      properties:
+        id:
+          type: string
+          description: Identifies the row for as long as the problem lasts.
+        kind:
+          type: string
+          description: |-
+            The kind of a `Finding`, or `no_leader`, `node_unreachable`, `disk_full`,
+            `certificate_expiring` or `clock_ahead`. Later versions may add kinds.
+        subject:
+          type: string
+          enum: [lock, task, node]
+          description: What `names` refers to.
+        names:
+          type: array
+          minItems: 1
+          maxItems: 10
+          items:
+            type: string
+        count:
+          type: integer
+          minimum: 1
+          description: The number of names, including those that are not listed.
+        severity:
+          $ref: "#/components/schemas/Severity"
+        title:
+          type: string
+          description: A human-readable name for the kind.
+        summary:
+          type: string
+          description: The cause in one human-readable line.
+        text:
+          type: string
+          description: A human-readable description.
+        advice:
+          type: string
+          description: A human-readable recommendation.
+        figures:
+          type: object
+          description: The numbers that appear in `text`. Durations are in seconds.
+          additionalProperties:
+            type: number
     Finding:
       type: object
       required: [kind, text, advice, figures]
@@ -4459,7 +4567,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling, task_overdue, task_failed, task_name_reused]
+          enum: [probable_deadlock, deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling, task_overdue, task_failed, task_name_reused]
         lock:
           type: string
           description: The name of the lock or task. Absent in a response about a single one.
@@ -4467,6 +4575,14 @@ components:
           type: boolean
           const: true
           description: Present if the finding is about a task.
+        severity:
+          $ref: "#/components/schemas/Severity"
+        title:
+          type: string
+          description: A human-readable name for the kind.
+        summary:
+          type: string
+          description: The cause in one human-readable line.
         text:
           type: string
           description: A human-readable description.

@@ -16,32 +16,52 @@ type Kind string
 
 // The kinds of findings.
 const (
-	Deadlock        Kind = "deadlock"         // acquires were rejected because they would have deadlocked
-	NotRenewing     Kind = "not_renewing"     // clients wait for a holder that shows no sign of life
-	BlockingSubtree Kind = "blocking_subtree" // a subtree lock holds up the locks below it
-	LongHold        Kind = "long_hold"        // a lease is unusually long, and there are waiters
-	Expiring        Kind = "expiring"         // a lease is about to expire and is not being renewed
-	Lost            Kind = "lost_lease"       // leases expired instead of being released
-	LongQueue       Kind = "long_queue"       // there are many waiters
-	ShortTTL        Kind = "short_ttl"        // the work takes about the TTL, and is not renewed
-	Polling         Kind = "polling"          // clients poll instead of waiting in the queue
+	ProbableDeadlock Kind = "probable_deadlock" // the owners of stuck locks wait for each other
+	Deadlock         Kind = "deadlock"          // acquires were rejected because they would have deadlocked
+	NotRenewing      Kind = "not_renewing"      // clients wait for a holder that shows no sign of life
+	BlockingSubtree  Kind = "blocking_subtree"  // a subtree lock holds up the locks below it
+	LongHold         Kind = "long_hold"         // a lease is unusually long, and there are waiters
+	Expiring         Kind = "expiring"          // a lease is about to expire and is not being renewed
+	Lost             Kind = "lost_lease"        // leases expired instead of being released
+	LongQueue        Kind = "long_queue"        // there are many waiters
+	ShortTTL         Kind = "short_ttl"         // the work takes about the TTL, and is not renewed
+	Polling          Kind = "polling"           // clients poll instead of waiting in the queue
 )
 
-// Kinds lists all kinds, from most to least important.
-var Kinds = []Kind{Deadlock, NotRenewing, BlockingSubtree, LongHold, Expiring, Lost, LongQueue, ShortTTL, Polling}
+// Kinds lists the kinds of findings about locks, from most to least important.
+var Kinds = []Kind{ProbableDeadlock, Deadlock, NotRenewing, BlockingSubtree, LongHold, Expiring, Lost, LongQueue, ShortTTL, Polling}
 
-// Finding is one problem with one lock.
+// Finding is one problem with one lock, task or node.
 type Finding struct {
 	Kind Kind
-	Lock string
-	// Weight ranks findings. Higher is more important.
+	Lock string // the name of the lock, task or node
+	// Weight ranks findings. Higher is more important; see also NeedsAction.
 	Weight float64
 	// Text states the problem and Advice the fix. Both are for humans.
 	Text, Advice string
+	// Summary states the cause in a few words, for a table. If it is empty, Text does.
+	Summary string
 	// Figures has the numbers in Text in machine-readable form: counts, and durations in seconds.
 	Figures []Figure
 	// Others lists the other locks that Text names.
 	Others []string
+
+	routine bool     // normal for a busy lock, and so left out of the table
+	cycle   []string // the held locks of a probable deadlock, in name order
+}
+
+// IsStuck reports whether f says that clients wait for a lock that makes no progress.
+func (f *Finding) IsStuck() bool {
+	return f.Kind == ProbableDeadlock || f.Kind == NotRenewing || f.Kind == BlockingSubtree || f.Kind == LongHold
+}
+
+func (f *Finding) figure(name string) float64 {
+	for _, n := range f.Figures {
+		if n.Name == name {
+			return n.Value
+		}
+	}
+	return 0
 }
 
 // Figure is a named number.
@@ -93,8 +113,10 @@ type analysis struct {
 	found     []Finding
 }
 
-func (a *analysis) add(kind Kind, weight float64, text, advice string, figures ...Figure) {
-	a.found = append(a.found, Finding{Kind: kind, Lock: a.lock.Name, Weight: weight, Text: text, Advice: advice, Figures: figures})
+// add adds a finding. The result is valid until the next call.
+func (a *analysis) add(kind Kind, weight float64, summary, text, advice string, figures ...Figure) *Finding {
+	a.found = append(a.found, Finding{Kind: kind, Lock: a.lock.Name, Weight: weight, Summary: summary, Text: text, Advice: advice, Figures: figures})
+	return &a.found[len(a.found)-1]
 }
 
 func (a *analysis) deadlocks() {
@@ -106,9 +128,9 @@ func (a *analysis) deadlocks() {
 	if len(a.incidents.Cycle) > 0 {
 		text += " Most recent cycle: " + Chain(a.incidents.Cycle) + "."
 	}
-	a.add(Deadlock, 900+float64(n), text, "Acquire these locks in the same order everywhere, or in one multi-lock acquire.", Figure{"deadlocks", float64(n)})
+	f := a.add(Deadlock, 900+float64(min(n, 99)), count(n, "request", "requests")+" rejected in the last hour", text,
+		"Acquire these locks in the same order everywhere, or in one multi-lock acquire.", Figure{"deadlocks", float64(n)})
 	for _, w := range a.incidents.Cycle {
-		f := &a.found[len(a.found)-1]
 		if f.Others = append(f.Others, w.Lock); w.Via != "" {
 			f.Others = append(f.Others, w.Via)
 		}
@@ -117,10 +139,12 @@ func (a *analysis) deadlocks() {
 
 func (a *analysis) lost() {
 	t := a.incidents
-	if t.Lost == 0 {
+	failedOver := a.lock.Election && a.lock.NumHolders > 0
+	if t.Lost == 0 || failedOver {
 		return
 	}
 	a.add(Lost, 400+float64(min(t.Lost, 99)),
+		fmt.Sprintf("%d in the last hour, most recently of %s", t.Lost, Owner(t.LostOwner)),
 		fmt.Sprintf("%s expired in the last hour. The most recent belonged to %s and lasted %s.", count(t.Lost, "lease", "leases"), Owner(t.LostOwner), FormatDuration(t.LostFor)),
 		"Check whether the client crashed. If its work outlasts the TTL, make it renew the lease, or use a longer TTL.",
 		Figure{"lost", float64(t.Lost)}, Figure{"held_for", t.LostFor.Seconds()})
@@ -148,7 +172,9 @@ func (a *analysis) queue() {
 	case a.lock.NumHolders == 0 && a.lock.BlockedBy != nil:
 		advice = "The lock has no holder, but is blocked because of a subtree lock. Check the lock that blocks it."
 	}
-	a.add(LongQueue, 300+float64(min(n, 9999))/100, text, advice, figures...)
+	f := a.add(LongQueue, 300+float64(min(n, 9999))/100, fmt.Sprintf("%d clients are waiting", n), text, advice, figures...)
+	isMoving := len(a.lock.Waiters) > 0 && a.now.Sub(a.lock.Waiters[0].Since) <= shortDelay
+	f.routine = isMoving || a.lock.BlockedBy != nil // the subtree lock has its own finding
 }
 
 func (a *analysis) polls() {
@@ -157,6 +183,7 @@ func (a *analysis) polls() {
 		return
 	}
 	a.add(Polling, 100+float64(min(n, 9999))/100,
+		fmt.Sprintf("%d try-lock requests failed in the last hour", n),
 		fmt.Sprintf("Clients are polling: %d try-lock requests failed in the last hour, most recently from %s.", n, Owner(a.incidents.PollOwner)),
 		"Wait in the queue instead (wait, or timeout in the text and classic APIs). It is fair and takes only one request.", Figure{"polls", float64(n)})
 }

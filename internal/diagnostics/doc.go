@@ -5,6 +5,7 @@
 //
 // The package only observes. A [Recorder] sees each log entry and keeps bounded statistics of the
 // last hour. [Analyze] combines them with the current state of one lock. A [Survey] keeps the most
-// important findings across all locks. A [TaskClock] derives overdue tasks and missed runs from
-// their schedules.
+// important findings across all locks, and a [WaitGraph] finds deadlocks among them. A [TaskClock]
+// derives overdue tasks and missed runs from their schedules, and a [Cluster] reports on the nodes.
+// A [Triage] reduces all these findings to one row per problem.
 package diagnostics

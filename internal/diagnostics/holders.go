@@ -106,7 +106,8 @@ func (a *analysis) reportSilent(h *locktable.HolderInfo) {
 		advice = fmt.Sprintf("With a TTL of %s, a live holder can be silent for this long too. Check its process, and force-release the lock if it is dead. "+
 			"A short TTL with renewal frees the lock by itself.", FormatDuration(h.TTL))
 	}
-	a.add(NotRenewing, 850+min(silence.Hours(), 49), text, advice, Figure{"renewed_ago", silence.Seconds()},
+	summary := fmt.Sprintf("%s has not renewed for %s; %d waiting", Owner(h.Owner), FormatDuration(silence), a.numWaiting())
+	a.add(NotRenewing, 850+min(silence.Hours(), 49), summary, text, advice, Figure{"renewed_ago", silence.Seconds()},
 		Figure{"held_for", a.now.Sub(h.Since).Seconds()}, Figure{"expires_in", left.Seconds()}, Figure{"waiting", float64(a.numWaiting())})
 }
 
@@ -122,6 +123,7 @@ func (a *analysis) reportLong(h *locktable.HolderInfo, usual usualLease) {
 	default:
 		text += fmt.Sprintf(" The last %d leases lasted at most %s.", usual.n, FormatDuration(usual.longest))
 	}
+	summary := fmt.Sprintf("%s has held it for %s", Owner(h.Owner), FormatDuration(held))
 	advice := "Check what the holder is doing. Ask it to release the lock, or force-release the lock if the holder is dead."
 	if silence := a.now.Sub(h.LastRenewal()); hasRenewed(h) && !a.hasMissedRenewal(h) {
 		figures = append(figures, Figure{"renewed_ago", silence.Seconds()})
@@ -129,16 +131,18 @@ func (a *analysis) reportLong(h *locktable.HolderInfo, usual usualLease) {
 			text += fmt.Sprintf(" The holder last renewed %s ago, and with a TTL of %s need not have done so since.", FormatDuration(silence), FormatDuration(h.TTL))
 		} else {
 			text += fmt.Sprintf(" The holder is alive: it renewed %s ago.", FormatDuration(silence))
+			summary += " and still renews"
 			advice = "Its work is slow or hung, and the lease will not expire while it renews. Ask it to release the lock, or stop it. If it is a leader, mark the lock as an election."
 		}
 	}
-	a.add(LongHold, 700+min(held.Hours(), 99), text, advice, figures...)
+	a.add(LongHold, 700+min(held.Hours(), 99), fmt.Sprintf("%s; %d waiting", summary, a.numWaiting()), text, advice, figures...)
 }
 
 // checkExpiry reports a lease that is about to expire.
 func (a *analysis) checkExpiry(h *locktable.HolderInfo) {
 	if left := h.Deadline.Sub(a.now); h.TTL >= minReportedTTL && left > 0 && left < h.TTL/4 {
 		a.add(Expiring, 500+float64(min(a.numWaiting(), 99)),
+			fmt.Sprintf("the lease of %s expires in %s", Owner(h.Owner), FormatDuration(left)),
 			fmt.Sprintf("%s has not renewed its lease, which expires in %s.", Owner(h.Owner), FormatDuration(left)),
 			"If the holder is still working, make it renew after a third of the TTL, or use a longer TTL.",
 			Figure{"expires_in", left.Seconds()}, Figure{"ttl", h.TTL.Seconds()})
@@ -154,6 +158,7 @@ func (a *analysis) checkTTL(h *locktable.HolderInfo, usual usualLease) {
 	}
 	better := max(3*usual.longest, 30*time.Second).Round(time.Second)
 	a.add(ShortTTL, 200,
+		fmt.Sprintf("the TTL is %s, and the work takes up to %s", FormatDuration(h.TTL), FormatDuration(usual.longest)),
 		fmt.Sprintf("The TTL is %s, and the longest of the last %d leases lasted %s.", FormatDuration(h.TTL), usual.n, FormatDuration(usual.longest)),
 		fmt.Sprintf("Set the TTL to %s, or renew the lease during the work.", FormatDuration(better)),
 		Figure{"ttl", h.TTL.Seconds()}, Figure{"usual", usual.longest.Seconds()}, Figure{"better_ttl", better.Seconds()})

@@ -30,16 +30,20 @@ func (a *analysis) heldSubtree(h *locktable.HolderInfo) {
 	if !a.blocksTooMuch(held) {
 		return
 	}
-	a.addSubtree(fmt.Sprintf("%s has held this subtree lock for %s.", Owner(h.Owner), FormatDuration(held)),
+	f := a.addSubtree(fmt.Sprintf("%s has held it for %s", Owner(h.Owner), FormatDuration(held)),
+		fmt.Sprintf("%s has held this subtree lock for %s.", Owner(h.Owner), FormatDuration(held)),
 		"The locks below it are unavailable until it is released. Ask the holder to release it, or lock a smaller subtree.", Figure{"held_for", held.Seconds()})
+	f.routine = held <= shortDelay
 }
 
 func (a *analysis) waitingSubtree(w *locktable.WaiterInfo) {
 	waited, by := a.now.Sub(w.Since), w.BlockedBy
+	summary := fmt.Sprintf("%s has waited %s", Owner(w.Owner), FormatDuration(waited))
 	if by == nil {
 		if a.blocksTooMuch(waited) {
-			a.addSubtree(fmt.Sprintf("%s has waited for this subtree lock for %s.", Owner(w.Owner), FormatDuration(waited)),
+			f := a.addSubtree(summary, fmt.Sprintf("%s has waited for this subtree lock for %s.", Owner(w.Owner), FormatDuration(waited)),
 				"It waits for a lock delay, or for the other locks of its request. Cancel the request to unblock the locks below it.", Figure{"waited", waited.Seconds()})
+			f.routine = waited <= shortDelay
 		}
 		return
 	}
@@ -60,8 +64,8 @@ func (a *analysis) waitingSubtree(w *locktable.WaiterInfo) {
 	default:
 		text += fmt.Sprintf("because %s holds %q.", Owner(by.Owner), by.Name)
 	}
-	a.addSubtree(text, advice, Figure{"waited", waited.Seconds()})
-	a.found[len(a.found)-1].Others = []string{by.Name}
+	f := a.addSubtree(fmt.Sprintf("%s for %q", summary, by.Name), text, advice, Figure{"waited", waited.Seconds()})
+	f.Others, f.routine = []string{by.Name}, waited <= shortDelay
 }
 
 // obstacleOf says why the waiter by, which is below the subtree lock, cannot be served although its
@@ -81,10 +85,11 @@ func (a *analysis) obstacleOf(by *locktable.Blocker) string {
 	return ""
 }
 
-func (a *analysis) addSubtree(text, advice string, age Figure) {
+func (a *analysis) addSubtree(summary, text, advice string, age Figure) *Finding {
 	n := a.lock.Blocking
 	if n > 0 {
+		summary += "; blocks " + count(n, "client", "clients")
 		text += fmt.Sprintf(" It blocks %s for other locks.", count(n, "client that waits", "clients that wait"))
 	}
-	a.add(BlockingSubtree, 800+float64(min(n, 4999))/100, text, advice, age, Figure{"blocking", float64(n)})
+	return a.add(BlockingSubtree, 800+float64(min(n, 4999))/100, summary, text, advice, age, Figure{"blocking", float64(n)})
 }

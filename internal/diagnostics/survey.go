@@ -1,10 +1,6 @@
 package diagnostics
 
-import (
-	"cmp"
-	"slices"
-	"strings"
-)
+import "slices"
 
 // Survey collects the findings of many locks and keeps the most important ones.
 type Survey struct {
@@ -37,9 +33,7 @@ func (s *Survey) Findings() []Finding {
 }
 
 func (s *Survey) prune() {
-	slices.SortFunc(s.top, func(a, b Finding) int {
-		return cmp.Or(cmp.Compare(b.Weight, a.Weight), strings.Compare(a.Lock, b.Lock), strings.Compare(string(a.Kind), string(b.Kind)))
-	})
+	slices.SortFunc(s.top, byImportance)
 	if len(s.top) > s.limit {
 		clear(s.top[s.limit:])
 		s.top = s.top[:s.limit]

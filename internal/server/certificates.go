@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 )
 
 const (
@@ -75,6 +76,14 @@ func (m *certMonitor) current() (known []certFile) {
 		}
 	}
 	return known
+}
+
+// expiries returns the certificates for the table of findings.
+func (m *certMonitor) expiries() (all []diagnostics.Certificate) {
+	for _, f := range m.current() {
+		all = append(all, diagnostics.Certificate{Use: f.use, NotAfter: f.notAfter})
+	}
+	return all
 }
 
 // warn logs each certificate that has expired or is about to.

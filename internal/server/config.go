@@ -108,9 +108,9 @@ func New(c Config) (*Server, error) {
 	if err := s.openAudit(); err != nil {
 		return nil, err
 	}
+	s.certs = newCertMonitor(&c)
 	s.use(c.Backend)
 	s.stats.watch(c.Backend)
-	s.certs = newCertMonitor(&c)
 	s.stats.registry.MustRegister(newAttentionGauges(s), s.certs)
 	s.http = httpserver.NewServer(s.handler, s.cert, c.Logger)
 	return s, nil
@@ -129,6 +129,7 @@ func (s *Server) use(b Backend) {
 	s.svc.SetIssuers(s.issuers)
 	s.v1 = v1.New(v1.Config{
 		Service: s.svc, Backend: b, Log: s.log, Version: s.config.Version, Recent: s.stats.recent, Streams: streamMetrics{s.stats}, Stopped: s.stopping.Load,
+		Certificates: s.certs.expiries,
 	})
 	s.handler = httpserver.New(httpserver.Config{
 		Service: s.svc, Frontends: s.audited(s.frontends()), Metrics: s.stats.http, Log: s.log, Trace: trace,

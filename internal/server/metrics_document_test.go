@@ -49,7 +49,8 @@ func TestMetricsAreDocumented(t *testing.T) {
 			servertest.WriteCertificate(t, c.PeerCert, c.PeerKey, "peer", time.Now())
 		})
 		srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // starts the cluster's wall clock
-		srv.Metrics.ObserveRequest("toy")                     // as if a protocol port were in use
+		stageNamedFindings(srv)
+		srv.Metrics.ObserveRequest("toy") // as if a protocol port were in use
 		families, err := srv.Metrics.Gather()
 		if err != nil {
 			t.Fatal(err)

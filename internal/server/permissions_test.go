@@ -68,6 +68,7 @@ var routePermissions = map[string]string{
 	"DELETE /v1/tokens/{name}":          "",
 	"POST /v1/tokens/{name}/change":     "",
 	"POST /v1/tokens/{name}/rotate":     "",
+	"GET /v1/findings":                  "anyone",
 	"GET /v1/attention":                 "anyone",
 	"GET /v1/events":                    "anyone",
 	"GET /metrics":                      "",

@@ -1,6 +1,7 @@
 package v1
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -30,13 +31,16 @@ type attention struct {
 
 // survey holds the diagnostic findings from one scan of this node's locks.
 type survey struct {
-	findings []diagnostics.Finding
-	counts   map[diagnostics.Kind]int
-	locks    int
-	at       time.Time
-	took     time.Duration
-	stale    *staleness
-	own      map[string]*survey // for callers that may not read all locks, by identity
+	findings  []diagnostics.Finding
+	counts    map[diagnostics.Kind]int
+	rows      []diagnostics.Row               // the findings, reduced to one row per problem
+	truncated bool                            // rows is incomplete
+	deadlocks map[string]*diagnostics.Finding // probable ones, by lock
+	locks     int
+	at        time.Time
+	took      time.Duration
+	stale     *staleness
+	own       map[string]*survey // for callers that may not read all locks, by identity
 }
 
 func (v *survey) fresh(now time.Time) bool {
@@ -52,11 +56,8 @@ func (s *Frontend) showAttention(c *call) error {
 	if err := s.checkStale(c); err != nil {
 		return err
 	}
-	v, err := s.currentSurvey()
+	v, err := s.visibleSurvey(c)
 	if err != nil {
-		return err
-	}
-	if v, err = s.visibleSurvey(c, v); err != nil {
 		return err
 	}
 	v = s.withTaskFindings(c, v)
@@ -87,9 +88,10 @@ func (s *Frontend) visible(c *call, found []diagnostics.Finding) []diagnostics.F
 // visibleSurvey returns the survey for the caller. A caller that may not read all locks gets its
 // own survey, cached along with the shared one. Filtering the shared survey would not do, because
 // findings about other locks could crowd out the caller's.
-func (s *Frontend) visibleSurvey(c *call, v *survey) (*survey, error) {
-	if s.svc.Require(c.Caller(), acl.Read, "") == nil {
-		return v, nil
+func (s *Frontend) visibleSurvey(c *call) (*survey, error) {
+	v, err := s.currentSurvey()
+	if err != nil || s.readsAll(c) {
+		return v, err
 	}
 	s.attention.mu.Lock()
 	defer s.attention.mu.Unlock()
@@ -111,6 +113,22 @@ func (s *Frontend) visibleSurvey(c *call, v *survey) (*survey, error) {
 	return own, nil
 }
 
+func (s *Frontend) readsAll(c *call) bool { return s.svc.Require(c.Caller(), acl.Read, "") == nil }
+
+// withDeadlock adds to the findings of a lock the probable deadlock that it is part of, which only a
+// survey can find.
+func (s *Frontend) withDeadlock(c *call, name string, found []diagnostics.Finding) []diagnostics.Finding {
+	if !diagnostics.HasLongHold(found) {
+		return found
+	}
+	v, err := s.visibleSurvey(c)
+	if err != nil || v.deadlocks[name] == nil {
+		return found
+	}
+	diagnostics.BlameDeadlocks(found, v.deadlocks)
+	return append([]diagnostics.Finding{*v.deadlocks[name]}, found...)
+}
+
 // appendFinding appends one finding, including the lock's name if named is set.
 func appendFinding(b []byte, f *diagnostics.Finding, named bool) []byte {
 	b = appendString(b, `{"kind":`, string(f.Kind))
@@ -120,6 +138,18 @@ func appendFinding(b []byte, f *diagnostics.Finding, named bool) []byte {
 	if f.IsTask() {
 		b = append(b, `,"task":true`...)
 	}
+	return append(appendDiagnosis(b, f), '}')
+}
+
+// appendDiagnosis appends the fields that say what is wrong and what to do.
+func appendDiagnosis(b []byte, f *diagnostics.Finding) []byte {
+	severity := "notice"
+	if f.NeedsAction() {
+		severity = "error"
+	}
+	b = appendString(b, `,"severity":`, severity)
+	b = appendString(b, `,"title":`, f.Kind.Title())
+	b = appendString(b, `,"summary":`, cmp.Or(f.Summary, f.Text))
 	b = appendString(b, `,"text":`, f.Text)
 	b = appendString(b, `,"advice":`, f.Advice)
 	b = append(b, `,"figures":{`...)
@@ -130,16 +160,17 @@ func appendFinding(b []byte, f *diagnostics.Finding, named bool) []byte {
 		b = append(httpserver.AppendString(b, n.Name), ':')
 		b = strconv.AppendFloat(b, n.Value, 'f', -1, 64)
 	}
-	return append(b, "}}"...)
+	return append(b, '}')
 }
 
-// Attention returns the number of findings of each kind in the latest survey.
-func (s *Frontend) Attention() (map[diagnostics.Kind]int, error) {
+// Attention returns the number of findings of each kind in the latest survey of the locks, and its
+// rows of the table of findings, which the caller must not modify.
+func (s *Frontend) Attention() (map[diagnostics.Kind]int, []diagnostics.Row, error) {
 	v, err := s.currentSurvey()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return v.counts, nil
+	return v.counts, v.rows, nil
 }
 
 // currentSurvey returns the latest survey, or runs a new one if it is too old.
@@ -167,7 +198,8 @@ func (s *Frontend) currentSurvey() (*survey, error) {
 // recent problems but are free now. It keeps the findings that pass the visible filter.
 func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []locktable.LockInfo, visible func([]diagnostics.Finding) []diagnostics.Finding) (*survey, error) {
 	v := &survey{}
-	kept := diagnostics.NewSurvey(maxFindings)
+	kept, table := diagnostics.NewSurvey(maxFindings), diagnostics.NewTriage(maxFindings)
+	var waits diagnostics.WaitGraph
 	recent := map[string]diagnostics.Incidents{}
 	s.config.Recent.Each(func(name string, t diagnostics.Incidents) { recent[name] = t })
 	seen, first := false, true
@@ -182,7 +214,10 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 				l := &page[i]
 				incidents := recent[l.Name]
 				delete(recent, l.Name)
-				kept.Add(visible(diagnostics.Analyze(l, t, &incidents, t.Now())))
+				found := visible(diagnostics.Analyze(l, t, &incidents, t.Now()))
+				kept.Add(found)
+				table.Add(found)
+				waits.Add(l, found, t, t.Now())
 				after = l.Name
 			}
 		})
@@ -192,8 +227,15 @@ func (s *Frontend) newSurvey(next func(t *locktable.Table, after string) []lockt
 	}
 	v.locks = kept.Locks
 	for name, incidents := range recent {
-		kept.Add(visible(diagnostics.Analyze(&locktable.LockInfo{Name: name}, nil, &incidents, 0)))
+		found := visible(diagnostics.Analyze(&locktable.LockInfo{Name: name}, nil, &incidents, 0))
+		kept.Add(found)
+		table.Add(found)
 	}
-	v.findings, v.counts = kept.Findings(), kept.Count
+	deadlocks := visible(waits.Deadlocks())
+	kept.Add(deadlocks)
+	table.AddDeadlocks(deadlocks)
+	v.findings, v.counts, v.deadlocks = kept.Findings(), kept.Count, diagnostics.ByLock(deadlocks)
+	diagnostics.BlameDeadlocks(v.findings, v.deadlocks)
+	v.rows, v.truncated = table.Rows()
 	return v, nil
 }

@@ -62,13 +62,14 @@ type Streams interface {
 
 // Config holds the dependencies of a Frontend.
 type Config struct {
-	Service *service.Service
-	Backend Backend
-	Log     *slog.Logger
-	Version string                // of this binary
-	Recent  *diagnostics.Recorder // recent problems per lock, for diagnostics
-	Streams Streams
-	Stopped func() bool // reports shutdown, which aborts running backups
+	Service      *service.Service
+	Backend      Backend
+	Log          *slog.Logger
+	Version      string                           // of this binary
+	Recent       *diagnostics.Recorder            // recent problems per lock, for diagnostics
+	Certificates func() []diagnostics.Certificate // those that this node uses
+	Streams      Streams
+	Stopped      func() bool // reports shutdown, which aborts running backups
 }
 
 // Frontend serves the v1 API. It is safe for concurrent use.
@@ -146,6 +147,7 @@ func (s *Frontend) routes() []httpserver.Route {
 		{Method: http.MethodGet, Pattern: "/v1/forward-auth", AnyMethod: true, Auth: httpserver.AuthProxy, Linkable: true, Requires: httpserver.CheckedByHandler, Handle: s.forwardAuth},
 		{Method: http.MethodGet, Pattern: "/v1/forward-auth/{path}", AnyMethod: true, Subtree: true, Linkable: true, Requires: httpserver.CheckedByHandler, Handle: s.forwardAuthBelow},
 
+		{Method: http.MethodGet, Pattern: "/v1/findings", Head: true, Streams: true, Requires: httpserver.CheckedByHandler, Handle: s.listFindings},
 		{Method: http.MethodGet, Pattern: "/v1/attention", Head: true, Requires: httpserver.CheckedByHandler, Handle: s.showAttention},
 		{Method: http.MethodGet, Pattern: "/v1/events", Streams: true, Requires: httpserver.CheckedByHandler, Handle: s.allEvents},
 		{Method: http.MethodGet, Pattern: "/v1/locks/{name}/events", Streams: true, Requires: acl.Read, Handle: s.lockEvents},

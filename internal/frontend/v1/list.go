@@ -29,6 +29,7 @@ func (s *Frontend) showLock(c *call) error {
 		return err
 	}
 	s.hide(c, &l)
+	l.found = s.withDeadlock(c, name, l.found)
 	c.Buf = append(appendStaleness(l.append(c.Buf[:0]), st), '}')
 	return c.JSON(http.StatusOK)
 }

@@ -35,35 +35,53 @@ func (s *Frontend) visitTasks(next taskReader, index task.Index, visit func(*tas
 	}
 }
 
-// OverdueTasks returns the number of overdue tasks in this node's table.
-func (s *Frontend) OverdueTasks() (n int) {
-	all := func(t *locktable.Table, index task.Index, after string) []task.Report {
-		return t.TaskReports(index, "", after, listStep)
+func allTasks(t *locktable.Table, index task.Index, after string) []task.Report {
+	return t.TaskReports(index, "", after, listStep)
+}
+
+// visibleTasks returns a reader of the tasks that the caller may read.
+func (s *Frontend) visibleTasks(c *call) taskReader {
+	return func(t *locktable.Table, index task.Index, after string) []task.Report {
+		return s.taskPage(c, t, index, "", after, listStep)
 	}
-	s.visitTasks(all, task.Scheduled, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
-		if _, overdue := schedules.Overdue(r); overdue {
-			n++
+}
+
+// visitTaskFindings calls visit with the findings of each task that has any. It covers all
+// scheduled tasks, and then up to maxFindings others. It reports whether there are more.
+func (s *Frontend) visitTaskFindings(next taskReader, visit func([]diagnostics.Finding)) (truncated bool) {
+	s.visitTasks(next, task.Scheduled, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
+		found := schedules.AnalyzeSchedules(r)
+		if r.Status >= locktable.TaskFailed {
+			found = append(found, diagnostics.AnalyzeFailure(&r.Info))
+		}
+		if len(found) > 0 {
+			visit(found)
 		}
 		return true
 	})
-	return n
+	others := 0
+	s.visitTasks(next, task.Unresolved, func(r *task.Report, _ *diagnostics.TaskClock) bool {
+		if len(r.Schedules) > 0 {
+			return true
+		}
+		if others++; others <= maxFindings {
+			visit([]diagnostics.Finding{diagnostics.AnalyzeFailure(&r.Info)})
+		}
+		return others <= maxFindings
+	})
+	return others > maxFindings
+}
+
+// TaskFindings calls visit with the findings about the tasks in this node's table: those of all
+// scheduled tasks in name order, and then those of a bounded number of others.
+func (s *Frontend) TaskFindings(visit func([]diagnostics.Finding)) {
+	s.visitTaskFindings(allTasks, visit)
 }
 
 // withTaskFindings returns a copy of v with the findings about the tasks that the caller may read.
-// It counts up to maxFindings failed tasks.
 func (s *Frontend) withTaskFindings(c *call, v *survey) *survey {
-	visible := func(t *locktable.Table, index task.Index, after string) []task.Report {
-		return s.taskPage(c, t, index, "", after, listStep)
-	}
 	kept := diagnostics.NewSurvey(maxFindings)
-	s.visitTasks(visible, task.Scheduled, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
-		kept.Add(schedules.AnalyzeSchedules(r))
-		return true
-	})
-	s.visitTasks(visible, task.Unresolved, func(r *task.Report, _ *diagnostics.TaskClock) bool {
-		kept.Add([]diagnostics.Finding{diagnostics.AnalyzeFailure(&r.Info)})
-		return kept.Count[diagnostics.TaskFailed] < maxFindings
-	})
+	s.visitTaskFindings(s.visibleTasks(c), kept.Add)
 	kept.Add(v.findings)
 	maps.Copy(kept.Count, v.counts) // which include the findings that v has not kept
 	return &survey{findings: kept.Findings(), counts: kept.Count, locks: v.locks, at: v.at, stale: v.stale}

@@ -1,0 +1,132 @@
+package diagnostics
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The kinds of findings about the cluster. Their Lock is the name of a node.
+const (
+	NoLeader            Kind = "no_leader"            // the reporting node knows of no leader
+	NodeUnreachable     Kind = "node_unreachable"     // a member does not respond to the reporting node
+	DiskFull            Kind = "disk_full"            // a member's disk is nearly full
+	CertificateExpiring Kind = "certificate_expiring" // a certificate of the reporting node expires soon, or has expired
+	ClockAhead          Kind = "clock_ahead"          // the cluster's wall clock is ahead of the reporting node's clock
+)
+
+var nodeKinds = []Kind{NoLeader, NodeUnreachable, DiskFull, CertificateExpiring, ClockAhead}
+
+const (
+	certificateNotice = 30 * 24 * time.Hour
+	certificateError  = 7 * 24 * time.Hour
+	maxClockLead      = time.Minute
+)
+
+// Cluster is one node's view of its cluster.
+type Cluster struct {
+	Self    string // the node's name
+	Members []Member
+	// Certificates are those of this node.
+	Certificates []Certificate
+	// ClockLead is how far the cluster's wall clock is ahead of this node's clock.
+	ClockLead time.Duration
+}
+
+// Member is the status of a cluster member.
+type Member struct {
+	Name, Address                      string
+	Voter, Leader, Reachable, DiskFull bool
+}
+
+// Certificate is a TLS certificate or CA in use.
+type Certificate struct {
+	Use      string // such as "server" or "peer_ca"
+	NotAfter time.Time
+}
+
+// Analyze returns the findings about the cluster and its nodes.
+func (c *Cluster) Analyze(now time.Time) (found []Finding) {
+	tolerance := c.tolerance()
+	if !slices.ContainsFunc(c.Members, func(m Member) bool { return m.Leader }) {
+		found = append(found, Finding{
+			Kind: NoLeader, Lock: c.Self, Weight: 1200, Summary: "this node cannot grant or renew locks",
+			Text:   fmt.Sprintf("%s knows of no leader, so it cannot grant or renew locks, and its other findings may be out of date.", c.Self),
+			Advice: "An election takes a few seconds. If this lasts longer, check that a quorum of the nodes is running, and that they can reach each other.",
+		})
+	}
+	for _, m := range c.Members {
+		switch {
+		case !m.Reachable:
+			found = append(found, Finding{
+				Kind: NodeUnreachable, Lock: m.Name, Weight: 1100, Summary: "does not respond; " + tolerance,
+				Text:   fmt.Sprintf("%s at %s does not respond to %s, and %s.", m.Name, m.Address, c.Self, tolerance),
+				Advice: `Restart the node, or check the network and the certificate of its peer port. If it is gone for good, replace it: "doubledutch cluster remove".`,
+			})
+		case m.DiskFull:
+			found = append(found, Finding{
+				Kind: DiskFull, Lock: m.Name, Weight: 1050, Summary: "less than --min-free-space is left",
+				Text:   fmt.Sprintf("The disk of %s has less free space than --min-free-space. The node exits when its reserve is used up.", m.Name),
+				Advice: "Free space on the file system, but delete nothing in the data directory.",
+			})
+		}
+	}
+	return slices.Concat(found, c.expiry(now), c.clock())
+}
+
+// tolerance says how many more failures the cluster survives.
+func (c *Cluster) tolerance() string {
+	voters, reachable := 0, 0
+	for _, m := range c.Members {
+		if m.Voter {
+			if voters++; m.Reachable {
+				reachable++
+			}
+		}
+	}
+	switch spare := reachable - (voters/2 + 1); {
+	case spare < 0:
+		return "too few nodes are left for a quorum"
+	case spare == 0:
+		return "one more failure loses the quorum"
+	default:
+		return "the cluster tolerates " + count(spare, "more failure", "more failures")
+	}
+}
+
+// expiry reports the certificate that expires first.
+func (c *Cluster) expiry(now time.Time) []Finding {
+	if len(c.Certificates) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(c.Certificates, func(a, b Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	left := first.NotAfter.Sub(now)
+	weight, state := 450.0, "expires in "+FormatDuration(left)
+	switch {
+	case left >= certificateNotice:
+		return nil
+	case left <= 0:
+		weight, state = 1080, "expired "+FormatDuration(-left)+" ago"
+	case left < certificateError:
+		weight = 650
+	}
+	return []Finding{{
+		Kind: CertificateExpiring, Lock: c.Self, Weight: weight, Summary: fmt.Sprintf("the %s certificate %s", first.Use, state),
+		Text:    fmt.Sprintf("The %s certificate of %s %s.", first.Use, c.Self, state),
+		Advice:  "Renew it, and check the other nodes too: each reports only its own certificates.",
+		Figures: []Figure{{"expires_in", left.Seconds()}},
+	}}
+}
+
+func (c *Cluster) clock() []Finding {
+	if c.ClockLead <= maxClockLead {
+		return nil
+	}
+	lead := FormatDuration(c.ClockLead)
+	return []Finding{{
+		Kind: ClockAhead, Lock: c.Self, Weight: 1020, Summary: "the cluster's clock is " + lead + " ahead of this node's",
+		Text:    fmt.Sprintf("The cluster's wall clock, which decides when jobs are due, is %s ahead of the system clock of %s.", lead, c.Self),
+		Advice:  "Correct the system clocks of the nodes. If the leader's clock was ahead, then reset the cluster's clock with POST /v1/cluster/calendar.",
+		Figures: []Figure{{"ahead_by", c.ClockLead.Seconds()}},
+	}}
+}

@@ -1,0 +1,164 @@
+package diagnostics
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// This file reduces findings to the table that an operator reads first. A problem that needs action
+// gets one row, however many findings it causes. All other findings share one row per kind.
+
+// actionWeight is the lowest weight of a finding that needs action.
+const actionWeight = 600
+
+// NeedsAction reports whether f is an error. Other findings are notices, which a healthy system has
+// too.
+func (f *Finding) NeedsAction() bool { return f.Weight >= actionWeight }
+
+var titles = map[Kind]string{
+	NoLeader:            "No leader",
+	NodeUnreachable:     "Node unreachable",
+	DiskFull:            "Disk full",
+	CertificateExpiring: "Certificate expiry",
+	ClockAhead:          "Wall clock ahead",
+	ProbableDeadlock:    "Probable deadlock",
+	Deadlock:            "Deadlock prevented",
+	NotRenewing:         "Holder not renewing",
+	BlockingSubtree:     "Subtree blocked",
+	LongHold:            "Held too long",
+	Expiring:            "About to expire",
+	Lost:                "Leases expired",
+	LongQueue:           "Long queue",
+	ShortTTL:            "TTL too short",
+	Polling:             "Clients polling",
+	TaskOverdue:         "Task overdue",
+	TaskFailed:          "Task failed",
+	TaskNameReused:      "Task name reused",
+}
+
+// Title returns a heading of two or three words.
+func (k Kind) Title() string { return cmp.Or(titles[k], string(k)) }
+
+// Subject says what f.Lock names: "lock", "task" or "node".
+func (f *Finding) Subject() string {
+	switch {
+	case f.IsTask():
+		return "task"
+	case slices.Contains(nodeKinds, f.Kind):
+		return "node"
+	}
+	return "lock"
+}
+
+// maxRowNames is the number of names that a row lists.
+const maxRowNames = 10
+
+// Row is one line of the table. If it merges several findings, Finding is the most important one.
+type Row struct {
+	Finding
+	// Count is the number of locks, tasks or nodes that the row is about. Names lists the first few,
+	// starting with Finding.Lock.
+	Count int
+	Names []string
+}
+
+// ID identifies the row for as long as its problem lasts.
+func (r *Row) ID() string {
+	if r.NeedsAction() {
+		return string(r.Kind) + ":" + r.Lock
+	}
+	return string(r.Kind)
+}
+
+// Triage builds the table. It is not safe for concurrent use.
+type Triage struct {
+	errors    *Survey
+	numErrors int // including those that errors has dropped
+	notices   map[Kind]*Survey
+	expired   int // leases, summed over all locks
+}
+
+// NewTriage returns a table with room for limit rows that need action.
+func NewTriage(limit int) *Triage {
+	return &Triage{errors: NewSurvey(limit), notices: map[Kind]*Survey{}}
+}
+
+// Add adds the findings of one lock, task or node, most important first.
+func (t *Triage) Add(found []Finding) {
+	stuck := slices.IndexFunc(found, func(f Finding) bool { return f.IsStuck() && !f.routine })
+	for i := range found {
+		f := &found[i]
+		isSymptom := stuck >= 0 && i > stuck && f.Kind != Lost
+		switch {
+		case isSymptom || f.routine:
+		case f.NeedsAction():
+			t.numErrors++
+			t.errors.Add(found[i : i+1])
+		default:
+			t.addNotice(f)
+		}
+	}
+}
+
+func (t *Triage) addNotice(f *Finding) {
+	if t.notices[f.Kind] == nil {
+		t.notices[f.Kind] = NewSurvey(maxRowNames)
+	}
+	t.notices[f.Kind].Add([]Finding{*f})
+	if f.Kind == Lost {
+		t.expired += int(f.figure("lost"))
+	}
+}
+
+// AddDeadlocks adds probable deadlocks, which replace the rows of their stuck locks. Those locks
+// must have been added before.
+func (t *Triage) AddDeadlocks(deadlocks []Finding) {
+	inCycle := ByLock(deadlocks)
+	t.errors.top = slices.DeleteFunc(t.errors.top, func(f Finding) bool { return f.IsStuck() && inCycle[f.Lock] != nil })
+	t.errors.Add(deadlocks)
+	t.numErrors += len(deadlocks) - len(inCycle)
+}
+
+// Rows returns the table, the worst row first. truncated means that rows which need action were
+// left out.
+func (t *Triage) Rows() (rows []Row, truncated bool) {
+	for _, f := range t.errors.Findings() {
+		names := []string{f.Lock}
+		if f.Kind == ProbableDeadlock {
+			names = f.cycle
+		}
+		rows = append(rows, Row{Finding: f, Count: len(names), Names: names[:min(len(names), maxRowNames)]})
+	}
+	truncated = t.numErrors > len(rows)
+	for _, kind := range slices.Sorted(maps.Keys(t.notices)) {
+		rows = append(rows, t.noticeRow(kind))
+	}
+	SortRows(rows)
+	return rows, truncated
+}
+
+func (t *Triage) noticeRow(kind Kind) Row {
+	found := t.notices[kind].Findings()
+	row := Row{Finding: found[0], Count: t.notices[kind].Count[kind]}
+	for i := range found {
+		row.Names = append(row.Names, found[i].Lock)
+	}
+	if kind == Lost && row.Count > 1 {
+		row.Summary = fmt.Sprintf("%d leases expired in the last hour", t.expired)
+		row.Text = fmt.Sprintf("%d leases on %d locks expired in the last hour.", t.expired, row.Count)
+		row.Figures = []Figure{{"lost", float64(t.expired)}}
+	}
+	return row
+}
+
+// SortRows puts the worst row first.
+func SortRows(rows []Row) {
+	slices.SortFunc(rows, func(a, b Row) int { return byImportance(a.Finding, b.Finding) })
+}
+
+func byImportance(a, b Finding) int {
+	return cmp.Or(cmp.Compare(b.Weight, a.Weight), strings.Compare(a.Lock, b.Lock), strings.Compare(string(a.Kind), string(b.Kind)))
+}
