@@ -44,7 +44,11 @@ func execute(args []string, c *cmdutil.Console) int {
 	args = translateAliases(args)
 	parser := newParser(grammarFor(args), c)
 	kongplete.Complete(parser, predictors()...) // exits if a shell is asking for completions
+	all := args
 	args, c.Command = run.SplitCommand(args, parser.Model)
+	if isCronUnquoted(all, len(args)) {
+		return printError(c, errUnquotedCron, exitcode.Usage)
+	}
 
 	ctx, err := parser.Parse(args)
 	if err != nil {
@@ -77,9 +81,13 @@ func normalizeEnvironment() {
 	}
 }
 
-// printError prints err on one line, followed by any hints, and returns code.
+// printError prints err, followed by any hints, and returns code.
 func printError(c *cmdutil.Console, err error, code int) int {
-	_, _ = fmt.Fprintf(c.Err, "doubledutch: %s\n", cmdutil.Printable(strings.ReplaceAll(err.Error(), "\n", "; ")))
+	prefix := "doubledutch: "
+	for _, line := range cmdutil.Lines(err) {
+		_, _ = fmt.Fprintln(c.Err, prefix+cmdutil.Printable(line))
+		prefix = ""
+	}
 	var h *hintedError
 	if errors.As(err, &h) {
 		_, _ = fmt.Fprintln(c.Err, h.hint)

@@ -27,7 +27,8 @@ var verbHints = map[string]string{
 To acquire a lock and keep it:  KEY=$(doubledutch acquire db)`,
 	"unlock": `To release a lock:     doubledutch release db "$KEY", with the lock key that acquire printed
 Without the lock key:  doubledutch break db --reason "..."`,
-	"status": `All locks:   doubledutch ls
+	"status": `Problems:    doubledutch findings
+All locks:   doubledutch ls
 One lock:    doubledutch show db
 The server:  doubledutch ping
 A cluster:   doubledutch cluster status`,
@@ -88,6 +89,8 @@ func withHint(args []string, err error) error {
 		text = verbHints[subcommand]
 	case parse.Context == nil || parse.Context.Selected() == nil:
 		text = verbHints[verb]
+	case verb == "run" && strings.HasPrefix(err.Error(), "--once: expected"):
+		return cmdutil.Reword(err, "--once needs the name of a task, as in: doubledutch run --once migrate-42 -- ./migrate")
 	case verb == "run":
 		text = runHint(args, err.Error())
 	case verb == "serve":
@@ -115,6 +118,30 @@ func runHint(args []string, message string) string {
 		}
 	}
 	return ""
+}
+
+var errUnquotedCron = errors.New("the value of --cron must be one argument; quote it, as in: --cron '30 2 * * *'")
+
+// isCronUnquoted reports whether the shell has split the value of a --cron among the first n
+// arguments. The other four fields, or the file names that replaced their asterisks, then follow it.
+func isCronUnquoted(args []string, n int) bool {
+	const otherFields = 4
+	for i, arg := range args[:min(n, len(args))] {
+		value, joined := strings.CutPrefix(arg, "--cron=")
+		rest := args[i+1:]
+		switch {
+		case arg == "--":
+			return false
+		case arg == "--cron" && len(rest) > 0:
+			value, rest = rest[0], rest[1:]
+		case !joined:
+			continue
+		}
+		isOneField := len(strings.Fields(value)) == 1 && !strings.HasPrefix(strings.TrimSpace(value), "@")
+		isFlag := func(word string) bool { return strings.HasPrefix(word, "-") }
+		return isOneField && len(rest) >= otherFields && !slices.ContainsFunc(rest[:otherFields], isFlag)
+	}
+	return false
 }
 
 // tokenHint helps users of the HTTP API, where the field is called "rights".

@@ -47,7 +47,7 @@ func (c *credentials) verifyOwn(name string) error {
 		}
 	}
 	if name != "" && !allowsName(roleNames(pair.Leaf), name) {
-		return fmt.Errorf("it is not valid for node %s: %s", name, roleHelp)
+		return fmt.Errorf("it is not valid for node %s: %s", name, wrongNodeHelp(pair.Leaf))
 	}
 	return nil
 }

@@ -170,7 +170,7 @@ func checkCertName(c *conn, name string) error {
 	}
 	leaf := t.ConnectionState().PeerCertificates[0]
 	if !allowsName(roleNames(leaf), name) {
-		return fmt.Errorf("the certificate of %q is not valid for node %s: %s", leaf.Subject.CommonName, name, roleHelp)
+		return fmt.Errorf("the certificate of %q is not valid for node %s: %s", leaf.Subject.CommonName, name, wrongNodeHelp(leaf))
 	}
 	return nil
 }

@@ -17,6 +17,15 @@ const RolePrefix = "doubledutch:node"
 
 const roleHelp = "it needs the URI " + RolePrefix + ":NAME as a subject alternative name"
 
+// wrongNodeHelp says whose certificate a node has been given.
+func wrongNodeHelp(cert *x509.Certificate) string {
+	names := roleNames(cert)
+	if len(names) == 0 {
+		return roleHelp
+	}
+	return fmt.Sprintf("it belongs to node %.200s; give each node its own certificate, or correct --name", strings.Join(names, ", "))
+}
+
 // anyName stands for a role that is valid for every node name.
 const anyName = ""
 

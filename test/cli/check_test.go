@@ -49,12 +49,12 @@ func TestServeCheck(t *testing.T) {
 	}
 	doubledutch(t, valid...).check(exitcode.OK, "the configuration is valid")
 	for want, change := range map[string][]string{
-		"unknown authority":     {"--cluster-ca", filepath.Join(foreign, "ca.pem")},
-		"not valid for node n2": {"--name", "n2"},
-		"--tls-key":             {"--tls-key", filepath.Join(foreign, "n1-key.pem")},
-		"no such file":          {"--api-key-file", filepath.Join(dir, "key")},
-		"is not a directory":    {"--data-dir", cert},
-		"does not exist":        {"--audit-log", filepath.Join(dir, "logs", "audit")},
+		"unknown authority":                            {"--cluster-ca", filepath.Join(foreign, "ca.pem")},
+		"not valid for node n2: it belongs to node n1": {"--name", "n2"},
+		"--tls-key":          {"--tls-key", filepath.Join(foreign, "n1-key.pem")},
+		"no such file":       {"--api-key-file", filepath.Join(dir, "key")},
+		"is not a directory": {"--data-dir", cert},
+		"does not exist":     {"--audit-log", filepath.Join(dir, "logs", "audit")},
 	} {
 		doubledutch(t, slices.Concat(valid, change)...).check(exitcode.Usage, want)
 	}

@@ -1,6 +1,8 @@
 package cli_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -45,5 +47,26 @@ func TestRevisionErrorsStateTheRealRange(t *testing.T) {
 	t.Parallel()
 	for _, revision := range []string{"3f2a9c1", "0", "9007199254740992"} {
 		doubledutch(t, "task", "claim", "job", "--revision", revision).check(exitcode.Usage, "from 1 to 9007199254740991")
+	}
+}
+
+func TestPathInPlaceOfTheAPIKey(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(file, []byte("correct-horse-battery-staple\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := startServer(t, doubledutch(t, "--volatile", "--api-key-file", file))
+	s.client("ls").withEnv("DOUBLEDUTCH_API_KEY="+file).check(exitcode.Failure, "DOUBLEDUTCH_API_KEY_FILE")
+}
+
+func TestClusterThatIsDownGetsOneLinePerAddress(t *testing.T) {
+	t.Parallel()
+	want := "doubledutch: no server is available:\n"
+	r := doubledutch(t, "ls", "--server", strings.Join(closedAddress, ",")).check(exitcode.Unavailable, want)
+	for _, address := range closedAddress {
+		if line := "\n  cannot reach http://" + address + ": connection refused\n"; !strings.Contains(r.stderr, line) {
+			t.Errorf("got %q, want the line %q", r.stderr, line)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package cmdutil
 
 import (
 	"fmt"
+	"os"
 
 	"github.com/alecthomas/kong"
 
@@ -25,6 +26,15 @@ func (a *APIKeyFlags) LoadAPIKey() (Secret, error) {
 	}
 	key, err := values.APIKey(a.APIKey.Reveal())
 	return Secret(key), err
+}
+
+// KeyIsPath reports whether --api-key or its variable names a file, which belongs in --api-key-file.
+func (a *APIKeyFlags) KeyIsPath() bool {
+	if a.APIKeyFile != "" {
+		return false
+	}
+	info, err := os.Stat(a.APIKey.Reveal())
+	return err == nil && !info.IsDir()
 }
 
 // AfterApply picks one of the flags if both are set.

@@ -165,10 +165,16 @@ func (f *ClientFlags) Connect(c *Console, do func(ctx context.Context, server *C
 	return f.AddCredentialHint(err)
 }
 
-// AddCredentialHint explains how to pass an API key if err asks for one and none was configured.
+// AddCredentialHint explains how to pass an API key if err asks for one, and none or a path was
+// configured.
 func (f *ServerFlags) AddCredentialHint(err error) error {
 	var p *dd.Problem
-	if !errors.As(err, &p) || p.Code != "unauthorized" || f.APIKey != "" || f.APIKeyFile != "" || f.TLSClientCert != "" {
+	switch {
+	case !errors.As(err, &p) || p.Code != "unauthorized":
+		return err
+	case f.KeyIsPath():
+		return Reword(err, "the API key is the path of a file; pass a path in DOUBLEDUTCH_API_KEY_FILE or with --api-key-file")
+	case f.APIKey != "" || f.APIKeyFile != "" || f.TLSClientCert != "":
 		return err
 	}
 	return Reword(err, "the server requires an API key or access token; pass it with --api-key-file or in DOUBLEDUTCH_API_KEY")

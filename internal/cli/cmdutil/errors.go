@@ -43,6 +43,22 @@ func Explain(err error) error {
 	return exitcode.With(exitCode(err), Reword(err, Message(err)))
 }
 
+// Lines returns the lines in which to print err. If it is the failure of several addresses, each
+// gets its own line.
+func Lines(err error) []string {
+	text := strings.ReplaceAll(err.Error(), "\n", "; ")
+	each := outageCauses(err)
+	before, after, found := strings.Cut(text, strings.Join(each, "; "))
+	if len(each) < 2 || !found {
+		return []string{text}
+	}
+	lines := []string{before + "no server is available" + after + ":"}
+	for _, cause := range each {
+		lines = append(lines, "  "+cause)
+	}
+	return lines
+}
+
 func exitCode(err error) int {
 	var p *dd.Problem
 	switch {
@@ -80,7 +96,7 @@ func Message(err error) string {
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown), errors.Is(err, context.DeadlineExceeded):
-		return cmp.Or(strings.Join(causes(err), "; "), "no response in time") + UnknownOutcomeNote(err)
+		return cmp.Or(strings.Join(outageCauses(err), "; "), "no response in time") + UnknownOutcomeNote(err)
 	case errors.As(err, &p):
 		return problemText(p)
 	}
@@ -103,6 +119,20 @@ func UnknownOutcomeNote(err error) string {
 
 // TrimProgramName returns the message of err without the prefix that the CLI adds to every error.
 func TrimProgramName(err error) string { return strings.TrimPrefix(err.Error(), "doubledutch: ") }
+
+// outageCauses is like causes, with advice. Only the user of a single address may have forgotten to
+// start a server.
+func outageCauses(err error) []string {
+	const question = "is the server running?"
+	all, advice := causes(err), "connection refused"
+	if len(all) == 1 {
+		advice = question + ` Start one with "doubledutch serve", or pass its address with --server`
+	}
+	for i := range all {
+		all[i] = strings.Replace(all[i], question, advice, 1)
+	}
+	return all
+}
 
 // causes returns the distinct reasons why no server completed a request.
 func causes(err error) (all []string) {
@@ -142,7 +172,6 @@ func addFlagHints(text string) string {
 		text += hint
 	}
 	return strings.NewReplacer(
-		"is the server running?", `is the server running? Start one with "doubledutch serve", or pass its address with --server`,
 		"; use http", "; use --server http",
 		"use that address", "use that address with --server",
 	).Replace(text)

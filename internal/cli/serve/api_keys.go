@@ -15,6 +15,9 @@ type apiKeys struct{ primary, secondary cmdutil.Secret }
 
 // openAPIKeys loads the API keys from the flags and their files.
 func (s *Cmd) openAPIKeys(log *slog.Logger) (*values.Reloader[apiKeys], error) {
+	if s.KeyIsPath() {
+		log.Warn("the API key is the path of a file, and the path itself is used as the secret", "fix", "use DOUBLEDUTCH_API_KEY_FILE or --api-key-file")
+	}
 	return values.NewReloader(s.loadAPIKeys, func(err error) {
 		if err != nil {
 			log.Error("failed to reload the API keys; keeping the old ones", "error", err)
