@@ -12,6 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/admin"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/bench"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/findings"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/run"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/serve"
@@ -28,11 +29,12 @@ type grammar struct {
 	Release locks.ReleaseCmd `cmd:"" group:"everyday" help:"Release a lock, or leave its queue."`
 	Task    locks.TaskCmd    `cmd:"" group:"everyday" help:"Manage tasks that run once, or once per scheduled time."`
 
-	Ls      locks.LsCmd      `cmd:"" group:"inspect" help:"List locks that have holders or waiters."`
-	Show    locks.ShowCmd    `cmd:"" group:"inspect" help:"Show the holders and waiters of a lock."`
-	Watch   locks.WatchCmd   `cmd:"" group:"inspect" help:"Stream lock or task events."`
-	History locks.HistoryCmd `cmd:"" group:"inspect" help:"Show the past holders of a lock."`
-	Verify  locks.VerifyCmd  `cmd:"" group:"inspect" help:"Check whether a fencing token is still valid."`
+	Findings findings.Cmd     `cmd:"" group:"inspect" help:"List the problems of nodes, locks and tasks."`
+	Ls       locks.LsCmd      `cmd:"" group:"inspect" help:"List locks that have holders or waiters."`
+	Show     locks.ShowCmd    `cmd:"" group:"inspect" help:"Show the holders and waiters of a lock."`
+	Watch    locks.WatchCmd   `cmd:"" group:"inspect" help:"Stream lock or task events."`
+	History  locks.HistoryCmd `cmd:"" group:"inspect" help:"Show the past holders of a lock."`
+	Verify   locks.VerifyCmd  `cmd:"" group:"inspect" help:"Check whether a fencing token is still valid."`
 
 	Ask      locks.AskCmd      `cmd:"" group:"intervene" help:"Ask the holders of a lock to release it."`
 	Handover locks.HandoverCmd `cmd:"" group:"intervene" help:"Hand a lock over to a specific waiter."`

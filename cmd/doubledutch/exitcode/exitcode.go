@@ -28,6 +28,8 @@ const (
 	TaskFailed = 7
 	// TaskOverdue means that "task ls --overdue" found an overdue task.
 	TaskOverdue = 8
+	// NeedsAction means that "findings" found a problem that needs action, such as an overdue task.
+	NeedsAction = TaskOverdue
 	// Interrupted means that a signal stopped the command.
 	Interrupted = 130
 )
@@ -80,7 +82,7 @@ var Meanings = []struct {
 	{Unavailable, "the server is unreachable, not ready or overloaded"},
 	{TaskDone, "task claim: the task is done, or the revision is outdated"},
 	{TaskFailed, "task claim: the task has failed, or its outcome is unknown"},
-	{TaskOverdue, "task ls --overdue: a task is overdue"},
+	{TaskOverdue, "findings: a problem needs action; task ls --overdue: a task is overdue"},
 	{StorageFailed, "serve, backup, restore: a write or sync to disk failed"},
 	{StorageHung, "serve: the disk stalled for longer than --hang-timeout"},
 	{StorageDamaged, "serve, backup, restore: the data is corrupt or from a newer version"},

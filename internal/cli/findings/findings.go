@@ -1,0 +1,151 @@
+// Package findings implements "doubledutch findings", which prints the server's table of problems
+// or follows its changes.
+package findings
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// Cmd lists the findings.
+type Cmd struct {
+	Details bool             `env:"-" xor:"format" help:"Print the full description of each finding, with advice."`
+	Watch   bool             `env:"-" xor:"format" help:"Keep running, and print one line when a finding appears and one when it clears."`
+	For     cmdutil.Duration `env:"-" placeholder:"DURATION" help:"With --watch, report a change only once it has lasted this long."`
+	cmdutil.ClientFlags
+}
+
+func (*Cmd) Help() string {
+	return `Prints the table of the console's front page, the worst finding first. An error needs action,
+and makes the exit code 8. A healthy system may have notices. You see only the locks and tasks
+that you may read.
+
+With --watch, the findings that exist at the start count as new. An outage is reported as a
+finding too, and does not end the command.
+
+Examples:
+
+    doubledutch findings
+    doubledutch findings --details
+    doubledutch findings --watch --for 2m --json`
+}
+
+// report is the response to GET /v1/findings.
+type report struct {
+	Findings  []finding `json:"findings"`
+	Truncated bool      `json:"truncated"`
+}
+
+type finding struct {
+	ID       string             `json:"id"`
+	Kind     string             `json:"kind"`
+	Subject  string             `json:"subject"`
+	Names    []string           `json:"names"`
+	Count    int                `json:"count"`
+	Severity string             `json:"severity"`
+	Title    string             `json:"title"`
+	Summary  string             `json:"summary"`
+	Text     string             `json:"text"`
+	Advice   string             `json:"advice"`
+	Figures  map[string]float64 `json:"figures"`
+}
+
+func (f *finding) needsAction() bool { return f.Severity == "error" }
+
+// name says which locks, tasks or nodes f is about.
+func (f *finding) name() string {
+	if f.Count > 2 && len(f.Names) > 0 {
+		return fmt.Sprintf("%s and %d more", cmdutil.Cell(f.Names[0]), f.Count-1)
+	}
+	return cmdutil.Cell(strings.Join(f.Names, ", "))
+}
+
+func (cmd *Cmd) Run(c *cmdutil.Console) error {
+	if cmd.For != 0 && !cmd.Watch {
+		return exitcode.With(exitcode.Usage, errors.New("--for needs --watch"))
+	}
+	return cmd.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		if cmd.Watch {
+			return cmd.watch(ctx, c.Out, func() (report, error) {
+				r, _, err := load(ctx, server)
+				return r, err
+			})
+		}
+		r, raw, err := load(ctx, server)
+		switch {
+		case err != nil:
+			return err
+		case cmd.JSON:
+			err = cmdutil.PrintRawJSON(c.Out, raw)
+		default:
+			err = r.print(c.Out, cmd.Details)
+		}
+		if err == nil && slices.ContainsFunc(r.Findings, func(f finding) bool { return f.needsAction() }) {
+			return exitcode.With(exitcode.NeedsAction, cmdutil.ErrSilent)
+		}
+		return err
+	})
+}
+
+func load(ctx context.Context, server *cmdutil.Client) (r report, raw json.RawMessage, err error) {
+	raw, err = server.Do(ctx, cmdutil.Request{Path: "/v1/findings"})
+	if p, is := errors.AsType[*dd.Problem](err); is && p.Status == http.StatusNotFound && p.Code != "" {
+		err = cmdutil.Reword(err, "the server is too old for this command; upgrade it, or use its console")
+	}
+	if err == nil {
+		err = cmdutil.Decode(raw, &r)
+	}
+	return r, raw, err
+}
+
+func (r *report) print(w io.Writer, details bool) error {
+	t := cmdutil.NewTable(w, 2, cmdutil.LastColumn)
+	switch {
+	case len(r.Findings) == 0:
+		t.Line("No problems found.")
+	case details:
+		t = cmdutil.NewTable(w, cmdutil.LastColumn)
+		for i := range r.Findings {
+			if i > 0 {
+				t.Line("")
+			}
+			r.Findings[i].describe(t)
+		}
+	default:
+		t.Row("LEVEL", "PROBLEM", "NAME", "CAUSE")
+		for i := range r.Findings {
+			f := &r.Findings[i]
+			t.Row(cmdutil.Cell(f.Severity), cmdutil.Cell(f.Title), f.name(), cmdutil.Cell(f.Summary))
+		}
+	}
+	if r.Truncated {
+		t.Line("... and more errors than the server lists")
+	}
+	if len(r.Findings) > 0 && !details && cmdutil.IsTerminal(w) {
+		t.Line("\nFor advice, run \"doubledutch findings --details\".")
+	}
+	return t.Done()
+}
+
+func (f *finding) describe(t *cmdutil.Table) {
+	t.Line(fmt.Sprintf("%s: %s: %s", cmdutil.Cell(f.Severity), cmdutil.Cell(f.Title), f.name()))
+	t.Row("  Cause:", cmdutil.Cell(f.Text))
+	t.Row("  Advice:", cmdutil.Cell(f.Advice))
+	if f.Count > 2 {
+		names := cmdutil.Cell(strings.Join(f.Names, ", "))
+		if f.Count > len(f.Names) {
+			names += ", ..."
+		}
+		t.Row("  Names:", names)
+	}
+}
