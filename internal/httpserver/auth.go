@@ -68,15 +68,22 @@ func (h *Handler) identify(c *Call, rejected error) error {
 		return err
 	}
 	switch {
-	case !found && c.route.MissingAuth != nil && apierr.From(rejected).Code == apierr.CodeUnauthorized:
-		return c.route.MissingAuth
-	case !found:
+	case found:
+		var err error
+		c.caller, err = h.svc.Identify(presented)
+		return err
+	case apierr.From(rejected).Code != apierr.CodeUnauthorized:
 		return rejected
+	case c.route.MissingAuth != nil:
+		return c.route.MissingAuth
+	case c.R.Header["X-Api-Key"] != nil:
+		return errAPIKeyHeader
 	}
-	var err error
-	c.caller, err = h.svc.Identify(presented)
-	return err
+	return rejected
 }
+
+var errAPIKeyHeader = apierr.New(apierr.CodeUnauthorized,
+	`The header X-API-Key is not supported. Send the API key or access token as "Authorization: Bearer SECRET".`)
 
 // bearerToken returns the credential of a single "Authorization: Bearer" header.
 func bearerToken(values []string) (string, bool) {

@@ -194,7 +194,17 @@ func Unquote(v jsontext.Value) string {
 	return string(s)
 }
 
+// fieldHints maps names that users try for a field to that field, and to what it means.
+var fieldHints = map[string]struct{ field, meaning string }{
+	"timeout":  {"wait", "the seconds to wait"},
+	"lifetime": {"ttl", "the seconds until the lease expires"},
+	"token":    {"key", "the lock key; the fencing token is public, so it does not identify the holder"},
+}
+
 func unknownField[T any](name string, fields []Field[T]) error {
+	if hint, ok := fieldHints[name]; ok && indexOf([]byte(hint.field), fields) >= 0 {
+		return apierr.InvalidField(name, fmt.Sprintf("Unknown field %q. Use %q for %s.", name, hint.field, hint.meaning))
+	}
 	for i := range fields {
 		if strings.EqualFold(fields[i].Name, name) {
 			return apierr.InvalidField(Truncate(name), fmt.Sprintf("Unknown field %s. Did you mean %q?", QuoteTruncated(name), fields[i].Name))

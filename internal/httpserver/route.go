@@ -1,9 +1,9 @@
 package httpserver
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
@@ -182,6 +182,7 @@ func (rt *Route) containsPath(u *url.URL) bool {
 // router indexes routes by their first segment.
 type router struct {
 	byFirst  map[string][]*Route
+	exact    []*Route // those of byFirst, in order
 	below    []*Route
 	fallback *Frontend // formats the errors for unknown paths
 }
@@ -204,6 +205,7 @@ func (r *router) add(rt *Route) {
 	}
 	rt.segments = strings.Split(rt.Pattern[1:], "/")
 	rt.named = strings.Contains(rt.Pattern, "{name}")
+	r.exact = append(r.exact, rt)
 	first := rt.segments[0]
 	r.byFirst[first] = append(r.byFirst[first], rt)
 }
@@ -225,23 +227,10 @@ func (r *router) find(c *Call) (*Route, *Frontend, *apierr.Error) {
 	}
 	allow := r.allowed(&g, &c.Params)
 	if allow == nil {
-		return nil, r.frontendOf(g.at[0]), r.notFound(g.at[0])
+		return nil, r.frontendOf(g.at[0]), cmp.Or(r.misspelled(&g, c.R.Method), r.notFound(g.at[0]))
 	}
 	c.allow = strings.Join(allow, ", ")
 	return nil, r.frontendOf(g.at[0]), apierr.New(CodeMethodNotAllowed, "This path supports only "+c.allow+".")
-}
-
-var (
-	errNotFound      = apierr.New(CodeNotFound, "No route matches this path. See /openapi.json for all routes.")
-	errNotFoundSlash = apierr.New(CodeNotFound, "No route matches this path. If a name contains a slash, encode it as %2F.")
-)
-
-// notFound returns the error for an unknown path with the given first segment.
-func (r *router) notFound(first string) *apierr.Error {
-	if slices.ContainsFunc(r.byFirst[first], func(rt *Route) bool { return rt.named }) {
-		return errNotFoundSlash
-	}
-	return errNotFound
 }
 
 // allowed returns the methods that the path supports.

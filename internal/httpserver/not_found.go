@@ -1,0 +1,48 @@
+package httpserver
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+)
+
+// These errors never repeat the path, which may contain a lock key.
+var (
+	errNotFound      = apierr.New(CodeNotFound, "No route matches this path. See /openapi.json for all routes.")
+	errNotFoundSlash = apierr.New(CodeNotFound, "No route matches this path. If a name contains a slash, encode it as %2F.")
+)
+
+// notFound returns the error for an unknown path with the given first segment.
+func (r *router) notFound(first string) *apierr.Error {
+	if slices.ContainsFunc(r.byFirst[first], func(rt *Route) bool { return rt.named }) {
+		return errNotFoundSlash
+	}
+	return errNotFound
+}
+
+// misspelled returns an error that names the route which an unknown path resembles, or nil if there
+// is none. It prefers a route that accepts the method.
+func (r *router) misspelled(g *segments, method string) *apierr.Error {
+	path := g.at[:g.n]
+	var meant *Route
+	for _, rt := range r.exact {
+		if !resembles(path, rt.segments) && (rt.segments[0] != "v1" || !resembles(path, rt.segments[1:])) {
+			continue
+		}
+		if meant == nil || (rt.accepts(method) && !meant.accepts(method)) {
+			meant = rt
+		}
+	}
+	if meant == nil {
+		return nil
+	}
+	return apierr.New(CodeNotFound, "No route matches this path. Did you mean "+meant.Method+" "+meant.Pattern+"?")
+}
+
+// resembles reports whether a path matches a pattern apart from case and plurals.
+func resembles(path, pattern []string) bool {
+	return slices.EqualFunc(path, pattern, func(got, want string) bool {
+		return strings.HasPrefix(want, "{") || strings.EqualFold(strings.TrimSuffix(got, "s"), strings.TrimSuffix(want, "s"))
+	})
+}
