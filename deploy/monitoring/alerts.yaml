@@ -59,35 +59,64 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Deadlocks were detected on {{ $labels.instance }}"
-          description: Applications acquire locks in conflicting orders. The console and GET /v1/attention name the clients and the locks.
+          description: Applications acquire locks in conflicting orders. The console and "doubledutch findings" name the clients and the locks.
       - alert: DoubleDutchLostLeases
         expr: increase(doubledutch_expiries_total[15m]) > 3 * increase(doubledutch_expiries_total[15m] offset 1d) + 5
         labels: {severity: warning}
         annotations:
           summary: "More leases than usual expire on {{ $labels.instance }}"
           description: Clients are crashing or failing to renew in time. "doubledutch history" names the holders.
+      # Every node reports the same locks and tasks, so the next alerts fire once per cluster. They
+      # ignore a node that has lost its leader, because that node no longer sees releases and runs.
       - alert: DoubleDutchStuck
-        expr: doubledutch_attention{kind=~"not_renewing|blocking_subtree|long_hold"} > 0
+        expr: >-
+          max by (job, cluster_id, kind, lock) (doubledutch_stuck_lock
+          * on (job, instance) group_left (cluster_id) doubledutch_cluster_info
+          unless on (job, instance) doubledutch_leader_contact_seconds > 60)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Clients are waiting for {{ $value }} locks that look stuck: {{ $labels.kind }}"
-          description: The console and GET /v1/attention name the locks and their holders.
-      # Every node reports the same tasks, so these two fire once per job.
+          summary: "The lock {{ $labels.lock }} looks stuck: {{ $labels.kind }}"
+          description: '"doubledutch findings --details" names the holder and the cause.'
       - alert: DoubleDutchTaskOverdue
-        expr: max by (job) (doubledutch_overdue_tasks) > 0
+        expr: >-
+          max by (job, cluster_id, task) (doubledutch_task_finding{kind="task_overdue"}
+          * on (job, instance) group_left (cluster_id) doubledutch_cluster_info
+          unless on (job, instance) doubledutch_leader_contact_seconds > 60)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Scheduled tasks of {{ $labels.job }} have not succeeded in time ({{ $value }} overdue)"
-          description: '"doubledutch task ls --overdue" names them, and "doubledutch task show" gives the cause.'
+          summary: "The job {{ $labels.task }} has not succeeded in time"
+          description: '"doubledutch task show" gives the cause.'
       - alert: DoubleDutchTaskFailed
-        expr: max by (job) (doubledutch_failed_tasks) > 0
+        # A task that has attempts left gets four more minutes for a retry to succeed.
+        expr: >-
+          max by (job, cluster_id, task) ((doubledutch_task_finding{kind="task_failed"}
+          or doubledutch_task_finding{kind="task_attempt_failed"} and doubledutch_task_finding offset 4m)
+          * on (job, instance) group_left (cluster_id) doubledutch_cluster_info
+          unless on (job, instance) doubledutch_leader_contact_seconds > 60)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Tasks of {{ $labels.job }} need an operator ({{ $value }} failed or unknown)"
-          description: '"doubledutch task ls --failed" names them. Resolve each with "doubledutch task settle" or "doubledutch task forget".'
+          summary: "The task {{ $labels.task }} has failed"
+          description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+      - alert: DoubleDutchManyTasks
+        expr: >-
+          max by (job, cluster_id) ((doubledutch_overdue_tasks > 100 or doubledutch_failed_tasks > 100)
+          * on (job, instance) group_left (cluster_id) doubledutch_cluster_info
+          unless on (job, instance) doubledutch_leader_contact_seconds > 60)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} tasks of {{ $labels.job }} are overdue or have failed"
+          description: Only 100 of each kind get an alert of their own. "doubledutch task ls" lists them all, with --overdue or --failed.
+      - alert: DoubleDutchClockOffset
+        expr: abs(doubledutch_calendar_offset_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the cluster's wall clock by {{ $value | humanizeDuration }}"
+          description: Scheduled jobs may run early or not at all. Correct the system clocks. If the cluster's clock stays ahead, reset it with POST /v1/cluster/calendar.
       - alert: DoubleDutchCertificateExpiring
         expr: doubledutch_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -119,41 +119,122 @@ tests:
             exp_annotations:
               summary: The peer certificate of a expires in less than 30 days
               description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential.
-  - name: a holder that does not renew, beside a long queue
+  - name: two nodes report one stuck lock
     interval: 15s
     input_series:
-      - {series: 'doubledutch_attention{job="locks", instance="a", kind="not_renewing"}', values: '2x80'}
-      - {series: 'doubledutch_attention{job="locks", instance="a", kind="long_queue"}', values: '1x80'}
+      - {series: 'doubledutch_cluster_info{job="locks", instance="a", cluster_id="c1"}', values: '1x80'}
+      - {series: 'doubledutch_cluster_info{job="locks", instance="b", cluster_id="c1"}', values: '1x80'}
+      - {series: 'doubledutch_stuck_lock{job="locks", instance="a", kind="not_renewing", lock="db"}', values: '1x80'}
+      - {series: 'doubledutch_stuck_lock{job="locks", instance="b", kind="not_renewing", lock="db"}', values: '1x80'}
     alert_rule_test:
       - {eval_time: 5m, alertname: DoubleDutchStuck}
       - eval_time: 15m
         alertname: DoubleDutchStuck
         exp_alerts:
-          - exp_labels: {severity: warning, job: locks, instance: a, kind: not_renewing}
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, kind: not_renewing, lock: db}
             exp_annotations:
-              summary: "Clients are waiting for 2 locks that look stuck: not_renewing"
-              description: The console and GET /v1/attention name the locks and their holders.
-  - name: a job fails, becomes overdue, and then succeeds
+              summary: "The lock db looks stuck: not_renewing"
+              description: '"doubledutch findings --details" names the holder and the cause.'
+  - name: each overdue job of each cluster has one alert, until it succeeds
     interval: 15s
     input_series:
-      - {series: 'doubledutch_failed_tasks{job="locks", instance="a"}', values: '0x3 1x30 0x20'}
-      - {series: 'doubledutch_overdue_tasks{job="locks", instance="a"}', values: '0x15 1x18 0x20'}
-      - {series: 'doubledutch_overdue_tasks{job="locks", instance="b"}', values: '0x15 1x18 0x20'}
+      - {series: 'doubledutch_cluster_info{job="locks", instance="a", cluster_id="c1"}', values: '1x80'}
+      - {series: 'doubledutch_cluster_info{job="locks", instance="b", cluster_id="c1"}', values: '1x80'}
+      - {series: 'doubledutch_cluster_info{job="locks", instance="z", cluster_id="c2"}', values: '1x80'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_overdue", task="backup"}', values: '1x30 stale'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="b", kind="task_overdue", task="backup"}', values: '1x30 stale'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_overdue", task="report"}', values: '_x16 1x14 stale'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="z", kind="task_overdue", task="backup"}', values: '_x16 1x14 stale'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_name_reused", task="sync"}', values: '1x80'}
     alert_rule_test:
       - eval_time: 3m
-        alertname: DoubleDutchTaskFailed
+        alertname: DoubleDutchTaskOverdue
         exp_alerts:
-          - exp_labels: {severity: warning, job: locks}
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: backup}
             exp_annotations:
-              summary: Tasks of locks need an operator (1 failed or unknown)
-              description: '"doubledutch task ls --failed" names them. Resolve each with "doubledutch task settle" or "doubledutch task forget".'
-      - {eval_time: 3m, alertname: DoubleDutchTaskOverdue, exp_alerts: []}
+              summary: The job backup has not succeeded in time
+              description: '"doubledutch task show" gives the cause.'
       - eval_time: 6m
         alertname: DoubleDutchTaskOverdue
         exp_alerts:
-          - exp_labels: {severity: warning, job: locks}
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: backup}
             exp_annotations:
-              summary: Scheduled tasks of locks have not succeeded in time (1 overdue)
-              description: '"doubledutch task ls --overdue" names them, and "doubledutch task show" gives the cause.'
-      - {eval_time: 10m, alertname: DoubleDutchTaskOverdue, exp_alerts: []}
-      - {eval_time: 10m, alertname: DoubleDutchTaskFailed, exp_alerts: []}
+              summary: The job backup has not succeeded in time
+              description: '"doubledutch task show" gives the cause.'
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: report}
+            exp_annotations:
+              summary: The job report has not succeeded in time
+              description: '"doubledutch task show" gives the cause.'
+          - exp_labels: {severity: warning, job: locks, cluster_id: c2, task: backup}
+            exp_annotations:
+              summary: The job backup has not succeeded in time
+              description: '"doubledutch task show" gives the cause.'
+      - {eval_time: 6m, alertname: DoubleDutchTaskFailed}
+      - {eval_time: 9m, alertname: DoubleDutchTaskOverdue}
+  - name: a partitioned node misses the runs of a healthy job
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_cluster_info{job="locks", instance="a", cluster_id="c1"}', values: '1x80'}
+      - {series: 'doubledutch_leader_contact_seconds{job="locks", instance="a"}', values: '0+15x80'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_overdue", task="backup"}', values: '_x16 1x60'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: DoubleDutchTaskOverdue}
+  - name: a failed attempt has five minutes for a retry, and a failed task has one
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_cluster_info{job="locks", instance="a", cluster_id="c1"}', values: '1x80'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_attempt_failed", task="flaky"}', values: '1x16 stale'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_attempt_failed", task="broken"}', values: '1x28 stale'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_failed", task="broken"}', values: '_x29 1x40'}
+      - {series: 'doubledutch_task_finding{job="locks", instance="a", kind="task_failed", task="migrate"}', values: '1x20 stale'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: DoubleDutchTaskFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: migrate}
+            exp_annotations:
+              summary: The task migrate has failed
+              description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+      - eval_time: 6m
+        alertname: DoubleDutchTaskFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: broken}
+            exp_annotations:
+              summary: The task broken has failed
+              description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+      - eval_time: 7m30s
+        alertname: DoubleDutchTaskFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: broken}
+            exp_annotations:
+              summary: The task broken has failed
+              description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+  - name: more tasks fail than have a series
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_cluster_info{job="locks", instance="a", cluster_id="c1"}', values: '1x80'}
+      - {series: 'doubledutch_overdue_tasks{job="locks", instance="a"}', values: '3x40'}
+      - {series: 'doubledutch_failed_tasks{job="locks", instance="a"}', values: '100x12 250x28'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: DoubleDutchManyTasks}
+      - eval_time: 6m
+        alertname: DoubleDutchManyTasks
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1}
+            exp_annotations:
+              summary: 250 tasks of locks are overdue or have failed
+              description: Only 100 of each kind get an alert of their own. "doubledutch task ls" lists them all, with --overdue or --failed.
+  - name: the cluster's wall clock is a day ahead of one node, and close to another
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_calendar_offset_seconds{job="locks", instance="a"}', values: '-86400x40'}
+      - {series: 'doubledutch_calendar_offset_seconds{job="locks", instance="b"}', values: '2x40'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: DoubleDutchClockOffset}
+      - eval_time: 8m
+        alertname: DoubleDutchClockOffset
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, instance: a}
+            exp_annotations:
+              summary: The clock of a differs from the cluster's wall clock by 1d 0h 0m 0s
+              description: Scheduled jobs may run early or not at all. Correct the system clocks. If the cluster's clock stays ahead, reset it with POST /v1/cluster/calendar.

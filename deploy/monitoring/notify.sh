@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Posts a message when a finding that needs action appears, and when it clears. It needs curl and jq.
+#
+#   WEBHOOK_URL=https://chat.example.com/hooks/... notify.sh [FLAGS OF "doubledutch findings"]
+#
+# WEBHOOK_URL is the incoming webhook of a Slack or Mattermost channel. If a message cannot be
+# delivered, the script exits. After a restart, it reports all current findings again.
+set -euo pipefail
+: "${WEBHOOK_URL:?set it to the incoming webhook of your chat}"
+
+# Clients choose names and error texts, so escape the characters that form mentions and links.
+message='select(.severity == "error")
+	| "\(.event): \(.title): \(.names | join(", "))" + (if .event == "new" then "\n\(.text)\n\(.advice)" else "" end)
+	| {text: (gsub("&"; "&amp;") | gsub("<"; "&lt;") | gsub(">"; "&gt;"))}'
+
+exec 3< <(exec doubledutch findings --watch --json "$@")
+watcher=$!
+trap 'kill "$watcher" 2>/dev/null' EXIT
+
+while IFS= read -r change <&3; do
+	body=$(jq --compact-output "$message" <<<"$change")
+	if [[ $body ]]; then
+		curl --silent --show-error --fail --retry 5 --max-time 30 --output /dev/null \
+			--header 'Content-Type: application/json' --data-binary "$body" "$WEBHOOK_URL"
+	fi
+done
+wait "$watcher"
