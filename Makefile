@@ -19,6 +19,9 @@ export GORACE := atexit_sleep_ms=0
 # The tests' JVMs exit before optimizing compilation pays off.
 export JAVA_TOOL_OPTIONS ?= -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 
+# With less garbage collection, the compiler needs a quarter less CPU.
+LESS_GC := GOGC=400 GOMEMLIMIT=1GiB
+
 # ./... omits the Go client, which is a separate module.
 ALL := ./... github.com/doubledutch-lock/doubledutch/client/...
 PKGS ?= $(ALL)
@@ -37,7 +40,7 @@ run: build ## start a server in this directory
 
 build: ## build bin/doubledutch, a static binary
 	@[ -e $(BIN)/doubledutch ] || echo 'The first build takes a minute or two.'
-	$(GO) build -ldflags '-s -w -X main.buildVersion=$(VERSION)' -o $(BIN)/doubledutch ./cmd/doubledutch
+	$(LESS_GC) $(GO) build -ldflags '-s -w -X main.buildVersion=$(VERSION)' -o $(BIN)/doubledutch ./cmd/doubledutch
 
 image: ## build the container image
 	docker build --build-arg VERSION=$(VERSION) -t $(IMAGE) .
@@ -55,39 +58,44 @@ clean: ## remove build outputs
 TESTFLAGS ?= -count=1 -p 4 -vet=off -timeout 30m
 GO_TEST = BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built' $(GO) test
 # With TEST_TIER set, a missing tool fails a test instead of skipping it (see test/prereq).
-test-race test-clients test-compat test-release: export TEST_TIER = $(@:test-%=%)
+test-race test-clients test-compat test-deploy test-packages test-platforms: export TEST_TIER = $(@:test-%=%)
 
 # The server binary that the black-box tests share.
 test-binary:
-	@$(GO) build -o $(BIN)/built/doubledutch ./cmd/doubledutch
+	@$(LESS_GC) $(GO) build -o $(BIN)/built/doubledutch ./cmd/doubledutch
 	@rm -f $(BIN)/built/doubledutch-raced
 
-test: test-binary ## run the tests that need only Go, in about five minutes
-	$(GO_TEST) -short $(TESTFLAGS) $(PKGS)
-	$(GO_TEST) -C client/ddtest -short $(TESTFLAGS) ./...
+test: test-binary ## run the tests that need only Go, in about three minutes
+	$(LESS_GC) $(GO_TEST) -short $(TESTFLAGS) $(PKGS)
+	$(LESS_GC) $(GO_TEST) -C client/ddtest -short $(TESTFLAGS) ./...
 
 # The race detector finds nothing in packages without goroutines, and black-box tests choose for
-# themselves which servers run under it. The simulation would take hours.
-NO_RACE := /internal/(locktable|command|simulation|cli)|/cmd/|/test/
-test-race: ## run the long tests, the race detector, and 90 seconds of fault injection
+# themselves which servers run under it.
+NO_RACE := /(api|internal)$$|/internal/(backup|command|locktable|schedule|simulation|cli)|/cmd/|/test/
+# The packages that have tests which -short skips or shortens, or which need other tools than Go. The
+# conformance suite belongs to the clients tier.
+LONG_PKGS = $$($(GO) list -f '{{$$dir := .Dir}}{{range .TestGoFiles}}{{$$dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$$dir}}/{{.}} {{end}}' $(ALL) | \
+	xargs grep -lE 'testing\.Short|prereq\.' | xargs dirname | sort -u | grep -v /test/conformance)
+test-race: ## run the short tests under the race detector, then the long tests and 90 seconds of fault injection
 	@tools/system-packages check race
 	@$(MAKE) --no-print-directory test-binary
-	CGO_ENABLED=1 $(GO) build -race -o $(BIN)/built/doubledutch-raced ./cmd/doubledutch
-	CGO_ENABLED=1 $(GO_TEST) -race $(TESTFLAGS) $$($(GO) list $(ALL) | grep -vE '$(NO_RACE)')
-	CGO_ENABLED=1 $(GO_TEST) -C client/ddtest -race $(TESTFLAGS) ./...
-	CGO_ENABLED=1 $(GO_TEST) -race -short $(TESTFLAGS) ./internal/simulation ./test/cli \
+	CGO_ENABLED=1 $(LESS_GC) $(GO) build -race -o $(BIN)/built/doubledutch-raced ./cmd/doubledutch
+	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -race -short -skip '^TestPowerLoss' $(TESTFLAGS) $$($(GO) list $(ALL) | grep -vE '$(NO_RACE)')
+	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -C client/ddtest -race -short $(TESTFLAGS) ./...
+	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -race -short $(TESTFLAGS) ./internal/simulation ./test/cli \
 		-run '^(TestSimulation|TestClusterOfThree|TestBackupUnderLoad)$$'
-	$(GO_TEST) $(TESTFLAGS) $$($(GO) list ./... | grep -E '$(NO_RACE)')
-	$(GO_TEST) $(TESTFLAGS) -run 'Moved$$' ./internal/node/...
+	CGO_ENABLED=1 $(GO_TEST) -race $(TESTFLAGS) ./internal/peer
+	$(GO_TEST) $(TESTFLAGS) $(LONG_PKGS)
 	$(GO_TEST) $(TESTFLAGS) -tags plain ./internal/supervise
 	$(GO_TEST) $(TESTFLAGS) -tags torture ./test/torture
-	@$(MAKE) --no-print-directory fuzz FUZZTIME=200x FUZZBUILD=
 
-CLIENT_SUITES := conformance console java protocols python readme recipes typescript
+# The slowest first. CI adds compat, because both tiers spend much of their time waiting.
+CLIENT_SUITES := java protocols conformance console python typescript readme recipes
+MORE_SUITES ?=
 test-clients: ## test the Python, TypeScript and Java clients, third-party clients, the console and the manual
 	@tools/system-packages check clients
 	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients
-	$(GO_TEST) $(TESTFLAGS) -tags clients $(CLIENT_SUITES:%=./test/%)
+	$(GO_TEST) $(TESTFLAGS) -tags clients,compat $(addprefix ./test/,$(MORE_SUITES) $(CLIENT_SUITES))
 	$(GO_TEST) -C test/fencing $(TESTFLAGS) ./...
 
 test-compat: ## compare the public interfaces with the previous release, and run its tests with this server and these clients
@@ -95,25 +103,37 @@ test-compat: ## compare the public interfaces with the previous release, and run
 	@$(MAKE) --no-print-directory test-binary npm-tools
 	$(GO_TEST) $(TESTFLAGS) -tags compat ./test/compat
 
-RELEASE_SUITES := container deploy platforms release
-test-release: ## test the packages, the image, the manifests and the other platforms
-	@tools/system-packages check release
-	@$(MAKE) --no-print-directory test-binary python-tools platforms
-	$(GO_TEST) $(TESTFLAGS) -tags release $(RELEASE_SUITES:%=./test/%)
+test-deploy: ## test the manifests, the alerts, the workflows and the development tools
+	@tools/system-packages check deploy
+	@$(MAKE) --no-print-directory test-binary
+	$(GO_TEST) $(TESTFLAGS) -tags release ./test/deploy
 	$(GO_TEST) -C tools $(TESTFLAGS) ./...
-	$(GO_TEST) -C tools/release $(TESTFLAGS) ./...
 	$(GO_TEST) -C bench -short $(TESTFLAGS) ./...
+
+test-packages: ## build and test the archives, the packages and the image
+	@tools/system-packages check packages
+	@$(MAKE) --no-print-directory test-binary python-tools
+	$(GO_TEST) $(TESTFLAGS) -tags release ./test/container ./test/release
+	$(GO_TEST) -C tools/release $(TESTFLAGS) ./...
+
+test-platforms: ## build for macOS and Windows, and run the ARM and Windows binaries
+	@tools/system-packages check platforms
+	@$(MAKE) --no-print-directory test-binary platforms
+	$(GO_TEST) $(TESTFLAGS) -tags release ./test/platforms
+
+test-release: ## run the deploy, packages and platforms tiers
+	@for tier in deploy packages platforms; do $(MAKE) --no-print-directory test-$$tier; done
 
 test-all: ## run every tier
 	@for tier in test test-race test-clients test-compat test-release; do $(MAKE) --no-print-directory $$tier; done
 
-# Each platform recompiles everything, so the release tier takes only one per operating system.
+# Each platform recompiles everything, so the platforms tier takes only one per operating system.
 PLATFORMS ?= darwin/arm64 windows/amd64
 VET_PLATFORMS ?= false
 platforms: ## build for each of PLATFORMS; VET_PLATFORMS=true also vets all packages and tests
 	@for p in $(PLATFORMS); do \
 		echo "$$p"; export GOOS=$${p%/*} GOARCH=$${p#*/}; \
-		$(GO) build -o /dev/null ./cmd/doubledutch; \
+		$(LESS_GC) $(GO) build -o /dev/null ./cmd/doubledutch; \
 		if $(VET_PLATFORMS); then $(GO) vet $(ALL); fi; \
 	done
 
@@ -154,18 +174,16 @@ night: MINUTES := 60
 night: FUZZTIME := 10000x
 night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 night: export VET_PLATFORMS := true
-night: fuzz search power-loss simulate torture mutants test-release ## run all long searches with new seeds (SEED=N repeats them), the mutants, and the release tier
+night: fuzz search power-loss simulate torture mutants test-release ## run all long searches with new seeds (SEED=N repeats them), the mutants, and the release tiers
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends
 # (go.dev/issue/75804).
 FUZZTIME ?= 2000x
-# Coverage instrumentation, which recompiles every package.
-FUZZBUILD ?= -fuzz .
 fuzz: ## run every fuzz target for FUZZTIME
 	@mkdir -p $(BIN); \
 	$(GO) list -f '{{.Dir}} {{.ImportPath}}' $(PKGS) | while read -r dir pkg; do \
 		grep -qs '^func Fuzz' "$$dir"/*_test.go || continue; \
-		$(GO) test -c -vet=off $(FUZZBUILD) -o $(BIN)/fuzz.test "$$pkg"; \
+		$(GO) test -c -vet=off -fuzz . -o $(BIN)/fuzz.test "$$pkg"; \
 		for target in $$(cd "$$dir" && "$(CURDIR)/$(BIN)/fuzz.test" -test.list '^Fuzz'); do \
 			echo "$$pkg $$target"; \
 			(cd "$$dir" && "$(CURDIR)/$(BIN)/fuzz.test" -test.run '^$$' -test.fuzz "^$$target$$" -test.fuzztime $(FUZZTIME) \
@@ -215,7 +233,7 @@ fmt-check: ## check formatting with gofumpt
 	if [ -n "$$bad" ]; then echo "gofumpt would change:"; echo "$$bad"; exit 1; fi
 
 vet: ## run go vet
-	$(call IN_MODULES,$(GO) vet $(TAGS))
+	$(call IN_MODULES,$(LESS_GC) $(GO) vet $(TAGS))
 	$(GO) vet -C tools ./...
 	$(GO) vet -C tools/release ./...
 

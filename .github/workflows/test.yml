@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [modules, test, check, race, clients, compat, release]
+        tier: [modules, test, check, race, clients, compat, deploy, packages, platforms]
     # .ci/run installs Debian packages. Fault injection needs namespaces, mounts and ptrace.
     container:
       image: golang:1.26-bookworm
