@@ -1143,7 +1143,9 @@ type Renew struct {
 	Request uint64 `protobuf:"varint,5,opt,name=request,proto3" json:"request,omitempty"`
 	// The request ID of the acquire, if its grant has not been delivered yet. The grant can then
 	// still be abandoned after the renewal.
-	RequestId     uint64 `protobuf:"fixed64,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId uint64 `protobuf:"fixed64,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Not empty: replaces the metadata of a private lease on a single lock.
+	Metadata      string `protobuf:"bytes,7,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1218,6 +1220,13 @@ func (x *Renew) GetRequestId() uint64 {
 		return x.RequestId
 	}
 	return 0
+}
+
+func (x *Renew) GetMetadata() string {
+	if x != nil {
+		return x.Metadata
+	}
+	return ""
 }
 
 // Conditional releases or renews the lease on a lock that has the given metadata and was acquired
@@ -1311,7 +1320,8 @@ type Txn struct {
 	// the next attempt precedence; see optimistic.Tickets.
 	Ticket uint64 `protobuf:"fixed64,3,opt,name=ticket,proto3" json:"ticket,omitempty"`
 	// Locks that get a stamp, unless they have one; see optimistic.Stamps.
-	Watch         []string `protobuf:"bytes,4,rep,name=watch,proto3" json:"watch,omitempty"`
+	Watch         []string     `protobuf:"bytes,4,rep,name=watch,proto3" json:"watch,omitempty"`
+	Markers       []*TxnMarker `protobuf:"bytes,5,rep,name=markers,proto3" json:"markers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1374,6 +1384,84 @@ func (x *Txn) GetWatch() []string {
 	return nil
 }
 
+func (x *Txn) GetMarkers() []*TxnMarker {
+	if x != nil {
+		return x.Markers
+	}
+	return nil
+}
+
+// TxnMarker is a condition on a marker, and optionally its new value; see optimistic.Marker.
+type TxnMarker struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The expected deadline, or 0 if the marker must be absent.
+	Deadline int64 `protobuf:"varint,2,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// Positive: set the marker to the value, for this long.
+	Ttl           int64  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	Value         []byte `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TxnMarker) Reset() {
+	*x = TxnMarker{}
+	mi := &file_internal_command_command_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TxnMarker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TxnMarker) ProtoMessage() {}
+
+func (x *TxnMarker) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TxnMarker.ProtoReflect.Descriptor instead.
+func (*TxnMarker) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TxnMarker) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *TxnMarker) GetDeadline() int64 {
+	if x != nil {
+		return x.Deadline
+	}
+	return 0
+}
+
+func (x *TxnMarker) GetTtl() int64 {
+	if x != nil {
+		return x.Ttl
+	}
+	return 0
+}
+
+func (x *TxnMarker) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
 // TxnLock is a condition on one lock, and optionally a change to it.
 type TxnLock struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1406,7 +1494,7 @@ type TxnLock struct {
 
 func (x *TxnLock) Reset() {
 	*x = TxnLock{}
-	mi := &file_internal_command_command_proto_msgTypes[9]
+	mi := &file_internal_command_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1506,7 @@ func (x *TxnLock) String() string {
 func (*TxnLock) ProtoMessage() {}
 
 func (x *TxnLock) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[9]
+	mi := &file_internal_command_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1519,7 @@ func (x *TxnLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnLock.ProtoReflect.Descriptor instead.
 func (*TxnLock) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{9}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TxnLock) GetName() string {
@@ -1538,7 +1626,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_internal_command_command_proto_msgTypes[10]
+	mi := &file_internal_command_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1638,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[10]
+	mi := &file_internal_command_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1651,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{10}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Abandon) GetKey() string {
@@ -1590,7 +1678,7 @@ type Poll struct {
 
 func (x *Poll) Reset() {
 	*x = Poll{}
-	mi := &file_internal_command_command_proto_msgTypes[11]
+	mi := &file_internal_command_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1690,7 @@ func (x *Poll) String() string {
 func (*Poll) ProtoMessage() {}
 
 func (x *Poll) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[11]
+	mi := &file_internal_command_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1703,7 @@ func (x *Poll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poll.ProtoReflect.Descriptor instead.
 func (*Poll) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{11}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Poll) GetKeys() []string {
@@ -1637,7 +1725,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_internal_command_command_proto_msgTypes[12]
+	mi := &file_internal_command_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1737,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[12]
+	mi := &file_internal_command_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1750,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{12}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OpenSession) GetId() string {
@@ -1705,7 +1793,7 @@ type RenewSession struct {
 
 func (x *RenewSession) Reset() {
 	*x = RenewSession{}
-	mi := &file_internal_command_command_proto_msgTypes[13]
+	mi := &file_internal_command_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1805,7 @@ func (x *RenewSession) String() string {
 func (*RenewSession) ProtoMessage() {}
 
 func (x *RenewSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[13]
+	mi := &file_internal_command_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1818,7 @@ func (x *RenewSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewSession.ProtoReflect.Descriptor instead.
 func (*RenewSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{13}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RenewSession) GetId() string {
@@ -1763,7 +1851,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_internal_command_command_proto_msgTypes[14]
+	mi := &file_internal_command_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1863,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[14]
+	mi := &file_internal_command_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1876,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{14}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EndSession) GetId() string {
@@ -1811,7 +1899,7 @@ type EndSessions struct {
 
 func (x *EndSessions) Reset() {
 	*x = EndSessions{}
-	mi := &file_internal_command_command_proto_msgTypes[15]
+	mi := &file_internal_command_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +1911,7 @@ func (x *EndSessions) String() string {
 func (*EndSessions) ProtoMessage() {}
 
 func (x *EndSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[15]
+	mi := &file_internal_command_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +1924,7 @@ func (x *EndSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessions.ProtoReflect.Descriptor instead.
 func (*EndSessions) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{15}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EndSessions) GetAccessToken() string {
@@ -1897,7 +1985,7 @@ type ClaimTask struct {
 
 func (x *ClaimTask) Reset() {
 	*x = ClaimTask{}
-	mi := &file_internal_command_command_proto_msgTypes[16]
+	mi := &file_internal_command_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +1997,7 @@ func (x *ClaimTask) String() string {
 func (*ClaimTask) ProtoMessage() {}
 
 func (x *ClaimTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[16]
+	mi := &file_internal_command_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2010,7 @@ func (x *ClaimTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTask.ProtoReflect.Descriptor instead.
 func (*ClaimTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{16}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ClaimTask) GetName() string {
@@ -2076,7 +2164,7 @@ type TaskSchedule struct {
 
 func (x *TaskSchedule) Reset() {
 	*x = TaskSchedule{}
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2176,7 @@ func (x *TaskSchedule) String() string {
 func (*TaskSchedule) ProtoMessage() {}
 
 func (x *TaskSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2189,7 @@ func (x *TaskSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSchedule.ProtoReflect.Descriptor instead.
 func (*TaskSchedule) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TaskSchedule) GetEvery() int64 {
@@ -2155,7 +2243,7 @@ type FinishTask struct {
 
 func (x *FinishTask) Reset() {
 	*x = FinishTask{}
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2255,7 @@ func (x *FinishTask) String() string {
 func (*FinishTask) ProtoMessage() {}
 
 func (x *FinishTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2268,7 @@ func (x *FinishTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTask.ProtoReflect.Descriptor instead.
 func (*FinishTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FinishTask) GetName() string {
@@ -2244,7 +2332,7 @@ type RenewTask struct {
 
 func (x *RenewTask) Reset() {
 	*x = RenewTask{}
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2344,7 @@ func (x *RenewTask) String() string {
 func (*RenewTask) ProtoMessage() {}
 
 func (x *RenewTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2357,7 @@ func (x *RenewTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewTask.ProtoReflect.Descriptor instead.
 func (*RenewTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RenewTask) GetName() string {
@@ -2333,7 +2421,7 @@ type ForgetTask struct {
 
 func (x *ForgetTask) Reset() {
 	*x = ForgetTask{}
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2345,7 +2433,7 @@ func (x *ForgetTask) String() string {
 func (*ForgetTask) ProtoMessage() {}
 
 func (x *ForgetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2358,7 +2446,7 @@ func (x *ForgetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetTask.ProtoReflect.Descriptor instead.
 func (*ForgetTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForgetTask) GetName() string {
@@ -2390,7 +2478,7 @@ type SettleTask struct {
 
 func (x *SettleTask) Reset() {
 	*x = SettleTask{}
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2490,7 @@ func (x *SettleTask) String() string {
 func (*SettleTask) ProtoMessage() {}
 
 func (x *SettleTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2503,7 @@ func (x *SettleTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleTask.ProtoReflect.Descriptor instead.
 func (*SettleTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SettleTask) GetName() string {
@@ -2461,7 +2549,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2561,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2574,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Ask) GetName() string {
@@ -2533,7 +2621,7 @@ type Break struct {
 
 func (x *Break) Reset() {
 	*x = Break{}
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2633,7 @@ func (x *Break) String() string {
 func (*Break) ProtoMessage() {}
 
 func (x *Break) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2646,7 @@ func (x *Break) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Break.ProtoReflect.Descriptor instead.
 func (*Break) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Break) GetName() string {
@@ -2626,7 +2714,7 @@ type AccessToken struct {
 
 func (x *AccessToken) Reset() {
 	*x = AccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2726,7 @@ func (x *AccessToken) String() string {
 func (*AccessToken) ProtoMessage() {}
 
 func (x *AccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2739,7 @@ func (x *AccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessToken.ProtoReflect.Descriptor instead.
 func (*AccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AccessToken) GetName() string {
@@ -2791,7 +2879,7 @@ type Claimed struct {
 
 func (x *Claimed) Reset() {
 	*x = Claimed{}
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2803,7 +2891,7 @@ func (x *Claimed) String() string {
 func (*Claimed) ProtoMessage() {}
 
 func (x *Claimed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2816,7 +2904,7 @@ func (x *Claimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claimed.ProtoReflect.Descriptor instead.
 func (*Claimed) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Claimed) GetName() string {
@@ -2846,7 +2934,7 @@ type PutAccessToken struct {
 
 func (x *PutAccessToken) Reset() {
 	*x = PutAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +2946,7 @@ func (x *PutAccessToken) String() string {
 func (*PutAccessToken) ProtoMessage() {}
 
 func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +2959,7 @@ func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutAccessToken.ProtoReflect.Descriptor instead.
 func (*PutAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PutAccessToken) GetAccessToken() *AccessToken {
@@ -2898,7 +2986,7 @@ type RemoveAccessToken struct {
 
 func (x *RemoveAccessToken) Reset() {
 	*x = RemoveAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +2998,7 @@ func (x *RemoveAccessToken) String() string {
 func (*RemoveAccessToken) ProtoMessage() {}
 
 func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +3011,7 @@ func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessToken.ProtoReflect.Descriptor instead.
 func (*RemoveAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveAccessToken) GetName() string {
@@ -2957,7 +3045,7 @@ type PutLimit struct {
 
 func (x *PutLimit) Reset() {
 	*x = PutLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2969,7 +3057,7 @@ func (x *PutLimit) String() string {
 func (*PutLimit) ProtoMessage() {}
 
 func (x *PutLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,7 +3070,7 @@ func (x *PutLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimit.ProtoReflect.Descriptor instead.
 func (*PutLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PutLimit) GetName() string {
@@ -3036,7 +3124,7 @@ type RemoveLimit struct {
 
 func (x *RemoveLimit) Reset() {
 	*x = RemoveLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3048,7 +3136,7 @@ func (x *RemoveLimit) String() string {
 func (*RemoveLimit) ProtoMessage() {}
 
 func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3061,7 +3149,7 @@ func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLimit.ProtoReflect.Descriptor instead.
 func (*RemoveLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RemoveLimit) GetName() string {
@@ -3087,7 +3175,7 @@ type ResetLock struct {
 
 func (x *ResetLock) Reset() {
 	*x = ResetLock{}
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3187,7 @@ func (x *ResetLock) String() string {
 func (*ResetLock) ProtoMessage() {}
 
 func (x *ResetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3200,7 @@ func (x *ResetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetLock.ProtoReflect.Descriptor instead.
 func (*ResetLock) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ResetLock) GetName() string {
@@ -3158,7 +3246,7 @@ type HandOver struct {
 
 func (x *HandOver) Reset() {
 	*x = HandOver{}
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3258,7 @@ func (x *HandOver) String() string {
 func (*HandOver) ProtoMessage() {}
 
 func (x *HandOver) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3271,7 @@ func (x *HandOver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOver.ProtoReflect.Descriptor instead.
 func (*HandOver) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HandOver) GetName() string {
@@ -3234,7 +3322,7 @@ type Calendar struct {
 
 func (x *Calendar) Reset() {
 	*x = Calendar{}
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3334,7 @@ func (x *Calendar) String() string {
 func (*Calendar) ProtoMessage() {}
 
 func (x *Calendar) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3347,7 @@ func (x *Calendar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calendar.ProtoReflect.Descriptor instead.
 func (*Calendar) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Calendar) GetAt() int64 {
@@ -3286,7 +3374,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3386,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3399,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -3332,7 +3420,7 @@ type Raise struct {
 
 func (x *Raise) Reset() {
 	*x = Raise{}
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3344,7 +3432,7 @@ func (x *Raise) String() string {
 func (*Raise) ProtoMessage() {}
 
 func (x *Raise) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3357,7 +3445,7 @@ func (x *Raise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Raise.ProtoReflect.Descriptor instead.
 func (*Raise) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Raise) GetVersion() uint32 {
@@ -3406,7 +3494,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3506,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3519,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Settings) GetMaxTtl() int64 {
@@ -3615,6 +3703,7 @@ type Record struct {
 	//	*Record_History
 	//	*Record_Broken
 	//	*Record_Receipt
+	//	*Record_Marker
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3622,7 +3711,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3634,7 +3723,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3647,7 +3736,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -3738,6 +3827,15 @@ func (x *Record) GetReceipt() *ReceiptRecord {
 	return nil
 }
 
+func (x *Record) GetMarker() *MarkerRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Marker); ok {
+			return x.Marker
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -3778,6 +3876,10 @@ type Record_Receipt struct {
 	Receipt *ReceiptRecord `protobuf:"bytes,20,opt,name=receipt,proto3,oneof"`
 }
 
+type Record_Marker struct {
+	Marker *MarkerRecord `protobuf:"bytes,30,opt,name=marker,proto3,oneof"`
+}
+
 func (*Record_Header) isRecord_Kind() {}
 
 func (*Record_Session) isRecord_Kind() {}
@@ -3795,6 +3897,8 @@ func (*Record_History) isRecord_Kind() {}
 func (*Record_Broken) isRecord_Kind() {}
 
 func (*Record_Receipt) isRecord_Kind() {}
+
+func (*Record_Marker) isRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3820,7 +3924,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3832,7 +3936,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3845,7 +3949,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -3939,7 +4043,7 @@ type Ticket struct {
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4055,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4068,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Ticket) GetId() uint64 {
@@ -4005,7 +4109,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4121,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4134,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Stamp) GetName() string {
@@ -4047,6 +4151,66 @@ func (x *Stamp) GetStamp() uint64 {
 	return 0
 }
 
+type MarkerRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	Deadline      int64                  `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkerRecord) Reset() {
+	*x = MarkerRecord{}
+	mi := &file_internal_command_command_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkerRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkerRecord) ProtoMessage() {}
+
+func (x *MarkerRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkerRecord.ProtoReflect.Descriptor instead.
+func (*MarkerRecord) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *MarkerRecord) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *MarkerRecord) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *MarkerRecord) GetDeadline() int64 {
+	if x != nil {
+		return x.Deadline
+	}
+	return 0
+}
+
 // CalendarAnchor records that the wall clock showed `wall` at cluster time `now`. The offset
 // applies until the next anchor.
 type CalendarAnchor struct {
@@ -4059,7 +4223,7 @@ type CalendarAnchor struct {
 
 func (x *CalendarAnchor) Reset() {
 	*x = CalendarAnchor{}
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4235,7 @@ func (x *CalendarAnchor) String() string {
 func (*CalendarAnchor) ProtoMessage() {}
 
 func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4248,7 @@ func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarAnchor.ProtoReflect.Descriptor instead.
 func (*CalendarAnchor) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CalendarAnchor) GetNow() int64 {
@@ -4119,7 +4283,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4295,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4308,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SessionRecord) GetId() string {
@@ -4226,7 +4390,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4238,7 +4402,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4251,7 +4415,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Reply) GetRequest() uint64 {
@@ -4312,7 +4476,7 @@ type LockRecord struct {
 
 func (x *LockRecord) Reset() {
 	*x = LockRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4488,7 @@ func (x *LockRecord) String() string {
 func (*LockRecord) ProtoMessage() {}
 
 func (x *LockRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4501,7 @@ func (x *LockRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRecord.ProtoReflect.Descriptor instead.
 func (*LockRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LockRecord) GetName() string {
@@ -4439,7 +4603,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4615,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4464,7 +4628,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Rate) GetPer() int64 {
@@ -4507,7 +4671,7 @@ type AskRecord struct {
 
 func (x *AskRecord) Reset() {
 	*x = AskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4683,7 @@ func (x *AskRecord) String() string {
 func (*AskRecord) ProtoMessage() {}
 
 func (x *AskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4696,7 @@ func (x *AskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRecord.ProtoReflect.Descriptor instead.
 func (*AskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AskRecord) GetOwner() string {
@@ -4612,7 +4776,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4624,7 +4788,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4637,7 +4801,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Claim) GetKey() string {
@@ -4826,7 +4990,7 @@ type Rank struct {
 
 func (x *Rank) Reset() {
 	*x = Rank{}
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4838,7 +5002,7 @@ func (x *Rank) String() string {
 func (*Rank) ProtoMessage() {}
 
 func (x *Rank) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4851,7 +5015,7 @@ func (x *Rank) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rank.ProtoReflect.Descriptor instead.
 func (*Rank) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Rank) GetTime() int64 {
@@ -4879,7 +5043,7 @@ type FirstGrant struct {
 
 func (x *FirstGrant) Reset() {
 	*x = FirstGrant{}
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4891,7 +5055,7 @@ func (x *FirstGrant) String() string {
 func (*FirstGrant) ProtoMessage() {}
 
 func (x *FirstGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4904,7 +5068,7 @@ func (x *FirstGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstGrant.ProtoReflect.Descriptor instead.
 func (*FirstGrant) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FirstGrant) GetSince() int64 {
@@ -4939,7 +5103,7 @@ type TaskTerms struct {
 
 func (x *TaskTerms) Reset() {
 	*x = TaskTerms{}
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4951,7 +5115,7 @@ func (x *TaskTerms) String() string {
 func (*TaskTerms) ProtoMessage() {}
 
 func (x *TaskTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4964,7 +5128,7 @@ func (x *TaskTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskTerms.ProtoReflect.Descriptor instead.
 func (*TaskTerms) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TaskTerms) GetKeep() int64 {
@@ -5068,7 +5232,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5080,7 +5244,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5093,7 +5257,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TaskRecord) GetName() string {
@@ -5310,7 +5474,7 @@ type TaskSeries struct {
 
 func (x *TaskSeries) Reset() {
 	*x = TaskSeries{}
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5322,7 +5486,7 @@ func (x *TaskSeries) String() string {
 func (*TaskSeries) ProtoMessage() {}
 
 func (x *TaskSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5335,7 +5499,7 @@ func (x *TaskSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSeries.ProtoReflect.Descriptor instead.
 func (*TaskSeries) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TaskSeries) GetSchedules() []*KnownSchedule {
@@ -5385,7 +5549,7 @@ type KnownSchedule struct {
 
 func (x *KnownSchedule) Reset() {
 	*x = KnownSchedule{}
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5397,7 +5561,7 @@ func (x *KnownSchedule) String() string {
 func (*KnownSchedule) ProtoMessage() {}
 
 func (x *KnownSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5410,7 +5574,7 @@ func (x *KnownSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownSchedule.ProtoReflect.Descriptor instead.
 func (*KnownSchedule) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *KnownSchedule) GetSchedule() *TaskSchedule {
@@ -5481,7 +5645,7 @@ type PastRun struct {
 
 func (x *PastRun) Reset() {
 	*x = PastRun{}
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5493,7 +5657,7 @@ func (x *PastRun) String() string {
 func (*PastRun) ProtoMessage() {}
 
 func (x *PastRun) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5506,7 +5670,7 @@ func (x *PastRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRun.ProtoReflect.Descriptor instead.
 func (*PastRun) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PastRun) GetOutcome() uint32 {
@@ -5589,7 +5753,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5765,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5778,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HistoryRecord) GetHolds() []*PastHold {
@@ -5649,7 +5813,7 @@ type PastHold struct {
 
 func (x *PastHold) Reset() {
 	*x = PastHold{}
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5661,7 +5825,7 @@ func (x *PastHold) String() string {
 func (*PastHold) ProtoMessage() {}
 
 func (x *PastHold) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5674,7 +5838,7 @@ func (x *PastHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastHold.ProtoReflect.Descriptor instead.
 func (*PastHold) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PastHold) GetName() string {
@@ -5788,7 +5952,7 @@ type BrokenRecord struct {
 
 func (x *BrokenRecord) Reset() {
 	*x = BrokenRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5800,7 +5964,7 @@ func (x *BrokenRecord) String() string {
 func (*BrokenRecord) ProtoMessage() {}
 
 func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5813,7 +5977,7 @@ func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenRecord.ProtoReflect.Descriptor instead.
 func (*BrokenRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *BrokenRecord) GetKey() string {
@@ -5861,7 +6025,7 @@ type ReceiptRecord struct {
 
 func (x *ReceiptRecord) Reset() {
 	*x = ReceiptRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[57]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5873,7 +6037,7 @@ func (x *ReceiptRecord) String() string {
 func (*ReceiptRecord) ProtoMessage() {}
 
 func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[57]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5886,7 +6050,7 @@ func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRecord.ProtoReflect.Descriptor instead.
 func (*ReceiptRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{57}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReceiptRecord) GetKey() string {
@@ -5940,7 +6104,7 @@ type SpentRecord struct {
 
 func (x *SpentRecord) Reset() {
 	*x = SpentRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[58]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5952,7 +6116,7 @@ func (x *SpentRecord) String() string {
 func (*SpentRecord) ProtoMessage() {}
 
 func (x *SpentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[58]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5965,7 +6129,7 @@ func (x *SpentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpentRecord.ProtoReflect.Descriptor instead.
 func (*SpentRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{58}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SpentRecord) GetKeys() []*Spent {
@@ -5987,7 +6151,7 @@ type Spent struct {
 
 func (x *Spent) Reset() {
 	*x = Spent{}
-	mi := &file_internal_command_command_proto_msgTypes[59]
+	mi := &file_internal_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5999,7 +6163,7 @@ func (x *Spent) String() string {
 func (*Spent) ProtoMessage() {}
 
 func (x *Spent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[59]
+	mi := &file_internal_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6012,7 +6176,7 @@ func (x *Spent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spent.ProtoReflect.Descriptor instead.
 func (*Spent) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{59}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Spent) GetKey() string {
@@ -6047,13 +6211,14 @@ type SnapshotTrailer struct {
 	History       uint64 `protobuf:"varint,6,opt,name=history,proto3" json:"history,omitempty"`
 	Broken        uint64 `protobuf:"varint,7,opt,name=broken,proto3" json:"broken,omitempty"`
 	Receipts      uint64 `protobuf:"varint,20,opt,name=receipts,proto3" json:"receipts,omitempty"`
+	Markers       uint64 `protobuf:"varint,30,opt,name=markers,proto3" json:"markers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_internal_command_command_proto_msgTypes[60]
+	mi := &file_internal_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6065,7 +6230,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[60]
+	mi := &file_internal_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6078,7 +6243,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{60}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SnapshotTrailer) GetSessions() uint64 {
@@ -6133,6 +6298,13 @@ func (x *SnapshotTrailer) GetBroken() uint64 {
 func (x *SnapshotTrailer) GetReceipts() uint64 {
 	if x != nil {
 		return x.Receipts
+	}
+	return 0
+}
+
+func (x *SnapshotTrailer) GetMarkers() uint64 {
+	if x != nil {
+		return x.Markers
 	}
 	return 0
 }
@@ -6262,7 +6434,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05_used\"/\n" +
 	"\x05Usage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04used\x18\x02 \x01(\rR\x04used\"\x98\x01\n" +
+	"\x04used\x18\x02 \x01(\rR\x04used\"\xba\x01\n" +
 	"\x05Renew\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -6270,18 +6442,25 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\asession\x18\x04 \x01(\tR\asession\x12\x18\n" +
 	"\arequest\x18\x05 \x01(\x04R\arequest\x12#\n" +
 	"\n" +
-	"request_id\x18\x06 \x01(\x06B\x04\x88\xb5\x18\x03R\trequestId\"\xa2\x01\n" +
+	"request_id\x18\x06 \x01(\x06B\x04\x88\xb5\x18\x03R\trequestId\x12 \n" +
+	"\bmetadata\x18\a \x01(\tB\x04\x88\xb5\x18\aR\bmetadata\"\xa2\x01\n" +
 	"\vConditional\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bmetadata\x18\x02 \x01(\tR\bmetadata\x12\x1a\n" +
 	"\bidentity\x18\x03 \x01(\tR\bidentity\x12\x10\n" +
 	"\x03ttl\x18\x04 \x01(\x03R\x03ttl\x125\n" +
-	"\aif_free\x18\x05 \x01(\v2\x1c.doubledutch.command.AcquireR\x06ifFree\"\x89\x01\n" +
+	"\aif_free\x18\x05 \x01(\v2\x1c.doubledutch.command.AcquireR\x06ifFree\"\xc9\x01\n" +
 	"\x03Txn\x122\n" +
 	"\x05locks\x18\x01 \x03(\v2\x1c.doubledutch.command.TxnLockR\x05locks\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x1c\n" +
 	"\x06ticket\x18\x03 \x01(\x06B\x04\x88\xb5\x18\x06R\x06ticket\x12\x1a\n" +
-	"\x05watch\x18\x04 \x03(\tB\x04\x88\xb5\x18\x06R\x05watch\"\xdd\x03\n" +
+	"\x05watch\x18\x04 \x03(\tB\x04\x88\xb5\x18\x06R\x05watch\x12>\n" +
+	"\amarkers\x18\x05 \x03(\v2\x1e.doubledutch.command.TxnMarkerB\x04\x88\xb5\x18\aR\amarkers\"_\n" +
+	"\tTxnMarker\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1a\n" +
+	"\bdeadline\x18\x02 \x01(\x03R\bdeadline\x12\x10\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\x12\x14\n" +
+	"\x05value\x18\x04 \x01(\fR\x05value\"\xdd\x03\n" +
 	"\aTxnLock\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x18\n" +
@@ -6481,7 +6660,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\vmax_history\x18\x16 \x01(\rB\x04\x88\xb5\x18\x02R\n" +
 	"maxHistory\x125\n" +
 	"\x14max_history_per_lock\x18\x17 \x01(\rB\x04\x88\xb5\x18\x02R\x11maxHistoryPerLock\x121\n" +
-	"\x11history_retention\x18\x18 \x01(\x03B\x04\x88\xb5\x18\x02R\x10historyRetention\"\xce\x04\n" +
+	"\x11history_retention\x18\x18 \x01(\x03B\x04\x88\xb5\x18\x02R\x10historyRetention\"\x91\x05\n" +
 	"\x06Record\x12=\n" +
 	"\x06header\x18\x01 \x01(\v2#.doubledutch.command.SnapshotHeaderH\x00R\x06header\x12>\n" +
 	"\asession\x18\x02 \x01(\v2\".doubledutch.command.SessionRecordH\x00R\asession\x125\n" +
@@ -6491,7 +6670,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04task\x18\x06 \x01(\v2\x1f.doubledutch.command.TaskRecordB\x04\x88\xb5\x18\x02H\x00R\x04task\x12D\n" +
 	"\ahistory\x18\a \x01(\v2\".doubledutch.command.HistoryRecordB\x04\x88\xb5\x18\x02H\x00R\ahistory\x12A\n" +
 	"\x06broken\x18\b \x01(\v2!.doubledutch.command.BrokenRecordB\x04\x88\xb5\x18\x02H\x00R\x06broken\x12D\n" +
-	"\areceipt\x18\x14 \x01(\v2\".doubledutch.command.ReceiptRecordB\x04\x88\xb5\x18\x05H\x00R\areceiptB\x06\n" +
+	"\areceipt\x18\x14 \x01(\v2\".doubledutch.command.ReceiptRecordB\x04\x88\xb5\x18\x05H\x00R\areceipt\x12A\n" +
+	"\x06marker\x18\x1e \x01(\v2!.doubledutch.command.MarkerRecordB\x04\x88\xb5\x18\aH\x00R\x06markerB\x06\n" +
 	"\x04kind\"\x8c\x04\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x10\n" +
@@ -6514,7 +6694,11 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\aextends\x18\x04 \x03(\tR\aextends\"1\n" +
 	"\x05Stamp\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05stamp\x18\x02 \x01(\x04R\x05stamp\"6\n" +
+	"\x05stamp\x18\x02 \x01(\x04R\x05stamp\"P\n" +
+	"\fMarkerRecord\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\x1a\n" +
+	"\bdeadline\x18\x03 \x01(\x03R\bdeadline\"6\n" +
 	"\x0eCalendarAnchor\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x12\n" +
 	"\x04wall\x18\x02 \x01(\x03R\x04wall\"\xfd\x01\n" +
@@ -6708,7 +6892,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05Spent\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x18\n" +
-	"\x04mark\x18\x03 \x01(\rB\x04\x88\xb5\x18\x06R\x04mark\"\xed\x01\n" +
+	"\x04mark\x18\x03 \x01(\rB\x04\x88\xb5\x18\x06R\x04mark\"\x8d\x02\n" +
 	"\x0fSnapshotTrailer\x12\x1a\n" +
 	"\bsessions\x18\x01 \x01(\x04R\bsessions\x12\x14\n" +
 	"\x05locks\x18\x02 \x01(\x04R\x05locks\x12\x14\n" +
@@ -6717,7 +6901,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05tasks\x18\x05 \x01(\x04B\x04\x88\xb5\x18\x02R\x05tasks\x12\x1e\n" +
 	"\ahistory\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x02R\ahistory\x12\x1c\n" +
 	"\x06broken\x18\a \x01(\x04B\x04\x88\xb5\x18\x02R\x06broken\x12 \n" +
-	"\breceipts\x18\x14 \x01(\x04B\x04\x88\xb5\x18\x05R\breceipts*!\n" +
+	"\breceipts\x18\x14 \x01(\x04B\x04\x88\xb5\x18\x05R\breceipts\x12\x1e\n" +
+	"\amarkers\x18\x1e \x01(\x04B\x04\x88\xb5\x18\aR\amarkers*!\n" +
 	"\x04Mode\x12\r\n" +
 	"\tEXCLUSIVE\x10\x00\x12\n" +
 	"\n" +
@@ -6743,7 +6928,7 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_internal_command_command_proto_goTypes = []any{
 	(Mode)(0),                             // 0: doubledutch.command.Mode
 	(TaskVerdict)(0),                      // 1: doubledutch.command.TaskVerdict
@@ -6756,143 +6941,147 @@ var file_internal_command_command_proto_goTypes = []any{
 	(*Renew)(nil),                         // 8: doubledutch.command.Renew
 	(*Conditional)(nil),                   // 9: doubledutch.command.Conditional
 	(*Txn)(nil),                           // 10: doubledutch.command.Txn
-	(*TxnLock)(nil),                       // 11: doubledutch.command.TxnLock
-	(*Abandon)(nil),                       // 12: doubledutch.command.Abandon
-	(*Poll)(nil),                          // 13: doubledutch.command.Poll
-	(*OpenSession)(nil),                   // 14: doubledutch.command.OpenSession
-	(*RenewSession)(nil),                  // 15: doubledutch.command.RenewSession
-	(*EndSession)(nil),                    // 16: doubledutch.command.EndSession
-	(*EndSessions)(nil),                   // 17: doubledutch.command.EndSessions
-	(*ClaimTask)(nil),                     // 18: doubledutch.command.ClaimTask
-	(*TaskSchedule)(nil),                  // 19: doubledutch.command.TaskSchedule
-	(*FinishTask)(nil),                    // 20: doubledutch.command.FinishTask
-	(*RenewTask)(nil),                     // 21: doubledutch.command.RenewTask
-	(*ForgetTask)(nil),                    // 22: doubledutch.command.ForgetTask
-	(*SettleTask)(nil),                    // 23: doubledutch.command.SettleTask
-	(*Ask)(nil),                           // 24: doubledutch.command.Ask
-	(*Break)(nil),                         // 25: doubledutch.command.Break
-	(*AccessToken)(nil),                   // 26: doubledutch.command.AccessToken
-	(*Claimed)(nil),                       // 27: doubledutch.command.Claimed
-	(*PutAccessToken)(nil),                // 28: doubledutch.command.PutAccessToken
-	(*RemoveAccessToken)(nil),             // 29: doubledutch.command.RemoveAccessToken
-	(*PutLimit)(nil),                      // 30: doubledutch.command.PutLimit
-	(*RemoveLimit)(nil),                   // 31: doubledutch.command.RemoveLimit
-	(*ResetLock)(nil),                     // 32: doubledutch.command.ResetLock
-	(*HandOver)(nil),                      // 33: doubledutch.command.HandOver
-	(*Calendar)(nil),                      // 34: doubledutch.command.Calendar
-	(*Configure)(nil),                     // 35: doubledutch.command.Configure
-	(*Raise)(nil),                         // 36: doubledutch.command.Raise
-	(*Settings)(nil),                      // 37: doubledutch.command.Settings
-	(*Record)(nil),                        // 38: doubledutch.command.Record
-	(*SnapshotHeader)(nil),                // 39: doubledutch.command.SnapshotHeader
-	(*Ticket)(nil),                        // 40: doubledutch.command.Ticket
-	(*Stamp)(nil),                         // 41: doubledutch.command.Stamp
-	(*CalendarAnchor)(nil),                // 42: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),                 // 43: doubledutch.command.SessionRecord
-	(*Reply)(nil),                         // 44: doubledutch.command.Reply
-	(*LockRecord)(nil),                    // 45: doubledutch.command.LockRecord
-	(*Rate)(nil),                          // 46: doubledutch.command.Rate
-	(*AskRecord)(nil),                     // 47: doubledutch.command.AskRecord
-	(*Claim)(nil),                         // 48: doubledutch.command.Claim
-	(*Rank)(nil),                          // 49: doubledutch.command.Rank
-	(*FirstGrant)(nil),                    // 50: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),                     // 51: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),                    // 52: doubledutch.command.TaskRecord
-	(*TaskSeries)(nil),                    // 53: doubledutch.command.TaskSeries
-	(*KnownSchedule)(nil),                 // 54: doubledutch.command.KnownSchedule
-	(*PastRun)(nil),                       // 55: doubledutch.command.PastRun
-	(*HistoryRecord)(nil),                 // 56: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),                      // 57: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),                  // 58: doubledutch.command.BrokenRecord
-	(*ReceiptRecord)(nil),                 // 59: doubledutch.command.ReceiptRecord
-	(*SpentRecord)(nil),                   // 60: doubledutch.command.SpentRecord
-	(*Spent)(nil),                         // 61: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil),               // 62: doubledutch.command.SnapshotTrailer
-	(*descriptorpb.FieldOptions)(nil),     // 63: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 64: google.protobuf.EnumValueOptions
+	(*TxnMarker)(nil),                     // 11: doubledutch.command.TxnMarker
+	(*TxnLock)(nil),                       // 12: doubledutch.command.TxnLock
+	(*Abandon)(nil),                       // 13: doubledutch.command.Abandon
+	(*Poll)(nil),                          // 14: doubledutch.command.Poll
+	(*OpenSession)(nil),                   // 15: doubledutch.command.OpenSession
+	(*RenewSession)(nil),                  // 16: doubledutch.command.RenewSession
+	(*EndSession)(nil),                    // 17: doubledutch.command.EndSession
+	(*EndSessions)(nil),                   // 18: doubledutch.command.EndSessions
+	(*ClaimTask)(nil),                     // 19: doubledutch.command.ClaimTask
+	(*TaskSchedule)(nil),                  // 20: doubledutch.command.TaskSchedule
+	(*FinishTask)(nil),                    // 21: doubledutch.command.FinishTask
+	(*RenewTask)(nil),                     // 22: doubledutch.command.RenewTask
+	(*ForgetTask)(nil),                    // 23: doubledutch.command.ForgetTask
+	(*SettleTask)(nil),                    // 24: doubledutch.command.SettleTask
+	(*Ask)(nil),                           // 25: doubledutch.command.Ask
+	(*Break)(nil),                         // 26: doubledutch.command.Break
+	(*AccessToken)(nil),                   // 27: doubledutch.command.AccessToken
+	(*Claimed)(nil),                       // 28: doubledutch.command.Claimed
+	(*PutAccessToken)(nil),                // 29: doubledutch.command.PutAccessToken
+	(*RemoveAccessToken)(nil),             // 30: doubledutch.command.RemoveAccessToken
+	(*PutLimit)(nil),                      // 31: doubledutch.command.PutLimit
+	(*RemoveLimit)(nil),                   // 32: doubledutch.command.RemoveLimit
+	(*ResetLock)(nil),                     // 33: doubledutch.command.ResetLock
+	(*HandOver)(nil),                      // 34: doubledutch.command.HandOver
+	(*Calendar)(nil),                      // 35: doubledutch.command.Calendar
+	(*Configure)(nil),                     // 36: doubledutch.command.Configure
+	(*Raise)(nil),                         // 37: doubledutch.command.Raise
+	(*Settings)(nil),                      // 38: doubledutch.command.Settings
+	(*Record)(nil),                        // 39: doubledutch.command.Record
+	(*SnapshotHeader)(nil),                // 40: doubledutch.command.SnapshotHeader
+	(*Ticket)(nil),                        // 41: doubledutch.command.Ticket
+	(*Stamp)(nil),                         // 42: doubledutch.command.Stamp
+	(*MarkerRecord)(nil),                  // 43: doubledutch.command.MarkerRecord
+	(*CalendarAnchor)(nil),                // 44: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),                 // 45: doubledutch.command.SessionRecord
+	(*Reply)(nil),                         // 46: doubledutch.command.Reply
+	(*LockRecord)(nil),                    // 47: doubledutch.command.LockRecord
+	(*Rate)(nil),                          // 48: doubledutch.command.Rate
+	(*AskRecord)(nil),                     // 49: doubledutch.command.AskRecord
+	(*Claim)(nil),                         // 50: doubledutch.command.Claim
+	(*Rank)(nil),                          // 51: doubledutch.command.Rank
+	(*FirstGrant)(nil),                    // 52: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),                     // 53: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),                    // 54: doubledutch.command.TaskRecord
+	(*TaskSeries)(nil),                    // 55: doubledutch.command.TaskSeries
+	(*KnownSchedule)(nil),                 // 56: doubledutch.command.KnownSchedule
+	(*PastRun)(nil),                       // 57: doubledutch.command.PastRun
+	(*HistoryRecord)(nil),                 // 58: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),                      // 59: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),                  // 60: doubledutch.command.BrokenRecord
+	(*ReceiptRecord)(nil),                 // 61: doubledutch.command.ReceiptRecord
+	(*SpentRecord)(nil),                   // 62: doubledutch.command.SpentRecord
+	(*Spent)(nil),                         // 63: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),               // 64: doubledutch.command.SnapshotTrailer
+	(*descriptorpb.FieldOptions)(nil),     // 65: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 66: google.protobuf.EnumValueOptions
 }
 var file_internal_command_command_proto_depIdxs = []int32{
 	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
 	4,  // 1: doubledutch.command.Command.acquire:type_name -> doubledutch.command.Acquire
 	6,  // 2: doubledutch.command.Command.release:type_name -> doubledutch.command.Release
 	8,  // 3: doubledutch.command.Command.renew:type_name -> doubledutch.command.Renew
-	12, // 4: doubledutch.command.Command.abandon:type_name -> doubledutch.command.Abandon
-	13, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
-	14, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
-	15, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
-	16, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
-	35, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
-	36, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
-	18, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
-	20, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
-	21, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
-	22, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
-	23, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
-	24, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
-	25, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
-	33, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
-	34, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
-	28, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
-	29, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
-	30, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
-	31, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
+	13, // 4: doubledutch.command.Command.abandon:type_name -> doubledutch.command.Abandon
+	14, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
+	15, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
+	16, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
+	17, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
+	36, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
+	37, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
+	19, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
+	21, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
+	22, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
+	23, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
+	24, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
+	25, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
+	26, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
+	34, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
+	35, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
+	29, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
+	30, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
+	31, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
+	32, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
 	9,  // 24: doubledutch.command.Command.conditional:type_name -> doubledutch.command.Conditional
 	10, // 25: doubledutch.command.Command.txn:type_name -> doubledutch.command.Txn
-	32, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
-	17, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
+	33, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
+	18, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
 	0,  // 28: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
 	5,  // 29: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
 	0,  // 30: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
 	7,  // 31: doubledutch.command.Release.usage:type_name -> doubledutch.command.Usage
 	4,  // 32: doubledutch.command.Conditional.if_free:type_name -> doubledutch.command.Acquire
-	11, // 33: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
-	4,  // 34: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
-	19, // 35: doubledutch.command.ClaimTask.schedule:type_name -> doubledutch.command.TaskSchedule
-	1,  // 36: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
-	27, // 37: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
-	26, // 38: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
-	37, // 39: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
-	39, // 40: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
-	43, // 41: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
-	45, // 42: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
-	60, // 43: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
-	62, // 44: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
-	52, // 45: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
-	56, // 46: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
-	58, // 47: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
-	59, // 48: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
-	37, // 49: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
-	42, // 50: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
-	26, // 51: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
-	40, // 52: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
-	41, // 53: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
-	44, // 54: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
-	48, // 55: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
-	48, // 56: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
-	47, // 57: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
-	46, // 58: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
-	0,  // 59: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
-	50, // 60: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
-	51, // 61: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
-	49, // 62: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
-	48, // 63: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
-	48, // 64: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
-	53, // 65: doubledutch.command.TaskRecord.series:type_name -> doubledutch.command.TaskSeries
-	54, // 66: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
-	55, // 67: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
-	52, // 68: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
-	19, // 69: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
-	52, // 70: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
-	57, // 71: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
-	0,  // 72: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
-	61, // 73: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	63, // 74: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
-	64, // 75: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
-	76, // [76:76] is the sub-list for method output_type
-	76, // [76:76] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	74, // [74:76] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	12, // 33: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
+	11, // 34: doubledutch.command.Txn.markers:type_name -> doubledutch.command.TxnMarker
+	4,  // 35: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
+	20, // 36: doubledutch.command.ClaimTask.schedule:type_name -> doubledutch.command.TaskSchedule
+	1,  // 37: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
+	28, // 38: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
+	27, // 39: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
+	38, // 40: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
+	40, // 41: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
+	45, // 42: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
+	47, // 43: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
+	62, // 44: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
+	64, // 45: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
+	54, // 46: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
+	58, // 47: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
+	60, // 48: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
+	61, // 49: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
+	43, // 50: doubledutch.command.Record.marker:type_name -> doubledutch.command.MarkerRecord
+	38, // 51: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
+	44, // 52: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
+	27, // 53: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
+	41, // 54: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
+	42, // 55: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
+	46, // 56: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
+	50, // 57: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
+	50, // 58: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
+	49, // 59: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
+	48, // 60: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
+	0,  // 61: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
+	52, // 62: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
+	53, // 63: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
+	51, // 64: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
+	50, // 65: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
+	50, // 66: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
+	55, // 67: doubledutch.command.TaskRecord.series:type_name -> doubledutch.command.TaskSeries
+	56, // 68: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
+	57, // 69: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
+	54, // 70: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
+	20, // 71: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
+	54, // 72: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
+	59, // 73: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
+	0,  // 74: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
+	63, // 75: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
+	65, // 76: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	66, // 77: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	76, // [76:78] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_command_proto_init() }
@@ -6930,10 +7119,10 @@ func file_internal_command_command_proto_init() {
 		(*Command_EndSessions)(nil),
 	}
 	file_internal_command_command_proto_msgTypes[4].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[9].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[19].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[24].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[36].OneofWrappers = []any{
+	file_internal_command_command_proto_msgTypes[10].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[20].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[25].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[37].OneofWrappers = []any{
 		(*Record_Header)(nil),
 		(*Record_Session)(nil),
 		(*Record_Lock)(nil),
@@ -6943,6 +7132,7 @@ func file_internal_command_command_proto_init() {
 		(*Record_History)(nil),
 		(*Record_Broken)(nil),
 		(*Record_Receipt)(nil),
+		(*Record_Marker)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -6950,7 +7140,7 @@ func file_internal_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_command_proto_rawDesc), len(file_internal_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

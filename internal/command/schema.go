@@ -20,7 +20,8 @@ import (
 //	5  head starts, task revisions, subtree locks, paused limits, quotas for idle rate limits
 //	6  task schedules, run history and reserved claims, precedence for transactions, marked
 //	   elections, one rule for passing a waiting subtree lock, more quotas
-//	7  one gate for the start of every task attempt
+//	7  one gate for the start of every task attempt, markers of transactions, renewals that
+//	   replace metadata
 //
 // To extend the format:
 //

@@ -1,5 +1,7 @@
 package command
 
+import "slices"
+
 // FromConditional wraps c.
 func FromConditional(c *Conditional) *Command {
 	var cmd struct { // one allocation, because every Redis unlock is such a command
@@ -45,7 +47,12 @@ func (x *Txn) Idempotent() bool {
 		}
 		onlyRenews = onlyRenews && l.OnlyRenews() && l.Deadline == nil
 	}
-	return onlyRenews
+	return onlyRenews && !x.SetsMarker()
+}
+
+// SetsMarker reports whether x sets a marker.
+func (x *Txn) SetsMarker() bool {
+	return slices.ContainsFunc(x.GetMarkers(), func(m *TxnMarker) bool { return m.GetTtl() != 0 })
 }
 
 // Changes reports whether l does more than state a condition.

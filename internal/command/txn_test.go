@@ -18,4 +18,7 @@ func TestTxnIdempotent(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, got, tc.want)
 		}
 	}
+	if x := (&Txn{Locks: []*TxnLock{{Name: "a", Holders: 1, RenewTtl: 1}}, Markers: []*TxnMarker{{Ttl: 1}}}); x.Idempotent() {
+		t.Error("a renewal that sets a marker counts as idempotent, but its second copy would conflict")
+	}
 }

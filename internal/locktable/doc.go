@@ -51,6 +51,10 @@
 // that a grant was delivered and clears the ID. Abandon acts only if its request ID is the current
 // one and not 0. It removes the waiter or revokes the lease, without spending the key.
 //
+// From level 7, a Renew can replace the metadata of a private lease on a single lock (otherwise
+// Invalid), if the new text fits (otherwise TooMuchText). Because the renewal also clears the request
+// ID, that metadata never appears on a lease that can still be revoked.
+//
 // Calls in a shared session may carry sequence numbers. The session stores the outcomes of the last
 // Settings.MaxRepliesPerSession, and a retry returns the stored outcome without a second effect. An
 // accepted Acquire returns the current state of its key instead: KeySpent once it is spent, and a
@@ -222,7 +226,8 @@
 // Conditional releases or renews a lease that it identifies by metadata instead of by key, and Txn
 // changes several locks atomically if they are still as its proposer read them. The Redis frontend
 // uses both. Their rules are in conditional.go and txn.go. From level 6, a Txn that has conflicted
-// can take precedence over later ones, and can watch locks (package optimistic).
+// can take precedence over later ones, and can watch locks (package optimistic). From level 7,
+// it can set markers, by which a client recognises its retry (markers.go).
 //
 // # History and expected waits
 //

@@ -162,6 +162,8 @@ func seal(body []byte) []byte {
 			tr.Broken++
 		case r.GetReceipt() != nil:
 			tr.Receipts++
+		case r.GetMarker() != nil:
+			tr.Markers++
 		}
 	}
 	sum := sha256.Sum256(body)

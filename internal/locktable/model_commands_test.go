@@ -383,6 +383,23 @@ func (m *model) renew(r *command.Renew) Outcome {
 	return m.renewClaim(c, r.GetTtl())
 }
 
+// replaceMetadata is the first step of a renewal. It returns the rejection, if there is one.
+func (m *model) replaceMetadata(r *command.Renew) *Outcome {
+	meta, c := r.GetMetadata(), m.claimOn(r.GetKey(), r.GetName())
+	switch {
+	case !m.okText("", meta):
+		return &mInvalid
+	case meta == "" || c == nil || !c.held:
+	case r.GetSession() != "" || c.session != "" || c.group != nil || m.onTask(c):
+		return &mInvalid
+	case len(meta) > len(c.meta) && m.textWith("")+uint64(len(meta)-len(c.meta)) > m.settings.GetMaxTextBytes():
+		return &Outcome{Code: TooMuchText}
+	default:
+		c.meta = meta
+	}
+	return nil
+}
+
 func (m *model) renewClaim(c *mClaim, ttl int64) Outcome {
 	m.setRequestID(c, 0) // the client knows about the lease
 	var o Outcome
@@ -505,6 +522,7 @@ func (m *model) configure(c *command.Configure) Outcome {
 		return mInvalid
 	}
 	m.settings = s
+	m.pruneMarkers()
 	m.pruneReceipts()
 	m.forgetSpent()
 	m.pruneHistory()

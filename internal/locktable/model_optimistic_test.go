@@ -2,17 +2,24 @@ package locktable
 
 import (
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// mOptimistic models the tickets and stamps of transactions, without their limits.
+// mOptimistic models the tickets and stamps of transactions, without their limits, and their markers.
 type mOptimistic struct {
 	tickets   []*mTicket
 	stamps    map[string]uint64
 	lastStamp uint64
+	markers   []mMarker // oldest first
+}
+
+type mMarker struct {
+	id, value string
+	until     Time
 }
 
 type mTicket struct {
@@ -92,6 +99,35 @@ func (m *model) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []
 		matched = append(matched, l.GetName())
 	}
 	return resolved, matched
+}
+
+// marker returns the newest marker with an ID, unless it has expired.
+func (m *model) marker(id []byte) (found mMarker) {
+	for _, x := range m.markers {
+		if x.id == string(id) {
+			found = x
+		}
+	}
+	if found.until <= m.now {
+		return mMarker{}
+	}
+	return found
+}
+
+func (m *model) okMarkers(x *command.Txn) bool {
+	changesLock := false
+	for _, l := range x.GetLocks() {
+		changesLock = changesLock || l.GetAcquire() != nil || l.GetRenewTtl() > 0 || l.GetRelease() > 0 || l.GetTouch()
+	}
+	return !slices.ContainsFunc(x.GetMarkers(), func(k *command.TxnMarker) bool {
+		return len(k.GetId()) != 16 || len(k.GetValue()) > 64 || k.GetTtl() < 0 || k.GetTtl() > int64(10*time.Minute) || k.GetTtl() > 0 && !changesLock
+	})
+}
+
+func (m *model) pruneMarkers() {
+	for len(m.markers) > int(m.settings.GetMaxSpent()) || len(m.markers) > 0 && m.markers[0].until <= m.now {
+		m.markers = m.markers[1:]
+	}
 }
 
 func (m *model) watch(name string) {

@@ -114,6 +114,7 @@ func (m *model) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	m.now = max(m.now, now)
 	m.events, m.graphs = nil, nil
 	m.expireTickets()
+	m.pruneMarkers()
 	m.pruneReceipts()
 	m.pruneHistory()
 	for _, c := range cmds {
@@ -149,6 +150,9 @@ func (m *model) run(c *command.Command) Outcome {
 		r := op.Renew
 		if !m.okTTL(r.GetTtl(), true) {
 			return mInvalid
+		}
+		if o := m.replaceMetadata(r); o != nil {
+			return *o
 		}
 		return m.numbered(r.GetSession(), r.GetRequest(), "renew", r.GetKey(), func() Outcome { return m.renew(r) })
 	case *command.Command_RenewSession:

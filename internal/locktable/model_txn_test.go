@@ -93,7 +93,7 @@ func (m *model) okTxn(x *command.Txn) bool {
 			seen[session] = true
 		}
 	}
-	return !slices.ContainsFunc(x.GetWatch(), func(name string) bool { return !m.okName(name) })
+	return m.okMarkers(x) && !slices.ContainsFunc(x.GetWatch(), func(name string) bool { return !m.okName(name) })
 }
 
 func (m *model) attemptTxn(x *command.Txn) Outcome {
@@ -131,6 +131,11 @@ func (m *model) attemptTxn(x *command.Txn) Outcome {
 	}
 	for _, l := range x.GetLocks() {
 		if !m.version(l.GetName()).Satisfies(l) {
+			return Outcome{Code: Conflict}
+		}
+	}
+	for _, k := range x.GetMarkers() {
+		if m.marker(k.GetId()).until != Time(k.GetDeadline()) {
 			return Outcome{Code: Conflict}
 		}
 	}
@@ -259,6 +264,12 @@ func (m *model) applyTxn(x *command.Txn) Outcome {
 	}
 	for _, name := range x.GetWatch() {
 		m.watch(name)
+	}
+	for _, k := range x.GetMarkers() {
+		if k.GetTtl() > 0 {
+			m.markers = append(m.markers, mMarker{string(k.GetId()), string(k.GetValue()), m.now + Time(k.GetTtl())})
+			m.pruneMarkers()
+		}
 	}
 	return o
 }

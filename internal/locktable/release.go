@@ -1,6 +1,8 @@
 package locktable
 
 import (
+	"errors"
+	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -82,6 +84,11 @@ func (t *Table) renew(r *command.Renew) Outcome {
 		return invalid(err)
 	}
 	c := t.claimOf(r.GetName(), r.GetKey())
+	if r.GetMetadata() != "" {
+		if o := t.replaceMetadata(c, r); o != nil {
+			return *o
+		}
+	}
 	q := request{number: r.GetRequest(), op: opRenew, key: r.GetKey()}
 	return t.inSession(r.GetSession(), q, c, func() Outcome {
 		if c == nil {
@@ -97,6 +104,32 @@ func (t *Table) renew(r *command.Renew) Outcome {
 		}
 		return o
 	})
+}
+
+// RenewMetadataLevel is the cluster version from which a Renew can replace the metadata of a lease.
+const RenewMetadataLevel = 7
+
+// replaceMetadata gives c the metadata of r, or returns why it cannot. If c is nil or waits, it does
+// nothing, because the renewal fails.
+func (t *Table) replaceMetadata(c *grant.Claim, r *command.Renew) *Outcome {
+	if err := checkOwner(t.settings, "", r.GetMetadata()); err != nil {
+		return new(invalid(err))
+	}
+	if c == nil || c.Waiting() {
+		return nil
+	}
+	if r.GetSession() != "" || c.Session() != nil || c.SetSize() > 0 || c.Lock().Manual() {
+		return new(invalid(errors.New("a renewal can replace the metadata only of a lease on a single lock, without a session")))
+	}
+	if growth := len(r.GetMetadata()) - len(c.Metadata()); growth > 0 {
+		if o := t.checkTextSpace(growth); o != nil {
+			return o
+		}
+	}
+	t.untrack(c)
+	t.grants.SetMetadata(c, strings.Clone(r.GetMetadata()))
+	t.track(c)
+	return nil
 }
 
 // renewHold renews the session that owns c, which also confirms that the grant was delivered.

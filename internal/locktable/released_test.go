@@ -236,7 +236,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 		g.trees = len(entries)/500%3 == 2
 		cmds := g.entry()
 		if len(entries)%16 == 0 {
-			cmds = []*command.Command{g.txn(), g.conditional()}
+			cmds = []*command.Command{g.txn(), g.conditional(), g.renewalWithMetadata()}
 		}
 		put(g.now(), writable(cmds))
 	}

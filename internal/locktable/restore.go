@@ -121,6 +121,8 @@ func (r *restorer) restoreRecord(rec *command.Record) error {
 		return r.inPart(partBroken, "", func() error { return r.restoreBroken(kind.Broken) })
 	case *command.Record_Receipt:
 		return r.inPart(partReceipts, kind.Receipt.GetKey()+kind.Receipt.GetName(), func() error { return r.restoreReceipt(kind.Receipt) })
+	case *command.Record_Marker:
+		return r.inPart(partMarkers, "", func() error { return r.restoreMarker(kind.Marker) })
 	case *command.Record_Trailer:
 		return r.inPart(partTrailer, "", func() error { return r.restoreTrailer(kind.Trailer) })
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/history"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/optimistic"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/spent"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
@@ -50,6 +51,7 @@ type Snapshot struct {
 	tasks    *ordered.Map[string, *task.Task]
 	past     history.Snapshot
 	receipts *ordered.Map[string, *receipt]
+	markers  []optimistic.Marker // those that have not been collected yet
 
 	taskImages    map[*grant.Lock]*command.TaskRecord
 	lockImages    map[*grant.Lock]*lockImage
@@ -80,6 +82,7 @@ const (
 	partHistory
 	partBroken
 	partReceipts
+	partMarkers
 	partTrailer
 	partEnd
 )
@@ -108,6 +111,7 @@ func (t *Table) newSnapshot() *Snapshot {
 		spent:         t.spent.Snapshot(),
 		past:          t.past.Snapshot(),
 		receipts:      t.receipts.byID.Copy(),
+		markers:       t.markers.All(),
 		lockImages:    make(map[*grant.Lock]*lockImage),
 		sessionImages: make(map[*grant.Session]*command.SessionRecord),
 		sum:           sha256.New(),
@@ -122,7 +126,7 @@ func (s *Snapshot) Close() {
 
 // Next returns the next chunk of up to most records, or io.EOF after the last one. The chunk is
 // valid until the next call. A record is a session, a lock or task with all its claims, a broken
-// key, a receipt, or about a thousand spent keys or past leases.
+// key, a receipt, a marker, or about a thousand spent keys or past leases.
 func (s *Snapshot) Next(most int) ([]byte, error) {
 	if err := s.Collect(most); err != nil {
 		return nil, err
@@ -188,6 +192,9 @@ func (s *Snapshot) collectSome(most int) {
 		s.enterIfFewer(most, partReceipts)
 	case partReceipts:
 		s.collectReceipts(most)
+		s.enterIfFewer(most, partMarkers)
+	case partMarkers:
+		s.collectMarkers(most)
 		s.enterIfFewer(most, partTrailer)
 	case partTrailer:
 		s.collectLater(func() *command.Record {

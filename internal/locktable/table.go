@@ -33,6 +33,7 @@ type Table struct {
 	receipts receipts
 	tickets  *optimistic.Tickets
 	stamps   *optimistic.Stamps
+	markers  optimistic.Markers
 
 	counters
 
@@ -95,6 +96,7 @@ func (t *Table) Apply(now Time, cmds []*command.Command) ([]Outcome, []Event) {
 	t.grants.Advance(now)
 	t.tickets = t.tickets.At(t.Now())
 	t.pruneSpent()
+	t.pruneMarkers()
 	t.pruneReceipts()
 	t.pruneHistory()
 	for _, c := range cmds {
@@ -206,6 +208,7 @@ func (t *Table) configure(c *command.Configure) Outcome {
 	}
 	t.settings = proto.CloneOf(c.GetSettings())
 	t.pruneSpent()
+	t.pruneMarkers()
 	t.pruneReceipts()
 	t.pruneHistory()
 	return Outcome{Code: Done}

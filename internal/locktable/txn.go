@@ -22,8 +22,8 @@ import (
 //  3. A lock with IfMetadata gets its current state as the condition, and keeps its change only if
 //     its first holder has that metadata. Outcome.Locks lists those that match. A match under another
 //     identity is a Conflict.
-//  4. If a lock does not satisfy its condition, or the tickets of other transactions block a change,
-//     the outcome is Conflict. Outcome.Position counts those tickets.
+//  4. If a lock or a marker does not satisfy its condition, or the tickets of other transactions
+//     block a change, the outcome is Conflict. Outcome.Position counts those tickets.
 //  5. Each change must be possible, and all acquires together must fit the limits. A replaced lease
 //     makes room for its replacement; other releases do not.
 //
@@ -39,7 +39,7 @@ const (
 	// TicketLevel is the cluster version from which a Txn can have a ticket, use stamps, match
 	// metadata, and replace a lease by one in a session.
 	TicketLevel = 6
-	// MaxTxnLocks is the most locks that a Txn may list. It bounds the size of the log entry.
+	// MaxTxnLocks is the most locks and markers that a Txn may list. It bounds the size of the log entry.
 	MaxTxnLocks = 4096
 )
 
@@ -116,7 +116,7 @@ func txnAcquire(x *command.Txn, l *command.TxnLock) *command.Acquire {
 
 // checkTxn returns the first rule that x breaks, or nil.
 func (t *Table) checkTxn(x *command.Txn) error {
-	if n := len(x.GetLocks()) + len(x.GetWatch()); n > MaxTxnLocks {
+	if n := len(x.GetLocks()) + len(x.GetWatch()) + len(x.GetMarkers()); n > MaxTxnLocks {
 		return fmt.Errorf("the transaction lists %d locks, and the limit is %d", n, MaxTxnLocks)
 	}
 	for _, name := range x.GetWatch() {
@@ -141,7 +141,7 @@ func (t *Table) checkTxn(x *command.Txn) error {
 	if slices.Sort(secrets); len(secrets) != len(slices.Compact(secrets)) {
 		return errors.New("the transaction uses a lock key or session ID twice")
 	}
-	return nil
+	return checkMarkers(x)
 }
 
 func (t *Table) checkTxnLock(x *command.Txn, l *command.TxnLock) error {
@@ -203,6 +203,9 @@ func (t *Table) attemptTxn(x *command.Txn) Outcome {
 			return Outcome{Code: Conflict}
 		}
 	}
+	if t.markersChanged(x) {
+		return Outcome{Code: Conflict}
+	}
 	var usage txnUsage
 	for _, l := range x.GetLocks() {
 		if o, rejected := t.admitTxnLock(x, l, &usage); rejected {
@@ -223,7 +226,7 @@ func (t *Table) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []
 	if !slices.ContainsFunc(x.GetLocks(), func(l *command.TxnLock) bool { return l.IfMetadata != nil }) {
 		return x, nil, true
 	}
-	resolved = &command.Txn{Owner: x.GetOwner(), Ticket: x.GetTicket(), Watch: x.GetWatch()}
+	resolved = &command.Txn{Owner: x.GetOwner(), Ticket: x.GetTicket(), Watch: x.GetWatch(), Markers: x.GetMarkers()}
 	for _, l := range x.GetLocks() {
 		if l.IfMetadata == nil {
 			resolved.Locks = append(resolved.Locks, l)
@@ -424,6 +427,7 @@ func (t *Table) applyTxn(x *command.Txn) Outcome {
 	for _, name := range x.GetWatch() {
 		t.stamps.Watch(strings.Clone(name))
 	}
+	t.setMarkers(x)
 	return o
 }
 

@@ -15,6 +15,7 @@ import (
 //
 //	conditional LOCK metadata=M [identity=I] [ttl=T] [if-free=KEY]
 //	txn LOCK... [owner=O] [identity=I] [ticket=N] [watch=LOCK] [LOCK.OPTION=VALUE]...
+//	    [marker=NAME [marker.deadline=T] [marker.ttl=T] [marker.value=V]]
 //
 // The options of a lock are token, holders, blocked, deadline, last-ended, stamp and if-metadata for
 // the condition, and acquire, session, ttl, metadata, renew, release, force and touch for the
@@ -32,10 +33,19 @@ func (p *options) txnCommand(verb string, word func(int) string) *command.Comman
 		for i := 0; word(i) != ""; i++ {
 			x.Locks = append(x.Locks, p.txnLock(word(i)))
 		}
+		if name := p.take("marker"); name != "" {
+			x.Markers = []*command.TxnMarker{{
+				Id: markerID(name), Deadline: p.seconds("marker.deadline"), Ttl: p.seconds("marker.ttl"), Value: []byte(p.take("marker.value")),
+			}}
+		}
 		return command.FromTxn(x)
 	}
 	return nil
 }
+
+var testMarkers = []string{"m1", "m2", "m3", "m4"}
+
+func markerID(name string) []byte { return fmt.Appendf(nil, "%16s", name) }
 
 func (p *options) txnLock(name string) *command.TxnLock {
 	of := name + "."
@@ -104,6 +114,13 @@ func (g *generator) txn() *command.Command {
 	if g.m.level >= TicketLevel {
 		g.extendTxn(x)
 	}
+	for g.m.level >= MarkerLevel && oneIn(2) {
+		id := markerID(pick(g.c, testMarkers))
+		k := &command.TxnMarker{Id: id, Deadline: int64(g.m.marker(id).until), Ttl: int64(g.c.Intn(4)) * int64(20*time.Second), Value: []byte(g.text())}
+		if x.Markers = append(x.Markers, k); oneIn(10) {
+			k.Deadline = 0
+		}
+	}
 	return command.FromTxn(x)
 }
 
@@ -147,6 +164,15 @@ func (g *generator) conditional() *command.Command {
 	return command.FromConditional(c)
 }
 
+// renewalWithMetadata draws a Renew that usually replaces the metadata of a claim.
+func (g *generator) renewalWithMetadata() *command.Command {
+	r := &command.Renew{Key: pick(g.c, testKeys), Ttl: g.sometimes(g.duration(9, 30)), Metadata: strings.Repeat(g.text(), 1+g.c.Intn(12))}
+	if len(g.m.claims) > 0 && g.c.Intn(4) > 0 {
+		r.Key = pick(g.c, g.m.claims).key
+	}
+	return command.FromRenew(r)
+}
+
 // TestRandomTxn mixes transactions with all other commands, compares the table with the model, and
 // checks that a rejected transaction changes nothing but its ticket.
 func TestRandomTxn(t *testing.T) {
@@ -165,20 +191,27 @@ func TestRandomTxn(t *testing.T) {
 			}
 		}
 	}
-	for _, code := range []Code{Done, Conflict, Invalid, KeyInUse, ModeMismatch, Held, Released, Renewed, Granted, NotHeld} {
+	for _, code := range []Code{Done, Conflict, Invalid, KeyInUse, ModeMismatch, Held, Released, Renewed, Granted, NotHeld, TooMuchText} {
 		if seen[code] == 0 {
 			t.Errorf("no transaction had the outcome %d; got %v", code, seen)
 		}
 	}
 }
 
-// txnStep applies a random entry, and then a Txn or Conditional, which it sometimes sends twice.
+// txnStep applies a random entry, and then a command of the Redis frontend, which it sometimes sends
+// twice.
 func (w *world) txnStep(seen map[Code]int) error {
 	compare := func(now Time, cmds ...*command.Command) ([]Outcome, error) {
 		outs, events := w.t.Apply(now, cmds)
 		wantOuts, wantEvents := w.m.Apply(now, cmds)
 		if err := cmp.Or(sameOutcomes(outs, wantOuts), sameEvents(events, wantEvents), w.t.CheckInvariants()); err != nil {
 			return nil, fmt.Errorf("%v: %w", cmds, err)
+		}
+		for _, name := range testMarkers {
+			got, want := w.t.Marker(MarkerID(markerID(name)), w.t.Now()), w.m.marker(markerID(name))
+			if got.Value != want.value || got.Deadline != want.until {
+				return nil, fmt.Errorf("%v: marker %s is %+v, the model has %+v", cmds, name, got, want)
+			}
 		}
 		return outs, nil
 	}
@@ -188,7 +221,7 @@ func (w *world) txnStep(seen map[Code]int) error {
 	if w.steps%2 == 0 {
 		return w.sometimes()
 	}
-	cmd := pick(w.g.c, []func() *command.Command{w.g.txn, w.g.txn, w.g.conditional})()
+	cmd := pick(w.g.c, []func() *command.Command{w.g.txn, w.g.txn, w.g.txn, w.g.conditional, w.g.renewalWithMetadata})()
 	for range 1 + w.g.c.Intn(4)/3 {
 		before := w.t.Hash()
 		outs, err := compare(w.t.Now(), cmd)

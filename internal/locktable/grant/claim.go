@@ -296,6 +296,12 @@ func (t *Table) SetRequestID(c *Claim, a uint64) {
 	c.requestID = a
 }
 
+// SetMetadata replaces the metadata of c.
+func (t *Table) SetMetadata(c *Claim, metadata string) {
+	t.observer.Changing(c.lock)
+	c.ensureExtra().Metadata = metadata
+}
+
 // SetUserData attaches x to c.
 func (t *Table) SetUserData(c *Claim, x any) {
 	t.observer.Changing(c.lock)

@@ -1,6 +1,7 @@
 // Package optimistic holds the state that optimistic transactions need in addition to the locks:
-// tickets, which let a transaction that has conflicted finish, and stamps, which reveal changes
-// that leave no other trace. Neither affects who holds a lock.
+// tickets, which let a transaction that has conflicted finish; stamps, which reveal changes that
+// leave no other trace; and markers, which tell a retry that its transaction has committed. None of
+// them affects who holds a lock.
 package optimistic
 
 import (
