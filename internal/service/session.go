@@ -16,13 +16,13 @@ import (
 // Session holds the locks of one connection, for protocols whose locks end with the connection. It
 // renews them in the background.
 //
-// Such a client assumes that it holds its locks as long as its connection is open. The invariant is
-// therefore that the connection is closed before the locks can pass to another client. If renewals
-// fail, a timer closes the connection shortly before the lease expires. If an operator
-// force-releases one of the locks, the next renewal notices it and closes the connection.
+// Such a client assumes that it holds its locks as long as its connection is open. So if renewals
+// fail, a timer closes the connection shortly before the lease expires. A node that is frozen or has
+// lost power cannot do that. If an operator force-releases one of the locks, the next renewal notices
+// it and closes the connection.
 //
-// A Session that holds no locks is not renewed, and its connection is never closed. Its methods
-// must be called by one goroutine at a time.
+// A Session that holds no locks is not renewed. Its methods must be called by one goroutine at a
+// time.
 type Session struct {
 	svc             *Service
 	conn            *Conn
@@ -67,6 +67,8 @@ func (s *Service) NewSession(c *Conn, owner, metadata string) *Session {
 // Acquire acquires the lock and returns its fencing token, waiting up to wait, or without a timeout
 // if wait is negative. The lock is reentrant, and must be released as often as it was acquired. A
 // timeout fails with CodeHeld, and a deadlock with CodeDeadlock.
+//
+// After an error, the request has no grant and will get none, or else the connection is closed.
 func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err error) {
 	l, err := s.enter()
 	defer s.leave()
@@ -77,10 +79,13 @@ func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err er
 	if err := s.svc.CheckAcquire(s.conn, a); err != nil {
 		return 0, err
 	}
-	p := Policy{NewKey: true}
-	out, err := s.svc.Acquire(s.conn, a, p)
+	queued := false
+	out, err := s.svc.Acquire(s.conn, a, Policy{NewKey: true, Placed: func() { queued = true }})
 	switch {
 	case err != nil:
+		if queued || apierr.From(err).Code == apierr.CodeUnknown {
+			s.withdraw(a)
+		}
 		return 0, err
 	case out.Code == locktable.NoSession || out.Code == locktable.KeySpent:
 		s.lose(l)
@@ -88,10 +93,19 @@ func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err er
 	case out.Code != locktable.Granted:
 		return 0, apierr.FromOutcome(&out)
 	case !s.add(l, hold{name, a.GetKey()}):
-		s.svc.backend.Abandon(a, p)
+		s.withdraw(a)
 		return 0, errLost
 	}
 	return out.Token, nil
+}
+
+// withdraw waits until a failed acquire has been undone. A revocation in the background is not
+// enough: the client can ask which connection holds the lock, and would take a grant that is about to
+// be revoked for its own.
+func (s *Session) withdraw(a *command.Acquire) {
+	if !s.conn.Disconnected() && !s.svc.Revoke(s.conn, a) {
+		s.conn.Abort()
+	}
 }
 
 // Release releases the session's most recent hold on the lock, and reports whether there was one.

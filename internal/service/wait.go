@@ -173,10 +173,12 @@ func (s *Service) DeliverPosition(c Client, a Queued, p Policy, write func() err
 	return false
 }
 
-// Revoke rolls back a grant that the client was never told about. It returns when the rollback has
-// been applied or, if that fails, scheduled in the background.
-func (s *Service) Revoke(c Client, a Queued) {
-	if _, err := s.propose(c, command.FromAbandon(&command.Abandon{Key: a.GetKey(), RequestId: a.GetRequestId()})); err != nil {
+// Revoke rolls back a grant of which the client cannot know, and reports whether the rollback has
+// been applied. If not, it is retried in the background.
+func (s *Service) Revoke(c Client, a Queued) (applied bool) {
+	_, err := s.propose(c, command.FromAbandon(&command.Abandon{Key: a.GetKey(), RequestId: a.GetRequestId()}))
+	if err != nil {
 		s.backend.Abandon(a, Policy{NewKey: true})
 	}
+	return err == nil
 }

@@ -27,6 +27,10 @@ type fixture struct {
 	conn     net.Conn
 
 	beforeAcquire func() // called before the server acquires a lock
+	// afterAcquire can replace the error of an acquire. The node does not abandon it then, like one
+	// whose revocation is still under way.
+	afterAcquire func() error
+	noQuorum     bool
 }
 
 // newFixture logs a client in with the given user name and collation ID.
@@ -50,7 +54,7 @@ func newFixture(t *testing.T, user string, collation byte) *fixture {
 	return h
 }
 
-// hookedNode is a node that calls the fixture's hook before each acquire.
+// hookedNode is a node that calls the fixture's hooks.
 type hookedNode struct {
 	*node.Node
 	fixture *fixture
@@ -60,7 +64,18 @@ func (m hookedNode) Acquire(ctx context.Context, a node.Queued, p node.Policy) (
 	if m.fixture.beforeAcquire != nil {
 		m.fixture.beforeAcquire()
 	}
-	return m.Node.Acquire(ctx, a, p)
+	out, err := m.Node.Acquire(ctx, a, p)
+	if m.fixture.afterAcquire != nil {
+		err = m.fixture.afterAcquire()
+	}
+	return out, err
+}
+
+func (m hookedNode) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	if m.fixture.noQuorum && c.GetAbandon() != nil {
+		return locktable.Outcome{}, node.ErrUnavailable
+	}
+	return m.Node.Propose(ctx, c)
 }
 
 func (h *fixture) send(sequence byte, b []byte) {
@@ -173,6 +188,38 @@ func TestKillQueryBeforeWaitIsQueued(t *testing.T) {
 	h.expect("SELECT GET_LOCK('a', 3)", "error 1317")
 	h.beforeAcquire = nil
 	h.expect("SELECT GET_LOCK('b', 3)", "1")
+}
+
+// After an error, a client may ask whether it got the lock anyway.
+func TestFailedGetLockLeavesNoGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFixture(t, "ann", utf8mb4)
+		h.expect("SELECT GET_LOCK('other', 0)", "1")
+		h.afterAcquire = func() error { return node.ErrUnknown }
+		h.expect("SELECT GET_LOCK('a', 0)", "error")
+		h.expect("SELECT IS_USED_LOCK('a')", "NULL")
+
+		// The grant arrives as the wait is interrupted.
+		held := &command.Acquire{Name: "b", Key: service.NewKey(), Ttl: int64(time.Second)}
+		if out, err := h.node.Acquire(t.Context(), held, node.Policy{}); err != nil || out.Code != locktable.Granted {
+			t.Fatal(out, err)
+		}
+		h.afterAcquire = func() error { return node.ErrStopping }
+		h.expect("SELECT GET_LOCK('b', 3)", "error")
+		h.expect("SELECT IS_USED_LOCK('b')", "NULL")
+		h.expect("SELECT IS_USED_LOCK('other') = CONNECTION_ID()", "1")
+	})
+}
+
+func TestConnectionIsClosedIfFailedGetLockCannotBeUndone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFixture(t, "ann", utf8mb4)
+		h.afterAcquire, h.noQuorum = func() error { return node.ErrUnknown }, true
+		h.send(0, append([]byte{comQuery}, "SELECT GET_LOCK('a', 0)"...))
+		if n, err := h.conn.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("got %d bytes and error %v, want the connection to close", n, err)
+		}
+	})
 }
 
 // Some applications pass a huge timeout to wait forever.
