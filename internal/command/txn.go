@@ -26,16 +26,6 @@ func (x *Txn) Acquires() (acquires []*Acquire) {
 	return acquires
 }
 
-// OnlyAcquires reports whether revoking the acquires of x undoes all that it does.
-func (x *Txn) OnlyAcquires() bool {
-	for _, l := range x.GetLocks() {
-		if l.GetRelease() > 0 || l.GetRenewTtl() != 0 {
-			return false
-		}
-	}
-	return true
-}
-
 // Idempotent reports whether x gives the same result if it is applied twice. The lock table
 // recognises a retry by the keys of its acquires. Without any, only plain renewals are safe: a
 // second copy of anything else would report a conflict with the first.

@@ -30,11 +30,11 @@ func (n *Node) Propose(ctx context.Context, c *command.Command) (locktable.Outco
 // ProposeAll commits the commands in order, but not atomically, and sets Outcome or Err of each.
 // They are queued together, so they usually share a log entry, and the caller is woken only once.
 //
-// Acquires must not wait, and must have lock keys that the client does not know yet. ProposeAll
-// sets their request IDs, and abandons them if their outcome is unknown.
+// It does not wait for a queued acquire. It assigns no request IDs either, so no grant can be
+// abandoned, whatever the error.
 func (n *Node) ProposeAll(ctx context.Context, batch []Proposal) {
 	if n.open.Load() {
-		n.parts.Waiters.AcquireAll(ctx, batch)
+		n.parts.Replicator.ProposeAll(ctx, batch)
 		return
 	}
 	for i := range batch {

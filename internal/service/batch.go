@@ -29,8 +29,8 @@ func (s *Service) CachedSettings() *command.Settings { return s.settings.Load().
 // not atomic: each is authorized, and succeeds or fails, on its own. Elements that already have an
 // error are skipped.
 //
-// Each command is an Acquire that does not wait, a Conditional, or a Txn without force, and uses
-// keys from NewKey. Report the grants to the client with DeliverAll.
+// Each command is an Acquire, a Conditional, or a Txn without force, and uses keys from NewKey. An
+// Acquire that joins a queue returns Waiting. No grant is ever revoked, even after an error.
 func (s *Service) DoAll(c Client, batch []Proposal) {
 	for i := range batch {
 		if p := &batch[i]; p.Err == nil {
@@ -107,7 +107,7 @@ func (s *Service) authorizeTxn(caller auth.Caller, x *command.Txn) error {
 }
 
 // DoTxn applies a transaction. events describe its forced changes, and are in the audit log before
-// DoTxn returns, unless the outcome is Conflict. Report the grants to the client with DeliverAll.
+// DoTxn returns, unless the outcome is Conflict. As with DoAll, no grant is ever revoked.
 func (s *Service) DoTxn(c Client, x *command.Txn, events []*AuditEvent) (locktable.Outcome, error) {
 	err := s.authorizeTxn(c.Caller(), x)
 	if err == nil && len(events) > 0 {
@@ -134,35 +134,5 @@ func (s *Service) DoTxn(c Client, x *command.Txn, events []*AuditEvent) (locktab
 			err = failed
 		}
 	}
-	if result == nil && err != nil && x.OnlyAcquires() { // applied but not audited: the client is told of no grant
-		for _, a := range x.Acquires() {
-			s.backend.Abandon(a, Policy{NewKey: true})
-		}
-	}
 	return out, err
-}
-
-// Delivery is a grant whose response is in a buffer.
-type Delivery struct {
-	Grant *command.Acquire
-	End   int // the offset in the buffer at which the response ends
-}
-
-// DeliverAll writes buffered responses to the client, and revokes the grants of which it cannot
-// have learnt. After a partial write, the grants whose responses were written stay valid, because
-// the client may be using them.
-func (s *Service) DeliverAll(c *Conn, responses []byte, grants []Delivery) error {
-	// Check before writing, since a client that has its responses may disconnect.
-	disconnected := len(grants) > 0 && c.Disconnected()
-	written, err := c.Write(responses)
-	if err == nil && len(grants) > 0 && !c.MayHaveReceived(disconnected) {
-		written = 0
-	}
-	for _, d := range grants {
-		if d.End > written {
-			s.backend.Abandon(d.Grant, Policy{NewKey: true})
-			s.undelivered()
-		}
-	}
-	return err
 }

@@ -8,16 +8,18 @@
 // A frontend is a package under internal/frontend. Start from one of the two examples:
 // internal/frontend/textapi for HTTP, and example_test.go for a protocol with its own port.
 //
-// There are two ways to hold a lock. Choose by what the protocol's clients do:
+// There are three ways to hold a lock. Choose by what the protocol's clients do:
 //
-//   - If they release a lock with a secret, or never renew it (HTTP, Redis, Terraform), use a lock
+//   - If they release a lock with a secret, or never renew it (HTTP, Terraform), use a lock
 //     key. [Service.AcquireExclusive] and [Service.Release] are enough for an exclusive lock with a
 //     server-generated key. [Service.Acquire] and [Service.Do] accept any command, for other modes,
 //     client-supplied keys and multi-lock requests. Send each grant with [Service.Deliver], which
 //     revokes the grant if the response cannot be written.
+//   - If they recognise their lease by something that they can read back (Redis), use
+//     [Service.DoAll] and [Service.DoTxn], which never revoke a grant. Such a client can find out
+//     that it holds the lock without having received a response.
 //   - If their locks end with their connection (MySQL), use a [Session]. It renews its locks in the
-//     background. If renewal fails, it closes the connection before another client can acquire
-//     them.
+//     background. If renewal fails, it closes the connection shortly before they expire.
 //
 // A frontend with its own port is a function that serves one [Conn], registered as a server.Port.
 // The port listens, applies the server's TLS settings and connection limits, and closes the
@@ -58,7 +60,7 @@
 //
 //   - A rejected request acquires nothing.
 //   - A client that disconnects while it waits leaves the queue.
-//   - A grant whose response cannot have arrived is revoked, unless the client chose the lock key
-//     and is long polling.
+//   - A grant of Acquire whose response cannot have arrived is revoked, unless the client chose the
+//     lock key and is long polling.
 //   - Lock keys, session IDs and API keys never appear in errors or logs.
 package service

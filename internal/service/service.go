@@ -20,8 +20,7 @@ type Backend interface {
 	// sentinel errors, or is ctx.Err().
 	Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error)
 	// ProposeAll applies commands in order, in as few log entries as possible, and fills in their
-	// results. It assigns the request IDs of their acquires, and abandons those with unknown
-	// outcomes, unless they are part of a Txn that does more than acquire.
+	// results. It does not wait for a queued acquire, and its grants cannot be abandoned.
 	ProposeAll(ctx context.Context, batch []Proposal)
 	// Tickets returns the transactions that have precedence. It does not block.
 	Tickets() *locktable.Tickets

@@ -35,7 +35,7 @@ func commandID(c *command.Command) string {
 		return requestID(q.GetRequestId())
 	}
 	if acquires := replication.AcquiresIn(c); len(acquires) > 0 {
-		return requestID(acquires[0].GetRequestId())
+		return "key " + acquires[0].GetKey()
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(c)
 	if err != nil {

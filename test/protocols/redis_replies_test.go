@@ -58,6 +58,7 @@ var sameReplies = []string{
 	"MSET a 1 b 2; MGET a b c; MSETNX b 1 c 2; MSETNX c 3; MSETNX c 4; MGET c; MSET a; MSETNX a 1 b; MGET; MSET; MSET a 1 a 2; GET a; DEL a b c",
 	"SET a 1 EX 010; SET a 1 PX 0100; SET a 1 EX +5; SET a 1 EX ' 5'; SET a 1 EX 5.0; EXPIRE a 010; EXPIRE a -0; SETEX a 05 x; GET a; SELECT 00",
 	"SET a 1; EXPIRE a 100 XX; TTL a; EXPIRE a 100 NX; TTL a; EXPIRE a 50 GT; TTL a; EXPIRE a 200 GT; EXPIRE a 100 LT; TTL a; EXPIRE a 100 FOO; EXPIRE b 100 NX; PEXPIRE a 100000 XX",
+	"SET a 1; EXPIRE a 100 XX LT; EXPIRE a 100 LT LT; EXPIRE a 200 GT XX; TTL a; EXPIRE a 1 NX GT; EXPIRE a 1 GT LT; EXPIRE a 1 XX foo; SET a 1 EX 5 EX 100; TTL a; SET a 1 PX 4611686018427387904",
 	"SET a 1; EXPIREAT a 1; EXISTS a; SET a 1; PEXPIREAT a 1000; EXISTS a; EXPIREAT a x; EXPIREAT a 99999999999999999999; EXPIREAT b 5",
 	"SCRIPT LOAD 'return 7'; SCRIPT FLUSH; SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db; EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0; SCRIPT FLUSH x; SCRIPT EXISTS; SCRIPT",
 	"EVAL 'return redis.call(\"multi\")' 0; EVAL 'return redis.call(\"eval\", \"return 1\", 0)' 0; EVAL 'return redis.call(\"auth\", \"x\")' 0; EVAL 'return redis.call(\"watch\", \"a\")' 0",
@@ -89,6 +90,7 @@ var differentReplies = []struct{ why, before, command, ours, reference string }{
 	{"each script has its own globals", "", "EVAL 'x = 1' 0", "", "-ERR user_script:1: Attempt to modify a readonly table"},
 	{"a count of 0 would free the lock", "HINCRBY a f 1", "HINCRBY a f -1", "-UNSUPPORTED", ":0"},
 	{"a script that raises an error changes nothing", `EVAL 'redis.call("set", "a", 1) error("x")' 0`, "EXISTS a", ":0", ":1"},
+	{"a script cannot catch a limit that Redis lacks", "", `EVAL 'return redis.pcall("set", "a", 1, "EX", 99999999) and 1' 0`, "-ERR invalid expire time", ":1"},
 	{"data commands are rejected", "", "INCR a", "-UNSUPPORTED unknown command 'INCR'", ":1"},
 }
 

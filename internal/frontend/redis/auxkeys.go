@@ -5,34 +5,36 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// latchPrefix marks the keys in which Redisson stores the result of an unlock for a few seconds, in
-// case it has to retry. They are local to a node: on another node, a retried unlock finds that the
-// lock is not held.
-const latchPrefix = "redisson_unlock_latch:"
+// isAuxKey reports whether a key is one that a library keeps next to a lock: a marker (markers.go) or
+// a signal list (signals.go).
+func isAuxKey(name string) bool { return isMarker(name) || isSignal(name) }
 
-// auxKeys stores the short-lived keys that libraries keep next to their locks. They are neither
-// locks nor replicated.
+// auxKeys is what one node knows about auxiliary keys. A client that moves to another node finds none
+// of it there, so no change to a lock may depend on it.
 type auxKeys struct {
 	mu     sync.Mutex // guards byName
 	byName map[string]auxKey
 }
 
+// auxKey is a key's value. If the value does not exist, it hides the replicated marker instead.
 type auxKey struct {
-	text  string
-	until time.Time
+	value
+	until   time.Time
+	version locktable.Time // of the replicated marker, or 0 if the key exists only on this node
 }
 
-func (n *auxKeys) read(name string) value {
+func (n *auxKeys) read(name string) auxKey {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	found, ok := n.byName[name]
-	ttl := time.Until(found.until)
-	if !ok || ttl <= 0 {
-		return value{}
+	found := n.byName[name]
+	if found.ttl = time.Until(found.until); found.ttl <= 0 {
+		return auxKey{}
 	}
-	return value{exists: true, text: found.text, ttl: ttl}
+	return found
 }
 
 // pop decrements the counter that a key holds. It returns false if the counter is already zero.
@@ -52,24 +54,31 @@ func (n *auxKeys) pop(name string) bool {
 	return true
 }
 
-// write stores v, or deletes the key if v does not exist. If the store is still full after dropping
-// expired keys, it is cleared: clients rarely read these keys.
-func (n *auxKeys) write(name string, v value) {
+// write stores v, or deletes the key if v does not exist. When the store is full, it drops the
+// expired keys, or all keys if that frees less than half of it: clients rarely read them.
+func (n *auxKeys) write(name string, v value, version locktable.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !v.exists {
+	if !v.exists && version == 0 {
 		delete(n.byName, name)
 		return
 	}
 	if len(n.byName) >= maxAuxKeys {
 		maps.DeleteFunc(n.byName, func(_ string, old auxKey) bool { return time.Until(old.until) <= 0 })
+		if len(n.byName) > maxAuxKeys/2 {
+			n.byName = nil
+		}
 	}
-	if n.byName == nil || len(n.byName) >= maxAuxKeys {
+	if n.byName == nil {
 		n.byName = make(map[string]auxKey)
 	}
-	ttl := maxAuxKeyTTL
+	n.byName[name] = auxKey{v, time.Now().Add(auxKeyTTL(v)), version}
+}
+
+// auxKeyTTL returns how long an auxiliary key with the value v lasts.
+func auxKeyTTL(v value) time.Duration {
 	if v.ttl > 0 {
-		ttl = min(ttl, v.ttl)
+		return min(v.ttl, maxAuxKeyTTL)
 	}
-	n.byName[name] = auxKey{v.text, time.Now().Add(ttl)}
+	return maxAuxKeyTTL
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -38,8 +37,7 @@ type client struct {
 
 	writeMu sync.Mutex // guards the fields below, which writeMessages uses too
 	out     []byte
-	grants  []service.Delivery // the grants that out reports
-	version int                // of the protocol: 2 or 3
+	version int // of the protocol: 2 or 3
 
 	messagesMu sync.Mutex           // guards messages
 	messages   map[message]struct{} // nil unless writeMessages is running
@@ -52,7 +50,7 @@ func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
 	defer c.unsubscribeAll()
 	defer c.flush()
 	// A failed write does not end the loop: a client may send its releases and close the connection
-	// without reading the replies. The grants among them are revoked.
+	// without reading the replies.
 	for c.awaitCommand() {
 		c.inOutage = c.in.consumed < c.outageEnd
 		if !c.serveWindow() && !c.serveCommand() {
@@ -122,11 +120,10 @@ func (c *client) dispatch(name string, args []string) bool {
 		err = denied
 	}
 	var reply any
-	var grants []*command.Acquire
 	if c.multi.open && (err != nil || cmd.scope != immediate) {
 		reply, err = c.multi.queue(cmd, args, err)
 	} else if err == nil {
-		reply, grants, err = c.execute(cmd, args)
+		reply, err = c.transact(cmd, args)
 	}
 	if c.multi.executed {
 		c.multi = multiState{}
@@ -140,7 +137,7 @@ func (c *client) dispatch(name string, args []string) bool {
 		err = returned
 	}
 	if reply != noReply {
-		c.reply(reply, grants...)
+		c.reply(reply)
 	}
 	if c.replyMode == replySkip {
 		c.replyMode = replyOn
@@ -211,26 +208,22 @@ var noReply = any(suppressed{})
 
 type suppressed struct{}
 
-// reply buffers the reply to the current command. If the reply cannot be delivered, the grants are
-// revoked.
-func (c *client) reply(reply any, grants ...*command.Acquire) {
+// reply buffers the reply to the current command.
+func (c *client) reply(reply any) {
 	if c.replyMode != replyOn {
 		return
 	}
 	c.unflushed = true
-	if c.write(reply, grants) >= maxBufferedReplies {
+	if c.write(reply) >= maxBufferedReplies {
 		c.flush()
 	}
 }
 
 // write appends to the output buffer and returns the buffer's length.
-func (c *client) write(reply any, grants []*command.Acquire) int {
+func (c *client) write(reply any) int {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	c.out = appendReply(c.out, reply, c.version)
-	for _, a := range grants {
-		c.grants = append(c.grants, service.Delivery{Grant: a, End: len(c.out)})
-	}
 	return len(c.out)
 }
 
@@ -251,9 +244,8 @@ func (c *client) send() error {
 	if len(c.out) == 0 {
 		return nil
 	}
-	err := c.svc.DeliverAll(c.conn, c.out, c.grants)
-	clear(c.grants)
-	c.out, c.grants = c.out[:0], c.grants[:0]
+	_, err := c.conn.Write(c.out)
+	c.out = c.out[:0]
 	if cap(c.out) > 4*maxBufferedReplies {
 		c.out = nil
 	}

@@ -52,10 +52,10 @@ func init() { // a variable initialiser would form a cycle through EVAL
 
 		"TTL":       {1, 1, onKey(func(k *key) any { return ttlReply(k, time.Second) }), anywhere},
 		"PTTL":      {1, 1, onKey(func(k *key) any { return ttlReply(k, time.Millisecond) }), anywhere},
-		"EXPIRE":    {2, 3, expire("expire", "EX"), writing},
-		"PEXPIRE":   {2, 3, expire("pexpire", "PX"), writing},
-		"EXPIREAT":  {2, 3, expire("expireat", "EXAT"), writing},
-		"PEXPIREAT": {2, 3, expire("pexpireat", "PXAT"), writing},
+		"EXPIRE":    {2, -1, expire("expire", "EX"), writing},
+		"PEXPIRE":   {2, -1, expire("pexpire", "PX"), writing},
+		"EXPIREAT":  {2, -1, expire("expireat", "EXAT"), writing},
+		"PEXPIREAT": {2, -1, expire("pexpireat", "PXAT"), writing},
 		"PERSIST":   {1, 1, persist, writing},
 
 		"KEYS":       {1, 1, keysCommand, anywhere},
@@ -128,23 +128,6 @@ func lookupCommand(name string, args []string) (spec, error) {
 	return s, nil
 }
 
-func errArity(command string) errorReply {
-	return errorReply("ERR wrong number of arguments for '" + strings.ToLower(command) + "' command")
-}
-
-// errUnknown starts as in Redis, because libraries probe for newer commands and fall back when they
-// see this prefix.
-func errUnknown(command string) errorReply {
-	return errorReply("ERR unknown command '" + command[:min(len(command), 40)] + "': this is DoubleDutch, a lock server")
-}
-
-// errDataCommand rejects a command that stores data. Its code is not ERR, which phpredis turns into
-// the return value false: a rate limiter built on INCRBY would then silently admit every request.
-func errDataCommand(command string) errorReply {
-	return errorReply("UNSUPPORTED unknown command '" + command[:min(len(command), 40)] +
-		"': this is DoubleDutch, a lock server; send commands that store data to Redis")
-}
-
 // dataCommandPrefixes cover the Redis commands for counters, bitmaps, lists, hashes, sets, sorted
 // sets, streams and the like. They are consulted only for commands that are not implemented.
 var dataCommandPrefixes = strings.Fields(`APPEND BIT BL BR BZ COPY DECR DUMP GEO GETBIT GETEX H INCR JSON.
@@ -154,8 +137,6 @@ var dataCommandPrefixes = strings.Fields(`APPEND BIT BL BR BZ COPY DECR DUMP GEO
 func isDataCommand(name string) bool {
 	return slices.ContainsFunc(dataCommandPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
-
-var errSyntax = errorReply("ERR syntax error")
 
 // onKey returns the handler of a command that reads one key.
 func onKey(f func(k *key) any) func(t *tx, args []string) (any, error) {

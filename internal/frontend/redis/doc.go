@@ -16,7 +16,10 @@
 //
 // Both paths return the same replies.
 //
-// Redisson's locks are hashes (hash.go). Clients that wait for a message are notified when a lease
+// A client can learn that it holds a lock by reading the key, so a lease with a client's value is
+// never revoked, even if its reply is lost. It ends as in Redis: by its TTL or by a command.
+//
+// Redisson's locks are hashes (hash.go), and its unlocks set markers (markers.go). Clients that wait for a message are notified when a lease
 // ends (pubsub.go, signals.go). Clients that poll are given a fair share of a lock that has a queue
 // (pollers.go, tx_poll.go).
 //

@@ -46,16 +46,12 @@ func parseDuration(command, unit, s string) (time.Duration, error) {
 	}
 	d := time.Duration(n) * each
 	if d/each != time.Duration(n) {
-		if n > 0 && n < math.MaxInt64/2/int64(each/time.Millisecond) {
+		if n > 0 && n <= (math.MaxInt64-time.Now().UnixMilli())/int64(each/time.Millisecond) {
 			return math.MaxInt64, nil // valid in Redis, and longer than forever
 		}
 		return 0, errExpireTime(command)
 	}
 	return d, nil
-}
-
-func errExpireTime(command string) errorReply {
-	return errorReply("ERR invalid expire time in '" + command + "' command")
 }
 
 // expire returns the handler for EXPIRE or one of its variants. A time in the past deletes the key.
@@ -73,7 +69,7 @@ func expire(command, unit string) func(t *tx, args []string) (any, error) {
 			return nil, err
 		}
 		if len(args) > 2 {
-			if does, err := expireApplies(strings.ToUpper(args[2]), k.ttl(), ttl); err != nil || !does {
+			if does, err := expireApplies(args[2:], k.ttl(), ttl); err != nil || !does {
 				return int64(0), err
 			}
 		}
@@ -89,20 +85,33 @@ func expire(command, unit string) func(t *tx, args []string) (any, error) {
 	}
 }
 
-// expireApplies evaluates the NX, XX, GT or LT condition of EXPIRE for a key whose current TTL is
-// old. A TTL of 0 means that the key is persistent.
-func expireApplies(condition string, old, ttl time.Duration) (bool, error) {
-	switch condition {
-	case "NX":
-		return old == 0, nil
-	case "XX":
-		return old != 0, nil
-	case "GT":
-		return old != 0 && ttl > old, nil
-	case "LT":
-		return old == 0 || ttl < old, nil
+// expireApplies evaluates the NX, XX, GT and LT options of EXPIRE for a key whose current TTL is old.
+// A TTL of 0 means that the key is persistent.
+func expireApplies(options []string, old, ttl time.Duration) (bool, error) {
+	var nx, xx, gt, lt bool
+	for _, option := range options {
+		switch strings.ToUpper(option) {
+		case "NX":
+			nx = true
+		case "XX":
+			xx = true
+		case "GT":
+			gt = true
+		case "LT":
+			lt = true
+		default:
+			return false, standardError{errorReply("ERR Unsupported option " + option[:min(len(option), 40)])}
+		}
 	}
-	return false, errorReply("ERR Unsupported option " + condition[:min(len(condition), 40)])
+	switch {
+	case nx && (xx || gt || lt):
+		return false, standardError{"ERR NX and XX, GT or LT options at the same time are not compatible"}
+	case gt && lt:
+		return false, standardError{"ERR GT and LT options at the same time are not compatible"}
+	case old == 0:
+		return !xx && !gt, nil
+	}
+	return !nx && (!gt || ttl > old) && (!lt || ttl < old), nil
 }
 
 func persist(t *tx, args []string) (any, error) {

@@ -136,5 +136,5 @@ func isPlainLockName(key []byte) bool {
 			return false
 		}
 	}
-	return !hasPrefix(key, latchPrefix) && !hasPrefix(key, signalPrefix) && !hasPrefix(key, walrusSignalPrefix) && !hasPrefix(key, tokenKeyPrefix)
+	return !hasPrefix(key, markerPrefix) && !hasPrefix(key, signalPrefix) && !hasPrefix(key, walrusSignalPrefix) && !hasPrefix(key, tokenKeyPrefix)
 }

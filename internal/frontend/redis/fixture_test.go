@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
@@ -33,12 +34,13 @@ type testServer struct {
 	svc      *service.Service
 	frontend *Frontend
 
-	level       uint32            // if not 0, the cluster version that the frontend sees
-	beforeWrite func(lock string) // runs before an acquire of the lock, or before a batch ("")
-	afterRead   func()
-	noQuorum    atomic.Bool
-	unready     atomic.Bool
-	batches     atomic.Int32
+	level        uint32            // if not 0, the cluster version that the frontend sees
+	beforeWrite  func(lock string) // runs before an acquire of the lock, or before another batch ("")
+	afterRead    func()
+	noQuorum     atomic.Bool
+	loseOutcomes atomic.Bool // the frontend's writes take effect, but fail with an unknown outcome
+	unready      atomic.Bool
+	batches      atomic.Int32
 }
 
 // quorumTimeout is how long a request takes to fail while testServer.noQuorum is set.
@@ -58,13 +60,16 @@ func newServerWith(t testing.TB, config node.Config) *testServer {
 	return s
 }
 
-// atEachLevel runs a test with atomic commits, and as during an upgrade from an older version.
+// atEachLevel runs a test in a bubble, at the current cluster version and as during an upgrade from
+// older ones.
 func atEachLevel(t *testing.T, test func(t *testing.T, s *testServer)) {
-	for _, level := range []uint32{locktable.TicketLevel, locktable.TxnLevel, locktable.TxnLevel - 1} {
+	for _, level := range []uint32{locktable.MarkerLevel, locktable.TicketLevel, locktable.TxnLevel, locktable.TxnLevel - 1} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			s := newServer(t)
-			s.level = level
-			test(t, s)
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t)
+				s.level = level
+				test(t, s)
+			})
 		})
 	}
 }
@@ -92,7 +97,7 @@ func (s *testServer) Acquire(ctx context.Context, a node.Queued, p node.Policy) 
 func (s *testServer) ProposeAll(ctx context.Context, batch []node.Proposal) {
 	s.batches.Add(1)
 	if s.beforeWrite != nil {
-		s.beforeWrite("")
+		s.beforeWrite(batch[0].Command.GetAcquire().GetName())
 	}
 	noQuorum := s.noQuorum.Load()
 	if noQuorum {
@@ -106,6 +111,22 @@ func (s *testServer) ProposeAll(ctx context.Context, batch []node.Proposal) {
 		}
 	}
 	s.Node.ProposeAll(ctx, batch)
+	for i := range batch {
+		if s.loseOutcomes.Load() && batch[i].Err == nil {
+			batch[i].Outcome, batch[i].Err = locktable.Outcome{}, node.ErrUnknown
+		}
+	}
+}
+
+func (s *testServer) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	if !command.Current.Fits(c, s.Level()) {
+		return locktable.Outcome{}, node.ErrNotYetSupported
+	}
+	out, err := s.Node.Propose(ctx, c)
+	if s.loseOutcomes.Load() {
+		return locktable.Outcome{}, node.ErrUnknown
+	}
+	return out, err
 }
 
 func (s *testServer) Read(ctx context.Context, f func(*locktable.Table, locktable.Time)) error {
@@ -123,7 +144,7 @@ func (s *testServer) Read(ctx context.Context, f func(*locktable.Table, locktabl
 // apply proposes a command, whose outcome must be want.
 func (s *testServer) apply(cmd *command.Command, want locktable.Code) {
 	s.t.Helper()
-	if out, err := s.Propose(s.t.Context(), cmd); err != nil || out.Code != want {
+	if out, err := s.Node.Propose(s.t.Context(), cmd); err != nil || out.Code != want {
 		s.t.Errorf("%v: got outcome %d and error %v, want outcome %d", cmd, out.Code, err, want)
 	}
 }
@@ -252,6 +273,14 @@ func (c *testClient) expect(want string, args ...string) {
 	c.t.Helper()
 	if got := c.do(args...); !strings.HasPrefix(got, want) {
 		c.t.Errorf("%.60q: got %.200s, want %s", args, got, want)
+	}
+}
+
+// expectReply reads a reply, which must start with want.
+func (c *testClient) expectReply(want string) {
+	c.t.Helper()
+	if got := c.reply(); !strings.HasPrefix(got, want) {
+		c.t.Errorf("got %.200s, want %s", got, want)
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 // Frontend holds the state that all Redis connections of one node share.
 type Frontend struct {
 	scripts      scripts
-	auxKeys      auxKeys
+	markers      auxKeys // by markerID
+	signals      auxKeys
 	pollers      pollers
 	reservations reservations
 	retries      retryQueue

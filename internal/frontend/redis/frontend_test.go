@@ -78,29 +78,22 @@ func TestPingFailsWithoutQuorumButWaitsOutAnElection(t *testing.T) {
 	})
 }
 
-func TestAuxKeySizeIsLimited(t *testing.T) {
-	c := newServer(t).connect()
-	c.expect("+OK", "SET", latchPrefix+"{a}:1", "1", "PX", "1000")
-	c.expect("-ERR", "SET", latchPrefix+"{a}:2", strings.Repeat("x", 100_000), "PX", "1000")
-	c.expect("-ERR", "SET", latchPrefix+strings.Repeat("x", 100_000), "1", "PX", "1000")
-}
-
 func TestAuxKeysExpireAndAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var keys auxKeys
-		keys.write("a", value{exists: true, text: "1", ttl: 20 * time.Second})
-		keys.write("b", value{exists: true, text: "2", ttl: time.Hour})
+		keys.write("a", value{exists: true, text: "1", ttl: 20 * time.Second}, 0)
+		keys.write("b", value{exists: true, text: "2", ttl: time.Hour}, 0)
 		time.Sleep(19 * time.Second)
-		if got, want := keys.read("a"), (value{exists: true, text: "1", ttl: time.Second}); got != want {
+		if got, want := keys.read("a").value, (value{exists: true, text: "1", ttl: time.Second}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		time.Sleep(time.Second)
-		keys.write("b", value{})
+		keys.write("b", value{}, 0)
 		if expired, deleted := keys.read("a"), keys.read("b"); expired.exists || deleted.exists {
 			t.Errorf("got %+v after expiry and %+v after deletion, want neither to exist", expired, deleted)
 		}
 		for i := range 3 * maxAuxKeys {
-			keys.write(strconv.Itoa(i), value{exists: true, ttl: time.Hour})
+			keys.write(strconv.Itoa(i), value{exists: true, ttl: time.Hour}, 0)
 		}
 		if len(keys.byName) > maxAuxKeys {
 			t.Errorf("got %d keys, want at most %d", len(keys.byName), maxAuxKeys)
@@ -161,6 +154,8 @@ func TestManyKeys(t *testing.T) {
 	if got := len(strings.Fields(c.do("KEYS", "*"))); got != n {
 		t.Errorf("KEYS returned %d keys, want %d", got, n)
 	}
+	c.expect("-"+string(errTooLarge), "EVAL", "return redis.call('flushall')", "0")
+	c.expectMulti("-"+string(errTooLarge), "FLUSHALL", "SET a 1")
 	c.expect(fmt.Sprint(":", n), del...)
 	c.expect(":0", "DBSIZE")
 }
@@ -181,7 +176,7 @@ func TestListingsSeeUncommittedWrites(t *testing.T) {
 	c := newServer(t).connect()
 	c.expect("+OK", "SET", "old", "1")
 	c.expectMulti("[+OK +OK [new] :1 [new] [0 [new]] :1 +OK [] :0 +OK]",
-		"SET new 1", "SET "+latchPrefix+"{a} 1", "KEYS n*", "DEL old", "KEYS *", "SCAN 0", "DBSIZE", "FLUSHALL", "KEYS *", "DBSIZE", "SET last 1")
+		"SET new 1", "SET "+markerPrefix+"{a} 1", "KEYS n*", "DEL old", "KEYS *", "SCAN 0", "DBSIZE", "FLUSHALL", "KEYS *", "DBSIZE", "SET last 1")
 	c.expect("[last]", "KEYS", "*")
 	c.expect("[[new last] :0]", "EVAL", `redis.call('set', 'new', 1) local all = redis.call('keys', '*') redis.call('flushdb') return {all, redis.call('dbsize')}`, "0")
 	c.expect(":0", "DBSIZE")

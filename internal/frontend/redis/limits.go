@@ -1,6 +1,10 @@
 package redis
 
-import "time"
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
 
 // Limits of the protocol.
 const (
@@ -58,13 +62,16 @@ const (
 	commandBytes   = 256      // what a script is charged for the table of a status or an error
 	maxScriptReply = 16 << 20 // bytes, counting argOverhead per value
 	maxReplyDepth  = 8
+	// maxScriptTime bounds what the instruction limit cannot: each new key that a script reads costs a
+	// round trip to the leader. It applies to one attempt, and to all scripts of a MULTI block together.
+	maxScriptTime = 5 * time.Second
 )
 
 // Limits of auxiliary keys.
 const (
 	maxAuxKeys     = 10_000
 	maxAuxKeyBytes = 4 << 10 // name and value together
-	maxAuxKeyTTL   = time.Minute
+	maxAuxKeyTTL   = locktable.MaxMarkerTTL
 )
 
 // subtreeRecheck is the TTL of a key that a subtree lock blocks. The end of that lock sends no
@@ -94,6 +101,6 @@ const (
 	// notifiedWait is how long a reservation waits for a client that does not poll, but waits for a
 	// message on a connection to some node.
 	notifiedWait = time.Minute
-	// reservationTTL ends a reservation whose node has failed.
+	// reservationTTL ends a reservation or a placeholder whose node has failed.
 	reservationTTL = 2 * time.Second
 )

@@ -139,8 +139,7 @@ func flush(t *tx, args []string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// On a busy server, some key would always change before an atomic commit.
-	t.sequential = true
+	t.flushed = true
 	for _, name := range names {
 		name := name.(string)
 		k, err := t.key(name)

@@ -92,7 +92,7 @@ func exec(t *tx, args []string) (any, error) {
 	replies := make([]any, len(m.queued))
 	for i, q := range m.queued {
 		reply, err := t.runAtomically(q.spec, q.args)
-		if abortsTransaction(err) {
+		if abortsMulti(err) {
 			return nil, err
 		} else if err != nil {
 			reply = toErrorReply(err)

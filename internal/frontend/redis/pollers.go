@@ -7,8 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -23,6 +22,16 @@ import (
 //     fails immediately, and a reservation waits in its place (reservations.go).
 //   - A client that waits for a message polls only after a release, when the next waiter already has
 //     the lock. A reservation waits for it too.
+//
+// A grant from the queue is revoked if its wait has been given up, so no waiter carries the client's
+// value. The command waits as a placeholder, which gets the value by a renewal once it is granted.
+
+const placeholderMetadata = "redis placeholder for a waiting client"
+
+// waitPolicy is for reservations and placeholders.
+var waitPolicy = service.Policy{NewKey: true}
+
+var errPlaceholderEnded = errorReply("BUSY the key was granted, but its lease ended before the server could reply; retry")
 
 // pollers remembers the recent attempts to acquire contended locks. It keeps two generations, and
 // drops the older one when the newer one is full or pollerMemory has passed.
@@ -85,28 +94,54 @@ func isContended(waiters int, metadata string) bool {
 	return waiters > 0 || !ours
 }
 
-// poll handles an acquire that was rejected because the lock is contended. It returns the grant if
-// the client gets the lock after all. wanted is the metadata of the client's value. last is false if
-// later commands of the connection have already been applied, in which case the rejection is final.
-func (c *client) poll(rejected *command.Acquire, wanted string, last bool) (granted *command.Acquire, token uint64) {
+// poll handles an acquire that was rejected because the lock is contended. It returns the fencing
+// token if the client gets the lock after all. Without a token or an error, the key has never had the
+// client's value. last is false if later commands of the connection have already been applied, in
+// which case the rejection is final.
+func (c *client) poll(rejected *command.Acquire, last bool) (token uint64, err error) {
 	a := &command.Acquire{Name: rejected.GetName(), Key: service.NewKey(), Ttl: rejected.GetTtl(), Owner: c.owner(), Metadata: rejected.GetMetadata()}
-	id, history := pollerID{a.Name, wanted}, &c.frontend.pollers
-	first, pause := history.take(id)
-	if last && a.Metadata != reservationMetadata {
-		if token := c.tryReservation(a); token != 0 {
-			return a, token
+	if last {
+		if token, err := c.tryReservation(a); token != 0 || err != nil {
+			c.frontend.pollers.take(pollerID{a.Name, a.Metadata}) // ends its seniority
+			return token, err
 		}
 	}
-	busy := !last || c.isBusy()
-	if !busy {
-		queued := proto.CloneOf(a)
-		queued.Key, queued.Asked = service.NewKey(), seniority(first)
-		queued.Wait = min(int64(queueTime(pause)), a.Ttl/queueTimeDivisor)
-		if a.Metadata == reservationMetadata {
-			queued.Ttl = min(a.Ttl, int64(reservationTTL))
+	placeholder := c.queueFor(a, placeholderMetadata, last && c.svc.Level() >= locktable.RenewMetadataLevel)
+	if placeholder == nil {
+		return 0, nil
+	}
+	err = c.callCluster(func() error {
+		out, err := c.svc.Do(c.conn, command.FromRenew(&command.Renew{Name: a.Name, Key: placeholder.GetKey(), Ttl: a.Ttl, Metadata: a.Metadata}))
+		switch {
+		case err != nil:
+			return err // the placeholder expires soon, unless the renewal takes effect
+		case out.Code == locktable.Renewed:
+			token = out.Token
+			return nil
+		case out.Code == locktable.NotHeld || out.Code == locktable.Broken: // perhaps after a resent renewal
+			return errPlaceholderEnded
 		}
-		if token := c.waitInQueue(queued); token != 0 {
-			return queued, token
+		c.svc.Revoke(c.conn, placeholder)
+		return apierr.FromOutcome(&out)
+	})
+	return token, err
+}
+
+// queueFor waits briefly in the queue on behalf of the rejected acquire a, and returns a short lease
+// with the given metadata, or nil. If it may not wait, or the connection is busy, it leaves that to a
+// reservation in the background.
+func (c *client) queueFor(a *command.Acquire, metadata string, mayWait bool) *command.Acquire {
+	id, history := pollerID{a.GetName(), a.GetMetadata()}, &c.frontend.pollers
+	first, pause := history.take(id)
+	busy := !mayWait || c.isBusy()
+	if !busy {
+		queued := &command.Acquire{
+			Name: a.GetName(), Key: service.NewKey(), Owner: c.owner(), Metadata: metadata, Asked: seniority(first),
+			Ttl:  min(int64(reservationTTL), c.svc.CachedSettings().GetMaxTtl()),
+			Wait: min(int64(queueTime(pause)), a.GetTtl()/queueTimeDivisor),
+		}
+		if c.waitInQueue(queued) {
+			return queued
 		}
 		if busy = len(c.in.buffered()) > 0; busy {
 			c.busyUntil = time.Now().Add(busyFor)
@@ -114,24 +149,20 @@ func (c *client) poll(rejected *command.Acquire, wanted string, last bool) (gran
 	}
 	history.put(id, first)
 	// Redisson, which is the library that uses hashes, may have subscribed on another node.
-	if notified := strings.HasPrefix(wanted, hashPrefix) || c.frontend.isWatched(a.Name, true); busy || notified {
+	if notified := strings.HasPrefix(a.GetMetadata(), hashPrefix) || c.frontend.isWatched(a.GetName(), true); busy || notified {
 		c.reserve(a, first, notified)
 	}
-	return nil, 0
+	return nil
 }
 
 // isBusy reports whether waiting would hold up other commands of the connection.
 func (c *client) isBusy() bool { return len(c.in.buffered()) > 0 || time.Now().Before(c.busyUntil) }
 
-// waitInQueue returns the fencing token if a is granted, and otherwise 0. It gives up as soon as
-// the client sends more input.
-func (c *client) waitInQueue(a *command.Acquire) uint64 {
+// waitInQueue reports whether a is granted. It gives up as soon as the client sends more input.
+func (c *client) waitInQueue(a *command.Acquire) bool {
 	c.flush()
-	out, err := c.svc.Acquire(untilInput{c.conn, &c.in}, a, grantPolicy)
-	if err != nil || out.Code != locktable.Granted {
-		return 0
-	}
-	return out.Token
+	out, err := c.svc.Acquire(untilInput{c.conn, &c.in}, a, waitPolicy)
+	return err == nil && out.Code == locktable.Granted
 }
 
 // untilInput is a service.Client whose waits end when input arrives or the connection closes.

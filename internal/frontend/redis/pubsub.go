@@ -158,9 +158,9 @@ func (c *client) writeMessages() {
 		c.messagesMu.Unlock()
 		for n := range messages {
 			if n.pattern != "" {
-				c.write(push{"pmessage", n.pattern, n.channel, n.text}, nil)
+				c.write(push{"pmessage", n.pattern, n.channel, n.text})
 			} else {
-				c.write(push{"message", n.channel, n.text}, nil)
+				c.write(push{"message", n.channel, n.text})
 			}
 		}
 		_ = c.send()

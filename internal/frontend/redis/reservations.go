@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -75,16 +76,16 @@ func (c *client) startReservation(lock string, ttl time.Duration, first time.Tim
 		defer f.reservations.remove(id, r)
 		time.Sleep(delay)
 		for wait := remaining(); wait > 0; wait = remaining() {
-			placeholder := &command.Acquire{
+			a := &command.Acquire{
 				Name: id.lock, Key: service.NewKey(), Ttl: int64(ttl), Owner: owner, Metadata: reservationMetadata,
 				Wait: int64(min(wait, locktable.MaxAskingWait)), Asked: seniority(first),
 			}
-			out, err := svc.Acquire(caller, placeholder, grantPolicy)
+			out, err := svc.Acquire(caller, a, waitPolicy)
 			if err == nil && out.Code == locktable.Granted {
 				f.reservations.granted(r, out.Token)
 				time.Sleep(min(remaining(), maxReserved))
 				f.reservations.remove(id, r)
-				svc.Revoke(caller, placeholder) // has no effect if the reservation was claimed
+				svc.Revoke(caller, a) // has no effect if the reservation was claimed
 			}
 			if err != nil || out.Code != locktable.Held {
 				return
@@ -109,16 +110,24 @@ func (c *client) claimReservation(a *command.Acquire) *command.Command {
 }
 
 // tryReservation replaces a granted reservation by a and returns the new fencing token, or 0.
-func (c *client) tryReservation(a *command.Acquire) uint64 {
+// After an error, the key may have been set.
+func (c *client) tryReservation(a *command.Acquire) (token uint64, err error) {
 	cmd := c.claimReservation(a)
 	if cmd == nil {
-		return 0
+		return 0, nil
 	}
-	c.flush()
-	if out, err := c.svc.DoTxn(c.conn, cmd.GetTxn(), nil); err == nil && out.Code == locktable.Done {
-		return out.Token
-	}
-	return 0
+	err = c.callCluster(func() error {
+		out, err := c.svc.DoTxn(c.conn, cmd.GetTxn(), nil)
+		switch {
+		case err != nil:
+		case out.Code == locktable.Done:
+			token = out.Token
+		case out.Code == locktable.KeySpent:
+			err = apierr.FromOutcome(&out)
+		}
+		return err
+	})
+	return token, err
 }
 
 // extend postpones the expiry of a reservation. If it had to create the reservation, it returns it.

@@ -45,15 +45,6 @@ func toErrorReply(err error) errorReply {
 	return errorReply("ERR " + e.Detail)
 }
 
-// abortsTransaction reports whether the error of a command ends its script or MULTI block. Redis
-// would have executed the command, so the remaining commands may rely on it.
-func abortsTransaction(err error) bool {
-	if reply, ok := errors.AsType[errorReply](err); ok {
-		return strings.HasPrefix(string(reply), "UNSUPPORTED ")
-	}
-	return isTimeout(err) || errors.Is(err, apierr.ErrGone)
-}
-
 // appendReply appends the encoding of a reply in the given protocol version, 2 or 3.
 func appendReply(b []byte, reply any, version int) []byte {
 	switch r := reply.(type) {
@@ -122,5 +113,3 @@ func parseInt(s string) (int64, error) {
 	}
 	return n, nil
 }
-
-var errNotInteger = errorReply("ERR value is not an integer or out of range")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/lua"
 )
@@ -192,8 +193,20 @@ func eval(byHash, readOnly bool) func(t *tx, args []string) (any, error) {
 	}
 }
 
+var errScriptTime = errorReply("ERR script exceeded the time limit of " + maxScriptTime.String() + ", and has changed nothing")
+
+// hasScript reports whether a script is part of the transaction.
+func (t *tx) hasScript() bool { return !t.scriptStart.IsZero() }
+
+func (t *tx) isOutOfTime() bool { return t.hasScript() && time.Since(t.scriptStart) > maxScriptTime }
+
 // script runs p within the transaction.
 func (t *tx) script(p *program, keys, argv []string, readOnly bool) (any, error) {
+	if t.isOutOfTime() {
+		return nil, errScriptTime
+	} else if !t.hasScript() {
+		t.scriptStart = time.Now()
+	}
 	if p.perKey != nil && !readOnly && !t.c.multi.open && !t.retried && t.trialOf == nil {
 		if matched, err := t.applyPerKey(p.perKey, keys, argv); err != errGeneralPath {
 			if err != nil {
@@ -212,18 +225,25 @@ func (t *tx) script(p *program, keys, argv []string, readOnly bool) (any, error)
 // command runs a command of a script.
 func (t *tx) command(args []string, readOnly bool) (any, error) {
 	if len(args) == 0 {
-		return nil, errorReply("ERR Please specify at least one argument for this redis lib call")
+		return nil, standardError{"ERR Please specify at least one argument for this redis lib call"}
 	}
 	s, err := lookupCommand(strings.ToUpper(args[0]), args[1:])
 	switch {
+	case t.isOutOfTime():
+		return nil, errScriptTime
 	case s.run == nil:
 		return nil, err
 	case err != nil:
-		return nil, errorReply("ERR Wrong number of args calling Redis command from script")
+		return nil, standardError{"ERR Wrong number of args calling Redis command from script"}
 	case s.scope == writing && readOnly:
-		return nil, errorReply("ERR Write commands are not allowed from read-only scripts.")
+		return nil, standardError{"ERR Write commands are not allowed from read-only scripts."}
 	case s.scope != anywhere && s.scope != writing:
 		return nil, errorReply("ERR This Redis command is not allowed from script")
 	}
-	return t.runAtomically(s, args[1:])
+	t.usedSignal = false
+	reply, err := t.runAtomically(s, args[1:])
+	if err == nil && t.usedSignal {
+		return hideLocalState(reply)
+	}
+	return reply, err
 }

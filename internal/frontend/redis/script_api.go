@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"errors"
 	"math"
 	"strconv"
 	"strings"
@@ -96,6 +97,7 @@ func withErrorCode(text string) string {
 }
 
 // callCommand implements redis.call, which raises errors, and redis.pcall, which returns them.
+// An error that Redis would not have raised ends the script in either case.
 func callCommand(s *lua.State, a lua.Args, raise bool) []lua.Value {
 	s.RequireKnown(a...)
 	h := s.Host.(*scriptHost)
@@ -111,8 +113,9 @@ func callCommand(s *lua.State, a lua.Args, raise bool) []lua.Value {
 		return []lua.Value{h.toLua(s, reply)}
 	}
 	table := lua.NewRecord("err", string(toErrorReply(err)))
+	_, catchable := errors.AsType[standardError](err)
 	switch s.Charge(commandBytes); {
-	case abortsTransaction(err):
+	case !catchable:
 		h.failure = err
 		s.Abort(table)
 	case raise:
@@ -132,7 +135,7 @@ func commandArgs(values lua.Args) ([]string, error) {
 				args[i] = strconv.FormatFloat(v, 'f', -1, 64)
 			}
 		default:
-			return nil, errorReply("ERR Lua redis lib command arguments must be strings or integers")
+			return nil, standardError{"ERR Lua redis lib command arguments must be strings or integers"}
 		}
 	}
 	return args, nil
@@ -157,6 +160,8 @@ func (h *scriptHost) toLua(s *lua.State, reply any) lua.Value {
 		return s.NewTable(values)
 	case pendingToken:
 		return &lua.Pending{Reason: "a new fencing token is assigned when the script commits, so the script can only return it", Data: r}
+	case localNumber:
+		return &lua.Pending{Reason: localReason, Data: int64(r)}
 	}
 	if h.resp3 {
 		return nil

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // interpret runs a script that uses no keys, and returns its encoded reply.
@@ -102,6 +105,58 @@ func TestOutageAbortsScriptAndMulti(t *testing.T) {
 		s.noQuorum.Store(true)
 		c.expect("-LOADING", "EVAL", "return redis.pcall('get', 'a') == 'x'", "0")
 		c.expectMulti("-LOADING", "GET a", "PING")
+	})
+}
+
+// An error table is true, so a script that tests the result of redis.pcall takes it for success.
+func TestScriptCannotCatchErrorsThatRedisLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		s.holdNatively("web/foreign", 0)
+		c := s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:web/*"}})
+		for call, want := range map[string]string{
+			"'set', 'web/a', 1, 'NX', 'EX', 999999999": "-ERR invalid expire time: ",
+			"'set', 'web/' .. ('k'):rep(600), 1, 'NX'": "-ERR",
+			"'set', 'web/a\\n', 1, 'NX'":               "-ERR",
+			"'set', 'web/a', ('v'):rep(5000), 'NX'":    "-ERR value is too long",
+			"'set', 'db/a', 1, 'NX'":                   "-NOPERM",
+			"'del', 'web/foreign'":                     "-LOCKED",
+			"'pexpiretime', 'web/a'":                   "-ERR unknown command",
+			"'info'":                                   "-ERR This Redis command is not allowed",
+		} {
+			for _, catch := range []string{"redis.pcall(", "pcall(redis.call, "} {
+				c.expect(want, "EVAL", "redis.call('set', 'web/b', 1) "+catch+call+") return 'caught'", "0")
+			}
+		}
+		c.expect(":0", "EXISTS", "web/b")
+	})
+}
+
+func TestScriptCatchesErrorsOfRedis(t *testing.T) {
+	c := newServer(t).connect()
+	c.expect("+OK", "SET", "a", "1")
+	for _, call := range []string{
+		"", "'get'", "'get', {}", "'nosuch'", "'set', 'a', 1, 'FOO'", "'set', 'a', 1, 'EX', 0", "'expire', 'a', 'x'", "'expire', 'a', 1, 'FOO'",
+		"'expire', 'a', 1, 'NX', 'GT'", "'hincrby', 'a', 'f', 1", "'mset', 'a', 1, 'b'",
+	} {
+		c.expect("string", "EVAL", "return type(redis.pcall("+call+").err)", "0")
+	}
+}
+
+func TestScriptHasATimeLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const endless = "redis.call('set', 'a', 1) for i = 1, math.huge do redis.pcall('get', 'k' .. i) end"
+		const latency = 100 * time.Millisecond
+		c, start := newServer(t).peer(latency).connect(), time.Now()
+		c.expect("-"+string(errScriptTime), "EVAL", endless, "0")
+		if took := time.Since(start); took < maxScriptTime || took > maxScriptTime+2*latency {
+			t.Errorf("the script ran for %v, want %v", took, maxScriptTime)
+		}
+		c.expect("+OK", "MULTI")
+		c.expect("+QUEUED", "EVAL", endless, "0")
+		c.expect("+QUEUED", "SET", "a", "1")
+		c.expect("-"+string(errScriptTime), "EXEC")
+		c.expect(":0", "EXISTS", "a")
 	})
 }
 

@@ -13,8 +13,13 @@ import (
 // python-redis-lock and walrus wake the clients that wait for lock:NAME through a list, whose name
 // is one of these prefixes followed by NAME. The lists are local to a node. BLPOP therefore also
 // watches the lock itself, and returns when the lock becomes free on any node and through any
-// protocol.
+// protocol. And a script cannot act on what a list contains (tx.command), so it changes the same
+// locks on whichever node it runs.
 const signalPrefix, walrusSignalPrefix = "lock-signal:", "lock.event:"
+
+func isSignal(name string) bool {
+	return strings.HasPrefix(name, signalPrefix) || strings.HasPrefix(name, walrusSignalPrefix)
+}
 
 // signalledLock returns the lock that a key is the signal list of.
 func signalledLock(list string) (lock string, ok bool) {
@@ -31,7 +36,7 @@ func signalledLock(list string) (lock string, ok bool) {
 // onSignal returns the handler of a list command, which accepts only signal lists.
 func onSignal(command string, f func(t *tx, k *key, args []string) (any, error)) func(*tx, []string) (any, error) {
 	return func(t *tx, args []string) (any, error) {
-		if _, ok := signalledLock(args[0]); !ok {
+		if !isSignal(args[0]) {
 			return nil, errDataCommand(command)
 		}
 		k, err := t.key(args[0])
@@ -42,9 +47,26 @@ func onSignal(command string, f func(t *tx, k *key, args []string) (any, error))
 	}
 }
 
+// localNumber is the reply to a script's command on a signal list. The script can return it, but not
+// use it.
+type localNumber int64
+
+const localReason = "a signal list exists only on one node, so a script cannot act on its content"
+
+// hideLocalState converts the reply to a script's command that has used a signal list.
+func hideLocalState(reply any) (any, error) {
+	if n, ok := reply.(int64); ok {
+		return localNumber(n), nil
+	}
+	if reply == status("OK") {
+		return reply, nil
+	}
+	return nil, errorReply("UNSUPPORTED " + localReason)
+}
+
 func lpush(t *tx, k *key, args []string) (any, error) {
 	n := k.length() + len(args) - 1
-	return int64(n), t.put(args[0], k, value{text: strconv.Itoa(n), ttl: k.now.ttl})
+	return int64(n), t.put(args[0], k, value{list: true, text: strconv.Itoa(n), ttl: k.now.ttl})
 }
 
 func ltrim(t *tx, k *key, args []string) (any, error) {
@@ -53,7 +75,7 @@ func ltrim(t *tx, k *key, args []string) (any, error) {
 	case err != nil:
 		return nil, err
 	case n > 0:
-		return status("OK"), t.put(args[0], k, value{text: strconv.FormatInt(n, 10), ttl: k.now.ttl})
+		return status("OK"), t.put(args[0], k, value{list: true, text: strconv.FormatInt(n, 10), ttl: k.now.ttl})
 	}
 	return status("OK"), t.remove(args[0], k)
 }
@@ -85,7 +107,7 @@ func blpop(t *tx, args []string) (any, error) {
 	if t.c.flush(); t.c.writeErr != nil {
 		return nil, apierr.ErrGone
 	}
-	free, err := t.c.awaitFree(lock, timeout, func() bool { return t.c.frontend.auxKeys.pop(args[0]) })
+	free, err := t.c.awaitFree(lock, timeout, func() bool { return t.c.frontend.signals.pop(args[0]) })
 	if err != nil || !free {
 		return nullArray{}, err
 	}

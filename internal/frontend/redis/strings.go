@@ -92,6 +92,7 @@ func exists(t *tx, args []string) (any, error) {
 type setOptions struct {
 	nx, xx, get, keep bool
 	equal             *string
+	unit              string // of ttl
 	ttl               time.Duration
 }
 
@@ -114,9 +115,10 @@ func (o *setOptions) read(args []string) error {
 			}
 			o.equal, args = &args[0], args[1:]
 		case "EX", "PX", "EXAT", "PXAT":
-			if len(args) == 0 || o.ttl != 0 {
+			if len(args) == 0 || (o.unit != "" && o.unit != word) {
 				return errSyntax
 			}
+			o.unit = word
 			var err error
 			if o.ttl, err = parseTTL("set", word, args[0]); err != nil {
 				return err
@@ -218,6 +220,9 @@ func msetNX(t *tx, args []string) (any, error) {
 }
 
 func del(t *tx, args []string) (any, error) {
+	if len(args) == 1 && isMarker(args[0]) && t.undo == nil {
+		return t.c.hideMarker(args[0]), nil
+	}
 	t.declare(args...)
 	var n int64
 	for _, name := range args {

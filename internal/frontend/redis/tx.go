@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -23,7 +22,9 @@ type tx struct {
 	pages       int             // pages that they have read
 	replyBudget int             // bytes that its scripts may still return
 	scripted    bool            // a script is running
-	sequential  bool            // commit key by key, even if the cluster supports transactions
+	scriptStart time.Time       // when its first script started, or zero
+	usedSignal  bool            // the current command of a script has used a signal list
+	flushed     bool            // it has run FLUSHALL
 	retried     bool            // the command has run before
 	committed   bool            // it has written a Txn to the log
 	precedence  *precedence     // nil while the transaction needs none
@@ -33,21 +34,20 @@ type tx struct {
 	// undo has the previous state of the keys that the current command of a script or a MULTI block
 	// has changed. It is nil outside of those.
 	undo map[string]key
-	// grants are the leases that the commit has acquired.
-	grants []*command.Acquire
 }
 
-// value is the content of a key: a string, or a hash with one field, whose name is text and whose
-// value is count.
+// value is the content of a key: a string; a hash with one field, whose name is text and whose value
+// is count; or a signal list, whose length is text.
 type value struct {
 	exists bool
 	hash   bool
+	list   bool
 	text   string
 	count  int
 	ttl    time.Duration // the remaining time; 0 if the key is persistent
 }
 
-// key is a lock as a transaction sees it.
+// key is a lock or an auxiliary key as a transaction sees it.
 type key struct {
 	before, now value
 	renewed     bool // a command has set the TTL
@@ -56,6 +56,8 @@ type key struct {
 	version locktable.LockVersion // when it was read
 	ttlRead bool                  // the transaction depends on the remaining TTL
 	watched bool                  // the transaction must notice every change, even one that was undone
+
+	markerID []byte // nil unless the key is a marker, whose version is only a deadline
 
 	// The lease behind the key:
 	foreign     bool   // it is held through another protocol, or blocked by a lock delay or a subtree lock
@@ -69,17 +71,9 @@ type key struct {
 	holder      string // the holder's identity
 }
 
-var (
-	errWrongType = errorReply("WRONGTYPE Operation against a key holding the wrong kind of value")
-	errForeign   = errorReply("LOCKED this lock is held through another protocol; only its holder or an operator (doubledutch break) can change it")
-)
+var errForeign = errorReply("LOCKED this lock is held through another protocol; only its holder or an operator (doubledutch break) can change it")
 
 func newTx(c *client) *tx { return &tx{c: c, keys: make(map[string]*key), replyBudget: maxScriptReply} }
-
-// isAuxKey reports whether a key is stored in auxKeys rather than as a lock.
-func isAuxKey(name string) bool {
-	return strings.HasPrefix(name, latchPrefix) || strings.HasPrefix(name, signalPrefix) || strings.HasPrefix(name, walrusSignalPrefix)
-}
 
 // isLockName reports whether a key is stored as a lock.
 func isLockName(name string) bool { return !isAuxKey(name) && !strings.HasPrefix(name, tokenKeyPrefix) }
@@ -90,11 +84,12 @@ func (t *tx) declare(names ...string) { t.declared = append(t.declared, names...
 
 // key returns a key, and adds it to the keys that the commit depends on.
 func (t *tx) key(name string) (k *key, err error) {
+	t.usedSignal = t.usedSignal || isSignal(name)
 	if k := t.keys[name]; k != nil {
 		return k, nil
 	}
-	if isAuxKey(name) {
-		v := t.c.frontend.auxKeys.read(name)
+	if isSignal(name) {
+		v := t.c.frontend.signals.read(name).value
 		k = &key{before: v, now: v}
 	} else if k, err = t.fetch(name); err != nil {
 		return nil, err
@@ -111,6 +106,9 @@ func (t *tx) fetch(name string) (*key, error) {
 		k = cmp.Or(of.keys[name], of.prefetched[name], k)
 	}
 	check := func() error {
+		if isMarker(name) { // it is the client's own
+			return nil
+		}
 		if err := c.svc.CheckName(c.conn, name); err != nil {
 			return err
 		}
@@ -123,11 +121,15 @@ func (t *tx) fetch(name string) (*key, error) {
 		if err := check(); err != nil {
 			return err
 		}
-		return c.svc.ReadLock(c.conn, name, func(table *locktable.Table, now locktable.Time) {
+		read := func(table *locktable.Table, now locktable.Time) {
 			t.reads++
 			k = c.readKey(table, name, now)
 			t.prefetch(table, now, name)
-		})
+		}
+		if isMarker(name) {
+			return c.svc.Read(c.conn, read)
+		}
+		return c.svc.ReadLock(c.conn, name, read)
 	})
 	return k, err
 }
@@ -147,6 +149,9 @@ func (t *tx) prefetch(table *locktable.Table, now locktable.Time, skip string) {
 }
 
 func (c *client) readKey(table *locktable.Table, name string, now locktable.Time) *key {
+	if isMarker(name) {
+		return c.readMarker(table, name, now)
+	}
 	lock := table.Summary(name)
 	k := &key{version: table.Version(name, now), contended: isContended(lock.Waiters, lock.Metadata)}
 	k.holder, _ = locktable.SplitOwner(lock.Owner)
@@ -169,6 +174,7 @@ func (c *client) readKey(table *locktable.Table, name string, now locktable.Time
 		}
 		k.before, k.foreign = v, !ours || v.hash != (lock.Session != "")
 		k.lockKey, k.session, k.token, k.setSize = lock.Key.Reveal(), lock.Session, lock.Token, lock.Set
+		k.ttlRead = lock.Metadata == placeholderMetadata // a renewal gives it a value
 	}
 	k.now = k.before
 	return k

@@ -26,28 +26,11 @@ var (
 
 	errUnavailableKey = errorReply("BUSY the key is free but cannot be acquired now: a multi-lock request is ahead in its queue, or its limit is used up; retry later")
 	errTooManyKeys    = errorReply("ERR a command can declare or acquire at most " + strconv.Itoa(maxKeys) + " keys")
+	errTooLarge       = errorReply("ERR a script that writes, or a transaction that sets a key, can use at most " + strconv.Itoa(locktable.MaxTxnLocks) + " keys")
 	errCount          = errorReply("UNSUPPORTED a hash field is a reentrancy count: it can change by one at a time, and must stay positive; delete the key to release the lock")
 	errReplaceHash    = errorReply("ERR this hash cannot replace or be replaced by another value in one step; delete the key with a separate command first")
 	errPartOfSet      = errorReply("ERR this key was acquired together with others; delete all of them in one command")
 )
-
-// execute runs a command on the general path, and returns its reply and the leases to revoke if the
-// reply cannot be delivered.
-func (c *client) execute(cmd spec, args []string) (any, []*command.Acquire, error) {
-	t, reply, err := c.transact(cmd, args)
-	return reply, t.revocable(), err
-}
-
-// revocable returns the grants of the transaction, if revoking them restores the earlier state.
-// That is not the case if it has also replaced, renewed or deleted a key.
-func (t *tx) revocable() []*command.Acquire {
-	for name, k := range t.keys {
-		if w, _ := writeOf(name, k); w.renew || w.release > 0 {
-			return nil
-		}
-	}
-	return t.grants
-}
 
 // run runs a command and commits it. Only its first attempt may wait for a lock.
 func (t *tx) run(cmd spec, args []string) (any, error) {
@@ -63,7 +46,7 @@ func (t *tx) run(cmd spec, args []string) (any, error) {
 // finish commits a command that has returned reply and err.
 func (t *tx) finish(reply any, err error) (any, error) {
 	if err != nil {
-		if t.validate() == errConflict { // an inconsistent view may have caused the error
+		if err != errScriptTime && t.validate() == errConflict { // an inconsistent view may have caused the error
 			return nil, errConflict
 		}
 		return nil, err
@@ -72,8 +55,12 @@ func (t *tx) finish(reply any, err error) (any, error) {
 		return nil, err
 	}
 	for name, k := range t.keys {
-		if isAuxKey(name) && k.now != k.before {
-			t.c.frontend.auxKeys.write(name, k.now)
+		switch {
+		case !k.written:
+		case isSignal(name):
+			t.c.frontend.signals.write(name, k.now, 0)
+		case isMarker(name):
+			t.c.frontend.markers.write(string(k.markerID), k.now, k.version.Deadline)
 		}
 	}
 	return reply, nil
@@ -151,36 +138,47 @@ func (t *tx) writes() ([]write, error) {
 	return writes, nil
 }
 
-// commit applies the transaction's writes to locks.
+// commit applies the transaction's writes to locks and markers.
 func (t *tx) commit() error {
 	writes, err := t.writes()
-	level := t.c.svc.Level()
-	sequential := t.sequential || len(writes) > locktable.MaxTxnLocks || level < locktable.TxnLevel
-	has := func(f func(w write) bool) bool { return slices.ContainsFunc(writes, f) }
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case (sequential || level < locktable.TicketLevel) && has(func(w write) bool { return w.replaces() && w.key.now.hash }):
+	}
+	txn, level := &command.Txn{Owner: t.c.owner(), Markers: t.markers()}, t.c.svc.Level()
+	has := func(f func(w write) bool) bool { return slices.ContainsFunc(writes, f) }
+	tooLarge := len(writes)+len(txn.Markers) > locktable.MaxTxnLocks
+	mustBeAtomic := t.hasScript() || txn.SetsMarker() || has(func(w write) bool { return w.acquire })
+	// On a busy server, some key would always change before an atomic FLUSHALL.
+	sequential := level < locktable.TxnLevel || tooLarge || (t.flushed && !mustBeAtomic)
+	switch {
+	case level < locktable.TicketLevel && has(func(w write) bool { return w.replaces() && w.key.now.hash }):
 		return errReplaceHash
-	case !has(func(w write) bool { return !w.isNoOp() || (w.key.written && w.key.version.Stamp != 0) }):
+	case txn.SetsMarker() && !has(func(w write) bool { return w.key.written }):
+		return errMarkerAlone
+	case !txn.SetsMarker() && !has(func(w write) bool { return !w.isNoOp() || (w.key.written && w.key.version.Stamp != 0) }):
 		// With precedence, a commit without changes replaces the final read: only a commit queues a
 		// ticket.
 		if t.precedence == nil || t.reads <= 1 || sequential {
 			return t.validate()
 		}
+	case tooLarge && mustBeAtomic:
+		return errTooLarge
 	case sequential:
 		return t.c.callCluster(func() error { return t.commitSequentially(writes) })
+	}
+	if level < locktable.MarkerLevel {
+		txn.Markers = nil
 	}
 	if t.precedence != nil {
 		if err := t.precedence.enter(t); err != nil {
 			return err
 		}
 	}
-	return t.c.callCluster(func() error { return t.commitAtomically(writes) })
+	return t.c.callCluster(func() error { return t.commitAtomically(txn, writes) })
 }
 
-func (t *tx) commitAtomically(writes []write) error {
-	txn := &command.Txn{Owner: t.c.owner()}
+// commitAtomically adds the writes to txn, and applies it.
+func (t *tx) commitAtomically(txn *command.Txn, writes []write) error {
 	var events []*service.AuditEvent
 	for _, w := range writes {
 		lock, event, err := t.txnLock(w)
@@ -205,12 +203,11 @@ func (t *tx) commitAtomically(writes []write) error {
 	if err := outcomeError(&out, err, locktable.Done); err != nil {
 		return err
 	}
-	t.committed = true
+	if t.committed = true; txn.SetsMarker() {
+		t.markersCommitted(out.Now)
+	}
 	token := out.Token // new leases get consecutive fencing tokens
-	for i, w := range writes {
-		if w.acquire {
-			t.grants = append(t.grants, txn.Locks[i].GetAcquire())
-		}
+	for _, w := range writes {
 		if w.newLease() {
 			w.key.token = token
 			token++
@@ -276,7 +273,11 @@ func (t *tx) validate() error {
 	err := t.c.callCluster(func() error {
 		return t.c.svc.Read(t.c.conn, func(table *locktable.Table, now locktable.Time) {
 			for name, k := range t.keys {
-				unchanged = unchanged && (isAuxKey(name) || table.Version(name, now).Satisfies(k.condition(name)))
+				if isMarker(name) {
+					unchanged = unchanged && table.Marker(locktable.MarkerID(k.markerID), now).Deadline == k.version.Deadline
+				} else if !isSignal(name) {
+					unchanged = unchanged && table.Version(name, now).Satisfies(k.condition(name))
+				}
 			}
 		})
 	})

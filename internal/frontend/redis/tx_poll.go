@@ -42,7 +42,7 @@ func (t *tx) wantedKeys(cmd spec, args []string) *trial {
 		return nil
 	}
 	r := &trial{tx: newTx(t.c)}
-	r.trialOf = t
+	r.trialOf, r.scriptStart = t, t.scriptStart
 	var err error
 	if r.reply, err = cmd.run(r.tx, args); err != nil {
 		return nil
@@ -66,8 +66,9 @@ func (t *tx) pollKeys(cmd spec, args []string, r *trial, rejection any) (any, er
 		// The grant is all that the command does, so it need not run again.
 		k := r.keys[name]
 		if a, err := t.newAcquire(name, k.now); err == nil {
-			if a, k.token = c.poll(a, a.GetMetadata(), true); a != nil {
-				t.keys, t.grants = nil, []*command.Acquire{a}
+			if k.token, err = c.poll(a, true); err != nil {
+				return nil, err
+			} else if k.token != 0 {
 				return r.reply, nil
 			}
 		}
@@ -88,9 +89,7 @@ func (t *tx) pollKeys(cmd spec, args []string, r *trial, rejection any) (any, er
 		if err != nil || !r.keys[name].replaceable {
 			return t.finish(rejection, nil)
 		}
-		wanted := a.GetMetadata()
-		a.Metadata = reservationMetadata
-		if a, _ = c.poll(a, wanted, true); a != nil {
+		if a = c.queueFor(a, reservationMetadata, true); a != nil {
 			reservations = append(reservations, a)
 		} else if !c.isBusy() {
 			break // on a busy connection, each key gets a reservation that waits in the background

@@ -42,11 +42,11 @@ type precedence struct {
 	since     time.Time
 }
 
-// transact runs a command until it does not conflict, and returns its last attempt.
-func (c *client) transact(cmd spec, args []string) (t *tx, reply any, err error) {
+// transact runs a command until it does not conflict.
+func (c *client) transact(cmd spec, args []string) (reply any, err error) {
 	p := &precedence{}
 	defer func() { p.end(c, err) }()
-	t = newTx(c)
+	t := newTx(c)
 	if c.conflicted {
 		// Without a ticket in its first commit, a follower's client would lose another round each
 		// time, in which the leader's clients commit several transactions.
@@ -59,14 +59,14 @@ func (c *client) transact(cmd spec, args []string) (t *tx, reply any, err error)
 			if t.committed {
 				c.conflicted = attempt > 0
 			}
-			return t, reply, err
+			return reply, err
 		}
 		if p.countConflict() {
 			p.end(c, nil)
 			*p = precedence{}
 		}
 		if err = p.enter(t); err != nil {
-			return t, nil, err
+			return nil, err
 		}
 		if p.blocked {
 			p.awaitTurn(c)
@@ -81,7 +81,7 @@ func (c *client) transact(cmd spec, args []string) (t *tx, reply any, err error)
 		// One read is a snapshot, which cannot conflict with itself. It blocks the lock table, though.
 		t.declare(used[:min(len(used), locktable.MaxTxnLocks)]...)
 	}
-	return t, nil, errBusy
+	return nil, errBusy
 }
 
 // enter is step 1, for the keys of t. It does nothing the second time.

@@ -5,83 +5,67 @@ import (
 	"slices"
 	"sync"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// A sequential commit applies a transaction's writes with one command each. It is used where a Txn
-// command is impossible: during a rolling upgrade to locktable.TxnLevel, for FLUSHALL, and for more
-// than locktable.MaxTxnLocks keys.
+// A sequential commit applies a transaction's writes with one command each. It is used during a
+// rolling upgrade to locktable.TxnLevel. It is also used for FLUSHALL and for more than
+// locktable.MaxTxnLocks keys, unless the transaction sets a key or has a script.
 //
 // Each write still applies only to the lease that was read, so mutual exclusion holds. But the
 // commit is not isolated: keys that were only read are not checked, and other clients can see it
-// half done.
+// half done. It is not rolled back either, because a client may have read a key that it has set.
 
-var grantPolicy = service.Policy{NewKey: true}
-
-// commitSequentially first does what can be rolled back, then what can be repeated, and releases
-// last.
+// commitSequentially first sets keys, which is most likely to fail, then renews, and releases last.
 func (t *tx) commitSequentially(writes []write) error {
-	var acquires, replaces, renews, releases []write
+	var renews, releases []write
+	set := 0
+	// Acquiring in the order of names lets one of several clients with overlapping keys get them
+	// all.
 	for _, w := range writes {
-		switch {
-		case w.replaces():
-			replaces = append(replaces, w)
-		case w.acquire:
-			acquires = append(acquires, w)
-		case w.release > 0:
-			releases = append(releases, w)
-		}
 		if w.renew {
 			renews = append(renews, w)
 		}
+		if !w.acquire {
+			if w.release > 0 {
+				releases = append(releases, w)
+			}
+			continue
+		}
+		apply := t.acquire
+		if w.replaces() {
+			apply = t.replace
+		}
+		if err := apply(w); err != nil {
+			return partialError(err, set, "The command stopped at the key '"+w.name+"', after it had set others.")
+		}
+		set++
 	}
-	// Acquiring in the order of names lets one of several clients with overlapping keys get them
-	// all.
-	for _, w := range acquires {
-		if err := t.acquire(w); err != nil {
-			return t.revoke(len(t.grants), err)
+	err := concurrently(renews, t.renew)
+	if err == nil {
+		err = concurrently(releases, t.release)
+		if err == errConflict && len(releases)+set+len(renews) > 1 {
+			return nil // a lease that had ended could equally have ended just after the commit
 		}
 	}
-	revocable := len(t.grants) // a replaced lease cannot be restored
-	renew := sync.OnceValue(func() error { return concurrently(renews, t.renew) })
-	for i, w := range replaces {
-		if err := t.replace(w, renew); err != nil && i > 0 {
-			return partialError(w.name, err)
-		} else if err != nil {
-			return t.revoke(revocable, err)
-		}
-	}
-	if err := renew(); err != nil {
-		return t.revoke(revocable, err)
-	}
-	err := concurrently(releases, t.release)
-	if err == nil || err == errConflict && len(releases)+len(t.grants)+len(renews) > 1 {
-		return nil // a lease that had ended could equally have ended just after the commit
-	}
-	return t.revoke(revocable, err)
+	return partialError(err, set, "The new keys were set, but not all other changes were made.")
 }
 
-// revoke rolls back the first n grants, of which the client will not be told, and returns err.
-func (t *tx) revoke(n int, err error) error {
-	for _, a := range t.grants[:n] {
-		t.c.svc.Revoke(t.c.conn, a)
-	}
-	t.grants = t.grants[n:]
-	return err
-}
-
-// partialError is the error for a key that could not be set after other keys had been replaced.
-func partialError(name string, err error) error {
-	switch err {
-	case apierr.ErrGone:
+// partialError adds an explanation to err if some keys have been set. The transaction must then not
+// run again.
+func partialError(err error, set int, explanation string) error {
+	switch {
+	case err == nil || set == 0 || err == apierr.ErrGone:
 		return err
-	case errConflict:
+	case err == errConflict:
 		err = errorReply("BUSY another client changed a key concurrently.")
 	}
-	return toErrorReply(err) + errorReply(" The key '"+name+"' was not set, but some of the others were.")
+	return toErrorReply(err) + errorReply(" "+explanation)
 }
 
 // concurrently applies writes in parallel, because Redisson renews up to a hundred locks in one
@@ -109,6 +93,13 @@ func (t *tx) do(cmd *command.Command, want locktable.Code) error {
 	return outcomeError(&out, err, want)
 }
 
+// propose applies an acquire without waiting for its queue. Its grant is never revoked.
+func (t *tx) propose(a *command.Acquire) (locktable.Outcome, error) {
+	batch := []service.Proposal{{Command: command.FromAcquire(a)}}
+	t.c.svc.DoAll(t.c.conn, batch)
+	return batch[0].Outcome, batch[0].Err
+}
+
 // endSession ends a hash's session. If that fails, the session expires.
 func (t *tx) endSession(id string) error {
 	return t.do(command.FromEndSession(&command.EndSession{Id: id}), locktable.Ended)
@@ -130,13 +121,12 @@ func (t *tx) acquire(w write) error {
 	if a.Session != "" {
 		a.Ttl = 0
 	}
-	out, err := t.c.svc.Acquire(t.c.conn, a, grantPolicy)
-	if err = outcomeError(&out, err, locktable.Granted); err == nil {
-		t.grants, w.key.token = append(t.grants, a), out.Token
-	} else if opens {
+	out, err := t.propose(a)
+	if opens && err == nil && out.Code != locktable.Granted {
 		_ = t.endSession(a.Session)
 	}
-	return err
+	w.key.token = out.Token
+	return outcomeError(&out, err, locktable.Granted)
 }
 
 func (t *tx) renew(w write) error {
@@ -153,9 +143,8 @@ func (t *tx) renew(w write) error {
 }
 
 // replace passes a key to a new value, without letting a waiter acquire it in between. The client
-// first joins the queue, which fails if a limit is reached. Then prepare does whatever else must
-// succeed before the holder loses the key, and the lock is handed over.
-func (t *tx) replace(w write, prepare func() error) error {
+// first joins the queue, which fails if a limit is reached, and then the lock is handed over.
+func (t *tx) replace(w write) error {
 	c, k := t.c, w.key
 	a, err := t.newAcquire(w.name, k.now)
 	if err != nil {
@@ -163,29 +152,22 @@ func (t *tx) replace(w write, prepare func() error) error {
 	}
 	// The address makes the owner unique in the queue.
 	successor := cmp.Or(c.owner(), "client") + " at " + c.conn.RemoteAddr().String()
-	a.Wait, a.Owner = int64(handOverWait), successor
-	handOverErr := errConflict // until the lock has been handed over
-	out, err := c.svc.Acquire(c.conn, a, service.Policy{NewKey: true, Placed: func() {
-		if handOverErr = prepare(); handOverErr == nil {
-			h := &command.HandOver{Name: w.name, Key: k.lockKey, To: successor}
-			out, err := c.svc.HandOver(c.conn, h, t.auditEvent(w.name, k, service.ActionBreak, reasonReplaced))
-			handOverErr = outcomeError(&out, err, locktable.Released)
+	a.Owner = successor
+	queued := proto.CloneOf(a)
+	queued.Wait = int64(handOverWait)
+	out, err := t.propose(queued)
+	if err == nil && out.Code == locktable.Waiting {
+		h := &command.HandOver{Name: w.name, Key: k.lockKey, To: successor}
+		handedOver, handOverErr := c.svc.HandOver(c.conn, h, t.auditEvent(w.name, k, service.ActionBreak, reasonReplaced))
+		// A retry that does not wait returns the grant, or else leaves the queue.
+		if out, err = t.propose(a); err == nil && out.Code != locktable.Granted {
+			return cmp.Or(outcomeError(&handedOver, handOverErr, locktable.Released), errConflict)
 		}
-		if handOverErr != nil { // leave the queue
-			_ = t.do(command.FromRelease(&command.Release{Name: w.name, Key: a.Key}), locktable.Released)
-		}
-	}})
-	switch err = outcomeError(&out, err, locktable.Granted); {
-	case handOverErr != nil && err == nil: // the key had become free, so nothing was replaced
-		c.svc.Revoke(c.conn, a)
-		return handOverErr
-	case handOverErr != nil && handOverErr != errConflict:
-		return handOverErr
-	case err != nil:
+	}
+	if err := outcomeError(&out, err, locktable.Granted); err != nil {
 		return err
 	}
-	t.grants, k.token = append(t.grants, a), out.Token
-	if k.session != "" {
+	if k.token = out.Token; k.session != "" {
 		_ = t.endSession(k.session)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package redis
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -111,7 +109,11 @@ func TestRejectedTransactionAcquiresNothing(t *testing.T) {
 		s.hold("theirs", locktable.Verified("web", "bob"))
 		c := s.connect()
 		c.expectMulti("-LOADING", "SET mine 1 NX PX 60000", "DEL theirs")
-		c.expect(":1", "EXISTS", "mine", "theirs")
+		if s.level >= locktable.TxnLevel {
+			c.expect(":1", "EXISTS", "mine", "theirs")
+		} else { // a sequential commit cannot take back a key that a client may have read
+			c.expect(":2", "EXISTS", "mine", "theirs")
+		}
 		// A key that the client already had stays its own.
 		s.hold("old", "")
 		c.expectMulti("-LOADING", "SET old 1 XX PX 60000", "DEL theirs")
@@ -119,10 +121,13 @@ func TestRejectedTransactionAcquiresNothing(t *testing.T) {
 	})
 }
 
-func TestFailedCommandInScriptIsRolledBack(t *testing.T) {
+func TestFailedScriptInMultiIsRolledBack(t *testing.T) {
 	c := newServer(t).connect()
-	const script = "redis.call('set', 'a', 1) redis.pcall('mset', 'a', 2, 'b', 2, 'c', ARGV[1]) return redis.call('mget', 'a', 'b')"
-	c.expect("[1 $-1]", "EVAL", script, "0", strings.Repeat("x", 100_000))
+	const script = "redis.call('set', 'b', 1) redis.call('mset', 'a', 2, 'b', 2, 'c', ARGV[1])"
+	c.expect("+OK", "MULTI")
+	c.expect("+QUEUED", "SET", "a", "1")
+	c.expect("+QUEUED", "EVAL", script, "0", strings.Repeat("x", 100_000))
+	c.expect("[+OK -ERR value is too long", "EXEC")
 	c.expect("[1 $-1]", "MGET", "a", "b")
 }
 
@@ -182,7 +187,7 @@ func TestReplacingSeveralKeysIsAtomic(t *testing.T) {
 
 // A sequential commit cannot restore a lease that it has replaced, and must say so.
 func TestSequentialCommitReportsPartialReplacement(t *testing.T) {
-	for cause, want := range map[string]string{"quota": "[1 x]", "conflict": "[1 $-1]"} {
+	for cause, want := range map[string]string{"quota": "[1 x]", "conflict": "[1 x]"} {
 		t.Run(cause, func(t *testing.T) {
 			s := newServer(t)
 			s.level = locktable.TxnLevel - 1
@@ -192,49 +197,18 @@ func TestSequentialCommitReportsPartialReplacement(t *testing.T) {
 				c = s.connectWithQuota()
 			} else {
 				s.beforeWrite = func(lock string) {
-					if lock == "b" {
+					if lock == "b" && key != "" {
 						s.release("b", key)
+						key = ""
+						s.hold("b", "")
 					}
 				}
 			}
-			const suffix = "The key 'b' was not set, but some of the others were."
+			const suffix = "The command stopped at the key 'b', after it had set others."
 			if got := c.do("MSET", "a", "1", "b", "2"); !strings.HasSuffix(got, suffix) {
 				t.Errorf("got %s, want an error that ends with %q", got, suffix)
 			}
 			c.expect(want, "MGET", "a", "b")
 		})
 	}
-}
-
-func TestUndeliveredReplyRevokesAllOrNothing(t *testing.T) {
-	for script, want := range map[string]string{
-		"redis.call('mset', 'new', 1, 'other', 1)":                   "[x $-1]",
-		"redis.call('set', 'old', 1, 'XX')":                          "[1 $-1]",
-		"redis.call('del', 'old') redis.call('set', 'new', 1)":       "[$-1 1]",
-		"redis.call('expire', 'old', 5) redis.call('set', 'new', 1)": "[x 1]",
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newServer(t)
-			s.hold("old", "")
-			c := s.connect()
-			c.send([]string{"EVAL", script, "0"})
-			_ = c.conn.Close()
-			synctest.Wait()
-			if got := s.connect().do("MGET", "old", "new"); got != want {
-				t.Errorf("%s: got %s, want %s", script, got, want)
-			}
-		})
-	}
-}
-
-func TestUnknownOutcomeKeepsReplacement(t *testing.T) {
-	s := newServerWith(t, node.Config{Dir: t.TempDir()})
-	s.hold("a", "")
-	a := &command.Acquire{Key: service.NewKey(), Ttl: int64(time.Hour), Metadata: stringPrefix + "new"}
-	replace := &command.Txn{Locks: []*command.TxnLock{{Name: "a", Token: 1, Holders: 1, Release: 1, Acquire: a}}}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // the node stops waiting for the commit
-	s.ProposeAll(ctx, []node.Proposal{{Command: command.FromTxn(replace)}})
-	s.hold("b", "") // follows any revocation in the log
-	s.connect().expect(":1", "EXISTS", "a")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -27,6 +28,10 @@ func (t *tx) put(name string, k *key, v value) error {
 		return errorReply("UNSUPPORTED this key shows the fencing token of a lock, and cannot be set")
 	case isAuxKey(name) && v.hash:
 		return errDataCommand("HINCRBY")
+	case isSignal(name) && !v.list:
+		return errorReply("UNSUPPORTED keys that start with " + signalPrefix + " or " + walrusSignalPrefix + " are signal lists, and cannot be locks")
+	case isMarker(name) && len(v.text) > locktable.MaxMarkerValue:
+		return errMarkerTooLong
 	case isAuxKey(name):
 		if len(name)+len(v.text) > maxAuxKeyBytes {
 			return errAuxKeyTooLong
@@ -46,6 +51,9 @@ func (t *tx) put(name string, k *key, v value) error {
 
 // remove deletes a key.
 func (t *tx) remove(name string, k *key) error {
+	if isMarker(name) && t.scripted && k.before.exists {
+		return errMarkerDeleted
+	}
 	if !isAuxKey(name) {
 		if err := t.checkWritable(name, k); err != nil {
 			return err

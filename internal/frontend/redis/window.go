@@ -24,8 +24,6 @@ import (
 //  5. Permissions, rate limits and errors apply per command.
 //  6. An acquire or release that a transaction has precedence over (tx_retry.go) ends the window, and
 //     waits for its turn on the general path.
-//  7. If the write fails, only the grants whose replies were not written are revoked: the client
-//     may be using the others.
 type window struct {
 	entries   []windowEntry
 	proposals []service.Proposal // one for each entry
@@ -156,18 +154,17 @@ func (c *client) finish(e *windowEntry, p *service.Proposal, start time.Time, la
 	c.in.discard(e.size)
 	switch {
 	case err != nil:
-	case out.Code == locktable.Granted || out.Code == locktable.Done:
-		c.reply(e.replies[absent], e.acquire)
-	case out.Code == locktable.NotHeld:
+	case out.Code == locktable.Granted || out.Code == locktable.Done || out.Code == locktable.NotHeld:
 		c.reply(e.replies[absent])
 	case out.Code == locktable.Released || out.Code == locktable.Renewed:
 		c.reply(e.replies[matching])
 	case isFreeButUnavailable(out):
 		err = errUnavailableKey
 	case out.Code == locktable.Held && e.acquire != nil && isContended(out.Holder.Waiters, out.Holder.Metadata):
-		if granted, _ := c.poll(e.acquire, e.acquire.GetMetadata(), last); granted != nil {
-			c.reply(e.replies[absent], granted)
-		} else {
+		var token uint64
+		if token, err = c.poll(e.acquire, last); token != 0 {
+			c.reply(e.replies[absent])
+		} else if err == nil {
 			c.reply(e.replies[different])
 		}
 	case out.Code == locktable.Held || out.Code == locktable.ModeMismatch:

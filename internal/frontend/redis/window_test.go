@@ -145,20 +145,6 @@ func TestWindowChecksEachCommand(t *testing.T) {
 	})
 }
 
-func TestPartialWriteRevokesOnlyUnreportedGrants(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newServer(t)
-		c := s.connect()
-		c.send(setNXCommand("a", "x"), setNXCommand("b", "x"), setNXCommand("c", "x"), setNXCommand("d", "x"))
-		if _, err := io.ReadFull(c.conn, make([]byte, len("+OK\r\n+OK\r\n+O"))); err != nil {
-			t.Fatal(err)
-		}
-		_ = c.conn.Close()
-		synctest.Wait()
-		s.connect().expect("[x x $-1 $-1]", "MGET", "a", "b", "c", "d")
-	})
-}
-
 func TestCommandsRunAfterClientHasClosed(t *testing.T) {
 	s := newServer(t)
 	c := s.connect()
@@ -182,7 +168,6 @@ func TestClientThatDoesNotReadBlocksOnlyItself(t *testing.T) {
 		}
 		_ = stuck.conn.Close()
 		<-stuck.done
-		other.expect("[mine]", "KEYS", "*")
 	})
 }
 

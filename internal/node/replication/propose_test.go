@@ -53,9 +53,6 @@ func checkPipeline(t *testing.T, n *Node) {
 			t.Errorf("command %d: got code %d, error %v; want %d, %v", i, got.Outcome.Code, got.Err, want.Outcome.Code, want.Err)
 		}
 	}
-	if batch[0].Command.GetAcquire().GetRequestId() == 0 {
-		t.Error("acquire has no request ID, so it could not be abandoned")
-	}
 }
 
 func TestProposeAllSharesOneEntry(t *testing.T) {
@@ -118,7 +115,8 @@ func TestProposeAllNeverResendsARelease(t *testing.T) {
 	})
 }
 
-func TestProposeAllAbandonsAcquiresWithUnknownOutcome(t *testing.T) {
+// The clients of ProposeAll can find out by a read that they hold a lock.
+func TestProposeAllKeepsAcquiresWithUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, pause, resume := OpenPausable(t)
 		pause()
@@ -132,9 +130,7 @@ func TestProposeAllAbandonsAcquiresWithUnknownOutcome(t *testing.T) {
 				t.Errorf("got error %v, want an unknown outcome caused by the deadline", b.Err)
 			}
 			name := b.Command.GetAcquire().GetName()
-			if o := MustAcquire(t, n, AcquireCmd(name, "next"+name, 0), locktable.Granted); o.Token <= 2 {
-				t.Errorf("got fencing token %d, want one after those of the abandoned grants", o.Token)
-			}
+			MustAcquire(t, n, AcquireCmd(name, "next"+name, 0), locktable.Held)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package waiter
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -83,25 +82,6 @@ func (m *Manager) Acquire(ctx context.Context, q replication.Queued, policy *Pol
 		return &Parked{manager: m, ctx: ctx, waiter: w}, nil
 	}
 	return nil, m.finishWait(ctx, w, out)
-}
-
-// AcquireAll is replication's ProposeAll for batches that may contain acquires. They must not wait,
-// and must have server-generated lock keys. It abandons those whose outcome is unknown.
-func (m *Manager) AcquireAll(ctx context.Context, batch []replication.Proposal) {
-	for i := range batch {
-		for _, a := range replication.AcquiresIn(batch[i].Command) {
-			a.RequestId = m.newRequestID()
-		}
-	}
-	m.replicator.ProposeAll(ctx, batch)
-	for i := range batch {
-		// Revoking the acquires of a Txn that also releases or renews would leave it half done.
-		if errors.Is(batch[i].Err, nodeerr.ErrUnknown) && batch[i].Command.GetTxn().OnlyAcquires() {
-			for _, a := range replication.AcquiresIn(batch[i].Command) {
-				m.Abandon(a, Policy{NewKey: true})
-			}
-		}
-	}
 }
 
 // prepare gives q a request ID, caps its TTL if it may wait, and wraps it in a command.
