@@ -39,6 +39,13 @@ var (
 	cycleBytes     = bound{"an acquire and a release by one client", 160, "bytes of log entries"}
 	batchBytes     = bound{"an acquire in a batch of 500", 80, "bytes of log entries"}
 
+	pipelineEntries = bound{"32 pipelined Redis acquires, and then their releases", 2, "log entries"}
+	pipelineBytes   = bound{"a pipelined Redis acquire and release", 175, "bytes of log entries"}
+	pipelineAllocs  = bound{"a pipelined Redis acquire and release", 14, "allocations"}
+	redissonEntries = bound{"Redisson's lock and unlock", 2, "log entries"}
+	redissonBytes   = bound{"Redisson's lock and unlock", 230, "bytes of log entries"}
+	redissonAllocs  = bound{"Redisson's lock and unlock", 265, "allocations"}
+
 	entrySyncs   = bound{"a log entry", 1, "syncs"}
 	tickSyncs    = bound{"an idle second while a lease is held", 1, "syncs"}
 	idleSyncs    = bound{"idle time with no leases", 0, "syncs"}
