@@ -80,6 +80,16 @@ func (s *mediaStable) SetUint64(key []byte, val uint64) error {
 	return nil
 }
 
+// GetUint64 returns 0 once the process has exited. The disk may have the newer term of the next
+// process by then, and Raft would panic when it finds that it is about to lower that term.
+func (s *mediaStable) GetUint64(key []byte) (uint64, error) {
+	val, err := s.stableStore.GetUint64(key)
+	if s.m.Ended() {
+		return 0, nil
+	}
+	return val, err
+}
+
 // mediaSnapshots puts snapshot writes under the guard, as snapshotStore does.
 type mediaSnapshots struct {
 	raft.SnapshotStore

@@ -74,6 +74,12 @@ func TestMemoryOutlivesItsProcesses(t *testing.T) {
 	if n, _ := second.Stable().GetUint64([]byte("n")); n != 0 {
 		t.Errorf("an exited process wrote the value %d", n)
 	}
+	if err := second.Stable().SetUint64([]byte("n"), 10); err != nil {
+		t.Fatal(err)
+	}
+	if n, err := first.Stable().GetUint64([]byte("n")); n != 0 || err != nil {
+		t.Errorf("an exited process read %d, %v from its successor", n, err)
+	}
 	metas, err := second.Snapshots().List()
 	if err != nil || len(metas) != 1 {
 		t.Fatalf("snapshots: %v, %v", metas, err)
