@@ -1,11 +1,14 @@
 // Starts servers and a browser for the console tests.
-import { spawn } from "node:child_process";
+import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import http from "node:http";
+import https from "node:https";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { json } from "node:stream/consumers";
 import { chromium } from "playwright-core";
 
 const program = process.env.DOUBLEDUTCH_PROGRAM ?? "doubledutch";
@@ -44,10 +47,10 @@ export class Server {
 		this.process = spawn(program, ["serve", "--log-level", "error", "--listen", this.address, ...this.flags],
 			{ stdio: ["ignore", "pipe", "inherit"], env: { PATH: process.env.PATH, HOME: process.env.HOME } });
 		for await (const line of createInterface(this.process.stdout)) {
-			const url = /serves on (http:\/\/\S+)/.exec(line)?.[1];
+			const url = /serves on (https?:\/\/\S+)/.exec(line)?.[1];
 			if (!url) continue;
 			this.url = url;
-			this.address = url.slice("http://".length);
+			this.address = new URL(url).host;
 			this.process.stdout.resume();
 			return this;
 		}
@@ -69,8 +72,18 @@ export class Server {
 	 * @param {object} [body] @param {Record<string, string>} [headers]
 	 */
 	async request(method, path, body, headers = {}) {
-		const response = await fetch(this.url + path, { method, headers: { "Content-Type": "application/json", ...headers }, body: body && JSON.stringify(body) });
-		return { http: response.status, ...await response.json() };
+		const sent = (this.ca ? https : http).request(this.url + path, { method, ca: this.ca, headers: { "Content-Type": "application/json", ...headers } });
+		const [response] = await once(sent.end(body && JSON.stringify(body)), "response");
+		return { http: response.statusCode, ...await json(response) };
+	}
+
+	/**
+	 * Runs the command line against this server.
+	 * @param {string[]} args @returns {Promise<{code: number, stdout: string}>}
+	 */
+	command(...args) {
+		const env = { DOUBLEDUTCH_SERVER: this.url, DOUBLEDUTCH_CA_CERT: this.caFile ?? "" };
+		return new Promise((resolve) => { execFile(program, args, { env: { ...env, PATH: process.env.PATH } }, (error, stdout) => resolve({ code: error?.code ?? 0, stdout })); });
 	}
 
 	/** @param {string} name @param {object} [options] */
@@ -94,13 +107,18 @@ export async function serve(t, ...flags) {
 	return server.start();
 }
 
-/** Starts a three-node cluster for one test. @param {import("node:test").TestContext} t */
+/** Starts a three-node cluster with TLS for one test. @param {import("node:test").TestContext} t */
 export async function cluster(t) {
 	const dir = await mkdtemp(join(tmpdir(), "console-"));
 	const ports = await freePorts(3);
 	const all = ports.map((port, i) => `n${i + 1}=127.0.0.1:${port}`).join(",");
-	const nodes = ports.map((port, i) => new Server("--name", `n${i + 1}`, "--data-dir", join(dir, `n${i + 1}`),
-		"--cluster-listen", `127.0.0.1:${port}`, "--cluster", all, "--insecure"));
+	execFileSync(program, ["cluster", "certs", dir, "n1", "n2", "n3", "--host", "127.0.0.1"], { stdio: "pipe" });
+	const caFile = join(dir, "ca.pem"), ca = await readFile(caFile);
+	const nodes = ports.map((port, i) => {
+		const name = `n${i + 1}`, cert = join(dir, name + ".pem"), key = join(dir, name + "-key.pem");
+		return Object.assign(new Server("--name", name, "--data-dir", join(dir, name), "--cluster-listen", `127.0.0.1:${port}`, "--cluster", all,
+			"--cluster-cert", cert, "--cluster-key", key, "--cluster-ca", caFile, "--tls-cert", cert, "--tls-key", key), { name, ca, caFile });
+	});
 	addCleanup(t, async () => {
 		await Promise.all(nodes.map((n) => n.stop("SIGKILL")));
 		await rm(dir, { recursive: true });
@@ -134,7 +152,7 @@ export async function closeBrowser() {
  */
 export async function open(t, url, { expectedErrors, ...options } = {}) {
 	browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--no-sandbox"] });
-	const context = await (await browser).newContext({ locale: "en-GB", ...options });
+	const context = await (await browser).newContext({ locale: "en-GB", ignoreHTTPSErrors: true, ...options });
 	context.setDefaultTimeout(timeout);
 	const page = await context.newPage();
 	const messages = [];

@@ -1,5 +1,6 @@
-// Sets up incidents for incident.test.js and the screenshots.
-import { addCleanup } from "./harness.js";
+// Sets up incidents for the tests and the screenshots.
+import { setTimeout as sleep } from "node:timers/promises";
+import { addCleanup, timeout } from "./harness.js";
 
 /**
  * A job dies while it holds a lock, ten clients wait for that lock, and another client's request is
@@ -65,6 +66,59 @@ export async function stageStuckLocks(t, server) {
 	await enqueue("export", "export@worker-4", 1);
 	for (const i of [1, 2]) await enqueue("billing", `billing@worker-${i + 1}`, i);
 	for (const item of ["invoices", "orders", "users"]) await enqueue("tenants/42/" + item, item + "@web-1", 1);
+}
+
+/**
+ * Stages six problems on a cluster: a dead node, a hung holder, a deadlock without sessions, a
+ * blocked subtree, an overdue job and a failed one. A hundred leases expire as well. Returns once
+ * the server reports them all.
+ * @param {import("node:test").TestContext} t @param {import("./harness.js").Server[]} nodes
+ * @returns {Promise<{server: import("./harness.js").Server, dead: string}>} the leader, and the dead node's name
+ */
+export async function stageBadDay(t, nodes) {
+	const server = await leaderOf(nodes), dead = nodes.find((n) => n !== server);
+	// Past leases let the server report a long one after ten seconds instead of thirty.
+	for (const name of ["billing", "orders", "customers"]) await server.release(name, (await server.acquire(name, { ttl: 600 })).key);
+	const alive = await Promise.all([
+		server.acquire("billing", { owner: "billing@worker-1", ttl: 600, metadata: "https://ci.example/runs/812" }),
+		server.acquire("orders", { owner: "import@db-1", ttl: 600 }),
+		server.acquire("customers", { owner: "export@db-2", ttl: 600 }),
+		server.acquire("tenants/42/", { owner: "migration@db-1", ttl: 600, tree: true }),
+	]);
+	const renewals = setInterval(() => { for (const { key } of alive) server.request("POST", "/v1/holds/renew", { key }).catch(() => {}); }, 3000);
+	addCleanup(t, () => clearInterval(renewals));
+	for (const [name, owner] of [
+		["billing", "billing@worker-2"], ["billing", "billing@worker-3"], ["customers", "import@db-1"], ["orders", "export@db-2"],
+		["tenants/42/invoices", "invoices@web-1"], ["tenants/42/users", "users@web-2"],
+	]) server.acquire(name, { owner, ttl: 600, wait: -1 }).catch(() => {}); // the test ends first
+
+	await Promise.all(Array.from({ length: 100 }, (_, i) => server.acquire(`thumbnail-${i}`, { owner: "resize@web-3", ttl: 1 })));
+	await runTask(server, "sync-orders", { every: 2, owner: "cron@host-1" }, "complete");
+	await runTask(server, "migrate-42", { max_attempts: 1, owner: "deploy@ci-7" }, "fail", { error: "relation invoices does not exist" });
+	await dead.stop("SIGKILL");
+
+	const expected = "blocking_subtree,long_hold,lost_lease,node_unreachable,probable_deadlock,task_failed,task_overdue";
+	for (const end = Date.now() + timeout; ; await sleep(500)) {
+		const kinds = (await server.request("GET", "/v1/findings")).findings.map((f) => f.kind).sort().join();
+		if (kinds === expected) return { server, dead: dead.name };
+		if (Date.now() > end) throw new Error(`the findings are ${kinds}, want ${expected}`);
+	}
+}
+
+/** Waits for a leader, and returns it. @param {import("./harness.js").Server[]} nodes */
+export async function leaderOf(nodes) {
+	for (; ; await sleep(200)) {
+		const { leader } = await nodes[0].request("GET", "/v1/cluster");
+		const node = nodes.find((n) => n.name === leader);
+		if (node && (await node.request("GET", "/v1/locks")).http === 200) return node;
+	}
+}
+
+/** Claims a task, and reports the attempt with verb: "complete" or "fail". */
+export async function runTask(server, name, options, verb, report = {}) {
+	const { key } = await server.request("POST", "/v1/tasks/" + name, { owner: "host-1", ttl: 600, ...options });
+	const { http, detail } = await server.request("POST", `/v1/tasks/${name}/${verb}`, { key, ...report });
+	if (http !== 200) throw new Error(`${verb} ${name}: ${detail}`);
 }
 
 /**

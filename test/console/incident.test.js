@@ -11,10 +11,11 @@ test("an incident can be diagnosed and resolved with only a mouse", async (t) =>
 	const page = await open(t, server.url);
 
 	// The overview lists both problems and their causes.
-	const findings = page.getByRole("listitem");
-	await findings.filter({ hasText: "Deadlock prevented" }).getByText(/import@db-1 waits for "customers", held by export@db-2/).waitFor();
-	const hungJob = findings.filter({ hasText: "Holder is not renewing: nightly-report" });
-	await hungJob.getByText(/report@worker-2 has not renewed its lease .* and 10 clients/).waitFor();
+	const findings = page.getByRole("table", { name: "Findings" }).getByRole("row");
+	await page.getByRole("button", { name: "Deadlock prevented" }).click();
+	await findings.getByText(/import@db-1 waits for "customers", held by export@db-2/).waitFor();
+	const hungJob = findings.filter({ hasText: "Holder not renewing" });
+	await hungJob.getByText(/report@worker-2 has not renewed for .*; 10 waiting/).waitFor();
 
 	// Force-release the hung job's lock. The dialog shows who is affected.
 	await hungJob.getByRole("link", { name: "nightly-report" }).click();
@@ -46,18 +47,18 @@ test("the first page tells a dead holder, a hung one and a subtree lock from a h
 	const server = await serve(t);
 	await stageStuckLocks(t, server);
 	const page = await open(t, server.url);
-	const finding = (title, text) => page.getByRole("listitem").filter({ hasText: title }).getByText(text).waitFor();
-	await finding("Holder is not renewing: export", /export@worker-3 has not renewed its lease since it acquired the lock .* expires in 7h59m/);
-	await finding("Held longer than usual: billing", /The holder is alive: it renewed/);
-	await finding("Subtree lock blocks clients: tenants/42/", /It blocks 3 clients/);
+	const finding = (name) => page.getByRole("table", { name: "Findings" }).getByRole("row", { name });
+	await finding(/Holder not renewing export export@worker-3 has not renewed/).waitFor();
+	await finding(/Held too long billing billing@worker-1 .* still renews/).waitFor();
+	await finding(/Subtree blocked tenants\/42\/ .* blocks 3 clients/).waitFor();
 
 	// The leader's lease is the oldest, so it would have been reported by now.
 	const { findings } = await server.request("GET", "/v1/attention");
 	assert.deepEqual(findings.filter((f) => f.lock === "scheduler" || (f.kind === "not_renewing" && f.lock !== "export")), []);
-	assert.equal(await page.getByRole("heading", { name: "Held longer than usual: export" }).count(), 0);
+	assert.equal(await finding("Held too long export").count(), 0);
 	await page.getByRole("row", { name: /^scheduler election scheduler@host-1 / }).waitFor();
-	await page.getByRole("row", { name: /^export Holder is not renewing export@worker-3 .* not yet / }).waitFor();
-	await page.getByRole("row", { name: /^tenants\/42\/ subtree Subtree lock blocks clients .* 0 \(\+3 blocked\)$/ }).waitFor();
+	await page.getByRole("row", { name: /^export Holder not renewing export@worker-3 .* not yet / }).waitFor();
+	await page.getByRole("row", { name: /^tenants\/42\/ subtree Subtree blocked .* 0 \(\+3 blocked\)$/ }).waitFor();
 	await page.getByRole("link", { name: "billing" }).first().click();
 	await page.getByRole("table", { name: "Holders" }).getByRole("cell", { name: /s ago$/ }).waitFor();
 	await page.getByRole("table", { name: "Queue" }).getByRole("cell", { name: "unknown" }).nth(1).waitFor();

@@ -33,7 +33,7 @@ test("a refresh triggered by an event is followed by another one", async (t) => 
 	const server = await serve(t);
 	const page = await (await open(t, server.url)).context().newPage();
 	let refreshes = 0, inFlight = 0;
-	const isRefresh = (r) => /v1\/(attention|locks)/.test(r.url());
+	const isRefresh = (r) => /v1\/(findings|locks)/.test(r.url());
 	page.on("request", (r) => { if (isRefresh(r)) refreshes++, inFlight++; });
 	page.on("requestfinished", (r) => { if (isRefresh(r)) inFlight--; });
 	await page.clock.install();
@@ -51,7 +51,7 @@ test("a refresh triggered by an event is followed by another one", async (t) => 
 		assert.ok(Date.now() < end, "the page does not show the lock");
 		await page.clock.runFor(100);
 	}
-	const again = page.waitForRequest("**/v1/attention*", { timeout: 20_000 });
+	const again = page.waitForRequest("**/v1/findings", { timeout: 20_000 });
 	await page.clock.runFor(1100);
 	await again;
 });
@@ -80,7 +80,7 @@ test("a tab sends no requests while hidden, and refreshes as soon as it is shown
 
 	// Hidden while a request is in flight.
 	await page.evaluate(setHidden, true);
-	const request = new Promise((resolve) => { void page.route("**/v1/attention*", resolve, { times: 1 }); });
+	const request = new Promise((resolve) => { void page.route("**/v1/findings", resolve, { times: 1 }); });
 	await page.evaluate(setHidden, false);
 	const route = await request;
 	await page.evaluate(setHidden, true);

@@ -1,48 +1,82 @@
-// Tests the history, the filters and the retry button of the task views.
+// Tests the history, the filters and the buttons of the task views.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { closeBrowser, open, serve } from "./harness.js";
+import { runTask } from "./incident.js";
 
 after(closeBrowser);
 
 const year = 365 * 86400;
 
-/** Claims a task, and reports the attempt with verb: "complete" or "fail". */
-async function attempt(server, name, options, verb, report = {}) {
-	const { key } = await server.request("POST", "/v1/tasks/" + name, { owner: "host-1", ttl: 600, ...options });
-	assert.equal((await server.request("POST", `/v1/tasks/${name}/${verb}`, { key, ...report })).http, 200);
+async function settle(page, verdict) {
+	await page.getByRole("button", { name: "Settle…" }).click();
+	await page.getByLabel("Verdict").selectOption(verdict);
+	await page.getByRole("button", { name: "Settle", exact: true }).click();
 }
 
 test("a failed run is overdue, can be retried, and the next success clears it", async (t) => {
 	const server = await serve(t), job = { every: year, overdue_after: 0.001, max_attempts: 1 };
-	await attempt(server, "report", job, "fail", { error: "disk <b>full</b>" });
+	await runTask(server, "report", job, "fail", { error: "disk <b>full</b>" });
 	const page = await open(t, server.url);
 	// A slow click, which spans a refresh.
-	await page.getByRole("heading", { name: "Task overdue: report" }).getByRole("link").hover();
+	await page.getByRole("row", { name: "Task overdue report" }).getByRole("link").hover();
 	await page.mouse.down();
 	await page.waitForResponse("**/v1/locks*");
 	await page.mouse.up();
 	await page.getByRole("table", { name: "Runs" }).getByRole("row", { name: /failed 1 host-1 .* disk <b>full<.b>/ }).waitFor();
-	await page.getByRole("button", { name: "Retry…" }).click();
-	await page.getByRole("button", { name: "Retry", exact: true }).click();
+	await settle(page, "retry");
 	await page.getByText("The task can be claimed again.").waitFor();
 	await page.getByRole("button", { name: "Close" }).click();
-	await attempt(server, "report", job, "complete");
+	await runTask(server, "report", job, "complete");
 	await page.getByRole("img", { name: "1 of 1 run succeeded" }).waitFor();
 	await page.getByText("overdue", { exact: true }).waitFor({ state: "detached" });
 });
 
-test("the task list shows recent runs and skips, and can be filtered", async (t) => {
+test("the task list shows recent runs and new jobs, and can be filtered", async (t) => {
 	const server = await serve(t);
-	await attempt(server, "deploy", { revision: 1 }, "complete");
-	await attempt(server, "deploy", { revision: 2, max_attempts: 1 }, "fail");
+	await runTask(server, "deploy", { revision: 1 }, "complete");
+	await runTask(server, "deploy", { revision: 2, max_attempts: 1 }, "fail");
 	await server.request("POST", "/v1/tasks/late", { every: year, start_within: 0.001 });
 	const page = await open(t, server.url + "/#/tasks");
 	await page.getByRole("img", { name: "1 of 2 runs succeeded. Latest: failed." }).waitFor();
-	await page.getByRole("row", { name: /^late skipped/ }).waitFor();
+	await page.getByRole("row", { name: /^late waiting for its first run every 365d0h/ }).waitFor();
 	await page.getByLabel("Show").selectOption("failed");
 	await page.getByRole("link", { name: "late" }).waitFor({ state: "detached" });
-	await page.getByRole("button", { name: "Retry…" }).waitFor();
+	await page.getByRole("button", { name: "Settle…" }).waitFor();
 	await page.getByLabel("Name starts with").fill("x");
 	await page.getByText("No task matches.").waitFor();
+});
+
+test("an overdue job comes first, even from a later page, and does not look done", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "zebra", { every: 1 }, "complete");
+	for (let i = 0; i < 50; i++) await server.request("POST", "/v1/tasks/job-" + i, { ttl: 600 });
+	const page = await open(t, server.url + "/#/tasks");
+	const first = page.getByRole("table", { name: "Tasks" }).getByRole("row").nth(1);
+	await first.and(page.getByRole("row", { name: /^zebra overdue every 1s \d\d:\d\d:\d\d / })).waitFor();
+});
+
+test("a run whose outcome is unknown can be settled", async (t) => {
+	const server = await serve(t);
+	await server.request("POST", "/v1/tasks/invoices", { at_most_once: true, ttl: 0.1 });
+	const page = await open(t, server.url + "/#/tasks");
+	await page.getByRole("row", { name: /^invoices unknown/ }).waitFor();
+	await settle(page, "done");
+	await page.getByText("The task is done.").waitFor();
+	assert.equal((await server.request("GET", "/v1/tasks/invoices")).status, "done");
+});
+
+test("a job's page shows all times in the zone of its schedule", async (t) => {
+	const server = await serve(t);
+	const error = "stale since 2020-01-01 00:00:00 UTC";
+	await runTask(server, "yearly", { cron: "30 2 1 1 *", zone: "Asia/Tokyo", start_within: 2 * year, overdue_after: 0.001 }, "fail", { error });
+	const page = await open(t, server.url + "/#/task/yearly", { timezoneId: "America/Chicago" });
+	const card = page.getByRole("listitem").filter({ hasText: "Task overdue" });
+	await card.getByText(/02:30:00/).waitFor();
+	await page.getByText("Times in Asia/Tokyo").waitFor();
+	await page.getByRole("table", { name: "Runs" }).getByRole("row", { name: /^(01.01.\d+, )?02:30:00 / }).waitFor();
+	assert.ok((await card.innerText()).includes(error), "a client's text was changed");
+	assert.doesNotMatch((await page.locator("main").innerText()).replaceAll(error, ""), /UTC/);
+	await page.getByRole("link", { name: "Locks", exact: true }).click();
+	await page.getByText("Times in America/Chicago").waitFor();
 });

@@ -5,6 +5,7 @@ import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { after, test } from "node:test";
 import { closeBrowser, cluster, open, serve } from "./harness.js";
+import { runTask } from "./incident.js";
 
 after(closeBrowser);
 
@@ -96,7 +97,7 @@ test("a task's revision is shown", async (t) => {
 	const server = await serve(t);
 	await server.request("POST", "/v1/tasks/deploy", { owner: "ci", ttl: 600, revision: 108 });
 	const page = await open(t, server.url + "/#/tasks");
-	await page.getByRole("row", { name: "deploy running 108 1 ci" }).getByRole("link").click();
+	await page.getByRole("row", { name: /^deploy running revision 108 .* ci/ }).getByRole("link").click();
 	await page.getByRole("definition").getByText("108", { exact: true }).waitFor();
 });
 
@@ -128,17 +129,17 @@ test("tasks and elections are shown", async (t) => {
 	assert.equal(claim.http, 200, JSON.stringify(claim));
 	await server.request("POST", "/v1/tasks/report/fail", { key: claim.key, error: "disk <b>full</b>" });
 	// An election without a standby, and an ordinary lock with a waiter that has no timeout.
-	await server.request("POST", "/v1/locks/leader", { owner: "node-a", ttl: 600 }, { "Lock-Election": "true" });
+	await server.request("POST", "/v1/locks/leader", { owner: "node-a", ttl: 600, metadata: "10.0.0.7:8080" }, { "Lock-Election": "true" });
 	await server.acquire("backup", { ttl: 600 });
 	void server.acquire("backup", { wait: -1 }).catch(() => {});
 	const page = await open(t, server.url + "/#/tasks");
-	await page.getByRole("row", { name: /report open: awaiting retry – 1 of 3 cron-1/ }).waitFor();
+	await page.getByRole("row", { name: /report awaiting retry every 1d0h .* cron-1/ }).waitFor();
 	await page.getByRole("link", { name: "report" }).click();
 	await page.getByRole("definition").getByText("disk <b>full</b>").waitFor();
 	await page.getByRole("heading", { name: "report" }).waitFor();
 	await page.getByText("1 of 3").waitFor();
 	await page.getByRole("link", { name: "Elections" }).click();
-	await page.getByRole("row", { name: /leader election node-a/ }).waitFor();
+	await page.getByRole("row", { name: /^leader node-a 10.0.0.7:8080 / }).waitFor();
 	assert.equal(await page.getByRole("link", { name: "backup" }).count(), 0);
 });
 
@@ -183,6 +184,9 @@ test("the console prompts for the API key and stores it only for the tab", async
 	await page.reload();
 	await page.getByText("No problems found.").waitFor();
 	await page.getByText("Signed in with the API key").waitFor();
+	await page.getByRole("link", { name: "Tasks" }).press("Enter");
+	await page.getByText("There are no tasks.").waitFor();
+	assert.equal(await page.locator("main:focus").evaluate((e) => getComputedStyle(e).outlineStyle), "none", "the page has a focus ring");
 	assert.equal(await page.evaluate(() => localStorage.length + document.cookie.length), 0);
 	const other = await page.context().newPage();
 	await other.goto(server.url);
@@ -330,11 +334,12 @@ for (const colorScheme of ["light", "dark"]) {
 		void server.acquire("db", { owner: "next", ttl: 600, wait: 600 }).catch(() => {});
 		const claim = await server.request("POST", "/v1/tasks/report", { owner: "cron-1", every: 86400 });
 		assert.equal(claim.http, 200);
+		await runTask(server, "migrate", { max_attempts: 1 }, "fail");
 		// axe-core runs inside the page, which the Content Security Policy would block.
 		const page = await open(t, server.url, { colorScheme, bypassCSP: true });
 		const rules = await readFile(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 		await page.evaluate(rules);
-		for (const [view, ready] of [["", "writer"], ["elections", "There are no elections"], ["lock/db", "next"], ["tasks", "report"], ["task/report", "Attempt"], ["cluster", "reachable"]]) {
+		for (const [view, ready] of [["", "writer"], ["elections", "There are no elections"], ["lock/db", "next"], ["tasks", "report"], ["task/report", "Attempt"], ["task/migrate", "Task failed"], ["cluster", "reachable"]]) {
 			await page.evaluate((v) => { location.hash = "#/" + v; }, view);
 			await page.getByText(ready).first().waitFor();
 			const { violations } = await page.evaluate(() => globalThis.axe.run());

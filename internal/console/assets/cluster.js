@@ -22,7 +22,7 @@ export function clusterView(root, _parameter, signal) {
       table("Members", ["Node", "Role", "State", "Replication lag", "Last contact", "Disk", "Version"], c.members.map((m) => [
         visible(m.name) + (m.name === c.name ? " (this node)" : ""), m.leader ? "leader" : m.voter ? "voter" : "joining",
         h("span", { class: "tag " + (m.reachable ? "good" : "bad") }, m.reachable ? "reachable" : "unreachable"),
-        m.applied_index === undefined ? "–" : (newest - m.applied_index).toLocaleString() + " entries",
+        m.applied_index === undefined ? "–" : count(newest - m.applied_index, "entry", "entries"),
         m.last_contact === undefined ? "–" : duration(m.last_contact),
         m.disk_full === undefined ? "–" : h("span", { class: m.disk_full ? "bad" : "" }, m.disk_full ? "nearly full" : "ok"), visible(m.version ?? "–"),
       ])),

@@ -44,9 +44,9 @@ function isRendered(child) {
   return child !== null && child !== undefined && child !== false;
 }
 
-/** The link or button that is being clicked. @type {Element | null} */
+/** The link, button or row that is being clicked. @type {Element | null} */
 let pressed = null;
-addEventListener("pointerdown", (e) => { pressed = e.button === 0 && e.target instanceof Element ? e.target.closest("a, button") : null; });
+addEventListener("pointerdown", (e) => { pressed = e.button === 0 && e.target instanceof Element ? e.target.closest("a, button, .finding") : null; });
 for (const end of ["pointerup", "pointercancel", "contextmenu", "blur"]) addEventListener(end, () => { pressed = null; });
 
 /**

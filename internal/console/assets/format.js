@@ -38,15 +38,46 @@ export function tick() {
   }
 }
 
+/** The time zone of all times on the page. Undefined means the browser's. @type {string | undefined} */
+let timeZone;
+
 /**
- * Formats a time in the browser's time zone. The date is omitted if it is today.
+ * Sets the page's time zone, and names it in the header.
+ * @param {string} [zone] the browser's zone applies if this is absent, or unknown to the browser
+ */
+export function setTimeZone(zone) {
+  let format;
+  try { format = new Intl.DateTimeFormat(undefined, { timeZone: zone }); } catch { return setTimeZone(); }
+  timeZone = zone;
+  const label = document.getElementById("zone");
+  if (label) label.textContent = "Times in " + (zone ?? format.resolvedOptions().timeZone);
+}
+
+/**
+ * Formats a time in the page's time zone. The date is omitted if it is today.
  * @param {string | Date} when
  */
+export function timeText(when) {
+  const t = new Date(when), day = (/** @type {Date} */ d) => d.toLocaleDateString(undefined, { timeZone });
+  return day(t) === day(new Date()) ? t.toLocaleTimeString(undefined, { timeZone }) : t.toLocaleString(undefined, { timeZone });
+}
+
+/** @param {string | Date} when */
 export function timestamp(when) {
-  const t = new Date(when);
-  const today = t.toDateString() === new Date().toDateString();
-  const text = today ? t.toLocaleTimeString() : t.toLocaleString();
-  return h("time", { datetime: t.toISOString(), title: t.toISOString() }, text);
+  const exact = new Date(when).toISOString();
+  return h("time", { datetime: exact, title: exact }, timeText(when));
+}
+
+/**
+ * Converts the UTC times in a text from the server to the page's time zone. What the server has
+ * quoted comes from a client, and stays as it is.
+ * @param {string} text
+ */
+export function withLocalTimes(text) {
+  return visible(text).replace(/"(?:[^"\\]|\\.)*"|(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d(?::\d\d)?)(?: UTC|Z)/g, (match, day, time) => {
+    const at = new Date(`${day}T${time}Z`);
+    return Number.isNaN(at.getTime()) ? match : timeText(at);
+  });
 }
 
 /**

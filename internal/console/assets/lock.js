@@ -2,10 +2,10 @@
 import { resourcePath, read } from "./api.js";
 import { forceRelease, askToRelease, handOver } from "./actions.js";
 import { h, lockLink, replace, table, visible, withLinks } from "./dom.js";
+import { findingCards } from "./findings.js";
 import { count, duration, formatMode, lastRenewal, timestamp, owner, permitUsage, ticking, ownerCell } from "./format.js";
 import { isAllowed } from "./identity.js";
 import { autoRefresh } from "./refresh.js";
-import { findingList } from "./locks.js";
 import { historySection } from "./timeline.js";
 
 /** @typedef {import("./types.js").Lock} Lock */
@@ -51,7 +51,7 @@ export function lockView(root, name, signal) {
     l.election && h("p", {}, "This is an election: the holder is the leader, and the waiters are its standbys."),
     l.tree && h("p", { class: "wrap" }, `This is a subtree lock: it covers every name that starts with ${visible(l.name)}.`),
     l.blocked_by && h("p", { class: "wrap" }, "A new exclusive request would be blocked by ", blocker(l.blocked_by, "state"), "."));
-    replace(attention, l.attention && findingList(l.attention, false));
+    replace(attention, l.attention && findingCards(l.attention));
     replace(holders, l.held && holderTable(l), l.asked && h("p", { class: "warn wrap" }, `${visible(owner(l.asked))} asked the holder to release the lock: `, withLinks(l.asked.reason)));
     replace(chain, l.waits_for && waitChain(l));
     replace(queue, l.queue_length > 0 && h("h2", {}, "Queue"), l.queue_length > 0 && queueTable(l));

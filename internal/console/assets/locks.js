@@ -1,66 +1,30 @@
 // The overview (diagnostics and a paginated list of locks) and the elections view.
-import { read, request } from "./api.js";
-import { h, lockLink, replace, table, taskLink, visible } from "./dom.js";
+import { read } from "./api.js";
+import { h, lockLink, replace, table, withLinks } from "./dom.js";
+import { findingTable, loadFindings } from "./findings.js";
 import { count, formatMode, lastRenewal, permitUsage, ticking, ownerCell } from "./format.js";
 import { autoRefresh } from "./refresh.js";
 
 /** @typedef {import("./types.js").Lock} Lock */
-/** @typedef {import("./types.js").Finding} Finding */
+/** @typedef {import("./types.js").FindingRow} FindingRow */
 
 const pageSize = 50;
-// The overview shows the first findings, and uses the others to mark the locks in its list.
-const shownFindings = 20, maxFindings = 200;
 // Prefix of form field names. A field named "contains" would shadow the form's contains method.
 const fieldPrefix = "by-";
 
-const titles = /** @type {Record<string, string>} */ ({
-  deadlock: "Deadlock prevented", not_renewing: "Holder is not renewing", blocking_subtree: "Subtree lock blocks clients",
-  long_hold: "Held longer than usual", expiring: "About to expire", lost_lease: "Lease lost",
-  long_queue: "Long queue", short_ttl: "TTL too short", polling: "Clients are polling",
-  task_overdue: "Task overdue", task_failed: "Task failed", task_name_reused: "Two schedules share a task",
-});
-
-/** @param {Finding} f */
-function title(f) {
-  const hasNoHistory = f.kind === "long_hold" && f.figures["usual"] === 0;
-  return hasNoHistory ? "Held for a long time" : titles[f.kind] ?? f.kind;
-}
-
-/**
- * Omits that a lease is long if its holder is not renewing, which explains it.
- * @param {Finding[]} findings
- */
-function withoutImplied(findings) {
-  const silent = new Set(findings.filter((f) => f.kind === "not_renewing").map((f) => f.lock));
-  return findings.filter((f) => f.kind !== "long_hold" || !silent.has(f.lock));
-}
-
-/** @param {AbortSignal} signal @returns {Promise<import("./types.js").Attention>} */
-const loadFindings = (signal) => request("v1/attention?limit=" + maxFindings, { signal });
-
-/**
- * Renders diagnostic findings as a list. If linked is true, each item links to its lock.
- * @param {Finding[]} findings
- * @param {boolean} linked
- */
-export function findingList(findings, linked) {
-  return h("ul", { class: "findings" }, withoutImplied(findings).slice(0, shownFindings).map((f) => h("li", { class: "card " + f.kind },
-    h("h3", {}, title(f), linked && f.lock !== undefined && [": ", (f.task ? taskLink : lockLink)(f.lock, f.kind)]),
-    h("p", { class: "wrap" }, visible(f.text)),
-    h("p", { class: "dim" }, f.advice))));
-}
-
 /** @type {import("./types.js").View} */
 export function locksView(root, _parameter, signal) {
-  const attention = h("div", { "aria-live": "polite" });
-  const summary = h("p", { class: "dim" });
-  root.append(h("h1", {}, "Diagnostics"), summary, attention, h("h2", {}, "All locks"));
-  const refresh = listing(root, signal, {}, "No locks to show.");
+  const findings = h("div"), errors = h("strong", { role: "status", class: "bad" }), checked = h("span", { class: "dim" });
+  root.append(h("div", { class: "title" }, h("h1", {}, "Diagnostics"), errors, checked), findings, h("h2", {}, "All locks"));
+  const drawFindings = findingTable(findings), refresh = listing(root, signal, {}, lockTable, "No locks to show.");
   autoRefresh(signal, "v1/events?of=locks", async (signal) => {
-    const a = await loadFindings(signal);
-    replace(summary, `Checked ${count(a.locks, "lock")}`, a.age > 5 && ` (${Math.round(a.age)} s behind the cluster)`, ".");
-    replace(attention, a.findings.length > 0 ? findingList(a.findings, true) : h("p", { class: "card healthy" }, "No problems found."));
-    await refresh(signal, a.findings);
+    const report = await loadFindings(signal);
+    const n = report.findings.filter((row) => row.severity === "error").length;
+    const text = n === 0 ? "" : `${report.truncated ? "More than " : ""}${count(n, "problem needs", "problems need")} action.`;
+    if (errors.textContent !== text) errors.textContent = text; // a screen reader announces each change
+    replace(checked, `Checked ${count(report.locks, "lock")}`, report.age > 5 && ` (${Math.round(report.age)} s behind the cluster)`, ".");
+    drawFindings(report);
+    await refresh(signal, report.findings);
   });
 }
 
@@ -68,7 +32,7 @@ export function locksView(root, _parameter, signal) {
 export function electionsView(root, _parameter, signal) {
   root.append(h("h1", {}, "Elections"),
     h("p", { class: "dim" }, "An election is a lock whose holder is the leader. This page lists the locks for which a client campaigns, or that the CLI acquires with --election."));
-  const refresh = listing(root, signal, { elections: "true" }, "There are no elections.");
+  const refresh = listing(root, signal, { elections: "true" }, electionTable, "There are no elections.");
   autoRefresh(signal, "v1/events?of=locks", async (signal) => { await refresh(signal, (await loadFindings(signal)).findings); });
 }
 
@@ -78,14 +42,15 @@ export function electionsView(root, _parameter, signal) {
  * @param {HTMLElement} root
  * @param {AbortSignal} signal
  * @param {Record<string, string>} fixed query parameters to send with every request
+ * @param {(locks: Lock[], findings: FindingRow[]) => HTMLElement} render
  * @param {string} emptyText shown if there are no locks
  */
-function listing(root, signal, fixed, emptyText) {
+function listing(root, signal, fixed, render, emptyText) {
   const result = h("div");
   const buttons = h("div", { class: "row" });
   /** The cursor of each page up to the current one. @type {string[]} */
   let pages = [""];
-  /** @type {Finding[]} */
+  /** @type {FindingRow[]} */
   let findings = [];
   const field = (/** @type {string} */ name, /** @type {string} */ label) =>
     h("label", {}, label, h("input", { type: "search", name: fieldPrefix + name, autocomplete: "off", spellcheck: "false", oninput: search }));
@@ -101,7 +66,7 @@ function listing(root, signal, fixed, emptyText) {
   async function reload() {
     try { await refresh(signal, findings); } catch { /* the next refresh reports the error */ }
   }
-  /** @param {AbortSignal} signal @param {Finding[]} latest */
+  /** @param {AbortSignal} signal @param {FindingRow[]} latest */
   async function refresh(signal, latest) {
     findings = latest;
     const query = new URLSearchParams({ ...fixed, limit: String(pageSize) });
@@ -112,7 +77,7 @@ function listing(root, signal, fixed, emptyText) {
     const requestedPages = pages;
     const { locks, cursor: next } = /** @type {{locks: Lock[], cursor?: string}} */ (await read("v1/locks?" + query.toString(), signal));
     if (signal.aborted || requestedPages !== pages) return;
-    replace(result, locks.length > 0 ? lockTable(locks, findings) : h("p", { class: "card" }, next ? "No matches yet. More locks remain to be searched." : filters.length > 0 ? "No lock matches." : emptyText));
+    replace(result, locks.length > 0 ? render(locks, findings) : h("p", { class: "card" }, next ? "No matches yet. More locks remain to be searched." : filters.length > 0 ? "No lock matches." : emptyText));
     replace(buttons,
       pages.length > 1 && h("button", { type: "button", "data-key": "back", onclick: () => { pages = pages.slice(0, -1); void reload(); } }, "Back"),
       next && h("button", { type: "button", "data-key": "more", onclick: () => { pages = [...pages, next]; void reload(); } }, locks.length > 0 ? "Next page" : "Continue search"));
@@ -120,13 +85,34 @@ function listing(root, signal, fixed, emptyText) {
   return refresh;
 }
 
-/** @param {Lock[]} locks @param {Finding[]} findings most important first */
-function lockTable(locks, findings) {
-  const tag = (/** @type {string} */ text, kind = "") => [" ", h("span", { class: "tag " + kind }, text)];
-  return table("Locks", ["Lock", "Holder", "Mode", "Held for", "Renewed", "Expires in", "Waiters"], locks.map((l) => {
-    const first = l.holders[0], finding = findings.find((f) => !f.task && f.lock === l.name);
+const tag = (/** @type {string} */ text, kind = "") => [" ", h("span", { class: "tag " + kind }, text)];
+
+/** Marks a lock that needs action. @param {Lock} l @param {FindingRow[]} findings most important first */
+function findingTag(l, findings) {
+  const row = findings.find((f) => f.severity === "error" && f.subject === "lock" && f.names.includes(l.name));
+  return row && tag(row.title, "bad");
+}
+
+/** @param {Lock[]} locks @param {FindingRow[]} findings */
+function electionTable(locks, findings) {
+  return table("Elections", ["Election", "Leader", "Value", "Leading for", "Renewed", "Expires in", "Standbys"], locks.map((l) => {
+    const leader = l.holders[0];
     return [
-      h("span", {}, lockLink(l.name), l.tree && tag("subtree"), l.election && tag("election"), finding && tag(title(finding), "warn")),
+      h("span", {}, lockLink(l.name), findingTag(l, findings)),
+      leader ? ownerCell(leader, l.holder_count > 1 ? ` and ${l.holder_count - 1} more` : "") : "none",
+      leader?.metadata ? h("span", { class: "wrap" }, withLinks(leader.metadata)) : "–",
+      ...leader ? [ticking(leader.held_for), lastRenewal(leader), ticking(leader.expires_in, -1)] : ["–", "–", "–"],
+      l.queue_length.toLocaleString(),
+    ];
+  }));
+}
+
+/** @param {Lock[]} locks @param {FindingRow[]} findings */
+function lockTable(locks, findings) {
+  return table("Locks", ["Lock", "Holder", "Mode", "Held for", "Renewed", "Expires in", "Waiters"], locks.map((l) => {
+    const first = l.holders[0];
+    return [
+      h("span", {}, lockLink(l.name), l.tree && tag("subtree"), l.election && tag("election"), findingTag(l, findings)),
       first ? ownerCell(first, l.holder_count > 1 ? ` and ${l.holder_count - 1} more` : "") : l.blocked_by ? "none (blocked)" : "none",
       l.slots ? permitUsage(l) : first ? formatMode(first, l) : "–",
       first ? ticking(first.held_for) : "–",

@@ -2,7 +2,7 @@
 import { credentials } from "./api.js";
 import { clusterView } from "./cluster.js";
 import { h, replace, visible } from "./dom.js";
-import { tick } from "./format.js";
+import { setTimeZone, tick } from "./format.js";
 import { loadIdentity } from "./identity.js";
 import { notice } from "./refresh.js";
 import { lockView } from "./lock.js";
@@ -36,6 +36,7 @@ function show() {
     else link.removeAttribute("aria-current");
   }
   notice("");
+  setTimeZone();
   replace(content);
   document.title = (name || { "": "Locks", elections: "Elections", tasks: "Tasks", cluster: "Cluster" }[path] || "Locks") + " · DoubleDutch";
   whenVisible(loadIdentity, currentView.signal); // an operator may have changed the permissions

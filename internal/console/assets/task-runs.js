@@ -1,6 +1,6 @@
 // The past runs of a task, as a strip of boxes and as a table.
 import { h, table, visible } from "./dom.js";
-import { count, duration, ownerCell, timestamp } from "./format.js";
+import { count, duration, ownerCell, timestamp, timeText, withLocalTimes } from "./format.js";
 
 /** @typedef {import("./types.js").Run} Run */
 
@@ -9,7 +9,7 @@ const colors = /** @type {Record<string, string>} */ ({
 });
 
 /** @param {Run} run */
-function label(run) { return run.scheduled ? new Date(run.scheduled).toLocaleString() : `Revision ${run.revision ?? ""}`; }
+function label(run) { return run.scheduled ? timeText(run.scheduled) : `Revision ${run.revision ?? ""}`; }
 
 /**
  * Creates one box per run, the newest on the right. Outcomes differ in their fill as well as in
@@ -30,7 +30,7 @@ export function runTable(runs) {
     return [
       run.scheduled ? timestamp(run.scheduled) : label(run), h("span", { class: "tag " + (colors[run.outcome] ?? "") }, run.outcome),
       run.attempts || "–", run.started ? ownerCell(run) : "–", run.started ? timestamp(run.started) : "–",
-      run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, visible(text)) : "–",
+      run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, run.outcome === "skipped" ? withLocalTimes(text) : visible(text)) : "–",
     ];
   }));
 }

@@ -2,30 +2,33 @@
 import { confirmAction } from "./actions.js";
 import { resourcePath, request } from "./api.js";
 import { h, replace, table, taskLink, visible } from "./dom.js";
-import { duration, timestamp, owner, ticking, ownerCell } from "./format.js";
+import { findingCards } from "./findings.js";
+import { duration, setTimeZone, timestamp, owner, ticking, ownerCell, withLocalTimes } from "./format.js";
 import { isAllowed } from "./identity.js";
-import { findingList } from "./locks.js";
 import { autoRefresh } from "./refresh.js";
 import { runStrip, runTable } from "./task-runs.js";
 
 /** @typedef {import("./types.js").Task} Task */
 
-const pageSize = 50;
-const colors = /** @type {Record<string, string>} */ ({ done: "good", failed: "bad" });
+const pageSize = 50, listedRuns = 12;
+const colors = /** @type {Record<string, string>} */ ({ done: "good", failed: "bad", unknown: "warn" });
+
+/** Reports whether a job's only run so far was due before the job existed. @param {Task} t */
+const isNew = (t) => t.skipped === true && !t.overdue && !t.last_success && (t.runs?.length ?? 0) <= 1;
 
 /** @param {Task} t @returns {[string, string]} the text and the color */
 function describeStatus(t) {
+  if (isNew(t)) return ["waiting for its first run", "dim"];
   if (t.skipped) return ["skipped", "warn"];
-  if (t.status === "unknown") return ["unknown: needs to be settled", "warn"];
-  if (t.status === "open" && (t.claimable_in ?? 0) === 0 && t.attempt > 0) return ["open: awaiting retry", "warn"];
-  // An old success must not look healthy.
-  return [t.status, t.overdue && t.status === "done" ? "dim" : colors[t.status] ?? ""];
+  if (t.status === "open" && (t.claimable_in ?? 0) === 0 && t.attempt > 0) return ["awaiting retry", "warn"];
+  return [t.status, colors[t.status] ?? ""];
 }
 
 /** @param {Task} t */
 function status(t) {
   const [text, color] = describeStatus(t);
-  return h("span", {}, t.overdue && [h("span", { class: "tag bad" }, "overdue"), " "], h("span", { class: "tag " + color }, text));
+  const isOldSuccess = t.overdue && text === "done";
+  return h("span", {}, t.overdue && [h("span", { class: "tag bad" }, "overdue"), " "], !isOldSuccess && h("span", { class: "tag " + color }, text));
 }
 
 /** @param {Task} t */
@@ -38,40 +41,69 @@ function next(t) {
 }
 
 /** @param {NonNullable<Task["schedule"]>} s */
+function describePeriod(s) { return s.cron === undefined ? `every ${duration(s.every ?? 0)}` : visible(`${s.cron} in ${s.zone ?? "UTC"}`); }
+
+/** @param {NonNullable<Task["schedule"]>} s */
 function describeSchedule(s) {
   return [
-    s.cron === undefined ? `every ${duration(s.every ?? 0)}` : visible(`${s.cron} in ${s.zone ?? "UTC"}`),
+    describePeriod(s),
     s.start_within && `start within ${duration(s.start_within)}`,
     s.overdue_after && `overdue after ${duration(s.overdue_after)}`,
   ].filter(Boolean).join(", ");
 }
 
+/** The label of each verdict, and its confirmation. @type {Record<string, [string, string]>} */
+const verdicts = {
+  retry: ["Run it again, when the next host calls", "The task can be claimed again."],
+  done: ["Mark it as done: the work has been done", "The task is done."],
+  failed: ["Mark it as failed, and do not repeat it", "The task has failed."],
+};
+
 /**
- * Returns a button that reopens a failed run, or false if there is nothing that the user may retry.
+ * Returns a button that settles a task, or false if there is nothing that the user may settle.
  * @param {Task} t @param {() => void} done
  */
-function retryButton(t, done) {
-  const retry = () => {
+function settleButton(t, done) {
+  const choices = t.status === "unknown" ? ["retry", "done", "failed"] : t.status === "failed" ? ["retry", "done"] : [];
+  const settle = () => {
     confirmAction({
-      title: `Retry ${visible(t.name)}`,
-      affected: ["The run gets all its attempts again. The server starts nothing itself: the next client that claims the task runs it."],
-      fields: [],
-      button: "Retry",
-      send: async () => {
-        // The fencing token prevents the request from reopening a later run.
-        await request(resourcePath("tasks", t.name) + "/settle", { method: "POST", body: { verdict: "retry", token: t.token } });
-        return "The task can be claimed again.";
+      title: `Settle ${visible(t.name)}`,
+      affected: [t.status === "unknown" ? "The claim was lost, so the work may or may not have been done. Find out first." : "The run has not succeeded.",
+        "The server starts nothing itself: the next client that claims the task runs it."],
+      fields: [h("label", {}, "Verdict", h("select", { name: "verdict", required: true },
+        h("option", { value: "" }, "Choose…"), choices.map((value) => h("option", { value }, verdicts[value]?.[0]))))],
+      button: "Settle",
+      send: async ({ verdict = "" }) => {
+        // The fencing token prevents the request from settling a later run.
+        await request(resourcePath("tasks", t.name) + "/settle", { method: "POST", body: { verdict, token: t.token } });
+        return verdicts[verdict]?.[1] ?? "";
       },
     }, done);
   };
-  return t.status === "failed" && isAllowed("task", t.name) && h("button", { "data-key": "retry " + t.name, onclick: retry }, "Retry…");
+  return choices.length > 0 && isAllowed("task", t.name) && h("button", { "data-key": "settle " + t.name, onclick: settle }, "Settle…");
 }
 
 /** @param {Task[]} tasks @param {() => void} refresh */
 function taskTable(tasks, refresh) {
-  return table("Tasks", ["Task", "Status", "Revision", "Attempt", "Owner", "Recent runs", "Started", "Next run"], tasks.map((t) => [
-    taskLink(t.name), status(t), t.revision ?? "–", attempts(t), t.since ? ownerCell(t) : "–", t.runs?.length ? runStrip(t.runs) : "–",
-    t.since ? timestamp(t.since) : "–", retryButton(t, refresh) || next(t)]));
+  return table("Tasks", ["Task", "Status", "Schedule", "Last success", "Recent runs", "Owner", "Next run"], tasks.map((t) => {
+    const lastSuccess = t.last_success ?? (t.status === "done" && !t.skipped && t.ended);
+    return [
+      taskLink(t.name), status(t), t.schedule ? describePeriod(t.schedule) : t.revision ? `revision ${t.revision}` : "–",
+      lastSuccess ? timestamp(lastSuccess) : "–", t.runs?.length && !isNew(t) ? runStrip(t.runs.slice(0, listedRuns)) : "–",
+      t.since && !isNew(t) ? ownerCell(t) : "–", settleButton(t, refresh) || next(t),
+    ];
+  }));
+}
+
+/**
+ * Loads a page of tasks.
+ * @param {Record<string, string | undefined>} filters @param {AbortSignal} signal
+ * @returns {Promise<{tasks: Task[], cursor?: string}>}
+ */
+function loadTasks(filters, signal) {
+  const query = new URLSearchParams({ limit: String(pageSize), runs: "true" });
+  for (const [name, value] of Object.entries(filters)) if (value) query.set(name, value);
+  return request("v1/tasks?" + query.toString(), { signal });
 }
 
 /** @type {import("./types.js").View} */
@@ -88,11 +120,13 @@ export function tasksView(root, _parameter, signal) {
     h("div", { class: "search", role: "search" }, h("label", {}, "Name starts with", prefix), h("label", {}, "Show", only)), list, buttons);
 
   const refresh = autoRefresh(signal, "v1/events?of=tasks", async (signal) => {
-    const query = new URLSearchParams({ limit: String(pageSize), runs: "true" });
-    for (const [name, value] of Object.entries({ prefix: prefix.value, only: only.value, cursor: pages.at(-1) })) {
-      if (value) query.set(name, value);
-    }
-    const { tasks, cursor: more } = /** @type {{tasks: Task[], cursor?: string}} */ (await request("v1/tasks?" + query.toString(), { signal }));
+    // The server lists tasks by name. The overdue ones move to the top of the first page.
+    const cursor = pages.at(-1), pinsOverdue = only.value === "" || only.value === "scheduled";
+    const [{ tasks: page, cursor: more }, { tasks: overdue }] = await Promise.all([
+      loadTasks({ prefix: prefix.value, only: only.value, cursor }, signal),
+      pinsOverdue ? loadTasks({ prefix: prefix.value, only: "overdue" }, signal) : { tasks: /** @type {Task[]} */ ([]) },
+    ]);
+    const tasks = [...cursor ? [] : overdue, ...page.filter((t) => !overdue.some((pinned) => pinned.name === t.name))];
     const emptyText = more ? "No matches yet. More tasks remain to be searched." : prefix.value || only.value ? "No task matches." : "There are no tasks.";
     replace(list, tasks.length > 0 ? taskTable(tasks, refresh) : h("p", { class: "card" }, emptyText));
     replace(buttons,
@@ -109,7 +143,7 @@ function facts(t) {
     ["Revision", t.revision], ["Attempt", attempts(t)],
     ["Owner", t.since && visible(owner(t))], ["Started", t.since && timestamp(t.since)], ["Ended", t.ended && timestamp(t.ended)],
     ["Task claim expires in", t.expires_in !== undefined && ticking(t.expires_in, -1)], ["Progress", t.progress && visible(t.progress)],
-    ["Result", t.result && visible(t.result)], ["Error", t.error && visible(t.error)],
+    ["Result", t.result && (t.skipped ? withLocalTimes(t.result) : visible(t.result))], ["Error", t.error && visible(t.error)],
     ["Scheduled run", t.slot && h("span", {}, timestamp(t.slot.start), " to ", timestamp(t.slot.end))], ["Next run", next(t)],
     ["Waiters", t.queue_length], ["Waiting revisions", t.waiting_revisions?.join(", ")],
   ];
@@ -124,7 +158,9 @@ export function taskView(root, name, signal) {
   const refresh = autoRefresh(signal, path + "/events", async (signal) => {
     const [t, { runs }] = /** @type {[Task, {runs: import("./types.js").Run[]}]} */ (
       await Promise.all([request(path, { signal }), request(path + "/history", { signal })]));
-    replace(state, t.attention && findingList(t.attention, false), facts(t), retryButton(t, refresh));
+    if (signal.aborted) return;
+    setTimeZone(t.schedule?.zone); // a job at 02:30 shows its runs at 02:30
+    replace(state, t.attention && findingCards(t.attention), facts({ ...t, runs }), settleButton(t, refresh));
     replace(history, ...runs.length > 0 ? [h("h2", {}, "Runs"), runStrip(runs), runTable(runs)] : []);
   });
 }

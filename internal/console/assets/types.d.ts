@@ -10,7 +10,8 @@ export interface Waiter {
 }
 export interface Blocker { name?: string; identity?: string; owner?: string; token?: number; queued?: boolean }
 export interface Wait { owner: string; waits_for: string; via?: string; held_by: string; token?: number; queued?: boolean }
-export interface Finding { kind: string; lock?: string; task?: boolean; text: string; advice: string; figures: Record<string, number> }
+export interface Finding { kind: string; severity: "error" | "notice"; title: string; summary: string; text: string; advice: string }
+export interface FindingRow extends Finding { id: string; subject: "lock" | "task" | "node"; names: string[]; count: number }
 export interface Lock {
   name: string; held: boolean; slots?: number; taken?: number; per?: number; limited?: boolean; holder_count: number; holders: Holder[]; queue_length: number; queue: Waiter[];
   tree?: boolean; election?: boolean; blocking?: number; blocked_by?: Blocker; blocked_for?: number; expected_wait?: number; waits_for?: Wait[]; waits_in_circle?: boolean; attention?: Finding[];
@@ -36,7 +37,7 @@ export interface Member {
 }
 export interface Cluster { cluster_id: string; name: string; leader?: string; volatile: boolean; applied_index: number; level: number; members: Member[] }
 export interface Self { identity?: string; rights: string[]; api_key: boolean }
-export interface Attention { findings: Finding[]; counts: Record<string, number>; locks: number; looked_at: string; age: number }
+export interface Findings { findings: FindingRow[]; truncated: boolean; locks: number; age: number }
 
 // A view renders into root and keeps refreshing until signal is aborted.
 export type View = (root: HTMLElement, parameter: string, signal: AbortSignal) => Promise<void> | void;
