@@ -84,3 +84,9 @@ func TestLeaseOfUsualLengthIsInNoDeadlock(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestSharedOwnerIsPointedOut(t *testing.T) {
+	s := newScene(t)
+	s.play("ann+a ann+b ann?b ann?a 1m")
+	s.want("a", "long_hold", "A waiter has the same owner")
+}

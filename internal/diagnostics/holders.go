@@ -2,6 +2,7 @@ package diagnostics
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -134,6 +135,9 @@ func (a *analysis) reportLong(h *locktable.HolderInfo, usual usualLease) {
 			summary += " and still renews"
 			advice = "Its work is slow or hung, and the lease will not expire while it renews. Ask it to release the lock, or stop it. If it is a leader, mark the lock as an election."
 		}
+	}
+	if h.Owner != "" && slices.ContainsFunc(a.lock.Waiters, func(w locktable.WaiterInfo) bool { return w.Owner == h.Owner }) {
+		advice += " A waiter has the same owner, so a deadlock between them would go unnoticed. Give each process its own owner name."
 	}
 	a.add(LongHold, 700+min(held.Hours(), 99), fmt.Sprintf("%s; %d waiting", summary, a.numWaiting()), text, advice, figures...)
 }
