@@ -26,14 +26,16 @@ const (
 // Change has the leader make a change, whichever node that is. It waits for an election if
 // necessary, because a change often follows the failure of a member.
 func (m *Manager) Change(c *command.Change) error {
+	c = proto.CloneOf(c)
 	return m.cluster.RetryUntilLeader(context.Background(), func() error {
+		if c.GetServerId() == "" { // a retry is for the same node, even if that has been replaced
+			known, _ := m.cluster.Member(c.GetName())
+			c.ServerId = new(string(known.ID))
+		}
 		if m.cluster.IsLeader() {
 			return m.HandleChange(c)
 		}
-		known, _ := m.cluster.Member(c.GetName())
-		forwarded := proto.CloneOf(c)
-		forwarded.ServerId = new(string(known.ID))
-		_, err := m.cluster.CallLeader(context.Background(), &command.PeerRequest{Op: &command.PeerRequest_Change{Change: forwarded}})
+		_, err := m.cluster.CallLeader(context.Background(), &command.PeerRequest{Op: &command.PeerRequest_Change{Change: c}})
 		return err
 	})
 }
@@ -62,10 +64,12 @@ func (m *Manager) HandleChange(c *command.Change) error {
 		}
 		return nodeerr.Refusef("there is no node %s in this cluster", c.GetName())
 	}
-	// A delayed request must not remove the replacement of the node that it was meant for. If the
-	// sender is merely behind, it retries with the ID that it has learned meanwhile.
+	// A delayed request must not remove the replacement of the node that it was meant for.
 	if c.ServerId != nil && c.GetServerId() != string(s.ID) {
-		return nodeerr.ErrUnavailable
+		if c.GetServerId() == "" {
+			return nodeerr.ErrUnavailable // the sender retries until it has learned of the node
+		}
+		return nodeerr.Refusef("node %s has been replaced by a new node with the same name; repeat the command if it is meant for the new node", c.GetName())
 	}
 	switch c.GetKind() {
 	case command.Change_REMOVE:
