@@ -62,6 +62,33 @@ func TestDelayedForwardDoesNotGrantRejectedTryLock(t *testing.T) {
 	})
 }
 
+// A follower is elected while it holds a batch that no leader has received. That batch must still
+// precede the commands that were queued after it.
+func TestUnsentBatchKeepsItsPlaceAfterElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		c.AwaitLevel(command.Version)
+		name, _ := c.Leader()
+		f := c.Followers()[0]
+		time.Sleep(time.Second) // until all logs are equal
+		c.Isolate(c.Addrs[name], true)
+		var results []<-chan Result
+		for _, key := range []string{"first", "second"} {
+			results = append(results, StartAcquire(t.Context(), f, AcquireCmd("db", key, 0), node.Policy{}))
+			time.Sleep(10 * time.Millisecond)
+		}
+		if queued := f.Replicator.QueueLen(); queued != 1 {
+			t.Fatalf("%d commands are queued, want only the second", queued)
+		}
+		f.Engine.StartElection(f.Raft().CurrentTerm())
+		first, second := Receive(t, results[0]), Receive(t, results[1])
+		if first.Out.Code != locktable.Granted || second.Out.Code != locktable.Held || !f.Leads() {
+			t.Errorf("got codes %d and %d, errors %v and %v, leads %v; want the first request granted",
+				first.Out.Code, second.Out.Code, first.Err, second.Err, f.Leads())
+		}
+	})
+}
+
 // A follower of the previous release names no term and does not number its batches.
 func TestForwardsOfOlderFollowerAreAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
