@@ -5641,7 +5641,8 @@ components:
       minimum: 0
       description: |-
         The response reflects every write that was acknowledged at least this many seconds ago. It
-        is 0 on the leader, and very large if the node cannot tell yet.
+        is 0 on a single server, about 0.1 at most in a healthy cluster on a local network, and very
+        large if the node cannot tell yet.
     NodeName:
       type: string
       pattern: ^[0-9A-Za-z_-]{1,64}$

@@ -31,11 +31,11 @@ func (c *Cluster) StartLeading(term uint64, base locktable.Time) {
 func (c *Cluster) StopLeading() { c.StartLeading(0, 0) }
 
 // LeaderTime returns the cluster time and the term in which this node leads. ok is false if it does
-// not.
+// not. The clock alone cannot tell: the goroutine that stops it may be waiting for a stalled disk.
 func (c *Cluster) LeaderTime() (now locktable.Time, term uint64, ok bool) {
 	c.clock.mu.Lock()
 	defer c.clock.mu.Unlock()
-	if c.clock.term == 0 {
+	if c.clock.term == 0 || !c.engine.LeadsIn(c.clock.term) {
 		return 0, 0, false
 	}
 	return c.clock.base.Add(c.clock.elapsed(c.clock.started)), c.clock.term, true

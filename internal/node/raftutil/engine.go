@@ -160,6 +160,12 @@ func (e *Engine) config(clustered bool) *raft.Config {
 // Raft returns the running instance, or nil before Start.
 func (e *Engine) Raft() *raft.Raft { return e.raft.Load() }
 
+// LeadsIn reports whether this node is the leader of term, as far as it knows.
+func (e *Engine) LeadsIn(term uint64) bool {
+	r := e.Raft()
+	return r.State() == raft.Leader && r.CurrentTerm() == term
+}
+
 // MarkServing ends the startup phase, during which Raft's warnings are logged at debug level.
 func (e *Engine) MarkServing() { e.serving.Store(true) }
 

@@ -13,7 +13,6 @@ const (
 	MinSnapshotEntries   = minSnapshotEntries
 )
 
-func (r *Replicator) PollTerms(term uint64) error             { return r.pollTerms(term) }
 func (r *Replicator) ConfirmLeadership(term uint64) error     { return r.confirmLeadership(term) }
 func (r *Replicator) ConfirmationLock() sync.Locker           { return r.confirmations.running }
 func (r *Replicator) ApplyDirect(batch []Proposal)            { r.applyDirect(batch, nil) }

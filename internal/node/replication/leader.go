@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
@@ -59,7 +57,7 @@ func (r *Replicator) becomeLeader() bool {
 		return false
 	}
 	base := r.fsm.Now()
-	if rf.CurrentTerm() != term || rf.State() != raft.Leader {
+	if !r.engine.LeadsIn(term) {
 		return false
 	}
 	// This node may have been unreachable when the last change of access tokens was confirmed.
@@ -114,7 +112,7 @@ func (r *Replicator) lead() (stopped bool) {
 		select {
 		case <-r.queue.wake:
 		case <-timer.C:
-			if !r.stillLeads() {
+			if !r.cluster.IsLeader() {
 				return false
 			}
 		case <-r.opts.Stop:
@@ -123,12 +121,6 @@ func (r *Replicator) lead() (stopped bool) {
 			}
 		}
 	}
-}
-
-// stillLeads reports whether Raft is still the leader of the term in which the clock was started.
-func (r *Replicator) stillLeads() bool {
-	_, term, ok := r.cluster.LeaderTime()
-	return ok && r.engine.Raft().State() == raft.Leader && r.engine.Raft().CurrentTerm() == term
 }
 
 // untilTick returns how long an idle leader may sleep. If that is not positive, a tick is due.
@@ -165,7 +157,7 @@ func (r *Replicator) proposeEntry(batch []*request) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now, term, ok := r.cluster.LeaderTime()
-	if !ok || term != r.engine.Raft().CurrentTerm() {
+	if !ok {
 		// Even if the node has been elected again, its clock must be restarted.
 		finishAll(batch, nodeerr.ErrUnavailable)
 		return false

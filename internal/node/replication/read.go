@@ -22,7 +22,7 @@ import (
 //  2. It confirms with a quorum that there is no newer term.
 //  3. The reading node waits until it has applied that index. A follower passes the index to Raft
 //     as a commit hint, so that it need not wait for the leader's next message.
-//  4. It reads its own lock table.
+//  4. It reads its own lock table, once the log has decided every deadline up to the time of step 1.
 
 const (
 	// A read may have to wait for an election.
@@ -38,15 +38,31 @@ func (r *Replicator) Read(ctx context.Context, f func(t *locktable.Table, now lo
 	defer cancel()
 	at, err := r.ReadIndex(bounded)
 	if err == nil {
-		err = r.fsm.AwaitApplied(bounded, at.GetIndex())
+		err = r.readAt(bounded, at.GetIndex(), locktable.Time(at.GetNow()), f)
 	}
-	switch {
-	case err != nil && bounded.Err() != nil && ctx.Err() == nil:
+	if err != nil && bounded.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("%w: could not catch up with the leader within %v", nodeerr.ErrUnavailable, readTimeout)
-	case err != nil:
-		return err
 	}
-	r.fsm.View(func(t *locktable.Table) { f(t, max(locktable.Time(at.GetNow()), t.Now())) })
+	return err
+}
+
+// readAt calls f once index is applied, and no deadline lies between the table's time and now.
+//
+// f would take a lease with such a deadline for expired, but it can still be renewed: by an entry
+// that is in flight, or under a new leader, whose clock resumes at the last entry. The leader
+// proposes an entry as soon as a deadline is due, so the wait is that of one commit.
+func (r *Replicator) readAt(ctx context.Context, index uint64, now locktable.Time, f func(*locktable.Table, locktable.Time)) error {
+	for decided := false; !decided; {
+		if err := r.fsm.AwaitApplied(ctx, index); err != nil {
+			return err
+		}
+		r.fsm.View(func(t *locktable.Table) {
+			index = r.fsm.AppliedIndex() + 1
+			if decided = now <= t.Now() || now < r.fsm.NextDeadline(); decided {
+				f(t, max(now, t.Now()))
+			}
+		})
+	}
 	return nil
 }
 
@@ -116,42 +132,48 @@ func (r *Replicator) committedIndex() uint64 {
 // No other leader can then have acknowledged anything before the call.
 //
 // Raft's VerifyLeader is not enough. It also counts responses to heartbeats that were sent earlier,
-// which misleads a leader whose process was paused in between.
+// which misleads a leader whose process was paused in between, and a busy follower responds to
+// heartbeats while it stores a newer term.
 func (r *Replicator) confirmLeadership(term uint64) error {
 	return r.confirmations.share(func() error {
-		if r.engine.Raft().CurrentTerm() != term {
-			return fmt.Errorf("%w: term %d has ended", nodeerr.ErrUnavailable, term)
-		}
-		return r.pollTerms(term)
+		return r.pollTerms(term, r.cluster.ID(), r.engine.Servers())
 	})
 }
 
-// pollTerms asks the voters for their terms. This node counts only if it is a voter: a leader that
-// is removing itself keeps leading until the change commits, but is not part of the new quorum
-// (Ongaro, section 4.2.2).
-func (r *Replicator) pollTerms(term uint64) error {
-	ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
-	defer cancel()
-	servers, self := r.engine.Servers(), r.cluster.ID()
-	votes := make(chan bool, len(servers))
+// pollTerms checks that this node and a quorum of servers know no term after term. leader is known
+// to be in that term, and is not asked.
+//
+// Only voters count, even among those two: a leader that is removing itself keeps leading until the
+// change commits, but is not part of the new quorum (Ongaro, section 4.2.2).
+func (r *Replicator) pollTerms(term uint64, leader raft.ServerID, servers []raft.Server) error {
+	if r.engine.Raft().CurrentTerm() > term {
+		return fmt.Errorf("%w: term %d has ended", nodeerr.ErrUnavailable, term)
+	}
+	var others []raft.Server
 	voters := 0
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
-		voters++
-		if s.ID == self {
-			votes <- true
-			continue
+		if voters++; s.ID != leader && s.ID != r.cluster.ID() {
+			others = append(others, s)
 		}
+	}
+	confirmed := voters - len(others)
+	if confirmed > voters/2 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
+	defer cancel()
+	votes := make(chan bool, len(others))
+	for _, s := range others {
 		go func() {
 			g, err := r.cluster.Hello(ctx, string(s.Address))
 			votes <- err == nil && g.GetTerm() != 0 && g.GetTerm() <= term &&
 				raftutil.ServerID(g.GetName(), g.GetInstance()) == s.ID
 		}()
 	}
-	confirmed := 0
-	for range voters {
+	for range others {
 		if <-votes {
 			confirmed++
 		}
@@ -159,7 +181,7 @@ func (r *Replicator) pollTerms(term uint64) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: only %d of %d voters confirm that this node is the leader", nodeerr.ErrUnavailable, confirmed, voters)
+	return fmt.Errorf("%w: only %d of %d voters confirm the leader", nodeerr.ErrUnavailable, confirmed, voters)
 }
 
 // sharedRounds runs one round of an operation at a time. Callers that arrive during a round share

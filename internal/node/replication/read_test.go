@@ -21,17 +21,24 @@ func TestLeadershipConfirmationChecksTerms(t *testing.T) {
 		c := OpenTrio(t)
 		name, leader := c.Leader()
 		term := leader.Raft().CurrentTerm()
-		if err := leader.Replicator.PollTerms(term); err != nil {
+		if err := leader.Replicator.ConfirmLeadership(term); err != nil {
 			t.Error(err)
 		}
-		if err := leader.Replicator.PollTerms(term - 1); !errors.Is(err, node.ErrUnavailable) {
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if g := resp.GetHello(); g != nil {
+				g.Term++
+			}
+			return nil
+		})
+		if err := leader.Replicator.ConfirmLeadership(term); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("the others know a newer term: %v", err)
 		}
+		c.Intercept(nil)
 		if err := leader.Replicator.ConfirmLeadership(term - 1); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("of an earlier term: %v", err)
 		}
 		c.Isolate(c.Addrs[name], true)
-		if err := leader.Replicator.PollTerms(term); !errors.Is(err, node.ErrUnavailable) {
+		if err := leader.Replicator.ConfirmLeadership(term); !errors.Is(err, node.ErrUnavailable) {
 			t.Errorf("no voter responds: %v", err)
 		}
 		c.Isolate(c.Addrs[name], false)
@@ -72,6 +79,49 @@ func TestReadIndexAndTimeAreConsistent(t *testing.T) {
 				r.at.GetIndex(), renewed, locktable.Time(r.at.GetNow()), o.Deadline)
 		}
 	})
+}
+
+// A lease that a read has seen expire must not come back (S13). Its renewal is in flight when the
+// old deadline passes.
+func TestReadWaitsForPendingRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disks Disks
+		c := OpenTrioWith(t, disks.Simulation())
+		_, leader := c.Leader()
+		lease := AcquireCmd("db", "a", 0)
+		lease.Ttl = int64(500 * time.Millisecond)
+		MustAcquire(t, leader, lease, locktable.Granted)
+		time.Sleep(450 * time.Millisecond)
+		for _, f := range c.Followers() {
+			gate := disks.Log(f.Store.Name()).Gate
+			gate.Lock()
+			time.AfterFunc(150*time.Millisecond, gate.Unlock)
+		}
+		var calls sync.WaitGroup
+		calls.Go(func() { MustPropose(t, leader, renewCmd("a", time.Minute), locktable.Renewed) })
+		time.Sleep(100 * time.Millisecond)
+		for name, n := range c.Nodes {
+			calls.Go(func() {
+				if left := timeLeft(t, n); left <= 0 {
+					t.Errorf("%s: the lease expired %v ago, although its renewal succeeds", name, -left)
+				}
+			})
+		}
+		calls.Wait()
+	})
+}
+
+// timeLeft returns how long the lease with the key "a" has left, by a linearizable read.
+func timeLeft(t *testing.T, n *Node) (left time.Duration) {
+	key, _ := locktable.ParseKey(Key("a"))
+	err := n.Read(t.Context(), func(table *locktable.Table, now locktable.Time) {
+		info, _ := table.Key(key)
+		left = info.Deadline.Sub(now)
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	return left
 }
 
 // A partitioned leader grants, renews, releases and reads nothing, and fails in time.

@@ -6,15 +6,20 @@ import (
 	"math"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// How often a follower asks the leader for its commit index. Raft's heartbeats are more frequent.
+// How often a node measures the age of its lock table.
 const stalenessInterval = 100 * time.Millisecond
 
-// staleness bounds the age of this node's lock table. Raft's time of last contact would understate
-// it, because heartbeats carry no entries and still arrive while the disk is blocked.
+// staleness bounds the age of this node's lock table. It is measured like a linearizable read, also
+// on the leader, which may have been deposed without knowing. Raft's time of last contact would
+// understate it, because heartbeats carry no entries and still arrive while the disk is blocked.
 type staleness struct {
 	origin time.Time
 	// Everything acknowledged before this duration since origin is applied here. 0 if unknown.
@@ -34,7 +39,7 @@ func (s *staleness) age() time.Duration {
 // ReadStale calls f with the local lock table, without contacting the leader. The table includes
 // everything that any node acknowledged at least age ago. index is the last applied entry.
 func (r *Replicator) ReadStale(f func(t *locktable.Table, index uint64, age time.Duration)) {
-	current := r.cluster.IsLeader() && r.committedIndex() <= r.fsm.AppliedIndex()
+	current := r.cluster.IsSingleServer() && r.cluster.IsLeader() // no other node acknowledges anything
 	r.fsm.View(func(t *locktable.Table) {
 		var age time.Duration
 		if !current {
@@ -44,28 +49,46 @@ func (r *Replicator) ReadStale(f func(t *locktable.Table, index uint64, age time
 	})
 }
 
-// updateStaleness asks the leader for its commit index and, once that is applied here, records
-// when it asked. A partitioned leader can mislead it for at most an election timeout.
+// updateStaleness gets the leader's commit index and, once that is applied here, records when it
+// asked.
 func (r *Replicator) updateStaleness(ctx context.Context) {
 	start := time.Now()
+	if index, err := r.confirmedIndex(ctx); err == nil && r.fsm.AwaitApplied(ctx, index) == nil {
+		r.staleness.markCurrent(start)
+	}
+}
+
+// confirmedIndex returns an index that covers everything acknowledged before the call.
+//
+// A follower confirms the leader itself, instead of requesting a read index. Of three voters, the
+// two of them are a quorum, so that takes one round trip.
+func (r *Replicator) confirmedIndex(ctx context.Context) (uint64, error) {
 	if r.cluster.IsLeader() {
-		if r.fsm.AwaitApplied(ctx, r.committedIndex()) == nil {
-			r.staleness.markCurrent(start)
-		}
-		return
+		at, err := r.LeaderReadIndex()
+		return at.GetIndex(), err
 	}
 	addr := r.cluster.LeaderAddress()
 	if addr == "" {
-		return
+		return 0, nodeerr.ErrUnavailable
 	}
-	callCtx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	g, err := r.cluster.Hello(callCtx, addr)
-	isLeader := err == nil && g.GetMember() && g.GetLastContact() == 0
-	index := max(g.GetCommittedIndex(), g.GetAppliedIndex()) // an older leader sends only the latter
-	if isLeader && r.fsm.AwaitApplied(ctx, index) == nil {
-		r.staleness.markCurrent(start)
+	g, err := r.cluster.Hello(ctx, addr)
+	if err != nil {
+		return 0, err
 	}
+	leader := raftutil.ServerID(g.GetName(), g.GetInstance())
+	if leads := g.GetMember() && g.GetLastContact() == 0 && g.GetLeader() == string(leader); !leads {
+		return 0, nodeerr.ErrUnavailable
+	}
+	var voters []raft.Server // the leader's, because this node's configuration may be outdated
+	for _, m := range g.GetMembers() {
+		if m.GetVoter() {
+			voters = append(voters, raft.Server{ID: raftutil.ServerID(m.GetName(), m.GetInstance()), Address: raft.ServerAddress(m.GetAddress())})
+		}
+	}
+	index := max(g.GetCommittedIndex(), g.GetAppliedIndex()) // an older leader sends only the latter
+	return index, r.pollTerms(g.GetTerm(), leader, voters)
 }
 
 // AwaitCaughtUp blocks until a linearizable read succeeds, which means that there is a leader and

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
@@ -64,6 +65,55 @@ func TestAgeOfStaleReads(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if _, age := stale(leader); age > 2*replication.StalenessInterval {
 			t.Errorf("back in the cluster: %v old", age)
+		}
+	})
+}
+
+// A leader hands over while it waits for its own disk, so its loop cannot notice.
+func TestAgeOnLeaderThatWasDeposedDuringStalledWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disks Disks
+		c := OpenTrioWith(t, disks.Simulation())
+		c.AwaitLevel(command.Version)
+		name, old := c.Leader()
+		disks.Log(name).Gate.Lock()
+		defer disks.Log(name).Gate.Unlock()
+		go func() { _, _ = old.Propose(t.Context(), TryLockCmd("other")) }()
+		time.Sleep(100 * time.Millisecond)
+		next := c.Followers()[0]
+		next.Engine.StartElection(next.Raft().CurrentTerm())
+		MustAcquire(t, next, AcquireCmd("db", "a", 0), locktable.Granted)
+		time.Sleep(time.Second)
+		if held, age := stale(old); held || age < time.Second || old.Leads() {
+			t.Errorf("a second after a grant: held %v, %v old, leads %v", held, age, old.Leads())
+		}
+	})
+}
+
+// Heartbeats keep a leader leading, but do not show that it is the only one. Neither it nor the
+// follower that is left with it may call its table current.
+func TestAgeGrowsUnlessQuorumConfirmsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenCluster(t, nil, nil, nil, nil, nil)
+		name, leader := c.Leader()
+		loyal := c.Followers()[0]
+		time.Sleep(time.Second)
+		for _, n := range []*Node{leader, loyal} {
+			if _, age := stale(n); age > 2*replication.StalenessInterval {
+				t.Errorf("%s: in a healthy cluster the data is %v old", n.Store.Name(), age)
+			}
+		}
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if g := resp.GetHello(); g != nil && g.GetName() != name && g.GetName() != loyal.Store.Name() {
+				g.Term++
+			}
+			return nil
+		})
+		time.Sleep(time.Second)
+		for _, n := range []*Node{leader, loyal} {
+			if _, age := stale(n); age < time.Second {
+				t.Errorf("%s: a second after a quorum has left its term, the data is %v old", n.Store.Name(), age)
+			}
 		}
 	})
 }
