@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -36,7 +38,6 @@ var bans = []struct {
 	{"internal/locktable/...", module + "internal/node", "imports go down: the node applies entries to the lock table"},
 	{"internal/locktable/...", module + "internal/server", "imports go down: the lock table is independent of client protocols"},
 	{"internal/locktable/...", module + "internal/storage", "the table does no I/O"},
-	{"internal/locktable/...", "github.com/hashicorp/raft", "the table does not know where its entries come from"},
 	{"internal/locktable/...", "net", "the table does no I/O"},
 	{"internal/locktable/...", "net/http", "the table does no I/O"},
 	{"internal/locktable/...", "os", "the table does no I/O"},
@@ -74,7 +75,6 @@ var bans = []struct {
 	{"internal/service", module + "internal/node/", "the parts of a node are private; Node is its API"},
 	{"internal/server", module + "internal/node/", "the parts of a node are private; Node is its API"},
 	{"internal/cli/...", module + "internal/node/", "the parts of a node are private; Node is its API"},
-	{"internal/cli/...", "github.com/hashicorp/raft", "commands use the node or the HTTP API, never Raft"},
 	{"internal/cli/cmdutil", module + "internal/cli/", "imports go down: every command imports it"},
 	{"internal/cli/locks", module + "internal/node", "client commands use the HTTP API, like any other client"},
 	{"internal/cli/locks", module + "internal/locktable", "client commands must work with servers of other versions"},
@@ -99,13 +99,11 @@ var bans = []struct {
 	{"internal/service", "net/http", "the service layer is shared by all protocols"},
 	{"internal/service", module + "internal/server", "imports go down: the server calls the service layer"},
 	{"internal/service", module + "internal/storage", "the service layer reaches storage only through the node"},
-	{"internal/service", "github.com/hashicorp/raft", "consensus is hidden behind the node"},
 	{"internal/httpserver", module + "internal/locktable", "it handles HTTP, not lock semantics"},
 	{"internal/httpserver", module + "internal/command", "it handles HTTP, not lock semantics"},
 	{"internal/httpserver", module + "internal/node", "it reaches the node only through the service layer"},
 	{"internal/httpserver", module + "internal/server", "imports go down"},
 	{"internal/httpserver", module + "internal/frontend/", "imports go down: frontends import it"},
-	{"internal/server", "github.com/hashicorp/raft", "consensus is hidden behind the node"},
 	{"internal/server", module + "internal/storage", "the server gets the disk status from the node"},
 	{"client/fence", module, "it talks only to the application's database"},
 	{"client/fence", "github.com/", "fencing must not add dependencies to an application"},
@@ -140,6 +138,39 @@ func TestLockTableImports(t *testing.T) {
 				t.Errorf("%s imports %s: use %s, or every importer compiles the B-tree's methods again", pkg, imp, ordered)
 			case pkg == module+"internal/locktable/grant" && strings.HasPrefix(imp, module) && imp != ordered:
 				t.Errorf("%s imports %s: mutual exclusion must be verifiable from this package alone", pkg, imp)
+			}
+		}
+	}
+}
+
+// hashicorp/raft is safe only behind the guard in raftutil, and may have to be replaced
+// (docs/adr/0023). Code that used it directly could bypass the guard, or rely on a heartbeat.
+func TestRaftLibraryIsConfined(t *testing.T) {
+	allowed := map[string]string{
+		"internal/node/raftutil": "runs and guards it",
+		"internal/storage":       "implements its stores",
+		"internal/node/nodetest": "has an in-memory transport and disk",
+		"client/ddtest":          "has an in-memory transport",
+	}
+	for pkg, imports := range listImports(t) {
+		dir := strings.TrimPrefix(pkg, module)
+		if allowed[dir] != "" {
+			continue
+		}
+		if slices.Contains(imports, "github.com/hashicorp/raft") {
+			t.Errorf("%s imports hashicorp/raft, which is safe only behind its guard; add a method to raftutil.Engine", dir)
+		}
+		if !slices.Contains(imports, module+"internal/node/raftutil") {
+			continue
+		}
+		files, _ := filepath.Glob(filepath.Join("..", dir, "*.go"))
+		for _, file := range files {
+			source, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.HasSuffix(file, "_test.go") && strings.Contains(string(source), ".Raft()") {
+				t.Errorf("%s calls Engine.Raft, which bypasses the guard; add a method to raftutil.Engine", file)
 			}
 		}
 	}

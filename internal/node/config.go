@@ -5,10 +5,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
@@ -76,7 +75,7 @@ type Simulation struct {
 	BeforeApply func()
 	// Applied is called after each command entry, one at a time, also during replay. view gives
 	// access to the resulting table. Applied may block to simulate a paused process.
-	Applied func(entry *raft.Log, view func(func(*locktable.Table)))
+	Applied func(entry *raftutil.Entry, view func(func(*locktable.Table)))
 	// SnapshotEntries is the number of entries that trigger a snapshot.
 	SnapshotEntries int64
 	// TrailingLogs is the number of entries to keep after a snapshot.

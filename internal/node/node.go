@@ -8,9 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
@@ -149,7 +146,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := p.Cluster.Listen(n.handlePeer, p.Membership.Disconnected); err != nil {
 		return err
 	}
-	var bootstrap *raft.Configuration
+	var bootstrap *raftutil.Configuration
 	hasState, err := p.Engine.HasState()
 	if err == nil && !hasState {
 		bootstrap, err = p.Membership.Enter(ctx)
@@ -158,7 +155,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	p.Cluster.MarkJoined()
-	var newTransport func(hclog.Logger) raft.Transport
+	var newTransport func(raftutil.Logger) raftutil.Transport
 	if !p.Cluster.IsSingleServer() {
 		newTransport = p.Cluster.Transport().Raft
 	}

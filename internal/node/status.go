@@ -5,9 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
 )
 
@@ -38,7 +37,7 @@ func (n *Node) Status() Status {
 	p := &n.parts
 	s := Status{
 		Volatile: n.inMemory(), DiskFull: p.Store.Full(), DiskStall: p.Store.Stalled(),
-		AppliedIndex: max(p.Engine.Raft().AppliedIndex(), p.FSM.AppliedIndex()), Pending: p.Replicator.QueueLen(),
+		AppliedIndex: max(p.Engine.DispatchedIndex(), p.FSM.AppliedIndex()), Pending: p.Replicator.QueueLen(),
 		ClusterID: p.Store.ClusterID(), NodeID: p.Store.NodeID(), Name: p.Store.Name(), Level: p.FSM.Level(),
 	}
 	hasLeader := p.Cluster.IsLeader() || !p.Cluster.IsSingleServer() && p.Cluster.LeaderAddress() != ""
@@ -81,10 +80,10 @@ func (n *Node) ClusterStats() ClusterStats {
 		return ClusterStats{}
 	}
 	p := &n.parts
-	r, applied := p.Engine.Raft(), p.FSM.AppliedIndex() // a single server applies entries without Raft
+	applied := p.FSM.AppliedIndex() // a single server applies entries without Raft
 	s := ClusterStats{
-		Leads: p.Cluster.IsLeader(), HasLeader: p.Cluster.LeaderAddress() != "", Term: r.CurrentTerm(),
-		LastIndex: max(r.LastIndex(), applied), CommitIndex: max(r.CommitIndex(), applied),
+		Leads: p.Cluster.IsLeader(), HasLeader: p.Cluster.LeaderAddress() != "", Term: p.Engine.Term(),
+		LastIndex: max(p.Engine.LastIndex(), applied), CommitIndex: max(p.Engine.CommitIndex(), applied),
 	}
 	s.LeaderChanges, s.Candidacies = p.Engine.ElectionCounts()
 	s.ForwardsSent, s.ForwardsReceived = p.Replicator.ForwardCounts()
@@ -92,7 +91,7 @@ func (n *Node) ClusterStats() ClusterStats {
 		s.LeaderContact = time.Since(p.Cluster.LastLeaderContact())
 	}
 	for _, member := range p.Engine.Servers() {
-		if member.Suffrage == raft.Voter {
+		if member.Suffrage == raftutil.Voter {
 			s.Voters++
 		} else {
 			s.NonVoters++
@@ -138,7 +137,7 @@ func (n *Node) MemberIndex() int {
 	if !n.assembled.Load() {
 		return 0
 	}
-	var ids []raft.ServerID
+	var ids []raftutil.ID
 	for _, s := range n.parts.Engine.Servers() {
 		ids = append(ids, s.ID)
 	}

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
@@ -85,7 +83,7 @@ func TestRejectionReasonReachesDialer(t *testing.T) {
 	b := start(t, "n2", admitting(func(Identity, Kind) error { return errRejected }))
 	_, err := a.Call(testContext(t), b.Addr(), nil)
 	checkRejection(t, err, errRejected.Error())
-	conn, err := a.RaftLayer().Dial(raft.ServerAddress(b.Addr()), time.Second)
+	conn, err := a.RaftLayer().Dial(b.Addr(), time.Second)
 	checkRejection(t, err, errRejected.Error())
 	if conn != nil {
 		t.Error("Dial returned a connection despite the rejection")

@@ -8,8 +8,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // Config configures a Peer. Self and Handle are required.
@@ -51,8 +49,8 @@ type Peer struct {
 	creds    *credentials // nil without TLS
 	listener net.Listener
 	addr     address
-	raft     *layer
-	entries  *layer
+	raft     *Layer
+	entries  *Layer
 	handling *semaphore // limits the calls being handled across all connections
 
 	ctx    context.Context
@@ -140,11 +138,11 @@ func (p *Peer) BoundAddr() string { return p.listener.Addr().String() }
 
 // RaftLayer returns the stream layer for Raft's NetworkTransport. Closing it closes the Raft
 // connections but not the Peer.
-func (p *Peer) RaftLayer() raft.StreamLayer { return p.raft }
+func (p *Peer) RaftLayer() *Layer { return p.raft }
 
 // EntriesLayer is like RaftLayer, for connections that carry only log entries. Older nodes reject
 // these connections; see TakesEntries.
-func (p *Peer) EntriesLayer() raft.StreamLayer { return p.entries }
+func (p *Peer) EntriesLayer() *Layer { return p.entries }
 
 // Close closes all connections and waits for all goroutines, including calls to Handle. It must not
 // be called from Handle, Admit or Self.

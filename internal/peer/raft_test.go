@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"testing"
 	"time"
 
@@ -33,11 +34,17 @@ func (n *raftNode) Apply(l *raft.Log) any {
 func (n *raftNode) Snapshot() (raft.FSMSnapshot, error) { return nil, raft.ErrNothingNewToSnapshot }
 func (n *raftNode) Restore(r io.ReadCloser) error       { return r.Close() }
 
+type streamLayer struct{ *Layer }
+
+func (l streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	return l.Layer.Dial(string(addr), timeout)
+}
+
 func startRaftNode(t *testing.T, p *Peer, name string, members raft.Configuration) *raftNode {
 	t.Helper()
 	n := &raftNode{applied: make(chan string, 100)}
 	n.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: p.RaftLayer(), MaxPool: 3, Timeout: 2 * time.Second, Logger: hclog.NewNullLogger(),
+		Stream: streamLayer{p.RaftLayer()}, MaxPool: 3, Timeout: 2 * time.Second, Logger: hclog.NewNullLogger(),
 	})
 	c := raft.DefaultConfig()
 	c.LocalID, c.Logger = raft.ServerID(name), hclog.NewNullLogger()

@@ -5,12 +5,10 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
-// layer is a raft.StreamLayer for one kind of connection.
-type layer struct {
+// Layer accepts and dials the connections of one kind, which carry Raft's messages.
+type Layer struct {
 	p      *Peer
 	kind   Kind
 	conns  chan *conn
@@ -18,12 +16,12 @@ type layer struct {
 	closed chan struct{}
 }
 
-func newLayer(p *Peer, kind Kind) *layer {
-	return &layer{p: p, kind: kind, conns: make(chan *conn), closed: make(chan struct{})}
+func newLayer(p *Peer, kind Kind) *Layer {
+	return &Layer{p: p, kind: kind, conns: make(chan *conn), closed: make(chan struct{})}
 }
 
 // offer passes a connection to Accept, or closes it if it is not accepted in time.
-func (l *layer) offer(c *conn) {
+func (l *Layer) offer(c *conn) {
 	t := time.NewTimer(raftAcceptTimeout)
 	defer t.Stop()
 	select {
@@ -36,7 +34,7 @@ func (l *layer) offer(c *conn) {
 }
 
 // Accept returns the next connection of the layer's kind that has completed its handshake.
-func (l *layer) Accept() (net.Conn, error) {
+func (l *Layer) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return &rpcConn{conn: c}, nil
@@ -46,25 +44,25 @@ func (l *layer) Accept() (net.Conn, error) {
 }
 
 // Dial connects within timeout, which is capped at handshakeTimeout.
-func (l *layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l *Layer) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	if timeout <= 0 {
 		timeout = handshakeTimeout
 	}
 	select {
 	case <-l.closed:
-		return nil, unreachable(string(addr), net.ErrClosed)
+		return nil, unreachable(addr, net.ErrClosed)
 	default:
 	}
 	ctx, cancel := context.WithTimeout(l.p.ctx, timeout)
 	defer cancel()
-	c, err := l.p.dialCounted(ctx, string(addr), l.kind)
+	c, err := l.p.dialCounted(ctx, addr, l.kind)
 	if err != nil {
 		return nil, err // avoid returning a typed nil
 	}
 	return c, nil
 }
 
-// RemoteIdentity returns the identity of the node at the other end of a connection that a layer has
+// RemoteIdentity returns the identity of the node at the other end of a connection that a Layer has
 // dialled.
 func RemoteIdentity(dialled net.Conn) Identity {
 	remote, _ := dialled.(*conn).remoteInfo()
@@ -72,10 +70,10 @@ func RemoteIdentity(dialled net.Conn) Identity {
 }
 
 // Addr returns the advertised address.
-func (l *layer) Addr() net.Addr { return l.p.addr }
+func (l *Layer) Addr() net.Addr { return l.p.addr }
 
 // Close unblocks Accept and closes all connections of the layer's kind.
-func (l *layer) Close() error {
+func (l *Layer) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	for _, c := range l.p.connections() {
 		if _, kind := c.remoteInfo(); kind == l.kind {

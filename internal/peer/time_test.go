@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // The tests in this file run in virtual time.
@@ -122,7 +120,7 @@ func TestHalfOpenConnectionIsDetected(t *testing.T) {
 func TestStalledRaftRequestTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, &memory{}, echo)
-		c, err := a.RaftLayer().Dial(raft.ServerAddress(b.Addr()), time.Second)
+		c, err := a.RaftLayer().Dial(b.Addr(), time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -101,38 +100,34 @@ func (c *Cluster) Self() Peer {
 }
 
 // ID returns this node's Raft server ID.
-func (c *Cluster) ID() raft.ServerID { return raftutil.ServerID(c.store.Name(), c.store.NodeID()) }
+func (c *Cluster) ID() raftutil.ID { return raftutil.ServerID(c.store.Name(), c.store.NodeID()) }
 
 // Address returns the address at which other nodes reach this one. A single server uses its ID.
-func (c *Cluster) Address() raft.ServerAddress {
+func (c *Cluster) Address() raftutil.Address {
 	if c.IsSingleServer() {
-		return raft.ServerAddress(c.ID())
+		return raftutil.Address(c.ID())
 	}
-	return raft.ServerAddress(c.transport.Addr())
+	return raftutil.Address(c.transport.Addr())
 }
 
 // Member returns the member with the given name.
-func (c *Cluster) Member(name string) (raft.Server, bool) {
+func (c *Cluster) Member(name string) (raftutil.Server, bool) {
 	for _, s := range c.engine.Servers() {
 		if raftutil.NodeName(s.ID) == name {
 			return s, true
 		}
 	}
-	return raft.Server{}, false
+	return raftutil.Server{}, false
 }
 
 // HasMember reports whether id is in the latest configuration.
-func (c *Cluster) HasMember(id raft.ServerID) bool {
-	return slices.ContainsFunc(c.engine.Servers(), func(s raft.Server) bool { return s.ID == id })
+func (c *Cluster) HasMember(id raftutil.ID) bool {
+	return slices.ContainsFunc(c.engine.Servers(), func(s raftutil.Server) bool { return s.ID == id })
 }
 
 // LeaderAddress returns the leader's address, or "" if no leader is known.
 func (c *Cluster) LeaderAddress() string {
-	r := c.engine.Raft()
-	if r == nil {
-		return ""
-	}
-	addr, _ := r.LeaderWithID()
+	addr, _ := c.engine.Leader()
 	return string(addr)
 }
 

@@ -65,7 +65,7 @@ func (c *Cluster) CallLeader(ctx context.Context, req *command.PeerRequest) (*co
 	if addr == "" || c.IsSingleServer() {
 		return nil, nodeerr.ErrUnavailable
 	}
-	req.Term = c.engine.Raft().CurrentTerm()
+	req.Term = c.engine.Term()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	deadline := time.Now().Add(RequestTimeout)

@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
@@ -23,7 +20,7 @@ type Peer struct {
 }
 
 // ServerID returns the Raft server ID of p.
-func (p Peer) ServerID() raft.ServerID { return raftutil.ServerID(p.Name, p.Instance) }
+func (p Peer) ServerID() raftutil.ID { return raftutil.ServerID(p.Name, p.Instance) }
 
 // Hooks are the callbacks from a Transport into its node.
 type Hooks struct {
@@ -40,7 +37,7 @@ type Hooks struct {
 // Transport connects a node to the other nodes. Tests replace it with an in-memory network.
 type Transport interface {
 	// Raft returns the transport for Raft's own messages. It is called once.
-	Raft(logger hclog.Logger) raft.Transport
+	Raft(logger raftutil.Logger) raftutil.Transport
 	// Call sends a request to the node at addr and returns its response. The error wraps
 	// ErrNotDelivered or ErrRefusedByPeer if the request was certainly not processed.
 	Call(ctx context.Context, addr string, request []byte) ([]byte, error)
@@ -89,7 +86,7 @@ type tcpTransport struct {
 	raft raftutil.ClosableTransport
 }
 
-func (t *tcpTransport) Raft(logger hclog.Logger) raft.Transport {
+func (t *tcpTransport) Raft(logger raftutil.Logger) raftutil.Transport {
 	t.raft = raftutil.NewTransport(t.Peer, logger)
 	return t.raft
 }

@@ -12,12 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/journal"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
 // Options configures an [FSM].
@@ -33,7 +32,7 @@ type Options struct {
 	// BeforeApply and AfterApply, if set, are called for each log entry, also during replay. They
 	// are for tests.
 	BeforeApply func()
-	AfterApply  func(entry *raft.Log, view func(func(*locktable.Table)))
+	AfterApply  func(entry *raftutil.Entry, view func(func(*locktable.Table)))
 }
 
 // Listener is notified of state changes, one call at a time. Its methods must not block.
@@ -44,7 +43,7 @@ type Listener interface {
 	Restored(t *locktable.Table)
 }
 
-// FSM implements raft.FSM for the lock table. Apply, ApplyUnlogged, Snapshot and Restore must be
+// FSM implements raftutil.FSM for the lock table. Apply, ApplyUnlogged, Snapshot and Restore must be
 // called one at a time; all other methods are safe for concurrent use.
 type FSM struct {
 	opts     Options
@@ -75,7 +74,7 @@ type FSM struct {
 	backingUp atomic.Bool
 }
 
-var _ raft.FSM = (*FSM)(nil)
+var _ raftutil.FSM = (*FSM)(nil)
 
 // New returns a state machine with an empty lock table.
 func New(o Options) *FSM {
@@ -101,7 +100,7 @@ var ErrVoidEntry = fmt.Errorf("%w: the leader changed before the command was com
 // Apply executes a committed entry. It returns an error or the []locktable.Outcome of the entry's
 // commands. For an entry that was passed to SetProposed, they are valid until the next such entry is
 // applied, and otherwise only until any next entry is.
-func (f *FSM) Apply(l *raft.Log) any {
+func (f *FSM) Apply(l *raftutil.Entry) any {
 	if f.opts.BeforeApply != nil {
 		f.opts.BeforeApply()
 	}

@@ -6,8 +6,6 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/backup"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -74,22 +72,14 @@ func readView(v *storage.View, serverVersion string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	superseded, err := raftutil.ConflictsWithSnapshot(v.GetLog, index, term)
+	index, term, err = raftutil.Replay(v, index, term, func(entry *raftutil.Entry) error {
+		if err, failed := f.Apply(entry).(error); failed && !errors.Is(err, ErrVoidEntry) {
+			return err
+		}
+		return nil
+	})
 	if err != nil {
-		return nil, fmt.Errorf("read log entry %d: %w", index, err)
-	}
-	for last := v.LastIndex(); index < last && !superseded; {
-		var entry raft.Log
-		if err := v.GetLog(index+1, &entry); err != nil {
-			return nil, fmt.Errorf("read log entry %d: %w", index+1, err)
-		}
-		index, term = entry.Index, entry.Term
-		if entry.Type != raft.LogCommand {
-			continue
-		}
-		if err, failed := f.Apply(&entry).(error); failed && !errors.Is(err, ErrVoidEntry) {
-			return nil, err
-		}
+		return nil, err
 	}
 	if index == 0 {
 		return nil, fmt.Errorf("%w: the node has no log yet", storage.ErrNoData)
@@ -179,9 +169,9 @@ func (i *Image) Bootstrap(o BootstrapOptions) (BootstrapResult, error) {
 	i.table.RenewAll()
 	created, err := storage.Bootstrap(storage.Options{Dir: o.Dir, Name: o.Name, Logger: o.Logger}, storage.Seed{
 		Index: i.header.Index, Term: bootstrapTerm,
-		Configuration: func(name, nodeID string) raft.Configuration {
+		Configuration: func(name, nodeID string) raftutil.Configuration {
 			id := raftutil.ServerID(name, nodeID)
-			return raft.Configuration{Servers: []raft.Server{{ID: id, Address: raft.ServerAddress(id)}}}
+			return raftutil.Configuration{Servers: []raftutil.Server{{ID: id, Address: raftutil.Address(id)}}}
 		},
 		Write: func(w io.Writer) error {
 			if _, err := w.Write(snapshotHeader(i.header.Index)); err != nil {

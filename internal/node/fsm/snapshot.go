@@ -9,10 +9,9 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
 // A snapshot consists of snapshotMagic, the applied index as 8 big-endian bytes, and the lock
@@ -32,14 +31,14 @@ const (
 	snapshotBufferSize = 64 << 10
 )
 
-// Snapshot implements raft.FSM.
-func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
+// Snapshot implements raftutil.FSM.
+func (f *FSM) Snapshot() (raftutil.FSMSnapshot, error) {
 	state, _, _ := f.BeginSnapshot()
 	return state, nil
 }
 
 // BeginSnapshot is like Snapshot, but also returns the index and term of the last included entry.
-func (f *FSM) BeginSnapshot() (state raft.FSMSnapshot, index, term uint64) {
+func (f *FSM) BeginSnapshot() (state raftutil.FSMSnapshot, index, term uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.logBytes.Store(0)
@@ -89,7 +88,7 @@ func (f *FSM) readSnapshot(r io.Reader) (index uint64, t *locktable.Table, err e
 	return binary.BigEndian.Uint64(header[len(snapshotMagic):]), t, err
 }
 
-// snapshot implements raft.FSMSnapshot.
+// snapshot implements raftutil.FSMSnapshot.
 type snapshot struct {
 	fsm    *FSM
 	state  *locktable.Snapshot
@@ -97,7 +96,7 @@ type snapshot struct {
 	chunks int // returned so far
 }
 
-func (s *snapshot) Persist(sink raft.SnapshotSink) error {
+func (s *snapshot) Persist(sink raftutil.SnapshotSink) error {
 	out := bufio.NewWriterSize(sink, snapshotBufferSize)
 	_, _ = out.Write(snapshotHeader(s.index)) // the error is sticky
 	err := writeChunks(out, s.next)

@@ -9,11 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
 const (
@@ -25,7 +24,7 @@ const (
 
 // Enter makes a node without a log a member of a cluster, as its Config says. It returns the first
 // Raft configuration if this node must write it, and nil if the leader will send it.
-func (m *Manager) Enter(ctx context.Context) (*raft.Configuration, error) {
+func (m *Manager) Enter(ctx context.Context) (*raftutil.Configuration, error) {
 	switch c := m.opts.Config; {
 	case c == nil:
 	case c.Join != "":
@@ -35,7 +34,7 @@ func (m *Manager) Enter(ctx context.Context) (*raft.Configuration, error) {
 	case len(c.Members) > 0:
 		return m.bootstrap(ctx, c.Members)
 	}
-	return &raft.Configuration{Servers: []raft.Server{{ID: m.cluster.ID(), Address: m.cluster.Address()}}}, nil
+	return &raftutil.Configuration{Servers: []raftutil.Server{{ID: m.cluster.ID(), Address: m.cluster.Address()}}}, nil
 }
 
 // bootstrap forms a new cluster. The member whose name sorts first waits until all members are up
@@ -44,7 +43,7 @@ func (m *Manager) Enter(ctx context.Context) (*raft.Configuration, error) {
 //
 // If a member already has a log that does not list this node, this node has lost its disk. It must
 // not bootstrap a second cluster.
-func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft.Configuration, error) {
+func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raftutil.Configuration, error) {
 	names, self := slices.Sorted(maps.Keys(addrs)), m.opts.Store.Name()
 	if !slices.Contains(names, self) {
 		return nil, fmt.Errorf("node %s is not among the members of the new cluster (%s); check --name and --cluster",
@@ -53,7 +52,7 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 	logTicker := time.NewTicker(bootstrapLogInterval)
 	defer logTicker.Stop()
 	for {
-		var config raft.Configuration
+		var config raftutil.Configuration
 		var missing, causes []string
 		var clusterID string
 		for _, name := range names {
@@ -68,7 +67,7 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 			case g.GetMember():
 				clusterID = g.GetClusterId()
 			default:
-				config.Servers = append(config.Servers, raft.Server{ID: serverID(g), Address: raft.ServerAddress(addrs[name])})
+				config.Servers = append(config.Servers, raftutil.Server{ID: serverID(g), Address: raftutil.Address(addrs[name])})
 			}
 		}
 		if clusterID != "" {

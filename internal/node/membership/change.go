@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -15,13 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-const (
-	changeTimeout = 10 * time.Second
-	// Raft can make a change conditional on the index of the current configuration, but v1.7.3
-	// always reports that index as 0, which disables the check. Manager.changing serializes the
-	// changes of one leader instead, and Raft rejects changes on any other node.
-	anyIndex = 0
-)
+const changeTimeout = 10 * time.Second
 
 // Change has the leader make a change, whichever node that is. It waits for an election if
 // necessary, because a change often follows the failure of a member.
@@ -59,8 +52,8 @@ func (m *Manager) HandleChange(c *command.Change) error {
 	s, found := m.cluster.Member(c.GetName())
 	if !found && c.GetName() != "" {
 		// Its removal may be uncommitted, and could still be lost with this leader.
-		if err := m.engine.Raft().Barrier(changeTimeout).Error(); err != nil {
-			return raftutil.Classify(err)
+		if err := m.engine.Barrier(changeTimeout); err != nil {
+			return err
 		}
 		return nodeerr.Refusef("there is no node %s in this cluster", c.GetName())
 	}
@@ -90,7 +83,7 @@ func (m *Manager) HandleChange(c *command.Change) error {
 func (m *Manager) addMember(member *command.Member, maxLevel uint32) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	name, id, addr := member.GetName(), serverID(member), raft.ServerAddress(member.GetAddress())
+	name, id, addr := member.GetName(), serverID(member), raftutil.Address(member.GetAddress())
 	if level, maxLevel := m.opts.FSM.Level(), max(maxLevel, firstLevel); maxLevel < level {
 		return nodeerr.Refusef("the cluster version is %d, but node %s supports only up to %d; upgrade that node", level, name, maxLevel)
 	}
@@ -108,20 +101,20 @@ func (m *Manager) addMember(member *command.Member, maxLevel uint32) error {
 			return nodeerr.Refusef("the cluster already has a node %s with another data directory; remove it first (doubledutch cluster remove %s)", name, name)
 		case s.ID != id && s.Address == addr:
 			return nodeerr.Refusef("the address %s belongs to node %s; remove that node first", addr, raftutil.NodeName(s.ID))
-		case s.ID == id && s.Suffrage == raft.Voter:
+		case s.ID == id && s.Suffrage == raftutil.Voter:
 			return m.addVoter(id, addr)
 		}
 	}
-	return raftutil.Classify(m.engine.Raft().AddNonvoter(id, addr, anyIndex, changeTimeout).Error())
+	return m.engine.AddNonvoter(id, addr, changeTimeout)
 }
 
 // addVoter makes id a voter at addr. The caller holds m.changing.
-func (m *Manager) addVoter(id raft.ServerID, addr raft.ServerAddress) error {
-	return raftutil.Classify(m.engine.Raft().AddVoter(id, addr, anyIndex, changeTimeout).Error())
+func (m *Manager) addVoter(id raftutil.ID, addr raftutil.Address) error {
+	return m.engine.AddVoter(id, addr, changeTimeout)
 }
 
 // remove removes s, unless that would leave the cluster without a voter or without a quorum.
-func (m *Manager) remove(s raft.Server) error {
+func (m *Manager) remove(s raftutil.Server) error {
 	remaining := m.votersExcept(s.ID)
 	if len(remaining) == 0 {
 		return nodeerr.Refusef("cannot remove node %s: it is the last voter", raftutil.NodeName(s.ID))
@@ -129,12 +122,12 @@ func (m *Manager) remove(s raft.Server) error {
 	if err := m.checkQuorum(remaining); err != nil {
 		return err
 	}
-	return raftutil.Classify(m.engine.Raft().RemoveServer(s.ID, anyIndex, changeTimeout).Error())
+	return m.engine.RemoveServer(s.ID, changeTimeout)
 }
 
 // checkQuorum rejects a change unless a quorum of the resulting voters responds. Raft would start
 // the change anyway, and the cluster could then neither grant locks nor undo the change.
-func (m *Manager) checkQuorum(voters []raft.Server) error {
+func (m *Manager) checkQuorum(voters []raftutil.Server) error {
 	var names []string
 	for _, s := range m.unreachable(voters) {
 		names = append(names, raftutil.NodeName(s.ID))

@@ -6,11 +6,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
 // A hashicorp/raft follower checks on its leader when a random timer fires, and denies its vote to
@@ -27,7 +26,7 @@ import (
 
 // leaderFailure records that this node suspects its leader.
 type leaderFailure struct {
-	leader      raft.ServerID // empty if no leader was known
+	leader      raftutil.ID // empty if no leader was known
 	term        uint64
 	ignoreUntil time.Time // contact up to this time does not refute the suspicion
 	detected    time.Time
@@ -38,11 +37,7 @@ func (m *Manager) leaderTimeout() time.Duration { return m.electionTimeout * 7 /
 
 // Disconnected tells the failure detector that a connection with a node has closed.
 func (m *Manager) Disconnected(p cluster.Peer) {
-	r := m.engine.Raft()
-	if r == nil {
-		return
-	}
-	if _, leader := r.LeaderWithID(); leader == p.ServerID() {
+	if _, leader := m.engine.Leader(); leader == p.ServerID() {
 		select {
 		case m.leaderDisconnected <- struct{}{}:
 		default:
@@ -54,7 +49,7 @@ func (m *Manager) Disconnected(p cluster.Peer) {
 func (m *Manager) watchLeader() {
 	timer := time.NewTimer(m.leaderTimeout())
 	defer timer.Stop()
-	var lastLeader raft.ServerID
+	var lastLeader raftutil.ID
 	var lastElection time.Time
 	for {
 		disconnected := false
@@ -65,7 +60,7 @@ func (m *Manager) watchLeader() {
 			disconnected = true
 		case <-timer.C:
 		}
-		if _, leader := m.engine.Raft().LeaderWithID(); leader != "" {
+		if _, leader := m.engine.Leader(); leader != "" {
 			lastLeader = leader
 		}
 		if remaining := m.electionTimeout - time.Since(lastElection); remaining > 0 {
@@ -84,7 +79,7 @@ func (m *Manager) watchLeader() {
 func (m *Manager) untilNextCheck() time.Duration {
 	silent := time.Since(m.cluster.LastLeaderContact())
 	switch remaining := m.leaderTimeout() - silent; {
-	case m.engine.Raft().State() == raft.Leader:
+	case m.engine.IsLeader():
 		return m.leaderTimeout()
 	case remaining > 0 && !m.leaderHasFailed():
 		return remaining
@@ -94,9 +89,8 @@ func (m *Manager) untilNextCheck() time.Duration {
 
 // checkLeader starts an election if the leader has failed and this node is the best candidate, and
 // reports whether it did.
-func (m *Manager) checkLeader(leader raft.ServerID, disconnected bool) (started bool) {
-	r := m.engine.Raft()
-	if s, ok := m.cluster.Member(m.opts.Store.Name()); !ok || s.Suffrage != raft.Voter || r.State() == raft.Leader {
+func (m *Manager) checkLeader(leader raftutil.ID, disconnected bool) (started bool) {
+	if s, ok := m.cluster.Member(m.opts.Store.Name()); !ok || s.Suffrage != raftutil.Voter || m.engine.IsLeader() {
 		return false
 	}
 	if m.engine.IsVoting() {
@@ -110,7 +104,7 @@ func (m *Manager) checkLeader(leader raft.ServerID, disconnected bool) (started 
 			}
 			ignoreUntil = time.Now().Add(m.electionTimeout / 4) // Raft may still be handling its last messages
 		}
-		m.failure.Store(&leaderFailure{leader: leader, term: r.CurrentTerm(), ignoreUntil: ignoreUntil, detected: time.Now()})
+		m.failure.Store(&leaderFailure{leader: leader, term: m.engine.Term(), ignoreUntil: ignoreUntil, detected: time.Now()})
 	}
 	silent := time.Since(m.cluster.LastLeaderContact())
 	if !m.isBestCandidate() || !m.engine.StartElection(m.failure.Load().term) {
@@ -123,14 +117,14 @@ func (m *Manager) checkLeader(leader raft.ServerID, disconnected bool) (started 
 // leaderHasFailed reports whether this node suspects the leader of its current term. While the node
 // is writing a vote it does not, so that an election on a slow disk is not aborted by the next one.
 func (m *Manager) leaderHasFailed() bool {
-	r, f := m.engine.Raft(), m.failure.Load()
-	return f != nil && f.term == r.CurrentTerm() && r.State() != raft.Leader && !m.engine.IsVoting() &&
+	f := m.failure.Load()
+	return f != nil && f.term == m.engine.Term() && !m.engine.IsLeader() && !m.engine.IsVoting() &&
 		!m.cluster.LastLeaderContact().After(f.ignoreUntil)
 }
 
 // leaderIsGone reports whether the leader's process has certainly exited or stepped down.
 func (m *Manager) leaderIsGone() bool {
-	addr, leader := m.engine.Raft().LeaderWithID()
+	addr, leader := m.engine.Leader()
 	if addr == "" {
 		return false // Raft is already looking for a leader
 	}

@@ -16,8 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
@@ -62,7 +60,7 @@ type Manager struct {
 
 	awaitingAdd     atomic.Bool
 	adoptions       chan adoption
-	failedTransfers sync.Map // time of the last failure, by raft.ServerID
+	failedTransfers sync.Map // time of the last failure, by raftutil.ID
 	lastSlowWrite   atomic.Pointer[time.Time]
 
 	leaderDisconnected chan struct{}
@@ -101,9 +99,9 @@ func (m *Manager) CheckTransport() error {
 		raftutil.NodeName(others[0].ID))
 }
 
-func (m *Manager) votersExcept(id raft.ServerID) (voters []raft.Server) {
+func (m *Manager) votersExcept(id raftutil.ID) (voters []raftutil.Server) {
 	for _, s := range m.engine.Servers() {
-		if s.Suffrage == raft.Voter && s.ID != id {
+		if s.Suffrage == raftutil.Voter && s.ID != id {
 			voters = append(voters, s)
 		}
 	}

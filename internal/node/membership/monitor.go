@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
@@ -28,7 +26,7 @@ const (
 func (m *Manager) watchMembership() {
 	var (
 		wasMember, removed bool
-		known              []raft.Server
+		known              []raftutil.Server
 		lastWarning        time.Time
 		report             unconfirmedReport
 	)
@@ -80,7 +78,7 @@ func (r *unconfirmedReport) confirm(reported bool, electionTimeout time.Duration
 // not list it.
 func (m *Manager) othersReportRemoval() bool {
 	for _, addr := range m.cluster.OtherAddresses() {
-		g, err := m.probe(raft.ServerAddress(addr), probeTimeout)
+		g, err := m.probe(raftutil.Address(addr), probeTimeout)
 		if cluster.IsNotMember(err) || g.GetMember() && g.GetLeader() != "" && !m.listsSelf(g) && m.isAuthoritative(g) {
 			return true
 		}
@@ -93,13 +91,13 @@ func (m *Manager) othersReportRemoval() bool {
 // not have heard of it yet.
 func (m *Manager) isAuthoritative(g *command.HelloResponse) bool {
 	return g.GetLastContact() == 0 ||
-		m.cluster.HasMember(m.cluster.ID()) && g.GetAppliedIndex() >= m.engine.Raft().LastIndex()
+		m.cluster.HasMember(m.cluster.ID()) && g.GetAppliedIndex() >= m.engine.LastIndex()
 }
 
 // announceAddress sends this node's address to the leader if the log has another one. A leader that
 // has moved records its own address in Reconcile.
 func (m *Manager) announceAddress() {
-	moved := func(s raft.Server) bool { return s.ID == m.cluster.ID() && s.Address != m.cluster.Address() }
+	moved := func(s raftutil.Server) bool { return s.ID == m.cluster.ID() && s.Address != m.cluster.Address() }
 	if !slices.ContainsFunc(m.engine.Servers(), moved) {
 		return
 	}
@@ -118,7 +116,7 @@ func (m *Manager) announceAddress() {
 func (m *Manager) findMovedMembers() {
 	for _, s := range m.engine.Servers() {
 		name := raftutil.NodeName(s.ID)
-		addr := raft.ServerAddress(m.opts.Config.Members[name])
+		addr := raftutil.Address(m.opts.Config.Members[name])
 		if addr == "" || addr == s.Address || s.ID == m.cluster.ID() || m.respondsAt(s.ID, s.Address) || !m.respondsAt(s.ID, addr) {
 			continue
 		}
@@ -135,7 +133,7 @@ func (m *Manager) warnIfNoQuorum() bool {
 	reachable := voters
 	for _, s := range m.unreachable(m.engine.Servers()) {
 		missing = append(missing, fmt.Sprintf("%s at %s", raftutil.NodeName(s.ID), s.Address))
-		if s.Suffrage == raft.Voter {
+		if s.Suffrage == raftutil.Voter {
 			reachable--
 		}
 	}

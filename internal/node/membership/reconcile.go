@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
@@ -23,7 +21,7 @@ func (m *Manager) Reconcile() {
 	if m.cluster.IsSingleServer() {
 		return
 	}
-	streaks := make(map[raft.ServerID]int) // consecutive checks in which a non-voter had caught up
+	streaks := make(map[raftutil.ID]int) // consecutive checks in which a non-voter had caught up
 	m.cluster.Every(reconcileInterval, func() {
 		m.checkDisk()
 		m.tryRaiseLevel()
@@ -45,8 +43,8 @@ func (m *Manager) recordAddresses() {
 		if s.ID == m.cluster.ID() {
 			actual = m.cluster.Address()
 		}
-		inUse := slices.ContainsFunc(servers, func(other raft.Server) bool { return other.Address == actual })
-		if inUse || s.Suffrage != raft.Voter {
+		inUse := slices.ContainsFunc(servers, func(other raftutil.Server) bool { return other.Address == actual })
+		if inUse || s.Suffrage != raftutil.Voter {
 			continue
 		}
 		if err := m.updateVoter(s, actual); err != nil {
@@ -56,9 +54,9 @@ func (m *Manager) recordAddresses() {
 	}
 }
 
-func (m *Manager) promoteCaughtUp(streaks map[raft.ServerID]int) {
+func (m *Manager) promoteCaughtUp(streaks map[raftutil.ID]int) {
 	for _, s := range m.engine.ConfiguredServers() {
-		if s.Suffrage != raft.Nonvoter || !m.checkNonVoter(s) {
+		if s.Suffrage != raftutil.Nonvoter || !m.checkNonVoter(s) {
 			delete(streaks, s.ID)
 			continue
 		}
@@ -77,7 +75,7 @@ var errMemberChanged = errors.New("the member was changed or removed concurrentl
 
 // updateVoter makes s a voter at addr, provided that s is still in the configuration unchanged.
 // Otherwise a member that an operator has just removed would be added again.
-func (m *Manager) updateVoter(s raft.Server, addr raft.ServerAddress) error {
+func (m *Manager) updateVoter(s raftutil.Server, addr raftutil.Address) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	if !slices.Contains(m.engine.ConfiguredServers(), s) {
@@ -88,7 +86,7 @@ func (m *Manager) updateVoter(s raft.Server, addr raft.ServerAddress) error {
 
 // checkNonVoter reports whether s has caught up. If s does not respond as a member, it is adopted
 // again: it may have missed its adoption, or restarted before it received any log.
-func (m *Manager) checkNonVoter(s raft.Server) (caughtUp bool) {
+func (m *Manager) checkNonVoter(s raftutil.Server) (caughtUp bool) {
 	g, err := m.probe(s.Address, reconcileInterval)
 	if err != nil && m.adopt(toMember(s)) == nil {
 		m.logger.Info("notified the added node", "name", raftutil.NodeName(s.ID))

@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
@@ -22,12 +20,11 @@ func (m *Manager) Greeting() *command.HelloResponse {
 		ClusterId: m.opts.Store.ClusterID(), Name: self.Name, Instance: self.Instance, DiskFull: m.opts.Store.Full(),
 		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(), DiskSlow: m.isDiskSlow(),
 	}
-	r := m.engine.Raft()
-	if r == nil {
+	if !m.engine.Started() {
 		return g
 	}
-	_, leader := r.LeaderWithID()
-	g.Member, g.Term, g.Leader = r.LastIndex() > 0, r.CurrentTerm(), string(leader)
+	_, leader := m.engine.Leader()
+	g.Member, g.Term, g.Leader = m.engine.LastIndex() > 0, m.engine.Term(), string(leader)
 	if m.cluster.IsLeader() {
 		g.CommittedIndex = m.engine.LastCommittedCommand(m.opts.FSM.AppliedIndex)
 	} else {
@@ -44,9 +41,9 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	return g
 }
 
-func toMember(s raft.Server) *command.Member {
+func toMember(s raftutil.Server) *command.Member {
 	name, instance := raftutil.SplitServerID(s.ID)
-	return &command.Member{Name: name, Instance: instance, Address: string(s.Address), Voter: s.Suffrage == raft.Voter}
+	return &command.Member{Name: name, Instance: instance, Address: string(s.Address), Voter: s.Suffrage == raftutil.Voter}
 }
 
 // identity is a *command.HelloResponse, *command.Member or *command.Adopt.
@@ -55,7 +52,7 @@ type identity interface {
 	GetInstance() string
 }
 
-func serverID(i identity) raft.ServerID { return raftutil.ServerID(i.GetName(), i.GetInstance()) }
+func serverID(i identity) raftutil.ID { return raftutil.ServerID(i.GetName(), i.GetInstance()) }
 
 // listsSelf reports whether the sender of g has this node, with this data directory, as a member.
 func (m *Manager) listsSelf(g *command.HelloResponse) bool {
@@ -63,31 +60,31 @@ func (m *Manager) listsSelf(g *command.HelloResponse) bool {
 }
 
 // probe asks the node at addr for its status.
-func (m *Manager) probe(addr raft.ServerAddress, timeout time.Duration) (*command.HelloResponse, error) {
+func (m *Manager) probe(addr raftutil.Address, timeout time.Duration) (*command.HelloResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return m.cluster.Hello(ctx, string(addr))
 }
 
 // respondsAt reports whether the node with the given ID responds at addr.
-func (m *Manager) respondsAt(id raft.ServerID, addr raft.ServerAddress) bool {
+func (m *Manager) respondsAt(id raftutil.ID, addr raftutil.Address) bool {
 	g, err := m.probe(addr, probeTimeout)
 	return err == nil && serverID(g) == id
 }
 
 // unreachable probes the servers concurrently and returns those that do not respond.
-func (m *Manager) unreachable(servers []raft.Server) []raft.Server {
+func (m *Manager) unreachable(servers []raftutil.Server) []raftutil.Server {
 	servers = slices.Clone(servers)
 	var probes sync.WaitGroup
 	for i, s := range servers {
 		probes.Go(func() {
 			if s.ID == m.cluster.ID() || m.respondsAt(s.ID, s.Address) {
-				servers[i] = raft.Server{}
+				servers[i] = raftutil.Server{}
 			}
 		})
 	}
 	probes.Wait()
-	return slices.DeleteFunc(servers, func(s raft.Server) bool { return s.ID == "" })
+	return slices.DeleteFunc(servers, func(s raftutil.Server) bool { return s.ID == "" })
 }
 
 // Status describes a member of the cluster.
@@ -108,13 +105,13 @@ func (m *Manager) Members(ctx context.Context) []Status {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	servers := m.engine.Servers()
-	_, leader := m.engine.Raft().LeaderWithID()
+	_, leader := m.engine.Leader()
 	members := make([]Status, len(servers))
 	var probes sync.WaitGroup
 	for i, s := range servers {
 		st := &members[i]
 		st.Name, st.Instance = raftutil.SplitServerID(s.ID)
-		st.Address, st.Voter = string(s.Address), s.Suffrage == raft.Voter
+		st.Address, st.Voter = string(s.Address), s.Suffrage == raftutil.Voter
 		st.Leader, st.Self = s.ID == leader, s.ID == m.cluster.ID()
 		if st.Self {
 			st.Address = string(m.cluster.Address()) // the log may still have an old address

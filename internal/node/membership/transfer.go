@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
@@ -21,7 +19,7 @@ import (
 const transferCooldown = 15 * time.Second
 
 // transfer transfers leadership to s or, if named is false, to any suitable voter.
-func (m *Manager) transfer(s raft.Server, named bool) error {
+func (m *Manager) transfer(s raftutil.Server, named bool) error {
 	name := raftutil.NodeName(s.ID)
 	switch {
 	case len(m.engine.Servers()) == 1:
@@ -30,7 +28,7 @@ func (m *Manager) transfer(s raft.Server, named bool) error {
 		return m.TransferLeadership()
 	case s.ID == m.cluster.ID():
 		return nil
-	case s.Suffrage != raft.Voter:
+	case s.Suffrage != raftutil.Voter:
 		return nodeerr.Refusef("cannot transfer leadership to node %s: it is not a voter yet", name)
 	case m.inCooldown(s):
 		return nodeerr.Refusef("a leadership transfer to node %s has just failed; try again in %v", name, transferCooldown)
@@ -56,11 +54,11 @@ func (m *Manager) TransferLeadership() error {
 // findSuccessor returns the first voter that responds, has caught up and is eligible. Raft would
 // choose the one with the newest log, even if it is paused, and accept no commands while waiting
 // for it.
-func (m *Manager) findSuccessor(eligible func(*command.HelloResponse) bool) (successor raft.Server, found bool) {
+func (m *Manager) findSuccessor(eligible func(*command.HelloResponse) bool) (successor raftutil.Server, found bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), m.electionTimeout)
 	defer cancel()
 	voters := slices.DeleteFunc(m.votersExcept(m.cluster.ID()), m.inCooldown)
-	ready := make(chan *raft.Server, len(voters))
+	ready := make(chan *raftutil.Server, len(voters))
 	for _, s := range voters {
 		go func() {
 			if g, err := m.awaitCaughtUp(ctx, s); err == nil && eligible(g) {
@@ -82,22 +80,22 @@ func (m *Manager) findSuccessor(eligible func(*command.HelloResponse) bool) (suc
 	return successor, false
 }
 
-func (m *Manager) transferTo(s raft.Server) error {
-	err := raftutil.Classify(m.engine.Raft().LeadershipTransferToServer(s.ID, s.Address).Error())
+func (m *Manager) transferTo(s raftutil.Server) error {
+	err := m.engine.TransferLeadership(s)
 	if errors.Is(err, nodeerr.ErrUnknown) {
 		m.failedTransfers.Store(s.ID, time.Now())
 	}
 	return err
 }
 
-func (m *Manager) inCooldown(s raft.Server) bool {
+func (m *Manager) inCooldown(s raftutil.Server) bool {
 	failed, ok := m.failedTransfers.Load(s.ID)
 	return ok && time.Since(failed.(time.Time)) < transferCooldown
 }
 
 // awaitCaughtUp waits until s has caught up, which can take a moment in a new cluster or after a
 // restart, and returns its status.
-func (m *Manager) awaitCaughtUp(ctx context.Context, s raft.Server) (*command.HelloResponse, error) {
+func (m *Manager) awaitCaughtUp(ctx context.Context, s raftutil.Server) (*command.HelloResponse, error) {
 	for {
 		g, err := m.cluster.Hello(ctx, string(s.Address))
 		switch {

@@ -1,4 +1,5 @@
 // Package raftutil runs hashicorp/raft and contains all adapters and workarounds for that library.
+// The rest of the node reaches it only through [Engine] (docs/adr/0023).
 //
 // [Engine] starts Raft between three layers:
 //   - a transport wrapper that filters or rewrites the messages that v1.7.3 mishandles (guard.go),
@@ -157,14 +158,9 @@ func (e *Engine) config(clustered bool) *raft.Config {
 	return c
 }
 
-// Raft returns the running instance, or nil before Start.
+// Raft returns the running instance, or nil before Start. Outside this package, only tests may call
+// it.
 func (e *Engine) Raft() *raft.Raft { return e.raft.Load() }
-
-// LeadsIn reports whether this node is the leader of term, as far as it knows.
-func (e *Engine) LeadsIn(term uint64) bool {
-	r := e.Raft()
-	return r.State() == raft.Leader && r.CurrentTerm() == term
-}
 
 // MarkServing ends the startup phase, during which Raft's warnings are logged at debug level.
 func (e *Engine) MarkServing() { e.serving.Store(true) }

@@ -2,8 +2,11 @@ package raftutil
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
 // The stable store key and the term that raft.BootstrapCluster writes. Elections use later terms.
@@ -48,7 +51,7 @@ func dropSupersededLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 	if err != nil || len(metas) == 0 {
 		return err
 	}
-	conflicts, err := ConflictsWithSnapshot(log.GetLog, metas[0].Index, metas[0].Term)
+	conflicts, err := conflictsWithSnapshot(log.GetLog, metas[0].Index, metas[0].Term)
 	if err != nil || !conflicts && metas[0].Index <= last {
 		return err
 	}
@@ -59,9 +62,32 @@ func dropSupersededLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 	return log.DeleteRange(first, last)
 }
 
-// ConflictsWithSnapshot reports whether a log has another entry at the index at which a snapshot
+// Replay calls apply for each command in the log of a stopped node that follows the snapshot at
+// index and term. It returns the index and term of the last entry, which may be the snapshot's.
+func Replay(v *storage.View, index, term uint64, apply func(*Entry) error) (lastIndex, lastTerm uint64, err error) {
+	superseded, err := conflictsWithSnapshot(v.GetLog, index, term)
+	if err != nil {
+		return 0, 0, fmt.Errorf("read log entry %d: %w", index, err)
+	}
+	for last := v.LastIndex(); index < last && !superseded; {
+		var entry raft.Log
+		if err := v.GetLog(index+1, &entry); err != nil {
+			return 0, 0, fmt.Errorf("read log entry %d: %w", index+1, err)
+		}
+		index, term = entry.Index, entry.Term
+		if entry.Type != raft.LogCommand {
+			continue
+		}
+		if err := apply(&entry); err != nil {
+			return 0, 0, err
+		}
+	}
+	return index, term, nil
+}
+
+// conflictsWithSnapshot reports whether a log has another entry at the index at which a snapshot
 // ends. Its later entries were then never committed, and do not continue that snapshot.
-func ConflictsWithSnapshot(getLog func(uint64, *raft.Log) error, index, term uint64) (bool, error) {
+func conflictsWithSnapshot(getLog func(uint64, *raft.Log) error, index, term uint64) (bool, error) {
 	var entry raft.Log
 	err := getLog(index, &entry)
 	if errors.Is(err, raft.ErrLogNotFound) {

@@ -31,7 +31,7 @@ const (
 type entryTransport struct {
 	*raft.NetworkTransport
 	peer  *peer.Peer
-	layer raft.StreamLayer
+	layer *peer.Layer
 
 	mu     sync.Mutex // guards all below
 	closed bool
@@ -46,6 +46,13 @@ type entryConn struct {
 	buf      []byte
 }
 
+// streamLayer adapts a peer.Layer to raft.StreamLayer.
+type streamLayer struct{ *peer.Layer }
+
+func (l streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	return l.Layer.Dial(string(addr), timeout)
+}
+
 // ClosableTransport is a Raft transport that must be closed.
 type ClosableTransport interface {
 	raft.Transport
@@ -57,7 +64,7 @@ func NewTransport(p *peer.Peer, logger hclog.Logger) ClosableTransport {
 	// With more than one RPC in flight, a follower whose disk fails briefly falls behind for good,
 	// while its heartbeats look healthy.
 	t := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: p.RaftLayer(), MaxPool: poolSize, MaxRPCsInFlight: 1, Timeout: rpcTimeout, Logger: logger,
+		Stream: streamLayer{p.RaftLayer()}, MaxPool: poolSize, MaxRPCsInFlight: 1, Timeout: rpcTimeout, Logger: logger,
 	})
 	return &entryTransport{NetworkTransport: t, peer: p, layer: p.EntriesLayer(), idle: map[raft.ServerAddress]*entryConn{}}
 }
@@ -77,7 +84,7 @@ func (t *entryTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		if !t.peer.TakesEntries(string(to)) {
 			return t.NetworkTransport.AppendEntries(id, to, req, resp)
 		}
-		conn, err := t.layer.Dial(to, rpcTimeout)
+		conn, err := t.layer.Dial(string(to), rpcTimeout)
 		if err != nil {
 			return err
 		}

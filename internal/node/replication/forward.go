@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
@@ -16,12 +14,11 @@ import (
 // forward sends this node's commands to the leader, one batch at a time, until the node is elected
 // or stops.
 func (r *Replicator) forward() (stopped bool) {
-	rf := r.engine.Raft()
 	ticker := time.NewTicker(roleCheckInterval)
 	defer ticker.Stop()
 	batcher := newBatcher(r.queue, r.cluster.IsSingleServer())
 	var batch []*request
-	for rf.State() != raft.Leader {
+	for !r.engine.IsLeader() {
 		batcher.wait()
 		if batch = r.queue.take(batch); len(batch) > 0 {
 			senders, sent := countSenders(batch), time.Now()
@@ -31,7 +28,7 @@ func (r *Replicator) forward() (stopped bool) {
 			continue
 		}
 		select {
-		case <-rf.LeaderCh():
+		case <-r.engine.LeadershipChanged():
 		case <-ticker.C:
 		case <-r.queue.wake:
 		case <-r.opts.Stop:
@@ -58,7 +55,7 @@ func (r *Replicator) forwardBatch(batch []*request) {
 		if errors.Is(err, nodeerr.ErrUnknown) {
 			batch = keepResendable(batch, err)
 		}
-		if r.engine.Raft().State() == raft.Leader {
+		if r.engine.IsLeader() {
 			r.queue.putBack(batch) // this node proposes them itself
 			return
 		}

@@ -51,9 +51,8 @@ type proposer struct {
 
 // becomeLeader waits until all earlier entries are applied, and then starts the leader's clock.
 func (r *Replicator) becomeLeader() bool {
-	rf := r.engine.Raft()
-	term := rf.CurrentTerm()
-	if err := rf.Barrier(0).Error(); err != nil {
+	term := r.engine.Term()
+	if err := r.engine.Barrier(0); err != nil {
 		return false
 	}
 	base := r.fsm.Now()

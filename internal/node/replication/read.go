@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
@@ -96,7 +94,7 @@ func (r *Replicator) tryReadIndex(ctx context.Context) (*command.ReadIndexAt, er
 	if at.GetIndex() > r.fsm.AppliedIndex() {
 		r.engine.HintCommit(raftutil.CommitHint{
 			Index: at.GetIndex(), Term: at.GetTerm(),
-			LeaderID: raft.ServerID(at.GetLeaderId()), LeaderAddress: raft.ServerAddress(at.GetLeaderAddress()),
+			LeaderID: raftutil.ID(at.GetLeaderId()), LeaderAddress: raftutil.Address(at.GetLeaderAddress()),
 		})
 	}
 	return at, nil
@@ -145,14 +143,14 @@ func (r *Replicator) confirmLeadership(term uint64) error {
 //
 // Only voters count, even among those two: a leader that is removing itself keeps leading until the
 // change commits, but is not part of the new quorum (Ongaro, section 4.2.2).
-func (r *Replicator) pollTerms(term uint64, leader raft.ServerID, servers []raft.Server) error {
-	if r.engine.Raft().CurrentTerm() > term {
+func (r *Replicator) pollTerms(term uint64, leader raftutil.ID, servers []raftutil.Server) error {
+	if r.engine.Term() > term {
 		return fmt.Errorf("%w: term %d has ended", nodeerr.ErrUnavailable, term)
 	}
-	var others []raft.Server
+	var others []raftutil.Server
 	voters := 0
 	for _, s := range servers {
-		if s.Suffrage != raft.Voter {
+		if s.Suffrage != raftutil.Voter {
 			continue
 		}
 		if voters++; s.ID != leader && s.ID != r.cluster.ID() {

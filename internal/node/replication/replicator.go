@@ -23,8 +23,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
@@ -127,13 +125,13 @@ func (r *Replicator) leadOrForward() {
 	var transfer transferWatchdog
 	for stopped := false; !stopped; {
 		switch {
-		case r.engine.Raft().State() != raft.Leader:
+		case !r.engine.IsLeader():
 			stopped = r.forward()
 		case r.becomeLeader():
 			transfer = transferWatchdog{} // a later transfer in the same term starts from zero
 			stopped = r.lead()
 		default: // during a leadership transfer, the node can neither lead nor forward
-			if err := transfer.check(r.engine.Raft().CurrentTerm()); err != nil {
+			if err := transfer.check(r.engine.Term()); err != nil {
 				r.opts.Fatal(err)
 			}
 			stopped = !r.cluster.Sleep(cluster.RetryInterval)

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
 const (
@@ -36,7 +35,7 @@ func (r *Replicator) takeSnapshots() {
 		switch err := r.Snapshot(); {
 		case err == nil:
 			r.opts.Logger.Debug("snapshot taken", "duration", time.Since(start))
-		case errors.Is(err, raft.ErrNothingNewToSnapshot), errors.Is(err, raft.ErrRaftShutdown), r.cluster.IsStopping():
+		case errors.Is(err, raftutil.ErrNothingNewToSnapshot), errors.Is(err, raftutil.ErrShutdown), r.cluster.IsStopping():
 		default:
 			r.opts.Logger.Error("snapshot failed", "error", err)
 			pause = snapshotRetryInterval
@@ -63,7 +62,7 @@ func (r *Replicator) Snapshot() error {
 		return r.engine.Snapshot()
 	}
 	if !r.cluster.IsLeader() {
-		return raft.ErrNothingNewToSnapshot // Raft is still replaying the log
+		return raftutil.ErrNothingNewToSnapshot // Raft is still replaying the log
 	}
 	r.proposer.mu.Lock() // start between two entries
 	state, index, term := r.fsm.BeginSnapshot()

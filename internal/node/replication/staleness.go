@@ -6,8 +6,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
@@ -81,10 +79,10 @@ func (r *Replicator) confirmedIndex(ctx context.Context) (uint64, error) {
 	if leads := g.GetMember() && g.GetLastContact() == 0 && g.GetLeader() == string(leader); !leads {
 		return 0, nodeerr.ErrUnavailable
 	}
-	var voters []raft.Server // the leader's, because this node's configuration may be outdated
+	var voters []raftutil.Server // the leader's, because this node's configuration may be outdated
 	for _, m := range g.GetMembers() {
 		if m.GetVoter() {
-			voters = append(voters, raft.Server{ID: raftutil.ServerID(m.GetName(), m.GetInstance()), Address: raft.ServerAddress(m.GetAddress())})
+			voters = append(voters, raftutil.Server{ID: raftutil.ServerID(m.GetName(), m.GetInstance()), Address: raftutil.Address(m.GetAddress())})
 		}
 	}
 	index := max(g.GetCommittedIndex(), g.GetAppliedIndex()) // an older leader sends only the latter

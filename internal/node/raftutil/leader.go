@@ -1,0 +1,35 @@
+package raftutil
+
+import "time"
+
+// These operations succeed only on the leader, and block until they are complete. Their errors are
+// those of [Classify]. A timeout limits only the wait for Raft to start the operation; 0 means none.
+
+// Raft can make a change conditional on the index of the current configuration, but v1.7.3 always
+// reports that index as 0, which disables the check. Callers must serialize their changes instead.
+const anyIndex = 0
+
+// Barrier commits an entry without a command, and waits until all earlier entries are applied.
+func (e *Engine) Barrier(timeout time.Duration) error {
+	return Classify(e.Raft().Barrier(timeout).Error())
+}
+
+// AddNonvoter adds a non-voter, or updates the address of a member.
+func (e *Engine) AddNonvoter(id ID, addr Address, timeout time.Duration) error {
+	return Classify(e.Raft().AddNonvoter(id, addr, anyIndex, timeout).Error())
+}
+
+// AddVoter makes id a voter at addr.
+func (e *Engine) AddVoter(id ID, addr Address, timeout time.Duration) error {
+	return Classify(e.Raft().AddVoter(id, addr, anyIndex, timeout).Error())
+}
+
+// RemoveServer removes a member.
+func (e *Engine) RemoveServer(id ID, timeout time.Duration) error {
+	return Classify(e.Raft().RemoveServer(id, anyIndex, timeout).Error())
+}
+
+// TransferLeadership transfers leadership to s.
+func (e *Engine) TransferLeadership(s Server) error {
+	return Classify(e.Raft().LeadershipTransferToServer(s.ID, s.Address).Error())
+}
