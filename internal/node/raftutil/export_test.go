@@ -19,6 +19,8 @@ func MonotonicTerm(s raft.StableStore, fatal func(error)) raft.StableStore {
 	return monotonicTerm{s, fatal}
 }
 
+func ServeEntries(t raft.Transport, handle func(raft.RPC)) { t.(*entryTransport).serve(handle) }
+
 func (e *Engine) Guard() *guard { return e.guard }
 
 // DetachedGuard returns a second guard for e, whose messages the test receives instead of Raft.
