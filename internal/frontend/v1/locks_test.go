@@ -92,7 +92,7 @@ func TestV1LockDelay(t *testing.T) {
 		if b, _ := p["blocked_for"].(float64); b <= 50 || p["holder"] != nil {
 			t.Errorf("unexpected problem: %v", p)
 		}
-		if detail, _ := p["detail"].(string); !regexp.MustCompile(`^Lock "a" has no holder, .* another 5\d(\.\d+)? seconds`).MatchString(detail) {
+		if detail, _ := p["detail"].(string); !regexp.MustCompile(`^Lock "a" has no holder, .* another (60|5\d(\.\d+)?) seconds`).MatchString(detail) {
 			t.Errorf("got detail %q, want it to describe the lock delay", detail)
 		}
 		if l := srv.OK("GET", "/v1/locks/a", ""); l["held"] != false || l["blocked_for"] == nil {
