@@ -1,4 +1,4 @@
-# See docs/guides/ci.md. GitLab parses this file as YAML before it interpolates the inputs.
+# See docs/guides/deployments.md. GitLab parses this file as YAML before it interpolates the inputs.
 spec:
   inputs:
     job: {description: Name of the job}

@@ -1,4 +1,4 @@
-# See docs/guides/ci.md.
+# See docs/guides/deployments.md.
 name: Run under a DoubleDutch lock
 description: Run a script while holding a distributed lock that jobs of any repository can share
 inputs:

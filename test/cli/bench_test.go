@@ -50,7 +50,7 @@ func TestBenchPrintsATable(t *testing.T) {
 func TestBenchJSON(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operate/benchmarking.md")
+	page, err := os.ReadFile("../../docs/reference/cli.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestBenchJSON(t *testing.T) {
 	}
 	for _, m := range members {
 		if !bytes.Contains(page, []byte("`"+m[1]+"`")) {
-			t.Errorf("docs/operate/benchmarking.md does not document %q", m[1])
+			t.Errorf("docs/reference/cli.md does not document %q", m[1])
 		}
 	}
 }

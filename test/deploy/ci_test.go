@@ -342,7 +342,7 @@ func (d declaredInputs) interpolate(t *testing.T, text string, given inputs) str
 // manualExample returns the first YAML block under a heading of the CI guide.
 func manualExample(t *testing.T, heading string) string {
 	t.Helper()
-	_, rest, _ := strings.Cut(mustRead(t, root+"/docs/guides/ci.md"), heading)
+	_, rest, _ := strings.Cut(mustRead(t, root+"/docs/guides/deployments.md"), heading)
 	_, rest, _ = strings.Cut(rest, "```yaml\n")
 	example, _, _ := strings.Cut(rest, "```")
 	return example
