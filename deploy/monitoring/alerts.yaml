@@ -111,7 +111,10 @@ groups:
           summary: "{{ $value }} tasks of {{ $labels.job }} are overdue or have failed"
           description: Only 100 of each kind get an alert of their own. "doubledutch task ls" lists them all, with --overdue or --failed.
       - alert: DoubleDutchClockOffset
-        expr: abs(doubledutch_calendar_offset_seconds) > 60
+        # After an outage, the cluster's clock lags harmlessly until the next write.
+        expr: >-
+          abs(doubledutch_calendar_offset_seconds) > 60
+          and (doubledutch_calendar_offset_seconds < 0 or changes(doubledutch_applied_index[2m]) > 0)
         for: 5m
         labels: {severity: warning}
         annotations:

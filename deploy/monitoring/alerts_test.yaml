@@ -238,3 +238,18 @@ tests:
             exp_annotations:
               summary: The clock of a differs from the cluster's wall clock by 1d 0h 0m 0s
               description: Scheduled jobs may run early or not at all. Correct the system clocks. If the cluster's clock stays ahead, reset it with POST /v1/cluster/calendar.
+  - name: the wall clock lags on an idle server after an outage, and on a busy node whose clock is ahead
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_calendar_offset_seconds{job="locks", instance="a"}', values: '600x40'}
+      - {series: 'doubledutch_applied_index{job="locks", instance="a"}', values: '7 8x39'}
+      - {series: 'doubledutch_calendar_offset_seconds{job="locks", instance="b"}', values: '600x40'}
+      - {series: 'doubledutch_applied_index{job="locks", instance="b"}', values: '0+1x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: DoubleDutchClockOffset
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, instance: b}
+            exp_annotations:
+              summary: The clock of b differs from the cluster's wall clock by 10m 0s
+              description: Scheduled jobs may run early or not at all. Correct the system clocks. If the cluster's clock stays ahead, reset it with POST /v1/cluster/calendar.
