@@ -83,11 +83,7 @@ func normalizeEnvironment() {
 
 // printError prints err, followed by any hints, and returns code.
 func printError(c *cmdutil.Console, err error, code int) int {
-	prefix := "doubledutch: "
-	for _, line := range cmdutil.Lines(err) {
-		_, _ = fmt.Fprintln(c.Err, prefix+cmdutil.Printable(line))
-		prefix = ""
-	}
+	c.PrintMessage(cmdutil.Lines(err))
 	var h *hintedError
 	if errors.As(err, &h) {
 		_, _ = fmt.Fprintln(c.Err, h.hint)

@@ -62,7 +62,7 @@ func TestPathInPlaceOfTheAPIKey(t *testing.T) {
 
 func TestClusterThatIsDownGetsOneLinePerAddress(t *testing.T) {
 	t.Parallel()
-	want := "doubledutch: no server is available:\n"
+	want := "doubledutch: no server is available\n"
 	r := doubledutch(t, "ls", "--server", strings.Join(closedAddress, ",")).check(exitcode.Unavailable, want)
 	for _, address := range closedAddress {
 		if line := "\n  cannot reach http://" + address + ": connection refused\n"; !strings.Contains(r.stderr, line) {

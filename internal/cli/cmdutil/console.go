@@ -22,6 +22,15 @@ func (c *Console) PrintLine(line func() string) func() error {
 	}
 }
 
+// PrintMessage prints the lines of an error or a status on standard error.
+func (c *Console) PrintMessage(lines []string) {
+	prefix := "doubledutch: "
+	for _, line := range lines {
+		_, _ = fmt.Fprintln(c.Err, prefix+Printable(line))
+		prefix = ""
+	}
+}
+
 // Sleep waits for d. It returns ErrInterrupted if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) error {
 	select {

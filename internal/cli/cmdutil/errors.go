@@ -52,7 +52,7 @@ func Lines(err error) []string {
 	if len(each) < 2 || !found {
 		return []string{text}
 	}
-	lines := []string{before + "no server is available" + after + ":"}
+	lines := []string{before + "no server is available" + after}
 	for _, cause := range each {
 		lines = append(lines, "  "+cause)
 	}

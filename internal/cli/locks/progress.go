@@ -14,7 +14,8 @@ import (
 
 // WaitStatus describes what a command is waiting for.
 type WaitStatus struct {
-	text string
+	text    string
+	details []string // further lines
 	// fingerprint changes only when there is news, unlike text, which contains elapsed times.
 	fingerprint string
 	// unreachable means that no server responds. That is reported even without a terminal.
@@ -53,7 +54,7 @@ func ReportProgress(c *cmdutil.Console, verbose bool, poll func(ctx context.Cont
 				continue
 			}
 			last, printed, reportedUnreachable = now.fingerprint, time.Now(), reportedUnreachable || now.unreachable
-			_, _ = fmt.Fprintf(c.Err, "doubledutch: %s\n", cmdutil.Printable(now.text))
+			c.PrintMessage(append([]string{now.text}, now.details...))
 		}
 	}()
 	return func(err error) error {
@@ -79,7 +80,8 @@ func unreachableStatus(err error) WaitStatus {
 	if exitcode.Of(err) != exitcode.Unavailable {
 		return WaitStatus{}
 	}
-	return WaitStatus{text: err.Error() + " (still trying)", fingerprint: "unreachable", unreachable: true}
+	lines := cmdutil.Lines(err)
+	return WaitStatus{text: lines[0] + " (still trying)", details: lines[1:], fingerprint: "unreachable", unreachable: true}
 }
 
 // TaskStatus describes a task that another client is running.
