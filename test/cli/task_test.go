@@ -55,7 +55,7 @@ func TestTaskCommands(t *testing.T) {
 			t.Errorf("a skipped run printed %q, which cron would send by mail", r.out+r.stderr)
 		}
 	}
-	s.client("task", "ls", "yearly-job").check(exitcode.OK, "yearly-job  skipped")
+	s.client("task", "ls", "yearly-job").check(exitcode.OK, "yearly-job  awaiting first run")
 	s.client("run", "--verbose", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, "not run: the run of ")
 	s.client("task", "claim", "yearly", "--cron", "0 0 1 1 *", "--start-within", "366d").check(exitcode.OK, "claimed")
 	s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms").check(exitcode.TaskDone, "not run: the run of ")

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"strconv"
 	"strings"
@@ -49,36 +50,49 @@ const maxPage = 1000
 // each page as it arrives, because there can be millions of items. If limit is positive, it stops
 // after that many.
 func list[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, collection string, q url.Values, limit int, t *cmdutil.Table, cells func(*T) []string) error {
-	_, err := listAndCount(f, c, collection, q, limit, t, cells)
-	return err
-}
-
-// listAndCount is like list, and also returns the number of items.
-func listAndCount[T any](f *cmdutil.ClientFlags, c *cmdutil.Console, collection string, q url.Values, limit int, t *cmdutil.Table, cells func(*T) []string) (n int, err error) {
-	err = f.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
-		array := jsonArray{out: bufio.NewWriter(c.Out), name: collection}
-		err := eachPage(ctx, server, collection, q, limit, func(items []json.RawMessage) error {
-			if n += len(items); f.JSON {
-				return array.add(items)
-			}
-			for _, raw := range items {
-				var item T
-				if err := cmdutil.Decode(raw, &item); err != nil {
-					return err
-				}
-				t.Row(cells(&item)...)
-			}
+	return f.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		if f.JSON {
+			_, err := listJSON(ctx, server, c.Out, collection, q, limit)
+			return err
+		}
+		err := eachItem(ctx, server, collection, q, limit, func(item *T) error {
+			t.Row(cells(item)...)
 			return t.FlushIfLarge()
 		})
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case f.JSON:
-			return array.end()
 		}
 		return t.Done()
 	})
-	return n, err
+}
+
+// listJSON prints a collection as JSON, and returns the number of items.
+func listJSON(ctx context.Context, server *cmdutil.Client, w io.Writer, collection string, q url.Values, limit int) (n int, err error) {
+	array := jsonArray{out: bufio.NewWriter(w), name: collection}
+	err = eachPage(ctx, server, collection, q, limit, func(items []json.RawMessage) error {
+		n += len(items)
+		return array.add(items)
+	})
+	if err != nil {
+		return n, err
+	}
+	return n, array.end()
+}
+
+// eachItem is like eachPage, but calls do with each decoded item.
+func eachItem[T any](ctx context.Context, server *cmdutil.Client, collection string, q url.Values, limit int, do func(*T) error) error {
+	return eachPage(ctx, server, collection, q, limit, func(items []json.RawMessage) error {
+		for _, raw := range items {
+			var item T
+			if err := cmdutil.Decode(raw, &item); err != nil {
+				return err
+			}
+			if err := do(&item); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // eachPage calls do with each page of a collection, up to limit items if limit is positive.

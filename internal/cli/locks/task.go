@@ -75,8 +75,13 @@ func (a *taskResponse) state() string {
 	if a.Skipped {
 		state = "skipped"
 	}
-	if a.Overdue != nil {
+	switch {
+	case a.Overdue != nil && state == "done": // an earlier run
+		return "overdue"
+	case a.Overdue != nil:
 		return "overdue (" + state + ")"
+	case a.Skipped && a.LastSuccess.IsZero(): // the run was due before the job existed
+		return "awaiting first run"
 	}
 	return state
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
@@ -97,15 +96,23 @@ func (a *taskResponse) waitingText() string {
 	return fmt.Sprintf("%d (revision %s)", a.QueueLength, strings.Join(revisions, ", "))
 }
 
+// period says when the runs of s are due, or returns "" if it is nil.
+func (s *taskSchedule) period() string {
+	switch {
+	case s == nil:
+		return ""
+	case s.Cron == "":
+		return "every " + cmdutil.FormatSeconds(s.Every)
+	}
+	return s.Cron + " in " + s.Zone
+}
+
 // text describes s, or returns "" if it is nil.
 func (s *taskSchedule) text() string {
 	if s == nil {
 		return ""
 	}
-	text := s.Cron + " in " + s.Zone
-	if s.Cron == "" {
-		text = "every " + cmdutil.FormatSeconds(s.Every)
-	}
+	text := s.period()
 	if s.StartWithin > 0 {
 		text += ", start within " + cmdutil.FormatSeconds(s.StartWithin)
 	}
@@ -113,43 +120,4 @@ func (s *taskSchedule) text() string {
 		text += ", overdue after " + cmdutil.FormatSeconds(s.OverdueAfter)
 	}
 	return text
-}
-
-type taskLsCmd struct {
-	Prefix  string `arg:"" optional:"" predictor:"task" help:"List only tasks whose names start with this prefix."`
-	Overdue bool   `xor:"only" help:"List only scheduled tasks that have not succeeded in time, and exit with 8 if there is one."`
-	Failed  bool   `xor:"only" help:"List only tasks that have failed or whose outcome is unknown."`
-	cmdutil.ClientFlags
-}
-
-func (*taskLsCmd) Help() string {
-	return `Examples:
-
-    doubledutch task ls
-    doubledutch task ls nightly/ --json
-    doubledutch task ls --overdue || echo "a job needs attention"`
-}
-
-func (t *taskLsCmd) Run(c *cmdutil.Console) error {
-	q := prefixQuery(t.Prefix)
-	switch {
-	case t.Overdue:
-		q.Set("only", "overdue")
-	case t.Failed:
-		q.Set("only", "failed")
-	}
-	tab := cmdutil.NewTable(c.Out, 0, 3)
-	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING", "STARTED", "REVISION")
-	n, err := listAndCount(&t.ClientFlags, c, "tasks", q, 0, tab, (*taskResponse).cells)
-	if err == nil && t.Overdue && n > 0 {
-		return exitcode.With(exitcode.TaskOverdue, cmdutil.ErrSilent)
-	}
-	return err
-}
-
-func (a *taskResponse) cells() []string {
-	return []string{
-		cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()),
-		strconv.FormatUint(a.Token, 10), strconv.Itoa(a.QueueLength), cmdutil.Cell(timeText(a.Since)), cmdutil.Cell(revisionText(a.Revision)),
-	}
 }

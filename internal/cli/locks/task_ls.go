@@ -1,0 +1,99 @@
+package locks
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+type taskLsCmd struct {
+	Prefix  string `arg:"" optional:"" predictor:"task" help:"List only tasks whose names start with this prefix."`
+	Overdue bool   `xor:"only" help:"List only scheduled tasks that have not succeeded in time, and exit with 8 if there is one."`
+	Failed  bool   `xor:"only" help:"List only tasks that have failed or whose outcome is unknown."`
+	cmdutil.ClientFlags
+}
+
+func (*taskLsCmd) Help() string {
+	return `The table lists overdue jobs first.
+
+Examples:
+
+    doubledutch task ls
+    doubledutch task ls nightly/ --json
+    doubledutch task ls --overdue || echo "a job needs attention"`
+}
+
+func (t *taskLsCmd) Run(c *cmdutil.Console) error {
+	q := prefixQuery(t.Prefix)
+	switch {
+	case t.Overdue:
+		q.Set("only", "overdue")
+	case t.Failed:
+		q.Set("only", "failed")
+	}
+	return t.Connect(c, func(ctx context.Context, server *cmdutil.Client) (err error) {
+		n := 0
+		if t.JSON {
+			n, err = listJSON(ctx, server, c.Out, "tasks", q, 0)
+		} else {
+			n, err = t.printTable(ctx, server, c.Out, q)
+		}
+		if err == nil && t.Overdue && n > 0 {
+			return exitcode.With(exitcode.TaskOverdue, cmdutil.ErrSilent)
+		}
+		return err
+	})
+}
+
+// printTable prints the tasks that q selects, and returns the number of overdue ones.
+func (t *taskLsCmd) printTable(ctx context.Context, server *cmdutil.Client, w io.Writer, q url.Values) (int, error) {
+	tab := cmdutil.NewTable(w, 0, 3, 6)
+	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING", "SCHEDULE", "LAST OK", "REVISION")
+	overdue := map[string]bool{} // those that are in the table
+	add := func(a *taskResponse) error {
+		if overdue[a.Name] {
+			return nil
+		}
+		if a.Overdue != nil {
+			overdue[a.Name] = true
+		}
+		tab.Row(a.cells()...)
+		return tab.FlushIfLarge()
+	}
+	if !q.Has("only") {
+		first := prefixQuery(t.Prefix)
+		first.Set("only", "overdue")
+		err := eachItem(ctx, server, "tasks", first, 0, func(a *taskResponse) error {
+			if a.Overdue == nil {
+				return nil
+			}
+			return add(a)
+		})
+		p, rejected := errors.AsType[*dd.Problem](err)
+		if isOldServer := rejected && p.Status == http.StatusBadRequest; err != nil && !isOldServer {
+			return 0, err
+		}
+	}
+	if err := eachItem(ctx, server, "tasks", q, 0, add); err != nil {
+		return 0, err
+	}
+	return len(overdue), tab.Done()
+}
+
+func (a *taskResponse) cells() []string {
+	lastSuccess := a.LastSuccess
+	if lastSuccess.IsZero() && a.Status == "done" && !a.Skipped {
+		lastSuccess = a.Ended // a task that runs once
+	}
+	return []string{
+		cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()), strconv.FormatUint(a.Token, 10),
+		strconv.Itoa(a.QueueLength), cmdutil.Cell(a.Schedule.period()), cmdutil.Cell(timeText(lastSuccess)), cmdutil.Cell(revisionText(a.Revision)),
+	}
+}
