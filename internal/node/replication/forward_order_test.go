@@ -89,6 +89,20 @@ func TestUnsentBatchKeepsItsPlaceAfterElection(t *testing.T) {
 	})
 }
 
+// An idle leader notices its deposition only with the next command, which it must then forward.
+func TestFormerLeaderForwardsItsFirstCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		c.AwaitLevel(command.Version)
+		_, old := c.Leader()
+		MustPropose(t, old, TryLockCmd("before"), locktable.Granted)
+		if err := old.Transfer(""); err != nil {
+			t.Fatal(err)
+		}
+		MustPropose(t, old, TryLockCmd("after"), locktable.Granted)
+	})
+}
+
 // A follower of the previous release names no term and does not number its batches.
 func TestForwardsOfOlderFollowerAreAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

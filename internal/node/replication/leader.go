@@ -149,16 +149,17 @@ func (r *Replicator) beginEntry(term uint64, now locktable.Time, needWallClock b
 	}
 }
 
-// proposeEntry commits batch as one entry and finishes its requests. It returns false if the node
-// has lost leadership.
+// proposeEntry commits batch as one entry and finishes its requests, or returns them to the queue.
+// It returns false if the node has lost leadership.
 func (r *Replicator) proposeEntry(batch []*request) bool {
 	p := &r.proposer
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now, term, ok := r.cluster.LeaderTime()
 	if !ok {
-		// Even if the node has been elected again, its clock must be restarted.
-		finishAll(batch, nodeerr.ErrUnavailable)
+		// Even if the node has been elected again, its clock must be restarted. Nothing has been
+		// proposed, so the batch can wait for the node's next role.
+		r.queue.putBack(batch)
 		return false
 	}
 	batch = dropOtherTerms(batch, term)
