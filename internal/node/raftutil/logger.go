@@ -52,8 +52,8 @@ func (s *slogSink) Accept(_ string, hcLevel hclog.Level, msg string, args ...any
 		level = slog.LevelWarn
 	}
 	for i, arg := range args {
-		if err, ok := arg.(error); ok && errors.Is(err, net.ErrClosed) {
-			level = slog.LevelDebug // this node is closing its connections
+		if err, ok := arg.(error); ok && (errors.Is(err, net.ErrClosed) || errors.Is(err, errDeposed)) {
+			level = slog.LevelDebug // this node is closing its connections, or stepping down
 		}
 		if f, ok := arg.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(f[0].(string), f[1:]...)
