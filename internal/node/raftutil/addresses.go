@@ -2,10 +2,8 @@ package raftutil
 
 import (
 	"errors"
-	"io"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -59,35 +57,4 @@ func (g *guard) target(id raft.ServerID, logged raft.ServerAddress) (raft.Server
 		return "", errOwnAddress
 	}
 	return actual, nil
-}
-
-// RequestPreVote implements raft.WithPreVote.
-func (g *guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	to, err := g.target(id, addr)
-	if err != nil {
-		return err
-	}
-	g.engine.backoff.update(time.Time{}) // the previous round has failed
-	return g.Transport.(raft.WithPreVote).RequestPreVote(id, to, req, resp)
-}
-
-// InstallSnapshot implements raft.Transport.
-func (g *guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	to, err := g.target(id, addr)
-	if err != nil {
-		return err
-	}
-	if err := g.checkTerm(req.Term); err != nil {
-		return err
-	}
-	return g.Transport.InstallSnapshot(id, to, req, resp, data)
-}
-
-// TimeoutNow implements raft.Transport.
-func (g *guard) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	to, err := g.target(id, addr)
-	if err != nil {
-		return err
-	}
-	return g.Transport.TimeoutNow(id, to, req, resp)
 }

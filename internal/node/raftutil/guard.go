@@ -1,10 +1,7 @@
 package raftutil
 
 import (
-	"errors"
-	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -223,66 +220,6 @@ func (g *guard) trimCommitted(req *raft.AppendEntriesRequest) *raft.AppendEntrie
 		trimmed.Entries = trimmed.Entries[1:]
 	}
 	return &trimmed
-}
-
-// AppendEntries implements raft.Transport.
-func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	to, err := g.target(id, addr)
-	if err != nil {
-		return err
-	}
-	if err := g.checkTerm(req.Term); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(req.Entries, isConfiguration) {
-		g.awaitNewConfiguration()
-	}
-	if err := g.Transport.AppendEntries(id, to, g.engine.log.capCommitIndex(req), resp); err != nil {
-		return err
-	}
-	return checkResponder(id, resp.RPCHeader)
-}
-
-var errDeposed = errors.New("the term of the request has ended")
-
-// checkTerm fails if this node has left the term of a request that Raft has built. Raft's
-// replication goroutines outlive their term, and go on reading a log that the next leader rewrites.
-// The term rises before the log changes, so a request that passes has only this leader's entries.
-func (g *guard) checkTerm(term uint64) error {
-	if r := g.engine.Raft(); r != nil && r.CurrentTerm() != term {
-		return errDeposed
-	}
-	return nil
-}
-
-// checkResponder fails if a response is from another server than id. Raft credits it to whichever
-// member it expected at the address, so a node that has taken over another member's address would
-// count twice towards a quorum.
-func checkResponder(id raft.ServerID, response raft.RPCHeader) error {
-	if len(response.ID) > 0 && string(response.ID) != string(id) {
-		return fmt.Errorf("server %s responds at the address of server %s", response.ID, id)
-	}
-	return nil
-}
-
-func isConfiguration(entry *raft.Log) bool { return entry.Type == raft.LogConfiguration }
-
-// awaitNewConfiguration blocks until Raft counts acknowledgements by the new configuration, which
-// alone decides whether a membership change commits (Ongaro, Consensus: Bridging Theory and
-// Practice, 2014, section 4.1).
-//
-// Raft dispatches the entry first and switches configurations later in the same step of its main
-// loop. Acknowledgements that arrive in between count by the old configuration, so a leader that
-// removes itself could leave before the others know. The main loop rejects an invalid message only
-// after that step, which makes such a message a barrier.
-//
-// A leader that was the only voter still commits alone. That is safe: it is the old quorum, and has
-// the entry on disk.
-func (g *guard) awaitNewConfiguration() { g.exchange(raft.RPC{Command: struct{}{}}) }
-
-// AppendEntriesPipeline is not supported, because a leader has only one entry in flight.
-func (g *guard) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
-	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // Close stops passing messages and closes the transport. Raft also calls it at shutdown.
