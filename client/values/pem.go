@@ -126,15 +126,8 @@ func ReadCertificates(path string) ([]*x509.Certificate, error) { return readAs(
 
 // ReadCertPool returns a pool of the CA certificates in a file. Errors include the path.
 func ReadCertPool(path string) (*x509.CertPool, error) {
-	certificates, err := ReadCertificates(path)
-	if err != nil {
-		return nil, err
-	}
-	pool := x509.NewCertPool()
-	for _, certificate := range certificates {
-		pool.AddCert(certificate)
-	}
-	return pool, nil
+	cas, err := readCAs(path)
+	return cas.Pool, err
 }
 
 // ReadKeyPair reads a certificate chain and its private key from two PEM files, which may be the
