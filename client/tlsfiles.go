@@ -29,15 +29,10 @@ func WithCACertFile(path string) Option {
 // they have changed, so a short-lived certificate can be renewed while the application runs. It
 // overrides that part of [WithTLSConfig], and cannot be combined with [WithHTTPClient].
 func WithClientCertFiles(certPath, keyPath string) Option {
-	load := func() (*tls.Certificate, error) {
-		pair, err := values.ReadKeyPair(certPath, keyPath)
-		return &pair, err
-	}
 	return func(c *config) (err error) {
-		if c.certFiles, err = values.NewReloader(load, c.logReload, certPath, keyPath); err != nil {
+		if c.certFiles, err = values.NewKeyPairReloader(certPath, keyPath, c.logReload); err != nil {
 			return fmt.Errorf("doubledutch: %w", err)
 		}
-		c.certFiles.AcceptIf(values.CheckReplacement)
 		return nil
 	}
 }

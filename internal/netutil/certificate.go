@@ -3,6 +3,7 @@ package netutil
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -10,42 +11,40 @@ import (
 )
 
 // Certificate is a server's TLS certificate and, optionally, the CAs of client certificates. It
-// reloads their files when they change. If any file fails to load, the previous contents of all of
-// them stay in use.
-type Certificate struct{ files *values.Reloader[credentials] }
-
-type credentials struct {
-	pair    *tls.Certificate
-	clients *x509.CertPool // nil if clients are not asked for certificates
+// reloads their files when they change. The two are independent, so that an invalid certificate
+// file cannot keep a CA from being removed. What fails to load keeps its previous value, and so
+// does a valid certificate whose replacement is not valid now.
+type Certificate struct {
+	pair    *values.Reloader[*tls.Certificate]
+	clients *values.Reloader[values.CAs] // nil if clients are not asked for certificates
 }
 
 // LoadCertificate reads a certificate and its private key from PEM files. If clientCA is not empty,
 // it also reads the CAs that client certificates are verified against.
-func LoadCertificate(certFile, keyFile, clientCA string, log *slog.Logger) (*Certificate, error) {
-	load := func() (credentials, error) { return loadCredentials(certFile, keyFile, clientCA) }
-	files, err := values.NewReloader(load, func(err error) {
+func LoadCertificate(certFile, keyFile, clientCA string, log *slog.Logger) (_ *Certificate, err error) {
+	c := &Certificate{}
+	c.pair, err = values.NewKeyPairReloader(certFile, keyFile, func(err error) {
 		if err != nil {
 			log.Error("failed to reload the TLS certificate; keeping the old one", "error", err)
 			return
 		}
 		log.Info("reloaded the TLS certificate")
-	}, certFile, keyFile, clientCA)
+	})
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("load certificate: %w", err)
 	}
-	return &Certificate{files}, nil
-}
-
-func loadCredentials(certFile, keyFile, clientCA string) (credentials, error) {
-	pair, err := values.ReadKeyPair(certFile, keyFile)
-	if err != nil {
-		return credentials{}, fmt.Errorf("load certificate: %w", err)
+	if clientCA == "" {
+		return c, nil
 	}
-	c := credentials{pair: &pair}
-	if clientCA != "" {
-		if c.clients, err = values.ReadCertPool(clientCA); err != nil {
-			return credentials{}, fmt.Errorf("load client CAs: %w", err)
+	c.clients, err = values.NewCAReloader(clientCA, func(err error) {
+		if err != nil {
+			log.Error("failed to reload the client CAs; keeping the old ones", "error", err)
+			return
 		}
+		log.Info("reloaded the client CAs")
+	})
+	if err != nil {
+		return nil, fmt.Errorf("load client CAs: %w", err)
 	}
 	return c, nil
 }
@@ -54,12 +53,12 @@ func loadCredentials(certFile, keyFile, clientCA string) (credentials, error) {
 // protocols. A client certificate is optional, but is verified if the client sends one.
 func (c *Certificate) Config(protocols ...string) *tls.Config {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: c.get, NextProtos: protocols}
-	if config.ClientCAs = c.files.Current().clients; config.ClientCAs == nil {
+	if c.clients == nil {
 		return config
 	}
-	config.ClientAuth = tls.VerifyClientCertIfGiven
+	config.ClientAuth, config.ClientCAs = tls.VerifyClientCertIfGiven, c.clients.Current().Pool
 	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		now := c.files.Current().clients
+		now := c.clients.Current().Pool
 		if now == config.ClientCAs {
 			return nil, nil
 		}
@@ -72,9 +71,21 @@ func (c *Certificate) Config(protocols ...string) *tls.Config {
 
 // get implements tls.Config.GetCertificate.
 func (c *Certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return c.files.Current().pair, nil
+	return c.pair.Current(), nil
 }
 
-// Reload reads the files now, even if they appear unchanged. On error, the old certificate stays in
-// use.
-func (c *Certificate) Reload() error { return c.files.Reload() }
+// InUse returns the certificate and the client CAs that a new connection would get.
+func (c *Certificate) InUse() (pair *tls.Certificate, clientCAs []*x509.Certificate) {
+	if c.clients != nil {
+		clientCAs = c.clients.Current().Certificates
+	}
+	return c.pair.Current(), clientCAs
+}
+
+// Reload reads the files now, even if they appear unchanged.
+func (c *Certificate) Reload() error {
+	if c.clients == nil {
+		return c.pair.Reload()
+	}
+	return errors.Join(c.pair.Reload(), c.clients.Reload())
+}

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
@@ -106,6 +108,20 @@ func (n *Node) Call(ctx context.Context, topic string, message []byte) bool {
 		}
 	}
 	return false
+}
+
+// Certificates returns the certificate and the CAs that the peer port uses. Both are nil without
+// TLS, and until the node is open.
+func (n *Node) Certificates() (*tls.Certificate, []*x509.Certificate) {
+	type secured interface {
+		Certificates() (*tls.Certificate, []*x509.Certificate)
+	}
+	if n.open.Load() {
+		if t, ok := n.parts.Cluster.Transport().(secured); ok {
+			return t.Certificates()
+		}
+	}
+	return nil, nil
 }
 
 // ReloadCertificates reloads the certificates of the peer port. If the files are invalid, the old

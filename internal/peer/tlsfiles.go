@@ -11,61 +11,71 @@ import (
 )
 
 // TLSFiles holds the paths of three PEM files: the node's certificate chain, its private key, and
-// the CA certificates that the cluster trusts. The files are reloaded when they change. If the new
-// files are invalid, the old credentials stay in use.
+// the CA certificates that the cluster trusts. The files are reloaded when they change. The
+// certificate and the CAs are independent, and each keeps its value if its new files are invalid.
 type TLSFiles struct{ Cert, Key, CA string }
 
 // credentials holds the contents of TLSFiles, and keeps them up to date.
-type credentials struct{ files *values.Reloader[keyMaterial] }
-
-type keyMaterial struct {
-	pair  *tls.Certificate
-	roots *x509.CertPool
+type credentials struct {
+	pair  *values.Reloader[*tls.Certificate]
+	roots *values.Reloader[values.CAs]
 }
 
+const tlsFlags = "--cluster-cert, --cluster-key, --cluster-ca"
+
 func newCredentials(f TLSFiles, log *slog.Logger) (*credentials, error) {
-	files, err := values.NewReloader(f.load, func(err error) {
+	report := func(err error) {
 		if err != nil {
 			log.Error("failed to reload the cluster certificates; keeping the previous ones", "error", err)
 			return
 		}
 		log.Info("reloaded the cluster certificates")
-	}, f.Cert, f.Key, f.CA)
-	if err != nil {
-		return nil, fmt.Errorf("--cluster-cert, --cluster-key, --cluster-ca: %w", err)
 	}
-	return &credentials{files}, nil
+	pair, err := values.NewReloader(f.loadKeyPair, report, f.Cert, f.Key)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", tlsFlags, err)
+	}
+	pair.AcceptIf(values.CheckReplacement)
+	roots, err := values.NewCAReloader(f.CA, report)
+	if err != nil {
+		return nil, fmt.Errorf("%s: load CA: %w", tlsFlags, err)
+	}
+	return &credentials{pair, roots}, nil
 }
 
 // current returns this node's certificate and the trusted CAs, reloading them if necessary.
 func (c *credentials) current() (*tls.Certificate, *x509.CertPool) {
-	m := c.files.Current()
-	return m.pair, m.roots
+	return c.pair.Current(), c.roots.Current().Pool
 }
 
-// ReloadCertificates reloads the TLS files now, even if they appear unchanged. On error, the old
-// credentials stay in use. Without TLS, it does nothing.
+// Certificates returns the certificate and the CAs that a new connection would get. Without TLS,
+// both are nil.
+func (p *Peer) Certificates() (*tls.Certificate, []*x509.Certificate) {
+	if p.creds == nil {
+		return nil, nil
+	}
+	return p.creds.pair.Current(), p.creds.roots.Current().Certificates
+}
+
+// ReloadCertificates reloads the TLS files now, even if they appear unchanged. Without TLS, it does
+// nothing.
 func (p *Peer) ReloadCertificates() error {
 	if p.creds == nil {
 		return nil
 	}
-	if err := p.creds.files.Reload(); err != nil {
-		return fmt.Errorf("--cluster-cert, --cluster-key, --cluster-ca: %w", err)
+	if err := errors.Join(p.creds.pair.Reload(), p.creds.roots.Reload()); err != nil {
+		return fmt.Errorf("%s: %w", tlsFlags, err)
 	}
 	return nil
 }
 
-func (f TLSFiles) load() (keyMaterial, error) {
+func (f TLSFiles) loadKeyPair() (*tls.Certificate, error) {
 	pair, err := values.ReadKeyPair(f.Cert, f.Key)
 	if err != nil {
-		return keyMaterial{}, fmt.Errorf("load certificate: %w", err)
-	}
-	roots, err := values.ReadCertPool(f.CA)
-	if err != nil {
-		return keyMaterial{}, fmt.Errorf("load CA: %w", err)
+		return nil, fmt.Errorf("load certificate: %w", err)
 	}
 	if len(roleNames(pair.Leaf)) == 0 {
-		return keyMaterial{}, errors.New("the certificate has no node role: " + roleHelp)
+		return nil, errors.New("the certificate has no node role: " + roleHelp)
 	}
-	return keyMaterial{&pair, roots}, nil
+	return &pair, nil
 }

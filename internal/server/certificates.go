@@ -1,15 +1,14 @@
 package server
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 )
 
@@ -20,62 +19,59 @@ const (
 	expiryCheckInterval = 24 * time.Hour
 )
 
-// certFile is a PEM file whose expiry the server monitors.
-type certFile struct {
-	use  string // the value of the metric's label
-	path string
-	key  string // the file with the private key; empty for a CA bundle
-
-	// notAfter is the earliest expiry among the certificates in use; zero until the file is read.
+// expiry is when the first of the certificates that were loaded from one file expires.
+type expiry struct {
+	use      string // the value of the metric's label
+	path     string
 	notAfter time.Time
 }
 
-// load updates notAfter. If the files are unusable, it keeps the previous value, because the
-// listeners also keep the previous certificate.
-func (f *certFile) load() {
-	certs, err := values.ReadCertificates(f.path)
-	if err == nil && f.key != "" {
-		_, err = values.ReadKeyPair(f.path, f.key)
-	}
-	if err == nil {
-		f.notAfter = slices.MinFunc(certs, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
-	}
-}
-
 // certMonitor reports when the certificates of the client port and the peer port, and the CAs,
-// expire. It is a prometheus.Collector.
+// expire. It asks their users, because after a failed reload the files have other contents. It is a
+// prometheus.Collector.
 type certMonitor struct {
-	desc *prometheus.Desc
-
-	mu    sync.Mutex // guards files
-	files []certFile
+	desc   *prometheus.Desc
+	server *Server
 }
 
-func newCertMonitor(c *Config) *certMonitor {
-	m := &certMonitor{desc: desc("certificate_expiry_timestamp_seconds",
+func newCertMonitor(s *Server) *certMonitor {
+	return &certMonitor{server: s, desc: desc("certificate_expiry_timestamp_seconds",
 		"Unix time at which a TLS certificate or CA in use expires; the earliest, if its file contains several.", "use")}
-	m.files = slices.DeleteFunc([]certFile{
-		{use: "server", path: c.TLSCert, key: c.TLSKey},
-		{use: "client_ca", path: c.TLSClientCA},
-		{use: "issuer_ca", path: c.IssuerCA},
-		{use: "peer", path: c.PeerCert, key: c.PeerKey},
-		{use: "peer_ca", path: c.PeerCA},
-	}, func(f certFile) bool { return f.path == "" })
-	m.current()
-	return m
 }
 
-// current rereads the files and returns those whose expiry is known.
-func (m *certMonitor) current() (known []certFile) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for i := range m.files {
-		f := &m.files[i]
-		if f.load(); !f.notAfter.IsZero() {
-			known = append(known, *f)
+func (m *certMonitor) current() (all []expiry) {
+	add := func(use, path string, certs []*x509.Certificate) {
+		if len(certs) > 0 {
+			first := slices.MinFunc(certs, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+			all = append(all, expiry{use, path, first.NotAfter})
 		}
 	}
-	return known
+	s, c := m.server, &m.server.config
+	if s.cert != nil {
+		pair, cas := s.cert.InUse()
+		add("server", c.TLSCert, chainOf(pair))
+		add("client_ca", c.TLSClientCA, cas)
+	}
+	add("issuer_ca", c.IssuerCA, s.issuers.ExtraCAs())
+	if c.PeerCertificates != nil {
+		pair, cas := c.PeerCertificates()
+		add("peer", c.PeerCert, chainOf(pair))
+		add("peer_ca", c.PeerCA, cas)
+	}
+	return all
+}
+
+// chainOf returns the certificates of pair, which may be nil.
+func chainOf(pair *tls.Certificate) (chain []*x509.Certificate) {
+	if pair == nil {
+		return nil
+	}
+	for _, der := range pair.Certificate {
+		if c, err := x509.ParseCertificate(der); err == nil { // only the leaf has to be valid to load
+			chain = append(chain, c)
+		}
+	}
+	return chain
 }
 
 // expiries returns the certificates for the table of findings.

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -45,9 +47,10 @@ type Config struct {
 	// TLSClientCA is a PEM file with the CAs of client certificates, and is reloaded too. If it is
 	// empty, the server does not request client certificates.
 	TLSClientCA string
-	// PeerCert, PeerKey and PeerCA are the PEM files of the peer port. The node uses them; the
-	// server only monitors their expiry.
-	PeerCert, PeerKey, PeerCA string
+	// PeerCertificates, if not nil, returns the certificate and the CAs that the peer port uses, so
+	// that the server can monitor their expiry. Its warnings name the files PeerCert and PeerCA.
+	PeerCertificates func() (*tls.Certificate, []*x509.Certificate)
+	PeerCert, PeerCA string
 	// IssuerCA is a PEM file with additional CAs for connections to OIDC issuers.
 	IssuerCA string
 	// IssuerKeys is an optional file that caches the signing keys of OIDC issuers across restarts.
@@ -108,7 +111,7 @@ func New(c Config) (*Server, error) {
 	if err := s.openAudit(); err != nil {
 		return nil, err
 	}
-	s.certs = newCertMonitor(&c)
+	s.certs = newCertMonitor(s)
 	s.use(c.Backend)
 	s.stats.watch(c.Backend)
 	s.stats.registry.MustRegister(newAttentionGauges(s), s.certs)

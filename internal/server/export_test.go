@@ -30,6 +30,4 @@ func (s *Server) RejectConn(nc net.Conn, perIP bool) { s.rejectConn(nc, perIP) }
 func (m *Metrics) Watch(b Backend)                   { m.watch(b) }
 func (m *Metrics) ObserveRequest(protocol string)    { m.observePort(protocol, "lock", "ok", 0) }
 
-var NewCertMonitor = newCertMonitor
-
-func (m *certMonitor) Warn(log *slog.Logger) { m.warn(log) }
+func (s *Server) WarnAboutCertificates(log *slog.Logger) { s.certs.warn(log) }

@@ -7,9 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
@@ -43,11 +41,7 @@ func documentedMetrics(t *testing.T, path string) []string {
 // TestMetricsAreDocumented: the documents list what is served, no more and no less, each once.
 func TestMetricsAreDocumented(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		srv := servertest.Start(t, func(c *server.Config) {
-			dir := t.TempDir()
-			c.PeerCert, c.PeerKey = dir+"/cert.pem", dir+"/key.pem"
-			servertest.WriteCertificate(t, c.PeerCert, c.PeerKey, "peer", time.Now())
-		})
+		srv := servertest.Start(t, withPeerCA)
 		srv.OK("POST", "/v1/tasks/scheduled", `{"every":60}`) // starts the cluster's wall clock
 		stageNamedFindings(srv)
 		srv.Metrics.ObserveRequest("toy") // as if a protocol port were in use

@@ -125,7 +125,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 }
 
 // ReloadCertificate reloads the TLS certificate, its key and the client CAs, even if the files look
-// unchanged. On error, the old ones stay in use. Without TLS, it does nothing.
+// unchanged. What fails to load keeps its value. Without TLS, it does nothing.
 func (s *Server) ReloadCertificate() error {
 	if s.cert == nil {
 		return nil

@@ -26,7 +26,8 @@ type Config struct {
 // Issuers verifies OIDC tokens. It is safe for concurrent use.
 type Issuers struct {
 	config    Config
-	transport func() (http.RoundTripper, error)
+	extraCAs  *values.Reloader[values.CAs] // nil without Config.CA
+	transport func() http.RoundTripper
 
 	mu    sync.Mutex // guards known
 	known map[string]*issuer
@@ -46,8 +47,11 @@ func (e setupError) Unwrap() error { return e.error }
 func New(c Config) (*Issuers, error) {
 	s := &Issuers{config: c, known: make(map[string]*issuer)}
 	s.transport = s.newTransport
-	if _, err := s.transport(); err != nil {
-		return nil, err
+	if c.CA != "" {
+		var err error
+		if s.extraCAs, err = values.NewCAReloader(c.CA, s.logReload); err != nil {
+			return nil, err
+		}
 	}
 	s.load()
 	return s, nil
@@ -89,23 +93,33 @@ func (s *Issuers) of(url string) *issuer {
 	return i
 }
 
-// newTransport returns a transport that trusts the system's CAs and those in the CA file, which it
-// rereads on each call.
-func (s *Issuers) newTransport() (http.RoundTripper, error) {
+func (s *Issuers) logReload(err error) {
+	if err != nil {
+		s.config.Log.Error("failed to reload the CAs of OIDC issuers; keeping the old ones", "error", err)
+	}
+}
+
+// ExtraCAs returns the certificates of Config.CA that the next fetch would trust.
+func (s *Issuers) ExtraCAs() []*x509.Certificate {
+	if s.extraCAs == nil {
+		return nil
+	}
+	return s.extraCAs.Check().Certificates
+}
+
+// newTransport returns a transport that trusts the system's CAs and the extra ones.
+func (s *Issuers) newTransport() http.RoundTripper {
 	var roots *x509.CertPool
-	if s.config.CA != "" {
-		more, err := values.ReadCertificates(s.config.CA)
-		if err != nil {
-			return nil, err
-		}
+	if extra := s.ExtraCAs(); extra != nil {
+		var err error
 		if roots, err = x509.SystemCertPool(); err != nil {
 			roots = x509.NewCertPool() // the system has no CA store
 		}
-		for _, c := range more {
+		for _, c := range extra {
 			roots.AddCert(c)
 		}
 	}
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-	}, nil
+	}
 }

@@ -53,7 +53,7 @@ func (w *fakeIssuer) start() *Issuers {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	s.transport = func() (http.RoundTripper, error) { return w, nil }
+	s.transport = func() http.RoundTripper { return w }
 	return s
 }
 

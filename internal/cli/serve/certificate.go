@@ -1,10 +1,12 @@
 package serve
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
 // certificateName returns a name for which the certificate in file is valid, preferably host or
@@ -34,6 +36,23 @@ func certificateHosts(file string) []string {
 		hosts = append(hosts, strings.Replace(name, "*", "www", 1))
 	}
 	return hosts
+}
+
+// peerCertificates returns the server's source of the peer port's certificate and CAs. Until the
+// node is open, that is the files, because an expired certificate may be why it does not open.
+func (s *Cmd) peerCertificates(nd *node.Node) func() (*tls.Certificate, []*x509.Certificate) {
+	if s.ClusterCert == "" {
+		return nil
+	}
+	return func() (*tls.Certificate, []*x509.Certificate) {
+		if pair, cas := nd.Certificates(); pair != nil {
+			return pair, cas
+		}
+		// The node reports invalid files when it loads them.
+		pair, _ := values.ReadKeyPair(s.ClusterCert, s.ClusterKey)
+		cas, _ := values.ReadCertificates(s.ClusterCA)
+		return &pair, cas
+	}
 }
 
 // readCertificate returns the first certificate in a PEM file.

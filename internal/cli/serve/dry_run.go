@@ -41,12 +41,12 @@ func (s *Cmd) dryRun(c *cmdutil.Console, log *slog.Logger) error {
 // checkServer validates the settings of the client ports. needsToken is true if the server starts
 // only with an access token, which may be in its data directory or come from its cluster.
 func (s *Cmd) checkServer(log *slog.Logger) (needsToken bool, err error) {
-	keys, err := s.loadAPIKeys()
+	keys, err := s.openAPIKeys(log)
 	if err != nil {
 		return false, err
 	}
 	metrics := server.NewMetrics()
-	config := s.serverConfig(s.newNode(log, metrics), keys, log, metrics)
+	config := s.serverConfig(s.newNode(log, metrics), keys.check(), log, metrics)
 	config.AuditLog = "" // the server would create the file
 	srv, err := server.New(config)
 	if err != nil {

@@ -34,7 +34,7 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
-	keys := keyFiles.Current()
+	keys := keyFiles.check()
 	if len(s.unknownVariables) > 0 {
 		log.Warn("ignoring unknown environment variables", "variables", strings.Join(s.unknownVariables, ", "))
 	}
@@ -177,8 +177,8 @@ func (s *Cmd) serverConfig(nd *node.Node, keys apiKeys, log *slog.Logger, metric
 		TLSKey:              s.TLSKey,
 		TLSClientCA:         s.TLSClientCA,
 		PeerCert:            s.ClusterCert,
-		PeerKey:             s.ClusterKey,
 		PeerCA:              s.ClusterCA,
+		PeerCertificates:    s.peerCertificates(nd),
 		IssuerCA:            s.IssuerCA,
 		IssuerKeys:          s.issuerKeys(),
 		AuditLog:            s.AuditLog,

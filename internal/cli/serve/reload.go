@@ -26,7 +26,7 @@ type reloader struct {
 	log     *slog.Logger
 	srv     *server.Server
 	nd      *node.Node
-	keys    *values.Reloader[apiKeys]
+	keys    apiKeyFiles
 	applied apiKeys // the keys that srv has
 }
 
@@ -54,7 +54,7 @@ func (r *reloader) reloadAll() {
 	if err := r.srv.ReopenAuditLog(); err != nil {
 		r.log.Error("cannot reopen the audit log after SIGHUP; the old file stays in use", "error", err)
 	}
-	if err := errors.Join(r.srv.ReloadCertificate(), r.nd.ReloadCertificates(), r.keys.Reload(), r.applyKeys()); err != nil {
+	if err := errors.Join(r.srv.ReloadCertificate(), r.nd.ReloadCertificates(), r.keys.reload(), r.applyKeys()); err != nil {
 		r.log.Error("cannot reload all certificates and keys after SIGHUP; the old ones stay in use", "error", err)
 		return
 	}
@@ -63,7 +63,7 @@ func (r *reloader) reloadAll() {
 
 // applyKeys passes the API keys to the server if they have changed.
 func (r *reloader) applyKeys() error {
-	keys := r.keys.Current()
+	keys := r.keys.check()
 	if keys == r.applied {
 		return nil
 	}
