@@ -135,6 +135,19 @@ var (
 	errKeyWithdrawn  = apierr.New(apierr.CodeUnauthorized, "The OIDC issuer has withdrawn the key that signed this OIDC token. Get a new one.")
 )
 
+// errProofExpired is the error for an OIDC token or a client certificate that was valid when the
+// caller presented it.
+func errProofExpired(c *credential) error {
+	if c.Signature == (oidc.Signature{}) {
+		return errCertificateExpired(c.until)
+	}
+	return apierr.New(apierr.CodeUnauthorized, "The OIDC token expired at "+c.until.UTC().Format(time.RFC3339)+". Get a new one.")
+}
+
+func errCertificateExpired(at time.Time) error {
+	return apierr.New(apierr.CodeUnauthorized, "The client certificate expired at "+at.UTC().Format(time.RFC3339)+". Reconnect with a renewed certificate.")
+}
+
 // Admit returns nil if the caller is still authenticated. The service calls it for every request,
 // so a frontend cannot forget to.
 func (a *Authenticator) Admit(caller Caller) error {
@@ -162,8 +175,10 @@ func (a *Authenticator) Permissions(caller Caller) (acl.Set, error) {
 		switch {
 		case p == nil:
 			return nil, errUnknownSecret
-		case p.expired(caller.credential.until):
+		case p.expired(time.Time{}):
 			return nil, errExpired
+		case p.expired(caller.credential.until):
+			return nil, errProofExpired(caller.credential)
 		case !caller.credential.KeyIsCurrent():
 			return nil, errKeyWithdrawn
 		}

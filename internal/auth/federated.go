@@ -130,7 +130,7 @@ func (a *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, erro
 		return Caller{}, errNotReady
 	}
 	if !time.Now().Before(c.NotAfter) { // it was valid when the connection was opened
-		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("The client certificate expired at %s. Reconnect with a renewed certificate.", c.NotAfter.UTC().Format(time.RFC3339)))
+		return Caller{}, errCertificateExpired(c.NotAfter)
 	}
 	names := slices.Concat(c.DNSNames, c.EmailAddresses)
 	for _, u := range c.URIs {

@@ -3,6 +3,7 @@ package httpserver
 import (
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
@@ -63,6 +64,8 @@ func (h *Handler) identify(c *Call, rejected error) error {
 	if !found && c.R.TLS != nil && len(c.R.TLS.VerifiedChains) > 0 {
 		// A browser also presents its certificate for cross-origin requests. The guard has already
 		// rejected those, because over TLS browsers report where a request comes from.
+		c.byCertificate = true
+		c.retireExpiringConnection()
 		var err error
 		c.caller, err = h.svc.IdentifyByCertificate(c.R.TLS.PeerCertificates[0])
 		return err
@@ -84,6 +87,26 @@ func (h *Handler) identify(c *Call, rejected error) error {
 
 var errAPIKeyHeader = apierr.New(apierr.CodeUnauthorized,
 	`The header X-API-Key is not supported. Send the API key or access token as "Authorization: Bearer SECRET".`)
+
+// retireBefore is how long before its client certificate expires a connection is retired. It exceeds
+// IdleTimeout, so a connection that has no request in that time is closed for being idle.
+const retireBefore = IdleTimeout + 10*time.Second
+
+// retireExpiringConnection makes this response the last on a connection whose client certificate is
+// about to expire. A connection keeps the certificate of its handshake, so the client must reconnect
+// to present a renewed one. With HTTP/2, net/http turns the header into a GOAWAY frame, which lets
+// the other streams finish.
+func (c *Call) retireExpiringConnection() {
+	if !c.byCertificate {
+		return
+	}
+	// Short-lived certificates are usually renewed with a third of their lifetime left. Starting
+	// sooner would cost such a client a handshake for each request.
+	cert := c.R.TLS.PeerCertificates[0]
+	if time.Until(cert.NotAfter) < min(retireBefore, cert.NotAfter.Sub(cert.NotBefore)/3) {
+		c.W.Header()["Connection"] = closing
+	}
+}
 
 // bearerToken returns the credential of a single "Authorization: Bearer" header.
 func bearerToken(values []string) (string, bool) {

@@ -30,8 +30,10 @@ type Call struct {
 	bodyRead bool
 	waited   bool // Wait has been called
 	canPark  bool
-	parked   *service.Parked // see Park
-	resume   func() error
+	// byCertificate means that the credential is the connection's client certificate.
+	byCertificate bool
+	parked        *service.Parked // see Park
+	resume        func() error
 }
 
 var calls = sync.Pool{New: func() any { return &Call{Buf: make([]byte, 0, 1024)} }}
@@ -80,6 +82,7 @@ var lengths = func() (l [512][]string) {
 // matters only for grants.
 func (c *Call) Respond(status int, contentType []string, body []byte) error {
 	c.Status = status
+	c.retireExpiringConnection() // again, because the request may have waited
 	if c.route != nil && c.route.frontend.TrailingNewline && bytes.HasSuffix(body, []byte("}")) {
 		body = append(body, '\n')
 	}

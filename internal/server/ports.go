@@ -34,8 +34,9 @@ type openPort struct {
 	server   *Server
 	listener net.Listener
 
-	mu    sync.Mutex // guards the fields below
-	conns map[*service.Conn]struct{}
+	mu sync.Mutex // guards the fields below
+	// conns has the open connections, each with the timer for its client certificate's expiry, or nil.
+	conns map[*service.Conn]*time.Timer
 	ended bool
 	done  sync.WaitGroup // counts the connections being served
 }
@@ -51,7 +52,7 @@ func (s *Server) listenPorts() error {
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
 		s.ports = append(s.ports, &openPort{
-			Port: p, server: s, conns: make(map[*service.Conn]struct{}),
+			Port: p, server: s, conns: make(map[*service.Conn]*time.Timer),
 			listener: s.logWrongProtocol(s.limiter.Bound(ln, nil), p.Name, p.LateTLS),
 		})
 	}
@@ -122,18 +123,30 @@ func (p *openPort) enter(nc net.Conn) {
 		_ = nc.Close()
 		return
 	}
-	p.conns[c] = struct{}{}
+	p.conns[c] = nil
 	p.done.Go(func() { p.serve(c) })
 }
 
 // identifyByCertificate authenticates the client by its certificate, if it has one. A later login
-// with a secret overrides it.
+// with a secret overrides it. Otherwise the connection is closed when the certificate expires: a
+// pool would keep it, although each of its commands fails, and replaces it once it is closed.
 func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState) {
 	if len(s.VerifiedChains) == 0 {
 		return
 	}
-	if who, err := p.server.svc.IdentifyByCertificate(s.PeerCertificates[0]); err == nil {
-		c.SetCaller(who)
+	who, err := p.server.svc.IdentifyByCertificate(s.PeerCertificates[0])
+	if err != nil {
+		return
+	}
+	c.SetCaller(who)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, open := p.conns[c]; open {
+		p.conns[c] = time.AfterFunc(time.Until(s.PeerCertificates[0].NotAfter), func() {
+			if c.Caller() == who {
+				c.Abort()
+			}
+		})
 	}
 }
 
@@ -145,6 +158,9 @@ func (p *openPort) serve(c *service.Conn) {
 		_ = c.Close()
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		if expiry := p.conns[c]; expiry != nil {
+			expiry.Stop()
+		}
 		delete(p.conns, c)
 	}()
 	p.Serve(p.server.svc, c)

@@ -55,6 +55,7 @@ func (c *conn) handshake(tc *tls.Conn) (ok bool) {
 	}
 	if err := tc.Handshake(); err != nil {
 		explainPlainHTTP(err)
+		deliverAlert(tc, err)
 		return false
 	}
 	state := tc.ConnectionState()
@@ -68,6 +69,19 @@ func explainPlainHTTP(handshakeErr error) {
 	e, ok := errors.AsType[tls.RecordHeaderError](handshakeErr)
 	if start := string(e.RecordHeader[:]); ok && e.Conn != nil && (start == "DELET" || start == "PATCH") {
 		_, _ = io.WriteString(e.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n")
+	}
+}
+
+// alertTimeout is how long a client whose certificate was rejected has to close its connection.
+const alertTimeout = time.Second
+
+// deliverAlert discards the client's input if the handshake failed on its certificate. A TLS 1.3
+// client sends its request without waiting for the verdict. Closing the socket now would reset the
+// connection, and the client would report that instead of the alert.
+func deliverAlert(tc *tls.Conn, handshakeErr error) {
+	if _, rejected := errors.AsType[*tls.CertificateVerificationError](handshakeErr); rejected {
+		_ = tc.SetReadDeadline(time.Now().Add(alertTimeout))
+		_, _ = io.Copy(io.Discard, tc.NetConn())
 	}
 }
 
