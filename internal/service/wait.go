@@ -111,7 +111,10 @@ func (r *request) begin() context.Context {
 }
 
 // finish turns the backend's result into the error for the client. It abandons a grant or queue
-// position if the client has disconnected or lost its permission.
+// position if the client has disconnected, and a grant if the client has lost its permission.
+//
+// A poll that ends in the queue reports its position even then. The client thus learns that it is a
+// waiter, and outlasts a rotation of its credential that its next poll runs into.
 func (r *request) finish(out *locktable.Outcome, err error) error {
 	// A request that did not wait is fast, so its response is always attempted; Deliver finds out
 	// whether the client was still there.
@@ -127,7 +130,7 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 	switch {
 	case ctx.Err() != nil || got && r.a.GetWait() != 0 && r.client.Disconnected():
 		err = apierr.ErrGone
-	case got && waited: // the caller may have lost its permission meanwhile
+	case out.Code == locktable.Granted && waited: // the caller may have lost its permission meanwhile
 		var set acl.Set
 		if set, err = r.svc.Permissions(r.client.Caller()); err == nil {
 			err = auth.Check(set, func() (acl.Permission, []string) { return requiredToAcquire(r.a) })

@@ -18,6 +18,9 @@ const (
 	// heartbeatInterval is how often an idle stream gets a comment, so that clients and proxies
 	// keep it open.
 	heartbeatInterval = 15 * time.Second
+	// admitInterval is how soon an idle stream ends after its credential has become invalid. The
+	// caller may read no event from then on, and should reconnect with a new credential.
+	admitInterval = time.Second
 	// Events are read in batches of eventBatch, and flushed after eventFlushBytes, because a single
 	// event can take about 100 KiB.
 	eventBatch      = 256
@@ -133,7 +136,7 @@ func (s *Frontend) streamEvents(c *call, names node.NameFilter, want func(*lockt
 	resumed := after != nil
 	for s.writeEvents(c) {
 		c.Buf = c.Buf[:0]
-		batch, err := events.Next(c.R.Context(), eventBatch, heartbeatInterval)
+		batch, err := s.nextEvents(c, events)
 		switch {
 		case errors.Is(err, node.ErrMissed):
 			c.Buf = appendMissed(c.Buf, events.At())
@@ -143,14 +146,11 @@ func (s *Frontend) streamEvents(c *call, names node.NameFilter, want func(*lockt
 				return nil
 			}
 		case err != nil:
-			return nil // the client disconnected, or the server is shutting down
+			return nil // the client is gone or no longer authenticated, or the server is shutting down
 		case len(batch) == 0:
 			c.Buf = append(c.Buf, ":\n\n"...)
 		}
 		resumed = false
-		if s.svc.Admit(c.Caller()) != nil { // the access token was revoked
-			return nil
-		}
 		for i := range batch {
 			if len(c.Buf) > eventFlushBytes {
 				if !s.writeEvents(c) {
@@ -162,6 +162,21 @@ func (s *Frontend) streamEvents(c *call, names node.NameFilter, want func(*lockt
 		}
 	}
 	return nil
+}
+
+// nextEvents waits for events, and returns none if a heartbeat is due first. It fails if the caller
+// is no longer authenticated.
+func (s *Frontend) nextEvents(c *call, events *node.Events) ([]node.StampedEvent, error) {
+	for range heartbeatInterval / admitInterval {
+		batch, err := events.Next(c.R.Context(), eventBatch, admitInterval)
+		if denied := s.svc.Admit(c.Caller()); denied != nil {
+			return nil, denied
+		}
+		if err != nil || len(batch) > 0 {
+			return batch, err
+		}
+	}
+	return nil, nil
 }
 
 // openStream counts a new stream, or fails if there are too many.
