@@ -7,7 +7,8 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"strconv"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
 // withOwner adds the file's owner and a fix to a permission error. The usual cause is that the
@@ -23,9 +24,9 @@ func (s *Cmd) withOwner(err error) error {
 		case ok && owner == me:
 			return err
 		case ok && !exists(s.DataDir):
-			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; create the directory with: install -d -o %s %s", err, at, userName(owner), userName(me), userName(me), s.DataDir)
+			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; create the directory with: install -d -o %s %s", err, at, userName(owner), userName(me), userArgument(me), cmdutil.ShellQuote(s.DataDir))
 		case ok:
-			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; fix the ownership with: chown -R %s %s", err, at, userName(owner), userName(me), userName(me), s.DataDir)
+			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; fix the ownership with: chown -R %s %s", err, at, userName(owner), userName(me), userArgument(me), cmdutil.ShellQuote(s.DataDir))
 		case at == filepath.Dir(at):
 			return err
 		}
@@ -37,10 +38,18 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
+// userName names a user in a sentence.
 func userName(id uint32) string {
-	number := strconv.FormatUint(uint64(id), 10)
-	if u, err := user.LookupId(number); err == nil {
+	if u, err := user.LookupId(fmt.Sprint(id)); err == nil {
 		return u.Username
 	}
-	return "user " + number
+	return fmt.Sprint("user ", id)
+}
+
+// userArgument names a user in a shell command.
+func userArgument(id uint32) string {
+	if u, err := user.LookupId(fmt.Sprint(id)); err == nil {
+		return cmdutil.ShellQuote(u.Username)
+	}
+	return fmt.Sprint(id)
 }

@@ -40,3 +40,11 @@ func TestFilesOfAnotherUser(t *testing.T) {
 		t.Errorf("for a file of this user, got %v", err)
 	}
 }
+
+// A container's user often has no name.
+func TestUserWithoutNameIsANumberInCommands(t *testing.T) {
+	const id = 1000650000
+	if name, argument := userName(id), userArgument(id); name != "user 1000650000" || argument != "1000650000" {
+		t.Errorf("got the name %q and the argument %q", name, argument)
+	}
+}
