@@ -102,7 +102,7 @@ func TestClientCertificates(t *testing.T) {
 			}
 			// A browser also presents the certificate for cross-origin requests.
 			show(h2, certificates["dns"])
-			for _, from := range [][]string{{"Sec-Fetch-Site", "same-site"}, {"Origin", "https://127.0.0.1:1"}} {
+			for _, from := range [][]string{{"Sec-Fetch-Site", "same-site"}, {"Origin", "https://127.0.0.1:8443"}} {
 				srv.Want(403, "*", "POST", "/v1/locks/dns-page", "", from...)
 			}
 			show(h2, ca.client(&x509.Certificate{DNSNames: []string{"nobody.example"}}))
