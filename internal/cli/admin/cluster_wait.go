@@ -59,7 +59,7 @@ func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) erro
 	for {
 		a := &ClusterResponse{}
 		err := server.Get(inTime, "/v1/cluster", a)
-		if err != nil && exitcode.Of(err) != exitcode.Unavailable {
+		if err != nil && (exitcode.Of(err) != exitcode.Unavailable || cmdutil.IsCertificateError(err)) {
 			return err // a retry would not help
 		}
 		if err == nil {

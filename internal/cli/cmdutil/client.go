@@ -33,6 +33,7 @@ type ServerFlags struct {
 
 	TLSClientCert string `name:"tls-client-cert" type:"file-name" placeholder:"FILE" help:"PEM file with a client certificate, which can replace an API key."`
 	TLSClientKey  string `name:"tls-client-key" type:"file-name" placeholder:"FILE" help:"PEM file with the private key of the client certificate."`
+	TLSServerCert string `name:"tls-server-cert" type:"file-name" placeholder:"FILE" help:"Accept only a server that has the certificate in this PEM file, whatever its host names and CA. Intended for commands on the server's own machine."`
 
 	Transport http.RoundTripper `kong:"-"` // optional replacement for the client's transport
 
@@ -98,8 +99,8 @@ func (f *ServerFlags) Open() (*Client, error) {
 // runs. Open has already read the file, which is possible only once if it is a pipe.
 func canReload(path string) bool { return path != "" && !values.IsSpecialFile(path) }
 
-// TLSConfig returns the TLS configuration for --ca-cert and --tls-client-cert, or nil if neither is
-// given.
+// TLSConfig returns the TLS configuration for --ca-cert, --tls-server-cert and --tls-client-cert,
+// or nil if none is given.
 func (f *ServerFlags) TLSConfig() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if f.CACert != "" {
@@ -108,6 +109,11 @@ func (f *ServerFlags) TLSConfig() (*tls.Config, error) {
 			return nil, fmt.Errorf("--ca-cert: %w", err)
 		}
 		config.RootCAs = roots
+	}
+	if f.TLSServerCert != "" {
+		if err := pinCertificate(config, f.TLSServerCert); err != nil {
+			return nil, fmt.Errorf("--tls-server-cert: %w", err)
+		}
 	}
 	switch {
 	case (f.TLSClientCert == "") != (f.TLSClientKey == ""):
@@ -118,7 +124,7 @@ func (f *ServerFlags) TLSConfig() (*tls.Config, error) {
 			return nil, fmt.Errorf("--tls-client-cert, --tls-client-key: %w", err)
 		}
 		config.Certificates = []tls.Certificate{pair}
-	case f.CACert == "":
+	case f.CACert == "" && f.TLSServerCert == "":
 		return nil, nil
 	}
 	return config, nil

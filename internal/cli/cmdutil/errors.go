@@ -159,12 +159,26 @@ func causes(err error) (all []string) {
 	return all
 }
 
+// Parts of the Go client's messages about a failed TLS handshake.
+const (
+	untrustedServer = "cannot verify the TLS certificate"
+	rejectedClient  = "rejected the client certificate"
+)
+
+// IsCertificateError reports whether err means that the TLS handshake with every server has failed
+// on a certificate, which waiting does not fix.
+func IsCertificateError(err error) bool {
+	return errors.Is(err, dd.ErrUnavailable) && !slices.ContainsFunc(causes(err), func(cause string) bool {
+		return !strings.HasPrefix(cause, untrustedServer) && !strings.Contains(cause, rejectedClient)
+	})
+}
+
 // hostMismatch matches the messages of x509.HostnameError, which trusting another CA does not fix.
 var hostMismatch = regexp.MustCompile(`x509: (certificate is valid for|certificate is not valid for any names|cannot validate certificate for)`)
 
 // addFlagHints adds the relevant flags to the advice in an error message of the Go client.
 func addFlagHints(text string) string {
-	if strings.HasPrefix(text, "cannot verify the TLS certificate") {
+	if strings.HasPrefix(text, untrustedServer) && !strings.Contains(text, notPinned) {
 		hint := " (see --ca-cert)"
 		if hostMismatch.MatchString(text) {
 			hint = `; use a host name that the certificate lists, or reissue it with "doubledutch cluster certs --host"`
