@@ -15,6 +15,8 @@ RUN CGO_ENABLED=0 GOFLAGS=-buildvcs=false go build -trimpath \
 FROM scratch
 COPY --from=build /out/bin/doubledutch /bin/doubledutch
 COPY --from=build /out/licenses /licenses
+# The public CAs, for OIDC issuers and trace collectors.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # Copy the parent of /data, because not every builder preserves the mode of a directory that is
 # copied directly. The user is numeric, so that an orchestrator can verify that it is not root.
 COPY --from=build --chown=65532:65532 /out/volumes /

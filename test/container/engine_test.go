@@ -87,8 +87,9 @@ func (e *engine) do(t *testing.T, args ...string) string {
 
 var from = regexp.MustCompile(`(?m)^FROM (golang\S*)`)
 
-// build builds the image and tags it doubledutch.
-func (e *engine) build(t *testing.T) {
+// build builds the image and tags it doubledutch. The builder image counts the CA in the given file
+// among the public ones.
+func (e *engine) build(t *testing.T, publicCA string) {
 	t.Helper()
 	dockerfile, err := os.ReadFile(filepath.Join(root, "Dockerfile"))
 	if err != nil {
@@ -106,20 +107,20 @@ func (e *engine) build(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	e.do(t, "import", "--change", "ENV PATH=/usr/local/go/bin:/bin", "--change", "ENV GOPATH=/go", "--change", "ENV GOCACHE=/cache",
-		"--change", "ENV GOPROXY="+goEnv("GOPROXY"), e.shell(t), "localhost/"+string(base[1]))
+		"--change", "ENV GOPROXY="+goEnv("GOPROXY"), e.shell(t, publicCA), "localhost/"+string(base[1]))
 	e.do(t, "build", "--quiet", "--layers=false", "--isolation=chroot", "--pull=never", "--format=docker", "--tag=doubledutch",
 		"--volume="+goEnv("GOROOT")+":/usr/local/go:ro", "--volume="+goEnv("GOMODCACHE")+":/go/pkg/mod", "--volume="+goEnv("GOCACHE")+":/cache", ".")
 }
 
 // shell returns an archive with busybox and the CA certificates, which is all that the build needs
 // in addition to Go.
-func (e *engine) shell(t *testing.T) string {
+func (e *engine) shell(t *testing.T, publicCA string) string {
 	t.Helper()
 	archive := filepath.Join(e.dir, "base.tar")
 	script := `set -e; mkdir -p "$1/bin" "$1/tmp" "$1/etc/ssl/certs"; cp "$(command -v busybox)" "$1/bin/busybox"
 for name in $(busybox --list); do [ "$name" = busybox ] || ln -s busybox "$1/bin/$name"; done
-cp /etc/ssl/certs/ca-certificates.crt "$1/etc/ssl/certs/"; tar -C "$1" -cf "$2" .`
-	if out, err := exec.Command("sh", "-c", script, "sh", filepath.Join(e.dir, "base"), archive).CombinedOutput(); err != nil {
+cat /etc/ssl/certs/ca-certificates.crt "$3" >"$1/etc/ssl/certs/ca-certificates.crt"; tar -C "$1" -cf "$2" .`
+	if out, err := exec.Command("sh", "-c", script, "sh", filepath.Join(e.dir, "base"), archive, publicCA).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return archive

@@ -13,9 +13,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
@@ -25,10 +29,13 @@ const user = 65532
 func TestImage(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t)
-	e.build(t)
+	issuer := issuertest.New(t)
+	e.build(t, issuer.CA)
 	t.Run("contents", e.testContents)
 	t.Run("a volume outlives its container", e.testVolumeOutlivesContainer)
 	t.Run("TLS", e.testTLS)
+	t.Run("OIDC with a public CA", func(t *testing.T) { e.testOIDC(t, issuer) })
+	t.Run("another user", e.testAnotherUser)
 	t.Run("compose", e.testCompose)
 }
 
@@ -140,6 +147,62 @@ func (e *engine) testTLS(t *testing.T) {
 	if got := curl(t, "--cacert", filepath.Join(dir, "cert.pem"), "--connect-to", "locks.example:443:"+c.address, "https://locks.example/getLock/a"); len(got) != harness.KeyLength {
 		t.Errorf("got response %s", got)
 	}
+	c.stop()
+}
+
+// startOnHost starts a container in the host's network, on a free loopback address.
+func (e *engine) startOnHost(t *testing.T, flags ...string) *container {
+	t.Helper()
+	c := &container{engine: e, t: t, address: harness.FreeAddresses(1)[0]}
+	c.id = e.do(t, slices.Concat([]string{
+		"run", "--detach", "--network=host", "--http-proxy=false", "--ulimit=nofile=4096", "--ulimit=nproc=4096",
+		"--env=DOUBLEDUTCH_LISTEN=" + c.address, "--env=DOUBLEDUTCH_SERVER=http://" + c.address,
+	}, flags, []string{"doubledutch"})...)
+	return c
+}
+
+func (c *container) awaitReady() {
+	c.t.Helper()
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		_, err := c.try("exec", c.id, "/bin/doubledutch", "ping")
+		if err == nil {
+			return
+		}
+		if time.Since(began) > time.Minute {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// testOIDC checks that the server trusts an issuer with a public CA, without --issuer-ca.
+func (e *engine) testOIDC(t *testing.T, issuer *issuertest.Issuer) {
+	c := e.startOnHost(t, "--env=DOUBLEDUTCH_API_KEY=the-api-key-of-the-image-test")
+	c.awaitReady()
+	e.do(t, "exec", c.id, "/bin/doubledutch", "token", "create", "ci", "--allow", "lock:*", "--issuer", issuer.URL, "--claim", "repository=acme/web")
+	token := issuer.Sign(t, map[string]any{"repository": "acme/web"})
+	if got := curl(t, "--header", "Authorization: Bearer "+token, c.url("/getLock/a")); len(got) != harness.KeyLength {
+		t.Errorf("got response %s", got)
+	}
+	c.stop()
+}
+
+// testAnotherUser runs the image with a user ID such as OpenShift assigns, on a directory that is not
+// its own at first, and follows the server's advice.
+func (e *engine) testAnotherUser(t *testing.T) {
+	dir := t.TempDir()
+	flags := []string{"--user=1000650000", "--volume=" + dir + ":/data"}
+	c := e.startOnHost(t, flags...)
+	e.do(t, "wait", c.id)
+	log, _ := e.command(t.Context(), "logs", c.id).CombinedOutput() // a failure shows as missing advice
+	advice := regexp.MustCompile(`chown -R [^/]*`).Find(log)
+	if advice == nil {
+		t.Fatalf("the server gave no advice:\n%s", log)
+	}
+	if out, err := exec.Command("sh", "-c", string(advice)+`"$0"`, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", advice, err, out)
+	}
+	c = e.startOnHost(t, flags...)
+	c.awaitReady()
 	c.stop()
 }
 

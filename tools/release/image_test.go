@@ -1,6 +1,10 @@
 package main
 
 import (
+	"archive/tar"
+	"crypto/x509"
+	"encoding/pem"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,7 +12,9 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
@@ -40,6 +46,35 @@ func TestImageIsValidAsOCILayoutAndDockerArchive(t *testing.T) {
 		must(t, err)
 		if config.Architecture != arch {
 			t.Errorf("%s is for %s, want %s", reference, config.Architecture, arch)
+		}
+		checkTrustsPublicCAs(t, img)
+	}
+}
+
+// checkTrustsPublicCAs looks for the CAs of common OIDC issuers, in a file that every user can read.
+func checkTrustsPublicCAs(t *testing.T, img v1.Image) {
+	t.Helper()
+	content := mutate.Extract(img)
+	defer func() { _ = content.Close() }()
+	files := tar.NewReader(content)
+	for {
+		header, err := files.Next()
+		must(t, err) // EOF if the file is missing
+		if header.Name == "etc/ssl/certs/ca-certificates.crt" && header.Mode&0o004 != 0 {
+			break
+		}
+	}
+	text, err := io.ReadAll(files)
+	must(t, err)
+	trusted := map[string]bool{}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		ca, err := x509.ParseCertificate(block.Bytes)
+		must(t, err)
+		trusted[ca.Subject.CommonName] = true
+	}
+	for _, name := range []string{"ISRG Root X1", "DigiCert Global Root G2", "GTS Root R1", "Amazon Root CA 1"} {
+		if !trusted[name] {
+			t.Errorf("the image does not trust %s", name)
 		}
 	}
 }
