@@ -5,6 +5,7 @@ package recipes
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -43,11 +44,12 @@ func TestCaddy(t *testing.T) {
 
 func TestNginx(t *testing.T) {
 	testProxy(t, tool(t, "nginx"), func(s *site) []string {
-		text := "daemon off;\nmaster_process off;\npid " + s.path("pid") + ";\nevents {}\nhttp {\naccess_log " + s.path("access.log") + ";\n"
+		paths := "access_log " + s.path("access.log") + ";\n"
 		for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-			text += kind + "_temp_path " + s.path(kind) + ";\n"
+			paths += kind + "_temp_path " + s.path(kind) + ";\n"
 		}
-		text += s.configuration(t, "nginx.conf", "listen 443", "listen "+s.listen) + "}\n"
+		text := "daemon off;\nmaster_process off;\npid " + s.path("pid") + ";\n" +
+			s.configuration(t, "nginx.conf", "listen 443", "listen "+s.listen, "\nhttp {\n", "\nhttp {\n"+paths)
 		return []string{"-e", "stderr", "-p", s.dir, "-c", writeFile(t, s.path("nginx.conf"), text)}
 	})
 }
@@ -77,6 +79,8 @@ func testProxy(t *testing.T, path string, arguments func(*site) []string) {
 	t.Run("names arrive unchanged", s.testNames)
 	t.Run("a disconnected waiter leaves the queue", s.testDisconnect)
 	t.Run("events are not buffered", s.testEvents)
+	t.Run("HTTP2 is offered", s.testHTTP2)
+	t.Run("many waiters leave room for other requests", s.testManyWaiters)
 	t.Run("a holder and a standby survive the loss of a node", s.testFailover)
 
 	for _, n := range s.nodes {
@@ -145,6 +149,35 @@ func (s *site) testEvents(t *testing.T) {
 		}
 	}
 	t.Error("the stream ended without the event")
+}
+
+func (s *site) testHTTP2(t *testing.T) {
+	config := s.http.Transport.(*http.Transport).TLSClientConfig.Clone()
+	config.ServerName, config.NextProtos = host, []string{"h2", "http/1.1"}
+	conn, err := tls.Dial("tcp", s.listen, config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	if got := conn.ConnectionState().NegotiatedProtocol; got != "h2" {
+		t.Errorf("the proxy chose the protocol %q", got)
+	}
+}
+
+// Each of these waiters occupies two of the proxy's connections.
+func (s *site) testManyWaiters(t *testing.T) {
+	const waiters, batch = 400, 50 // a batch is small enough for the proxy's connect timeout
+	s.acquire(t, "popular")
+	ctx, disconnect := context.WithCancel(t.Context())
+	defer disconnect()
+	for n := 1; n <= waiters; n++ {
+		go s.send(ctx, "POST", "/v1/locks/popular", `{"wait": 600}`)
+		if n%batch == 0 {
+			s.awaitQueue(t, "popular", n)
+		}
+	}
+	disconnect()
+	s.awaitQueue(t, "popular", 0)
 }
 
 func (s *site) testFailover(t *testing.T) {
