@@ -21,10 +21,15 @@ clusterSecret: doubledutch-cluster
 apiKey:
   secret: doubledutch-api-key
   key: key
+  # The entry that holds a second API key during a rotation. It need not exist.
+  nextKey: next-key
 tls:
-  # A Secret with tls.crt and tls.key for the client port, as cert-manager creates it. Its ca.crt is
-  # used by commands inside the pods and by Prometheus. If empty, the client port does not use TLS.
+  # A Secret with tls.crt and tls.key for the client port, as cert-manager creates it. If empty, the
+  # client port does not use TLS.
   secret: ""
+  # A DNS name in the certificate, which the ServiceMonitor verifies with the Secret's ca.crt. The
+  # default is the name of the Service.
+  serverName: ""
 
 storage:
   # Must provide local or block volumes with working fsync and flock, not NFS. If empty, the default
@@ -43,6 +48,15 @@ resources:
 spread: DoNotSchedule
 # Before a pod stops, it waits up to this many seconds for all other members to be available.
 stopWait: 300
+
+# Any IDs work. Where the platform assigns them, as OpenShift does, set all three to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
 
 # As in a pod spec.
 affinity: {}

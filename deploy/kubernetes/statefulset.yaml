@@ -1,6 +1,6 @@
 # A three-node cluster. It needs two Secrets, described in docs/operate/cluster.md:
 #
-#     doubledutch-api-key  key
+#     doubledutch-api-key  key, and next-key during a rotation
 #     doubledutch-cluster  ca.pem, and POD.pem and POD-key.pem for each pod
 apiVersion: apps/v1
 kind: StatefulSet
@@ -25,6 +25,7 @@ spec:
       enableServiceLinks: false
       # Covers preStop and the server's own --shutdown-timeout of 10 s.
       terminationGracePeriodSeconds: 325
+      # Any IDs work. Remove all three where the platform assigns them, as OpenShift does.
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -66,11 +67,13 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: DOUBLEDUTCH_API_KEY
-              valueFrom: {secretKeyRef: {name: doubledutch-api-key, key: key}}
+            # Files, because the server reloads them when the Secret changes.
+            - {name: DOUBLEDUTCH_API_KEY_FILE, value: /server-keys/key}
+            - {name: DOUBLEDUTCH_SECONDARY_API_KEY_FILE, value: /server-keys/next-key}
             # Clients use the API key without TLS inside the cluster's network. For TLS, mount a
             # certificate, set DOUBLEDUTCH_TLS_CERT and DOUBLEDUTCH_TLS_KEY, add "scheme: HTTPS" to
-            # the probes, and remove this line.
+            # the probes, and remove this line. For preStop, use https in DOUBLEDUTCH_SERVER, and
+            # set DOUBLEDUTCH_TLS_SERVER_CERT to the certificate's file.
             - {name: DOUBLEDUTCH_INSECURE, value: "true"}
             # For `kubectl exec … -- /bin/doubledutch cluster status`.
             - {name: DOUBLEDUTCH_SERVER, value: "http://127.0.0.1:7333"}
@@ -114,11 +117,18 @@ spec:
             - {name: data, mountPath: /data}
             - {name: certs, mountPath: /certs, readOnly: true}
             - {name: config, mountPath: /config, readOnly: true}
+            - {name: server-keys, mountPath: /server-keys, readOnly: true}
       volumes:
         - name: certs
           secret: {secretName: doubledutch-cluster, defaultMode: 0440}
         - name: config
           configMap: {name: doubledutch}
+        - name: server-keys
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: doubledutch-api-key, items: [{key: key, path: key}]}
+              - secret: {name: doubledutch-api-key, items: [{key: next-key, path: next-key}], optional: true}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
@@ -129,6 +130,9 @@ func (p *process) runs() bool {
 	}
 }
 
+// prober verifies no certificate, like the probes of Kubernetes.
+var prober = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+
 // status sends a GET request and returns the response's status and body. The status is 0 if the
 // request failed.
 func status(url string) (int, string) {
@@ -138,7 +142,7 @@ func status(url string) (int, string) {
 	if err != nil {
 		return 0, err.Error()
 	}
-	a, err := http.DefaultClient.Do(r)
+	a, err := prober.Do(r)
 	if err != nil {
 		return 0, err.Error()
 	}

@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,9 +19,14 @@ type manifest struct {
 	Data map[string]string // only in the ConfigMap
 	Spec struct {
 		Template struct {
-			Spec struct{ Containers []podContainer }
+			Spec podSpec
 		}
 	}
+}
+
+type podSpec struct {
+	Containers []podContainer
+	Volumes    []volume
 }
 
 type podContainer struct {
@@ -28,9 +34,15 @@ type podContainer struct {
 	Env  []struct {
 		Name, Value string
 		ValueFrom   struct {
-			FieldRef     struct{ FieldPath string } `yaml:"fieldRef"`
-			SecretKeyRef struct{ Name, Key string } `yaml:"secretKeyRef"`
+			FieldRef struct{ FieldPath string } `yaml:"fieldRef"`
 		} `yaml:"valueFrom"`
+	}
+	VolumeMounts []struct {
+		Name      string
+		MountPath string `yaml:"mountPath"`
+	} `yaml:"volumeMounts"`
+	Lifecycle struct {
+		PreStop struct{ Exec struct{ Command []string } } `yaml:"preStop"`
 	}
 	StartupProbe   probe `yaml:"startupProbe"`
 	LivenessProbe  probe `yaml:"livenessProbe"`
@@ -38,7 +50,7 @@ type podContainer struct {
 }
 
 type probe struct {
-	HTTPGet struct{ Path string } `yaml:"httpGet"`
+	HTTPGet struct{ Path, Scheme string } `yaml:"httpGet"`
 }
 
 func readManifest(t *testing.T, file string) *manifest {
@@ -52,22 +64,27 @@ func readManifest(t *testing.T, file string) *manifest {
 
 // kubelet runs the pods of the StatefulSet.
 type kubelet struct {
-	t      *testing.T
-	names  *fakeDNS
-	pod    podContainer
-	image  map[string]string
-	config map[string]string // by file
-	dir    string
-	net    string // the first three octets of all addresses
+	t       *testing.T
+	names   *fakeDNS
+	pod     podContainer
+	volumes []volume
+	secrets map[string]map[string]string // by name and key
+	image   map[string]string
+	config  map[string]string // by file
+	dir     string
+	net     string // the first three octets of all addresses
 }
 
-func newKubelet(t *testing.T) *kubelet {
+// newKubelet returns a kubelet for the given pod. Tests that run in parallel must assign
+// different addresses.
+func newKubelet(t *testing.T, pod podSpec) *kubelet {
 	pid := os.Getpid()
 	return &kubelet{
 		t: t, names: newFakeDNS(t), image: imageEnvironment(t), dir: t.TempDir(),
-		pod:    readManifest(t, "statefulset.yaml").Spec.Template.Spec.Containers[0],
-		config: readManifest(t, "config.yaml").Data,
-		net:    fmt.Sprintf("127.%d.%d", 1+pid%200, pid/200%250),
+		pod: pod.Containers[0], volumes: pod.Volumes,
+		secrets: map[string]map[string]string{apiKeySecret: {"key": "the-first-api-key"}},
+		config:  readManifest(t, "config.yaml").Data,
+		net:     fmt.Sprintf("127.%d.%d", 1+pid%200, pid/200%250),
 	}
 }
 
@@ -111,6 +128,7 @@ func (k *kubelet) container(pod, ip string) *container {
 		"$(POD_NAME)", pod, "0.0.0.0", ip, "127.0.0.1:7333", ip + ":7333",
 		"/data/", k.data(pod) + "/", "/certs/", filepath.Join(k.dir, "certs") + "/", "/config/", config + "/",
 	}
+	words = append(words, k.mountSecrets()...)
 	put := func(text string) string { return k.names.put(strings.NewReplacer(words...).Replace(text)) }
 	c := &container{env: map[string]string{}}
 	if k.names.real {
@@ -123,13 +141,8 @@ func (k *kubelet) container(pod, ip string) *container {
 		c.env[name] = put(v)
 	}
 	for _, e := range k.pod.Env {
-		switch {
-		case e.ValueFrom.FieldRef.FieldPath == "metadata.name":
+		if c.env[e.Name] = put(e.Value); e.ValueFrom.FieldRef.FieldPath == "metadata.name" {
 			c.env[e.Name] = pod
-		case e.ValueFrom.SecretKeyRef.Name != "":
-			c.env[e.Name] = "the-secret-" + e.ValueFrom.SecretKeyRef.Key
-		default:
-			c.env[e.Name] = put(e.Value)
 		}
 	}
 	return c
@@ -137,7 +150,7 @@ func (k *kubelet) container(pod, ip string) *container {
 
 // isUp reports whether a probe succeeds.
 func (k *kubelet) isUp(p probe, ip string) bool {
-	code, _ := status("http://" + ip + ":7333" + p.HTTPGet.Path)
+	code, _ := status(strings.ToLower(cmp.Or(p.HTTPGet.Scheme, "HTTP")) + "://" + ip + ":7333" + p.HTTPGet.Path)
 	return code == 200
 }
 
@@ -150,7 +163,7 @@ func (k *kubelet) awaitReady(ips ...string) {
 
 func TestStatefulSetServes(t *testing.T) {
 	t.Parallel()
-	k := newKubelet(t)
+	k := newKubelet(t, readManifest(t, "statefulset.yaml").Spec.Template.Spec)
 	k.makeCerts(podName(0), podName(1), podName(2))
 	ips := []string{k.address(podName(0), 10), k.address(podName(1), 11), k.net + ".12"}
 	if !k.names.real { // all addresses must be known before the pods are configured

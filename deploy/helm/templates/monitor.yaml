@@ -19,7 +19,7 @@ spec:
       {{- if .Values.tls.secret }}
       scheme: https
       tlsConfig:
-        serverName: {{ include "doubledutch.name" . }}
+        serverName: {{ .Values.tls.serverName | default (include "doubledutch.name" .) | quote }}
         ca:
           secret: {name: {{ .Values.tls.secret }}, key: ca.crt}
       {{- end }}

@@ -44,18 +44,7 @@ spec:
       {{- with .Values.affinity }}
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if .Values.tls.secret }}
-      # Resolve the certificate's name to this pod, so that commands in the pod reach its own
-      # server.
-      hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $name }}]}]
-      {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -98,12 +87,13 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: DOUBLEDUTCH_API_KEY
-              valueFrom: {secretKeyRef: {name: {{ .Values.apiKey.secret }}, key: {{ .Values.apiKey.key }}}}
+            - {name: DOUBLEDUTCH_API_KEY_FILE, value: /server-keys/key}
+            - {name: DOUBLEDUTCH_SECONDARY_API_KEY_FILE, value: /server-keys/next-key}
             {{- if .Values.tls.secret }}
             - {name: DOUBLEDUTCH_INSECURE, value: "false"}
-            - {name: DOUBLEDUTCH_SERVER, value: "https://{{ $name }}:7333"}
-            - {name: DOUBLEDUTCH_CA_CERT, value: /tls/ca.crt}
+            # Commands in the pod recognize its server by the certificate itself, whatever names it has.
+            - {name: DOUBLEDUTCH_SERVER, value: "https://127.0.0.1:7333"}
+            - {name: DOUBLEDUTCH_TLS_SERVER_CERT, value: /tls/tls.crt}
             {{- else }}
             - {name: DOUBLEDUTCH_INSECURE, value: "true"}
             - {name: DOUBLEDUTCH_SERVER, value: "http://127.0.0.1:7333"}
@@ -147,6 +137,7 @@ spec:
             - {name: data, mountPath: /data}
             - {name: certs, mountPath: /certs, readOnly: true}
             - {name: config, mountPath: /config, readOnly: true}
+            - {name: server-keys, mountPath: /server-keys, readOnly: true}
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
@@ -158,6 +149,12 @@ spec:
           secret: {secretName: {{ .Values.clusterSecret }}, defaultMode: 0440}
         - name: config
           configMap: {name: {{ $name }}}
+        - name: server-keys
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: {{ .Values.apiKey.secret }}, items: [{key: {{ .Values.apiKey.key }}, path: key}]}
+              - secret: {name: {{ .Values.apiKey.secret }}, items: [{key: {{ .Values.apiKey.nextKey }}, path: next-key}], optional: true}
         {{- with .Values.tls.secret }}
         - name: tls
           secret: {secretName: {{ . }}, defaultMode: 0440}
