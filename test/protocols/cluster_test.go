@@ -29,6 +29,16 @@ func startNodes(t *testing.T, flags ...string) []*node {
 // startNodesApart is startNodes with a delay in each direction between the nodes.
 func startNodesApart(t *testing.T, delay time.Duration, flags ...string) []*node {
 	t.Helper()
+	nodes := launchNodes(t, delay, flags...)
+	for _, n := range nodes {
+		n.await(t, isReady(n.host))
+	}
+	return nodes
+}
+
+// launchNodes is startNodesApart without the wait.
+func launchNodes(t *testing.T, delay time.Duration, flags ...string) []*node {
+	t.Helper()
 	var nodes []*node
 	var members []string
 	for i := range 3 {
@@ -48,9 +58,6 @@ func startNodesApart(t *testing.T, delay time.Duration, flags ...string) []*node
 		}
 		n.argv = append(n.argv, flags...)
 		n.server = launch(t, n.argv...)
-	}
-	for _, n := range nodes {
-		n.await(t, isReady(n.host))
 	}
 	return nodes
 }
