@@ -65,9 +65,8 @@ func TestDeadlockWithoutSessionsIsNamedEverywhere(t *testing.T) {
 func TestCallerSeesOnlyTheFindingsThatItMayRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t, func(c *server.Config) {
-			dir := t.TempDir()
-			c.PeerCert, c.PeerKey = dir+"/cert.pem", dir+"/key.pem"
-			servertest.WriteCertificate(t, c.PeerCert, c.PeerKey, "peer", time.Now())
+			c.IssuerCA = t.TempDir() + "/ca.pem" // expires in an hour
+			servertest.WriteCertificate(t, c.IssuerCA, c.IssuerCA+".key", "ca", time.Now())
 		})
 		srv.AddToken("admin", "admin")
 		srv.AddToken("web", "look:web-*")
