@@ -25,6 +25,9 @@ import (
 // imageUser is the user ID in the image. It must match the Dockerfile.
 const imageUser = 65532
 
+// caBundle is the file in which Go looks for the system's CAs first. It must match the Dockerfile.
+const caBundle = "etc/ssl/certs/ca-certificates.crt"
+
 // image writes a multi-platform container image as an OCI archive, without a container engine.
 // binaries is keyed by architecture. The files and settings are those that the Dockerfile
 // specifies.

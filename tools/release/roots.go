@@ -8,9 +8,6 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// caBundle is the file in which Go looks for the system's CAs first. It must match the Dockerfile.
-const caBundle = "etc/ssl/certs/ca-certificates.crt"
-
 const caBundleHeader = `# The root certificates of Mozilla's NSS, from golang.org/x/crypto/x509roots.
 # Subject to the Mozilla Public License 2.0: https://mozilla.org/MPL/2.0/
 `
