@@ -22,15 +22,15 @@ import (
 // These goroutines write Raft's state:
 //
 //	Goroutine               Term, vote  Role  Commit index  Log
-//	Engine.Start            yes         yes   no            bootstraps; drops a superseded log
+//	HasState, Start         yes         yes   no            bootstraps; drops a superseded log
 //	Raft's main loop        yes         yes   yes           appends, truncates, installs snapshots
 //	Raft's snapshot loop    no          no    no            removes applied entries
 //	parallelLog.write       no          no    no            writes what the main loop has appended
-//	Engine.Shutdown         no          yes   no            no
+//	Shutdown                no          yes   no            no
 //	Apply, single server    no          no    no            appends, once the main loop must not
 //	SaveSnapshot, the same  no          no    no            removes applied entries
 //
-// Start finishes its writes before the other goroutines exist, and Shutdown only sets the final
+// HasState and Start write before the other goroutines exist, and Shutdown only sets the final
 // role. Raft's replication goroutines, one for each follower and term, read the log and record
 // acknowledgements, from which the main loop takes the commit index. Its heartbeat handler would
 // write the term and the role from any connection's goroutine, and is never installed.
