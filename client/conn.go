@@ -56,7 +56,7 @@ type httpConn struct {
 
 const (
 	maxIdleConns = 64
-	idleTimeout  = 45 * time.Second // the server closes idle connections after 60 s
+	idleTimeout  = 45 * time.Second // less than that of the server, and of common load balancers
 	// connections idle for less than this are not probed, which saves a system call
 	skipProbeWithin = time.Millisecond
 	maxHeader       = 1 << 20 // limit on the response header, in bytes
