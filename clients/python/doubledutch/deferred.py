@@ -7,10 +7,10 @@ at once. The exit hooks release those whose work ends just before the process do
 from __future__ import annotations
 
 import os
+import queue
 import threading
 import time
 from dataclasses import dataclass, replace
-from queue import SimpleQueue
 from typing import Any, Callable
 
 from . import cleanup
@@ -47,20 +47,20 @@ class _Deferred(cleanup.Resource):
         cleanup.unregister(self)
 
 
-_queues: dict[int, SimpleQueue[_Deferred]] = {}  # by process ID, because threads do not survive a fork
+_queues: dict[int, queue.SimpleQueue[_Deferred]] = {}  # by process ID, because threads do not survive a fork
 
 
 def release_after(runner: Any, is_running: Callable[[], bool], release: Release) -> None:
     """Runs `release` in the background or at exit, once `is_running` returns false."""
     deferred = _Deferred(runner, is_running, release)
     cleanup.register(deferred)
-    new: SimpleQueue[_Deferred] = SimpleQueue()
-    queue = _queues.setdefault(os.getpid(), new)
-    queue.put(deferred)
-    if queue is not new:
+    new: queue.SimpleQueue[_Deferred] = queue.SimpleQueue()
+    incoming = _queues.setdefault(os.getpid(), new)
+    incoming.put(deferred)
+    if incoming is not new:
         return
     try:
-        start_thread(threading.Thread(target=_serve, args=(queue,), name="doubledutch-deferred", daemon=True))
+        start_thread(threading.Thread(target=_serve, args=(incoming,), name="doubledutch-deferred", daemon=True))
     except RuntimeError as error:  # threads cannot be started during interpreter shutdown
         del _queues[os.getpid()]
         if is_interruption(error):
@@ -68,14 +68,14 @@ def release_after(runner: Any, is_running: Callable[[], bool], release: Release)
         log.debug("cannot defer a release, so the lease will expire: %s", error)
 
 
-def _serve(queue: SimpleQueue[_Deferred]) -> None:
+def _serve(incoming: queue.SimpleQueue[_Deferred]) -> None:
     waiting: list[_Deferred] = []
     while True:
         if not waiting:
-            waiting.append(queue.get())
+            waiting.append(incoming.get())
         time.sleep(POLL_INTERVAL)
-        while not queue.empty():
-            waiting.append(queue.get())
+        while not incoming.empty():
+            waiting.append(incoming.get())
         waiting = [deferred for deferred in waiting if not _try(deferred)]
 
 

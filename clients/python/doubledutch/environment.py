@@ -51,9 +51,8 @@ def make_settings(
     key: Callable[[], str | None] = _always(None if api_key is None else values.api_key(api_key))
     if api_key is None:
         key = credentials.read(_api_key, key)
-    tls: TLSSource = _always(context)
-    if context is None:
-        tls = credentials.read(lambda: _tls_source(endpoints), tls)
+    tls: TLSSource = _Trust()
+    tls = credentials.read(lambda: tls_source(endpoints), tls) if context is None else _always(context)
     if use_proxies:
         endpoints = [replace(e, proxy=values.proxy(e, os.environ)) for e in endpoints]
     settings = Settings(endpoints, key, owner, ttl, try_timeout=try_timeout, margin=margin)
@@ -192,20 +191,31 @@ def _read(variable: str, read: Callable[[], T], path: str = "") -> T:
         raise ValueError(f"{variable}: {path and path + ': '}{error}") from None
 
 
-def _tls_source(endpoints: Sequence[Endpoint]) -> TLSSource:
+class _Trust:
+    """Supplies a TLS context that trusts the given PEM certificates, or else the system's."""
+
+    def __init__(self, certificates: str | None = None) -> None:
+        self._certificates = certificates
+        self._context: ssl.SSLContext | None = None
+        if certificates is not None:
+            self()  # fails early if they are invalid
+
+    def __call__(self) -> ssl.SSLContext:
+        # gevent replaces the class. A context from before that would block all greenlets.
+        if not isinstance(self._context, ssl.SSLContext):
+            self._context = ssl.create_default_context(cadata=self._certificates)
+        return self._context
+
+
+def tls_source(endpoints: Sequence[Endpoint]) -> TLSSource:
+    """Trusts the file $DOUBLEDUTCH_CA_CERT, which is read only if an endpoint uses TLS."""
     path = os.environ.get(CA_CERT, "")
-    if not path:
-        return _always(None)
-    return ReloadedFile(path, lambda: tls_context(endpoints, path))
-
-
-def tls_context(endpoints: Sequence[Endpoint], path: str = "") -> ssl.SSLContext | None:
-    """Returns a context that trusts a CA file, if there is one and an endpoint uses TLS.
-
-    The default `path` is $DOUBLEDUTCH_CA_CERT.
-    """
-    path = path or os.environ.get(CA_CERT, "")
     if not path or not any(endpoint.tls for endpoint in endpoints):
-        return None
+        return _Trust()
+    trust = ReloadedFile(path, lambda: _trust_file(path))
+    return lambda: trust()()
+
+
+def _trust_file(path: str) -> _Trust:
     certificates = _read(CA_CERT, lambda: values.certificates(values.read_file(path)), path)
-    return ssl.create_default_context(cadata="".join(map(ssl.DER_cert_to_PEM_cert, certificates)))
+    return _Trust("".join(map(ssl.DER_cert_to_PEM_cert, certificates)))

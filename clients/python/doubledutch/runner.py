@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import logging
 import os
+import queue
 import threading
 import time
 from dataclasses import replace
-from queue import Empty, SimpleQueue
 from typing import Any, Callable, TypeVar
 
 from . import tracing
@@ -105,22 +106,23 @@ class Renewer:
         self._running = threading.Lock()  # held until `stop`
         self._running.acquire()
         self.thread: threading.Thread | None = None
+        self._scheduler = _scheduler(queue.SimpleQueue)
         self._due = renewal_due(runner.settings, renewal.validity)
 
     def start(self) -> None:
         """Schedules the first renewal."""
-        _scheduler.add(self)
+        self._scheduler.add(self)
 
     def stop(self) -> None:
         """Stops renewing. It does not wait for a renewal in flight, which is harmless."""
-        _scheduler.discard(self)
+        self._scheduler.discard(self)
         if self._running.locked():
             self._running.release()
 
     def start_if_due(self) -> float:
         """Starts the thread if the first renewal is due. Returns the seconds until it is due."""
         left = self._due - self._runner.settings.clock()
-        if left <= 0 and _scheduler.discard(self):
+        if left <= 0 and self._scheduler.discard(self):
             self.thread = threading.Thread(target=self._run, name="doubledutch-renewer", daemon=True)
             try:
                 start_thread(self.thread)
@@ -128,7 +130,7 @@ class Renewer:
                 if is_interruption(error):
                     raise
                 log.debug("cannot start the renewal thread for %s, retrying: %s", self._renewal.what, error)
-                _scheduler.reschedule(self)
+                self._scheduler.reschedule(self)
                 return THREAD_RETRY_DELAY
         return left
 
@@ -154,10 +156,10 @@ class _Scheduler:
     mutex, because a signal handler that uses a client would deadlock on it.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, wakeup: queue.SimpleQueue[None]) -> None:
         self._waiting: set[Renewer] = set()
         self._active = False  # racy, but a second scheduler thread is harmless
-        self._wakeup: SimpleQueue[None] = SimpleQueue()
+        self._wakeup = wakeup
 
     def add(self, renewer: Renewer) -> None:
         self._waiting.add(renewer)
@@ -182,7 +184,7 @@ class _Scheduler:
         self._active = True
         while self._waiting or self._is_needed():
             left = min((renewer.start_if_due() for renewer in self._waiting.copy()), default=MAX_SLEEP)
-            with contextlib.suppress(Empty):
+            with contextlib.suppress(queue.Empty):
                 self._wakeup.get(timeout=min(max(left, 0), MAX_SLEEP))
 
     def _is_needed(self) -> bool:
@@ -192,12 +194,15 @@ class _Scheduler:
         return self._active
 
 
-_scheduler = _Scheduler()
+@functools.cache
+def _scheduler(queue_class: type[queue.SimpleQueue[None]]) -> _Scheduler:
+    """Returns the process's scheduler.
 
-
-def _after_fork() -> None:
-    _scheduler.__init__()  # type: ignore[misc]
+    gevent may replace the queue class at any time after the import, and a wait on the original
+    would then block all greenlets.
+    """
+    return _Scheduler(queue_class())
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+    os.register_at_fork(after_in_child=_scheduler.cache_clear)

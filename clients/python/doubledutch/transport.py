@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 from dataclasses import replace
-from typing import Any, Callable, Optional
+from typing import Any, Callable
 
 from .connection_errors import describe_failure
 from .interruptions import is_interruption, start_thread
@@ -22,8 +22,8 @@ MAX_IDLE_CONNECTIONS = 8
 """The maximum number of idle connections per endpoint."""
 READ_SIZE = 64 << 10
 
-TLSSource = Callable[[], Optional[ssl.SSLContext]]
-"""Returns the context for a new connection, or None to trust the system's CA certificates."""
+TLSSource = Callable[[], ssl.SSLContext]
+"""Returns the context for a new connection."""
 
 
 class Connection:
@@ -146,8 +146,7 @@ class Transport:
     """Sends requests over pooled connections. Thread-safe; a forked child opens its own."""
 
     def __init__(self, tls: TLSSource) -> None:
-        self._tls_source = tls
-        self._system_context: ssl.SSLContext | None = None  # created on first use
+        self._tls = tls
         # There is no mutex, because a signal handler could deadlock on it. A thread owns the
         # connection that it pops from a list.
         self._idle: dict[Endpoint, list[Connection]] = {}
@@ -209,12 +208,6 @@ class Transport:
         for connections in idle.values():
             while connections:
                 connections.pop().close()
-
-    def _tls(self) -> ssl.SSLContext:
-        context = self._tls_source() or self._system_context
-        if context is None:
-            context = self._system_context = ssl.create_default_context()
-        return context
 
     def _exchange(
         self, connection: Connection, endpoint: Endpoint, request: Request, deadline: float, stream: bool = False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.util
 import os
 import subprocess
 import sys
@@ -42,6 +43,11 @@ def run_script(url: str, text: str) -> subprocess.CompletedProcess[bytes]:
 def fast_renewals() -> Any:
     """Renews leases after 1% of their TTL, so that tests are fast and tolerate a slow machine."""
     return mock.patch("doubledutch.renewing.RENEW_AFTER", 0.01)
+
+
+def has(module: str) -> Any:
+    """Skips a test unless the module is installed."""
+    return unittest.skipUnless(importlib.util.find_spec(module), f"no {module}; see requirements-dev.txt")
 
 
 class FakeCase(unittest.TestCase):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import signal
 import subprocess
@@ -15,7 +14,7 @@ from typing import Any
 from unittest import mock
 
 from .cases import ServerCase
-from .common import CLIENT_DIR, TIMEOUT, FakeCase, eventually
+from .common import CLIENT_DIR, TIMEOUT, FakeCase, eventually, has
 from .fake import HANG, Action, Received, lock_server
 from .server import needs_server, unique_address
 
@@ -103,10 +102,6 @@ def job():
     while os.path.exists("busy"):
         time.sleep(0.01)
 """
-
-
-def has(module: str) -> Any:
-    return unittest.skipUnless(importlib.util.find_spec(module), f"no {module}; see requirements-dev.txt")
 
 
 @needs_server

@@ -14,7 +14,7 @@ from unittest import mock
 
 from doubledutch import Client, values
 from doubledutch.aio import Client as AsyncClient
-from doubledutch.environment import tls_context
+from doubledutch.environment import tls_source
 
 from .common import CLIENT_DIR, FakeCase
 from .fake import lock_server
@@ -212,9 +212,9 @@ class EnvironmentTest(unittest.TestCase):
             file.write(("\ufeff" + whole["one"].rstrip("\n") + whole["two"]).encode())
             file.flush()
             with environment(DOUBLEDUTCH_CA_CERT=file.name):
-                context = tls_context(values.servers("https://a"))
-                self.assertIsNone(tls_context(values.servers("http://a")))
-        assert context is not None
+                context = tls_source(values.servers("https://a"))()
+            with environment(DOUBLEDUTCH_CA_CERT="/no/such/file"):
+                tls_source(values.servers("http://a"))  # does not read the file
         self.assertEqual(
             {hashlib.sha256(der).hexdigest() for der in context.get_ca_certs(binary_form=True)}, set(whole["sha256"].values())
         )

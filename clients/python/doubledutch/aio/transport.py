@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import ssl
 import time
 from collections.abc import Coroutine
 from dataclasses import replace
@@ -80,8 +79,7 @@ class Transport:
     """Sends requests over pooled connections. Each new event loop gets new connections."""
 
     def __init__(self, tls: TLSSource) -> None:
-        self._tls_source = tls
-        self._system_context: ssl.SSLContext | None = None  # created on first use
+        self._tls = tls
         self._idle: dict[Endpoint, list[Connection]] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
 
@@ -107,7 +105,7 @@ class Transport:
 
     def blocking(self) -> transport.Transport:
         """Returns an equivalent transport that needs no event loop."""
-        return transport.Transport(self._tls_source)
+        return transport.Transport(self._tls)
 
     async def _send(self, endpoint: Endpoint, request: Request, stream: bool, progress: _Progress) -> Reply:
         pooled = None if stream else self._take(endpoint)
@@ -159,12 +157,6 @@ class Transport:
                 self._put(endpoint, connection)
             elif not streaming:
                 connection.close()
-
-    def _tls(self) -> ssl.SSLContext:
-        context = self._tls_source() or self._system_context
-        if context is None:
-            context = self._system_context = ssl.create_default_context()
-        return context
 
     def _pool(self) -> dict[Endpoint, list[Connection]]:
         """Returns the running loop's idle connections. Another loop's cannot be used or closed."""
