@@ -208,11 +208,11 @@ def _rejection(problem: Problem, names: tuple[str, ...]) -> Refused:
     return Deadlock(problem) if problem.code == "deadlock" else Refused(problem)
 
 
-def abandon_acquire(settings: Settings, acquisition: Acquisition, within: float = CLEANUP_TIMEOUT) -> Flow[None]:
+def abandon_acquire(settings: Settings, acquisition: Acquisition, within: float = CLEANUP_TIMEOUT) -> Flow[bool]:
     """Releases the lease or queue position that a failed acquire may have left.
 
     A task claim is reported as a failed attempt. No work has started, so another client may run the
-    task even if it is at-most-once.
+    task even if it is at-most-once. Returns False if no server responded.
     """
     requests = [protocol.release(acquisition.key)]
     if acquisition.target.is_task:

@@ -11,6 +11,10 @@ from typing import Any
 
 from . import signals
 from .flow import CLEANUP_TIMEOUT
+from .unfinished import Activity
+
+EXIT_TIMEOUT = 5.0
+"""How long the releases at exit may take in total, in seconds."""
 
 
 class Resource:
@@ -21,11 +25,15 @@ class Resource:
     _runner: Any
     _thread: threading.Thread  # the thread that acquired it
 
-    def _abandon(self, within: float) -> None:
-        """Makes a best-effort release, for at most `within` seconds."""
+    def _abandon(self, within: float) -> bool:
+        """Tries to release it for at most `within` seconds. Returns False if no server responded."""
         raise NotImplementedError
 
-    def _is_in_use(self) -> bool:
+    def _servers(self) -> str:
+        """Identifies its servers, which several clients may share."""
+        return str(self._runner.settings.endpoints)
+
+    def _is_in_use(self, now: Activity) -> bool:
         """Returns whether work may continue after the exit, in which case the lease must expire."""
         return False
 
@@ -33,6 +41,27 @@ class Resource:
         raise TypeError(
             f"{type(self).__name__} cannot be pickled: pass its lock key or fencing token to the other process instead"
         )
+
+
+class ExitDeadline:
+    """Limits the releases at the end of a process or of an event loop.
+
+    They take at most EXIT_TIMEOUT in total. Servers that have not responded to one release within
+    CLEANUP_TIMEOUT are sent no more.
+    """
+
+    def __init__(self) -> None:
+        self._end = time.monotonic() + EXIT_TIMEOUT
+        self._unresponsive: set[str] = set()
+
+    def time_for(self, resource: Resource) -> float:
+        """Returns how many seconds a release may take, or 0 if the resource is left to expire."""
+        if resource._servers() in self._unresponsive:
+            return 0.0
+        return min(max(self._end - time.monotonic(), 0.0), CLEANUP_TIMEOUT)
+
+    def record_silence(self, resource: Resource) -> None:
+        self._unresponsive.add(resource._servers())
 
 
 _resources: set[Resource] = set()
@@ -97,18 +126,20 @@ def _on_signal_exit() -> None:
     _release_all({resource for resource in _resources.copy() if resource._mark is not None or not resource._is_held})
 
 
-def _release_all(resources: set[Resource]) -> None:
-    """Releases the resources within CLEANUP_TIMEOUT in total, so that exit is not delayed."""
-    end = time.monotonic() + CLEANUP_TIMEOUT
-    while resources:
-        resource = next(iter(resources))
-        try:
-            if not resource._is_in_use():
-                resource._abandon(max(end - time.monotonic(), 0.01))
-        except BaseException:  # a process pool sends SIGTERM to workers that are already exiting
-            _release_all(resources)
-            raise
-        resources.discard(resource)
+def _release_all(resources: set[Resource], deadline: ExitDeadline | None = None) -> None:
+    """Releases the resources that are not in use, as far as the deadline allows."""
+    deadline, now = deadline or ExitDeadline(), Activity()
+    try:
+        for resource in list(resources):
+            if not resource._is_in_use(now):
+                within = deadline.time_for(resource)
+                if within and not resource._abandon(within):
+                    deadline.record_silence(resource)
+                unregister(resource)
+            resources.discard(resource)
+    except BaseException:  # a process pool sends SIGTERM to workers that are already exiting
+        _release_all(resources, deadline)
+        raise
 
 
 def _forget_in_child() -> None:

@@ -16,6 +16,7 @@ from typing import Any, Callable
 from . import cleanup
 from .flow import Flow, Settings, log
 from .interruptions import is_interruption, start_thread
+from .unfinished import Activity
 
 POLL_INTERVAL = 0.2
 """How often to check whether the work has ended, in seconds."""
@@ -33,18 +34,24 @@ class _Deferred(cleanup.Resource):
     _is_held = False  # no thread's block holds it any more
     _runner = None  # it does not end with an event loop
 
-    def _is_in_use(self) -> bool:
+    def _servers(self) -> str:
+        return str(self.runner.settings.endpoints)
+
+    def _is_in_use(self, now: Activity) -> bool:
         return self.is_running()
 
-    def _abandon(self, within: float) -> None:
-        self.send(replace(self.runner.settings, retry_timeout=within, try_timeout=within, retry_timeout_is_explicit=True))
+    def _abandon(self, within: float) -> bool:
+        return self.send(replace(self.runner.settings, retry_timeout=within, try_timeout=within, retry_timeout_is_explicit=True))
 
-    def send(self, settings: Settings) -> None:
+    def send(self, settings: Settings) -> bool:
+        sent = False
         try:
             self.runner.run_blocking(self.release(settings))
+            sent = True
         except Exception as error:
             log.debug("a deferred release failed, so the lease will expire: %s", error)
         cleanup.unregister(self)
+        return sent
 
 
 _queues: dict[int, queue.SimpleQueue[_Deferred]] = {}  # by process ID, because threads do not survive a fork

@@ -18,7 +18,7 @@ from .interruptions import is_interruption, start_thread
 from .lease_base import Expiring, HeldLock, HeldTask
 from .options import HoldOptions, SessionOptions, session_acquisition, without_waiting
 from .protocol import Json, Names
-from .releasing import clean_up, release, send_release
+from .releasing import clean_up, try_release
 from .renewing import Renewal, check_session_locks
 from .runner import Renewer, Runner, notify_in_thread
 from .tasks import report_progress
@@ -34,6 +34,8 @@ H = TypeVar("H", bound="_Held")
 
 class _Held(Expiring):
     """A lease, session or task claim that a background thread renews."""
+
+    _runner: Runner
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         super().__init__(runner, what, validity)
@@ -80,9 +82,7 @@ class _Held(Expiring):
         if self._defer_release(error) or not self._release_started.acquire(blocking=False):
             return self._confirmed
         try:
-            hurry = error is not None and not isinstance(error, Exception)  # Ctrl-C, sys.exit or a signal
-            request, own = self._release_request(), self._session is None
-            self._confirmed = self._runner.run(release(self._runner.settings, request, self._validity, self._what, own, hurry))
+            self._confirmed = self._runner.run(self._release_flow(error))
             return self._confirmed
         except DoubleDutchError:
             raise
@@ -104,17 +104,18 @@ class _Held(Expiring):
         if self._renewer is not None:
             self._renewer.stop()
 
-    def _abandon(self, within: float) -> None:
+    def _abandon(self, within: float) -> bool:
         """Makes a best-effort release, for a caller that was interrupted or is exiting."""
         if not self._validity.in_owner_process:
-            return
+            return True
         self._release_started.acquire(blocking=False)
         if self._renewer is not None:
             self._renewer.stop()
         try:
-            self._runner.run(send_release(self._runner.settings, self._release_request(), within, within))
+            return self._runner.run(try_release(self._runner.settings, self._release_request(), within))
         except Exception as error:
             log.debug("could not release %s: %s", self._what, error)
+            return False
 
     def __enter__(self: H) -> H:
         if self.lost:
@@ -138,6 +139,7 @@ class PendingAcquire(Resource):
     """An acquire in progress."""
 
     _is_held = False
+    _runner: Runner
 
     def __init__(self, runner: Runner, acquisition: Acquisition, mark: signals.Mark | None) -> None:
         self._runner = runner
@@ -173,9 +175,10 @@ class PendingAcquire(Resource):
         cleanup.unregister(self)
         signals.end(self._mark)
 
-    def _abandon(self, within: float) -> None:
-        if self._acquisition.pending and not self._acquisition.own_key:
-            self._runner.run(abandon_acquire(self._runner.settings, self._acquisition, within))
+    def _abandon(self, within: float) -> bool:
+        if not self._acquisition.pending or self._acquisition.own_key:
+            return True
+        return self._runner.run(abandon_acquire(self._runner.settings, self._acquisition, within))
 
 
 class Lease(HeldLock, _Held):

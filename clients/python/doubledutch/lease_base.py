@@ -6,13 +6,13 @@ from typing import Any
 
 from . import deferred, protocol, signals
 from .acquiring import AcquireResult, Acquisition
-from .cleanup import Resource
+from .cleanup import EXIT_TIMEOUT, Resource
 from .errors import LeaseLost, Problem, Refused
 from .flow import Flow, Settings, call_established, log
 from .protocol import Json
-from .releasing import send_release
+from .releasing import release, send_release
 from .renewing import Renewal, SessionLock
-from .unfinished import Baseline, Work
+from .unfinished import Activity, Baseline, Work
 from .usage import Usage
 from .validity import Validity
 from .wire import Request
@@ -77,8 +77,24 @@ class Expiring(Resource):
         """Marks the lease as ended and stops renewing it, without sending a request."""
         raise NotImplementedError
 
-    def _is_in_use(self) -> bool:
-        return bool(self._unfinished_in_locks()) or self._baseline.unfinished() is not None
+    def _release_flow(self, error: BaseException | None) -> Flow[bool]:
+        """Releases the lease of a block that ended with `error`, if any. See `release`."""
+        settings, request, own = self._runner.settings, self._release_request(), self._session is None
+        if error is None or isinstance(error, Exception):
+            return (yield from release(settings, request, self._validity, self._what, own))
+        # Ctrl-C, sys.exit, a signal or a cancellation must not wait for unresponsive servers again
+        # in each block that it unwinds, so the exception records when they failed.
+        failed_at, servers = vars(error).setdefault("_doubledutch_failed_at", {}), self._servers()
+        if servers in failed_at and settings.clock() < failed_at[servers] + EXIT_TIMEOUT:
+            log.warning("%s stays held until its TTL expires, because the previous release failed", self._what)
+            return False
+        confirmed = yield from release(settings, request, self._validity, self._what, own, hurry=True)
+        if not confirmed:
+            failed_at[servers] = settings.clock()
+        return confirmed
+
+    def _is_in_use(self, now: Activity) -> bool:
+        return bool(self._unfinished_in_locks()) or self._baseline.unfinished(now) is not None
 
     def _unfinished_in_locks(self) -> list[Work]:
         """Returns the work under this session's locks whose release is deferred."""
@@ -93,7 +109,7 @@ class Expiring(Resource):
         if self._ended or not self._validity.in_owner_process:
             return False
         if signals.is_terminating():  # the unwinding may also run a `finally` that calls release
-            own = self._baseline.unfinished(error)
+            own = self._baseline.unfinished(Activity(), error)
         else:
             own = None if error is None else self._baseline.unfinished_after(error)
         found = self._unfinished_in_locks() + ([] if own is None else [own])
@@ -108,13 +124,13 @@ class Expiring(Resource):
         siblings.add(work)
         request = self._release_request()
 
-        def release(settings: Settings) -> Flow[Any]:
+        def later(settings: Settings) -> Flow[Any]:
             siblings.discard(work)
             return report(settings) if report else send_release(settings, request, settings.retry_timeout, settings.try_timeout)
 
         self._confirmed = False
         try:
-            deferred.release_after(self._runner, work.is_running, release)
+            deferred.release_after(self._runner, work.is_running, later)
         finally:
             self._mark_ended()
         return True

@@ -31,24 +31,36 @@ def send_release(settings: Settings, request: Request, retry_timeout: float, tim
     return (yield from call(settings, plain, retry_timeout, timeout))
 
 
-def clean_up(settings: Settings, *requests: Request, within: float = CLEANUP_TIMEOUT) -> Flow[None]:
+def try_release(settings: Settings, request: Request, within: float) -> Flow[bool]:
+    """Sends a release, for about `within` seconds. Returns False if no server responded."""
+    try:
+        yield from send_release(settings, request, within, within / len(settings.endpoints))
+    except Unavailable as error:
+        log.debug("a release failed, so the lease or queue position will expire: %s", error)
+        return False
+    return True
+
+
+def clean_up(settings: Settings, *requests: Request, within: float = CLEANUP_TIMEOUT) -> Flow[bool]:
     """Makes a best-effort attempt, for about `within` seconds, to release something that may exist.
 
-    The requests are alternatives: they are sent in order until one succeeds.
+    The requests are alternatives: they are sent in order until one succeeds. Returns False if no
+    server responded.
     """
-    end = settings.clock() + within
+    end, responded = settings.clock() + within, False
     for pause in (0.0, *CLEANUP_PAUSES):
         yield from sleep_until(settings, min(settings.clock() + pause, end))
         for request in requests:
             try:
                 result = yield from send_release(settings, request, max(end - settings.clock(), MIN_ATTEMPT_TIMEOUT), within)
             except Unavailable:
-                return  # the lease or waiter expires by itself
-            problem = result.problem
+                return responded  # the lease or waiter expires by itself
+            problem, responded = result.problem, True
             if problem is None:
-                return
+                return True
         if problem is None or problem.code not in ("not_held", "no_session"):
-            return
+            break
+    return True
 
 
 def release_key(settings: Settings, key: str) -> Flow[bool]:

@@ -38,7 +38,7 @@ class Mark:
     task: asyncio.Task[Any] | None
     """The asyncio task that holds or waits for it, if any."""
     pid: int = field(default_factory=os.getpid)
-    """Lets a forked child ignore the marks that it inherits."""
+    """Lets a forked child ignore the marks that it inherits, until it has cleared them."""
 
 
 _open: set[Mark] = set()
@@ -62,7 +62,7 @@ def end(mark: Mark | None) -> None:
     if mark not in _open:
         return
     _open.discard(mark)
-    if _held():
+    if _open:
         return
     _restore()
     if _received:
@@ -84,13 +84,9 @@ def raised() -> SystemExit | None:
     return _raised[0] if _raised else None
 
 
-def _held() -> list[Mark]:
-    return [mark for mark in list(_open) if mark.pid == os.getpid()]
-
-
 def _install() -> None:
     """Installs the handler, while something is held, for signals that have their default action."""
-    if threading.current_thread() is threading.main_thread() and _held() and not _received:
+    if threading.current_thread() is threading.main_thread() and _open and not _received:
         for number in _SIGNALS:
             if _get_handler(number) == _default:
                 _set_handler(number, _on_signal)
@@ -105,7 +101,7 @@ def _restore() -> None:
 
 def _on_signal(number: int, _: Any) -> None:
     _restore()  # a second signal terminates the process immediately
-    held = _held()
+    held = [mark for mark in list(_open) if mark.pid == os.getpid()]
     if not held:  # another thread released the last lease, or this is a forked child
         os.kill(os.getpid(), number)
         return
@@ -153,4 +149,4 @@ def _terminate() -> None:
 if hasattr(os, "register_at_fork"):
     # Python discards signals that a child receives before it has reinitialized. With the default
     # action, the child terminates as the sender expects.
-    os.register_at_fork(before=_restore, after_in_parent=_install)
+    os.register_at_fork(before=_restore, after_in_parent=_install, after_in_child=_open.clear)

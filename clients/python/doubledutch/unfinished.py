@@ -42,6 +42,27 @@ class Work:
     is_running: Callable[[], bool]
 
 
+class Activity:
+    """What is running now. Each part is read on first use, so many holders can share one scan."""
+
+    @functools.cached_property
+    def children(self) -> dict[int, float]:
+        """The start time of each child process."""
+        return _children()
+
+    @functools.cached_property
+    def threads(self) -> list[threading.Thread]:
+        """The non-daemon threads, except an executor's workers, which outlive their jobs."""
+        threads = [thread for thread in _other_threads() if not thread.daemon]
+        stacks = sys._current_frames() if threads else {}
+        return [thread for thread in threads if not _executor_frames(stacks.get(thread.ident or 0))]
+
+    @functools.cached_property
+    def jobs(self) -> dict[FrameType, float]:
+        """The latest time at which each executor job can have started."""
+        return _executor_jobs()
+
+
 class Baseline:
     """What was already running when a lock was acquired."""
 
@@ -53,17 +74,18 @@ class Baseline:
     def unfinished_after(self, error: BaseException) -> Work | None:
         """Like `unfinished`, for a block that raised `error`. An ordinary exception leaves none."""
         if not isinstance(error, Exception) or is_interruption(error):
-            return self.unfinished(error)
+            return self.unfinished(Activity(), error)
         # Applications retry after a timeout, so only work that is seen running delays the release.
-        return self.unfinished() if _is_abandoned_wait(error) else None
+        return self.unfinished(Activity()) if _is_abandoned_wait(error) else None
 
-    def unfinished(self, interruption: BaseException | None = None) -> Work | None:
+    def unfinished(self, now: Activity, interruption: BaseException | None = None) -> Work | None:
         """Returns the work that may have started since the acquire and is still running, if any."""
         if _was_waiting(interruption) or _was_waiting(signals.raised()):
             # Its end cannot be observed: subprocess.run kills a shell, but not the shell's children.
             return Work("the thread or process that the holder was waiting for", lambda: True)
-        children = _children(0 if signals.is_terminating() else self._time)
-        threads, jobs = self._new_threads(), set(_executor_jobs(self._time))
+        children = [pid for pid, time in now.children.items() if time >= self._time or signals.is_terminating()]
+        threads = [thread for thread in now.threads if self._threads is not None and thread not in self._threads]
+        jobs = {job for job, time in now.jobs.items() if time >= self._time}
         if not (children or threads or jobs):
             return None
         what = f"child process {children[0]}" if children else f"thread {threads[0].name}" if threads else "an executor job"
@@ -72,17 +94,9 @@ class Baseline:
             lambda: (
                 any(_start_time(pid) is not None for pid in children)
                 or any(thread.is_alive() for thread in threads)
-                or not jobs.isdisjoint(_executor_jobs(0))
+                or (bool(jobs) and not jobs.isdisjoint(_executor_jobs()))
             ),
         )
-
-    def _new_threads(self) -> list[threading.Thread]:
-        if self._threads is None:
-            return []
-        stacks = sys._current_frames()
-        new = (thread for thread in set(_other_threads()) - set(self._threads) if not thread.daemon)
-        # An executor's worker outlives its jobs.
-        return [thread for thread in new if not _executor_frames(stacks.get(thread.ident or 0))]
 
 
 def _module(frame: FrameType) -> str:
@@ -123,16 +137,17 @@ _first_seen: dict[FrameType, float] = {}
 """When each running executor job was first seen, which is the latest that it can have started."""
 
 
-def _executor_jobs(since: float) -> list[FrameType]:
-    """Returns a stack frame for each executor job that may have started at or after a time.
+def _executor_jobs() -> dict[FrameType, float]:
+    """Returns a stack frame for each executor job, and when the job was first seen.
 
     An endless job, such as a queue's consumer, thus delays only the first interrupted holder.
     """
     global _first_seen
-    stacks, now = sys._current_frames(), _since_boot()
-    frames = (frame for thread in _other_threads() for frame in _executor_frames(stacks.get(thread.ident or 0)))
+    threads, now = _other_threads(), _since_boot()
+    stacks = sys._current_frames() if threads else {}
+    frames = (frame for thread in threads for frame in _executor_frames(stacks.get(thread.ident or 0)))
     seen = _first_seen = {frame: _first_seen.get(frame, now) for frame in frames if frame.f_code.co_name == "run"}
-    return [frame for frame, time in seen.items() if time >= since]
+    return seen
 
 
 def _other_threads() -> list[threading.Thread]:
@@ -141,20 +156,20 @@ def _other_threads() -> list[threading.Thread]:
     return [thread for thread in threading.enumerate() if thread is not current and not thread.name.startswith("doubledutch-")]
 
 
-def _children(since: float) -> list[int]:
-    """Returns the running child processes that started at or after a time since boot."""
+def _children() -> dict[int, float]:
+    """Returns the running child processes, and when each started."""
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except (AttributeError, ChildProcessError):  # not Linux, or no children
-        return []
+        return {}
     try:
         pids = {int(name) for name in os.listdir("/proc") if name.isdigit()}
     except FileNotFoundError:
-        return []
+        return {}
     others = _other_processes(int(_since_boot()))
     started = {pid: _start_time(pid) for pid in pids - others - {_helper("resource_tracker", "_pid"), _fork_server()}}
     others.update(pid for pid, time in started.items() if time is None)
-    return [pid for pid, time in started.items() if time is not None and time >= since]
+    return {pid: time for pid, time in started.items() if time is not None}
 
 
 def _helper(name: str, attribute: str) -> int:

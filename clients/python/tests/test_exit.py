@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import subprocess
@@ -13,9 +14,12 @@ import urllib.request
 from typing import Any
 from unittest import mock
 
+from doubledutch import LeaseLost, aio
+from doubledutch.transport import MAX_IDLE_CONNECTIONS
+
 from .cases import ServerCase
-from .common import CLIENT_DIR, TIMEOUT, FakeCase, eventually, has
-from .fake import HANG, Action, Received, lock_server
+from .common import CLIENT_DIR, TIMEOUT, FakeCase, eventually, has, run_script
+from .fake import HANG, Action, Received, lock_server, respond
 from .server import needs_server, unique_address
 
 HEAD = """
@@ -78,6 +82,23 @@ EXITS: dict[str, tuple[str, int]] = {
 }
 KILLED = {"os._exit": "work()\nos._exit(0)", "kill -9": "work()\nos.kill(os.getpid(), 9)"}
 
+MANY_LEASES = {
+    "no block": "leases = [dd.lock(name) for name in names]",
+    "a client for each": "leases = [doubledutch.Client(url).lock(name) for name in names]",
+    "blocks": """
+with contextlib.ExitStack() as blocks:
+    for name in names:
+        blocks.enter_context(dd.lock(name))
+    sys.exit()
+""",
+    "asyncio": """
+async def main():
+    dd = aio.Client(url)
+    leases = [await dd.lock(name) for name in names]
+asyncio.run(main())
+""",
+}
+
 WEB = """
 import os
 os.environ["URL"] = {url!r}
@@ -138,6 +159,12 @@ class ExitTest(ServerCase):
                 number = getattr(signal, what) if what.startswith("SIG") else None
                 self.assertEqual(self.run_until_exit(text, number), code)
                 self.assertEqual(self.left(), (False, 0), what)
+
+    def test_lease_is_lost_once_its_event_loop_has_released_it(self) -> None:
+        async def main() -> aio.Lease:
+            return await aio.Client(self.server.url, ttl=600).lock(self.name)
+
+        self.assertRaisesRegex(LeaseLost, "event loop has ended", asyncio.run(main()).check)
 
     def test_killed_process_releases_nothing(self) -> None:
         """The manual documents this. Update it if this test starts to fail."""
@@ -205,6 +232,32 @@ class SilentServerTest(FakeCase):
                 began = time.monotonic()
                 self.assertEqual(subprocess.run([sys.executable, "-c", head + text], check=False, timeout=TIMEOUT).returncode, 4)
                 self.assertLess(time.monotonic() - began, TIMEOUT / 2)
+
+    def releases_at_exit(self, text: str, response: Action) -> list[str]:
+        """Returns the lock key of each release that a process with 50 leases sends."""
+        server = self.serve(lambda h: response if h.method == "DELETE" else lock_server(h))
+        head = "import asyncio, contextlib\nfrom doubledutch import aio\nnames = [str(i) for i in range(50)]\n"
+        head += f"url = {server.url!r}\n"
+        self.assertEqual(run_script(server.url, head + text).returncode, 0)
+        return [h.headers["lock-key"] for h in server.received if h.method == "DELETE"]
+
+    def test_unresponsive_server_is_not_asked_for_every_lease(self) -> None:
+        for what, text in MANY_LEASES.items():
+            with self.subTest(what):
+                self.assertLessEqual(len(set(self.releases_at_exit(text, HANG))), MAX_IDLE_CONNECTIONS)
+
+    def test_each_lease_is_released_once(self) -> None:
+        patient = "doubledutch.cleanup.CLEANUP_TIMEOUT = doubledutch.cleanup.EXIT_TIMEOUT = 60\n"
+        patient += "doubledutch.releasing.CLEANUP_TIMEOUT = 60\n"
+        for what, text in MANY_LEASES.items():
+            with self.subTest(what):
+                keys = self.releases_at_exit(patient + text, respond(200, {"released": True}))
+                self.assertEqual((len(keys), len(set(keys))), (50, 50))
+
+    def test_exit_looks_for_running_work_once(self) -> None:
+        text = "leases = [dd.lock(str(i)) for i in range(50)]\n"
+        text += "doubledutch.unfinished._children = lambda *_: print('scan') or {}"
+        self.assertEqual(run_script(self.serve(lock_server).url, text).stdout, b"scan\n")
 
     def test_sigterm_during_exit_still_releases(self) -> None:
         """A process pool sends SIGTERM to workers that are already exiting."""

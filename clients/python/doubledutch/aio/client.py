@@ -147,7 +147,7 @@ class Client(BaseClient["Once"]):
         Leases are renewed until their holders release them, waiting calls keep waiting, and later
         calls open new connections.
         """
-        self._runner.transport.close()
+        self._runner.close()
 
     async def __aenter__(self) -> Client:
         return self

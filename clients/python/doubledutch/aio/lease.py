@@ -18,7 +18,7 @@ from ..flow import CLEANUP_TIMEOUT, Flow
 from ..lease_base import Expiring, HeldLock, HeldTask
 from ..options import HoldOptions, SessionOptions, session_acquisition, without_waiting
 from ..protocol import Json, Names
-from ..releasing import clean_up, release
+from ..releasing import clean_up, try_release
 from ..renewing import Renewal, check_session_locks
 from ..tasks import report_progress
 from ..validity import Validity
@@ -70,6 +70,8 @@ class Guard:
 
 class _Held(Expiring):
     """A lease, session or task claim that a background task renews."""
+
+    _runner: Runner
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         super().__init__(runner, what, validity)
@@ -130,22 +132,18 @@ class _Held(Expiring):
         if not self._validity.in_owner_process:
             self.check()
         if not self._defer_release(error) and self._stop():
-            settings = self._runner.settings
-            hurry = error is not None and not isinstance(error, Exception)  # cancellation or exit
             try:
-                self._confirmed = await self._runner.finish(
-                    release(settings, self._release_request(), self._validity, self._what, self._session is None, hurry)
-                )
+                self._confirmed = await self._runner.finish(self._release_flow(error))
             finally:
                 signals.end(self._mark)
         return self._confirmed
 
-    def _cleanup_flow(self, within: float) -> Flow[Any]:
-        return clean_up(self._runner.settings, self._release_request(), within=within)
+    def _cleanup_flow(self, within: float) -> Flow[bool]:
+        self._validity.lose("its event loop has ended")
+        return (yield from try_release(self._runner.settings, self._release_request(), within))
 
-    def _abandon(self, within: float) -> None:
-        if self._validity.in_owner_process:
-            self._runner.run_blocking(self._cleanup_flow(within))
+    def _abandon(self, within: float) -> bool:
+        return not self._validity.in_owner_process or self._runner.run_blocking(self._cleanup_flow(within))
 
     async def __aenter__(self: H) -> H:
         if self.lost:
@@ -198,6 +196,7 @@ class PendingAcquire(Resource):
     """An acquire in progress."""
 
     _is_held = False
+    _runner: Runner
 
     def __init__(self, runner: Runner, acquisition: Acquisition, mark: signals.Mark | None) -> None:
         self._runner = runner
@@ -231,12 +230,13 @@ class PendingAcquire(Resource):
         cleanup.unregister(self)
         signals.end(self._mark)
 
-    def _cleanup_flow(self, within: float) -> Flow[Any]:
-        return abandon_acquire(self._runner.settings, self._acquisition, within)
+    def _cleanup_flow(self, within: float) -> Flow[bool]:
+        if not self._acquisition.pending or self._acquisition.own_key:
+            return True
+        return (yield from abandon_acquire(self._runner.settings, self._acquisition, within))
 
-    def _abandon(self, within: float) -> None:
-        if self._acquisition.pending and not self._acquisition.own_key:
-            self._runner.run_blocking(self._cleanup_flow(within))
+    def _abandon(self, within: float) -> bool:
+        return self._runner.run_blocking(self._cleanup_flow(within))
 
 
 class Lease(HeldLock, _Held):

@@ -11,6 +11,8 @@ from .. import cleanup, tracing
 from ..flow import CLEANUP_TIMEOUT, Flow, Settings, Sleep, notify
 from ..renewing import Renewal, renew_until_lost
 from ..runner import Runner as BlockingRunner
+from ..transport import MAX_IDLE_CONNECTIONS
+from ..unfinished import Activity
 from .transport import Transport
 
 T = TypeVar("T")
@@ -23,6 +25,7 @@ class Runner:
     def __init__(self, settings: Settings, transport: Transport) -> None:
         self.settings = settings
         self.transport = transport
+        self._blocking = BlockingRunner(settings, transport.blocking())
         self._background: set[asyncio.Task[Any]] = set()  # keeps tasks from being garbage collected
         self._loop: asyncio.AbstractEventLoop | None = None  # the loop that has the shutdown hook
         self._shutdown_hook: AsyncGenerator[None, None] | None = None
@@ -42,12 +45,27 @@ class Runner:
         try:
             yield
         finally:
-            left = [self.run(what._cleanup_flow(CLEANUP_TIMEOUT)) for what in cleanup.of_runner(self) if not what._is_in_use()]
-            await asyncio.gather(*left, return_exceptions=True)
+            deadline, now = cleanup.ExitDeadline(), Activity()
+            left = [resource for resource in cleanup.of_runner(self) if not resource._is_in_use(now)]
+            workers = [self._release_each(left, deadline) for _ in left[:MAX_IDLE_CONNECTIONS]]
+            await asyncio.gather(*workers, return_exceptions=True)
+
+    async def _release_each(self, left: list[Any], deadline: cleanup.ExitDeadline) -> None:
+        while left:
+            resource = left.pop()
+            within = deadline.time_for(resource)
+            if within and not await self.run(resource._cleanup_flow(within)):
+                deadline.record_silence(resource)
+            cleanup.unregister(resource)
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        self.transport.close()
+        self._blocking.transport.close()
 
     def run_blocking(self, flow: Flow[T]) -> T:
         """Runs a flow with blocking I/O, in another thread or after the event loop has stopped."""
-        return BlockingRunner(self.settings, self.transport.blocking()).run(flow)
+        return self._blocking.run(flow)
 
     async def run(self, flow: Flow[T]) -> T:
         """Runs a flow and returns its result."""
