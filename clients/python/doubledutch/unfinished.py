@@ -4,11 +4,15 @@ A signal, Ctrl-C, a cancellation or a timeout unwinds the holder, but not the th
 processes to which it has handed work. The lock must not be released while those run. The client
 cannot know which of them use the lock, so it counts:
 
-- whatever the holder was waiting for, if its traceback shows a wait for a thread or process;
+- whatever the holder was waiting for, if its traceback shows a wait for a thread or process,
+  unless it is certain that there is none;
 - child processes that started after the acquire, on Linux. If a signal is terminating this process,
   older ones count too, such as the workers of a pool;
 - non-daemon threads that started after an acquire in the main thread;
 - the functions that a ThreadPoolExecutor is running, which includes asyncio.to_thread.
+
+No such list can be complete, so do not extend it. An application whose work is not on it passes
+release_on_interrupt=False.
 """
 
 from __future__ import annotations
@@ -22,14 +26,19 @@ import threading
 import traceback
 from dataclasses import dataclass
 from types import FrameType
-from typing import Callable
+from typing import Any, Callable
 
 from . import signals
 from .clock import best_clock
 from .interruptions import is_interruption
 
+if sys.platform == "linux":
+    import resource
+
 _EXECUTOR_MODULE = "concurrent.futures.thread"
-_WAITING_MODULES = ("subprocess", "asyncio.subprocess", "multiprocessing", "billiard", "concurrent.futures")
+_SUBPROCESS_MODULES = ("subprocess", "asyncio.subprocess", "billiard")
+"""A wait in one of these proves that another process has existed."""
+_WAITING_MODULES = (*_SUBPROCESS_MODULES, "multiprocessing", "concurrent.futures")
 
 _since_boot = best_clock()
 
@@ -68,6 +77,7 @@ class Baseline:
 
     def __init__(self) -> None:
         self._time = _since_boot()
+        self._reaped = _reaped_children()
         # Outside the main thread, new threads are mostly the holder's siblings in a server.
         self._threads = threading.enumerate() if threading.current_thread() is threading.main_thread() else None
 
@@ -80,7 +90,8 @@ class Baseline:
 
     def unfinished(self, now: Activity, interruption: BaseException | None = None) -> Work | None:
         """Returns the work that may have started since the acquire and is still running, if any."""
-        if _was_waiting(interruption) or _was_waiting(signals.raised()):
+        waits = _waits(interruption) + _waits(signals.raised())
+        if any(_is_in(frame, _SUBPROCESS_MODULES) for frame in waits) or (waits and not self._has_been_alone(now)):
             # Its end cannot be observed: subprocess.run kills a shell, but not the shell's children.
             return Work("the thread or process that the holder was waiting for", lambda: True)
         children = [pid for pid, time in now.children.items() if time >= self._time or signals.is_terminating()]
@@ -97,6 +108,16 @@ class Baseline:
                 or (bool(jobs) and not jobs.isdisjoint(_executor_jobs()))
             ),
         )
+
+    def _has_been_alone(self, now: Activity) -> bool:
+        """Returns whether it is certain that no other thread or process works for the holder."""
+        if sys.platform != "linux" or _other_threads() or now.children or _fork_server():
+            return False
+        multiprocessing: Any = sys.modules.get("multiprocessing")
+        if multiprocessing is not None and multiprocessing.parent_process() is not None:
+            return False  # its siblings may
+        # A child that has ended may have left children of its own.
+        return not _has_zombie() and _reaped_children() == self._reaped
 
 
 def _module(frame: FrameType) -> str:
@@ -117,16 +138,14 @@ def _is_abandoned_wait(error: Exception) -> bool:
     return is_timeout and any(_is_in(frame, ("asyncio", *_WAITING_MODULES)) for frame in _frames(error)[-1:])
 
 
-def _was_waiting(interruption: BaseException | None) -> bool:
-    """Returns whether the exception interrupted a wait for another thread or process."""
+def _waits(interruption: BaseException | None) -> list[FrameType]:
+    """Returns the frames in which the exception interrupted a wait for another thread or process."""
     if interruption is None:
-        return False
+        return []
     frames = _frames(interruption)
     if frames and frames[0].f_code.co_name == "_bootstrap":  # multiprocessing has called the holder, not the reverse
         frames = list(itertools.dropwhile(lambda frame: _is_in(frame, _WAITING_MODULES), frames))
-    return any(
-        (_module(frame), frame.f_code.co_name) == ("threading", "join") or _is_in(frame, _WAITING_MODULES) for frame in frames
-    )
+    return [f for f in frames if (_module(f), f.f_code.co_name) == ("threading", "join") or _is_in(f, _WAITING_MODULES)]
 
 
 def _executor_frames(top: FrameType | None) -> list[FrameType]:
@@ -170,6 +189,18 @@ def _children() -> dict[int, float]:
     started = {pid: _start_time(pid) for pid in pids - others - {_helper("resource_tracker", "_pid"), _fork_server()}}
     others.update(pid for pid, time in started.items() if time is None)
     return {pid: time for pid, time in started.items() if time is not None}
+
+
+def _has_zombie() -> bool:
+    try:
+        return os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+    except ChildProcessError:
+        return False
+
+
+def _reaped_children() -> object:
+    """Returns a value that changes whenever this process reaps a child."""
+    return resource.getrusage(resource.RUSAGE_CHILDREN) if sys.platform == "linux" else None
 
 
 def _helper(name: str, attribute: str) -> int:

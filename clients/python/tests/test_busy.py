@@ -158,6 +158,35 @@ except KeyboardInterrupt:
 """
         self.assertEqual(run_script(self.server.url, text).stdout, b"True\n")
 
+    @unittest.skipUnless(sys.platform == "linux", "child processes are found through /proc")
+    def test_interrupted_wait_keeps_the_lock_only_if_something_may_be_working(self) -> None:
+        for name, (before, inside, held) in {
+            "alone": ("pass", "pass", False),
+            "resource tracker": ("mp.get_context('spawn').Queue()", "pass", False),
+            "older child": ("mp.Process(target=time.sleep, args=(600,), daemon=True).start()", "pass", True),
+            "daemon thread": ("threading.Thread(target=time.sleep, args=(600,), daemon=True).start()", "pass", True),
+            "child that has ended": ("pass", "os.system('true')", True),
+        }.items():
+            text = f"""import multiprocessing as mp, multiprocessing.connection, signal, threading, time
+def interrupt(_, frame):
+    if frame.f_globals["__name__"] == "multiprocessing.connection":
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        raise KeyboardInterrupt
+signal.signal(signal.SIGALRM, interrupt)
+queue = mp.Queue()
+{before}
+try:
+    with dd.lock({name!r}):
+        {inside}
+        signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
+        queue.get()
+except KeyboardInterrupt:
+    print("interrupted")
+"""
+            with self.subTest(name):
+                self.assertEqual(run_script(self.server.url, text).stdout, b"interrupted\n")
+                self.assertEqual(self.dd.show(name).held, held)
+
     def test_endless_executor_job_delays_only_the_first_interrupted_holder(self) -> None:
         finished = threading.Event()
         with ThreadPoolExecutor(1) as executor:
