@@ -70,6 +70,7 @@ class Acquisition:
     session: Validity | None = None
     retry_timeout: float | None = None
     is_campaign: bool = False
+    release_on_interrupt: bool | None = None  # None uses the client's setting
     key: str = field(default_factory=protocol.new_key, repr=False)
     pending: bool = False
     established: bool = False  # the server has queued or granted the request

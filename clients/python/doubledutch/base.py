@@ -29,6 +29,7 @@ class BaseClient(Generic[OnceT]):
         ssl_context: ssl.SSLContext | None = None,
         use_proxies: bool | None = None,
         patience: float | None = None,
+        release_on_interrupt: bool = True,
     ) -> None:
         """Creates a client without connecting. All times are in seconds.
 
@@ -48,6 +49,8 @@ class BaseClient(Generic[OnceT]):
           $DOUBLEDUTCH_CA_CERT, or the system's.
         - `use_proxies`: whether to use the proxy in $HTTP_PROXY or $HTTPS_PROXY, subject to
           $NO_PROXY. Default: only for a server that cannot be reached directly.
+        - `release_on_interrupt`: False lets the lease of an interrupted block or task expire instead
+          of releasing it. Use it if work can outlive its block, for example in a process pool.
         """
         if patience is not None:
             if retry_timeout is not None:
@@ -56,6 +59,7 @@ class BaseClient(Generic[OnceT]):
         self._settings, tls = make_settings(
             servers, api_key, owner, ttl, retry_timeout, try_timeout, margin, use_proxies, ssl_context
         )
+        self._settings.release_on_interrupt = release_on_interrupt
         self._runner = self._make_runner(tls)
 
     def _make_runner(self, tls: TLSSource) -> Any:

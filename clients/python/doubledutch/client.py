@@ -73,7 +73,7 @@ class Client(BaseClient["Once"]):
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
         head_start: float | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
-        on_asked: Callable[[dict[str, Any]], object] | None = None,
+        on_asked: Callable[[dict[str, Any]], object] | None = None, release_on_interrupt: bool | None = None,
     ) -> Lease:  # fmt: skip
         """Waits until this client is elected leader, retrying through any outage.
 
@@ -84,18 +84,21 @@ class Client(BaseClient["Once"]):
         options = LockOptions(
             ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait, on_asked=on_asked
         )
+        options["release_on_interrupt"] = release_on_interrupt
         acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout, acquisition.is_campaign = float("inf"), True
         return self._acquire(acquisition)
 
     def session(
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
-        on_lost: Callable[[Session], object] | None = None,
+        on_lost: Callable[[Session], object] | None = None, release_on_interrupt: bool | None = None,
     ) -> Session:  # fmt: skip
         """Opens a session, which renews many locks with one lease. Use it in a `with` statement."""
         check_seconds(ttl=ttl)
         ttl = self._settings.ttl if ttl is None else ttl
-        return Session(self._runner, self._acquire, ttl, owner or self._settings.owner_now(), metadata, on_lost)
+        return Session(
+            self._runner, self._acquire, ttl, owner or self._settings.owner_now(), metadata, on_lost, release_on_interrupt
+        )
 
     def _make_once(self, task_options: TaskOptions) -> Once:
         return Once(self._run_task, task_options)

@@ -70,6 +70,7 @@ class Settings:
     retry_timeout: float = 15.0
     try_timeout: float = 3.0
     margin: float | None = None
+    release_on_interrupt: bool = True
     clock: Clock = field(default_factory=best_clock)
     random: Callable[[], float] = field(default_factory=lambda: random.SystemRandom().random)
     preferred: int = 0  # index of the endpoint to try first; any thread may set it

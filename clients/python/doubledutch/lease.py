@@ -199,7 +199,7 @@ class Lease(HeldLock, _Held):
 
     def _join(self, session: Session) -> None:
         """Attaches the lease to a session, which renews it."""
-        self._session = session
+        self._session, self._release_on_interrupt = session, session._release_on_interrupt
         session._leases.add(self)
 
     def _mark_ended(self) -> None:
@@ -232,7 +232,7 @@ class Session(_Held):
 
     def __init__(
         self, runner: Runner, acquirer: Acquirer, ttl: float, owner: str, metadata: str | None,
-        on_lost: Callable[[Session], object] | None,
+        on_lost: Callable[[Session], object] | None, release_on_interrupt: bool | None,
     ) -> None:  # fmt: skip
         self.id = protocol.new_key()
         mark = signals.begin()
@@ -240,6 +240,7 @@ class Session(_Held):
             validity = runner.run(open_session(runner.settings, self.id, ttl, owner, metadata))
             super().__init__(runner, "the session", validity)
             self._mark = mark
+            self._set_release_on_interrupt(release_on_interrupt)
             self._acquirer, self._ttl = acquirer, ttl
             self._leases: set[Lease] = set()  # the locks that are currently held
             self._start(protocol.renew_session(self.id), on_lost, None)

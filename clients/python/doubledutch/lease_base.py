@@ -12,7 +12,7 @@ from .flow import Flow, Settings, call_established, log
 from .protocol import Json
 from .releasing import release, send_release
 from .renewing import Renewal, SessionLock
-from .unfinished import Activity, Baseline, Work
+from .unfinished import Activity, Baseline, Work, interrupts_block
 from .usage import Usage
 from .validity import Validity
 from .wire import Request
@@ -29,6 +29,7 @@ class Expiring(Resource):
         self._what = what
         self._validity = validity
         self._baseline = Baseline()
+        self._release_on_interrupt: bool = runner.settings.release_on_interrupt
         self._deferred_in_locks: set[Work] = set()  # ending a session would release those locks
         self._renewal: Renewal | None = None
         self._session: Expiring | None = None  # the session that holds this lock
@@ -52,6 +53,11 @@ class Expiring(Resource):
             raise self._loss()
         if self._is_released():
             raise LeaseLost(f"{self._what} was released{self._hint}")
+
+    def _set_release_on_interrupt(self, value: bool | None) -> None:
+        """Overrides the client's setting, unless `value` is None."""
+        if value is not None:
+            self._release_on_interrupt = value
 
     def _loss(self) -> LeaseLost:
         return LeaseLost(f"{self._what} is lost: {self._why_lost()}", self._broken or self._validity.problem)
@@ -94,24 +100,33 @@ class Expiring(Resource):
         return confirmed
 
     def _is_in_use(self, now: Activity) -> bool:
-        return bool(self._unfinished_in_locks()) or self._baseline.unfinished(now) is not None
+        return not self._release_on_interrupt or bool(self._unfinished_in_locks()) or self._baseline.unfinished(now) is not None
 
     def _unfinished_in_locks(self) -> list[Work]:
         """Returns the work under this session's locks whose release is deferred."""
         return [work for work in self._deferred_in_locks.copy() if work.is_running()]
 
+    def _unfinished(self, error: BaseException | None) -> Work | None:
+        """Returns the work that the client can see after a block has ended with `error`, if any."""
+        if signals.is_terminating():  # the unwinding may also run a `finally` that calls release
+            return self._baseline.unfinished(Activity(), error)
+        return None if error is None else self._baseline.unfinished_after(error)
+
     def _defer_release(self, error: BaseException | None, report: deferred.Release | None = None) -> bool:
-        """Ends the lease without releasing it, if an interrupted holder has left work running.
+        """Ends the lease without releasing it, if an interrupted holder may have left work running.
 
         The lease then expires, unless the work ends first. In that case, a background thread sends
         the release, or the `report` of a task's failure. Returns whether the release was deferred.
         """
         if self._ended or not self._validity.in_owner_process:
             return False
-        if signals.is_terminating():  # the unwinding may also run a `finally` that calls release
-            own = self._baseline.unfinished(Activity(), error)
-        else:
-            own = None if error is None else self._baseline.unfinished_after(error)
+        must_expire = not self._release_on_interrupt and error is not None and interrupts_block(error)
+        if must_expire and self._session is None:
+            log.info("%s was interrupted, and is left to expire", self._what)
+            self._confirmed = False
+            self._mark_ended()
+            return True
+        own = Work("the work of an interrupted block", lambda: True) if must_expire else self._unfinished(error)
         found = self._unfinished_in_locks() + ([] if own is None else [own])
         if not found:
             return False
@@ -155,6 +170,7 @@ class HeldLock(Expiring):
         self._locks = protocol.locks_of(acquisition.target, acquired.fields)
         self.names, self.token, self.key = tuple(self._locks), acquired.fields["token"], acquisition.key
         super().__init__(runner, f"the lock {', '.join(map(repr, self.names))}", validity)
+        self._set_release_on_interrupt(acquisition.release_on_interrupt)
         self._target = acquisition.target
         self._usage = Usage(self._locks, "names" in acquired.fields)
 

@@ -71,6 +71,10 @@ class TryOptions(HoldOptions, total=False):
     """Called with the lease if it is lost."""
     on_asked: Callable[[Json], object] | None
     """Called when another client asks the holder to release the lock."""
+    release_on_interrupt: bool | None
+    """False lets the lease expire instead of releasing it if its block is interrupted, by a
+    cancellation, a timeout or a signal, or if the process exits. Default: the client's setting.
+    """
 
 
 class LockOptions(TryOptions, WaitOptions, total=False):
@@ -90,6 +94,7 @@ def lock_acquisition(settings: Settings, names: Names, count: int | None, option
     ttl = settings.ttl if ttl is None else ttl
     acquisition = _acquisition(names, count, ttl, {"ttl": ttl, "owner": settings.owner_now()}, options)
     acquisition.on_lost, acquisition.on_asked = options.get("on_lost"), options.get("on_asked")
+    acquisition.release_on_interrupt = options.get("release_on_interrupt")
     return acquisition.with_key(options.get("key"))
 
 
@@ -97,7 +102,7 @@ def session_acquisition(
     session_id: str, ttl: float, validity: Validity, names: Names, count: int | None, options: SessionOptions
 ) -> Acquisition:
     """Prepares an acquire in a session, whose TTL and validity apply to the lock."""
-    for name in ("ttl", "on_lost"):
+    for name in ("ttl", "on_lost", "release_on_interrupt"):
         if name in options:
             raise ValueError(f"a lock in a session has no {name} of its own: pass it to dd.session({name}=…) instead")
     _check(options, SessionOptions)

@@ -83,7 +83,7 @@ class Baseline:
 
     def unfinished_after(self, error: BaseException) -> Work | None:
         """Like `unfinished`, for a block that raised `error`. An ordinary exception leaves none."""
-        if not isinstance(error, Exception) or is_interruption(error):
+        if _is_asynchronous(error):
             return self.unfinished(Activity(), error)
         # Applications retry after a timeout, so only work that is seen running delays the release.
         return self.unfinished(Activity()) if _is_abandoned_wait(error) else None
@@ -132,10 +132,22 @@ def _frames(error: BaseException) -> list[FrameType]:
     return [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
 
 
-def _is_abandoned_wait(error: Exception) -> bool:
+def interrupts_block(error: BaseException) -> bool:
+    """Returns whether an exception is a cancellation, a signal, an exit or any kind of timeout."""
+    return _is_asynchronous(error) or _is_timeout(error)
+
+
+def _is_asynchronous(error: BaseException) -> bool:
+    return not isinstance(error, Exception) or is_interruption(error)
+
+
+def _is_timeout(error: BaseException) -> bool:
+    return any(kind.__name__ in ("TimeoutError", "TimeoutExpired") for kind in type(error).__mro__)  # each module has its own
+
+
+def _is_abandoned_wait(error: BaseException) -> bool:
     """Returns whether the exception is the timeout of a wait for a task, thread or process."""
-    is_timeout = type(error).__name__ in ("TimeoutError", "TimeoutExpired")  # each module has its own
-    return is_timeout and any(_is_in(frame, ("asyncio", *_WAITING_MODULES)) for frame in _frames(error)[-1:])
+    return _is_timeout(error) and any(_is_in(frame, ("asyncio", *_WAITING_MODULES)) for frame in _frames(error)[-1:])
 
 
 def _waits(interruption: BaseException | None) -> list[FrameType]:

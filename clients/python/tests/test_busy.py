@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import json
 import subprocess
 import sys
@@ -12,9 +13,9 @@ import time
 import unittest
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from typing import Any, Callable
 
-from doubledutch import LeaseLost, aio
+from doubledutch import Client, LeaseLost, aio
 
 from .cases import ServerCase
 from .common import TIMEOUT, eventually, fast_renewals, run_script
@@ -68,6 +69,57 @@ class BusyTest(ServerCase):
             self.assertTrue(asked.wait(TIMEOUT))
             end = lease._validity.end
             eventually("the lease is renewed", lambda: lease._validity.end > end)
+
+
+@needs_server
+class NoReleaseOnInterruptTest(ServerCase):
+    def test_only_an_interruption_leaves_the_lease_to_expire(self) -> None:
+        errors = {KeyboardInterrupt: True, SystemExit: True, TimeoutError: True, ValueError: False}
+        careful = Client(self.server.url, ttl=600, release_on_interrupt=False)
+
+        def in_session(name: str, error: BaseException) -> None:
+            with self.dd.session(release_on_interrupt=False) as session, contextlib.suppress(type(error)), session.lock(name):
+                raise error
+
+        def raising(block: Callable[[str], Any]) -> Callable[[str, BaseException], None]:
+            def run(name: str, error: BaseException) -> None:
+                with self.assertRaises(type(error)), block(name):
+                    raise error
+
+            return run
+
+        for form, run in {
+            "client": raising(careful.lock),
+            "lock": raising(lambda name: self.dd.lock(name, release_on_interrupt=False)),
+            "campaign": raising(lambda name: self.dd.campaign(name, ttl=600, release_on_interrupt=False)),
+            "session": in_session,
+        }.items():
+            for kind, held in errors.items():
+                with self.subTest(form=form, error=kind):
+                    run(f"{form} {kind.__name__}", kind("as planned"))
+                    self.assertEqual(self.dd.show(f"{form} {kind.__name__}").held, held)
+
+    def test_cancelled_block_is_no_longer_renewed(self) -> None:
+        async def main() -> None:
+            with self.assertRaises(asyncio.CancelledError):
+                async with aio.Client(self.server.url).lock(self.name, ttl=2, release_on_interrupt=False):
+                    raise asyncio.CancelledError
+            await asyncio.to_thread(eventually, "the lease ends", lambda: not self.dd.show(self.name).held)
+
+        with self.dd.events(lock=self.name) as events:
+            asyncio.run(main())
+            self.assertEqual([next(events).kind, next(events).kind], ["granted", "expired"])
+
+    def test_interrupted_task_keeps_its_claim(self) -> None:
+        with self.assertRaises(SystemExit):
+            Client(self.server.url, ttl=600, release_on_interrupt=False).once(self.name).run(sys.exit)
+        self.assertEqual((self.dd.show_task(self.name) or {})["status"], "running")
+
+    def test_exit_releases_nothing_but_an_explicit_release_does(self) -> None:
+        text = "kept, freed = (dd.lock(name, release_on_interrupt=False) for name in ('kept', 'freed'))\n"
+        text += "with freed:\n    freed.release()\n    sys.exit()"
+        self.assertEqual(run_script(self.server.url, text).returncode, 0)
+        self.assertEqual([self.dd.show(name).held for name in ("kept", "freed")], [True, False])
 
 
 @needs_server

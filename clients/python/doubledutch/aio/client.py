@@ -75,7 +75,7 @@ class Client(BaseClient["Once"]):
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
         head_start: float | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
-        on_asked: Callable[[dict[str, Any]], object] | None = None,
+        on_asked: Callable[[dict[str, Any]], object] | None = None, release_on_interrupt: bool | None = None,
     ) -> Opening[Lease]:  # fmt: skip
         """Waits until this client is elected leader, retrying through any outage.
 
@@ -86,19 +86,24 @@ class Client(BaseClient["Once"]):
         options = LockOptions(
             ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait, on_asked=on_asked
         )
+        options["release_on_interrupt"] = release_on_interrupt
         acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout, acquisition.is_campaign = float("inf"), True
         return self._open(acquisition)
 
     def session(
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
-        on_lost: Callable[[Session], object] | None = None,
+        on_lost: Callable[[Session], object] | None = None, release_on_interrupt: bool | None = None,
     ) -> Opening[Session]:  # fmt: skip
         """Opens a session, which renews many locks with one lease. Use it with `async with`."""
         check_seconds(ttl=ttl)
         session_ttl = self._settings.ttl if ttl is None else ttl
         session_owner = owner or self._settings.owner_now()
-        return Opening(lambda: start_session(self._runner, self._acquire, session_ttl, session_owner, metadata, on_lost))
+        return Opening(
+            lambda: start_session(
+                self._runner, self._acquire, session_ttl, session_owner, metadata, on_lost, release_on_interrupt
+            )
+        )
 
     def _make_once(self, task_options: TaskOptions) -> Once:
         return Once(self._run_task, task_options)

@@ -301,7 +301,7 @@ class Session(_Held):
         acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, options)
         lease = await self._acquirer(acquisition)
         self._dependents.add(lease)
-        lease._session = self
+        lease._session, lease._release_on_interrupt = self, self._release_on_interrupt
         self._leases.add(lease)
         return lease
 
@@ -315,7 +315,7 @@ class Session(_Held):
 
 async def start_session(
     runner: Runner, acquirer: Acquirer, ttl: float, owner: str, metadata: str | None,
-    on_lost: Callable[[Session], object] | None,
+    on_lost: Callable[[Session], object] | None, release_on_interrupt: bool | None,
 ) -> Session:  # fmt: skip
     """Opens a session. On failure, ends the session in case the server did create it."""
     session, mark = protocol.new_key(), signals.begin(asyncio.current_task())
@@ -331,6 +331,7 @@ async def start_session(
         raise
     opened = Session(runner, acquirer, session, ttl, validity)
     opened._mark = mark
+    opened._set_release_on_interrupt(release_on_interrupt)
     opened._start(protocol.renew_session(session), on_lost, None)
     assert opened._renewal is not None
     opened._renewal.after_renewal = opened._check_locks
