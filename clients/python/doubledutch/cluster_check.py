@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from . import protocol
 from .errors import Problem, Refused
-from .flow import Flow, Settings, send, with_headers
+from .flow import Flow, Settings, send
 from .outcomes import Outcome, classify
 from .wire import Endpoint, Response
 
@@ -41,7 +41,7 @@ def check_cluster(settings: Settings, granted_by: Endpoint) -> Flow[None]:
 
 def _fetch_ids(settings: Settings, *endpoints: Endpoint) -> Flow[None]:
     assert settings.clusters is not None
-    request = with_headers(settings, protocol.cluster_id())
+    request = protocol.cluster_id()
     for endpoint in endpoints:
         reply = yield from send(settings, endpoint, request, CHECK_TIMEOUT / len(endpoints))
         if not isinstance(reply, Response):

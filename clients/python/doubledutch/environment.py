@@ -56,6 +56,8 @@ def make_settings(
     if use_proxies:
         endpoints = [replace(e, proxy=values.proxy(e, os.environ)) for e in endpoints]
     settings = Settings(endpoints, key, owner, ttl, try_timeout=try_timeout, margin=margin)
+    if isinstance(key, ReloadedFile):
+        settings.reload_api_key = key.reload
     if retry_timeout is not None:
         settings.retry_timeout, settings.retry_timeout_is_explicit = retry_timeout, True
     if use_proxies is None:
@@ -164,16 +166,20 @@ class ReloadedFile(Generic[T]):
     def __call__(self) -> T:
         """Returns the current value, or the previous one while the file is unreadable or invalid."""
         if time.monotonic() - self._read_at >= self.RELOAD_INTERVAL:
-            self._read_at = time.monotonic()
-            try:
-                self._reload()
-            except (OSError, ValueError) as error:
-                if is_interruption(error):
-                    raise
-                log.debug("cannot reload %s, keeping its previous content: %s", self._path, error)
+            self.reload()
         return self._value
 
-    def _reload(self) -> None:
+    def reload(self) -> None:
+        """Reads the file now."""
+        self._read_at = time.monotonic()
+        try:
+            self._read()
+        except (OSError, ValueError) as error:
+            if is_interruption(error):
+                raise
+            log.debug("cannot reload %s, keeping its previous content: %s", self._path, error)
+
+    def _read(self) -> None:
         if not os.path.isfile(values.path(self._path)):  # a pipe can be read only once
             return
         content = values.read_file(self._path)

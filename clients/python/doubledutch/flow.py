@@ -39,6 +39,7 @@ class Send:
     request: Request
     timeout: float
     stream: bool = False  # return a StreamResponse as soon as the headers arrive
+    new_connection: bool = False  # do not use a pooled connection
 
 
 @dataclass(frozen=True)
@@ -79,6 +80,8 @@ class Settings:
     retry_timeout_is_explicit: bool = False
     auth_hint: str = "Pass the right api_key to the client, or set $DOUBLEDUTCH_API_KEY"
     """Appended to a 401 error."""
+    reload_api_key: Callable[[], None] = field(default=lambda: None, repr=False)
+    """Rereads the API key's file now, if there is one."""
     fallback_proxies: dict[Endpoint, Proxy] = field(default_factory=dict)
     """The proxy to try for each endpoint if it cannot be reached directly."""
     routes: dict[Endpoint, Endpoint] = field(default_factory=dict)
@@ -164,7 +167,7 @@ def call(
         if window is not None:  # leave time for the endpoints that have not been tried yet
             left = (left - poll) / max(count - tries + 1, 1)
         attempt_timeout = min(timeout, max(left, MIN_ATTEMPT_TIMEOUT))
-        reply = yield from send(settings, endpoint, with_headers(settings, request), attempt_timeout, poll, stream)
+        reply = yield from send(settings, endpoint, request, attempt_timeout, poll, stream)
         if window is None:
             deadline += min(settings.clock() - sent, poll)
         outcome, fields, problem = classify(request, reply)
@@ -205,7 +208,8 @@ def call(
             if window is not None and not server_paused and left > 2 * MIN_ATTEMPT_TIMEOUT:
                 # make a final attempt just before the wait expires
                 delay = min(delay, left - MIN_ATTEMPT_TIMEOUT)
-            if delay >= left or _is_misconfigured(settings, failed):
+            is_new = denial_timeout == 0
+            if delay >= left or _is_misconfigured(settings, failed) or (is_new and _all_reject_certificate(settings, failed)):
                 if rejection is not None:
                     return rejection
                 raise _unavailable(failed, unknown)
@@ -225,13 +229,29 @@ def call_established(settings: Settings, request: Request, ttl: float, stream: b
 def send(
     settings: Settings, endpoint: Endpoint, request: Request, timeout: float, poll: float = 0.0, stream: bool = False
 ) -> Flow[Reply]:
-    """Makes one attempt, through the fallback proxy if the endpoint is otherwise unreachable."""
+    """Makes one attempt, through the fallback proxy if the endpoint is otherwise unreachable.
+
+    After a 401, it sends the request again on a new connection if the credential may have changed.
+    """
     if endpoint in settings.fallback_proxies and endpoint not in settings.routes:
         failure = yield from _find_route(settings, endpoint, timeout / 2)
         if failure is not None:
             return failure
-    reply: Reply = yield Send(settings.routes.get(endpoint, endpoint), request, timeout + poll, stream)
-    return reply
+    route, key, start = settings.routes.get(endpoint, endpoint), settings.api_key(), settings.clock()
+    reply: Reply = yield Send(route, _with_headers(request, key), timeout + poll, stream)
+    if not isinstance(reply, Response) or reply.status != 401:
+        return reply
+    settings.reload_api_key()
+    new_key = settings.api_key()
+    # An SSLContext does not tell whether the application has loaded another certificate into it.
+    may_have_new_certificate = key is None and endpoint.tls
+    if new_key == key and not may_have_new_certificate:
+        return reply
+    left = max(timeout - max(settings.clock() - start - poll, 0), MIN_ATTEMPT_TIMEOUT)
+    again: Reply = yield Send(route, _with_headers(request, new_key), left + poll, stream, new_connection=True)
+    if not reply.retried:
+        return again
+    return replace(again, retried=True) if isinstance(again, Response) else replace(again, sent=True)
 
 
 def _find_route(settings: Settings, endpoint: Endpoint, timeout: float) -> Flow[TransportFailure | None]:
@@ -272,6 +292,10 @@ def _is_misconfigured(settings: Settings, failed: dict[Endpoint, _Failure]) -> b
     return not settings.has_made_contact and all(e in failed and failed[e].foreign for e in settings.endpoints)
 
 
+def _all_reject_certificate(settings: Settings, failed: dict[Endpoint, _Failure]) -> bool:
+    return all(e in failed and failed[e].certificate_rejected for e in settings.endpoints)
+
+
 @dataclass(frozen=True)
 class _Failure:
     """An attempt that did not get a definitive response."""
@@ -283,12 +307,15 @@ class _Failure:
     problem: Problem | None = None
     reachable: bool = True  # the server may have received the request
     foreign: bool = False
+    certificate_rejected: bool = False
 
 
 def _failure(endpoint: Endpoint, reply: Reply, outcome: Outcome, problem: Problem | None) -> _Failure:
     foreign = outcome is Outcome.FOREIGN
     if not isinstance(reply, Response):
-        return _Failure(reply.why, reply.sent, reachable=reply.sent, foreign=foreign)
+        return _Failure(
+            reply.why, reply.sent, reachable=reply.sent, foreign=foreign, certificate_rejected=reply.certificate_rejected
+        )
     if problem is None:
         body = protocol.describe_body(reply)
         return _Failure(f"{endpoint} responded with status {reply.status} and {body}, which is not from DoubleDutch", True)
@@ -310,10 +337,9 @@ def _unavailable(failed: dict[Endpoint, _Failure], unknown: bool) -> Unavailable
     return kind("; ".join(dict.fromkeys(failure.why for failure in failed.values())), problems[-1] if problems else None)
 
 
-def with_headers(settings: Settings, request: Request) -> Request:
+def _with_headers(request: Request, key: str | None) -> Request:
     """Adds the API key and the trace context to a request."""
     more = tracing.headers()
-    key = settings.api_key()
     if key is not None:
         more.append(("Authorization", "Bearer " + key))
     return replace(request, headers=(*request.headers, *more)) if more else request

@@ -50,7 +50,9 @@ class Runner:
                     return value
                 if not isinstance(effect, Sleep):
                     block_if_exiting()
-                    reply = self.transport.send(effect.endpoint, effect.request, effect.timeout, effect.stream)
+                    reply = self.transport.send(
+                        effect.endpoint, effect.request, effect.timeout, effect.stream, effect.new_connection
+                    )
                     block_if_exiting()
                     if running is not None and not running.locked():
                         raise Stopped

@@ -152,13 +152,15 @@ class Transport:
         self._idle: dict[Endpoint, list[Connection]] = {}
         self._pid = os.getpid()
 
-    def send(self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False) -> Reply:
+    def send(
+        self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False, new_connection: bool = False
+    ) -> Reply:
         """Sends a request and returns the response or the failure within `timeout` seconds.
 
         With `stream`, an event stream returns a StreamResponse, which the caller must close.
         """
         deadline = time.monotonic() + timeout
-        pooled = None if stream else self._take(endpoint)
+        pooled = None if stream or new_connection else self._take(endpoint)
         if pooled is not None:
             reply = self._exchange(pooled, endpoint, request, deadline)
             if isinstance(reply, Response) or time.monotonic() >= deadline:
@@ -221,8 +223,8 @@ class Transport:
                 if stream and reader.is_event_stream:
                     streaming = True
                     return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
-            if reader.status == 401 and endpoint.tls:
-                self._close_idle(endpoint)  # the client certificate may have expired and been reloaded
+            if reader.status == 401:
+                self._close_idle(endpoint)  # they may carry a client certificate that has expired
             else:
                 reusable = reader.reusable
             return reader.response()

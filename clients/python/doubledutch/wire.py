@@ -139,6 +139,8 @@ class TransportFailure:
     sent: bool
     permanent: bool = False
     """The address or certificate is wrong, so a retry would fail too."""
+    certificate_rejected: bool = False
+    """The server rejected the client certificate."""
 
 
 Reply = Union[Response, TransportFailure]

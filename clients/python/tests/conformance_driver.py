@@ -10,6 +10,7 @@ import functools
 import inspect
 import json
 import os
+import ssl
 import subprocess
 import sys
 import threading
@@ -68,6 +69,7 @@ class Driver:
         self._is_async = is_async
         self._handles: Json = {}
         self._lost: dict[str, threading.Event] = {}  # by lease handle
+        self._load_certificate: dict[str, Callable[[], None]] = {}  # by client handle
 
     async def handle(self, request: Json) -> None:
         reply = {"id": request.pop("id")}
@@ -89,9 +91,22 @@ class Driver:
             return await method(*args, **options)
         return await in_thread(functools.partial(method, *args, **options))
 
-    async def op_connect(self, client: str, servers: list[str], try_timeout: float = 3, retry_timeout: Any = None) -> None:
+    async def op_connect(
+        self, client: str, servers: list[str], try_timeout: float = 3, retry_timeout: Any = None, cert_file: str = "",
+        use_proxy: Any = None,
+    ) -> None:  # fmt: skip
+        context = None
+        if cert_file:
+            context = ssl.create_default_context(cafile=os.environ["DOUBLEDUTCH_CA_CERT"])
+            self._load_certificate[client] = functools.partial(context.load_cert_chain, cert_file)
+            self._load_certificate[client]()
         kind = aio.Client if self._is_async else doubledutch.Client
-        self._handles[client] = kind(servers, try_timeout=try_timeout, retry_timeout=retry_timeout)
+        self._handles[client] = kind(
+            servers, try_timeout=try_timeout, retry_timeout=retry_timeout, ssl_context=context, use_proxies=use_proxy
+        )
+
+    async def op_reload_certificate(self, client: str) -> None:
+        self._load_certificate[client]()
 
     async def op_close(self, client: str) -> None:
         await self._call(self._handles[client].close)

@@ -81,7 +81,9 @@ class Runner:
                     await asyncio.sleep(effect.seconds)
                     reply = None
                 else:
-                    reply = await self.transport.send(effect.endpoint, effect.request, effect.timeout, effect.stream)
+                    reply = await self.transport.send(
+                        effect.endpoint, effect.request, effect.timeout, effect.stream, effect.new_connection
+                    )
         finally:
             flow.close()
 

@@ -83,14 +83,16 @@ class Transport:
         self._idle: dict[Endpoint, list[Connection]] = {}
         self._loop: asyncio.AbstractEventLoop | None = None
 
-    async def send(self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False) -> Reply:
+    async def send(
+        self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False, new_connection: bool = False
+    ) -> Reply:
         """Sends a request and returns the response or the failure within `timeout` seconds.
 
         With `stream`, an event stream returns a StreamResponse, which the caller must close.
         """
         progress = _Progress()
         try:
-            return await within(timeout, self._send(endpoint, request, stream, progress))
+            return await within(timeout, self._send(endpoint, request, stream, new_connection, progress))
         except (OSError, TimeoutError, WireError, ValueError) as error:
             if is_interruption(error):
                 raise
@@ -107,8 +109,8 @@ class Transport:
         """Returns an equivalent transport that needs no event loop."""
         return transport.Transport(self._tls)
 
-    async def _send(self, endpoint: Endpoint, request: Request, stream: bool, progress: _Progress) -> Reply:
-        pooled = None if stream else self._take(endpoint)
+    async def _send(self, endpoint: Endpoint, request: Request, stream: bool, new_connection: bool, progress: _Progress) -> Reply:
+        pooled = None if stream or new_connection else self._take(endpoint)
         if pooled is not None:
             try:
                 return await self._exchange(pooled, endpoint, request, stream, progress)
@@ -147,8 +149,8 @@ class Transport:
                 if stream and reader.is_event_stream:
                     streaming = True
                     return StreamResponse(reader.status, reader.headers, b"", stream=Stream(connection, reader))
-            if reader.status == 401 and endpoint.tls:
-                self._close_idle(endpoint)  # the client certificate may have expired and been reloaded
+            if reader.status == 401:
+                self._close_idle(endpoint)  # they may carry a client certificate that has expired
             else:
                 reusable = reader.reusable
             return Response(reader.status, reader.headers, reader.take_body())
