@@ -7,6 +7,7 @@ import {
 	UnavailableError,
 	UnknownOutcomeError,
 } from "./errors.js";
+import { Deadlines, type TimeLimits } from "./deadlines.js";
 import { Fields } from "./fields.js";
 import { TransportError, type Platform, type Timer, type WireReply, type WireRequest } from "./platform.js";
 import type { Endpoint, Pool, EndpointState } from "./pool.js";
@@ -14,7 +15,6 @@ import { dispositionOf, type Problem, problemOf, meansLost, messageOf } from "./
 import { onAbort } from "./signals.js";
 import { describeFailure, failureOf, foreignResponse, isPermanent, withHint } from "./connection-errors.js";
 import { quote } from "./values.js";
-import type { Waiting } from "./waiting.js";
 
 /** The HTTP parts of a request, independent of the endpoint. */
 export interface Message {
@@ -27,22 +27,9 @@ export interface Message {
 }
 
 /** An idempotent API request, which may be sent several times and to any endpoint. */
-export interface Request extends Message {
-	/** For a long poll, how long the server may hold the request before it responds. */
-	readonly pollMs?: number;
-	/** When a response becomes useless. Attempts get shorter as this deadline approaches. */
-	readonly until?: number;
-	/** How long to keep retrying, in addition to `pollMs`. */
-	readonly retryTimeout: number;
-	/**
-	 * For an operation that the server has already accepted, how long to retry a rejected
-	 * credential, which may be in the middle of a rotation.
-	 */
-	readonly denialTimeout?: number;
+export interface Request extends Message, TimeLimits {
 	/** Receives the reason for each failed attempt. */
 	readonly onFailure?: (why: string) => void;
-	/** The caller's wait for a lock, which also limits retries during an outage. */
-	readonly waits?: Waiting | undefined;
 	/** Whether a 2xx body is DoubleDutch's response to this request. If not, the attempt fails. */
 	readonly accept: (fields: Fields) => boolean;
 	/**
@@ -81,11 +68,6 @@ export interface Caller {
 	debug(message: string): void;
 }
 
-const MIN_ATTEMPT_TIMEOUT = 20;
-/** How long an in-flight response may still take after the wait has expired. */
-const RESPONSE_GRACE = 1_000;
-export const MIN_PAUSE = 10;
-
 interface Attempt {
 	readonly to: Endpoint;
 	readonly sent: number;
@@ -118,12 +100,10 @@ class Call {
 	#uncertain = false;
 	/** The latest error from each endpoint. */
 	readonly #errors = new Map<Endpoint, Error>();
-	/** When to stop retrying. */
-	#until = Infinity;
+	readonly #deadlines: Deadlines;
 	#problem: Problem | undefined;
 	/** The latest error, if it is a denial or a foreign response at first contact. */
 	#rejection: Problem | undefined;
-	#denialDeadline = Infinity;
 	/** The endpoint to try when the timer fires, or `undefined` while an attempt is being timed. */
 	#next: Endpoint | undefined;
 	#timer: Timer | undefined;
@@ -137,7 +117,9 @@ class Call {
 		readonly request: Request,
 		readonly signal: AbortSignal | undefined,
 		readonly resolve: (result: Result) => void,
-	) {}
+	) {
+		this.#deadlines = new Deadlines(() => caller.platform.now(), caller.tryTimeout, request);
+	}
 
 	start(): void {
 		if (this.signal?.aborted) {
@@ -145,41 +127,29 @@ class Call {
 			return;
 		}
 		if (this.signal) this.#dispose = onAbort(this.signal, this.#aborted);
-		this.#until = this.#deadline();
-		if (this.#until < Infinity) {
-			this.#deadlineTimer = this.caller.platform.after(this.#until - this.caller.platform.now(), () => {
-				// An earlier error explains more than a final attempt that ran out of time.
-				for (const { to } of this.#open) if (!this.#errors.has(to)) this.#errors.set(to, describeFailure(to.base, new TransportError("", false, "late")));
-				for (const { to } of this.#open) this.caller.platform.closeIdle(to.base);
-				this.#forgetOutdatedRejection();
-				this.#giveUp(this.#combinedError(), false);
-			});
-		}
+		const { platform } = this.caller;
+		const { end } = this.#deadlines;
+		if (end < Infinity) this.#deadlineTimer = platform.after(end - platform.now(), this.#onDeadline);
 		this.#schedule();
 	}
 
-	/**
-	 * Returns when to stop retrying. A limited wait shortens the call, but even a caller that does
-	 * not wait gives a server time to respond.
-	 */
-	#deadline(): number {
-		const { retryTimeout, pollMs = 0, waits } = this.request;
-		const now = this.caller.platform.now();
-		const retryUntil = now + retryTimeout + pollMs;
-		if (!waits || waits.until === Infinity) return retryUntil;
-		return Math.min(retryUntil, Math.max(Math.max(waits.until, now) + RESPONSE_GRACE, waits.began + this.caller.tryTimeout));
-	}
+	readonly #onDeadline = (): void => {
+		for (const { to } of this.#open) {
+			// An earlier error explains more than a final attempt that ran out of time.
+			if (!this.#errors.has(to)) this.#errors.set(to, timedOut(to));
+			this.caller.platform.closeIdle(to.base);
+		}
+		this.#forgetOutdatedRejection();
+		this.#giveUp(this.#combinedError(), false);
+	};
 
 	/** Schedules the next attempt. If none is worthwhile, only the attempts in flight remain. */
 	#schedule(): void {
-		const { platform, pool } = this.caller;
-		const picked = pool.pick((e) => this.#stateOf(e));
-		const { until } = this.request;
+		const picked = this.caller.pool.pick((e) => this.#stateOf(e));
 		// A first attempt is not delayed: the backoff is from another request, whose rejection may
 		// not apply to this one. This one may even be the release that frees an exhausted quota.
-		const backoff = this.#errors.size === 0 ? 0 : picked.pause;
-		const pause = until === undefined ? backoff : Math.min(backoff, Math.max(this.#left(until) / 8, MIN_PAUSE));
-		if (this.#allPermanent() || (pause > 0 && platform.now() + pause >= this.#retryDeadline())) {
+		const pause = this.#errors.size === 0 ? 0 : this.#deadlines.pause(picked.pause);
+		if (this.#allPermanent() || this.#deadlines.isTooLate(pause, this.#anyReachable())) {
 			this.#timer?.cancel();
 			if (this.#open.length === 0) this.#giveUp(this.#combinedError(), false);
 			return;
@@ -190,23 +160,16 @@ class Call {
 
 	#stateOf(e: Endpoint): EndpointState {
 		if (this.#inFlight(e)) return "busy";
-		return (this.request.waits?.until ?? Infinity) < Infinity && !this.#errors.has(e) ? "fresh" : "usual";
+		return this.#deadlines.hasLimitedWait && !this.#errors.has(e) ? "fresh" : "usual";
 	}
 
 	#inFlight(e: Endpoint): boolean {
 		return this.#open.some((attempt) => attempt.to === e);
 	}
 
-	/**
-	 * Returns the time after which failed endpoints are not retried. Unreachable servers are
-	 * retried only until the wait expires. A server that is reachable but temporarily unable to
-	 * serve, as during an election, gets at least one attempt timeout.
-	 */
-	#retryDeadline(): number {
-		const { waits } = this.request;
-		if (!waits) return Infinity;
-		const reachable = [...this.#errors.values()].some((error) => !(error instanceof TransportError && error.unsent));
-		return reachable ? Math.max(waits.until, waits.began + this.caller.tryTimeout) : waits.until;
+	/** Returns whether any failed attempt may have reached its server. */
+	#anyReachable(): boolean {
+		return [...this.#errors.values()].some((error) => !(error instanceof TransportError && error.unsent));
 	}
 
 	/**
@@ -238,25 +201,13 @@ class Call {
 		if (to) {
 			this.#next = undefined;
 			this.#launch(to);
-			this.#wait((this.request.pollMs ?? 0) + this.#tryTimeout());
+			const untried = this.caller.pool.all().filter((e) => !this.#inFlight(e) && !this.#errors.has(e));
+			this.#wait(this.#deadlines.attemptTimeout(untried.length));
 		} else {
 			this.#stall();
 			this.#schedule();
 		}
 	};
-
-	#left(until: number): number {
-		return until - this.caller.platform.now();
-	}
-
-	#tryTimeout(): number {
-		const { until } = this.request;
-		const { tryTimeout, pool } = this.caller;
-		const limit = until === undefined ? tryTimeout : Math.min(tryTimeout, Math.max(this.#left(until) / 4, MIN_ATTEMPT_TIMEOUT));
-		// Leave time for the endpoints that have not been tried yet.
-		const fresh = pool.all().filter((e) => !this.#inFlight(e) && !this.#errors.has(e)).length;
-		return Math.min(limit, Math.max((this.#left(this.#until) - (this.request.pollMs ?? 0)) / (1 + fresh), MIN_ATTEMPT_TIMEOUT));
-	}
 
 	#launch(to: Endpoint): void {
 		const oldest = this.#open[0];
@@ -286,7 +237,7 @@ class Call {
 		this.caller.pool.stalled(newest.to);
 		this.caller.platform.closeIdle(newest.to.base);
 		this.caller.debug(`${newest.to.base} has not responded; trying another server`);
-		this.#errors.set(newest.to, describeFailure(newest.to.base, new TransportError("", false, "late")));
+		this.#errors.set(newest.to, timedOut(newest.to));
 	}
 
 	/**
@@ -296,7 +247,7 @@ class Call {
 	#forgetOutdatedRejection(): void {
 		const newest = this.#open.at(-1);
 		if (!newest || newest.stalled) return;
-		if (this.caller.platform.now() - newest.sent >= (this.request.pollMs ?? 0) + RESPONSE_GRACE) this.#rejection = undefined;
+		if (this.#deadlines.hadTimeToRespond(newest.sent)) this.#rejection = undefined;
 	}
 
 	#drop(attempt: Attempt): void {
@@ -329,10 +280,9 @@ class Call {
 			return;
 		}
 		const disposition = dispositionOf(response);
-		const now = this.caller.platform.now();
 		if (response.code) pool.hasMadeContact = true;
-		if (disposition === "denied") this.#denialDeadline = Math.min(this.#denialDeadline, now + (this.request.denialTimeout ?? 0));
-		if (disposition === "decided" || (disposition === "denied" && now >= this.#denialDeadline)) {
+		const isFinal = disposition === "denied" ? !this.#deadlines.recordDenial() : disposition === "decided";
+		if (isFinal) {
 			pool.ok(attempt.to);
 			this.#end({ kind: "rejected", problem: response });
 			return;
@@ -397,6 +347,10 @@ interface NoneOutcome {
 
 /** How long a lingering attempt may take to finish. */
 const LINGER = 5_000;
+
+function timedOut(to: Endpoint): TransportError {
+	return describeFailure(to.base, new TransportError("", false, "late"));
+}
 
 async function read(reply: WireReply, request: Request, base: string, authHint: string): Promise<Fields | Problem> {
 	const text = await reply.text();

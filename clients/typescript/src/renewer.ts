@@ -1,5 +1,6 @@
-import { MIN_PAUSE, rejectionOf, type Result } from "./call.js";
+import { rejectionOf, type Result } from "./call.js";
 import type { Core, ReleaseRequest } from "./core.js";
+import { MIN_PAUSE } from "./deadlines.js";
 import { LeaseLostError, LeaseReleasedError, RefusedError, UnavailableError } from "./errors.js";
 import { type Ask, askOf } from "./info.js";
 import type { Fields } from "./fields.js";

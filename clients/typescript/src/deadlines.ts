@@ -1,0 +1,106 @@
+import type { Waiting } from "./waiting.js";
+
+/** The time limits of a request, in milliseconds. Points in time are on the platform's clock. */
+export interface TimeLimits {
+	/** For a long poll, how long the server may hold the request before it responds. */
+	readonly pollMs?: number;
+	/** When a response becomes useless. Attempts get shorter as this deadline approaches. */
+	readonly until?: number;
+	/** How long to keep retrying, in addition to `pollMs`. */
+	readonly retryTimeout: number;
+	/**
+	 * For an operation that the server has already accepted, how long to retry a rejected
+	 * credential, which may be in the middle of a rotation.
+	 */
+	readonly denialTimeout?: number;
+	/** The caller's wait for a lock, which also limits retries during an outage. */
+	readonly waits?: Waiting | undefined;
+}
+
+export const MIN_PAUSE = 10;
+const MIN_ATTEMPT_TIMEOUT = 20;
+/** How long a server may take to respond, however little time the caller has left. */
+const RESPONSE_GRACE = 1_000;
+/** The shares of the time left before `until` that one attempt and one pause may take. */
+const ATTEMPT_SHARE = 1 / 4;
+const PAUSE_SHARE = 1 / 8;
+
+/**
+ * The time arithmetic of one call. Three limits apply:
+ *
+ * - The retry timeout ends the call.
+ * - A limited wait for a lock ends it sooner, but always leaves a server time to respond.
+ * - `until`, such as the end of the lease that is being renewed, does not end the call. It shortens
+ *   attempts and pauses, so that several attempts fit before it.
+ */
+export class Deadlines {
+	/** When the call gives up, even if attempts are in flight. */
+	readonly end: number;
+	/** The caller waits for a lock, for a limited time. */
+	readonly hasLimitedWait: boolean;
+
+	readonly #now: () => number;
+	readonly #tryTimeout: number;
+	readonly #poll: number;
+	readonly #uselessAt: number;
+	readonly #denialTimeout: number;
+	/** When the caller's wait expires. */
+	readonly #waitEnd: number;
+	/** The same, but at least one try timeout after the wait began. */
+	readonly #extendedWaitEnd: number;
+	#firstDenial = Infinity;
+
+	constructor(now: () => number, tryTimeout: number, limits: TimeLimits) {
+		const { retryTimeout, pollMs = 0, until = Infinity, denialTimeout = 0, waits } = limits;
+		this.#now = now;
+		this.#tryTimeout = tryTimeout;
+		this.#poll = pollMs;
+		this.#uselessAt = until;
+		this.#denialTimeout = denialTimeout;
+		this.#waitEnd = waits?.until ?? Infinity;
+		this.#extendedWaitEnd = waits ? Math.max(waits.until, waits.began + tryTimeout) : Infinity;
+		this.hasLimitedWait = this.#waitEnd < Infinity;
+
+		const start = now();
+		const retriesEnd = start + retryTimeout + pollMs;
+		const lastResponse = Math.max(this.#waitEnd, start) + RESPONSE_GRACE;
+		this.end = Math.min(retriesEnd, Math.max(lastResponse, this.#extendedWaitEnd));
+	}
+
+	/** Returns how long an attempt may take, if `untried` other endpoints are still to be tried. */
+	attemptTimeout(untried: number): number {
+		const now = this.#now();
+		const beforeUseless = (this.#uselessAt - now) * ATTEMPT_SHARE;
+		const perEndpoint = (this.end - now - this.#poll) / (1 + untried);
+		const available = Math.max(Math.min(beforeUseless, perEndpoint), MIN_ATTEMPT_TIMEOUT);
+		return this.#poll + Math.min(this.#tryTimeout, available);
+	}
+
+	/** Returns the pause before a retry: the backoff, or less if time is short. */
+	pause(backoff: number): number {
+		const available = Math.max((this.#uselessAt - this.#now()) * PAUSE_SHARE, MIN_PAUSE);
+		return Math.min(backoff, available);
+	}
+
+	/**
+	 * Returns whether a retry after this pause is too late for the caller's wait. A server that is
+	 * reachable but temporarily unable to serve, as during an election, gets more time than one that
+	 * is down.
+	 */
+	isTooLate(pause: number, isReachable: boolean): boolean {
+		const lastRetry = isReachable ? this.#extendedWaitEnd : this.#waitEnd;
+		return pause > 0 && this.#now() + pause >= lastRetry;
+	}
+
+	/** Returns whether the server has had enough time to respond to an attempt sent at `sent`. */
+	hadTimeToRespond(sent: number): boolean {
+		return this.#now() - sent >= this.#poll + RESPONSE_GRACE;
+	}
+
+	/** Records a rejected credential, and returns whether the call may still retry. */
+	recordDenial(): boolean {
+		const now = this.#now();
+		this.#firstDenial = Math.min(this.#firstDenial, now);
+		return now < this.#firstDenial + this.#denialTimeout;
+	}
+}
