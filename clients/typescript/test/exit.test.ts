@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { before, describe, it } from "node:test";
 
-import { eventually, needsServer, Server } from "./server.js";
+import { eventually, needsServer, Server, TIMEOUT } from "./server.js";
 
 const HOLD = `
 import { Client } from "./build/src/node.js";
@@ -52,7 +52,42 @@ const EXITS: readonly Exit[] = [
 	{ end: "the exit event of a child process", script: '(await import("node:child_process")).spawn("true").on("exit", () => process.exit(5));', want: 5 },
 	{ end: "the exit event of a worker thread", script: 'new (await import("node:worker_threads")).Worker("", { eval: true, execArgv: [] }).on("exit", () => process.exit(6));', want: 6 },
 	{ end: "the application's own signal listener", script: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
+	{ end: "a listener that raises the signal again", script: 'process.once("SIGTERM", () => process.kill(process.pid));', signal: "SIGTERM", want: "SIGTERM" },
+	{ end: "SIGTERM after a listener was removed", script: 'const f = () => {}; process.on("SIGTERM", f); setImmediate(() => process.off("SIGTERM", f).kill(process.pid));', want: "SIGTERM" },
 ];
+
+const DRAIN = "() => setTimeout(() => process.exit(8), 50)";
+
+/** Ways to listen for SIGTERM, and how a process without this client would then end. */
+const LISTENERS: Readonly<Record<string, readonly [string, number | NodeJS.Signals]>> = {
+	once: [`process.once("SIGTERM", ${DRAIN});`, 8],
+	prependOnceListener: [`process.prependOnceListener("SIGTERM", ${DRAIN});`, 8],
+	"a listener that removes itself": [`process.on("SIGTERM", function f() { process.off("SIGTERM", f); (${DRAIN})(); });`, 8],
+	"a listener that acts only if it is alone": ['process.on("SIGTERM", () => process.exit(process.listenerCount("SIGTERM") === 1 ? 8 : 9));', 8],
+	"a listener that drains and raises the signal again": [
+		'process.once("SIGTERM", async () => { await lease.release(); clearInterval(busy); setTimeout(() => process.kill(process.pid), 20); });',
+		"SIGTERM",
+	],
+	"once, before signal-exit": [`process.once("SIGTERM", ${DRAIN}); ${SIGNAL_EXIT}`, "SIGTERM"],
+	"a second copy of the client": ['await new (await import("./dist/node.mjs")).Client(process.argv[1]).lock(`${process.pid} too`);', "SIGTERM"],
+};
+
+describe("a signal has the effect that it would have without the client", needsServer, () => {
+	let server: Server;
+	before(async () => (server = await new Server().start().ready()));
+
+	for (const [name, [listen, want]] of Object.entries(LISTENERS)) {
+		it(name, async () => {
+			const lock = "const lease = await new Client(process.argv[1]).lock(String(process.pid));";
+			for (const steps of [listen + lock, lock + listen]) {
+				const script = `import { Client } from "./build/src/node.js"; ${steps} const busy = setInterval(() => {}, 1e6); process.kill(process.pid);`;
+				const child = spawn(process.execPath, ["--input-type=module", "--eval", script, server.url], { timeout: TIMEOUT, killSignal: "SIGKILL" });
+				const [code, by] = (await once(child, "exit")) as [number | null, NodeJS.Signals | null];
+				assert.equal(code ?? by, want, steps);
+			}
+		});
+	}
+});
 
 describe("everything is released at exit", { ...needsServer, concurrency: false }, () => {
 	let server: Server;

@@ -29,7 +29,11 @@ export function atExit(releases: (exit: AbruptExit) => ExitReleases): () => void
 		installed = true;
 		process.on("exit", sendAll);
 		process.on("worker", onWorker);
-		if (isMainThread) for (const signal of SIGNALS) process.on(signal, onSignal);
+		if (isMainThread) {
+			process.on("newListener", onNewListener);
+			process.on("removeListener", onRemoveListener);
+			for (const signal of SIGNALS) listenIfAlone(signal);
+		}
 	}
 	registered.add(releases);
 	return () => {
@@ -82,15 +86,52 @@ function uninstall(): void {
 	installed = false;
 	process.off("exit", sendAll);
 	process.off("worker", onWorker);
+	process.off("newListener", onNewListener);
+	process.off("removeListener", onRemoveListener);
+	process.off("beforeExit", pollSignals);
 	for (const signal of SIGNALS) process.off(signal, onSignal);
 }
 
 /**
- * If the application has no listener for the signal, ends all leases and terminates the process
- * as the signal would have. Otherwise the application decides.
+ * Listens for a signal only while it would otherwise terminate the process.
+ *
+ * Two listeners cannot tell what the other intends: one that was added with `once` is gone by the
+ * time that the next is called, and many libraries terminate the process only if they are alone.
  */
-function onSignal(signal: NodeJS.Signals): void {
-	if (process.listenerCount(signal) > 1 + signalExits()) return;
+function listenIfAlone(signal: NodeJS.Signals): void {
+	const listeners = process.listeners(signal);
+	const isAlone = listeners.filter((listener) => listener !== onSignal).length <= signalExits();
+	if (!installed || !isAlone) process.off(signal, onSignal);
+	else if (!listeners.includes(onSignal)) process.on(signal, onSignal);
+}
+
+function onNewListener(event: string | symbol, listener: unknown): void {
+	const signal = SIGNALS.find((name) => name === event);
+	// The listener has not been added yet, and Node stops watching a signal that has none.
+	if (signal && listener !== onSignal) process.nextTick(listenIfAlone, signal);
+}
+
+function onRemoveListener(event: string | symbol, listener: unknown): void {
+	const signal = SIGNALS.find((name) => name === event);
+	if (!signal || listener === onSignal) return;
+	// signal-exit may be about to count the listeners, if the signal is being delivered.
+	if (signalExits() > 0) process.nextTick(listenIfAlone, signal);
+	else listenIfAlone(signal);
+	process.off("beforeExit", pollSignals).once("beforeExit", pollSignals);
+}
+
+/**
+ * Runs the event loop once more. An application that removes its listener often raises the signal
+ * again as its last action, and Node would exit with status 0 before delivering it.
+ */
+function pollSignals(): void {
+	setImmediate(() => undefined);
+}
+
+/** Ends all leases, and terminates the process as the signal would have. */
+function onSignal(signal?: NodeJS.Signals): void {
+	// Code that calls process.emit passes no argument, and expects no default action.
+	if (!signal) return;
 	sendAll();
 	registered.clear();
 	uninstall();
