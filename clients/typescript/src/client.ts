@@ -46,6 +46,11 @@ export interface ClientOptions {
 	 * the TTL, at most half a second.
 	 */
 	readonly margin?: Duration;
+	/**
+	 * `false` lets leases expire when the process exits or the page closes, instead of releasing
+	 * them. Use it if work can outlive the process, such as a query or a detached child process.
+	 */
+	readonly releaseOnExit?: boolean;
 	/** A logger, such as `console`, for lost leases and failovers. Default: no logging. */
 	readonly log?: Log;
 }
@@ -90,6 +95,7 @@ export abstract class BaseClient implements AsyncDisposable {
 			retryTimeoutIsExplicit: retryTimeout !== undefined,
 			authHint,
 			margin: o.margin === undefined ? undefined : milliseconds("margin", o.margin),
+			releaseOnExit: o.releaseOnExit ?? true,
 			log: o.log,
 		});
 	}

@@ -20,6 +20,7 @@ export interface Settings {
 	readonly authHint: string;
 	/** `undefined` derives the margin from the TTL. */
 	readonly margin: number | undefined;
+	readonly releaseOnExit: boolean;
 	readonly log: Log | undefined;
 }
 
@@ -52,6 +53,10 @@ export interface Tracked {
 	atEnd(): void;
 	checkClock(): void;
 	finish(why: Error): boolean;
+}
+
+function exiting(): ClosedError {
+	return new ClosedError("client_closed", "The process is exiting.");
 }
 
 /** The state that a client shares with its leases, sessions and task claims. */
@@ -192,8 +197,9 @@ export class Core implements Caller {
 	 * nevertheless, the leases are left to expire.
 	 */
 	#onExit(exit: AbruptExit | undefined): WireRequest[][] {
-		const releases = [...this.#exitReleases].filter(({ of }) => of === "waiter" || !exit?.workMayContinue);
-		if (exit) for (const lease of [...this.#held]) lease.finish(new ClosedError("client_closed", "The process is exiting."));
+		const releasesLeases = this.settings.releaseOnExit && !exit?.workMayContinue;
+		const releases = [...this.#exitReleases].filter(({ of }) => of === "waiter" || releasesLeases);
+		if (exit) for (const lease of [...this.#held]) lease.finish(exiting());
 		return releases.map(({ request }) => this.#exitRequests(request()));
 	}
 
@@ -212,7 +218,10 @@ export class Core implements Caller {
 		this.#held.add(lease);
 		this.#updateExitHook();
 		this.#disposeEnd ??= this.platform.atEnd(() => {
-			for (const held of [...this.#held]) held.atEnd();
+			for (const held of [...this.#held]) {
+				if (this.settings.releaseOnExit) held.atEnd();
+				else held.finish(exiting());
+			}
 		});
 		if (!this.#checkTimer) this.#scheduleCheck();
 	}

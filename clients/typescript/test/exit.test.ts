@@ -130,6 +130,17 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 		await (await dd.lock("kept", { key })).release();
 	});
 
+	it("except with releaseOnExit: false", async () => {
+		await using dd = server.client();
+		for (const end of ["undefined", "process.exit()", "process.kill(process.pid); setInterval(() => {}, 1e6)"]) {
+			const script = `import { Client } from "./build/src/node.js";
+				await new Client(process.argv[1], { releaseOnExit: false }).lock("${end}", { ttl: "1h" });
+				${end};`;
+			await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
+			assert.equal(await dd.tryLock(end), undefined, end);
+		}
+	});
+
 	for (const [work, start] of [
 		["a child process", 'spawn("cat", { signal }).on("error", () => {})'],
 		["a worker thread", 'new Worker("setInterval(() => {}, 1e6)", { eval: true, execArgv: [] })'],
