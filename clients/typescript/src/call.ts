@@ -9,11 +9,11 @@ import {
 } from "./errors.js";
 import { Deadlines, type TimeLimits } from "./deadlines.js";
 import { Fields } from "./fields.js";
-import { TransportError, type Platform, type Timer, type WireReply, type WireRequest } from "./platform.js";
+import { TransportError, type Platform, type Timer, type WireReply } from "./platform.js";
 import type { Endpoint, Pool, EndpointState } from "./pool.js";
 import { dispositionOf, type Problem, problemOf, meansLost, messageOf } from "./problem.js";
 import { onAbort } from "./signals.js";
-import { describeFailure, failureOf, foreignResponse, isPermanent, withHint } from "./connection-errors.js";
+import { describeFailure, failureOf, foreignResponse, isCertificateRejection, isPermanent, withHint } from "./connection-errors.js";
 import { quote } from "./values.js";
 
 /** The HTTP parts of a request, independent of the endpoint. */
@@ -64,7 +64,7 @@ export interface Caller {
 	readonly tryTimeout: number;
 	/** Appended to a 401 error, or an empty string. */
 	readonly authHint: string;
-	wire(to: Endpoint, request: Message, onSend: () => void): WireRequest;
+	send(to: Endpoint, request: Message, signal: AbortSignal, onSend?: () => void): Promise<WireReply>;
 	debug(message: string): void;
 }
 
@@ -174,11 +174,12 @@ class Call {
 
 	/**
 	 * Returns whether every endpoint has a permanent error. Once the client has made contact, such
-	 * errors are retried like any other.
+	 * errors are retried like any other, except that a new operation fails on a rejected certificate.
 	 */
 	#allPermanent(): boolean {
-		if (this.caller.pool.hasMadeContact) return false;
-		return this.caller.pool.all().every((e) => {
+		const { pool } = this.caller;
+		if (pool.hasMadeContact) return !this.request.denialTimeout && pool.all().every((e) => isCertificateRejection(this.#errors.get(e)));
+		return pool.all().every((e) => {
 			const why = this.#errors.get(e);
 			return why !== undefined && isPermanent(why);
 		});
@@ -257,8 +258,7 @@ class Call {
 	async #try(attempt: Attempt): Promise<void> {
 		const { caller, request } = this;
 		try {
-			const wire = caller.wire(attempt.to, request, () => (attempt.mayHaveSent = true));
-			const reply = await caller.platform.send(wire, attempt.abort.signal);
+			const reply = await caller.send(attempt.to, request, attempt.abort.signal, () => (attempt.mayHaveSent = true));
 			const response = await read(reply, request, attempt.to.base, caller.authHint);
 			if (this.#isOpen(attempt)) this.#responded(attempt, response);
 		} catch (error) {

@@ -1,6 +1,6 @@
 import { acquire } from "./acquire.js";
 import { errorOf, type Request } from "./call.js";
-import { Core, type Log } from "./core.js";
+import { Core, type Log, type Settings } from "./core.js";
 import { invalid, RefusedError } from "./errors.js";
 import { type Event, RECONNECT_TIMEOUT, watch, type WatchOptions } from "./events.js";
 import { type History, historyOf, type LockInfo, lockInfoOf, type TaskInfo, taskInfoOf } from "./info.js";
@@ -78,7 +78,7 @@ export abstract class BaseClient implements AsyncDisposable {
 	readonly #core: Core;
 
 	/** @internal `apiKey` supplies the API key for each request if the options have none. */
-	protected constructor(platform: Platform, servers: string | readonly string[], o: ClientOptions, apiKey = () => "", authHint = "") {
+	protected constructor(platform: Platform, servers: string | readonly string[], o: ClientOptions, apiKey: Settings["apiKey"] = () => "", authHint = "") {
 		const list = typeof servers === "string" ? addressesOf(servers) : servers.flatMap(addressesOf);
 		if (list.length === 0) throw invalid("invalid_field", "No server address was given; an example is http://127.0.0.1:7333.");
 		const given = o.apiKey === undefined ? undefined : apiKeyOf(o.apiKey);

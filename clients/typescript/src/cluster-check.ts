@@ -52,9 +52,9 @@ export class ClusterCheck {
 		const abort = new AbortController();
 		const timer = this.#caller.platform.after(CHECK_TIMEOUT, () => abort.abort(), true);
 		try {
-			const wire = this.#caller.wire(e, { method: "GET", path: "/v1/cluster/id" }, () => undefined);
-			const { status, text } = await this.#caller.platform.send(wire, abort.signal).then(async (reply) => ({ status: reply.status, text: await reply.text() }));
-			const id = Fields.parse(text)?.text("cluster_id");
+			const reply = await this.#caller.send(e, { method: "GET", path: "/v1/cluster/id" }, abort.signal);
+			const { status } = reply;
+			const id = Fields.parse(await reply.text())?.text("cluster_id");
 			if (status === 200 && id) this.#ids.set(e, id);
 			else if (status >= 400 && status < 500) this.#ids.set(e, NO_ID);
 		} catch {

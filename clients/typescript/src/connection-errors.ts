@@ -15,6 +15,8 @@ export function describeFailure(base: string, error: unknown): TransportError {
 			return new TransportError(`cannot reach ${base}: is the server running?`, true, error.kind);
 		case "certificate":
 			return new TransportError(`cannot verify the certificate of ${base}: ${text}`, true, error.kind);
+		case "client certificate":
+			return new TransportError(`${base} rejected the client certificate: ${text}`, true, error.kind);
 		case "plain":
 			return new TransportError(`the server does not use HTTPS: change the address to ${base.replace(/^https:/, "http:")}`, true, error.kind);
 		case "secure":
@@ -32,7 +34,12 @@ export function describeFailure(base: string, error: unknown): TransportError {
 
 /** Whether the error means that the address is wrong, unless the client has made contact before. */
 export function isPermanent(error: Error): boolean {
-	return error instanceof TransportError && ["certificate", "plain", "secure", "http2", "misrouted"].includes(error.kind ?? "");
+	return error instanceof TransportError && ["certificate", "client certificate", "plain", "secure", "http2", "misrouted"].includes(error.kind ?? "");
+}
+
+/** Whether the server rejected the client certificate, which only an accepted operation retries. */
+export function isCertificateRejection(error: Error | undefined): boolean {
+	return error instanceof TransportError && error.kind === "client certificate";
 }
 
 /** Returns the failure of an attempt that got an error response and may be retried. */

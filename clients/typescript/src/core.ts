@@ -1,6 +1,6 @@
 import { call, type Caller, type Message, type Request, type Result } from "./call.js";
 import { ClosedError } from "./errors.js";
-import type { AbruptExit, Platform, Timer, WireRequest } from "./platform.js";
+import type { AbruptExit, Platform, Timer, WireReply, WireRequest } from "./platform.js";
 import { ClusterCheck } from "./cluster-check.js";
 import { type Endpoint, Pool } from "./pool.js";
 import { either, onAbort } from "./signals.js";
@@ -9,8 +9,8 @@ import type { Waiting } from "./waiting.js";
 /** A client's configuration. Times are in milliseconds. */
 export interface Settings {
 	readonly servers: readonly string[];
-	/** Returns the API key for the next request, or an empty string. */
-	readonly apiKey: () => string;
+	/** Returns the API key for the next request, or an empty string. `reread` reads its file first. */
+	readonly apiKey: (reread?: boolean) => string;
 	readonly owner: string;
 	readonly tryTimeout: number;
 	readonly retryTimeout: number;
@@ -118,8 +118,24 @@ export class Core implements Caller {
 		this.settings.log?.warn(`doubledutch: ${message}`);
 	}
 
-	wire(to: Endpoint, request: Message, onSend: () => void): WireRequest {
-		const apiKey = this.settings.apiKey();
+	/**
+	 * Sends one request. After a 401, it sends it again on a new connection if the API key has
+	 * changed, or if there is a client certificate, which only a new handshake checks again.
+	 */
+	async send(to: Endpoint, request: Message, signal: AbortSignal, onSend: () => void = () => undefined): Promise<WireReply> {
+		const { platform, settings } = this;
+		const apiKey = settings.apiKey();
+		const reply = await platform.send(this.#wire(to, request, apiKey, onSend), signal);
+		if (reply.status !== 401) return reply;
+		const newKey = settings.apiKey(true);
+		const hasCertificate = platform.reloadCertificate?.() ?? false;
+		const retries = newKey !== apiKey || hasCertificate;
+		if (retries) await reply.text();
+		platform.closeIdle(to.base);
+		return retries ? platform.send(this.#wire(to, request, newKey, onSend), signal) : reply;
+	}
+
+	#wire(to: Endpoint, request: Message, apiKey: string, onSend: () => void): WireRequest {
 		return {
 			method: request.method,
 			url: to.base + request.path,
@@ -204,7 +220,7 @@ export class Core implements Caller {
 	}
 
 	#exitRequests(request: ReleaseRequest): WireRequest[] {
-		return this.pool.all().map((to) => this.wire(to, { ...request, atUnload: true }, () => undefined));
+		return this.pool.all().map((to) => this.#wire(to, { ...request, atUnload: true }, this.settings.apiKey(), () => undefined));
 	}
 
 	/** Runs background work that `close` waits for. */

@@ -1,5 +1,5 @@
 import { type Message, rejectionOf } from "./call.js";
-import { describeFailure, failureOf, foreignResponse, isPermanent, withHint } from "./connection-errors.js";
+import { describeFailure, failureOf, foreignResponse, isCertificateRejection, isPermanent, withHint } from "./connection-errors.js";
 import type { Core } from "./core.js";
 import { DoubleDutchError, UnavailableError } from "./errors.js";
 import type { TaskStatus } from "./info.js";
@@ -132,8 +132,8 @@ class Stream {
 	#denialDeadline = Infinity;
 	/** The latest error, if it is a denial or a foreign response at first contact. */
 	#rejection: Problem | undefined;
-	/** The endpoints whose errors suggest a wrong address. */
-	readonly #misconfigured = new Set<Endpoint>();
+	/** The errors that suggest a wrong address or certificate. */
+	readonly #misconfigured = new Map<Endpoint, TransportError>();
 
 	constructor(
 		readonly core: Core,
@@ -153,8 +153,9 @@ class Stream {
 		const rejection = this.#rejection;
 		this.#rejection = undefined;
 		this.#downSince ??= platform.now();
-		if (isPermanent(why)) this.#misconfigured.add(to);
-		const isMisconfigured = !pool.hasMadeContact && this.#misconfigured.size === pool.size;
+		if (isPermanent(why)) this.#misconfigured.set(to, why);
+		const isDenied = !this.#began && [...this.#misconfigured.values()].every(isCertificateRejection);
+		const isMisconfigured = this.#misconfigured.size === pool.size && (!pool.hasMadeContact || isDenied);
 		const isOverdue =
 			platform.now() - this.#lastData > settings.retryTimeout + IDLE_TIMEOUT &&
 			platform.now() - this.#downSince > this.core.persistence(RECONNECT_TIMEOUT).retryTimeout;
@@ -186,7 +187,7 @@ class Stream {
 		try {
 			const headers = { Accept: "text/event-stream", ...(this.#last !== undefined && { "Last-Event-ID": this.#last }) };
 			const request: Message = { method: "GET", path: this.path, headers };
-			const reply = await core.platform.send(core.wire(to, request, () => undefined), both.signal);
+			const reply = await core.send(to, request, both.signal);
 			if (reply.status !== 200) {
 				const body = await reply.text();
 				throw this.#errorOf(to, withHint(to.base, problemOf(reply, body), body, core.authHint));

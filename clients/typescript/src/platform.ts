@@ -10,6 +10,7 @@ export interface Platform {
 	fill(bytes: Uint8Array): void;
 	/**
 	 * Sends one HTTP request. Throws a {@link TransportError}, or anything once `signal` aborts.
+	 * After a 401, the connection is not used again.
 	 */
 	send(request: WireRequest, signal: AbortSignal): Promise<WireReply>;
 	/**
@@ -17,6 +18,8 @@ export interface Platform {
 	 * balancer that silently dropped one has usually dropped them all.
 	 */
 	closeIdle(base: string): void;
+	/** Rereads the files of the client certificate, and returns whether the client has one. */
+	reloadCertificate?(): boolean;
 	/** Calls `f` on an orderly exit, while requests can still be sent. Returns an undo function. */
 	atEnd(f: () => void): () => void;
 	/**
@@ -68,13 +71,14 @@ export interface WireReply {
  * - `closed`: the connection was refused.
  * - `late`: the response timed out.
  * - `certificate`: the server's certificate is not trusted.
+ * - `client certificate`: the server rejected the client's certificate.
  * - `plain`: the address says HTTPS, but the server uses plain HTTP.
  * - `secure`: the address says HTTP, but the server uses HTTPS.
  * - `http2`: the endpoint accepts only HTTP/2.
  * - `foreign`: a 2xx response came from something other than DoubleDutch.
  * - `misrouted`: an error response came from something other than DoubleDutch.
  */
-export type FailureKind = "closed" | "late" | "certificate" | "plain" | "secure" | "http2" | "foreign" | "misrouted";
+export type FailureKind = "closed" | "late" | "certificate" | "client certificate" | "plain" | "secure" | "http2" | "foreign" | "misrouted";
 
 /** No response was received, or only part of one. */
 export class TransportError extends Error {

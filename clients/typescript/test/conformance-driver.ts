@@ -81,9 +81,12 @@ function acquire(client: dd.Client, { session, lock, names, any, ...fields }: Js
 
 /** Each operation takes the client handle and the request's other fields. */
 const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unknown>> = {
-	connect(client, { servers, ...fields }) {
-		clients.set(client, new dd.Client(servers as string[], optionsOf(fields)));
+	connect(client, { servers, cert_file: file, ...fields }) {
+		delete fields["use_proxy"]; // the client always uses the environment's proxy
+		const identity = typeof file === "string" && { certFile: file, keyFile: file };
+		clients.set(client, new dd.Client(servers as string[], { ...optionsOf(fields), ...identity }));
 	},
+	reload_certificate: () => undefined, // the client rereads the file
 	close(client, others) {
 		rejectOthers(others);
 		return get(clients, client).close();

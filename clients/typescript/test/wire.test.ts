@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 
-import { Client, type Event, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/node.js";
+import { Client, ClosedError, type Event, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/node.js";
 import { needsServer, binary, eventually, Server } from "./server.js";
 
 interface Received {
@@ -193,6 +193,42 @@ describe("wire", () => {
 		rmSync(join(file, ".."), { recursive: true });
 	});
 
+	it("a 401 is retried on a new connection, but only with a new key", async () => {
+		const received: Received[] = [];
+		const url = await fake((request, response) => {
+			received.push(request);
+			if (request.headers.authorization !== "Bearer new") respond(response, 401, { code: "unauthorized" });
+			return response.writableEnded;
+		});
+		const file = join(mkdtempSync(join(tmpdir(), "doubledutch-typescript")), "key");
+		writeFileSync(file, "old");
+		await withEnvironment({ DOUBLEDUTCH_API_KEY_FILE: file }, async () => {
+			const dd = new Client(url);
+			await assert.rejects(dd.tryLock("db"), RefusedError);
+			assert.equal(received.length, 1);
+			writeFileSync(file, "new");
+			await (await dd.lock("db")).release();
+		});
+		const rejected = received.filter(({ headers }) => headers.authorization !== "Bearer new");
+		for (const { socket } of rejected) assert.equal(received.filter((other) => other.socket === socket).length, 1);
+		rmSync(join(file, ".."), { recursive: true });
+	});
+
+	it("a watch gives up on a tunnel that the proxy never confirms", async () => {
+		const tunnels: Socket[] = [];
+		const proxy = http.createServer().on("connect", (_, socket: Socket) => tunnels.push(socket.on("end", () => socket.destroy()).resume()));
+		servers.push(proxy);
+		await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+		await withEnvironment({ HTTPS_PROXY: `http://127.0.0.1:${String((proxy.address() as AddressInfo).port)}` }, async () => {
+			const dd = new Client("https://locks.example", { tryTimeout: "200ms" });
+			const ended = assert.rejects(dd.watch({ lock: "db" }).next(), ClosedError);
+			await eventually("the client opens another tunnel", () => tunnels.length > 1);
+			await dd.close();
+			await ended;
+			await eventually("all tunnels are closed", () => tunnels.every(({ destroyed }) => destroyed));
+		});
+	});
+
 	it("TLS, directly and through a proxy", needsServer, async () => {
 		const certs = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
 		execFileSync(binary, ["cluster", "certs", certs, "n1"]);
@@ -233,6 +269,12 @@ describe("wire", () => {
 			await assert.rejects(dd.tryLock("db"), /certificate/);
 			for (const name of ["ca.pem", "n1.pem", "n1-key.pem"]) copyFileSync(at(`new/${name}`), at(`old/${name}`));
 			await (await eventually("the new files are used", () => dd.tryLock("db").catch(() => undefined))).release();
+
+			execFileSync(binary, ["cluster", "certs", at("other"), "n1"]);
+			for (const name of ["n1.pem", "n1-key.pem"]) copyFileSync(at(`other/${name}`), at(`old/${name}`));
+			const error = await eventually("the certificate is replaced", () => dd.get("db").then(() => undefined, String));
+			assert.match(error, /rejected the client certificate: the server does not trust its CA/);
+			await assert.rejects(dd.watch({ lock: "db" }).next(), /rejected the client certificate/);
 		});
 		assert.throws(() => new Client(server.url, { certFile: at("new/n1.pem"), keyFile: at("new/ca.pem") }), /not a PEM certificate and its private key/);
 		rmSync(home, { recursive: true });

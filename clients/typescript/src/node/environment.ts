@@ -3,7 +3,7 @@ import { certificatesOf, keyFile, readWith, reloaded } from "./files.js";
 
 /** The API key and CA certificates from the environment. */
 export interface Credentials {
-	readonly apiKey: () => string;
+	readonly apiKey: (reread?: boolean) => string;
 	readonly ca: (() => readonly string[]) | undefined;
 	/** Says why the API key was withheld, if it was. */
 	readonly authHint?: string;
@@ -54,7 +54,7 @@ function credentialsIn(env: NodeJS.ProcessEnv, given: { apiKey: boolean; ca: boo
 	};
 }
 
-function apiKeyFrom(env: NodeJS.ProcessEnv): () => string {
+function apiKeyFrom(env: NodeJS.ProcessEnv): (reread?: boolean) => string {
 	const path = env["DOUBLEDUTCH_API_KEY_FILE"];
 	if (path && !env["DOUBLEDUTCH_API_KEY"]) return keyFile(path);
 	const key = apiKeyOf(env["DOUBLEDUTCH_API_KEY"] ?? "");

@@ -63,14 +63,15 @@ const RELOAD_INTERVAL = 1_000;
 
 /**
  * Loads a credential whose files may be replaced at run time, like a Kubernetes secret. The
- * returned function gives its current value, or the previous one while `load` fails.
+ * returned function gives its current value, or the previous one while `load` fails. With
+ * `reread`, it reads the files however recently it has done so.
  */
-export function reloaded<T>(names: readonly string[], load: () => T): () => T {
+export function reloaded<T>(names: readonly string[], load: () => T): (reread?: boolean) => T {
 	let value = load();
 	let loaded = "";
 	let when = performance.now();
-	return () => {
-		if (performance.now() - when < RELOAD_INTERVAL) return value;
+	return (reread = false) => {
+		if (!reread && performance.now() - when < RELOAD_INTERVAL) return value;
 		when = performance.now();
 		try {
 			if (!names.every((name) => statSync(pathOf(name)).isFile())) return value; // a pipe can be read only once
@@ -84,7 +85,7 @@ export function reloaded<T>(names: readonly string[], load: () => T): () => T {
 }
 
 /** Returns a function that gives the current API key in a file. */
-export function keyFile(name: string): () => string {
+export function keyFile(name: string): (reread?: boolean) => string {
 	return reloaded([name], () =>
 		readWith(name, (data) => {
 			const found = apiKeyOf(textOf(data));

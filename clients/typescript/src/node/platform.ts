@@ -53,7 +53,7 @@ function onBeforeExit(): void {
 }
 
 /** The platform for Node: pooled connections, and a clock that runs during system suspend. */
-export function nodePlatform(secure: () => Secure): Platform {
+export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 	const keep = { keepAlive: true, timeout: IDLE, lookup };
 	const plain = new http.Agent(keep);
 	const encrypted = new https.Agent(keep);
@@ -91,6 +91,7 @@ export function nodePlatform(secure: () => Secure): Platform {
 				if (name.startsWith(prefix)) for (const socket of [...sockets]) socket.destroy();
 			}
 		},
+		reloadCertificate: () => secure(true).cert !== undefined,
 		atEnd(f) {
 			if (beforeExit.size === 0) process.on("beforeExit", onBeforeExit);
 			beforeExit.add(f);
@@ -117,7 +118,8 @@ function send(request: WireRequest, signal: AbortSignal, route: (url: URL) => ht
 			request.onSend();
 		};
 		const module = url.protocol === "https:" ? https : http;
-		const req = module.request(url, { method: request.method, ...target, headers });
+		const options: TunnelOptions & http.RequestOptions = { method: request.method, ...target, headers, abandoned: signal };
+		const req = module.request(url, options);
 		// Node's `signal` option would add about 10% to the cost of a request.
 		if (signal.aborted) req.destroy();
 		else signal.addEventListener("abort", () => req.destroy(), { once: true });
@@ -127,10 +129,34 @@ function send(request: WireRequest, signal: AbortSignal, route: (url: URL) => ht
 			else if (socket.connecting) socket.once("connect", onSend);
 			else onSend();
 		});
-		req.on("response", (response) => resolve(replyOf(response)));
-		req.on("error", (error) => reject(new TransportError(error.message || String((error as NodeJS.ErrnoException).code), !sending, failureKindOf(error))));
+		req.on("response", (response) => {
+			const { socket } = response;
+			if (response.statusCode === 401) response.once("end", () => socket.destroy());
+			resolve(replyOf(response));
+		});
+		req.on("error", (error) => reject(transportErrorOf(error, sending)));
 		req.end(body);
 	});
+}
+
+const UNUSABLE = "check its issuer, its validity period, and that it allows client authentication";
+
+/** OpenSSL's names for the TLS alerts that reject a client certificate, with their causes. */
+const CERTIFICATE_ALERTS = Object.entries({
+	"bad certificate": UNUSABLE,
+	"certificate expired": "it has expired",
+	"certificate required": "none was sent",
+	"certificate revoked": "it has been revoked",
+	"certificate unknown": UNUSABLE,
+	"unknown ca": "the server does not trust its CA",
+	"unsupported certificate": "check that it allows client authentication",
+});
+
+function transportErrorOf(error: Error & { code?: string }, sent: boolean): TransportError {
+	const [, cause] = CERTIFICATE_ALERTS.find(([alert]) => error.message.includes(`alert ${alert}`)) ?? [];
+	// With TLS 1.3, the alert arrives after the request was sent, but the server never read it.
+	if (cause) return new TransportError(cause, true, "client certificate");
+	return new TransportError(error.message || String(error.code), !sent, failureKindOf(error));
 }
 
 /** Classifies the connection errors for which the client can suggest a fix. */
@@ -180,6 +206,12 @@ function authorizationFor(proxy: URL): http.OutgoingHttpHeaders {
 	return { "Proxy-Authorization": `Basic ${Buffer.from(user).toString("base64")}` };
 }
 
+/** A request option that Node passes on to the agent. */
+interface TunnelOptions {
+	/** Aborts if the request no longer needs a connection. */
+	readonly abandoned?: AbortSignal;
+}
+
 /** An agent that reaches HTTPS servers through a proxy, with CONNECT. */
 class Tunnel extends https.Agent {
 	readonly #proxy: URL;
@@ -192,12 +224,16 @@ class Tunnel extends https.Agent {
 	/**
 	 * Node calls this for each new connection, and waits for the callback if it returns nothing.
 	 */
-	override createConnection(options: tls.ConnectionOptions, callback?: (error: Error | null, socket: Duplex) => void): undefined {
+	override createConnection(options: tls.ConnectionOptions & TunnelOptions, callback?: (error: Error | null, socket: Duplex) => void): undefined {
 		const target = `${options.host ?? ""}:${String(options.port ?? 443)}`;
 		const headers = { Host: target, ...authorizationFor(this.#proxy) };
 		const module = this.#proxy.protocol === "https:" ? https : http;
 		const req = module.request({ ...addressOf(this.#proxy), method: "CONNECT", path: target, headers, agent: false, lookup });
+		// Until the callback is called, nothing else can end the request that waits for the tunnel.
+		const abandon = () => req.destroy();
+		options.abandoned?.addEventListener("abort", abandon, { once: true });
 		req.on("connect", (response, socket) => {
+			options.abandoned?.removeEventListener("abort", abandon);
 			const failure = response.statusCode === 200 ? null : new Error(`the proxy rejected the connection with status ${String(response.statusCode)}`);
 			if (failure) socket.destroy();
 			callback?.(failure, failure ? socket : tls.connect({ ...options, socket }));

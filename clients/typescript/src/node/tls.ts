@@ -23,15 +23,15 @@ export interface Secure {
 }
 
 /** Returns a function that gives the current TLS settings. `defaultCA` applies without `ca`. */
-export function secureOf(options: TLSOptions, defaultCA?: () => readonly string[]): () => Secure {
+export function secureOf(options: TLSOptions, defaultCA?: () => readonly string[]): (reread?: boolean) => Secure {
 	const identity = identityOf(options);
-	return () => {
+	return (reread) => {
 		const ca = options.ca ?? defaultCA?.();
-		return { ...(ca && { ca: typeof ca === "string" ? ca : [...ca] }), ...identity() };
+		return { ...(ca && { ca: typeof ca === "string" ? ca : [...ca] }), ...identity(reread) };
 	};
 }
 
-function identityOf({ cert, key, certFile, keyFile }: TLSOptions): () => Secure {
+function identityOf({ cert, key, certFile, keyFile }: TLSOptions): (reread?: boolean) => Secure {
 	if (certFile === undefined && keyFile === undefined) return () => ({ ...(cert && { cert }), ...(key && { key }) });
 	if (certFile === undefined || keyFile === undefined) throw invalid("invalid_field", "Pass both certFile and keyFile.");
 	if (cert !== undefined || key !== undefined) throw invalid("invalid_field", "Pass either cert and key, or certFile and keyFile.");
