@@ -259,6 +259,6 @@ final class Acquisition implements ShutdownHook.Resource {
 			if (state != State.RUNNING || isUserKey) return;
 			state = State.ABANDONED;
 		}
-		cancel(ShutdownHook.SHUTDOWN_TTL);
+		cancel(CANCEL_TIMEOUT);
 	}
 }

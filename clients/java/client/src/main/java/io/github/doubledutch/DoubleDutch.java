@@ -38,9 +38,9 @@ import javax.net.ssl.SSLContext;
  * keeps its queue position across lost connections and server restarts.
  *
  * <p>When the JVM shuts down (at the end of {@code main}, on {@link System#exit} or on a signal),
- * its waiters leave their queues and its leases expire within three seconds of the exit. They are
- * not released earlier, because threads keep running during shutdown. After a crash, or if the JVM
- * has child processes, leases last for their TTL.
+ * its waiters leave their queues and its leases are shortened to {@link Builder#shutdownTtl}. They
+ * are not released, because threads keep running during shutdown. After a crash, or if the JVM has
+ * child processes, leases last for their TTL.
  */
 public final class DoubleDutch implements AutoCloseable {
 	private final ClientContext context;
@@ -243,6 +243,7 @@ public final class DoubleDutch implements AutoCloseable {
 		private boolean hasRetryTimeout;
 		private double tryTimeout = 3;
 		private double margin = Double.NaN;
+		private double shutdownTtl = 3;
 		private SSLContext sslContext;
 		private Clock clock = Clock.SYSTEM;
 		private Transport transport;
@@ -306,6 +307,19 @@ public final class DoubleDutch implements AutoCloseable {
 			return this;
 		}
 
+		/**
+		 * Sets the TTL to which longer leases are shortened when the JVM starts to shut down. The
+		 * default is 3 seconds.
+		 *
+		 * <p>Other clients wait this long after the exit. The cost of a short TTL is that work which
+		 * continues during the shutdown loses its lease in an equally short outage. A value as long
+		 * as the leases' own TTL leaves them unchanged.
+		 */
+		public Builder shutdownTtl(Duration duration) {
+			shutdownTtl = Seconds.positive("shutdownTtl", duration);
+			return this;
+		}
+
 		/** Sets the TLS context: the trusted CAs and, for mutual TLS, the client certificate. */
 		public Builder sslContext(SSLContext context) {
 			sslContext = context;
@@ -344,7 +358,7 @@ public final class DoubleDutch implements AutoCloseable {
 			Supplier<String> key = apiKey == null ? env.apiKey() : () -> apiKey;
 			String keyAdvice = apiKey == null ? env.apiKeyAdvice() : "Check the key that was passed to Builder.apiKey.";
 			Settings settings = new Settings(env.servers, key, keyAdvice, sslContext == null ? env.certificateAdvice() : "",
-					owner == null ? env.owner() : owner, ttl, retryTimeout, hasRetryTimeout, tryTimeout, margin);
+					owner == null ? env.owner() : owner, ttl, retryTimeout, hasRetryTimeout, tryTimeout, margin, shutdownTtl);
 			SSLContext given = sslContext;
 			Supplier<SSLContext> tls = given == null ? env.sslContext() : () -> given;
 			Transport network = transport != null ? transport

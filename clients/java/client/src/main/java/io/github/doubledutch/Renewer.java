@@ -226,8 +226,9 @@ final class Renewer implements ShutdownHook.Resource {
 	 */
 	@Override
 	public void onShutdown(boolean hasChildren) throws InterruptedException {
-		if (hasChildren) return;
-		// With a large safety margin, a TTL of three seconds would end the lease at once.
-		changeTtl(Math.max(ShutdownHook.SHUTDOWN_TTL, 2 * context.settings().marginOf(ShutdownHook.SHUTDOWN_TTL)));
+		Settings settings = context.settings();
+		// With a large safety margin, a short TTL would end the lease at once.
+		double ttl = Math.max(settings.shutdownTtl(), 2 * settings.marginOf(settings.shutdownTtl()));
+		if (!hasChildren && ttl < validity.ttl()) changeTtl(ttl);
 	}
 }

@@ -12,9 +12,10 @@ import java.util.function.Supplier;
  * @param certificateAdvice what to tell the user after a TLS failure, or ""
  * @param hasRetryTimeout whether the application set the retry timeout, which then applies to tries
  * @param margin how much earlier than on the server a lease ends; NaN derives it from the TTL
+ * @param shutdownTtl the longest TTL of a lease while the JVM shuts down
  */
 record Settings(List<Endpoint> servers, Supplier<String> apiKey, String apiKeyAdvice, String certificateAdvice, String owner,
-		double ttl, double retryTimeout, boolean hasRetryTimeout, double tryTimeout, double margin) {
+		double ttl, double retryTimeout, boolean hasRetryTimeout, double tryTimeout, double margin, double shutdownTtl) {
 	double marginOf(double leaseTtl) {
 		return Double.isNaN(margin) ? Math.min(0.5, leaseTtl / 20) : margin;
 	}

@@ -12,8 +12,8 @@ import java.util.concurrent.TimeoutException;
  * Frees the locks and queue positions of a JVM that is shutting down.
  *
  * <p>Application threads keep running during shutdown, so releasing their locks would let them work
- * alongside the next holder. Instead, each lease gets a TTL of {@link #SHUTDOWN_TTL}. It is renewed
- * for as long as the process lives and expires soon afterwards.
+ * alongside the next holder. Instead, each lease gets its client's shutdown TTL. It is renewed for
+ * as long as the process lives and expires soon afterwards.
  *
  * <p>The hook is installed only while there is something to free. A permanent hook would keep the
  * class loader of an undeployed application alive.
@@ -21,8 +21,6 @@ import java.util.concurrent.TimeoutException;
 final class ShutdownHook {
 	private ShutdownHook() {}
 
-	/** The TTL of leases during shutdown, in seconds. */
-	static final double SHUTDOWN_TTL = 3;
 	/** How many seconds the hook may delay the shutdown. */
 	private static final long TIMEOUT = 1;
 

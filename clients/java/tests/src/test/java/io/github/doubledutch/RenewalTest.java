@@ -9,6 +9,8 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** When the client renews a lease and for how long it trusts it, in virtual time. */
 class RenewalTest {
@@ -34,6 +36,19 @@ class RenewalTest {
 			lease.renew(Duration.ofSeconds(3));
 			network.sleep(1.5);
 			SharedServer.await("the lease is renewed", () -> network.requests.size() == 3);
+		}
+	}
+
+	@ParameterizedTest
+	@CsvSource({", 100, 3", "20, 100, 20", "100, 100, 100", "3600, 100, 100", ", 2, 2"})
+	void shutdownShortensALeaseToTheShutdownTtl(Integer shutdownTtl, int ttl, int want) throws Exception {
+		DoubleDutch.Builder builder = network.client("a");
+		if (shutdownTtl != null) builder.shutdownTtl(Duration.ofSeconds(shutdownTtl));
+		try (Lease lease = builder.build().request("x").ttl(Duration.ofSeconds(ttl)).lock()) {
+			lease.renewer.onShutdown(false);
+			Object sent = network.requests.get(network.requests.size() - 1).body().get("ttl");
+			assertEquals(want, ((Number) sent).intValue());
+			assertEquals(want, lease.remaining().toMillis() / 1000d, 0.07 * want);
 		}
 	}
 
