@@ -16,8 +16,8 @@ import (
 var buildJavaDriver = sync.OnceValues(func() (string, error) {
 	classes := filepath.Join(filepath.Dir(serverBinary), "java")
 	const client = "../../clients/java/client/src/main/java/io/github/doubledutch"
-	args := []string{"-J-XX:TieredStopAtLevel=1", "--release", "17", "-encoding", "UTF-8", "-d", classes, "java/Driver.java"}
-	for _, pattern := range []string{client + "/*.java", client + "/*/*.java"} {
+	args := []string{"-J-XX:TieredStopAtLevel=1", "--release", "17", "-encoding", "UTF-8", "-d", classes}
+	for _, pattern := range []string{"java/*.java", client + "/*.java", client + "/*/*.java"} {
 		sources, _ := filepath.Glob(pattern) // the patterns are well-formed
 		args = append(args, sources...)
 	}
@@ -41,6 +41,6 @@ func init() {
 			return startProcess(t, exec.Command(java(t), "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:ActiveProcessorCount=8",
 				"-Djdk.virtualThreadScheduler.parallelism=1", "-cp", classes, "Driver"), env)
 		}
-		register(driver{name: name, reusableAfterClose: true, actsAsApplication: true, start: start, exempt: pendingConnectionRules})
+		register(driver{name: name, reusableAfterClose: true, actsAsApplication: true, start: start})
 	}
 }

@@ -16,6 +16,6 @@ func init() {
 			cmd.Dir = "../../clients/python"
 			return startProcess(t, cmd, env)
 		}
-		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start, exempt: pendingConnectionRules})
+		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start})
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func init() {
-	register(driver{name: "typescript", actsAsApplication: true, start: startTypeScriptDriver, exempt: pendingConnectionRules})
+	register(driver{name: "typescript", actsAsApplication: true, start: startTypeScriptDriver})
 }
 
 // startTypeScriptDriver bundles the driver with the client's sources and runs it in Node.

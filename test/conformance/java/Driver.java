@@ -20,6 +20,8 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -57,6 +59,8 @@ public final class Driver {
 			"lock_delay", (request, value) -> request.lockDelay(duration(value)));
 
 	private static final Map<Object, Object> HANDLES = new ConcurrentHashMap<>();
+	/** By client handle. */
+	private static final Map<Object, CertificateFile> CERTIFICATES = new ConcurrentHashMap<>();
 	/** Has a permit for each thread that has blocked forever. */
 	private static final Semaphore BLOCKED = new Semaphore(0);
 	private static final PrintStream OUT = new PrintStream(System.out, true, UTF_8);
@@ -96,6 +100,7 @@ public final class Driver {
 		String op = (String) request.remove("op");
 		switch (op) {
 			case "connect" -> connect(request);
+			case "reload_certificate" -> CERTIFICATES.get(request.remove("client")).reload();
 			case "close" -> client(request).close();
 			case "acquire" -> acquire(request, reply);
 			case "campaign" -> campaign(request);
@@ -185,10 +190,16 @@ public final class Driver {
 		done.outdatedBy().ifPresent(newer -> reply.put("outdated_by", newer));
 	}
 
-	private static void connect(Map<String, Object> request) {
+	private static void connect(Map<String, Object> request) throws IOException, GeneralSecurityException {
 		DoubleDutch.Builder builder = DoubleDutch.builder(list(request.remove("servers")).toArray(String[]::new));
 		if (request.containsKey("try_timeout")) builder.tryTimeout(duration(request.remove("try_timeout")));
 		if (request.containsKey("retry_timeout")) builder.retryTimeout(duration(request.remove("retry_timeout")));
+		request.remove("use_proxy"); // the client always uses the environment's proxy
+		if (request.remove("cert_file") instanceof String file) {
+			CertificateFile certificate = new CertificateFile(Path.of(file));
+			CERTIFICATES.put(request.get("client"), certificate);
+			builder.sslContext(certificate.context(Path.of(System.getenv("DOUBLEDUTCH_CA_CERT"))));
+		}
 		HANDLES.put(request.remove("client"), builder.build());
 	}
 

@@ -106,7 +106,7 @@ final class ApiClient {
 			// Share the time among the servers that have not been tried yet.
 			if (window != null) remaining = (remaining - policy.poll()) / Math.max(servers.size() - tries + 1, 1);
 			double timeout = Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT));
-			Reply reply = sendOnce(server, request, timeout + policy.poll());
+			Reply reply = attempt(server, request, timeout, policy.poll());
 			if (window == null) deadline += Math.min(clock.now() - sent, policy.poll());
 			mayHaveApplied |= reply instanceof Reply.Received received && received.retried();
 			Problem problem = problemOf(server, reply);
@@ -145,7 +145,8 @@ final class ApiClient {
 				if (window != null && !serverSetDelay && timeLeft > 2 * MIN_TRY_TIMEOUT) {
 					delay = Math.min(delay, timeLeft - MIN_TRY_TIMEOUT);
 				}
-				if (delay >= timeLeft || isMisconfigured(failures)) {
+				boolean isNew = policy.denialTimeout() == 0;
+				if (delay >= timeLeft || isMisconfigured(failures) || (isNew && allRejectCertificate(failures))) {
 					if (rejection != null) return rejection;
 					throw unavailable(failures, mayHaveApplied);
 				}
@@ -154,9 +155,28 @@ final class ApiClient {
 		}
 	}
 
-	/** Sends a request to one server, without retries or failover. */
-	Reply sendOnce(Endpoint server, Request request, double timeout) throws InterruptedException {
+	/**
+	 * Makes one attempt at one server. After a 401, it sends the request again on a new connection
+	 * if the credential may have changed.
+	 *
+	 * @param poll how long the server may hold the request, on top of {@code timeout}
+	 */
+	Reply attempt(Endpoint server, Request request, double timeout, double poll) throws InterruptedException {
 		String key = settings.apiKey().get();
+		double start = clock.now();
+		Reply reply = send(server, request, key, timeout + poll);
+		if (!(reply instanceof Reply.Received denial) || denial.status() != 401) return reply;
+		String newKey = settings.reloadApiKey();
+		// An SSLContext does not tell whether its key manager has loaded another certificate.
+		boolean mayHaveChanged = !newKey.equals(key) || (key.isEmpty() && server.secure());
+		if (!mayHaveChanged) return reply;
+		transport.closeIdleConnections(server);
+		double left = Math.max(timeout - Math.max(clock.now() - start - poll, 0), MIN_TRY_TIMEOUT);
+		Reply again = send(server, request, newKey, left + poll);
+		return denial.retried() ? again.afterUnknownOutcome() : again;
+	}
+
+	private Reply send(Endpoint server, Request request, String key, double timeout) throws InterruptedException {
 		try {
 			return transport.send(server, key.isEmpty() ? request : request.with("Authorization", "Bearer " + key), timeout);
 		} finally {
@@ -171,8 +191,9 @@ final class ApiClient {
 		transport.closeIdleConnections();
 	}
 
-	/** Makes the next call start with the server after this one. */
+	/** Makes the next call start with the server after this one, whose connection has failed. */
 	void failOverFrom(Endpoint server) {
+		transport.closeIdleConnections(server);
 		preferred = (settings.servers().indexOf(server) + 1) % settings.servers().size();
 	}
 
@@ -214,7 +235,13 @@ final class ApiClient {
 	/** Returns whether every address has had a foreign outcome, and none has ever worked. */
 	private boolean isMisconfigured(Map<Endpoint, Failure> failures) {
 		return !hasMadeContact && failures.size() == settings.servers().size()
-				&& failures.values().stream().allMatch(failure -> failure.outcome == Outcome.FOREIGN);
+				&& failures.values().stream().allMatch(failure -> failure.outcome == Outcome.FOREIGN
+						|| failure.outcome == Outcome.CERTIFICATE_REJECTED);
+	}
+
+	private boolean allRejectCertificate(Map<Endpoint, Failure> failures) {
+		return failures.size() == settings.servers().size()
+				&& failures.values().stream().allMatch(failure -> failure.outcome == Outcome.CERTIFICATE_REJECTED);
 	}
 
 	private UnavailableException unavailable(Map<Endpoint, Failure> failures, boolean mayHaveApplied) {

@@ -52,7 +52,7 @@ final class ClusterIdCheck {
 	private void fetchIds(List<Endpoint> servers) throws InterruptedException {
 		for (Endpoint server : servers) {
 			Request request = Request.get("/v1/cluster/id", Request.hasField("cluster_id"));
-			Reply reply = api.sendOnce(server, request, TIMEOUT / servers.size());
+			Reply reply = api.attempt(server, request, TIMEOUT / servers.size(), 0);
 			// A server without a usable response is asked again when it grants something.
 			if (!(reply instanceof Reply.Received response) || response.status() >= 500) continue;
 			if (response.status() < 400 && !request.isProvenBy(response)) continue;

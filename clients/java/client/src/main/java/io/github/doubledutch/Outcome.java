@@ -11,6 +11,8 @@ enum Outcome {
 	TEMPORARY,
 	/** The server rejected the credential, which may be in the middle of a rotation. */
 	DENIED,
+	/** The server rejected the client certificate in the TLS handshake. */
+	CERTIFICATE_REJECTED,
 	/** A retry would be rejected too. */
 	FINAL,
 	/** Something else responded: the address is wrong, or a proxy has no route for the moment. */
@@ -22,6 +24,7 @@ enum Outcome {
 
 	/** @param problem the error in the reply, or null if it is not an error response */
 	static Outcome of(Request request, Reply reply, Problem problem) {
+		if (reply instanceof Reply.Failed failed && failed.certificateRejected()) return CERTIFICATE_REJECTED;
 		if (reply instanceof Reply.Failed failed) return failed.permanent() ? FOREIGN : TEMPORARY;
 		if (problem == null) return request.isProvenBy((Reply.Received) reply) ? SUCCESS : TEMPORARY;
 		int status = problem.status();

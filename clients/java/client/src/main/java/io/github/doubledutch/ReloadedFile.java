@@ -49,7 +49,11 @@ final class ReloadedFile<T> implements Supplier<T> {
 	/** Returns the value of the last valid content. It is the same object until that changes. */
 	@Override
 	public T get() {
-		if (clock.now() - readAt < RELOAD_INTERVAL) return current.value;
+		return clock.now() - readAt < RELOAD_INTERVAL ? current.value : reload();
+	}
+
+	/** Like {@link #get}, but reads the file however recently it was read. */
+	T reload() {
 		readAt = clock.now();
 		try {
 			if (Path.of(Files.path(file, variables)).toFile().isFile()) read(); // a pipe can be read only once

@@ -16,6 +16,11 @@ import java.util.function.Supplier;
  */
 record Settings(List<Endpoint> servers, Supplier<String> apiKey, String apiKeyAdvice, String certificateAdvice, String owner,
 		double ttl, double retryTimeout, boolean hasRetryTimeout, double tryTimeout, double margin, double shutdownTtl) {
+	/** Returns the API key, after rereading its file if it has one. */
+	String reloadApiKey() {
+		return apiKey instanceof ReloadedFile<String> file ? file.reload() : apiKey.get();
+	}
+
 	double marginOf(double leaseTtl) {
 		return Double.isNaN(margin) ? Math.min(0.5, leaseTtl / 20) : margin;
 	}

@@ -74,6 +74,20 @@ class EnvironmentTest {
 	}
 
 	@Test
+	void rejectedCallIsRetriedOnlyWithANewKey() throws Exception {
+		Path file = Files.writeString(directory.resolve("key"), "old");
+		FakeNetwork network = new FakeNetwork();
+		network.server = (server, request) -> request.headers().get("Authorization").equals("Bearer new")
+				? FakeNetwork.success(request) : FakeNetwork.problem(401, "unauthorized", 0);
+		DoubleDutch dd = network.client("a").environment(Map.of("DOUBLEDUTCH_API_KEY_FILE", file.toString())).build();
+		assertThrows(RefusedException.class, () -> dd.lock("x"));
+		assertEquals(1, network.requests.size());
+		Files.writeString(file, "new");
+		dd.lock("x").close();
+		assertEquals(0, network.now());
+	}
+
+	@Test
 	void caFileIsReadOnlyForHttps() throws Exception {
 		Path file = Files.writeString(directory.resolve("ca.pem"), "\ufeff" + Cases.table("certificates.json").text("one"));
 		Map<String, String> variables = Map.of("DOUBLEDUTCH_CA_CERT", file.toString());

@@ -18,6 +18,7 @@ import java.net.http.HttpTimeoutException;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.Collections;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -30,6 +31,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLSession;
+import javax.net.ssl.SSLSessionContext;
 
 /**
  * Sends requests over pooled HTTP/1.1 connections.
@@ -79,8 +82,7 @@ public final class HttpTransport implements Transport {
 			try {
 				Reply.Received response = exchange(pool.http, to, request, body, retried, deadline - Clock.SYSTEM.now());
 				pool.isUsed = true;
-				// The connection's client certificate may have expired, and a new one may be ready.
-				if (response.status() == 401 && to.secure()) discard(to, pool);
+				if (response.status() == 401) dropAfterDenial(to, pool);
 				return response;
 			} catch (IOException e) {
 				Reply.Failed failed = NetworkErrors.explain(to, e, body.started);
@@ -89,7 +91,7 @@ public final class HttpTransport implements Transport {
 				// Retry immediately, but only once: the server may just have closed an idle
 				// connection, or another thread may have shut the pool down.
 				boolean canRetry = (failed.sent() || wasDiscarded) && !NetworkErrors.isTimeout(e);
-				if (retried && !failed.sent()) return new Reply.Failed(failed.reason(), true, failed.permanent());
+				if (retried && !failed.sent()) return failed.afterUnknownOutcome();
 				if (retried || !canRetry || Clock.SYSTEM.now() >= deadline) return failed;
 				retried = failed.sent();
 			}
@@ -99,6 +101,30 @@ public final class HttpTransport implements Transport {
 	@Override
 	public void closeIdleConnections() {
 		pools.forEach(this::discard);
+	}
+
+	@Override
+	public void closeIdleConnections(Endpoint server) {
+		Pool pool = pools.get(server);
+		if (pool != null) discard(server, pool);
+	}
+
+	/** Drops the connections, which may carry a client certificate that has since been replaced. */
+	private void dropAfterDenial(Endpoint server, Pool pool) {
+		if (server.secure()) forgetTlsSessions(server, pool);
+		// A plain connection carries no credential. Before Java 21, dropping it would leave a thread
+		// behind for each rejected request, until the next garbage collection.
+		if (server.secure() || Runtime.version().feature() >= 21) discard(server, pool);
+	}
+
+	/** Makes the next handshake a full one, because a resumed session keeps its certificate. */
+	private static void forgetTlsSessions(Endpoint server, Pool pool) {
+		SSLSessionContext sessions = pool.http.sslContext().getClientSessionContext();
+		for (byte[] id : Collections.list(sessions.getIds())) {
+			SSLSession session = sessions.getSession(id);
+			// Host names are not compared, because the JDK may have recorded an address instead.
+			if (session != null && session.getPeerPort() == server.port()) session.invalidate();
+		}
 	}
 
 	private Pool pool(Endpoint server) {

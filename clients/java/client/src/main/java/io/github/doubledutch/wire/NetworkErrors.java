@@ -8,6 +8,8 @@ import java.net.http.HttpConnectTimeoutException;
 import java.net.http.HttpTimeoutException;
 import java.nio.channels.UnresolvedAddressException;
 import java.security.cert.CertificateException;
+import java.util.Map;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLException;
@@ -19,6 +21,21 @@ public final class NetworkErrors {
 	/** The first frame of an HTTP/2 server, which the JDK quotes when it expected a status line. */
 	private static final Pattern HTTP2_SETTINGS_FRAME = Pattern.compile("(?s)\\x04\\x00{5}");
 
+	private static final String UNUSABLE = "check its issuer, its validity period, and that it allows client authentication";
+
+	/** The TLS alerts that reject a client certificate, with their causes. */
+	private static final Map<String, String> CERTIFICATE_ALERTS = Map.of(
+			"bad_certificate", UNUSABLE,
+			"certificate_expired", "it has expired",
+			"certificate_required", "none was sent",
+			"certificate_revoked", "it has been revoked",
+			"certificate_unknown", UNUSABLE,
+			"unknown_ca", "the server does not trust its CA",
+			"unsupported_certificate", "check that it allows client authentication");
+
+	/** The JDK names an alert only in the exception's message. */
+	private static final Pattern RECEIVED_ALERT = Pattern.compile("Received fatal alert: (\\w+)");
+
 	/**
 	 * @param sent whether any part of the request may have been sent
 	 */
@@ -29,6 +46,9 @@ public final class NetworkErrors {
 		if (isTimeout(error)) return new Reply.Failed("no response from " + server + " in time", sent, false);
 		Throwable certificate = cause(error, CertificateException.class);
 		if (certificate != null) return permanent("cannot trust the certificate of " + server + ": " + certificate.getMessage());
+		String rejection = certificateRejection(error);
+		// With TLS 1.3, the alert arrives after the request was sent, but the server never read it.
+		if (rejection != null) return new Reply.Failed(server + " rejected the client certificate: " + rejection, false, true, true);
 		String reason = String.valueOf(error.getMessage());
 		if (error instanceof SSLException && reason.contains("nrecognized SSL message")) {
 			return permanent("the server does not speak HTTPS; use " + server.toString().replaceFirst("https", "http"));
@@ -44,6 +64,13 @@ public final class NetworkErrors {
 			return new Reply.Failed("cannot reach " + server + ": is the server running?", false, false);
 		}
 		return new Reply.Failed((sent ? "lost the connection to " : "cannot reach ") + server + ": " + reason, sent, false);
+	}
+
+	/** Returns why the server rejected the client certificate, or null if it did not. */
+	private static String certificateRejection(IOException error) {
+		Throwable tls = cause(error, SSLException.class);
+		Matcher alert = RECEIVED_ALERT.matcher(tls == null ? "" : String.valueOf(tls.getMessage()));
+		return alert.find() ? CERTIFICATE_ALERTS.get(alert.group(1)) : null;
 	}
 
 	static boolean isTimeout(IOException error) {

@@ -5,6 +5,9 @@ import java.util.regex.Pattern;
 
 /** The result of sending a request to one server. */
 public sealed interface Reply {
+	/** Returns this reply for a request whose earlier copy may have taken effect. */
+	Reply afterUnknownOutcome();
+
 	/**
 	 * An HTTP response, which may come from a proxy and not from DoubleDutch.
 	 *
@@ -17,6 +20,11 @@ public sealed interface Reply {
 	record Received(int status, String contentType, double retryAfter, String text, boolean retried, LineStream stream)
 			implements Reply {
 		private static final Pattern TITLE = Pattern.compile("(?i)<title[^<>]{0,100}>([^<]{1,200})");
+
+		@Override
+		public Reply afterUnknownOutcome() {
+			return new Received(status, contentType, retryAfter, text, true, stream);
+		}
 
 		/** Parses the body. It has no fields if it is not a JSON object. */
 		public JsonObject body() {
@@ -43,6 +51,16 @@ public sealed interface Reply {
 	 *
 	 * @param sent whether the request may have reached the server
 	 * @param permanent whether the address or the certificate is wrong, so a retry would fail too
+	 * @param certificateRejected whether the server rejected the client certificate
 	 */
-	record Failed(String reason, boolean sent, boolean permanent) implements Reply {}
+	record Failed(String reason, boolean sent, boolean permanent, boolean certificateRejected) implements Reply {
+		public Failed(String reason, boolean sent, boolean permanent) {
+			this(reason, sent, permanent, false);
+		}
+
+		@Override
+		public Reply afterUnknownOutcome() {
+			return new Failed(reason, true, permanent, certificateRejected);
+		}
+	}
 }

@@ -7,6 +7,9 @@ public interface Transport {
 	/** Returns the result within {@code timeout} seconds. An interrupt aborts the request. */
 	Reply send(Endpoint to, Request request, double timeout) throws InterruptedException;
 
+	/** Discards the idle connections to one server. */
+	default void closeIdleConnections(Endpoint server) {}
+
 	/** Discards all idle connections. Requests in flight complete, and later ones reconnect. */
 	default void closeIdleConnections() {}
 }
