@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
 import { before, describe, it } from "node:test";
 
 import { eventually, needsServer, Server, TIMEOUT } from "./server.js";
@@ -177,6 +180,30 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 			assert.equal(await dd.tryLock(end), undefined);
 		});
 	}
+
+	it("over a few connections, past a server that is down", async () => {
+		const released = new Set<unknown>();
+		const connections = new Set<unknown>();
+		const fake = createServer((request, response) => {
+			void json(request).catch(() => ({})).then((body) => {
+				if (request.url?.startsWith("/down")) return void response.writeHead(503).end();
+				if (request.method === "DELETE") {
+					released.add(request.headers["lock-key"]);
+					connections.add(request.socket);
+				}
+				response.end(JSON.stringify({ ...(body as object), token: 1, expires_in: 3600 }));
+			});
+		});
+		await once(fake.listen(0, "127.0.0.1"), "listening");
+		const script = `import { Client } from "./build/src/node.js";
+			const dd = new Client([process.argv[1] + "/down", process.argv[1]]);
+			for (let i = 0; i < 100; i++) await dd.lock(String(i), { ttl: "1h" });
+			process.exit();`;
+		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, `http://127.0.0.1:${String((fake.address() as AddressInfo).port)}`]), "exit");
+		fake.close();
+		assert.equal(released.size, 100);
+		assert.ok(connections.size <= 50, `${String(connections.size)} connections`);
+	});
 
 	it("and an unresponsive server does not block the exit", async () => {
 		const silent = await new Server().start().ready();

@@ -15,6 +15,12 @@ export interface ExitReleases {
 /** How long unresponsive servers may delay the exit. */
 const RESPONSE_TIMEOUT = 1_000;
 
+/** How long the releases may take in total, while the servers keep responding. */
+const EXIT_TIMEOUT = 5_000;
+
+/** How many releases of one client are in flight at once. */
+const CONCURRENCY = 16;
+
 /** How long a busy machine may take to start the worker thread that sends the releases. */
 const WORKER_START_TIMEOUT = 5_000;
 
@@ -178,9 +184,9 @@ function sendAll(): void {
 		return; // the leases expire after their TTL
 	}
 	Atomics.wait(left, 1, 0, WORKER_START_TIMEOUT);
-	for (const end = performance.now() + RESPONSE_TIMEOUT; ; ) {
+	for (const end = performance.now() + EXIT_TIMEOUT; ; ) {
 		const now = Atomics.load(left, 0);
-		const time = end - performance.now();
+		const time = Math.min(end - performance.now(), RESPONSE_TIMEOUT);
 		if (now <= 0 || time <= 0 || Atomics.wait(left, 0, now, time) === "timed-out") return;
 	}
 }
@@ -193,20 +199,31 @@ const SEND = `
 const { workerData: { left, clients } } = require("node:worker_threads");
 const done = () => { Atomics.sub(left, 0, 1); Atomics.notify(left, 0); };
 for (const { secure, requests } of clients) {
-	for (const alternatives of requests) {
-		const next = () => {
-			const target = alternatives.shift();
-			if (!target) return done();
-			const { request } = require(target.url.startsWith("https:") ? "node:https" : "node:http");
-			const headers = target.body === undefined ? target.headers : { ...target.headers, "Content-Length": Buffer.byteLength(target.body) };
-			const req = request(target.url, { ...secure, method: target.method, headers, timeout: alternatives.length > 0 ? 300 : 0 });
-			req.on("response", (res) => res.statusCode < 500 ? done() : next());
-			req.on("timeout", () => req.destroy());
-			req.on("error", next);
-			req.end(target.body);
-		};
-		next();
-	}
+	const agents = {};
+	let preferred = 0;
+	const send = (alternatives, first, tries) => {
+		const index = (first + tries) % alternatives.length;
+		const { url, method, headers, body } = alternatives[index];
+		const isLast = tries === alternatives.length - 1;
+		const scheme = url.startsWith("https:") ? "node:https" : "node:http";
+		const { Agent, request } = require(scheme);
+		if (body !== undefined) headers["Content-Length"] = Buffer.byteLength(body);
+		const agent = (agents[scheme] ??= new Agent({ keepAlive: true }));
+		const req = request(url, { ...secure, method, headers, agent, timeout: isLast ? 0 : 300 });
+		let responded = false;
+		req.on("response", (res) => { responded = res.statusCode < 500; res.on("error", () => {}).resume(); });
+		req.on("timeout", () => req.destroy());
+		req.on("error", () => {});
+		req.on("close", () => {
+			if (!responded && !isLast) return send(alternatives, first, tries + 1);
+			preferred = index;
+			done();
+			setImmediate(next); // after the connection has returned to the agent
+		});
+		req.end(body);
+	};
+	const next = () => requests.length > 0 && send(requests.pop(), preferred, 0);
+	for (let i = 0; i < ${String(CONCURRENCY)}; i++) next();
 }
 Atomics.store(left, 1, 1);
 Atomics.notify(left, 1);
