@@ -71,7 +71,7 @@
   routes: *all
   servers: [healthy]
   steps:
-    - {op: acquire, lock: $a, ttl: 9, lease: l}
+    - {op: acquire, lock: $a, ttl: 9, wait: 60, lease: l}
     - {op: kill_connections, count: 4, kind: silent}
     - {op: responded, method: POST, path: /renew, status: 200}
     - {op: check, lease: l}
