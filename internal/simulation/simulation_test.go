@@ -162,6 +162,7 @@ func runSeeds(t *testing.T, full, short runs, optionsOf func(seed uint64, length
 	}
 	all, test := newCounters(), t.Name()
 	var failed atomic.Bool
+	var started atomic.Int64
 	t.Run("seeds", func(t *testing.T) {
 		for i := range seeds {
 			seed := first + uint64(i)
@@ -170,6 +171,7 @@ func runSeeds(t *testing.T, full, short runs, optionsOf func(seed uint64, length
 				if *stopFlag && failed.Load() {
 					t.Skip("another seed has failed")
 				}
+				started.Add(1)
 				defer func() {
 					if t.Failed() {
 						failed.Store(true)
@@ -180,7 +182,7 @@ func runSeeds(t *testing.T, full, short runs, optionsOf func(seed uint64, length
 			})
 		}
 	})
-	hours = float64(seeds) * length.Hours()
+	hours = float64(started.Load()) * length.Hours()
 	t.Logf("%.1f virtual hours:\n%s", hours, all)
 	return all, hours
 }

@@ -97,6 +97,10 @@ func drawTriggers(r *rand.Rand, election time.Duration) []trigger {
 	for range r.IntN(4) {
 		add(draw(r, rareEvents))
 	}
+	// Any action can also happen while the step that triggers it is stalled.
+	for i := range triggers {
+		triggers[i].stalls = triggers[i].stalls || r.IntN(5) == 0
+	}
 	return triggers
 }
 
@@ -166,7 +170,7 @@ func (e *episode) fire(ctx context.Context, t trigger, start *subscription) {
 	}
 	e.count.add("triggered: "+t.name, 1)
 	e.count.add("triggered at "+string(t.from), 1)
-	e.note("at %s on %s: %s %s until %s", t.from, first.process.machine.name, t.name, m.name, t.until)
+	e.note("at %s on %s: %s %s until %s, stalling: %v", t.from, first.process.machine.name, t.name, m.name, t.until, t.stalls)
 	end, stop := t.begin(e, m), e.events.subscribe(t.until, t.skipUntil)
 	if !t.stalls {
 		first.resume()
