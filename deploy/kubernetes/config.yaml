@@ -5,7 +5,7 @@
 #
 #   {"serve": {"join": "doubledutch-0.doubledutch-peers:7334"}}
 #
-# Any running pod's address works. See "Kubernetes" in docs/operate/cluster.md.
+# Any running pod's address works. See "In Kubernetes" in docs/operate/membership.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
