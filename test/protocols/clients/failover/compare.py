@@ -10,7 +10,14 @@ from redis.retry import Retry
 
 
 def main(host: str, ca: str, name: str) -> None:
-    client = redis.Redis(host, password=os.environ["ACCESS_TOKEN"], ssl=True, ssl_ca_certs=ca, socket_timeout=60, retry=Retry(ConstantBackoff(0.1), 100))
+    client = redis.Redis(
+        host,
+        password=os.environ["ACCESS_TOKEN"],
+        ssl=True,
+        ssl_ca_certs=ca,
+        socket_timeout=60,
+        retry=Retry(ConstantBackoff(0.1), 100),
+    )
     lock, value = client.lock(name, timeout=600), uuid.uuid4().hex
     client.ping()
     print(value, flush=True)
