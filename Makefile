@@ -204,6 +204,8 @@ HOURS ?= 8
 simulate: ## simulate clusters with faults for HOURS of virtual time, starting at SEED
 	$(GO) test ./internal/simulation -run '^TestSimulation$$' -v -timeout 0 \
 		-simulate.first=$(SEED) -simulate.seeds=$$(( $(HOURS) * 2 )) -simulate.minutes=30
+	$(GO) test ./internal/simulation -run '^TestTriggeredFaults$$' -v -timeout 0 \
+		-simulate.first=$(SEED) -simulate.seeds=$$(( $(HOURS) * 6 )) -simulate.minutes=10
 
 MINUTES ?= 10
 torture: ## inject faults into a cluster of real processes, and restart its nodes under the Go client, for MINUTES
