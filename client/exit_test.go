@@ -68,7 +68,7 @@ func runExitingApp(how, url string) {
 	}
 }
 
-// Covers every row of the table "When the program ends" in docs/clients/go.md.
+// Covers every row of the table for Go in docs/reference/client-shutdown.md.
 func TestLockStateAfterProcessExit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes real time; runs without -short")
