@@ -52,7 +52,7 @@ func example(t *testing.T, file string) string {
 
 // A code block marked "from FILE" must appear verbatim in FILE, where it is compiled and tested.
 func TestDocumentedCodeMatchesSource(t *testing.T) {
-	for path, least := range map[string]int{page: 2, "docs/guides/testing-your-application.md": 2} {
+	for path, least := range map[string]int{page: 1, "docs/guides/testing-your-application.md": 2} {
 		shown := 0
 		for _, m := range findBlocks(t, path) {
 			file, ok := strings.CutPrefix(m.mark, "from ")

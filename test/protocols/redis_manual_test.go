@@ -106,15 +106,15 @@ process.exit();
 func TestRedlockCutover(t *testing.T) {
 	prereq.Tool(t, "node")
 	prereq.Tool(t, "redis-server")
-	blocks, err := document.Read("docs/migrate/redis.md", "<!-- run redlock -->")
-	if err != nil || len(blocks) != 1 {
-		t.Fatalf("got %d marked examples and error %v, want 1", len(blocks), err)
+	example, err := os.ReadFile("../../examples/redlock_cutover.mjs")
+	if err != nil {
+		t.Fatal(err)
 	}
 	hosts := []string{"locks.example.com", serve(t, "--api-key", apiKey)}
 	for i := range 3 {
 		hosts = append(hosts, "redis-"+strconv.Itoa(i+1), serveRedisAt(t, loopback(41+i)))
 	}
-	code := strings.NewReplacer(hosts...).Replace(strings.Join(blocks[0].Code, "\n")) + cutoverCheck
+	code := strings.NewReplacer(hosts...).Replace(string(example)) + cutoverCheck
 	cmd := exec.CommandContext(t.Context(), "node", "--input-type=module", "--eval", code)
 	cmd.Dir, cmd.Env = "clients", append(document.Environment(), "DOUBLEDUTCH_API_KEY="+apiKey)
 	if out, err := cmd.CombinedOutput(); err != nil {
