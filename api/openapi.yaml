@@ -1972,14 +1972,15 @@ paths:
           description: |-
             Asks for a reserved claim, whose work starts only after a renewal with `start` has
             succeeded. A claim that fails or expires before that uses no attempt, and outdates no
-            revision. Below cluster version 6, the header is ignored.
+            revision. The renewal fails with `not_claimant` if the window of a scheduled run has
+            passed. Below cluster version 6, the header is ignored.
           schema:
             type: boolean
         - name: Task-Start-Within
           in: header
           description: |-
-            A starting deadline in seconds that the client enforces itself. The server uses it only
-            to detect an overdue task. Unlike the field `start_within`, older servers ignore it.
+            The same as the field `start_within`, except that older servers ignore it, and that below
+            cluster version 7 the client must enforce it.
           schema:
             type: number
             minimum: 0
@@ -2283,6 +2284,12 @@ paths:
                 error:
                   type: string
                   description: The error, in up to 16 KiB of text.
+                unknown:
+                  type: boolean
+                  default: false
+                  description: |-
+                    The attempt may have had its effect, so an at-most-once task becomes `unknown`
+                    instead of being retried. Requires cluster version 7.
                 session:
                   $ref: "#/components/schemas/Key"
                   description: |-
@@ -2431,11 +2438,15 @@ paths:
     post:
       operationId: settleTask
       tags: [tasks]
-      summary: Resolve an unknown or failed task
+      summary: Retry a run, or record its outcome
       description: |-
         For operators. The verdict `done` marks the task as done, `failed` marks it as failed, and
         `retry` makes it claimable again with all its attempts. Retries are idempotent as long as
         the task has not changed since.
+
+        A task without a schedule must be failed or unknown. From cluster version 7, any run of a
+        scheduled task that has not succeeded can be settled. After `retry`, the next claim starts
+        an attempt of that run, even if its window has passed.
       requestBody:
         required: true
         content:
@@ -2443,14 +2454,19 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [verdict, token]
+              required: [verdict]
               properties:
                 verdict:
                   type: string
                   enum: [done, failed, retry]
                 token:
                   $ref: "#/components/schemas/Token"
-                  description: The fencing token of the attempt that the verdict applies to.
+                  description: |-
+                    The fencing token of the attempt that the verdict applies to. Without it, the
+                    verdict applies to the latest scheduled time, whose run must have had no attempt.
+                owner:
+                  $ref: "#/components/schemas/Owner"
+                  description: The name of the operator, for the history.
                 result:
                   type: string
                   description: The result. Allowed only with the verdict `done`.
@@ -4567,7 +4583,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [probable_deadlock, deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling, task_overdue, task_failed, task_name_reused]
+          enum: [probable_deadlock, deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling, task_overdue, task_failed, task_attempt_failed, task_name_reused]
         lock:
           type: string
           description: The name of the lock or task. Absent in a response about a single one.
@@ -5243,6 +5259,13 @@ components:
           description: |-
             The task is overdue if no run has succeeded this many seconds after the scheduled time.
             By default, that is when the next run is due. Requires `every` or `cron`.
+        cannot_start:
+          type: string
+          minLength: 1
+          description: |-
+            Why the caller cannot run the job, such as a busy lock. The server records the schedule
+            and this reason, and grants nothing. Requires `every` or `cron`, and cluster version 7.
+            Not allowed with `wait`.
         revision:
           $ref: "#/components/schemas/Revision"
           description: |-
@@ -5268,6 +5291,12 @@ components:
       type: boolean
       const: true
       description: Present if the claim is reserved, and its work has not started; see `Task-Reserve`.
+    Requested:
+      type: boolean
+      const: true
+      description: |-
+        Present if an operator has asked for an attempt with the verdict `retry`. A client must not
+        skip such a claim for being late.
     Claimed:
       type: object
       required: [name, status, key, token, attempt, ttl, expires_in, waited]
@@ -5289,6 +5318,8 @@ components:
           $ref: "#/components/schemas/Revision"
         reserved:
           $ref: "#/components/schemas/Reserved"
+        requested:
+          $ref: "#/components/schemas/Requested"
         ttl:
           $ref: "#/components/schemas/TTL"
         expires_in:
@@ -5352,6 +5383,8 @@ components:
           $ref: "#/components/schemas/Revision"
         reserved:
           $ref: "#/components/schemas/Reserved"
+        requested:
+          $ref: "#/components/schemas/Requested"
         skipped:
           type: boolean
           const: true
@@ -5429,6 +5462,10 @@ components:
               type: string
               format: date-time
               description: When the deadline of that run passed.
+        ready_waiters:
+          type: integer
+          minimum: 1
+          description: The number of waiters whose claims are not reserved. Absent if 0, and in listings.
         waiting_revisions:
           type: array
           description: The revisions that wait, in ascending order. Absent in listings.
@@ -5495,9 +5532,9 @@ components:
           enum: [succeeded, failed, skipped, missed, outdated, unknown, running, open]
           description: |-
             `failed`: the attempts are used up, or the period ended after a failed attempt.
-            `skipped`: the first claim came after `start_within`. `missed`: no client claimed the
-            run. `outdated`: a higher revision started first. `open`: an attempt has failed, and
-            another can follow.
+            `skipped`: clients called, but no attempt started within the window. `missed`: no client
+            called. `outdated`: a higher revision started first. `open`: no attempt has succeeded,
+            and one can still start.
         scheduled:
           type: string
           format: date-time
@@ -5526,6 +5563,18 @@ components:
         error:
           type: string
           description: The first 200 bytes of the last error.
+        earlier_error:
+          type: string
+          description: The error that `result` or `error` has replaced.
+        cannot_start:
+          type: string
+          description: Why the latest call could not start an attempt, unless one has ended since.
+        token:
+          $ref: "#/components/schemas/Token"
+          description: The fencing token of the last attempt, by which the run can be settled.
+        settled_by:
+          type: string
+          description: The operator who gave the last verdict on the run.
     TaskBriefly:
       type: object
       description: With `not_claimant` and `task_changed`, the current state of the task.

@@ -1978,7 +1978,10 @@ type ClaimTask struct {
 	// The schedule from which the proposer computed the period.
 	Schedule *TaskSchedule `protobuf:"bytes,18,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// The work does not start until RenewTask says so.
-	Reserve       bool `protobuf:"varint,19,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	Reserve bool `protobuf:"varint,19,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	// Why the caller cannot start an attempt. Such a claim needs a schedule and must not wait. It is
+	// recorded, and never granted.
+	CannotStart   string `protobuf:"bytes,20,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2146,6 +2149,13 @@ func (x *ClaimTask) GetReserve() bool {
 	return false
 }
 
+func (x *ClaimTask) GetCannotStart() string {
+	if x != nil {
+		return x.CannotStart
+	}
+	return ""
+}
+
 // TaskSchedule says when the runs of a task are due. The lock table stores and compares it, but
 // never evaluates it.
 type TaskSchedule struct {
@@ -2234,9 +2244,11 @@ type FinishTask struct {
 	Key    string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Failed bool                   `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The result, or the error message.
-	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
-	Session       string `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
-	Request       uint64 `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
+	Text    string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Session string `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
+	Request uint64 `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
+	// The failed attempt may have had its effect, so it counts as lost.
+	Unknown       bool `protobuf:"varint,7,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2311,6 +2323,13 @@ func (x *FinishTask) GetRequest() uint64 {
 		return x.Request
 	}
 	return 0
+}
+
+func (x *FinishTask) GetUnknown() bool {
+	if x != nil {
+		return x.Unknown
+	}
+	return false
 }
 
 // RenewTask restarts the TTL of the session that owns a task claim.
@@ -2463,15 +2482,20 @@ func (x *ForgetTask) GetToken() uint64 {
 	return 0
 }
 
-// SettleTask resolves a task whose status is unknown or failed.
+// SettleTask is an operator's verdict on a run that has not succeeded.
 type SettleTask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The command applies only while this is the task's newest fencing token.
+	// The fencing token of the run's last attempt, or 0 for a scheduled run without one.
 	Token   uint64      `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	Verdict TaskVerdict `protobuf:"varint,3,opt,name=verdict,proto3,enum=doubledutch.command.TaskVerdict" json:"verdict,omitempty"`
 	// The result, or the error message.
-	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// The operator, for the history.
+	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Without a fencing token: the period of the scheduled run, as in ClaimTask.
+	SlotStart     int64 `protobuf:"varint,6,opt,name=slot_start,json=slotStart,proto3" json:"slot_start,omitempty"`
+	SlotEnd       int64 `protobuf:"varint,7,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2532,6 +2556,27 @@ func (x *SettleTask) GetText() string {
 		return x.Text
 	}
 	return ""
+}
+
+func (x *SettleTask) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *SettleTask) GetSlotStart() int64 {
+	if x != nil {
+		return x.SlotStart
+	}
+	return 0
+}
+
+func (x *SettleTask) GetSlotEnd() int64 {
+	if x != nil {
+		return x.SlotEnd
+	}
+	return 0
 }
 
 // Ask asks the holders of a lock to release it.
@@ -5095,8 +5140,10 @@ type TaskTerms struct {
 	AtLeast     int64                  `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
 	Revision    uint64                 `protobuf:"varint,6,opt,name=revision,proto3" json:"revision,omitempty"`
 	// The waiter has a schedule, and claims a run other than the current one.
-	OtherRun      bool `protobuf:"varint,7,opt,name=other_run,json=otherRun,proto3" json:"other_run,omitempty"`
-	Reserved      bool `protobuf:"varint,8,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	OtherRun bool `protobuf:"varint,7,opt,name=other_run,json=otherRun,proto3" json:"other_run,omitempty"`
+	Reserved bool `protobuf:"varint,8,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// The last wall-clock time at which the waiter may start its run; 0 for no limit.
+	StartBy       int64 `protobuf:"varint,9,opt,name=start_by,json=startBy,proto3" json:"start_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5185,6 +5232,13 @@ func (x *TaskTerms) GetReserved() bool {
 		return x.Reserved
 	}
 	return false
+}
+
+func (x *TaskTerms) GetStartBy() int64 {
+	if x != nil {
+		return x.StartBy
+	}
+	return 0
 }
 
 // TaskRecord is one task, with the terms of its newest claim.
@@ -5467,7 +5521,16 @@ type TaskSeries struct {
 	// Wall-clock time; 0 if no run has succeeded.
 	LastSuccess int64 `protobuf:"varint,3,opt,name=last_success,json=lastSuccess,proto3" json:"last_success,omitempty"`
 	// The run to return to if the grant of the current revision is revoked.
-	Previous      *TaskRecord `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"`
+	Previous *TaskRecord `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"`
+	// The runs beside the current one that a claim can still name, oldest first.
+	OtherRuns []*TaskRecord `protobuf:"bytes,5,rep,name=other_runs,json=otherRuns,proto3" json:"other_runs,omitempty"`
+	// The latest scheduled time whose run has been dropped from `runs`.
+	Forgotten int64 `protobuf:"varint,6,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	// The period of the run that an operator has asked for.
+	RequestedStart int64 `protobuf:"varint,7,opt,name=requested_start,json=requestedStart,proto3" json:"requested_start,omitempty"`
+	RequestedEnd   int64 `protobuf:"varint,8,opt,name=requested_end,json=requestedEnd,proto3" json:"requested_end,omitempty"`
+	// TaskTerms.start_by of the claimant.
+	StartBy       int64 `protobuf:"varint,9,opt,name=start_by,json=startBy,proto3" json:"start_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5530,6 +5593,41 @@ func (x *TaskSeries) GetPrevious() *TaskRecord {
 	return nil
 }
 
+func (x *TaskSeries) GetOtherRuns() []*TaskRecord {
+	if x != nil {
+		return x.OtherRuns
+	}
+	return nil
+}
+
+func (x *TaskSeries) GetForgotten() int64 {
+	if x != nil {
+		return x.Forgotten
+	}
+	return 0
+}
+
+func (x *TaskSeries) GetRequestedStart() int64 {
+	if x != nil {
+		return x.RequestedStart
+	}
+	return 0
+}
+
+func (x *TaskSeries) GetRequestedEnd() int64 {
+	if x != nil {
+		return x.RequestedEnd
+	}
+	return 0
+}
+
+func (x *TaskSeries) GetStartBy() int64 {
+	if x != nil {
+		return x.StartBy
+	}
+	return 0
+}
+
 // KnownSchedule is a schedule with which a task has been claimed. Times are by the wall clock.
 type KnownSchedule struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5539,10 +5637,14 @@ type KnownSchedule struct {
 	SeenUntil int64 `protobuf:"varint,3,opt,name=seen_until,json=seenUntil,proto3" json:"seen_until,omitempty"`
 	// No run that is scheduled before this time needs to succeed.
 	Covered int64 `protobuf:"varint,4,opt,name=covered,proto3" json:"covered,omitempty"`
-	// The period of its newest run, and that run if it is not the task's current one.
-	SlotStart     int64       `protobuf:"varint,5,opt,name=slot_start,json=slotStart,proto3" json:"slot_start,omitempty"`
-	SlotEnd       int64       `protobuf:"varint,6,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
-	Parked        *TaskRecord `protobuf:"bytes,7,opt,name=parked,proto3" json:"parked,omitempty"`
+	// The period of its newest run. In version 6 only: that run, if it is not the task's current one.
+	SlotStart int64       `protobuf:"varint,5,opt,name=slot_start,json=slotStart,proto3" json:"slot_start,omitempty"`
+	SlotEnd   int64       `protobuf:"varint,6,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
+	Parked    *TaskRecord `protobuf:"bytes,7,opt,name=parked,proto3" json:"parked,omitempty"`
+	// When another schedule was first claimed after its last claim; 0 if none was.
+	Replaced int64 `protobuf:"varint,8,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// When it was claimed again after a newer schedule had appeared; 0 if it was not.
+	Returned      int64 `protobuf:"varint,9,opt,name=returned,proto3" json:"returned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5626,6 +5728,20 @@ func (x *KnownSchedule) GetParked() *TaskRecord {
 	return nil
 }
 
+func (x *KnownSchedule) GetReplaced() int64 {
+	if x != nil {
+		return x.Replaced
+	}
+	return 0
+}
+
+func (x *KnownSchedule) GetReturned() int64 {
+	if x != nil {
+		return x.Returned
+	}
+	return 0
+}
+
 // PastRun is an entry in the history of a task. Times are by the wall clock.
 type PastRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5639,6 +5755,11 @@ type PastRun struct {
 	Attempts      uint32                 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Text          string                 `protobuf:"bytes,9,opt,name=text,proto3" json:"text,omitempty"`
 	BlockedUntil  int64                  `protobuf:"varint,10,opt,name=blocked_until,json=blockedUntil,proto3" json:"blocked_until,omitempty"`
+	Token         uint64                 `protobuf:"varint,11,opt,name=token,proto3" json:"token,omitempty"`
+	EarlierError  string                 `protobuf:"bytes,12,opt,name=earlier_error,json=earlierError,proto3" json:"earlier_error,omitempty"`
+	SettledBy     string                 `protobuf:"bytes,13,opt,name=settled_by,json=settledBy,proto3" json:"settled_by,omitempty"`
+	CannotStart   string                 `protobuf:"bytes,14,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"`
+	FirstStarted  int64                  `protobuf:"varint,15,opt,name=first_started,json=firstStarted,proto3" json:"first_started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5739,6 +5860,41 @@ func (x *PastRun) GetText() string {
 func (x *PastRun) GetBlockedUntil() int64 {
 	if x != nil {
 		return x.BlockedUntil
+	}
+	return 0
+}
+
+func (x *PastRun) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *PastRun) GetEarlierError() string {
+	if x != nil {
+		return x.EarlierError
+	}
+	return ""
+}
+
+func (x *PastRun) GetSettledBy() string {
+	if x != nil {
+		return x.SettledBy
+	}
+	return ""
+}
+
+func (x *PastRun) GetCannotStart() string {
+	if x != nil {
+		return x.CannotStart
+	}
+	return ""
+}
+
+func (x *PastRun) GetFirstStarted() int64 {
+	if x != nil {
+		return x.FirstStarted
 	}
 	return 0
 }
@@ -6502,7 +6658,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"F\n" +
 	"\vEndSessions\x12!\n" +
 	"\faccess_token\x18\x01 \x01(\tR\vaccessToken\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\tR\x05after\"\xb2\x04\n" +
+	"\x05after\x18\x02 \x01(\tR\x05after\"\xdb\x04\n" +
 	"\tClaimTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -6527,13 +6683,14 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\arequest\x18\x10 \x01(\x04R\arequest\x12 \n" +
 	"\brevision\x18\x11 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12C\n" +
 	"\bschedule\x18\x12 \x01(\v2!.doubledutch.command.TaskScheduleB\x04\x88\xb5\x18\x06R\bschedule\x12\x1e\n" +
-	"\areserve\x18\x13 \x01(\bB\x04\x88\xb5\x18\x06R\areserve\"\x94\x01\n" +
+	"\areserve\x18\x13 \x01(\bB\x04\x88\xb5\x18\x06R\areserve\x12'\n" +
+	"\fcannot_start\x18\x14 \x01(\tB\x04\x88\xb5\x18\aR\vcannotStart\"\x94\x01\n" +
 	"\fTaskSchedule\x12\x14\n" +
 	"\x05every\x18\x01 \x01(\x03R\x05every\x12\x12\n" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x12\n" +
 	"\x04zone\x18\x03 \x01(\tR\x04zone\x12!\n" +
 	"\fstart_within\x18\x04 \x01(\x03R\vstartWithin\x12#\n" +
-	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\x92\x01\n" +
+	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\xb2\x01\n" +
 	"\n" +
 	"FinishTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -6541,7 +6698,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x06failed\x18\x03 \x01(\bR\x06failed\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
 	"\asession\x18\x05 \x01(\tR\asession\x12\x18\n" +
-	"\arequest\x18\x06 \x01(\x04R\arequest\"\xc1\x01\n" +
+	"\arequest\x18\x06 \x01(\x04R\arequest\x12\x1e\n" +
+	"\aunknown\x18\a \x01(\bB\x04\x88\xb5\x18\aR\aunknown\"\xc1\x01\n" +
 	"\tRenewTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -6554,13 +6712,17 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"ForgetTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x04R\x05token\"\x86\x01\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\"\xe8\x01\n" +
 	"\n" +
 	"SettleTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12:\n" +
 	"\averdict\x18\x03 \x01(\x0e2 .doubledutch.command.TaskVerdictR\averdict\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"_\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x1a\n" +
+	"\x05owner\x18\x05 \x01(\tB\x04\x88\xb5\x18\aR\x05owner\x12#\n" +
+	"\n" +
+	"slot_start\x18\x06 \x01(\x03B\x04\x88\xb5\x18\aR\tslotStart\x12\x1f\n" +
+	"\bslot_end\x18\a \x01(\x03B\x04\x88\xb5\x18\aR\aslotEnd\"_\n" +
 	"\x03Ask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -6781,7 +6943,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"FirstGrant\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
-	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\x87\x02\n" +
+	"\x06waited\x18\x02 \x01(\x03R\x06waited\"\xa8\x02\n" +
 	"\tTaskTerms\x12\x12\n" +
 	"\x04keep\x18\x01 \x01(\x03R\x04keep\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x1f\n" +
@@ -6792,7 +6954,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\bat_least\x18\x05 \x01(\x03R\aatLeast\x12 \n" +
 	"\brevision\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12!\n" +
 	"\tother_run\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\botherRun\x12 \n" +
-	"\breserved\x18\b \x01(\bB\x04\x88\xb5\x18\x06R\breserved\"\xfd\x06\n" +
+	"\breserved\x18\b \x01(\bB\x04\x88\xb5\x18\x06R\breserved\x12\x1f\n" +
+	"\bstart_by\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\astartBy\"\xfd\x06\n" +
 	"\n" +
 	"TaskRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -6826,13 +6989,19 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\brevision\x18\x19 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12+\n" +
 	"\x0eclaim_revision\x18\x1a \x01(\x04B\x04\x88\xb5\x18\x05R\rclaimRevision\x12=\n" +
 	"\x06series\x18\x1b \x01(\v2\x1f.doubledutch.command.TaskSeriesB\x04\x88\xb5\x18\x06R\x06series\x12 \n" +
-	"\breserved\x18\x1c \x01(\bB\x04\x88\xb5\x18\x06R\breserved\"\xe0\x01\n" +
+	"\breserved\x18\x1c \x01(\bB\x04\x88\xb5\x18\x06R\breserved\"\xc5\x03\n" +
 	"\n" +
 	"TaskSeries\x12@\n" +
 	"\tschedules\x18\x01 \x03(\v2\".doubledutch.command.KnownScheduleR\tschedules\x120\n" +
 	"\x04runs\x18\x02 \x03(\v2\x1c.doubledutch.command.PastRunR\x04runs\x12!\n" +
 	"\flast_success\x18\x03 \x01(\x03R\vlastSuccess\x12;\n" +
-	"\bprevious\x18\x04 \x01(\v2\x1f.doubledutch.command.TaskRecordR\bprevious\"\x99\x02\n" +
+	"\bprevious\x18\x04 \x01(\v2\x1f.doubledutch.command.TaskRecordR\bprevious\x12D\n" +
+	"\n" +
+	"other_runs\x18\x05 \x03(\v2\x1f.doubledutch.command.TaskRecordB\x04\x88\xb5\x18\aR\totherRuns\x12\"\n" +
+	"\tforgotten\x18\x06 \x01(\x03B\x04\x88\xb5\x18\aR\tforgotten\x12-\n" +
+	"\x0frequested_start\x18\a \x01(\x03B\x04\x88\xb5\x18\aR\x0erequestedStart\x12)\n" +
+	"\rrequested_end\x18\b \x01(\x03B\x04\x88\xb5\x18\aR\frequestedEnd\x12\x1f\n" +
+	"\bstart_by\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\astartBy\"\xdd\x02\n" +
 	"\rKnownSchedule\x12=\n" +
 	"\bschedule\x18\x01 \x01(\v2!.doubledutch.command.TaskScheduleR\bschedule\x12\x1d\n" +
 	"\n" +
@@ -6843,7 +7012,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"slot_start\x18\x05 \x01(\x03R\tslotStart\x12\x19\n" +
 	"\bslot_end\x18\x06 \x01(\x03R\aslotEnd\x127\n" +
-	"\x06parked\x18\a \x01(\v2\x1f.doubledutch.command.TaskRecordR\x06parked\"\x9a\x02\n" +
+	"\x06parked\x18\a \x01(\v2\x1f.doubledutch.command.TaskRecordR\x06parked\x12 \n" +
+	"\breplaced\x18\b \x01(\x03B\x04\x88\xb5\x18\aR\breplaced\x12 \n" +
+	"\breturned\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\breturned\"\xda\x03\n" +
 	"\aPastRun\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\rR\aoutcome\x12\x1d\n" +
 	"\n" +
@@ -6856,7 +7027,13 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\battempts\x18\b \x01(\rR\battempts\x12\x12\n" +
 	"\x04text\x18\t \x01(\tR\x04text\x12#\n" +
 	"\rblocked_until\x18\n" +
-	" \x01(\x03R\fblockedUntil\"D\n" +
+	" \x01(\x03R\fblockedUntil\x12\x1a\n" +
+	"\x05token\x18\v \x01(\x04B\x04\x88\xb5\x18\aR\x05token\x12)\n" +
+	"\rearlier_error\x18\f \x01(\tB\x04\x88\xb5\x18\aR\fearlierError\x12#\n" +
+	"\n" +
+	"settled_by\x18\r \x01(\tB\x04\x88\xb5\x18\aR\tsettledBy\x12'\n" +
+	"\fcannot_start\x18\x0e \x01(\tB\x04\x88\xb5\x18\aR\vcannotStart\x12)\n" +
+	"\rfirst_started\x18\x0f \x01(\x03B\x04\x88\xb5\x18\aR\ffirstStarted\"D\n" +
 	"\rHistoryRecord\x123\n" +
 	"\x05holds\x18\x01 \x03(\v2\x1d.doubledutch.command.PastHoldR\x05holds\"\xdf\x02\n" +
 	"\bPastHold\x12\x12\n" +
@@ -7070,18 +7247,19 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	56, // 68: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
 	57, // 69: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
 	54, // 70: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
-	20, // 71: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
-	54, // 72: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
-	59, // 73: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
-	0,  // 74: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
-	63, // 75: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	65, // 76: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
-	66, // 77: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	76, // [76:78] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	54, // 71: doubledutch.command.TaskSeries.other_runs:type_name -> doubledutch.command.TaskRecord
+	20, // 72: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
+	54, // 73: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
+	59, // 74: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
+	0,  // 75: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
+	63, // 76: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
+	65, // 77: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	66, // 78: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	79, // [79:79] is the sub-list for method output_type
+	79, // [79:79] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	77, // [77:79] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_command_proto_init() }

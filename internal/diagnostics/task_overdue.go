@@ -1,6 +1,9 @@
 package diagnostics
 
 import (
+	"cmp"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
@@ -52,62 +55,84 @@ type Overdue struct {
 
 // Overdue reports whether a task is overdue.
 //
-// The server cannot tell an edited schedule from one whose hosts have stopped calling. So it
-// monitors the most recently claimed schedule, and another one only while both are in use. An edit
-// does not hide a run that was overdue before it.
-func (c *TaskClock) Overdue(r *task.Report) (Overdue, bool) {
+// A schedule's deadlines count while the hosts use it. So an edit ends the monitoring of the old
+// schedule, but does not hide a run that was overdue before it.
+func (c *TaskClock) Overdue(r *task.Report) (earliest Overdue, overdue bool) {
 	for i := range r.Schedules {
 		k, latest := &r.Schedules[i], &r.Schedules[0]
-		o, late := c.overdueBy(r, k)
-		if !late {
+		isInUse := i == 0 || k.Alternates(*latest) && c.bothCalled(k, latest)
+		if !isInUse && r.LastSuccess >= k.Replaced {
 			continue
 		}
-		predatesEdit := !o.Since.After(wall(latest.FirstSeen)) && wall(r.LastSuccess).Before(o.Since)
-		if i == 0 || predatesEdit || c.bothInUse(k, latest) {
-			return o, true
+		o, found := c.firstDeadline(r, k)
+		predatesEdit := !o.Since.After(wall(k.Replaced)) && wall(r.LastSuccess).Before(o.Since)
+		if found && !c.now.Before(o.Since) && (isInUse || predatesEdit) && (!overdue || o.Since.Before(earliest.Since)) {
+			earliest, overdue = o, true
 		}
 	}
-	return Overdue{}, false
+	return earliest, overdue
 }
 
-// overdueBy reports whether the earliest uncovered run of one schedule is past its deadline.
-func (c *TaskClock) overdueBy(r *task.Report, k *task.Schedule) (Overdue, bool) {
+// bothCalled reports whether two schedules have been claimed in their current periods.
+func (c *TaskClock) bothCalled(a, b *task.Schedule) bool {
+	return c.now.Before(wall(min(a.SeenUntil, b.SeenUntil)))
+}
+
+// firstDeadline returns the earliest run of a schedule that needs a success, and its deadline. found
+// is false if no such run is due yet.
+func (c *TaskClock) firstDeadline(r *task.Report, k *task.Schedule) (o Overdue, found bool) {
 	covered := wall(k.Covered)
 	if c.now.Before(covered) {
-		return Overdue{}, false
+		return o, false
 	}
-	due, end, ok := c.slot(k.Spec, covered)
-	if ok && due.Before(covered) {
-		// A long run or at_least used up part of this period, perhaps too much for a host to call.
-		due, end, ok = c.slot(k.Spec, end)
+	runs := r.Runs()
+	if r.Reserved { // a reserved claim is not an attempt yet
+		runs = r.PastRuns()
 	}
-	// The first run of a job was due before the job existed, and gets its full time.
-	from := wall(max(due.UnixNano(), k.FirstSeen))
-	isRunning := r.Status == task.Running && wall(r.SlotStart).Equal(due)
-	deadline := end
-	switch {
-	case k.OverdueAfter > 0:
-		deadline = from.Add(k.OverdueAfter)
-	case isRunning:
-		deadline = from.Add(end.Sub(due))
+	due, end, found := c.slot(k.Spec, covered)
+	if found && due.Before(covered) && !startedBetween(runs, due, min(k.Covered, r.LastSuccess), cmp.Or(k.Replaced, math.MaxInt64)) {
+		// A long run or at_least used up part of this period, perhaps too much for a host to call. So its
+		// run needs a success only if it has started all the same.
+		due, end, found = c.slot(k.Spec, end)
 	}
-	// A deadline beyond the period can be met by a later run, whatever happens to this one.
-	needsThisRun := k.OverdueAfter <= end.Sub(due)
-	if lastStart := from.Add(k.StartWithin); k.StartWithin > 0 && needsThisRun && !isRunning && lastStart.Before(deadline) {
-		deadline = lastStart
-	}
-	return Overdue{Scheduled: due, Since: deadline}, ok && !c.now.Before(deadline)
+	return Overdue{Scheduled: due, Since: deadline(k, due, end, runs)}, found
 }
 
-// bothInUse reports whether two schedules have been claimed in their current periods, and the older
-// one for a run that became due after the newer one had appeared.
-func (c *TaskClock) bothInUse(older, newer *task.Schedule) bool {
-	if older.FirstSeen > newer.FirstSeen {
-		older, newer = newer, older
+// deadline returns when the run of the period from due to end makes the task overdue.
+func deadline(k *task.Schedule, due, end time.Time, runs []task.Run) time.Time {
+	// A run gets its full time even if it was due before the job existed, or had to wait for another.
+	from, period := wall(max(due.UnixNano(), k.FirstSeen, k.Covered)), end.Sub(due)
+	limits := []time.Time{from.Add(cmp.Or(k.OverdueAfter, period))}
+	if k.OverdueAfter > period {
+		return limits[0] // a later run can meet it, whatever happens to this one
 	}
-	if !c.now.Before(wall(min(older.SeenUntil, newer.SeenUntil))) {
-		return false
+	isRunningSinceBefore := func(t time.Time) bool {
+		return slices.ContainsFunc(runs, func(run task.Run) bool {
+			return run.Outcome == task.RunRunning && wall(run.SlotStart).Equal(due) && wall(run.Started).Before(t)
+		})
 	}
-	start, _, ok := c.slot(older.Spec, c.now)
-	return ok && start.After(wall(newer.FirstSeen))
+	if k.OverdueAfter == 0 && !isRunningSinceBefore(end) {
+		limits = append(limits, end)
+	}
+	if lastStart := from.Add(k.StartWithin); k.StartWithin > 0 {
+		limits = append(limits, end.Add(k.StartWithin)) // the next run's window
+		if lastStart.Before(end) && !isRunningSinceBefore(lastStart) {
+			limits = append(limits, lastStart)
+		}
+	}
+	return slices.MinFunc(limits, time.Time.Compare)
+}
+
+// startedBetween reports whether the first attempt for a scheduled time started in the given range,
+// and neither that run nor a later one has succeeded.
+func startedBetween(runs []task.Run, scheduled time.Time, from, until int64) (started bool) {
+	for i := range runs {
+		run := &runs[i]
+		if run.Outcome == task.RunSucceeded && run.SlotStart >= scheduled.UnixNano() {
+			return false
+		}
+		at := cmp.Or(run.FirstStarted, run.Started)
+		started = started || run.SlotStart == scheduled.UnixNano() && run.Attempts > 0 && from <= at && at < until
+	}
+	return started
 }

@@ -9,14 +9,17 @@ import (
 )
 
 // Runs returns the history of a task, newest first. It adds up to task.MaxRuns missed runs per
-// schedule, and reports an open run as failed once no attempt can follow.
+// schedule, and reports an open run as failed or skipped once no attempt can follow.
 func (c *TaskClock) Runs(r *task.Report) []task.Run {
 	recorded := r.Runs()
 	for i := range recorded {
 		run := &recorded[i]
-		periodEnded := run.SlotEnd != 0 && !c.now.Before(wall(run.SlotEnd))
+		isRequested := r.Requested && run.SlotStart == r.RequestedRun
+		periodEnded := run.SlotEnd != 0 && !c.now.Before(wall(run.SlotEnd)) && !isRequested
 		if run.Outcome == task.RunOpen && (periodEnded || run.Revision < r.Revision) {
-			run.Outcome = task.RunFailed
+			if run.Outcome = task.RunFailed; run.Attempts == 0 {
+				run.Outcome = task.RunSkipped
+			}
 		}
 		if run.Outcome == task.RunRunning {
 			run.Duration = c.runningFor(run)
@@ -51,11 +54,11 @@ func (c *TaskClock) missed(r *task.Report, i int, known []task.Run) (missed []ta
 		}
 	}
 	oldest = max(oldest, k.FirstSeen)
-	at := c.now.UnixNano()
+	until := c.now
 	if i > 0 {
-		at = min(at, k.SeenUntil-1) // another schedule may have replaced it since
+		until = wall(min(c.now.UnixNano(), k.Replaced))
 	}
-	for at >= oldest && len(missed) < task.MaxRuns {
+	for at := until.UnixNano(); at >= oldest && len(missed) < task.MaxRuns; {
 		contains := func(run task.Run) bool { return run.SlotStart <= at && at < run.SlotEnd }
 		if j := slices.IndexFunc(known, contains); j >= 0 && len(r.Schedules) == 1 {
 			at = known[j].SlotStart - 1 // the usual case needs no evaluation of the schedule
@@ -70,7 +73,7 @@ func (c *TaskClock) missed(r *task.Report, i int, known []task.Run) (missed []ta
 		blocks := func(run task.Run) bool { return run.Started <= period.SlotStart && period.SlotStart < run.BlockedUntil }
 		if j := slices.IndexFunc(known, blocks); j >= 0 {
 			at = min(at, known[j].Started)
-		} else if !end.After(c.now) && !slices.ContainsFunc(known, func(run task.Run) bool { return run.Is(&period) }) {
+		} else if !end.After(until) && !slices.ContainsFunc(known, func(run task.Run) bool { return run.SlotStart == period.SlotStart }) {
 			missed = append(missed, period)
 		}
 	}

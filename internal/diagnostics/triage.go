@@ -36,6 +36,7 @@ var titles = map[Kind]string{
 	Polling:             "Clients polling",
 	TaskOverdue:         "Task overdue",
 	TaskFailed:          "Task failed",
+	TaskAttemptFailed:   "Task attempt failed",
 	TaskNameReused:      "Task name reused",
 }
 

@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"errors"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/wallclock"
@@ -12,7 +13,11 @@ func (t *Table) readCalendar(c *command.Calendar) Outcome {
 	if err := CheckCalendar(c); err != nil {
 		return invalid(err)
 	}
+	before, _ := t.calendar.At(t.Now())
 	t.calendar.Adopt(t.Now(), c.GetAt(), c.GetForce())
+	if c.GetForce() && c.GetAt() < before {
+		t.tasks.ClockSetBack(time.Duration(before - c.GetAt()))
+	}
 	return Outcome{Code: Done}
 }
 

@@ -281,7 +281,8 @@
 //
 // A retried FinishTask with the same verdict returns Finished while the task has a record, and the
 // key either finished last or is remembered as spent. A Release without a name, or the end of the
-// session, loses the attempt or cancels the wait, and spends the key.
+// session, loses the attempt or cancels the wait, and spends the key. A FinishTask with Unknown
+// loses it too, but stores the error.
 //
 // ForgetTask deletes a record. For a running task it needs the fencing token, and spends the
 // claimant's key. Waiters then compete for a new task. SettleTask resolves an unknown or failed
@@ -301,16 +302,32 @@
 // waiter waits for that run whatever its own slot, and must claim again afterwards. The record of a
 // run outlives its slot, even if the wall clock is set back.
 //
-// A claim may also name the schedule that yields its slot. A task remembers the task.MaxSchedules
-// most recently claimed ones, each with its newest run, and the rule above applies to the run of
-// the claim's own schedule. So each schedule gets its runs, and its own count of attempts, and the
-// record outlives all their slots. Schedules that yield the same slot share that run. A record
-// without a schedule adopts its next claim's schedule. A schedule lapses if it is not claimed for a
-// whole period while another one is.
+// A claim may also name the schedule that yields its slot. It then claims the run of the slot's
+// start, its scheduled time, whichever schedule has named that time before. A time that is older
+// than the task's history is skipped, because it may have run. Only if claims have alternated
+// between two schedules before a time does each have its own run then, unless their slots are
+// equal. A task remembers the task.MaxSchedules most recently claimed schedules, and its record
+// outlives all their slots. A record without a schedule adopts its next claim's schedule. A schedule
+// lapses if it is not claimed for a whole period while another one is.
 //
-// There is still one claimant at a time. A claim with a schedule that waits behind an attempt of
-// another run is dismissed when that attempt ends (EventTaskOutdated), and must claim again. So are
-// the waiters of a run when another schedule's attempt starts.
+// A run's window ends with the claim's slot, or after the schedule's StartWithin. For the first run
+// of a cron schedule that replaces another, the default is task.FirstRunDeadline, counted to the
+// schedule's first claim. A claim after the window skips the run: it is NotClaimable, and the run is
+// done with a text that starts with task.SkippedPrefix (EventTaskDone). A FinishTask with such a
+// text skips the run too. A skip is neither an attempt nor a success. A claim with CannotStart is
+// never granted; where it would be, the history records its reason.
+//
+// There is still one claimant at a time. A waiter must claim again (EventTaskOutdated) when the
+// attempt of another run that it waited behind ends, when another run becomes the current one, and
+// when its turn comes after its window.
+//
+// SettleTask applies to any scheduled run that is neither running nor has succeeded. It names the
+// run by the fencing token of its last attempt or, if it has had none, by the present slot. After
+// the verdict retry, every claim is for that run until one attempt has ended, and no window applies.
+// There is one such request at a time.
+//
+// A forced Calendar that sets the wall clock back drops the runs of scheduled tasks whose times are
+// then in the future. A running attempt keeps its claim, but loses its scheduled time.
 //
 // AtLeast, the larger of the values in this claim and the previous one, forbids a new run for that
 // long after the last run was done or failed (NotClaimable, with ClaimableAt), and keeps the record
@@ -339,7 +356,8 @@
 // A claim with Reserve stays unconfirmed until a RenewTask with Start, which its client must see
 // succeed before it starts the work. If the claim ends earlier, other than by completing the task,
 // it counts as revoked (EventTaskTakenBack), but spends its key. A lower revision that could wait
-// for a reserved claim is NotClaimable instead of Outdated if it does not wait.
+// for a reserved claim is NotClaimable instead of Outdated if it does not wait. After the window
+// of a scheduled run, Start revokes a claim that is more than five seconds old (NotClaimant).
 //
 // # Run history
 //
@@ -385,4 +403,6 @@
 //     the first access token that is granted it.
 //   - Below 6, tasks have no schedules or history, a revoked claim keeps its revision, and only the
 //     key that finished last can retry its FinishTask.
+//   - Below 7, a run is identified by its whole slot, each schedule has its own runs, and the table
+//     knows no windows; see task/version6.go.
 package locktable

@@ -6,7 +6,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// This file models the section Schedules of doc.go.
+// This file models schedules as they are at level 6, and slots without a schedule at all levels.
 
 type mSlot struct{ start, end int64 }
 

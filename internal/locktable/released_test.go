@@ -224,6 +224,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 		put(0, cmds)
 	}
 	put(0, level6Commands())
+	put(0, level7TaskCommands())
 	put(0, []*command.Command{command.FromConfigure(&command.Configure{Settings: smallSettings()})})
 	for _, e := range ties() {
 		put(e.now, e.cmds)
@@ -258,6 +259,28 @@ task settle v done token=$LAST; task forget v
 configure max-waiters=1 max-holders=1 max-keys=1 max-replies=1; session open s9 ttl=1
 acquire h1 h shared session=s9 request=2; acquire h2 h shared ttl=1; acquire h3 i session=s9 request=3; release h1 session=s9 request=1
 acquire h4 h ttl=1 wait=1 owner=bob; acquire h5 h ttl=1 wait=1; hand-over h1 h to=bob; release h4; session end s9`
+
+// level7TaskCommands returns the task commands of level 7, which the generator lacks. They leave no
+// tasks behind, and the model grants as many claims as the table.
+func level7TaskCommands() []*command.Command {
+	claim := func(key, cannotStart string) *command.Command {
+		return command.FromClaimTask(&command.ClaimTask{
+			Name: "job", Key: pad(key), Ttl: 1e9, Keep: -1, AtMostOnce: true, SlotStart: 3e9, SlotEnd: 6e9, CannotStart: cannotStart,
+			Schedule: &command.TaskSchedule{Every: 3e9, StartWithin: 1e9},
+		})
+	}
+	return []*command.Command{
+		command.FromCalendar(&command.Calendar{At: 3e9}),
+		claim("j1", "the lock is held"),
+		command.FromCalendar(&command.Calendar{At: 5e9}),
+		claim("j2", ""),
+		command.FromSettleTask(&command.SettleTask{Name: "job", Verdict: command.TaskVerdict_VERDICT_RETRY, Owner: "ada", SlotStart: 3e9, SlotEnd: 6e9}),
+		claim("j1", ""),
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("j1"), Failed: true, Unknown: true, Text: "exit code 3"}),
+		command.FromCalendar(&command.Calendar{At: 1, Force: true}),
+		command.FromForgetTask(&command.ForgetTask{Name: "job"}),
+	}
+}
 
 // level6Commands returns the cases of level 6 that the generator lacks. They leave no claims behind.
 func level6Commands() []*command.Command {

@@ -268,7 +268,7 @@ func (r *restorer) restoreClaim(l *grant.Lock, x *command.Claim, waiting bool) e
 func userDataOf(x *command.Claim) any {
 	switch {
 	case x.GetTerms() != nil:
-		return task.RestoreTerms(x.GetTerms())
+		return task.RestoreCall(x.GetTerms())
 	case x.GetFirst() != nil:
 		return &leaseStart{Time(x.GetFirst().GetSince()), time.Duration(x.GetFirst().GetWaited())}
 	}

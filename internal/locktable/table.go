@@ -200,6 +200,9 @@ func (t *Table) raiseLevel(v uint32) {
 		t.grants.LeaveVersion5()
 		t.tasks.EnableSeries()
 	}
+	if t.level >= TaskGateLevel {
+		t.tasks.EnableGate()
+	}
 }
 
 func (t *Table) configure(c *command.Configure) Outcome {

@@ -14,6 +14,10 @@ import (
 // MaxRevision is the highest revision of a task.
 const MaxRevision = task.MaxRevision
 
+// TaskGateLevel is the cluster version from which the table enforces the windows of scheduled runs,
+// and identifies each by its scheduled time.
+const TaskGateLevel = 7
+
 // The task operations that can carry a sequence number; see requests.go.
 const (
 	opClaimTask uint32 = iota + 5
@@ -116,7 +120,7 @@ func (t *Table) Task(name string) (TaskInfo, bool) {
 func (t *Table) TaskReport(name string) (task.Report, bool) { return t.tasks.Report(name) }
 
 // TaskReports lists up to limit tasks of an index whose names start with prefix and sort after the
-// name after, in byte order. The reports omit the waiting revisions.
+// name after, in byte order. The reports omit the details of the waiters.
 func (t *Table) TaskReports(index task.Index, prefix, after string, limit int) []task.Report {
 	return t.tasks.Reports(index, prefix, after, limit)
 }

@@ -38,10 +38,24 @@ func CheckClaimTask(s *command.Settings, a *command.ClaimTask) error {
 			return err
 		}
 	}
-	if start, end := a.GetSlotStart(), a.GetSlotEnd(); (start != 0 || end != 0) && (start < 0 || start >= end) {
+	return cmp.Or(
+		checkSlot(a.GetSlotStart(), a.GetSlotEnd()), checkRevision(a), checkSchedule(a), checkCannotStart(s, a),
+		checkOwner(s, a.GetOwner(), a.GetMetadata()),
+	)
+}
+
+// checkSlot validates the period of a scheduled run, or its absence.
+func checkSlot(start, end int64) error {
+	if (start != 0 || end != 0) && (start < 0 || start >= end) {
 		return errors.New("the scheduled run must start at 0 or later and end after its start")
 	}
-	return cmp.Or(checkRevision(a), checkSchedule(a), checkOwner(s, a.GetOwner(), a.GetMetadata()))
+	return nil
+}
+
+// isPresent reports whether the wall clock is in a period.
+func (t *Table) isPresent(start, end int64) bool {
+	present, known := t.Calendar(t.Now())
+	return known && start <= present && present < end
 }
 
 // checkRevision validates the revision of a claim.
@@ -65,6 +79,14 @@ func checkSchedule(a *command.ClaimTask) error {
 		return errors.New("a claim with a schedule must name its scheduled run")
 	}
 	return cmp.Or(task.ScheduleOf(s).Check(), checkText("the schedule", s.GetCron()+s.GetZone(), true))
+}
+
+// checkCannotStart validates a claim that only reports why its caller cannot start.
+func checkCannotStart(s *command.Settings, a *command.ClaimTask) error {
+	if a.GetCannotStart() != "" && (a.GetSchedule() == nil || a.GetWait() != 0) {
+		return errors.New("a claim that cannot start needs a schedule, and must not wait")
+	}
+	return CheckTaskText(s, a.GetCannotStart())
 }
 
 func (t *Table) claimTask(a *command.ClaimTask) Outcome {
@@ -98,10 +120,8 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	if o := t.prepareRequest(&r, key, a, 1); o != nil {
 		return *o
 	}
-	if a.GetSlotEnd() != 0 {
-		if present, ok := t.Calendar(t.Now()); !ok || present < a.GetSlotStart() || present >= a.GetSlotEnd() {
-			return Outcome{Code: SlotPassed}
-		}
+	if a.GetSlotEnd() != 0 && !t.isPresent(a.GetSlotStart(), a.GetSlotEnd()) {
+		return Outcome{Code: SlotPassed}
 	}
 	if n := x.ScheduleBytes(a); n > 0 {
 		if o := t.checkTextSpace(n); o != nil {
@@ -110,6 +130,8 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	}
 	t.tasks.NoteSchedule(x, a)
 	switch decision := t.tasks.Decide(x, a); {
+	case decision == task.Skip, decision == task.Start && a.GetCannotStart() != "":
+		return t.recordCall(x, a, decision)
 	case decision == task.Start:
 		return t.startAttempt(&r, x, a)
 	case decision == task.Wait && a.GetWait() != 0:
@@ -133,15 +155,49 @@ func (t *Table) startAttempt(r *grant.Request, x *task.Task, a *command.ClaimTas
 	var recordQuota *Outcome
 	text := 0
 	if x == nil {
-		if n, limit := t.tasks.Len(), MaxTasks(t.settings); n >= limit {
-			return *t.reject(TooManyTasks, "", "the server has %d task records, and allows %d; delete some that have ended", n, limit)
+		if o := t.checkTaskCount(); o != nil {
+			return *o
 		}
 		text, recordQuota = len(a.GetName())+KeyLen, t.checkTaskQuota(a.GetOwner())
 	}
 	if o := cmp.Or(t.checkTableSpace(r, 1, text), t.checkQuota(r, make([]grant.LockRequest, 1), false), recordQuota); o != nil {
 		return *o
 	}
+	if x == nil {
+		x = t.tasks.Create(a)
+	}
 	return t.grantedOutcome(t.track(t.tasks.Claim(x, a, r)))
+}
+
+// checkTaskCount checks that there is space for another task record.
+func (t *Table) checkTaskCount() *Outcome {
+	if n, limit := t.tasks.Len(), MaxTasks(t.settings); n >= limit {
+		return t.reject(TooManyTasks, "", "the server has %d task records, and allows %d; delete some that have ended", n, limit)
+	}
+	return nil
+}
+
+// recordCall handles a scheduled claim that starts no attempt, because its run must be skipped or
+// its caller cannot start. x is nil for a new task.
+func (t *Table) recordCall(x *task.Task, a *command.ClaimTask, decision task.Decision) Outcome {
+	if x == nil {
+		text := len(a.GetName()) + KeyLen + len(a.GetOwner()) + len(a.GetMetadata())
+		if o := cmp.Or(t.checkTaskCount(), t.checkTextSpace(text), t.checkTaskQuota(a.GetOwner())); o != nil {
+			return *o
+		}
+		x = t.tasks.Create(a)
+	}
+	t.addUsage(x.Owner(), quotaUsage{tasks: -1})
+	if decision == task.Skip {
+		t.tasks.Skip(x, a)
+		t.emit(taskEvent(EventTaskDone, t.tasks.Info(x)))
+	} else {
+		t.tasks.NoteCannotStart(x, a)
+	}
+	t.addUsage(x.Owner(), quotaUsage{tasks: 1})
+	o := Outcome{Code: NotClaimable, Task: t.tasks.Info(x)}
+	t.tasks.Serve(x.Lock())
+	return o
 }
 
 // waitForTask queues a claim, if the limits allow it.

@@ -49,6 +49,9 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 	if f.GetRequest() != 0 && f.GetSession() == "" {
 		err = errRequest
 	}
+	if f.GetUnknown() && !f.GetFailed() {
+		err = errors.New("only a failed attempt can have an unknown outcome")
+	}
 	if err != nil {
 		return invalid(err)
 	}
@@ -60,7 +63,7 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 		if o := t.checkReplacement(x.Text(), f.GetText()); o != nil {
 			return *o
 		}
-		t.tasks.Finish(x, f.GetFailed(), f.GetText())
+		t.tasks.Finish(x, f)
 		o := Outcome{Code: Finished, Task: t.tasks.Info(x)}
 		t.tasks.Serve(x.Lock())
 		return o
@@ -114,6 +117,10 @@ func (t *Table) renewTask(r *command.RenewTask) Outcome {
 		if o := t.checkReplacement(x.Progress(), r.GetProgress()); o != nil {
 			return *o
 		}
+		if r.GetStart() && x.Reserved() && !t.tasks.MayStartWork(x) {
+			t.grants.Remove(c, grant.Released, true)
+			return Outcome{Code: NotClaimant}
+		}
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
 		if r.GetStart() || !x.Reserved() {
 			t.tasks.Confirm(x)
@@ -143,43 +150,6 @@ func (t *Table) forgetTask(f *command.ForgetTask) Outcome {
 	t.tasks.Forget(x)
 	t.tasks.Serve(x.Lock())
 	return Outcome{Code: Done}
-}
-
-func (t *Table) settleTask(s *command.SettleTask) Outcome {
-	err := CheckTaskName(t.settings, s.GetName())
-	if err == nil {
-		err = CheckTaskText(t.settings, s.GetText())
-	}
-	to, known := map[command.TaskVerdict]TaskStatus{
-		command.TaskVerdict_VERDICT_DONE: TaskDone, command.TaskVerdict_VERDICT_FAILED: TaskFailed, command.TaskVerdict_VERDICT_RETRY: TaskOpen,
-	}[s.GetVerdict()]
-	if err == nil && !known {
-		err = errors.New("the verdict must be done, failed or retry")
-	}
-	if err != nil {
-		return invalid(err)
-	}
-	switch i := t.tasks.Describe(s.GetName()); {
-	case i.Status == 0:
-		return Outcome{Code: NoTask}
-	case i.Token == s.GetToken() && i.Status == to && i.Text == s.GetText() && (to != TaskOpen || i.Attempts == 0):
-		return Outcome{Code: Done, Task: i} // a retry
-	case i.Token != s.GetToken():
-		return t.taskChanged(i, staleToken, i.Name, i.Token, s.GetToken())
-	case i.Status != TaskUnknown && i.Status != TaskFailed:
-		return t.taskChanged(i, "task %q cannot be settled, because its status is neither failed nor unknown", i.Name)
-	}
-	x := t.tasks.Get(s.GetName())
-	if o := t.checkReplacement(x.Text(), s.GetText()); o != nil {
-		return *o
-	}
-	t.tasks.Settle(x, to, s.GetText())
-	settled := t.tasks.Info(x)
-	t.emit(taskEvent(EventTaskSettled, settled))
-	if x.Over() {
-		t.tasks.Serve(x.Lock())
-	}
-	return Outcome{Code: Done, Task: settled}
 }
 
 const staleToken = "the newest attempt of task %q has fencing token %d, not %d"

@@ -48,7 +48,7 @@ func (t *Table) taskRecord(x *task.Task) *command.TaskRecord {
 	}
 	for c := x.Lock().Waiters().First(); c != nil; c = c.Next() {
 		w := t.claimRecord(c)
-		w.Terms = task.TermsOf(c).Record()
+		w.Terms = task.CallOf(c).Record()
 		r.Waiters = append(r.Waiters, w)
 	}
 	return r

@@ -105,6 +105,10 @@ func ownerIn(c *command.Command) *string {
 		return &op.OpenSession.Owner
 	case *command.Command_ClaimTask:
 		return &op.ClaimTask.Owner
+	case *command.Command_SettleTask:
+		if op.SettleTask.GetOwner() != "" { // older cluster versions have no such field
+			return &op.SettleTask.Owner
+		}
 	case *command.Command_Ask:
 		return &op.Ask.Owner
 	case *command.Command_Break:

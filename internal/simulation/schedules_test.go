@@ -65,8 +65,8 @@ func (s *schedules) run(c *client, period time.Duration) {
 		return
 	}
 	run, token := scheduledRun{got.out.Task.SlotStart, got.out.Task.SlotEnd}, got.out.Token
-	if run.end-run.start != every {
-		c.violated("S12", "a claim with a period of %v got a run of %v", period, time.Duration(run.end-run.start))
+	if run.start%every != 0 {
+		c.violated("S12", "a claim with a period of %v got the run of %v", period, time.Unix(0, run.start))
 	}
 	from, until := time.Now(), sent.Add(validity(ttl))
 	c.sleep(0, ttl)

@@ -41,6 +41,9 @@ func (s *Frontend) postTask(c *call) error {
 	if err := s.check(c, apierr.CodeInvalidRequest, func(set *command.Settings) error { return locktable.CheckClaimTask(set, a) }); err != nil {
 		return err
 	}
+	if err := s.checkTaskText(c, "cannot_start", body.cannotStart); err != nil {
+		return err
+	}
 	a, out, err := s.claim(c, a, &body, plan, policy)
 	if err != nil {
 		return err
@@ -52,11 +55,14 @@ func (s *Frontend) postTask(c *call) error {
 const reserveLevel = 6
 
 // reserves reports whether the request asks for a reserved claim, and the cluster supports that.
-func (s *Frontend) reserves(c *call) (ok bool) {
-	if c.R.Header.Get(headerReserve) == "true" {
-		s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) { ok = t.Level() >= reserveLevel })
-	}
-	return ok
+func (s *Frontend) reserves(c *call) bool {
+	return c.R.Header.Get(headerReserve) == "true" && s.level() >= reserveLevel
+}
+
+// level returns the cluster version as this node knows it.
+func (s *Frontend) level() (level uint32) {
+	s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) { level = t.Level() })
+	return level
 }
 
 func (s *Frontend) checkTaskName(c *call, name string) error {
@@ -166,7 +172,7 @@ func (s *Frontend) finish(c *call, fields []field[finishBody], failed bool) (*lo
 	if err != nil {
 		return nil, err
 	}
-	f := &command.FinishTask{Name: c.Params[0], Key: body.key, Failed: failed, Text: body.text, Session: body.session, Request: request}
+	f := &command.FinishTask{Name: c.Params[0], Key: body.key, Failed: failed, Unknown: body.unknown, Text: body.text, Session: body.session, Request: request}
 	if err := s.checkTaskName(c, f.GetName()); err != nil {
 		return nil, err
 	}
@@ -249,40 +255,6 @@ func (s *Frontend) forgetTask(c *call) error {
 		return taskError(&out)
 	}
 	return respond(c, `{"forgotten":true}`)
-}
-
-// settleTask handles POST /v1/tasks/{name}/settle.
-func (s *Frontend) settleTask(c *call) error {
-	var body settleBody
-	if err := httpserver.ReadBody(c, &body, settleFields); err != nil {
-		return err
-	}
-	if err := body.check(); err != nil {
-		return err
-	}
-	st := &command.SettleTask{Name: c.Params[0], Token: body.token, Verdict: body.verdict, Text: body.result + body.error}
-	if err := s.checkTaskName(c, st.GetName()); err != nil {
-		return err
-	}
-	name := "result"
-	if body.error != "" {
-		name = "error"
-	}
-	if err := s.checkTaskText(c, name, st.GetText()); err != nil {
-		return err
-	}
-	out, err := s.svc.Do(c, command.FromSettleTask(st))
-	if err != nil {
-		return err
-	}
-	if out.Code != locktable.Done {
-		return taskError(&out)
-	}
-	return respond(c, `{"status":"`+settled[body.verdict]+`"}`)
-}
-
-var settled = map[command.TaskVerdict]string{
-	command.TaskVerdict_VERDICT_DONE: "done", command.TaskVerdict_VERDICT_FAILED: "failed", command.TaskVerdict_VERDICT_RETRY: "open",
 }
 
 // taskError converts the rejection of a task command, and adds the task's state.

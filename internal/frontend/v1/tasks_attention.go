@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
-// Findings about tasks come from the indexes of scheduled and failed tasks, so their cost does not
+// Findings about tasks come from the indexes of scheduled, failed and retrying tasks, so their cost does not
 // depend on the number of other tasks, and they need no cache.
 
 // taskReader returns the next batch of up to listStep tasks in an index.
@@ -50,25 +50,23 @@ func (s *Frontend) visibleTasks(c *call) taskReader {
 // scheduled tasks, and then up to maxFindings others. It reports whether there are more.
 func (s *Frontend) visitTaskFindings(next taskReader, visit func([]diagnostics.Finding)) (truncated bool) {
 	s.visitTasks(next, task.Scheduled, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
-		found := schedules.AnalyzeSchedules(r)
-		if r.Status >= locktable.TaskFailed {
-			found = append(found, diagnostics.AnalyzeFailure(&r.Info))
-		}
-		if len(found) > 0 {
+		if found := schedules.Analyze(r); len(found) > 0 {
 			visit(found)
 		}
 		return true
 	})
 	others := 0
-	s.visitTasks(next, task.Unresolved, func(r *task.Report, _ *diagnostics.TaskClock) bool {
-		if len(r.Schedules) > 0 {
-			return true
-		}
-		if others++; others <= maxFindings {
-			visit([]diagnostics.Finding{diagnostics.AnalyzeFailure(&r.Info)})
-		}
-		return others <= maxFindings
-	})
+	for _, index := range []task.Index{task.Unresolved, task.Retrying} {
+		s.visitTasks(next, index, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
+			if len(r.Schedules) > 0 {
+				return true
+			}
+			if others++; others <= maxFindings {
+				visit(schedules.Analyze(r))
+			}
+			return others <= maxFindings
+		})
+	}
 	return others > maxFindings
 }
 

@@ -59,11 +59,10 @@ func (s *Frontend) showTask(c *call) error {
 	if len(r.WaitingRevisions) > 0 {
 		b = appendList(b, `,"waiting_revisions":`, r.WaitingRevisions, func(b []byte, n *uint64) []byte { return appendNumber(b, "", *n) })
 	}
-	found := schedules.AnalyzeSchedules(&r)
-	if r.Status >= locktable.TaskFailed {
-		found = append(found, diagnostics.AnalyzeFailure(&r.Info))
+	if r.ReadyWaiters > 0 {
+		b = appendNumber(b, `,"ready_waiters":`, r.ReadyWaiters)
 	}
-	if len(found) > 0 {
+	if found := schedules.Analyze(&r); len(found) > 0 {
 		b = appendList(b, `,"attention":`, found, func(b []byte, f *diagnostics.Finding) []byte { return appendFinding(b, f, false) })
 	}
 	c.Buf = append(b, '}')
@@ -200,6 +199,13 @@ func appendRun(b []byte, r *task.Run) []byte {
 	if r.Attempts > 0 {
 		b = appendMillis(b, `,"duration":`, r.Duration)
 	}
+	if r.Token > 0 {
+		b = appendNumber(b, `,"token":`, r.Token)
+	}
+	if r.SettledBy != "" {
+		b = appendString(b, `,"settled_by":`, diagnostics.Owner(r.SettledBy))
+	}
+	b = appendText(appendText(b, "earlier_error", r.EarlierError), "cannot_start", r.CannotStart)
 	if r.Outcome == task.RunSucceeded || r.Outcome == task.RunSkipped {
 		return append(appendText(b, "result", r.Text), '}')
 	}

@@ -23,6 +23,7 @@ type claimBody struct {
 	startWithin, overdueAfter                         time.Duration
 	clientStartWithin                                 time.Duration // from headerStartWithin
 	key, session, owner, metadata, cron, zone         string
+	cannotStart                                       string
 	maxAttempts                                       uint32
 	revision                                          uint64
 	atMostOnce, keepSet                               bool
@@ -47,6 +48,7 @@ var claimFields = []field[claimBody]{
 	bind("start_within", readTTL, func(b *claimBody) *time.Duration { return &b.startWithin }),
 	bind("overdue_after", readTTL, func(b *claimBody) *time.Duration { return &b.overdueAfter }),
 	bind("revision", readRevision, func(b *claimBody) *uint64 { return &b.revision }),
+	bind("cannot_start", readNonEmpty, func(b *claimBody) *string { return &b.cannotStart }),
 	bind("key", readKey, func(b *claimBody) *string { return &b.key }),
 	bind("session", readKey, func(b *claimBody) *string { return &b.session }),
 	bind("owner", readString, func(b *claimBody) *string { return &b.owner }),
@@ -116,6 +118,10 @@ func (b *claimBody) command() (*command.ClaimTask, error) {
 		return nil, errNeedsSchedule("start_within")
 	case b.overdueAfter != 0 && !b.isScheduled():
 		return nil, errNeedsSchedule("overdue_after")
+	case b.cannotStart != "" && !b.isScheduled():
+		return nil, errNeedsSchedule("cannot_start")
+	case b.cannotStart != "" && b.wait != 0:
+		return nil, errExclusive("cannot_start", "wait")
 	case b.revision != 0 && b.every != 0:
 		return nil, errExclusive("every", "revision")
 	case b.revision != 0 && b.cron != "":
@@ -140,8 +146,8 @@ func errNeedsSchedule(field string) error {
 	return apierr.InvalidField(field, `The field "`+field+`" requires a schedule: "every" or "cron".`)
 }
 
-// headerStartWithin announces a starting deadline that the client enforces itself, so that the
-// server can monitor it. It is a header because older servers reject unknown fields.
+// headerStartWithin carries a starting deadline that the client enforces itself if the server does
+// not. It is a header because older servers reject unknown fields.
 const headerStartWithin = "Task-Start-Within"
 
 // headerReserve asks for a reserved claim. It is a header because older servers reject unknown
@@ -195,6 +201,7 @@ func (b *claimBody) schedule() (*schedule.Schedule, error) {
 // error.
 type finishBody struct {
 	key, session, text string
+	unknown            bool
 }
 
 func finishFields(text string) []field[finishBody] {
@@ -207,7 +214,7 @@ func finishFields(text string) []field[finishBody] {
 
 var (
 	completeFields = finishFields("result")
-	failFields     = finishFields("error")
+	failFields     = append(finishFields("error"), bind("unknown", readBool, func(b *finishBody) *bool { return &b.unknown }))
 )
 
 // renewTaskBody is the body of POST /v1/tasks/{name}/renew.
@@ -228,51 +235,4 @@ var renewTaskFields = []field[renewTaskBody]{
 		b.progress = &s
 		return err
 	}},
-}
-
-// settleBody is the body of POST /v1/tasks/{name}/settle.
-type settleBody struct {
-	verdict       command.TaskVerdict
-	token         uint64
-	result, error string
-}
-
-var errVerdict = errors.New(`must be "done", "failed" or "retry"`)
-
-var settleFields = []field[settleBody]{
-	bind("verdict", readVerdict, func(b *settleBody) *command.TaskVerdict { return &b.verdict }),
-	bind("token", readToken, func(b *settleBody) *uint64 { return &b.token }),
-	bind("result", readString, func(b *settleBody) *string { return &b.result }),
-	bind("error", readString, func(b *settleBody) *string { return &b.error }),
-}
-
-func readVerdict(v jsontext.Value) (command.TaskVerdict, error) {
-	s, err := readString(v)
-	if err != nil {
-		return 0, errVerdict
-	}
-	switch s {
-	case "done":
-		return command.TaskVerdict_VERDICT_DONE, nil
-	case "failed":
-		return command.TaskVerdict_VERDICT_FAILED, nil
-	case "retry":
-		return command.TaskVerdict_VERDICT_RETRY, nil
-	}
-	return 0, errVerdict
-}
-
-// check rejects missing and contradictory fields.
-func (b *settleBody) check() error {
-	switch {
-	case b.verdict == command.TaskVerdict_VERDICT_UNSPECIFIED:
-		return errMissing("verdict", `it is "done", "failed" or "retry"`)
-	case b.token == 0:
-		return errMissing("token", "it is the fencing token of the attempt")
-	case b.result != "" && b.verdict != command.TaskVerdict_VERDICT_DONE:
-		return apierr.InvalidField("result", `The field "result" is allowed only with the verdict "done".`)
-	case b.error != "" && b.verdict == command.TaskVerdict_VERDICT_DONE:
-		return apierr.InvalidField("error", `The field "error" is not allowed with the verdict "done".`)
-	}
-	return nil
 }

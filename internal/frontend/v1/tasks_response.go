@@ -19,7 +19,7 @@ func appendClaim(b []byte, a *command.ClaimTask, out *locktable.Outcome) []byte 
 	b = appendString(b, `,"status":"claimed","key":`, a.GetKey())
 	b = appendNumber(b, `,"token":`, out.Token)
 	b = appendNumber(b, `,"attempt":`, max(out.Task.Attempts, 1))
-	b = appendReserved(appendRevision(b, out.Task), out.Task)
+	b = appendFlags(appendRevision(b, out.Task), out.Task)
 	b = appendLease(b, out)
 	b = appendMillis(b, `,"waited":`, out.Waited)
 	b = appendText(b, "error", out.Task.Text)
@@ -32,7 +32,7 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	b = appendString(b, `{"name":`, t.Name)
 	b = appendString(b, `,"status":`, taskStatusNames[t.Status])
 	b = appendNumber(b, `,"attempt":`, t.Attempts)
-	b = appendReserved(appendRevision(b, t), t)
+	b = appendFlags(appendRevision(b, t), t)
 	if t.Skipped() {
 		b = append(b, `,"skipped":true`...)
 	}
@@ -75,12 +75,16 @@ func appendRevision(b []byte, t *locktable.TaskInfo) []byte {
 	return appendNumber(b, `,"revision":`, t.Revision)
 }
 
-// appendReserved marks a task whose claimant has yet to start its work.
-func appendReserved(b []byte, t *locktable.TaskInfo) []byte {
-	if !t.Reserved {
-		return b
+// appendFlags marks a task whose claimant has yet to start its work, and one that an operator has
+// asked to run.
+func appendFlags(b []byte, t *locktable.TaskInfo) []byte {
+	if t.Reserved {
+		b = append(b, `,"reserved":true`...)
 	}
-	return append(b, `,"reserved":true`...)
+	if t.Requested {
+		b = append(b, `,"requested":true`...)
+	}
+	return b
 }
 
 // appendTaskBriefly appends the task's state to a problem document.
@@ -146,13 +150,19 @@ func describeTask(t *locktable.TaskInfo) string {
 	case locktable.TaskRunning:
 		return "The task is running attempt " + strconv.Itoa(int(t.Attempts)) + " with fencing token " + strconv.FormatUint(t.Token, 10) + "."
 	case locktable.TaskOpen:
+		if t.Attempts == 0 {
+			return "The task is open."
+		}
 		return "The task is open: its last attempt did not succeed."
 	case locktable.TaskDone:
+		if t.Skipped() {
+			return "The task's latest run was skipped."
+		}
 		return "The task is done."
 	case locktable.TaskFailed:
 		return "The task has failed."
 	case locktable.TaskUnknown:
-		return "The task's outcome is unknown: its claim expired before it finished."
+		return "The task's outcome is unknown: its claim ended without a result."
 	}
 	return "The task has no record."
 }

@@ -1,7 +1,6 @@
 package v1
 
 import (
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -9,15 +8,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 	"github.com/doubledutch-lock/doubledutch/internal/schedule"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
 // This file turns a schedule into claims on its runs.
 
-// claim submits the claim a. If it waits behind another scheduled run, the lock table
-// dismisses it when that attempt ends, and it is submitted again for what is left of its wait.
+// claim submits the claim a. The lock table dismisses a waiter whose scheduled run is not, or no
+// longer, the one that it can grant. The claim is then submitted again for what is left of its wait.
 // claim returns the command that it submitted last.
 func (s *Frontend) claim(c *call, a *command.ClaimTask, body *claimBody, plan *schedule.Schedule, policy service.Policy) (made *command.ClaimTask, out locktable.Outcome, err error) {
 	began := time.Now()
@@ -28,13 +26,14 @@ func (s *Frontend) claim(c *call, a *command.ClaimTask, body *claimBody, plan *s
 		return max(d-time.Since(began), time.Millisecond)
 	}
 	for {
+		isGated := plan != nil && s.level() >= locktable.TaskGateLevel
 		if made = a; plan == nil {
 			out, err = s.svc.Acquire(c, a, policy)
 		} else {
 			made, out, err = s.claimSlot(c, a, body, plan, policy)
 		}
 		switch {
-		case err == nil && out.Code == locktable.Granted && plan != nil:
+		case err == nil && out.Code == locktable.Granted && plan != nil && !isGated:
 			err = s.skipIfLate(c, made, body.startWithin, &out)
 			return made, out, err
 		case err != nil || out.Code != locktable.Outdated || a.GetRevision() > 0:
@@ -73,7 +72,7 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, body *claimBody, pla
 		}
 		// Each attempt needs a new message, because the node may still be reading the previous one.
 		made = proto.CloneOf(a)
-		made.SlotStart, made.SlotEnd = start.UnixNano(), end.UnixNano()
+		made.SlotStart, made.SlotEnd, made.CannotStart = start.UnixNano(), end.UnixNano(), body.cannotStart
 		// Below scheduleLevel a job runs unmonitored, unless it asks for a deadline, which the node
 		// then rejects as not yet supported.
 		if level >= scheduleLevel || body.overdueAfter > 0 {
@@ -93,45 +92,6 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, body *claimBody, pla
 		}
 	}
 	return made, out, nil
-}
-
-// firstRunDeadline is how late the first run of a cron schedule may start by default. The clients
-// apply it to a task without a record; only the server knows that a task's schedule has changed.
-const firstRunDeadline = 15 * time.Minute
-
-// skipIfLate completes the granted claim a as skipped if its run would start too late, and then
-// replaces out.
-func (s *Frontend) skipIfLate(c *call, a *command.ClaimTask, limit time.Duration, out *locktable.Outcome) error {
-	t := out.Task
-	if t == nil {
-		return nil
-	}
-	if k := a.GetSchedule(); t.NewSchedule && t.Attempts == 1 && k.GetStartWithin() == 0 && k.GetCron() != "" && a.GetKeep() < 0 {
-		limit = firstRunDeadline
-	}
-	if limit == 0 || t.SlotEnd == 0 {
-		return nil
-	}
-	clock, scheduled := s.wallClockSince(out.Now, t.Since), time.Unix(0, t.SlotStart).UTC()
-	late := clock.at(t.Since).Sub(scheduled)
-	if late <= limit {
-		return nil
-	}
-	why := fmt.Sprintf("%s%s would start %s late, and the limit is %s", task.SkippedPrefix, scheduled.Format("2006-01-02 15:04 MST"), late.Round(time.Second), limit)
-	if t.Text != "" {
-		why += fmt.Sprintf("; the previous attempt failed: %.200s", t.Text)
-	}
-	skipped, err := s.svc.Do(c, command.FromFinishTask(&command.FinishTask{Name: a.GetName(), Key: a.GetKey(), Text: why}))
-	if err == nil && skipped.Code != locktable.Finished {
-		err = taskError(&skipped)
-	}
-	if err != nil {
-		s.svc.Revoke(c, a)
-		return err
-	}
-	*out = skipped
-	out.Code = locktable.NotClaimable
-	return nil
 }
 
 // earlyClaimWindow returns how long before a scheduled run a claim already applies to that run,

@@ -217,9 +217,15 @@ func TestTwoSpellingsShareARun(t *testing.T) {
 	})
 }
 
-func TestTwoSchedulesEachGetTheirRuns(t *testing.T) {
+func TestSchedulesThatShareANameTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j, hourly, limited := newJob(t), `"cron":"30 * * * *"`, nightly+`,"max_attempts":2`
+		j.at("11-03 02:30").succeed(hourly)
+		j.claim(limited, "status=done result=ok") // a new schedule does not repeat a scheduled time
+		for at := time.Date(2126, 11, 3, 3, 30, 0, 0, time.UTC); at.Hour() != 2; at = at.Add(time.Hour) {
+			j.at(at.Format("01-02 15:04")).succeed(hourly)
+			j.claim(limited, "status=done")
+		}
 		j.at("11-04 02:30").succeed(hourly)
 		j.fail(limited)
 		j.claim(hourly, "status=done result=ok")
@@ -317,7 +323,10 @@ func TestHistoryOfRevisions(t *testing.T) {
 func TestDeadlinesNeedASchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
-		for _, body := range []string{`{"overdue_after":5}`, `{"start_within":5}`, `{"every":5,"overdue_after":0}`, `{"every":5,"start_within":-1}`} {
+		for _, body := range []string{
+			`{"overdue_after":5}`, `{"start_within":5}`, `{"every":5,"overdue_after":0}`, `{"every":5,"start_within":-1}`,
+			`{"cannot_start":"x"}`, `{"every":5,"wait":5,"cannot_start":"x"}`, `{"every":5,"cannot_start":"\u0001"}`,
+		} {
 			srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/t", body)
 		}
 		srv.Problem(400, apierr.CodeInvalidField, "GET", "/v1/tasks?only=late", "")
@@ -325,12 +334,86 @@ func TestDeadlinesNeedASchedule(t *testing.T) {
 	})
 }
 
-func TestAnnouncedStartingDeadlineIsMonitoredButNotEnforced(t *testing.T) {
+func TestStartingDeadlineInAHeaderIsEnforced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t).at("11-04 12:00")
-		wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(1)+`",`+nightly+`}`, "Task-Start-Within", "60"), "status=claimed")
-		j.key = key(1)
-		j.complete()
+		wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{`+nightly+`}`, "Task-Start-Within", "60"), "status=done skipped=true attempt=0")
 		j.at("11-05 02:32").wantOverdue("No host has called")
+	})
+}
+
+func TestEditDoesNotRepeatAScheduledTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, weekdays := newJob(t), `"cron":"30 2 * * MON-FRI","start_within":360000`
+		for _, day := range []string{"11-08", "11-09", "11-10"} { // Friday to Sunday
+			j.at(day + " 02:30").succeed(nightly)
+		}
+		j.claim(weekdays, "status=done result=ok").wantHistory("succeeded succeeded succeeded")
+		j.at("11-11 02:30").succeed(weekdays)
+	})
+}
+
+func TestTimeBeforeTheHistoryIsNotRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		for minute := range 32 {
+			j.at(fmt.Sprintf("11-04 00:%02d", minute)).succeed(`"every":60`)
+		}
+		j.claim(`"every":3600`, "status=done skipped=true")
+		j.at("11-04 01:00").succeed(`"every":3600`)
+	})
+}
+
+func TestTwoSchedulesAreReportedAsSoonAsBothAreInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(nightly)
+		j.claim(`"cron":"30 2 * * MON-FRI"`, "status=done").wantFindings("")
+		j.claim(nightly, "status=done").wantFindings("task_name_reused")
+	})
+}
+
+func (j *job) wantFindings(want string) {
+	j.Helper()
+	var kinds []string
+	for _, f := range parts(j.T, j.srv.OK("GET", "/v1/attention", ""), "findings") {
+		kinds = append(kinds, fmt.Sprint(f["kind"]))
+	}
+	shown, _ := j.srv.OK("GET", "/v1/tasks/t", "")["attention"].([]any)
+	if strings.Join(kinds, " ") != want || len(shown) != len(kinds) {
+		j.Errorf("got the findings %v, and %d with the task; want %q", kinds, len(shown), want)
+	}
+}
+
+func TestFailedAttemptIsAFindingUntilASuccess(t *testing.T) {
+	for _, fields := range []string{nightly, `"keep":-1`} {
+		synctest.Test(t, func(t *testing.T) {
+			j := newJob(t).at("11-04 02:30")
+			j.fail(fields)
+			j.wantFindings("task_attempt_failed")
+			j.claim(fields, "status=claimed").wantFindings("task_attempt_failed")
+			j.complete()
+			j.wantFindings("")
+		})
+	}
+}
+
+func TestCallThatCannotStartLeavesATrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, fields := newJob(t), nightly+`,"start_within":3600`
+		j.at("11-04 02:30").claim(fields+`,"cannot_start":"the lock is held"`, "status=open attempt=0").wantOverdue("")
+		j.at("11-04 03:35").wantOverdue("the lock is held")
+		j.claim(fields, "status=done skipped=true").wantOverdue("the lock is held")
+		j.wantHistory("skipped")
+		j.at("11-05 02:30").succeed(fields)
+		j.wantOverdue("")
+	})
+}
+
+func TestTraceOfANewJobDoesNotMakeItsLateFirstRunDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t).at("11-04 12:00")
+		j.claim(nightly+`,"cannot_start":"the lock is held"`, "status=done skipped=true").claim(nightly, "status=done skipped=true")
+		j.at("11-05 02:31").wantOverdue("")
 	})
 }

@@ -123,6 +123,7 @@ func TestTaskAtMostOnceIsSettled(t *testing.T) {
 		if u["status"] != "unknown" || u["owner"] != "one" || u["at_most_once"] != true {
 			t.Errorf("unexpected response: %v", u)
 		}
+		srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/pay/settle", `{"verdict":"done"}`)
 		srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/pay/settle", `{"verdict":"done","token":9007199254740991}`)
 		body := fmt.Sprintf(`{"verdict":"done","token":%.0f,"result":"seen"}`, g["token"])
 		for range 2 {
@@ -276,7 +277,6 @@ func TestTasksRejectInvalidInput(t *testing.T) {
 			{"/renew", `{"key":"` + key(1) + `","progress":7}`, "progress"},
 			{"/renew", `{"key":"` + key(1) + `","ttl":31622401}`, "ttl"},
 			{"/settle", `{"token":1}`, "verdict"},
-			{"/settle", `{"verdict":"done"}`, "token"},
 			{"/settle", `{"verdict":"DONE","token":1}`, "verdict"},
 			{"/settle", `{"verdict":"done","token":0}`, "token"},
 			{"/settle", `{"verdict":"done","token":1.5}`, "token"},

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
@@ -13,16 +14,16 @@ import (
 // owner of the previous attempt.
 func (s *Store) Started(c *grant.Claim) (previousOwner string) {
 	x := s.Of(c.Lock())
-	if terms := TermsOf(c); terms != nil {
-		x.terms = *terms
+	if call := CallOf(c); call != nil {
+		x.adopt(call)
 		s.grants.SetUserData(c, nil)
 	}
 	s.disarm(x)
 	previousOwner = x.owner
 	s.rewrite(x, func() { x.owner, x.metadata, x.progress = "", "", "" })
-	s.setStatus(x, Running)
 	x.at = 0
 	x.attempts++
+	s.setStatus(x, Running)
 	x.token = c.Token()
 	x.since, x.ended = s.now(), 0
 	return previousOwner
@@ -45,11 +46,18 @@ func (s *Store) Ended(c *grant.Claim, why grant.EndReason, counts bool) (owner s
 	})
 	x.ended = s.now()
 	switch {
+	case why == grant.Finished && s.gated && isSkip(Done, x.slot.end, x.text):
+		x.attempts--
+		s.setSkipped(x)
+		return x.owner
 	case why == grant.Finished:
 		s.setOver(x, Done)
 	case !counts:
 		x.attempts--
 		s.setOpen(x, 0)
+		if gaveNoReason := x.finisher != c.Key(); gaveNoReason && s.HasScheduledRuns(x) && !s.isBlank(x) {
+			s.recordCannotStart(x, &x.state, x.owner, unusedText)
+		}
 	case why != grant.Failed && x.terms.atMostOnce:
 		s.setOver(x, Unknown)
 	case !x.allow(&x.terms):
@@ -58,7 +66,8 @@ func (s *Store) Ended(c *grant.Claim, why grant.EndReason, counts bool) (owner s
 		s.setOpen(x, x.terms.retryDelay)
 	}
 	if counts {
-		s.recordRun(x, why != grant.Finished && why != grant.Failed)
+		x.dropRequest(x.slot)
+		s.recordAttempt(x, c, why)
 	}
 	return x.owner
 }
@@ -71,30 +80,54 @@ func (s *Store) setOpen(x *Task, delay time.Duration) {
 
 func (s *Store) setOver(x *Task, status Status) {
 	s.setStatus(x, status)
-	x.at = grant.Never
 	if status != Unknown {
 		x.lastRun = s.now()
-		if x.terms.keep >= 0 {
-			x.at = max(s.now().Add(x.terms.keep), s.slotsOver(x), x.earliestNextRun(0))
-		}
 	}
+	s.startRetention(x)
 	if status == Done {
 		s.cover(x)
+	}
+}
+
+// setSkipped ends the current run, whose text says why it is skipped. Its status is Done, which is
+// what released clients expect, but it has none of the effects of a success.
+func (s *Store) setSkipped(x *Task) {
+	s.setStatus(x, Done)
+	s.startRetention(x)
+	x.excuseFirstRun()
+	s.recordSkip(x)
+}
+
+// startRetention sets when the record of x, whose run is over, expires.
+func (s *Store) startRetention(x *Task) {
+	x.at = grant.Never
+	if x.status != Unknown && x.terms.keep >= 0 {
+		x.at = max(s.now().Add(x.terms.keep), s.slotsOver(x), x.earliestNextRun(0))
 	}
 	s.arm(x)
 }
 
 // Finish ends the running attempt of x with a result or an error. The caller must serve x.
-func (s *Store) Finish(x *Task, failed bool, text string) {
+func (s *Store) Finish(x *Task, f *command.FinishTask) {
 	c, why := x.Claimant(), grant.Finished
-	if failed {
-		why = grant.Failed
-	}
 	s.host.Changing(x.lock)
-	if !failed || !x.Reserved() { // otherwise no attempt has failed, so the last error stands
-		s.rewrite(x, func() { x.text = strings.Clone(text) })
+	switch {
+	case f.GetUnknown():
+		why = grant.Released
+	case f.GetFailed():
+		why = grant.Failed
+	case isSkip(Done, x.slot.end, f.GetText()) && x.isRequested(x.slot):
+		// A released client has applied the window that an operator waived. The run stays open for
+		// the next caller, as if the claim had only been reserved.
+		why, x.terms.reserved = grant.Failed, true
 	}
-	x.finisher, x.finisherFailed = c.Key(), failed
+	// If a reserved claim is given back, no attempt has failed, and the last error stands.
+	if why == grant.Finished || !x.Reserved() {
+		s.rewrite(x, func() { x.text = strings.Clone(f.GetText()) })
+	} else if s.HasScheduledRuns(x) && f.GetText() != "" {
+		s.recordCannotStart(x, &x.state, s.host.Owner(c), f.GetText())
+	}
+	x.finisher, x.finisherFailed = c.Key(), f.GetFailed()
 	s.grants.RemoveManual(c, why, true)
 }
 
@@ -102,19 +135,4 @@ func (s *Store) Finish(x *Task, failed bool, text string) {
 func (s *Store) SetProgress(x *Task, progress string) {
 	s.host.Changing(x.lock)
 	s.rewrite(x, func() { x.progress = strings.Clone(progress) })
-}
-
-// Settle gives a failed or unknown task another status. Open restores all its attempts. If the run
-// is still over, the caller must serve x.
-func (s *Store) Settle(x *Task, to Status, text string) {
-	s.host.Changing(x.lock)
-	s.disarm(x)
-	s.rewrite(x, func() { x.text = strings.Clone(text) })
-	if to == Open {
-		x.attempts = 0
-		s.setOpen(x, 0)
-	} else {
-		s.setOver(x, to)
-	}
-	s.recordRun(x, false)
 }

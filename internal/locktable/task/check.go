@@ -12,7 +12,7 @@ import (
 // Check verifies all tasks, their claims and the indexes, and that the histories were pruned with
 // the given limits.
 func (s *Store) Check(maxRuns int, maxRunText uint64) error {
-	text, scheduled, failed, history := uint64(0), 0, 0, newRunIndex()
+	text, scheduled, failed, retrying, history := uint64(0), 0, 0, 0, newRunIndex()
 	for name, x := range s.All() {
 		if name != x.Name() {
 			return fmt.Errorf("task %q is indexed under %q", x.Name(), name)
@@ -28,12 +28,17 @@ func (s *Store) Check(maxRuns int, maxRunText uint64) error {
 		if x.status >= Failed {
 			failed++
 		}
+		if x.isRetrying() {
+			retrying++
+		}
 	}
 	switch {
 	case text != s.text:
 		return fmt.Errorf("tasks have %d bytes of text, counted as %d", text, s.text)
 	case scheduled != s.scheduled.Len() || failed != s.failed.Len():
 		return fmt.Errorf("%d scheduled and %d failed tasks, indexed as %d and %d", scheduled, failed, s.scheduled.Len(), s.failed.Len())
+	case retrying != s.retrying.Len():
+		return fmt.Errorf("%d tasks are being retried, indexed as %d", retrying, s.retrying.Len())
 	case history.runs != s.history.runs || history.text != s.history.text || !slices.Equal(history.byLength.Items(), s.history.byLength.Items()):
 		return errors.New("the index of past runs is wrong")
 	case history.runs > maxRuns || history.text > maxRunText:
@@ -76,20 +81,33 @@ func (s *Store) checkSeries(x *Task) string {
 	if p := x.previous(); p != nil && (x.status != Running || p.status == Running || p.revision >= x.revision || p.slot != x.slot || s.checkState(p) != "") {
 		return "the run before its unconfirmed revision is invalid"
 	}
-	for i, k := range x.series.schedules {
-		switch {
-		case k.Check() != nil || slices.ContainsFunc(x.series.schedules[:i], func(o knownSchedule) bool { return o.Spec == k.Spec }):
-			return "a schedule is invalid or duplicated"
-		case k.slot.end == 0 || (k.parked == nil) != (k.slot == x.slot):
-			return "a schedule has no run, or two"
-		case k.parked != nil && (k.parked.slot != k.slot || k.parked.status == Running || s.checkState(k.parked) != ""):
-			return "a parked run is invalid"
-		}
-	}
 	for i := range x.series.runs {
-		if r := &x.series.runs[i]; r.Outcome < RunSucceeded || r.Outcome > RunOpen || len(r.Text) > maxRunText || x.findRun(r) != r {
+		if r := &x.series.runs[i]; r.Outcome < RunSucceeded || r.Outcome > RunOpen || len(r.Text) > maxRunText || x.findEntry(r) != r {
 			return "a past run is invalid or duplicated"
 		}
+	}
+	if !s.gated {
+		return s.checkSeriesOfVersion6(x)
+	}
+	return s.checkScheduledRuns(x)
+}
+
+func (s *Store) checkScheduledRuns(x *Task) string {
+	for _, k := range x.series.schedules {
+		if k.Check() != nil || k.slot.end == 0 || k.parked != nil {
+			return "a schedule is invalid"
+		}
+	}
+	seen := []period{x.slot}
+	for i := range x.series.others {
+		other := &x.series.others[i]
+		if i >= maxOtherRuns || other.slot.end == 0 || slices.Contains(seen, other.slot) || other.status == Running || s.checkState(other) != "" {
+			return "a run beside the current one is invalid or duplicated"
+		}
+		seen = append(seen, other.slot)
+	}
+	if requested := x.series.requested; requested != (period{}) && (len(x.series.schedules) == 0 || !slices.Contains(seen, requested)) {
+		return "the run that an operator has asked for does not exist"
 	}
 	return ""
 }
@@ -121,7 +139,7 @@ func checkClaimant(x *Task) string {
 		return "its claim belongs to another attempt"
 	case x.owner != "" || x.metadata != "" || x.ended != 0 || x.attempts == 0:
 		return "it is running but has inconsistent fields"
-	case TermsOf(c) != nil:
+	case CallOf(c) != nil:
 		return "its claimant still has the terms of a waiter"
 	case c.Mode() != 0 || c.Options() != (grant.Options{}):
 		return "its claim has a mode or lock delay"
@@ -131,22 +149,22 @@ func checkClaimant(x *Task) string {
 
 func (s *Store) checkWaiters(x *Task) string {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
-		switch terms := TermsOf(w); {
-		case terms == nil || !s.validTerms(terms):
+		switch call := CallOf(w); {
+		case call == nil || !s.validTerms(&call.Terms) || call.startBy != 0 && !s.gated:
 			return "a waiter has no valid terms"
 		case x.Over():
 			return "it has ended but has waiters"
-		case x.outdates(terms) && (x.previous() == nil || terms.revision < x.previous().revision):
+		case x.outdates(call) && (x.previous() == nil || call.revision < x.previous().revision):
 			return "a waiter is outdated"
-		case terms.otherRun && (x.status != Running || !s.keepsSeries):
+		case call.otherRun && (x.status != Running || !s.keepsSeries):
 			return "a waiter for another run should have been dismissed"
-		case terms.revision > x.revision && x.status != Running:
+		case call.revision > x.revision && x.status != Running:
 			return "a waiter should have started its run"
 		case w.Mode() != 0 || w.Options() != (grant.Options{}):
 			return "a waiter has a mode or lock delay"
 		}
 	}
-	if x.status == Open && x.at <= s.now() && x.firstEligible(s.now()) != nil {
+	if x.status == Open && x.at <= s.now() && s.firstEligible(x) != nil {
 		return "a waiter could claim it"
 	}
 	return ""

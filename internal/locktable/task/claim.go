@@ -1,91 +1,35 @@
 package task
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// This file decides what happens to a new claim.
+// This file carries out the gate's decision about a new claim.
 
-// Decision says what happens to a claim, if the server's limits allow it.
-type Decision uint8
-
-// The decisions about a claim.
-const (
-	// Start means that the claim starts an attempt now.
-	Start Decision = iota
-	// Wait means that the claim may join the queue.
-	Wait
-	// Reject means that the claim has nothing to wait for.
-	Reject
-	// TooEarly means that the claim asks for a new run before NextRunAt.
-	TooEarly
-	// Outdated means that a higher revision has started.
-	Outdated
-)
-
-// Decide returns the decision about the claim a on x, which is nil for a new task. NoteSchedule
-// must have been called.
-func (s *Store) Decide(x *Task, a *command.ClaimTask) Decision {
-	if x == nil {
-		return Start
-	}
-	terms, parked := newTerms(a), x.parkedRun(a)
-	switch {
-	case terms.revision > 0 && terms.revision < x.revision:
-		if previous := x.previous(); previous != nil && terms.revision >= previous.revision && (a.GetWait() != 0 || x.Reserved()) {
-			return Wait // the newer revision may yet be revoked
-		}
-		return Outdated
-	case parked != nil && !parked.offers(&terms, s.now()):
-		return Reject
-	case x.status == Running:
-		return Wait
-	case x.startsNewSlot(a) && x.NextRunAt(a) > s.now():
-		return TooEarly
-	case parked != nil, x.startsNewSlot(a), terms.revision > x.revision, x.offers(&terms, s.now()):
-		return Start
-	case x.Over():
-		return Reject
-	}
-	return Wait
+// Create adds the record for the first claim of a task.
+func (s *Store) Create(a *command.ClaimTask) *Task {
+	x := s.add(&Task{lock: grant.NewManual(a.GetName()), state: s.newState()})
+	s.NoteSchedule(x, a)
+	return x
 }
 
-// startsNewSlot reports whether a names a scheduled run that has not started yet.
-func (x *Task) startsNewSlot(a *command.ClaimTask) bool {
-	if x.isOtherSchedule(a) {
-		return x.parkedRun(a) == nil
-	}
-	return a.GetSlotEnd() != 0 && (x.slot.end == 0 || a.GetSlotStart() > x.slot.start)
-}
-
-// NextRunAt returns when the minimum interval between runs allows a to start the next one.
-func (x *Task) NextRunAt(a *command.ClaimTask) grant.Time {
-	return x.earliestNextRun(time.Duration(a.GetAtLeast()))
-}
-
-// Claim grants x, or a new task if x is nil, to r. The decision about a must be Start.
+// Claim grants x to r. The decision about a must be Start.
 func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Claim {
-	if x == nil {
-		x = s.add(&Task{lock: grant.NewManual(a.GetName()), state: s.newState()})
-	}
 	s.host.Changing(x.lock)
-	terms := newTerms(a)
-	parked, otherSchedule, newRevision := x.parkedRun(a), x.isOtherSchedule(a), a.GetRevision() > x.revision
-	switch {
-	case parked != nil:
-		s.switchRun(x, a, &state{slot: parked.slot, attempts: parked.attempts, text: parked.text})
-	case x.startsNewSlot(a):
-		s.switchRun(x, a, &state{slot: periodOf(a)})
-	case newRevision:
-		s.startRevision(x, &terms, r.RequestID)
+	run, call := s.resolve(x, a)
+	displaces, newRevision := s.switchRun(x, a, run), call.revision > x.revision
+	if newRevision {
+		s.startRevision(x, &call.Terms, r.RequestID)
 	}
-	x.terms = terms
+	x.adopt(&call)
 	c := s.grants.Grant(grant.LockRequest{Lock: x.lock}, r)
-	if otherSchedule {
-		s.dismiss(x, grant.Outdated, func(terms *Terms) bool { return terms.revision == 0 })
+	if displaces {
+		s.dismissDisplaced(x)
 	}
 	if newRevision && x.previous() == nil {
 		s.dismissOutdated(x)
@@ -93,11 +37,67 @@ func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Cl
 	return c
 }
 
+// switchRun makes the run that a claims the current one. It reports whether the waiters came for
+// another run, and so must claim again.
+func (s *Store) switchRun(x *Task, a *command.ClaimTask, run target) (displaces bool) {
+	if !s.gated {
+		return s.switchRunOfVersion6(x, a, run)
+	}
+	return s.makeCurrent(x, run)
+}
+
 // Queue makes r a waiter for x. The decision about a must be Wait.
 func (s *Store) Queue(x *Task, a *command.ClaimTask, r *grant.Request, deadlines grant.WaitDeadlines) *grant.Claim {
-	terms := newTerms(a)
-	terms.otherRun = x.isOtherSchedule(a) || (a.GetSchedule() != nil && x.startsNewSlot(a))
-	r.Attrs.UserData = &terms
-	x.mayHaveNewer = x.mayHaveNewer || terms.revision > x.revision
+	run, call := s.resolve(x, a)
+	call.otherRun = a.GetSchedule() != nil && (run.state != &x.state || call.startBy == longAgo)
+	r.Attrs.UserData = &call
+	x.mayHaveNewer = x.mayHaveNewer || call.revision > x.revision
 	return s.grants.Queue(grant.LockRequest{Lock: x.lock}, r, deadlines, false)
+}
+
+// Skip ends the run that a claims without an attempt. The decision about a must be Skip, and the
+// caller must serve x.
+func (s *Store) Skip(x *Task, a *command.ClaimTask) {
+	s.host.Changing(x.lock)
+	run, call := s.resolve(x, a)
+	why := s.skipReason(run, call.startBy)
+	displaces := s.makeCurrent(x, run)
+	s.disarm(x)
+	s.rewrite(x, func() { x.text, x.owner, x.metadata = why, strings.Clone(a.GetOwner()), strings.Clone(a.GetMetadata()) })
+	x.terms.keep, x.terms.atLeast, x.ended = call.keep, call.atLeast, s.now()
+	if x.attempts == 0 {
+		x.since = s.now()
+	}
+	s.setSkipped(x)
+	if displaces {
+		s.dismissDisplaced(x)
+	}
+}
+
+// skipReason returns the result of a skipped run. It is replicated state, so its wording can change
+// only with the cluster version.
+func (s *Store) skipReason(run target, startBy int64) string {
+	why := SkippedPrefix + time.Unix(0, run.slot.start).UTC().Format("2006-01-02 15:04 MST")
+	if run.mayHaveRun {
+		return why + " is older than the task's history, so it may have run already"
+	}
+	late, limit := time.Duration(s.wallNow()-run.slot.start), time.Duration(startBy-run.slot.start)
+	why += fmt.Sprintf(" would start %s late, and the limit is %s", late.Round(time.Second), limit)
+	if run.text != "" {
+		why += "; the previous attempt failed: " + shorten(run.text)
+	}
+	return why
+}
+
+// NoteCannotStart records why the caller of a does not start its run. The decision about a must be
+// Start.
+func (s *Store) NoteCannotStart(x *Task, a *command.ClaimTask) {
+	s.host.Changing(x.lock)
+	run, call := s.resolve(x, a)
+	if x.slot == (period{}) && x.token == 0 { // a new record, which counts against the caller's quota
+		s.makeCurrent(x, run)
+		x.terms.keep, x.terms.atLeast = call.keep, call.atLeast
+		s.rewrite(x, func() { x.owner = strings.Clone(a.GetOwner()) })
+	}
+	s.recordCannotStart(x, run.state, a.GetOwner(), a.GetCannotStart())
 }

@@ -2,7 +2,6 @@ package task
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -38,7 +37,7 @@ const (
 	RunOutdated
 	// RunUnknown means that the claimant of an at-most-once task was lost.
 	RunUnknown
-	// RunOpen means that no attempt has succeeded, and that another one was allowed.
+	// RunOpen means that no attempt has succeeded, and that one was still allowed.
 	RunOpen
 	// RunRunning and RunMissed are never stored. Readers derive them.
 	RunRunning
@@ -60,6 +59,17 @@ type Run struct {
 	Text string
 	// BlockedUntil is the earliest time at which this run let the next one start.
 	BlockedUntil int64
+	// FirstStarted is when the first attempt started, or 0 if there was none or that is not known.
+	FirstStarted int64
+	// Token is the fencing token of the last attempt.
+	Token uint64
+	// EarlierError is the last error that Text has replaced.
+	EarlierError string
+	// SettledBy is the operator who gave the last verdict.
+	SettledBy string
+	// CannotStart is why the latest call did not start an attempt, unless one has ended since. In a run
+	// without attempts, Owner and Started describe that call.
+	CannotStart string
 }
 
 // Is reports whether r and o describe the same run.
@@ -67,7 +77,14 @@ func (r *Run) Is(o *Run) bool {
 	return r.SlotStart == o.SlotStart && r.SlotEnd == o.SlotEnd && r.Revision == o.Revision
 }
 
-func (x *state) skipped() bool { return isSkip(x.status, x.slot.end, x.text) }
+func (r *Run) period() period { return period{r.SlotStart, r.SlotEnd} }
+
+// isUntouched reports whether the entry says only that a call could not start the run.
+func (r *Run) isUntouched() bool { return r.Outcome == RunOpen && r.Attempts == 0 }
+
+func (r *Run) textBytes() int {
+	return len(r.Owner) + len(r.Text) + len(r.EarlierError) + len(r.SettledBy) + len(r.CannotStart)
+}
 
 func isSkip(status Status, slotEnd int64, text string) bool {
 	return status == Done && slotEnd != 0 && strings.HasPrefix(text, SkippedPrefix)
@@ -75,55 +92,17 @@ func isSkip(status Status, slotEnd int64, text string) bool {
 
 var outcomes = [...]Outcome{Open: RunOpen, Running: RunRunning, Done: RunSucceeded, Failed: RunFailed, Unknown: RunUnknown}
 
-// currentRun describes the current run of x.
-func (s *Store) currentRun(x *Task) Run {
-	r := Run{
-		Outcome: outcomes[x.status], Attempts: x.attempts, SlotStart: x.slot.start, SlotEnd: x.slot.end, Revision: x.revision,
-		Owner: x.owner, Started: s.wall(x.since), Duration: x.ended.Sub(x.since), Text: shorten(x.text), BlockedUntil: s.wall(x.ended),
-	}
-	if c := x.Claimant(); c != nil {
-		r.Owner, r.Duration, r.Text, r.BlockedUntil = s.host.Owner(c), s.now().Sub(x.since), "", math.MaxInt64
-	} else if x.status == Done || x.status == Failed {
-		r.BlockedUntil = s.wall(x.earliestNextRun(0))
-	}
-	return r
-}
-
-// recordRun writes the current run of x to its history, after an attempt or a verdict. lost means
-// that the claimant reported nothing.
-func (s *Store) recordRun(x *Task, lost bool) {
-	if x.series == nil {
-		return
-	}
-	r := s.currentRun(x)
-	earlier := x.findRun(&r)
-	switch {
-	case lost:
-		r.Text = "the claim was lost"
-	case x.skipped() && earlier != nil:
-		// The attempt before the skip is why the run did not succeed.
-		blockedUntil := r.BlockedUntil
-		r = *earlier
-		r.Outcome, r.BlockedUntil = RunFailed, blockedUntil
-	case x.skipped():
-		r.Outcome, r.Attempts, r.Duration = RunSkipped, 0, 0
-	case earlier != nil && x.status == Open && x.attempts == 0:
-		r.Attempts = earlier.Attempts // an operator has reset the count
-	}
-	s.putRun(x, r)
-}
-
 // NoteOutdated records that a revision was not run, unless the history already has it.
 func (s *Store) NoteOutdated(x *Task, revision uint64, owner string) {
 	r := Run{Outcome: RunOutdated, Revision: revision, Owner: strings.Clone(owner), Started: s.wall(s.now())}
-	if x.series != nil && x.findRun(&r) == nil {
+	if x.series != nil && x.findEntry(&r) == nil {
 		s.host.Changing(x.lock)
 		s.putRun(x, r)
 	}
 }
 
-// findRun returns the entry for the same run as r, or nil.
-func (x *Task) findRun(r *Run) *Run {
+// findEntry returns the entry for the same run as r, or nil.
+func (x *Task) findEntry(r *Run) *Run {
 	for i := range x.series.runs {
 		if x.series.runs[i].Is(r) {
 			return &x.series.runs[i]
@@ -132,7 +111,19 @@ func (x *Task) findRun(r *Run) *Run {
 	return nil
 }
 
-func (s *Store) putRun(x *Task, r Run) { s.setRuns(x, withRun(x.series.runs, r)) }
+func (s *Store) putRun(x *Task, r Run) {
+	if len(x.series.runs) == MaxRuns && x.findEntry(&r) == nil {
+		s.noteDropped(x, &x.series.runs[0])
+	}
+	s.setRuns(x, withRun(x.series.runs, r))
+}
+
+// noteDropped makes sure that a scheduled run is not repeated after the history has dropped it.
+func (s *Store) noteDropped(x *Task, r *Run) {
+	if s.gated && !r.isUntouched() {
+		x.series.forgotten = max(x.series.forgotten, r.SlotStart)
+	}
+}
 
 // withRun returns a copy of runs in which r is the newest, and replaces any entry for the same run.
 func withRun(runs []Run, r Run) []Run {
@@ -172,7 +163,7 @@ func newRunIndex() runIndex {
 func (h *runIndex) count(x *Task, sign int) {
 	h.runs += sign * len(x.series.runs)
 	for i := range x.series.runs {
-		h.text += uint64(sign * (len(x.series.runs[i].Owner) + len(x.series.runs[i].Text)))
+		h.text += uint64(sign * x.series.runs[i].textBytes())
 	}
 	if sign < 0 {
 		h.byLength.Delete(x)
@@ -193,6 +184,7 @@ func (s *Store) PruneRuns(most int, text uint64) {
 	for s.history.runs > most || s.history.text > text {
 		x, _ := s.history.byLength.Max()
 		s.host.Changing(x.lock)
+		s.noteDropped(x, &x.series.runs[0])
 		s.setRuns(x, slices.Clone(x.series.runs[1:]))
 	}
 }

@@ -57,7 +57,10 @@ type Info struct {
 	// SlotStart and SlotEnd are the period of the scheduled run in wall-clock time, or 0.
 	SlotStart, SlotEnd int64
 	Waiters            int
-	// NewSchedule means that the run is the first of a schedule that the task did not start with.
+	// Requested means that an operator has asked for an attempt, which no window forbids.
+	Requested bool
+	// NewSchedule means that the run is the first of a schedule that the task did not start with. It
+	// is set only below cluster version 7, where the frontend skips such a run if it is late.
 	NewSchedule bool
 }
 
@@ -67,14 +70,15 @@ func (i *Info) Skipped() bool { return isSkip(i.Status, i.SlotEnd, i.Text) }
 // Info describes x.
 func (s *Store) Info(x *Task) *Info {
 	i := s.describe(x.lock, &x.state)
-	i.NewSchedule = x.hasNewSchedule()
+	i.Requested = x.series != nil && x.series.requested != period{}
+	i.NewSchedule = !s.gated && x.hasNewSchedule()
 	return i
 }
 
 // InfoFor describes x with the run that a claims.
 func (s *Store) InfoFor(x *Task, a *command.ClaimTask) *Info {
-	if parked := x.parkedRun(a); parked != nil {
-		return s.describe(x.lock, parked)
+	if run, _ := s.resolve(x, a); run.state != &x.state && !run.isNew {
+		return s.describe(x.lock, run.state)
 	}
 	return s.Info(x)
 }

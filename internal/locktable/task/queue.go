@@ -12,27 +12,36 @@ func (s *Store) Serve(l *grant.Lock) {
 		return
 	}
 	if x.mayHaveStale {
-		s.dismiss(x, grant.Outdated, func(terms *Terms) bool { return terms.otherRun || x.outdates(terms) })
+		s.dismiss(x, grant.Outdated, func(call *Call) bool { return call.otherRun || x.outdates(call) })
 		x.mayHaveStale = false
 	}
 	if x.Over() && !x.passedOver {
-		s.dismiss(x, grant.TimedOut, func(terms *Terms) bool { return terms.revision <= x.revision })
+		s.dismiss(x, grant.TimedOut, func(call *Call) bool { return call.revision <= x.revision })
 		x.passedOver = true
 	}
 	if s.startNewestRevision(x) || x.at > s.now() {
 		return
 	}
 	if !x.passedOver {
-		if w := x.firstEligible(s.now()); w != nil {
+		if s.HasScheduledRuns(x) {
+			// A waiter whose window has passed claims again, and then skips its run or gets the next one.
+			s.dismiss(x, grant.Outdated, func(call *Call) bool { return s.decideForWaiter(x, call) == Skip })
+		}
+		if w := s.firstEligible(x); w != nil {
 			s.grants.GrantManual(w)
 			return
 		}
 		x.passedOver = true
 	}
-	neverRan := x.attempts == 0 && x.lastRun == noRun && x.revision == 0 && !x.hadEarlierPeriod() // its only claim was revoked
-	if !l.InUse() && (x.Over() || neverRan) {
+	if !l.InUse() && (x.Over() || s.isBlank(x)) {
 		s.Forget(x)
 	}
+}
+
+// isBlank reports whether x has nothing to remember, because its only claim was revoked.
+func (s *Store) isBlank(x *Task) bool {
+	hasHistory := s.HasScheduledRuns(x) && (len(x.series.runs) > 0 || x.isRequested(x.slot))
+	return x.attempts == 0 && x.lastRun == noRun && x.revision == 0 && !x.hadEarlierPeriod() && !hasHistory
 }
 
 // alive reports whether the session of the waiter w has not expired by now.
@@ -40,24 +49,28 @@ func alive(w *grant.Claim, now grant.Time) bool {
 	return w.Session() == nil || w.Session().Deadline() > now
 }
 
-// firstEligible returns the first waiter whose session is alive and whose terms permit another
-// attempt.
-func (x *Task) firstEligible(now grant.Time) *grant.Claim {
+// firstEligible returns the first waiter whose session is alive and that passes the gate.
+func (s *Store) firstEligible(x *Task) *grant.Claim {
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
-		if alive(w, now) && x.allow(TermsOf(w)) {
+		if alive(w, s.now()) && s.decideForWaiter(x, CallOf(w)) == Start {
 			return w
 		}
 	}
 	return nil
 }
 
-// dismiss removes the waiters of x whose terms match, without spending their keys.
-func (s *Store) dismiss(x *Task, why grant.EndReason, matches func(*Terms) bool) {
+// dismissDisplaced makes the waiters for a run that is no longer the current one claim again.
+func (s *Store) dismissDisplaced(x *Task) {
+	s.dismiss(x, grant.Outdated, func(call *Call) bool { return call.revision == 0 })
+}
+
+// dismiss removes the waiters of x whose calls match, without spending their keys.
+func (s *Store) dismiss(x *Task, why grant.EndReason, matches func(*Call) bool) {
 	for w, next := x.lock.Waiters().First(), (*grant.Claim)(nil); w != nil; w = next {
 		next = w.Next()
-		if terms := TermsOf(w); matches(terms) {
-			if x.outdates(terms) {
-				s.NoteOutdated(x, terms.revision, s.host.Owner(w))
+		if call := CallOf(w); matches(call) {
+			if x.outdates(call) {
+				s.NoteOutdated(x, call.revision, s.host.Owner(w))
 			}
 			s.grants.RemoveManual(w, why, false)
 		}

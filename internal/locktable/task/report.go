@@ -18,6 +18,10 @@ type Report struct {
 	LastSuccess int64
 	// WaitingRevisions are the revisions of the waiters, ascending and without duplicates.
 	WaitingRevisions []uint64
+	// ReadyWaiters is the number of waiters whose claims are not reserved.
+	ReadyWaiters int
+	// RequestedRun is the scheduled time of the run that an operator has asked for, if Requested.
+	RequestedRun int64
 
 	past    []Run
 	running *Run
@@ -33,6 +37,9 @@ func (r *Report) Runs() []Run {
 	return runs
 }
 
+// PastRuns returns the history without an attempt that is in progress. It must not be modified.
+func (r *Report) PastRuns() []Run { return r.past }
+
 // Index selects the tasks that Reports visits.
 type Index uint8
 
@@ -44,6 +51,8 @@ const (
 	Scheduled
 	// Unresolved has the tasks that are failed or unknown.
 	Unresolved
+	// Retrying has the tasks whose current run has had a failed attempt, and has not ended.
+	Retrying
 )
 
 // Report describes the named task. It returns false if there is no record.
@@ -54,8 +63,12 @@ func (s *Store) Report(name string) (Report, bool) {
 	}
 	r := s.report(x)
 	for w := x.lock.Waiters().First(); w != nil; w = w.Next() {
-		if revision := TermsOf(w).revision; revision > 0 {
-			r.WaitingRevisions = append(r.WaitingRevisions, revision)
+		call := CallOf(w)
+		if call.revision > 0 {
+			r.WaitingRevisions = append(r.WaitingRevisions, call.revision)
+		}
+		if !call.reserved {
+			r.ReadyWaiters++
 		}
 	}
 	slices.Sort(r.WaitingRevisions)
@@ -64,9 +77,9 @@ func (s *Store) Report(name string) (Report, bool) {
 }
 
 // Reports describes up to limit tasks of an index whose names start with prefix and sort after the
-// name after, in byte order. It omits the waiting revisions.
+// name after, in byte order. It omits the details of the waiters.
 func (s *Store) Reports(index Index, prefix, after string, limit int) []Report {
-	tasks := [...]*ordered.Map[string, *Task]{All: s.tasks, Scheduled: s.scheduled, Unresolved: s.failed}[index]
+	tasks := [...]*ordered.Map[string, *Task]{All: s.tasks, Scheduled: s.scheduled, Unresolved: s.failed, Retrying: s.retrying}[index]
 	var out []Report
 	tasks.Ascend(max(prefix, after), func(name string, x *Task) bool {
 		if len(out) >= limit || !strings.HasPrefix(name, prefix) {
@@ -85,13 +98,16 @@ func (s *Store) report(x *Task) Report {
 	if x.series == nil {
 		return r
 	}
-	r.Recurring, r.LastSuccess, r.past = true, x.series.lastSuccess, x.series.runs
-	for _, k := range x.series.schedules {
-		r.Schedules = append(r.Schedules, k.Schedule)
+	r.Recurring, r.LastSuccess, r.RequestedRun, r.past = true, x.series.lastSuccess, x.series.requested.start, x.series.runs
+	if s.gated {
+		for _, k := range x.series.schedules {
+			r.Schedules = append(r.Schedules, k.Schedule)
+		}
+	} else {
+		r.Schedules = x.schedulesOfVersion6()
 	}
-	if x.status == Running {
-		run := s.currentRun(x)
-		r.running = &run
+	if x.status == Running && (x.slot.end != 0 || x.revision != 0) {
+		r.running = s.runningEntry(x)
 	}
 	return r
 }

@@ -45,8 +45,8 @@ func (s *Store) Confirm(x *Task) {
 // revokeRevision returns x to the run that its unconfirmed revision replaced.
 func (s *Store) revokeRevision(x *Task) {
 	previous := x.previous()
-	s.setStatus(x, previous.status)
 	s.rewrite(x, func() { x.state, x.series.previous = *previous, nil })
+	s.setStatus(x, previous.status)
 	x.mayHaveNewer = true
 	s.arm(x)
 }
@@ -65,10 +65,10 @@ func (s *Store) startNewestRevision(x *Task) bool {
 			newest, revision = w, x.RevisionOf(w)
 		}
 	}
-	if newest == nil {
+	if newest == nil || s.decideForWaiter(x, CallOf(newest)) != Start {
 		return false
 	}
-	s.startRevision(x, TermsOf(newest), newest.RequestID())
+	s.startRevision(x, &CallOf(newest).Terms, newest.RequestID())
 	s.grants.GrantManual(newest)
 	if x.previous() == nil {
 		s.dismissOutdated(x)
@@ -81,5 +81,5 @@ func (s *Store) dismissOutdated(x *Task) {
 	s.dismiss(x, grant.Outdated, x.outdates)
 }
 
-// outdates reports whether a waiter with the given terms has a lower revision than x.
-func (x *Task) outdates(terms *Terms) bool { return terms.revision > 0 && terms.revision < x.revision }
+// outdates reports whether call has a lower revision than x.
+func (x *Task) outdates(call *Call) bool { return call.revision > 0 && call.revision < x.revision }

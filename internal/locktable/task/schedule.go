@@ -10,10 +10,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// A task remembers the schedules with which it is claimed, each with the period of its newest run.
-// Runs are identified by their period, so schedules that yield the same period share a run. One run
-// is the task's current one. The runs of the other schedules are parked, so that a claim is always
-// decided by the run of its own schedule.
+// This file keeps the schedules with which a task is claimed. The table cannot evaluate them. It
+// records when each was in use and what successes have covered, and readers derive from that
+// whether the task is overdue.
 
 const (
 	// MaxSchedules is the number of schedules that a task remembers.
@@ -37,8 +36,17 @@ type Schedule struct {
 	FirstSeen int64
 	// SeenUntil is the end of the period in which it was last claimed.
 	SeenUntil int64
-	// Covered is the time before which no scheduled run needs to succeed any more.
+	// Covered is the time before which no scheduled run needs to start any more.
 	Covered int64
+	// Replaced is when a claim with another schedule or other deadlines followed its last claim, or 0.
+	Replaced int64
+	// Returned is when it was claimed again after the newest of the other schedules had appeared, or 0.
+	Returned int64
+}
+
+// Alternates reports whether the hosts have gone back to each of two schedules after using the other.
+func (k Schedule) Alternates(o Schedule) bool {
+	return k.Spec != o.Spec && min(k.Returned, o.Returned) >= max(k.FirstSeen, o.FirstSeen, 1)
 }
 
 // ScheduleOf converts the schedule in a claim.
@@ -62,11 +70,11 @@ func (k Schedule) Check() error {
 	return nil
 }
 
-// knownSchedule is a schedule with its newest run.
+// knownSchedule is a schedule with the period of its newest run.
 type knownSchedule struct {
 	Schedule
 	slot   period
-	parked *state // immutable; nil if the run is the task's current one
+	parked *state // only in version 6
 }
 
 // schedules returns the schedules of x, which may be nil.
@@ -89,39 +97,9 @@ func (x *Task) scheduleOf(a *command.ClaimTask) *knownSchedule {
 	return nil
 }
 
-// scheduleIn returns a schedule whose newest run has the period p, or nil.
-func (x *Task) scheduleIn(p period) *knownSchedule {
-	all := x.schedules()
-	if i := slices.IndexFunc(all, func(k knownSchedule) bool { return k.slot == p }); i >= 0 {
-		return &all[i]
-	}
-	return nil
-}
-
-// isOtherSchedule reports whether a has a schedule to which the current run does not belong.
-func (x *Task) isOtherSchedule(a *command.ClaimTask) bool {
-	own := x.scheduleOf(a)
-	return a.GetSchedule() != nil && (own == nil || own.parked != nil)
-}
-
-// parkedRun returns the parked run that a claims, or nil.
-func (x *Task) parkedRun(a *command.ClaimTask) *state {
-	if own := x.scheduleOf(a); own != nil && a.GetSlotStart() <= own.slot.start {
-		return own.parked
-	}
-	return nil
-}
-
 // hadEarlierPeriod reports whether x was claimed with a schedule before its current run.
 func (x *Task) hadEarlierPeriod() bool {
 	return slices.ContainsFunc(x.schedules(), func(k knownSchedule) bool { return k.slot != x.slot || k.FirstSeen < x.slot.start })
-}
-
-// hasNewSchedule reports whether the current run is the first of a schedule that x did not start
-// with.
-func (x *Task) hasNewSchedule() bool {
-	k := x.scheduleIn(x.slot)
-	return k != nil && k.FirstSeen >= x.slot.start && x.hadEarlierPeriod()
 }
 
 // ScheduleBytes returns how much text the schedule of a would add to x, which may be nil.
@@ -133,80 +111,99 @@ func (x *Task) ScheduleBytes(a *command.ClaimTask) int {
 }
 
 // NoteSchedule records that x, which may be nil, is claimed with the schedule of a, whether or not
-// the claim will be granted. A new schedule that needs a run of its own is left to Claim.
+// the claim will be granted.
 func (s *Store) NoteSchedule(x *Task, a *command.ClaimTask) {
 	if x == nil || a.GetSchedule() == nil {
 		return
 	}
-	own, twin := x.scheduleOf(a), x.scheduleIn(periodOf(a))
-	switch {
-	case own != nil && a.GetSlotStart() <= own.slot.start:
-		s.putSchedule(x, a, *own)
-	case twin != nil:
-		s.putSchedule(x, a, *twin)
-	case x.slot == periodOf(a), x.slot.end != 0 && len(x.schedules()) == 0:
-		// The current run was started without a schedule, by an earlier release.
-		adopted := knownSchedule{Schedule: Schedule{Covered: x.slot.start}, slot: x.slot}
-		if x.status == Done {
-			adopted.Covered = max(x.slot.end, s.wall(x.earliestNextRun(0)))
-		}
-		s.putSchedule(x, a, adopted)
-	case own != nil:
-		s.putSchedule(x, a, *own)
+	if !s.gated {
+		s.noteScheduleOfVersion6(x, a)
+		return
+	}
+	s.host.Changing(x.lock)
+	if x.series == nil {
+		x.series = new(series)
+	}
+	if x.slot.start > s.wallNow() { // x knew no schedule when the wall clock was set back
+		s.dropFuture(x, 0)
+	}
+	isNew := x.scheduleOf(a) == nil
+	s.putFirst(x, s.updatedSchedule(x, a))
+
+	// No success is needed for a time that has had one, or that was long past when its schedule appeared.
+	run := s.runAt(x, periodOf(a))
+	if k := &x.series.schedules[0]; run.succeeded() || isNew && k.FirstSeen != 0 && run.attempts == 0 && s.wallNow() > s.windowEnd(x, a, run) {
+		k.Covered = max(k.Covered, a.GetSlotEnd())
 	}
 }
 
-// putSchedule stores k as the most recently claimed schedule, with the spelling and deadlines of a.
-func (s *Store) putSchedule(x *Task, a *command.ClaimTask, k knownSchedule) {
-	claimed := ScheduleOf(a.GetSchedule())
-	k.Spec = Spec{claimed.Every, strings.Clone(claimed.Cron), strings.Clone(claimed.Zone)}
-	k.StartWithin, k.OverdueAfter, k.SeenUntil = claimed.StartWithin, claimed.OverdueAfter, a.GetSlotEnd()
-	s.host.Changing(x.lock)
-	s.rewrite(x, func() {
-		if x.series == nil {
-			x.series = new(series)
+// updatedSchedule returns the schedule of a as x will remember it.
+func (s *Store) updatedSchedule(x *Task, a *command.ClaimTask) (k knownSchedule) {
+	claimed, now := ScheduleOf(a.GetSchedule()), s.wallNow()
+	switch own := x.scheduleOf(a); {
+	case own != nil:
+		k = *own
+		isNewer := func(o knownSchedule) bool { return o.Spec != k.Spec && o.FirstSeen >= k.Returned }
+		if own != &x.series.schedules[0] && slices.ContainsFunc(x.series.schedules, isNewer) {
+			k.Returned = now
 		}
-		others := slices.DeleteFunc(x.series.schedules, func(o knownSchedule) bool { return o.Spec == k.Spec })
+	case x.slot.end != 0 && len(x.series.schedules) == 0:
+		k, x.series.forgotten = s.adoptedSchedule(x), x.slot.start
+	default:
+		k.FirstSeen, k.Covered = now, a.GetSlotStart()
+		if covered := x.series.lastSuccess + a.GetAtLeast(); x.series.lastSuccess != 0 && covered >= k.Covered {
+			k.Covered = max(covered, k.Covered+1)
+		}
+	}
+	if k.Spec != claimed.Spec {
+		k.Spec = Spec{claimed.Every, strings.Clone(claimed.Cron), strings.Clone(claimed.Zone)}
+	}
+	k.StartWithin, k.OverdueAfter, k.SeenUntil, k.Replaced = claimed.StartWithin, claimed.OverdueAfter, a.GetSlotEnd(), 0
+	if ownsAttempt := x.status == Running && k.slot.end != 0 && k.slot.start == x.slot.start; !ownsAttempt {
+		k.slot = periodOf(a)
+	}
+	return k
+}
+
+// adoptedSchedule returns the schedule of a task whose current run was claimed without one, by an
+// earlier release.
+func (s *Store) adoptedSchedule(x *Task) knownSchedule {
+	k := knownSchedule{Schedule: Schedule{Covered: x.slot.start}, slot: x.slot}
+	if x.status == Done {
+		k.Covered = max(x.slot.end, s.wall(x.earliestNextRun(0)))
+	}
+	return k
+}
+
+// putFirst stores k as the most recently claimed schedule. An earlier entry for the same schedule
+// stays if it had other deadlines or had lapsed, because it may show that the task is overdue.
+func (s *Store) putFirst(x *Task, k knownSchedule) {
+	isSame := func(o knownSchedule) bool {
+		return o.Spec == k.Spec && o.FirstSeen == k.FirstSeen && o.StartWithin == k.StartWithin && o.OverdueAfter == k.OverdueAfter
+	}
+	if known := x.series.schedules; len(known) > 0 {
+		if isSame(known[0]) {
+			known[0] = k
+			return
+		}
+		known[0].Replaced = s.wallNow()
+	}
+	s.rewrite(x, func() {
+		others := slices.DeleteFunc(x.series.schedules, isSame)
 		x.series.schedules = slices.Insert(others[:min(len(others), MaxSchedules-1)], 0, k)
 	})
 	s.scheduled.Set(x.Name(), x)
 }
 
-// switchRun parks the current run, and continues with the period, attempts and text of next, which
-// is the run that a claims.
-func (s *Store) switchRun(x *Task, a *command.ClaimTask, next *state) {
-	if own := x.scheduleOf(a); own != nil {
-		own.slot = next.slot
-	} else if a.GetSchedule() != nil {
-		s.putSchedule(x, a, knownSchedule{Schedule: Schedule{FirstSeen: s.wall(s.now()), Covered: next.slot.start}, slot: next.slot})
+// runsSeparately reports whether k gets a run of its own at a scheduled time, even if another
+// schedule has had one. It does if the hosts were alternating between the two before that time, as
+// they do when two jobs share a name. Neither an edit nor reverting one looks like that.
+func (s *Store) runsSeparately(x *Task, k *knownSchedule, scheduled int64) bool {
+	if k.Returned == 0 || k.Returned >= scheduled {
+		return false
 	}
-	s.rewrite(x, func() {
-		for i := range x.schedules() {
-			if k := &x.series.schedules[i]; k.slot == next.slot {
-				k.parked = nil
-			} else if k.parked == nil {
-				current := x.state
-				k.parked = &current
-			}
-		}
-		x.slot, x.attempts, x.text = next.slot, next.attempts, next.text
+	return slices.ContainsFunc(x.series.schedules, func(o knownSchedule) bool {
+		isInUse := s.wallNow()-o.SeenUntil < o.slot.end-o.slot.start
+		return isInUse && k.Alternates(o.Schedule)
 	})
-}
-
-// cover records that the current run is done. A success covers everything up to the time at which
-// the next run can start. A skip does so only for the first run of a schedule, which was due before
-// the job existed.
-func (s *Store) cover(x *Task) {
-	if x.series == nil {
-		return
-	}
-	skipped := x.skipped()
-	if !skipped {
-		x.series.lastSuccess = s.wall(s.now())
-	}
-	for i := range x.series.schedules {
-		if k := &x.series.schedules[i]; k.parked == nil && (!skipped || (k.FirstSeen >= x.slot.start && x.attempts == 1)) {
-			k.Covered = max(x.slot.end, s.wall(x.earliestNextRun(0)))
-		}
-	}
 }

@@ -47,9 +47,7 @@ func (s *Store) Restore(r *command.TaskRecord) (*Task, error) {
 	if len(x.schedules()) > 0 {
 		s.scheduled.Set(x.Name(), x)
 	}
-	if x.status >= Failed {
-		s.failed.Set(x.Name(), x)
-	}
+	s.reindex(x)
 	if x.seq != 0 {
 		s.grants.Arm(x)
 	}
@@ -99,20 +97,27 @@ func (x *series) record() *command.TaskSeries {
 	if x == nil {
 		return nil
 	}
-	r := &command.TaskSeries{LastSuccess: x.lastSuccess, Previous: x.previous.record()}
+	r := &command.TaskSeries{
+		LastSuccess: x.lastSuccess, Previous: x.previous.record(), Forgotten: x.forgotten, RequestedStart: x.requested.start,
+		RequestedEnd: x.requested.end, StartBy: x.startBy,
+	}
+	for i := range x.others {
+		r.OtherRuns = append(r.OtherRuns, x.others[i].record())
+	}
 	for _, k := range x.schedules {
 		r.Schedules = append(r.Schedules, &command.KnownSchedule{
 			Schedule: &command.TaskSchedule{
 				Every: int64(k.Every), Cron: k.Cron, Zone: k.Zone, StartWithin: int64(k.StartWithin), OverdueAfter: int64(k.OverdueAfter),
 			},
 			FirstSeen: k.FirstSeen, SeenUntil: k.SeenUntil, Covered: k.Covered, SlotStart: k.slot.start, SlotEnd: k.slot.end,
-			Parked: k.parked.record(),
+			Parked: k.parked.record(), Replaced: k.Replaced, Returned: k.Returned,
 		})
 	}
 	for _, p := range x.runs {
 		r.Runs = append(r.Runs, &command.PastRun{
 			Outcome: uint32(p.Outcome), SlotStart: p.SlotStart, SlotEnd: p.SlotEnd, Revision: p.Revision, Owner: p.Owner,
 			Started: p.Started, Duration: int64(p.Duration), Attempts: p.Attempts, Text: p.Text, BlockedUntil: p.BlockedUntil,
+			Token: p.Token, EarlierError: p.EarlierError, SettledBy: p.SettledBy, CannotStart: p.CannotStart, FirstStarted: p.FirstStarted,
 		})
 	}
 	return r
@@ -122,35 +127,43 @@ func restoreSeries(r *command.TaskSeries) *series {
 	if r == nil {
 		return nil
 	}
-	x := &series{lastSuccess: r.GetLastSuccess(), previous: restoreState(r.GetPrevious())}
+	x := &series{
+		lastSuccess: r.GetLastSuccess(), previous: restoreState(r.GetPrevious()), forgotten: r.GetForgotten(),
+		requested: period{r.GetRequestedStart(), r.GetRequestedEnd()}, startBy: r.GetStartBy(),
+	}
+	for _, other := range r.GetOtherRuns() {
+		x.others = append(x.others, *restoreState(other))
+	}
 	for _, k := range r.GetSchedules() {
 		schedule := ScheduleOf(k.GetSchedule())
 		schedule.FirstSeen, schedule.SeenUntil, schedule.Covered = k.GetFirstSeen(), k.GetSeenUntil(), k.GetCovered()
+		schedule.Replaced, schedule.Returned = k.GetReplaced(), k.GetReturned()
 		x.schedules = append(x.schedules, knownSchedule{schedule, period{k.GetSlotStart(), k.GetSlotEnd()}, restoreState(k.GetParked())})
 	}
 	for _, p := range r.GetRuns() {
 		x.runs = append(x.runs, Run{
 			Outcome: Outcome(p.GetOutcome()), SlotStart: p.GetSlotStart(), SlotEnd: p.GetSlotEnd(), Revision: p.GetRevision(), Owner: p.GetOwner(),
 			Started: p.GetStarted(), Duration: time.Duration(p.GetDuration()), Attempts: p.GetAttempts(), Text: p.GetText(),
-			BlockedUntil: p.GetBlockedUntil(),
+			BlockedUntil: p.GetBlockedUntil(), Token: p.GetToken(), EarlierError: p.GetEarlierError(), SettledBy: p.GetSettledBy(),
+			CannotStart: p.GetCannotStart(), FirstStarted: p.GetFirstStarted(),
 		})
 	}
 	return x
 }
 
 // Record converts m for a snapshot.
-func (m *Terms) Record() *command.TaskTerms {
+func (m *Call) Record() *command.TaskTerms {
 	return &command.TaskTerms{
 		Keep: int64(m.keep), MaxAttempts: m.maxAttempts, RetryDelay: int64(m.retryDelay), AtMostOnce: m.atMostOnce,
-		AtLeast: int64(m.atLeast), Revision: m.revision, OtherRun: m.otherRun, Reserved: m.reserved,
+		AtLeast: int64(m.atLeast), Revision: m.revision, OtherRun: m.otherRun, Reserved: m.reserved, StartBy: m.startBy,
 	}
 }
 
-// RestoreTerms is the inverse of Terms.Record.
-func RestoreTerms(r *command.TaskTerms) *Terms {
-	return &Terms{
+// RestoreCall is the inverse of Call.Record.
+func RestoreCall(r *command.TaskTerms) *Call {
+	terms := Terms{
 		keep: time.Duration(r.GetKeep()), retryDelay: time.Duration(r.GetRetryDelay()), atLeast: time.Duration(r.GetAtLeast()),
-		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(), otherRun: r.GetOtherRun(),
-		reserved: r.GetReserved(),
+		maxAttempts: r.GetMaxAttempts(), atMostOnce: r.GetAtMostOnce(), revision: r.GetRevision(), reserved: r.GetReserved(),
 	}
+	return &Call{Terms: terms, startBy: r.GetStartBy(), otherRun: r.GetOtherRun()}
 }

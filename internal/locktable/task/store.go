@@ -2,6 +2,10 @@
 //
 // The documentation of package locktable states the rules. That package validates commands,
 // enforces limits and emits events, and passes on what package grant reports about claims on tasks.
+//
+// A claim is handled in four steps: schedule.go notes its schedule, runs.go finds its run, gate.go
+// decides, and claim.go carries the decision out. version6.go has the rules that older clusters
+// still need, and upgrade.go converts their records.
 package task
 
 import (
@@ -31,11 +35,14 @@ type Store struct {
 	tasks *ordered.Map[string, *Task]
 	// keepsSeries enables schedules, run histories and the rollback of revoked revisions.
 	keepsSeries bool
+	// gated enables the rules of cluster version 7.
+	gated bool
 
 	// Derived state.
 	text      uint64
 	scheduled *ordered.Map[string, *Task] // the tasks that know a schedule
 	failed    *ordered.Map[string, *Task] // the tasks that are failed or unknown
+	retrying  *ordered.Map[string, *Task] // the tasks whose current run is being retried
 	history   runIndex
 }
 
@@ -43,7 +50,10 @@ type Store struct {
 // must call Started, Ended, Serve and Fire.
 func NewStore(grants *grant.Table, clock *wallclock.Clock, host Host) *Store {
 	newIndex := ordered.NewMap[string, *Task]
-	return &Store{grants: grants, clock: clock, host: host, tasks: newIndex(), scheduled: newIndex(), failed: newIndex(), history: newRunIndex()}
+	return &Store{
+		grants: grants, clock: clock, host: host,
+		tasks: newIndex(), scheduled: newIndex(), failed: newIndex(), retrying: newIndex(), history: newRunIndex(),
+	}
 }
 
 // EnableSeries makes tasks with a schedule or revisions keep more than their current run.
@@ -56,6 +66,12 @@ func (s *Store) wall(at grant.Time) int64 {
 	wall, _ := s.clock.At(at)
 	return wall
 }
+
+func (s *Store) wallNow() int64 { return s.wall(s.now()) }
+
+// wallOfNextRun returns the wall-clock time from which the minimum interval between runs allows the
+// next one. It is never in the past.
+func (s *Store) wallOfNextRun(x *Task) int64 { return s.wall(max(s.now(), x.earliestNextRun(0))) }
 
 // NumFailed returns the number of tasks that are failed or unknown.
 func (s *Store) NumFailed() int { return s.failed.Len() }
@@ -100,12 +116,21 @@ func (s *Store) newState() state { return state{status: Open, at: s.now(), lastR
 
 // setStatus changes the status of x, which none of its waiters has seen yet.
 func (s *Store) setStatus(x *Task, status Status) {
-	if status >= Failed {
-		s.failed.Set(x.Name(), x)
-	} else if x.status >= Failed {
-		s.failed.Delete(x.Name())
-	}
 	x.status, x.passedOver = status, false
+	s.reindex(x)
+}
+
+// reindex updates the indexes that depend on the status and the attempts of x.
+func (s *Store) reindex(x *Task) {
+	update := func(index *ordered.Map[string, *Task], belongs bool) {
+		if belongs {
+			index.Set(x.Name(), x)
+		} else if index.Len() > 0 {
+			index.Delete(x.Name())
+		}
+	}
+	update(s.failed, x.status >= Failed)
+	update(s.retrying, x.isRetrying())
 }
 
 // rewrite calls change, which modifies strings of x, and updates the text usage.
@@ -127,6 +152,7 @@ func (s *Store) Forget(x *Task) {
 	s.text -= x.textBytes()
 	s.scheduled.Delete(x.Name())
 	s.failed.Delete(x.Name())
+	s.retrying.Delete(x.Name())
 	if x.series != nil {
 		s.setRuns(x, nil)
 	}
@@ -175,6 +201,8 @@ func (s *Store) slotsOver(x *Task) grant.Time {
 	for _, k := range x.schedules() {
 		if k.parked != nil {
 			at = max(at, s.slotOver(k.parked))
+		} else if s.gated {
+			at = max(at, s.clock.Reaches(s.now(), k.SeenUntil))
 		}
 	}
 	return at

@@ -57,6 +57,11 @@ type series struct {
 	// previous is the run that the current revision has replaced, as long as the grant of that
 	// revision can be revoked.
 	previous *state
+
+	others    []state // the runs beside the current one that a claim can still name
+	forgotten int64   // the latest scheduled time whose run the history has dropped, or 0
+	requested period  // the run of which an operator has asked for an attempt, or zero
+	startBy   int64   // the end of the window in which the newest claim was granted
 }
 
 // Terms are the options of a task claim.
@@ -65,7 +70,6 @@ type Terms struct {
 	maxAttempts               uint32
 	atMostOnce                bool
 	reserved                  bool // the work does not start until the claimant says so
-	otherRun                  bool // the waiter has a schedule, and claims a run other than the current one
 	revision                  uint64
 }
 
@@ -91,6 +95,23 @@ func (x *Task) Name() string { return x.lock.Name() }
 // claimable again.
 func (x *state) Over() bool { return x.status >= Done }
 
+// skipped reports whether the run ended because its window had passed.
+func (x *state) skipped() bool { return isSkip(x.status, x.slot.end, x.text) }
+
+func (x *state) succeeded() bool { return x.status == Done && !x.skipped() }
+
+// isRetrying reports whether an attempt of the run has failed, and another may follow or is running.
+func (x *state) isRetrying() bool {
+	return x.status == Open && x.attempts > 0 || x.status == Running && x.attempts > 1
+}
+
+// adopt makes the terms of call those of x.
+func (x *Task) adopt(call *Call) {
+	if x.terms = call.Terms; x.series != nil {
+		x.series.startBy = call.startBy
+	}
+}
+
 // textBytes returns how much of the space for text x uses. Space for the finishing key is reserved from
 // the start, so that an attempt can always be finished.
 func (x *Task) textBytes() uint64 {
@@ -99,6 +120,9 @@ func (x *Task) textBytes() uint64 {
 		n += x.series.previous.textBytes()
 		for _, k := range x.series.schedules {
 			n += len(k.Cron) + len(k.Zone) + k.parked.textBytes()
+		}
+		for i := range x.series.others {
+			n += x.series.others[i].textBytes()
 		}
 	}
 	return uint64(n)
@@ -125,6 +149,9 @@ func (x *state) allow(terms *Terms) bool {
 // Text returns the result or the last error of the current run.
 func (x *Task) Text() string { return x.text }
 
+// Owner returns the owner against whose quota the record counts while no attempt is running.
+func (x *Task) Owner() string { return x.owner }
+
 // Progress returns the latest progress report of the newest attempt.
 func (x *Task) Progress() string { return x.progress }
 
@@ -146,7 +173,7 @@ func (x *Task) FinishedBy(key grant.Key) (finished, failed bool) {
 // RevisionOf returns the revision that the claim c on x named.
 func (x *Task) RevisionOf(c *grant.Claim) uint64 {
 	if c.Waiting() {
-		return TermsOf(c).revision
+		return CallOf(c).revision
 	}
 	return x.terms.revision
 }
@@ -157,12 +184,6 @@ func (x *state) earliestNextRun(atLeast time.Duration) grant.Time {
 		return 0
 	}
 	return x.lastRun.Add(max(atLeast, x.terms.atLeast))
-}
-
-// TermsOf returns the terms of a waiter for a task, or nil.
-func TermsOf(c *grant.Claim) *Terms {
-	terms, _ := c.UserData().(*Terms)
-	return terms
 }
 
 // newTerms returns the terms of a.

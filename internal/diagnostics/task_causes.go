@@ -1,0 +1,87 @@
+package diagnostics
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+)
+
+// cause is what the server knows about why a task is overdue, as the parts of a finding.
+type cause struct{ summary, text, advice string }
+
+const (
+	cronAdvice    = "Check that cron runs on the hosts, and that they can reach the cluster."
+	historyAdvice = `See the runs with "doubledutch task history".`
+	settleAdvice  = `Find out whether the work was done, and record that with "doubledutch task settle".`
+)
+
+// overdueCause judges by the running attempt, or else by the latest run and the latest call.
+func (c *TaskClock) overdueCause(r *task.Report, o Overdue) (why cause) {
+	runs, calledUntil := r.Runs(), wall(r.Schedules[0].SeenUntil)
+	slices.SortStableFunc(runs, func(a, b task.Run) int { return cmp.Compare(b.SlotStart, a.SlotStart) })
+	switch running := slices.IndexFunc(runs, func(run task.Run) bool { return run.Outcome == task.RunRunning }); {
+	case running >= 0:
+		return causeInAttempt(r, FormatDuration(c.runningFor(&runs[running])))
+	case len(runs) > 0 && !wall(runs[0].SlotStart).Before(o.Scheduled):
+		why = causeInRun(&runs[0])
+	case calledUntil.After(o.Scheduled):
+		why = cause{
+			"the previous run or --at-least held it back",
+			"Hosts have called since then, but only while the previous run or --at-least kept a new run from starting.", historyAdvice,
+		}
+	default:
+		return cause{"no host has called for " + FormatDuration(c.now.Sub(o.Scheduled)), "No host has called since then.", cronAdvice}
+	}
+	if !c.now.Before(calledUntil) {
+		why.text += " No host has called since " + formatTime(calledUntil) + "."
+	}
+	return why
+}
+
+// causeInAttempt describes the attempt that has held the claim for the given time.
+func causeInAttempt(r *task.Report, duration string) cause {
+	if r.Reserved {
+		return cause{
+			"claimed for " + duration + ", but not started",
+			fmt.Sprintf("%s has held the claim for %s without starting its work.", Owner(r.Owner), duration),
+			`Check with "doubledutch show" whether it is waiting for the job's lock.`,
+		}
+	}
+	return cause{
+		fmt.Sprintf("running on %s for %s", Owner(r.Owner), duration),
+		fmt.Sprintf("%s has been running attempt %d for %s.", Owner(r.Owner), r.Attempts, duration),
+		"If the job hangs, stop it on its host, and give its command a timeout.",
+	}
+}
+
+// causeInRun describes a run that is not running.
+func causeInRun(run *task.Run) cause {
+	switch {
+	case run.Outcome == task.RunSucceeded:
+		return cause{"only another schedule has succeeded", "Only another schedule of this task has succeeded since then.", historyAdvice}
+	case run.CannotStart != "":
+		return cause{
+			"cannot start" + briefly(run.CannotStart),
+			fmt.Sprintf("The latest call could not start the job: %q.", run.CannotStart), "Fix what keeps the job from starting.",
+		}
+	case run.Outcome == task.RunSkipped:
+		return cause{
+			"skipped, because the call came too late",
+			"The latest run was skipped, because the first call that could have started it came too late.",
+			"Make the hosts call more often, or increase --start-within.",
+		}
+	case run.Outcome == task.RunUnknown:
+		return cause{
+			"the outcome is unknown" + briefly(run.Text),
+			fmt.Sprintf("The outcome of the latest attempt, by %s, is unknown%s.", Owner(run.Owner), quotedAfter(": ", run.Text)), settleAdvice,
+		}
+	case run.Attempts == 0:
+		return cause{"no host has started the requested run", "An operator has asked for a run, and no host has started it.", cronAdvice}
+	}
+	return cause{
+		fmt.Sprintf("attempt %d failed%s", run.Attempts, briefly(run.Text)),
+		fmt.Sprintf("The latest attempt, by %s, failed%s.", Owner(run.Owner), quotedAfter(" with ", run.Text)), "Fix the cause of the failure.",
+	}
+}

@@ -1,0 +1,77 @@
+package v1_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+)
+
+const withinAnHour = nightly + `,"start_within":3600`
+
+func (j *job) settle(fields string) {
+	j.Helper()
+	j.srv.OK("POST", "/v1/tasks/t/settle", `{"owner":"ada",`+fields+`}`)
+}
+
+// pastRun returns an entry of the history, counting from the newest.
+func (j *job) pastRun(i int) map[string]any {
+	j.Helper()
+	return parts(j.T, j.srv.OK("GET", "/v1/tasks/t/history", ""), "runs")[i]
+}
+
+func TestRetryRunsAMissedRunOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(withinAnHour)
+		j.srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/settle", `{"verdict":"retry"}`)
+		j.at("11-05 12:00").settle(`"verdict":"retry"`)
+		j.settle(`"verdict":"retry"`)
+		j.wantOverdue("An operator has asked")
+
+		// A released client skips the run, which leaves it to the next caller.
+		j.claim(withinAnHour, "status=claimed requested=true")
+		j.srv.OK("POST", "/v1/tasks/t/complete", `{"key":"`+j.key+`","result":"not run: the run of today is late"}`)
+		j.fail(withinAnHour)
+		j.claim(withinAnHour, "status=done skipped=true").wantOverdue("disk full")
+
+		j.srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/settle", `{"verdict":"retry"}`)
+		j.settle(fmt.Sprint(`"verdict":"retry","token":`, j.pastRun(0)["token"]))
+		j.succeed(withinAnHour)
+		j.wantOverdue("")
+		if run := j.pastRun(0); run["earlier_error"] != "disk full" || run["attempts"] != 2.0 || run["settled_by"] != "ada" {
+			t.Errorf("the history has %v", run)
+		}
+	})
+}
+
+// The recovery guide relies on this too.
+func TestRunThatWasDoneByHandIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(nightly)
+		j.at("11-06 12:00").wantOverdue("No host has called")
+		j.settle(`"verdict":"done","result":"by-hand"`)
+		j.claim(nightly, "status=done result=by-hand").wantOverdue("")
+		j.wantHistory("succeeded missed succeeded")
+		wantFields(t, j.pastRun(0), "settled_by=ada attempts=0")
+		j.at("11-07 02:30").succeed(nightly)
+	})
+}
+
+func TestUnknownRunCanBeSettledAfterTheNextRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, fields := newJob(t), nightly+`,"at_most_once":true`
+		j.at("11-04 02:30").claim(fields, "status=claimed")
+		for range 2 {
+			j.srv.Want(200, `{"status":"unknown"}`, "POST", "/v1/tasks/t/fail", `{"key":"`+j.key+`","error":"exit-code-3","unknown":true}`)
+		}
+		j.at("11-05 02:30").succeed(fields)
+		wantFields(t, j.pastRun(1), "outcome=unknown error=exit-code-3")
+		j.settle(fmt.Sprint(`"verdict":"retry","token":`, j.pastRun(1)["token"]))
+		j.succeed(fields)
+		j.claim(fields, "status=done").wantHistory("succeeded succeeded")
+		wantFields(t, j.pastRun(1), "attempts=2 earlier_error=exit-code-3")
+	})
+}

@@ -1,0 +1,157 @@
+package task
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// This file decides whether an attempt may start. A claim passes the gate when it arrives, and a
+// waiter passes it again when its turn comes. Nothing here changes a task.
+
+// Decision says what happens to a claim, if the server's limits allow it.
+type Decision uint8
+
+// The decisions about a claim.
+const (
+	// Start means that the claim starts an attempt now.
+	Start Decision = iota
+	// Wait means that the claim may join the queue.
+	Wait
+	// Skip means that the window of the claim's scheduled run has passed.
+	Skip
+	// Reject means that the claim has nothing to wait for.
+	Reject
+	// TooEarly means that the claim asks for a new run before NextRunAt.
+	TooEarly
+	// Outdated means that a higher revision has started.
+	Outdated
+)
+
+const (
+	// FirstRunDeadline is how long after a scheduled time a cron schedule may appear and still get
+	// that run.
+	FirstRunDeadline = 15 * time.Minute
+	// startAllowance is how long a reserved claim may take to start its work even if its window ends
+	// meanwhile. An ordinary claim needs some time for that too.
+	startAllowance = 5 * time.Second
+)
+
+// Call is what a claim asks for. A waiter keeps its call until it is granted.
+type Call struct {
+	Terms
+	// startBy is the end of the window of a scheduled run, by the wall clock; 0 if there is none.
+	startBy int64
+	// otherRun means that the waiter claims a scheduled run other than the current one.
+	otherRun bool
+}
+
+// CallOf returns the call of a waiter for a task, or nil.
+func CallOf(c *grant.Claim) *Call {
+	call, _ := c.UserData().(*Call)
+	return call
+}
+
+// gate decides about a call for a run of x.
+func (s *Store) gate(x *Task, run target, call *Call) Decision {
+	isOtherRun := run.state != &x.state && !run.isNew
+	switch {
+	case x.outdates(call):
+		return Outdated
+	case isOtherRun && !run.offers(&call.Terms, s.now()):
+		return Reject // the queue belongs to the current run
+	case x.status == Running:
+		return Wait
+	case call.revision > x.revision:
+		return Start
+	case run.Over():
+		return Reject
+	case run.isNew && x.earliestNextRun(call.atLeast) > s.now():
+		return TooEarly
+	case s.isLate(x, run.slot, call.startBy):
+		return Skip
+	case run.offers(&call.Terms, s.now()):
+		return Start
+	}
+	return Wait // for the retry delay, or for a claim that allows more attempts
+}
+
+// Decide returns the decision about the claim a on x, which is nil for a new task. NoteSchedule
+// must have been called.
+func (s *Store) Decide(x *Task, a *command.ClaimTask) Decision {
+	if x == nil {
+		x = &Task{state: s.newState()}
+	}
+	run, call := s.resolve(x, a)
+	decision := s.gate(x, run, &call)
+	if previous := x.previous(); decision == Outdated && previous != nil && call.revision >= previous.revision && (a.GetWait() != 0 || x.Reserved()) {
+		return Wait // the newer revision may yet be revoked
+	}
+	return decision
+}
+
+// decideForWaiter returns the decision about a waiter for the current run.
+func (s *Store) decideForWaiter(x *Task, call *Call) Decision {
+	return s.gate(x, target{state: &x.state}, call)
+}
+
+// MayStartWork reports whether the claimant of x, whose claim is reserved, is still in time.
+func (s *Store) MayStartWork(x *Task) bool {
+	return x.series == nil || s.now().Sub(x.since) <= startAllowance || !s.isLate(x, x.slot, x.series.startBy)
+}
+
+// isLate reports whether a window that ends at startBy forbids an attempt of the run of a period.
+func (s *Store) isLate(x *Task, p period, startBy int64) bool {
+	return startBy != 0 && s.wallNow() > startBy && !x.isRequested(p)
+}
+
+// resolve returns the run that a claims, and its call.
+func (s *Store) resolve(x *Task, a *command.ClaimTask) (target, Call) {
+	call := Call{Terms: newTerms(a)}
+	if !s.gated {
+		return x.runOfVersion6(a), call
+	}
+	run := s.runOf(x, a)
+	if a.GetSchedule() != nil {
+		call.startBy = s.windowEnd(x, a, run)
+	}
+	return run, call
+}
+
+// windowEnd returns the last wall-clock time at which the scheduled claim a may start run.
+func (s *Store) windowEnd(x *Task, a *command.ClaimTask, run target) int64 {
+	scheduled, limit := a.GetSlotStart(), a.GetSchedule().GetStartWithin()
+	if run.mayHaveRun || run.slot.start != scheduled {
+		return longAgo // only an operator's request admits it
+	}
+	if limit == 0 && run.attempts == 0 && s.appearedTooLate(x, a) {
+		limit = int64(FirstRunDeadline)
+	}
+	if limit > 0 && limit < a.GetSlotEnd()-scheduled {
+		return scheduled + limit
+	}
+	return a.GetSlotEnd() - 1
+}
+
+// longAgo is the end of a window that has passed, whatever the time is.
+const longAgo = -1
+
+// appearedTooLate reports whether the cron schedule of a was deployed long after its latest
+// scheduled time, so that nobody expects that run.
+//
+// The HTTP API lets a task's very first claim start, and the clients report the skip themselves. A
+// record that can expire says nothing about when the job was deployed.
+func (s *Store) appearedTooLate(x *Task, a *command.ClaimTask) bool {
+	firstSeen, isEdit := s.wallNow(), false
+	if known := x.schedules(); len(known) > 0 {
+		firstSeen, isEdit = known[0].FirstSeen, len(known) > 1
+	}
+	applies := a.GetSchedule().GetCron() != "" && a.GetKeep() < 0 && (isEdit || a.GetCannotStart() != "")
+	return applies && firstSeen-a.GetSlotStart() > int64(FirstRunDeadline)
+}
+
+// NextRunAt returns when the minimum interval between runs allows a to start the next one.
+func (x *Task) NextRunAt(a *command.ClaimTask) grant.Time {
+	return x.earliestNextRun(time.Duration(a.GetAtLeast()))
+}

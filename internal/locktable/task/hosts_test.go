@@ -1,0 +1,364 @@
+package task_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+)
+
+// feature is something that the hosts or the operators do in a simulation.
+type feature string
+
+const (
+	waiters      feature = "waiters"
+	reservations feature = "reserved claims"
+	longRuns     feature = "long runs"
+	atLeast      feature = "at_least"
+	edits        feature = "edits"
+	operators    feature = "operators"
+	clockResets  feature = "clock resets"
+	busyLocks    feature = "busy locks"
+	oldClients   feature = "released clients"
+)
+
+const (
+	tick     = 10 * time.Minute
+	ticks    = 400
+	taskName = "job"
+)
+
+// Many times of these schedules coincide, with equal and with different periods.
+var crons = []string{"0 */4 * * *", "0 */8 * * *", "0 2-23/4 * * *", "0 0,4,8,12 * * *", "0 0-20/4 * * *"}
+
+// ending is how an attempt ends.
+type ending int
+
+const (
+	succeeds ending = iota
+	fails
+	dies
+)
+
+// claimant is a host that holds the claim.
+type claimant struct {
+	job       job
+	key       string
+	scheduled time.Time
+	token     uint64
+	reserved  bool
+	ticksLeft int
+	ending    ending
+}
+
+// world is the hosts and operators of one job, and their cluster.
+type world struct {
+	rand     *rand.Rand
+	features []feature
+	table    *locktable.Table
+	oracle   *oracle
+
+	job        job
+	keys       int
+	claimant   *claimant
+	waiting    map[string]bool // lock keys, and whether the claim is reserved
+	events     []locktable.Event
+	outage     int                  // for how many more ticks no host calls
+	lastCalled map[string]time.Time // by cron expression
+	lastRevert time.Time
+	ahead      time.Duration // the error of the wall clock
+}
+
+func newWorld(seed uint64, features []feature) *world {
+	r := rand.New(rand.NewPCG(seed, 1))
+	wall := time.Date(2030, 1, 1, 0, 1, 0, 0, time.UTC).Add(time.Duration(r.IntN(144)) * tick)
+	w := &world{rand: r, features: features, table: newTable(wall), oracle: newOracle(wall), waiting: map[string]bool{}, lastCalled: map[string]time.Time{}}
+	w.job = job{cron: crons[0], retryDelay: pick(r, 0, 0, 25*time.Minute), maxAttempts: pick[uint32](r, 0, 1, 3), atMostOnce: w.chance(4)}
+	w.chooseDeadlines()
+	if w.has(atLeast) {
+		w.job.atLeast = pick(r, 0, time.Hour, 3*time.Hour, 5*time.Hour)
+	}
+	return w
+}
+
+func (w *world) has(f feature) bool { return slices.Contains(w.features, f) }
+
+func (w *world) chance(oneIn int) bool { return w.rand.IntN(oneIn) == 0 }
+
+func (w *world) chooseDeadlines() {
+	w.job.startWithin, w.job.overdueAfter = pick(w.rand, 0, 0, 45*time.Minute, 2*time.Hour), pick(w.rand, 0, 0, 90*time.Minute)
+}
+
+// simulate returns the first broken promise.
+func (w *world) simulate() error {
+	for i := 0; i < ticks && w.oracle.broken == nil; i++ {
+		w.oracle.advance(tick)
+		w.apply(command.FromPoll(&command.Poll{Keys: slices.Sorted(maps.Keys(w.waiting))}))
+		w.deliver()
+		w.work()
+		w.observe(false)
+		if w.has(clockResets) && (w.ahead == 0 && w.chance(150) || w.ahead > 0 && w.chance(25)) {
+			w.setClock()
+		}
+		if w.has(edits) && w.chance(30) {
+			w.edit()
+		}
+		if w.has(operators) && w.claimant == nil && w.chance(10) {
+			w.settle()
+		}
+		w.callFromHosts()
+		w.observe(i%10 == 0)
+		if i%100 == 99 {
+			if err := w.restart(); err != nil {
+				return err
+			}
+		}
+	}
+	return w.oracle.broken
+}
+
+func (w *world) apply(c *command.Command) locktable.Outcome {
+	outcomes, events := w.table.Apply(locktable.Time(w.oracle.elapsed), []*command.Command{c})
+	w.events = append(w.events, events...)
+	return outcomes[0]
+}
+
+// deliver tells the claimant and the waiters what has happened to them.
+func (w *world) deliver() {
+	for len(w.events) > 0 {
+		e := w.events[0]
+		w.events = w.events[1:]
+		key := e.Key.Reveal()
+		if e.Kind == locktable.EventTaskLost && w.claimant != nil && w.claimant.key == key {
+			w.claimant = nil
+			w.oracle.ended(dies, "")
+		}
+		reserved, waits := w.waiting[key]
+		if !waits || e.Kind == locktable.EventTaskQueued {
+			continue
+		}
+		delete(w.waiting, key)
+		switch e.Kind {
+		case locktable.EventTaskClaimed:
+			w.granted(key, e.Task, reserved, false)
+		case locktable.EventTaskOutdated:
+			w.call(true, "") // as the HTTP frontend does
+		}
+	}
+}
+
+func (w *world) callFromHosts() {
+	if w.outage--; w.outage < 0 && w.chance(50) {
+		w.outage = w.rand.IntN(50)
+	}
+	for range 3 {
+		switch {
+		case w.outage > 0 || w.chance(2):
+		case w.has(busyLocks) && w.oracle.wall.Hour()%12 < 5:
+			w.call(false, "the lock is held")
+		default:
+			w.call(w.has(waiters) && len(w.waiting) < 2, "")
+		}
+		w.deliver()
+	}
+}
+
+// call is one call of the job on one host.
+func (w *world) call(wait bool, cannotStart string) {
+	j := w.job
+	start, end := j.period(w.oracle.wall)
+	w.keys++
+	w.lastCalled[j.cron] = w.oracle.wall
+	a := &command.ClaimTask{
+		Name: taskName, Key: fmt.Sprintf("%032x", w.keys), Owner: "host", Ttl: int64(tick + time.Minute), Keep: -1, MaxAttempts: j.maxAttempts,
+		RetryDelay: int64(j.retryDelay), AtLeast: int64(j.atLeast), AtMostOnce: j.atMostOnce, SlotStart: start.UnixNano(), SlotEnd: end.UnixNano(),
+		Schedule: &command.TaskSchedule{Cron: j.cron, StartWithin: int64(j.startWithin), OverdueAfter: int64(j.overdueAfter)},
+		Reserve:  w.has(reservations) && w.chance(2), CannotStart: cannotStart,
+	}
+	if wait {
+		a.Wait = -1
+	}
+	_, hasRecord := w.table.Task(taskName)
+	if !hasRecord {
+		w.oracle.forgotten()
+	}
+	w.oracle.called(j, w.claimant == nil)
+	mustStart := cannotStart == "" && w.claimant == nil && len(w.waiting) == 0 && len(w.events) == 0 && w.oracle.isDue()
+	o := w.apply(command.FromClaimTask(a))
+	switch {
+	case o.Code == locktable.Granted && cannotStart == "":
+		w.granted(a.Key, o.Task, a.Reserve, !hasRecord)
+	case mustStart:
+		w.oracle.fail("T4: a host called in time for %s, and nothing started: %+v", hm(start), o.Task)
+	case o.Code == locktable.Waiting:
+		w.waiting[a.Key] = a.Reserve
+	case o.Code != locktable.NotClaimable:
+		w.oracle.fail("the claim ended with code %d %s", o.Code, o.Detail)
+	case o.Task.Skipped():
+		w.oracle.skipped(time.Unix(0, o.Task.SlotStart))
+	}
+}
+
+// granted handles a claim as the clients do. They skip the late first run of a task that had no
+// record. Released clients also apply start_within, whatever an operator has asked for.
+func (w *world) granted(key string, t *locktable.TaskInfo, reserved, isNewTask bool) {
+	scheduled, limit := time.Unix(0, t.SlotStart), time.Duration(0)
+	if isNewTask && w.job.startWithin == 0 {
+		limit = firstRunDeadline
+	} else if w.has(oldClients) && w.chance(2) {
+		limit = w.job.startWithin
+	}
+	if limit > 0 && w.oracle.wall.Sub(scheduled) > limit {
+		w.oracle.skipped(scheduled)
+		w.apply(command.FromFinishTask(&command.FinishTask{Name: taskName, Key: key, Text: task.SkippedPrefix + "today"}))
+		return
+	}
+	if w.claimant != nil {
+		w.oracle.fail("T1: two hosts hold the claim")
+	}
+	w.claimant = &claimant{job: w.job, key: key, scheduled: scheduled, token: t.Token, reserved: reserved, ticksLeft: w.rand.IntN(4)}
+	if !reserved || w.claimant.ticksLeft == 0 {
+		w.start()
+	}
+}
+
+// start starts the work of the claimant, unless its claim is reserved and it cannot.
+func (w *world) start() {
+	c := w.claimant
+	if c.reserved && w.chance(3) {
+		w.claimant = nil
+		w.apply(command.FromFinishTask(&command.FinishTask{Name: taskName, Key: c.key, Failed: true, Text: "the lock is held"}))
+		return
+	}
+	if c.reserved && w.apply(command.FromRenewTask(&command.RenewTask{Name: taskName, Key: c.key, Start: true})).Code != locktable.Renewed {
+		w.claimant = nil
+		return
+	}
+	c.reserved, c.ticksLeft, c.ending = false, 1+w.rand.IntN(3), pick(w.rand, succeeds, succeeds, succeeds, succeeds, fails, fails, dies)
+	if w.has(longRuns) && w.chance(4) {
+		c.ticksLeft = 10 + w.rand.IntN(25)
+	}
+	w.oracle.started(c.job, c.scheduled, c.token)
+}
+
+// work lets the claimant work for one tick.
+func (w *world) work() {
+	c := w.claimant
+	if c == nil {
+		return
+	}
+	switch c.ticksLeft--; {
+	case c.ticksLeft > 0:
+		w.apply(command.FromRenewTask(&command.RenewTask{Name: taskName, Key: c.key}))
+	case c.reserved:
+		w.start()
+	case c.ending != dies:
+		text := fmt.Sprint("the report of attempt ", c.token)
+		w.claimant = nil
+		w.oracle.ended(c.ending, text)
+		w.apply(command.FromFinishTask(&command.FinishTask{
+			Name: taskName, Key: c.key, Text: text, Failed: c.ending == fails, Unknown: c.ending == fails && c.job.atMostOnce,
+		}))
+	}
+	w.deliver()
+}
+
+// edit changes the job on all hosts, which ends the calls that have not started it. Hosts that go
+// back to an earlier schedule twice in a short time would be using two, which is not an edit.
+func (w *world) edit() {
+	for _, key := range slices.Sorted(maps.Keys(w.waiting)) {
+		w.apply(command.FromRelease(&command.Release{Key: key}))
+	}
+	if c := w.claimant; c != nil && c.reserved {
+		w.claimant = nil
+		w.apply(command.FromRelease(&command.Release{Key: c.key}))
+	}
+	w.deliver()
+	isRecent := func(t time.Time) bool { return w.oracle.wall.Sub(t) < 36*time.Hour }
+	switch next := pick(w.rand, crons...); {
+	case next == w.job.cron || isRecent(w.lastCalled[next]) && isRecent(w.lastRevert):
+		w.chooseDeadlines()
+	case isRecent(w.lastCalled[next]):
+		w.job.cron, w.lastRevert = next, w.oracle.wall
+	default:
+		w.job.cron = next
+	}
+	w.call(false, "")
+	w.deliver()
+}
+
+// settle gives an operator's verdict on a recent run that has not succeeded.
+func (w *world) settle() {
+	start, end := w.job.period(w.oracle.wall)
+	scheduled := start
+	if w.chance(3) {
+		scheduled, _ = w.job.period(start.Add(-time.Minute))
+	}
+	r := w.oracle.run(scheduled)
+	s := &command.SettleTask{Name: taskName, Token: r.token, Owner: "operator", Verdict: pick(w.rand, command.TaskVerdict_VERDICT_RETRY, command.TaskVerdict_VERDICT_DONE)}
+	if _, hasRecord := w.table.Task(taskName); !hasRecord || r.succeeded || r.token == 0 && scheduled != start {
+		return
+	}
+	if r.token == 0 {
+		s.SlotStart, s.SlotEnd = start.UnixNano(), end.UnixNano()
+	}
+	w.oracle.settled(scheduled, s.Verdict == command.TaskVerdict_VERDICT_DONE)
+	if o := w.apply(command.FromSettleTask(s)); o.Code != locktable.Done {
+		w.oracle.fail("the verdict on %s was rejected: %s", hm(scheduled), o.Detail)
+	}
+	w.deliver()
+}
+
+// setClock puts the wall clock ahead, or corrects it.
+func (w *world) setClock() {
+	step := -w.ahead
+	if step == 0 {
+		step = pick(w.rand, 2*time.Hour, 13*time.Hour, 240*time.Hour)
+	}
+	w.ahead += step
+	w.oracle.clockSet(step)
+	if c := w.claimant; c != nil && c.scheduled.After(w.oracle.wall) {
+		c.scheduled = time.Time{}
+	}
+	w.apply(command.FromCalendar(&command.Calendar{At: w.oracle.wall.UnixNano(), Force: true}))
+	w.deliver()
+}
+
+// observe shows the oracle what an operator sees.
+func (w *world) observe(withHistory bool) {
+	report, hasRecord := w.table.TaskReport(taskName)
+	if !hasRecord {
+		w.oracle.forgotten()
+		return
+	}
+	clock := diagnostics.NewTaskClock(w.oracle.wall)
+	w.oracle.checkOverdue(clock.Overdue(&report))
+	if withHistory && w.claimant == nil {
+		w.oracle.checkHistory(clock.Runs(&report))
+	}
+}
+
+// restart continues from a snapshot. Restore checks the table's invariants.
+func (w *world) restart() error {
+	var data bytes.Buffer
+	snapshot := w.table.Snapshot()
+	defer snapshot.Close()
+	for {
+		chunk, err := snapshot.Next(100)
+		if data.Write(chunk); errors.Is(err, io.EOF) {
+			w.table, err = locktable.Restore(&data)
+			return err
+		} else if err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,327 @@
+package task_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+	"github.com/doubledutch-lock/doubledutch/internal/schedule"
+)
+
+const firstRunDeadline = 15 * time.Minute
+
+// job is a crontab line.
+type job struct {
+	cron                                           string
+	startWithin, overdueAfter, retryDelay, atLeast time.Duration
+	maxAttempts                                    uint32
+	atMostOnce                                     bool
+}
+
+// periods caches the periods of the schedules, which all repeat daily and change on the hour.
+var periods = map[string]*[24][2]time.Duration{}
+
+// period returns the latest scheduled time up to at, and the next one.
+func (j job) period(at time.Time) (start, end time.Time) {
+	day := at.UTC().Truncate(24 * time.Hour)
+	if periods[j.cron] == nil {
+		plan, err := schedule.Cron(j.cron, "")
+		periods[j.cron] = new([24][2]time.Duration)
+		for hour := 0; hour < 24 && err == nil; hour++ {
+			start, end, err = plan.Slot(day.Add(time.Duration(hour) * time.Hour))
+			periods[j.cron][hour] = [2]time.Duration{start.Sub(day), end.Sub(day)}
+		}
+		if err != nil {
+			panic(err)
+		}
+	}
+	p := periods[j.cron][at.UTC().Hour()]
+	return day.Add(p[0]), day.Add(p[1])
+}
+
+// run is what the hosts and operators did about one scheduled time.
+type run struct {
+	attempts, total  uint32 // since an operator's retry, and in all
+	token            uint64
+	firstStart       time.Time
+	nextAttempt      time.Duration // by oracle.elapsed
+	lastError        string
+	called           bool // at a time when it could have started
+	ended, succeeded bool
+	settled          bool
+}
+
+// oracle decides from the manual what must and must not happen.
+type oracle struct {
+	wall    time.Time
+	elapsed time.Duration
+	runs    map[int64]*run // by scheduled time
+
+	job       job       // of the latest call
+	firstCall time.Time // with its schedule
+	reverted  bool      // that schedule had been in use before
+	crons     map[string]bool
+	active    *run
+	activeJob job
+	requested *run
+
+	nextRun time.Duration // when at_least allows it, by elapsed
+	// The last success. An operator's verdict on an earlier run may count as one, or not.
+	success, possibleSuccess time.Time
+	lastReset                time.Time
+
+	// The manual leaves some room, for example for a schedule's first run.
+	mustBeOverdue, mayBeOverdue, wasOverdue bool
+
+	attempts, overdueChecks int
+	log                     []string
+	broken                  error
+}
+
+func newOracle(wall time.Time) *oracle {
+	return &oracle{wall: wall, runs: map[int64]*run{}, crons: map[string]bool{}}
+}
+
+func hm(t time.Time) string { return t.UTC().Format("Jan 2 15:04") }
+
+func (o *oracle) say(format string, args ...any) {
+	o.log = append(o.log, hm(o.wall)+"  "+fmt.Sprintf(format, args...))
+}
+
+func (o *oracle) fail(format string, args ...any) {
+	if o.say(format, args...); o.broken == nil {
+		o.broken = fmt.Errorf("the job %+v:\n%s", o.job, strings.Join(o.log[max(0, len(o.log)-16):], "\n"))
+	}
+}
+
+func (o *oracle) run(scheduled time.Time) *run {
+	if o.runs[scheduled.Unix()] == nil {
+		o.runs[scheduled.Unix()] = &run{}
+	}
+	return o.runs[scheduled.Unix()]
+}
+
+func (o *oracle) advance(d time.Duration) { o.wall, o.elapsed = o.wall.Add(d), o.elapsed+d }
+
+// forgotten notes that there is no record, which is allowed until the first attempt or success.
+func (o *oracle) forgotten() {
+	if (o.attempts > 0 || !o.possibleSuccess.IsZero()) && o.lastReset.IsZero() {
+		o.fail("T8: the record is gone")
+	}
+	o.job, o.crons, o.mustBeOverdue, o.wasOverdue = job{}, map[string]bool{}, false, false
+}
+
+func (o *oracle) called(j job, idle bool) {
+	if j != o.job {
+		o.say("the job is now %+v", j)
+	}
+	if j.cron != o.job.cron {
+		o.firstCall, o.reverted, o.crons[j.cron] = o.wall, o.crons[j.cron], true
+	}
+	o.job = j
+	if start, _ := j.period(o.wall); idle && o.requested == nil && o.elapsed >= o.nextRun {
+		o.run(start).called = true
+	}
+}
+
+// isLateFirstRun reports whether the schedule appeared too long after its scheduled time start.
+func (o *oracle) isLateFirstRun(start time.Time) bool {
+	return o.job.startWithin == 0 && o.firstCall.Sub(start) > firstRunDeadline && o.run(start).total == 0
+}
+
+// isDue reports whether a call must start an attempt, if none is running (T4).
+func (o *oracle) isDue() bool {
+	start, _ := o.job.period(o.wall)
+	switch r := o.run(start); {
+	case o.requested != nil:
+		return true
+	case r.ended, o.isLateFirstRun(start), o.job.startWithin > 0 && o.wall.Sub(start) > o.job.startWithin:
+		return false
+	case r.total > 0:
+		return o.elapsed >= r.nextAttempt
+	}
+	return o.elapsed >= o.nextRun
+}
+
+func (o *oracle) skipped(scheduled time.Time) {
+	if r := o.run(scheduled); !r.ended && r != o.requested {
+		o.say("%s is skipped", hm(scheduled))
+		r.ended = true
+	}
+}
+
+// started checks the start of an attempt's work (T2, T3).
+func (o *oracle) started(j job, scheduled time.Time, token uint64) {
+	o.say("attempt %d starts for %s", token, hm(scheduled))
+	r := o.run(scheduled)
+	start, _ := j.period(o.wall)
+	switch {
+	case r == o.requested:
+		// Its deadline may be long past, or it may count as having started when its claim was reserved.
+		o.requested, o.mayBeOverdue, o.mustBeOverdue, o.wasOverdue = nil, true, false, false
+	case scheduled.IsZero():
+		o.fail("T3: it was claimed for a time that the clock's reset has undone")
+	case r.ended:
+		o.fail("T2: that run had ended")
+	case !start.Equal(scheduled), j.startWithin > 0 && o.wall.Sub(scheduled) > j.startWithin:
+		o.fail("T3: its window has passed")
+	case j == o.job && !o.reverted && !r.settled && o.isLateFirstRun(start) && o.firstCall.After(o.lastReset):
+		o.fail("T3: it is the late first run of a new schedule")
+	case r.total > 0 && o.elapsed < r.nextAttempt && o.lastReset.IsZero():
+		o.fail("the retry delay has not passed")
+	}
+	if r.total == 0 {
+		r.firstStart = o.wall
+	}
+	r.attempts, r.total, r.token = r.attempts+1, r.total+1, token
+	o.active, o.activeJob = r, j
+	o.attempts++
+}
+
+func (o *oracle) ended(how ending, report string) {
+	o.say("the attempt %s", [...]string{succeeds: "succeeds", fails: "fails", dies: "is lost"}[how])
+	r, j := o.active, o.activeJob
+	o.active, r.nextAttempt = nil, o.elapsed+j.retryDelay
+	if how == fails {
+		r.lastError = report
+	}
+	switch {
+	case how == succeeds:
+		o.succeeded(r)
+		o.success, o.mayBeOverdue = o.wall, false
+	case j.atMostOnce:
+		r.ended = true
+	case j.maxAttempts > 0 && r.attempts >= j.maxAttempts:
+		r.ended, o.nextRun = true, o.elapsed+j.atLeast
+	}
+}
+
+func (o *oracle) succeeded(r *run) {
+	r.ended, r.succeeded, o.possibleSuccess, o.nextRun = true, true, o.wall, o.elapsed+o.job.atLeast
+	o.mustBeOverdue, o.wasOverdue = false, false
+}
+
+// settled records an operator's verdict: done, or retry.
+func (o *oracle) settled(scheduled time.Time, done bool) {
+	o.say("an operator settles %s; done: %v", hm(scheduled), done)
+	r := o.run(scheduled)
+	if r.settled = true; !done {
+		r.ended, r.attempts, r.nextAttempt, o.requested = false, 0, 0, r
+		return
+	}
+	if o.succeeded(r); r.token == 0 {
+		o.success, o.mayBeOverdue = o.wall, false
+	}
+	if o.requested == r {
+		o.requested = nil
+	}
+}
+
+// clockSet records a step of the wall clock. A step back undoes the runs that are now in the future.
+func (o *oracle) clockSet(step time.Duration) {
+	o.say("the clock steps by %v", step)
+	o.wall, o.mayBeOverdue = o.wall.Add(step), true
+	if step > 0 {
+		return
+	}
+	maps.DeleteFunc(o.runs, func(scheduled int64, r *run) bool {
+		if scheduled > o.wall.Unix() && r == o.requested {
+			o.requested = nil
+		}
+		return scheduled > o.wall.Unix()
+	})
+	o.lastReset, o.mustBeOverdue, o.wasOverdue = o.wall, false, false
+	for _, t := range []*time.Time{&o.firstCall, &o.success, &o.possibleSuccess} {
+		if t.After(o.wall) {
+			*t = t.Add(step)
+		}
+	}
+}
+
+// checkOverdue checks T5, T6 and T7.
+func (o *oracle) checkOverdue(reported diagnostics.Overdue, overdue bool) {
+	start, end := o.job.period(o.wall)
+	previous, _ := o.job.period(start.Add(-time.Minute))
+	o.judge(previous, start)
+	o.judge(start, end)
+	switch {
+	case o.mustBeOverdue && !overdue:
+		o.fail("T5: a run has missed its deadline, and the job is not overdue")
+	case overdue && !o.mayBeOverdue:
+		o.fail("T6: the job is overdue for %s since %s", hm(reported.Scheduled), hm(reported.Since))
+	case o.wasOverdue && !overdue:
+		o.fail("T7: the job is no longer overdue")
+	}
+	if o.wasOverdue = overdue; o.mustBeOverdue {
+		o.overdueChecks++
+	}
+}
+
+// judge decides whether the run of one period of the present schedule makes the job overdue.
+func (o *oracle) judge(start, end time.Time) {
+	r := o.run(start)
+	if r.succeeded || !end.After(o.firstCall) && !o.reverted {
+		return
+	}
+	// A success covers the times that it kept from starting, but not a later run that started after it.
+	isCovered := func(success time.Time) bool {
+		until, startedSince := success.Add(o.job.atLeast), r.total > 0 && !r.firstStart.Before(success)
+		return !until.Before(start) && (!startedSince || !until.Before(end) || o.hasSucceededAfter(start))
+	}
+	if !o.wall.Before(o.deadline(start, end, false)) && !isCovered(o.success) {
+		o.mayBeOverdue = true
+	}
+	// The deadlines of a run that had to wait for the previous one count from the end of that wait.
+	wait := max(0, o.possibleSuccess.Add(o.job.atLeast).Sub(start))
+	isMonitored := start.After(o.firstCall) && start.After(o.lastReset.Add(o.job.atLeast))
+	if isMonitored && !isCovered(o.possibleSuccess) && !o.wall.Before(o.deadline(start, end, o.active == r).Add(wait)) {
+		o.mustBeOverdue = true
+	}
+}
+
+func (o *oracle) hasSucceededAfter(scheduled time.Time) bool {
+	for at, r := range o.runs {
+		if at > scheduled.Unix() && r.succeeded {
+			return true
+		}
+	}
+	return false
+}
+
+// deadline returns when a run must have succeeded.
+func (o *oracle) deadline(start, end time.Time, running bool) time.Time {
+	if o.job.overdueAfter > 0 {
+		end = start.Add(o.job.overdueAfter)
+	}
+	if lastStart := start.Add(o.job.startWithin); o.job.startWithin > 0 && !running && lastStart.Before(end) {
+		return lastStart
+	}
+	return end
+}
+
+// checkHistory checks T8 while no attempt is running.
+func (o *oracle) checkHistory(history []task.Run) {
+	for i := range history {
+		h := &history[i]
+		scheduled := time.Unix(0, h.SlotStart)
+		switch r := o.run(scheduled); {
+		case scheduled.After(o.wall), i > 0 && history[i-1].SlotStart == h.SlotStart:
+			o.fail("T8: the history has %s twice, or too early", hm(scheduled))
+		case h.Outcome == task.RunMissed && r.called:
+			o.fail("T8: %s counts as missed, but a host called", hm(scheduled))
+		case (h.Outcome == task.RunSucceeded) != r.succeeded, h.Outcome == task.RunSkipped && r.total > 0, h.Outcome == task.RunFailed && r.total == 0,
+			h.Attempts != r.total, r.settled != (h.SettledBy == "operator"):
+			o.fail("T8: %s is recorded as %+v, but this happened: %+v", hm(scheduled), *h, *r)
+		case r.lastError != "" && h.Text != r.lastError && h.EarlierError != r.lastError:
+			o.fail("T8: the error of %s is gone: %+v", hm(scheduled), *h)
+		}
+	}
+	start, _ := o.job.period(o.wall)
+	if o.run(start).total > 0 && !slices.ContainsFunc(history, func(h task.Run) bool { return h.SlotStart == start.UnixNano() }) {
+		o.fail("T8: the history lacks %s", hm(start))
+	}
+}

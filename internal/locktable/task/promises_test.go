@@ -1,0 +1,163 @@
+package task_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// These tests check the guarantees T1 to T9 against the real lock table and the real diagnostics.
+// hosts_test.go acts as the hosts and operators of one job. The oracle in oracle_test.go knows only
+// what they did and what the manual says.
+
+var (
+	seedsFlag = flag.Int("promises.seeds", 0, "how many seeds each test of the task guarantees tries (default 40, or 8 with -short)")
+	seedFlag  = flag.Uint64("promises.seed", 0, "the first seed of the tests of the task guarantees")
+)
+
+func eachSeed(t *testing.T, try func(seed uint64) error) {
+	t.Helper()
+	n, failures := *seedsFlag, 0
+	if n == 0 {
+		if n = 40; testing.Short() {
+			n = 8
+		}
+	}
+	for seed := *seedFlag; seed < *seedFlag+uint64(n); seed++ {
+		if err := try(seed); err != nil {
+			t.Errorf("-promises.seed=%d: %v", seed, err)
+			if failures++; failures == 3 {
+				return
+			}
+		}
+	}
+}
+
+func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+func newTable(wall time.Time) *locktable.Table {
+	table := locktable.New(locktable.DefaultSettings())
+	table.Apply(0, []*command.Command{
+		command.FromRaise(&command.Raise{Version: command.Version}), command.FromCalendar(&command.Calendar{At: wall.UnixNano()}),
+	})
+	return table
+}
+
+// TestScheduledJobsKeepTheirPromises checks T1 to T8, with each feature alone and with all together.
+func TestScheduledJobsKeepTheirPromises(t *testing.T) {
+	all := []feature{waiters, reservations, longRuns, atLeast, edits, operators, clockResets, busyLocks, oldClients}
+	mixes := map[string][]feature{"plain": nil, "all": all, "edits and operators": {edits, operators, longRuns}}
+	mixes["queues"] = []feature{waiters, longRuns}
+	for _, f := range all {
+		mixes[string(f)] = []feature{f}
+	}
+	for name, features := range mixes {
+		t.Run(name, func(t *testing.T) {
+			attempts, overdue := 0, 0
+			eachSeed(t, func(seed uint64) error {
+				w := newWorld(seed, features)
+				err := w.simulate()
+				attempts, overdue = attempts+w.oracle.attempts, overdue+w.oracle.overdueChecks
+				return err
+			})
+			if *seedsFlag == 0 && (attempts < 50 || overdue < 50) {
+				t.Errorf("only %d attempts started, and %d checks required an overdue job", attempts, overdue)
+			}
+		})
+	}
+}
+
+// TestRevisionsKeepTheirPromise checks T9, and that no build waits for a task that is not running.
+func TestRevisionsKeepTheirPromise(t *testing.T) {
+	eachSeed(t, func(seed uint64) error {
+		r := rand.New(rand.NewPCG(seed, 2))
+		for range 10 {
+			d := &deployments{table: newTable(time.Unix(1e9, 0)), builds: map[string]*command.ClaimTask{}}
+			for step := range 80 {
+				if d.step(r, step); d.broken != nil {
+					return d.broken
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// deployments is a set of builds that claim one task with their revisions.
+type deployments struct {
+	table   *locktable.Table
+	now     locktable.Time
+	builds  map[string]*command.ClaimTask // by lock key
+	waiting []string
+	holder  string
+	working bool   // the holder has started its work
+	highest uint64 // the highest revision whose work has started
+	broken  error
+}
+
+func (d *deployments) step(r *rand.Rand, step int) {
+	d.now = d.now.Add(time.Second)
+	d.apply(command.FromPoll(&command.Poll{Keys: slices.Clone(d.waiting)}))
+	switch n := r.IntN(10); {
+	case n < 4:
+		a := &command.ClaimTask{
+			Name: "d", Key: fmt.Sprintf("%032x", step+1), Ttl: int64(8 * time.Second), Keep: -1, Wait: pick[int64](r, -1, -1, 0, 5e9),
+			Revision: uint64(1 + step/6 + r.IntN(4)), Reserve: r.IntN(3) > 0,
+		}
+		if d.builds[a.Key] = a; d.apply(command.FromClaimTask(a)).Code == locktable.Outdated {
+			d.outdated(a.Key)
+		}
+	case n < 6 && d.holder != "" && !d.working:
+		d.start()
+		d.apply(command.FromRenewTask(&command.RenewTask{Name: "d", Key: d.holder, Start: true}))
+	case n < 8 && d.holder != "":
+		d.apply(command.FromFinishTask(&command.FinishTask{Name: "d", Key: d.holder, Failed: !d.working || r.IntN(3) == 0}))
+	case n == 8 && len(d.waiting) > 0:
+		d.apply(command.FromRelease(&command.Release{Key: pick(r, d.waiting...)}))
+	}
+	if d.holder == "" && len(d.waiting) > 0 {
+		d.broken = fmt.Errorf("T9: the builds %s wait, and none runs", strings.Join(d.waiting, ", "))
+	}
+}
+
+func (d *deployments) apply(c *command.Command) locktable.Outcome {
+	outcomes, events := d.table.Apply(d.now, []*command.Command{c})
+	for _, e := range events {
+		key := e.Key.Reveal()
+		d.waiting = slices.DeleteFunc(d.waiting, func(k string) bool { return k == key })
+		switch e.Kind {
+		case locktable.EventTaskQueued:
+			d.waiting = append(d.waiting, key)
+		case locktable.EventTaskClaimed:
+			if d.holder, d.working = key, false; !d.builds[key].Reserve {
+				d.start()
+			}
+		case locktable.EventTaskDone, locktable.EventTaskFailed, locktable.EventTaskLost, locktable.EventTaskTakenBack:
+			d.holder = ""
+		case locktable.EventTaskOutdated:
+			d.outdated(key)
+		}
+	}
+	return outcomes[0]
+}
+
+func (d *deployments) start() {
+	revision := d.builds[d.holder].Revision
+	if revision < d.highest {
+		d.broken = fmt.Errorf("T9: revision %d started after %d", revision, d.highest)
+	}
+	d.working, d.highest = true, revision
+}
+
+func (d *deployments) outdated(key string) {
+	if revision := d.builds[key].Revision; revision >= d.highest {
+		d.broken = fmt.Errorf("T9: revision %d is outdated, but only %d has started", revision, d.highest)
+	}
+}

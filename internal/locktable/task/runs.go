@@ -1,0 +1,154 @@
+package task
+
+import (
+	"slices"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+)
+
+// This file finds the run of a scheduled time.
+//
+// A run is identified by its scheduled time, whichever schedule names it, so that an edit cannot
+// repeat it. A task remembers its runs in decreasing detail: the current run; the other runs whose
+// period has not ended; the history; and the latest time that the history has dropped.
+
+// maxOtherRuns bounds series.others.
+const maxOtherRuns = MaxSchedules
+
+// target is the run that a claim or a verdict concerns. Only the current run may be modified.
+type target struct {
+	*state
+	isNew      bool // no attempt of it has been granted
+	mayHaveRun bool // it is new, but older than the history
+}
+
+// runOf returns the run that a claims.
+func (s *Store) runOf(x *Task, a *command.ClaimTask) target {
+	p := periodOf(a)
+	if a.GetSchedule() == nil {
+		if x.precedes(p) {
+			return x.newRun(p)
+		}
+		return target{state: &x.state}
+	}
+	if x.series == nil {
+		return x.newRun(p)
+	}
+	if requested := x.series.requested; requested != (period{}) && !s.runsSeparately(x, &x.series.schedules[0], p.start) {
+		p = requested
+	}
+	return s.runAt(x, p)
+}
+
+// precedes reports whether p is a period that starts after that of the current run.
+func (x *Task) precedes(p period) bool {
+	return p.end != 0 && (x.slot.end == 0 || p.start > x.slot.start)
+}
+
+// newRun returns a run for the period p that has not started.
+func (x *Task) newRun(p period) target {
+	return target{state: &state{status: Open, slot: p, revision: x.revision, lastRun: noRun}, isNew: true}
+}
+
+// runAt returns the run for a period of the most recently claimed schedule.
+func (s *Store) runAt(x *Task, p period) target {
+	if run, found := s.findRun(x, func(o period) bool { return o == p }); found {
+		return run
+	}
+	if s.runsSeparately(x, &x.series.schedules[0], p.start) {
+		return x.newRun(p)
+	}
+	run, found := s.findRun(x, func(o period) bool { return o.end != 0 && o.start == p.start })
+	if !found {
+		run = x.newRun(p)
+		run.mayHaveRun = x.series.forgotten != 0 && p.start <= x.series.forgotten
+	}
+	return run
+}
+
+// findRun returns the most detailed record of a run whose period matches.
+func (s *Store) findRun(x *Task, matches func(period) bool) (run target, found bool) {
+	if matches(x.slot) {
+		return target{state: &x.state}, true
+	}
+	for i := range x.series.others {
+		if other := &x.series.others[i]; matches(other.slot) {
+			return target{state: other}, true
+		}
+	}
+	for i := range slices.Backward(x.series.runs) {
+		if r := &x.series.runs[i]; matches(r.period()) {
+			return s.runFromHistory(x, r), true
+		}
+	}
+	return target{}, false
+}
+
+var statusOfOutcome = [...]Status{RunSucceeded: Done, RunSkipped: Done, RunFailed: Failed, RunUnknown: Unknown, RunOpen: Open}
+
+// runFromHistory reconstructs a scheduled run from its entry in the history.
+func (s *Store) runFromHistory(x *Task, r *Run) target {
+	if r.isUntouched() {
+		return x.newRun(r.period())
+	}
+	age := time.Duration(max(0, s.wallNow()-r.Started))
+	run := &state{
+		status: statusOfOutcome[r.Outcome], slot: r.period(), revision: r.Revision, attempts: r.Attempts, token: r.Token, text: r.Text,
+		owner: r.Owner, since: max(0, s.now()-grant.Time(age)), lastRun: noRun,
+	}
+	if run.ended = min(run.since.Add(r.Duration), s.now()); run.Over() {
+		run.at = grant.Never
+	}
+	return target{state: run}
+}
+
+// makeCurrent makes run the current run of x, which is not running. The caller must set the status.
+// It reports whether another scheduled run was current before.
+func (s *Store) makeCurrent(x *Task, run target) (displaces bool) {
+	if run.state == &x.state {
+		return false
+	}
+	next, scheduled := *run.state, len(x.schedules()) > 0
+	s.rewrite(x, func() {
+		if scheduled {
+			x.series.others = slices.DeleteFunc(x.series.others, func(o state) bool { return o.slot == next.slot })
+			s.keepOtherRun(x, x.state)
+		}
+		x.slot, x.attempts, x.text, x.terms.maxAttempts = next.slot, next.attempts, next.text, next.terms.maxAttempts
+	})
+	if next.token != 0 {
+		x.token = next.token
+	}
+	return scheduled
+}
+
+// keepOtherRun stores a run beside the current one, and drops those that no claim can name any more.
+// The caller must account for their text.
+func (s *Store) keepOtherRun(x *Task, run state) {
+	others := append(slices.DeleteFunc(x.series.others, func(o state) bool { return o.slot == run.slot }), run)
+	others = slices.DeleteFunc(others, func(o state) bool {
+		hasRetryDelay := o.slot.end != 0 && o.status == Open && o.at > s.now() // which the history would lose
+		return o.slot.end <= s.wallNow() && !hasRetryDelay && !x.isRequested(o.slot)
+	})
+	if len(others) > maxOtherRuns {
+		oldest := slices.IndexFunc(others, func(o state) bool { return !x.isRequested(o.slot) })
+		others = slices.Delete(others, oldest, oldest+1)
+	}
+	if x.series.others = others; len(others) == 0 {
+		x.series.others = nil // the usual case, which should cost no memory
+	}
+}
+
+// isRequested reports whether an operator has asked for an attempt of the run of the period p.
+func (x *Task) isRequested(p period) bool {
+	return x.series != nil && p.end != 0 && x.series.requested == p
+}
+
+// dropRequest withdraws an operator's request for the run of the period p, if there is one.
+func (x *Task) dropRequest(p period) {
+	if x.isRequested(p) {
+		x.series.requested = period{}
+	}
+}
