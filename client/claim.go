@@ -18,6 +18,8 @@ type Claim struct {
 	body    claimBody
 	token   uint64
 	renewer *renewer
+	// requested means that an operator has asked for the attempt, so it cannot be too late.
+	requested bool
 
 	// Attempt is the number of this attempt within the current run, starting at 1.
 	Attempt int
@@ -71,7 +73,8 @@ func (c *Claim) Progress(ctx context.Context, text string) error {
 }
 
 // Start tells the server that the work of a claim made with [Reserve] starts. If it returns an
-// error, do not start the work. For other claims, it does nothing.
+// error, do not start the work. That includes [ErrLost] if the time in which a scheduled run may start
+// has passed. For other claims, it does nothing.
 func (c *Claim) Start(ctx context.Context) error {
 	if !c.Reserved {
 		return nil
@@ -120,13 +123,19 @@ func (c *Claim) complete(ctx context.Context, text string) error {
 var errDidNotReturn = errors.New("the function did not return")
 
 // failed reports that the attempt ended with the error why. For an at-most-once task, any error
-// other than ErrNotDone gives up the claim as lost, which blocks further attempts until an operator
+// other than ErrNotDone leaves the outcome unknown, which blocks further attempts until an operator
 // has resolved the task.
 func (c *Claim) failed(ctx context.Context, why error) error {
 	if !c.body.AtMostOnce || errors.Is(why, ErrNotDone) {
 		return c.fail(ctx, why.Error())
 	}
-	res := c.send(ctx, &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": c.body.Key}}, isReleased)
+	body := toJSON(map[string]any{"key": c.body.Key, "error": sanitize(why.Error()), "unknown": true})
+	res := c.send(ctx, &request{method: http.MethodPost, path: taskPath(c.name) + "/fail", body: body}, isTaskReport)
+	if res.response != nil || res.problem == nil || res.problem.Is(ErrLost) {
+		return res.asError()
+	}
+	// An older server rejects that report. Giving up the claim has the same effect, without the error.
+	res = c.send(ctx, &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": c.body.Key}}, isReleased)
 	return res.asError()
 }
 

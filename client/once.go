@@ -70,6 +70,7 @@ func (c *Client) Claim(ctx context.Context, name string, options ...TaskOption) 
 }
 
 // claimOrSkip returns a claim, or the result if the task is done or its run is too late to start.
+// The server skips a late run, except for a task's very first one and below cluster version 7.
 func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (*Claim, *Done, error) {
 	if err := errors.Join(checkName(name), o.check()); err != nil {
 		return nil, nil, err
@@ -81,7 +82,7 @@ func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (
 	bound := c.startDeadline(ctx, name, o, &waits)
 	claim, done, err := c.claim(ctx, name, o, &waits)
 	// a later attempt means that the task is not new
-	if claim == nil || bound == 0 || o.startWithin == 0 && claim.Attempt > 1 {
+	if claim == nil || claim.requested || bound == 0 || o.startWithin == 0 && claim.Attempt > 1 {
 		return claim, done, err
 	}
 	if why := claim.skipReason(ctx, bound); why != "" {
@@ -294,7 +295,7 @@ func (a *taskResponse) outcome() (*Done, error) {
 func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
 	claim := &Claim{
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
-		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision, Reserved: a.Reserved,
+		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision, Reserved: a.Reserved, requested: a.Requested,
 	}
 	claim.renewer = c.newRenewer(callerCtx, claim)
 	claim.renewer.renew = claim.renew

@@ -3,8 +3,10 @@ package client_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -66,5 +68,50 @@ func TestOnceCancelsTheWorkBeforeItReports(t *testing.T) {
 	})
 	if wantErr(t, err, io.ErrUnexpectedEOF); !reported {
 		t.Error("the failure was not reported after the cancellation")
+	}
+}
+
+// stubServer returns a client of a server that gives each method and path the same response, and the
+// requests that it has received. "KEY" in a response stands for the request's lock key.
+func stubServer(t *testing.T, responses map[string]string) (*client.Client, *[]string) {
+	var asked []string
+	return dial(t, "http://locks.example", client.WithHTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+		var body struct{ Key string }
+		if r.Body != nil {
+			_ = json.NewDecoder(r.Body).Decode(&body) // some requests have an empty body
+		}
+		asked = append(asked, r.Method+" "+r.URL.Path)
+		reply, status := strings.ReplaceAll(responses[asked[len(asked)-1]], "KEY", body.Key), http.StatusOK
+		if strings.Contains(reply, "invalid_field") {
+			status = http.StatusBadRequest
+		}
+		return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(reply)), Request: r}, nil
+	})})), &asked
+}
+
+const lateClaim = `{"name":"n","key":"KEY","status":"claimed","attempt":1,"token":2,"ttl":30,"expires_in":30,"waited":0,` +
+	`"slot":{"start":"2000-01-01T00:00:00Z","end":"2126-11-24T00:00:00Z"}`
+
+func TestRunThatAnOperatorRequestedIsNotSkipped(t *testing.T) {
+	c, _ := stubServer(t, map[string]string{
+		"POST /v1/tasks/n":          lateClaim + `,"requested":true}`,
+		"GET /v1/tasks/n":           `{"name":"n","status":"running","attempt":1,"since":"2000-01-01T12:00:00Z"}`,
+		"POST /v1/tasks/n/complete": `{"status":"done"}`,
+	})
+	work := func(context.Context, *client.Claim) (string, error) { return "it ran", nil }
+	if done, err := c.Once(t.Context(), "n", work, client.Cron("0 0 * * *", ""), client.StartWithin(time.Minute)); err != nil || !done.Mine {
+		t.Errorf("%+v, %v", done, err)
+	}
+}
+
+func TestAtMostOnceClaimIsGivenUpIfAnOlderServerRejectsItsError(t *testing.T) {
+	c, asked := stubServer(t, map[string]string{
+		"POST /v1/tasks/n":      lateClaim + "}",
+		"POST /v1/tasks/n/fail": `{"code":"invalid_field","status":400,"field":"unknown"}`,
+		"DELETE /v1/holds":      `{"released":true}`,
+	})
+	_, err := c.Once(t.Context(), "n", func(context.Context, *client.Claim) (string, error) { return "", io.EOF }, client.AtMostOnce())
+	if errors.Is(err, client.ErrRefused) || !errors.Is(err, io.EOF) || !slices.Contains(*asked, "DELETE /v1/holds") {
+		t.Errorf("got the error %v after the requests %q", err, *asked)
 	}
 }

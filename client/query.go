@@ -160,6 +160,7 @@ type TaskInfo struct {
 	Attempt     int    // number of attempts started
 	Revision    uint64 // the highest revision that has started or is reserved; 0 if there is none
 	Reserved    bool   // the claimant has yet to start its work; see [Reserve]
+	Requested   bool   // an operator has asked for a run, which [StartWithin] does not prevent
 	MaxAttempts int    // 0 for no limit
 	AtMostOnce  bool
 	Token       uint64        // fencing token of the latest attempt

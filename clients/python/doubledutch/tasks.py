@@ -113,11 +113,11 @@ def skip_if_late(
 ) -> Flow[Done | None]:
     """Completes the run as skipped, for all callers, if it would start too late.
 
-    If no server reports the delay, the run proceeds: the limit is for missed runs, not for slow
-    servers.
+    A run that an operator has requested is never too late. If no server reports the delay, the run
+    proceeds: the limit is for missed runs, not for slow servers.
     """
     start = (fields.get("slot") or {}).get("start")
-    if max_delay is None or start is None:
+    if max_delay is None or start is None or fields.get("requested"):
         return None
     if policy.start_within is None and fields["attempt"] > 1:
         return None  # the default limit is only for a new task's first attempt

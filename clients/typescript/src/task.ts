@@ -121,6 +121,8 @@ export class Claim extends Kept {
 	readonly lastError: string;
 	/** The period of this scheduled run. */
 	readonly slot: Slot | undefined;
+	/** An operator has asked for this attempt, so it cannot be too late. @internal */
+	readonly isRequested: boolean;
 	readonly #key: string;
 
 	/** @internal */
@@ -134,6 +136,7 @@ export class Claim extends Kept {
 		this.attempt = fields.number("attempt");
 		this.lastError = fields.text("error");
 		this.slot = slot && slotOf(slot);
+		this.isRequested = fields.flag("requested");
 		this.#key = key;
 	}
 
@@ -190,7 +193,7 @@ export async function once(
 	const claim = await claimOrOutcome(core, name, o, waiting);
 	if (!(claim instanceof Claim)) return claim;
 	// The default limit is only for a new task's first attempt. A retry is late for another reason.
-	const isLimited = maxDelay < Infinity && (o.startWithin !== undefined || claim.attempt === 1);
+	const isLimited = maxDelay < Infinity && !claim.isRequested && (o.startWithin !== undefined || claim.attempt === 1);
 	const late = isLimited ? await skipReason(core, claim, maxDelay) : "";
 	if (late) return skipRun(core, claim, late, o);
 	const signal = claim.signalWith(o.signal);

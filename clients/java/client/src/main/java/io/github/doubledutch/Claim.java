@@ -51,6 +51,11 @@ public final class Claim extends Kept {
 		check();
 	}
 
+	/** Returns whether an operator has asked for this attempt, so that it cannot be too late. */
+	boolean isRequested() {
+		return grant.flag("requested");
+	}
+
 	/** Reports the outcome of the attempt. The claim is still renewed meanwhile. */
 	Response report(String action, String field, String text) {
 		return send(Routes.report(target, action, Map.of("key", key, field, text)));

@@ -34,7 +34,7 @@ record TaskRunner(ClientContext context, Target target, AcquireOptions options, 
 		Claim claim = (Claim) outcome;
 		try {
 			// The limit for a first run does not apply to its retries.
-			String late = skipReason(claim, claim.attempt() == 1 ? maxDelay : startWithin);
+			String late = claim.isRequested() ? "" : skipReason(claim, claim.attempt() == 1 ? maxDelay : startWithin);
 			if (late.isEmpty()) return attempt(claim, work);
 			report(claim, late);
 			return new Done(null, false, claim.attempt(), context.settings().owner(), claim.token(), late);
