@@ -3,6 +3,7 @@
 package run
 
 import (
+	"context"
 	"errors"
 	"syscall"
 	"testing"
@@ -128,6 +129,9 @@ func TestAtMostOnceCommandIsNotRepeated(t *testing.T) {
 	_, address := serve(t, "127.0.0.1:0")
 	runScript(t, address, "--once job --at-most-once", "exit 3").ends(3, "")
 	runScript(t, address, "--once job --at-most-once", "echo started").ends(122, "unknown")
+	if info, err := newClient(t, address).Task(t.Context(), "job"); err != nil || info.Error != "exit code 3" {
+		t.Errorf("got %+v and the error %v, want the exit code on record", info, err)
+	}
 }
 
 func TestIdleCheckTakesNoLock(t *testing.T) {
@@ -172,4 +176,26 @@ func TestScheduledRunIsClaimedAgainAfterALongWaitForTheLock(t *testing.T) {
 	release()
 	job.ends(0, "attempt 2 starts")
 	job.ends(0, "still due")
+}
+
+func TestJobYieldsItsClaimToACallerThatHoldsTheLock(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	release := hold(t, address, "prod")
+	job := runScript(t, address, "prod --once job --revision 1", "echo started")
+	awaitReservation(t, address, 1, 0)
+	work := func(context.Context, *client.Claim) (string, error) { return "by the holder", nil }
+	if done, err := newClient(t, address).Once(t.Context(), "job", work, client.Revision(1), client.Wait(time.Minute)); err != nil || !done.Mine {
+		t.Fatal(done, err)
+	}
+	release()
+	job.ends(0, "by the holder")
+}
+
+func TestScheduledJobReportsItsBusyLock(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	defer hold(t, address, "job")()
+	runScript(t, address, "job --every 87600h --if-busy=skip", "echo started").ends(0, "")
+	runScript(t, address, "other", program+" task history job").ends(0, "could not start: the lock is held")
 }

@@ -20,7 +20,7 @@ type TaskCmd struct {
 	History  taskHistoryCmd  `cmd:"" help:"Show the past runs of a task."`
 	Ls       taskLsCmd       `cmd:"" help:"List tasks."`
 	Forget   taskForgetCmd   `cmd:"" help:"Delete the record of a task, so that it can run again."`
-	Settle   taskSettleCmd   `cmd:"" help:"Resolve a task that has failed or whose outcome is unknown."`
+	Settle   taskSettleCmd   `cmd:"" help:"Retry a run that has not succeeded, or record its outcome."`
 }
 
 // taskResponse is a task in the HTTP API.
@@ -30,6 +30,7 @@ type taskResponse struct {
 	Status      string    `json:"status"`
 	Skipped     bool      `json:"skipped"`  // a scheduled run that started too late; its status is "done"
 	Reserved    bool      `json:"reserved"` // the claimant of a running task has yet to start its work
+	Requested   bool      `json:"requested"` // an operator has asked for a run
 	Key         string    `json:"key"`
 	Token       uint64    `json:"token"`
 	Attempt     int       `json:"attempt"`
@@ -53,6 +54,7 @@ type taskResponse struct {
 		Since time.Time `json:"since"`
 	} `json:"overdue"`
 	WaitingRevisions []uint64 `json:"waiting_revisions"`
+	ReadyWaiters     int      `json:"ready_waiters"`
 	Attention        []struct {
 		Text   string `json:"text"`
 		Advice string `json:"advice"`
@@ -130,10 +132,12 @@ func (a *taskResponse) summary() string {
 	case "failed":
 		return fmt.Sprintf("the task has failed after %d attempts: %s", a.Attempt, cmdutil.Cell(a.Error))
 	case "unknown":
-		return "the outcome of the task is unknown, because the claim" + who + " was lost; resolve it with \"doubledutch task settle\""
+		return "the outcome of the task is unknown, because the attempt" + who + " ended without a result; resolve it with \"doubledutch task settle\""
 	case "open":
 		text := "the task is open"
-		if a.ClaimableIn != nil {
+		if a.Requested {
+			text += ", and the next call runs it at an operator's request"
+		} else if a.ClaimableIn != nil {
 			text += " and can be claimed in " + cmdutil.FormatSeconds(*a.ClaimableIn)
 		}
 		if a.Error != "" {

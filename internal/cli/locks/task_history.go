@@ -2,7 +2,10 @@ package locks
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
@@ -25,14 +28,18 @@ Examples:
 // runResponse is a run in the history of a task.
 type runResponse struct {
 	cmdutil.Caller
-	Outcome   string    `json:"outcome"`
-	Scheduled time.Time `json:"scheduled"`
-	Revision  uint64    `json:"revision"`
-	Attempts  int       `json:"attempts"`
-	Started   time.Time `json:"started"`
-	Duration  float64   `json:"duration"` // seconds
-	Result    string    `json:"result"`
-	Error     string    `json:"error"`
+	Outcome      string    `json:"outcome"`
+	Scheduled    time.Time `json:"scheduled"`
+	Revision     uint64    `json:"revision"`
+	Attempts     int       `json:"attempts"`
+	Started      time.Time `json:"started"`
+	Duration     float64   `json:"duration"` // seconds
+	Result       string    `json:"result"`
+	Error        string    `json:"error"`
+	Token        uint64    `json:"token"`
+	EarlierError string    `json:"earlier_error"`
+	SettledBy    string    `json:"settled_by"`
+	CannotStart  string    `json:"cannot_start"`
 }
 
 func (t *taskHistoryCmd) Run(c *cmdutil.Console) error {
@@ -64,9 +71,28 @@ func (r *runResponse) cells() []string {
 	if r.Attempts > 0 {
 		duration = cmdutil.FormatSeconds(r.Duration)
 	}
-	cells := []string{run, r.Outcome, strconv.Itoa(r.Attempts), r.Label(), started, duration, cmp.Or(r.Result, r.Error)}
+	cells := []string{run, r.Outcome, strconv.Itoa(r.Attempts), r.Label(), started, duration, r.details()}
 	for i := range cells {
 		cells[i] = cmdutil.Cell(cells[i])
 	}
 	return cells
+}
+
+// details returns the result or the error of the run, and what else has happened to it.
+func (r *runResponse) details() string {
+	var parts []string
+	if r.CannotStart != "" {
+		parts = append(parts, "could not start: "+r.CannotStart)
+	}
+	parts = append(parts, cmp.Or(r.Result, r.Error))
+	if r.SettledBy != "" {
+		parts = append(parts, "settled by "+r.SettledBy)
+	}
+	if r.EarlierError != "" {
+		parts = append(parts, "earlier error: "+r.EarlierError)
+	}
+	if r.Token != 0 && !r.Scheduled.IsZero() && r.Outcome != "succeeded" && r.Outcome != "running" {
+		parts = append(parts, fmt.Sprint("fencing token ", r.Token))
+	}
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
 }

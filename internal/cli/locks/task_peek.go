@@ -27,11 +27,16 @@ func peekTask(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) (a
 	return a, err == nil
 }
 
-// LooksIdle reports whether a claim with these flags would probably find nothing to do.
-func (t *TaskFlags) LooksIdle(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) bool {
+// LooksIdle reports whether a claim with these flags would probably find nothing to do. That
+// includes a scheduled task that is running, unless the caller waits.
+func (t *TaskFlags) LooksIdle(ctx context.Context, server *cmdutil.Client, name cmdutil.Name, waits bool) bool {
 	a, ok := peekTask(ctx, server, name)
 	switch {
-	case !ok || a.Status == "running":
+	case !ok:
+		return false
+	case a.Status == "running":
+		return t.Scheduled() && !waits && !a.Reserved
+	case a.Requested:
 		return false
 	case !t.Scheduled():
 		return a.Status != "open"
@@ -43,8 +48,9 @@ func (t *TaskFlags) LooksIdle(ctx context.Context, server *cmdutil.Client, name 
 	return *a.ClaimableIn > min(maxEarlyClaim, a.Slot.End.Sub(a.Slot.Start)/8).Seconds()
 }
 
-// NewestWaitingRevision returns the highest revision that waits for a task, or 0 if none is known.
-func NewestWaitingRevision(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) uint64 {
+// TaskWaiters returns the highest revision that waits for a task, and whether a waiter would start
+// its work at once. Both are zero if they are not known.
+func TaskWaiters(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) (newestRevision uint64, ready bool) {
 	a, _ := peekTask(ctx, server, name)
-	return slices.Max(append(a.WaitingRevisions, 0))
+	return slices.Max(append(a.WaitingRevisions, 0)), a.ReadyWaiters > 0
 }

@@ -109,32 +109,3 @@ func (t *taskForgetCmd) Run(c *cmdutil.Console) error {
 	}
 	return t.Report(c, cmdutil.Request{Method: "DELETE", Path: path}, &struct{}{}, func() string { return fmt.Sprintf("forgot %q", t.Name) })
 }
-
-type taskSettleCmd struct {
-	Name    cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
-	Verdict string       `arg:"" enum:"done,failed,retry" help:"done, failed, or retry to let the task be claimed again."`
-	Token   uint64       `required:"" env:"DOUBLEDUTCH_SETTLE_TOKEN" placeholder:"TOKEN" help:"Fencing token of the attempt, as printed by \"task show\"."`
-	Result  string       `placeholder:"TEXT" help:"Result to store, with done."`
-	Error   string       `placeholder:"TEXT" help:"Error message to store, with failed or retry."`
-	cmdutil.ClientFlags
-}
-
-func (*taskSettleCmd) Help() string {
-	return `Examples:
-
-    doubledutch task settle payout-17 done --token 42 --result "seen in the bank statement"`
-}
-
-func (t *taskSettleCmd) Run(c *cmdutil.Console) error {
-	body := map[string]any{"verdict": t.Verdict, "token": t.Token}
-	if t.Result != "" {
-		body["result"] = t.Result
-	}
-	if t.Error != "" {
-		body["error"] = t.Error
-	}
-	var a taskResponse
-	return t.Report(c, cmdutil.Request{Method: "POST", Path: t.Name.Path("tasks") + "/settle", Body: body}, &a, func() string {
-		return fmt.Sprintf("settled %q: it is %s now", t.Name, a.Status)
-	})
-}

@@ -73,30 +73,53 @@ func (j *job) reason() string {
 //
 // A revision claims its task first, so that outdated revisions never queue for the lock. So does a
 // job that expects nothing to do, which then takes no lock. Such a claim is only reserved until the
-// job has the lock. Other jobs take the lock first. The two orders cannot deadlock, because a job
-// that holds the lock does not wait for the task: it releases the lock and changes to the other
-// order.
+// job has the lock. Other jobs take the lock first.
+//
+// The two orders cannot deadlock. A job that holds the lock does not wait for the task: it releases
+// the lock and changes to the other order. A job that holds the claim gives it up for a caller of
+// another kind, which may be waiting for the task with the lock in hand.
 func (j *job) run(signals *supervise.Signals) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	interrupted := signals.Until(cancel)
 	defer j.release()
 	name := cmdutil.Name(j.cmd.task())
-	if name == "" || (j.cmd.HasLock() && j.cmd.Revision == nil && !j.cmd.LooksIdle(ctx, j.server, name)) {
-		switch err := j.acquireLock(ctx); {
-		case (err != nil || name == "") && interrupted():
-			return cmdutil.ErrInterrupted
-		case err != nil:
-			return j.acquireError(err)
-		case name == "":
-			return j.runCommand(signals)
-		}
-	}
+	lockFirst := name == "" || (j.cmd.HasLock() && j.cmd.Revision == nil && !j.cmd.LooksIdle(ctx, j.server, name, j.cmd.waitLimit() != 0))
 	for {
-		if err := j.runOnce(ctx, interrupted, signals); !errors.Is(err, errClaimAgain) {
+		if lockFirst {
+			switch err := j.acquireLockFirst(ctx); {
+			case (err != nil || name == "") && interrupted():
+				return cmdutil.ErrInterrupted
+			case err != nil:
+				if !errors.Is(err, dd.ErrUnavailable) {
+					j.cmd.reportCannotStart(j.server, cmdutil.Message(err))
+				}
+				return j.acquireError(err)
+			case name == "":
+				return j.runCommand(signals)
+			}
+		}
+		err := j.runOnce(ctx, interrupted, signals)
+		if !errors.Is(err, errClaimAgain) {
 			return err
 		}
+		lockFirst = errors.Is(err, errLockFirst) && j.needsLock()
 	}
+}
+
+// acquireLockFirst acquires the lock before the task is claimed. If that takes long, it tells the
+// server that a host is waiting to run the job.
+func (j *job) acquireLockFirst(ctx context.Context) error {
+	reported := make(chan struct{})
+	timer := time.AfterFunc(peekInterval, func() {
+		defer close(reported)
+		j.cmd.reportCannotStart(j.server, fmt.Sprintf("it is waiting for the lock %q", j.cmd.List()))
+	})
+	err := j.acquireLock(ctx)
+	if !timer.Stop() {
+		<-reported
+	}
+	return err
 }
 
 func (j *job) acquireLock(ctx context.Context) error {

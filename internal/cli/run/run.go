@@ -172,6 +172,7 @@ func (r *Cmd) Run(c *cmdutil.Console) error {
 		if code == exitcode.RunNotFound && len(c.Command) == 1 && strings.Contains(c.Command[0], " ") {
 			err = fmt.Errorf("%w; to run a line with the shell, give it to -c", err)
 		}
+		r.reportBadCommand(err)
 		return exitcode.With(code, err)
 	}
 	signals := supervise.Listen()

@@ -18,6 +18,9 @@ import (
 // errClaimAgain means that the job holds no claim, and must start over.
 var errClaimAgain = errors.New("the task must be claimed again")
 
+// errLockFirst means that the job must also acquire its lock before it claims again.
+var errLockFirst = cmdutil.Reword(errClaimAgain, "another caller waits for the task and may hold the lock, so waiting for the lock first")
+
 var errDeadlock = errors.New("deadlock")
 
 // runOnce claims the task, acquires the lock if that is still to do, runs the command unless the
@@ -119,7 +122,7 @@ func (j *job) lockUnderClaim(work context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(work)
 	defer cancel(nil)
-	go j.yieldToNewerRevision(ctx, j.claim.Revision, cancel)
+	go j.yieldClaim(ctx, j.claim.Revision, cancel)
 	began := time.Now()
 	err := j.acquireLock(ctx)
 	if err == nil && j.cmd.Scheduled() && j.claim.Reserved && time.Since(began) > maxLockWaitOfARun {
@@ -138,12 +141,24 @@ func (j *job) lockUnderClaim(work context.Context) error {
 // peekInterval is how often a waiting job checks whether it should stop waiting.
 const peekInterval = 2 * time.Second
 
-// yieldToNewerRevision cancels the wait for the lock once a higher revision waits for the task.
-// This build is then stale, and the newer one may even hold the lock, through an enclosing run.
-func (j *job) yieldToNewerRevision(ctx context.Context, own uint64, cancel context.CancelCauseFunc) {
-	for cmdutil.Sleep(ctx, peekInterval) == nil {
-		if newest := locks.NewestWaitingRevision(ctx, j.server, cmdutil.Name(j.cmd.task())); newest > own {
+// peeksBeforeYield is how often a job must see a ready waiter before it gives up its claim. The lock's
+// holder may be about to finish, and a nested run that is the waiter ends the deadlock sooner.
+const peeksBeforeYield = 3
+
+// yieldClaim cancels the wait for the lock if a waiter for the task should have the claim instead.
+// That is a higher revision, which makes this build stale, or a waiter that needs no lock, because it
+// may hold the one that this job is waiting for.
+func (j *job) yieldClaim(ctx context.Context, own uint64, cancel context.CancelCauseFunc) {
+	for seen := 0; cmdutil.Sleep(ctx, peekInterval) == nil; {
+		newest, ready := locks.TaskWaiters(ctx, j.server, cmdutil.Name(j.cmd.task()))
+		if ready {
+			seen++
+		}
+		switch {
+		case newest > own:
 			cancel(cmdutil.Reword(errClaimAgain, fmt.Sprintf("yielded to revision %d while waiting for the lock", newest)))
+		case seen >= peeksBeforeYield:
+			cancel(errLockFirst)
 		}
 	}
 }

@@ -1,0 +1,70 @@
+package locks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+type taskSettleCmd struct {
+	Name    cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
+	Verdict string       `arg:"" enum:"done,failed,retry" help:"done, failed, or retry to let the next call run the task."`
+	Token   uint64       `env:"DOUBLEDUTCH_SETTLE_TOKEN" placeholder:"TOKEN" help:"Fencing token of the attempt, as printed by \"task show\" and \"task history\". Omit it for a scheduled run that was missed or skipped."`
+	Result  string       `placeholder:"TEXT" help:"Result to store, with done."`
+	Error   string       `placeholder:"TEXT" help:"Error message to store, with failed or retry."`
+	Owner   string       `placeholder:"TEXT" help:"Your name, for the history (default: user@host)."`
+	cmdutil.ClientFlags
+}
+
+func (*taskSettleCmd) Help() string {
+	return `Without --token, the verdict applies to the latest scheduled time, whose run must have had no
+attempt. After retry, the next call runs the job even if --start-within has passed.
+
+Examples:
+
+    doubledutch task settle nightly retry
+    doubledutch task settle nightly done --result "sent the report by hand"
+    doubledutch task settle payout-17 done --token 42 --result "seen in the bank statement"`
+}
+
+func (t *taskSettleCmd) Run(c *cmdutil.Console) error {
+	body := map[string]any{"verdict": t.Verdict, "owner": cmp.Or(t.Owner, DefaultOwner())}
+	if t.Token != 0 {
+		body["token"] = t.Token
+	}
+	if t.Result != "" {
+		body["result"] = t.Result
+	}
+	if t.Error != "" {
+		body["error"] = t.Error
+	}
+	return t.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		request := cmdutil.Request{Method: "POST", Path: t.Name.Path("tasks") + "/settle", Body: body}
+		response, err := server.Do(ctx, request)
+		if rejectedField(err) == "owner" && t.Owner == "" { // an older server does not record the operator
+			delete(body, "owner")
+			response, err = server.Do(ctx, request)
+		}
+		if rejectedField(err) == "token" && t.Token == 0 {
+			return exitcode.With(exitcode.Usage, fmt.Errorf(`pass --token with the fencing token of the attempt, which "doubledutch task show %s" prints`, t.Name))
+		}
+		if err != nil {
+			return err
+		}
+		var a taskResponse
+		return t.Print(c, response, &a, c.PrintLine(func() string { return fmt.Sprintf("settled %q: it is %s now", t.Name, a.Status) }))
+	})
+}
+
+// rejectedField returns the field of a request that the server has rejected with err, or "".
+func rejectedField(err error) string {
+	if problem, ok := errors.AsType[*dd.Problem](err); ok {
+		return problem.Field
+	}
+	return ""
+}
