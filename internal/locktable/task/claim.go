@@ -82,7 +82,8 @@ func (s *Store) skipReason(run target, startBy int64) string {
 		return why + " is older than the task's history, so it may have run already"
 	}
 	late, limit := time.Duration(s.wallNow()-run.slot.start), time.Duration(startBy-run.slot.start)
-	why += fmt.Sprintf(" would start %s late, and the limit is %s", late.Round(time.Second), limit)
+	// The seconds come first, as in the text with which the Python and Java clients skip a run.
+	why += fmt.Sprintf(" would start %d s late (%s), and the limit is %s", late/time.Second, late.Truncate(time.Second), limit)
 	if run.text != "" {
 		why += "; the previous attempt failed: " + shorten(run.text)
 	}

@@ -131,8 +131,9 @@ func (s *Store) NoteSchedule(x *Task, a *command.ClaimTask) {
 	s.putFirst(x, s.updatedSchedule(x, a))
 
 	// No success is needed for a time that has had one, or that was long past when its schedule appeared.
-	run := s.runAt(x, periodOf(a))
-	if k := &x.series.schedules[0]; run.succeeded() || isNew && k.FirstSeen != 0 && run.attempts == 0 && s.wallNow() > s.windowEnd(x, a, run) {
+	k, run := &x.series.schedules[0], s.runAt(x, periodOf(a))
+	isLateFirstRun := isNew && run.attempts == 0 && k.FirstSeen > s.windowEnd(x, a, run)
+	if run.succeeded() || isLateFirstRun {
 		k.Covered = max(k.Covered, a.GetSlotEnd())
 	}
 }
@@ -143,6 +144,7 @@ func (s *Store) updatedSchedule(x *Task, a *command.ClaimTask) (k knownSchedule)
 	switch own := x.scheduleOf(a); {
 	case own != nil:
 		k = *own
+		// Returned keeps the first return since the newest schedule appeared.
 		isNewer := func(o knownSchedule) bool { return o.Spec != k.Spec && o.FirstSeen >= k.Returned }
 		if own != &x.series.schedules[0] && slices.ContainsFunc(x.series.schedules, isNewer) {
 			k.Returned = now
