@@ -136,6 +136,12 @@ class TaskTest(ServerCase):
         self.assertTrue(self.dd.once(self.name, cron="30 2 29 2 *", keep=1).run(lambda: None).mine)
         self.assertRaises(ValueError, self.dd.once, self.name, start_within=1)
 
+    def test_run_that_an_operator_requested_is_not_skipped(self) -> None:
+        late = self.dd.once(self.name, every=86400.0 * 366, start_within=0.001)
+        self.assertFalse(late.run(lambda: 1).mine)
+        raw_request(self.server.url, "POST", f"/v1/tasks/{self.name}/settle", {"verdict": "retry"})
+        self.assertTrue(late.run(lambda: 1).mine)
+
     def test_done_says_who_ran_the_task(self) -> None:
         first = self.dd.once(self.name).run(lambda a, b: a + b, 1, b=2)
         second = self.dd.once(self.name).run(lambda: 0)

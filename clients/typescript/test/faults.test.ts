@@ -377,18 +377,19 @@ describe("faults", () => {
 	});
 
 	it("the default start limit applies only to a new task's first attempt", async () => {
-		for (const [attempt, since, runs, startWithin] of [
+		for (const [attempt, since, runs, startWithin, requested] of [
 			[1, "02:45:00", true],
 			[1, "02:45:05", false],
 			[2, "02:45:05", true],
 			[2, "02:45:05", false, "1m"],
+			[2, "02:45:05", true, "1m", true],
 		] as const) {
 			const world = new World();
 			let isNew = true;
 			const network: Network = (request) => {
 				request.onSend();
 				const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
-				const claim = { key, status: "claimed", attempt, token: 2, ttl: 30, expires_in: 30, slot: { start: "2026-01-01T02:30:00Z" } };
+				const claim = { key, status: "claimed", attempt, requested, token: 2, ttl: 30, expires_in: 30, slot: { start: "2026-01-01T02:30:00Z" } };
 				const task = { status: "running", since: `2026-01-01T${since}Z` };
 				if (request.method === "POST") return Promise.resolve(replyOf({ status: 200, body: claim }));
 				const response = isNew && !startWithin ? problem(404, "no_task") : { status: 200, body: task };
