@@ -28,8 +28,8 @@ type taskResponse struct {
 	cmdutil.Caller
 	Name        string    `json:"name"`
 	Status      string    `json:"status"`
-	Skipped     bool      `json:"skipped"`  // a scheduled run that started too late; its status is "done"
-	Reserved    bool      `json:"reserved"` // the claimant of a running task has yet to start its work
+	Skipped     bool      `json:"skipped"`   // a scheduled run that started too late; its status is "done"
+	Reserved    bool      `json:"reserved"`  // the claimant of a running task has yet to start its work
 	Requested   bool      `json:"requested"` // an operator has asked for a run
 	Key         string    `json:"key"`
 	Token       uint64    `json:"token"`
