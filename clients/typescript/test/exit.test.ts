@@ -21,13 +21,14 @@ while ((await dd.task("task"))?.status !== "running" || (await dd.get("taken")).
 console.log("ready");
 `;
 
-/** Imitates the signal-exit package, which terminates the process if it is the only listener. */
+/** Imitates the signal-exit package. If it is the only listener, it terminates the process unless `onExit` objects. */
 const SIGNAL_EXIT = `
 const emitter = (globalThis[Symbol.for("signal-exit emitter")] = { count: 1 });
 process.on("SIGTERM", function listen() {
 	if (process.listeners("SIGTERM").length !== emitter.count) return;
 	process.off("SIGTERM", listen);
-	process.kill(process.pid, "SIGTERM");
+	emitter.count = 0;
+	if (!globalThis.onExit?.()) process.kill(process.pid, "SIGTERM");
 });
 `;
 
@@ -59,7 +60,7 @@ const EXITS: readonly Exit[] = [
 	{ end: "SIGTERM after a listener was removed", script: 'const f = () => {}; process.on("SIGTERM", f); setImmediate(() => process.off("SIGTERM", f).kill(process.pid));', want: "SIGTERM" },
 ];
 
-const DRAIN = "() => setTimeout(() => process.exit(8), 50)";
+const DRAIN = "() => setTimeout(() => process.exit(lease.signal.aborted ? 7 : 8), 50)";
 
 /** Ways to listen for SIGTERM, and how a process without this client would then end. */
 const LISTENERS: Readonly<Record<string, readonly [string, number | NodeJS.Signals]>> = {
@@ -72,6 +73,13 @@ const LISTENERS: Readonly<Record<string, readonly [string, number | NodeJS.Signa
 		"SIGTERM",
 	],
 	"once, before signal-exit": [`process.once("SIGTERM", ${DRAIN}); ${SIGNAL_EXIT}`, "SIGTERM"],
+	"a handler of signal-exit that keeps the process alive": [`${SIGNAL_EXIT} globalThis.onExit = ${DRAIN};`, 8],
+	"a listener that replaces that of signal-exit": [`${SIGNAL_EXIT} process.removeAllListeners("SIGTERM").on("SIGTERM", ${DRAIN});`, 8],
+	"a listener that calls the earlier ones": [
+		`const earlier = process.listeners("SIGTERM"); process.on("SIGTERM", (signal) => { for (const f of earlier) f(signal); (${DRAIN})(); });`,
+		8,
+	],
+	"a listener that is called at once": [`process.on("SIGTERM", ${DRAIN}); if (process.listenerCount("SIGTERM") > 1) process.emit("SIGTERM", "SIGTERM");`, 8],
 	"a second copy of the client": ['await new (await import("./dist/node.mjs")).Client(process.argv[1]).lock(`${process.pid} too`);', "SIGTERM"],
 };
 

@@ -105,10 +105,12 @@ function uninstall(): void {
  * time that the next is called, and many libraries terminate the process only if they are alone.
  */
 function listenIfAlone(signal: NodeJS.Signals): void {
-	const listeners = process.listeners(signal);
-	const isAlone = listeners.filter((listener) => listener !== onSignal).length <= signalExits();
-	if (!installed || !isAlone) process.off(signal, onSignal);
-	else if (!listeners.includes(onSignal)) process.on(signal, onSignal);
+	if (!installed || hasOtherListener(signal)) process.off(signal, onSignal);
+	else if (process.listenerCount(signal) === 0) process.on(signal, onSignal);
+}
+
+function hasOtherListener(signal: NodeJS.Signals): boolean {
+	return process.listeners(signal).some((listener) => listener !== onSignal);
 }
 
 function onNewListener(event: string | symbol, listener: unknown): void {
@@ -120,9 +122,13 @@ function onNewListener(event: string | symbol, listener: unknown): void {
 function onRemoveListener(event: string | symbol, listener: unknown): void {
 	const signal = SIGNALS.find((name) => name === event);
 	if (!signal || listener === onSignal) return;
-	// signal-exit may be about to count the listeners, if the signal is being delivered.
-	if (signalExits() > 0) process.nextTick(listenIfAlone, signal);
-	else listenIfAlone(signal);
+	if (isSignalExitLoaded()) {
+		// If the signal is being delivered, signal-exit is about to count the listeners or raise it again.
+		interceptKill();
+		process.nextTick(listenIfAlone, signal);
+	} else {
+		listenIfAlone(signal);
+	}
 	process.off("beforeExit", pollSignals).once("beforeExit", pollSignals);
 }
 
@@ -134,33 +140,60 @@ function pollSignals(): void {
 	setImmediate(() => undefined);
 }
 
-/** Ends all leases, and terminates the process as the signal would have. */
 function onSignal(signal?: NodeJS.Signals): void {
-	// Code that calls process.emit passes no argument, and expects no default action.
-	if (!signal) return;
+	// Code that calls process.emit passes no argument, and expects no default action. A listener
+	// may also have been added in this tick, or may call the ones that it found.
+	if (!signal || hasOtherListener(signal)) return;
+	beforeFatalSignal(signal);
+	// Another copy of this client starts to listen now, and must end its leases before work unwinds.
+	if (!process.emit(signal, signal)) process.kill(process.pid, signal);
+}
+
+/** Ends all leases. The caller must then terminate the process with the signal. */
+function beforeFatalSignal(signal: NodeJS.Signals): void {
 	sendAll();
 	registered.clear();
 	uninstall();
-	// signal-exit must terminate the process now. It would receive a real signal only after the
-	// aborted work had unwound, which releases locks that its child processes may still use.
-	const isDelegated = process.emit(signal, signal);
 	// The first process of a container ignores its own signal, and would work on without its locks.
 	if (process.pid === 1) process.exit(128 + constants.signals[signal]);
-	if (!isDelegated) process.kill(process.pid, signal);
 }
 
 /**
- * Returns the number of listeners installed by the widely used signal-exit package. It terminates
- * the process only if it is the sole listener, so its listeners must not count as the
- * application's.
+ * Returns whether the widely used signal-exit package is listening. On a signal, it removes its
+ * listeners, runs its handlers and, unless one of them objects, raises the signal again.
  */
-function signalExits(): number {
+function isSignalExitLoaded(): boolean {
 	const emitters = [
 		// version 3 and earlier
 		(process as { __signal_exit_emitter__?: { count?: number } }).__signal_exit_emitter__,
 		(globalThis as Record<symbol, { count?: number } | undefined>)[Symbol.for("signal-exit emitter")],
 	];
-	return emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0);
+	return emitters.some((emitter) => (emitter?.count ?? 0) > 0);
+}
+
+let interceptsKill = false;
+
+/**
+ * Ends all leases if the process kills itself in this tick. A listener would receive that signal
+ * too late: work whose child process signal-exit has killed could unwind first, and release locks
+ * that the child's own children still use.
+ */
+function interceptKill(): void {
+	if (interceptsKill) return;
+	interceptsKill = true;
+	const target: { kill: (pid: number, signal?: string | number) => true } = process;
+	const { kill } = target;
+	const intercept: typeof kill = (pid, signal) => {
+		const fatal = SIGNALS.find((name) => name === (signal ?? "SIGTERM") && process.listenerCount(name) === 0);
+		if (installed && fatal && pid === process.pid) beforeFatalSignal(fatal);
+		return kill.call(process, pid, signal);
+	};
+	target.kill = intercept;
+	process.nextTick(() => {
+		if (target.kill !== intercept) return; // something else has wrapped it in turn
+		target.kill = kill;
+		interceptsKill = false;
+	});
 }
 
 /**
