@@ -36,9 +36,11 @@ if sys.platform == "linux":
     import resource
 
 _EXECUTOR_MODULE = "concurrent.futures.thread"
-_SUBPROCESS_MODULES = ("subprocess", "asyncio.subprocess", "billiard")
-"""A wait in one of these proves that another process has existed."""
-_WAITING_MODULES = (*_SUBPROCESS_MODULES, "multiprocessing", "concurrent.futures")
+_WAITING_MODULES = ("subprocess", "asyncio.subprocess", "billiard", "multiprocessing", "concurrent.futures")
+_INHERITED_MODULES = ("multiprocessing.queues", "multiprocessing.synchronize")
+"""Only related processes share these objects. A connection or a manager can lead anywhere."""
+_PF_FORKNOEXEC = 0x40
+"""The flag in proc(5) of a process that has not called exec since it was forked."""
 
 _since_boot = best_clock()
 
@@ -90,8 +92,7 @@ class Baseline:
 
     def unfinished(self, now: Activity, interruption: BaseException | None = None) -> Work | None:
         """Returns the work that may have started since the acquire and is still running, if any."""
-        waits = _waits(interruption) + _waits(signals.raised())
-        if any(_is_in(frame, _SUBPROCESS_MODULES) for frame in waits) or (waits and not self._has_been_alone(now)):
+        if any(waits and not self._waited_for_nobody(waits, now) for waits in (_waits(interruption), _waits(signals.raised()))):
             # Its end cannot be observed: subprocess.run kills a shell, but not the shell's children.
             return Work("the thread or process that the holder was waiting for", lambda: True)
         children = [pid for pid, time in now.children.items() if time >= self._time or signals.is_terminating()]
@@ -109,9 +110,11 @@ class Baseline:
             ),
         )
 
-    def _has_been_alone(self, now: Activity) -> bool:
-        """Returns whether it is certain that no other thread or process works for the holder."""
-        if sys.platform != "linux" or _other_threads() or now.children or _fork_server():
+    def _waited_for_nobody(self, waits: list[FrameType], now: Activity) -> bool:
+        """Returns whether it is certain that no other thread or process could have ended the wait."""
+        if sys.platform != "linux" or not any(_is_in(frame, _INHERITED_MODULES) for frame in waits):
+            return False
+        if _other_threads() or now.children or _fork_server() or _forks or _is_fork():
             return False
         multiprocessing: Any = sys.modules.get("multiprocessing")
         if multiprocessing is not None and multiprocessing.parent_process() is not None:
@@ -133,8 +136,13 @@ def _frames(error: BaseException) -> list[FrameType]:
 
 
 def interrupts_block(error: BaseException) -> bool:
-    """Returns whether an exception is a cancellation, a signal, an exit or any kind of timeout."""
-    return _is_asynchronous(error) or _is_timeout(error)
+    """Returns whether an exception is a cancellation, a signal, an exit or any kind of timeout.
+
+    A group of exceptions, as from a TaskGroup, counts if any of its members does.
+    """
+    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)  # built in, or its backport
+    members = getattr(error, "exceptions", ()) if is_group else ()
+    return _is_asynchronous(error) or _is_timeout(error) or any(map(interrupts_block, members))
 
 
 def _is_asynchronous(error: BaseException) -> bool:
@@ -203,6 +211,19 @@ def _children() -> dict[int, float]:
     return {pid: time for pid, time in started.items() if time is not None}
 
 
+_forks: set[bool] = set()
+"""Not empty once this process, or one that it was forked from, has forked."""
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=functools.partial(_forks.add, True))
+
+
+def _is_fork() -> bool:
+    """Returns whether this process may be a fork, which may have happened before the import."""
+    fields = _stat(os.getpid())
+    return not fields or bool(int(fields[6]) & _PF_FORKNOEXEC)
+
+
 def _has_zombie() -> bool:
     try:
         return os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
@@ -239,8 +260,14 @@ def _other_processes(second: int) -> set[int]:
 
 def _start_time(pid: int) -> float | None:
     """Returns the latest time since boot at which a running child started, or None if it is none."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError), open(f"/proc/{pid}/stat", "rb") as file:
-        fields = file.read().rpartition(b")")[2].split()  # the fields of proc(5) after the name
-        if len(fields) > 19 and fields[0] != b"Z" and int(fields[1]) in (os.getpid(), _fork_server() or None):
-            return (int(fields[19]) + 1) / os.sysconf("SC_CLK_TCK")
+    fields = _stat(pid)
+    if len(fields) > 19 and fields[0] != b"Z" and int(fields[1]) in (os.getpid(), _fork_server() or None):
+        return (int(fields[19]) + 1) / os.sysconf("SC_CLK_TCK")
     return None
+
+
+def _stat(pid: int) -> list[bytes]:
+    """Returns the fields of proc(5) after the name, or none if they cannot be read."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError), open(f"/proc/{pid}/stat", "rb") as file:
+        return file.read().rpartition(b")")[2].split()
+    return []

@@ -99,6 +99,19 @@ class NoReleaseOnInterruptTest(ServerCase):
                     run(f"{form} {kind.__name__}", kind("as planned"))
                     self.assertEqual(self.dd.show(f"{form} {kind.__name__}").held, held)
 
+    def test_timeout_in_a_task_group_leaves_the_lease_to_expire(self) -> None:
+        if sys.version_info < (3, 11):
+            self.skipTest("task groups need Python 3.11")
+        else:
+
+            async def main() -> None:
+                async with aio.Client(self.server.url).lock(self.name, release_on_interrupt=False), asyncio.TaskGroup() as group:
+                    group.create_task(asyncio.wait_for(asyncio.Event().wait(), 0))
+
+            with self.assertRaisesRegex(Exception, "TaskGroup"):
+                asyncio.run(main())
+            self.assertTrue(self.dd.show(self.name).held)
+
     def test_cancelled_block_is_no_longer_renewed(self) -> None:
         async def main() -> None:
             with self.assertRaises(asyncio.CancelledError):
@@ -218,6 +231,9 @@ except KeyboardInterrupt:
             "older child": ("mp.Process(target=time.sleep, args=(600,), daemon=True).start()", "pass", True),
             "daemon thread": ("threading.Thread(target=time.sleep, args=(600,), daemon=True).start()", "pass", True),
             "child that has ended": ("pass", "os.system('true')", True),
+            "parent": ("if os.fork(): os.wait(); os._exit(0)", "pass", True),
+            "earlier fork, which may have left a daemon": ("os.wait() if os.fork() else os._exit(0)", "pass", True),
+            "connection": ("ours, theirs = mp.Pipe(); queue.get = ours.recv", "pass", True),
         }.items():
             text = f"""import multiprocessing as mp, multiprocessing.connection, signal, threading, time
 def interrupt(_, frame):
