@@ -34,7 +34,8 @@ func (c *TaskClock) overdueCause(r *task.Report, o Overdue) (why cause) {
 	default:
 		return cause{"no host has called for " + FormatDuration(c.now.Sub(o.Scheduled)), "No host has called since then.", cronAdvice}
 	}
-	if !c.now.Before(calledUntil) {
+	// The hosts may be about to call, unless a whole period has passed without that.
+	if _, end, ok := c.slot(r.Schedules[0].Spec, calledUntil); ok && !c.now.Before(end) {
 		why.text += " No host has called since " + formatTime(calledUntil) + "."
 	}
 	return why

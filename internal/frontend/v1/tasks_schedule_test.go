@@ -405,7 +405,9 @@ func TestCallThatCannotStartLeavesATrace(t *testing.T) {
 		j.at("11-04 03:35").wantOverdue("the lock is held")
 		j.claim(fields, "status=done skipped=true").wantOverdue("the lock is held")
 		j.wantHistory("skipped")
-		j.at("11-05 02:30").succeed(fields)
+		j.at("11-05 02:31").wantOverdue(`held". No success`)
+		j.at("11-06 02:30").wantOverdue(`held". No host has called since 2126-11-05`)
+		j.succeed(fields)
 		j.wantOverdue("")
 	})
 }
