@@ -193,8 +193,10 @@ fuzz: ## run every fuzz target for FUZZTIME
 
 SEED ?= 1
 STEPS ?= 50000000
-search: ## compare the lock table with its model for STEPS entries, starting at SEED
+SCHEDULES ?= 2000
+search: ## compare the lock table with its model for STEPS entries, and check the task guarantees for SCHEDULES seeds, starting at SEED
 	LOCKTABLE_SEED=$(SEED) $(GO) test ./internal/locktable -run '^TestRandom$$' -v -timeout 0 -locktable.steps=$(STEPS)
+	$(GO) test ./internal/locktable/task -timeout 0 -promises.seed=$(SEED) -promises.seeds=$(SCHEDULES)
 
 WORKLOADS ?= 200
 power-loss: ## cut the power at every sync and rename of WORKLOADS random storage workloads, starting at SEED
