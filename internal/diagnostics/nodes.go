@@ -43,6 +43,7 @@ type Member struct {
 type Certificate struct {
 	Use      string // such as "server" or "peer_ca"
 	NotAfter time.Time
+	Validity time.Duration // from its start to NotAfter
 }
 
 // Analyze returns the findings about the cluster and its nodes.
@@ -94,17 +95,19 @@ func (c *Cluster) tolerance() string {
 	}
 }
 
-// expiry reports the certificate that expires first.
+// expiry reports the first to expire of the certificates that should have been renewed. Automatic
+// renewal happens with a third or more of the validity left, which may be only hours.
 func (c *Cluster) expiry(now time.Time) []Finding {
-	if len(c.Certificates) == 0 {
+	due := slices.DeleteFunc(slices.Clone(c.Certificates), func(cert Certificate) bool {
+		return cert.NotAfter.Sub(now) >= min(certificateNotice, cert.Validity/4)
+	})
+	if len(due) == 0 {
 		return nil
 	}
-	first := slices.MinFunc(c.Certificates, func(a, b Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	first := slices.MinFunc(due, func(a, b Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 	left := first.NotAfter.Sub(now)
 	weight, state := 450.0, "expires in "+FormatDuration(left)
 	switch {
-	case left >= certificateNotice:
-		return nil
 	case left <= 0:
 		weight, state = 1080, "expired "+FormatDuration(-left)+" ago"
 	case left < certificateError:

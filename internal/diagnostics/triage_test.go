@@ -83,7 +83,7 @@ func TestClusterFindings(t *testing.T) {
 	at := time.Unix(1_800_000_000, 0)
 	expiresIn := func(d time.Duration) func(*Cluster) {
 		return func(c *Cluster) {
-			c.Certificates = append(c.Certificates, Certificate{Use: "peer", NotAfter: at.Add(d)})
+			c.Certificates = append(c.Certificates, Certificate{Use: "peer", NotAfter: at.Add(d), Validity: 365 * day})
 		}
 	}
 	for want, change := range map[string]func(*Cluster){
@@ -96,7 +96,8 @@ func TestClusterFindings(t *testing.T) {
 		"true certificate_expiring n1: the peer certificate expires in 3d0h":            expiresIn(3 * day),
 		"true certificate_expiring n1: the peer certificate expired 1d0h ago":           expiresIn(-day),
 	} {
-		c := Cluster{Self: "n1", Certificates: []Certificate{{Use: "server", NotAfter: at.Add(90 * day)}}}
+		// A short-lived certificate is healthy until its renewal is late.
+		c := Cluster{Self: "n1", Certificates: []Certificate{{Use: "server", NotAfter: at.Add(day / 2), Validity: day}}}
 		for i := range 3 {
 			c.Members = append(c.Members, Member{Name: fmt.Sprint("n", i+1), Voter: true, Leader: i == 0, Reachable: true})
 		}

@@ -24,6 +24,7 @@ type expiry struct {
 	use      string // the value of the metric's label
 	path     string
 	notAfter time.Time
+	validity time.Duration // from its start to notAfter
 }
 
 // certMonitor reports when the certificates of the client port and the peer port, and the CAs,
@@ -43,7 +44,7 @@ func (m *certMonitor) current() (all []expiry) {
 	add := func(use, path string, certs []*x509.Certificate) {
 		if len(certs) > 0 {
 			first := slices.MinFunc(certs, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-			all = append(all, expiry{use, path, first.NotAfter})
+			all = append(all, expiry{use, path, first.NotAfter, first.NotAfter.Sub(first.NotBefore)})
 		}
 	}
 	s, c := m.server, &m.server.config
@@ -77,7 +78,7 @@ func chainOf(pair *tls.Certificate) (chain []*x509.Certificate) {
 // expiries returns the certificates for the table of findings.
 func (m *certMonitor) expiries() (all []diagnostics.Certificate) {
 	for _, f := range m.current() {
-		all = append(all, diagnostics.Certificate{Use: f.use, NotAfter: f.notAfter})
+		all = append(all, diagnostics.Certificate{Use: f.use, NotAfter: f.notAfter, Validity: f.validity})
 	}
 	return all
 }

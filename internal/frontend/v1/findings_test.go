@@ -68,6 +68,7 @@ func TestCallerSeesOnlyTheFindingsThatItMayRead(t *testing.T) {
 			c.IssuerCA = t.TempDir() + "/ca.pem" // expires in an hour
 			servertest.WriteCertificate(t, c.IssuerCA, c.IssuerCA+".key", "ca", time.Now())
 		})
+		time.Sleep(45 * time.Minute) // until the certificate is due for renewal
 		srv.AddToken("admin", "admin")
 		srv.AddToken("web", "look:web-*")
 		admin := bearer("admin")
