@@ -80,3 +80,13 @@ test("a job's page shows all times in the zone of its schedule", async (t) => {
 	await page.getByRole("link", { name: "Locks", exact: true }).click();
 	await page.getByText("Times in America/Chicago").waitFor();
 });
+
+test("a missed run can be marked as done by hand, and the history says who did it", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "report", { every: 1, overdue_after: 0.001 }, "complete");
+	const page = await open(t, server.url + "/#/task/report");
+	await settle(page, "done");
+	await page.getByText("The task is done.").waitFor();
+	await page.getByRole("button", { name: "Close" }).click();
+	await page.getByRole("table", { name: "Runs" }).getByRole("row", { name: /succeeded .* settled by console user/ }).waitFor();
+});

@@ -42,7 +42,8 @@ function field(name, label, more = {}) {
   return h("label", {}, label, h("input", { name, required: true, autocomplete: "off", maxlength: 200, ...more }));
 }
 
-const nameField = () => field("owner", "Your name (shown to the holder and recorded in the audit log)", { value: sessionStorage.getItem("doubledutch.name") ?? "console user" });
+/** @param {string} [use] says where the name appears */
+export const nameField = (use = "shown to the holder and recorded in the audit log") => field("owner", `Your name (${use})`, { value: sessionStorage.getItem("doubledutch.name") ?? "console user" });
 
 /** Prefills the reason, so that the dialog needs no typing. @param {Lock} l */
 function defaultReason(l) {
@@ -51,7 +52,7 @@ function defaultReason(l) {
 }
 
 /** @param {Record<string, string>} values */
-function rememberName(values) { sessionStorage.setItem("doubledutch.name", values["owner"] ?? ""); }
+export function rememberName(values) { sessionStorage.setItem("doubledutch.name", values["owner"] ?? ""); }
 
 /** @param {Lock} l */
 function describeHolders(l) {

@@ -26,11 +26,15 @@ export function runStrip(runs) {
 /** @param {Run[]} runs */
 export function runTable(runs) {
   return table("Runs", ["Run", "Outcome", "Attempts", "Owner", "Started", "Duration", "Result or error"], runs.map((run) => {
-    const text = run.result ?? run.error;
+    const outcome = run.result ?? run.error ?? "";
+    const text = [
+      run.cannot_start && "could not start: " + visible(run.cannot_start), run.outcome === "skipped" ? withLocalTimes(outcome) : visible(outcome),
+      run.settled_by && "settled by " + visible(run.settled_by), run.earlier_error && "earlier error: " + visible(run.earlier_error),
+    ].filter(Boolean).join("; ");
     return [
       run.scheduled ? timestamp(run.scheduled) : label(run), h("span", { class: "tag " + (colors[run.outcome] ?? "") }, run.outcome),
       run.attempts || "–", run.started ? ownerCell(run) : "–", run.started ? timestamp(run.started) : "–",
-      run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, run.outcome === "skipped" ? withLocalTimes(text) : visible(text)) : "–",
+      run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, text) : "–",
     ];
   }));
 }

@@ -1,5 +1,5 @@
 // The list of tasks, and the page of one task.
-import { confirmAction } from "./actions.js";
+import { confirmAction, nameField, rememberName } from "./actions.js";
 import { resourcePath, request } from "./api.js";
 import { h, replace, table, taskLink, visible } from "./dom.js";
 import { findingCards } from "./findings.js";
@@ -18,6 +18,7 @@ const isNew = (t) => t.skipped === true && !t.overdue && !t.last_success && (t.r
 
 /** @param {Task} t @returns {[string, string]} the text and the color */
 function describeStatus(t) {
+  if (t.requested) return ["run requested", "warn"];
   if (isNew(t)) return ["waiting for its first run", "dim"];
   if (t.skipped) return ["skipped", "warn"];
   if (t.status === "open" && (t.claimable_in ?? 0) === 0 && t.attempt > 0) return ["awaiting retry", "warn"];
@@ -64,18 +65,23 @@ const verdicts = {
  * @param {Task} t @param {() => void} done
  */
 function settleButton(t, done) {
-  const choices = t.status === "unknown" ? ["retry", "done", "failed"] : t.status === "failed" ? ["retry", "done"] : [];
+  const hasFailed = t.status === "failed" || t.status === "unknown", isMissing = t.overdue && t.status !== "running";
+  const choices = t.status === "unknown" ? ["retry", "done", "failed"] : hasFailed || isMissing ? ["retry", "done"] : [];
+  // The fencing token prevents the request from settling a later run. A missed run has none.
+  const isDue = t.slot !== undefined && Date.parse(t.slot.end) > Date.now();
+  const token = hasFailed || (isDue && t.attempt > 0 && (t.status !== "done" || t.skipped)) ? t.token : undefined;
   const settle = () => {
     confirmAction({
       title: `Settle ${visible(t.name)}`,
       affected: [t.status === "unknown" ? "The claim was lost, so the work may or may not have been done. Find out first." : "The run has not succeeded.",
         "The server starts nothing itself: the next client that claims the task runs it."],
       fields: [h("label", {}, "Verdict", h("select", { name: "verdict", required: true },
-        h("option", { value: "" }, "Choose…"), choices.map((value) => h("option", { value }, verdicts[value]?.[0]))))],
+        h("option", { value: "" }, "Choose…"), choices.map((value) => h("option", { value }, verdicts[value]?.[0])))), nameField("recorded in the history")],
       button: "Settle",
-      send: async ({ verdict = "" }) => {
-        // The fencing token prevents the request from settling a later run.
-        await request(resourcePath("tasks", t.name) + "/settle", { method: "POST", body: { verdict, token: t.token } });
+      send: async (values) => {
+        const { verdict = "", owner } = values;
+        rememberName(values);
+        await request(resourcePath("tasks", t.name) + "/settle", { method: "POST", body: { verdict, token, owner } });
         return verdicts[verdict]?.[1] ?? "";
       },
     }, done);

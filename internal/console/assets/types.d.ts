@@ -24,12 +24,12 @@ export interface History { name: string; holders: Holder[]; holds: PastLease[]; 
 export interface Task {
   name: string; status: string; attempt: number; revision?: number; max_attempts?: number; since?: string; identity?: string; owner?: string; progress?: string; result?: string;
   error?: string; expires_in?: number; ended?: string; claimable_in?: number; slot?: { start: string; end: string }; queue_length: number;
-  token?: number; skipped?: boolean; schedule?: { every?: number; cron?: string; zone?: string; start_within?: number; overdue_after?: number };
+  token?: number; skipped?: boolean; requested?: boolean; schedule?: { every?: number; cron?: string; zone?: string; start_within?: number; overdue_after?: number };
   last_success?: string; overdue?: { scheduled: string; since: string }; waiting_revisions?: number[]; attention?: Finding[]; runs?: Run[];
 }
 export interface Run {
   outcome: string; attempts: number; scheduled?: string; revision?: number; identity?: string; owner?: string; started?: string; duration?: number;
-  result?: string; error?: string;
+  result?: string; error?: string; settled_by?: string; earlier_error?: string; cannot_start?: string;
 }
 export interface Member {
   name: string; address: string; voter: boolean; leader: boolean; reachable: boolean; applied_index?: number; last_contact?: number;
