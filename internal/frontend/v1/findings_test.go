@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
@@ -68,7 +69,7 @@ func TestCallerSeesOnlyTheFindingsThatItMayRead(t *testing.T) {
 			c.IssuerCA = t.TempDir() + "/ca.pem" // expires in an hour
 			servertest.WriteCertificate(t, c.IssuerCA, c.IssuerCA+".key", "ca", time.Now())
 		})
-		time.Sleep(45 * time.Minute) // until the certificate is due for renewal
+		time.Sleep(30 * time.Minute) // until the certificate is due for renewal
 		srv.AddToken("admin", "admin")
 		srv.AddToken("web", "look:web-*")
 		admin := bearer("admin")
@@ -95,10 +96,18 @@ func TestFailedOneTimeTasksDoNotCrowdOutAScheduledJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
 		for i := range 210 {
-			failTask(srv, fmt.Sprint("once-", i), "")
+			name := fmt.Sprint("once-", i)
+			for _, c := range []*command.Command{
+				command.FromClaimTask(&command.ClaimTask{Name: name, Key: key(i), Ttl: int64(time.Hour), Keep: -1, MaxAttempts: 1}),
+				command.FromFinishTask(&command.FinishTask{Name: name, Key: key(i), Failed: true}),
+			} {
+				if _, err := srv.Backend.Backend.Propose(t.Context(), c); err != nil {
+					t.Fatal(err)
+				}
+			}
 		}
-		failTask(srv, "sync", `"every":3600,`)
-		time.Sleep(time.Hour + time.Second)
+		failTask(srv, "sync", `"every":10,`)
+		time.Sleep(11 * time.Second)
 		for _, c := range []struct {
 			metric string
 			labels []string
