@@ -31,8 +31,6 @@ var patches = []struct{ file, old, new string }{
 		waitFor(t, func() bool { l.RenewNow(); return l.Deadline().After(oldDeadline) })
 	}`,
 	},
-	// The table of "task ls" describes a new job in other words. Its JSON is unchanged.
-	{"test/cli/task_test.go", "yearly-job  skipped", "yearly-job  awaiting first run"},
 	// These tests are about packaging, and would build the client again.
 	{"clients/typescript/test/install.test.ts", `it("into esbuild`, `it.skip("into esbuild`},
 	{"clients/typescript/test/install.test.ts", `it("from git`, `it.skip("from git`},
