@@ -42,6 +42,11 @@ info:
     grant. With `poll` and a client-supplied key, a broken connection does not cancel the wait; to
     cancel it, release the key.
 
+    **Finding the leader.** Every node accepts every request, but a follower has to forward writes to
+    the leader. It marks its responses to accepted credentials with the header
+    `Cluster-Role: follower`. A client with several addresses can then ask the others for
+    `GET /v1/cluster/id`, and send its writes to the one that responds with `leader: true`.
+
     **Methods.** The v1 API and the server's own pages support HEAD wherever they support GET,
     except for event streams and backups. An unsupported method returns 405 with `Allow`, and an
     unknown path returns 404, in the error format of the respective API.
@@ -3036,6 +3041,12 @@ paths:
       responses:
         "200":
           description: The cluster ID.
+          headers:
+            Cluster-Role:
+              description: Present if the node is not the leader. The other routes send it too.
+              schema:
+                type: string
+                const: follower
           content:
             application/json:
               schema:
@@ -3044,8 +3055,14 @@ paths:
                 properties:
                   cluster_id:
                     type: string
+                  leader:
+                    type: boolean
+                    description: |-
+                      Whether this node acts as the leader. It is only a hint, because the node may
+                      have been deposed without knowing. Older servers omit it.
               example:
                 cluster_id: b2709ccc8475ceef2a65285cfc87230c
+                leader: true
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":

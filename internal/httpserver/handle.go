@@ -20,6 +20,8 @@ type Config struct {
 	Site      Site
 	Metrics   Metrics
 	Log       *slog.Logger
+	// Leads reports whether this node is the leader. It must not block.
+	Leads func() bool
 	// Trace, if not nil, starts the span of a request. It returns the request with the span's
 	// context, and a function that ends the span.
 	Trace func(r *http.Request, route string) (*http.Request, func(status int))
@@ -32,12 +34,13 @@ type Handler struct {
 	router   *router
 	unrouted *routeStats
 	guard    *guard
+	leads    func() bool
 	trace    func(r *http.Request, route string) (*http.Request, func(status int))
 }
 
 // New returns a Handler for c.
 func New(c Config) *Handler {
-	return &Handler{svc: c.Service, log: c.Log, router: newRouter(c.Frontends, &c.Metrics), unrouted: c.Metrics.route("none"), guard: newGuard(c.Site), trace: c.Trace}
+	return &Handler{svc: c.Service, log: c.Log, router: newRouter(c.Frontends, &c.Metrics), unrouted: c.Metrics.route("none"), guard: newGuard(c.Site), leads: c.Leads, trace: c.Trace}
 }
 
 // ServeHTTP implements http.Handler. It is the only place where errors are written, requests are
@@ -120,8 +123,14 @@ func (h *Handler) run(c *Call) error {
 	if err := h.authenticate(c); err != nil {
 		return err
 	}
+	if !h.leads() {
+		c.W.Header()["Cluster-Role"] = follower
+	}
 	return c.route.Handle(c)
 }
+
+// follower tells a client that its writes would be faster at another node.
+var follower = []string{"follower"}
 
 // done records the request in the metrics and the debug log. Neither gets the path, which contains
 // lock names and keys.

@@ -135,7 +135,7 @@ func (s *Server) use(b Backend) {
 		Certificates: s.certs.expiries,
 	})
 	s.handler = httpserver.New(httpserver.Config{
-		Service: s.svc, Frontends: s.audited(s.frontends()), Metrics: s.stats.http, Log: s.log, Trace: trace,
+		Service: s.svc, Frontends: s.audited(s.frontends()), Metrics: s.stats.http, Log: s.log, Leads: b.Leads, Trace: trace,
 		Site: httpserver.Site{Loopback: s.loopback, TLS: s.cert != nil, APIKey: s.svc.HasAPIKey(), Names: s.config.AllowedHosts},
 	})
 }

@@ -24,6 +24,8 @@ type unhealthy struct{ server.Backend }
 
 var errUnhealthy = errors.New("injected read failure")
 
+func (unhealthy) Leads() bool { return false }
+
 func (unhealthy) Status() node.Status {
 	return node.Status{Pending: 7, DiskStall: 2500 * time.Millisecond}
 }

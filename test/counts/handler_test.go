@@ -37,6 +37,8 @@ func (s *stub) Acquire(_ context.Context, a node.Queued, _ node.Policy) (locktab
 	return locktable.Outcome{Code: locktable.Granted, Token: 1, TTL: time.Duration(a.(*command.Acquire).GetTtl())}, nil
 }
 
+func (*stub) Leads() bool { return true }
+
 func (s *stub) AccessTokens() *locktable.AccessTokens { return s.table.AccessTokens() }
 
 func (s *stub) Read(_ context.Context, f func(*locktable.Table, locktable.Time)) error {

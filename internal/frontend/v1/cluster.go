@@ -35,13 +35,14 @@ func (s *Frontend) showCluster(c *call) error {
 }
 
 // showClusterID handles GET /v1/cluster/id without contacting other members. Clients use it to
-// check that all their addresses belong to one cluster.
+// check that all their addresses belong to one cluster, and to find the leader among them.
 func (s *Frontend) showClusterID(c *call) error {
 	id := s.backend.Status().ClusterID
 	if id == "" {
 		return errNotJoined
 	}
-	c.Buf = append(appendString(c.Buf[:0], `{"cluster_id":`, id), '}')
+	c.Buf = appendString(c.Buf[:0], `{"cluster_id":`, id)
+	c.Buf = append(appendBool(c.Buf, `,"leader":`, s.backend.Leads()), '}')
 	return c.JSON(http.StatusOK)
 }
 

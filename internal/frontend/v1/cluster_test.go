@@ -71,7 +71,7 @@ func TestShowCluster(t *testing.T) {
 		}
 		srv.Want(200, "", "HEAD", "/v1/cluster", "")
 		id := srv.Want(200, "*", "GET", "/v1/cluster/id", "").Body
-		if want := strings.TrimSuffix(strings.TrimSpace(id), "}"); len(want) < 20 || !strings.HasPrefix(a.Body, want) {
+		if want, ok := strings.CutSuffix(strings.TrimSpace(id), `,"leader":true}`); !ok || len(want) < 20 || !strings.HasPrefix(a.Body, want) {
 			t.Errorf("the id is %s, of the cluster %s", id, a.Body)
 		}
 	})

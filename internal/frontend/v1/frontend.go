@@ -51,6 +51,8 @@ type Backend interface {
 	Backup(ctx context.Context, version string) (io.ReadCloser, error)
 	// Status does not block.
 	Status() node.Status
+	// Leads reports whether this node acts as the leader. It does not block.
+	Leads() bool
 }
 
 // Streams receives the metrics of event streams.

@@ -109,6 +109,9 @@ func (e *Echo) AccessTokens() *locktable.AccessTokens { return e.table.AccessTok
 // Status implements server.Backend.
 func (*Echo) Status() node.Status { return node.Status{Ready: true} }
 
+// Leads implements server.Backend.
+func (*Echo) Leads() bool { return true }
+
 // ClusterStats implements server.Backend.
 func (*Echo) ClusterStats() node.ClusterStats { return node.ClusterStats{} }
 
