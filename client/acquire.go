@@ -122,7 +122,7 @@ type acquisition struct {
 }
 
 func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acquisition {
-	a := &acquisition{client: c, o: o, names: names, path: lockPath(names[0]), waits: waitState{clock: c.clock, ttl: o.ttl, wait: o.wait, began: c.clock.now()}}
+	a := &acquisition{client: c, o: o, names: names, path: lockPath(names[0]), waits: c.newWait(o.ttl, o.wait)}
 	a.body = o.body
 	a.body.TTL, a.body.Key, a.body.Session = inSeconds(o.ttl), o.key, o.sessionID
 	a.body.Owner, a.body.Metadata = o.owner, o.metadata

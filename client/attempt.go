@@ -41,6 +41,9 @@ type request struct {
 	singleUse bool
 }
 
+// isUrgent reports whether r is a renewal or a release.
+func (r *request) isUrgent() bool { return r.until != 0 }
+
 // response is a 2xx response.
 type response struct {
 	status int
@@ -56,6 +59,9 @@ type attempt struct {
 	bearer  string // the API key at that instant
 	cancel  context.CancelFunc
 	stalled bool // the attempt has timed out, but a late response still counts
+	hurried bool // it went to the leader, which had only leaderTimeout
+	// atFollower means that the response has the mark of a follower.
+	atFollower bool
 	// out is set before any part of the request can be sent. If the transport does not report that
 	// moment, out is set from the start.
 	out   atomic.Bool
@@ -88,6 +94,9 @@ func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult 
 			if got := a.readResponse(l, r, time.Time{}, l.send(r, a.bearer), stop); !errors.Is(got.err, errConnectionLimit) {
 				return got
 			}
+			c.balancer.dropLeader(a.to)
+		case errors.Is(err, errPoolCannotGrow):
+			c.balancer.dropLeader(a.to)
 		case !errors.Is(err, errUseNetHTTP):
 			return a.failed(err)
 		}
@@ -104,6 +113,7 @@ func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult 
 	if err != nil {
 		return a.failed(err)
 	}
+	a.atFollower = isFollowerResponse(resp.Header)
 	return a.responded(resp.StatusCode, resp, body)
 }
 
@@ -116,6 +126,7 @@ func (a *attempt) readResponse(l *httpConn, r *request, by time.Time, err error,
 	keep := false
 	if err == nil {
 		status, resp, body, keep, err = l.receive(r, by)
+		a.atFollower = err == nil && l.atFollower
 	}
 	if stop() && keep {
 		l.conns.put(l)
@@ -153,7 +164,7 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 	if r.body != nil {
 		body = bytes.NewReader(r.body)
 	}
-	ctx, endTurn := to.conns.takeTurn(ctx)
+	ctx, endTurn := to.conns.takeTurn(ctx, r)
 	defer endTurn()
 	req, err := http.NewRequestWithContext(ctx, r.method, target, body)
 	if err != nil {
@@ -177,7 +188,7 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 	if err != nil {
 		return nil, err
 	}
-	to.conns.noteFallback(resp)
+	to.conns.noteFallback(r, resp)
 	resp.Request = req // a custom transport may not have set it
 	return resp, nil
 }

@@ -47,7 +47,8 @@ type call struct {
 	over         instant    // when the call gives up
 	failed       failures
 	reauth       reauthenticator
-	metSilence   bool // an attempt has timed out
+	metSilence   bool      // an attempt has timed out
+	leader       *endpoint // where the first attempt goes; nil once it has started, or for no preference
 }
 
 // do sends r until a server gives a final response, the retry timeout expires or ctx is done, in
@@ -67,6 +68,9 @@ func (c *Client) do(ctx context.Context, r *request, accept func(body []byte) bo
 func (c *Client) newCall(r *request, accept func(body []byte) bool) *call {
 	k := &call{client: c, request: r, accept: accept, failed: failures{client: c, request: r}}
 	k.over = k.end()
+	if r.prefersLeader() {
+		k.leader = c.balancer.leader.Load()
+	}
 	return k
 }
 
@@ -86,7 +90,7 @@ func (k *call) tryInline(ctx context.Context, by instant) (done bool, res result
 	a := &k.first
 	a.to, a.sent, a.bearer = to, k.client.clock.now(), bearer
 	a.out.Store(true)
-	by = min(by, k.over, a.sent.add(k.request.serverWait+k.tryTimeout()))
+	by = min(by, k.over, a.sent.add(k.start(a)))
 	limit := time.Now().Add(by.sub(a.sent))
 	stop := l.closeOn(ctx)
 	err := l.send(k.request, bearer)
@@ -133,9 +137,8 @@ func (k *call) run(ctx context.Context) result {
 			return k.giveUp()
 		case <-launch.C:
 			if to != nil {
-				k.launch(to)
+				launch.Reset(k.start(k.launch(to)))
 				to = nil
-				launch.Reset(k.request.serverWait + k.tryTimeout())
 				continue
 			}
 			k.stall() // the newest attempt has timed out
@@ -153,6 +156,16 @@ func (k *call) run(ctx context.Context) result {
 		to = k.plan(launch)
 	}
 	return k.giveUp()
+}
+
+// start records that a is the newest attempt, and returns how long it may take.
+func (k *call) start(a *attempt) time.Duration {
+	timeout := k.request.serverWait + k.tryTimeout()
+	if k.leader != nil {
+		a.hurried, k.leader = true, nil
+		return min(timeout, leaderTimeout)
+	}
+	return timeout
 }
 
 // plan returns the next endpoint and sets launch to fire when it may be tried. It returns nil if
@@ -173,9 +186,12 @@ func (k *call) receive(got attemptResult) (bool, result) {
 		got.response, got.err = nil, foreignSuccess(a.from.base, a.status, a.body)
 	}
 	a := got.of
+	if a.atFollower && k.request.isRetriableWrite() {
+		defer k.client.sawFollower(a.to) // after a failure has postponed the search
+	}
 	if got.response != nil {
 		k.client.contacted.Store(true)
-		if !a.stalled {
+		if !a.stalled || a.hurried {
 			k.client.balancer.ok(a.to)
 		}
 		return true, result{response: got.response, maybeApplied: k.cancelRest()}
@@ -254,6 +270,9 @@ func (k *call) next() (*endpoint, time.Duration) {
 	if k.mustNotRetry() {
 		return nil, 0
 	}
+	if k.leader != nil {
+		return k.leader, 0
+	}
 	to, pause := k.client.balancer.pick(k.stateOf)
 	if k.request.once && !k.isUntried(to) {
 		return nil, 0
@@ -311,7 +330,7 @@ func (k *call) mustNotRetry() bool {
 }
 
 // launch starts another attempt.
-func (k *call) launch(to *endpoint) {
+func (k *call) launch(to *endpoint) *attempt {
 	if most := max(triesPerTimeout, k.client.balancer.size()); len(k.open) >= most {
 		oldest := k.open[0]
 		oldest.cancel()
@@ -331,6 +350,7 @@ func (k *call) launch(to *endpoint) {
 	a.out.Store(!k.client.traced)
 	k.open = append(k.open, a)
 	k.background(a, func(ctx context.Context) attemptResult { return k.client.try(ctx, r, a) })
+	return a
 }
 
 // background runs an attempt in a new goroutine.

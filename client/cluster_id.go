@@ -24,34 +24,35 @@ func (c *Client) probeClusters() {
 		return
 	}
 	c.clusterProbe.Do(func() {
-		all := newGroup()
-		c.balancer.all(func(e *endpoint) bool {
-			if e.cluster == "" {
-				all.add()
-				c.running.spawn(func() { defer all.done(); c.fetchClusterID(c.ctx, e) })
-			}
-			return true
+		c.balancer.postponeSearch()
+		c.running.spawn(func() {
+			defer close(c.clustersKnown)
+			c.findLeader(func(e *endpoint) bool { return e.cluster == "" })
 		})
-		c.running.spawn(func() { all.wait(); close(c.clustersKnown) })
 	})
 }
 
-// fetchClusterID records the cluster ID of e, if e responds in time.
-func (c *Client) fetchClusterID(ctx context.Context, e *endpoint) {
+// fetchClusterID records the cluster ID of e, if e responds in time. It reports whether e says that
+// it is the leader.
+func (c *Client) fetchClusterID(ctx context.Context, e *endpoint) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, clusterProbeTimeout)
 	defer cancel()
 	got := c.try(ctx, &request{method: http.MethodGet, path: "/v1/cluster/id"}, c.newAttempt(e))
 	var reply struct {
-		ID string `json:"cluster_id"`
+		ID    string `json:"cluster_id"`
+		Leads bool   `json:"leader"`
 	}
 	switch {
 	case got.response != nil && json.Unmarshal(got.response.body, &reply) == nil && reply.ID != "":
+	case got.problem != nil && classify(got.problem) == denied && c.balancer.clusterOf(e) != "":
+		return false // a rejected credential says nothing new about the cluster
 	case got.problem != nil && classify(got.problem) != temporary:
 		reply.ID = noClusterID
 	default:
-		return
+		return false
 	}
 	c.balancer.setCluster(e, reply.ID)
+	return reply.Leads
 }
 
 // checkSameCluster rejects a grant from the endpoint from if the endpoints belong to different

@@ -45,17 +45,19 @@ type httpConn struct {
 	out   []byte
 	by    time.Time // the current read deadline; zero for none
 	since time.Time // when the connection became idle
+	// atFollower means that the latest response had the mark of a follower.
+	atFollower bool
 
 	config  *tls.Config // a configuration with the connection's client certificate
 	socket  net.Conn
-	closed  atomic.Bool // it no longer counts against maxTLSConns
+	closed  atomic.Bool // it no longer counts against the size of the pool
 	raw     syscall.RawConn
 	probe   func(fd uintptr) // sets healthy
 	healthy bool
 }
 
 const (
-	maxIdleConns = 64
+	maxIdleConns = 512
 	idleTimeout  = 45 * time.Second // less than that of the server, and of common load balancers
 	// connections idle for less than this are not probed, which saves a system call
 	skipProbeWithin = time.Millisecond
@@ -152,7 +154,7 @@ func (c *httpConn) isHealthy() bool {
 	return c.raw.Control(c.probe) == nil && c.healthy
 }
 
-// get returns an idle connection or dials a new one. It may return errUseNetHTTP.
+// get returns an idle connection or dials a new one. See connectTLS for its special errors.
 func (p *connPool) get(ctx context.Context) (*httpConn, error) {
 	if c := p.getIdle(); c != nil {
 		return c, nil
@@ -183,7 +185,7 @@ func (p *connPool) connect(ctx context.Context) (*httpConn, error) {
 func (p *connPool) put(c *httpConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || len(p.idle) >= maxIdleConns || (p.tls != nil && p.tls.paused()) {
+	if p.closed || len(p.idle) >= maxIdleConns || p.isPaused() {
 		c.close()
 		return
 	}
@@ -204,6 +206,9 @@ func (p *connPool) closeExpired() {
 		n++
 	}
 	p.idle = append([]*httpConn(nil), p.idle[n:]...)
+	if p.tls != nil && n > 0 {
+		p.tls.extra.Store(max(p.tls.open.Load()-baseTLSConns, 0))
+	}
 	p.sweep = nil
 	if len(p.idle) > 0 && !p.closed {
 		p.sweep = time.AfterFunc(idleTimeout-time.Since(p.idle[0].since), p.closeExpired)
@@ -348,6 +353,7 @@ func (c *httpConn) receive(r *request, by time.Time) (status int, resp *http.Res
 	if c.conns.yieldToFallback(resp, body) {
 		return 0, nil, nil, false, errConnectionLimit
 	}
+	c.atFollower = isFollowerResponse(resp.Header)
 	keep = !resp.Close && len(body) < maxResponse && resp.StatusCode != http.StatusSwitchingProtocols && resp.StatusCode != http.StatusUnauthorized
 	return resp.StatusCode, resp, body, keep, nil
 }
@@ -361,22 +367,23 @@ func (c *httpConn) readSimple() (status int, body []byte) {
 		return 0, nil
 	}
 	status, err := strconv.Atoi(string(head[len("HTTP/1.1 "):len("HTTP/1.1 200")]))
-	length := contentLength(head)
+	length, atFollower := parseHeader(head)
 	if err != nil || length < 0 || length > len(rest) || status == http.StatusNoContent && length > 0 {
 		return 0, nil
 	}
-	body = bytes.Clone(rest[:length])
+	body, c.atFollower = bytes.Clone(rest[:length]), atFollower
 	_, _ = c.in.Discard(len(head) + len("\r\n\r\n") + length)
 	return status, body
 }
 
-// contentLength returns the length of the body. It returns -1 if the header has no single
-// Content-Length, has other fields about the body or the connection, or has irregular line endings.
-func contentLength(head []byte) int {
+// parseHeader returns the length of the body, and whether the response is a follower's. The length
+// is -1 if the header has no single Content-Length, has other fields about the body or the
+// connection, or has irregular line endings.
+func parseHeader(head []byte) (length int, atFollower bool) {
 	if bytes.Count(head, []byte("\n")) != bytes.Count(head, []byte("\r\n")) {
-		return -1
+		return -1, false
 	}
-	length := -1
+	length = -1
 	for _, at, more := bytes.Cut(head, []byte("\r\n")); more; {
 		var line []byte
 		line, at, more = bytes.Cut(at, []byte("\r\n"))
@@ -384,16 +391,18 @@ func contentLength(head []byte) int {
 		switch {
 		case len(name) == 0, name[0] == ' ', name[0] == '\t',
 			isHeader(name, "Connection"), isHeader(name, "Transfer-Encoding"), isHeader(name, "Content-Encoding"):
-			return -1
+			return -1, false
+		case isHeader(name, roleHeader):
+			atFollower = string(bytes.Trim(value, " ")) == followerRole
 		case isHeader(name, "Content-Length"):
 			n, err := strconv.ParseUint(string(bytes.Trim(value, " ")), 10, 31)
 			if err != nil || length >= 0 {
-				return -1
+				return -1, false
 			}
 			length = int(n)
 		}
 	}
-	return length
+	return length, atFollower
 }
 
 func isHeader(name []byte, want string) bool {

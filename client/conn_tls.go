@@ -16,8 +16,12 @@ import (
 
 // An https endpoint is reached in two ways. A request on a pooled HTTP/1.1 connection costs both
 // sides much less than one over HTTP/2, but it occupies the connection, and each connection costs a
-// handshake. The pool is therefore limited to maxTLSConns. Requests that find it exhausted, and
-// waiters from their second poll on, go through net/http and share HTTP/2 connections.
+// handshake. The pool is therefore limited. Requests that find it exhausted, and waiters from their
+// second poll on, go through net/http and share HTTP/2 connections.
+//
+// The limit starts at baseTLSConns, and rises by one whenever a request that does not wait for a
+// lock has overflowed. So many busy callers soon have a connection each, while a burst of waiters,
+// which would use theirs only once, causes few handshakes.
 //
 // The pool is only an optimization, so it must not make a request fail that net/http could have
 // delivered. It therefore grows beyond one connection only while net/http has a working connection
@@ -25,6 +29,7 @@ import (
 // leave no room for HTTP/2.
 
 const (
+	baseTLSConns     = 64
 	maxTLSConns      = maxIdleConns
 	handshakeTimeout = 10 * time.Second
 	// poolPause is how long the pool is not used after the server has rejected its connections.
@@ -38,6 +43,10 @@ const (
 // errUseNetHTTP means that the pool has no connection for a request.
 var errUseNetHTTP = errors.New("no pooled connection is available")
 
+// errPoolCannotGrow means that a new connection has failed, perhaps because the server is too full
+// to say so, and that the request can be sent through net/http instead.
+var errPoolCannotGrow = errors.New("cannot open another pooled connection")
+
 // errConnectionLimit means that the server rejected a pooled connection, and that the request can be
 // sent through net/http instead.
 var errConnectionLimit = &noResponseError{text: "the server has too many connections", unsent: true}
@@ -48,6 +57,7 @@ type poolTLS struct {
 	serverName string
 
 	open          atomic.Int32 // connections that are open or being opened
+	extra         atomic.Int32 // how far the limit has risen above baseTLSConns
 	pausedUntil   atomic.Pointer[time.Time]
 	fallbackUntil atomic.Pointer[time.Time] // nil if net/http may have no connection
 
@@ -55,12 +65,14 @@ type poolTLS struct {
 	cancel context.CancelFunc
 	dials  sync.WaitGroup
 
-	turn      chan struct{} // holds a value while a request gets a connection from net/http
-	onlyHTTP1 atomic.Bool   // net/http's last connection did not negotiate HTTP/2
+	// A turn holds a value while a request gets a connection from net/http. Renewals and releases
+	// have their own, so that they never wait behind acquires.
+	turn, urgentTurn chan struct{}
+	onlyHTTP1        atomic.Bool // net/http's last connection did not negotiate HTTP/2
 }
 
 func newPoolTLS(source tlsSource, serverName string) *poolTLS {
-	t := &poolTLS{source: source, serverName: serverName, turn: make(chan struct{}, 1)}
+	t := &poolTLS{source: source, serverName: serverName, turn: make(chan struct{}, 1), urgentTurn: make(chan struct{}, 1)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -73,21 +85,31 @@ func (t *poolTLS) accepts(r *request) bool {
 
 func (t *poolTLS) paused() bool { return isFuture(t.pausedUntil.Load()) }
 
+// isPaused reports whether the server has recently rejected the pool's connections. p may be nil.
+func (p *connPool) isPaused() bool { return p != nil && p.tls != nil && p.tls.paused() }
+
 // hasFallback reports whether net/http has recently had a working connection to the endpoint.
 func (t *poolTLS) hasFallback() bool { return isFuture(t.fallbackUntil.Load()) }
 
 func isFuture(t *time.Time) bool { return t != nil && time.Now().Before(*t) }
 
-// noteFallback records a response that net/http has received.
-func (p *connPool) noteFallback(resp *http.Response) {
-	if p != nil && p.tls != nil && !mayBeConnectionLimit(resp) {
-		p.tls.fallbackUntil.Store(new(time.Now().Add(fallbackValidity)))
+// noteFallback records that net/http has received a response to r.
+func (p *connPool) noteFallback(r *request, resp *http.Response) {
+	if p == nil || p.tls == nil || mayBeConnectionLimit(resp) {
+		return
+	}
+	t := p.tls
+	t.fallbackUntil.Store(new(time.Now().Add(fallbackValidity)))
+	extra := t.extra.Load()
+	if limit := baseTLSConns + extra; r.serverWait == 0 && t.open.Load() >= limit && limit < maxTLSConns {
+		t.extra.CompareAndSwap(extra, extra+1)
 	}
 }
 
 // pause sends all requests through net/http for a while.
 func (p *connPool) pause() {
 	p.tls.pausedUntil.Store(new(time.Now().Add(poolPause)))
+	p.tls.extra.Store(0)
 	p.closeIdle()
 }
 
@@ -109,12 +131,12 @@ func mayBeConnectionLimit(resp *http.Response) bool {
 	return resp.Close && (resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable)
 }
 
-// connectTLS opens a connection, or returns errUseNetHTTP. If ctx ends first, the connection is
-// still completed and pooled. Otherwise a caller whose deadlines are shorter than a handshake would
-// never get one.
+// connectTLS opens a connection, or returns errUseNetHTTP or errPoolCannotGrow. If ctx ends first,
+// the connection is still completed and pooled. Otherwise a caller whose deadlines are shorter than
+// a handshake would never get one.
 func (p *connPool) connectTLS(ctx context.Context) (*httpConn, error) {
 	hasFallback := p.tls.hasFallback()
-	if n := p.tls.open.Add(1); n > maxTLSConns || (n > 1 && !hasFallback) {
+	if n := p.tls.open.Add(1); n > baseTLSConns+p.tls.extra.Load() || (n > 1 && !hasFallback) {
 		p.tls.open.Add(-1)
 		return nil, errUseNetHTTP
 	}
@@ -134,7 +156,7 @@ func (p *connPool) connectTLS(ctx context.Context) (*httpConn, error) {
 	select {
 	case err := <-done:
 		if err != nil && hasFallback { // if the fallback fails too, net/http reports the cause
-			return nil, errUseNetHTTP
+			return nil, errPoolCannotGrow
 		}
 		return c, err
 	case <-ctx.Done():
@@ -172,17 +194,20 @@ func (p *connPool) handshake() (*httpConn, error) {
 
 // takeTurn lets requests get their HTTP/2 connection one at a time. Otherwise net/http would dial
 // for every request that finds no free stream, and a burst of waiters would cost a handshake each.
-// The caller must send its request with the returned context, and then call end.
-func (p *connPool) takeTurn(ctx context.Context) (_ context.Context, end func()) {
+// The caller must send r with the returned context, and then call end.
+func (p *connPool) takeTurn(ctx context.Context, r *request) (_ context.Context, end func()) {
 	if p == nil || p.tls == nil {
 		return ctx, func() {}
 	}
-	t := p.tls
+	t, turn := p.tls, p.tls.turn
+	if r.isUrgent() {
+		turn = t.urgentTurn
+	}
 	end = func() {}
 	if !t.onlyHTTP1.Load() {
 		select {
-		case t.turn <- struct{}{}:
-			pass := sync.OnceFunc(func() { <-t.turn })
+		case turn <- struct{}{}:
+			pass := sync.OnceFunc(func() { <-turn })
 			timer := time.AfterFunc(maxTurn, pass)
 			end = func() {
 				timer.Stop()

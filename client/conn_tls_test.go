@@ -93,6 +93,27 @@ func TestHTTPSUsesThePool(t *testing.T) {
 	}
 }
 
+func TestFollowerIsRecognizedOnEveryPath(t *testing.T) {
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		if role := r.URL.Query().Get("role"); role != "" {
+			w.Header()["cluster-role"] = []string{role} // as a proxy may spell it
+		}
+		if r.URL.Query().Has("held") {
+			w.WriteHeader(http.StatusConflict)
+		}
+	}, bothProtocols())
+	c := s.client(t, s.trust())
+	for protocol, r := range byProtocol {
+		for _, query := range []string{"role=follower", "", "held&role=follower", "held", "role=other"} {
+			r.method, r.path, r.query = http.MethodGet, "/x", query
+			a := c.newAttempt(c.balancer.endpoints[0])
+			if got := c.try(t.Context(), &r, a); got.err != nil || a.atFollower != strings.HasSuffix(query, "follower") {
+				t.Errorf("%s, %q: got atFollower %v and error %v", protocol, query, a.atFollower, got.err)
+			}
+		}
+	}
+}
+
 // Closed connections do not count against the size of the pool.
 func TestTLSPoolReplacesConnections(t *testing.T) {
 	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
@@ -100,7 +121,7 @@ func TestTLSPoolReplacesConnections(t *testing.T) {
 		echoProtocol(w, r)
 	}, bothProtocols())
 	c := s.client(t, s.trust())
-	for range maxTLSConns + 1 {
+	for range baseTLSConns + 1 {
 		wantFetch(t, c, request{}, "HTTP/1.1")
 	}
 }
@@ -120,14 +141,14 @@ func TestManyWaitersNeedFewHandshakes(t *testing.T) {
 	}
 	finished.Wait()
 	// HTTP/2 needs eight connections. Each stall of this machine for maxTurn can add one.
-	if n := s.connections.Load(); n > 2*maxTLSConns {
+	if n := s.connections.Load(); n > 2*baseTLSConns {
 		t.Errorf("%d waiters opened %d connections", waiters, n)
 	}
 }
 
 // Without HTTP/2, each request beyond the pool still gets a connection.
 func TestManyWaitersWithoutHTTP2(t *testing.T) {
-	const waiters = maxTLSConns + 5
+	const waiters = baseTLSConns + 5
 	var arrived, finished sync.WaitGroup
 	arrived.Add(waiters)
 	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
@@ -147,10 +168,10 @@ func TestTurnsEndWithoutHTTP2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &connPool{tls: newPoolTLS(nil, "")}
 		defer p.end()
-		first, _ := p.takeTurn(t.Context())
+		first, _ := p.takeTurn(t.Context(), &request{})
 		var others sync.WaitGroup
 		for range 10 {
-			others.Go(func() { p.takeTurn(t.Context()) })
+			others.Go(func() { p.takeTurn(t.Context(), &request{}) })
 		}
 		synctest.Wait()
 		start := time.Now()
@@ -159,6 +180,79 @@ func TestTurnsEndWithoutHTTP2(t *testing.T) {
 			t.Errorf("the last request waited for %v", time.Since(start))
 		}
 	})
+}
+
+// Acquires whose dials hang do not delay a renewal.
+func TestRenewalDoesNotWaitForTheTurnsOfAcquires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &connPool{tls: newPoolTLS(nil, "")}
+		defer p.end()
+		var acquires sync.WaitGroup
+		defer acquires.Wait()
+		var served atomic.Int64
+		for range 10 {
+			acquires.Go(func() {
+				p.takeTurn(t.Context(), &request{serverWait: time.Second})
+				served.Add(1)
+			})
+		}
+		synctest.Wait()
+		_, end := p.takeTurn(t.Context(), &request{until: never})
+		if end(); served.Load() != 1 {
+			t.Errorf("the renewal waited for %d acquires", served.Load()-1)
+		}
+	})
+}
+
+// A renewal gets through while acquires occupy the pool and all streams of an HTTP/2 connection.
+func TestRenewalPassesBlockedAcquires(t *testing.T) {
+	const acquires = baseTLSConns + 128
+	var arrived, finished sync.WaitGroup
+	arrived.Add(acquires)
+	renewed := make(chan struct{})
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery == "acquire" {
+			arrived.Done()
+			<-renewed
+		}
+		echoProtocol(w, r)
+	}, bothProtocols())
+	c := s.client(t, s.trust())
+	wantFetch(t, c, byProtocol["HTTP/2.0"], "HTTP/2.0")
+	keepFallback(c)
+	for range acquires {
+		finished.Go(func() { wantFetch(t, c, request{query: "acquire", serverWait: time.Hour}, "HTTP/") })
+	}
+	arrived.Wait()
+	wantFetch(t, c, request{until: c.clock.now().add(time.Hour)}, "HTTP/2.0")
+	close(renewed)
+	finished.Wait()
+}
+
+// Requests that overflow a full pool make it grow up to a limit, unless they wait for a lock.
+func TestPoolGrowsWithBusyCallers(t *testing.T) {
+	s := startTLS(t, echoProtocol, bothProtocols())
+	c := s.client(t, s.trust())
+	pool := c.balancer.endpoints[0].conns
+	pool.tls.open.Store(baseTLSConns) // as if other requests were using them
+	for range 2 {
+		wantFetch(t, c, request{serverWait: time.Second}, "HTTP/2.0")
+	}
+	for range 2 {
+		wantFetch(t, c, request{}, "HTTP/2.0")
+		keepFallback(c)
+		wantFetch(t, c, request{}, "HTTP/1.1")
+		defer holdPool(t, c)()
+	}
+
+	pool.tls.open.Store(maxTLSConns)
+	pool.tls.extra.Store(maxTLSConns - baseTLSConns)
+	for range 2 {
+		wantFetch(t, c, request{}, "HTTP/2.0")
+	}
+	if n := s.connections.Load(); n != 3 {
+		t.Errorf("got %d connections, want one for HTTP/2 and two for the pool", n)
+	}
 }
 
 func TestPoolAppliesTheTLSConfig(t *testing.T) {
@@ -278,7 +372,7 @@ func limitedServer(t *testing.T, most int64, silently bool) *tlsServer {
 }
 
 // The pool grows only once there is an HTTP/2 connection, which takes the requests whose pooled
-// connection is rejected.
+// connection is rejected. A leader that rejects connections is no longer preferred.
 func TestPoolGrowthDoesNotFailRequests(t *testing.T) {
 	for _, silently := range []bool{false, true} {
 		s := limitedServer(t, 3, silently)
@@ -289,7 +383,11 @@ func TestPoolGrowthDoesNotFailRequests(t *testing.T) {
 		keepFallback(c)
 		wantFetch(t, c, request{}, "HTTP/1.1")
 		defer holdPool(t, c)()
+		c.balancer.leader.Store(c.balancer.endpoints[0])
 		wantFetch(t, c, request{}, "HTTP/2.0")
+		if c.balancer.leader.Load() != nil {
+			t.Errorf("rejected silently: %v, but the leader is still preferred", silently)
+		}
 		if paused := c.balancer.endpoints[0].conns.tls.paused(); paused == silently {
 			t.Errorf("rejected silently: %v, paused: %v", silently, paused)
 		}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,11 +28,13 @@ type endpoint struct {
 // balancer tracks the health of the endpoints and picks one for each attempt. All requests of a
 // client share it, so that only one of them loses time on an endpoint that is down.
 type balancer struct {
-	clock *clock
+	clock  *clock
+	leader atomic.Pointer[endpoint] // where writes go first, or nil; see leader.go
 
-	mu        sync.Mutex // guards the fields below and the state of the endpoints
-	endpoints []*endpoint
-	preferred int // index of the endpoint that most recently responded
+	mu         sync.Mutex // guards the fields below and the state of the endpoints
+	endpoints  []*endpoint
+	preferred  int     // index of the current endpoint, which changes only after it has failed
+	nextSearch instant // the earliest time to search for the leader
 }
 
 // newBalancer initially prefers a random endpoint, which spreads clients across the cluster. bases
@@ -114,10 +117,8 @@ func (b *balancer) ok(e *endpoint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e.failures, e.badUntil, e.avoidUntil = 0, 0, 0
-	for i := range b.endpoints {
-		if b.endpoints[i] == e {
-			b.preferred = i
-		}
+	if b.endpoints[b.preferred].failures > 0 {
+		b.preferred = slices.Index(b.endpoints, e)
 	}
 }
 
@@ -132,6 +133,7 @@ const (
 // failed puts e into backoff, for at least retryAfter. A proxy may ask for a delay that would cost a
 // waiter its queue position, so retryAfter counts only up to the length of a poll.
 func (b *balancer) failed(e *endpoint, retryAfter time.Duration) {
+	b.dropLeader(e)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	pause := max(backoff(e.failures, minBackoff, maxBackoff), min(retryAfter, maxPoll))
@@ -141,6 +143,7 @@ func (b *balancer) failed(e *endpoint, retryAfter time.Duration) {
 
 // stalled records that e accepted a request and did not respond in time.
 func (b *balancer) stalled(e *endpoint) {
+	b.dropLeader(e)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	pause := backoff(e.failures, minAvoid, maxAvoid)

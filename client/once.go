@@ -75,7 +75,7 @@ func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (
 	if err := errors.Join(checkName(name), o.check()); err != nil {
 		return nil, nil, err
 	}
-	waits := waitState{clock: c.clock, ttl: o.ttl, wait: o.wait, began: c.clock.now()}
+	waits := c.newWait(o.ttl, o.wait)
 	if waits.ttl == 0 {
 		waits.ttl = DefaultTTL
 	}

@@ -119,6 +119,9 @@ func (f *failures) add(e *endpoint, why error) (ends bool) {
 	if lost, ok := errors.AsType[*noResponseError](why); !ok || !lost.unsent {
 		f.denialStands = class == denied
 	}
+	if class == denied {
+		c.balancer.dropLeader(e)
+	}
 	if class == denied && !f.wasDenied {
 		f.wasDenied, f.deniedAt = true, c.clock.now()
 	}

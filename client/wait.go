@@ -9,6 +9,12 @@ type waitState struct {
 	wait  time.Duration // negative for no limit
 	began instant
 	n     int // number of completed polls
+	// atLeader means that the wait starts with an extra poll that is short enough for the leader.
+	atLeader bool
+}
+
+func (c *Client) newWait(ttl, wait time.Duration) waitState {
+	return waitState{clock: c.clock, ttl: ttl, wait: wait, began: c.clock.now(), atLeader: c.balancer.leader.Load() != nil}
 }
 
 // isQueued reports whether the server has accepted the waiter.
@@ -60,7 +66,17 @@ func (w *waitState) next() (left, poll time.Duration) {
 	case left > maxWait:
 		left = -time.Second // unlimited as far as this poll is concerned
 	}
-	return left, min(w.ttl/3, backoff(w.n, minPoll, maxPoll))
+	return left, min(w.ttl/3, w.poll())
+}
+
+func (w *waitState) poll() time.Duration {
+	switch {
+	case !w.atLeader:
+		return backoff(w.n, minPoll, maxPoll)
+	case w.n == 0:
+		return leaderPoll
+	}
+	return backoff(w.n-1, minPoll, maxPoll)
 }
 
 // serverWait returns how long the server may hold a poll.

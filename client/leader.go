@@ -1,0 +1,114 @@
+package client
+
+import (
+	"net/http"
+	"slices"
+	"time"
+)
+
+// A follower forwards each write to the leader, which costs a round trip and CPU time on both
+// nodes. A client with several endpoints therefore sends its writes to the leader, if that is one
+// of them. This is only an optimization: every node accepts every request.
+//
+// The client learns who leads when it fetches the cluster IDs. It fetches them again when a write's
+// response is marked as a follower's. Reads, event streams and long polls stay at the current
+// endpoint, so they remain spread over the cluster.
+//
+// A follower notices a hung leader much sooner than a client's try timeout would. So that failover
+// is no slower for a client of the leader, the leader has only leaderTimeout to respond.
+
+const (
+	roleHeader   = "Cluster-Role"
+	followerRole = "follower"
+
+	// leaderTimeout is the servers' default election timeout.
+	leaderTimeout = 400 * time.Millisecond
+	// leaderPoll is the longest poll that is sent to the leader. It fits into leaderTimeout.
+	leaderPoll = leaderTimeout / 2
+	// leaderSearchInterval is the least time between two searches for the leader, and between a
+	// failure of the leader and the next search.
+	leaderSearchInterval = 10 * time.Second
+)
+
+// isRetriableWrite reports whether r goes through the Raft log, and can be sent again if the leader
+// is slow.
+func (r *request) isRetriableWrite() bool { return r.method != http.MethodGet && !r.once }
+
+// prefersLeader reports whether the first attempt of r should go to the leader.
+func (r *request) prefersLeader() bool { return r.isRetriableWrite() && r.serverWait <= leaderPoll }
+
+// sawFollower starts a search for the leader, if one is due, after e has responded as a follower.
+func (c *Client) sawFollower(e *endpoint) {
+	if c.balancer.size() > 1 && c.balancer.beginSearchAfter(e) {
+		c.running.spawn(func() {
+			c.findLeader(func(other *endpoint) bool { return other != e || e.cluster == "" })
+		})
+	}
+}
+
+// findLeader fetches the cluster IDs of the endpoints that ask selects, and prefers the endpoint
+// that says that it leads. ask is called with the balancer's mutex held.
+func (c *Client) findLeader(ask func(*endpoint) bool) {
+	all, leaders := newGroup(), make(chan *endpoint, c.balancer.size())
+	c.balancer.all(func(e *endpoint) bool {
+		if ask(e) {
+			all.spawn(func() {
+				if c.fetchClusterID(c.ctx, e) {
+					leaders <- e
+				}
+			})
+		}
+		return true
+	})
+	all.wait()
+	// Of two nodes that both claim to lead, one has been deposed. The leader of another cluster
+	// would report this client's leases as lost.
+	if other, _ := c.balancer.conflict(); len(leaders) == 1 && other == "" {
+		c.balancer.preferLeader(<-leaders)
+	}
+}
+
+// beginSearchAfter records that follower does not lead, and reports whether to search for the
+// leader now.
+func (b *balancer) beginSearchAfter(follower *endpoint) bool {
+	b.leader.CompareAndSwap(follower, nil)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.leader.Load() != nil || b.clock.now() < b.nextSearch {
+		return false
+	}
+	b.postponeSearchLocked()
+	return true
+}
+
+// postponeSearch starts a new leaderSearchInterval.
+func (b *balancer) postponeSearch() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.postponeSearchLocked()
+}
+
+func (b *balancer) postponeSearchLocked() {
+	b.nextSearch = b.clock.now().add(jitter(leaderSearchInterval))
+}
+
+// preferLeader sends writes to e from now on. It does not if e has recently failed or rejected
+// connections, or if e may belong to another cluster than the current endpoint.
+func (b *balancer) preferLeader(e *endpoint) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	isHealthy := b.clock.now() >= max(e.badUntil, e.avoidUntil) && !e.conns.isPaused()
+	if isHealthy && e.cluster == b.endpoints[b.preferred].cluster {
+		b.leader.Store(e)
+	}
+}
+
+// dropLeader ends the preference for e, if it is the leader.
+func (b *balancer) dropLeader(e *endpoint) {
+	if b.leader.CompareAndSwap(e, nil) {
+		b.postponeSearch()
+	}
+}
+
+// isFollowerResponse reports whether the response header has the mark of a follower.
+func isFollowerResponse(h http.Header) bool { return slices.Contains(h[roleHeader], followerRole) }
