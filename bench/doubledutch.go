@@ -25,7 +25,7 @@ type doubledutch struct {
 // fromSource is the version that the tables show for DoubleDutch.
 const fromSource = "this source tree"
 
-// system returns the deployment as a System whose clients are spread over all nodes.
+// system returns the deployment as a System. connect is given the nodes in turn.
 func (d doubledutch) system(name, clientSettings string, connect connectFunc) *System {
 	s := &System{Name: name, Ours: true, Durable: "yes", Settings: "`serve`; " + clientSettings}
 	switch {
@@ -35,7 +35,7 @@ func (d doubledutch) system(name, clientSettings string, connect connectFunc) *S
 		s.Settings = "`serve` with TLS on the client port, mutual TLS on the peer port and an access token; " + clientSettings
 	}
 	if d.nodes > 1 {
-		s.Durable, s.Settings = "yes, on a quorum", s.Settings+", spread over the nodes"
+		s.Durable = "yes, on a quorum"
 	}
 	s.start = func(ctx context.Context, h *host) (*service, error) {
 		running, err := d.start(ctx, h)

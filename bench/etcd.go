@@ -24,14 +24,49 @@ func etcdOne() *System {
 func etcdThree() *System {
 	return &System{
 		Name: etcdName, Durable: "yes, on a quorum",
-		Settings: "TLS on the client port, mutual TLS on the peer port, no authentication; clientv3 with concurrency.Mutex, one session per client, spread over the nodes",
+		Settings: "TLS on the client port, mutual TLS on the peer port, no authentication; clientv3 with concurrency.Mutex, one session per client, with the addresses of all nodes",
 		start:    func(ctx context.Context, h *host) (*service, error) { return startEtcd(ctx, h, 3, true) },
 	}
 }
 
+// etcdAtLeader is etcd at its fastest. Its client does not look for the leader by itself.
+func etcdAtLeader() *System {
+	return &System{
+		Name: etcdLeaderName, Durable: "yes, on a quorum", Settings: "the same, but with only the leader's address",
+		start: func(ctx context.Context, h *host) (*service, error) {
+			s, err := startEtcd(ctx, h, 3, true)
+			if err != nil {
+				return nil, err
+			}
+			leader, err := etcdLeader(ctx, s)
+			s.dial = func(ctx context.Context, _ int) (client, error) { return dialEtcd(ctx, []string{leader}, s.tls) }
+			return s, err
+		},
+	}
+}
+
+// etcdLeader returns the URL of the leader.
+func etcdLeader(ctx context.Context, s *service) (string, error) {
+	c, err := newEtcdClient(s.urls, s.tls)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = c.Close() }()
+	for _, url := range s.urls {
+		status, err := c.Status(ctx, url)
+		if err != nil {
+			return "", err
+		}
+		if status.Leader == status.Header.MemberId {
+			return url, nil
+		}
+	}
+	return "", errors.New("no node is the leader")
+}
+
 // buildEtcd builds the version of etcd that go.mod pins. Distributions package much older ones.
-func buildEtcd(ctx context.Context, root, shared string) error {
-	return build(ctx, filepath.Join(root, "bench"), "go.etcd.io/etcd/server/v3", filepath.Join(shared, "etcd"))
+func buildEtcd(ctx context.Context, o *options, shared string) error {
+	return o.provide(ctx, filepath.Join(o.root, "bench"), "go.etcd.io/etcd/server/v3", filepath.Join(shared, "etcd"))
 }
 
 func startEtcd(ctx context.Context, h *host, nodes int, secure bool) (*service, error) {
@@ -68,7 +103,7 @@ func startEtcd(ctx context.Context, h *host, nodes int, secure bool) (*service, 
 		}
 		s.urls = append(s.urls, clientURL)
 	}
-	s.dial = func(ctx context.Context, id int) (client, error) { return dialEtcd(ctx, s.urls[id%nodes], s.tls) }
+	s.dial = func(ctx context.Context, _ int) (client, error) { return dialEtcd(ctx, s.urls, s.tls) }
 	if _, err := h.await(ctx, s); err != nil {
 		return nil, err
 	}
@@ -78,8 +113,12 @@ func startEtcd(ctx context.Context, h *host, nodes int, secure bool) (*service, 
 	return s, err
 }
 
-func dialEtcd(ctx context.Context, clientURL string, trust *tls.Config) (client, error) {
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{clientURL}, TLS: trust, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+func newEtcdClient(urls []string, trust *tls.Config) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: urls, TLS: trust, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+}
+
+func dialEtcd(ctx context.Context, urls []string, trust *tls.Config) (client, error) {
+	c, err := newEtcdClient(urls, trust)
 	if err != nil {
 		return nil, err
 	}

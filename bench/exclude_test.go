@@ -25,7 +25,7 @@ func TestLocksExclude(t *testing.T) {
 		}
 	}
 	err := build(t.Context(), "..", "./cmd/doubledutch", shared+"/doubledutch")
-	if err := errors.Join(err, buildEtcd(t.Context(), "..", shared)); err != nil {
+	if err := errors.Join(err, buildEtcd(t.Context(), &options{root: ".."}, shared)); err != nil {
 		t.Fatal(err)
 	}
 	all := append(systems(), production.system("RESP", "", connectRESP), doubledutch{nodes: 1}.system("text API", "", connectText))

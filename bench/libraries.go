@@ -17,13 +17,30 @@ import (
 	"time"
 )
 
+// The workloads that the page refers to outside their rows.
+const (
+	pythonName  = "Python, one client of a follower, threads"
+	asyncioName = "Python, one client of a follower, asyncio"
+	javaName    = "Java, one client of a follower"
+)
+
+// The warm-ups of the drivers, as multiples of the time of a measurement. The JVM compiles for many
+// seconds, and meanwhile runs at a fraction of its later speed.
+const (
+	scriptWarmUp = 1
+	jvmWarmUp    = 10
+)
+
 // librarySetup returns the production configuration with a workload for each way to use it.
 func librarySetup(o *options) setup {
 	all := []workload{
-		overAllNodes("Go client", connectGoClient),
-		driverWorkload("Python client", o, preparePython),
-		driverWorkload("TypeScript client", o, prepareTypeScript),
-		driverWorkload("Java client", o, prepareJava),
+		overAllNodes("Go, a client of all nodes for each worker", connectGoClient),
+		sharedGoClient(compared),
+		sharedGoClient(manyCallers),
+		driverWorkload(pythonName, o, scriptWarmUp, preparePython("cycles.py")),
+		driverWorkload(asyncioName, o, scriptWarmUp, preparePython("cycles_asyncio.py")),
+		driverWorkload("TypeScript, one client of a follower", o, scriptWarmUp, prepareTypeScript),
+		driverWorkload(javaName, o, jvmWarmUp, prepareJava),
 		overAllNodes("Redis protocol, `SET NX PX`", connectRESP),
 		{"Redis protocol, `SET NX PX`, pipelined on one connection to the leader", pipelinedCycles},
 		overAllNodes("Redis protocol, bsm/redislock", connectRedislock),
@@ -46,16 +63,19 @@ func pipelinedCycles(ctx context.Context, b *bench) (*cycleRun, error) {
 }
 
 // A driver is a program in the directory drivers that runs cycles with the client of one language.
-// Its arguments are the number of workers and the nodes' URLs, and its credentials are in the
-// environment. For each line on its standard input, it prints how many cycles have finished. At the
-// end of the input it exits, and it does so with an error as soon as a cycle fails.
+// Its arguments are the number of workers, which share one client, and a node's URL. Its
+// credentials are in the environment. For each line on its standard input, it prints how many cycles
+// have finished and, optionally, how many threads have been started. At the end of the input it
+// exits, and it does so with an error as soon as a cycle fails.
 
 // prepareFunc compiles a driver if necessary, and returns its command line. root is the repository,
 // and dir a directory for build output.
 type prepareFunc func(ctx context.Context, root, dir string) ([]string, error)
 
-func preparePython(_ context.Context, root, _ string) ([]string, error) {
-	return []string{"env", "PYTHONPATH=" + filepath.Join(root, "clients/python"), "python3", "-B", filepath.Join(root, "bench/drivers/cycles.py")}, nil
+func preparePython(script string) prepareFunc {
+	return func(_ context.Context, root, _ string) ([]string, error) {
+		return []string{"env", "PYTHONPATH=" + filepath.Join(root, "clients/python"), "python3", "-B", filepath.Join(root, "bench/drivers", script)}, nil
+	}
 }
 
 func prepareTypeScript(ctx context.Context, root, _ string) ([]string, error) {
@@ -85,7 +105,9 @@ func compile(ctx context.Context, program string, args ...string) error {
 	return nil
 }
 
-func driverWorkload(name string, o *options, prepare prepareFunc) workload {
+// driverWorkload runs a driver against a follower. These clients stay at a random node, and most
+// nodes are followers.
+func driverWorkload(name string, o *options, warmUp int, prepare prepareFunc) workload {
 	var command []string // set in the first round
 	return workload{name, func(ctx context.Context, b *bench) (_ *cycleRun, err error) {
 		if command == nil {
@@ -93,25 +115,28 @@ func driverWorkload(name string, o *options, prepare prepareFunc) workload {
 				return nil, err
 			}
 		}
-		d, err := startDriver(ctx, b.service, command)
+		leader, err := b.service.leader(ctx)
 		if err != nil {
 			return nil, err
 		}
-		run, err := b.driverCycles(ctx, d)
+		d, err := startDriver(ctx, b.service, (leader+1)%len(b.service.urls), command)
+		if err != nil {
+			return nil, err
+		}
+		run, err := b.driverCycles(ctx, d, time.Duration(warmUp)*b.time)
 		return run, errors.Join(d.stop(), err)
 	}}
 }
 
-// driverCycles measures a running driver. Its warm-up is as long as the measurement, for the sake
-// of JIT compilers.
-func (b *bench) driverCycles(ctx context.Context, d *driver) (*cycleRun, error) {
-	for n := int64(0); n < 10*compared; pause(ctx, 10*time.Millisecond) { // until the workers are up to speed
+// driverCycles measures a running driver.
+func (b *bench) driverCycles(ctx context.Context, d *driver, warmUp time.Duration) (*cycleRun, error) {
+	for n := (counts{}); n.cycles < 10*compared; pause(ctx, 10*time.Millisecond) { // until the workers are up to speed
 		var err error
 		if n, err = d.count(); err != nil {
 			return nil, err
 		}
 	}
-	pause(ctx, b.time)
+	pause(ctx, warmUp)
 	before, err := d.count()
 	if err != nil {
 		return nil, err
@@ -119,8 +144,11 @@ func (b *bench) driverCycles(ctx context.Context, d *driver) (*cycleRun, error) 
 	cpu, begun := b.host.cpu(), time.Now()
 	pause(ctx, b.time)
 	after, err := d.count()
-	took, n := time.Since(begun), after-before
-	return &cycleRun{Clients: compared, PerSecond: float64(n) / took.Seconds(), ServerCPU: per(b.host.cpu()-cpu, n)}, err
+	took, n := time.Since(begun), after.cycles-before.cycles
+	return &cycleRun{
+		Clients: compared, PerSecond: float64(n) / took.Seconds(), ServerCPU: per(b.host.cpu()-cpu, n),
+		Threads: 1000 * float64(after.threads-before.threads) / float64(max(n, 1)),
+	}, err
 }
 
 // driver is a running driver.
@@ -131,8 +159,8 @@ type driver struct {
 	stderr bytes.Buffer
 }
 
-func startDriver(ctx context.Context, s *service, command []string) (*driver, error) {
-	d := &driver{cmd: exec.CommandContext(ctx, command[0], slices.Concat(command[1:], []string{strconv.Itoa(compared)}, s.urls)...)}
+func startDriver(ctx context.Context, s *service, node int, command []string) (*driver, error) {
+	d := &driver{cmd: exec.CommandContext(ctx, command[0], slices.Concat(command[1:], []string{strconv.Itoa(compared), s.urls[node]})...)}
 	d.cmd.Env = append(os.Environ(), "DOUBLEDUTCH_SERVER=", "DOUBLEDUTCH_API_KEY="+s.accessToken, "DOUBLEDUTCH_CA_CERT="+s.caFile)
 	d.cmd.Stderr = &d.stderr
 	out, err := d.cmd.StdoutPipe()
@@ -146,11 +174,18 @@ func startDriver(ctx context.Context, s *service, command []string) (*driver, er
 	return d, d.cmd.Start()
 }
 
-// count returns the number of cycles so far.
-func (d *driver) count() (n int64, err error) {
-	if _, err = io.WriteString(d.in, "\n"); err == nil {
-		_, err = fmt.Fscanln(d.out, &n)
+// counts is what a driver has done so far.
+type counts struct{ cycles, threads int64 }
+
+func (d *driver) count() (n counts, err error) {
+	if _, err := io.WriteString(d.in, "\n"); err != nil {
+		return n, err
 	}
+	line, err := d.out.ReadString('\n')
+	if err != nil {
+		return n, err
+	}
+	_, err = fmt.Sscan(line+"0", &n.cycles, &n.threads)
 	return n, err
 }
 

@@ -20,6 +20,7 @@ type options struct {
 	only   string
 	root   string
 	out    string
+	bin    string
 	render bool
 	beside string
 	scale  bool
@@ -33,6 +34,7 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "measure only the systems and clients whose names contain one of these comma-separated words")
 	flag.StringVar(&o.root, "root", "..", "root of the repository")
 	flag.StringVar(&o.out, "out", "", "write the page and plots below this directory (default: the root)")
+	flag.StringVar(&o.bin, "bin", "", "use the doubledutch and etcd binaries in this `directory`, instead of building them")
 	flag.BoolVar(&o.render, "render", false, "rewrite the page and plots from the saved results, without measuring")
 	flag.StringVar(&o.beside, "beside", "", "only print server CPU per cycle relative to this other doubledutch `binary`")
 	flag.BoolVar(&o.scale, "scale", false, "measure one node with many locks, waiters and sessions")
@@ -73,10 +75,25 @@ func withBinary(ctx context.Context, o *options, work func(shared string) error)
 	if err := os.Chmod(shared, 0o755); err != nil { // some servers run as another user
 		return err
 	}
-	if err := build(ctx, o.root, "./cmd/doubledutch", filepath.Join(shared, "doubledutch")); err != nil {
+	if err := o.provide(ctx, o.root, "./cmd/doubledutch", filepath.Join(shared, "doubledutch")); err != nil {
 		return err
 	}
 	return work(shared)
+}
+
+// provide is like build, unless the binary is to be taken from o.bin.
+func (o *options) provide(ctx context.Context, dir, pkg, binary string) error {
+	if o.bin == "" {
+		return build(ctx, dir, pkg, binary)
+	}
+	built, err := filepath.Abs(filepath.Join(o.bin, filepath.Base(binary)))
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(built); err != nil {
+		return err
+	}
+	return os.Symlink(built, binary)
 }
 
 // build builds the package pkg of the module in dir. It keeps the symbols, so that a profiler can

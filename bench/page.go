@@ -35,7 +35,8 @@ func publish(o *options, m marks, text string, plots map[string]string) error {
 	return m.rewrite(o, pagePath, text)
 }
 
-// publish updates the performance page and, if the run has all of its rows, the README's table.
+// publish updates the performance page and, if the run has compared DoubleDutch with etcd, the
+// README's table.
 func (r *results) publish(o *options) error {
 	if err := publish(o, peerMarks, r.text(), r.plots()); err != nil || !r.hasHeadline() {
 		return err
@@ -77,6 +78,7 @@ func (r *results) text() string {
 	r.Machine.describe(p, r.Date)
 	p("Each figure is the median of %d measurements of %g s, with the lowest and the highest in parentheses.", r.Rounds, r.Seconds)
 	p("The raw results are in [peers.json](../plots/peers.json).\n")
+	r.ratiosTable(p)
 	r.cyclesTable(p)
 	r.clientsTable(p)
 	r.handoffTable(p)
@@ -94,10 +96,14 @@ func (m machine) describe(p printer, date string) {
 }
 
 // headlineSystems are the rows of the README's table.
-var headlineSystems = []string{productionName, etcdName, withoutTLSName}
+var headlineSystems = []string{productionName, etcdName, etcdLeaderName, withoutTLSName}
 
 func (r *results) hasHeadline() bool {
-	return !slices.ContainsFunc(headlineSystems, func(name string) bool { return len(r.system(name).cycles(compared, perSecond)) == 0 })
+	return r.hasCycles(productionName) && r.hasCycles(etcdName)
+}
+
+func (r *results) hasCycles(system string) bool {
+	return len(r.system(system).cycles(compared, perSecond)) > 0
 }
 
 // headline returns the generated section of the README.
@@ -108,43 +114,23 @@ func (r *results) headline() string {
 	p("medians of %d runs, with their range ([method and full results](%s)):\n", r.Rounds, pagePath)
 	p("| System | Cycles/s | Server CPU per cycle, µs |\n|---|---|---|")
 	for _, name := range headlineSystems {
-		s := r.system(name)
-		p("| %s | %s | %s |", s.title(), s.cycles(compared, perSecond).withRange(), s.cycles(compared, serverCPU).withRange())
+		if s := r.system(name); r.hasCycles(name) {
+			p("| %s | %s | %s |", s.title(), s.cycles(compared, perSecond).withRange(), s.cycles(compared, serverCPU).withRange())
+		}
 	}
 	return b.String()
 }
 
 func (r *results) cyclesTable(p printer) {
 	p("### Acquire and release\n")
-	p("Cycles on uncontended locks, with %d clients that each have their own connection. The last column is for a single client.\n", compared)
+	p("Cycles on uncontended locks, with %d clients that each have their own connections. The last column is for a single client.\n", compared)
 	p("| System | Durable | Cycles/s | Server CPU per cycle, µs | Acquire p50 / p99, ms | Cycles/s of one client |")
 	p("|---|---|---|---|---|---|")
 	for _, s := range r.Systems {
 		p("| %s | %s | %s | %s | %s / %s | %s |", s.title(), s.Durable, s.cycles(compared, perSecond).withRange(), s.cycles(compared, serverCPU).withRange(),
 			positive(median(s.cycles(compared, acquireP50))), positive(median(s.cycles(compared, acquireP99))), s.cycles(1, perSecond).withRange())
 	}
-	if r.hasHeadline() {
-		p("\nCompared round by round, DoubleDutch on three nodes with TLS has %s times the throughput of etcd,", r.throughputRatios(etcdName).withRange())
-		p("and %s times its own throughput without TLS.", r.throughputRatios(withoutTLSName).withRange())
-	}
 	p("\n![Server CPU per cycle](../plots/cpu.svg)\n")
-}
-
-// throughputRatios returns, for each round, the throughput of the production configuration divided
-// by another system's throughput.
-func (r *results) throughputRatios(other string) figures {
-	return ratiosByRound(r.system(productionName).cycles(compared, perSecond), r.system(other).cycles(compared, perSecond))
-}
-
-// ratiosByRound divides the figures of each round. That cancels slow changes in the speed of the
-// machine.
-func ratiosByRound(ours, theirs figures) (ratios figures) {
-	for round := range min(len(ours), len(theirs)) {
-		if theirs[round] > 0 {
-			ratios = append(ratios, ours[round]/theirs[round])
-		}
-	}
-	return ratios
 }
 
 func (r *results) clientsTable(p printer) {
@@ -152,18 +138,22 @@ func (r *results) clientsTable(p printer) {
 		return
 	}
 	p("### Clients and protocols\n")
-	p("Three nodes with TLS and an access token, and %d concurrent workers that are spread over the nodes. The Python, TypeScript and Java workers", compared)
-	p("run in one process each, which can limit their throughput. `SET NX PX` is released with the usual compare-and-delete script.\n")
+	p("Three nodes with TLS and an access token. Unless a row says otherwise, %d concurrent workers are spread over the nodes. The Python,", compared)
+	p("TypeScript and Java workers run in one process each, which can limit their throughput. `SET NX PX` is released with the usual")
+	p("compare-and-delete script.\n")
 	p("| Client | Cycles/s | Server CPU per cycle, µs |\n|---|---|---|")
 	for _, w := range r.Workloads {
 		p("| %s | %s | %s |", w.Workload, figuresOf(w.Runs, perSecond).withRange(), figuresOf(w.Runs, serverCPU).withRange())
+	}
+	if java := r.clientRuns(javaName); len(java) > 0 {
+		p("\nAfter a warm-up of %g s, the JVM started %s threads per 1,000 cycles.", jvmWarmUp*r.Seconds, figuresOf(java, threadsStarted).withRange())
 	}
 	p("")
 }
 
 func (r *results) handoffTable(p printer) {
 	p("### Hand-off\n")
-	p("%d clients compete for one lock. A hand-off lasts from the start of a release until another client has the lock. Fairness is the", handoffClients)
+	p("%d clients compete for one lock. A hand-off lasts from the start of a release until another client has the lock. Fairness is the", r.HandoffClients)
 	p("number of grants to the most successful client divided by the number to the least successful one, so 1 is ideal. A slow system")
 	p("makes only a few grants per client in one measurement, which inflates its figure even if it is perfectly fair.\n")
 	p("| System | Hand-offs/s | p50 / p99, ms | Server CPU per hand-off, µs | Fairness |")
@@ -178,11 +168,7 @@ func (r *results) handoffTable(p printer) {
 		if h.Least > 0 {
 			fairness = fmt.Sprintf("%.2f", float64(h.Most)/float64(h.Least))
 		}
-		var rates figures
-		for _, run := range s.Handoffs {
-			rates = append(rates, run.PerSecond)
-		}
-		p("| %s | %s | %s / %s | %s | %s |", s.title(), rates.withRange(), digits(h.P50), digits(h.P99), digits(h.ServerCPU), fairness)
+		p("| %s | %s | %s / %s | %s | %s |", s.title(), s.handoffRates().withRange(), digits(h.P50), digits(h.P99), digits(h.ServerCPU), fairness)
 	}
 	p("\n![Hand-off latency](../plots/handoff.svg)\n")
 }

@@ -29,8 +29,10 @@ func sample() *results {
 	}
 	r.Failures = []string{"Nothing: it broke"}
 	r.Systems = append(r.Systems, &systemResult{System: &System{Name: "Nothing"}})
-	r.workload(productionName, "Java client").Runs = []cycleRun{{PerSecond: 900, ServerCPU: 310}, {PerSecond: 700, ServerCPU: 330}, {PerSecond: 800, ServerCPU: 320}}
-	r.workload(productionName, "Python client")
+	r.workload(productionName, javaName).Runs = []cycleRun{{PerSecond: 900, ServerCPU: 310, Threads: 2}, {PerSecond: 700, ServerCPU: 330}, {PerSecond: 800, ServerCPU: 320}}
+	r.workload(productionName, pythonName)
+	r.workload(productionName, sharedGoName(compared)).Runs = []cycleRun{{PerSecond: 1000}}
+	r.workload(productionName, sharedGoName(manyCallers)).Runs = []cycleRun{{PerSecond: 900}}
 	return r
 }
 
@@ -38,11 +40,15 @@ func TestPageShowsMeasurements(t *testing.T) {
 	text := sample().text()
 	for _, want := range []string{
 		"| **DoubleDutch, three nodes with TLS** | yes, on a quorum | 64,001 (64,000–64,002) | 20.0 (20.0–20.0) | 1.00 / 2.00 | 1,001 (1,000–1,002) |",
-		"3.00 (3.00–3.00) times the throughput of etcd,\nand 2.00 (2.00–2.00) times its own throughput without TLS",
+		"| Cycles/s, relative to etcd | 3.00 (3.00–3.00) |",
+		"| Cycles/s, relative to etcd at its leader | 4.00 (4.00–4.00) |",
+		"| Hand-offs/s, relative to etcd | 1.00 (1.00–1.00) |",
+		"| Cycles/s of one Go client with 512 goroutines, relative to 64 | 0.90 (0.90–0.90) |\n\n",
+		"After a warm-up of 30 s, the JVM started 0.00 (0.00–2.00) threads per 1,000 cycles.",
 		"| Nothing |  | - | - | - / - | - |",
-		"| Java client | 800 (700–900) | 320 (310–330) |",
-		"| Python client | - | - |",
-		"| **DoubleDutch, in memory** | 1,234 (1,234–1,234) | 0.05 / 0.20 | 0.00 | a client starved |",
+		"| Java, one client of a follower | 800 (700–900) | 320 (310–330) |",
+		"| Python, one client of a follower, threads | - | - |",
+		"| **DoubleDutch, one node** | 1,234 (1,234–1,234) | 0.05 / 0.20 | 0.00 | a client starved |",
 		"| ZooKeeper, one node | 1.ZooKeeper, one node |",
 		"Not measured: Nothing: it broke.",
 	} {
@@ -56,15 +62,7 @@ func TestPageShowsMeasurements(t *testing.T) {
 }
 
 func TestThroughputIsComparedRoundByRound(t *testing.T) {
-	r := sample()
-	for name, rates := range map[string][]float64{productionName: {900, 600, 300}, etcdName: {300, 100}} {
-		s := r.system(name)
-		s.Cycles = nil
-		for _, rate := range rates {
-			s.Cycles = append(s.Cycles, cycleRun{Clients: compared, PerSecond: rate})
-		}
-	}
-	if got, want := r.throughputRatios(etcdName), (figures{3, 6}); !slices.Equal(got, want) {
+	if got, want := ratiosByRound(figures{900, 600, 300}, figures{300, 100}), (figures{3, 6}); !slices.Equal(got, want) {
 		t.Errorf("got ratios %v, want %v", got, want)
 	}
 }
@@ -183,7 +181,7 @@ func TestFailureLeavesOtherResults(t *testing.T) {
 	r := &results{Systems: []*systemResult{{System: &System{Name: "first", start: broken}}, {System: &System{Name: "second", start: working}}}}
 	r.measurePeers(t.Context(), o, t.TempDir())
 	driver := func(name, script string) workload {
-		return driverWorkload(name, o, func(context.Context, string, string) ([]string, error) { return []string{"sh", "-c", script}, nil })
+		return driverWorkload(name, o, scriptWarmUp, func(context.Context, string, string) ([]string, error) { return []string{"sh", "-c", script}, nil })
 	}
 	workloads := []workload{driver("crashes", "exit 3"), driver("counts", "n=0; while read -r _; do echo $((n += 100)); done")}
 	r.measureWorkloads(t.Context(), o, t.TempDir(), setup{"third", broken, workloads}, setup{"fourth", working, workloads})

@@ -7,10 +7,9 @@ import (
 	"strings"
 )
 
-// The numbers of concurrent clients for cycles and for hand-offs.
 const (
-	compared       = 64
-	handoffClients = 32
+	compared    = 64  // the number of concurrent clients
+	manyCallers = 512 // goroutines that share one client, to show that it does not slow down
 )
 
 // comparePeers measures all systems and updates the performance page. A system that is missing or
@@ -26,7 +25,7 @@ func comparePeers(ctx context.Context, o *options) error {
 	err := withBinary(ctx, o, func(shared string) error {
 		chosen, missing := choose(systems(), o.only)
 		if slices.ContainsFunc(chosen, func(s *System) bool { return strings.HasPrefix(s.Name, "etcd") }) {
-			if err := buildEtcd(ctx, o.root, shared); err != nil {
+			if err := buildEtcd(ctx, o, shared); err != nil {
 				progress("%v", err) // starting etcd will fail, which records the failure
 			}
 		}
@@ -113,7 +112,7 @@ func (s *systemResult) measureSpeed(ctx context.Context, b *bench) error {
 		}
 		s.Cycles = append(s.Cycles, *run)
 	}
-	run, err := b.handoff(ctx, handoffClients)
+	run, err := b.handoff(ctx, compared)
 	if err != nil {
 		return fmt.Errorf("hand-off: %w", err)
 	}

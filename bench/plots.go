@@ -23,6 +23,6 @@ func (r *results) plots() map[string]string {
 	}
 	return map[string]string{
 		"cpu.svg":     bars(fmt.Sprintf("Server CPU per cycle with %d clients, µs (lower is better)", compared), cpu),
-		"handoff.svg": bars(fmt.Sprintf("Hand-off among %d waiters: p50 (bar) and p99 (whisker), ms (lower is better)", handoffClients), handoffs),
+		"handoff.svg": bars(fmt.Sprintf("Hand-off among %d waiters: p50 (bar) and p99 (whisker), ms (lower is better)", r.HandoffClients), handoffs),
 	}
 }

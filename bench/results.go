@@ -16,6 +16,8 @@ type results struct {
 	Machine machine `json:"machine"`
 	Seconds float64 `json:"seconds"` // of each measurement
 	Rounds  int     `json:"rounds"`
+	// HandoffClients is the number of clients that competed for one lock.
+	HandoffClients int `json:"handoff_clients"`
 
 	Systems   []*systemResult   `json:"systems"`
 	Workloads []*workloadResult `json:"workloads,omitempty"`
@@ -43,6 +45,7 @@ type systemResult struct {
 func newResults(o *options, chosen []*System, dir string) *results {
 	r := &results{
 		Date: time.Now().UTC().Format(time.DateOnly), Machine: thisMachine(dir), Rounds: o.rounds, Seconds: o.time.Seconds(),
+		HandoffClients: compared,
 	}
 	for _, s := range chosen {
 		r.Systems = append(r.Systems, &systemResult{System: s})
@@ -97,6 +100,14 @@ func (r *results) system(name string) *systemResult {
 	return &systemResult{System: &System{Name: name}}
 }
 
+// clientRuns returns the runs of a workload of the production configuration, if it has any.
+func (r *results) clientRuns(name string) []cycleRun {
+	if i := slices.IndexFunc(r.Workloads, func(w *workloadResult) bool { return w.Workload == name }); i >= 0 {
+		return r.Workloads[i].Runs
+	}
+	return nil
+}
+
 // figures holds one figure's value in each round.
 type figures []float64
 
@@ -104,6 +115,8 @@ func perSecond(r cycleRun) float64  { return r.PerSecond }
 func serverCPU(r cycleRun) float64  { return r.ServerCPU }
 func acquireP50(r cycleRun) float64 { return r.P50 }
 func acquireP99(r cycleRun) float64 { return r.P99 }
+
+func threadsStarted(r cycleRun) float64 { return r.Threads }
 
 func figuresOf(runs []cycleRun, figure func(cycleRun) float64) (all figures) {
 	for _, r := range runs {
@@ -115,6 +128,13 @@ func figuresOf(runs []cycleRun, figure func(cycleRun) float64) (all figures) {
 // cycles returns a figure of the runs with this number of clients.
 func (s *systemResult) cycles(clients int, figure func(cycleRun) float64) figures {
 	return figuresOf(slices.DeleteFunc(slices.Clone(s.Cycles), func(r cycleRun) bool { return r.Clients != clients }), figure)
+}
+
+func (s *systemResult) handoffRates() (rates figures) {
+	for _, run := range s.Handoffs {
+		rates = append(rates, run.PerSecond)
+	}
+	return rates
 }
 
 // handoff returns the medians of CPU time and latency, with the grants per client summed over

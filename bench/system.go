@@ -59,6 +59,7 @@ const (
 	productionName = "DoubleDutch, three nodes with TLS"
 	withoutTLSName = "DoubleDutch, three nodes without TLS"
 	etcdName       = "etcd, three nodes with TLS"
+	etcdLeaderName = "etcd, three nodes with TLS, at its leader"
 )
 
 // production is the configuration that the production checklist recommends.
@@ -66,11 +67,11 @@ var production = doubledutch{nodes: 3, secure: true}
 
 // systems returns the systems to compare, in the order of the tables.
 func systems() []*System {
-	const goClient = "the Go client"
+	const goClient, ofAllNodes = "the Go client", "the Go client, with the addresses of all nodes"
 	return []*System{
-		production.system(productionName, goClient, connectGoClient),
-		doubledutch{nodes: 3}.system(withoutTLSName, goClient, connectGoClient),
-		etcdThree(),
+		production.system(productionName, ofAllNodes, connectGoClient),
+		doubledutch{nodes: 3}.system(withoutTLSName, ofAllNodes, connectGoClient),
+		etcdThree(), etcdAtLeader(),
 		doubledutch{nodes: 1}.system("DoubleDutch, one node", goClient, connectGoClient),
 		doubledutch{nodes: 1}.system("DoubleDutch as Redis, one node", "the same client as for Redis", connectRedislock),
 		etcdOne(), zookeeper(), redisDurable(),

@@ -13,7 +13,7 @@ type setup struct {
 	workloads []workload
 }
 
-// workload is one measurement of a running deployment, with [compared] concurrent clients.
+// workload is one measurement of a running deployment.
 type workload struct {
 	name string
 	run  func(context.Context, *bench) (*cycleRun, error)
@@ -56,7 +56,11 @@ func (r *results) measureWorkloads(ctx context.Context, o *options, shared strin
 				continue
 			}
 			err := withSystem(ctx, o, shared, s.start, func(ctx context.Context, b *bench) error {
-				for _, w := range s.workloads {
+				workloads := slices.Clone(s.workloads)
+				if round%2 == 1 {
+					slices.Reverse(workloads)
+				}
+				for _, w := range workloads {
 					progress("round %d: %s: %s", round+1, s.name, w.name)
 					r.measureWorkload(ctx, b, s, w)
 				}

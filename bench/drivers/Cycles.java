@@ -1,8 +1,9 @@
 import io.github.doubledutch.DoubleDutch;
 import java.io.IOException;
+import java.lang.management.ManagementFactory;
+import java.lang.management.ThreadMXBean;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.atomic.LongAdder;
 
@@ -18,15 +19,15 @@ public final class Cycles {
 		});
 		// A cold JVM is so slow at TLS that many handshakes at once could exceed the default timeouts.
 		Duration timeout = Duration.ofMinutes(1);
-		List<DoubleDutch> clients = Arrays.stream(args).skip(1)
-				.map(url -> DoubleDutch.builder(url).tryTimeout(timeout).retryTimeout(timeout).build()).toList();
+		DoubleDutch client = DoubleDutch.builder(args[1]).tryTimeout(timeout).retryTimeout(timeout).build();
 		List<Thread> threads = new ArrayList<>();
 		for (int i = 0; i < Integer.parseInt(args[0]); i++) {
 			int worker = i;
-			threads.add(new Thread(() -> work(clients.get(worker % clients.size()), worker)));
+			threads.add(new Thread(() -> work(client, worker)));
 		}
 		threads.forEach(Thread::start);
-		while (System.in.read() >= 0) System.out.println(count.sum());
+		ThreadMXBean jvm = ManagementFactory.getThreadMXBean();
+		while (System.in.read() >= 0) System.out.println(count.sum() + " " + jvm.getTotalStartedThreadCount());
 		stopping = true;
 		for (Thread thread : threads) thread.join();
 		System.exit(0);

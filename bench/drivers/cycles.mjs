@@ -2,14 +2,13 @@
 import { createInterface } from "node:readline";
 import { Client } from "../../clients/typescript/dist/node.mjs";
 
-const [workers, ...urls] = process.argv.slice(2);
-const clients = urls.map((url) => new Client(url));
+const [workers, url] = process.argv.slice(2);
+const client = new Client(url);
 let count = 0;
 let stopping = false;
 
 /** @param {number} worker */
 async function work(worker) {
-	const client = clients[worker % clients.length];
 	for (let n = 0; !stopping; n++) {
 		const lease = await client.lock(`typescript/${worker}-${n % 100}`);
 		await lease.release();

@@ -10,13 +10,12 @@ import traceback
 from doubledutch import Client
 
 workers = int(sys.argv[1])
-clients = [Client(url) for url in sys.argv[2:]]
+client = Client(sys.argv[2])
 counts = [0] * workers
 stopping = threading.Event()
 
 
 def work(worker: int) -> None:
-    client = clients[worker % len(clients)]
     try:
         while not stopping.is_set():
             with client.lock(f"python/{worker}-{counts[worker] % 100}"):
