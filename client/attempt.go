@@ -59,7 +59,9 @@ type attempt struct {
 	bearer  string // the API key at that instant
 	cancel  context.CancelFunc
 	stalled bool // the attempt has timed out, but a late response still counts
-	hurried bool // it went to the leader, which had only leaderTimeout
+	// leaderUntil is set if the attempt went to the preferred leader. It is the regular timeout,
+	// which applies only as long as the leader responds to other requests.
+	leaderUntil instant
 	// atFollower means that the response has the mark of a follower.
 	atFollower bool
 	// out is set before any part of the request can be sent. If the transport does not report that

@@ -114,18 +114,20 @@ func (k *call) run(ctx context.Context) result {
 	whole, cancel := context.WithCancel(ctx)
 	defer cancel() // cancels the attempts that are still open
 	k.ctx, k.results = whole, make(chan attemptResult)
+	launch := time.NewTimer(0)
+	defer launch.Stop()
+	deadline := time.NewTimer(k.over.sub(k.client.clock.now()))
+	defer deadline.Stop()
 	if l := k.slow; l != nil {
 		a := k.open[0]
 		k.background(a, func(ctx context.Context) attemptResult {
 			return a.readResponse(l, k.request, time.Time{}, nil, l.closeOn(ctx))
 		})
-		k.stall()
 	}
-	launch := time.NewTimer(0)
-	defer launch.Stop()
-	deadline := time.NewTimer(k.over.sub(k.client.clock.now()))
-	defer deadline.Stop()
-	to := k.plan(launch)
+	var to *endpoint // nil while launch waits for the newest attempt to time out
+	if k.slow == nil {
+		to = k.plan(launch)
+	}
 	for to != nil || len(k.open) > 0 {
 		select {
 		case <-ctx.Done():
@@ -139,6 +141,10 @@ func (k *call) run(ctx context.Context) result {
 			if to != nil {
 				launch.Reset(k.start(k.launch(to)))
 				to = nil
+				continue
+			}
+			if more := k.leaderTimeLeft(k.open[len(k.open)-1]); more > 0 {
+				launch.Reset(more)
 				continue
 			}
 			k.stall() // the newest attempt has timed out
@@ -162,10 +168,19 @@ func (k *call) run(ctx context.Context) result {
 func (k *call) start(a *attempt) time.Duration {
 	timeout := k.request.serverWait + k.tryTimeout()
 	if k.leader != nil {
-		a.hurried, k.leader = true, nil
+		a.leaderUntil, k.leader = a.sent.add(timeout), nil
 		return min(timeout, leaderTimeout)
 	}
 	return timeout
+}
+
+// leaderTimeLeft returns how much longer a may take. A leader that has meanwhile responded to other
+// requests is only busy, and a retry would add to its load.
+func (k *call) leaderTimeLeft(a *attempt) time.Duration {
+	if a.leaderUntil == 0 {
+		return 0
+	}
+	return min(a.leaderUntil, k.client.balancer.lastResponse(a.to).add(leaderTimeout)).sub(k.client.clock.now())
 }
 
 // plan returns the next endpoint and sets launch to fire when it may be tried. It returns nil if
@@ -191,7 +206,7 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	}
 	if got.response != nil {
 		k.client.contacted.Store(true)
-		if !a.stalled || a.hurried {
+		if !a.stalled || a.leaderUntil != 0 { // the leader's timeout is too short to hold against it
 			k.client.balancer.ok(a.to)
 		}
 		return true, result{response: got.response, maybeApplied: k.cancelRest()}

@@ -20,6 +20,7 @@ type endpoint struct {
 
 	// The fields below are guarded by the balancer's mutex.
 	failures   int     // consecutive failures
+	responded  instant // when it last gave a proper response
 	badUntil   instant // end of its backoff
 	cluster    string  // cluster ID; empty until known
 	avoidUntil instant // until then, other endpoints are preferred if they are available soon
@@ -114,12 +115,19 @@ const (
 
 // ok records a proper response from e.
 func (b *balancer) ok(e *endpoint) {
+	now := b.clock.now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	e.failures, e.badUntil, e.avoidUntil = 0, 0, 0
+	e.responded, e.failures, e.badUntil, e.avoidUntil = now, 0, 0, 0
 	if b.endpoints[b.preferred].failures > 0 {
 		b.preferred = slices.Index(b.endpoints, e)
 	}
+}
+
+func (b *balancer) lastResponse(e *endpoint) instant {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return e.responded
 }
 
 const (

@@ -15,7 +15,7 @@ import (
 // endpoint, so they remain spread over the cluster.
 //
 // A follower notices a hung leader much sooner than a client's try timeout would. So that failover
-// is no slower for a client of the leader, the leader has only leaderTimeout to respond.
+// is no slower for a client of the leader, the leader may be silent for only leaderTimeout.
 
 const (
 	roleHeader   = "Cluster-Role"

@@ -264,6 +264,30 @@ func TestFailureEndsThePreference(t *testing.T) {
 	}
 }
 
+// A slow request is no failure while the leader responds to others.
+func TestBusyLeaderKeepsThePreference(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startCluster(t)
+		c, _ := dialThroughFollower(t, s)
+		slow := ddtest.Acquire.Of("slow")
+		s.Next(slow).Delay(5 * electionTimeout)
+		got := c.record(slow, func() {
+			var others sync.WaitGroup
+			defer others.Wait()
+			others.Go(func() {
+				for range 10 {
+					time.Sleep(electionTimeout / 2)
+					c.cycle()
+				}
+			})
+			must[*client.Lease](t)(c.Lock(within(t), "slow"))
+		})
+		if !slices.Equal(got, []int{s.Leader()}) {
+			t.Errorf("the acquire went to the nodes %v, want only the leader %d", got, s.Leader())
+		}
+	})
+}
+
 func TestOnlyARejectedCredentialEndsThePreference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startCluster(t)
