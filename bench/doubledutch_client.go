@@ -28,7 +28,7 @@ func connectGoClient(s *service, _ int) dialFunc {
 	}
 }
 
-// sharedGoClient runs cycles with this many goroutines that share one client. Its warm-up is as
+// sharedGoClient runs cycles with this many goroutines that share one client. Its warm-up is twice as
 // long as the measurement, so that the connection pool has grown.
 func sharedGoClient(callers int) workload {
 	return workload{sharedGoName(callers), func(ctx context.Context, b *bench) (*cycleRun, error) {
@@ -38,7 +38,7 @@ func sharedGoClient(callers int) workload {
 		}
 		defer c.close()
 		b = b.through(func(context.Context, int) (client, error) { return borrowed{c}, nil })
-		b.warmUp = b.time
+		b.warmUp = 2 * b.time
 		return b.cycles(ctx, callers)
 	}}
 }
