@@ -18,8 +18,12 @@ from .wire import Endpoint, Reply, Request, Response, ResponseParser, StreamResp
 
 MAX_IDLE_TIME = 20.0
 """Idle connections are discarded after this many seconds. The server closes them after 60."""
-MAX_IDLE_CONNECTIONS = 8
-"""The maximum number of idle connections per endpoint."""
+MAX_IDLE_CONNECTIONS = 256
+"""The maximum number of idle connections per endpoint.
+
+Responses arrive in batches, so the connections of all busy callers can be idle at the same moment.
+With a lower limit, most requests would need a new connection.
+"""
 READ_SIZE = 64 << 10
 
 TLSSource = Callable[[], ssl.SSLContext]
@@ -267,6 +271,13 @@ class Transport:
             idle.append(connection)
         else:
             connection.close()
+        # Requests take the newest connections, so those from an earlier burst stay at the front.
+        while (oldest := idle[:1]) and connection.idle_since - oldest[0].idle_since >= MAX_IDLE_TIME:
+            try:
+                idle.remove(oldest[0])
+            except ValueError:  # another thread took it
+                break
+            oldest[0].close()
 
     def _pool(self) -> dict[Endpoint, list[Connection]]:
         """Returns this process's idle connections, dropping those inherited through a fork."""

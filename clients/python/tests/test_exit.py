@@ -15,7 +15,7 @@ from typing import Any
 from unittest import mock
 
 from doubledutch import LeaseLost, aio
-from doubledutch.transport import MAX_IDLE_CONNECTIONS
+from doubledutch.aio.runner import MAX_EXIT_CONNECTIONS
 
 from .cases import ServerCase
 from .common import CLIENT_DIR, TIMEOUT, FakeCase, eventually, has, run_script
@@ -244,7 +244,7 @@ class SilentServerTest(FakeCase):
     def test_unresponsive_server_is_not_asked_for_every_lease(self) -> None:
         for what, text in MANY_LEASES.items():
             with self.subTest(what):
-                self.assertLessEqual(len(set(self.releases_at_exit(text, HANG))), MAX_IDLE_CONNECTIONS)
+                self.assertLessEqual(len(set(self.releases_at_exit(text, HANG))), MAX_EXIT_CONNECTIONS)
 
     def test_each_lease_is_released_once(self) -> None:
         patient = "doubledutch.cleanup.CLEANUP_TIMEOUT = doubledutch.cleanup.EXIT_TIMEOUT = 60\n"

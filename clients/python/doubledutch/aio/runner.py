@@ -11,12 +11,14 @@ from .. import cleanup, tracing
 from ..flow import CLEANUP_TIMEOUT, Flow, Settings, Sleep, notify
 from ..renewing import Renewal, renew_until_lost
 from ..runner import Runner as BlockingRunner
-from ..transport import MAX_IDLE_CONNECTIONS
 from ..unfinished import Activity
 from .transport import Transport
 
 T = TypeVar("T")
 log = logging.getLogger("doubledutch")
+
+MAX_EXIT_CONNECTIONS = 8
+"""How many leases are released at a time when the event loop shuts down."""
 
 
 class Runner:
@@ -47,7 +49,7 @@ class Runner:
         finally:
             deadline, now = cleanup.ExitDeadline(), Activity()
             left = [resource for resource in cleanup.of_runner(self) if not resource._is_in_use(now)]
-            workers = [self._release_each(left, deadline) for _ in left[:MAX_IDLE_CONNECTIONS]]
+            workers = [self._release_each(left, deadline) for _ in left[:MAX_EXIT_CONNECTIONS]]
             await asyncio.gather(*workers, return_exceptions=True)
 
     async def _release_each(self, left: list[Any], deadline: cleanup.ExitDeadline) -> None:

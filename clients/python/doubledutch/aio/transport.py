@@ -184,6 +184,9 @@ class Transport:
     def _put(self, endpoint: Endpoint, connection: Connection) -> None:
         connection.idle_since = time.monotonic()
         idle = self._pool().setdefault(endpoint, [])
+        # Requests take the newest connections, so those from an earlier burst stay at the front.
+        while idle and not idle[0].is_usable():
+            idle.pop(0).close()
         if len(idle) < MAX_IDLE_CONNECTIONS:
             idle.append(connection)
         else:
