@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 
 import { Client, ClosedError, type Event, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/node.js";
+import { nodePlatform } from "../src/node/platform.js";
 import { needsServer, binary, eventually, Server } from "./server.js";
 
 interface Received {
@@ -79,6 +80,31 @@ describe("wire", () => {
 			assert.equal(keys[0], keys[1]);
 		});
 	}
+
+	it("busy callers reuse their connections, and a renewal passes blocked acquires", async () => {
+		const callers = 64;
+		const sockets = new Set<Socket>();
+		const blocked: http.ServerResponse[] = [];
+		const base = await fake(({ url, socket }, response) => {
+			sockets.add(socket);
+			if (url !== "/acquire") return false;
+			blocked.push(response);
+			return true;
+		});
+		const platform = nodePlatform(() => ({}));
+		const send = async (path: string) => {
+			const request = { method: "POST", url: base + path, headers: {}, body: "{}", onSend: () => undefined };
+			await (await platform.send(request, new AbortController().signal)).text();
+		};
+		for (let burst = 0; burst < 2; burst++) {
+			const acquires = Array.from({ length: callers }, () => send("/acquire"));
+			await eventually("all acquires have arrived", () => blocked.length === callers);
+			await send("/renew");
+			for (const response of blocked.splice(0)) respond(response, 200, {});
+			await Promise.all(acquires);
+		}
+		assert.equal(sockets.size, callers + 1);
+	});
 
 	it("a hanging server causes a failover", async () => {
 		const [hangs, works] = [await fake(() => true), await fake(() => false)];
