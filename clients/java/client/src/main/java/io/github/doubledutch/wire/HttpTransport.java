@@ -155,16 +155,17 @@ public final class HttpTransport implements Transport {
 		if (request.body() != null) builder.header("Content-Type", "application/json");
 		request.headers().forEach(builder::header);
 		CompletableFuture<Reply.Received> result = new CompletableFuture<>();
-		Future<?> exchange = start(http, builder.build(), request.isLongPoll(), result, head -> {
+		BodyHandler<Reply.Received> handler = head -> {
 			boolean isStream = request.isStream() && head.statusCode() == 200
 					&& contentType(head.headers()).startsWith(Request.EVENT_STREAM);
 			if (isStream) {
-				return BodySubscribers.mapping(BodySubscribers.ofPublisher(),
-						lines -> result.complete(received(head, "", retried, LineStream.of(lines))));
+				return BodySubscribers.mapping(BodySubscribers.ofPublisher(), lines -> received(head, "", retried, LineStream.of(lines)));
 			}
-			return BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8),
-					text -> result.complete(received(head, text, retried, null)));
-		});
+			return BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8), text -> received(head, text, retried, null));
+		};
+		Future<?> exchange = request.isLongPoll()
+				? startLongPoll(http, builder.build(), handler, result)
+				: start(http, builder.build(), handler, result);
 		try {
 			return result.get((long) (Math.max(timeout, 0) * 1e9), TimeUnit.NANOSECONDS);
 		} catch (TimeoutException e) {
@@ -178,26 +179,38 @@ public final class HttpTransport implements Transport {
 	}
 
 	/**
-	 * Starts an exchange whose handler completes {@code result}. Cancelling the returned future
-	 * aborts the exchange.
+	 * Like {@link #start}, but without a thread, because there may be thousands of long polls. While
+	 * the common pool is full, their responses still arrive, but a failed connection is noticed only
+	 * at the timeout.
+	 */
+	private static Future<?> startLongPoll(HttpClient http, HttpRequest request, BodyHandler<Reply.Received> handler,
+			CompletableFuture<Reply.Received> result) {
+		CompletableFuture<CompletableFuture<?>> started = new CompletableFuture<>();
+		CompletableFuture<?> exchange = http.sendAsync(request, head -> BodySubscribers.mapping(handler.apply(head), response -> {
+			// On one or two cores, the JDK starts a new thread for each future that it completes. It
+			// skips a future that is already complete.
+			started.thenAccept(future -> future.complete(null));
+			return result.complete(response);
+		}));
+		exchange.whenComplete((response, error) -> {
+			if (error != null) result.completeExceptionally(error);
+		});
+		started.complete(exchange);
+		return exchange;
+	}
+
+	/**
+	 * Starts an exchange that completes {@code result}. Cancelling the returned future aborts the
+	 * exchange.
 	 *
 	 * <p>{@link HttpClient#sendAsync} completes its future in the common pool, which the
-	 * application may have filled, so requests use the blocking {@code send} in another thread.
-	 * Long polls do not, because there may be thousands. While the common pool is full, their
-	 * responses still arrive, but a failed connection is noticed only at the timeout.
+	 * application may have filled, so this uses the blocking {@code send} in another thread.
 	 */
-	private Future<?> start(HttpClient http, HttpRequest request, boolean isLongPoll, CompletableFuture<?> result,
-			BodyHandler<Boolean> handler) {
-		if (isLongPoll) {
-			CompletableFuture<?> exchange = http.sendAsync(request, handler);
-			exchange.whenComplete((response, error) -> {
-				if (error != null) result.completeExceptionally(error);
-			});
-			return exchange;
-		}
+	private Future<?> start(HttpClient http, HttpRequest request, BodyHandler<Reply.Received> handler,
+			CompletableFuture<Reply.Received> result) {
 		FutureTask<?> exchange = new FutureTask<>(() -> {
 			try {
-				http.send(request, handler);
+				http.send(request, head -> BodySubscribers.mapping(handler.apply(head), result::complete));
 			} catch (IOException e) {
 				result.completeExceptionally(e.getCause() instanceof IOException original ? original : e); // send wraps it
 			} catch (InterruptedException | RuntimeException e) {
