@@ -3718,7 +3718,7 @@ paths:
       responses:
         "200":
           description: |-
-            The metrics, in the Prometheus text format. Labels never contain lock names or keys.
+            The metrics, in the Prometheus text format. Labels never contain lock keys.
           content:
             text/plain:
               schema:

@@ -15,7 +15,8 @@ import (
 )
 
 // Metrics holds the server's Prometheus metrics. It implements node.Observer, so it sees every
-// applied command. No label contains a lock name, a key or any other text that a client controls.
+// applied command. Apart from the bounded attentionGauges, no label contains text that a client
+// controls.
 type Metrics struct {
 	registry *prometheus.Registry
 	recent   *diagnostics.Recorder // recent problems per lock, for diagnostics
