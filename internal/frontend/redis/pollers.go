@@ -118,7 +118,7 @@ func (c *client) poll(rejected *command.Acquire, last bool) (token uint64, err e
 		case out.Code == locktable.Renewed:
 			token = out.Token
 			return nil
-		case out.Code == locktable.NotHeld || out.Code == locktable.Broken: // perhaps after a resent renewal
+		case out.Code == locktable.NotHeld || out.Code == locktable.Broken:
 			return errPlaceholderEnded
 		}
 		c.svc.Revoke(c.conn, placeholder)

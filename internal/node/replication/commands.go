@@ -48,7 +48,11 @@ func isIdempotent(c *command.Command) bool {
 		return op.Conditional.GetTtl() != 0 // a renewal, not a release
 	case *command.Command_Txn:
 		return op.Txn.Idempotent()
-	case *command.Command_Acquire, *command.Command_Renew, *command.Command_Abandon, *command.Command_Poll,
+	case *command.Command_Renew:
+		// New metadata shows the lease to a client, which may extend it before the second copy resets
+		// its TTL.
+		return op.Renew.GetMetadata() == ""
+	case *command.Command_Acquire, *command.Command_Abandon, *command.Command_Poll,
 		*command.Command_OpenSession, *command.Command_RenewSession, *command.Command_Ask,
 		*command.Command_ClaimTask, *command.Command_FinishTask, *command.Command_RenewTask,
 		*command.Command_Configure, *command.Command_Raise, *command.Command_Calendar,

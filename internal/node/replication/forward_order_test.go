@@ -157,6 +157,31 @@ func TestCommandsThatAreNotIdempotentAreNotResent(t *testing.T) {
 	}
 }
 
+// The renewal that gives a Redis waiter its value is lost on the way back. The client reads that value
+// through another node, and extends its lease.
+func TestRenewalWithMetadataDoesNotUndoALaterOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		c.AwaitLevel(command.Version)
+		_, leader := c.Leader()
+		MustAcquire(t, leader, AcquireCmd("db", "a", 0), locktable.Granted)
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if resp.GetForwarded() == nil {
+				return nil
+			}
+			c.Intercept(nil)
+			MustPropose(t, leader, renewCmd("a", time.Hour), locktable.Renewed)
+			return errors.New("response lost")
+		})
+		first := command.FromRenew(&command.Renew{Name: "db", Key: Key("a"), Ttl: int64(time.Second), Metadata: "worker"})
+		if o, err := c.Followers()[0].Propose(t.Context(), first); !errors.Is(err, node.ErrUnknown) {
+			t.Errorf("got code %d, error %v; want an unknown outcome", o.Code, err)
+		}
+		time.Sleep(2 * time.Second)
+		MustPropose(t, leader, renewCmd("a", 0), locktable.Renewed)
+	})
+}
+
 // A stalled leader rejects new locks but accepts releases. If the follower retried the acquire, the
 // commands would take effect in the wrong order, and the lock would stay held.
 func TestRejectedCommandDoesNotOvertakeLaterOne(t *testing.T) {
