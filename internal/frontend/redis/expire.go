@@ -45,13 +45,21 @@ func parseDuration(command, unit, s string) (time.Duration, error) {
 		each = time.Millisecond
 	}
 	d := time.Duration(n) * each
-	if d/each != time.Duration(n) {
-		if n > 0 && n <= (math.MaxInt64-time.Now().UnixMilli())/int64(each/time.Millisecond) {
-			return math.MaxInt64, nil // valid in Redis, and longer than forever
-		}
-		return 0, errExpireTime(command)
+	if d/each == time.Duration(n) {
+		return d, nil
 	}
-	return d, nil
+	// Redis accepts any expiry whose Unix time in milliseconds fits in 64 bits.
+	millis, most := int64(each/time.Millisecond), int64(math.MaxInt64)
+	if !strings.HasSuffix(unit, "AT") {
+		most -= time.Now().UnixMilli()
+	}
+	switch {
+	case n > most/millis || n < math.MinInt64/millis:
+		return 0, errExpireTime(command)
+	case n < 0:
+		return math.MinInt64, nil
+	}
+	return math.MaxInt64, nil // longer than forever
 }
 
 // expire returns the handler for EXPIRE or one of its variants. A time in the past deletes the key.

@@ -143,6 +143,18 @@ func TestScriptCatchesErrorsOfRedis(t *testing.T) {
 	}
 }
 
+// Redis accepts these times, so a script must not get an error table for them.
+func TestScriptWithExtremeExpireTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const acquire = "return redis.pcall('set', 'a', ARGV[1], 'NX', 'PXAT', '9223372036854775807') and 1 or 0"
+		c := newServer(t).connect()
+		c.expect(":1", "EVAL", acquire, "0", "first")
+		c.expect(":0", "EVAL", acquire, "0", "second")
+		c.expect(":1", "EVAL", "return redis.pcall('expire', 'a', '-9999999999')", "0")
+		c.expect(":0", "EXISTS", "a")
+	})
+}
+
 func TestScriptHasATimeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const endless = "redis.call('set', 'a', 1) for i = 1, math.huge do redis.pcall('get', 'k' .. i) end"
