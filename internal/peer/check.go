@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+
+	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
 // Check validates c as Listen would, without opening the port. It also checks that nodes with the
@@ -20,19 +22,31 @@ func (c Config) Check(name string) error {
 	if c.TLS == nil {
 		return nil
 	}
-	creds, err := newCredentials(*c.TLS, c.Logger)
+	creds, err := newCredentials(*c.TLS, name, c.Logger)
 	if err != nil {
 		return err
 	}
-	if err := creds.verifyOwn(name); err != nil {
+	if err := creds.verifyOwn(creds.pair.Current(), name); err != nil {
 		return fmt.Errorf("--cluster-cert: other nodes would reject %s: %w", c.TLS.Cert, err)
 	}
 	return nil
 }
 
-// verifyOwn applies the checks of both sides of a handshake to this node's own certificate.
-func (c *credentials) verifyOwn(name string) error {
-	pair, _ := c.current()
+// checkReplacement returns an error if other nodes would accept current from the named node, but not
+// next. That would only show when they reconnect, which may be months later.
+func (c *credentials) checkReplacement(current, next *tls.Certificate, name string) error {
+	if err := values.CheckReplacement(current, next); err != nil {
+		return err
+	}
+	c.roots.Check() // the CA file may have changed together with the certificate
+	if err := c.verifyOwn(next, name); err != nil && c.verifyOwn(current, name) == nil {
+		return fmt.Errorf("other nodes would reject the new certificate: %w", err)
+	}
+	return nil
+}
+
+// verifyOwn applies the checks of both sides of a handshake to a certificate of this node.
+func (c *credentials) verifyOwn(pair *tls.Certificate, name string) error {
 	var state tls.ConnectionState
 	for _, der := range pair.Certificate {
 		cert, err := x509.ParseCertificate(der)

@@ -80,7 +80,7 @@ func Listen(c Config) (*Peer, error) {
 	p := newPeer(c)
 	if c.TLS != nil {
 		var err error
-		if p.creds, err = newCredentials(*c.TLS, p.log); err != nil {
+		if p.creds, err = newCredentials(*c.TLS, c.Self().Name, p.log); err != nil {
 			return nil, err
 		}
 	}

@@ -64,12 +64,10 @@ func (c *credentials) config(usage x509.ExtKeyUsage) *tls.Config {
 		SessionTicketsDisabled: true,
 		NextProtos:             []string{"doubledutch-peer"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			pair, _ := c.current()
-			return pair, nil
+			return c.pair.Current(), nil
 		},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			pair, _ := c.current()
-			return pair, nil
+			return c.pair.Current(), nil
 		},
 		VerifyConnection: func(s tls.ConnectionState) error { return c.verify(s, usage) },
 	}
@@ -82,7 +80,7 @@ func (c *credentials) verify(s tls.ConnectionState, usage x509.ExtKeyUsage) erro
 	if len(s.PeerCertificates) == 0 {
 		return errors.New("no certificate was presented")
 	}
-	_, roots := c.current()
+	roots := c.roots.Current().Pool
 	intermediates := x509.NewCertPool()
 	for _, cert := range s.PeerCertificates[1:] {
 		intermediates.AddCert(cert)

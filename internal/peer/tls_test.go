@@ -82,7 +82,7 @@ func forceCert(p *Peer, f TLSFiles, t testing.TB) {
 		t.Fatal(err)
 	}
 	// The files never change, so nothing replaces the loaded certificate again.
-	loaded, _ := p.creds.current()
+	loaded := p.creds.pair.Current()
 	*loaded = pair
 }
 
@@ -174,14 +174,13 @@ func TestRenewedCertificateIsReloaded(t *testing.T) {
 func testRenewedCertificateIsReloaded(t *testing.T) {
 	files := certs(t, "n1")
 	var log strings.Builder
-	creds, err := newCredentials(files["n1"], slog.New(slog.NewTextHandler(&log, nil)))
+	creds, err := newCredentials(files["n1"], "n1", slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	reload := func() *tls.Certificate {
 		time.Sleep(time.Second)
-		pair, _ := creds.current()
-		return pair
+		return creds.pair.Current()
 	}
 	first := reload()
 	if _, err := MakeNode(filepath.Dir(files["n1"].CA), "n1", nil); err != nil {

@@ -23,7 +23,8 @@ type credentials struct {
 
 const tlsFlags = "--cluster-cert, --cluster-key, --cluster-ca"
 
-func newCredentials(f TLSFiles, log *slog.Logger) (*credentials, error) {
+// newCredentials loads the files of the named node. name is empty if it is not known.
+func newCredentials(f TLSFiles, name string, log *slog.Logger) (*credentials, error) {
 	report := func(err error) {
 		if err != nil {
 			log.Error("failed to reload the cluster certificates; keeping the previous ones", "error", err)
@@ -35,17 +36,13 @@ func newCredentials(f TLSFiles, log *slog.Logger) (*credentials, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", tlsFlags, err)
 	}
-	pair.AcceptIf(values.CheckReplacement)
 	roots, err := values.NewCAReloader(f.CA, report)
 	if err != nil {
 		return nil, fmt.Errorf("%s: load CA: %w", tlsFlags, err)
 	}
-	return &credentials{pair, roots}, nil
-}
-
-// current returns this node's certificate and the trusted CAs, reloading them if necessary.
-func (c *credentials) current() (*tls.Certificate, *x509.CertPool) {
-	return c.pair.Current(), c.roots.Current().Pool
+	c := &credentials{pair, roots}
+	pair.AcceptIf(func(current, next *tls.Certificate) error { return c.checkReplacement(current, next, name) })
+	return c, nil
 }
 
 // Certificates returns the certificate and the CAs that a new connection would get. Without TLS,
