@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
@@ -23,10 +24,11 @@ import (
 
 // startWithWorker starts a server that accepts the certificates of "worker". issue returns one that
 // is valid for the given time.
-func startWithWorker(t *testing.T) (srv *servertest.Server, issue func(time.Duration) *tls.Certificate) {
+func startWithWorker(t *testing.T, options ...servertest.Option) (srv *servertest.Server, issue func(time.Duration) *tls.Certificate) {
 	file := filepath.Join(t.TempDir(), "clients.pem")
 	ca := newTestCA(t, file, time.Now())
-	srv, _, _ = servertest.StartTLS(t, withPort(false), servertest.WithAPIKey, func(c *server.Config) { c.TLSClientCA = file })
+	base := []servertest.Option{withPort(false), servertest.WithAPIKey, func(c *server.Config) { c.TLSClientCA = file }}
+	srv, _, _ = servertest.StartTLS(t, append(base, options...)...)
 	srv.PutToken(&command.AccessToken{Name: "worker", Rights: []string{"lock:*"}, Certificate: "worker"})
 	return srv, func(validFor time.Duration) *tls.Certificate {
 		template := &x509.Certificate{Subject: pkix.Name{CommonName: "worker"}, NotBefore: time.Now(), NotAfter: time.Now().Add(validFor)}
@@ -128,6 +130,26 @@ func TestPortConnectionIsClosedWhenItsCertificateExpires(t *testing.T) {
 		wantReply(t, conn, "a", "ok")
 		if _, err := conn.Read(make([]byte, 1)); err == nil || time.Since(start) > 2*time.Second {
 			t.Errorf("got %v after %v, want the end of the connection after 2s", err, time.Since(start))
+		}
+	})
+}
+
+// After a restart, a pool reconnects before the node knows the access tokens, and keeps that connection.
+func TestRedisCertificateIsLookedUpOnceTokensAreKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv, issue := startWithWorker(t, func(c *server.Config) { c.Ports[0].Serve = redis.New().Serve })
+		srv.UseBackend(notCaughtUp{srv.Backend})
+		conn := tls.Client(srv.DialPort("words"), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*issue(time.Minute)}})
+		replies := bufio.NewReader(conn)
+		for _, want := range []string{"-LOADING", "+OK"} {
+			servertest.Send(t, conn, "*6\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nv\r\n$2\r\nNX\r\n$2\r\nEX\r\n$1\r\n9\r\n")
+			if got, err := replies.ReadString('\n'); !strings.HasPrefix(got, want) {
+				t.Fatalf("got %q, %v, want %s", got, err, want)
+			}
+			srv.UseBackend(srv.Backend)
+		}
+		if _, err := replies.ReadByte(); err == nil {
+			t.Error("got more data, want the connection to end with its certificate")
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
@@ -105,7 +106,7 @@ func (p *openPort) enter(nc net.Conn) {
 	if p.server.cert != nil {
 		config = p.server.cert.Config()
 		config.VerifyConnection = func(s tls.ConnectionState) error { // runs before the first request
-			p.identifyByCertificate(c, &s)
+			_ = p.identifyByCertificate(c, &s) // the frontend gets the error from c.Reidentify
 			return nil
 		}
 	}
@@ -130,13 +131,19 @@ func (p *openPort) enter(nc net.Conn) {
 // identifyByCertificate authenticates the client by its certificate, if it has one. A later login
 // with a secret overrides it. Otherwise the connection is closed when the certificate expires: a
 // pool would keep it, although each of its commands fails, and replaces it once it is closed.
-func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState) {
-	if len(s.VerifiedChains) == 0 {
-		return
+//
+// It returns an error, and sets c.Reidentify, if the node does not know its access tokens yet.
+func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState) error {
+	if c.Reidentify = nil; len(s.VerifiedChains) == 0 {
+		return nil
 	}
 	who, err := p.server.svc.IdentifyByCertificate(s.PeerCertificates[0])
+	if err != nil && apierr.From(err).Code == apierr.CodeUnavailable {
+		c.Reidentify = func() error { return p.identifyByCertificate(c, s) }
+		return err
+	}
 	if err != nil {
-		return
+		return nil // the client stays anonymous
 	}
 	c.SetCaller(who)
 	p.mu.Lock()
@@ -148,6 +155,7 @@ func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState
 			}
 		})
 	}
+	return nil
 }
 
 func (p *openPort) serve(c *service.Conn) {

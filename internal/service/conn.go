@@ -33,6 +33,10 @@ type Conn struct {
 	// immediately, as after Interrupt. This lets a cancellation reach a request that is not waiting
 	// yet.
 	Interrupted func() bool
+	// Reidentify is set by the TLS handshake if the node could not look up the client's certificate,
+	// because it had not caught up with the cluster. It tries again, and returns an error for as long
+	// as that is so. It must not be called after the client has logged in with a secret.
+	Reidentify func() error
 
 	base    net.Conn        // the connection below TLS; immutable
 	raw     syscall.RawConn // nil if the socket cannot be watched

@@ -152,6 +152,11 @@ func (c *client) admit(name, label string) error {
 	case "AUTH", "HELLO", "QUIT", "RESET":
 		return nil
 	}
+	if c.isUnidentified() {
+		if err := c.conn.Reidentify(); err != nil {
+			return err
+		}
+	}
 	if err := c.svc.Admit(c.conn.Caller()); err != nil {
 		return err
 	}
@@ -164,6 +169,9 @@ func (c *client) admit(name, label string) error {
 	}
 	return nil
 }
+
+// isUnidentified reports whether the client relies on a certificate that has not been looked up yet.
+func (c *client) isUnidentified() bool { return c.conn.Reidentify != nil && !c.loggedIn }
 
 // observe records a finished command in the metrics.
 func (c *client) observe(label string, start time.Time, err error) {

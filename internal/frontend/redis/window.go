@@ -15,7 +15,7 @@ import (
 //
 //  1. Log order and reply order are the order of arrival. A window is not atomic.
 //  2. Any other command ends the window and runs after it. There are no windows within MULTI, on a
-//     subscribed connection, or while replies are turned off.
+//     subscribed or unidentified connection, or while replies are turned off.
 //  3. A conditional command that finds its value under another identity runs again on the general
 //     path, which checks permissions and writes the audit log. The window therefore ends before a
 //     later command for the same key. The outcome of a plain acquire is final, so its key may
@@ -44,7 +44,7 @@ var windows = sync.Pool{New: func() any { return &window{conditional: make(map[s
 // serveWindow executes the window at the head of the read buffer. It returns false if the next
 // command needs the general path.
 func (c *client) serveWindow() bool {
-	if c.multi.open || c.replyMode != replyOn || len(c.topics) > 0 {
+	if c.multi.open || c.replyMode != replyOn || len(c.topics) > 0 || c.isUnidentified() {
 		return false
 	}
 	w := windows.Get().(*window)
