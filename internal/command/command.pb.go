@@ -1145,7 +1145,10 @@ type Renew struct {
 	// still be abandoned after the renewal.
 	RequestId uint64 `protobuf:"fixed64,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Not empty: replaces the metadata of a private lease on a single lock.
-	Metadata      string `protobuf:"bytes,7,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	Metadata string `protobuf:"bytes,7,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	// Only record that the client knows of the grant, so that it can no longer be abandoned. The
+	// deadline stays, and all fields but the name and the key are ignored.
+	ConfirmOnly   bool `protobuf:"varint,8,opt,name=confirm_only,json=confirmOnly,proto3" json:"confirm_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1227,6 +1230,13 @@ func (x *Renew) GetMetadata() string {
 		return x.Metadata
 	}
 	return ""
+}
+
+func (x *Renew) GetConfirmOnly() bool {
+	if x != nil {
+		return x.ConfirmOnly
+	}
+	return false
 }
 
 // Conditional releases or renews the lease on a lock that has the given metadata and was acquired
@@ -6590,7 +6600,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05_used\"/\n" +
 	"\x05Usage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04used\x18\x02 \x01(\rR\x04used\"\xba\x01\n" +
+	"\x04used\x18\x02 \x01(\rR\x04used\"\xe3\x01\n" +
 	"\x05Renew\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -6599,7 +6609,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\arequest\x18\x05 \x01(\x04R\arequest\x12#\n" +
 	"\n" +
 	"request_id\x18\x06 \x01(\x06B\x04\x88\xb5\x18\x03R\trequestId\x12 \n" +
-	"\bmetadata\x18\a \x01(\tB\x04\x88\xb5\x18\aR\bmetadata\"\xa2\x01\n" +
+	"\bmetadata\x18\a \x01(\tB\x04\x88\xb5\x18\aR\bmetadata\x12'\n" +
+	"\fconfirm_only\x18\b \x01(\bB\x04\x88\xb5\x18\aR\vconfirmOnly\"\xa2\x01\n" +
 	"\vConditional\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bmetadata\x18\x02 \x01(\tR\bmetadata\x12\x1a\n" +

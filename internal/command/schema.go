@@ -21,7 +21,7 @@ import (
 //	6  task schedules, run history and reserved claims, precedence for transactions, marked
 //	   elections, one rule for passing a waiting subtree lock, more quotas
 //	7  one gate for the start of every task attempt, markers of transactions, renewals that
-//	   replace metadata
+//	   replace metadata or only confirm a grant
 //
 // To extend the format:
 //

@@ -53,7 +53,8 @@
 //
 // From level 7, a Renew can replace the metadata of a private lease on a single lock (otherwise
 // Invalid), if the new text fits (otherwise TooMuchText). Because the renewal also clears the request
-// ID, that metadata never appears on a lease that can still be revoked.
+// ID, that metadata never appears on a lease that can still be revoked. A Renew with ConfirmOnly
+// does nothing but clear the request ID of a lease (Done, or else NotHeld).
 //
 // Calls in a shared session may carry sequence numbers. The session stores the outcomes of the last
 // Settings.MaxRepliesPerSession, and a retry returns the stored outcome without a second effect. An

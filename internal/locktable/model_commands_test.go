@@ -383,6 +383,15 @@ func (m *model) renew(r *command.Renew) Outcome {
 	return m.renewClaim(c, r.GetTtl())
 }
 
+func (m *model) confirm(r *command.Renew) Outcome {
+	c := m.claimOn(r.GetKey(), r.GetName())
+	if c == nil || !c.held {
+		return Outcome{Code: NotHeld}
+	}
+	m.setRequestID(c, 0)
+	return Outcome{Code: Done, Token: c.token}
+}
+
 // replaceMetadata is the first step of a renewal. It returns the rejection, if there is one.
 func (m *model) replaceMetadata(r *command.Renew) *Outcome {
 	meta, c := r.GetMetadata(), m.claimOn(r.GetKey(), r.GetName())

@@ -148,6 +148,9 @@ func (m *model) run(c *command.Command) Outcome {
 		return m.resetLock(op.ResetLock)
 	case *command.Command_Renew:
 		r := op.Renew
+		if r.GetConfirmOnly() {
+			return m.confirm(r)
+		}
 		if !m.okTTL(r.GetTtl(), true) {
 			return mInvalid
 		}

@@ -80,6 +80,9 @@ func (t *Table) releaseUnknown(r *command.Release) Outcome {
 }
 
 func (t *Table) renew(r *command.Renew) Outcome {
+	if r.GetConfirmOnly() {
+		return t.confirm(t.claimOf(r.GetName(), r.GetKey()))
+	}
 	if err := checkRenewal(t.settings, r.GetTtl(), r.GetSession(), r.GetRequest()); err != nil {
 		return invalid(err)
 	}
@@ -104,6 +107,18 @@ func (t *Table) renew(r *command.Renew) Outcome {
 		}
 		return o
 	})
+}
+
+// ConfirmLevel is the cluster version from which a Renew can confirm a grant without extending it.
+const ConfirmLevel = 7
+
+// confirm records that the client knows of its lease c, which may be nil.
+func (t *Table) confirm(c *grant.Claim) Outcome {
+	if c == nil || c.Waiting() {
+		return Outcome{Code: NotHeld}
+	}
+	t.delivered(c, 0)
+	return Outcome{Code: Done, Token: c.Token()}
 }
 
 // RenewMetadataLevel is the cluster version from which a Renew can replace the metadata of a lease.

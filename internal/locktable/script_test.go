@@ -250,6 +250,8 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 			Key: pad(word(0)), Name: word(1), Ttl: p.seconds("ttl"), Session: pad(p.take("session")), Request: p.number("request"),
 			Metadata: p.take("metadata"),
 		})
+	case "confirm":
+		return command.FromRenew(&command.Renew{Key: pad(word(0)), ConfirmOnly: true})
 	case "abandon":
 		return command.FromAbandon(&command.Abandon{Key: pad(word(0)), RequestId: p.number("via")})
 	case "poll":

@@ -164,12 +164,14 @@ func (g *generator) conditional() *command.Command {
 	return command.FromConditional(c)
 }
 
-// renewalWithMetadata draws a Renew that usually replaces the metadata of a claim.
+// renewalWithMetadata draws a Renew that usually replaces the metadata of a claim, and sometimes only
+// confirms its grant.
 func (g *generator) renewalWithMetadata() *command.Command {
 	r := &command.Renew{Key: pick(g.c, testKeys), Ttl: g.sometimes(g.duration(9, 30)), Metadata: strings.Repeat(g.text(), 1+g.c.Intn(12))}
 	if len(g.m.claims) > 0 && g.c.Intn(4) > 0 {
 		r.Key = pick(g.c, g.m.claims).key
 	}
+	r.ConfirmOnly = g.c.Intn(4) == 3
 	return command.FromRenew(r)
 }
 

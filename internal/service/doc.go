@@ -61,6 +61,6 @@
 //   - A rejected request acquires nothing.
 //   - A client that disconnects while it waits leaves the queue.
 //   - A grant of Acquire whose response cannot have arrived is revoked, unless the client chose the
-//     lock key and is long polling.
+//     lock key and is long polling, or has been shown the lease ([Service.Confirm]).
 //   - Lock keys, session IDs and API keys never appear in errors or logs.
 package service

@@ -176,6 +176,24 @@ func (s *Service) DeliverPosition(c Client, a Queued, p Policy, write func() err
 	return false
 }
 
+// Confirm must be called before a client is shown the lease of its lock key, which info describes.
+// The client then knows of the grant, so it must not be revoked as undelivered. If ok is false, the
+// lease has ended meanwhile, and the frontend must read again. Below locktable.ConfirmLevel, Confirm
+// does nothing.
+func (s *Service) Confirm(c Client, key string, info *locktable.KeyInfo) (ok bool, err error) {
+	if !info.Held || info.RequestID == 0 || s.Level() < locktable.ConfirmLevel {
+		return true, nil
+	}
+	out, err := s.propose(c, command.FromRenew(&command.Renew{Key: key, ConfirmOnly: true}))
+	if err != nil || out.Code == locktable.NotHeld {
+		return false, err
+	}
+	if out.Code != locktable.Done {
+		return false, apierr.FromOutcome(&out)
+	}
+	return out.Token == info.Token, nil
+}
+
 // Revoke rolls back a grant of which the client cannot know, and reports whether the rollback has
 // been applied. If not, it is retried in the background.
 func (s *Service) Revoke(c Client, a Queued) (applied bool) {
