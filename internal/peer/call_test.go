@@ -137,6 +137,26 @@ func TestCancelReachesHandle(t *testing.T) {
 	}
 }
 
+func TestCallIsBrokenOnlyIfItsResponseIsMissed(t *testing.T) {
+	began := make(chan struct{})
+	b := start(t, "n2", handling(func(ctx context.Context, _ Identity, _ []byte) ([]byte, error) {
+		began <- struct{}{}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}))
+	for why, want := range map[error]uint64{nil: 0, errors.New("the node does not respond"): 1} {
+		a := start(t, "n1")
+		ctx, cancel := context.WithCancelCause(context.Background())
+		go func() { <-began; cancel(why) }()
+		if _, err := a.Call(ctx, b.Addr(), nil); !errors.Is(err, ErrBroken) {
+			t.Errorf("canceled with the cause %v: got %v, want ErrBroken", why, err)
+		}
+		if s := a.Stats(); s.Sent != 1 || s.Broken != want {
+			t.Errorf("canceled with the cause %v: %d of %d calls are broken, want %d of 1", why, s.Broken, s.Sent, want)
+		}
+	}
+}
+
 func TestDisconnectDuringCallReturnsErrBroken(t *testing.T) {
 	began := make(chan struct{})
 	gone := make(chan error, 1)

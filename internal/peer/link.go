@@ -186,7 +186,7 @@ func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 		}
 		var response []byte
 		if response, err = s.call(ctx, request); !errors.Is(err, errRetired) {
-			p.count(err)
+			p.count(ctx, err)
 			return response, err
 		}
 	}
@@ -207,14 +207,17 @@ func (p *Peer) CallForJoin(ctx context.Context, addr string, request []byte) ([]
 	}
 	defer s.retire()
 	response, err := s.call(ctx, request)
-	p.count(err)
+	p.count(ctx, err)
 	return response, err
 }
 
-func (p *Peer) count(err error) {
+// count records the result of a call. One that is canceled without a cause is not broken: its
+// response is no longer needed, for example because a quorum has responded.
+func (p *Peer) count(ctx context.Context, err error) {
 	switch {
 	case errors.Is(err, ErrUnreachable):
 		return
+	case errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), context.Canceled):
 	case errors.Is(err, ErrBroken):
 		p.stats.broken.Add(1)
 	}

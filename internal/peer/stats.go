@@ -16,7 +16,7 @@ type Stats struct {
 	Dialled         uint64 // outgoing connections that completed the handshake
 	DialFailed      uint64 // failed dials
 	Sent            uint64 // calls sent
-	Broken          uint64 // calls that were sent but got no response
+	Broken          uint64 // calls that were sent, and whose awaited response did not arrive
 	Handled         uint64 // calls handled
 }
 
