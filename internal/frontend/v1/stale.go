@@ -43,7 +43,7 @@ func (s *Frontend) checkStale(c *call) error {
 	var old time.Duration
 	s.backend.ReadStale(func(_ *locktable.Table, _ uint64, age time.Duration) { old = age })
 	if old > maxTokenStaleness {
-		return apierr.New(apierr.CodeUnavailable, "This node has lost contact with the leader, so it cannot confirm that your access token is still valid. Retry on another node.")
+		return apierr.New(apierr.CodeUnavailable, "This node has lost contact with the leader or a quorum, so it cannot confirm that your access token is still valid. Retry on another node.")
 	}
 	return nil
 }
