@@ -174,7 +174,7 @@ night: MINUTES := 60
 night: FUZZTIME := 10000x
 night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 night: export VET_PLATFORMS := true
-night: fuzz search power-loss simulate torture mutants test-release ## run all long searches with new seeds (SEED=N repeats them), the mutants, and the release tiers
+night: fuzz search power-loss simulate torture upgrade mutants test-release ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release tiers
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends
 # (go.dev/issue/75804).
@@ -213,6 +213,9 @@ MINUTES ?= 10
 torture: ## inject faults into a cluster of real processes, and restart its nodes under the Go client, for MINUTES
 	$(GO) test -tags torture ./test/torture -run '^(TestTorture|TestClientHoldsThroughRollingRestarts)$$' -v -timeout 0 \
 		-torture.minutes=$(MINUTES) -torture.rolling=$(MINUTES)
+
+upgrade: test-binary ## upgrade a cluster from the previous release under load, and roll it back
+	$(GO_TEST) -count=1 -tags compat ./test/compat -run '^TestRollingUpgrade' -v -timeout 0 -compat.upgrade
 
 mutants: test-binary ## check that the tests catch the bugs in test/mutants, or those that match the patterns in MUTANTS
 	@set -f; BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built' GO='$(GO)' tools/mutants $(MUTANTS)

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ const hang = 2 * time.Minute
 type node struct {
 	name, dataDir, address string
 	flags                  []string
+	apiKey, redisAddress   string // empty unless flags enable them
 
 	running tree // the release that was started last
 	process *harness.Process
@@ -58,10 +60,13 @@ func newSingleServer(t *testing.T) group {
 
 func newCluster(t *testing.T, size int) group {
 	addresses := harness.FreeAddresses(2 * size)
-	clients, peers := addresses[:size], addresses[size:]
+	return newClusterAt(t, addresses[:size], addresses[size:])
+}
+
+func newClusterAt(t *testing.T, clients, peers []string) group {
 	var cluster group
 	var members []string
-	for i := range size {
+	for i := range clients {
 		cluster = append(cluster, newNode(t, fmt.Sprint("n", i+1), clients[i]))
 		members = append(members, cluster[i].name+"="+peers[i])
 	}
@@ -127,6 +132,8 @@ func (n *node) awaitExit(t *testing.T, want int) {
 // clusterStatus is the response to GET /v1/cluster.
 type clusterStatus struct {
 	Version int `json:"level"`
+	Leader  string
+	Index   uint64 `json:"applied_index"`
 	Members []struct {
 		Name      string
 		Supported int `json:"knows_level"`
@@ -157,6 +164,7 @@ var httpClient = &http.Client{Timeout: hang, Transport: &http.Transport{MaxIdleC
 type request struct {
 	method, path string
 	lockKey      string // optional header
+	accessToken  string // optional, sent instead of the API key
 	body         any    // optional, sent as JSON
 }
 
@@ -199,6 +207,9 @@ func (n *node) send(r request) (status int, body []byte, err error) {
 	req.Header.Set("Content-Type", "application/json")
 	if r.lockKey != "" {
 		req.Header.Set("Lock-Key", r.lockKey)
+	}
+	if secret := cmp.Or(r.accessToken, n.apiKey); secret != "" {
+		req.Header.Set("Authorization", "Bearer "+secret)
 	}
 	resp, err := httpClient.Do(req)
 	if err != nil {

@@ -1,0 +1,194 @@
+//go:build linux && compat
+
+package compat
+
+import (
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
+)
+
+var rollingUpgrade = flag.Bool("compat.upgrade", false, "run the rolling upgrades, which take minutes")
+
+func requireUpgradeFlag(t *testing.T) {
+	if !*rollingUpgrade {
+		t.Skip(`SKIP: "make upgrade" runs it`)
+	}
+}
+
+// Each restarted node becomes the leader, so each release leads the other. After every step, the
+// cluster gets one more copy of every kind of state, and all nodes must report all earlier copies.
+func TestRollingUpgradeAndRollbackKeepAllState(t *testing.T) {
+	requireUpgradeFlag(t)
+	cluster := newFullCluster(t)
+	cluster.start(t, previous)
+	cluster.awaitReady(t)
+	oldVersion := cluster[0].status(t).supportedBy(t, cluster[0].name)
+	cluster.awaitVersion(t, oldVersion)
+
+	load := startLoad(t, cluster)
+	state := &inventory{t: t, load: load, reporter: cluster[2]}
+	check := func(via *node, version int) {
+		t.Helper()
+		cluster.awaitVersion(t, version)
+		state.verify(cluster)
+		state.extend(via)
+		load.awaitProgress(t)
+		load.whilePaused(func() { cluster.awaitEqualHashes(t) })
+		if t.Failed() {
+			t.FailNow()
+		}
+	}
+	check(cluster[0], oldVersion)
+
+	for _, step := range []struct {
+		node    int
+		stop    syscall.Signal
+		release tree
+		// The node stays down until it needs a snapshot, which the next node sends.
+		fallsBehind bool
+		version     int
+	}{
+		{0, syscall.SIGTERM, current, true, oldVersion},
+		{1, syscall.SIGTERM, current, false, oldVersion},
+		{0, syscall.SIGTERM, previous, true, oldVersion},
+		{1, syscall.SIGKILL, previous, false, oldVersion},
+		{0, syscall.SIGKILL, current, false, oldVersion},
+		{1, syscall.SIGTERM, current, false, oldVersion},
+		{2, syscall.SIGTERM, current, false, command.Version},
+		{2, syscall.SIGKILL, current, true, command.Version},
+	} {
+		n, other := cluster[step.node], cluster[(step.node+1)%len(cluster)]
+		if step.fallsBehind {
+			other.takeLeadership(t)
+		}
+		group{n}.stop(t, step.stop)
+		if step.fallsBehind {
+			other.compactLog(t)
+		}
+		group{n}.start(t, step.release)
+		cluster.awaitReady(t)
+		n.takeLeadership(t)
+		t.Logf("%v leads %v", n, cluster)
+		check(n, step.version)
+	}
+	state.use(cluster[0])
+	load.stop()
+
+	if command.Version > oldVersion {
+		cluster[:1].stop(t, syscall.SIGTERM)
+		cluster[:1].start(t, previous)
+		cluster[0].awaitExit(t, exitNewerData)
+	}
+}
+
+// The torture test has more kinds of clients, and checks their history for linearizability.
+func TestRollingUpgradeUnderTortureClients(t *testing.T) {
+	requireUpgradeFlag(t)
+	t.Log(mustRun(t, current.root, "go", "test", "-count=1", "-tags", "torture", "./test/torture", "-v",
+		"-run", "^TestRollingRestart$", "-torture.from", previous.binary))
+}
+
+// newFullCluster returns three nodes that authenticate their clients, serve Redis clients, and take
+// snapshots often.
+func newFullCluster(t *testing.T) group {
+	apiKey, file := harness.NewKey(), filepath.Join(t.TempDir(), "api-key")
+	if err := os.WriteFile(file, []byte(apiKey), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	addresses := harness.FreeAddresses(9)
+	cluster := newClusterAt(t, addresses[:3], addresses[3:6])
+	for i, n := range cluster {
+		n.apiKey, n.redisAddress = apiKey, addresses[6+i]
+		n.flags = append(n.flags, "--api-key-file", file, "--redis-listen", n.redisAddress, "--snapshot-size", "64KiB")
+	}
+	return cluster
+}
+
+// awaitVersion waits until all nodes have the given cluster version.
+func (g group) awaitVersion(t *testing.T, want int) {
+	t.Helper()
+	for _, n := range g {
+		eventually(t, func() error {
+			if got := n.status(t).Version; got != want {
+				return fmt.Errorf("%v: the cluster version is %d, want %d", n, got, want)
+			}
+			return nil
+		})
+	}
+}
+
+// awaitEqualHashes compares the nodes' lock tables as soon as it finds all at the same log index.
+func (g group) awaitEqualHashes(t *testing.T) {
+	t.Helper()
+	type hash struct {
+		Index  uint64 `json:"applied_index"`
+		SHA256 string
+	}
+	eventually(t, func() error {
+		var first hash
+		for i, n := range g {
+			var status struct {
+				Hash hash `json:"state_hash"`
+			}
+			n.get(t, "/v1/cluster?state_hash=true", &status)
+			switch got := status.Hash; {
+			case i == 0:
+				first = got
+			case got.Index != first.Index:
+				return fmt.Errorf("%v is at entry %d, and %v at entry %d", g[0], first.Index, n, got.Index)
+			case got != first || got.SHA256 == "":
+				t.Fatalf("%v has the state %+v, and %v has %+v", g[0], first, n, got)
+			}
+		}
+		return nil
+	})
+}
+
+func (n *node) takeLeadership(t *testing.T) {
+	t.Helper()
+	eventually(t, func() error {
+		_, body, err := n.send(post("/v1/cluster/transfer", fields{"to": n.name}))
+		if leader := n.status(t).Leader; leader != n.name {
+			return fmt.Errorf("%v: the leader is %q after a transfer: %s, %v", n, leader, body, err)
+		}
+		return nil
+	})
+}
+
+// trailingEntries exceeds the number of entries that a node keeps after a snapshot.
+const trailingEntries = 1100
+
+// compactLog writes until n's log has none of its present entries.
+func (n *node) compactLog(t *testing.T) {
+	t.Helper()
+	for want := n.status(t).Index + trailingEntries; n.lastSnapshot() < want; {
+		if n.status(t).Index > want+50*trailingEntries {
+			t.Fatalf("%v has no snapshot after entry %d", n, want)
+		}
+		for range 100 {
+			if err := n.call(request{method: http.MethodPut, path: "/v1/limits/filler", body: fields{"slots": 1}}, new(any)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// lastSnapshot returns the log index of n's newest snapshot, or 0.
+func (n *node) lastSnapshot() (newest uint64) {
+	entries, _ := os.ReadDir(filepath.Join(n.dataDir, "snapshots"))
+	for _, entry := range entries {
+		var term, index, millis uint64
+		if _, err := fmt.Sscanf(entry.Name()+"\n", "%d-%d-%d\n", &term, &index, &millis); err == nil {
+			newest = max(newest, index)
+		}
+	}
+	return newest
+}
