@@ -400,7 +400,7 @@ func TestVerifyAll(t *testing.T) {
 		c, ctx := open(t), within(t)
 		a, b := must[*client.Lease](t)(c.Lock(ctx, "a")), must[*client.Lease](t)(c.Lock(ctx, "b"))
 		unlock(t, b)
-		tokens := []client.NameToken{{"a", a.Token()}, {"b", b.Token()}, {"a", b.Token()}}
+		tokens := []client.NameToken{{Name: "a", Token: a.Token()}, {Name: "b", Token: b.Token()}, {Name: "a", Token: b.Token()}}
 		if got := must[[]bool](t)(c.VerifyAll(ctx, tokens)); !slices.Equal(got, []bool{true, false, false}) {
 			t.Errorf("got %v", got)
 		}
