@@ -136,13 +136,14 @@ func latestFailure(r *task.Report) (failed task.Run, found bool) {
 	case len(r.Schedules) == 0:
 		return current, r.Status == task.Open && r.Attempts > 0
 	}
-	// The current run may have been skipped, or claimed without an attempt.
-	for _, run := range r.Runs() {
-		if run.Attempts > 0 || run.Outcome == task.RunSucceeded {
-			return run, run.Outcome != task.RunSucceeded
-		}
+	// The current run may have been skipped, or claimed without an attempt. And the history is in the
+	// order of its changes, which include verdicts on earlier runs.
+	runs := slices.DeleteFunc(r.Runs(), func(run task.Run) bool { return run.Attempts == 0 && run.Outcome != task.RunSucceeded })
+	if len(runs) == 0 {
+		return failed, false
 	}
-	return failed, false
+	latest := slices.MaxFunc(runs, func(a, b task.Run) int { return cmp.Compare(a.Started, b.Started) })
+	return latest, latest.Outcome != task.RunSucceeded
 }
 
 // analyzeFailure returns the finding for a task that has failed or whose outcome is unknown.

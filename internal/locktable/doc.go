@@ -324,8 +324,9 @@
 //
 // SettleTask applies to any scheduled run that is neither running nor has succeeded. It names the
 // run by the fencing token of its last attempt or, if it has had none, by the present slot. After
-// the verdict retry, every claim is for that run until one attempt has ended, and no window applies.
-// There is one such request at a time.
+// the verdict retry, every claim that cannot start its own run is for that one until an attempt has
+// ended, and no window applies. There is one such request at a time. If its run has had no attempt,
+// a later run's success or retry ends it.
 //
 // A forced Calendar that sets the wall clock back drops the runs of scheduled tasks whose times are
 // then in the future. A running attempt keeps its claim, but loses its scheduled time.

@@ -15,6 +15,9 @@ func (s *Store) cover(x *Task) {
 		return
 	}
 	x.series.lastSuccess = s.wallNow()
+	if x.requestYieldsTo(x.slot) {
+		x.series.requested = period{}
+	}
 	for i := range x.series.schedules {
 		k := &x.series.schedules[i]
 		if k.slot != x.slot && s.runsSeparately(x, k, x.slot.start) {

@@ -113,8 +113,15 @@ func (s *Store) resolve(x *Task, a *command.ClaimTask) (target, Call) {
 		return x.runOfVersion6(a), call
 	}
 	run := s.runOf(x, a)
-	if a.GetSchedule() != nil {
-		call.startBy = s.windowEnd(x, a, run)
+	if a.GetSchedule() == nil {
+		return run, call
+	}
+	call.startBy = s.windowEnd(x, a, run)
+	// A call that cannot start its own run gets the one that an operator has asked for. Its own goes
+	// first, because released clients refuse a late run, and would otherwise never run the job again.
+	hasRequest := x.series != nil && x.series.requested != period{} && !x.isRequested(run.slot)
+	if hasRequest && s.gate(x, run, &call) != Start && !s.runsSeparately(x, &x.series.schedules[0], a.GetSlotStart()) {
+		run, call.startBy = s.runAt(x, x.series.requested), longAgo
 	}
 	return run, call
 }
@@ -122,8 +129,11 @@ func (s *Store) resolve(x *Task, a *command.ClaimTask) (target, Call) {
 // windowEnd returns the last wall-clock time at which the scheduled claim a may start run.
 func (s *Store) windowEnd(x *Task, a *command.ClaimTask, run target) int64 {
 	scheduled, limit := a.GetSlotStart(), a.GetSchedule().GetStartWithin()
-	if run.mayHaveRun || run.slot.start != scheduled {
+	if run.mayHaveRun {
 		return longAgo // only an operator's request admits it
+	}
+	if !run.isNew && run.slot.end < x.series.schedules[0].FirstSeen {
+		return run.slot.end // an edit does not reopen a run whose period had ended
 	}
 	if limit == 0 && run.attempts == 0 && s.appearedTooLate(x, a) {
 		limit = int64(FirstRunDeadline)

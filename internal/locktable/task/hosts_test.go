@@ -308,6 +308,9 @@ func (w *world) settle() {
 	if _, hasRecord := w.table.Task(taskName); !hasRecord || r.succeeded || r.token == 0 && scheduled != start {
 		return
 	}
+	if o := w.oracle; s.Verdict == command.TaskVerdict_VERDICT_RETRY && o.requested != nil && o.requested != r && !o.requestYieldsTo(r) {
+		return // one retry is pending at a time
+	}
 	if r.token == 0 {
 		s.SlotStart, s.SlotEnd = start.UnixNano(), end.UnixNano()
 	}
@@ -348,17 +351,20 @@ func (w *world) observe(withHistory bool) {
 }
 
 // restart continues from a snapshot. Restore checks the table's invariants.
-func (w *world) restart() error {
-	var data bytes.Buffer
-	snapshot := w.table.Snapshot()
+func (w *world) restart() (err error) {
+	w.table, err = locktable.Restore(bytes.NewReader(snapshotOf(w.table)))
+	return err
+}
+
+func snapshotOf(table *locktable.Table) (data []byte) {
+	snapshot := table.Snapshot()
 	defer snapshot.Close()
 	for {
 		chunk, err := snapshot.Next(100)
-		if data.Write(chunk); errors.Is(err, io.EOF) {
-			w.table, err = locktable.Restore(&data)
-			return err
+		if data = append(data, chunk...); errors.Is(err, io.EOF) {
+			return data
 		} else if err != nil {
-			return err
+			panic(err)
 		}
 	}
 }

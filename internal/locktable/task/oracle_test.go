@@ -45,14 +45,16 @@ func (j job) period(at time.Time) (start, end time.Time) {
 
 // run is what the hosts and operators did about one scheduled time.
 type run struct {
-	attempts, total  uint32 // since an operator's retry, and in all
-	token            uint64
-	firstStart       time.Time
-	nextAttempt      time.Duration // by oracle.elapsed
-	lastError        string
-	called           bool // at a time when it could have started
-	ended, succeeded bool
-	settled          bool
+	scheduled         time.Time
+	firstEnd, lastEnd time.Time // the range in which its period ends, by the schedules that have named it
+	attempts, total   uint32    // since an operator's retry, and in all
+	token             uint64
+	firstStart        time.Time
+	nextAttempt       time.Duration // by oracle.elapsed
+	lastError         string
+	called            bool // at a time when it could have started
+	ended, succeeded  bool
+	settled           bool
 }
 
 // oracle decides from the manual what must and must not happen.
@@ -100,7 +102,7 @@ func (o *oracle) fail(format string, args ...any) {
 
 func (o *oracle) run(scheduled time.Time) *run {
 	if o.runs[scheduled.Unix()] == nil {
-		o.runs[scheduled.Unix()] = &run{}
+		o.runs[scheduled.Unix()] = &run{scheduled: scheduled}
 	}
 	return o.runs[scheduled.Unix()]
 }
@@ -123,8 +125,16 @@ func (o *oracle) called(j job, idle bool) {
 		o.firstCall, o.reverted, o.crons[j.cron] = o.wall, o.crons[j.cron], true
 	}
 	o.job = j
-	if start, _ := j.period(o.wall); idle && o.requested == nil && o.elapsed >= o.nextRun {
-		o.run(start).called = true
+	start, end := j.period(o.wall)
+	r := o.run(start)
+	if r.firstEnd.IsZero() || end.Before(r.firstEnd) {
+		r.firstEnd = end
+	}
+	if r.total == 0 && end.After(r.lastEnd) {
+		r.lastEnd = end
+	}
+	if idle && o.requested == nil && o.elapsed >= o.nextRun {
+		r.called = true
 	}
 }
 
@@ -141,6 +151,8 @@ func (o *oracle) isDue() bool {
 		return true
 	case r.ended, o.isLateFirstRun(start), o.job.startWithin > 0 && o.wall.Sub(start) > o.job.startWithin:
 		return false
+	case (r.total > 0 || r.settled) && r.firstEnd.Before(o.firstCall):
+		return false // it may have ended before the edit
 	case r.total > 0:
 		return o.elapsed >= r.nextAttempt
 	}
@@ -165,7 +177,7 @@ func (o *oracle) started(j job, scheduled time.Time, token uint64) {
 		o.requested, o.mayBeOverdue, o.mustBeOverdue, o.wasOverdue = nil, true, false, false
 	case scheduled.IsZero():
 		o.fail("T3: it was claimed for a time that the clock's reset has undone")
-	case r.ended:
+	case r.ended, r.total > 0 && !r.settled && !o.reverted && j == o.job && r.lastEnd.Before(o.firstCall) && o.lastReset.IsZero():
 		o.fail("T2: that run had ended")
 	case !start.Equal(scheduled), j.startWithin > 0 && o.wall.Sub(scheduled) > j.startWithin:
 		o.fail("T3: its window has passed")
@@ -203,6 +215,14 @@ func (o *oracle) ended(how ending, report string) {
 func (o *oracle) succeeded(r *run) {
 	r.ended, r.succeeded, o.possibleSuccess, o.nextRun = true, true, o.wall, o.elapsed+o.job.atLeast
 	o.mustBeOverdue, o.wasOverdue = false, false
+	if o.requestYieldsTo(r) {
+		o.requested = nil
+	}
+}
+
+// requestYieldsTo reports whether an operator has asked for a run before r that has had no attempt.
+func (o *oracle) requestYieldsTo(r *run) bool {
+	return o.requested != nil && o.requested.total == 0 && o.requested.scheduled.Before(r.scheduled)
 }
 
 // settled records an operator's verdict: done, or retry.

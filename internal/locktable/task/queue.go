@@ -25,7 +25,9 @@ func (s *Store) Serve(l *grant.Lock) {
 	if !x.passedOver {
 		if s.HasScheduledRuns(x) {
 			// A waiter whose window has passed claims again, and then skips its run or gets the next one.
-			s.dismiss(x, grant.Outdated, func(call *Call) bool { return s.decideForWaiter(x, call) == Skip })
+			// One that allows no further attempt stays: snapshots omit passedOver, so time alone must
+			// not change the result of this pass.
+			s.dismiss(x, grant.Outdated, func(call *Call) bool { return x.allow(&call.Terms) && s.decideForWaiter(x, call) == Skip })
 		}
 		if w := s.firstEligible(x); w != nil {
 			s.grants.GrantManual(w)

@@ -24,7 +24,7 @@ type target struct {
 	mayHaveRun bool // it is new, but older than the history
 }
 
-// runOf returns the run that a claims.
+// runOf returns the run of the period that a names.
 func (s *Store) runOf(x *Task, a *command.ClaimTask) target {
 	p := periodOf(a)
 	if a.GetSchedule() == nil {
@@ -35,9 +35,6 @@ func (s *Store) runOf(x *Task, a *command.ClaimTask) target {
 	}
 	if x.series == nil {
 		return x.newRun(p)
-	}
-	if requested := x.series.requested; requested != (period{}) && !s.runsSeparately(x, &x.series.schedules[0], p.start) {
-		p = requested
 	}
 	return s.runAt(x, p)
 }
@@ -144,6 +141,13 @@ func (s *Store) keepOtherRun(x *Task, run state) {
 // isRequested reports whether an operator has asked for an attempt of the run of the period p.
 func (x *Task) isRequested(p period) bool {
 	return x.series != nil && p.end != 0 && x.series.requested == p
+}
+
+// requestYieldsTo reports whether the run of the period p can take the place of the requested run.
+// It can if that one is earlier and has had no attempt, so that the request only meant "run it now".
+func (x *Task) requestYieldsTo(p period) bool {
+	hadAttempt := func(r Run) bool { return x.isRequested(r.period()) && r.Token != 0 }
+	return x.series.requested.start < p.start && !slices.ContainsFunc(x.series.runs, hadAttempt)
 }
 
 // dropRequest withdraws an operator's request for the run of the period p, if there is one.

@@ -102,11 +102,7 @@ func (x *Task) hasVerdict(run *state, to Status, text string) bool {
 }
 
 func checkVerdict(x *Task, run *state, v *command.SettleTask, to Status) error {
-	name := "its run"
-	if run.slot.end != 0 {
-		name = "the run of " + time.Unix(0, run.slot.start).UTC().Format("2006-01-02 15:04:05 MST")
-	}
-	switch {
+	switch name := run.slot.runName(); {
 	case run.status == Running, x.status == Running && v.GetToken() == 0:
 		return errors.New("an attempt is running")
 	case run.succeeded() && v.GetToken() != 0:
@@ -117,8 +113,18 @@ func checkVerdict(x *Task, run *state, v *command.SettleTask, to Status) error {
 		return fmt.Errorf("%s has had an attempt, so pass its fencing token %d", name, run.token)
 	case to == Failed && run.attempts == 0:
 		return errors.New(name + " has had no attempt that could have failed")
+	case to == Open && x.series.requested != period{} && !x.isRequested(run.slot) && !x.requestYieldsTo(run.slot):
+		return fmt.Errorf("the retry of %s is still pending; wait for it, or settle that run", x.series.requested.runName())
 	}
 	return nil
+}
+
+// runName names the run of the period p in a message.
+func (p period) runName() string {
+	if p.end == 0 {
+		return "its run"
+	}
+	return "the run of " + time.Unix(0, p.start).UTC().Format("2006-01-02 15:04:05 MST")
 }
 
 // settleEarlierRun applies a verdict to a run that a later one has followed. That the earlier run

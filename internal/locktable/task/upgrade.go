@@ -68,6 +68,8 @@ func upgradeRun(run *state, history []Run) {
 
 // schedulesOfVersion6 returns the schedules of x, with estimates of the times that version 6 does
 // not record. Two schedules alternate if each has had a run that became due after the other appeared.
+// But a schedule that appeared with the same period as another has inherited its FirstSeen. Those
+// two alternate only if they have since had different runs at the same time.
 func (x *Task) schedulesOfVersion6() (all []Schedule) {
 	known := x.schedules()
 	for i, k := range known {
@@ -75,7 +77,8 @@ func (x *Task) schedulesOfVersion6() (all []Schedule) {
 			if j < i && o.FirstSeen > k.FirstSeen {
 				k.Replaced = o.FirstSeen
 			}
-			if j != i && k.slot.start > o.FirstSeen && o.SeenUntil > k.FirstSeen {
+			overlap := k.slot != o.slot && max(k.slot.start, o.slot.start) < min(k.slot.end, o.slot.end)
+			if (k.FirstSeen != o.FirstSeen || overlap) && k.slot.start > o.FirstSeen && o.SeenUntil > k.FirstSeen {
 				k.Returned = max(k.Returned, k.FirstSeen+1, o.FirstSeen+1)
 			}
 		}

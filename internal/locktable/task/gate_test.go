@@ -1,0 +1,224 @@
+package task_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+)
+
+const (
+	day      = 24 * time.Hour
+	hourly   = "0 * * * *"
+	nightly  = "0 0 * * *"
+	weekdays = "0 0 * * 1-5"
+
+	retry = command.TaskVerdict_VERDICT_RETRY
+	done  = command.TaskVerdict_VERDICT_DONE
+)
+
+var monday = time.Date(2030, 1, 7, 0, 0, 0, 0, time.UTC)
+
+// story is one job on a cluster, from midnight on a Monday. It applies each command to the table
+// and to a replica that has just been restored from a snapshot, and requires that they stay equal.
+type story struct {
+	*testing.T
+	table   *locktable.Table
+	elapsed time.Duration
+	keys    int
+}
+
+func newStory(t *testing.T, version uint32) *story {
+	s := &story{T: t, table: locktable.New(locktable.DefaultSettings())}
+	s.apply(command.FromRaise(&command.Raise{Version: version}))
+	s.apply(command.FromCalendar(&command.Calendar{At: monday.UnixNano()}))
+	return s
+}
+
+func (s *story) apply(c *command.Command) locktable.Outcome {
+	s.Helper()
+	replica, err := locktable.Restore(bytes.NewReader(snapshotOf(s.table)))
+	if err != nil {
+		s.Fatal(err)
+	}
+	replica.Apply(locktable.Time(s.elapsed), []*command.Command{c})
+	outcomes, _ := s.table.Apply(locktable.Time(s.elapsed), []*command.Command{c})
+	if !bytes.Equal(snapshotOf(s.table), snapshotOf(replica)) {
+		s.Fatalf("the restored replica differs after %v", c)
+	}
+	return outcomes[0]
+}
+
+// period returns the present period of a cron expression.
+func (s *story) period(cron string) (start, end int64) {
+	if cron != weekdays {
+		from, to := job{cron: cron}.period(monday.Add(s.elapsed))
+		return from.UnixNano(), to.UnixNano()
+	}
+	from, length := monday.Add(min(s.elapsed.Truncate(day), 4*day)), day
+	if from.Weekday() == time.Friday {
+		length = 3 * day
+	}
+	return from.UnixNano(), from.Add(length).UnixNano()
+}
+
+func (s *story) claim(j job) *command.ClaimTask {
+	s.keys++
+	a := &command.ClaimTask{
+		Name: taskName, Key: fmt.Sprintf("%032x", s.keys), Ttl: int64(time.Minute), Keep: -1, MaxAttempts: j.maxAttempts,
+		Schedule: &command.TaskSchedule{Cron: j.cron, StartWithin: int64(j.startWithin)},
+	}
+	a.SlotStart, a.SlotEnd = s.period(j.cron)
+	return a
+}
+
+const (
+	success = "sent"
+	failure = "exit code 1"
+	tooLate = task.SkippedPrefix + "today" // as a released client reports it
+	nothing = time.Duration(-1)
+)
+
+// call claims the task and, if that is granted, finishes it with report. It requires a grant for the
+// run that was scheduled at want, or nothing, and returns the fencing token.
+func (s *story) call(j job, report string, want time.Duration) uint64 {
+	s.Helper()
+	a, got := s.claim(j), nothing
+	o := s.apply(command.FromClaimTask(a))
+	if o.Code == locktable.Granted {
+		got = time.Unix(0, o.Task.SlotStart).Sub(monday)
+		s.apply(command.FromFinishTask(&command.FinishTask{Name: taskName, Key: a.Key, Text: report, Failed: report == failure}))
+	}
+	if got != want {
+		s.Fatalf("the call at %v got the run of %v, want %v", s.elapsed, got, want)
+	}
+	return o.Token
+}
+
+// settle gives a verdict on a nightly job, and requires an outcome with the code want.
+func (s *story) settle(verdict command.TaskVerdict, token uint64, want locktable.Code) (detail string) {
+	s.Helper()
+	v := &command.SettleTask{Name: taskName, Token: token, Verdict: verdict, Owner: "operator"}
+	if token == 0 {
+		v.SlotStart, v.SlotEnd = s.period(nightly)
+	}
+	o := s.apply(command.FromSettleTask(v))
+	if o.Code != want {
+		s.Fatalf("the verdict ended with code %d %s, want %d", o.Code, o.Detail, want)
+	}
+	return o.Detail
+}
+
+func (s *story) wantFindings(want ...diagnostics.Kind) {
+	s.Helper()
+	report, _ := s.table.TaskReport(taskName)
+	var got []diagnostics.Kind
+	for _, f := range diagnostics.NewTaskClock(monday.Add(s.elapsed)).Analyze(&report) {
+		got = append(got, f.Kind)
+	}
+	if !slices.Equal(got, want) {
+		s.Errorf("the findings are %v, want %v", got, want)
+	}
+}
+
+func TestRestoredReplicaKeepsTheSameWaiters(t *testing.T) {
+	s := newStory(t, command.Version)
+	holder := s.claim(job{cron: nightly})
+	s.apply(command.FromClaimTask(holder))
+	var waiter *command.ClaimTask
+	for range 2 {
+		waiter = s.claim(job{cron: nightly, startWithin: time.Second, maxAttempts: 1})
+		waiter.Wait = -1
+		s.apply(command.FromClaimTask(waiter))
+	}
+	s.apply(command.FromFinishTask(&command.FinishTask{Name: taskName, Key: holder.Key, Failed: true}))
+	s.elapsed = 2 * time.Second
+	s.apply(command.FromRelease(&command.Release{Key: waiter.Key}))
+}
+
+func TestRequestThatReleasedClientsRefuseDoesNotStopTheJob(t *testing.T) {
+	s, j := newStory(t, command.Version), job{cron: nightly, startWithin: time.Hour, maxAttempts: 1}
+	token := s.call(j, failure, 0)
+	s.elapsed = 9 * time.Hour
+	s.settle(retry, token, locktable.Done)
+	s.call(j, tooLate, 0)
+	for _, s.elapsed = range []time.Duration{day, 2 * day} {
+		s.call(j, success, s.elapsed)
+		s.call(j, tooLate, 0)
+	}
+	s.call(j, success, 0) // a current client
+	s.call(j, success, nothing)
+	s.wantFindings()
+}
+
+func TestLaterSuccessFulfilsRequestForMissedRun(t *testing.T) {
+	for _, byHand := range []bool{false, true} {
+		s, j := newStory(t, command.Version), job{cron: nightly, startWithin: time.Hour}
+		s.call(j, success, 0)
+		s.elapsed = day + 9*time.Hour
+		s.settle(retry, 0, locktable.Done)
+		if s.elapsed = 2 * day; byHand {
+			s.settle(done, 0, locktable.Done)
+		} else {
+			s.call(j, success, 2*day)
+		}
+		s.call(j, success, nothing)
+		s.wantFindings()
+	}
+}
+
+func TestSecondRetryDoesNotCancelTheFirst(t *testing.T) {
+	s, j := newStory(t, command.Version), job{cron: nightly, startWithin: time.Hour, maxAttempts: 1}
+	first := s.call(j, failure, 0)
+	s.elapsed = day
+	second := s.call(j, failure, day)
+	s.elapsed += 9 * time.Hour
+	s.settle(retry, first, locktable.Done)
+	if detail := s.settle(retry, second, locktable.TaskChanged); !strings.Contains(detail, "2030-01-07 00:00:00 UTC") {
+		t.Errorf("%q does not name the pending run", detail)
+	}
+	s.call(j, success, 0)
+	s.settle(retry, second, locktable.Done)
+	s.call(j, success, day)
+}
+
+func TestEditDoesNotReopenRunWhosePeriodHasEnded(t *testing.T) {
+	s := newStory(t, command.Version)
+	s.call(job{cron: hourly}, failure, 0)
+	s.elapsed = 12 * time.Hour
+	s.call(job{cron: hourly}, success, s.elapsed)
+	s.elapsed += 30 * time.Minute
+	s.call(job{cron: nightly}, success, nothing)
+	s.elapsed = day
+	s.wantFindings()
+	s.call(job{cron: nightly}, success, day)
+}
+
+func TestVerdictOnEarlierRunDoesNotHideFailedAttempt(t *testing.T) {
+	s, j := newStory(t, command.Version), job{cron: nightly}
+	token := s.call(j, failure, 0)
+	s.elapsed = day
+	s.call(j, failure, day)
+	s.settle(done, token, locktable.Done)
+	s.wantFindings(diagnostics.TaskAttemptFailed)
+}
+
+func TestUpgradeDoesNotTakeAnEditForTwoJobs(t *testing.T) {
+	s := newStory(t, 6)
+	for _, s.elapsed = range []time.Duration{0, 3 * day} {
+		s.call(job{cron: nightly}, success, s.elapsed)
+	}
+	s.call(job{cron: weekdays}, success, nothing)
+	s.apply(command.FromRaise(&command.Raise{Version: command.Version}))
+	s.wantFindings()
+	s.elapsed = 4 * day
+	s.call(job{cron: weekdays}, success, 4*day)
+	s.call(job{cron: nightly}, success, nothing) // the edit is reverted
+}
