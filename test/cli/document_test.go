@@ -14,7 +14,7 @@ import (
 // The manual must list every command and every exit code.
 func TestManualListsCommandsAndExitCodes(t *testing.T) {
 	var book string
-	for _, page := range []string{"reference/cli.md", "guides/run.md"} {
+	for _, page := range []string{"reference/cli.md", "reference/run.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)

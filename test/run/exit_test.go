@@ -36,7 +36,7 @@ func TestCommandReceivesOneSIGTERM(t *testing.T) {
 	}
 }
 
-// This covers the table "When run exits" in docs/guides/run.md.
+// This covers the table "When run exits" in docs/reference/run.md.
 func TestLockIsFreedWhenRunExits(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for a lease to expire in real time")
