@@ -233,12 +233,12 @@ export class Core implements Caller {
 	track(lease: Tracked): void {
 		this.#held.add(lease);
 		this.#updateExitHook();
-		this.#disposeEnd ??= this.platform.atEnd(() => {
-			for (const held of [...this.#held]) {
-				if (this.settings.releaseOnExit) held.atEnd();
-				else held.finish(exiting());
-			}
-		});
+		// Without releaseOnExit, the work is not even aborted, because its unwinding would release.
+		if (this.settings.releaseOnExit) {
+			this.#disposeEnd ??= this.platform.atEnd(() => {
+				for (const held of [...this.#held]) held.atEnd();
+			});
+		}
 		if (!this.#checkTimer) this.#scheduleCheck();
 	}
 

@@ -145,8 +145,10 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 		await using dd = server.client();
 		for (const end of ["undefined", "process.exit()", "process.kill(process.pid); setInterval(() => {}, 1e6)"]) {
 			const script = `import { Client } from "./build/src/node.js";
-				await new Client(process.argv[1], { releaseOnExit: false }).lock("${end}", { ttl: "1h" });
-				${end};`;
+				await new Client(process.argv[1], { releaseOnExit: false }).withLock("${end}", (_, signal) => new Promise((_, reject) => {
+					signal.addEventListener("abort", reject); // unwinding must not release either
+					${end};
+				}), { ttl: "1h" });`;
 			await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
 			assert.equal(await dd.tryLock(end), undefined, end);
 		}
