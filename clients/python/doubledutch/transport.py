@@ -35,7 +35,13 @@ class Connection:
 
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock
+        self._socket_class = socket.socket
         self.idle_since = 0.0
+
+    def is_reusable(self) -> bool:
+        """Returns whether an idle connection can take another request."""
+        # gevent replaces the class. A socket from before that would block all greenlets.
+        return self._socket_class is socket.socket and time.monotonic() - self.idle_since < MAX_IDLE_TIME and self.is_quiet()
 
     def send(self, data: bytes, deadline: float) -> None:
         self._sock.settimeout(_left(deadline))
@@ -259,7 +265,7 @@ class Transport:
                 connection = idle.pop()
             except IndexError:  # another thread took it
                 break
-            if time.monotonic() - connection.idle_since < MAX_IDLE_TIME and connection.is_quiet():
+            if connection.is_reusable():
                 return connection
             connection.close()
         return None

@@ -14,8 +14,9 @@ from .server import BINARY, Server, needs_server
 # A wait that blocks the whole process instead of one greenlet prevents the renewals, and the release
 # for which the second greenlet waits.
 APPLICATION = """
-import subprocess, time, warnings
+import subprocess, warnings
 warnings.simplefilter("ignore")  # gevent warns that ssl is already imported
+dd.show("a")  # leaves an idle connection
 import gevent.monkey
 gevent.monkey.patch_all()
 doubledutch.renewing.RENEW_AFTER = 0.001
@@ -33,8 +34,7 @@ except KeyboardInterrupt:
     child.communicate()  # the deferred release waits for it
 print(waiter.get().release())
 gevent.sleep(0.5)  # the client's idle threads must yield
-connection = dd._runner.transport.connect(dd._settings.endpoints[0], time.monotonic() + 60)
-print(type(connection._sock).__module__)
+print(*{type(connection._sock).__module__ for connection in dd._runner.transport._idle[dd._settings.endpoints[0]]})
 """
 
 
