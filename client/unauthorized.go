@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"net/http"
@@ -14,6 +15,9 @@ import (
 
 // reauthenticator decides whether one request is sent again after a 401.
 type reauthenticator struct {
+	// rejectedKey is the first API key that was rejected. Only its attempts are retried at once, so
+	// that a key file that keeps changing cannot cause a loop.
+	rejectedKey       string
 	triedNewHandshake bool
 }
 
@@ -27,7 +31,8 @@ func (r *reauthenticator) shouldRetry(c *Client, a *attempt, err error) bool {
 	c.config.checkCredentialFiles()
 	c.replaceConnections(a.to, a.sent)
 	if bearer := c.config.bearer(); bearer != "" {
-		return bearer != a.bearer
+		r.rejectedKey = cmp.Or(r.rejectedKey, a.bearer)
+		return a.bearer == r.rejectedKey && bearer != a.bearer
 	}
 	// Only a handshake shows which certificate a callback or the application's transport has now.
 	retry := !r.triedNewHandshake && strings.HasPrefix(a.to.base, "https:") && c.config.certificateMayChange()

@@ -41,7 +41,7 @@ var newCalls = map[string]func(context.Context, *Client) error{
 	},
 }
 
-func TestNewCallIsRetriedOnceForEachNewKey(t *testing.T) {
+func TestNewCallIsRetriedOnceWithANewKey(t *testing.T) {
 	for name, call := range newCalls {
 		inBubble(t, func(t *testing.T, b *fixture) {
 			path := filepath.Join(t.TempDir(), "key")
@@ -54,7 +54,7 @@ func TestNewCallIsRetriedOnceForEachNewKey(t *testing.T) {
 			var sent []string
 			rotate := roundTripFunc(func(req *http.Request) (*http.Response, error) {
 				sent = append(sent, req.Header.Get("Authorization"))
-				write("new")
+				write(strings.Repeat("new", min(len(sent), 3)))
 				return unauthorized(), nil
 			})
 			c := b.clientOf([]string{"http://a"}, WithAPIKeyFile(path), WithHTTPClient(&http.Client{Transport: rotate}))
