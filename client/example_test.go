@@ -218,3 +218,23 @@ func ExampleClient_Watch() {
 	// granted deploy
 	// released deploy
 }
+
+// One lease can hold permits of several semaphores, each with its own size.
+func ExampleTakeFor() {
+	address, stop := serve()
+	defer stop()
+	ctx := context.Background()
+	c, err := client.New([]string{address})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+
+	lease, err := c.LockAll(ctx, []string{"gpu", "licence"}, client.TakeFor(2, 8, "gpu"), client.SlotsFor(3, "licence"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = lease.Unlock(ctx) }()
+	fmt.Println("GPUs", lease.PermitsOf("gpu"), "and licence", lease.PermitsOf("licence"))
+	// Output: GPUs [1 2] and licence [1]
+}
