@@ -201,6 +201,14 @@ func TestEditDoesNotReopenRunWhosePeriodHasEnded(t *testing.T) {
 	s.call(job{cron: nightly}, success, day)
 }
 
+func TestEditDoesNotRepeatRunThatTheHistoryHasDropped(t *testing.T) {
+	s := newStory(t, command.Version)
+	for s.elapsed = 4 * day; s.elapsed <= 4*day+task.MaxRuns*time.Hour; s.elapsed += time.Hour {
+		s.call(job{cron: hourly}, success, s.elapsed)
+	}
+	s.call(job{cron: weekdays, startWithin: 2 * day}, success, nothing)
+}
+
 func TestVerdictOnEarlierRunDoesNotHideFailedAttempt(t *testing.T) {
 	s, j := newStory(t, command.Version), job{cron: nightly}
 	token := s.call(j, failure, 0)

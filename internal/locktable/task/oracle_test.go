@@ -71,7 +71,8 @@ type oracle struct {
 	activeJob job
 	requested *run
 
-	nextRun time.Duration // when at_least allows it, by elapsed
+	// When at_least allows the next run, by elapsed: at the latest, and at the earliest.
+	nextRun, notBefore time.Duration
 	// The last success. An operator's verdict on an earlier run may count as one, or not.
 	success, possibleSuccess time.Time
 	lastReset                time.Time
@@ -185,6 +186,8 @@ func (o *oracle) started(j job, scheduled time.Time, token uint64) {
 		o.fail("T3: it is the late first run of a new schedule")
 	case r.total > 0 && o.elapsed < r.nextAttempt && o.lastReset.IsZero():
 		o.fail("the retry delay has not passed")
+	case r.total == 0 && !r.settled && o.elapsed < o.notBefore:
+		o.fail("the minimum interval between runs has not passed")
 	}
 	if r.total == 0 {
 		r.firstStart = o.wall
@@ -204,7 +207,7 @@ func (o *oracle) ended(how ending, report string) {
 	switch {
 	case how == succeeds:
 		o.succeeded(r)
-		o.success, o.mayBeOverdue = o.wall, false
+		o.success, o.mayBeOverdue, o.notBefore = o.wall, false, o.nextRun
 	case j.atMostOnce:
 		r.ended = true
 	case j.maxAttempts > 0 && r.attempts >= j.maxAttempts:
