@@ -48,13 +48,6 @@ func (w *wrapped) assertAllDead(pids map[string]int) {
 	}
 }
 
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("waits for a lease to expire in real time")
-	}
-}
-
 func touch(t *testing.T, path string) {
 	t.Helper()
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
@@ -63,7 +56,6 @@ func touch(t *testing.T, path string) {
 }
 
 func TestDeadlineKillsAllDescendants(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed", "-grace", "300ms")
 	touch(t, w.file("renewed"))
@@ -79,7 +71,6 @@ func TestDeadlineKillsAllDescendants(t *testing.T) {
 
 // A command that exits on SIGTERM is not killed, but the run still counts as lost.
 func TestTermComesBeforeKill(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	w := wrap(t, toIdle+`trap 'cat <&$DOUBLEDUTCH_LOST_FD > told; cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > line; exit 0' TERM; `+idle,
 		"-ttl", "500ms", "-grace", "60s").start()
@@ -142,7 +133,6 @@ func TestOnLostPolicies(t *testing.T) {
 	}{{"signal", false, 123}, {"signal", true, 123}, {"warn", false, 6}, {"warn", true, 6}, {"kill", true, 123}} {
 		t.Run(fmt.Sprint(tt.onLost, tt.lost), func(t *testing.T) {
 			if !tt.lost {
-				skipIfShort(t)
 			}
 			t.Parallel()
 			w := wrap(t, obeying, "-on-lost", tt.onLost, "-lost", "lost", "-ttl", shortTTL, "-renewed", "renewed")
@@ -222,7 +212,6 @@ func TestKeyFileRemovedBeforeWrapperReadsFinalReport(t *testing.T) {
 
 // The guardian enforces the deadline, and the wrapper learns of it when it continues.
 func TestStoppedWrapper(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed")
 	touch(t, w.file("renewed"))
@@ -302,7 +291,6 @@ func TestSignalsReachLeftoverProcesses(t *testing.T) {
 
 // At the deadline, the wrapper kills the command's processes and the guardian.
 func TestStoppedGuardian(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed", "-reserve", "1s")
 	touch(t, w.file("renewed"))
@@ -360,7 +348,6 @@ func TestWrapperKilledWhileGuardianIsStopped(t *testing.T) {
 // A guardian that was stopped must read the newer deadlines before it checks the clock. The TTL is
 // long, so that a slow machine does not let the lease expire.
 func TestResumedGuardianHonoursRenewals(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	w := wrap(t, `echo $$ > leader; until [ -e enough ]; do sleep 0.02; done; exit 9`, "-ttl", "6s", "-renewed", "renewed", "-grace", "10ms")
 	touch(t, w.file("renewed"))

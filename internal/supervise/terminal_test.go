@@ -325,7 +325,6 @@ func TestBackgroundJob(t *testing.T) {
 }
 
 func TestStoppedJobLosesTheLease(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	s, dir := underShell(t, `echo $$ > leader; read line; echo "<up>"; read line`, "-ttl "+shortTTL, "-renewed renewed", "-grace 500ms")
 	touch(t, dir+"/renewed")

@@ -20,7 +20,6 @@ import (
 var benchFor = []string{"--connections", "3", "--duration", "600ms"}
 
 func TestBenchPrintsATable(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--api-key", "open"))
 	for workload, rows := range map[string][]string{
@@ -48,7 +47,6 @@ func TestBenchPrintsATable(t *testing.T) {
 
 // The output is a loadgen.Report, and the manual documents each of its fields.
 func TestBenchJSON(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/cli.md")
 	if err != nil {

@@ -169,7 +169,6 @@ func TestClusterOfThree(t *testing.T) {
 
 // "cluster add" fails until a node with that name is waiting at the address.
 func TestClusterAdd(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	at := harness.FreeAddresses(3)
 	first := startServer(t, doubledutch(t, "--volatile", "--name", "n1", "--cluster-listen", at[0]))

@@ -36,7 +36,6 @@ func serveTampered(t *testing.T, inject string, args ...string) result {
 }
 
 func TestDiskFaultsAtStartup(t *testing.T) {
-	skipIfShort(t)
 	for _, tt := range []struct {
 		inject string
 		code   int

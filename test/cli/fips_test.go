@@ -11,7 +11,6 @@ import (
 
 // All protocols work when only FIPS 140-3 approved algorithms are allowed.
 func TestFIPS140(t *testing.T) {
-	skipIfShort(t)
 	cmd := doubledutch(t, "--volatile", "--api-key", "planted-api-key", "--redis-listen", "127.0.0.1:0", "--mysql-listen", "127.0.0.1:0").withEnv("GODEBUG=fips140=only")
 	r := startServer(t, cmd)
 	strict := []string{"GODEBUG=fips140=only", "DOUBLEDUTCH_API_KEY=planted-api-key"}

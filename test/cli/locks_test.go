@@ -199,7 +199,6 @@ func TestNotHeld(t *testing.T) {
 }
 
 func TestNoServer(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	doubledutch(t, "ls", "--server", closedAddress[0]).check(exitcode.Unavailable, "cannot reach http://"+closedAddress[0]+": is the server running?")
 	doubledutch(t, "acquire", "db", "--wait", "1h").withEnv("DOUBLEDUTCH_SERVER=http://"+closedAddress[0]).

@@ -266,11 +266,3 @@ func tempFile(t *testing.T, text string) string {
 var closedAddress []string
 
 var keyInBody = regexp.MustCompile(`"key": ?"(\w{32})"`)
-
-// skipIfShort skips a test that takes several seconds of real time or CPU.
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("slow; runs without -short")
-	}
-}

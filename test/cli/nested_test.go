@@ -15,7 +15,6 @@ import (
 // The waiter waits for the outer lock, and the inner request would be queued behind it. The inner
 // request passes it, or reports the deadlock if it gets no head start.
 func TestNestedCommandDoesNotQueueBehindAWaiterForItsRun(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		name, outer, waiter, inner string

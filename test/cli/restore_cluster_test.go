@@ -64,7 +64,6 @@ func kill(t *testing.T, nodes []*server) {
 // A cluster is lost, and a new one is restored from its backup at the same addresses. A node of the
 // old cluster that restarts is rejected, and does not disturb the new one.
 func TestClusterFromABackup(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	old := threeMembers(t)
 	nodes := startCluster(t, old)
@@ -121,7 +120,6 @@ func TestClusterFromABackup(t *testing.T) {
 
 // After a permanent loss of quorum, a survivor's data directory is enough for a new cluster.
 func TestClusterFromASurvivor(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	old := threeMembers(t)
 	nodes := startCluster(t, old)

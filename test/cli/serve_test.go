@@ -452,7 +452,6 @@ func TestLogFormats(t *testing.T) {
 }
 
 func TestLimitsReachTheTable(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--max-ttl", "1m", "--max-locks", "1"))
 	r.client("acquire", "a", "--ttl", "2m").check(exitcode.Failure, "")

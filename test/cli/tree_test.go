@@ -24,7 +24,6 @@ func TestBlockedLockIsNotShownAsFree(t *testing.T) {
 }
 
 func TestWaitingMessageNamesTheSubtreeLock(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
 	s.client("acquire", "--tree", "--ttl", "1h", "--owner", "ann", "t/").check(exitcode.OK, "")
@@ -84,7 +83,6 @@ func TestNestedCommandDoesNotWaitForATreeThatWaitsForItsRun(t *testing.T) {
 }
 
 func TestNestedCommandReportsATreeThatItCannotPass(t *testing.T) {
-	skipIfShort(t)
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
 	ann := strings.TrimSpace(s.client("token", "create", "ann", "--allow", "admin", "--max-head-start", "0").check(exitcode.OK, "").out)

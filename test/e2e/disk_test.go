@@ -87,7 +87,6 @@ func TestFailedSyncDuringStartup(t *testing.T) {
 // TestStalledDisk delays an fsync for much longer than --hang-timeout. The process cannot exit
 // until strace releases the blocked thread, so the test watches for the final log message instead.
 func TestStalledDisk(t *testing.T) {
-	skipIfShort(t, "waits in real time")
 	t.Parallel()
 	needStrace(t)
 	old := newFixture(t)
@@ -130,7 +129,6 @@ func TestStalledDisk(t *testing.T) {
 
 // On a full disk, renewals and releases succeed, and new locks are rejected until space is freed.
 func TestFullDisk(t *testing.T) {
-	skipIfShort(t, "fills a file system")
 	t.Parallel()
 	disk := smallDisk(t, 64<<20)
 	s := start(t, options{dir: disk + "/data"})

@@ -26,7 +26,6 @@ func inParallel(clients, n int, f func(i int)) {
 }
 
 func TestTenThousandLocksSurviveKill(t *testing.T) {
-	skipIfShort(t, "takes ten thousand locks")
 	t.Parallel()
 	const locks, clients = 10_000, 64
 	name := func(i int) string { return fmt.Sprintf("%s%d", canaryName, i) }

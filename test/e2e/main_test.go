@@ -72,11 +72,3 @@ func buildAll() error {
 	}
 	return harness.BuildRaced(racedBinary)
 }
-
-// skipIfShort skips a slow test under -short. make test-race runs it.
-func skipIfShort(t *testing.T, reason string) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip(reason)
-	}
-}

@@ -115,7 +115,6 @@ func TestRandomBytes(t *testing.T) {
 // When connections are scarce, clients that send headers or bodies slowly are disconnected, and
 // other clients are unaffected.
 func TestSlowSenders(t *testing.T) {
-	skipIfShort(t, "waits for real timeouts")
 	t.Parallel()
 	s := start(t, options{args: []string{"--max-connections", "50"}})
 	const body = "POST /v1/locks/x HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n"
@@ -170,7 +169,6 @@ func dripUntilClosed(t *testing.T, conn net.Conn) {
 
 // Beyond --max-connections, new connections are rejected, and existing ones are still served.
 func TestTooManyConnections(t *testing.T) {
-	skipIfShort(t, "floods the server with connections")
 	t.Parallel()
 	const most, attempts, clients = 300, 3_000, 50
 	s := start(t, options{args: []string{"--max-connections", fmt.Sprint(most)}})

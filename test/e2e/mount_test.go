@@ -11,9 +11,6 @@ import (
 // smallDisk mounts a tmpfs of size bytes and returns its path. It skips the test under -short.
 func smallDisk(t *testing.T, size int) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("mounts a file system")
-	}
 	dir := t.TempDir()
 	unmount, err := harness.SmallDisk(dir, size)
 	if err != nil {

@@ -17,7 +17,6 @@ import (
 // TestSnapshot writes until the server takes a snapshot and compacts its log. It then kills the
 // server, and checks recovery from both the intact and a corrupted snapshot.
 func TestSnapshot(t *testing.T) {
-	skipIfShort(t, "writes enough to trigger a snapshot")
 	t.Parallel()
 	const clients, most = 64, 60_000
 	old := fixture{}

@@ -17,7 +17,6 @@ import (
 
 func needStrace(t *testing.T) {
 	t.Helper()
-	skipIfShort(t, "runs the server under strace")
 	if reason := harness.CannotTrace(); reason != "" {
 		prereq.Missing(t, reason)
 	}

@@ -7,7 +7,6 @@ import "testing"
 // A thousand Python threads connect, wait at a barrier, and then each acquire a different lock.
 // Because of the GIL, some send their request long after connecting.
 func TestAThousandThreads(t *testing.T) {
-	skipIfShort(t, "starts a thousand threads")
 	t.Parallel()
 	runPython(t, start(t, options{volatile: true, level: "info"}), `
 import http.client, os, threading, urllib.parse

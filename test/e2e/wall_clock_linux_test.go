@@ -13,7 +13,6 @@ import (
 // TestWallClockJumps moves a running server's wall clock forward and back, by a day and by a
 // second. No lease may expire early or late.
 func TestWallClockJumps(t *testing.T) {
-	skipIfShort(t, "waits in real time")
 	t.Parallel()
 	offset := filepath.Join(t.TempDir(), "offset")
 	replace(t, offset, []byte("0"))

@@ -38,9 +38,6 @@ func TestCommandReceivesOneSIGTERM(t *testing.T) {
 
 // This covers the table "When run exits" in docs/reference/run.md.
 func TestLockIsFreedWhenRunExits(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for a lease to expire in real time")
-	}
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	c := newClient(t, address)

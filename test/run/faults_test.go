@@ -39,9 +39,6 @@ type setup struct {
 // start starts the server, the command and the second client.
 func (g setup) start(t *testing.T) *contest {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("waits for a lease to expire in real time")
-	}
 	t.Parallel()
 	if g.listen == "" {
 		g.listen = "127.0.0.1:0"
