@@ -196,11 +196,11 @@ func (s *testServer) connect() *testClient { return s.connectWith(auth.Caller{})
 func (s *testServer) connectWith(caller auth.Caller) *testClient {
 	serverEnd, clientEnd := net.Pipe()
 	c := &testClient{t: s.t, conn: clientEnd, in: bufio.NewReader(clientEnd), done: make(chan struct{})}
-	conn := service.NewConn(serverEnd)
+	conn, svc := service.NewConn(serverEnd), s.svc // a test may replace s.svc for later connections
 	conn.SetCaller(caller)
 	go func() {
 		defer close(c.done)
-		s.frontend.Serve(s.svc, conn)
+		s.frontend.Serve(svc, conn)
 	}()
 	s.t.Cleanup(func() { _ = errors.Join(clientEnd.Close(), serverEnd.Close()) })
 	return c
