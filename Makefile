@@ -72,17 +72,20 @@ test: test-binary ## run the tests that need only Go, in about three minutes
 # The race detector finds nothing in packages without goroutines, and black-box tests choose for
 # themselves which servers run under it.
 NO_RACE := /(api|internal)$$|/internal/(backup|command|locktable|schedule|simulation|cli)|/cmd/|/test/
+# With several processors, the race detector occasionally crashes on the timers of a synctest bubble
+# (go.dev/issue/78156).
+RACE_SHORT := -race -short -cpu 1
 # The packages that have tests which -short skips or shortens, or which need other tools than Go. The
 # conformance suite belongs to the clients tier.
-LONG_PKGS = $$($(GO) list -f '{{$$dir := .Dir}}{{range .TestGoFiles}}{{$$dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$$dir}}/{{.}} {{end}}' $(ALL) | \
-	xargs grep -lE 'testing\.Short|prereq\.' | xargs dirname | sort -u | grep -v /test/conformance)
+LONG_PKGS = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' $(ALL) | while read -r pkg dir; do \
+	if [[ $$pkg != */conformance ]] && grep -qsE 'testing\.Short|prereq\.' "$$dir"/*_test.go; then echo "$$pkg"; fi; done)
 test-race: ## run the short tests under the race detector, then the long tests and 90 seconds of fault injection
 	@tools/system-packages check race
 	@$(MAKE) --no-print-directory test-binary
 	CGO_ENABLED=1 $(LESS_GC) $(GO) build -race -o $(BIN)/built/doubledutch-raced ./cmd/doubledutch
-	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -race -short -skip '^TestPowerLoss' $(TESTFLAGS) $$($(GO) list $(ALL) | grep -vE '$(NO_RACE)')
-	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -C client/ddtest -race -short $(TESTFLAGS) ./...
-	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -race -short $(TESTFLAGS) ./internal/simulation ./test/cli \
+	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) $(RACE_SHORT) -skip '^TestPowerLoss' $(TESTFLAGS) $$($(GO) list $(ALL) | grep -vE '$(NO_RACE)')
+	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -C client/ddtest $(RACE_SHORT) $(TESTFLAGS) ./...
+	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) $(RACE_SHORT) $(TESTFLAGS) ./internal/simulation ./test/cli \
 		-run '^(TestSimulation|TestClusterOfThree|TestBackupUnderLoad)$$'
 	CGO_ENABLED=1 $(GO_TEST) -race $(TESTFLAGS) ./internal/peer
 	$(GO_TEST) $(TESTFLAGS) $(LONG_PKGS)
