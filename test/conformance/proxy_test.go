@@ -71,6 +71,7 @@ type proxy struct {
 	generation   int
 	deadFault    string
 	deadRequests int
+	deadPosts    int
 	// requestsAfter401 counts the requests on connections that have carried a 401.
 	requestsAfter401 int
 	// certificate, if not nil, is the only client certificate that does not get a 401.
@@ -232,6 +233,9 @@ func (p *proxy) admit(r *http.Request) (kind string, barrier <-chan struct{}) {
 	}
 	if connectionOf(r).generation != p.generation {
 		p.deadRequests++
+		if r.Method == http.MethodPost {
+			p.deadPosts++
+		}
 		return p.deadFault, nil
 	}
 	if (p.fault.Method != "" && p.fault.Method != r.Method) || !strings.HasSuffix(r.URL.Path, p.fault.Path) {

@@ -144,6 +144,8 @@ func (r *run) perform(step request, want any) (got reply) {
 		proxy.killConnections(step["kind"].(string))
 	case "dead_requests":
 		return r.checkCount(step, &proxy.deadRequests)
+	case "dead_posts":
+		return r.checkCount(step, &proxy.deadPosts)
 	case "requests_after_401":
 		return r.checkCount(step, &proxy.requestsAfter401)
 	case "resume":
@@ -178,7 +180,7 @@ func (r *run) checkCount(step request, counter *int) reply {
 		n = *counter
 		return n >= convert[int](step["at_least"])
 	})
-	if n > convert[int](step["at_most"]) {
+	if most, limited := step["at_most"]; limited && n > convert[int](most) {
 		return reply{"error": "other", "message": fmt.Sprintf("%d such requests", n)}
 	}
 	return got

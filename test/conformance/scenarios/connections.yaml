@@ -88,7 +88,8 @@
     - {op: fault}
     - {op: responded, method: POST, status: 202}
     - {op: kill_connections, count: 0, kind: silent}
-    - {op: dead_requests, at_least: 1, at_most: 1}
+    - {op: dead_requests, at_least: 1}
     - {op: break, name: $a}
     - {op: await, lease: l}
-    - {op: dead_requests, at_most: 1}
+    # The CLI also reads the lock while it waits, which may happen before it has noticed the silence.
+    - {op: dead_posts, at_most: 1}
