@@ -155,7 +155,10 @@ func TestWritesFollowTheLeader(t *testing.T) {
 		c, follower := dialThroughFollower(t, s)
 		c.wantWrites(s.Leader(), s.Leader())
 		streams := c.record(ddtest.Any, func() {
-			for range c.Watch(within(t)) {
+			for _, err := range c.Watch(within(t)) {
+				if err != nil {
+					t.Error(err)
+				}
 				break
 			}
 		})
