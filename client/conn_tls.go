@@ -20,7 +20,7 @@ import (
 // second poll on, go through net/http and share HTTP/2 connections.
 //
 // The limit starts at baseTLSConns, and rises by one whenever a request that does not wait for a
-// lock has overflowed. So many busy callers soon have a connection each, while a burst of waiters,
+// lock has overflowed. Busy callers thus soon have a connection each, while a burst of waiters,
 // which would use theirs only once, causes few handshakes.
 //
 // The pool is only an optimization, so it must not make a request fail that net/http could have

@@ -27,7 +27,7 @@ const (
 type Cluster struct {
 	Self    string // the node's name
 	Members []Member
-	// Certificates are those of this node.
+	// Certificates are this node's certificates.
 	Certificates []Certificate
 	// ClockLead is how far the cluster's wall clock is ahead of this node's clock.
 	ClockLead time.Duration

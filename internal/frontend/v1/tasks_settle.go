@@ -78,7 +78,7 @@ func (s *Frontend) presentPeriod(c *call, name string) (start, end int64, err er
 		return 0, 0, err
 	}
 	if len(r.Schedules) == 0 {
-		return 0, 0, errMissing("token", fmt.Sprintf("it is the fencing token of the attempt, and that of the newest is %d", r.Token))
+		return 0, 0, errMissing("token", fmt.Sprintf("it is the fencing token of the attempt, and the newest attempt has %d", r.Token))
 	}
 	plan, err := (&claimBody{every: r.Schedules[0].Every, cron: r.Schedules[0].Cron, zone: r.Schedules[0].Zone}).schedule()
 	if err != nil {

@@ -39,7 +39,7 @@ func (s *Store) runOf(x *Task, a *command.ClaimTask) target {
 	return s.runAt(x, p)
 }
 
-// precedes reports whether p is a period that starts after that of the current run.
+// precedes reports whether p is a period that starts after the current run's period.
 func (x *Task) precedes(p period) bool {
 	return p.end != 0 && (x.slot.end == 0 || p.start > x.slot.start)
 }

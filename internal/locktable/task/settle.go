@@ -69,7 +69,7 @@ func (s *Store) SettleScheduled(x *Task, v *command.SettleTask, to Status) (chan
 	return true, nil
 }
 
-// runToSettle returns the run of the attempt that v names, or else that of its period.
+// runToSettle returns the run of the attempt that v names, or else the run of v's period.
 func (s *Store) runToSettle(x *Task, v *command.SettleTask) (target, error) {
 	token := v.GetToken()
 	if token == 0 && v.GetSlotEnd() != 0 {

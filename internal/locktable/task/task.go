@@ -105,7 +105,7 @@ func (x *state) isRetrying() bool {
 	return x.status == Open && x.attempts > 0 || x.status == Running && x.attempts > 1
 }
 
-// adopt makes the terms of call those of x.
+// adopt applies the terms of call to x.
 func (x *Task) adopt(call *Call) {
 	if x.terms = call.Terms; x.series != nil {
 		x.series.startBy = call.startBy

@@ -48,7 +48,7 @@ func (r *Replicator) Read(ctx context.Context, f func(t *locktable.Table, now lo
 //
 // f would take a lease with such a deadline for expired, but it can still be renewed: by an entry
 // that is in flight, or under a new leader, whose clock resumes at the last entry. The leader
-// proposes an entry as soon as a deadline is due, so the wait is that of one commit.
+// proposes an entry as soon as a deadline is due, so the wait lasts one commit.
 func (r *Replicator) readAt(ctx context.Context, index uint64, now locktable.Time, f func(*locktable.Table, locktable.Time)) error {
 	for decided := false; !decided; {
 		if err := r.fsm.AwaitApplied(ctx, index); err != nil {
