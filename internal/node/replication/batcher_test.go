@@ -83,6 +83,58 @@ func TestBatcherWaitsLongerInACluster(t *testing.T) {
 	})
 }
 
+// The new holder of a contended lock releases it just after the previous holder has queued again.
+func TestClusterWaitsBrieflyForFewSenders(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		senders      float64
+		every, waits time.Duration
+		finds        int
+	}{
+		{senders: 2, every: ms / 10, waits: ms / 10, finds: 2},
+		{senders: 2, every: time.Hour, waits: ms / 2, finds: 1},
+		{senders: 4, every: time.Hour, waits: ms, finds: 1},
+		{senders: 1, every: ms / 10, waits: 0, finds: 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newBatcher(newQueue(), false)
+			g.senders, g.lastTook = c.senders, ms
+			if waited, found := nextBatch(t, g, 2, c.every); waited != c.waits || found != c.finds {
+				t.Errorf("%+v: waited for %v and found %d commands", c, waited, found)
+			}
+		})
+	}
+}
+
+func TestFutileBriefWaitsBecomeRare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newBatcher(newQueue(), false)
+		g.senders, g.lastTook = 2, time.Millisecond
+		// cooldown returns how many batches pass before the next wait, which times out.
+		cooldown := func() (batches int) {
+			for {
+				if waited, _ := nextBatch(t, g, 2, time.Second); waited > 0 {
+					return batches
+				}
+				batches++
+			}
+		}
+		for i, want := range []int{0, 0, 16, 32, 64, 128, 128} {
+			if got := cooldown(); got != want {
+				t.Fatalf("%d batches passed before wait %d, want %d", got, i, want)
+			}
+		}
+		for range 2 * maxBriefCooldown {
+			nextBatch(t, g, 2, time.Microsecond)
+		}
+		for i, want := range []int{0, 0, 16} {
+			if got := cooldown(); got != want {
+				t.Fatalf("after successful waits, %d batches passed before wait %d, want %d", got, i, want)
+			}
+		}
+	})
+}
+
 // Two timeouts start a cooldown, and so does each further one, until a wait succeeds.
 func TestBatcherCoolsDownAfterTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
