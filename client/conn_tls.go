@@ -95,7 +95,8 @@ func isFuture(t *time.Time) bool { return t != nil && time.Now().Before(*t) }
 
 // noteFallback records that net/http has received a response to r.
 func (p *connPool) noteFallback(r *request, resp *http.Response) {
-	if p == nil || p.tls == nil || mayBeConnectionLimit(resp) {
+	// A full server closes the connection, even after a renewal that it has served.
+	if p == nil || p.tls == nil || resp.Close {
 		return
 	}
 	t := p.tls

@@ -411,6 +411,19 @@ func TestFullServerLeavesTheOpenConnection(t *testing.T) {
 	}
 }
 
+// A full server serves a renewal, and closes its connection. The pool must not rely on that one.
+func TestClosedConnectionIsNoFallback(t *testing.T) {
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Connection", "close")
+		echoProtocol(w, r)
+	}, &tls.Config{NextProtos: []string{"http/1.1"}})
+	c := s.client(t, s.trust())
+	wantFetch(t, c, byProtocol["HTTP/2.0"], "HTTP/1.1")
+	if c.balancer.endpoints[0].conns.tls.fallbackUntil.Load() != nil {
+		t.Error("the pool counts on a connection that is closed")
+	}
+}
+
 // A handshake outlives the request that started it, but not the client.
 func TestCancelledRequestLeavesItsHandshakeRunning(t *testing.T) {
 	started, proceed := make(chan struct{}), make(chan struct{})

@@ -53,9 +53,13 @@ func NewLimiter(total, perIP int, counter Counter) *Limiter {
 	}
 }
 
+// MaxRejecting returns how many calls of a RejectFunc can be in progress. Further connections that
+// exceed a limit are closed at once.
+func (l *Limiter) MaxRejecting() int { return cap(l.rejecting) }
+
 // RejectFunc sends a protocol-specific error to a connection that exceeds a limit: the per-IP limit
-// if crowded is true, and otherwise the total limit. The caller sets a deadline and closes the
-// connection.
+// if perIPExceeded is true, and otherwise the total limit. The caller sets a deadline and closes
+// the connection.
 type RejectFunc func(nc net.Conn, perIPExceeded bool)
 
 // Bound wraps ln so that Accept returns only connections within the limits. Other connections are

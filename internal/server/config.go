@@ -108,6 +108,7 @@ func New(c Config) (*Server, error) {
 		return nil, fmt.Errorf("--issuer-ca: %w", err)
 	}
 	s.limiter = netutil.NewLimiter(c.MaxConnections, c.MaxConnectionsPerIP, s.stats)
+	s.overflow = make(chan struct{}, s.limiter.MaxRejecting()/2)
 	if err := s.openAudit(); err != nil {
 		return nil, err
 	}

@@ -3,8 +3,10 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -13,28 +15,70 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 )
 
-// lastRequestTimeout is how long a rejected client has to send its request. It gets a response
-// either way.
+// lastRequestTimeout is how long a rejected client has to send its request, and to receive the
+// response. It gets a response even if it sends no request.
 const lastRequestTimeout = time.Second
 
-// rejectConn serves a connection that exceeds a connection limit. Health probes get their normal
-// response: an orchestrator opens a new connection for each probe and would restart the server if
-// they failed, which only moves the load to the next node. Other requests get an error that names
-// the limit.
+// rejectConn serves one request on a connection that exceeds a connection limit. It gets an error
+// that names the limit, unless its route is essential:
+//   - An orchestrator opens a new connection for each health probe, and would restart the server if
+//     they failed, which only moves the load to the next node.
+//   - A holder must be able to renew and release its lock when waiters occupy all connections. They
+//     may be waiting for that very release.
 func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 	if s.cert != nil {
 		secure := tls.Server(nc, s.cert.Config("http/1.1"))
 		defer func() { _ = secure.CloseWrite() }()
 		nc = secure
 	}
-	_ = nc.SetReadDeadline(time.Now().Add(lastRequestTimeout))
-	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(nc, httpserver.MaxHeader)))
+	defer func() {
+		if p := recover(); p != nil && p != http.ErrAbortHandler { // the handler's way to close a connection
+			panic(p)
+		}
+	}()
 	response := tooManyConnections(perIP)
-	if err == nil && (r.URL.Path == "/healthz" || r.URL.Path == "/readyz") {
-		response = newBufferedResponse()
-		s.ServeHTTP(response, r)
+	r, err := readLastRequest(nc)
+	if err == nil {
+		response = cmp.Or(s.serveEssential(r), response)
 	}
+	_ = nc.SetWriteDeadline(time.Now().Add(lastRequestTimeout))
 	_ = response.result(r).Write(nc)
+}
+
+// readLastRequest reads the header of a request, and fills in what net/http's server would.
+func readLastRequest(nc net.Conn) (*http.Request, error) {
+	_ = nc.SetReadDeadline(time.Now().Add(lastRequestTimeout))
+	in := &io.LimitedReader{R: nc, N: httpserver.MaxHeader}
+	r, err := http.ReadRequest(bufio.NewReader(in))
+	if err != nil {
+		return nil, err
+	}
+	in.N = math.MaxInt64 // the handler limits the body
+	r.RemoteAddr = nc.RemoteAddr().String()
+	if secure, ok := nc.(*tls.Conn); ok {
+		r.TLS = new(secure.ConnectionState())
+	}
+	return r, nil
+}
+
+// serveEssential returns the response to r, or nil if r is to be rejected.
+func (s *Server) serveEssential(r *http.Request) (response *bufferedResponse) {
+	route, _, _ := s.handler.Find(httpserver.NewCall(nil, r))
+	if route == nil || !route.Essential {
+		return nil
+	}
+	// Without a quorum, a write takes seconds to fail. Such writes must leave room for the probes.
+	if isProbe := route.Auth == httpserver.AuthNone; !isProbe {
+		select {
+		case s.overflow <- struct{}{}:
+			defer func() { <-s.overflow }()
+		default:
+			return nil
+		}
+	}
+	response = newBufferedResponse()
+	s.ServeHTTP(response, r)
+	return response
 }
 
 // tooManyConnections returns the response for the total or the per-IP connection limit. The Go

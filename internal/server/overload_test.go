@@ -2,15 +2,24 @@ package server_test
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
@@ -45,6 +54,125 @@ func TestConnectionLimit(t *testing.T) {
 			t.Errorf("got %v connections after one was closed, want 2", n)
 		}
 		servertest.RoundTrip(t, srv.Dial(), "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	})
+}
+
+// fill uses up the only connection of a server with MaxConnections 1.
+func fill(t *testing.T, srv *servertest.Server) {
+	t.Helper()
+	srv.Transport.CloseIdleConnections()
+	synctest.Wait()
+	servertest.RoundTrip(t, srv.Dial(), "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+}
+
+func TestFullServerRenewsAndEndsLeases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections, c.Terraform = 1, true })
+		key := func(n int) string { return `{"key":"` + servertest.Key(n) + `"}` }
+		for n, name := range []string{"lock", "hold", "text", "classic"} {
+			srv.Hold(name, n, "")
+		}
+		srv.OK("POST", "/v1/tasks/done", key(4))
+		srv.OK("POST", "/v1/tasks/failed", key(5))
+		session := fmt.Sprint("/v1/sessions/", srv.Do("POST", "/v1/sessions", "").JSON(t)["id"])
+		srv.Want(200, "*", "POST", "/terraform/state", `{"ID":"run"}`)
+		fill(t, srv)
+
+		// The longest body must fit, although it exceeds the limit on the header.
+		padding := strings.Repeat(" ", httpserver.MaxBody-len(key(0)))
+		for _, r := range []struct{ method, path, body, key string }{
+			{"POST", "/v1/locks/lock/renew", padding + key(0), ""},
+			{"DELETE", "/v1/locks/lock", "", servertest.Key(0)},
+			{"POST", "/v1/holds/renew", key(1), ""},
+			{"DELETE", "/v1/holds", "", servertest.Key(1)},
+			{"GET", "/releaseLock/text/" + servertest.Key(2), "", ""},
+			{"DELETE", "/releaselock?lockname=classic&key=" + servertest.Key(3), "", ""},
+			{"POST", "/v1/tasks/done/renew", key(4), ""},
+			{"POST", "/v1/tasks/done/complete", key(4), ""},
+			{"POST", "/v1/tasks/failed/fail", key(5), ""},
+			{"POST", session + "/renew", "", ""},
+			{"DELETE", session, "", ""},
+			{"DELETE", "/terraform/state", `{"ID":"run"}`, ""},
+		} {
+			var header []string
+			if r.key != "" {
+				header = []string{"Lock-Key", r.key}
+			}
+			if res := srv.Do(r.method, r.path, r.body, header...); res.Status != http.StatusOK {
+				t.Errorf("%s %s: %d %s", r.method, r.path, res.Status, res.Body)
+			}
+		}
+		srv.Await("no lock is held", func(table *locktable.Table) bool { return table.Stats().Held == 0 })
+	})
+}
+
+func TestFullServerAuthenticatesRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "clients.pem")
+		ca := newTestCA(t, file, time.Unix(1000, 0))
+		srv, _, _ := servertest.StartTLS(t, servertest.WithAPIKey, func(c *server.Config) { c.MaxConnections, c.TLSClientCA = 1, file })
+		srv.PutToken(&command.AccessToken{Name: "worker", Rights: []string{"lock:a"}, Certificate: "worker.example"})
+		worker := ca.client(&x509.Certificate{DNSNames: []string{"worker.example"}})
+		post := func(path, header string, certificates ...tls.Certificate) int {
+			c, err := srv.DialTLS(&tls.Config{InsecureSkipVerify: true, Certificates: certificates})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return servertest.RoundTrip(t, c, rawPost(path, header)).Status
+		}
+		got := []int{
+			post("/v1/locks/a", "", worker), // and keeps the only connection
+			post("/v1/locks/a/renew", "", worker),
+			post("/v1/locks/a/renew", "Authorization: Bearer "+servertest.CanaryAPIKey+"\r\n"),
+			post("/v1/locks/a/renew", ""),
+			post("/v1/locks/b/renew", "", worker),
+			post("/v1/locks/a", "", worker),
+		}
+		if want := []int{200, 200, 200, 401, 403, 503}; !slices.Equal(got, want) {
+			t.Errorf("got the statuses %v, want %v", got, want)
+		}
+	})
+}
+
+// rawPost returns a request whose body has a lock key. header is empty or ends with a line break.
+func rawPost(path, header string) string {
+	body := `{"key":"` + servertest.Key(1) + `"}`
+	return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n%s\r\n%s", path, len(body), header, body)
+}
+
+// slowCommits takes longer for each command than a rejected connection normally lasts.
+type slowCommits struct{ server.Backend }
+
+func (b slowCommits) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
+	time.Sleep(4 * time.Second)
+	return b.Backend.Propose(ctx, c)
+}
+
+func TestSlowRenewalsLeaveRoomForProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections = 1 })
+		srv.Hold("a", 1, "")
+		fill(t, srv)
+		srv.UseBackend(slowCommits{srv.Backend})
+		statuses := make(chan int, 20)
+		for range cap(statuses) {
+			go func() {
+				c := srv.Dial()
+				defer func() { _ = c.Close() }()
+				statuses <- servertest.RoundTrip(t, c, rawPost("/v1/locks/a/renew", "")).Status
+			}()
+			synctest.Wait()
+		}
+		if res := srv.Get("/healthz"); res.Status != http.StatusOK {
+			t.Errorf("the probe got %d", res.Status)
+		}
+		counts := map[int]int{}
+		for range cap(statuses) {
+			counts[<-statuses]++
+		}
+		if want := map[int]int{200: 4, 503: 16}; !maps.Equal(counts, want) {
+			t.Errorf("the renewals got %v, want %v", counts, want)
+		}
 	})
 }
 

@@ -33,6 +33,7 @@ type Server struct {
 	certs    *certMonitor
 	issuers  *oidc.Issuers
 	limiter  *netutil.Limiter
+	overflow chan struct{} // semaphore for renewals and releases on connections that exceed a limit
 	http     *httpserver.Server
 	ports    []*openPort // set by Listen
 	stats    *Metrics

@@ -22,7 +22,7 @@ func Frontend(svc *service.Service, name string) httpserver.Frontend {
 	s := &handler{svc, `{"servername":` + string(httpserver.AppendString(nil, name))}
 	return httpserver.Frontend{FormatError: s.fail, Routes: []httpserver.Route{
 		{Method: http.MethodGet, Pattern: "/getlock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Mutates: true, Handle: s.get},
-		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Handle: s.release},
+		{Method: http.MethodDelete, Pattern: "/releaselock", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Essential: true, Handle: s.release},
 		{
 			Method: http.MethodGet, Pattern: "/status", Auth: httpserver.AuthQuery, Requires: httpserver.CheckedByHandler, Streams: true, Handle: s.status,
 			MissingAuth: apierr.InvalidField("auth", `The parameter "auth" is required: it is the API key or an access token.`), // as in the C++ server

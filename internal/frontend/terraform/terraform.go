@@ -36,7 +36,7 @@ func Frontend(svc *service.Service, on bool) httpserver.Frontend {
 	}
 	return httpserver.Frontend{FormatError: formatError, TrailingNewline: true, Routes: []httpserver.Route{
 		{Method: http.MethodPost, AltMethod: "LOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: acl.Lock, Handle: lock},
-		{Method: http.MethodDelete, AltMethod: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: httpserver.CheckedByHandler, Handle: unlock},
+		{Method: http.MethodDelete, AltMethod: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: httpserver.CheckedByHandler, Essential: true, Handle: unlock},
 	}}
 }
 

@@ -20,7 +20,7 @@ func Frontend(svc *service.Service) httpserver.Frontend {
 	return httpserver.Frontend{FormatError: httpserver.PlainError, Routes: []httpserver.Route{
 		{Method: http.MethodGet, Pattern: "/getLock/{name}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.get},
 		{Method: http.MethodGet, Pattern: "/getLock/{name}/{lifetime}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.getFor},
-		{Method: http.MethodGet, Pattern: "/releaseLock/{name}/{key}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Handle: s.release},
+		{Method: http.MethodGet, Pattern: "/releaseLock/{name}/{key}", Auth: httpserver.AuthQuery, Requires: acl.Lock, Mutates: true, Essential: true, Handle: s.release},
 	}}
 }
 
