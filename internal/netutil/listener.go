@@ -2,7 +2,6 @@ package netutil
 
 import (
 	"errors"
-	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -33,12 +32,6 @@ type Counter interface {
 	Refused(perIP bool)
 }
 
-const (
-	minRejecting  = 8
-	maxRejecting  = 64
-	rejectTimeout = 2 * time.Second
-)
-
 // NewLimiter returns a Limiter with a total limit and a per-IP limit. A negative value means no
 // limit. If perIP is 0, an address is unlimited until connections become scarce, and then limited
 // to [FairPerIP]. Loopback clients are exempt from the per-IP limit.
@@ -52,15 +45,6 @@ func NewLimiter(total, perIP int, counter Counter) *Limiter {
 		rejecting: make(chan struct{}, rejecting), byIP: make(map[netip.Prefix]int), conns: make(map[*limitedConn]struct{}),
 	}
 }
-
-// MaxRejecting returns how many calls of a RejectFunc can be in progress. Further connections that
-// exceed a limit are closed at once.
-func (l *Limiter) MaxRejecting() int { return cap(l.rejecting) }
-
-// RejectFunc sends a protocol-specific error to a connection that exceeds a limit: the per-IP limit
-// if perIPExceeded is true, and otherwise the total limit. The caller sets a deadline and closes
-// the connection.
-type RejectFunc func(nc net.Conn, perIPExceeded bool)
 
 // Bound wraps ln so that Accept returns only connections within the limits. Other connections are
 // passed to reject, if it is not nil, and closed.
@@ -158,32 +142,6 @@ func origin(a net.Addr) netip.Prefix {
 	}
 	p, _ := ip.Prefix(bits)
 	return p
-}
-
-// sendRejection sends a rejection and closes the connection. Closing a socket with unread data
-// resets it and discards the response, so it first drains the connection for a moment. Only a few
-// connections get this treatment at a time; the rest are closed at once.
-func (l *limitedListener) sendRejection(conn net.Conn, perIPExceeded bool) {
-	if l.reject == nil {
-		_ = conn.Close()
-		return
-	}
-	select {
-	case l.limiter.rejecting <- struct{}{}:
-	default:
-		_ = conn.Close()
-		return
-	}
-	go func() {
-		defer func() { <-l.limiter.rejecting }()
-		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(rejectTimeout))
-		l.reject(conn, perIPExceeded)
-		if half, ok := conn.(interface{ CloseWrite() error }); ok {
-			_ = half.CloseWrite()
-		}
-		_, _ = io.Copy(io.Discard, conn)
-	}()
 }
 
 // limitedConn is a connection that counts towards the limits until it is closed.
