@@ -70,9 +70,15 @@ func (b *batcher) wait() {
 	began := time.Now()
 	b.timer.Reset(limit)
 	arrived := b.queue.awaitSenders(expected, b.timer.C)
+	b.recordWait(expected, arrived, time.Since(began)-limit)
+}
+
+// recordWait starts a cooldown if waiting does not pay. overrun is how long the wait lasted beyond
+// its limit.
+func (b *batcher) recordWait(expected int, arrived bool, overrun time.Duration) {
 	// The timers of an idle process fire up to a millisecond late, which is most of a brief wait.
 	isBrief := expected < manySenders
-	timedOut := !arrived || (isBrief && time.Since(began) > limit)
+	timedOut := !arrived || (isBrief && overrun > 0)
 	switch {
 	case !timedOut:
 		b.briefCooldown = max(batchCooldown, b.briefCooldown-b.briefCooldown/8)

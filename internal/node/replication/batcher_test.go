@@ -135,6 +135,19 @@ func TestFutileBriefWaitsBecomeRare(t *testing.T) {
 	})
 }
 
+// A late timer gives independent commands time to arrive by chance.
+func TestOverrunBriefWaitIsATimeout(t *testing.T) {
+	for expected, want := range map[int]int{2: batchCooldown, manySenders: 0} {
+		g := newBatcher(newQueue(), false)
+		for range 2 {
+			g.recordWait(expected, true, time.Microsecond)
+		}
+		if g.cooldown != want {
+			t.Errorf("%d senders: got a cooldown of %d, want %d", expected, g.cooldown, want)
+		}
+	}
+}
+
 // Two timeouts start a cooldown, and so does each further one, until a wait succeeds.
 func TestBatcherCoolsDownAfterTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
