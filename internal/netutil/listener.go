@@ -14,8 +14,8 @@ import (
 type Limiter struct {
 	total, perIP int
 	counter      Counter
-	rejecting    chan struct{} // semaphore for connections that are being sent a rejection
-	scarce       atomic.Bool   // whether the server is close to the total limit
+	rejections   *rejections
+	scarce       atomic.Bool // whether the server is close to the total limit
 
 	mu    sync.Mutex // guards the fields below
 	open  int
@@ -36,13 +36,9 @@ type Counter interface {
 // limit. If perIP is 0, an address is unlimited until connections become scarce, and then limited
 // to [FairPerIP]. Loopback clients are exempt from the per-IP limit.
 func NewLimiter(total, perIP int, counter Counter) *Limiter {
-	rejecting := maxRejecting
-	if total >= 0 { // These connections use file descriptors too, of which there may be few.
-		rejecting = min(max(minRejecting, total/4), maxRejecting)
-	}
 	return &Limiter{
 		total: total, perIP: perIP, counter: counter,
-		rejecting: make(chan struct{}, rejecting), byIP: make(map[netip.Prefix]int), conns: make(map[*limitedConn]struct{}),
+		rejections: newRejections(total), byIP: make(map[netip.Prefix]int), conns: make(map[*limitedConn]struct{}),
 	}
 }
 
@@ -72,7 +68,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 			return c, nil
 		}
 		l.limiter.counter.Refused(v == perIPExceeded)
-		l.sendRejection(conn, v == perIPExceeded)
+		l.sendRejection(conn, c.from, v == perIPExceeded)
 	}
 }
 

@@ -160,23 +160,30 @@ func TestListenersShareTheTotalLimit(t *testing.T) {
 	}
 }
 
-// Connections that are being rejected must not use up the remaining file descriptors.
+// Connections that are being rejected must not use up the remaining file descriptors, and one
+// address must leave some rejections to the others.
 func TestConcurrentRejectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var called atomic.Int32
-		end := make(chan struct{})
-		l := NewLimiter(50, -1, &counts{}).Bound(&fakeListener{from: strings.Fields(strings.Repeat("192.0.2.1:1 ", 200))}, func(net.Conn, bool) {
-			called.Add(1)
-			<-end
+		var first, second atomic.Int32
+		under := &fakeListener{}
+		l := NewLimiter(50, -1, &counts{}).Bound(under, func(nc net.Conn, _ bool) {
+			if nc.RemoteAddr().String() == "192.0.2.1:1" {
+				first.Add(1)
+			} else {
+				second.Add(1)
+			}
 		})
-		for err := error(nil); err == nil; {
-			_, err = l.Accept()
+		for round := range 2 {
+			under.from = strings.Fields(strings.Repeat("192.0.2.1:1 ", 200) + strings.Repeat("192.0.2.2:1 ", 200))
+			for err := error(nil); err == nil; {
+				_, err = l.Accept()
+			}
+			synctest.Wait()
+			if a, b := first.Swap(0), second.Swap(0); a != 9 || b != 3 {
+				t.Errorf("round %d: the addresses got %d and %d concurrent rejections, want 9 and 3", round, a, b)
+			}
+			time.Sleep(rejectTimeout) // virtual time
+			synctest.Wait()
 		}
-		synctest.Wait()
-		if n := called.Load(); n != 12 {
-			t.Errorf("got %d concurrent rejections, want 12", n)
-		}
-		close(end)
-		time.Sleep(rejectTimeout) // virtual time
 	})
 }

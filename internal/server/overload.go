@@ -53,7 +53,7 @@ func readLastRequest(nc net.Conn) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	in.N = math.MaxInt64 // the handler limits the body
+	in.N = math.MaxInt64 // the body has its own limit
 	r.RemoteAddr = nc.RemoteAddr().String()
 	if secure, ok := nc.(*tls.Conn); ok {
 		r.TLS = new(secure.ConnectionState())
@@ -69,6 +69,9 @@ func (s *Server) serveEssential(r *http.Request) (response *bufferedResponse) {
 	}
 	// Without a quorum, a write takes seconds to fail. Such writes must leave room for the probes.
 	if isProbe := route.Auth == httpserver.AuthNone; !isProbe {
+		if !bufferBody(r) { // first, so that a slow sender does not keep other writes out
+			return nil
+		}
 		select {
 		case s.overflow <- struct{}{}:
 			defer func() { <-s.overflow }()
@@ -79,6 +82,14 @@ func (s *Server) serveEssential(r *http.Request) (response *bufferedResponse) {
 	response = newBufferedResponse()
 	s.ServeHTTP(response, r)
 	return response
+}
+
+// bufferBody reads the body of r into memory, and reports whether it has arrived. It cuts a body
+// that is too large at a length that the handler still rejects.
+func bufferBody(r *http.Request) bool {
+	body, err := io.ReadAll(io.LimitReader(r.Body, httpserver.MaxBody+1))
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return err == nil
 }
 
 // tooManyConnections returns the response for the total or the per-IP connection limit. The Go

@@ -159,7 +159,9 @@ func TestSlowRenewalsLeaveRoomForProbes(t *testing.T) {
 			go func() {
 				c := srv.Dial()
 				defer func() { _ = c.Close() }()
-				statuses <- servertest.RoundTrip(t, c, rawPost("/v1/locks/a/renew", "")).Status
+				status := 0
+				defer func() { statuses <- status }() // even if RoundTrip fails the test
+				status = servertest.RoundTrip(t, c, rawPost("/v1/locks/a/renew", "")).Status
 			}()
 			synctest.Wait()
 		}
@@ -172,6 +174,59 @@ func TestSlowRenewalsLeaveRoomForProbes(t *testing.T) {
 		}
 		if want := map[int]int{200: 4, 503: 16}; !maps.Equal(counts, want) {
 			t.Errorf("the renewals got %v, want %v", counts, want)
+		}
+	})
+}
+
+func TestSlowSendersLeaveRoomForRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections = 1 })
+		srv.Hold("a", 1, "")
+		fill(t, srv)
+		renewal := rawPost("/v1/locks/a/renew", "")
+		var slow net.Conn
+		for range 7 {
+			slow = srv.Dial()
+			servertest.Send(t, slow, renewal[:len(renewal)-1])
+		}
+		synctest.Wait()
+		if res := servertest.RoundTrip(t, srv.Dial(), renewal); res.Status != http.StatusOK {
+			t.Errorf("the renewal got %d", res.Status)
+		}
+		if res := servertest.RoundTrip(t, slow, ""); res.Status != http.StatusServiceUnavailable {
+			t.Errorf("the incomplete request got %d", res.Status)
+		}
+	})
+}
+
+func TestFullServerAuditsTheRemoteAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.StartAudited(t, func(c *server.Config) { c.MaxConnections, c.Terraform = 1, true })
+		ops := servertest.Bearer(servertest.OpsSecret)
+		srv.Want(200, "*", "POST", "/terraform/state", `{"ID":"canary-value-1"}`, ops...)
+		public := srv.Do("POST", "/terraform/state", `{"ID":"canary-value-2"}`, ops...).JSON(t)["ID"]
+		fill(t, srv.Server)
+		srv.Want(200, "", "DELETE", "/terraform/state", fmt.Sprintf(`{"ID":%q}`, public), ops...)
+		if lines := srv.Lines(); len(lines) != 1 || !strings.HasPrefix(lines[0].Remote, "127.0.0.1:") {
+			t.Errorf("the force-unlock was audited as %+v", lines)
+		}
+	})
+}
+
+// abortingBackend makes a handler abort its connection.
+type abortingBackend struct{ server.Backend }
+
+func (abortingBackend) Propose(context.Context, *command.Command) (locktable.Outcome, error) {
+	panic(http.ErrAbortHandler)
+}
+
+func TestFullServerSurvivesAnAbortedRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, func(c *server.Config) { c.MaxConnections = 1 })
+		fill(t, srv)
+		srv.UseBackend(abortingBackend{srv.Backend})
+		if response := srv.Raw(rawPost("/v1/locks/a/renew", "")); response != "" {
+			t.Errorf("got %q, want a closed connection", response)
 		}
 	})
 }
