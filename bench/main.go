@@ -29,7 +29,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show the median and the range")
+	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the tables show the median and the range")
 	flag.DurationVar(&o.time, "time", 3*time.Second, "duration of each measurement")
 	flag.StringVar(&o.only, "only", "", "measure only the systems and clients whose names contain one of these comma-separated words")
 	flag.StringVar(&o.root, "root", "..", "root of the repository")
