@@ -179,6 +179,8 @@ func TestUnclaimedReservationIsRevoked(t *testing.T) {
 		}
 		synctest.Wait()
 		s.release("lock", key)
+		// The reservation must accept its grant before the first access token locks out anonymous callers.
+		synctest.Wait()
 		c.expect("$-1", "GET", "lock") // the rejected value does not appear
 		c = s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*"}})
 		c.expect(foreignValuePrefix, "GET", "lock") // the reservation is for another identity
