@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
@@ -147,13 +147,16 @@ func TestGrantForDepartedClientIsReleased(t *testing.T) {
 }
 
 // A client that does not wait may half-close right after its request, as "nc -N" does, and still
-// gets the lock. If it closes the connection completely, its grant is revoked.
+// gets the lock.
 func TestHalfCloseKeepsAnImmediateGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		if !netutil.SeesHangups {
+			t.Skip("this platform cannot detect that a client has closed its connection")
+		}
 		srv := servertest.Start(t)
 		conn := dialTCP(t, srv)
-		_, _ = io.WriteString(conn, "GET /getLock/half HTTP/1.1\r\nHost: localhost\r\n\r\n")
-		_ = conn.CloseWrite()
+		srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.CloseWrite() }})
+		servertest.Send(t, conn, "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		response, err := io.ReadAll(conn)
 		if err != nil || !strings.HasPrefix(string(response), "HTTP/1.1 200 OK") {
 			t.Fatalf("got %q, %v, want a 200 response", response, err)
@@ -161,14 +164,21 @@ func TestHalfCloseKeepsAnImmediateGrant(t *testing.T) {
 		if n := srv.Backend.Abandoned.Load(); n != 0 {
 			t.Errorf("got %d abandoned grants", n)
 		}
-		// This takes several tries, because the response may be sent before the disconnect is visible.
-		for i := 0; srv.Backend.Abandoned.Load() == 0; i++ {
-			if i == 5000 {
-				t.Fatal("no grant was revoked")
-			}
-			conn := dialTCP(t, srv)
-			_, _ = io.WriteString(conn, "GET /getLock/gone"+strconv.Itoa(i)+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
-			_ = conn.Close()
+	})
+}
+
+func TestFullCloseRevokesAnImmediateGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if !netutil.SeesHangups {
+			t.Skip("this platform cannot detect that a client has closed its connection")
+		}
+		srv := servertest.Start(t)
+		conn := srv.Dial()
+		srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.Close() }})
+		servertest.Send(t, conn, "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		srv.Await("release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
+		if n := srv.Backend.Abandoned.Load(); n != 1 {
+			t.Errorf("got %d abandoned grants, want 1", n)
 		}
 	})
 }
