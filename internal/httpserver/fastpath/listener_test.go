@@ -12,6 +12,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -174,10 +175,13 @@ func exchangeWith(tb testing.TB, config *tls.Config, addr net.Addr, pieces ...[]
 	return got
 }
 
-// normalize normalizes a connection's responses for comparison.
+var httpDate = regexp.MustCompile(`\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT`)
+
+// normalize normalizes a connection's responses for comparison. It masks dates before parsing,
+// because what follows a response to HEAD does not parse and is compared byte for byte.
 func normalize(raw []byte) string {
 	var out strings.Builder
-	r := bufio.NewReader(bytes.NewReader(raw))
+	r := bufio.NewReader(bytes.NewReader(httpDate.ReplaceAllLiteral(raw, []byte(http.TimeFormat))))
 	for {
 		res, err := http.ReadResponse(r, nil)
 		if err != nil {
@@ -185,7 +189,6 @@ func normalize(raw []byte) string {
 			return out.String() + fmt.Sprintf("%v %q\n", errors.Is(err, io.ErrUnexpectedEOF), rest)
 		}
 		body, err := io.ReadAll(res.Body)
-		res.Header.Del("Date")
 		fmt.Fprintf(&out, "%s %s %v %q %v\n", res.Proto, res.Status, res.Header, body, err)
 	}
 }
