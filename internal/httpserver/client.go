@@ -109,7 +109,7 @@ func (c *Call) Disconnected() bool {
 
 // MayHaveReceived implements service.Client.
 func (c *Call) MayHaveReceived(left bool) bool {
-	if !left && c.R.Context().Err() == nil {
+	if !left {
 		return true
 	}
 	from := http1Conn(c.R)

@@ -146,6 +146,35 @@ func TestGrantForDepartedClientIsReleased(t *testing.T) {
 	})
 }
 
+// leavesAfterFlush is the connection of a client that disconnects as soon as it has the response.
+type leavesAfterFlush struct {
+	*httptest.ResponseRecorder
+	leave func()
+}
+
+func (w leavesAfterFlush) Flush() {
+	w.ResponseRecorder.Flush()
+	w.leave()
+}
+
+func TestDisconnectAfterTheResponseKeepsTheGrant(t *testing.T) {
+	for _, target := range []string{"/getLock/a", "/getLock/a?timeout=60"} {
+		synctest.Test(t, func(t *testing.T) {
+			srv := servertest.Start(t)
+			ctx, cancel := context.WithCancel(t.Context())
+			w := leavesAfterFlush{httptest.NewRecorder(), cancel}
+			r := httptest.NewRequestWithContext(ctx, "GET", target, http.NoBody)
+			r.Host = "localhost"
+			srv.Server.ServeHTTP(w, r)
+			if w.Code != http.StatusOK || !w.Flushed {
+				t.Fatalf("%s: got status %d, flushed %v", target, w.Code, w.Flushed)
+			}
+			synctest.Wait()
+			srv.Want(200, "false", "GET", "/getLock/a", "")
+		})
+	}
+}
+
 // A client that does not wait may half-close right after its request, as "nc -N" does, and still
 // gets the lock.
 func TestHalfCloseKeepsAnImmediateGrant(t *testing.T) {

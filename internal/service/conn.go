@@ -257,5 +257,5 @@ func (c *Conn) Disconnected() bool {
 
 // MayHaveReceived implements Client.
 func (c *Conn) MayHaveReceived(left bool) bool {
-	return !left && c.ctx.Err() == nil || !netutil.Undelivered(c.raw)
+	return !left || !netutil.Undelivered(c.raw)
 }

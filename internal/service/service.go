@@ -63,7 +63,8 @@ type Client interface {
 	// Disconnected reports whether the client has closed the connection or its sending half.
 	Disconnected() bool
 	// MayHaveReceived reports whether a response that was written without error may have reached
-	// the client. left is what Disconnected returned before the write.
+	// the client. left is what Disconnected returned before the write. A later disconnect proves
+	// nothing, because a client may read the response and close or reset the connection at once.
 	MayHaveReceived(left bool) bool
 }
 
