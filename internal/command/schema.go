@@ -9,33 +9,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Version is the newest format version that this server supports. A release increments it when it
-// adds a command, a field or an enum value, or changes the effect of an existing command. The
-// cluster version ("level") is the newest version that all members support.
-//
-//	1  locks and sessions
-//	2  multi-lock sets, tasks, ask, break, hand-over, lease history, the cluster's wall clock
-//	3  access tokens, identities, renewal of grants that have not been delivered yet
-//	4  weighted and numbered permits, operator limits, rate limits, pools
-//	5  head starts, task revisions, subtree locks, paused limits, quotas for idle rate limits
-//	6  task schedules, run history and reserved claims, precedence for transactions, marked
-//	   elections, one rule for passing a waiting subtree lock, more quotas
-//	7  one gate for the start of every task attempt, markers of transactions, renewals that
-//	   replace metadata or only confirm a grant
-//
-// To extend the format:
-//
-//  1. Increment Version, unless the current version is unreleased, and mark each new field with
-//     the option [(added_in) = N]. TestReleasedSchemaIsUnchanged fails until you do.
-//  2. Make every new effect, default and snapshot record depend on Table.Level. New limits in
-//     Settings are 0 below their version, and CheckSettings must allow that.
-//  3. Run "make golden" when the version is complete. Keep the older golden files: every later
-//     release must replay them with the same hashes, outcomes and bytes.
-const Version = 7
-
-// raiseSince is the lowest version that a Raise can name.
-const raiseSince = 2
-
 // Current is the schema that this server supports.
 var Current = newSchema(Version, declaredSince)
 
@@ -139,7 +112,7 @@ func (s *Schema) Of(c *Command) uint32 {
 
 func (s *Schema) versionByReflection(c *Command) uint32 {
 	if raise := c.GetRaise(); raise != nil {
-		return max(raiseSince, raise.GetVersion())
+		return max(VersionRaise, raise.GetVersion())
 	}
 	m := c.ProtoReflect()
 	op, ops := m.WhichOneof(m.Descriptor().Oneofs().Get(0)), s.ops()

@@ -118,7 +118,7 @@ func (t *Table) queue(x *arrival, a *command.Acquire) Outcome {
 	if cycle := x.cycle(t.grants, t.level); cycle != nil {
 		return Outcome{Code: Deadlock, Cycle: cycle}
 	}
-	return t.queued(t.grants.Queue(ws[0], r, t.waitDeadlines(a.GetWait()), t.level >= 2))
+	return t.queued(t.grants.Queue(ws[0], r, t.waitDeadlines(a.GetWait()), t.level >= command.VersionSessionGrouping))
 }
 
 // queued accounts for the new waiter c, emits its events and returns its outcome.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
@@ -25,7 +26,7 @@ type claimRequest interface {
 // reject returns a rejection that explains its cause. lock names the lock concerned, if any. Below
 // level 5, outcomes carry only the code.
 func (t *Table) reject(code Code, lock, format string, args ...any) *Outcome {
-	if t.level < 5 {
+	if t.level < command.VersionRejectionDetails {
 		return &Outcome{Code: code}
 	}
 	return &Outcome{Code: code, Locks: lock, Detail: fmt.Sprintf(format, args...)}

@@ -3,6 +3,7 @@ package locktable
 import (
 	"cmp"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
@@ -30,7 +31,7 @@ func (t *Table) checkLocksFit(ws []grant.LockRequest) *Outcome {
 		return o
 	}
 	// Level 5 indexes new trees first. Later levels wait until nothing else rejects the request.
-	if t.level < 6 && !t.grants.IndexTrees(ws) {
+	if t.level < command.VersionLateTreeIndex && !t.grants.IndexTrees(ws) {
 		return t.reject(TooManyLocks, "", "%v", errTreeTooLarge)
 	}
 	return nil
@@ -76,7 +77,7 @@ func (t *Table) checkLockSpace(ws []grant.LockRequest, setSize int, waiting bool
 			return t.reject(TooManyWaiters, w.Name, "subtree lock %q has %d waiters, and the limit is %d", w.Name, waiters, MaxTreeWaiters)
 		case !waiting && holders >= maxHolders:
 			return t.reject(TooManyHolders, w.Name, "lock %q has %d holders, and the limit is %d", w.Name, holders, maxHolders)
-		case t.level < 5:
+		case t.level < command.VersionSharingLimits:
 		case holders+waiters >= maxHolders+maxWaiters:
 			return t.reject(TooManyHolders, w.Name, "lock %q has %d holders and %d waiters, and the limit is %d in total",
 				w.Name, holders, waiters, maxHolders+maxWaiters)

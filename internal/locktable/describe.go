@@ -31,7 +31,7 @@ func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, needed int) Ou
 		return !t.grants.Free(w, r) || w.Lock != nil && r.Session != nil && needed == 0 && claimOn(r.Session, w.Lock) != nil
 	}))]
 	o := t.held(w, r)
-	if t.level >= 5 {
+	if t.level >= command.VersionRejectionDetails {
 		o.Locks = w.Name
 	}
 	return o
@@ -43,7 +43,7 @@ func (t *Table) heldNow(a *command.Acquire) Outcome {
 	if len(ws) == 0 {
 		ws = append(ws, t.lockRequest(a))
 	}
-	if t.level < 6 {
+	if t.level < command.VersionLateTreeIndex {
 		t.grants.IndexTrees(ws) // level 5 names the first blocker in the order of the index
 	}
 	if len(a.GetSet()) == 0 {
@@ -117,7 +117,7 @@ func ownerName(c *grant.Claim) string {
 
 // displayOwner returns the owner of c for listings and events. Level 1 ignores the session.
 func (t *Table) displayOwner(c *grant.Claim) string {
-	if t.level < 2 {
+	if t.level < command.VersionSessionOwner {
 		return c.Owner()
 	}
 	return ownerName(c)

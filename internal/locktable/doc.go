@@ -387,24 +387,5 @@
 // A table starts at level 1, and Raise increases the level (the cluster version). At each level the
 // table behaves, and writes snapshots, exactly as a server of that version does, so mixed clusters
 // agree. The proposer must not submit commands above the level. The rules above are those of the
-// newest level; the main differences at lower ones are:
-//
-//   - Below 2, claims do not inherit the session's owner, there is no history or deadlock
-//     detection, and the waiters of a session are not kept together. Deadlocks from that time may
-//     persist.
-//   - Below 4, permits have no numbers, and ModeMismatch does not report the lock's size.
-//   - Below 5, rejections have no Detail, pools do not skip locks, usage without a name applies to
-//     every rate limit of the key, and there are no receipts and no quotas or limits beyond those
-//     on claims.
-//   - Below 6, no head start is inherited: grant.Table.MayPass applies instead. Waiters for paused
-//     locks block trees, a tree that covers too much is TooManyLocks, and every head start on or
-//     below a tree needs a deadlock search. At 5, an idle rate limit or delayed lock counts as one
-//     claim of the access token that used it first or lost it.
-//   - Below 6, a polling client ignores ranks, so it can follow another one past an earlier waiter.
-//     A single lock is not queued directly behind its session's pool. A rate limit is charged to
-//     the first access token that is granted it.
-//   - Below 6, tasks have no schedules or history, a revoked claim keeps its revision, and only the
-//     key that finished last can retry its FinishTask.
-//   - Below 7, a run is identified by its whole slot, each schedule has its own runs, and the table
-//     knows no windows; see task/version6.go.
+// newest level; command/versions.go lists what each level changed.
 package locktable

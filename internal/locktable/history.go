@@ -10,7 +10,7 @@ import (
 
 // keepsHistory reports whether past leases are recorded. A version 1 server does not record them,
 // and must derive the same state from the same log.
-func (t *Table) keepsHistory() bool { return t.level >= 2 }
+func (t *Table) keepsHistory() bool { return t.level >= command.VersionHistory }
 
 // leaseStart is when a reentrant lease was first granted, and how long it had waited.
 type leaseStart struct {

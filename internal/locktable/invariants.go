@@ -74,12 +74,14 @@ func (c *checker) lock(l *grant.Lock) {
 		c.claim(w)
 	}
 	c.charge(l, 1)
-	c.mustOf(c.t.level >= 5 || !l.Paused() && l.Sponsor() == "" && !l.Tree(), "its state is newer than the level")
+	c.mustOf(c.t.level >= command.VersionLimitUpdates || !l.Paused(), "its pause is newer than the level")
+	c.mustOf(c.t.level >= command.VersionSponsors || l.Sponsor() == "", "its sponsor is newer than the level")
+	c.mustOf(c.t.level >= command.VersionSubtreeLocks || !l.Tree(), "subtree locks are newer than the level")
 	c.mustOf(!l.Tree() || checkTree(&command.SetMember{Name: l.Name(), Tree: true}) == nil, "a tree has an invalid name")
 	if l.Limited() {
 		c.limits++
 		x, _ := c.t.limited.Get(l.Name())
-		c.mustOf(x == l && c.t.level >= 4, "its limit is not indexed, or is newer than the level")
+		c.mustOf(x == l && c.t.level >= command.VersionLimits, "its limit is not indexed, or is newer than the level")
 	}
 	if !l.Manual() {
 		c.mustOf(CheckName(c.t.settings, l.Name()) == nil || len(l.Name()) > int(c.t.settings.GetMaxName()), "it has an invalid name")
@@ -91,12 +93,12 @@ func (c *checker) lock(l *grant.Lock) {
 func (c *checker) task(x *TaskInfo) {
 	c.of = x.Name
 	c.mustOf(CheckTaskName(c.t.settings, x.Name) == nil || len(x.Name) > int(c.t.settings.GetMaxName()), "the task has an invalid name")
-	c.mustOf(x.Revision == 0 || c.t.level >= 5, "its revision is newer than the level")
+	c.mustOf(x.Revision == 0 || c.t.level >= command.VersionRevisions, "its revision is newer than the level")
 	c.addUsage(x.Owner, quotaUsage{tasks: 1})
 }
 
 func (c *checker) claim(x *grant.Claim) {
-	c.mustOf(c.t.level >= 4 || x.Take() == 1 && x.Numbers() == "", "its permits are newer than the level")
+	c.mustOf(c.t.level >= command.VersionNumberedPermits || x.Take() == 1 && x.Numbers() == "", "its permits are newer than the level")
 	c.mustOf(!c.t.spent.Has(x.Key()), "it has a claim with a spent key")
 	c.mustOf(x.Session() != nil || x.Primary().TTL() >= MinTTL, "it has a claim without a TTL")
 	c.leaseStart(x)
@@ -127,7 +129,7 @@ func (c *checker) leaseStart(x *grant.Claim) {
 		return
 	}
 	l := x.Lock()
-	c.mustOf(c.t.level >= 2 && x.Session() != nil && l.Slots() == 0 && !l.Manual() && !x.Waiting(), "a claim that cannot be reentrant has an inherited start")
+	c.mustOf(c.t.level >= command.VersionHistory && x.Session() != nil && l.Slots() == 0 && !l.Manual() && !x.Waiting(), "a claim that cannot be reentrant has an inherited start")
 	c.mustOf(f.since >= 0 && f.since <= c.t.Now() && f.waited >= 0, "a reentrant lease has an invalid start")
 }
 

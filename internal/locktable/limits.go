@@ -53,9 +53,9 @@ func (t *Table) putLimit(p *command.PutLimit) Outcome {
 		e.Slots = 0
 	}
 	t.emit(e)
-	l = t.grants.SetLimit(w, paused, t.level >= 5)
+	l = t.grants.SetLimit(w, paused, t.level >= command.VersionLimitUpdates)
 	t.limited.Set(l.Name(), l)
-	if t.level < 5 {
+	if t.level < command.VersionLimitUpdates {
 		return Outcome{Code: Done}
 	}
 	return Outcome{Code: Done, Slots: e.Slots, Permits: e.Permits}
@@ -141,7 +141,7 @@ func (t *Table) checkFit(w grant.LockRequest) *Outcome {
 	switch {
 	case l != nil && (l.Fixed() && !l.Fits(w) || l.Tree() != w.Tree), w.Slots > 0 && w.Mode == grant.Shared:
 		o := t.reject(ModeMismatch, w.Name, "lock %q is in use as %s, but you requested %s", w.Name, kindOfLock(l), kindOfRequest(w))
-		if t.level >= 4 && l.Fixed() {
+		if t.level >= command.VersionLimits && l.Fixed() {
 			o.Slots, o.Permits.Per = l.Slots(), l.Per()
 		}
 		return o

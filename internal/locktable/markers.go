@@ -15,9 +15,6 @@ import (
 // so the table keeps up to Settings.MaxSpent of them, and drops the oldest rather than reject a
 // release.
 
-// MarkerLevel is the cluster version from which a Txn can have markers.
-const MarkerLevel = 7
-
 // Limits of a marker.
 const (
 	MaxMarkerValue = optimistic.MaxMarkerValue
@@ -71,7 +68,7 @@ func (s *Snapshot) collectMarkers(most int) {
 }
 
 func (r *restorer) restoreMarker(x *command.MarkerRecord) error {
-	if r.table.level < MarkerLevel || len(x.GetId()) != len(MarkerID{}) || len(x.GetValue()) > MaxMarkerValue || x.GetDeadline() <= 0 {
+	if r.table.level < command.VersionMarkers || len(x.GetId()) != len(MarkerID{}) || len(x.GetValue()) > MaxMarkerValue || x.GetDeadline() <= 0 {
 		return bad("a marker is malformed, or newer than the snapshot's version")
 	}
 	r.table.markers.Set(optimistic.Marker{ID: MarkerID(x.GetId()), Value: string(x.GetValue()), Deadline: Time(x.GetDeadline())})

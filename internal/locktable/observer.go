@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
@@ -28,7 +29,7 @@ func (t observer) Granted(c *grant.Claim) {
 		t.attemptStarted(c)
 		return
 	}
-	if l := c.Lock(); t.level < 6 && l.Per() > 0 && !l.Limited() && l.Sponsor() == "" {
+	if l := c.Lock(); t.level < command.VersionRateLimitQuota && l.Per() > 0 && !l.Limited() && l.Sponsor() == "" {
 		t.sponsor(c)
 	}
 	t.emitGrant(c, EventGranted)
@@ -62,7 +63,7 @@ func (t observer) Ended(c *grant.Claim, h grant.EndReason, spent bool) {
 		}
 	}
 	if t.keepsHistory() {
-		t.remember(c, e.Kind, spent || t.level >= 4 && e.HeldFor >= minUndeliveredInHistory)
+		t.remember(c, e.Kind, spent || t.level >= command.VersionAbandonedInHistory && e.HeldFor >= minUndeliveredInHistory)
 	}
 	if l.Holders().Len() == 0 {
 		t.dropAsk(l)
@@ -91,7 +92,7 @@ func (t observer) Left(c *grant.Claim, h grant.EndReason) {
 		e.BlockedBy = optionalBlocker(t.grants.BlockerOf(c))
 		next := l.Waiters().First()
 		e.Available = e.BlockedBy == nil && l.Grantable(c.Mode(), c.Take()) && (next == nil || c.Rank().Before(next.Rank()))
-	case (h == grant.Evicted || h == grant.Withdrawn) && t.level >= 5 && l.Limited() && !l.Paused() && c.Take() > l.Slots():
+	case (h == grant.Evicted || h == grant.Withdrawn) && t.level >= command.VersionRejectionDetails && l.Limited() && !l.Paused() && c.Take() > l.Slots():
 		e.Reason = fmt.Sprintf("the limit of lock %q was set to %d slots, fewer than the %d that the request needs", l.Name(), l.Slots(), c.Take())
 	}
 }
@@ -108,7 +109,7 @@ func (t observer) Forgotten(c *grant.Claim, h grant.EndReason, spent bool) {
 	if s := c.Session(); s != nil {
 		repliesOf(s).markSpent(c.Key())
 	}
-	if t.level >= 6 && (h == grant.Finished || h == grant.Failed) {
+	if t.level >= command.VersionFinishMarks && (h == grant.Finished || h == grant.Failed) {
 		t.spend(c.Key(), finishMark(c.Lock().Name(), h != grant.Finished))
 		return
 	}

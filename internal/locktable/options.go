@@ -11,9 +11,6 @@ import (
 // This file is the only place in this package that knows the fields of Options. To add an acquire
 // option, add it to grant.Options and to the Acquire and Claim messages, and handle it here.
 
-// ElectionLevel is the cluster version from which an acquire can be marked as a campaign.
-const ElectionLevel = 6
-
 // Options are the options of an acquire that stay with its claim.
 type Options = grant.Options
 

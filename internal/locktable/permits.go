@@ -71,7 +71,9 @@ func taking(n uint32) uint32 { return max(1, n) }
 
 // storesRanges reports whether a snapshot stores the numbers of a claim as ranges, which keeps the
 // image of a lock small.
-func (t *Table) storesRanges(take uint32) bool { return t.level >= 5 && take > 2 }
+func (t *Table) storesRanges(take uint32) bool {
+	return t.level >= command.VersionPermitRanges && take > 2
+}
 
 // putPermits writes the permits of a claim to its snapshot record.
 func (t *Table) putPermits(r *command.Claim, p Permits) {
@@ -152,7 +154,7 @@ func (t *Table) lockRequest(w lockSpec) grant.LockRequest {
 func (t *Table) is(c *grant.Claim, w lockSpec) bool {
 	l := c.Lock()
 	return l.Name() == w.GetName() && l.Tree() == w.GetTree() && Mode(c.Mode()) == w.GetMode() && c.Take() == taking(w.GetTake()) &&
-		(l.Slots() == w.GetSlots() || t.level >= 4 && l.Slots() > 0)
+		(l.Slots() == w.GetSlots() || t.level >= command.VersionLimits && l.Slots() > 0)
 }
 
 // membersOf describes the locks of the set of c. It returns nil if they are all ordinary locks.

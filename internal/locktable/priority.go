@@ -3,6 +3,7 @@ package locktable
 import (
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/deadlock"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
@@ -27,7 +28,7 @@ func (x *arrival) rank(g *grant.Table, level uint32) {
 	case s == nil:
 	case s.NumWaiting() > 0:
 		x.HeadStart = 0 // an immediate grant to a waiting session could close a cycle
-	case level >= 6:
+	case level >= command.VersionInheritedHeadStarts:
 		x.inherited = g.InheritedHeadStart(s, x.locks)
 		x.HeadStart = max(x.HeadStart, x.inherited)
 	}
@@ -52,12 +53,12 @@ func (x *arrival) cycle(g *grant.Table, level uint32) *Chain {
 		return &Chain{Waits: []Wait{waitFor(g.Draft(grant.LockRequest{Lock: own.Lock()}, x.Request), own)}}
 	}
 	awaited := own != nil || deadlock.Possible(g, x.Session)
-	if level < 2 || (!awaited && x.HeadStart == 0) {
+	if level < command.VersionDeadlockDetection || (!awaited && x.HeadStart == 0) {
 		return nil
 	}
 	c := x.draft(g)
 	// Older levels must search nevertheless, because a search that gives up drops the head start.
-	if level >= 6 && ((!awaited && !g.HoldAndWait()) || deadlock.Independent(g, c)) {
+	if level >= command.VersionInheritedHeadStarts && ((!awaited && !g.HoldAndWait()) || deadlock.Independent(g, c)) {
 		return nil
 	}
 	for ; x.HeadStart > 0 && overtakes(g, c, level); c = x.draft(g) {
@@ -81,7 +82,7 @@ func (x *arrival) cycle(g *grant.Table, level uint32) *Chain {
 // overtakes reports whether the draft c passes a waiter. Level 5 assumes so on and below a tree.
 func overtakes(g *grant.Table, c *grant.Claim, level uint32) bool {
 	for m := range c.Members() {
-		if level < 6 && g.Related(m.Lock()) {
+		if level < command.VersionInheritedHeadStarts && g.Related(m.Lock()) {
 			return true
 		}
 	}

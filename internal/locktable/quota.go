@@ -64,12 +64,12 @@ func (t *Table) checkQuota(r *grant.Request, ws []grant.LockRequest, waiting boo
 	locks := q.claims + len(ws)
 	switch limit := int(a.GetMaxLocks()); {
 	case limit == 0 || len(ws) == 0: // a request that adds nothing is allowed even if the quota is exceeded
-	case t.level == 5:
+	case t.level == command.VersionSponsors:
 		if total := locks + q.idle - countIdleOf(a.GetName(), ws); total > limit && total > q.claims+q.idle {
 			return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks and has %d idle rate limits or lock delays; its quota (max_locks) is %d",
 				a.GetName(), q.claims, q.idle, limit)
 		}
-	case len(ws) > limit && t.level >= 6:
+	case len(ws) > limit && t.level >= command.VersionRateLimitQuota:
 		return t.reject(ShareUsed, "", "the request is for %d locks, but the whole quota (max_locks) of access token %q is %d", len(ws), a.GetName(), limit)
 	case locks > limit:
 		return t.reject(ShareUsed, "", "access token %q holds or waits for %d locks and tasks; its quota (max_locks) is %d", a.GetName(), q.claims, limit)
@@ -108,7 +108,7 @@ func newRates(ws []grant.LockRequest) (names []string) {
 // token, even if the request has to wait. created is the result of newRates before the request.
 // Level 5 charges the first grant that has an access token instead; see observer.Granted.
 func (t *Table) sponsorRates(key Key, created []string) {
-	if t.level < 6 || len(created) == 0 {
+	if t.level < command.VersionRateLimitQuota || len(created) == 0 {
 		return
 	}
 	c := t.grants.Find(key)
@@ -158,7 +158,7 @@ func chargedTo(l *grant.Lock) string {
 
 // sponsor makes the access token of c the sponsor of its lock.
 func (t *Table) sponsor(c *grant.Claim) {
-	if name := accessTokenOf(c.Owner()); t.level >= 5 && name != c.Lock().Sponsor() {
+	if name := accessTokenOf(c.Owner()); t.level >= command.VersionSponsors && name != c.Lock().Sponsor() {
 		t.grants.SetSponsor(c.Lock(), name)
 		t.markUncharged(c.Lock())
 	}

@@ -109,9 +109,6 @@ func (t *Table) renew(r *command.Renew) Outcome {
 	})
 }
 
-// ConfirmLevel is the cluster version from which a Renew can confirm a grant without extending it.
-const ConfirmLevel = 7
-
 // confirm records that the client knows of its lease c, which may be nil.
 func (t *Table) confirm(c *grant.Claim) Outcome {
 	if c == nil || c.Waiting() {
@@ -120,9 +117,6 @@ func (t *Table) confirm(c *grant.Claim) Outcome {
 	t.delivered(c, 0)
 	return Outcome{Code: Done, Token: c.Token()}
 }
-
-// RenewMetadataLevel is the cluster version from which a Renew can replace the metadata of a lease.
-const RenewMetadataLevel = 7
 
 // replaceMetadata gives c the metadata of r, or returns why it cannot. If c is nil or waits, it does
 // nothing, because the renewal fails.

@@ -142,7 +142,7 @@ func (r *restorer) restoreHeader(h *command.SnapshotHeader) error {
 	switch {
 	case r.part != partHeader:
 		return bad("it has two headers")
-	case h.GetVersion() < 1 || h.GetVersion() > r.newest:
+	case h.GetVersion() < command.FirstVersion || h.GetVersion() > r.newest:
 		return bad("%w: it has format version %d, this server knows up to %d; run a newer server on this data",
 			command.ErrNotUnderstood, h.GetVersion(), r.newest)
 	case h.GetNow() < 0:
@@ -334,7 +334,7 @@ func wellFormed(x *command.Claim, waiting bool) bool {
 }
 
 func (r *restorer) restoreSpent(x *command.SpentRecord) error {
-	if r.table.level < 6 && slices.ContainsFunc(x.GetKeys(), func(k *command.Spent) bool { return k.GetMark() != 0 }) {
+	if r.table.level < command.VersionFinishMarks && slices.ContainsFunc(x.GetKeys(), func(k *command.Spent) bool { return k.GetMark() != 0 }) {
 		return bad("a spent key has a mark that is newer than the level")
 	}
 	r.count.Spent += uint64(len(x.GetKeys()))

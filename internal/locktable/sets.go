@@ -57,7 +57,7 @@ func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	switch {
 	case c.Waiting() && c.Needed() != needed:
 		return false
-	case c.Waiting() && needed > 0 && t.level >= 5:
+	case c.Waiting() && needed > 0 && t.level >= command.VersionPoolsSkipLocks:
 		want = min(want, c.SetSize()) // it may have skipped some locks
 	case !c.Waiting() && needed == 1:
 		want = 0 // a lease on one lock is not a set
@@ -132,7 +132,7 @@ func (t *Table) lockRequests(a *command.Acquire) []grant.LockRequest {
 	for _, m := range ByName(a.GetSet()) {
 		ws = append(ws, t.lockRequest(m))
 	}
-	if a.GetNeeded() > 0 && t.level >= 5 && slices.ContainsFunc(ws, exceedsLimit) {
+	if a.GetNeeded() > 0 && t.level >= command.VersionPoolsSkipLocks && slices.ContainsFunc(ws, exceedsLimit) {
 		if usable := slices.DeleteFunc(slices.Clone(ws), exceedsLimit); len(usable) >= int(a.GetNeeded()) {
 			return usable
 		}

@@ -22,14 +22,14 @@ import (
 // needs returns the lowest level that can represent the table's content.
 func (t *Table) needs() uint32 {
 	if t.tickets != nil || t.stamps.Last() > 0 {
-		return TicketLevel
+		return command.VersionTickets
 	}
 	if t.access.Changes > 0 {
-		return 3
+		return command.VersionAccessTokens
 	}
 	remembered := len(t.asks) + t.past.Len() + t.spent.Causes() + t.calendar.Len() + t.sets + t.tasks.Len()
 	if remembered > 0 {
-		return 2
+		return command.VersionTasks
 	}
 	return settingsLevel(t.settings)
 }

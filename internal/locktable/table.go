@@ -53,7 +53,7 @@ func New(s *command.Settings) *Table {
 		panic("locktable: " + err.Error())
 	}
 	t := &Table{
-		level: 1, settings: proto.CloneOf(s), access: &AccessTokens{}, counters: newCounters(),
+		level: command.FirstVersion, settings: proto.CloneOf(s), access: &AccessTokens{}, counters: newCounters(),
 		limited: ordered.NewMap[string, *grant.Lock](), receipts: newReceipts(), stamps: optimistic.NewStamps(),
 	}
 	t.grants = grant.New(observer{t})
@@ -190,17 +190,19 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 
 // raiseLevel raises the cluster version to at least v.
 func (t *Table) raiseLevel(v uint32) {
-	if t.level = max(t.level, v); t.level >= 4 {
+	if t.level = max(t.level, v); t.level >= command.VersionNumberedPermits {
 		t.grants.EnableNumbering()
 	}
-	if t.level >= 5 {
+	if t.level >= command.VersionHeadStarts {
 		t.grants.EnableRanks()
 	}
-	if t.level >= 6 {
+	if t.level >= command.VersionInheritedHeadStarts {
 		t.grants.LeaveVersion5()
+	}
+	if t.level >= command.VersionSchedules {
 		t.tasks.EnableSeries()
 	}
-	if t.level >= TaskGateLevel {
+	if t.level >= command.VersionTaskGate {
 		t.tasks.EnableGate()
 	}
 }

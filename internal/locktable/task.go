@@ -14,10 +14,6 @@ import (
 // MaxRevision is the highest revision of a task.
 const MaxRevision = task.MaxRevision
 
-// TaskGateLevel is the cluster version from which the table enforces the windows of scheduled runs,
-// and identifies each by its scheduled time.
-const TaskGateLevel = 7
-
 // The task operations that can carry a sequence number; see requests.go.
 const (
 	opClaimTask uint32 = iota + 5

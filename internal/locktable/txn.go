@@ -34,11 +34,6 @@ import (
 // A Txn with a ticket keeps it in the queue after a Conflict, and removes it after any other outcome.
 
 const (
-	// TxnLevel is the cluster version that Txn and Conditional require.
-	TxnLevel = 5
-	// TicketLevel is the cluster version from which a Txn can have a ticket, use stamps, match
-	// metadata, and replace a lease by one in a session.
-	TicketLevel = 6
 	// MaxTxnLocks is the most locks and markers that a Txn may list. It bounds the size of the log entry.
 	MaxTxnLocks = 4096
 )
@@ -165,7 +160,7 @@ func (t *Table) checkTxnLock(x *command.Txn, l *command.TxnLock) error {
 		return errors.New("the transaction releases or renews a lease that it does not expect")
 	case a == nil:
 		return nil
-	case l.GetRelease() > 0 && (l.GetHolders() > 1 || (a.GetSession() != "" && t.level < TicketLevel)):
+	case l.GetRelease() > 0 && (l.GetHolders() > 1 || (a.GetSession() != "" && t.level < command.VersionTickets)):
 		return errors.New("a transaction can replace only a single lease, and not by one in a session")
 	}
 	if _, ok := ParseKey(a.GetSession()); !ok && (a.GetSession() != "" || !startsLease(l)) {

@@ -111,10 +111,10 @@ func (g *generator) txn() *command.Command {
 			l.Acquire.Session = pick(g.c, testSessions)
 		}
 	}
-	if g.m.level >= TicketLevel {
+	if g.m.level >= command.VersionTickets {
 		g.extendTxn(x)
 	}
-	for g.m.level >= MarkerLevel && oneIn(2) {
+	for g.m.level >= command.VersionMarkers && oneIn(2) {
 		id := markerID(pick(g.c, testMarkers))
 		k := &command.TxnMarker{Id: id, Deadline: int64(g.m.marker(id).until), Ttl: int64(g.c.Intn(4)) * int64(20*time.Second), Value: []byte(g.text())}
 		if x.Markers = append(x.Markers, k); oneIn(10) {
@@ -124,7 +124,7 @@ func (g *generator) txn() *command.Command {
 	return command.FromTxn(x)
 }
 
-// extendTxn adds what a transaction can do from TicketLevel on.
+// extendTxn adds what a transaction can do from command.VersionTickets on.
 func (g *generator) extendTxn(x *command.Txn) {
 	oneIn := func(n int) bool { return g.c.Intn(n) == 0 }
 	if oneIn(4) {

@@ -53,7 +53,7 @@ func (t *Table) reportedUsage(r *command.Release, rates []string) (map[string]ui
 	if r.Used == nil {
 		return used, nil
 	}
-	if r.GetName() != "" && (t.level < 5 || slices.Contains(rates, r.GetName())) {
+	if r.GetName() != "" && (t.level < command.VersionNamedUsage || slices.Contains(rates, r.GetName())) {
 		rates = []string{r.GetName()}
 	}
 	for _, name := range rates {
@@ -62,7 +62,7 @@ func (t *Table) reportedUsage(r *command.Release, rates []string) (map[string]ui
 		}
 		used[name] = r.GetUsed()
 	}
-	if t.level >= 5 && len(rates) > 1 {
+	if t.level >= command.VersionNamedUsage && len(rates) > 1 {
 		return nil, fmt.Errorf("this key holds %d rate limits, including %q and %q; name the one that the usage is for", len(rates), rates[0], rates[1])
 	}
 	return used, nil
@@ -161,7 +161,7 @@ func (t *Table) pruneReceipts() {
 
 // issueReceipt records a receipt for the lost lease c, if it is on a rate limit.
 func (t *Table) issueReceipt(c *grant.Claim) {
-	if per, _, seq := c.Lock().Rate(); t.level >= 5 && per > 0 && c.From() >= 0 {
+	if per, _, seq := c.Lock().Rate(); t.level >= command.VersionReceipts && per > 0 && c.From() >= 0 {
 		t.receipts.add(&receipt{c.Key().Reveal() + c.Lock().Name(), seq, c.From(), c.Take(), c.From().Add(per)})
 		t.pruneReceipts()
 	}
@@ -210,7 +210,7 @@ func (s *Snapshot) collectReceipts(most int) {
 }
 
 func (r *restorer) restoreReceipt(x *command.ReceiptRecord) error {
-	if _, ok := ParseKey(x.GetKey()); !ok || r.table.level < 5 || Time(x.GetUntil()) <= r.table.Now() {
+	if _, ok := ParseKey(x.GetKey()); !ok || r.table.level < command.VersionReceipts || Time(x.GetUntil()) <= r.table.Now() {
 		return bad("a receipt is malformed, expired, or newer than the snapshot's version")
 	}
 	r.table.receipts.add(&receipt{x.GetKey() + x.GetName(), x.GetSeq(), Time(x.GetFrom()), x.GetTake(), Time(x.GetUntil())})

@@ -178,10 +178,10 @@ func (s *Service) DeliverPosition(c Client, a Queued, p Policy, write func() err
 
 // Confirm must be called before a client is shown the lease of its lock key, which info describes.
 // The client then knows of the grant, so it must not be revoked as undelivered. If ok is false, the
-// lease has ended meanwhile, and the frontend must read again. Below locktable.ConfirmLevel, Confirm
+// lease has ended meanwhile, and the frontend must read again. Below command.VersionConfirmOnly, Confirm
 // does nothing.
 func (s *Service) Confirm(c Client, key string, info *locktable.KeyInfo) (ok bool, err error) {
-	if !info.Held || info.RequestID == 0 || s.Level() < locktable.ConfirmLevel {
+	if !info.Held || info.RequestID == 0 || s.Level() < command.VersionConfirmOnly {
 		return true, nil
 	}
 	out, err := s.propose(c, command.FromRenew(&command.Renew{Key: key, ConfirmOnly: true}))

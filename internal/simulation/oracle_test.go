@@ -11,7 +11,6 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
-	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
 )
 
 const (
@@ -188,7 +187,7 @@ func (oc *oracle) enter(e *raft.Log) int {
 	now := locktable.Time(x.GetTime())
 	if x.GetTerm() != e.Term {
 		now = oc.table.Now()
-		if oc.table.Level() >= fsm.VoidEntryLevel {
+		if oc.table.Level() >= command.VersionVoidEntries {
 			x.Commands = nil
 		}
 		oc.world.count.add("clock readings of another term", 1)

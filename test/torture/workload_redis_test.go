@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // The Redis workload has three kinds of client:
@@ -288,7 +288,7 @@ func (w *redisWorkload) race(racers [2]*redisClient) {
 // it will have applied the same version change.
 func (w *redisWorkload) checkIsolated() bool {
 	if !w.isolated.Load() {
-		if v, err := w.c.nodes[w.rand.IntN(nodeCount)].view(""); err == nil && v.Level >= locktable.TxnLevel {
+		if v, err := w.c.nodes[w.rand.IntN(nodeCount)].view(""); err == nil && v.Level >= command.VersionTxn {
 			w.isolated.Store(true)
 		}
 	}
@@ -337,7 +337,7 @@ func (w *redisWorkload) String() string {
 		w.pipelined.Load(), w.grants.Load(), w.denials.Load(), w.renewals.Load(), w.failures.Load(),
 		w.scriptRaces.Load(), w.watchRaces.Load())
 	if n := w.earlyDoubleWins.Load(); n > 0 {
-		s += fmt.Sprintf("; %d races had two winners before cluster version %d", n, locktable.TxnLevel)
+		s += fmt.Sprintf("; %d races had two winners before cluster version %d", n, command.VersionTxn)
 	}
 	return s
 }

@@ -63,7 +63,7 @@ func newServerWith(t testing.TB, config node.Config) *testServer {
 // atEachLevel runs a test in a bubble, at the current cluster version and as during an upgrade from
 // older ones.
 func atEachLevel(t *testing.T, test func(t *testing.T, s *testServer)) {
-	for _, level := range []uint32{locktable.MarkerLevel, locktable.TicketLevel, locktable.TxnLevel, locktable.TxnLevel - 1} {
+	for _, level := range []uint32{command.VersionMarkers, command.VersionTickets, command.VersionTxn, command.VersionTxn - 1} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newServer(t)

@@ -18,7 +18,7 @@ import (
 //   - Redisson deletes the marker after each unlock. That DEL only hides the marker on its own node,
 //     and so costs neither a read nor a log entry. On other nodes the marker lasts for its TTL, where
 //     it can only stop a late copy of the same request.
-//   - Below locktable.MarkerLevel, a marker exists only on the node that has set it.
+//   - Below command.VersionMarkers, a marker exists only on the node that has set it.
 const markerPrefix = "redisson_unlock_latch:"
 
 var (

@@ -85,11 +85,11 @@ func TestMarkerBehavesAsAKeyOnItsOwnNode(t *testing.T) {
 func TestMarkerSurvivesRiseOfClusterVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t)
-		s.level = locktable.MarkerLevel - 1
+		s.level = command.VersionMarkers - 1
 		c := s.connect()
 		c.expect(":1", enterCommand...)
 		c.expect("released", leaveCommand("1")...)
-		s.level = locktable.MarkerLevel
+		s.level = command.VersionMarkers
 		c.expect("released", leaveCommand("1")...)
 	})
 }

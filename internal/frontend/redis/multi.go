@@ -113,7 +113,7 @@ func watchKeys(t *tx, args []string) (any, error) {
 		m.watched = make(map[string]*command.TxnLock)
 	}
 	conditions, unstamped, err := t.c.readForWatch(args)
-	if err == nil && len(unstamped) > 0 && t.c.svc.Level() >= locktable.TicketLevel {
+	if err == nil && len(unstamped) > 0 && t.c.svc.Level() >= command.VersionTickets {
 		err = t.c.callCluster(func() error {
 			out, err := t.c.svc.DoTxn(t.c.conn, &command.Txn{Watch: unstamped}, nil)
 			return outcomeError(&out, err, locktable.Done)

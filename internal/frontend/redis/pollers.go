@@ -106,7 +106,7 @@ func (c *client) poll(rejected *command.Acquire, last bool) (token uint64, err e
 			return token, err
 		}
 	}
-	placeholder := c.queueFor(a, placeholderMetadata, last && c.svc.Level() >= locktable.RenewMetadataLevel)
+	placeholder := c.queueFor(a, placeholderMetadata, last && c.svc.Level() >= command.VersionRenewMetadata)
 	if placeholder == nil {
 		return 0, nil
 	}

@@ -57,7 +57,7 @@ func (c *client) reserve(a *command.Acquire, first time.Time, notified bool) {
 // one. It stays until it expires, and beyond that while a client of this node waits for the lock's
 // release. Its seniority counts from first.
 func (c *client) startReservation(lock string, ttl time.Duration, first time.Time, delay time.Duration, expires time.Time) {
-	if c.svc.Level() < locktable.TxnLevel {
+	if c.svc.Level() < command.VersionTxn {
 		return
 	}
 	f, id := c.frontend, reservationID{lock, c.identity()}

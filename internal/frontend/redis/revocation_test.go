@@ -190,7 +190,7 @@ func TestClaimOfReservationIsToldOfUnknownOutcome(t *testing.T) {
 func TestPollerGetsATurnDuringUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t)
-		s.level = locktable.RenewMetadataLevel - 1
+		s.level = command.VersionRenewMetadata - 1
 		c := s.connect()
 		_, stop := s.keepQueued(20*time.Millisecond, "a")
 		defer stop()

@@ -67,7 +67,7 @@ type matches map[string]string
 // applyPerKey makes the script's changes.
 func (t *tx) applyPerKey(s *perKeyScript, keys, argv []string) (matches, error) {
 	c := t.c
-	if c.svc.Level() < locktable.TicketLevel || len(keys) == 0 {
+	if c.svc.Level() < command.VersionTickets || len(keys) == 0 {
 		return nil, errGeneralPath
 	}
 	txn, values := &command.Txn{Owner: c.owner()}, make(matches, len(keys))

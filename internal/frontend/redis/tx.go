@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -155,7 +156,7 @@ func (c *client) readKey(table *locktable.Table, name string, now locktable.Time
 	lock := table.Summary(name)
 	k := &key{version: table.Version(name, now), contended: isContended(lock.Waiters, lock.Metadata)}
 	k.holder, _ = locktable.SplitOwner(lock.Owner)
-	k.replaceable = k.contended && k.version.Holders == 1 && table.Level() >= locktable.TicketLevel && table.Replaceable(name)
+	k.replaceable = k.contended && k.version.Holders == 1 && table.Level() >= command.VersionTickets && table.Replaceable(name)
 	switch {
 	case k.replaceable && lock.Metadata == reservationMetadata && k.holder == c.identity():
 		k.reserved = true

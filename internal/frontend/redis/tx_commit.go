@@ -149,9 +149,9 @@ func (t *tx) commit() error {
 	tooLarge := len(writes)+len(txn.Markers) > locktable.MaxTxnLocks
 	mustBeAtomic := t.hasScript() || txn.SetsMarker() || has(func(w write) bool { return w.acquire })
 	// On a busy server, some key would always change before an atomic FLUSHALL.
-	sequential := level < locktable.TxnLevel || tooLarge || (t.flushed && !mustBeAtomic)
+	sequential := level < command.VersionTxn || tooLarge || (t.flushed && !mustBeAtomic)
 	switch {
-	case level < locktable.TicketLevel && has(func(w write) bool { return w.replaces() && w.key.now.hash }):
+	case level < command.VersionTickets && has(func(w write) bool { return w.replaces() && w.key.now.hash }):
 		return errReplaceHash
 	case txn.SetsMarker() && !has(func(w write) bool { return w.key.written }):
 		return errMarkerAlone
@@ -166,7 +166,7 @@ func (t *tx) commit() error {
 	case sequential:
 		return t.c.callCluster(func() error { return t.commitSequentially(writes) })
 	}
-	if level < locktable.MarkerLevel {
+	if level < command.VersionMarkers {
 		txn.Markers = nil
 	}
 	if t.precedence != nil {
@@ -224,7 +224,7 @@ func (t *tx) txnLock(w write) (lock *command.TxnLock, event *service.AuditEvent,
 	k := w.key
 	lock = k.condition(w.name)
 	lock.Release = uint32(w.release)
-	lock.Touch = k.written && w.isNoOp() && t.c.svc.Level() >= locktable.TicketLevel
+	lock.Touch = k.written && w.isNoOp() && t.c.svc.Level() >= command.VersionTickets
 	if w.acquire {
 		if k.reserved {
 			lock.Release = 1

@@ -96,7 +96,7 @@ func (p *precedence) enter(t *tx) error {
 	}
 	var ahead []<-chan struct{}
 	ahead, p.leave = c.frontend.retries.enter(keys)
-	if c.svc.Level() >= locktable.TicketLevel {
+	if c.svc.Level() >= command.VersionTickets {
 		p.ticket = rand.Uint64() | 1
 	}
 	if len(ahead) > 0 {

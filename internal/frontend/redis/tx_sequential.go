@@ -14,7 +14,7 @@ import (
 )
 
 // A sequential commit applies a transaction's writes with one command each. It is used during a
-// rolling upgrade to locktable.TxnLevel. It is also used for FLUSHALL and for more than
+// rolling upgrade to command.VersionTxn. It is also used for FLUSHALL and for more than
 // locktable.MaxTxnLocks keys, unless the transaction sets a key or has a script.
 //
 // Each write still applies only to the lease that was read, so mutual exclusion holds. But the

@@ -109,7 +109,7 @@ func TestRejectedTransactionAcquiresNothing(t *testing.T) {
 		s.hold("theirs", locktable.Verified("web", "bob"))
 		c := s.connect()
 		c.expectMulti("-LOADING", "SET mine 1 NX PX 60000", "DEL theirs")
-		if s.level >= locktable.TxnLevel {
+		if s.level >= command.VersionTxn {
 			c.expect(":1", "EXISTS", "mine", "theirs")
 		} else { // a sequential commit cannot take back a key that a client may have read
 			c.expect(":2", "EXISTS", "mine", "theirs")
@@ -190,7 +190,7 @@ func TestSequentialCommitReportsPartialReplacement(t *testing.T) {
 	for cause, want := range map[string]string{"quota": "[1 x]", "conflict": "[1 x]"} {
 		t.Run(cause, func(t *testing.T) {
 			s := newServer(t)
-			s.level = locktable.TxnLevel - 1
+			s.level = command.VersionTxn - 1
 			s.hold("a", "")
 			key, c := s.hold("b", ""), s.connect()
 			if cause == "quota" {

@@ -86,7 +86,7 @@ func (w *window) recycle() {
 // fillWindow adds commands to w without consuming them.
 func (c *client) fillWindow(w *window) {
 	var buf [maxFastArgs][]byte
-	input, owner, upgraded := c.in.buffered(), c.owner(), c.svc.Level() >= locktable.TxnLevel
+	input, owner, upgraded := c.in.buffered(), c.owner(), c.svc.Level() >= command.VersionTxn
 	tickets := c.svc.Tickets()
 	if c.inOutage {
 		input = input[:min(int64(len(input)), c.outageEnd-c.in.consumed)]

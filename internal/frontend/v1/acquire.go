@@ -151,7 +151,7 @@ func (s *Frontend) start(c *call, b *acquireBody, a *command.Acquire) (err error
 	}
 	// The mark does not affect locking, so a cluster that is being upgraded drops it instead of
 	// rejecting the campaign.
-	a.Candidate = campaign && s.svc.Level() >= locktable.ElectionLevel
+	a.Candidate = campaign && s.svc.Level() >= command.VersionElections
 	if err := s.applyDefaults(c, b.session, &a.Key, &a.Ttl); err != nil {
 		return err
 	}

@@ -30,9 +30,6 @@ var limitFields = []field[limitBody]{
 // readLimitSlots is like readSlots but also accepts 0, which pauses the lock.
 func readLimitSlots(v jsontext.Value) (uint32, error) { return readPermits(v, 0) }
 
-// keepLevel is the first cluster version whose lock table can update part of a limit.
-const keepLevel = 5
-
 // putLimit handles PUT /v1/limits/{name}, which replaces the limit.
 func (s *Frontend) putLimit(c *call) error {
 	var body limitBody
@@ -55,7 +52,7 @@ func (s *Frontend) patchLimit(c *call) error {
 	if body.slots == nil && body.per == nil {
 		return apierr.InvalidField("slots", `The request changes nothing. Send "slots", "per" or both.`)
 	}
-	if s.backend.Status().Level < keepLevel {
+	if s.backend.Status().Level < command.VersionLimitUpdates {
 		// During a rolling upgrade, merge here. Unlike a merge in the lock table, this can
 		// overwrite a concurrent update.
 		l, err := s.readLimit(c)

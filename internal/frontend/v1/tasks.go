@@ -51,12 +51,9 @@ func (s *Frontend) postTask(c *call) error {
 	return s.respondClaim(c, a, policy, &out)
 }
 
-// reserveLevel is the cluster version from which a claim can be reserved.
-const reserveLevel = 6
-
 // reserves reports whether the request asks for a reserved claim, and the cluster supports that.
 func (s *Frontend) reserves(c *call) bool {
-	return c.R.Header.Get(headerReserve) == "true" && s.level() >= reserveLevel
+	return c.R.Header.Get(headerReserve) == "true" && s.level() >= command.VersionReservedClaims
 }
 
 // level returns the cluster version as this node knows it.

@@ -26,7 +26,7 @@ func (s *Frontend) claim(c *call, a *command.ClaimTask, body *claimBody, plan *s
 		return max(d-time.Since(began), time.Millisecond)
 	}
 	for {
-		isGated := plan != nil && s.level() >= locktable.TaskGateLevel
+		isGated := plan != nil && s.level() >= command.VersionTaskGate
 		if made = a; plan == nil {
 			out, err = s.svc.Acquire(c, a, policy)
 		} else {
@@ -46,9 +46,6 @@ func (s *Frontend) claim(c *call, a *command.ClaimTask, body *claimBody, plan *s
 
 // claimTries is how often a claim is attempted if its scheduled run passes before it is applied.
 const claimTries = 5
-
-// scheduleLevel is the cluster version from which tasks record their schedules.
-const scheduleLevel = 6
 
 // claimSlot submits a claim for the current scheduled run. It returns the command that it submitted
 // last.
@@ -73,9 +70,9 @@ func (s *Frontend) claimSlot(c *call, a *command.ClaimTask, body *claimBody, pla
 		// Each attempt needs a new message, because the node may still be reading the previous one.
 		made = proto.CloneOf(a)
 		made.SlotStart, made.SlotEnd, made.CannotStart = start.UnixNano(), end.UnixNano(), body.cannotStart
-		// Below scheduleLevel a job runs unmonitored, unless it asks for a deadline, which the node
+		// Below command.VersionSchedules a job runs unmonitored, unless it asks for a deadline, which the node
 		// then rejects as not yet supported.
-		if level >= scheduleLevel || body.overdueAfter > 0 {
+		if level >= command.VersionSchedules || body.overdueAfter > 0 {
 			made.Schedule = body.storedSchedule()
 		}
 		out, err = s.svc.Acquire(c, made, policy)

@@ -35,7 +35,7 @@ func (s *Frontend) settleTask(c *call) error {
 	if err := s.checkTaskText(c, name, st.GetText()); err != nil {
 		return err
 	}
-	if s.level() >= locktable.TaskGateLevel {
+	if s.level() >= command.VersionTaskGate {
 		st.Owner = cmp.Or(body.owner, "an operator")
 	}
 	if err := s.checkField(c, "owner", func(set *command.Settings) error { return locktable.CheckSettleTask(set, st) }); err != nil {

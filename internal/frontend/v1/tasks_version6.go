@@ -9,7 +9,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
-// Below locktable.TaskGateLevel, the lock table grants a scheduled run however late it is.
+// Below command.VersionTaskGate, the lock table grants a scheduled run however late it is.
 
 // skipIfLate completes the granted claim a as skipped if its run would start too late, and then
 // replaces out.

@@ -90,10 +90,6 @@ func (f *FSM) Subscribe(l Listener) { f.listener.Store(&l) }
 // Journal returns the buffer of recent events.
 func (f *FSM) Journal() *journal.Journal { return &f.journal }
 
-// VoidEntryLevel is the cluster version from which the commands of an entry are skipped if it is
-// committed in another term than the one that it was built in.
-const VoidEntryLevel = 6
-
 // ErrVoidEntry is the result of Apply for such an entry.
 var ErrVoidEntry = fmt.Errorf("%w: the leader changed before the command was committed", nodeerr.ErrUnavailable)
 
@@ -122,7 +118,7 @@ func (f *FSM) Apply(l *raftutil.Entry) any {
 	// Its clock reading must not advance cluster time, and its commands may have been resent to the
 	// leader in between.
 	now, cmds, otherTerm := locktable.Time(entry.GetTime()), entry.GetCommands(), entry.GetTerm() != l.Term
-	void := otherTerm && f.Level() >= VoidEntryLevel
+	void := otherTerm && f.Level() >= command.VersionVoidEntries
 	if otherTerm {
 		now = 0
 	}

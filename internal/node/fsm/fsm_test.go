@@ -80,7 +80,7 @@ func TestClockReadingFromOtherTermIsIgnored(t *testing.T) {
 // The commands of an entry from another term may have been resent and answered in between. Logs of
 // older cluster versions must still replay with them.
 func TestCommandsFromOtherTermAreSkipped(t *testing.T) {
-	for level, want := range map[uint32]locktable.Code{fsm.VoidEntryLevel - 1: locktable.Held, fsm.VoidEntryLevel: locktable.Granted} {
+	for level, want := range map[uint32]locktable.Code{command.VersionVoidEntries - 1: locktable.Held, command.VersionVoidEntries: locktable.Granted} {
 		n := OpenConfig(t, node.Config{Simulation: AtVersion(level)})
 		entry, err := command.Encode(command.NewEntry(n.Raft().CurrentTerm()-1, 0, []*command.Command{TryLockCmd("db")}))
 		if err != nil {

@@ -84,7 +84,7 @@ func (m *Manager) addMember(member *command.Member, maxLevel uint32) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	name, id, addr := member.GetName(), serverID(member), raftutil.Address(member.GetAddress())
-	if level, maxLevel := m.opts.FSM.Level(), max(maxLevel, firstLevel); maxLevel < level {
+	if level, maxLevel := m.opts.FSM.Level(), max(maxLevel, command.FirstVersion); maxLevel < level {
 		return nodeerr.Refusef("the cluster version is %d, but node %s supports only up to %d; upgrade that node", level, name, maxLevel)
 	}
 	if err := storage.CheckName(name); err != nil {

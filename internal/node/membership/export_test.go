@@ -18,7 +18,9 @@ const (
 
 var ErrMemberChanged = errMemberChanged
 
-func (m *Manager) AddMember(member *command.Member) error { return m.addMember(member, firstLevel) }
+func (m *Manager) AddMember(member *command.Member) error {
+	return m.addMember(member, command.FirstVersion)
+}
 
 func (m *Manager) UpdateVoter(s raft.Server) error               { return m.updateVoter(s, s.Address) }
 func (m *Manager) TransferTo(s raft.Server) error                { return m.transferTo(s) }

@@ -24,8 +24,6 @@ import (
 const (
 	// How long it may take to ask the members and to commit the new cluster version.
 	raiseTimeout = 5 * time.Second
-	// The cluster version that every release supports.
-	firstLevel = 1
 )
 
 // Configure replicates this node's server limits and raises the cluster version if possible. The

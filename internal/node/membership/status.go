@@ -130,6 +130,6 @@ func (m *Manager) Members(ctx context.Context) []Status {
 
 func (s *Status) fill(g *command.HelloResponse) {
 	s.Reachable, s.AppliedIndex, s.DiskFull = true, g.GetAppliedIndex(), g.GetDiskFull()
-	s.Version, s.Knows = g.GetVersion(), max(g.GetLogVersion(), firstLevel)
+	s.Version, s.Knows = g.GetVersion(), max(g.GetLogVersion(), command.FirstVersion)
 	s.LastContact = time.Duration(g.GetLastContact())
 }

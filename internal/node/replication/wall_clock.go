@@ -15,8 +15,6 @@ const (
 	wallClockInterval = time.Second
 	// The cluster's wall clock may lag this far behind before a reading is added to the log.
 	maxWallClockLag = 50 * time.Millisecond
-	// The cluster version that introduced the wall clock.
-	wallClockLevel = 2
 )
 
 // wallClockUpdate returns the command that brings the cluster's wall clock up to date, or nil if
@@ -24,7 +22,7 @@ const (
 func (r *Replicator) wallClockUpdate(term uint64, now locktable.Time, needed bool) *command.Command {
 	p := &r.proposer
 	due := needed || p.wallTerm != term || now.Sub(p.wallReadAt) >= wallClockInterval
-	if !due || r.fsm.Level() < wallClockLevel {
+	if !due || r.fsm.Level() < command.VersionWallClock {
 		return nil
 	}
 	p.wallTerm, p.wallReadAt = term, now

@@ -1,0 +1,131 @@
+package command
+
+// Version is the newest format version that this server supports. A release increments it when it
+// adds a command, a field or an enum value, or changes the effect of an existing command. The
+// cluster version ("level") is the newest version that all members support.
+//
+// To extend the format:
+//
+//  1. Increment Version, unless the current version is unreleased, and mark each new field with
+//     the option [(added_in) = N]. TestReleasedSchemaIsUnchanged fails until you do.
+//  2. Name the change below. Make every new effect, default and snapshot record depend on a
+//     comparison of Table.Level with that name. New limits in Settings are 0 below their version,
+//     and CheckSettings must allow that.
+//  3. Run "make golden" when the version is complete. Keep the older golden files: every later
+//     release must replay them with the same hashes, outcomes and bytes.
+const Version = 7
+
+// FirstVersion has locks and sessions. Every table starts with it.
+const FirstVersion = 1
+
+// Each constant below is the first cluster version that behaves as its comment says. Below that
+// version, a node behaves and writes snapshots exactly as the older release does.
+
+// Version 2.
+const (
+	// VersionRaise lets a command raise the cluster version.
+	VersionRaise = 2
+	// VersionTasks adds tasks, multi-lock sets and the operations Ask, Break and HandOver.
+	VersionTasks = 2
+	// VersionHistory records the leases that have ended.
+	VersionHistory = 2
+	// VersionWallClock adds the cluster's wall clock.
+	VersionWallClock = 2
+	// VersionDeadlockDetection rejects a request that would close a cycle. Deadlocks from before
+	// this version may persist.
+	VersionDeadlockDetection = 2
+	// VersionSessionGrouping keeps the waiters of one session together in a queue.
+	VersionSessionGrouping = 2
+	// VersionSessionOwner shows the session's owner for a claim that has none.
+	VersionSessionOwner = 2
+)
+
+// Version 3.
+const (
+	// VersionAccessTokens adds access tokens and OIDC identities.
+	VersionAccessTokens = 3
+)
+
+// Version 4.
+const (
+	// VersionNumberedPermits gives the permits of a semaphore numbers and weights.
+	VersionNumberedPermits = 4
+	// VersionLimits adds rate limits, pools, and limits that an operator sets. ModeMismatch reports
+	// the size of the lock.
+	VersionLimits = 4
+	// VersionAbandonedInHistory records an abandoned lease in the history if it lasted a second.
+	VersionAbandonedInHistory = 4
+)
+
+// Version 5.
+const (
+	// VersionHeadStarts orders a queue by rank, which is the arrival time minus the head start.
+	// Waiters from before this version cannot be overtaken.
+	VersionHeadStarts = 5
+	// VersionRevisions adds the revisions of tasks.
+	VersionRevisions = 5
+	// VersionSubtreeLocks adds subtree locks.
+	VersionSubtreeLocks = 5
+	// VersionTxn adds the commands Txn and Conditional.
+	VersionTxn = 5
+	// VersionRejectionDetails makes a rejection name its lock and its cause, not only its code.
+	VersionRejectionDetails = 5
+	// VersionLimitUpdates lets an operator pause a limit or update a part of it, and reports the
+	// result.
+	VersionLimitUpdates = 5
+	// VersionSharingLimits bounds the total claims on a lock, and the size of the sets that share it.
+	VersionSharingLimits = 5
+	// VersionPoolsSkipLocks lets a pool skip the locks whose limit is too low for it.
+	VersionPoolsSkipLocks = 5
+	// VersionPermitRanges stores permit numbers in a snapshot as ranges.
+	VersionPermitRanges = 5
+	// VersionNamedUsage rejects a usage report that could be for several rate limits. Before, it
+	// applied to all of them.
+	VersionNamedUsage = 5
+	// VersionReceipts accepts a usage report for a lease that has been lost.
+	VersionReceipts = 5
+	// VersionSponsors charges an idle rate limit or a delayed lock to an access token.
+	VersionSponsors = 5
+)
+
+// Version 6.
+const (
+	// VersionSchedules makes a task record its schedules and past runs.
+	VersionSchedules = 6
+	// VersionReservedClaims adds task claims that count only once they are started.
+	VersionReservedClaims = 6
+	// VersionFinishMarks lets any key that has finished a task retry its FinishTask, not only the
+	// last one.
+	VersionFinishMarks = 6
+	// VersionTickets lets a Txn have a ticket, use stamps, match metadata, and replace a lease by one
+	// in a session.
+	VersionTickets = 6
+	// VersionElections lets an acquire be marked as a campaign.
+	VersionElections = 6
+	// VersionInheritedHeadStarts has one rule for passing a waiting subtree lock: a session inherits
+	// the head start of the waiters that it blocks. Before, grant.Table.MayPass applies, a polling
+	// client ignores ranks, waiters for paused locks block trees, and every head start on or below a
+	// tree needs a deadlock search.
+	VersionInheritedHeadStarts = 6
+	// VersionLateTreeIndex indexes a new subtree lock only if nothing else rejects the request.
+	VersionLateTreeIndex = 6
+	// VersionRateLimitQuota charges a rate limit to the access token whose request created it, under
+	// a quota of its own. Before, it counts as one lock of the first access token that is granted it.
+	VersionRateLimitQuota = 6
+	// VersionVoidEntries skips the commands of an entry that is committed in another term than the
+	// one that it was built in.
+	VersionVoidEntries = 6
+)
+
+// Version 7.
+const (
+	// VersionTaskGate makes the table enforce the window of a scheduled run, and identify the run by
+	// its scheduled time. For the rules before, see locktable/task/version6.go.
+	VersionTaskGate = 7
+	// VersionMarkers lets a Txn set markers.
+	VersionMarkers = 7
+	// VersionRenewMetadata lets a Renew replace the metadata of a lease.
+	VersionRenewMetadata = 7
+	// VersionConfirmOnly lets a Renew confirm a grant without extending it.
+	VersionConfirmOnly = 7
+)
