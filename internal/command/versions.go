@@ -13,7 +13,7 @@ package command
 //     and CheckSettings must allow that.
 //  3. Run "make golden" when the version is complete. Keep the older golden files: every later
 //     release must replay them with the same hashes, outcomes and bytes.
-const Version = 7
+const Version = 8
 
 // FirstVersion has locks and sessions. Every table starts with it.
 const FirstVersion = 1
@@ -128,4 +128,10 @@ const (
 	VersionRenewMetadata = 7
 	// VersionConfirmOnly lets a Renew confirm a grant without extending it.
 	VersionConfirmOnly = 7
+)
+
+// Version 8.
+const (
+	// VersionFinalGrants makes Abandon leave a lease in place, because its client may have seen it.
+	VersionFinalGrants = 8
 )
