@@ -342,6 +342,7 @@ var lastOf = map[uint32]struct {
 	5: {Conflict, EventTaskOutdated},
 	6: {Conflict, EventTaskOutdated},
 	7: {Conflict, EventTaskOutdated},
+	8: {Conflict, EventTaskOutdated},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.
