@@ -297,20 +297,20 @@ func (c *conn) handOver() {
 		c.ln.hand(tc)
 		return
 	}
-	c.ln.hand(&handedConn{Conn: c.nc, unread: rest})
+	c.ln.hand(&plainConn{Conn: c.nc, unread: rest})
 }
 
-// handedConn is a connection without TLS whose first bytes have already been read.
-type handedConn struct {
+// plainConn is a connection without TLS whose first bytes have already been read.
+type plainConn struct {
 	net.Conn
 	unread unread
 }
 
 // NetConn returns the underlying connection.
-func (c *handedConn) NetConn() net.Conn { return c.Conn }
+func (c *plainConn) NetConn() net.Conn { return c.Conn }
 
 // Read implements net.Conn.
-func (c *handedConn) Read(b []byte) (int, error) { return c.unread.read(b, c.Conn) }
+func (c *plainConn) Read(b []byte) (int, error) { return c.unread.read(b, c.Conn) }
 
 // unread is data that has been taken from a connection, but not handled.
 type unread []byte
