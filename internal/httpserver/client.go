@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver/fastpath"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -21,22 +22,28 @@ import (
 
 type connKey struct{}
 
-// withConn makes the raw connection available to its requests.
+// connection is what a request knows about its connection.
+type connection struct {
+	socket syscall.RawConn
+	prober fastpath.Prober // nil without the fast path's listener
+}
+
+// withConn makes the connection available to its requests.
 func withConn(ctx context.Context, nc net.Conn) context.Context {
 	if raw := netutil.Raw(nc); raw != nil {
-		return context.WithValue(ctx, connKey{}, raw)
+		prober, _ := nc.(fastpath.Prober)
+		return context.WithValue(ctx, connKey{}, connection{raw, prober})
 	}
 	return ctx
 }
 
-// http1Conn returns the socket of an HTTP/1 request. It returns nil for HTTP/2, which cancels each
-// stream itself, and for a connection without a socket.
-func http1Conn(r *http.Request) syscall.RawConn {
-	if r.ProtoMajor != 1 {
-		return nil
+// http1Conn returns the connection of an HTTP/1 request. It returns the zero value for HTTP/2, which
+// cancels each stream itself, and for a connection without a socket.
+func http1Conn(r *http.Request) (conn connection) {
+	if r.ProtoMajor == 1 {
+		conn, _ = r.Context().Value(connKey{}).(connection)
 	}
-	raw, _ := r.Context().Value(connKey{}).(syscall.RawConn)
-	return raw
+	return conn
 }
 
 // Caller implements service.Client.
@@ -58,7 +65,7 @@ func (c *Call) Wait() (ctx context.Context, end func()) {
 	// passes. ReadTimeout is harmless, because it ends with the body.
 	_ = http.NewResponseController(c.W).SetWriteDeadline(time.Time{})
 	ctx, c.waited = c.R.Context(), true
-	from := http1Conn(c.R)
+	from := http1Conn(c.R).socket
 	if from == nil {
 		return ctx, c.ExtendWriteDeadline
 	}
@@ -92,7 +99,7 @@ func (c *Call) ExtendWriteDeadline() {
 
 // Disconnected implements service.Client.
 func (c *Call) Disconnected() bool {
-	from := http1Conn(c.R)
+	from := http1Conn(c.R).socket
 	if c.R.Context().Err() != nil {
 		return true
 	}
@@ -107,32 +114,16 @@ func (c *Call) Disconnected() bool {
 	return netutil.HungUp(from)
 }
 
-// MayHaveReceived implements service.Client.
-func (c *Call) MayHaveReceived(left bool) bool {
-	if !left {
-		return true
+// Closed implements service.Client. In TCP, a close looks like a half-close until something is sent.
+func (c *Call) Closed() bool {
+	if !c.Disconnected() {
+		return false
 	}
-	from := http1Conn(c.R)
-	return from != nil && !netutil.Undelivered(from)
-}
-
-// Deliver sends c.Buf as the 200 response to a grant and flushes it. If that fails, the service
-// revokes the grant.
-func (c *Call) Deliver(svc *service.Service, a service.Queued, p service.Policy, contentType []string) {
-	svc.Deliver(c, a, p, func() error { return c.send(http.StatusOK, contentType, c.Buf) })
-}
-
-// DeliverPosition is like Deliver for a response that reports a queue position.
-func (c *Call) DeliverPosition(svc *service.Service, a service.Queued, p service.Policy, status int) {
-	svc.DeliverPosition(c, a, p, func() error { return c.send(status, JSONType, c.Buf) })
-}
-
-// send writes a response and flushes it.
-func (c *Call) send(status int, contentType []string, body []byte) error {
-	if err := c.Respond(status, contentType, body); err != nil {
-		return err
+	conn := http1Conn(c.R)
+	if conn.prober == nil {
+		return netutil.SeesHangups || c.R.ProtoMajor != 1
 	}
-	return Flush(c.W)
+	return conn.prober.Probe() != nil || netutil.AwaitReset(conn.socket)
 }
 
 // Flush passes buffered output to the kernel.

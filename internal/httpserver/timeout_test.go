@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
@@ -78,28 +77,6 @@ func TestLongWaitTimesOut(t *testing.T) {
 		}
 		if took := time.Since(start); took < 90*time.Second || took > 91*time.Second {
 			t.Errorf("got the response after %v, want 90s", took)
-		}
-	})
-}
-
-// The waiter stays connected but does not read, so its grant cannot be written.
-func TestUnreadGrantIsReleased(t *testing.T) {
-	servertest.InBubble(t, func(t *testing.T, ln *servertest.Bubble) {
-		holder, waiter := ln.Dial(), ln.Dial()
-		defer holder.Close()
-		defer waiter.Close()
-		key := servertest.RoundTrip(t, holder, "GET /getLock/q/600 HTTP/1.1\r\nHost: localhost\r\n\r\n").Body
-		if _, err := io.WriteString(waiter, "GET /getLock/q/600?timeout=1800 HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
-			t.Fatal(err)
-		}
-		synctest.Wait()
-		servertest.RoundTrip(t, holder, "GET /releaseLock/q/"+key+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
-		if st := stats(t, ln); st.Held != 1 {
-			t.Errorf("before the deadline of the write: %+v", st)
-		}
-		time.Sleep(httpserver.DeliverTimeout + time.Second)
-		if st := stats(t, ln); st.Held != 0 || st.LastToken != 2 {
-			t.Errorf("after the deadline of the write: %+v", st)
 		}
 	})
 }

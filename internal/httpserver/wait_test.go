@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -116,23 +117,6 @@ func TestHTTP2(t *testing.T) {
 	})
 }
 
-// The connection fails between the grant and its response.
-func TestUndeliveredGrantIsReleased(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, path := range []string{"/getLock/u", "/getLock/u?timeout=10", "/getlock?lockname=u"} {
-			srv := servertest.Start(t)
-			w := &servertest.BrokenWriter{ResponseRecorder: httptest.NewRecorder()}
-			r := httptest.NewRequestWithContext(t.Context(), "GET", path, http.NoBody)
-			r.Host = "localhost"
-			srv.Server.ServeHTTP(w, r)
-			srv.Await("release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
-			if n := srv.Backend.Abandoned.Load(); n != 1 {
-				t.Errorf("%s: got %d abandoned grants", path, n)
-			}
-		}
-	})
-}
-
 func TestGrantForDepartedClientIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
@@ -141,75 +125,47 @@ func TestGrantForDepartedClientIsReleased(t *testing.T) {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequestWithContext(ctx, "POST", "/v1/locks/u", http.NoBody)
 		r.Host = "localhost"
-		srv.Server.ServeHTTP(w, r)
+		if !aborts(srv.Server, w, r) {
+			t.Errorf("got the response %d %q, want none", w.Code, w.Body)
+		}
 		srv.Await("release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
 	})
 }
 
-// leavesAfterFlush is the connection of a client that disconnects as soon as it has the response.
-type leavesAfterFlush struct {
-	*httptest.ResponseRecorder
-	leave func()
-}
-
-func (w leavesAfterFlush) Flush() {
-	w.ResponseRecorder.Flush()
-	w.leave()
-}
-
-func TestDisconnectAfterTheResponseKeepsTheGrant(t *testing.T) {
-	for _, target := range []string{"/getLock/a", "/getLock/a?timeout=60"} {
-		synctest.Test(t, func(t *testing.T) {
-			srv := servertest.Start(t)
-			ctx, cancel := context.WithCancel(t.Context())
-			w := leavesAfterFlush{httptest.NewRecorder(), cancel}
-			r := httptest.NewRequestWithContext(ctx, "GET", target, http.NoBody)
-			r.Host = "localhost"
-			srv.Server.ServeHTTP(w, r)
-			if w.Code != http.StatusOK || !w.Flushed {
-				t.Fatalf("%s: got status %d, flushed %v", target, w.Code, w.Flushed)
-			}
-			synctest.Wait()
-			srv.Want(200, "false", "GET", "/getLock/a", "")
-		})
+// A client that does not wait may half-close right after its request, as "nc -N" does, and still gets
+// the lock. One that has closed the connection does not keep it.
+func TestCloseBeforeTheResponseOfAnImmediateGrant(t *testing.T) {
+	if !netutil.SeesHangups {
+		t.Skip("this platform cannot detect that a client has closed its connection")
 	}
-}
+	for _, request := range []string{
+		"GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n\r\n",
+		"GET /getLock/a HTTP/1.0\r\n\r\n", // not on the fast path
+	} {
+		for _, encrypted := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				srv, dial := openFor(t, encrypted)
+				conn := dial()
+				srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.Close(); synctest.Wait() }})
+				servertest.Send(t, conn, request)
+				srv.Await("a free lock", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
 
-// A client that does not wait may half-close right after its request, as "nc -N" does, and still
-// gets the lock.
-func TestHalfCloseKeepsAnImmediateGrant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if !netutil.SeesHangups {
-			t.Skip("this platform cannot detect that a client has closed its connection")
+				half := dial().(interface {
+					net.Conn
+					CloseWrite() error
+				})
+				srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = half.CloseWrite(); synctest.Wait() }})
+				servertest.Send(t, half, request)
+				res, err := http.ReadResponse(bufio.NewReader(half), nil)
+				if err != nil {
+					t.Fatalf("%q, TLS %v: %v", request, encrypted, err)
+				}
+				key, _ := io.ReadAll(res.Body)
+				srv.UseBackend(srv.Backend)
+				srv.Want(200, "released", "GET", "/releaseLock/a/"+string(key), "")
+			})
 		}
-		srv := servertest.Start(t)
-		conn := dialTCP(t, srv)
-		srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.CloseWrite() }})
-		servertest.Send(t, conn, "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
-		response, err := io.ReadAll(conn)
-		if err != nil || !strings.HasPrefix(string(response), "HTTP/1.1 200 OK") {
-			t.Fatalf("got %q, %v, want a 200 response", response, err)
-		}
-		if n := srv.Backend.Abandoned.Load(); n != 0 {
-			t.Errorf("got %d abandoned grants", n)
-		}
-	})
-}
-
-func TestFullCloseRevokesAnImmediateGrant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if !netutil.SeesHangups {
-			t.Skip("this platform cannot detect that a client has closed its connection")
-		}
-		srv := servertest.Start(t)
-		conn := srv.Dial()
-		srv.UseBackend(&leavesAfterGrant{srv.Backend, func() { _ = conn.Close() }})
-		servertest.Send(t, conn, "GET /getLock/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
-		srv.Await("release", func(tb *locktable.Table) bool { return tb.Stats().Held == 0 && tb.Stats().LastToken == 1 })
-		if n := srv.Backend.Abandoned.Load(); n != 1 {
-			t.Errorf("got %d abandoned grants, want 1", n)
-		}
-	})
+	}
 }
 
 func dialTCP(t *testing.T, srv *servertest.Server) *memnet.Conn {

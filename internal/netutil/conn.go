@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Undelivered polls for a TCP reset resetChecks times, at intervals of resetCheck.
+// AwaitReset polls for a TCP reset resetChecks times, at intervals of resetCheck.
 const (
 	resetCheck  = 5 * time.Millisecond
 	resetChecks = 20
@@ -46,13 +46,8 @@ func Raw(nc net.Conn) syscall.RawConn {
 	return raw
 }
 
-// Undelivered reports whether a response that was just written to a closed or half-closed
-// connection failed to arrive. A fully closed peer responds with a TCP reset, for which Undelivered
-// waits up to 100 ms. If the platform cannot tell, it returns true.
-func Undelivered(raw syscall.RawConn) bool {
-	if raw == nil || !SeesHangups {
-		return true
-	}
+// AwaitReset waits up to 100 ms for a TCP reset, and reports whether the connection is broken.
+func AwaitReset(raw syscall.RawConn) bool {
 	t := time.NewTicker(resetCheck)
 	defer t.Stop()
 	for range resetChecks {

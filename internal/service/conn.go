@@ -255,7 +255,5 @@ func (c *Conn) Disconnected() bool {
 	return c.ctx.Err() != nil || c.raw != nil && netutil.HungUp(c.raw)
 }
 
-// MayHaveReceived implements Client.
-func (c *Conn) MayHaveReceived(left bool) bool {
-	return !left || !netutil.Undelivered(c.raw)
-}
+// Closed implements Client. The clients of these protocols do not half-close.
+func (c *Conn) Closed() bool { return c.Disconnected() }

@@ -31,7 +31,7 @@ func (t *lineFrontend) serve(c *service.Conn) {
 	defer s.ReleaseAll()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		start, words := time.Now(), append(strings.Fields(lines.Text()), "", "", "")
-		text, grant, err := t.execute(c, s, words)
+		text, err := t.execute(c, s, words)
 		if errors.Is(err, apierr.ErrGone) {
 			return
 		}
@@ -39,56 +39,48 @@ func (t *lineFrontend) serve(c *service.Conn) {
 			r := apierr.From(err)
 			text = "no " + string(r.Code) + " " + r.Detail
 		}
-		write := func() error {
-			_, err := fmt.Fprintln(c, text)
-			return err
-		}
-		if grant == nil {
-			_ = write() // a failure also ends the next read
-		} else {
-			t.svc.Deliver(c, grant, service.Policy{NewKey: true}, write)
-		}
+		_, _ = fmt.Fprintln(c, text) // a failure also ends the next read
 		c.Observe(words[0], start, err)
 	}
 }
 
-// execute executes one request and returns the response. A non-nil grant must be sent with Deliver.
-func (t *lineFrontend) execute(c *service.Conn, s *service.Session, words []string) (text string, grant service.Queued, err error) {
+// execute executes one request and returns the response.
+func (t *lineFrontend) execute(c *service.Conn, s *service.Session, words []string) (text string, err error) {
 	name, value := words[1], words[2]
 	switch words[0] {
 	case "auth":
 		caller, err := t.svc.Identify(words[1])
 		c.SetCaller(caller)
-		return "ok", nil, err
+		return "ok", err
 	case "lock":
 		wait, ok := service.ParseWait(cmp.Or(value, "0"))
 		if !ok {
-			return "", nil, apierr.InvalidField("seconds", "The wait must be a number of seconds.")
+			return "", apierr.InvalidField("seconds", "The wait must be a number of seconds.")
 		}
 		token, err := s.Acquire(name, wait)
-		return fmt.Sprint("ok ", token), nil, err
+		return fmt.Sprint("ok ", token), err
 	case "unlock":
 		released, err := s.Release(name)
-		return "ok", nil, cmp.Or(err, unless(released))
+		return "ok", cmp.Or(err, unless(released))
 	case "take":
 		ttl, ok := service.ParseSeconds(value)
 		if !ok || ttl == 0 {
-			return "", nil, apierr.InvalidField("seconds", "The TTL must be a number of seconds.")
+			return "", apierr.InvalidField("seconds", "The TTL must be a number of seconds.")
 		}
 		a, out, err := t.svc.AcquireExclusive(c, name, ttl, 0)
 		if err == nil && out.Code != locktable.Granted {
 			err = apierr.FromOutcome(&out)
 		}
 		if err != nil {
-			return "", nil, err
+			return "", err
 		}
-		return "ok " + a.GetKey(), a, nil
+		return "ok " + a.GetKey(), nil
 	case "give":
 		released, err := t.svc.Release(c, name, value)
-		return "ok", nil, cmp.Or(err, unless(released))
+		return "ok", cmp.Or(err, unless(released))
 	}
 	words[0] = "other" // never use client input as a metric label
-	return "", nil, apierr.New(apierr.CodeInvalidRequest, "Unknown command. Use auth, lock, unlock, take or give.")
+	return "", apierr.New(apierr.CodeInvalidRequest, "Unknown command. Use auth, lock, unlock, take or give.")
 }
 
 // unless returns CodeNotHeld unless the lock was released.

@@ -34,8 +34,8 @@ type Backend interface {
 	Acquire(ctx context.Context, a Queued, p Policy) (locktable.Outcome, error)
 	// AcquireOrPark is like Acquire, but may return a non-nil *node.Parked instead of blocking.
 	AcquireOrPark(ctx context.Context, a Queued, p Policy) (locktable.Outcome, *node.Parked, error)
-	// Abandon revokes the grant or the queue position of a, whose client cannot have received the
-	// response. If p says that the client polls, it gets a few seconds to come back first. Abandon
+	// Abandon revokes the grant or the queue position of a, whose response will not be
+	// written. If p says that the client polls, it gets a few seconds to come back first. Abandon
 	// does not block.
 	Abandon(a Queued, p Policy)
 	// Read calls f with the lock table and the current cluster time. f must be fast and must not
@@ -62,10 +62,9 @@ type Client interface {
 	Wait() (ctx context.Context, end func())
 	// Disconnected reports whether the client has closed the connection or its sending half.
 	Disconnected() bool
-	// MayHaveReceived reports whether a response that was written without error may have reached
-	// the client. left is what Disconnected returned before the write. A later disconnect proves
-	// nothing, because a client may read the response and close or reset the connection at once.
-	MayHaveReceived(left bool) bool
+	// Closed reports whether the client can no longer read a response. It is false for a client that
+	// has closed only its sending half. It must be called before the response is started.
+	Closed() bool
 }
 
 // Service executes the requests of all frontends. It is safe for concurrent use.
@@ -78,7 +77,7 @@ type Service struct {
 }
 
 // New returns a service without an API key. It calls undelivered for each grant that is revoked
-// because its response could not be written.
+// before its response was started.
 func New(b Backend, undelivered func()) *Service {
 	s := &Service{Authenticator: auth.New(b.AccessTokens), backend: b, undelivered: undelivered}
 	s.settings.Store(&settingsCopy{settings: &command.Settings{}}) // rejects everything, which forces a refresh
@@ -151,7 +150,7 @@ func (s *Service) AwaitReady(c Client) error {
 }
 
 // AcquireExclusive acquires an exclusive lock under a new lock key. Any outcome other than Granted
-// means that the lock is unavailable. A grant must be delivered with Policy{NewKey: true}.
+// means that the lock is unavailable.
 func (s *Service) AcquireExclusive(c Client, name string, ttl, wait time.Duration) (a *command.Acquire, out locktable.Outcome, err error) {
 	if a, err = s.NewExclusive(c, name, ttl, wait); err != nil {
 		return nil, out, err

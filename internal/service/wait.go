@@ -20,8 +20,8 @@ type Policy = node.Policy
 type Queued = node.Queued
 
 // Acquire proposes a, and blocks while a waits in a queue. A rejection by the lock table is an
-// outcome, not an error; the error is an *apierr.Error or apierr.ErrGone. A grant belongs to the
-// client only once Deliver has sent it. The caller must not reuse a for another request.
+// outcome, not an error; the error is an *apierr.Error or apierr.ErrGone. A grant that Acquire
+// returns is final, whatever becomes of its response. The caller must not reuse a for another request.
 func (s *Service) Acquire(c Client, a Queued, p Policy) (locktable.Outcome, error) {
 	out, _, err := s.acquire(c, a, p, false)
 	return out, err
@@ -111,69 +111,72 @@ func (r *request) begin() context.Context {
 }
 
 // finish turns the backend's result into the error for the client. It abandons a grant or queue
-// position if the client has disconnected, and a grant if the client has lost its permission.
-//
-// A poll that ends in the queue reports its position even then. The client thus learns that it is a
-// waiter, and outlasts a rotation of its credential that its next poll runs into.
+// position whose response must not be written.
 func (r *request) finish(out *locktable.Outcome, err error) error {
-	// A request that did not wait is fast, so its response is always attempted; Deliver finds out
-	// whether the client was still there.
-	ctx, waited := r.client.Context(), r.ctx != nil
-	if waited {
+	if r.ctx != nil {
 		defer r.end()
-		ctx = r.ctx
 	}
 	if err != nil {
-		return BackendError(ctx, err)
+		return BackendError(r.context(), err)
 	}
-	got := out.Code == locktable.Granted || out.Code == locktable.Waiting
-	switch {
-	case ctx.Err() != nil || got && r.a.GetWait() != 0 && r.client.Disconnected():
-		err = apierr.ErrGone
-	case out.Code == locktable.Granted && waited: // the caller may have lost its permission meanwhile
-		var set acl.Set
-		if set, err = r.svc.Permissions(r.client.Caller()); err == nil {
-			err = auth.Check(set, func() (acl.Permission, []string) { return requiredToAcquire(r.a) })
+	granted := out.Code == locktable.Granted
+	if granted || out.Code == locktable.Waiting {
+		if err = r.check(granted); err != nil {
+			r.svc.backend.Abandon(r.a, r.policy)
 		}
+	} else if r.context().Err() != nil {
+		err = apierr.ErrGone
 	}
-	if err != nil && got {
-		r.svc.backend.Abandon(r.a, r.policy)
+	if granted && err == nil {
+		r.svc.confirmRevision(r.client, r.a)
+	} else if granted && !r.policy.MayResume() {
+		r.svc.undelivered()
 	}
 	r.svc.redact(r.client.Caller(), out)
 	return err
 }
 
-// Deliver sends the grant of a by calling write, which must flush the response to the kernel. If
-// the client cannot have received it, the grant is revoked.
-func (s *Service) Deliver(c Client, a Queued, p Policy, write func() error) {
-	if s.DeliverPosition(c, a, p, write) {
-		s.confirmRevision(c, a)
-	} else if !p.MayResume() {
-		s.undelivered()
+func (r *request) context() context.Context {
+	if r.ctx != nil {
+		return r.ctx
 	}
+	return r.client.Context()
 }
 
-// confirmRevision tells the lock table that the claim of a revision has reached its client, so that
+// check returns an error if the client has gone, or has lost its permission while it waited for a
+// grant.
+//
+// A poll that ends in the queue reports its position even without the permission. The client thus
+// learns that it is a waiter, and outlasts a rotation of its credential that its next poll runs into.
+func (r *request) check(granted bool) error {
+	if r.isGone() {
+		return apierr.ErrGone
+	}
+	if waited := r.ctx != nil; !granted || !waited {
+		return nil
+	}
+	set, err := r.svc.Permissions(r.client.Caller())
+	if err != nil {
+		return err
+	}
+	return auth.Check(set, func() (acl.Permission, []string) { return requiredToAcquire(r.a) })
+}
+
+// isGone reports whether the client has hung up. A request that does not wait may close its sending
+// half, as "nc -N" does.
+func (r *request) isGone() bool {
+	if r.a.GetWait() == 0 {
+		return r.client.Closed()
+	}
+	return r.context().Err() != nil || r.client.Disconnected()
+}
+
+// confirmRevision tells the lock table that the claim of a revision is being sent to its client, so that
 // older revisions stop waiting. If that fails, the client's first renewal has the same effect.
 func (s *Service) confirmRevision(c Client, a Queued) {
 	if claim, ok := a.(*command.ClaimTask); ok && claim.GetRevision() > 0 {
-		// The client may disconnect as soon as it has the response.
-		ctx := context.WithoutCancel(c.Context())
-		_, _ = s.backend.Propose(ctx, command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: claim.GetKey()}))
+		_, _ = s.backend.Propose(c.Context(), command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: claim.GetKey()}))
 	}
-}
-
-// DeliverPosition is like Deliver for a queue position. It reports whether the client may have
-// received the response.
-func (s *Service) DeliverPosition(c Client, a Queued, p Policy, write func() error) bool {
-	// Check before writing, because a client may disconnect as soon as it has the response. For a
-	// request that may wait, Acquire has just checked.
-	left := a.GetWait() == 0 && c.Disconnected()
-	if write() == nil && c.MayHaveReceived(left) {
-		return true
-	}
-	s.backend.Abandon(a, p)
-	return false
 }
 
 // Confirm must be called before a client is shown the lease of its lock key, which info describes.

@@ -52,8 +52,7 @@ func (s *handler) get(c *httpserver.Call) error {
 		return c.JSON(http.StatusOK)
 	}
 	c.Buf = append(s.appendLock(c.Buf[:0], name, a.GetKey()), `,"lockacquired":true}`...)
-	c.Deliver(s.svc, a, service.Policy{NewKey: true}, httpserver.JSONType)
-	return nil
+	return c.JSON(http.StatusOK)
 }
 
 func (s *handler) appendLock(b []byte, name, key string) []byte {

@@ -193,4 +193,4 @@ func (b backgroundClient) Caller() auth.Caller           { return b.caller }
 func (backgroundClient) Context() context.Context        { return context.Background() }
 func (backgroundClient) Wait() (context.Context, func()) { return context.Background(), func() {} }
 func (backgroundClient) Disconnected() bool              { return false }
-func (backgroundClient) MayHaveReceived(bool) bool       { return true }
+func (backgroundClient) Closed() bool                    { return false }

@@ -68,8 +68,7 @@ func (h *handler) lock(c *httpserver.Call) error {
 		return h.svc.KeyError(c, a.GetKey(), &out)
 	}
 	c.Buf = appendGrant(c.Buf[:0], run.ID, &out)
-	c.Deliver(h.svc, a, service.Policy{}, httpserver.JSONType)
-	return nil
+	return c.JSON(http.StatusOK)
 }
 
 const keyAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"

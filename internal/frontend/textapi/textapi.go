@@ -60,9 +60,7 @@ func (s *handler) respond(c *httpserver.Call, a service.Queued, out *locktable.O
 	if out.Code != locktable.Granted {
 		return c.Text("false")
 	}
-	c.Buf = append(c.Buf[:0], a.GetKey()...)
-	c.Deliver(s.svc, a, service.Policy{NewKey: true}, httpserver.PlainType)
-	return nil
+	return c.Text(a.GetKey())
 }
 
 func (s *handler) release(c *httpserver.Call) error {

@@ -167,14 +167,14 @@ func (s *Frontend) acquire(c *call, a *command.Acquire, policy service.Policy) e
 	if parked != nil {
 		c.Park(parked, func() error {
 			out, err := parked.End()
-			return s.respondAcquired(c, a, policy, &out, err)
+			return s.respondAcquired(c, a, &out, err)
 		})
 		return nil
 	}
-	return s.respondAcquired(c, a, policy, &out, err)
+	return s.respondAcquired(c, a, &out, err)
 }
 
-func (s *Frontend) respondAcquired(c *call, a *command.Acquire, policy service.Policy, out *locktable.Outcome, err error) error {
+func (s *Frontend) respondAcquired(c *call, a *command.Acquire, out *locktable.Outcome, err error) error {
 	if err != nil {
 		return err
 	}
@@ -182,25 +182,23 @@ func (s *Frontend) respondAcquired(c *call, a *command.Acquire, policy service.P
 	switch {
 	case out.Code == locktable.Granted && set:
 		c.Buf = appendSetGrant(c.Buf[:0], a, out)
-		c.Deliver(s.svc, a, policy, httpserver.JSONType)
+		return c.JSON(http.StatusOK)
 	case out.Code == locktable.Granted:
 		c.Buf = appendGrant(c.Buf[:0], a, out)
-		c.Deliver(s.svc, a, policy, httpserver.JSONType)
+		return c.JSON(http.StatusOK)
 	case out.Code == locktable.Waiting:
 		c.Buf = appendWaiting(c.Buf[:0], a, out)
-		c.DeliverPosition(s.svc, a, policy, http.StatusAccepted)
-	default:
-		rejected := *out // so that out stays on the stack for a grant
-		if set {
-			return s.multiLockError(a, &rejected)
-		}
-		e := apierr.From(s.svc.KeyError(c, a.GetKey(), &rejected))
-		if e.Code == apierr.CodeHeld {
-			e.Detail = apierr.HeldDetail(a.GetName(), &rejected)
-		}
-		return e
+		return c.JSON(http.StatusAccepted)
 	}
-	return nil
+	rejected := *out // so that out stays on the stack for a grant
+	if set {
+		return s.multiLockError(a, &rejected)
+	}
+	e := apierr.From(s.svc.KeyError(c, a.GetKey(), &rejected))
+	if e.Code == apierr.CodeHeld {
+		e.Detail = apierr.HeldDetail(a.GetName(), &rejected)
+	}
+	return e
 }
 
 // applyDefaults generates a lock key if there is none, and sets the default TTL if there is neither

@@ -2,15 +2,12 @@ package v1_test
 
 import (
 	"context"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
-	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
@@ -139,40 +136,6 @@ func TestDisconnectDuringAPoll(t *testing.T) {
 		srv.Want(202, "*", "POST", "/v1/locks/q", `{"key":"`+key(1)+`",`+shortPoll+`}`)
 		srv.Want(200, `{"released":true}`, "DELETE", "/v1/locks/q", "", "Lock-Key", key(1))
 		srv.AwaitWaiters("q", 0)
-	})
-}
-
-// A failed write does not revoke anything from a client that will poll again.
-func TestUndeliveredPollResponse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, c := range []struct {
-			body      string
-			held      bool // by another client
-			abandoned int64
-			waiters   int
-		}{
-			{`{"key":"` + key(1) + `",` + shortPoll + `}`, false, 0, 0},
-			{`{` + shortPoll + `}`, false, 1, 0},
-			{`{"key":"` + key(1) + `",` + shortPoll + `}`, true, 0, 1},
-			{`{` + shortPoll + `}`, true, 1, 0},
-		} {
-			srv := servertest.Start(t)
-			if c.held {
-				srv.Acquire("u")
-			}
-			w := &servertest.BrokenWriter{ResponseRecorder: httptest.NewRecorder()}
-			r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/locks/u", strings.NewReader(c.body))
-			r.Host, r.Header = "localhost", http.Header{"Content-Type": {"application/json"}}
-			srv.Server.ServeHTTP(w, r)
-			if n, later := srv.Backend.Abandoned.Load(), srv.Backend.AbandonedLater.Load(); n != c.abandoned || later != 1-n {
-				t.Errorf("%s: got %d abandoned grants, and %d times later", c.body, n, later)
-			}
-			held := c.abandoned == 0 || c.held
-			srv.Await("the final state after "+c.body, func(tb *locktable.Table) bool {
-				l, _ := tb.Lock("u", 1)
-				return l.NumWaiters == c.waiters && (l.NumHolders == 1) == held
-			})
-		}
 	})
 }
 

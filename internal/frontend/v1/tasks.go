@@ -48,7 +48,7 @@ func (s *Frontend) postTask(c *call) error {
 	if err != nil {
 		return err
 	}
-	return s.respondClaim(c, a, policy, &out)
+	return s.respondClaim(c, a, &out)
 }
 
 // reserves reports whether the request asks for a reserved claim, and the cluster supports that.
@@ -67,17 +67,16 @@ func (s *Frontend) checkTaskName(c *call, name string) error {
 }
 
 // respondClaim writes the response to a claim.
-func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, policy service.Policy, out *locktable.Outcome) error {
+func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, out *locktable.Outcome) error {
 	switch out.Code {
 	case locktable.Granted:
 		if out.Task == nil {
 			out.Task = s.taskNow(a.GetName())
 		}
 		c.Buf = appendClaim(c.Buf[:0], a, out)
-		c.Deliver(s.svc, a, policy, httpserver.JSONType)
-		return nil
+		return c.JSON(http.StatusOK)
 	case locktable.Waiting:
-		return s.respondClaimWaiting(c, a, policy, out)
+		return s.respondClaimWaiting(c, a, out)
 	case locktable.NotClaimable, locktable.Outdated:
 		if out.Task == nil || out.Task.Status == 0 {
 			return apierr.FromOutcome(&locktable.Outcome{Code: locktable.NoTask})
@@ -91,7 +90,7 @@ func (s *Frontend) respondClaim(c *call, a *command.ClaimTask, policy service.Po
 
 // respondClaimWaiting writes the response to a long poll that ended without a grant. The task may
 // have finished by now.
-func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy service.Policy, out *locktable.Outcome) error {
+func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, out *locktable.Outcome) error {
 	b, final := s.appendUnclaimed(c.Buf[:0], a, out)
 	if !final {
 		b = appendString(b, `,"waiting":true,"key":`, a.GetKey())
@@ -99,8 +98,7 @@ func (s *Frontend) respondClaimWaiting(c *call, a *command.ClaimTask, policy ser
 		b = appendGrace(b, out)
 	}
 	c.Buf = append(b, '}')
-	c.DeliverPosition(s.svc, a, policy, http.StatusOK)
-	return nil
+	return c.JSON(http.StatusOK)
 }
 
 // appendUnclaimed appends the task as it concerns a claim that was not granted, without the closing

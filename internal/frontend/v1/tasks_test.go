@@ -3,8 +3,6 @@ package v1_test
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -312,20 +310,6 @@ func TestTaskLimitsAndFailures(t *testing.T) {
 			srv.Problem(servertest.StatusOf(code), code, "POST", "/v1/tasks/a/complete", `{"key":"`+key(1)+`"}`)
 			srv.Backend.Reset()
 		}
-	})
-}
-
-func TestUndeliveredScheduledClaimIsRevoked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		srv := servertest.Start(t)
-		w := &servertest.BrokenWriter{ResponseRecorder: httptest.NewRecorder()}
-		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/tasks/u", strings.NewReader(`{"every":3600,"ttl":3600}`))
-		r.Host, r.Header = "localhost", http.Header{"Content-Type": {"application/json"}}
-		srv.Server.ServeHTTP(w, r)
-		srv.Await("the end of the claim", func(tb *locktable.Table) bool {
-			i, _ := tb.Task("u")
-			return tb.Stats().LastToken == 1 && i.Status != locktable.TaskRunning
-		})
 	})
 }
 

@@ -80,11 +80,10 @@ func (c *conn) freeBuffer() {
 
 func newConn(l *Listener, nc net.Conn, ctx context.Context) *conn {
 	c := &conn{ln: l, nc: nc}
-	switch nc := nc.(type) {
-	case *tls.Conn:
-		c.nc = &tlsConn{Conn: nc}
-	case syscall.Conn:
-		c.raw, _ = nc.SyscallConn()
+	if plain, ok := nc.(*plainConn); ok {
+		if socket, ok := plain.Conn.(syscall.Conn); ok {
+			c.raw, _ = socket.SyscallConn()
+		}
 	}
 	c.req = newRequest(nc.RemoteAddr().String()).WithContext(ctx)
 	c.res.c = c
@@ -292,18 +291,28 @@ func (c *conn) write(b []byte, now time.Time) error {
 func (c *conn) handOver() {
 	_ = c.nc.SetDeadline(time.Time{})
 	rest := c.buf[c.start:c.end:c.end]
-	if tc, ok := c.nc.(*tlsConn); ok {
-		tc.unread = append(rest, tc.unread...)
-		c.ln.hand(tc)
-		return
+	switch nc := c.nc.(type) {
+	case *tlsConn:
+		nc.unread = append(rest, nc.unread...)
+	case *plainConn:
+		nc.unread = rest
 	}
-	c.ln.hand(&plainConn{Conn: c.nc, unread: rest})
+	c.ln.hand(c.nc)
 }
 
-// plainConn is a connection without TLS whose first bytes have already been read.
+// wrap returns nc as a *tlsConn or a *plainConn.
+func wrap(nc net.Conn) net.Conn {
+	if tc, ok := nc.(*tls.Conn); ok {
+		return &tlsConn{Conn: tc}
+	}
+	return &plainConn{Conn: nc}
+}
+
+// plainConn is a connection without TLS from which some bytes may already have been read.
 type plainConn struct {
 	net.Conn
 	unread unread
+	probe  probe
 }
 
 // NetConn returns the underlying connection.

@@ -70,12 +70,13 @@ func (l *Listener) accept() {
 				return
 			}
 		}
-		ctx := l.config.Context(nc)
+		wrapped := wrap(nc)
+		ctx := l.config.Context(wrapped)
 		if ctx == nil {
 			go l.hand(nc)
 			continue
 		}
-		c := newConn(l, nc, ctx)
+		c := newConn(l, wrapped, ctx)
 		switch tc, secure := nc.(*tls.Conn); {
 		case !l.enter(c):
 			c.abort()

@@ -15,6 +15,7 @@ type tlsConn struct {
 	*tls.Conn
 	unread unread
 	next   [1]byte // the memory of unread after peek
+	probe  probe
 }
 
 // Read implements net.Conn.

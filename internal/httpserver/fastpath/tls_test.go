@@ -153,7 +153,7 @@ func TestWaitingTLSConnectionStaysWritable(t *testing.T) {
 		client, server := net.Pipe()
 		defer client.Close()
 		go ends(client)
-		c := newConn(&Listener{config: Config{WriteTimeout: time.Second}}, tls.Server(server, nil), t.Context())
+		c := newConn(&Listener{config: Config{WriteTimeout: time.Second}}, wrap(tls.Server(server, nil)), t.Context())
 		c.nc.(*tlsConn).unread = []byte("x") // so that nothing is read
 		_ = server.SetWriteDeadline(time.Now().Add(time.Minute))
 		_, stop := c.res.WatchCloseNotify(func() {})

@@ -8,8 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -203,9 +201,3 @@ func RoundTrip(t *testing.T, conn net.Conn, request string) *Response {
 	}
 	return &Response{res.StatusCode, res.Header, string(body)}
 }
-
-// BrokenWriter is a ResponseWriter whose connection fails when the response is flushed.
-type BrokenWriter struct{ *httptest.ResponseRecorder }
-
-// FlushError always fails.
-func (BrokenWriter) FlushError() error { return os.ErrDeadlineExceeded }
