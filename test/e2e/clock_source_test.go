@@ -138,7 +138,7 @@ var nowAllowed = map[string]string{
 	"replication/staleness.go":       "the age of the local state",
 	"waiter/acquire.go":              "how long a request has waited",
 	"waiter/manager.go":              "the keepalive interval",
-	"waiter/undelivered.go":          "grace periods of disconnected waiters",
+	"waiter/abandon.go":              "grace periods of disconnected waiters",
 }
 
 // wallClockAllowed lists the files that may use the wall clock: the cluster's wall clock, which
