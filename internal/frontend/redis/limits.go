@@ -92,8 +92,6 @@ const (
 	// It also waits for at most this fraction of its TTL: some libraries time out after a
 	// twentieth.
 	queueTimeDivisor = 40
-	// pollerHeadStart is added to a poller's seniority, because it misses turns between attempts.
-	pollerHeadStart = 15 * time.Millisecond
 	// busyFor is how long a connection counts as shared after a command has interrupted a wait.
 	busyFor = time.Second
 	// maxReserved is the longest time for which a free lock is kept for the next poll.

@@ -82,11 +82,9 @@ func queueTime(pause time.Duration) time.Duration {
 	return min(max(minQueueTime, pause+pause/2+rand.N(pause)), maxQueueTime)
 }
 
-// seniority returns Acquire.Asked for a poller. The lock table triples it, to compensate clients
-// that are absent most of the time. These pollers are in the queue for more than half of it.
-func seniority(first time.Time) int64 {
-	return int64(((pollerHeadStart + time.Since(first)) / 2).Truncate(time.Millisecond))
-}
+// seniority returns Acquire.Asked for a poller, such that it is queued as if it had arrived with its
+// first attempt. The lock table triples the value, which must not be 0.
+func seniority(first time.Time) int64 { return max(1, int64(time.Since(first)/3)) }
 
 // isContended reports whether pollers risk starving on a lock whose holder has this metadata.
 func isContended(waiters int, metadata string) bool {

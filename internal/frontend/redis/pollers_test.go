@@ -99,6 +99,37 @@ func TestBriefWait(t *testing.T) {
 	}
 }
 
+// However long it has polled, a poller stays behind a waiter that was there before its first attempt,
+// and ahead of one that came later.
+func TestPollerIsQueuedByItsFirstAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		holder, order := s.holdNatively("lock", 0), make(chan string, 3)
+		wait := func(name string) {
+			key := s.holdNatively("lock", time.Minute)
+			order <- name
+			s.release("lock", key)
+		}
+		go wait("earlier")
+		time.Sleep(10 * time.Millisecond)
+		c := s.connect()
+		go func() {
+			for c.pipeline(setNXCommand("lock", "mine"))[0] != "+OK" {
+			}
+			order <- "poller"
+			c.expect(":1", "DEL", "lock")
+		}()
+		time.Sleep(time.Second)
+		go wait("later")
+		time.Sleep(8*time.Second + 20*time.Millisecond)
+		s.release("lock", holder)
+		if got, want := []string{<-order, <-order, <-order}, []string{"earlier", "poller", "later"}; !slices.Equal(got, want) {
+			t.Errorf("got the order %v, want %v", got, want)
+		}
+		synctest.Wait()
+	})
+}
+
 // Pollers get a fair share of a lock for which other clients wait in the queue.
 func TestTurns(t *testing.T) {
 	for name, tc := range map[string]struct {
