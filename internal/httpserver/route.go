@@ -79,7 +79,8 @@ type Route struct {
 	// Streams marks a route whose response may be written in chunks, which the fast path cannot do.
 	Streams bool
 	// Essential marks a route that is served even on a connection that exceeds a connection limit:
-	// a health probe, or a request that renews or ends a lease. It must not wait for a lock or stream.
+	// a health probe, a request that renews or ends a lease, or the read that precedes a break. It must
+	// not wait for a lock or stream.
 	Essential bool
 	// MissingAuth, if not nil, replaces the usual error for a request without credentials.
 	MissingAuth error

@@ -24,7 +24,7 @@ const lastRequestTimeout = time.Second
 //   - An orchestrator opens a new connection for each health probe, and would restart the server if
 //     they failed, which only moves the load to the next node.
 //   - A holder must be able to renew and release its lock when waiters occupy all connections. They
-//     may be waiting for that very release.
+//     may be waiting for that very release. For the same reason, an operator must be able to break it.
 func (s *Server) rejectConn(nc net.Conn, perIP bool) {
 	if s.cert != nil {
 		secure := tls.Server(nc, s.cert.Config("http/1.1"))

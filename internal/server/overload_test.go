@@ -72,6 +72,7 @@ func TestFullServerRenewsAndEndsLeases(t *testing.T) {
 		for n, name := range []string{"lock", "hold", "text", "classic"} {
 			srv.Hold(name, n, "")
 		}
+		srv.Hold("stuck", 6, "")
 		srv.OK("POST", "/v1/tasks/done", key(4))
 		srv.OK("POST", "/v1/tasks/failed", key(5))
 		session := fmt.Sprint("/v1/sessions/", srv.Do("POST", "/v1/sessions", "").JSON(t)["id"])
@@ -92,6 +93,8 @@ func TestFullServerRenewsAndEndsLeases(t *testing.T) {
 			{"POST", "/v1/tasks/failed/fail", key(5), ""},
 			{"POST", session + "/renew", "", ""},
 			{"DELETE", session, "", ""},
+			{"GET", "/v1/locks/stuck", "", ""},
+			{"DELETE", "/v1/locks/stuck/holders?reason=stuck", "", ""},
 			{"DELETE", "/terraform/state", `{"ID":"run"}`, ""},
 		} {
 			var header []string

@@ -24,6 +24,8 @@ type Port struct {
 	// LateTLS means that the protocol starts in plain text, and the frontend upgrades it with
 	// Conn.StartTLS. Otherwise, a server with a certificate uses TLS from the first byte.
 	LateTLS bool
+	// TooManyClients, if not nil, is sent to a client that exceeds a connection limit.
+	TooManyClients []byte
 	// Serve serves one client until it disconnects or a Read fails. The port closes the connection
 	// afterwards.
 	Serve func(svc *service.Service, c *service.Conn)
@@ -54,10 +56,25 @@ func (s *Server) listenPorts() error {
 		}
 		s.ports = append(s.ports, &openPort{
 			Port: p, server: s, conns: make(map[*service.Conn]*time.Timer),
-			listener: s.logWrongProtocol(s.limiter.Bound(ln, nil), p.Name, p.LateTLS),
+			listener: s.logWrongProtocol(s.limiter.Bound(ln, s.rejectOn(p)), p.Name, p.LateTLS),
 		})
 	}
 	return nil
+}
+
+// rejectOn returns the function that tells a client of p that it exceeds a connection limit, or nil.
+func (s *Server) rejectOn(p Port) netutil.RejectFunc {
+	if p.TooManyClients == nil {
+		return nil
+	}
+	return func(nc net.Conn, _ bool) {
+		if s.cert != nil && !p.LateTLS {
+			secure := tls.Server(nc, s.cert.Config())
+			defer func() { _ = secure.CloseWrite() }()
+			nc = secure
+		}
+		_, _ = nc.Write(p.TooManyClients)
+	}
 }
 
 func (s *Server) shutdownPorts(ctx context.Context) error {

@@ -7,6 +7,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 )
 
+// TooManyClients is the packet with error 1040 that MySQL sends in place of its greeting.
+const TooManyClients = "\x17\x00\x00\x00\xff\x10\x04Too many connections"
+
 // A sqlError is an error in MySQL's format. Drivers identify errors by number or by SQLSTATE.
 type sqlError struct {
 	number uint16

@@ -102,3 +102,6 @@ const (
 	// reservationTTL ends a reservation or a placeholder whose node has failed.
 	reservationTTL = 2 * time.Second
 )
+
+// TooManyClients is Redis's reply to a connection beyond its limit, which client libraries recognize.
+const TooManyClients = "-ERR max number of clients reached\r\n"
