@@ -163,6 +163,8 @@ protocol-clients: test/protocols/clients/node_modules/.package-lock.json ## inst
 	@[ -x $(BIN)/protocol-clients/bin/pip ] || /usr/bin/python3 -m venv --system-site-packages $(BIN)/protocol-clients
 	@$(BIN)/protocol-clients/bin/pip install --quiet --disable-pip-version-check -r test/protocols/clients/requirements.txt
 	@$(GO) build -C $(PROTOCOL_CLIENTS) -o $(CURDIR)/$(BIN)/protocol-clients/bin/clients .
+	@[ -x $(BIN)/opentofu/bin/tofu ] || ! command -v micromamba >/dev/null || \
+		micromamba create --quiet --yes --prefix '$(CURDIR)/$(BIN)/opentofu' --channel conda-forge opentofu
 	@rm -rf test/protocols/clients/java/target/jars # Maven leaves older versions there
 	@mvn --quiet --batch-mode --file test/protocols/clients/java/pom.xml compile dependency:copy-dependencies
 
