@@ -48,7 +48,7 @@ func TestLockRenewUnlock(t *testing.T) {
 	})
 }
 
-// The server revokes a grant that it cannot confirm as delivered, so even a long lease is renewed
+// A server below cluster version 8 revokes a grant that it cannot confirm as delivered, so even a long lease is renewed
 // early once.
 func TestLongLeaseIsConfirmed(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {

@@ -64,6 +64,7 @@ func everyKind() []*Command {
 		FromClaimTask(&ClaimTask{Name: "t", Key: key, Ttl: 1, SlotEnd: 2, Schedule: &TaskSchedule{Cron: "@daily", Zone: "UTC", OverdueAfter: 3}}),
 		FromClaimTask(&ClaimTask{Name: "t", Key: key, Ttl: 1, Reserve: true}), FromRenewTask(&RenewTask{Name: "t", Key: key, Start: true}),
 		FromResetLock(&ResetLock{Name: "db"}), FromEndSessions(&EndSessions{AccessToken: "ci"}),
+		FromRevoke(&Revoke{Key: key, RequestId: 1}), FromDeliver(&Deliver{Key: key}),
 	)
 }
 
@@ -78,7 +79,7 @@ func mustEncode(t testing.TB, cmds ...*Command) []byte {
 
 func TestRoundTrip(t *testing.T) {
 	newest := FromPutAccessToken(&PutAccessToken{AccessToken: &AccessToken{Name: "ci", MaxHeadStart: proto.Int64(0)}})
-	for version, cmds := range map[uint32][]*Command{1: everyCommand(), 6: append(everyKind(), newest)} {
+	for version, cmds := range map[uint32][]*Command{1: everyCommand(), 8: append(everyKind(), newest)} {
 		e, err := Decode(mustEncode(t, cmds...))
 		if err != nil {
 			t.Fatal(err)

@@ -238,6 +238,8 @@ type Command struct {
 	//	*Command_Txn
 	//	*Command_ResetLock
 	//	*Command_EndSessions
+	//	*Command_Revoke
+	//	*Command_Deliver
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -523,6 +525,24 @@ func (x *Command) GetEndSessions() *EndSessions {
 	return nil
 }
 
+func (x *Command) GetRevoke() *Revoke {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Revoke); ok {
+			return x.Revoke
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeliver() *Deliver {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Deliver); ok {
+			return x.Deliver
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -636,6 +656,14 @@ type Command_EndSessions struct {
 	EndSessions *EndSessions `protobuf:"bytes,31,opt,name=end_sessions,json=endSessions,proto3,oneof"`
 }
 
+type Command_Revoke struct {
+	Revoke *Revoke `protobuf:"bytes,40,opt,name=revoke,proto3,oneof"`
+}
+
+type Command_Deliver struct {
+	Deliver *Deliver `protobuf:"bytes,41,opt,name=deliver,proto3,oneof"`
+}
+
 func (*Command_Acquire) isCommand_Op() {}
 
 func (*Command_Release) isCommand_Op() {}
@@ -689,6 +717,10 @@ func (*Command_Txn) isCommand_Op() {}
 func (*Command_ResetLock) isCommand_Op() {}
 
 func (*Command_EndSessions) isCommand_Op() {}
+
+func (*Command_Revoke) isCommand_Op() {}
+
+func (*Command_Deliver) isCommand_Op() {}
 
 // Acquire requests a lease on a lock. If the key is already in use, the command is a retry and
 // returns the same lease or queue position.
@@ -1141,13 +1173,13 @@ type Renew struct {
 	Ttl     int64  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	Session string `protobuf:"bytes,4,opt,name=session,proto3" json:"session,omitempty"`
 	Request uint64 `protobuf:"varint,5,opt,name=request,proto3" json:"request,omitempty"`
-	// The request ID of the acquire, if its grant has not been delivered yet. The grant can then
-	// still be abandoned after the renewal.
+	// The request ID of the acquire, if a node renews before it sends the grant. The grant can then
+	// still be revoked.
 	RequestId uint64 `protobuf:"fixed64,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Not empty: replaces the metadata of a private lease on a single lock.
 	Metadata string `protobuf:"bytes,7,opt,name=metadata,proto3" json:"metadata,omitempty"`
-	// Only record that the client knows of the grant, so that it can no longer be abandoned. The
-	// deadline stays, and all fields but the name and the key are ignored.
+	// Only record that the client knows of the grant. The deadline stays, and all fields but the name
+	// and the key are ignored.
 	ConfirmOnly   bool `protobuf:"varint,8,opt,name=confirm_only,json=confirmOnly,proto3" json:"confirm_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1623,9 +1655,8 @@ func (x *TxnLock) GetTouch() bool {
 	return false
 }
 
-// Abandon rolls back an acquire whose client disconnected before it got the response: it removes
-// the waiter, or revokes the undelivered grant. It has no effect if a newer request has taken over
-// the key or a retry has confirmed the lease. The key is not spent.
+// Abandon removes a waiter whose client has gone, unless a newer request has taken over its key. The
+// key is not spent. Below cluster version 8, it also does what Revoke does, even in a session.
 type Abandon struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -1678,6 +1709,106 @@ func (x *Abandon) GetRequestId() uint64 {
 	return 0
 }
 
+// Revoke is like Abandon, but also rolls back a lease that is not in a shared session and has not
+// been renewed. Only a node that alone knows the key may propose it.
+type Revoke struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	RequestId     uint64                 `protobuf:"fixed64,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revoke) Reset() {
+	*x = Revoke{}
+	mi := &file_internal_command_command_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revoke) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revoke) ProtoMessage() {}
+
+func (x *Revoke) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
+func (*Revoke) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Revoke) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Revoke) GetRequestId() uint64 {
+	if x != nil {
+		return x.RequestId
+	}
+	return 0
+}
+
+// Deliver reports that a node is about to send a grant to its client. It gives the lease its full
+// TTL, counted from the grant, and makes a task claim count as an attempt.
+type Deliver struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deliver) Reset() {
+	*x = Deliver{}
+	mi := &file_internal_command_command_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deliver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deliver) ProtoMessage() {}
+
+func (x *Deliver) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deliver.ProtoReflect.Descriptor instead.
+func (*Deliver) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Deliver) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 // Poll reports that the clients of these waiters are still connected.
 type Poll struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1688,7 +1819,7 @@ type Poll struct {
 
 func (x *Poll) Reset() {
 	*x = Poll{}
-	mi := &file_internal_command_command_proto_msgTypes[12]
+	mi := &file_internal_command_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1831,7 @@ func (x *Poll) String() string {
 func (*Poll) ProtoMessage() {}
 
 func (x *Poll) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[12]
+	mi := &file_internal_command_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1844,7 @@ func (x *Poll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Poll.ProtoReflect.Descriptor instead.
 func (*Poll) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{12}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Poll) GetKeys() []string {
@@ -1735,7 +1866,7 @@ type OpenSession struct {
 
 func (x *OpenSession) Reset() {
 	*x = OpenSession{}
-	mi := &file_internal_command_command_proto_msgTypes[13]
+	mi := &file_internal_command_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1878,7 @@ func (x *OpenSession) String() string {
 func (*OpenSession) ProtoMessage() {}
 
 func (x *OpenSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[13]
+	mi := &file_internal_command_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1891,7 @@ func (x *OpenSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSession.ProtoReflect.Descriptor instead.
 func (*OpenSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{13}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *OpenSession) GetId() string {
@@ -1803,7 +1934,7 @@ type RenewSession struct {
 
 func (x *RenewSession) Reset() {
 	*x = RenewSession{}
-	mi := &file_internal_command_command_proto_msgTypes[14]
+	mi := &file_internal_command_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1946,7 @@ func (x *RenewSession) String() string {
 func (*RenewSession) ProtoMessage() {}
 
 func (x *RenewSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[14]
+	mi := &file_internal_command_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1959,7 @@ func (x *RenewSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewSession.ProtoReflect.Descriptor instead.
 func (*RenewSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{14}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RenewSession) GetId() string {
@@ -1861,7 +1992,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_internal_command_command_proto_msgTypes[15]
+	mi := &file_internal_command_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +2004,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[15]
+	mi := &file_internal_command_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +2017,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{15}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EndSession) GetId() string {
@@ -1909,7 +2040,7 @@ type EndSessions struct {
 
 func (x *EndSessions) Reset() {
 	*x = EndSessions{}
-	mi := &file_internal_command_command_proto_msgTypes[16]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1921,7 +2052,7 @@ func (x *EndSessions) String() string {
 func (*EndSessions) ProtoMessage() {}
 
 func (x *EndSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[16]
+	mi := &file_internal_command_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1934,7 +2065,7 @@ func (x *EndSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessions.ProtoReflect.Descriptor instead.
 func (*EndSessions) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{16}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EndSessions) GetAccessToken() string {
@@ -1998,7 +2129,7 @@ type ClaimTask struct {
 
 func (x *ClaimTask) Reset() {
 	*x = ClaimTask{}
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2141,7 @@ func (x *ClaimTask) String() string {
 func (*ClaimTask) ProtoMessage() {}
 
 func (x *ClaimTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[17]
+	mi := &file_internal_command_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2154,7 @@ func (x *ClaimTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimTask.ProtoReflect.Descriptor instead.
 func (*ClaimTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{17}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ClaimTask) GetName() string {
@@ -2184,7 +2315,7 @@ type TaskSchedule struct {
 
 func (x *TaskSchedule) Reset() {
 	*x = TaskSchedule{}
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2327,7 @@ func (x *TaskSchedule) String() string {
 func (*TaskSchedule) ProtoMessage() {}
 
 func (x *TaskSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[18]
+	mi := &file_internal_command_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2340,7 @@ func (x *TaskSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSchedule.ProtoReflect.Descriptor instead.
 func (*TaskSchedule) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{18}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TaskSchedule) GetEvery() int64 {
@@ -2265,7 +2396,7 @@ type FinishTask struct {
 
 func (x *FinishTask) Reset() {
 	*x = FinishTask{}
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2408,7 @@ func (x *FinishTask) String() string {
 func (*FinishTask) ProtoMessage() {}
 
 func (x *FinishTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[19]
+	mi := &file_internal_command_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2421,7 @@ func (x *FinishTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishTask.ProtoReflect.Descriptor instead.
 func (*FinishTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{19}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FinishTask) GetName() string {
@@ -2361,7 +2492,7 @@ type RenewTask struct {
 
 func (x *RenewTask) Reset() {
 	*x = RenewTask{}
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2504,7 @@ func (x *RenewTask) String() string {
 func (*RenewTask) ProtoMessage() {}
 
 func (x *RenewTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[20]
+	mi := &file_internal_command_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2517,7 @@ func (x *RenewTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewTask.ProtoReflect.Descriptor instead.
 func (*RenewTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{20}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RenewTask) GetName() string {
@@ -2450,7 +2581,7 @@ type ForgetTask struct {
 
 func (x *ForgetTask) Reset() {
 	*x = ForgetTask{}
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2593,7 @@ func (x *ForgetTask) String() string {
 func (*ForgetTask) ProtoMessage() {}
 
 func (x *ForgetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[21]
+	mi := &file_internal_command_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2606,7 @@ func (x *ForgetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetTask.ProtoReflect.Descriptor instead.
 func (*ForgetTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{21}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ForgetTask) GetName() string {
@@ -2512,7 +2643,7 @@ type SettleTask struct {
 
 func (x *SettleTask) Reset() {
 	*x = SettleTask{}
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2655,7 @@ func (x *SettleTask) String() string {
 func (*SettleTask) ProtoMessage() {}
 
 func (x *SettleTask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[22]
+	mi := &file_internal_command_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2668,7 @@ func (x *SettleTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleTask.ProtoReflect.Descriptor instead.
 func (*SettleTask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{22}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SettleTask) GetName() string {
@@ -2604,7 +2735,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2747,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[23]
+	mi := &file_internal_command_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2760,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{23}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Ask) GetName() string {
@@ -2676,7 +2807,7 @@ type Break struct {
 
 func (x *Break) Reset() {
 	*x = Break{}
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2688,7 +2819,7 @@ func (x *Break) String() string {
 func (*Break) ProtoMessage() {}
 
 func (x *Break) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[24]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2701,7 +2832,7 @@ func (x *Break) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Break.ProtoReflect.Descriptor instead.
 func (*Break) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{24}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Break) GetName() string {
@@ -2769,7 +2900,7 @@ type AccessToken struct {
 
 func (x *AccessToken) Reset() {
 	*x = AccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2912,7 @@ func (x *AccessToken) String() string {
 func (*AccessToken) ProtoMessage() {}
 
 func (x *AccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2925,7 @@ func (x *AccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessToken.ProtoReflect.Descriptor instead.
 func (*AccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AccessToken) GetName() string {
@@ -2934,7 +3065,7 @@ type Claimed struct {
 
 func (x *Claimed) Reset() {
 	*x = Claimed{}
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3077,7 @@ func (x *Claimed) String() string {
 func (*Claimed) ProtoMessage() {}
 
 func (x *Claimed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3090,7 @@ func (x *Claimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claimed.ProtoReflect.Descriptor instead.
 func (*Claimed) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Claimed) GetName() string {
@@ -2989,7 +3120,7 @@ type PutAccessToken struct {
 
 func (x *PutAccessToken) Reset() {
 	*x = PutAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3132,7 @@ func (x *PutAccessToken) String() string {
 func (*PutAccessToken) ProtoMessage() {}
 
 func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3145,7 @@ func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutAccessToken.ProtoReflect.Descriptor instead.
 func (*PutAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PutAccessToken) GetAccessToken() *AccessToken {
@@ -3041,7 +3172,7 @@ type RemoveAccessToken struct {
 
 func (x *RemoveAccessToken) Reset() {
 	*x = RemoveAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3184,7 @@ func (x *RemoveAccessToken) String() string {
 func (*RemoveAccessToken) ProtoMessage() {}
 
 func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3197,7 @@ func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessToken.ProtoReflect.Descriptor instead.
 func (*RemoveAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RemoveAccessToken) GetName() string {
@@ -3100,7 +3231,7 @@ type PutLimit struct {
 
 func (x *PutLimit) Reset() {
 	*x = PutLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3243,7 @@ func (x *PutLimit) String() string {
 func (*PutLimit) ProtoMessage() {}
 
 func (x *PutLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3256,7 @@ func (x *PutLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimit.ProtoReflect.Descriptor instead.
 func (*PutLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutLimit) GetName() string {
@@ -3179,7 +3310,7 @@ type RemoveLimit struct {
 
 func (x *RemoveLimit) Reset() {
 	*x = RemoveLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3322,7 @@ func (x *RemoveLimit) String() string {
 func (*RemoveLimit) ProtoMessage() {}
 
 func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3335,7 @@ func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLimit.ProtoReflect.Descriptor instead.
 func (*RemoveLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveLimit) GetName() string {
@@ -3230,7 +3361,7 @@ type ResetLock struct {
 
 func (x *ResetLock) Reset() {
 	*x = ResetLock{}
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3242,7 +3373,7 @@ func (x *ResetLock) String() string {
 func (*ResetLock) ProtoMessage() {}
 
 func (x *ResetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3255,7 +3386,7 @@ func (x *ResetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetLock.ProtoReflect.Descriptor instead.
 func (*ResetLock) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResetLock) GetName() string {
@@ -3301,7 +3432,7 @@ type HandOver struct {
 
 func (x *HandOver) Reset() {
 	*x = HandOver{}
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3444,7 @@ func (x *HandOver) String() string {
 func (*HandOver) ProtoMessage() {}
 
 func (x *HandOver) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3457,7 @@ func (x *HandOver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOver.ProtoReflect.Descriptor instead.
 func (*HandOver) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HandOver) GetName() string {
@@ -3377,7 +3508,7 @@ type Calendar struct {
 
 func (x *Calendar) Reset() {
 	*x = Calendar{}
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3520,7 @@ func (x *Calendar) String() string {
 func (*Calendar) ProtoMessage() {}
 
 func (x *Calendar) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3533,7 @@ func (x *Calendar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calendar.ProtoReflect.Descriptor instead.
 func (*Calendar) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Calendar) GetAt() int64 {
@@ -3429,7 +3560,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3441,7 +3572,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3454,7 +3585,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -3475,7 +3606,7 @@ type Raise struct {
 
 func (x *Raise) Reset() {
 	*x = Raise{}
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +3618,7 @@ func (x *Raise) String() string {
 func (*Raise) ProtoMessage() {}
 
 func (x *Raise) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +3631,7 @@ func (x *Raise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Raise.ProtoReflect.Descriptor instead.
 func (*Raise) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Raise) GetVersion() uint32 {
@@ -3549,7 +3680,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3692,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3705,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Settings) GetMaxTtl() int64 {
@@ -3766,7 +3897,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +3909,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +3922,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -3979,7 +4110,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3991,7 +4122,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4004,7 +4135,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4098,7 +4229,7 @@ type Ticket struct {
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4110,7 +4241,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4123,7 +4254,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Ticket) GetId() uint64 {
@@ -4164,7 +4295,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4307,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4320,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Stamp) GetName() string {
@@ -4217,7 +4348,7 @@ type MarkerRecord struct {
 
 func (x *MarkerRecord) Reset() {
 	*x = MarkerRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4229,7 +4360,7 @@ func (x *MarkerRecord) String() string {
 func (*MarkerRecord) ProtoMessage() {}
 
 func (x *MarkerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4242,7 +4373,7 @@ func (x *MarkerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkerRecord.ProtoReflect.Descriptor instead.
 func (*MarkerRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *MarkerRecord) GetId() []byte {
@@ -4278,7 +4409,7 @@ type CalendarAnchor struct {
 
 func (x *CalendarAnchor) Reset() {
 	*x = CalendarAnchor{}
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4290,7 +4421,7 @@ func (x *CalendarAnchor) String() string {
 func (*CalendarAnchor) ProtoMessage() {}
 
 func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4303,7 +4434,7 @@ func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarAnchor.ProtoReflect.Descriptor instead.
 func (*CalendarAnchor) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CalendarAnchor) GetNow() int64 {
@@ -4338,7 +4469,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4350,7 +4481,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4363,7 +4494,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SessionRecord) GetId() string {
@@ -4445,7 +4576,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4457,7 +4588,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4470,7 +4601,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Reply) GetRequest() uint64 {
@@ -4531,7 +4662,7 @@ type LockRecord struct {
 
 func (x *LockRecord) Reset() {
 	*x = LockRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4674,7 @@ func (x *LockRecord) String() string {
 func (*LockRecord) ProtoMessage() {}
 
 func (x *LockRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4687,7 @@ func (x *LockRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRecord.ProtoReflect.Descriptor instead.
 func (*LockRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LockRecord) GetName() string {
@@ -4658,7 +4789,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4801,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4814,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Rate) GetPer() int64 {
@@ -4726,7 +4857,7 @@ type AskRecord struct {
 
 func (x *AskRecord) Reset() {
 	*x = AskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4738,7 +4869,7 @@ func (x *AskRecord) String() string {
 func (*AskRecord) ProtoMessage() {}
 
 func (x *AskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4751,7 +4882,7 @@ func (x *AskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRecord.ProtoReflect.Descriptor instead.
 func (*AskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AskRecord) GetOwner() string {
@@ -4831,7 +4962,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4843,7 +4974,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4856,7 +4987,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Claim) GetKey() string {
@@ -5045,7 +5176,7 @@ type Rank struct {
 
 func (x *Rank) Reset() {
 	*x = Rank{}
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5057,7 +5188,7 @@ func (x *Rank) String() string {
 func (*Rank) ProtoMessage() {}
 
 func (x *Rank) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5070,7 +5201,7 @@ func (x *Rank) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rank.ProtoReflect.Descriptor instead.
 func (*Rank) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Rank) GetTime() int64 {
@@ -5098,7 +5229,7 @@ type FirstGrant struct {
 
 func (x *FirstGrant) Reset() {
 	*x = FirstGrant{}
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5241,7 @@ func (x *FirstGrant) String() string {
 func (*FirstGrant) ProtoMessage() {}
 
 func (x *FirstGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5123,7 +5254,7 @@ func (x *FirstGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstGrant.ProtoReflect.Descriptor instead.
 func (*FirstGrant) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FirstGrant) GetSince() int64 {
@@ -5160,7 +5291,7 @@ type TaskTerms struct {
 
 func (x *TaskTerms) Reset() {
 	*x = TaskTerms{}
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5172,7 +5303,7 @@ func (x *TaskTerms) String() string {
 func (*TaskTerms) ProtoMessage() {}
 
 func (x *TaskTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5185,7 +5316,7 @@ func (x *TaskTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskTerms.ProtoReflect.Descriptor instead.
 func (*TaskTerms) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TaskTerms) GetKeep() int64 {
@@ -5296,7 +5427,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5308,7 +5439,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5321,7 +5452,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TaskRecord) GetName() string {
@@ -5547,7 +5678,7 @@ type TaskSeries struct {
 
 func (x *TaskSeries) Reset() {
 	*x = TaskSeries{}
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5690,7 @@ func (x *TaskSeries) String() string {
 func (*TaskSeries) ProtoMessage() {}
 
 func (x *TaskSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5703,7 @@ func (x *TaskSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSeries.ProtoReflect.Descriptor instead.
 func (*TaskSeries) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TaskSeries) GetSchedules() []*KnownSchedule {
@@ -5661,7 +5792,7 @@ type KnownSchedule struct {
 
 func (x *KnownSchedule) Reset() {
 	*x = KnownSchedule{}
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +5804,7 @@ func (x *KnownSchedule) String() string {
 func (*KnownSchedule) ProtoMessage() {}
 
 func (x *KnownSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5817,7 @@ func (x *KnownSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownSchedule.ProtoReflect.Descriptor instead.
 func (*KnownSchedule) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *KnownSchedule) GetSchedule() *TaskSchedule {
@@ -5776,7 +5907,7 @@ type PastRun struct {
 
 func (x *PastRun) Reset() {
 	*x = PastRun{}
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5788,7 +5919,7 @@ func (x *PastRun) String() string {
 func (*PastRun) ProtoMessage() {}
 
 func (x *PastRun) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5801,7 +5932,7 @@ func (x *PastRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRun.ProtoReflect.Descriptor instead.
 func (*PastRun) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PastRun) GetOutcome() uint32 {
@@ -5919,7 +6050,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5931,7 +6062,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5944,7 +6075,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HistoryRecord) GetHolds() []*PastHold {
@@ -5979,7 +6110,7 @@ type PastHold struct {
 
 func (x *PastHold) Reset() {
 	*x = PastHold{}
-	mi := &file_internal_command_command_proto_msgTypes[57]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5991,7 +6122,7 @@ func (x *PastHold) String() string {
 func (*PastHold) ProtoMessage() {}
 
 func (x *PastHold) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[57]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6004,7 +6135,7 @@ func (x *PastHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastHold.ProtoReflect.Descriptor instead.
 func (*PastHold) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{57}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PastHold) GetName() string {
@@ -6118,7 +6249,7 @@ type BrokenRecord struct {
 
 func (x *BrokenRecord) Reset() {
 	*x = BrokenRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[58]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6130,7 +6261,7 @@ func (x *BrokenRecord) String() string {
 func (*BrokenRecord) ProtoMessage() {}
 
 func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[58]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6143,7 +6274,7 @@ func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenRecord.ProtoReflect.Descriptor instead.
 func (*BrokenRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{58}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *BrokenRecord) GetKey() string {
@@ -6191,7 +6322,7 @@ type ReceiptRecord struct {
 
 func (x *ReceiptRecord) Reset() {
 	*x = ReceiptRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[59]
+	mi := &file_internal_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6203,7 +6334,7 @@ func (x *ReceiptRecord) String() string {
 func (*ReceiptRecord) ProtoMessage() {}
 
 func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[59]
+	mi := &file_internal_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6216,7 +6347,7 @@ func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRecord.ProtoReflect.Descriptor instead.
 func (*ReceiptRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{59}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReceiptRecord) GetKey() string {
@@ -6270,7 +6401,7 @@ type SpentRecord struct {
 
 func (x *SpentRecord) Reset() {
 	*x = SpentRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[60]
+	mi := &file_internal_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6282,7 +6413,7 @@ func (x *SpentRecord) String() string {
 func (*SpentRecord) ProtoMessage() {}
 
 func (x *SpentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[60]
+	mi := &file_internal_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6295,7 +6426,7 @@ func (x *SpentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpentRecord.ProtoReflect.Descriptor instead.
 func (*SpentRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{60}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SpentRecord) GetKeys() []*Spent {
@@ -6317,7 +6448,7 @@ type Spent struct {
 
 func (x *Spent) Reset() {
 	*x = Spent{}
-	mi := &file_internal_command_command_proto_msgTypes[61]
+	mi := &file_internal_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6329,7 +6460,7 @@ func (x *Spent) String() string {
 func (*Spent) ProtoMessage() {}
 
 func (x *Spent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[61]
+	mi := &file_internal_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6342,7 +6473,7 @@ func (x *Spent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spent.ProtoReflect.Descriptor instead.
 func (*Spent) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{61}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Spent) GetKey() string {
@@ -6384,7 +6515,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_internal_command_command_proto_msgTypes[62]
+	mi := &file_internal_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6396,7 +6527,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[62]
+	mi := &file_internal_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6409,7 +6540,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{62}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SnapshotTrailer) GetSessions() uint64 {
@@ -6520,7 +6651,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x128\n" +
 	"\bcommands\x18\x03 \x03(\v2\x1c.doubledutch.command.CommandR\bcommands\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"\xae\x0e\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\"\xab\x0f\n" +
 	"\aCommand\x128\n" +
 	"\aacquire\x18\x01 \x01(\v2\x1c.doubledutch.command.AcquireH\x00R\aacquire\x128\n" +
 	"\arelease\x18\x02 \x01(\v2\x1c.doubledutch.command.ReleaseH\x00R\arelease\x122\n" +
@@ -6556,7 +6687,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x03txn\x18\x19 \x01(\v2\x18.doubledutch.command.TxnB\x04\x88\xb5\x18\x05H\x00R\x03txn\x12E\n" +
 	"\n" +
 	"reset_lock\x18\x1e \x01(\v2\x1e.doubledutch.command.ResetLockB\x04\x88\xb5\x18\x05H\x00R\tresetLock\x12K\n" +
-	"\fend_sessions\x18\x1f \x01(\v2 .doubledutch.command.EndSessionsB\x04\x88\xb5\x18\x05H\x00R\vendSessionsB\x04\n" +
+	"\fend_sessions\x18\x1f \x01(\v2 .doubledutch.command.EndSessionsB\x04\x88\xb5\x18\x05H\x00R\vendSessions\x12;\n" +
+	"\x06revoke\x18( \x01(\v2\x1b.doubledutch.command.RevokeB\x04\x88\xb5\x18\bH\x00R\x06revoke\x12>\n" +
+	"\adeliver\x18) \x01(\v2\x1c.doubledutch.command.DeliverB\x04\x88\xb5\x18\bH\x00R\adeliverB\x04\n" +
 	"\x02op\"\xc5\x04\n" +
 	"\aAcquire\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -6652,7 +6785,13 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\aAbandon\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\x06R\trequestId\"\x1a\n" +
+	"request_id\x18\x02 \x01(\x06R\trequestId\"9\n" +
+	"\x06Revoke\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x02 \x01(\x06R\trequestId\"\x1b\n" +
+	"\aDeliver\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"\x1a\n" +
 	"\x04Poll\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\"a\n" +
 	"\vOpenSession\x12\x0e\n" +
@@ -7116,7 +7255,7 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_internal_command_command_proto_goTypes = []any{
 	(Mode)(0),                             // 0: doubledutch.command.Mode
 	(TaskVerdict)(0),                      // 1: doubledutch.command.TaskVerdict
@@ -7132,59 +7271,61 @@ var file_internal_command_command_proto_goTypes = []any{
 	(*TxnMarker)(nil),                     // 11: doubledutch.command.TxnMarker
 	(*TxnLock)(nil),                       // 12: doubledutch.command.TxnLock
 	(*Abandon)(nil),                       // 13: doubledutch.command.Abandon
-	(*Poll)(nil),                          // 14: doubledutch.command.Poll
-	(*OpenSession)(nil),                   // 15: doubledutch.command.OpenSession
-	(*RenewSession)(nil),                  // 16: doubledutch.command.RenewSession
-	(*EndSession)(nil),                    // 17: doubledutch.command.EndSession
-	(*EndSessions)(nil),                   // 18: doubledutch.command.EndSessions
-	(*ClaimTask)(nil),                     // 19: doubledutch.command.ClaimTask
-	(*TaskSchedule)(nil),                  // 20: doubledutch.command.TaskSchedule
-	(*FinishTask)(nil),                    // 21: doubledutch.command.FinishTask
-	(*RenewTask)(nil),                     // 22: doubledutch.command.RenewTask
-	(*ForgetTask)(nil),                    // 23: doubledutch.command.ForgetTask
-	(*SettleTask)(nil),                    // 24: doubledutch.command.SettleTask
-	(*Ask)(nil),                           // 25: doubledutch.command.Ask
-	(*Break)(nil),                         // 26: doubledutch.command.Break
-	(*AccessToken)(nil),                   // 27: doubledutch.command.AccessToken
-	(*Claimed)(nil),                       // 28: doubledutch.command.Claimed
-	(*PutAccessToken)(nil),                // 29: doubledutch.command.PutAccessToken
-	(*RemoveAccessToken)(nil),             // 30: doubledutch.command.RemoveAccessToken
-	(*PutLimit)(nil),                      // 31: doubledutch.command.PutLimit
-	(*RemoveLimit)(nil),                   // 32: doubledutch.command.RemoveLimit
-	(*ResetLock)(nil),                     // 33: doubledutch.command.ResetLock
-	(*HandOver)(nil),                      // 34: doubledutch.command.HandOver
-	(*Calendar)(nil),                      // 35: doubledutch.command.Calendar
-	(*Configure)(nil),                     // 36: doubledutch.command.Configure
-	(*Raise)(nil),                         // 37: doubledutch.command.Raise
-	(*Settings)(nil),                      // 38: doubledutch.command.Settings
-	(*Record)(nil),                        // 39: doubledutch.command.Record
-	(*SnapshotHeader)(nil),                // 40: doubledutch.command.SnapshotHeader
-	(*Ticket)(nil),                        // 41: doubledutch.command.Ticket
-	(*Stamp)(nil),                         // 42: doubledutch.command.Stamp
-	(*MarkerRecord)(nil),                  // 43: doubledutch.command.MarkerRecord
-	(*CalendarAnchor)(nil),                // 44: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),                 // 45: doubledutch.command.SessionRecord
-	(*Reply)(nil),                         // 46: doubledutch.command.Reply
-	(*LockRecord)(nil),                    // 47: doubledutch.command.LockRecord
-	(*Rate)(nil),                          // 48: doubledutch.command.Rate
-	(*AskRecord)(nil),                     // 49: doubledutch.command.AskRecord
-	(*Claim)(nil),                         // 50: doubledutch.command.Claim
-	(*Rank)(nil),                          // 51: doubledutch.command.Rank
-	(*FirstGrant)(nil),                    // 52: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),                     // 53: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),                    // 54: doubledutch.command.TaskRecord
-	(*TaskSeries)(nil),                    // 55: doubledutch.command.TaskSeries
-	(*KnownSchedule)(nil),                 // 56: doubledutch.command.KnownSchedule
-	(*PastRun)(nil),                       // 57: doubledutch.command.PastRun
-	(*HistoryRecord)(nil),                 // 58: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),                      // 59: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),                  // 60: doubledutch.command.BrokenRecord
-	(*ReceiptRecord)(nil),                 // 61: doubledutch.command.ReceiptRecord
-	(*SpentRecord)(nil),                   // 62: doubledutch.command.SpentRecord
-	(*Spent)(nil),                         // 63: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil),               // 64: doubledutch.command.SnapshotTrailer
-	(*descriptorpb.FieldOptions)(nil),     // 65: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 66: google.protobuf.EnumValueOptions
+	(*Revoke)(nil),                        // 14: doubledutch.command.Revoke
+	(*Deliver)(nil),                       // 15: doubledutch.command.Deliver
+	(*Poll)(nil),                          // 16: doubledutch.command.Poll
+	(*OpenSession)(nil),                   // 17: doubledutch.command.OpenSession
+	(*RenewSession)(nil),                  // 18: doubledutch.command.RenewSession
+	(*EndSession)(nil),                    // 19: doubledutch.command.EndSession
+	(*EndSessions)(nil),                   // 20: doubledutch.command.EndSessions
+	(*ClaimTask)(nil),                     // 21: doubledutch.command.ClaimTask
+	(*TaskSchedule)(nil),                  // 22: doubledutch.command.TaskSchedule
+	(*FinishTask)(nil),                    // 23: doubledutch.command.FinishTask
+	(*RenewTask)(nil),                     // 24: doubledutch.command.RenewTask
+	(*ForgetTask)(nil),                    // 25: doubledutch.command.ForgetTask
+	(*SettleTask)(nil),                    // 26: doubledutch.command.SettleTask
+	(*Ask)(nil),                           // 27: doubledutch.command.Ask
+	(*Break)(nil),                         // 28: doubledutch.command.Break
+	(*AccessToken)(nil),                   // 29: doubledutch.command.AccessToken
+	(*Claimed)(nil),                       // 30: doubledutch.command.Claimed
+	(*PutAccessToken)(nil),                // 31: doubledutch.command.PutAccessToken
+	(*RemoveAccessToken)(nil),             // 32: doubledutch.command.RemoveAccessToken
+	(*PutLimit)(nil),                      // 33: doubledutch.command.PutLimit
+	(*RemoveLimit)(nil),                   // 34: doubledutch.command.RemoveLimit
+	(*ResetLock)(nil),                     // 35: doubledutch.command.ResetLock
+	(*HandOver)(nil),                      // 36: doubledutch.command.HandOver
+	(*Calendar)(nil),                      // 37: doubledutch.command.Calendar
+	(*Configure)(nil),                     // 38: doubledutch.command.Configure
+	(*Raise)(nil),                         // 39: doubledutch.command.Raise
+	(*Settings)(nil),                      // 40: doubledutch.command.Settings
+	(*Record)(nil),                        // 41: doubledutch.command.Record
+	(*SnapshotHeader)(nil),                // 42: doubledutch.command.SnapshotHeader
+	(*Ticket)(nil),                        // 43: doubledutch.command.Ticket
+	(*Stamp)(nil),                         // 44: doubledutch.command.Stamp
+	(*MarkerRecord)(nil),                  // 45: doubledutch.command.MarkerRecord
+	(*CalendarAnchor)(nil),                // 46: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),                 // 47: doubledutch.command.SessionRecord
+	(*Reply)(nil),                         // 48: doubledutch.command.Reply
+	(*LockRecord)(nil),                    // 49: doubledutch.command.LockRecord
+	(*Rate)(nil),                          // 50: doubledutch.command.Rate
+	(*AskRecord)(nil),                     // 51: doubledutch.command.AskRecord
+	(*Claim)(nil),                         // 52: doubledutch.command.Claim
+	(*Rank)(nil),                          // 53: doubledutch.command.Rank
+	(*FirstGrant)(nil),                    // 54: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),                     // 55: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),                    // 56: doubledutch.command.TaskRecord
+	(*TaskSeries)(nil),                    // 57: doubledutch.command.TaskSeries
+	(*KnownSchedule)(nil),                 // 58: doubledutch.command.KnownSchedule
+	(*PastRun)(nil),                       // 59: doubledutch.command.PastRun
+	(*HistoryRecord)(nil),                 // 60: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),                      // 61: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),                  // 62: doubledutch.command.BrokenRecord
+	(*ReceiptRecord)(nil),                 // 63: doubledutch.command.ReceiptRecord
+	(*SpentRecord)(nil),                   // 64: doubledutch.command.SpentRecord
+	(*Spent)(nil),                         // 65: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),               // 66: doubledutch.command.SnapshotTrailer
+	(*descriptorpb.FieldOptions)(nil),     // 67: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 68: google.protobuf.EnumValueOptions
 }
 var file_internal_command_command_proto_depIdxs = []int32{
 	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
@@ -7192,85 +7333,87 @@ var file_internal_command_command_proto_depIdxs = []int32{
 	6,  // 2: doubledutch.command.Command.release:type_name -> doubledutch.command.Release
 	8,  // 3: doubledutch.command.Command.renew:type_name -> doubledutch.command.Renew
 	13, // 4: doubledutch.command.Command.abandon:type_name -> doubledutch.command.Abandon
-	14, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
-	15, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
-	16, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
-	17, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
-	36, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
-	37, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
-	19, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
-	21, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
-	22, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
-	23, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
-	24, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
-	25, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
-	26, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
-	34, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
-	35, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
-	29, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
-	30, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
-	31, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
-	32, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
+	16, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
+	17, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
+	18, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
+	19, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
+	38, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
+	39, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
+	21, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
+	23, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
+	24, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
+	25, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
+	26, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
+	27, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
+	28, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
+	36, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
+	37, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
+	31, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
+	32, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
+	33, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
+	34, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
 	9,  // 24: doubledutch.command.Command.conditional:type_name -> doubledutch.command.Conditional
 	10, // 25: doubledutch.command.Command.txn:type_name -> doubledutch.command.Txn
-	33, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
-	18, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
-	0,  // 28: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
-	5,  // 29: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
-	0,  // 30: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
-	7,  // 31: doubledutch.command.Release.usage:type_name -> doubledutch.command.Usage
-	4,  // 32: doubledutch.command.Conditional.if_free:type_name -> doubledutch.command.Acquire
-	12, // 33: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
-	11, // 34: doubledutch.command.Txn.markers:type_name -> doubledutch.command.TxnMarker
-	4,  // 35: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
-	20, // 36: doubledutch.command.ClaimTask.schedule:type_name -> doubledutch.command.TaskSchedule
-	1,  // 37: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
-	28, // 38: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
-	27, // 39: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
-	38, // 40: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
-	40, // 41: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
-	45, // 42: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
-	47, // 43: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
-	62, // 44: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
-	64, // 45: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
-	54, // 46: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
-	58, // 47: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
-	60, // 48: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
-	61, // 49: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
-	43, // 50: doubledutch.command.Record.marker:type_name -> doubledutch.command.MarkerRecord
-	38, // 51: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
-	44, // 52: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
-	27, // 53: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
-	41, // 54: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
-	42, // 55: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
-	46, // 56: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
-	50, // 57: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
-	50, // 58: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
-	49, // 59: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
-	48, // 60: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
-	0,  // 61: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
-	52, // 62: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
-	53, // 63: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
-	51, // 64: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
-	50, // 65: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
-	50, // 66: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
-	55, // 67: doubledutch.command.TaskRecord.series:type_name -> doubledutch.command.TaskSeries
-	56, // 68: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
-	57, // 69: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
-	54, // 70: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
-	54, // 71: doubledutch.command.TaskSeries.other_runs:type_name -> doubledutch.command.TaskRecord
-	20, // 72: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
-	54, // 73: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
-	59, // 74: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
-	0,  // 75: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
-	63, // 76: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	65, // 77: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
-	66, // 78: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
-	79, // [79:79] is the sub-list for method output_type
-	79, // [79:79] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	77, // [77:79] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	35, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
+	20, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
+	14, // 28: doubledutch.command.Command.revoke:type_name -> doubledutch.command.Revoke
+	15, // 29: doubledutch.command.Command.deliver:type_name -> doubledutch.command.Deliver
+	0,  // 30: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
+	5,  // 31: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
+	0,  // 32: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
+	7,  // 33: doubledutch.command.Release.usage:type_name -> doubledutch.command.Usage
+	4,  // 34: doubledutch.command.Conditional.if_free:type_name -> doubledutch.command.Acquire
+	12, // 35: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
+	11, // 36: doubledutch.command.Txn.markers:type_name -> doubledutch.command.TxnMarker
+	4,  // 37: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
+	22, // 38: doubledutch.command.ClaimTask.schedule:type_name -> doubledutch.command.TaskSchedule
+	1,  // 39: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
+	30, // 40: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
+	29, // 41: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
+	40, // 42: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
+	42, // 43: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
+	47, // 44: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
+	49, // 45: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
+	64, // 46: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
+	66, // 47: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
+	56, // 48: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
+	60, // 49: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
+	62, // 50: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
+	63, // 51: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
+	45, // 52: doubledutch.command.Record.marker:type_name -> doubledutch.command.MarkerRecord
+	40, // 53: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
+	46, // 54: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
+	29, // 55: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
+	43, // 56: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
+	44, // 57: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
+	48, // 58: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
+	52, // 59: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
+	52, // 60: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
+	51, // 61: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
+	50, // 62: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
+	0,  // 63: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
+	54, // 64: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
+	55, // 65: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
+	53, // 66: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
+	52, // 67: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
+	52, // 68: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
+	57, // 69: doubledutch.command.TaskRecord.series:type_name -> doubledutch.command.TaskSeries
+	58, // 70: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
+	59, // 71: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
+	56, // 72: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
+	56, // 73: doubledutch.command.TaskSeries.other_runs:type_name -> doubledutch.command.TaskRecord
+	22, // 74: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
+	56, // 75: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
+	61, // 76: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
+	0,  // 77: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
+	65, // 78: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
+	67, // 79: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	68, // 80: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	81, // [81:81] is the sub-list for method output_type
+	81, // [81:81] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	79, // [79:81] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_command_proto_init() }
@@ -7306,12 +7449,14 @@ func file_internal_command_command_proto_init() {
 		(*Command_Txn)(nil),
 		(*Command_ResetLock)(nil),
 		(*Command_EndSessions)(nil),
+		(*Command_Revoke)(nil),
+		(*Command_Deliver)(nil),
 	}
 	file_internal_command_command_proto_msgTypes[4].OneofWrappers = []any{}
 	file_internal_command_command_proto_msgTypes[10].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[20].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[25].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[37].OneofWrappers = []any{
+	file_internal_command_command_proto_msgTypes[22].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[27].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[39].OneofWrappers = []any{
 		(*Record_Header)(nil),
 		(*Record_Session)(nil),
 		(*Record_Lock)(nil),
@@ -7329,7 +7474,7 @@ func file_internal_command_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_command_proto_rawDesc), len(file_internal_command_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   63,
+			NumMessages:   65,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

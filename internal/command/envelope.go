@@ -102,3 +102,17 @@ func FromResetLock(r *ResetLock) *Command { return &Command{Op: &Command_ResetLo
 func FromEndSessions(e *EndSessions) *Command {
 	return &Command{Op: &Command_EndSessions{EndSessions: e}}
 }
+
+// FromRevoke wraps op in a command.
+func FromRevoke(op *Revoke) *Command { return &Command{Op: &Command_Revoke{Revoke: op}} }
+
+// FromDeliver wraps op in a command.
+func FromDeliver(op *Deliver) *Command { return &Command{Op: &Command_Deliver{Deliver: op}} }
+
+// RevokeOf returns the command that revokes the grant of a request at the given cluster version.
+func RevokeOf(key string, requestID uint64, level uint32) *Command {
+	if level < VersionFinalGrants {
+		return FromAbandon(&Abandon{Key: key, RequestId: requestID})
+	}
+	return FromRevoke(&Revoke{Key: key, RequestId: requestID})
+}

@@ -44,6 +44,8 @@ const (
 const (
 	// VersionAccessTokens adds access tokens and OIDC identities.
 	VersionAccessTokens = 3
+	// VersionRenewRequestID lets a node renew a grant without giving up the right to revoke it.
+	VersionRenewRequestID = 3
 )
 
 // Version 4.
@@ -132,6 +134,10 @@ const (
 
 // Version 8.
 const (
-	// VersionFinalGrants makes Abandon leave a lease in place, because its client may have seen it.
+	// VersionFinalGrants makes Abandon leave a lease in place, because its client may have seen it,
+	// and adds Revoke.
 	VersionFinalGrants = 8
+	// VersionDelivery adds Deliver. Until a grant is delivered, the table limits its first deadline,
+	// and does not count a task claim as an attempt.
+	VersionDelivery = 8
 )

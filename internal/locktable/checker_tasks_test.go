@@ -276,7 +276,7 @@ func (hc *historyChecker) attemptEnded(x *chkTask, e Event, cmds []*command.Comm
 	}
 	if e.Kind != EventTaskTakenBack {
 		hc.spend(e.Key)
-	} else if x.reserved {
+	} else if x.reserved || hc.level >= 8 {
 		hc.spend(Key{}) // its key is spent unless the claim was abandoned
 	}
 	x.status, x.ended, x.delayed = TaskOpen, hc.now, true
@@ -330,7 +330,8 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 			return fmt.Errorf("S5: lost early")
 		}
 	case EventTaskTakenBack:
-		if _, abandoned := hc.releasedBy(cmds, e.Key, "", h.session, 0); !abandoned && !x.reserved {
+		undelivered := hc.level >= 8 && e.RequestID != 0
+		if _, abandoned := hc.releasedBy(cmds, e.Key, "", h.session, 0); !abandoned && !x.reserved && !undelivered {
 			return fmt.Errorf("S4: revoked without an Abandon")
 		}
 	}

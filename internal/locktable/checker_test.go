@@ -371,7 +371,8 @@ func (hc *historyChecker) releasedBy(cmds []*command.Command, k Key, lock, sessi
 		r, e := c.GetRelease(), c.GetEndSession()
 		release = release || r != nil && r.GetKey() == key && (r.GetName() == lock || r.GetName() == "" || set > 0) ||
 			e != nil && (e.GetId() == key && session == "" || e.GetId() == session && session != "")
-		abandon = abandon || c.GetAbandon().GetKey() == key && c.GetAbandon().GetRequestId() != 0
+		abandon = abandon || c.GetAbandon().GetKey() == key && c.GetAbandon().GetRequestId() != 0 && hc.level < 8 ||
+			c.GetRevoke().GetKey() == key && c.GetRevoke().GetRequestId() != 0 && session == ""
 	}
 	return release, abandon
 }

@@ -48,8 +48,12 @@
 //
 // Each Acquire carries a request ID. While a key waits, the newest request owns it, and the
 // previous one gets EventSuperseded. A renewal by key, or a retry with another request ID, proves
-// that a grant was delivered and clears the ID. Abandon acts only if its request ID is the current
-// one and not 0. It removes the waiter or revokes the lease, without spending the key.
+// that a grant has arrived and clears the ID. Abandon and Revoke act only if their request ID is the
+// current one and not 0, and do not spend the key. Both remove a waiter. Revoke also rolls back a
+// private lease, as Abandon does with any lease below level 8.
+//
+// If a request has an ID and is willing to wait, its private lease first expires after at most
+// MaxFirstTTL. Deliver moves that deadline to one TTL after the grant (Done, or else NotHeld).
 //
 // From level 7, a Renew can replace the metadata of a private lease on a single lock (otherwise
 // Invalid), if the new text fits (otherwise TooMuchText). Because the renewal also clears the request
@@ -82,7 +86,7 @@
 // session would wait for itself. Semaphore permits are not reentrant.
 //
 // When a session expires, each lock that it held with a lock delay is blocked until the entry's
-// time plus the longest such delay. Release, EndSession and Abandon start no delay.
+// time plus the longest such delay. Release, EndSession and Revoke start no delay.
 //
 // Some clients cannot wait and poll instead. To keep them from starving, an Acquire may state how
 // long its client has been polling, and wait for up to a second. It counts as having waited since
@@ -349,8 +353,8 @@
 // keys, so if the newest waiter gives up earlier, the next newest runs. Waiters without a revision
 // keep waiting.
 //
-// The first claim of a revision is unconfirmed if it has a request ID, until RenewTask renews it or
-// its attempt ends. Meanwhile no waiter is dismissed, and a lower revision may still wait unless
+// The first claim of a revision is unconfirmed if it has a request ID, until Deliver, RenewTask or
+// the end of its attempt. Meanwhile no waiter is dismissed, and a lower revision may still wait unless
 // the previous run had outdated it. If the claim is revoked, the previous run is restored.
 //
 // # Reserved claims
@@ -360,6 +364,9 @@
 // it counts as revoked (EventTaskTakenBack), but spends its key. A lower revision that could wait
 // for a reserved claim is NotClaimable instead of Outdated if it does not wait. After the window
 // of a scheduled run, Start revokes a claim that is more than five seconds old (NotClaimant).
+//
+// From level 8, a claim that still has its request ID also counts as revoked if it ends, and keeps a
+// lower revision from being Outdated. Deliver and FinishTask clear the ID of a task claim.
 //
 // # Run history
 //

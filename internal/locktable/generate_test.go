@@ -389,7 +389,13 @@ func (g *generator) abandon() *command.Command {
 			a.RequestId++
 		}
 	}
-	return command.FromAbandon(a)
+	if g.m.level < command.VersionFinalGrants {
+		return command.FromAbandon(a)
+	}
+	return pick(g.c, []*command.Command{
+		command.FromAbandon(a), command.FromDeliver(&command.Deliver{Key: a.Key}),
+		command.FromRevoke(&command.Revoke{Key: a.Key, RequestId: a.RequestId}),
+	})
 }
 
 func (g *generator) configure() *command.Command {

@@ -84,6 +84,8 @@ func scriptName(file string) string {
 // its directory, so that the scripts keep checking the behaviour of that level.
 func scriptLevel(file string) uint32 {
 	switch filepath.Base(filepath.Dir(file)) {
+	case "delivery":
+		return 7
 	case "trees":
 		return 6
 	case "txn", "operate", "usage", "priority", "revisions", "trees-version5":

@@ -207,6 +207,7 @@ func (m *model) retriedAcquire(c *mClaim, a *command.Acquire) Outcome {
 }
 
 func (m *model) attach(c *mClaim, a *command.Acquire) {
+	c.mayWait = a.GetWait() != 0
 	m.setRequestID(c, a.GetRequestId())
 	for _, x := range c.all() {
 		x.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
@@ -457,9 +458,43 @@ func (m *model) endSessionCommand(e *command.EndSession) Outcome {
 	return Outcome{Code: NoSession}
 }
 
-func (m *model) abandon(a *command.Abandon) Outcome {
-	c := m.claim(a.GetKey())
-	if c == nil || a.GetRequestId() == 0 || c.requestID != a.GetRequestId() {
+// firstDeadline returns when the private lease c, which is being granted, expires.
+func (m *model) firstDeadline(c *mClaim) Time {
+	if m.level >= 8 && c.mayWait && c.requestID != 0 {
+		return m.now.Add(min(c.ttl, time.Minute))
+	}
+	return m.now.Add(c.ttl)
+}
+
+func (m *model) deliver(d *command.Deliver) Outcome {
+	c := m.claim(d.GetKey())
+	if c == nil || !c.held {
+		return Outcome{Code: NotHeld}
+	}
+	if c.session == "" {
+		c.deadline = max(c.deadline, c.since.Add(c.ttl))
+	}
+	o := Outcome{Code: Done, Token: c.token, TTL: c.ttl, Deadline: c.deadline}
+	if s := m.session(c.session); s != nil {
+		o.TTL, o.Deadline = s.ttl, s.deadline
+	}
+	if m.onTask(c) {
+		x := m.taskOf(c)
+		if c.requestID = 0; !x.reserved {
+			x.replaced = nil
+			m.dismissAll(x, EventTaskOutdated, x.outdates)
+		}
+		o.Task = m.taskInfo(x)
+	}
+	return o
+}
+
+// undelivered reports whether the task claim c, which may be nil, has not been sent to its client.
+func (m *model) undelivered(c *mClaim) bool { return m.level >= 8 && c != nil && c.requestID != 0 }
+
+func (m *model) rollBack(key string, requestID uint64, takesLease func(*mClaim) bool) Outcome {
+	c := m.claim(key)
+	if c == nil || requestID == 0 || c.requestID != requestID || (c.held && !takesLease(c)) {
 		return Outcome{Code: Done}
 	}
 	m.drop(c)

@@ -174,7 +174,7 @@ func (m *model) makeHolder(c *mClaim, token uint64) {
 	c.held, c.nth, c.token = true, m.grants, token
 	c.since, c.waited = m.now, m.now.Sub(c.queued)
 	if c.session == "" {
-		c.deadline = m.now.Add(c.ttl)
+		c.deadline = m.firstDeadline(c)
 	}
 	m.event(EventGranted, c)
 }

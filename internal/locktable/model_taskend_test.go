@@ -12,7 +12,7 @@ import (
 // endAttempt is called after the task claim c has been removed.
 func (m *model) endAttempt(c *mClaim, kind EventKind) {
 	x := m.taskOf(c)
-	if x.reserved && kind != EventTaskDone {
+	if (x.reserved || m.undelivered(c)) && kind != EventTaskDone {
 		kind = EventTaskTakenBack
 	}
 	replaced := x.replaced
@@ -158,6 +158,9 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 		}
 		if !m.fits(x.text, f.GetText()) {
 			return Outcome{Code: TooMuchText}
+		}
+		if m.undelivered(c) {
+			c.requestID = 0
 		}
 		if !f.GetFailed() || !x.reserved {
 			x.text = f.GetText()

@@ -256,6 +256,11 @@ func (m *model) claimRecord(x *mTask, a *command.ClaimTask) Outcome {
 		if mayStillRun && (a.GetWait() != 0 || x.reserved) {
 			return m.queueForTask(x, a)
 		}
+		if mayStillRun && m.undelivered(m.claimant(x)) {
+			o := m.aboutTask(NotClaimable, a)
+			o.Task.Reserved = true
+			return o
+		}
 		return m.aboutTask(Outdated, a)
 	}
 	slot, isNew := x.runOf(a)
@@ -360,7 +365,7 @@ func (m *model) beginAttempt(x *mTask, c *mClaim, otherSchedule bool) {
 	m.grants++
 	c.held, c.token, c.nth, c.since, c.waited = true, m.token, m.grants, m.now, m.now.Sub(c.queued)
 	if c.session == "" {
-		c.deadline = m.now.Add(c.ttl)
+		c.deadline = m.firstDeadline(c)
 	}
 	x.status, x.terms, x.token, x.since, x.ended = TaskRunning, c.asked, c.token, m.now, 0
 	x.owner, x.meta, x.progress = "", "", ""

@@ -58,6 +58,7 @@ type mClaim struct {
 	deadline         Time // lease in a private session
 	waitUntil, grace Time // waiter
 	requestID        uint64
+	mayWait          bool
 	pos              int // waiter: orders the queue
 	tree             bool
 	wasWaiting       bool               // of a reduced copy: it was a waiter before the reduction
@@ -168,7 +169,11 @@ func (m *model) run(c *command.Command) Outcome {
 		}
 		return m.numbered(r.GetId(), r.GetRequest(), "renew session", r.GetId(), func() Outcome { return m.renewSession(r) })
 	case *command.Command_Abandon:
-		return m.abandon(op.Abandon)
+		return m.rollBack(op.Abandon.GetKey(), op.Abandon.GetRequestId(), func(*mClaim) bool { return m.level < 8 })
+	case *command.Command_Revoke:
+		return m.rollBack(op.Revoke.GetKey(), op.Revoke.GetRequestId(), func(c *mClaim) bool { return c.session == "" })
+	case *command.Command_Deliver:
+		return m.deliver(op.Deliver)
 	case *command.Command_Poll:
 		return Outcome{Code: Done}
 	case *command.Command_OpenSession:
@@ -178,6 +183,11 @@ func (m *model) run(c *command.Command) Outcome {
 	case *command.Command_Configure:
 		return m.configure(op.Configure)
 	case *command.Command_Raise:
+		for _, c := range m.claims {
+			if m.level < 8 && op.Raise.GetVersion() >= 8 && c.held && m.onTask(c) {
+				c.requestID = 0
+			}
+		}
 		m.level = max(m.level, op.Raise.GetVersion())
 		m.serve() // level 6 frees the trees that only paused waiters blocked
 		return Outcome{Code: Done}

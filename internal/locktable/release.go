@@ -99,7 +99,7 @@ func (t *Table) renew(r *command.Renew) Outcome {
 		}
 		// A renewal normally proves that the client has seen its grant, and clears the request ID.
 		// But a node also renews on the client's behalf, just before it delivers a grant. It then
-		// names the request ID, which must survive so that a failed delivery can be abandoned.
+		// names the request ID, which must survive so that the grant can still be revoked.
 		unseen := r.GetRequestId() != 0 && c.RequestID() == r.GetRequestId()
 		o := t.renewHold(c, time.Duration(r.GetTtl()))
 		if unseen {
@@ -158,20 +158,6 @@ func (t *Table) renewHold(c *grant.Claim, ttl time.Duration) Outcome {
 	o.Ask = t.askOfHold(c)
 	o.Task = t.tasks.InfoOf(c)
 	return o
-}
-
-// abandon rolls back a lease or waiter whose response did not reach the client. The key is not
-// spent, so the client can retry with it.
-func (t *Table) abandon(a *command.Abandon) Outcome {
-	c := t.claimOf("", a.GetKey())
-	switch {
-	case c == nil || a.GetRequestId() == 0 || c.RequestID() != a.GetRequestId():
-	case c.Waiting():
-		t.grants.Remove(c, grant.Cancelled, false)
-	default:
-		t.grants.Remove(c, grant.Released, false)
-	}
-	return Outcome{Code: Done}
 }
 
 // poll restarts the grace period of waiters.

@@ -254,6 +254,10 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 		return command.FromRenew(&command.Renew{Key: pad(word(0)), ConfirmOnly: true})
 	case "abandon":
 		return command.FromAbandon(&command.Abandon{Key: pad(word(0)), RequestId: p.number("via")})
+	case "revoke":
+		return command.FromRevoke(&command.Revoke{Key: pad(word(0)), RequestId: p.number("via")})
+	case "deliver":
+		return command.FromDeliver(&command.Deliver{Key: pad(word(0))})
 	case "poll":
 		var keys []string
 		for i := 0; word(i) != ""; i++ {

@@ -128,6 +128,10 @@ func (t *Table) execute(c *command.Command) Outcome {
 		return t.renew(op.Renew)
 	case *command.Command_Abandon:
 		return t.abandon(op.Abandon)
+	case *command.Command_Revoke:
+		return t.revoke(op.Revoke)
+	case *command.Command_Deliver:
+		return t.deliver(op.Deliver)
 	case *command.Command_Poll:
 		return Outcome{Code: Done} // Apply has already processed it
 	case *command.Command_OpenSession:
@@ -190,6 +194,9 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 
 // raiseLevel raises the cluster version to at least v.
 func (t *Table) raiseLevel(v uint32) {
+	if t.level < command.VersionDelivery && v >= command.VersionDelivery {
+		t.enableDelivery()
+	}
 	if t.level = max(t.level, v); t.level >= command.VersionNumberedPermits {
 		t.grants.EnableNumbering()
 	}

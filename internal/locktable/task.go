@@ -58,7 +58,8 @@ func (t observer) attemptStarted(c *grant.Claim) {
 
 // attemptEnded records that the claim c has ended.
 func (t observer) attemptEnded(c *grant.Claim, h grant.EndReason, spent bool) {
-	kind, counts := EventTaskLost, spent && (h == grant.Finished || !t.tasks.Of(c.Lock()).Reserved())
+	notStarted := t.tasks.Of(c.Lock()).Reserved() || t.isUndelivered(c)
+	kind, counts := EventTaskLost, spent && (h == grant.Finished || !notStarted)
 	switch {
 	case h == grant.Broken:
 		return // the record is being deleted; see Deleting

@@ -136,6 +136,10 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 		return t.startAttempt(&r, x, a)
 	case decision == task.Wait && a.GetWait() != 0:
 		return t.waitForTask(&r, x, a)
+	case decision == task.Outdated && x.MayRestore(a.GetRevision()) && t.isUndelivered(x.Claimant()):
+		o := Outcome{Code: NotClaimable, Task: t.tasks.Info(x)}
+		o.Task.Reserved = true // to this caller, the newer revision has not started
+		return o
 	case decision == task.Outdated:
 		t.tasks.NoteOutdated(x, a.GetRevision(), a.GetOwner())
 		return Outcome{Code: Outdated}

@@ -63,6 +63,9 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 		if o := t.checkReplacement(x.Text(), f.GetText()); o != nil {
 			return *o
 		}
+		if t.isUndelivered(c) {
+			t.delivered(c, 0)
+		}
 		t.tasks.Finish(x, f)
 		o := Outcome{Code: Finished, Task: t.tasks.Info(x)}
 		t.tasks.Serve(x.Lock())

@@ -11,7 +11,7 @@
 //
 // [Node] only assembles these packages, each of which imports only those below it:
 //
-//	waiter       blocks and wakes acquires; revokes undelivered grants
+//	waiter       blocks and wakes acquires; cleans up after clients that go away
 //	membership   bootstrap, join, remove, upgrade, leader failure detection
 //	replication  batches, proposes and forwards commands; linearizable reads
 //	cluster      the members and the leader; RPCs between nodes

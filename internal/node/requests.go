@@ -51,8 +51,7 @@ func (n *Node) ProposeAll(ctx context.Context, batch []Proposal) {
 //   - Outdated, if a higher revision of the task has started.
 //   - Waiting, at the end of a long poll.
 //
-// If ctx ends first, the error wraps ctx.Err(), and the queue position or a late grant is abandoned
-// as p says.
+// If ctx ends first, the error wraps ctx.Err(), and q is abandoned.
 func (n *Node) Acquire(ctx context.Context, q Queued, p Policy) (out locktable.Outcome, err error) {
 	if !n.open.Load() {
 		return out, errNotOpen
@@ -71,8 +70,8 @@ func (n *Node) AcquireOrPark(ctx context.Context, q Queued, p Policy) (out lockt
 	return out, parked, err
 }
 
-// Abandon revokes the grant or queue position of q, whose client has gone or cannot have received
-// the response. It does not block. See [waiter.Manager.Abandon].
+// Abandon gives up q, whose response has not been started and will not be. It does not block. See
+// [waiter.Manager.Abandon].
 func (n *Node) Abandon(q Queued, p Policy) {
 	if n.open.Load() {
 		n.parts.Waiters.Abandon(q, p)

@@ -94,7 +94,7 @@ func (m *Metrics) addLocks() {
 	m.sessionsEnded = m.counter("session_expiries_total", "Total number of sessions that expired.")
 	m.cancellations = m.counter("cancellations_total", "Total number of waits that were cancelled, for example by a disconnect or the end of a session.")
 	m.timeouts = m.counter("timeouts_total", "Total number of waits that timed out.")
-	m.undelivered = m.counter("undelivered_grants_total", "Total number of grants revoked because the response could not be delivered.")
+	m.undelivered = m.counter("undelivered_grants_total", "Total number of grants revoked before their response, because the client had hung up or lost its permission.")
 	m.asks = m.counter("asks_total", "Total number of requests asking holders to release a lock.")
 	m.breaks = m.counter("breaks_total", "Total number of leases force-released by an operator.")
 	m.handOvers = m.counter("hand_overs_total", "Total number of leases handed over to a chosen waiter.")

@@ -18,8 +18,9 @@ func TestEveryCommandRequiresAPermission(t *testing.T) {
 		"reset_lock": acl.Break, "end_sessions": acl.Admin,
 		"conditional": acl.Admin, "txn": acl.Admin, // DoAll and DoTxn authorize these per lock instead
 		"calendar": acl.Read,  // with force, it requires admin
-		"abandon":  acl.Admin, // these two are internal to the cluster
-		"poll":     acl.Admin,
+		"abandon":  acl.Admin, // this one and the following are internal to the cluster
+		"revoke":   acl.Admin, "deliver": acl.Admin,
+		"poll": acl.Admin,
 	}
 	fields := (&command.Command{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {

@@ -1,7 +1,7 @@
 // Package service is the protocol-independent layer between the frontends and the node. A frontend
 // parses requests in its protocol, calls the [Service], and writes the responses. The service
 // authorizes and audits requests, validates them against the server limits, waits for grants,
-// detects disconnects, and revokes grants that could not be delivered.
+// and cleans up after clients that disconnect.
 //
 // # Writing a frontend
 //
@@ -13,8 +13,7 @@
 //   - If they release a lock with a secret, or never renew it (HTTP, Terraform), use a lock
 //     key. [Service.AcquireExclusive] and [Service.Release] are enough for an exclusive lock with a
 //     server-generated key. [Service.Acquire] and [Service.Do] accept any command, for other modes,
-//     client-supplied keys and multi-lock requests. Send each grant with [Service.Deliver], which
-//     revokes the grant if the response cannot be written.
+//     client-supplied keys and multi-lock requests.
 //   - If they recognise their lease by something that they can read back (Redis), use
 //     [Service.DoAll] and [Service.DoTxn], which never revoke a grant. Such a client can find out
 //     that it holds the lock without having received a response.
@@ -60,7 +59,7 @@
 //
 //   - A rejected request acquires nothing.
 //   - A client that disconnects while it waits leaves the queue.
-//   - A grant of Acquire whose response cannot have arrived is revoked, unless the client chose the
-//     lock key and is long polling, or has been shown the lease ([Service.Confirm]).
+//   - A grant that Acquire returns is final. Before that, the service revokes it if the client has
+//     gone and only the server knows the lock key.
 //   - Lock keys, session IDs and API keys never appear in errors or logs.
 package service

@@ -34,9 +34,8 @@ type Backend interface {
 	Acquire(ctx context.Context, a Queued, p Policy) (locktable.Outcome, error)
 	// AcquireOrPark is like Acquire, but may return a non-nil *node.Parked instead of blocking.
 	AcquireOrPark(ctx context.Context, a Queued, p Policy) (locktable.Outcome, *node.Parked, error)
-	// Abandon revokes the grant or the queue position of a, whose response will not be
-	// written. If p says that the client polls, it gets a few seconds to come back first. Abandon
-	// does not block.
+	// Abandon gives up a, whose response has not been started and will not be. Its waiter leaves the
+	// queue, and its lease is revoked if p allows that. Abandon does not block.
 	Abandon(a Queued, p Policy)
 	// Read calls f with the lock table and the current cluster time. f must be fast and must not
 	// keep a reference to the table.

@@ -99,11 +99,13 @@ func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err er
 	return out.Token, nil
 }
 
-// withdraw waits until a failed acquire has been undone. A revocation in the background is not
-// enough: the client can ask which connection holds the lock, and would take a grant that is about to
-// be revoked for its own.
+// withdraw releases the lock key of a failed acquire, and waits for that. The client can ask which
+// connection holds the lock, and must not find a lease of its own after it has got the error.
 func (s *Session) withdraw(a *command.Acquire) {
-	if !s.conn.Disconnected() && !s.svc.Revoke(s.conn, a) {
+	if s.conn.Disconnected() {
+		return // ReleaseAll follows
+	}
+	if _, err := s.svc.propose(s.conn, command.FromRelease(&command.Release{Key: a.GetKey()})); err != nil {
 		s.conn.Abort()
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// Policy says how a request waits, and what happens to a grant that its client may not have
-// received. The service sets its Wait field.
+// Policy says how a request waits, and what happens if its client goes away. The service sets its
+// Client field.
 type Policy = node.Policy
 
 // Queued is a command that may wait in a queue: a *command.Acquire or a *command.ClaimTask.
@@ -43,13 +43,13 @@ func (s *Service) acquire(c Client, a Queued, p Policy, canPark bool) (out lockt
 		}
 	}
 	r := request{svc: s, client: c, a: a, policy: p}
-	if a.GetWait() == 0 {
+	if _, isLock := a.(*command.Acquire); isLock && a.GetWait() == 0 {
 		out, err = s.backend.Acquire(c.Context(), a, p)
 		err = r.finish(&out, err)
 		return out, nil, err
 	}
-	w := r // only a request that may wait escapes to the heap
-	p.Wait = w.begin
+	w := r // the frequent request above must not escape to the heap
+	p.Client = &w
 	var parked *node.Parked
 	if canPark {
 		out, parked, err = s.backend.AcquireOrPark(c.Context(), a, p)
@@ -97,21 +97,29 @@ func ownerOf(a Queued) *string {
 
 // request is the state of one call to Acquire.
 type request struct {
-	svc    *Service
-	client Client
-	a      Queued
-	policy Policy
-	ctx    context.Context // the wait's context; nil if the request has not waited
-	end    func()
+	svc       *Service
+	client    Client
+	a         Queued
+	policy    Policy
+	ctx       context.Context // the wait's context; nil if the request has not waited
+	end       func()
+	rejection error // why the client must not get its grant
 }
 
-func (r *request) begin() context.Context {
+// MayReceiveGrant implements waiter.Client.
+func (r *request) MayReceiveGrant() bool {
+	r.rejection = r.check(true)
+	return r.rejection == nil
+}
+
+// Wait implements waiter.Client.
+func (r *request) Wait() context.Context {
 	r.ctx, r.end = r.client.Wait()
 	return r.ctx
 }
 
-// finish turns the backend's result into the error for the client. It abandons a grant or queue
-// position whose response must not be written.
+// finish turns the backend's result into the error for the client. It abandons a request whose
+// grant or queue position must not be sent.
 func (r *request) finish(out *locktable.Outcome, err error) error {
 	if r.ctx != nil {
 		defer r.end()
@@ -121,15 +129,16 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 	}
 	granted := out.Code == locktable.Granted
 	if granted || out.Code == locktable.Waiting {
-		if err = r.check(granted); err != nil {
+		if err = r.rejection; err == nil {
+			err = r.check(granted)
+		}
+		if err != nil {
 			r.svc.backend.Abandon(r.a, r.policy)
 		}
 	} else if r.context().Err() != nil {
 		err = apierr.ErrGone
 	}
-	if granted && err == nil {
-		r.svc.confirmRevision(r.client, r.a)
-	} else if granted && !r.policy.MayResume() {
+	if err != nil && granted && r.policy.MayRevoke(r.a) {
 		r.svc.undelivered()
 	}
 	r.svc.redact(r.client.Caller(), out)
@@ -165,44 +174,17 @@ func (r *request) check(granted bool) error {
 // isGone reports whether the client has hung up. A request that does not wait may close its sending
 // half, as "nc -N" does.
 func (r *request) isGone() bool {
-	if r.a.GetWait() == 0 {
-		return r.client.Closed()
+	if r.a.GetWait() != 0 {
+		return r.context().Err() != nil || r.client.Disconnected()
 	}
-	return r.context().Err() != nil || r.client.Disconnected()
+	_, isTask := r.a.(*command.ClaimTask)
+	return (isTask || r.policy.MayRevoke(r.a)) && r.client.Closed() // any other grant stays anyway
 }
 
-// confirmRevision tells the lock table that the claim of a revision is being sent to its client, so that
-// older revisions stop waiting. If that fails, the client's first renewal has the same effect.
-func (s *Service) confirmRevision(c Client, a Queued) {
-	if claim, ok := a.(*command.ClaimTask); ok && claim.GetRevision() > 0 {
-		_, _ = s.backend.Propose(c.Context(), command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: claim.GetKey()}))
-	}
-}
-
-// Confirm must be called before a client is shown the lease of its lock key, which info describes.
-// The client then knows of the grant, so it must not be revoked as undelivered. If ok is false, the
-// lease has ended meanwhile, and the frontend must read again. Below command.VersionConfirmOnly, Confirm
-// does nothing.
-func (s *Service) Confirm(c Client, key string, info *locktable.KeyInfo) (ok bool, err error) {
-	if !info.Held || info.RequestID == 0 || s.Level() < command.VersionConfirmOnly {
-		return true, nil
-	}
-	out, err := s.propose(c, command.FromRenew(&command.Renew{Key: key, ConfirmOnly: true}))
-	if err != nil || out.Code == locktable.NotHeld {
-		return false, err
-	}
-	if out.Code != locktable.Done {
-		return false, apierr.FromOutcome(&out)
-	}
-	return out.Token == info.Token, nil
-}
-
-// Revoke rolls back a grant of which the client cannot know, and reports whether the rollback has
-// been applied. If not, it is retried in the background.
-func (s *Service) Revoke(c Client, a Queued) (applied bool) {
-	_, err := s.propose(c, command.FromAbandon(&command.Abandon{Key: a.GetKey(), RequestId: a.GetRequestId()}))
-	if err != nil {
+// Revoke rolls back a grant that a frontend has acquired for itself, under a lock key that it has not
+// revealed. If that fails, it is retried in the background.
+func (s *Service) Revoke(c Client, a Queued) {
+	if _, err := s.propose(c, command.RevokeOf(a.GetKey(), a.GetRequestId(), s.Level())); err != nil {
 		s.backend.Abandon(a, Policy{NewKey: true})
 	}
-	return err == nil
 }

@@ -72,7 +72,7 @@ func (m hookedNode) Acquire(ctx context.Context, a node.Queued, p node.Policy) (
 }
 
 func (m hookedNode) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
-	if m.fixture.noQuorum && c.GetAbandon() != nil {
+	if m.fixture.noQuorum && c.GetRelease() != nil {
 		return locktable.Outcome{}, node.ErrUnavailable
 	}
 	return m.Node.Propose(ctx, c)

@@ -18,15 +18,12 @@ func (s *Frontend) showHolds(c *call) error {
 	if err != nil {
 		return err
 	}
-	var info locktable.KeyInfo
-	var clock wallClock
-	for confirmed := false; !confirmed; {
-		if info, clock, err = s.lookUpKey(c, key); err != nil {
-			return err
-		}
-		if confirmed, err = s.svc.Confirm(c, key, &info); err != nil {
-			return err
-		}
+	info, clock, err := s.lookUpKey(c, key)
+	if err == nil {
+		err = s.markSeen(c, key, &info)
+	}
+	if err != nil {
+		return err
 	}
 	b := appendBool(c.Buf[:0], `{"held":`, info.Held)
 	if info.Held {

@@ -22,27 +22,35 @@ func startWithUncollectedGrant(t *testing.T) *servertest.Server {
 	return srv
 }
 
-func TestReadWithLockKeyConfirmsTheGrant(t *testing.T) {
-	for path, wantHeld := range map[string]bool{
-		"/v1/holds":                     true,
-		"/v1/locks/q":                   true,
-		"/v1/locks/q?consistency=stale": false,
-		"/v1/locks/other":               false,
-	} {
-		t.Run(path, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				srv := startWithUncollectedGrant(t)
-				time.Sleep(10 * time.Second)
-				srv.OK("GET", path, "", "Lock-Key", key(2))
-				time.Sleep(35 * time.Second)
-				if got := srv.OK("GET", "/v1/locks/q", ""); got["held"] != wantHeld {
-					t.Errorf("after the grace period: got %v, want held = %v", got, wantHeld)
-				}
-				time.Sleep(6 * time.Second)
-				if got := srv.OK("GET", "/v1/locks/q", ""); got["held"] != false {
-					t.Errorf("the read has extended the lease: %v", got)
-				}
-			})
+// A client can learn of its grant in many ways, so the lease lasts whether it asks or not.
+func TestUncollectedGrantLastsForItsTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := startWithUncollectedGrant(t)
+		time.Sleep(49 * time.Second)
+		if got := srv.OK("GET", "/v1/holds", "", "Lock-Key", key(2)); got["held"] != true {
+			t.Errorf("within the TTL: got %v", got)
+		}
+		time.Sleep(2 * time.Second)
+		if got := srv.OK("GET", "/v1/locks/q", ""); got["held"] != false {
+			t.Errorf("the read has extended the lease: %v", got)
+		}
+	})
+}
+
+func TestReadWithLockKeyMakesAClaimCount(t *testing.T) {
+	for _, read := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			srv := servertest.Start(t)
+			srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(1)+`"}`)
+			srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(2)+`","ttl":10,"at_most_once":true,`+shortPoll+`}`)
+			srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+key(1)+`"}`)
+			if read {
+				srv.OK("GET", "/v1/holds", "", "Lock-Key", key(2))
+			}
+			time.Sleep(11 * time.Second)
+			if got := srv.OK("GET", "/v1/tasks/t", ""); (got["status"] == "unknown") != read {
+				t.Errorf("read %v: got %v", read, got)
+			}
 		})
 	}
 }
@@ -58,19 +66,27 @@ func (b beforePropose) Propose(ctx context.Context, c *command.Command) (locktab
 	return b.Backend.Propose(ctx, c)
 }
 
-func TestReadDoesNotShowAGrantThatIsRevokedMeanwhile(t *testing.T) {
-	start := func(t *testing.T) *servertest.Server {
-		srv := startWithUncollectedGrant(t)
-		revoke := command.FromAbandon(&command.Abandon{Key: key(2), RequestId: srv.Backend.LastAcquire().GetRequestId()})
-		srv.UseBackend(beforePropose{srv.Backend, func() { srv.Apply(revoke) }})
-		return srv
+func (beforePropose) Level() uint32 { return command.VersionFinalGrants - 1 }
+
+// Until all nodes are upgraded, an old node revokes a grant that has not been collected.
+func TestReadDuringUpgradeProtectsTheGrantOrFails(t *testing.T) {
+	for _, revokedFirst := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			srv := startWithUncollectedGrant(t)
+			revoke := func() {
+				srv.Apply(command.FromRevoke(&command.Revoke{Key: key(2), RequestId: srv.Backend.LastAcquire().GetRequestId()}))
+			}
+			if revokedFirst {
+				srv.UseBackend(beforePropose{srv.Backend, revoke})
+				srv.Problem(503, apierr.CodeUnavailable, "GET", "/v1/locks/q", "", "Lock-Key", key(2))
+				return
+			}
+			srv.UseBackend(beforePropose{srv.Backend, func() {}})
+			srv.OK("GET", "/v1/locks/q", "", "Lock-Key", key(2))
+			revoke()
+			if got := srv.OK("GET", "/v1/locks/q", ""); got["held"] != true {
+				t.Errorf("got %v, want the lease that the read has shown", got)
+			}
+		})
 	}
-	synctest.Test(t, func(t *testing.T) {
-		start(t).Problem(404, apierr.CodeNotHeld, "GET", "/v1/holds", "", "Lock-Key", key(2))
-	})
-	synctest.Test(t, func(t *testing.T) {
-		if got := start(t).OK("GET", "/v1/locks/q", "", "Lock-Key", key(2)); got["held"] != false || got["hold"] != nil {
-			t.Errorf("got %v, want a free lock", got)
-		}
-	})
 }

@@ -24,19 +24,12 @@ func (s *Frontend) showLock(c *call) error {
 	}
 	var l lockDetails
 	name, incidents := c.Params[0], s.config.Recent.Incidents(c.Params[0])
-	var st *staleness
-	for confirmed := false; !confirmed; {
-		l = lockDetails{}
-		st, err = s.readLock(c, name, stale, func(t *locktable.Table, now locktable.Time) { l.load(t, name, key, now, &incidents) })
-		if err != nil {
-			return err
-		}
-		if stale || l.mine == nil {
-			break
-		}
-		if confirmed, err = s.svc.Confirm(c, key, l.mine); err != nil {
-			return err
-		}
+	st, err := s.readLock(c, name, stale, func(t *locktable.Table, now locktable.Time) { l.load(t, name, key, now, &incidents) })
+	if err == nil && !stale && l.mine != nil {
+		err = s.markSeen(c, key, l.mine)
+	}
+	if err != nil {
+		return err
 	}
 	s.hide(c, &l)
 	l.found = s.withDeadlock(c, name, l.found)

@@ -38,7 +38,6 @@ func (s *Frontend) skipIfLate(c *call, a *command.ClaimTask, limit time.Duration
 		err = taskError(&skipped)
 	}
 	if err != nil {
-		s.svc.Revoke(c, a)
 		return err
 	}
 	*out = skipped

@@ -29,6 +29,7 @@ type Claim struct {
 	// candidate is not one of the Options, because it fits into the padding here, and would move
 	// extra into the next size class.
 	candidate bool
+	mayWait   bool // see Request.MayWait
 }
 
 // extra holds the fields that a plain lease does not need.
@@ -127,7 +128,8 @@ func (c *Claim) UserData() any {
 	return c.extra.UserData
 }
 
-// RequestID identifies the request that can still abandon c, or is 0.
+// RequestID identifies the request that c belongs to. It is 0 once the client is known to have
+// received the lease.
 func (c *Claim) RequestID() uint64 { return c.requestID }
 
 // Lease returns the TTL and deadline of the session that owns c.
@@ -257,6 +259,7 @@ type Request struct {
 	Candidate bool          // see Claim.Candidate
 	Polled    time.Duration // how long the client has been polling; see Table.Queue
 	RequestID uint64
+	MayWait   bool  // the request is willing to wait; see Table.LimitFirstDeadlines
 	Attrs     Attrs // strings are copied, so that they do not pin a command's buffer
 }
 
@@ -264,7 +267,7 @@ type Request struct {
 func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
 		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Polled)), mode: m, ttl: r.TTL, requestID: r.RequestID,
-		candidate: r.Candidate,
+		candidate: r.Candidate, mayWait: r.MayWait,
 	}
 	if r.Options != (Options{}) || r.Attrs.Owner != "" || r.Attrs.Metadata != "" || r.Attrs.UserData != nil {
 		c.extra = &extra{Attrs: r.Attrs, Options: r.Options}

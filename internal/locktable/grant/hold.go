@@ -29,7 +29,7 @@ func (t *Table) hold(c *Claim, token uint64) {
 	switch {
 	case !primary:
 	case c.session == nil:
-		c.deadline = t.now.Add(c.ttl)
+		c.deadline = t.now.Add(t.firstTTL(c))
 		t.timers.arm(c, t.now)
 	default:
 		t.timers.disarm(c)

@@ -2,21 +2,23 @@ package grant
 
 import (
 	"math"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/ordered"
 )
 
 // Table holds all locks, claims and sessions. It is not safe for concurrent use.
 type Table struct {
-	now       Time
-	lastToken uint64
-	lastSeq   uint64
-	locks     *ordered.Map[string, *Lock] // excludes manual locks
-	sessions  *ordered.Map[string, *Session]
-	observer  Observer
-	numbered  bool // semaphore permits get numbers
-	ranked    bool // waiters get ranks
-	version5  bool // see version5.go
+	now         Time
+	lastToken   uint64
+	lastSeq     uint64
+	locks       *ordered.Map[string, *Lock] // excludes manual locks
+	sessions    *ordered.Map[string, *Session]
+	observer    Observer
+	numbered    bool          // semaphore permits get numbers
+	maxFirstTTL time.Duration // see LimitFirstDeadlines; 0 for no limit
+	ranked      bool          // waiters get ranks
+	version5    bool          // see version5.go
 
 	// Derived state.
 	keys          keyIndex

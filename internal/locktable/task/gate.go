@@ -85,7 +85,7 @@ func (s *Store) Decide(x *Task, a *command.ClaimTask) Decision {
 	}
 	run, call := s.resolve(x, a)
 	decision := s.gate(x, run, &call)
-	if previous := x.previous(); decision == Outdated && previous != nil && call.revision >= previous.revision && (a.GetWait() != 0 || x.Reserved()) {
+	if decision == Outdated && x.MayRestore(call.revision) && (a.GetWait() != 0 || x.Reserved()) {
 		return Wait // the newer revision may yet be revoked
 	}
 	return decision

@@ -14,6 +14,11 @@ func (x *Task) previous() *state {
 	return x.series.previous
 }
 
+// MayRestore reports whether revision could still run if the current revision never starts.
+func (x *Task) MayRestore(revision uint64) bool {
+	return x.previous() != nil && revision >= x.previous().revision
+}
+
 // startRevision resets x for the run of the higher revision in terms. A claim that has no request
 // ID and is not reserved cannot be undone, and so needs no confirmation.
 func (s *Store) startRevision(x *Task, terms *Terms, requestID uint64) {

@@ -8,6 +8,7 @@ import (
 // Queued is a command that can wait in a queue: a *command.Acquire or a *command.ClaimTask.
 type Queued interface {
 	GetKey() string
+	GetSession() string
 	GetWait() int64
 	GetRequestId() uint64
 }
@@ -52,7 +53,7 @@ func isIdempotent(c *command.Command) bool {
 		// New metadata shows the lease to a client, which may extend it before the second copy resets
 		// its TTL.
 		return op.Renew.GetMetadata() == ""
-	case *command.Command_Acquire, *command.Command_Abandon, *command.Command_Poll,
+	case *command.Command_Acquire, *command.Command_Abandon, *command.Command_Revoke, *command.Command_Deliver, *command.Command_Poll,
 		*command.Command_OpenSession, *command.Command_RenewSession, *command.Command_Ask,
 		*command.Command_ClaimTask, *command.Command_FinishTask, *command.Command_RenewTask,
 		*command.Command_Configure, *command.Command_Raise, *command.Command_Calendar,

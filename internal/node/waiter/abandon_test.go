@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,71 +12,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
-	"github.com/doubledutch-lock/doubledutch/internal/node/waiter"
 )
-
-// grants records the TTL of each grant.
-type grants struct {
-	mu  sync.Mutex
-	ttl []time.Duration
-}
-
-func (g *grants) Applied(_ []*command.Command, _ []locktable.Outcome, events []locktable.Event) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for i := range events {
-		if events[i].Kind == locktable.EventGranted {
-			g.ttl = append(g.ttl, events[i].TTL)
-		}
-	}
-}
-
-func (*grants) Committed(int, time.Duration) {}
-
-func (g *grants) last() time.Duration {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.ttl[len(g.ttl)-1]
-}
-
-// A waiter's grant has a short TTL until its node confirms it, in case that node has failed.
-func TestGrantHasShortTTLUntilConfirmed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		seen := &grants{}
-		n, err := TryOpen(t.Context(), node.Config{Observer: seen})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = n.Close() }()
-		take := func(key string, wait time.Duration, first time.Duration) {
-			a := AcquireCmd("db", key, wait)
-			a.Ttl = int64(time.Hour)
-			out := MustAcquire(t, n, a, locktable.Granted)
-			if out.TTL != time.Hour || out.Deadline.Sub(out.Now) != time.Hour {
-				t.Errorf("%s: the response has TTL %v, until %v from now", key, out.TTL, out.Deadline.Sub(out.Now))
-			}
-			if got := seen.last(); got != first || time.Duration(a.GetTtl()) != first {
-				t.Errorf("%s: the grant lasts %v at first, and the log has a command for %v; want %v", key, got, time.Duration(a.GetTtl()), first)
-			}
-			n.FSM.View(func(table *locktable.Table) {
-				if l, _ := table.Lock("db", 1); len(l.Holders) != 1 || l.Holders[0].TTL != time.Hour {
-					t.Errorf("%s: final holders are %+v", key, l.Holders)
-				}
-			})
-		}
-		take("free", 0, time.Hour)
-		waited := make(chan struct{})
-		go func() {
-			defer close(waited)
-			take("waits", time.Minute, waiter.UnconfirmedTTL)
-		}()
-		synctest.Wait()
-		if _, err := n.Propose(t.Context(), command.FromRelease(&command.Release{Name: "db", Key: Key("free")})); err != nil {
-			t.Error(err)
-		}
-		<-waited
-	})
-}
 
 // Before transferring leadership, a stopping leader abandons the queue positions of clients that do
 // not know their lock keys.
@@ -115,20 +50,6 @@ func TestStoppingLeaderAbandonsQueuePositions(t *testing.T) {
 	})
 }
 
-// Clients that may still return do not cause the table to be locked.
-func TestReaperDoesNotLockTableNeedlessly(t *testing.T) {
-	n := Open(t, "")
-	n.Abandon(AcquireCmd("db", "a", time.Minute), longPoll(pollTimeout))
-	n.FSM.View(func(*locktable.Table) {
-		done := make(chan struct{})
-		go func() {
-			n.Waiters.ReapDisconnected()
-			close(done)
-		}()
-		Receive(t, done)
-	})
-}
-
 // A client that leaves while its node has no leader loses its queue position as soon as there is
 // one, without waiting for the grace period (S9).
 func TestAbandonIsRetriedAcrossElection(t *testing.T) {
@@ -155,4 +76,34 @@ func TestAbandonIsRetriedAcrossElection(t *testing.T) {
 			t.Errorf("got %d waiters 10 s after the only one left", got)
 		}
 	})
+}
+
+func TestAbandonRevokesOnlyIfTheServerAloneKnowsTheKey(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		policy    node.Policy
+		inSession bool
+		revoked   bool
+	}{
+		{"generated key", node.Policy{NewKey: true}, false, true},
+		{"generated key in a session", node.Policy{NewKey: true}, true, false},
+		{"own key", node.Policy{}, false, false},
+		{"own key, long poll", longPoll(pollTimeout), false, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n, a := Open(t, ""), AcquireCmd("db", "a", time.Minute)
+				if c.inSession {
+					a.Session, a.Ttl = Key("session"), 0
+					MustPropose(t, n, command.FromOpenSession(&command.OpenSession{Id: a.Session, Ttl: int64(time.Minute)}), locktable.Opened)
+				}
+				MustAcquire(t, n, a, locktable.Granted)
+				n.Abandon(a, c.policy)
+				time.Sleep(25 * time.Second)
+				if out, _ := n.Acquire(t.Context(), AcquireCmd("db", "b", 0), node.Policy{}); (out.Code == locktable.Granted) != c.revoked {
+					t.Errorf("another client got code %d", out.Code)
+				}
+			})
+		})
+	}
 }

@@ -13,9 +13,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
 
-// Policy says how a request waits, and what happens to its grant or queue position if the response
-// may not reach the client. The zero value waits until the end, for a client that chose its own
-// lock key.
+// Policy says how a request waits, and what happens if its client goes away. The zero value waits
+// until the end, for a client that chose its own lock key.
 type Policy struct {
 	// NewKey means that the server generated the lock key. A client that gets no response never
 	// learns it, so nothing may be left behind under that key.
@@ -25,21 +24,32 @@ type Policy struct {
 	// another request, and Holder.Waiters is the length of the queue.
 	//
 	// The queue position, and a grant that arrives meanwhile, are kept for the client's next poll.
-	// If there is none, the position expires with the grace period, and a grant a few seconds
-	// later.
+	// If there is none, the position expires with the grace period, and a grant at its deadline.
 	Poll time.Duration
 	// Placed, if not nil, is called when the request has joined the queue, before it waits. Most
 	// requests succeed immediately and can skip preparing for a wait.
 	Placed func()
-	// Wait, if not nil, is called at the same moment and returns the context for the wait. The
-	// service layer sets it.
-	Wait func() context.Context
+	// Client may be nil. The service layer sets it.
+	Client Client
 
-	ttl time.Duration // the TTL that the client asked for; see unconfirmedTTL
+	ttl time.Duration // the TTL that the client asked for
 }
 
+// Client is the sender of a request.
+type Client interface {
+	// Wait is called when the request has joined the queue, and returns the context for the wait.
+	Wait() context.Context
+	// MayReceiveGrant reports whether the client is still connected and permitted to get its grant.
+	// If not, the grant is returned undelivered, and the caller must not send it.
+	MayReceiveGrant() bool
+}
+
+// MayRevoke reports whether only this node knows the lock key of q, until it starts the response. The
+// holder of a session can look up its leases.
+func (p *Policy) MayRevoke(q replication.Queued) bool { return p.NewKey && q.GetSession() == "" }
+
 // MayResume reports whether the client knows its lock key and will poll again. A closed connection
-// or an unknown outcome then does not abandon its queue position or grant right away.
+// or an unknown outcome then does not abandon its queue position right away.
 func (p *Policy) MayResume() bool { return p.Poll > 0 && !p.NewKey }
 
 // A wait in cluster time may take 1/clockAllowance longer on this node's clock. That is twice the
@@ -69,10 +79,10 @@ func (m *Manager) Acquire(ctx context.Context, q replication.Queued, policy *Pol
 	}
 	w, err := m.enqueue(ctx, c, q, policy, key, out)
 	if w == nil {
-		return nil, m.confirmGrant(ctx, q, policy, out, err)
+		return nil, m.deliver(ctx, q, policy, out, err)
 	}
-	if policy.Wait != nil {
-		ctx = policy.Wait()
+	if policy.Client != nil {
+		ctx = policy.Client.Wait()
 	}
 	if policy.Placed != nil {
 		policy.Placed()
@@ -84,7 +94,7 @@ func (m *Manager) Acquire(ctx context.Context, q replication.Queued, policy *Pol
 	return nil, m.finishWait(ctx, w, out)
 }
 
-// prepare gives q a request ID, caps its TTL if it may wait, and wraps it in a command.
+// prepare gives q a request ID and wraps it in a command.
 func (m *Manager) prepare(q replication.Queued, policy *Policy) (c *command.Command) {
 	var ttl *int64
 	switch q := q.(type) {
@@ -93,8 +103,9 @@ func (m *Manager) prepare(q replication.Queued, policy *Policy) (c *command.Comm
 	case *command.ClaimTask:
 		q.RequestId, c, ttl = m.newRequestID(), command.FromClaimTask(q), &q.Ttl
 	}
-	if q.GetWait() != 0 {
-		policy.ttl, *ttl = time.Duration(*ttl), min(*ttl, int64(unconfirmedTTL))
+	policy.ttl = time.Duration(*ttl)
+	if q.GetWait() != 0 && m.fsm.Level() < command.VersionDelivery { // the table does not limit the first deadline
+		*ttl = min(*ttl, int64(locktable.MaxFirstTTL))
 	}
 	return c
 }
@@ -103,7 +114,7 @@ func (m *Manager) prepare(q replication.Queued, policy *Policy) (c *command.Comm
 func (m *Manager) tryOnce(ctx context.Context, c *command.Command, q replication.Queued, policy *Policy, out *locktable.Outcome) (err error) {
 	*out, err = m.replicator.Propose(ctx, c)
 	m.abandonIfUnknown(err, q, policy)
-	return err
+	return m.deliver(ctx, q, policy, out, err)
 }
 
 // enqueue proposes a command that may wait. It returns the registered waiter if the outcome is
@@ -147,13 +158,10 @@ func (m *Manager) finishWait(ctx context.Context, w *waiter, out *locktable.Outc
 	if ctx.Err() != nil {
 		err = ctx.Err()
 	}
-	switch {
-	case ctx.Err() != nil, err != nil && w.policy.NewKey:
+	if ctx.Err() != nil || (err != nil && w.policy.NewKey) {
 		m.Abandon(w.request, w.policy)
-	case w.policy.Poll > 0 && (err != nil || out.Code == locktable.Waiting):
-		m.abandonLater(w.request, false)
 	}
-	return m.confirmGrant(ctx, w.request, &w.policy, out, err)
+	return m.deliver(ctx, w.request, &w.policy, out, err)
 }
 
 // awaitResult blocks until the wait of w ends or its long poll times out.

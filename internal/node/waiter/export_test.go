@@ -7,10 +7,8 @@ const (
 	DisconnectGrace        = disconnectGrace
 	PartitionCheckInterval = partitionCheckInterval
 	SupersededDelay        = supersededDelay
-	UnconfirmedTTL         = unconfirmedTTL
 )
 
 func (m *Manager) Count() int64         { return m.registry.count.Load() }
 func (m *Manager) IsPartitioned() bool  { return m.isPartitioned() }
 func (m *Manager) NewRequestID() uint64 { return m.newRequestID() }
-func (m *Manager) ReapDisconnected()    { m.reapDisconnected() }

@@ -7,8 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -163,8 +161,8 @@ func TestGrantBetweenPollsIsKept(t *testing.T) {
 	})
 }
 
-// A grant that is never fetched is revoked early, however the client left. A fetched one lasts.
-func TestUnfetchedGrantIsRevoked(t *testing.T) {
+// A grant that is never fetched expires early, however the client left. A fetched one lasts.
+func TestUnfetchedGrantExpiresEarly(t *testing.T) {
 	for name, leave := range map[string]func(*testing.T, *Node, *command.Acquire){
 		"between polls": func(t *testing.T, n *Node, a *command.Acquire) {
 			if o, err := n.Acquire(t.Context(), a, longPoll(pollTimeout)); err != nil || o.Code != locktable.Waiting {
@@ -187,27 +185,21 @@ func TestUnfetchedGrantIsRevoked(t *testing.T) {
 				a.Ttl = int64(time.Hour)
 				leave(t, n, a)
 				MustRelease(t, n, "db", "h")
-				later := StartWaiter(t.Context(), n, "x")
+				later := StartAcquire(t.Context(), n, AcquireCmd("db", "x", -1), node.Policy{})
 				if fetched {
 					time.Sleep(waiter.DisconnectGrace / 2)
 					token := MustAcquire(t, n, &command.Acquire{Name: "db", Key: a.GetKey(), Ttl: a.GetTtl()}, locktable.Granted).Token
-					time.Sleep(45 * time.Second)
+					time.Sleep(2 * locktable.MaxFirstTTL)
 					AssertPending(t, later)
 					if again := MustAcquire(t, n, AcquireCmd("db", "k", 0), locktable.Granted); again.Token != token {
 						t.Errorf("%s: token %d, then %d", name, token, again.Token)
 					}
 					return
 				}
-				start := time.Now()
-				took := func() time.Duration { return time.Since(start) }
-				least, most := 15*time.Second, 21*time.Second
-				if name == "in a poll" { // its connection has closed
-					least, most = waiter.DisconnectGrace-pollTimeout/2, waiter.DisconnectGrace+time.Second
-				}
-				if a := Receive(t, later); a.Err != nil || a.Out.Code != locktable.Granted || took() < least || took() > most {
-					t.Errorf("%s: code %d, error %v, after %v", name, a.Out.Code, a.Err, took())
-				}
-				mustPoll(t, n, "k", 0, locktable.Held) // the lock key can be used again
+				time.Sleep(locktable.MaxFirstTTL - time.Second)
+				AssertPending(t, later)
+				time.Sleep(2 * time.Second)
+				MustAcquire(t, n, AcquireCmd("db", "x", 0), locktable.Granted)
 			})
 		}
 	}
@@ -270,29 +262,20 @@ func TestDisconnectDuringPoll(t *testing.T) {
 	})
 }
 
-// A client that hangs up and does not return delays the next waiter by at most 5 s, even if it was
-// granted the lock meanwhile.
-func TestDeadClientDelaysQueueOnlyBriefly(t *testing.T) {
-	for _, releasedAfter := range []time.Duration{0, waiter.DisconnectGrace - time.Millisecond, waiter.DisconnectGrace + time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			n := Open(t, "")
-			holdLong(t, n)
-			ctx, die := context.WithCancel(t.Context())
-			first := StartAcquire(ctx, n, AcquireCmd("db", "k", -1), longPoll(pollTimeout))
-			later := StartWaiter(t.Context(), n, "x")
-			die()
-			Receive(t, first)
-			start := time.Now()
-			time.Sleep(releasedAfter)
-			MustRelease(t, n, "db", "h")
-			if a := Receive(t, later); a.Err != nil || a.Out.Code != locktable.Granted {
-				t.Errorf("got code %d, error %v", a.Out.Code, a.Err)
-			}
-			if took := time.Since(start); took > max(5*time.Second, releasedAfter) {
-				t.Errorf("released after %v, the next one has the lock after %v", releasedAfter, took)
-			}
-		})
-	}
+// A client that hangs up and does not return leaves the queue within 5 s.
+func TestDeadClientLeavesTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		holdLong(t, n)
+		ctx, die := context.WithCancel(t.Context())
+		first := StartAcquire(ctx, n, AcquireCmd("db", "k", -1), longPoll(pollTimeout))
+		die()
+		Receive(t, first)
+		time.Sleep(5 * time.Second)
+		if got := QueueLen(t, n, "db"); got != 0 {
+			t.Errorf("got %d waiters", got)
+		}
+	})
 }
 
 // A client that polls again while its earlier poll is blocked keeps its queue position, even if a
@@ -497,35 +480,4 @@ func pollUntilDone(t *testing.T, n *Node, key string) <-chan Result {
 	}()
 	synctest.Wait()
 	return got
-}
-
-// A delayed copy of an earlier poll takes over the queue position, and its node considers the
-// client gone. But a later poll has promised the client more time, so it must still find its grant.
-func TestDelayedPollDoesNotRevokeGrant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := OpenTrio(t)
-		left, now := c.Followers()[0], c.Followers()[1]
-		holdLong(t, now)
-		a := AcquireCmd("db", "k", time.Minute)
-		a.Ttl = int64(time.Hour)
-		pollAt := func(n *Node) {
-			if o, err := n.Acquire(t.Context(), a, longPoll(pollTimeout)); err != nil || o.Code != locktable.Waiting {
-				t.Fatalf("got code %d, error %v", o.Code, err)
-			}
-		}
-		pollAt(left)
-		late := proto.Clone(a).(*command.Acquire) // with its request ID, as it was forwarded
-		time.Sleep(2 * time.Second)
-		pollAt(now)
-		if o, err := left.Propose(t.Context(), command.FromAcquire(late)); err != nil || o.Code != locktable.Waiting {
-			t.Fatalf("got code %d, error %v", o.Code, err)
-		}
-		MustRelease(t, now, "db", "h")
-		later := StartWaiter(t.Context(), now, "x")
-		time.Sleep(9 * time.Second) // the grace period of the first poll ended 6 s ago
-		AssertPending(t, later)
-		MustAcquire(t, now, &command.Acquire{Name: "db", Key: a.GetKey(), Ttl: a.GetTtl()}, locktable.Granted)
-		time.Sleep(45 * time.Second)
-		AssertPending(t, later)
-	})
 }

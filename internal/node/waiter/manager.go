@@ -1,5 +1,4 @@
-// Package waiter serves acquires that have to wait, and revokes grants that did not reach their
-// client.
+// Package waiter serves acquires that have to wait, and cleans up after clients that go away.
 //
 // The queue of a lock is part of the replicated state. This package connects its entries to the
 // requests that are blocked on this node:
@@ -10,7 +9,8 @@
 //  3. The event that ends the wait wakes it. On a follower, the leader also pushes that result
 //     directly, which is faster than the log (remote.go).
 //  4. A long poll that ends first reports the queue position instead (long_poll.go).
-//  5. If the client has gone, its queue position or grant is abandoned (undelivered.go).
+//  5. A grant is delivered (deliver.go). If the client has gone, the request is abandoned instead
+//     (abandon.go).
 //
 // Each request gets exactly one result. Of several requests with the same lock key, the latest owns
 // the queue position, and events apply only to the request whose ID they carry.
@@ -65,7 +65,7 @@ func New(o Options) *Manager {
 	m := &Manager{
 		opts: o, fsm: o.FSM, replicator: o.Replicator, registry: newRegistry(),
 		remote:       remoteWaiters{nodes: map[uint64]string{}, outbox: map[string][]*command.WaitResult{}},
-		disconnected: disconnectedWaiters{byKey: map[locktable.Key]departure{}},
+		disconnected: disconnectedWaiters{byKey: map[string]departure{}},
 	}
 	m.lastRequestID.Store(rand.Uint64())
 	return m

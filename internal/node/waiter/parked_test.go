@@ -33,7 +33,7 @@ func TestParkedRequestIsWokenOnce(t *testing.T) {
 					ctx, hangUp := context.WithCancel(t.Context())
 					defer hangUp()
 					s := longPoll(pollTimeout)
-					s.Wait = func() context.Context { return ctx }
+					s.Client = clientWith{ctx}
 					_, later, err := n.AcquireOrPark(t.Context(), AcquireCmd("db", "k", -1), s)
 					if later == nil || err != nil {
 						t.Fatalf("the request was not parked: %v", err)
@@ -65,3 +65,9 @@ func TestParkedRequestIsWokenOnce(t *testing.T) {
 		}
 	}
 }
+
+// clientWith is a client that is connected until its context ends.
+type clientWith struct{ ctx context.Context }
+
+func (c clientWith) Wait() context.Context { return c.ctx }
+func (c clientWith) MayReceiveGrant() bool { return c.ctx.Err() == nil }

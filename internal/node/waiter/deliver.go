@@ -1,0 +1,58 @@
+package waiter
+
+import (
+	"context"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
+)
+
+// A waiter may die just before its turn, and so may its node. The lock table therefore gives a
+// waiter's lease at most locktable.MaxFirstTTL, and does not count a task claim as an attempt, until
+// a node that has the client on the line says that it is about to send the grant.
+
+// deliver commits that step if the grant in out needs it, and updates out. If the lease has ended
+// meanwhile, the outcome is no longer Granted. err is the request's error so far.
+func (m *Manager) deliver(ctx context.Context, q replication.Queued, policy *Policy, out *locktable.Outcome, err error) error {
+	if err != nil || out.Code != locktable.Granted {
+		return err
+	}
+	c := m.deliveryOf(q, policy.ttl, out)
+	if c == nil || (policy.Client != nil && !policy.Client.MayReceiveGrant()) {
+		return nil
+	}
+	delivered, err := m.replicator.Propose(ctx, c)
+	if err != nil || (delivered.Code != locktable.Done && delivered.Code != locktable.Renewed) {
+		if !policy.MayResume() {
+			m.Abandon(q, *policy)
+		}
+		*out = delivered
+		return err
+	}
+	out.TTL, out.Deadline, out.Now = delivered.TTL, delivered.Deadline, delivered.Now
+	return nil
+}
+
+// deliveryOf returns the command that must precede the response to a grant, or nil. ttl is the TTL
+// that the client asked for.
+func (m *Manager) deliveryOf(q replication.Queued, ttl time.Duration, out *locktable.Outcome) *command.Command {
+	claim, isTask := q.(*command.ClaimTask)
+	hasDelivery := m.fsm.Level() >= command.VersionDelivery
+	hasShortenedTTL := out.TTL == locktable.MaxFirstTTL && ttl > out.TTL // see prepare
+	mayHaveFirstDeadline := out.TTL > locktable.MaxFirstTTL && out.Deadline.Sub(out.Now) <= locktable.MaxFirstTTL
+	switch {
+	case isTask && (hasShortenedTTL || !hasDelivery):
+		return command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: q.GetKey(), Ttl: int64(ttl)})
+	case hasShortenedTTL:
+		renew := &command.Renew{Key: q.GetKey(), Ttl: int64(ttl)}
+		if m.fsm.Level() >= command.VersionRenewRequestID {
+			renew.RequestId = q.GetRequestId()
+		}
+		return command.FromRenew(renew)
+	case hasDelivery && (isTask || mayHaveFirstDeadline):
+		return command.FromDeliver(&command.Deliver{Key: q.GetKey()})
+	}
+	return nil
+}
