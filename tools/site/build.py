@@ -1,0 +1,156 @@
+"""Builds the manual as a web site in bin/site. Run it with "make site", which installs its tools.
+
+The manual is written to be read in the repository, so this script first prepares a copy of it in
+bin/site-source, and then runs Zensical on that copy. Any warning fails the build.
+"""
+
+from __future__ import annotations
+
+import html
+import json
+import posixpath
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from dialect import differences, to_python_markdown
+from navigation import INDEX, Page, read_sections
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+SOURCE = ROOT / "bin/site-source"
+PAGES = SOURCE / "docs"
+SITE = ROOT / "bin/site"
+
+REPOSITORY_URL = "https://github.com/doubledutch-lock/doubledutch/blob/main/"
+OPENAPI = "api/openapi.yaml"
+
+# Third-party scripts and their licences, by their folder in the site's assets.
+VENDORED = {
+    "iframe-worker": ["iframe-worker/shim/index.js", "iframe-worker/LICENSE"],
+    "mermaid": ["@mermaid-js/tiny/dist/mermaid.tiny.js", "@mermaid-js/tiny/LICENSE", "@mermaid-js/tiny/THIRD_PARTY_NOTICES"],
+    "swagger-ui": [
+        "swagger-ui-dist/swagger-ui-bundle.js",
+        "swagger-ui-dist/swagger-ui-bundle.js.LICENSE.txt",
+        "swagger-ui-dist/swagger-ui.css",
+        "swagger-ui-dist/LICENSE",
+        "swagger-ui-dist/NOTICE",
+    ],
+}
+
+# Code is matched too, so that what looks like a link inside it is skipped.
+CODE_OR_LINK = re.compile(r"(?P<ticks>`+).+?(?P=ticks)|\]\((?P<file>[^)\s#:]+)(?P<anchor>#[^)\s]*)?\)", re.DOTALL)
+
+
+def site_path(path: str) -> str:
+    """Returns the place in the site of a file in the repository."""
+    return "reference/openapi.md" if path == OPENAPI else path.removeprefix("docs/")
+
+
+def rewrite_links(markdown: str, page: str, published: set[str]) -> str:
+    """Points each link at its target's place in the site or, if it has none, at the repository."""
+
+    def rewrite(match: re.Match[str]) -> str:
+        if not match["file"]:
+            return match[0]
+        target = posixpath.normpath(posixpath.join(posixpath.dirname(page), match["file"]))
+        if target in published:
+            url = posixpath.relpath(site_path(target), posixpath.dirname(site_path(page)) or ".")
+        elif (ROOT / target).exists():
+            url = REPOSITORY_URL + target
+        else:
+            sys.exit(f"{page} links to {target}, which does not exist")
+        return f"]({url}{match['anchor'] or ''})"
+
+    return CODE_OR_LINK.sub(rewrite, markdown)
+
+
+def write_page(page: Page, published: set[str]) -> None:
+    settings: dict[str, object] = {}
+    if page.path == INDEX:
+        settings["search"] = {"exclude": True}  # it would match most searches
+        settings["hide"] = ["navigation"]
+    if page.path == OPENAPI:
+        markdown = read(HERE / "openapi.md")
+        settings |= {"template": "openapi.html", "hide": ["toc"]}
+    else:
+        markdown = rewrite_links(to_python_markdown(read(ROOT / page.path)), page.path, published)
+    if page.keywords:
+        # Shown below the title, so that a search for the index's keywords finds the page itself.
+        title, _, body = markdown.partition("\n")
+        markdown = f'{title}\n\n<p class="topics">Topics: {html.escape(page.keywords)}</p>\n{body}'
+    write(site_path(page.path), f"---\n{json.dumps(settings)}\n---\n\n{markdown}")
+
+
+def write_assets() -> None:
+    shutil.copytree(HERE / "theme", SOURCE / "theme")
+    shutil.copytree(HERE / "assets", PAGES / "assets")
+    shutil.copy(ROOT / "internal/console/assets/icon.svg", PAGES / "assets")
+    for folder, files in VENDORED.items():
+        (PAGES / "assets" / folder).mkdir()
+        for file in files:
+            shutil.copy(HERE / "node_modules" / file, PAGES / "assets" / folder)
+    shutil.copy(ROOT / OPENAPI, PAGES / "reference")
+    # A script, because a page that is opened from disk cannot fetch a file.
+    write("assets/openapi-document.js", "window.openapiDocument = " + read(ROOT / "api/openapi.json"))
+
+
+def write_configuration(sections: dict[str, list[Page]]) -> None:
+    def entry(page: Page) -> dict[str, object]:
+        if page.children:
+            return {page.title: [{"Overview": site_path(page.path)}, *map(entry, page.children)]}
+        return {page.title: site_path(page.path)}
+
+    nav = [{"Contents": site_path(INDEX)}, *({title: [entry(page) for page in pages]} for title, pages in sections.items())]
+    configuration = read(HERE / "zensical.yml")
+    (SOURCE / "zensical.yml").write_text(f"{configuration}\nnav: {json.dumps(nav)}\n", encoding="utf-8")
+
+
+def check_rendering(page: str) -> None:
+    built = SOURCE / "site" / site_path(page).replace("README.md", "index.md")
+    article = read(built.with_suffix(".html")).partition("<article")[2].partition("</article>")[0]
+    if found := differences(read(ROOT / page), article):
+        sys.exit(f"{page} is not rendered as on GitHub: it has {', '.join(found)}; see tools/site/dialect.py")
+
+
+def read(file: Path) -> str:
+    return file.read_text(encoding="utf-8")
+
+
+def write(path: str, text: str) -> None:
+    (PAGES / path).parent.mkdir(parents=True, exist_ok=True)
+    (PAGES / path).write_text(text, encoding="utf-8")
+
+
+def main() -> None:
+    sections = read_sections(ROOT)
+    pages = [Page("Contents", INDEX, "")]
+    pages += [page for section in sections.values() for parent in section for page in (parent, *parent.children)]
+    listed = {page.path for page in pages}
+    manual = {file.relative_to(ROOT).as_posix() for file in (ROOT / "docs").rglob("*") if file.is_file()}
+    if unlisted := sorted(path for path in manual - listed if path.endswith(".md")):
+        sys.exit(f"{INDEX} does not list {', '.join(unlisted)}; add a link there, so that readers can find it")
+    if missing := sorted(path for path in listed if not (ROOT / path).is_file()):
+        sys.exit(f"the manual's index lists {', '.join(missing)}, which does not exist")
+
+    for folder in SOURCE, SITE:
+        shutil.rmtree(folder, ignore_errors=True)
+    shutil.copytree(ROOT / "docs", PAGES)
+    for page in pages:
+        write_page(page, manual | listed)
+    write_assets()
+    write_configuration(sections)
+
+    zensical = [sys.executable, "-m", "zensical", "build", "--strict", "--config-file", "zensical.yml"]
+    if subprocess.run(zensical, cwd=SOURCE, check=False).returncode != 0:
+        sys.exit(f"the site was not built; the paths above are those of the pages' copies in {PAGES}")
+    for path in sorted(listed - {OPENAPI}):
+        check_rendering(path)
+    (SOURCE / "site").rename(SITE)
+    print(f"Open {(SITE / 'index.html').as_uri()}")
+
+
+if __name__ == "__main__":
+    main()

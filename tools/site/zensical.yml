@@ -1,0 +1,53 @@
+# The configuration of the web site. build.py adds the navigation, and copies this file next to the
+# pages that it has prepared, so the paths are relative to bin/site-source.
+site_name: DoubleDutch
+site_description: The manual of DoubleDutch, a distributed lock service
+site_url: !ENV [SITE_URL, null] # where it is published, for the sitemap and the 404 page
+repo_url: https://github.com/doubledutch-lock/doubledutch
+repo_name: Source code
+copyright: DoubleDutch is licensed under Apache-2.0.
+
+theme:
+  custom_dir: theme
+  font: false # web fonts would come from another host
+  logo: assets/icon.svg
+  favicon: assets/icon.svg
+  features:
+    - content.code.copy
+    - navigation.footer
+    - navigation.path
+    - navigation.tabs
+    - search.highlight
+    - toc.follow
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: custom
+      accent: custom
+      toggle: {icon: lucide/moon, name: Switch to dark mode}
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: custom
+      accent: custom
+      toggle: {icon: lucide/sun, name: Switch to light mode}
+
+extra_css: [assets/site.css]
+extra:
+  # Runs the search when the site is opened from disk.
+  polyfills: [assets/iframe-worker/index.js]
+
+plugins: [search, offline]
+
+markdown_extensions:
+  - sane_lists
+  - tables
+  - pymdownx.highlight
+  - pymdownx.magiclink
+  - pymdownx.superfences:
+      custom_fences:
+        - {name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format ""}
+  - toc:
+      permalink: true
+      toc_depth: 3
+      # The anchors that GitHub generates, so that a link to a heading works in both places.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
