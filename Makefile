@@ -48,6 +48,11 @@ image: ## build the container image
 release: ## build the archives, packages and checksums of VERSION for all platforms into dist
 	$(GO) run -C tools/release . -version '$(VERSION)'
 
+site: tools/site/node_modules/.package-lock.json ## build the manual as a web site in bin/site; needs Python 3.11 and npm
+	@[ -x $(BIN)/site-tools/bin/pip ] || python3 -m venv $(BIN)/site-tools
+	@$(BIN)/site-tools/bin/pip install --quiet --disable-pip-version-check -r tools/site/requirements.txt
+	@$(BIN)/site-tools/bin/python tools/site/build.py
+
 clean: ## remove build outputs
 	rm -rf $(BIN)
 
@@ -65,7 +70,7 @@ test-binary:
 	@$(LESS_GC) $(GO) build -o $(BIN)/built/doubledutch ./cmd/doubledutch
 	@rm -f $(BIN)/built/doubledutch-raced
 
-test: test-binary ## run the tests that need only Go, in about three minutes
+test: test-binary ## run the tests that need only Go
 	$(LESS_GC) $(GO_TEST) -short $(TESTFLAGS) $(PKGS)
 	$(LESS_GC) $(GO_TEST) -C client/ddtest -short $(TESTFLAGS) ./...
 
@@ -93,11 +98,11 @@ test-race: ## run the short tests under the race detector, then the long tests a
 	$(GO_TEST) $(TESTFLAGS) -tags torture ./test/torture
 
 # The slowest first. CI adds compat, because both tiers spend much of their time waiting.
-CLIENT_SUITES := java protocols conformance console python typescript readme recipes
+CLIENT_SUITES := java protocols conformance console python typescript readme recipes site
 MORE_SUITES ?=
 test-clients: ## test the Python, TypeScript and Java clients, third-party clients, the console and the manual
 	@tools/system-packages check clients
-	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients
+	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients site
 	$(GO_TEST) $(TESTFLAGS) -tags clients,compat $(addprefix ./test/,$(MORE_SUITES) $(CLIENT_SUITES))
 	$(GO_TEST) -C test/fencing $(TESTFLAGS) ./...
 
