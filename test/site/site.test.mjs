@@ -37,11 +37,11 @@ after(async () => {
  * @param {import("playwright-core").BrowserContextOptions} [options]
  */
 async function visit(t, base, path, options) {
-	const page = await open(t, "about:blank", options);
+	const page = await open(t, "about:blank", { ...options, expectedErrors: /ERR_BLOCKED_BY_CLIENT/ });
 	const outside = [];
 	await page.context().route((url) => !url.href.startsWith(base), (route) => {
 		outside.push(route.request().url());
-		return route.abort();
+		return route.abort("blockedbyclient");
 	});
 	addCleanup(t, () => assert.deepEqual(outside, [], "requests that leave the site"));
 	await page.goto(base + path);
