@@ -128,9 +128,6 @@ func (c *Call) Closed() bool {
 
 // Flush passes buffered output to the kernel.
 func Flush(w http.ResponseWriter) error {
-	if f, ok := w.(interface{ FlushError() error }); ok {
-		return f.FlushError()
-	}
 	if err := http.NewResponseController(w).Flush(); !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}

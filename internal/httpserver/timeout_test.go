@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
-	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
@@ -79,14 +78,6 @@ func TestLongWaitTimesOut(t *testing.T) {
 			t.Errorf("got the response after %v, want 90s", took)
 		}
 	})
-}
-
-func stats(t *testing.T, b *servertest.Bubble) (st locktable.Stats) {
-	t.Helper()
-	if err := b.Node.Read(context.Background(), func(tb *locktable.Table, _ locktable.Time) { st = tb.Stats() }); err != nil {
-		t.Fatal(err)
-	}
-	return st
 }
 
 // endsWithin sends some bytes, and returns the time until the server closes the connection and what

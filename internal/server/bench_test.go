@@ -28,7 +28,6 @@ type discard struct{ h http.Header }
 func (d *discard) Header() http.Header         { return d.h }
 func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(int)             {}
-func (d *discard) FlushError() error           { return nil }
 
 // benchmark measures a request from ServeHTTP to the backend and back.
 func benchmark(b *testing.B, method, target, body string, headers http.Header) {

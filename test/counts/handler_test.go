@@ -55,7 +55,6 @@ type discard struct {
 func (d *discard) Header() http.Header         { return d.header }
 func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(status int)      { d.status = status }
-func (d *discard) FlushError() error           { return nil }
 
 // Counts the handlers' own allocations, excluding net/http, the node and the lock table.
 func TestHandlerAllocations(t *testing.T) {

@@ -27,6 +27,6 @@
 //   - The request and its header, URL and body are reused, so the handler must not retain them.
 //   - The request's context is the connection's. It is not cancelled when the client disconnects,
 //     because nothing reads while the request is handled.
-//   - The response is sent in one piece, with a Content-Length, when it is flushed or the handler
+//   - The response is sent in one piece, with a Content-Length, when the handler
 //     returns. It cannot be streamed.
 package fastpath

@@ -1,8 +1,6 @@
 package fastpath
 
 import (
-	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -16,9 +14,7 @@ type response struct {
 	kind     string // the Content-Type passed to Respond
 	status   int    // 0 until it is set
 	body     []byte
-	declared int  // the Content-Length that the handler set, or -1
-	sent     bool // also true if sending failed
-	err      error
+	declared int    // the Content-Length that the handler set, or -1
 	buf      []byte // the encoded response
 
 	onPark  func(func()) // set if the request is parked
@@ -27,8 +23,6 @@ type response struct {
 
 // maxKept is the size of the largest buffer that is reused for the next response.
 const maxKept = 16 << 10
-
-var errStreamed = fmt.Errorf("fastpath: cannot stream a response: %w", errors.ErrUnsupported)
 
 // begin resets w for the next response.
 func (w *response) begin() {
@@ -41,7 +35,7 @@ func (w *response) begin() {
 	if cap(w.body) > maxKept || cap(w.buf) > maxKept {
 		w.body, w.buf = nil, nil
 	}
-	w.kind, w.status, w.declared, w.sent, w.err = "", 0, -1, false, nil
+	w.kind, w.status, w.declared = "", 0, -1
 	w.body = w.body[:0]
 }
 
@@ -65,7 +59,7 @@ func (w *response) WriteHeader(status int) {
 func (w *response) Write(b []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
 	switch {
-	case w.sent, w.declared >= 0 && len(w.body)+len(b) > w.declared:
+	case w.declared >= 0 && len(w.body)+len(b) > w.declared:
 		return 0, http.ErrContentLength
 	case !hasBody(w.status):
 		return 0, http.ErrBodyNotAllowed
@@ -81,15 +75,6 @@ func (w *response) Respond(status int, contentType string, body []byte) {
 	w.body = append(w.body[:0], body...)
 }
 
-// FlushError sends the response, which must be complete, and returns the write error, if any.
-func (w *response) FlushError() error {
-	if !w.sent && w.declared != len(w.body) && hasBody(w.status) {
-		return errStreamed
-	}
-	w.send()
-	return w.err
-}
-
 // Park defers the response, so that a waiting request needs no goroutine. After the handler has
 // returned, begin is called with a resume function. That function must be called once, on a new
 // goroutine, and calls respond to write the response. The request's header and body are no longer
@@ -99,31 +84,22 @@ func (w *response) Park(begin func(func()), respond func()) { w.onPark, w.respon
 // SetWriteDeadline does nothing, because the deadline is set when the response is sent.
 func (w *response) SetWriteDeadline(time.Time) error { return nil }
 
-// finish sends the response if necessary, and reports whether the connection can be reused.
+// finish sends the response, and reports whether the connection can be reused.
 func (w *response) finish() bool {
 	w.WriteHeader(http.StatusOK)
-	w.send()
+	if w.c.ln.closing.Load() {
+		w.header["Connection"] = closing
+	}
+	now := time.Now()
+	w.buf = append(w.appendHead(w.buf[:0], now), w.body...)
 	whole := w.declared < 0 || w.declared == len(w.body)
-	return w.err == nil && whole && !w.closes()
+	return w.c.write(w.buf, now) == nil && whole && !w.closes()
 }
 
 // closes reports whether the response has "Connection: close".
 func (w *response) closes() bool {
 	v := w.header["Connection"]
 	return len(v) == 1 && v[0] == "close"
-}
-
-func (w *response) send() {
-	if w.sent {
-		return
-	}
-	w.sent = true
-	if w.c.ln.closing.Load() {
-		w.header["Connection"] = closing
-	}
-	now := time.Now()
-	w.buf = append(w.appendHead(w.buf[:0], now), w.body...)
-	w.err = w.c.write(w.buf, now)
 }
 
 var closing = []string{"close"}
