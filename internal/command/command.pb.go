@@ -764,7 +764,9 @@ type Acquire struct {
 	// Locks the subtree of all names that start with `name`, which must end in a slash.
 	Tree bool `protobuf:"varint,19,opt,name=tree,proto3" json:"tree,omitempty"`
 	// Marks a campaign in a leader election. It affects only what observers are told.
-	Candidate     bool `protobuf:"varint,20,opt,name=candidate,proto3" json:"candidate,omitempty"`
+	Candidate bool `protobuf:"varint,20,opt,name=candidate,proto3" json:"candidate,omitempty"`
+	// Limits the first deadline until a Deliver, as for a request that is willing to wait.
+	AwaitDelivery bool `protobuf:"varint,21,opt,name=await_delivery,json=awaitDelivery,proto3" json:"await_delivery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -935,6 +937,13 @@ func (x *Acquire) GetTree() bool {
 func (x *Acquire) GetCandidate() bool {
 	if x != nil {
 		return x.Candidate
+	}
+	return false
+}
+
+func (x *Acquire) GetAwaitDelivery() bool {
+	if x != nil {
+		return x.AwaitDelivery
 	}
 	return false
 }
@@ -6690,7 +6699,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\fend_sessions\x18\x1f \x01(\v2 .doubledutch.command.EndSessionsB\x04\x88\xb5\x18\x05H\x00R\vendSessions\x12;\n" +
 	"\x06revoke\x18( \x01(\v2\x1b.doubledutch.command.RevokeB\x04\x88\xb5\x18\bH\x00R\x06revoke\x12>\n" +
 	"\adeliver\x18) \x01(\v2\x1c.doubledutch.command.DeliverB\x04\x88\xb5\x18\bH\x00R\adeliverB\x04\n" +
-	"\x02op\"\xc5\x04\n" +
+	"\x02op\"\xf2\x04\n" +
 	"\aAcquire\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -6715,7 +6724,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"head_start\x18\x12 \x01(\x03B\x04\x88\xb5\x18\x05R\theadStart\x12\x18\n" +
 	"\x04tree\x18\x13 \x01(\bB\x04\x88\xb5\x18\x05R\x04tree\x12\"\n" +
-	"\tcandidate\x18\x14 \x01(\bB\x04\x88\xb5\x18\x06R\tcandidate\"\xb0\x01\n" +
+	"\tcandidate\x18\x14 \x01(\bB\x04\x88\xb5\x18\x06R\tcandidate\x12+\n" +
+	"\x0eawait_delivery\x18\x15 \x01(\bB\x04\x88\xb5\x18\bR\rawaitDelivery\"\xb0\x01\n" +
 	"\tSetMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x19.doubledutch.command.ModeR\x04mode\x12\x14\n" +

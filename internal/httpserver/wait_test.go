@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -214,4 +215,34 @@ func TestPipelined(t *testing.T) {
 func (b *leavesAfterGrant) AcquireOrPark(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, *node.Parked, error) {
 	out, err := b.Acquire(ctx, a, p)
 	return out, nil, err
+}
+
+// Such a grant cannot be revoked, and the client's release may have overtaken its acquire.
+func TestLongLeaseOfADepartedClientExpiresEarly(t *testing.T) {
+	if !netutil.SeesHangups {
+		t.Skip("this platform cannot detect that a client has closed its connection")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		conn := srv.Dial()
+		srv.UseBackend(leavesBeforeGrant{srv.Backend, conn})
+		body := `{"key":"` + servertest.Key(1) + `","ttl":3600}`
+		servertest.Send(t, conn, fmt.Sprintf("POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
+		time.Sleep(locktable.MaxFirstTTL - time.Second)
+		srv.UseBackend(srv.Backend)
+		srv.Want(200, "false", "GET", "/getLock/a", "")
+		time.Sleep(2 * time.Second)
+		srv.Acquire("a")
+	})
+}
+
+// leavesBeforeGrant disconnects the client when its request has been read.
+type leavesBeforeGrant struct {
+	server.Backend
+	conn net.Conn
+}
+
+func (b leavesBeforeGrant) AcquireOrPark(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, *node.Parked, error) {
+	_ = b.conn.Close()
+	return b.Backend.AcquireOrPark(ctx, a, p)
 }

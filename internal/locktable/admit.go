@@ -92,7 +92,7 @@ func (t *Table) prepareRequest(r *grant.Request, key Key, a claimRequest, claims
 		return t.reject(KeyInUse, "", "this key is the ID of a session; use a new key for each request")
 	}
 	r.Key, r.TTL, r.RequestID = key, time.Duration(a.GetTtl()), a.GetRequestId()
-	r.MayWait = a.GetWait() != 0
+	r.AwaitsDelivery = r.AwaitsDelivery || a.GetWait() != 0
 	r.Attrs.Owner, r.Attrs.Metadata = a.GetOwner(), a.GetMetadata()
 	if a.GetSession() == "" {
 		return nil

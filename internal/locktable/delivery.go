@@ -62,9 +62,14 @@ func (t *Table) deliver(d *command.Deliver) Outcome {
 }
 
 // isUndelivered reports whether c, which may be nil, is a task claim that has not been sent to its
-// client. No work can have started under it.
+// client, and whose client has given no sign of life since.
 func (t *Table) isUndelivered(c *grant.Claim) bool {
-	return t.level >= command.VersionDelivery && c != nil && c.RequestID() != 0
+	if t.level < command.VersionDelivery || c == nil || c.RequestID() == 0 {
+		return false
+	}
+	// A client that has renewed its session since the grant may have found the claim in it.
+	s := c.Session()
+	return s == nil || s.Deadline() <= c.Since().Add(s.TTL())
 }
 
 // enableDelivery switches to command.VersionDelivery. The nodes have sent the running task claims

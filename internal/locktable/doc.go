@@ -52,8 +52,9 @@
 // current one and not 0, and do not spend the key. Both remove a waiter. Revoke also rolls back a
 // private lease, as Abandon does with any lease below level 8.
 //
-// If a request has an ID and is willing to wait, its private lease first expires after at most
-// MaxFirstTTL. Deliver moves that deadline to one TTL after the grant (Done, or else NotHeld).
+// If a request has an ID, and is willing to wait, claims a task or sets AwaitDelivery, its private
+// lease first expires after at most MaxFirstTTL.
+// Deliver moves that deadline to one TTL after the grant (Done, or else NotHeld).
 //
 // From level 7, a Renew can replace the metadata of a private lease on a single lock (otherwise
 // Invalid), if the new text fits (otherwise TooMuchText). Because the renewal also clears the request
@@ -366,7 +367,8 @@
 // of a scheduled run, Start revokes a claim that is more than five seconds old (NotClaimant).
 //
 // From level 8, a claim that still has its request ID also counts as revoked if it ends, and keeps a
-// lower revision from being Outdated. Deliver and FinishTask clear the ID of a task claim.
+// lower revision from being Outdated. Deliver and FinishTask clear the ID of a task claim, and a
+// renewal of its session after the grant has the same effect on this rule.
 //
 // # Run history
 //

@@ -235,6 +235,7 @@ func (g *generator) acquire() *command.Command {
 			a.Mode, a.Take = Exclusive, 0
 		}
 	}
+	a.AwaitDelivery = g.m.level >= command.VersionDelivery && a.GetRequestId()%2 == 1
 	if !g.plain && g.c.Intn(4) == 0 && (a.GetAsked() == 0 || g.c.Intn(20) == 0) {
 		a.HeadStart = pick(g.c, []int64{1, 1e9, 2e9, 5e9, 1e12, g.duration(4, 10)})
 	}

@@ -207,7 +207,8 @@ func (m *model) retriedAcquire(c *mClaim, a *command.Acquire) Outcome {
 }
 
 func (m *model) attach(c *mClaim, a *command.Acquire) {
-	c.mayWait = a.GetWait() != 0
+	c.inSession = m.session(c.session)
+	c.awaitsDelivery = a.GetWait() != 0 || a.GetAwaitDelivery() || m.onTask(c)
 	m.setRequestID(c, a.GetRequestId())
 	for _, x := range c.all() {
 		x.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
@@ -460,7 +461,7 @@ func (m *model) endSessionCommand(e *command.EndSession) Outcome {
 
 // firstDeadline returns when the private lease c, which is being granted, expires.
 func (m *model) firstDeadline(c *mClaim) Time {
-	if m.level >= 8 && c.mayWait && c.requestID != 0 {
+	if m.level >= 8 && c.awaitsDelivery && c.requestID != 0 {
 		return m.now.Add(min(c.ttl, time.Minute))
 	}
 	return m.now.Add(c.ttl)
@@ -490,7 +491,12 @@ func (m *model) deliver(d *command.Deliver) Outcome {
 }
 
 // undelivered reports whether the task claim c, which may be nil, has not been sent to its client.
-func (m *model) undelivered(c *mClaim) bool { return m.level >= 8 && c != nil && c.requestID != 0 }
+func (m *model) undelivered(c *mClaim) bool {
+	if m.level < 8 || c == nil || c.requestID == 0 {
+		return false
+	}
+	return c.inSession == nil || c.inSession.deadline <= c.since.Add(c.inSession.ttl)
+}
 
 func (m *model) rollBack(key string, requestID uint64, takesLease func(*mClaim) bool) Outcome {
 	c := m.claim(key)

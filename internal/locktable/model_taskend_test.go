@@ -159,7 +159,7 @@ func (m *model) finishTask(f *command.FinishTask) Outcome {
 		if !m.fits(x.text, f.GetText()) {
 			return Outcome{Code: TooMuchText}
 		}
-		if m.undelivered(c) {
+		if m.level >= 8 {
 			c.requestID = 0
 		}
 		if !f.GetFailed() || !x.reserved {

@@ -58,8 +58,9 @@ type mClaim struct {
 	deadline         Time // lease in a private session
 	waitUntil, grace Time // waiter
 	requestID        uint64
-	mayWait          bool
-	pos              int // waiter: orders the queue
+	awaitsDelivery   bool
+	inSession        *mSession // nil for a private claim
+	pos              int       // waiter: orders the queue
 	tree             bool
 	wasWaiting       bool               // of a reduced copy: it was a waiter before the reduction
 	paused           bool               // of a reduced copy: it was waiting for a paused lock

@@ -116,7 +116,7 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	if finished, _ := x.FinishedBy(key); finished {
 		return Outcome{Code: NotClaimable}
 	}
-	var r grant.Request
+	r := grant.Request{AwaitsDelivery: true}
 	if o := t.prepareRequest(&r, key, a, 1); o != nil {
 		return *o
 	}

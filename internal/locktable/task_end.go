@@ -63,7 +63,7 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 		if o := t.checkReplacement(x.Text(), f.GetText()); o != nil {
 			return *o
 		}
-		if t.isUndelivered(c) {
+		if t.level >= command.VersionDelivery {
 			t.delivered(c, 0)
 		}
 		t.tasks.Finish(x, f)

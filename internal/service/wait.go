@@ -43,7 +43,7 @@ func (s *Service) acquire(c Client, a Queued, p Policy, canPark bool) (out lockt
 		}
 	}
 	r := request{svc: s, client: c, a: a, policy: p}
-	if _, isLock := a.(*command.Acquire); isLock && a.GetWait() == 0 {
+	if a.GetWait() == 0 && !p.NeedsDelivery(a) {
 		out, err = s.backend.Acquire(c.Context(), a, p)
 		err = r.finish(&out, err)
 		return out, nil, err
@@ -138,7 +138,9 @@ func (r *request) finish(out *locktable.Outcome, err error) error {
 	} else if r.context().Err() != nil {
 		err = apierr.ErrGone
 	}
-	if err != nil && granted && r.policy.MayRevoke(r.a) {
+	_, isLock := r.a.(*command.Acquire)
+	isRevocable := r.policy.MayRevoke(r.a) && (isLock || r.rejection != nil) // a delivered task claim stays
+	if err != nil && granted && isRevocable {
 		r.svc.undelivered()
 	}
 	r.svc.redact(r.client.Caller(), out)
@@ -177,8 +179,8 @@ func (r *request) isGone() bool {
 	if r.a.GetWait() != 0 {
 		return r.context().Err() != nil || r.client.Disconnected()
 	}
-	_, isTask := r.a.(*command.ClaimTask)
-	return (isTask || r.policy.MayRevoke(r.a)) && r.client.Closed() // any other grant stays anyway
+	matters := r.policy.NeedsDelivery(r.a) || r.policy.MayRevoke(r.a) // any other grant stays anyway
+	return matters && r.client.Closed()
 }
 
 // Revoke rolls back a grant that a frontend has acquired for itself, under a lock key that it has not

@@ -28,8 +28,8 @@ type Claim struct {
 	reentered bool
 	// candidate is not one of the Options, because it fits into the padding here, and would move
 	// extra into the next size class.
-	candidate bool
-	mayWait   bool // see Request.MayWait
+	candidate      bool
+	awaitsDelivery bool // see Request.AwaitsDelivery
 }
 
 // extra holds the fields that a plain lease does not need.
@@ -256,18 +256,18 @@ type Request struct {
 	Session *Session // nil for a private session
 	TTL     time.Duration
 	Options
-	Candidate bool          // see Claim.Candidate
-	Polled    time.Duration // how long the client has been polling; see Table.Queue
-	RequestID uint64
-	MayWait   bool  // the request is willing to wait; see Table.LimitFirstDeadlines
-	Attrs     Attrs // strings are copied, so that they do not pin a command's buffer
+	Candidate      bool          // see Claim.Candidate
+	Polled         time.Duration // how long the client has been polling; see Table.Queue
+	RequestID      uint64
+	AwaitsDelivery bool  // see Table.LimitFirstDeadlines
+	Attrs          Attrs // strings are copied, so that they do not pin a command's buffer
 }
 
 // newClaim creates the primary claim of a new key. It is not yet linked to its lock.
 func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
 		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Polled)), mode: m, ttl: r.TTL, requestID: r.RequestID,
-		candidate: r.Candidate, mayWait: r.MayWait,
+		candidate: r.Candidate, awaitsDelivery: r.AwaitsDelivery,
 	}
 	if r.Options != (Options{}) || r.Attrs.Owner != "" || r.Attrs.Metadata != "" || r.Attrs.UserData != nil {
 		c.extra = &extra{Attrs: r.Attrs, Options: r.Options}

@@ -3,13 +3,12 @@ package grant
 import "time"
 
 // LimitFirstDeadlines makes a private lease expire at most d after its grant, until it is renewed or
-// extended. This applies if its request has an ID and was willing to wait, so that its client may
-// have gone by the time of the grant.
+// extended. This applies if its request has an ID, and has either waited or set AwaitsDelivery.
 func (t *Table) LimitFirstDeadlines(d time.Duration) { t.maxFirstTTL = d }
 
 // firstTTL returns the time from the grant of the private lease c to its first deadline.
 func (t *Table) firstTTL(c *Claim) time.Duration {
-	if t.maxFirstTTL == 0 || !c.mayWait || c.requestID == 0 {
+	if t.maxFirstTTL == 0 || !c.awaitsDelivery || c.requestID == 0 {
 		return c.ttl
 	}
 	return min(c.ttl, t.maxFirstTTL)

@@ -81,7 +81,7 @@ type ClaimState struct {
 func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
 	c := &Claim{
 		key: r.Key, lock: x, session: r.Session, token: s.Token, seq: s.Seq, since: s.Since, ttl: r.TTL, deadline: s.Deadline,
-		requestID: r.RequestID, mode: m, candidate: r.Candidate, mayWait: s.Token == 0,
+		requestID: r.RequestID, mode: m, candidate: r.Candidate, awaitsDelivery: s.Token == 0,
 	}
 	if r.Attrs != (Attrs{}) || r.Options != (Options{}) || s.Waited != 0 || s.Token == 0 || s.InSet {
 		c.extra = &extra{Attrs: r.Attrs, Options: r.Options, until: s.Until, rank: s.Rank, waited: s.Waited}

@@ -48,6 +48,13 @@ type Client interface {
 // holder of a session can look up its leases.
 func (p *Policy) MayRevoke(q replication.Queued) bool { return p.NewKey && q.GetSession() == "" }
 
+// NeedsDelivery reports whether the grant of q depends on a client that is still there after the
+// commit. That costs a second log entry, so a lock is exempt if it is short, or can be revoked at once.
+func (p *Policy) NeedsDelivery(q replication.Queued) bool {
+	a, isLock := q.(*command.Acquire)
+	return !isLock || (a.GetTtl() > int64(locktable.MaxFirstTTL) && (a.GetWait() != 0 || !p.MayRevoke(q)))
+}
+
 // MayResume reports whether the client knows its lock key and will poll again. A closed connection
 // or an unknown outcome then does not abandon its queue position right away.
 func (p *Policy) MayResume() bool { return p.Poll > 0 && !p.NewKey }
@@ -104,8 +111,11 @@ func (m *Manager) prepare(q replication.Queued, policy *Policy) (c *command.Comm
 		q.RequestId, c, ttl = m.newRequestID(), command.FromClaimTask(q), &q.Ttl
 	}
 	policy.ttl = time.Duration(*ttl)
-	if q.GetWait() != 0 && m.fsm.Level() < command.VersionDelivery { // the table does not limit the first deadline
+	switch hasDelivery := m.fsm.Level() >= command.VersionDelivery; {
+	case !hasDelivery && q.GetWait() != 0: // the table does not limit the first deadline
 		*ttl = min(*ttl, int64(locktable.MaxFirstTTL))
+	case hasDelivery && c.GetAcquire() != nil && policy.NeedsDelivery(q):
+		c.GetAcquire().AwaitDelivery = true
 	}
 	return c
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
 
-// A waiter may die just before its turn, and so may its node. The lock table therefore gives a
-// waiter's lease at most locktable.MaxFirstTTL, and does not count a task claim as an attempt, until
-// a node that has the client on the line says that it is about to send the grant.
+// A client may die before its grant, and so may its node. The lock table therefore gives the lease at
+// most locktable.MaxFirstTTL, and does not count a task claim as an attempt, until a node to which
+// the client is connected says that it is about to send the grant.
 
 // deliver commits that step if the grant in out needs it, and updates out. If the lease has ended
 // meanwhile, the outcome is no longer Granted. err is the request's error so far.
@@ -40,7 +40,8 @@ func (m *Manager) deliver(ctx context.Context, q replication.Queued, policy *Pol
 func (m *Manager) deliveryOf(q replication.Queued, ttl time.Duration, out *locktable.Outcome) *command.Command {
 	claim, isTask := q.(*command.ClaimTask)
 	hasDelivery := m.fsm.Level() >= command.VersionDelivery
-	hasShortenedTTL := out.TTL == locktable.MaxFirstTTL && ttl > out.TTL // see prepare
+	mayHaveWaited := q.GetWait() != 0 || out.Waited > 0
+	hasShortenedTTL := out.TTL == locktable.MaxFirstTTL && ttl > out.TTL && mayHaveWaited // see prepare
 	mayHaveFirstDeadline := out.TTL > locktable.MaxFirstTTL && out.Deadline.Sub(out.Now) <= locktable.MaxFirstTTL
 	switch {
 	case isTask && (hasShortenedTTL || !hasDelivery):
