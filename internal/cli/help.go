@@ -70,7 +70,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 // exitCodeTables has the commands with too many exit codes to explain in a sentence.
 var exitCodeTables = map[string][]int{
 	"run": {
-		exitcode.Usage, exitcode.RunTaskFailed, exitcode.RunLost, exitcode.RunUnavailable, exitcode.RunFailed,
+		exitcode.Usage, exitcode.RunTimedOut, exitcode.RunTaskFailed, exitcode.RunLost, exitcode.RunUnavailable, exitcode.RunFailed,
 		exitcode.RunNotExecutable, exitcode.RunNotFound, exitcode.Interrupted,
 	},
 	"serve":   {exitcode.Usage, exitcode.StorageFailed, exitcode.StorageHung, exitcode.StorageDamaged, exitcode.DataDirInUse, exitcode.Removed},

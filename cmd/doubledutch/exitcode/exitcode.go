@@ -39,6 +39,8 @@ const (
 	// NotAcquired means that another client holds the lock or the task. It equals Failure, as with
 	// flock(1), unless --conflict-exit-code changes it.
 	NotAcquired = 1
+	// RunTimedOut means that the command was terminated because it had reached --max-runtime.
+	RunTimedOut = 121
 	// RunTaskFailed means that the task has already failed, or that its outcome is unknown.
 	RunTaskFailed = 122
 	// RunLost means that the lease was lost and the command was terminated.
@@ -88,6 +90,7 @@ var Meanings = []struct {
 	{StorageDamaged, "serve, backup, restore: the data is corrupt or from a newer version"},
 	{DataDirInUse, "serve, backup, restore: another process is using the data directory"},
 	{Removed, "serve: this node was removed from its cluster"},
+	{RunTimedOut, "run: the command reached --max-runtime, and was terminated"},
 	{RunTaskFailed, "run: the task has failed, or its outcome is unknown"},
 	{RunLost, "run: the lease was lost, and the command was terminated"},
 	{RunUnavailable, "run: the server is unreachable, not ready or overloaded"},

@@ -7,5 +7,5 @@ const EnvPrefix = "DOUBLEDUTCH"
 // innermost "run". A nested run does not pass them on.
 var LeaseVariables = []string{
 	"LOCK", "FENCING_TOKEN", "TOKEN", "PERMIT", "PERMITS", "KEY", "KEY_FILE", "USAGE_FILE", "EXPIRES_FD", "LOST_FD",
-	"TASK", "TASK_ATTEMPT", "TASK_KEY_FILE", "TASK_TOKEN",
+	"TASK", "TASK_ATTEMPT", "TASK_KEY_FILE", "TASK_SCHEDULED", "TASK_TOKEN",
 }
