@@ -12,7 +12,8 @@ import (
 //
 // The stage only moves forward: running, terminating, killing. With OnLost == Kill, terminating
 // starts at killAt minus the grace period, and killing starts at killAt. Once the lease counts as
-// lost, a later renewal changes nothing.
+// lost, a later renewal changes nothing. The time limit also starts terminating, and killing follows
+// after the grace period.
 
 // stage is the progress of terminating the command.
 type stage int
@@ -37,6 +38,9 @@ func (g *guard) scheduledActions() []scheduledAction {
 	}
 	if g.forceKillAt != 0 {
 		all = append(all, scheduledAction{g.forceKillAt, g.startKilling})
+	}
+	if g.timeoutAt != 0 && g.forceKillAt == 0 {
+		all = append(all, scheduledAction{g.timeoutAt, g.onTimeout})
 	}
 	if g.warnAt != 0 {
 		all = append(all, scheduledAction{g.warnAt, g.warnLeftover})
@@ -94,6 +98,25 @@ func (g *guard) onRenewalFailed() {
 		g.markLost("cannot renew the lease: sending SIGTERM to the command")
 	}
 	g.terminate()
+}
+
+// startTimeLimit starts counting the command's runtime.
+func (g *guard) startTimeLimit() {
+	if g.config.MaxRuntime > 0 {
+		g.timeoutAt = now().add(g.config.MaxRuntime)
+	}
+}
+
+// onTimeout starts terminating the command, because it has reached its time limit.
+func (g *guard) onTimeout() {
+	g.print.println("the command has reached --max-runtime: sending SIGTERM, and SIGKILL in " + roundDuration(g.config.Grace))
+	g.timedOut, g.forceKillAt = true, now().add(g.config.Grace)
+	g.terminate()
+}
+
+// allowsLeftover reports whether processes may outlive the command.
+func (g *guard) allowsLeftover() bool {
+	return g.config.Leftover == Leave && g.stage != killing && !g.timedOut
 }
 
 // onLeaseLost handles a lease that is already gone.

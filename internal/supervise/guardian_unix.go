@@ -62,6 +62,8 @@ type guard struct {
 	killAt      instant // the end of the lease minus the reserve
 	forceKillAt instant // when to start killing for another reason; 0 for never
 	warnAt      instant // when to report leftover processes; 0 for never
+	timeoutAt   instant // when the command reaches its time limit; 0 for never
+	timedOut    bool
 	lost        bool
 	out         Outcome
 	resumed     int // number of Resume instructions received
@@ -115,6 +117,7 @@ func (g *guard) run(argv []string) (*Outcome, error) {
 		g.print.println(err.Error())
 		return &Outcome{Code: codeOf(err)}, nil
 	}
+	g.startTimeLimit()
 	_ = g.socket.send(&report{Started: g.leader})
 	for {
 		t := now()
@@ -129,7 +132,7 @@ func (g *guard) run(argv []string) (*Outcome, error) {
 		g.await()
 	}
 	g.out.Code, g.out.Started, g.out.Lost = shellCode(g.status), true, g.lost && g.config.OnLost != Warn
-	g.out.Collected = files.collected()
+	g.out.TimedOut, g.out.Collected = g.timedOut, files.collected()
 	return &g.out, nil
 }
 
@@ -162,7 +165,7 @@ func (g *guard) start(argv, env []string) error {
 	}
 	p, err := execute(path, argv, &os.ProcAttr{
 		Env:   slices.Concat(os.Environ(), env, g.lease.variables()),
-		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
+		Files: []*os.File{os.Stdin, inheritedStream(g.config.Stdout, os.Stdout), inheritedStream(g.config.Stderr, os.Stderr)},
 		Sys:   commandAttr(),
 	})
 	g.lease.closeReaders()
@@ -175,6 +178,15 @@ func (g *guard) start(argv, env []string) error {
 		g.term.setForeground(g.config.Group, g.leader)
 	}
 	return p.Release() // reap waits for all children
+}
+
+// inheritedStream returns the descriptor fd as a file, or own if fd is 0.
+func inheritedStream(fd int, own *os.File) *os.File {
+	if fd == 0 {
+		return own
+	}
+	unix.CloseOnExec(fd)
+	return os.NewFile(uintptr(fd), own.Name())
 }
 
 // await sleeps until there may be work to do.
@@ -264,7 +276,7 @@ func (g *guard) reap() {
 
 // mayLeave reports whether all leftover processes are allowed to keep running.
 func (g *guard) mayLeave() bool {
-	return g.config.Leftover == Leave && g.stage != killing && len(g.group()) == 0
+	return g.allowsLeftover() && len(g.group()) == 0
 }
 
 // stopped handles a stop of the command.

@@ -40,10 +40,10 @@ func (j *job) endsWithHandle(yes bool) error {
 }
 
 // start starts a program suspended, and resumes it once it is in the job.
-func (j *job) start(path string, argv, env []string) (*os.Process, error) {
+func (j *job) start(path string, argv, env []string, streams []*os.File) (*os.Process, error) {
 	p, err := os.StartProcess(path, argv, &os.ProcAttr{
 		Env:   env,
-		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
+		Files: streams,
 		Sys:   &syscall.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP},
 	})
 	if err != nil {

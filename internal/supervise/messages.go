@@ -27,6 +27,11 @@ type startConfig struct {
 	Grace    time.Duration `json:"grace"`
 	OnLost   OnLost        `json:"on_lost"`
 	Leftover Leftover      `json:"leftover"`
+	// MaxRuntime counts from the start of the command; 0 for no limit.
+	MaxRuntime time.Duration `json:"max_runtime"`
+	// Stdout and Stderr are inherited descriptors for the command, or 0 for the guardian's own streams.
+	Stdout int `json:"stdout"`
+	Stderr int `json:"stderr"`
 	// Files are created in a directory called DirName.
 	Files   []File `json:"files"`
 	DirName string `json:"dir_name"`

@@ -2,6 +2,7 @@ package supervise
 
 import (
 	"errors"
+	"os"
 	"time"
 )
 
@@ -52,6 +53,12 @@ type Options struct {
 	// Reserve is how long before the end of the lease SIGKILL is sent, to give the kernel time to
 	// act. It must be positive.
 	Reserve time.Duration
+	// MaxRuntime is how long the command's processes may run before they are terminated; 0 for no
+	// limit.
+	MaxRuntime time.Duration
+	// Stdout and Stderr replace the command's standard streams, unless they are nil. They may be the
+	// same file. Messages about the command still go to this process's standard error.
+	Stdout, Stderr *os.File
 	// Poll is the interval at which the lease's remaining time is read.
 	Poll time.Duration
 	// OnLost and Leftover must be one of the constants.
@@ -88,6 +95,8 @@ type Outcome struct {
 	Started bool
 	// Lost means that the command was terminated, or not started, because its lease was ending.
 	Lost bool
+	// TimedOut means that the command was terminated because it had reached MaxRuntime.
+	TimedOut bool
 	// Interrupted means that SIGINT ended the command or its leftover processes. Alone means that
 	// the command had the terminal, so that Ctrl-C reached no other process of the shell's job.
 	Interrupted, Alone bool

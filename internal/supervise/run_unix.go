@@ -83,11 +83,12 @@ func (w *wrapper) begin() error {
 		return err
 	}
 	w.socket = ours
-	if err := w.startGuardian(theirs); err != nil {
+	o := w.options
+	first := &startConfig{Grace: o.Grace, MaxRuntime: o.MaxRuntime, OnLost: o.OnLost, Leftover: o.Leftover, Files: o.Files, DirName: w.dirName}
+	if err := w.startGuardian(theirs, first); err != nil {
 		ours.close()
 		return fmt.Errorf("starting the guardian: %w", err)
 	}
-	first := &startConfig{Grace: w.options.Grace, OnLost: w.options.OnLost, Leftover: w.options.Leftover, Files: w.options.Files, DirName: w.dirName}
 	if w.term != nil {
 		w.group = unix.Getpgrp()
 		first.Group = w.group
@@ -109,9 +110,20 @@ func (w *wrapper) canForeground() bool {
 }
 
 // startGuardian starts this binary again in its own process group, so that signals to the wrapper's
-// group do not reach the guardian.
-func (w *wrapper) startGuardian(theirs controlSocket) error {
+// group do not reach the guardian. It adds the descriptors of the command's streams to config.
+func (w *wrapper) startGuardian(theirs controlSocket, config *startConfig) error {
 	defer theirs.close()
+	for fd, stream := range map[*int]*os.File{&config.Stdout: w.options.Stdout, &config.Stderr: w.options.Stderr} {
+		if stream == nil {
+			continue
+		}
+		inheritable, err := unix.Dup(int(stream.Fd()))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = unix.Close(inheritable) }()
+		*fd = inheritable
+	}
 	if _, err := unix.FcntlInt(uintptr(theirs), unix.F_SETFD, 0); err != nil {
 		return err
 	}

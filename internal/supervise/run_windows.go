@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"cmp"
 	"os"
 	"os/signal"
 	"slices"
@@ -34,6 +35,8 @@ type guard struct {
 	killAt      instant // the end of the lease minus the reserve
 	forceKillAt instant // when to start killing for another reason; 0 for never
 	warnAt      instant // when to report leftover processes; 0 for never
+	timeoutAt   instant // when the command reaches its time limit; 0 for never
+	timedOut    bool
 	lost        bool
 }
 
@@ -58,7 +61,7 @@ func Check(argv []string) (code int, err error) {
 // Run runs the command, and returns when none of its processes is left. An error means that it
 // could not be started.
 func Run(o *Options, s *Signals) (Outcome, error) {
-	g := &guard{options: o, config: startConfig{Grace: o.Grace, OnLost: o.OnLost, Leftover: o.Leftover}, print: newPrinter(o.Print)}
+	g := &guard{options: o, config: startConfig{Grace: o.Grace, MaxRuntime: o.MaxRuntime, OnLost: o.OnLost, Leftover: o.Leftover}, print: newPrinter(o.Print)}
 	defer g.print.close()
 	var err error
 	if g.job, err = newJob(); err != nil {
@@ -74,17 +77,19 @@ func Run(o *Options, s *Signals) (Outcome, error) {
 	defer files.remove()
 	path, err := find(o.Argv[0])
 	if err == nil {
-		g.leader, err = g.job.start(path, o.Argv, slices.Concat(o.Env, files.env))
+		streams := []*os.File{os.Stdin, cmp.Or(o.Stdout, os.Stdout), cmp.Or(o.Stderr, os.Stderr)}
+		g.leader, err = g.job.start(path, o.Argv, slices.Concat(o.Env, files.env), streams)
 	}
 	if err != nil {
 		g.print.println(err.Error())
 		return Outcome{Code: codeOf(err)}, nil
 	}
+	g.startTimeLimit()
 	code := g.loop(s)
 	if o.Leftover == Leave {
 		_ = g.job.endsWithHandle(false)
 	}
-	return Outcome{Code: code, Started: true, Lost: g.lost && o.OnLost != Warn, Collected: files.collected()}, nil
+	return Outcome{Code: code, Started: true, Lost: g.lost && o.OnLost != Warn, TimedOut: g.timedOut, Collected: files.collected()}, nil
 }
 
 // loop supervises the command until it is gone, and returns its exit code.
@@ -141,7 +146,7 @@ func (g *guard) gone() bool {
 		return false
 	}
 	left, err := g.left()
-	return err == nil && len(left) == 0 || g.config.Leftover == Leave && g.stage != killing
+	return err == nil && len(left) == 0 || g.allowsLeftover()
 }
 
 func (g *guard) left() ([]int, error) { return g.job.processes() }
