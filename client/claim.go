@@ -20,6 +20,7 @@ type Claim struct {
 	renewer *renewer
 	// requested means that an operator has asked for the attempt, so it cannot be too late.
 	requested bool
+	output    string // see SetOutput
 
 	// Attempt is the number of this attempt within the current run, starting at 1.
 	Attempt int
@@ -107,12 +108,23 @@ func (c *Claim) Fail(ctx context.Context, why error) error {
 	return wrap("fail "+c.String(), c.failed(ctx, why))
 }
 
-// maxTaskText is the server's limit for results, errors and progress reports, in bytes.
-const maxTaskText = 16 << 10
+// SetOutput sets what the attempt has printed. If the attempt fails, the server stores the last
+// 2 KiB beside its error, where anyone who may read the task can see them. Below cluster version 8,
+// nothing is stored. SetOutput must not be called concurrently with the end of the claim.
+func (c *Claim) SetOutput(text string) {
+	text = withoutControls(text)
+	c.output = strings.ToValidUTF8(text[max(0, len(text)-maxTaskOutput):], "")
+}
+
+// The server's limits, in bytes.
+const (
+	maxTaskText   = 16 << 10 // results, errors and progress reports
+	maxTaskOutput = 2 << 10
+)
 
 // complete reports that the task is done.
 func (c *Claim) complete(ctx context.Context, text string) error {
-	res := c.report(ctx, "/complete", map[string]string{"key": c.body.Key, "result": text})
+	res := c.report(ctx, "/complete", map[string]any{"key": c.body.Key, "result": text})
 	if res.response == nil && res.err == nil && res.maybeApplied && c.body.Keep != nil && *c.body.Keep == 0 && res.problem.Is(ErrLost) {
 		// If no record is kept, the server cannot tell a retried completion from a lost claim.
 		return both(ErrUnknown, res.problem)
@@ -129,8 +141,7 @@ func (c *Claim) failed(ctx context.Context, why error) error {
 	if !c.body.AtMostOnce || errors.Is(why, ErrNotDone) {
 		return c.fail(ctx, why.Error())
 	}
-	body := toJSON(map[string]any{"key": c.body.Key, "error": sanitize(why.Error()), "unknown": true})
-	res := c.send(ctx, &request{method: http.MethodPost, path: taskPath(c.name) + "/fail", body: body}, isTaskReport)
+	res := c.reportFailure(ctx, map[string]any{"key": c.body.Key, "error": sanitize(why.Error()), "unknown": true})
 	if res.response != nil || res.problem == nil || res.problem.Is(ErrLost) {
 		return res.asError()
 	}
@@ -141,19 +152,35 @@ func (c *Claim) failed(ctx context.Context, why error) error {
 
 // fail reports an ordinary failure, after which another attempt may start.
 func (c *Claim) fail(ctx context.Context, why string) error {
-	res := c.report(ctx, "/fail", map[string]string{"key": c.body.Key, "error": sanitize(why)})
+	res := c.reportFailure(ctx, map[string]any{"key": c.body.Key, "error": sanitize(why)})
 	return res.asError()
 }
 
-// sanitize removes control characters and truncates text, so that the server accepts it.
-func sanitize(text string) string {
-	text = strings.Map(func(r rune) rune {
+// reportFailure sends body with the attempt's output, or without it to a server that rejects that.
+func (c *Claim) reportFailure(ctx context.Context, body map[string]any) result {
+	if c.output != "" {
+		body["output"] = c.output
+		if res := c.report(ctx, "/fail", body); res.problem == nil || res.problem.Field != "output" {
+			return res
+		}
+		delete(body, "output")
+	}
+	return c.report(ctx, "/fail", body)
+}
+
+// withoutControls replaces the characters that the server does not accept in a task's texts.
+func withoutControls(text string) string {
+	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) && r != '\t' && r != '\n' && r != '\r' {
 			return ' '
 		}
 		return r
 	}, text) // strings.Map replaces invalid UTF-8 with U+FFFD
-	if len(text) <= maxTaskText {
+}
+
+// sanitize removes control characters and truncates text, so that the server accepts it.
+func sanitize(text string) string {
+	if text = withoutControls(text); len(text) <= maxTaskText {
 		return text
 	}
 	end := maxTaskText
@@ -164,7 +191,7 @@ func sanitize(text string) string {
 }
 
 // report sends the outcome of the attempt.
-func (c *Claim) report(ctx context.Context, verb string, body map[string]string) result {
+func (c *Claim) report(ctx context.Context, verb string, body map[string]any) result {
 	return c.send(ctx, &request{method: http.MethodPost, path: taskPath(c.name) + verb, body: toJSON(body)}, isTaskReport)
 }
 

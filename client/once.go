@@ -19,8 +19,8 @@ type Done struct {
 	Result string
 	// Mine reports whether this call ran the task.
 	Mine bool
-	// LeftOut reports that the scheduled run was skipped because it was too late to start; Result
-	// has the details. See [StartWithin].
+	// LeftOut reports that the scheduled run was skipped because it was too late to start (see
+	// [StartWithin]), or because an operator has paused the job. Result has the details.
 	LeftOut bool
 	// OutdatedBy is the higher revision that has already started, if this call's [Revision] was
 	// not run for that reason. The other fields are then empty.
