@@ -2157,6 +2157,11 @@ paths:
                 properties:
                   name:
                     type: string
+                  pauses:
+                    type: array
+                    description: The last 8 pauses, newest first. Absent if there are none.
+                    items:
+                      $ref: "#/components/schemas/Pause"
                   runs:
                     type: array
                     items:
@@ -2295,6 +2300,11 @@ paths:
                   description: |-
                     The attempt may have had its effect, so an at-most-once task becomes `unknown`
                     instead of being retried. Requires cluster version 7.
+                output:
+                  type: string
+                  description: |-
+                    The end of what the attempt has printed, in up to 2 KiB of text. It is discarded
+                    below cluster version 8, and if the server has no room for more text.
                 session:
                   $ref: "#/components/schemas/Key"
                   description: |-
@@ -2469,6 +2479,12 @@ paths:
                   description: |-
                     The fencing token of the attempt that the verdict applies to. Without it, the
                     verdict applies to the latest scheduled time, whose run must have had no attempt.
+                    But if that run can still start and the task is overdue for an earlier one, `done`
+                    applies to the earlier one.
+                due:
+                  type: boolean
+                  default: false
+                  description: Apply the verdict to the latest scheduled time in any case. Not allowed with `token`.
                 owner:
                   $ref: "#/components/schemas/Owner"
                   description: The name of the operator, for the history.
@@ -2491,8 +2507,234 @@ paths:
                 type: object
                 required: [status]
                 properties:
+                  scheduled:
+                    type: string
+                    format: date-time
+                    description: The scheduled time of the run that was settled, if it has one.
                   status:
                     $ref: "#/components/schemas/TaskStatus"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NoTask"
+        "408":
+          $ref: "#/components/responses/BodyTimeout"
+        "409":
+          $ref: "#/components/responses/TaskConflict"
+        "413":
+          $ref: "#/components/responses/BodyTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMedia"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
+        "500":
+          $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/tasks/{name}/pause:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
+        schema:
+          type: string
+    post:
+      operationId: pauseTask
+      tags: [tasks]
+      summary: Pause a scheduled job
+      description: |-
+        A running attempt finishes. During the pause, a claim gets `status: done` with `skipped: true`,
+        and the task is not overdue. A pending retry or manual run is withdrawn. Pausing a paused task
+        replaces the end and the reason of its pause.
+
+        Requires a task with a schedule, and cluster version 8.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                owner:
+                  $ref: "#/components/schemas/Owner"
+                  description: The name of the operator, for the history and the audit log.
+                duration:
+                  type: number
+                  exclusiveMinimum: 0
+                  description: Seconds until the pause ends by itself. By default, it has no end.
+                reason:
+                  type: string
+                  description: Why the job is paused, in up to 200 bytes.
+            example:
+              owner: ann
+              duration: 14400
+              reason: database upgrade
+      responses:
+        "200":
+          description: The task is paused.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [paused]
+                properties:
+                  paused:
+                    type: boolean
+                    const: true
+                  until:
+                    type: string
+                    format: date-time
+                    description: When the pause ends. Absent if it has no end.
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NoTask"
+        "408":
+          $ref: "#/components/responses/BodyTimeout"
+        "409":
+          $ref: "#/components/responses/TaskConflict"
+        "413":
+          $ref: "#/components/responses/BodyTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMedia"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
+        "500":
+          $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/tasks/{name}/resume:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
+        schema:
+          type: string
+    post:
+      operationId: resumeTask
+      tags: [tasks]
+      summary: End the pause of a scheduled job
+      description: |-
+        No run starts for a time before the end of the pause. If the task is not paused, nothing
+        changes.
+
+        Requires a task with a schedule, and cluster version 8.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                owner:
+                  $ref: "#/components/schemas/Owner"
+                  description: The name of the operator, for the history and the audit log.
+            example:
+              owner: ann
+      responses:
+        "200":
+          description: The task is not paused.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [paused]
+                properties:
+                  paused:
+                    type: boolean
+                    const: false
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NoTask"
+        "408":
+          $ref: "#/components/responses/BodyTimeout"
+        "409":
+          $ref: "#/components/responses/TaskConflict"
+        "413":
+          $ref: "#/components/responses/BodyTooLarge"
+        "415":
+          $ref: "#/components/responses/UnsupportedMedia"
+        "421":
+          $ref: "#/components/responses/WrongHost"
+        "429":
+          $ref: "#/components/responses/TooMany"
+        "500":
+          $ref: "#/components/responses/Internal"
+        "501":
+          $ref: "#/components/responses/NotYetSupported"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/tasks/{name}/trigger:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: |-
+          The task name, percent-encoded. It follows the rules for lock names. Tasks and locks have
+          separate namespaces.
+        schema:
+          type: string
+    post:
+      operationId: triggerTask
+      tags: [tasks]
+      summary: Run a scheduled job now
+      description: |-
+        The next claim starts a manual run with one attempt, even during a pause. That run waits for a
+        running attempt, and does not replace a scheduled run. Until it has started, further triggers
+        change nothing.
+
+        Requires a task with a schedule, and cluster version 8.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                owner:
+                  $ref: "#/components/schemas/Owner"
+                  description: The name of the operator, for the history and the audit log.
+            example:
+              owner: ann
+      responses:
+        "200":
+          description: The run is pending.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [requested]
+                properties:
+                  requested:
+                    type: boolean
+                    const: true
         "400":
           $ref: "#/components/responses/BadRequest"
         "401":
@@ -2765,8 +3007,12 @@ paths:
                   truncated:
                     type: boolean
                     description: |-
-                      True if errors were left out. The table has room for 200 about locks, and 200
-                      about tasks and nodes.
+                      True if errors were left out. The table has room for 200 of each `group`.
+                  truncated_groups:
+                    type: array
+                    description: The groups of which errors were left out. Absent if there are none.
+                    items:
+                      type: string
                   locks:
                     type: integer
                     minimum: 0
@@ -4560,6 +4806,13 @@ components:
           description: |-
             The kind of a `Finding`, or `no_leader`, `node_unreachable`, `disk_full`,
             `certificate_expiring` or `clock_ahead`. Later versions may add kinds.
+        group:
+          type: string
+          description: |-
+            The findings with which this one competes for room in the table: those of its kind, with
+            separate groups for tasks with and without a schedule.
+        last_output:
+          $ref: "#/components/schemas/LastOutput"
         subject:
           type: string
           enum: [lock, task, node]
@@ -4600,7 +4853,9 @@ components:
       properties:
         kind:
           type: string
-          enum: [probable_deadlock, deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling, task_overdue, task_failed, task_attempt_failed, task_name_reused]
+          enum: [probable_deadlock, deadlock, not_renewing, blocking_subtree, long_hold, expiring, lost_lease, long_queue, short_ttl, polling, task_overdue, task_failed, task_attempt_failed, task_name_reused, task_paused]
+        last_output:
+          $ref: "#/components/schemas/LastOutput"
         lock:
           type: string
           description: The name of the lock or task. Absent in a response about a single one.
@@ -5179,6 +5434,34 @@ components:
         queue_length: 1
         waited: 10.001
         keeps_place_for: 12.498
+    LastOutput:
+      type: string
+      description: The last line of the failed attempt's `output`, in up to 300 characters.
+    Manual:
+      type: boolean
+      const: true
+      description: |-
+        Present for a run that an operator has triggered. Its scheduled time is that of the trigger,
+        and its period is empty.
+    Pause:
+      type: object
+      required: [since, by]
+      properties:
+        since:
+          type: string
+          format: date-time
+        until:
+          type: string
+          format: date-time
+          description: When the pause ends or has ended. Absent if it has no end.
+        by:
+          type: string
+          description: The operator who paused the job.
+        reason:
+          type: string
+        resumed_by:
+          type: string
+          description: The operator who ended the pause.
     TaskStatus:
       type: string
       enum: [open, running, done, failed, unknown]
@@ -5192,7 +5475,7 @@ components:
       minimum: 0
       description: |-
         Seconds until the task can be claimed, rounded up to the millisecond. For a finished task,
-        it is present only if the task has a schedule.
+        it is present only if the task has a schedule. A pause without an end counts as 100 years.
     Slot:
       type: object
       description: The period of the latest scheduled run, according to the cluster's wall clock.
@@ -5337,6 +5620,8 @@ components:
           $ref: "#/components/schemas/Reserved"
         requested:
           $ref: "#/components/schemas/Requested"
+        manual:
+          $ref: "#/components/schemas/Manual"
         ttl:
           $ref: "#/components/schemas/TTL"
         expires_in:
@@ -5402,12 +5687,34 @@ components:
           $ref: "#/components/schemas/Reserved"
         requested:
           $ref: "#/components/schemas/Requested"
+        manual:
+          $ref: "#/components/schemas/Manual"
+        other_schedule:
+          type: boolean
+          const: true
+          description: |-
+            In the response to a claim, present if a claim with another schedule has already started
+            the run for this scheduled time. Each schedule is told once per time. Unless the schedule
+            has just been edited, two jobs share the task's name.
+        outcome:
+          type: string
+          description: |-
+            The `outcome` of the run in `slot`, as in the history. Absent while an attempt is running,
+            and in the response to a claim.
+        paused:
+          $ref: "#/components/schemas/Pause"
+          description: Present during a pause, except in the response to a claim.
+        output:
+          type: string
+          description: |-
+            The end of what the latest attempt has printed, if it failed and reported that. Absent in
+            listings, and in the response to a claim.
         skipped:
           type: boolean
           const: true
           description: |-
             Present if the scheduled run was skipped because it was too late to start
-            (`start_within`). The status is then `done`, and `result` gives the reason.
+            (`start_within`), or because of a pause. The status is then `done`, and `result` gives the reason.
         max_attempts:
           type: integer
           minimum: 1
@@ -5419,7 +5726,7 @@ components:
           description: The fencing token of the latest attempt.
         since:
           $ref: "#/components/schemas/Since"
-          description: When the latest attempt started.
+          description: When the latest attempt started, or a run without one was skipped.
         identity:
           $ref: "#/components/schemas/Identity"
         owner:
@@ -5549,9 +5856,14 @@ components:
           enum: [succeeded, failed, skipped, missed, outdated, unknown, running, open]
           description: |-
             `failed`: the attempts are used up, or the period ended after a failed attempt.
-            `skipped`: clients called, but no attempt started within the window. `missed`: no client
-            called. `outdated`: a higher revision started first. `open`: no attempt has succeeded,
-            and one can still start.
+            `skipped`: clients called, but no attempt started within the window; or a pause or the
+            previous run held it back. `missed`: no client called. `outdated`: a higher revision
+            started first. `open`: no attempt has succeeded, and one can still start.
+        manual:
+          $ref: "#/components/schemas/Manual"
+        triggered_by:
+          type: string
+          description: The operator who triggered a manual run.
         scheduled:
           type: string
           format: date-time

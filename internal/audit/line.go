@@ -20,7 +20,7 @@ type Line struct {
 	// Node is the name of the node that received the request.
 	Node   string `json:"node,omitempty"`
 	Action string `json:"action"`
-	// Name is the name of the lock, access token or member concerned.
+	// Name is the name of the lock, task, access token or member concerned.
 	Name string `json:"name,omitempty"`
 	// Detail has further arguments, such as an access token's permissions.
 	Detail string `json:"detail,omitempty"`

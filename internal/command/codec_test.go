@@ -65,6 +65,7 @@ func everyKind() []*Command {
 		FromClaimTask(&ClaimTask{Name: "t", Key: key, Ttl: 1, Reserve: true}), FromRenewTask(&RenewTask{Name: "t", Key: key, Start: true}),
 		FromResetLock(&ResetLock{Name: "db"}), FromEndSessions(&EndSessions{AccessToken: "ci"}),
 		FromRevoke(&Revoke{Key: key, RequestId: 1}), FromDeliver(&Deliver{Key: key}),
+		FromControlTask(&ControlTask{Name: "t", Action: TaskControl_CONTROL_PAUSE, Owner: "o", Duration: 1, Reason: "r"}),
 	)
 }
 

@@ -77,6 +77,58 @@ func (Mode) EnumDescriptor() ([]byte, []int) {
 	return file_internal_command_command_proto_rawDescGZIP(), []int{0}
 }
 
+type TaskControl int32
+
+const (
+	TaskControl_CONTROL_UNSPECIFIED TaskControl = 0
+	TaskControl_CONTROL_PAUSE       TaskControl = 1
+	TaskControl_CONTROL_RESUME      TaskControl = 2
+	TaskControl_CONTROL_TRIGGER     TaskControl = 3
+)
+
+// Enum value maps for TaskControl.
+var (
+	TaskControl_name = map[int32]string{
+		0: "CONTROL_UNSPECIFIED",
+		1: "CONTROL_PAUSE",
+		2: "CONTROL_RESUME",
+		3: "CONTROL_TRIGGER",
+	}
+	TaskControl_value = map[string]int32{
+		"CONTROL_UNSPECIFIED": 0,
+		"CONTROL_PAUSE":       1,
+		"CONTROL_RESUME":      2,
+		"CONTROL_TRIGGER":     3,
+	}
+)
+
+func (x TaskControl) Enum() *TaskControl {
+	p := new(TaskControl)
+	*p = x
+	return p
+}
+
+func (x TaskControl) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TaskControl) Descriptor() protoreflect.EnumDescriptor {
+	return file_internal_command_command_proto_enumTypes[1].Descriptor()
+}
+
+func (TaskControl) Type() protoreflect.EnumType {
+	return &file_internal_command_command_proto_enumTypes[1]
+}
+
+func (x TaskControl) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TaskControl.Descriptor instead.
+func (TaskControl) EnumDescriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{1}
+}
+
 type TaskVerdict int32
 
 const (
@@ -116,11 +168,11 @@ func (x TaskVerdict) String() string {
 }
 
 func (TaskVerdict) Descriptor() protoreflect.EnumDescriptor {
-	return file_internal_command_command_proto_enumTypes[1].Descriptor()
+	return file_internal_command_command_proto_enumTypes[2].Descriptor()
 }
 
 func (TaskVerdict) Type() protoreflect.EnumType {
-	return &file_internal_command_command_proto_enumTypes[1]
+	return &file_internal_command_command_proto_enumTypes[2]
 }
 
 func (x TaskVerdict) Number() protoreflect.EnumNumber {
@@ -129,7 +181,7 @@ func (x TaskVerdict) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskVerdict.Descriptor instead.
 func (TaskVerdict) EnumDescriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{1}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{2}
 }
 
 // Entry is the payload of one Raft log entry: a batch of commands that share one clock reading. An
@@ -238,6 +290,7 @@ type Command struct {
 	//	*Command_Txn
 	//	*Command_ResetLock
 	//	*Command_EndSessions
+	//	*Command_ControlTask
 	//	*Command_Revoke
 	//	*Command_Deliver
 	Op            isCommand_Op `protobuf_oneof:"op"`
@@ -525,6 +578,15 @@ func (x *Command) GetEndSessions() *EndSessions {
 	return nil
 }
 
+func (x *Command) GetControlTask() *ControlTask {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ControlTask); ok {
+			return x.ControlTask
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRevoke() *Revoke {
 	if x != nil {
 		if x, ok := x.Op.(*Command_Revoke); ok {
@@ -656,6 +718,10 @@ type Command_EndSessions struct {
 	EndSessions *EndSessions `protobuf:"bytes,31,opt,name=end_sessions,json=endSessions,proto3,oneof"`
 }
 
+type Command_ControlTask struct {
+	ControlTask *ControlTask `protobuf:"bytes,32,opt,name=control_task,json=controlTask,proto3,oneof"`
+}
+
 type Command_Revoke struct {
 	Revoke *Revoke `protobuf:"bytes,40,opt,name=revoke,proto3,oneof"`
 }
@@ -717,6 +783,8 @@ func (*Command_Txn) isCommand_Op() {}
 func (*Command_ResetLock) isCommand_Op() {}
 
 func (*Command_EndSessions) isCommand_Op() {}
+
+func (*Command_ControlTask) isCommand_Op() {}
 
 func (*Command_Revoke) isCommand_Op() {}
 
@@ -2398,7 +2466,9 @@ type FinishTask struct {
 	Session string `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
 	Request uint64 `protobuf:"varint,6,opt,name=request,proto3" json:"request,omitempty"`
 	// The failed attempt may have had its effect, so it counts as lost.
-	Unknown       bool `protobuf:"varint,7,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	Unknown bool `protobuf:"varint,7,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	// The end of what the failed attempt has printed.
+	Output        string `protobuf:"bytes,8,opt,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2480,6 +2550,13 @@ func (x *FinishTask) GetUnknown() bool {
 		return x.Unknown
 	}
 	return false
+}
+
+func (x *FinishTask) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
 }
 
 // RenewTask restarts the TTL of the session that owns a task claim.
@@ -2644,8 +2721,10 @@ type SettleTask struct {
 	// The operator, for the history.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Without a fencing token: the period of the scheduled run, as in ClaimTask.
-	SlotStart     int64 `protobuf:"varint,6,opt,name=slot_start,json=slotStart,proto3" json:"slot_start,omitempty"`
-	SlotEnd       int64 `protobuf:"varint,7,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
+	SlotStart int64 `protobuf:"varint,6,opt,name=slot_start,json=slotStart,proto3" json:"slot_start,omitempty"`
+	SlotEnd   int64 `protobuf:"varint,7,opt,name=slot_end,json=slotEnd,proto3" json:"slot_end,omitempty"`
+	// The period is not the present one, but an earlier one.
+	Earlier       bool `protobuf:"varint,8,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2729,6 +2808,92 @@ func (x *SettleTask) GetSlotEnd() int64 {
 	return 0
 }
 
+func (x *SettleTask) GetEarlier() bool {
+	if x != nil {
+		return x.Earlier
+	}
+	return false
+}
+
+// ControlTask pauses, resumes or triggers a task that has a schedule.
+type ControlTask struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Action TaskControl            `protobuf:"varint,2,opt,name=action,proto3,enum=doubledutch.command.TaskControl" json:"action,omitempty"`
+	// The operator, for the history.
+	Owner string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	// How long a pause lasts, or 0 for no end, and why it is made.
+	Duration      int64  `protobuf:"varint,4,opt,name=duration,proto3" json:"duration,omitempty"`
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ControlTask) Reset() {
+	*x = ControlTask{}
+	mi := &file_internal_command_command_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ControlTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ControlTask) ProtoMessage() {}
+
+func (x *ControlTask) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ControlTask.ProtoReflect.Descriptor instead.
+func (*ControlTask) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ControlTask) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ControlTask) GetAction() TaskControl {
+	if x != nil {
+		return x.Action
+	}
+	return TaskControl_CONTROL_UNSPECIFIED
+}
+
+func (x *ControlTask) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *ControlTask) GetDuration() int64 {
+	if x != nil {
+		return x.Duration
+	}
+	return 0
+}
+
+func (x *ControlTask) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Ask asks the holders of a lock to release it.
 type Ask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2744,7 +2909,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2921,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[25]
+	mi := &file_internal_command_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2934,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{25}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Ask) GetName() string {
@@ -2816,7 +2981,7 @@ type Break struct {
 
 func (x *Break) Reset() {
 	*x = Break{}
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +2993,7 @@ func (x *Break) String() string {
 func (*Break) ProtoMessage() {}
 
 func (x *Break) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[26]
+	mi := &file_internal_command_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +3006,7 @@ func (x *Break) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Break.ProtoReflect.Descriptor instead.
 func (*Break) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{26}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Break) GetName() string {
@@ -2909,7 +3074,7 @@ type AccessToken struct {
 
 func (x *AccessToken) Reset() {
 	*x = AccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3086,7 @@ func (x *AccessToken) String() string {
 func (*AccessToken) ProtoMessage() {}
 
 func (x *AccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[27]
+	mi := &file_internal_command_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3099,7 @@ func (x *AccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessToken.ProtoReflect.Descriptor instead.
 func (*AccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{27}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AccessToken) GetName() string {
@@ -3074,7 +3239,7 @@ type Claimed struct {
 
 func (x *Claimed) Reset() {
 	*x = Claimed{}
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3251,7 @@ func (x *Claimed) String() string {
 func (*Claimed) ProtoMessage() {}
 
 func (x *Claimed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[28]
+	mi := &file_internal_command_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3264,7 @@ func (x *Claimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claimed.ProtoReflect.Descriptor instead.
 func (*Claimed) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{28}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Claimed) GetName() string {
@@ -3129,7 +3294,7 @@ type PutAccessToken struct {
 
 func (x *PutAccessToken) Reset() {
 	*x = PutAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3306,7 @@ func (x *PutAccessToken) String() string {
 func (*PutAccessToken) ProtoMessage() {}
 
 func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[29]
+	mi := &file_internal_command_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3319,7 @@ func (x *PutAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutAccessToken.ProtoReflect.Descriptor instead.
 func (*PutAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{29}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PutAccessToken) GetAccessToken() *AccessToken {
@@ -3181,7 +3346,7 @@ type RemoveAccessToken struct {
 
 func (x *RemoveAccessToken) Reset() {
 	*x = RemoveAccessToken{}
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3358,7 @@ func (x *RemoveAccessToken) String() string {
 func (*RemoveAccessToken) ProtoMessage() {}
 
 func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[30]
+	mi := &file_internal_command_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3371,7 @@ func (x *RemoveAccessToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveAccessToken.ProtoReflect.Descriptor instead.
 func (*RemoveAccessToken) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{30}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveAccessToken) GetName() string {
@@ -3240,7 +3405,7 @@ type PutLimit struct {
 
 func (x *PutLimit) Reset() {
 	*x = PutLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3417,7 @@ func (x *PutLimit) String() string {
 func (*PutLimit) ProtoMessage() {}
 
 func (x *PutLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[31]
+	mi := &file_internal_command_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3430,7 @@ func (x *PutLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutLimit.ProtoReflect.Descriptor instead.
 func (*PutLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{31}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutLimit) GetName() string {
@@ -3319,7 +3484,7 @@ type RemoveLimit struct {
 
 func (x *RemoveLimit) Reset() {
 	*x = RemoveLimit{}
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3496,7 @@ func (x *RemoveLimit) String() string {
 func (*RemoveLimit) ProtoMessage() {}
 
 func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[32]
+	mi := &file_internal_command_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3509,7 @@ func (x *RemoveLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLimit.ProtoReflect.Descriptor instead.
 func (*RemoveLimit) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{32}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemoveLimit) GetName() string {
@@ -3370,7 +3535,7 @@ type ResetLock struct {
 
 func (x *ResetLock) Reset() {
 	*x = ResetLock{}
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3547,7 @@ func (x *ResetLock) String() string {
 func (*ResetLock) ProtoMessage() {}
 
 func (x *ResetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[33]
+	mi := &file_internal_command_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3560,7 @@ func (x *ResetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetLock.ProtoReflect.Descriptor instead.
 func (*ResetLock) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{33}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResetLock) GetName() string {
@@ -3441,7 +3606,7 @@ type HandOver struct {
 
 func (x *HandOver) Reset() {
 	*x = HandOver{}
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3618,7 @@ func (x *HandOver) String() string {
 func (*HandOver) ProtoMessage() {}
 
 func (x *HandOver) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[34]
+	mi := &file_internal_command_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3631,7 @@ func (x *HandOver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOver.ProtoReflect.Descriptor instead.
 func (*HandOver) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{34}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *HandOver) GetName() string {
@@ -3517,7 +3682,7 @@ type Calendar struct {
 
 func (x *Calendar) Reset() {
 	*x = Calendar{}
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3529,7 +3694,7 @@ func (x *Calendar) String() string {
 func (*Calendar) ProtoMessage() {}
 
 func (x *Calendar) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[35]
+	mi := &file_internal_command_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3542,7 +3707,7 @@ func (x *Calendar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calendar.ProtoReflect.Descriptor instead.
 func (*Calendar) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{35}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Calendar) GetAt() int64 {
@@ -3569,7 +3734,7 @@ type Configure struct {
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3746,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[36]
+	mi := &file_internal_command_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3759,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{36}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Configure) GetSettings() *Settings {
@@ -3615,7 +3780,7 @@ type Raise struct {
 
 func (x *Raise) Reset() {
 	*x = Raise{}
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3627,7 +3792,7 @@ func (x *Raise) String() string {
 func (*Raise) ProtoMessage() {}
 
 func (x *Raise) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[37]
+	mi := &file_internal_command_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3640,7 +3805,7 @@ func (x *Raise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Raise.ProtoReflect.Descriptor instead.
 func (*Raise) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{37}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Raise) GetVersion() uint32 {
@@ -3689,7 +3854,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3866,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[38]
+	mi := &file_internal_command_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3879,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{38}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Settings) GetMaxTtl() int64 {
@@ -3906,7 +4071,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +4083,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[39]
+	mi := &file_internal_command_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +4096,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{39}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Record) GetKind() isRecord_Kind {
@@ -4119,7 +4284,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4296,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[40]
+	mi := &file_internal_command_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4309,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{40}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -4238,7 +4403,7 @@ type Ticket struct {
 
 func (x *Ticket) Reset() {
 	*x = Ticket{}
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4415,7 @@ func (x *Ticket) String() string {
 func (*Ticket) ProtoMessage() {}
 
 func (x *Ticket) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[41]
+	mi := &file_internal_command_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4428,7 @@ func (x *Ticket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ticket.ProtoReflect.Descriptor instead.
 func (*Ticket) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{41}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Ticket) GetId() uint64 {
@@ -4304,7 +4469,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4481,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[42]
+	mi := &file_internal_command_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4494,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{42}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Stamp) GetName() string {
@@ -4357,7 +4522,7 @@ type MarkerRecord struct {
 
 func (x *MarkerRecord) Reset() {
 	*x = MarkerRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4534,7 @@ func (x *MarkerRecord) String() string {
 func (*MarkerRecord) ProtoMessage() {}
 
 func (x *MarkerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[43]
+	mi := &file_internal_command_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4547,7 @@ func (x *MarkerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkerRecord.ProtoReflect.Descriptor instead.
 func (*MarkerRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{43}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MarkerRecord) GetId() []byte {
@@ -4418,7 +4583,7 @@ type CalendarAnchor struct {
 
 func (x *CalendarAnchor) Reset() {
 	*x = CalendarAnchor{}
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4430,7 +4595,7 @@ func (x *CalendarAnchor) String() string {
 func (*CalendarAnchor) ProtoMessage() {}
 
 func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[44]
+	mi := &file_internal_command_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4443,7 +4608,7 @@ func (x *CalendarAnchor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CalendarAnchor.ProtoReflect.Descriptor instead.
 func (*CalendarAnchor) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{44}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CalendarAnchor) GetNow() int64 {
@@ -4478,7 +4643,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4490,7 +4655,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[45]
+	mi := &file_internal_command_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4503,7 +4668,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{45}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SessionRecord) GetId() string {
@@ -4585,7 +4750,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4597,7 +4762,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[46]
+	mi := &file_internal_command_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4610,7 +4775,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{46}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Reply) GetRequest() uint64 {
@@ -4671,7 +4836,7 @@ type LockRecord struct {
 
 func (x *LockRecord) Reset() {
 	*x = LockRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4683,7 +4848,7 @@ func (x *LockRecord) String() string {
 func (*LockRecord) ProtoMessage() {}
 
 func (x *LockRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[47]
+	mi := &file_internal_command_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4696,7 +4861,7 @@ func (x *LockRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRecord.ProtoReflect.Descriptor instead.
 func (*LockRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{47}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LockRecord) GetName() string {
@@ -4798,7 +4963,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +4975,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[48]
+	mi := &file_internal_command_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +4988,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{48}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Rate) GetPer() int64 {
@@ -4866,7 +5031,7 @@ type AskRecord struct {
 
 func (x *AskRecord) Reset() {
 	*x = AskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4878,7 +5043,7 @@ func (x *AskRecord) String() string {
 func (*AskRecord) ProtoMessage() {}
 
 func (x *AskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[49]
+	mi := &file_internal_command_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4891,7 +5056,7 @@ func (x *AskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRecord.ProtoReflect.Descriptor instead.
 func (*AskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{49}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AskRecord) GetOwner() string {
@@ -4971,7 +5136,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4983,7 +5148,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[50]
+	mi := &file_internal_command_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4996,7 +5161,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{50}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Claim) GetKey() string {
@@ -5185,7 +5350,7 @@ type Rank struct {
 
 func (x *Rank) Reset() {
 	*x = Rank{}
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5197,7 +5362,7 @@ func (x *Rank) String() string {
 func (*Rank) ProtoMessage() {}
 
 func (x *Rank) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[51]
+	mi := &file_internal_command_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5210,7 +5375,7 @@ func (x *Rank) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rank.ProtoReflect.Descriptor instead.
 func (*Rank) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{51}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Rank) GetTime() int64 {
@@ -5238,7 +5403,7 @@ type FirstGrant struct {
 
 func (x *FirstGrant) Reset() {
 	*x = FirstGrant{}
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5250,7 +5415,7 @@ func (x *FirstGrant) String() string {
 func (*FirstGrant) ProtoMessage() {}
 
 func (x *FirstGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[52]
+	mi := &file_internal_command_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5263,7 +5428,7 @@ func (x *FirstGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstGrant.ProtoReflect.Descriptor instead.
 func (*FirstGrant) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{52}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FirstGrant) GetSince() int64 {
@@ -5300,7 +5465,7 @@ type TaskTerms struct {
 
 func (x *TaskTerms) Reset() {
 	*x = TaskTerms{}
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5312,7 +5477,7 @@ func (x *TaskTerms) String() string {
 func (*TaskTerms) ProtoMessage() {}
 
 func (x *TaskTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[53]
+	mi := &file_internal_command_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5325,7 +5490,7 @@ func (x *TaskTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskTerms.ProtoReflect.Descriptor instead.
 func (*TaskTerms) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{53}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TaskTerms) GetKeep() int64 {
@@ -5429,14 +5594,16 @@ type TaskRecord struct {
 	// Absent for a task that has had neither a schedule nor a revision.
 	Series *TaskSeries `protobuf:"bytes,27,opt,name=series,proto3" json:"series,omitempty"`
 	// The claimant has not started its work.
-	Reserved      bool `protobuf:"varint,28,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	Reserved bool `protobuf:"varint,28,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// FinishTask.output of the latest attempt that has ended.
+	Output        string `protobuf:"bytes,29,opt,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5448,7 +5615,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[54]
+	mi := &file_internal_command_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5461,7 +5628,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{54}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TaskRecord) GetName() string {
@@ -5660,6 +5827,13 @@ func (x *TaskRecord) GetReserved() bool {
 	return false
 }
 
+func (x *TaskRecord) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
 // TaskSeries is what a task with a schedule or revisions remembers beyond its current run. The
 // records inside it have only the fields that describe a run.
 type TaskSeries struct {
@@ -5680,14 +5854,16 @@ type TaskSeries struct {
 	RequestedStart int64 `protobuf:"varint,7,opt,name=requested_start,json=requestedStart,proto3" json:"requested_start,omitempty"`
 	RequestedEnd   int64 `protobuf:"varint,8,opt,name=requested_end,json=requestedEnd,proto3" json:"requested_end,omitempty"`
 	// TaskTerms.start_by of the claimant.
-	StartBy       int64 `protobuf:"varint,9,opt,name=start_by,json=startBy,proto3" json:"start_by,omitempty"`
+	StartBy int64 `protobuf:"varint,9,opt,name=start_by,json=startBy,proto3" json:"start_by,omitempty"`
+	// Oldest first. Only the last can be in effect.
+	Pauses        []*TaskPause `protobuf:"bytes,10,rep,name=pauses,proto3" json:"pauses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskSeries) Reset() {
 	*x = TaskSeries{}
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5699,7 +5875,7 @@ func (x *TaskSeries) String() string {
 func (*TaskSeries) ProtoMessage() {}
 
 func (x *TaskSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[55]
+	mi := &file_internal_command_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5712,7 +5888,7 @@ func (x *TaskSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSeries.ProtoReflect.Descriptor instead.
 func (*TaskSeries) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{55}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TaskSeries) GetSchedules() []*KnownSchedule {
@@ -5778,6 +5954,91 @@ func (x *TaskSeries) GetStartBy() int64 {
 	return 0
 }
 
+func (x *TaskSeries) GetPauses() []*TaskPause {
+	if x != nil {
+		return x.Pauses
+	}
+	return nil
+}
+
+// TaskPause is a pause of a scheduled task. Times are by the wall clock.
+type TaskPause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Since int64                  `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
+	// The largest int64 if it has no end.
+	Until         int64  `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
+	Owner         string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	ResumedBy     string `protobuf:"bytes,5,opt,name=resumed_by,json=resumedBy,proto3" json:"resumed_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskPause) Reset() {
+	*x = TaskPause{}
+	mi := &file_internal_command_command_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskPause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskPause) ProtoMessage() {}
+
+func (x *TaskPause) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_command_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskPause.ProtoReflect.Descriptor instead.
+func (*TaskPause) Descriptor() ([]byte, []int) {
+	return file_internal_command_command_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *TaskPause) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *TaskPause) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *TaskPause) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *TaskPause) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *TaskPause) GetResumedBy() string {
+	if x != nil {
+		return x.ResumedBy
+	}
+	return ""
+}
+
 // KnownSchedule is a schedule with which a task has been claimed. Times are by the wall clock.
 type KnownSchedule struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5794,14 +6055,17 @@ type KnownSchedule struct {
 	// When another schedule was first claimed after its last claim; 0 if none was.
 	Replaced int64 `protobuf:"varint,8,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// When it was claimed again after a newer schedule had appeared; 0 if it was not.
-	Returned      int64 `protobuf:"varint,9,opt,name=returned,proto3" json:"returned,omitempty"`
+	Returned int64 `protobuf:"varint,9,opt,name=returned,proto3" json:"returned,omitempty"`
+	// The latest scheduled time for which one of its claims was granted, or was told that a claim with
+	// another schedule had been.
+	Served        int64 `protobuf:"varint,10,opt,name=served,proto3" json:"served,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KnownSchedule) Reset() {
 	*x = KnownSchedule{}
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5813,7 +6077,7 @@ func (x *KnownSchedule) String() string {
 func (*KnownSchedule) ProtoMessage() {}
 
 func (x *KnownSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[56]
+	mi := &file_internal_command_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5826,7 +6090,7 @@ func (x *KnownSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownSchedule.ProtoReflect.Descriptor instead.
 func (*KnownSchedule) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{56}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *KnownSchedule) GetSchedule() *TaskSchedule {
@@ -5892,6 +6156,13 @@ func (x *KnownSchedule) GetReturned() int64 {
 	return 0
 }
 
+func (x *KnownSchedule) GetServed() int64 {
+	if x != nil {
+		return x.Served
+	}
+	return 0
+}
+
 // PastRun is an entry in the history of a task. Times are by the wall clock.
 type PastRun struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5910,13 +6181,14 @@ type PastRun struct {
 	SettledBy     string                 `protobuf:"bytes,13,opt,name=settled_by,json=settledBy,proto3" json:"settled_by,omitempty"`
 	CannotStart   string                 `protobuf:"bytes,14,opt,name=cannot_start,json=cannotStart,proto3" json:"cannot_start,omitempty"`
 	FirstStarted  int64                  `protobuf:"varint,15,opt,name=first_started,json=firstStarted,proto3" json:"first_started,omitempty"`
+	TriggeredBy   string                 `protobuf:"bytes,16,opt,name=triggered_by,json=triggeredBy,proto3" json:"triggered_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PastRun) Reset() {
 	*x = PastRun{}
-	mi := &file_internal_command_command_proto_msgTypes[57]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5928,7 +6200,7 @@ func (x *PastRun) String() string {
 func (*PastRun) ProtoMessage() {}
 
 func (x *PastRun) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[57]
+	mi := &file_internal_command_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5941,7 +6213,7 @@ func (x *PastRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRun.ProtoReflect.Descriptor instead.
 func (*PastRun) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{57}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PastRun) GetOutcome() uint32 {
@@ -6049,6 +6321,13 @@ func (x *PastRun) GetFirstStarted() int64 {
 	return 0
 }
 
+func (x *PastRun) GetTriggeredBy() string {
+	if x != nil {
+		return x.TriggeredBy
+	}
+	return ""
+}
+
 // HistoryRecord is a chunk of the lease history, oldest first.
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6059,7 +6338,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[58]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6071,7 +6350,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[58]
+	mi := &file_internal_command_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6084,7 +6363,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{58}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *HistoryRecord) GetHolds() []*PastHold {
@@ -6119,7 +6398,7 @@ type PastHold struct {
 
 func (x *PastHold) Reset() {
 	*x = PastHold{}
-	mi := &file_internal_command_command_proto_msgTypes[59]
+	mi := &file_internal_command_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6131,7 +6410,7 @@ func (x *PastHold) String() string {
 func (*PastHold) ProtoMessage() {}
 
 func (x *PastHold) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[59]
+	mi := &file_internal_command_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6144,7 +6423,7 @@ func (x *PastHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastHold.ProtoReflect.Descriptor instead.
 func (*PastHold) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{59}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PastHold) GetName() string {
@@ -6258,7 +6537,7 @@ type BrokenRecord struct {
 
 func (x *BrokenRecord) Reset() {
 	*x = BrokenRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[60]
+	mi := &file_internal_command_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6549,7 @@ func (x *BrokenRecord) String() string {
 func (*BrokenRecord) ProtoMessage() {}
 
 func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[60]
+	mi := &file_internal_command_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6562,7 @@ func (x *BrokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokenRecord.ProtoReflect.Descriptor instead.
 func (*BrokenRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{60}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BrokenRecord) GetKey() string {
@@ -6331,7 +6610,7 @@ type ReceiptRecord struct {
 
 func (x *ReceiptRecord) Reset() {
 	*x = ReceiptRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[61]
+	mi := &file_internal_command_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6343,7 +6622,7 @@ func (x *ReceiptRecord) String() string {
 func (*ReceiptRecord) ProtoMessage() {}
 
 func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[61]
+	mi := &file_internal_command_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6356,7 +6635,7 @@ func (x *ReceiptRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiptRecord.ProtoReflect.Descriptor instead.
 func (*ReceiptRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{61}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReceiptRecord) GetKey() string {
@@ -6410,7 +6689,7 @@ type SpentRecord struct {
 
 func (x *SpentRecord) Reset() {
 	*x = SpentRecord{}
-	mi := &file_internal_command_command_proto_msgTypes[62]
+	mi := &file_internal_command_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6422,7 +6701,7 @@ func (x *SpentRecord) String() string {
 func (*SpentRecord) ProtoMessage() {}
 
 func (x *SpentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[62]
+	mi := &file_internal_command_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6435,7 +6714,7 @@ func (x *SpentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpentRecord.ProtoReflect.Descriptor instead.
 func (*SpentRecord) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{62}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SpentRecord) GetKeys() []*Spent {
@@ -6457,7 +6736,7 @@ type Spent struct {
 
 func (x *Spent) Reset() {
 	*x = Spent{}
-	mi := &file_internal_command_command_proto_msgTypes[63]
+	mi := &file_internal_command_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6469,7 +6748,7 @@ func (x *Spent) String() string {
 func (*Spent) ProtoMessage() {}
 
 func (x *Spent) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[63]
+	mi := &file_internal_command_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6482,7 +6761,7 @@ func (x *Spent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spent.ProtoReflect.Descriptor instead.
 func (*Spent) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{63}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Spent) GetKey() string {
@@ -6524,7 +6803,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_internal_command_command_proto_msgTypes[64]
+	mi := &file_internal_command_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6536,7 +6815,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_command_proto_msgTypes[64]
+	mi := &file_internal_command_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6549,7 +6828,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_internal_command_command_proto_rawDescGZIP(), []int{64}
+	return file_internal_command_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotTrailer) GetSessions() uint64 {
@@ -6660,7 +6939,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x128\n" +
 	"\bcommands\x18\x03 \x03(\v2\x1c.doubledutch.command.CommandR\bcommands\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"\xab\x0f\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\"\xf8\x0f\n" +
 	"\aCommand\x128\n" +
 	"\aacquire\x18\x01 \x01(\v2\x1c.doubledutch.command.AcquireH\x00R\aacquire\x128\n" +
 	"\arelease\x18\x02 \x01(\v2\x1c.doubledutch.command.ReleaseH\x00R\arelease\x122\n" +
@@ -6696,7 +6975,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x03txn\x18\x19 \x01(\v2\x18.doubledutch.command.TxnB\x04\x88\xb5\x18\x05H\x00R\x03txn\x12E\n" +
 	"\n" +
 	"reset_lock\x18\x1e \x01(\v2\x1e.doubledutch.command.ResetLockB\x04\x88\xb5\x18\x05H\x00R\tresetLock\x12K\n" +
-	"\fend_sessions\x18\x1f \x01(\v2 .doubledutch.command.EndSessionsB\x04\x88\xb5\x18\x05H\x00R\vendSessions\x12;\n" +
+	"\fend_sessions\x18\x1f \x01(\v2 .doubledutch.command.EndSessionsB\x04\x88\xb5\x18\x05H\x00R\vendSessions\x12K\n" +
+	"\fcontrol_task\x18  \x01(\v2 .doubledutch.command.ControlTaskB\x04\x88\xb5\x18\bH\x00R\vcontrolTask\x12;\n" +
 	"\x06revoke\x18( \x01(\v2\x1b.doubledutch.command.RevokeB\x04\x88\xb5\x18\bH\x00R\x06revoke\x12>\n" +
 	"\adeliver\x18) \x01(\v2\x1c.doubledutch.command.DeliverB\x04\x88\xb5\x18\bH\x00R\adeliverB\x04\n" +
 	"\x02op\"\xf2\x04\n" +
@@ -6850,7 +7130,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04cron\x18\x02 \x01(\tR\x04cron\x12\x12\n" +
 	"\x04zone\x18\x03 \x01(\tR\x04zone\x12!\n" +
 	"\fstart_within\x18\x04 \x01(\x03R\vstartWithin\x12#\n" +
-	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\xb2\x01\n" +
+	"\roverdue_after\x18\x05 \x01(\x03R\foverdueAfter\"\xd0\x01\n" +
 	"\n" +
 	"FinishTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -6859,7 +7139,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
 	"\asession\x18\x05 \x01(\tR\asession\x12\x18\n" +
 	"\arequest\x18\x06 \x01(\x04R\arequest\x12\x1e\n" +
-	"\aunknown\x18\a \x01(\bB\x04\x88\xb5\x18\aR\aunknown\"\xc1\x01\n" +
+	"\aunknown\x18\a \x01(\bB\x04\x88\xb5\x18\aR\aunknown\x12\x1c\n" +
+	"\x06output\x18\b \x01(\tB\x04\x88\xb5\x18\bR\x06output\"\xc1\x01\n" +
 	"\tRenewTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -6872,7 +7153,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"ForgetTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x04R\x05token\"\xe8\x01\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\"\x88\x02\n" +
 	"\n" +
 	"SettleTask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -6882,7 +7163,14 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x05owner\x18\x05 \x01(\tB\x04\x88\xb5\x18\aR\x05owner\x12#\n" +
 	"\n" +
 	"slot_start\x18\x06 \x01(\x03B\x04\x88\xb5\x18\aR\tslotStart\x12\x1f\n" +
-	"\bslot_end\x18\a \x01(\x03B\x04\x88\xb5\x18\aR\aslotEnd\"_\n" +
+	"\bslot_end\x18\a \x01(\x03B\x04\x88\xb5\x18\aR\aslotEnd\x12\x1e\n" +
+	"\aearlier\x18\b \x01(\bB\x04\x88\xb5\x18\bR\aearlier\"\xa5\x01\n" +
+	"\vControlTask\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x128\n" +
+	"\x06action\x18\x02 \x01(\x0e2 .doubledutch.command.TaskControlR\x06action\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x1a\n" +
+	"\bduration\x18\x04 \x01(\x03R\bduration\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"_\n" +
 	"\x03Ask\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -7115,7 +7403,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\brevision\x18\x06 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12!\n" +
 	"\tother_run\x18\a \x01(\bB\x04\x88\xb5\x18\x06R\botherRun\x12 \n" +
 	"\breserved\x18\b \x01(\bB\x04\x88\xb5\x18\x06R\breserved\x12\x1f\n" +
-	"\bstart_by\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\astartBy\"\xfd\x06\n" +
+	"\bstart_by\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\astartBy\"\x9b\a\n" +
 	"\n" +
 	"TaskRecord\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -7149,7 +7437,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\brevision\x18\x19 \x01(\x04B\x04\x88\xb5\x18\x05R\brevision\x12+\n" +
 	"\x0eclaim_revision\x18\x1a \x01(\x04B\x04\x88\xb5\x18\x05R\rclaimRevision\x12=\n" +
 	"\x06series\x18\x1b \x01(\v2\x1f.doubledutch.command.TaskSeriesB\x04\x88\xb5\x18\x06R\x06series\x12 \n" +
-	"\breserved\x18\x1c \x01(\bB\x04\x88\xb5\x18\x06R\breserved\"\xc5\x03\n" +
+	"\breserved\x18\x1c \x01(\bB\x04\x88\xb5\x18\x06R\breserved\x12\x1c\n" +
+	"\x06output\x18\x1d \x01(\tB\x04\x88\xb5\x18\bR\x06output\"\x83\x04\n" +
 	"\n" +
 	"TaskSeries\x12@\n" +
 	"\tschedules\x18\x01 \x03(\v2\".doubledutch.command.KnownScheduleR\tschedules\x120\n" +
@@ -7161,7 +7450,16 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\tforgotten\x18\x06 \x01(\x03B\x04\x88\xb5\x18\aR\tforgotten\x12-\n" +
 	"\x0frequested_start\x18\a \x01(\x03B\x04\x88\xb5\x18\aR\x0erequestedStart\x12)\n" +
 	"\rrequested_end\x18\b \x01(\x03B\x04\x88\xb5\x18\aR\frequestedEnd\x12\x1f\n" +
-	"\bstart_by\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\astartBy\"\xdd\x02\n" +
+	"\bstart_by\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\astartBy\x12<\n" +
+	"\x06pauses\x18\n" +
+	" \x03(\v2\x1e.doubledutch.command.TaskPauseB\x04\x88\xb5\x18\bR\x06pauses\"\x84\x01\n" +
+	"\tTaskPause\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"resumed_by\x18\x05 \x01(\tR\tresumedBy\"\xfb\x02\n" +
 	"\rKnownSchedule\x12=\n" +
 	"\bschedule\x18\x01 \x01(\v2!.doubledutch.command.TaskScheduleR\bschedule\x12\x1d\n" +
 	"\n" +
@@ -7174,7 +7472,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\bslot_end\x18\x06 \x01(\x03R\aslotEnd\x127\n" +
 	"\x06parked\x18\a \x01(\v2\x1f.doubledutch.command.TaskRecordR\x06parked\x12 \n" +
 	"\breplaced\x18\b \x01(\x03B\x04\x88\xb5\x18\aR\breplaced\x12 \n" +
-	"\breturned\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\breturned\"\xda\x03\n" +
+	"\breturned\x18\t \x01(\x03B\x04\x88\xb5\x18\aR\breturned\x12\x1c\n" +
+	"\x06served\x18\n" +
+	" \x01(\x03B\x04\x88\xb5\x18\bR\x06served\"\x83\x04\n" +
 	"\aPastRun\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\rR\aoutcome\x12\x1d\n" +
 	"\n" +
@@ -7193,7 +7493,8 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\n" +
 	"settled_by\x18\r \x01(\tB\x04\x88\xb5\x18\aR\tsettledBy\x12'\n" +
 	"\fcannot_start\x18\x0e \x01(\tB\x04\x88\xb5\x18\aR\vcannotStart\x12)\n" +
-	"\rfirst_started\x18\x0f \x01(\x03B\x04\x88\xb5\x18\aR\ffirstStarted\"D\n" +
+	"\rfirst_started\x18\x0f \x01(\x03B\x04\x88\xb5\x18\aR\ffirstStarted\x12'\n" +
+	"\ftriggered_by\x18\x10 \x01(\tB\x04\x88\xb5\x18\bR\vtriggeredBy\"D\n" +
 	"\rHistoryRecord\x123\n" +
 	"\x05holds\x18\x01 \x03(\v2\x1d.doubledutch.command.PastHoldR\x05holds\"\xdf\x02\n" +
 	"\bPastHold\x12\x12\n" +
@@ -7243,7 +7544,12 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\x04Mode\x12\r\n" +
 	"\tEXCLUSIVE\x10\x00\x12\n" +
 	"\n" +
-	"\x06SHARED\x10\x01*_\n" +
+	"\x06SHARED\x10\x01*b\n" +
+	"\vTaskControl\x12\x17\n" +
+	"\x13CONTROL_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rCONTROL_PAUSE\x10\x01\x12\x12\n" +
+	"\x0eCONTROL_RESUME\x10\x02\x12\x13\n" +
+	"\x0fCONTROL_TRIGGER\x10\x03*_\n" +
 	"\vTaskVerdict\x12\x17\n" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fVERDICT_DONE\x10\x01\x12\x12\n" +
@@ -7264,166 +7570,172 @@ func file_internal_command_command_proto_rawDescGZIP() []byte {
 	return file_internal_command_command_proto_rawDescData
 }
 
-var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_internal_command_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_internal_command_command_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_internal_command_command_proto_goTypes = []any{
 	(Mode)(0),                             // 0: doubledutch.command.Mode
-	(TaskVerdict)(0),                      // 1: doubledutch.command.TaskVerdict
-	(*Entry)(nil),                         // 2: doubledutch.command.Entry
-	(*Command)(nil),                       // 3: doubledutch.command.Command
-	(*Acquire)(nil),                       // 4: doubledutch.command.Acquire
-	(*SetMember)(nil),                     // 5: doubledutch.command.SetMember
-	(*Release)(nil),                       // 6: doubledutch.command.Release
-	(*Usage)(nil),                         // 7: doubledutch.command.Usage
-	(*Renew)(nil),                         // 8: doubledutch.command.Renew
-	(*Conditional)(nil),                   // 9: doubledutch.command.Conditional
-	(*Txn)(nil),                           // 10: doubledutch.command.Txn
-	(*TxnMarker)(nil),                     // 11: doubledutch.command.TxnMarker
-	(*TxnLock)(nil),                       // 12: doubledutch.command.TxnLock
-	(*Abandon)(nil),                       // 13: doubledutch.command.Abandon
-	(*Revoke)(nil),                        // 14: doubledutch.command.Revoke
-	(*Deliver)(nil),                       // 15: doubledutch.command.Deliver
-	(*Poll)(nil),                          // 16: doubledutch.command.Poll
-	(*OpenSession)(nil),                   // 17: doubledutch.command.OpenSession
-	(*RenewSession)(nil),                  // 18: doubledutch.command.RenewSession
-	(*EndSession)(nil),                    // 19: doubledutch.command.EndSession
-	(*EndSessions)(nil),                   // 20: doubledutch.command.EndSessions
-	(*ClaimTask)(nil),                     // 21: doubledutch.command.ClaimTask
-	(*TaskSchedule)(nil),                  // 22: doubledutch.command.TaskSchedule
-	(*FinishTask)(nil),                    // 23: doubledutch.command.FinishTask
-	(*RenewTask)(nil),                     // 24: doubledutch.command.RenewTask
-	(*ForgetTask)(nil),                    // 25: doubledutch.command.ForgetTask
-	(*SettleTask)(nil),                    // 26: doubledutch.command.SettleTask
-	(*Ask)(nil),                           // 27: doubledutch.command.Ask
-	(*Break)(nil),                         // 28: doubledutch.command.Break
-	(*AccessToken)(nil),                   // 29: doubledutch.command.AccessToken
-	(*Claimed)(nil),                       // 30: doubledutch.command.Claimed
-	(*PutAccessToken)(nil),                // 31: doubledutch.command.PutAccessToken
-	(*RemoveAccessToken)(nil),             // 32: doubledutch.command.RemoveAccessToken
-	(*PutLimit)(nil),                      // 33: doubledutch.command.PutLimit
-	(*RemoveLimit)(nil),                   // 34: doubledutch.command.RemoveLimit
-	(*ResetLock)(nil),                     // 35: doubledutch.command.ResetLock
-	(*HandOver)(nil),                      // 36: doubledutch.command.HandOver
-	(*Calendar)(nil),                      // 37: doubledutch.command.Calendar
-	(*Configure)(nil),                     // 38: doubledutch.command.Configure
-	(*Raise)(nil),                         // 39: doubledutch.command.Raise
-	(*Settings)(nil),                      // 40: doubledutch.command.Settings
-	(*Record)(nil),                        // 41: doubledutch.command.Record
-	(*SnapshotHeader)(nil),                // 42: doubledutch.command.SnapshotHeader
-	(*Ticket)(nil),                        // 43: doubledutch.command.Ticket
-	(*Stamp)(nil),                         // 44: doubledutch.command.Stamp
-	(*MarkerRecord)(nil),                  // 45: doubledutch.command.MarkerRecord
-	(*CalendarAnchor)(nil),                // 46: doubledutch.command.CalendarAnchor
-	(*SessionRecord)(nil),                 // 47: doubledutch.command.SessionRecord
-	(*Reply)(nil),                         // 48: doubledutch.command.Reply
-	(*LockRecord)(nil),                    // 49: doubledutch.command.LockRecord
-	(*Rate)(nil),                          // 50: doubledutch.command.Rate
-	(*AskRecord)(nil),                     // 51: doubledutch.command.AskRecord
-	(*Claim)(nil),                         // 52: doubledutch.command.Claim
-	(*Rank)(nil),                          // 53: doubledutch.command.Rank
-	(*FirstGrant)(nil),                    // 54: doubledutch.command.FirstGrant
-	(*TaskTerms)(nil),                     // 55: doubledutch.command.TaskTerms
-	(*TaskRecord)(nil),                    // 56: doubledutch.command.TaskRecord
-	(*TaskSeries)(nil),                    // 57: doubledutch.command.TaskSeries
-	(*KnownSchedule)(nil),                 // 58: doubledutch.command.KnownSchedule
-	(*PastRun)(nil),                       // 59: doubledutch.command.PastRun
-	(*HistoryRecord)(nil),                 // 60: doubledutch.command.HistoryRecord
-	(*PastHold)(nil),                      // 61: doubledutch.command.PastHold
-	(*BrokenRecord)(nil),                  // 62: doubledutch.command.BrokenRecord
-	(*ReceiptRecord)(nil),                 // 63: doubledutch.command.ReceiptRecord
-	(*SpentRecord)(nil),                   // 64: doubledutch.command.SpentRecord
-	(*Spent)(nil),                         // 65: doubledutch.command.Spent
-	(*SnapshotTrailer)(nil),               // 66: doubledutch.command.SnapshotTrailer
-	(*descriptorpb.FieldOptions)(nil),     // 67: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 68: google.protobuf.EnumValueOptions
+	(TaskControl)(0),                      // 1: doubledutch.command.TaskControl
+	(TaskVerdict)(0),                      // 2: doubledutch.command.TaskVerdict
+	(*Entry)(nil),                         // 3: doubledutch.command.Entry
+	(*Command)(nil),                       // 4: doubledutch.command.Command
+	(*Acquire)(nil),                       // 5: doubledutch.command.Acquire
+	(*SetMember)(nil),                     // 6: doubledutch.command.SetMember
+	(*Release)(nil),                       // 7: doubledutch.command.Release
+	(*Usage)(nil),                         // 8: doubledutch.command.Usage
+	(*Renew)(nil),                         // 9: doubledutch.command.Renew
+	(*Conditional)(nil),                   // 10: doubledutch.command.Conditional
+	(*Txn)(nil),                           // 11: doubledutch.command.Txn
+	(*TxnMarker)(nil),                     // 12: doubledutch.command.TxnMarker
+	(*TxnLock)(nil),                       // 13: doubledutch.command.TxnLock
+	(*Abandon)(nil),                       // 14: doubledutch.command.Abandon
+	(*Revoke)(nil),                        // 15: doubledutch.command.Revoke
+	(*Deliver)(nil),                       // 16: doubledutch.command.Deliver
+	(*Poll)(nil),                          // 17: doubledutch.command.Poll
+	(*OpenSession)(nil),                   // 18: doubledutch.command.OpenSession
+	(*RenewSession)(nil),                  // 19: doubledutch.command.RenewSession
+	(*EndSession)(nil),                    // 20: doubledutch.command.EndSession
+	(*EndSessions)(nil),                   // 21: doubledutch.command.EndSessions
+	(*ClaimTask)(nil),                     // 22: doubledutch.command.ClaimTask
+	(*TaskSchedule)(nil),                  // 23: doubledutch.command.TaskSchedule
+	(*FinishTask)(nil),                    // 24: doubledutch.command.FinishTask
+	(*RenewTask)(nil),                     // 25: doubledutch.command.RenewTask
+	(*ForgetTask)(nil),                    // 26: doubledutch.command.ForgetTask
+	(*SettleTask)(nil),                    // 27: doubledutch.command.SettleTask
+	(*ControlTask)(nil),                   // 28: doubledutch.command.ControlTask
+	(*Ask)(nil),                           // 29: doubledutch.command.Ask
+	(*Break)(nil),                         // 30: doubledutch.command.Break
+	(*AccessToken)(nil),                   // 31: doubledutch.command.AccessToken
+	(*Claimed)(nil),                       // 32: doubledutch.command.Claimed
+	(*PutAccessToken)(nil),                // 33: doubledutch.command.PutAccessToken
+	(*RemoveAccessToken)(nil),             // 34: doubledutch.command.RemoveAccessToken
+	(*PutLimit)(nil),                      // 35: doubledutch.command.PutLimit
+	(*RemoveLimit)(nil),                   // 36: doubledutch.command.RemoveLimit
+	(*ResetLock)(nil),                     // 37: doubledutch.command.ResetLock
+	(*HandOver)(nil),                      // 38: doubledutch.command.HandOver
+	(*Calendar)(nil),                      // 39: doubledutch.command.Calendar
+	(*Configure)(nil),                     // 40: doubledutch.command.Configure
+	(*Raise)(nil),                         // 41: doubledutch.command.Raise
+	(*Settings)(nil),                      // 42: doubledutch.command.Settings
+	(*Record)(nil),                        // 43: doubledutch.command.Record
+	(*SnapshotHeader)(nil),                // 44: doubledutch.command.SnapshotHeader
+	(*Ticket)(nil),                        // 45: doubledutch.command.Ticket
+	(*Stamp)(nil),                         // 46: doubledutch.command.Stamp
+	(*MarkerRecord)(nil),                  // 47: doubledutch.command.MarkerRecord
+	(*CalendarAnchor)(nil),                // 48: doubledutch.command.CalendarAnchor
+	(*SessionRecord)(nil),                 // 49: doubledutch.command.SessionRecord
+	(*Reply)(nil),                         // 50: doubledutch.command.Reply
+	(*LockRecord)(nil),                    // 51: doubledutch.command.LockRecord
+	(*Rate)(nil),                          // 52: doubledutch.command.Rate
+	(*AskRecord)(nil),                     // 53: doubledutch.command.AskRecord
+	(*Claim)(nil),                         // 54: doubledutch.command.Claim
+	(*Rank)(nil),                          // 55: doubledutch.command.Rank
+	(*FirstGrant)(nil),                    // 56: doubledutch.command.FirstGrant
+	(*TaskTerms)(nil),                     // 57: doubledutch.command.TaskTerms
+	(*TaskRecord)(nil),                    // 58: doubledutch.command.TaskRecord
+	(*TaskSeries)(nil),                    // 59: doubledutch.command.TaskSeries
+	(*TaskPause)(nil),                     // 60: doubledutch.command.TaskPause
+	(*KnownSchedule)(nil),                 // 61: doubledutch.command.KnownSchedule
+	(*PastRun)(nil),                       // 62: doubledutch.command.PastRun
+	(*HistoryRecord)(nil),                 // 63: doubledutch.command.HistoryRecord
+	(*PastHold)(nil),                      // 64: doubledutch.command.PastHold
+	(*BrokenRecord)(nil),                  // 65: doubledutch.command.BrokenRecord
+	(*ReceiptRecord)(nil),                 // 66: doubledutch.command.ReceiptRecord
+	(*SpentRecord)(nil),                   // 67: doubledutch.command.SpentRecord
+	(*Spent)(nil),                         // 68: doubledutch.command.Spent
+	(*SnapshotTrailer)(nil),               // 69: doubledutch.command.SnapshotTrailer
+	(*descriptorpb.FieldOptions)(nil),     // 70: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 71: google.protobuf.EnumValueOptions
 }
 var file_internal_command_command_proto_depIdxs = []int32{
-	3,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
-	4,  // 1: doubledutch.command.Command.acquire:type_name -> doubledutch.command.Acquire
-	6,  // 2: doubledutch.command.Command.release:type_name -> doubledutch.command.Release
-	8,  // 3: doubledutch.command.Command.renew:type_name -> doubledutch.command.Renew
-	13, // 4: doubledutch.command.Command.abandon:type_name -> doubledutch.command.Abandon
-	16, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
-	17, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
-	18, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
-	19, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
-	38, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
-	39, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
-	21, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
-	23, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
-	24, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
-	25, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
-	26, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
-	27, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
-	28, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
-	36, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
-	37, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
-	31, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
-	32, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
-	33, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
-	34, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
-	9,  // 24: doubledutch.command.Command.conditional:type_name -> doubledutch.command.Conditional
-	10, // 25: doubledutch.command.Command.txn:type_name -> doubledutch.command.Txn
-	35, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
-	20, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
-	14, // 28: doubledutch.command.Command.revoke:type_name -> doubledutch.command.Revoke
-	15, // 29: doubledutch.command.Command.deliver:type_name -> doubledutch.command.Deliver
-	0,  // 30: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
-	5,  // 31: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
-	0,  // 32: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
-	7,  // 33: doubledutch.command.Release.usage:type_name -> doubledutch.command.Usage
-	4,  // 34: doubledutch.command.Conditional.if_free:type_name -> doubledutch.command.Acquire
-	12, // 35: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
-	11, // 36: doubledutch.command.Txn.markers:type_name -> doubledutch.command.TxnMarker
-	4,  // 37: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
-	22, // 38: doubledutch.command.ClaimTask.schedule:type_name -> doubledutch.command.TaskSchedule
-	1,  // 39: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
-	30, // 40: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
-	29, // 41: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
-	40, // 42: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
-	42, // 43: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
-	47, // 44: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
-	49, // 45: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
-	64, // 46: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
-	66, // 47: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
-	56, // 48: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
-	60, // 49: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
-	62, // 50: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
-	63, // 51: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
-	45, // 52: doubledutch.command.Record.marker:type_name -> doubledutch.command.MarkerRecord
-	40, // 53: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
-	46, // 54: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
-	29, // 55: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
-	43, // 56: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
-	44, // 57: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
-	48, // 58: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
-	52, // 59: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
-	52, // 60: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
-	51, // 61: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
-	50, // 62: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
-	0,  // 63: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
-	54, // 64: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
-	55, // 65: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
-	53, // 66: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
-	52, // 67: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
-	52, // 68: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
-	57, // 69: doubledutch.command.TaskRecord.series:type_name -> doubledutch.command.TaskSeries
-	58, // 70: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
-	59, // 71: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
-	56, // 72: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
-	56, // 73: doubledutch.command.TaskSeries.other_runs:type_name -> doubledutch.command.TaskRecord
-	22, // 74: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
-	56, // 75: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
-	61, // 76: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
-	0,  // 77: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
-	65, // 78: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
-	67, // 79: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
-	68, // 80: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
-	81, // [81:81] is the sub-list for method output_type
-	81, // [81:81] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	79, // [79:81] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	4,  // 0: doubledutch.command.Entry.commands:type_name -> doubledutch.command.Command
+	5,  // 1: doubledutch.command.Command.acquire:type_name -> doubledutch.command.Acquire
+	7,  // 2: doubledutch.command.Command.release:type_name -> doubledutch.command.Release
+	9,  // 3: doubledutch.command.Command.renew:type_name -> doubledutch.command.Renew
+	14, // 4: doubledutch.command.Command.abandon:type_name -> doubledutch.command.Abandon
+	17, // 5: doubledutch.command.Command.poll:type_name -> doubledutch.command.Poll
+	18, // 6: doubledutch.command.Command.open_session:type_name -> doubledutch.command.OpenSession
+	19, // 7: doubledutch.command.Command.renew_session:type_name -> doubledutch.command.RenewSession
+	20, // 8: doubledutch.command.Command.end_session:type_name -> doubledutch.command.EndSession
+	40, // 9: doubledutch.command.Command.configure:type_name -> doubledutch.command.Configure
+	41, // 10: doubledutch.command.Command.raise:type_name -> doubledutch.command.Raise
+	22, // 11: doubledutch.command.Command.claim_task:type_name -> doubledutch.command.ClaimTask
+	24, // 12: doubledutch.command.Command.finish_task:type_name -> doubledutch.command.FinishTask
+	25, // 13: doubledutch.command.Command.renew_task:type_name -> doubledutch.command.RenewTask
+	26, // 14: doubledutch.command.Command.forget_task:type_name -> doubledutch.command.ForgetTask
+	27, // 15: doubledutch.command.Command.settle_task:type_name -> doubledutch.command.SettleTask
+	29, // 16: doubledutch.command.Command.ask:type_name -> doubledutch.command.Ask
+	30, // 17: doubledutch.command.Command.break:type_name -> doubledutch.command.Break
+	38, // 18: doubledutch.command.Command.hand_over:type_name -> doubledutch.command.HandOver
+	39, // 19: doubledutch.command.Command.calendar:type_name -> doubledutch.command.Calendar
+	33, // 20: doubledutch.command.Command.put_access_token:type_name -> doubledutch.command.PutAccessToken
+	34, // 21: doubledutch.command.Command.remove_access_token:type_name -> doubledutch.command.RemoveAccessToken
+	35, // 22: doubledutch.command.Command.put_limit:type_name -> doubledutch.command.PutLimit
+	36, // 23: doubledutch.command.Command.remove_limit:type_name -> doubledutch.command.RemoveLimit
+	10, // 24: doubledutch.command.Command.conditional:type_name -> doubledutch.command.Conditional
+	11, // 25: doubledutch.command.Command.txn:type_name -> doubledutch.command.Txn
+	37, // 26: doubledutch.command.Command.reset_lock:type_name -> doubledutch.command.ResetLock
+	21, // 27: doubledutch.command.Command.end_sessions:type_name -> doubledutch.command.EndSessions
+	28, // 28: doubledutch.command.Command.control_task:type_name -> doubledutch.command.ControlTask
+	15, // 29: doubledutch.command.Command.revoke:type_name -> doubledutch.command.Revoke
+	16, // 30: doubledutch.command.Command.deliver:type_name -> doubledutch.command.Deliver
+	0,  // 31: doubledutch.command.Acquire.mode:type_name -> doubledutch.command.Mode
+	6,  // 32: doubledutch.command.Acquire.set:type_name -> doubledutch.command.SetMember
+	0,  // 33: doubledutch.command.SetMember.mode:type_name -> doubledutch.command.Mode
+	8,  // 34: doubledutch.command.Release.usage:type_name -> doubledutch.command.Usage
+	5,  // 35: doubledutch.command.Conditional.if_free:type_name -> doubledutch.command.Acquire
+	13, // 36: doubledutch.command.Txn.locks:type_name -> doubledutch.command.TxnLock
+	12, // 37: doubledutch.command.Txn.markers:type_name -> doubledutch.command.TxnMarker
+	5,  // 38: doubledutch.command.TxnLock.acquire:type_name -> doubledutch.command.Acquire
+	23, // 39: doubledutch.command.ClaimTask.schedule:type_name -> doubledutch.command.TaskSchedule
+	2,  // 40: doubledutch.command.SettleTask.verdict:type_name -> doubledutch.command.TaskVerdict
+	1,  // 41: doubledutch.command.ControlTask.action:type_name -> doubledutch.command.TaskControl
+	32, // 42: doubledutch.command.AccessToken.claims:type_name -> doubledutch.command.Claimed
+	31, // 43: doubledutch.command.PutAccessToken.access_token:type_name -> doubledutch.command.AccessToken
+	42, // 44: doubledutch.command.Configure.settings:type_name -> doubledutch.command.Settings
+	44, // 45: doubledutch.command.Record.header:type_name -> doubledutch.command.SnapshotHeader
+	49, // 46: doubledutch.command.Record.session:type_name -> doubledutch.command.SessionRecord
+	51, // 47: doubledutch.command.Record.lock:type_name -> doubledutch.command.LockRecord
+	67, // 48: doubledutch.command.Record.spent:type_name -> doubledutch.command.SpentRecord
+	69, // 49: doubledutch.command.Record.trailer:type_name -> doubledutch.command.SnapshotTrailer
+	58, // 50: doubledutch.command.Record.task:type_name -> doubledutch.command.TaskRecord
+	63, // 51: doubledutch.command.Record.history:type_name -> doubledutch.command.HistoryRecord
+	65, // 52: doubledutch.command.Record.broken:type_name -> doubledutch.command.BrokenRecord
+	66, // 53: doubledutch.command.Record.receipt:type_name -> doubledutch.command.ReceiptRecord
+	47, // 54: doubledutch.command.Record.marker:type_name -> doubledutch.command.MarkerRecord
+	42, // 55: doubledutch.command.SnapshotHeader.settings:type_name -> doubledutch.command.Settings
+	48, // 56: doubledutch.command.SnapshotHeader.calendar:type_name -> doubledutch.command.CalendarAnchor
+	31, // 57: doubledutch.command.SnapshotHeader.access_token:type_name -> doubledutch.command.AccessToken
+	45, // 58: doubledutch.command.SnapshotHeader.tickets:type_name -> doubledutch.command.Ticket
+	46, // 59: doubledutch.command.SnapshotHeader.stamps:type_name -> doubledutch.command.Stamp
+	50, // 60: doubledutch.command.SessionRecord.replies:type_name -> doubledutch.command.Reply
+	54, // 61: doubledutch.command.LockRecord.holders:type_name -> doubledutch.command.Claim
+	54, // 62: doubledutch.command.LockRecord.waiters:type_name -> doubledutch.command.Claim
+	53, // 63: doubledutch.command.LockRecord.ask:type_name -> doubledutch.command.AskRecord
+	52, // 64: doubledutch.command.LockRecord.rate:type_name -> doubledutch.command.Rate
+	0,  // 65: doubledutch.command.Claim.mode:type_name -> doubledutch.command.Mode
+	56, // 66: doubledutch.command.Claim.first:type_name -> doubledutch.command.FirstGrant
+	57, // 67: doubledutch.command.Claim.terms:type_name -> doubledutch.command.TaskTerms
+	55, // 68: doubledutch.command.Claim.rank:type_name -> doubledutch.command.Rank
+	54, // 69: doubledutch.command.TaskRecord.claimant:type_name -> doubledutch.command.Claim
+	54, // 70: doubledutch.command.TaskRecord.waiters:type_name -> doubledutch.command.Claim
+	59, // 71: doubledutch.command.TaskRecord.series:type_name -> doubledutch.command.TaskSeries
+	61, // 72: doubledutch.command.TaskSeries.schedules:type_name -> doubledutch.command.KnownSchedule
+	62, // 73: doubledutch.command.TaskSeries.runs:type_name -> doubledutch.command.PastRun
+	58, // 74: doubledutch.command.TaskSeries.previous:type_name -> doubledutch.command.TaskRecord
+	58, // 75: doubledutch.command.TaskSeries.other_runs:type_name -> doubledutch.command.TaskRecord
+	60, // 76: doubledutch.command.TaskSeries.pauses:type_name -> doubledutch.command.TaskPause
+	23, // 77: doubledutch.command.KnownSchedule.schedule:type_name -> doubledutch.command.TaskSchedule
+	58, // 78: doubledutch.command.KnownSchedule.parked:type_name -> doubledutch.command.TaskRecord
+	64, // 79: doubledutch.command.HistoryRecord.holds:type_name -> doubledutch.command.PastHold
+	0,  // 80: doubledutch.command.PastHold.mode:type_name -> doubledutch.command.Mode
+	68, // 81: doubledutch.command.SpentRecord.keys:type_name -> doubledutch.command.Spent
+	70, // 82: doubledutch.command.added_in:extendee -> google.protobuf.FieldOptions
+	71, // 83: doubledutch.command.value_added_in:extendee -> google.protobuf.EnumValueOptions
+	84, // [84:84] is the sub-list for method output_type
+	84, // [84:84] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	82, // [82:84] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_command_proto_init() }
@@ -7459,14 +7771,15 @@ func file_internal_command_command_proto_init() {
 		(*Command_Txn)(nil),
 		(*Command_ResetLock)(nil),
 		(*Command_EndSessions)(nil),
+		(*Command_ControlTask)(nil),
 		(*Command_Revoke)(nil),
 		(*Command_Deliver)(nil),
 	}
 	file_internal_command_command_proto_msgTypes[4].OneofWrappers = []any{}
 	file_internal_command_command_proto_msgTypes[10].OneofWrappers = []any{}
 	file_internal_command_command_proto_msgTypes[22].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[27].OneofWrappers = []any{}
-	file_internal_command_command_proto_msgTypes[39].OneofWrappers = []any{
+	file_internal_command_command_proto_msgTypes[28].OneofWrappers = []any{}
+	file_internal_command_command_proto_msgTypes[40].OneofWrappers = []any{
 		(*Record_Header)(nil),
 		(*Record_Session)(nil),
 		(*Record_Lock)(nil),
@@ -7483,8 +7796,8 @@ func file_internal_command_command_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_command_proto_rawDesc), len(file_internal_command_command_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   65,
+			NumEnums:      3,
+			NumMessages:   67,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

@@ -65,6 +65,11 @@ func FromForgetTask(f *ForgetTask) *Command { return &Command{Op: &Command_Forge
 // FromSettleTask wraps s.
 func FromSettleTask(s *SettleTask) *Command { return &Command{Op: &Command_SettleTask{SettleTask: s}} }
 
+// FromControlTask wraps c.
+func FromControlTask(c *ControlTask) *Command {
+	return &Command{Op: &Command_ControlTask{ControlTask: c}}
+}
+
 // FromAsk wraps a.
 func FromAsk(a *Ask) *Command { return &Command{Op: &Command_Ask{Ask: a}} }
 

@@ -140,4 +140,11 @@ const (
 	// VersionDelivery adds Deliver. Until a grant is delivered, the table limits its first deadline,
 	// and does not count a task claim as an attempt.
 	VersionDelivery = 8
+	// VersionOneJobPerName gives a scheduled time one run even if hosts alternate between schedules,
+	// and none if it predates the edit that scheduled it. For the rule before, see
+	// locktable/task/version7.go.
+	VersionOneJobPerName = 8
+	// VersionTaskControls adds pauses, manual runs, the output of failed attempts and verdicts on
+	// earlier times. The history drops a run whose outcome is unknown last.
+	VersionTaskControls = 8
 )

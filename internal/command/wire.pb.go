@@ -1112,6 +1112,7 @@ type WireTask struct {
 	NewSchedule   bool                   `protobuf:"varint,21,opt,name=new_schedule,json=newSchedule,proto3" json:"new_schedule,omitempty"`
 	Reserved      bool                   `protobuf:"varint,22,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	Requested     bool                   `protobuf:"varint,23,opt,name=requested,proto3" json:"requested,omitempty"`
+	OtherSchedule bool                   `protobuf:"varint,24,opt,name=other_schedule,json=otherSchedule,proto3" json:"other_schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1303,6 +1304,13 @@ func (x *WireTask) GetReserved() bool {
 func (x *WireTask) GetRequested() bool {
 	if x != nil {
 		return x.Requested
+	}
+	return false
+}
+
+func (x *WireTask) GetOtherSchedule() bool {
+	if x != nil {
+		return x.OtherSchedule
 	}
 	return false
 }
@@ -2616,7 +2624,7 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\n" +
 	"OVERLOADED\x10\x05\x12\r\n" +
 	"\tMALFORMED\x10\x06\x12\x15\n" +
-	"\x11NOT_YET_SUPPORTED\x10\a\"\xf8\x04\n" +
+	"\x11NOT_YET_SUPPORTED\x10\a\"\x9f\x05\n" +
 	"\bWireTask\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\rR\x06status\x12\x1a\n" +
 	"\battempts\x18\x02 \x01(\rR\battempts\x12!\n" +
@@ -2644,7 +2652,8 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\brevision\x18\x14 \x01(\x04R\brevision\x12!\n" +
 	"\fnew_schedule\x18\x15 \x01(\bR\vnewSchedule\x12\x1a\n" +
 	"\breserved\x18\x16 \x01(\bR\breserved\x12\x1c\n" +
-	"\trequested\x18\x17 \x01(\bR\trequested\"\x96\x01\n" +
+	"\trequested\x18\x17 \x01(\bR\trequested\x12%\n" +
+	"\x0eother_schedule\x18\x18 \x01(\bR\rotherSchedule\"\x96\x01\n" +
 	"\bWireWait\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x1b\n" +
 	"\twaits_for\x18\x02 \x01(\tR\bwaitsFor\x12\x17\n" +

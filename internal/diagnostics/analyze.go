@@ -45,9 +45,13 @@ type Finding struct {
 	Figures []Figure
 	// Others lists the other locks that Text names.
 	Others []string
+	// LastOutput is the last line that a failed attempt has printed. It may contain secrets, so it must
+	// reach neither a metric nor a log.
+	LastOutput string
 
-	routine bool     // normal for a busy lock, and so left out of the table
-	cycle   []string // the held locks of a probable deadlock, in name order
+	unscheduled bool     // about a task without a schedule
+	routine     bool     // normal for a busy lock, and so left out of the table
+	cycle       []string // the held locks of a probable deadlock, in name order
 }
 
 // IsStuck reports whether f says that clients wait for a lock that makes no progress.

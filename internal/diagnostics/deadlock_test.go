@@ -20,7 +20,7 @@ func (s *scene) rows() string {
 	}
 	table.AddDeadlocks(waits.Deadlocks())
 	rows, truncated := table.Rows()
-	if truncated {
+	if truncated != nil {
 		s.t.Error("the table is truncated")
 	}
 	var lines []string

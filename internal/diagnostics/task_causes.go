@@ -28,7 +28,7 @@ func (c *TaskClock) overdueCause(r *task.Report, o Overdue) (why cause) {
 		why = causeInRun(&runs[0])
 	case calledUntil.After(o.Scheduled):
 		why = cause{
-			"the previous run or --at-least held it back",
+			heldBack,
 			"Hosts have called since then, but only while the previous run or --at-least kept a new run from starting.", historyAdvice,
 		}
 	default:
@@ -53,7 +53,7 @@ func causeInAttempt(r *task.Report, duration string) cause {
 	return cause{
 		fmt.Sprintf("running on %s for %s", Owner(r.Owner), duration),
 		fmt.Sprintf("%s has been running attempt %d for %s.", Owner(r.Owner), r.Attempts, duration),
-		"If the job hangs, stop it on its host, and give its command a timeout.",
+		"If the job hangs, stop it on its host, and give it a time limit with --max-runtime.",
 	}
 }
 

@@ -15,59 +15,95 @@ const (
 	TaskFailed        Kind = "task_failed"         // a task has failed, or its outcome is unknown
 	TaskAttemptFailed Kind = "task_attempt_failed" // the latest attempt of a task has failed
 	TaskNameReused    Kind = "task_name_reused"    // several schedules use one task name
+	TaskPaused        Kind = "task_paused"         // an operator has paused a job until further notice
 )
 
 // TaskKinds lists the kinds of findings whose Lock is the name of a task.
-var TaskKinds = []Kind{TaskOverdue, TaskFailed, TaskAttemptFailed, TaskNameReused}
+var TaskKinds = []Kind{TaskOverdue, TaskFailed, TaskAttemptFailed, TaskNameReused, TaskPaused}
 
 // IsTask reports whether f is about a task.
 func (f *Finding) IsTask() bool { return slices.Contains(TaskKinds, f.Kind) }
 
 // Analyze returns the findings about a task.
 func (c *TaskClock) Analyze(r *task.Report) []Finding {
-	found := c.analyzeSchedules(r)
-	if r.Status >= task.Failed {
-		return append(found, analyzeFailure(&r.Info))
+	if len(r.Schedules) == 0 {
+		return c.analyzeUnscheduled(r)
 	}
-	if failed, ok := latestFailure(r); ok {
-		return append(found, analyzeFailedAttempt(r, &failed))
-	}
-	return found
+	return slices.Concat(c.analyzeOverdue(r), c.analyzeSharedName(r), analyzeFailedRuns(r), analyzePause(r))
 }
 
-// analyzeSchedules returns the findings about the schedules of a task.
-func (c *TaskClock) analyzeSchedules(r *task.Report) (found []Finding) {
-	if o, overdue := c.Overdue(r); overdue {
-		late := c.now.Sub(o.Since)
-		cause := c.overdueCause(r, o)
-		found = append(found, Finding{
-			Kind: TaskOverdue, Lock: r.Name, Weight: 800 + min(late.Hours(), 99),
-			Text:    fmt.Sprintf("The run scheduled for %s has been overdue for %s. %s %s", formatTime(o.Scheduled), FormatDuration(late), cause.text, lastSuccess(r)),
-			Summary: cause.summary,
-			Advice:  cause.advice + ` To run the job now, or to record that it was done by hand, use "doubledutch task settle". If it has been retired, use "doubledutch task forget".`,
-			Figures: []Figure{{"overdue_for", late.Seconds()}},
-		})
+func (c *TaskClock) analyzeOverdue(r *task.Report) []Finding {
+	o, overdue := c.Overdue(r)
+	if !overdue {
+		return nil
 	}
+	late, cause := c.now.Sub(o.Since), c.overdueCause(r, o)
+	return []Finding{{
+		Kind: TaskOverdue, Lock: r.Name, Weight: 800 + min(late.Hours(), 99),
+		Text:    fmt.Sprintf("The run scheduled for %s has been overdue for %s. %s %s", formatTime(o.Scheduled), FormatDuration(late), cause.text, lastSuccess(r)),
+		Summary: cause.summary,
+		Advice:  cause.advice + " " + runNowAdvice + ` If it has been retired, use "doubledutch task forget".`,
+		Figures: []Figure{{"overdue_for", late.Seconds()}},
+	}}
+}
+
+const runNowAdvice = `To run the job now, use "doubledutch task trigger". To record that it was done by hand, use "doubledutch task settle".`
+
+// analyzePause returns a notice about a pause that nothing but an operator will end.
+func analyzePause(r *task.Report) []Finding {
+	if r.PausedUntil() != task.Indefinitely {
+		return nil
+	}
+	p := &r.Pauses[len(r.Pauses)-1]
+	return []Finding{{
+		Kind: TaskPaused, Lock: r.Name, Weight: 200, Summary: "by " + Owner(p.Owner) + briefly(p.Reason),
+		Text:   fmt.Sprintf("The job was paused at %s by %s%s. The pause has no end.", formatTime(wall(p.Since)), Owner(p.Owner), quotedAfter(": ", p.Reason)),
+		Advice: `Resume it with "doubledutch task resume". To retire it, remove it from its hosts, and then use "doubledutch task forget".`,
+	}}
+}
+
+// analyzeSharedName returns a finding if hosts call with two schedules. One return to the older
+// schedule can be a reverted edit, so it is an error only once they have returned to both.
+func (c *TaskClock) analyzeSharedName(r *task.Report) []Finding {
 	for i := 1; i < len(r.Schedules); i++ {
-		if latest, other := &r.Schedules[0], &r.Schedules[i]; c.bothInUse(latest, other) && !c.areEquivalent(latest.Spec, other.Spec) {
-			return append(found, Finding{
-				Kind: TaskNameReused, Lock: r.Name, Weight: 150, Summary: "two schedules use this name",
-				Text: fmt.Sprintf("Two schedules use this task name: %s and %s. One name is one job, so where their times coincide, only one of them may run.",
-					describeSpec(latest.Spec), describeSpec(other.Spec)),
-				Advice: "If they are different jobs, give each its own task name with --once. Otherwise update the hosts that still use the old schedule.",
-			})
+		latest, other := &r.Schedules[0], &r.Schedules[i]
+		if !c.bothInUse(latest, other) || c.areEquivalent(latest.Spec, other.Spec) {
+			continue
 		}
+		f := Finding{
+			Kind: TaskNameReused, Lock: r.Name, Weight: 150, Summary: "two schedules use this name",
+			Text: fmt.Sprintf("Two schedules use this task name: %s and %s. One name is one job, so where their times coincide, only one of them runs.",
+				describeSpec(latest.Spec), describeSpec(other.Spec)),
+			Advice: "If they are different jobs, give each its own task name with --once. Otherwise update the hosts that still use the old schedule.",
+		}
+		if latest.Alternates(*other) {
+			f.Weight = actionWeight
+		}
+		return []Finding{f}
 	}
-	return found
+	return nil
 }
 
-// bothInUse reports whether two schedules have been claimed in their current periods, and the older
-// one after the newer one had appeared.
+// bothInUse reports whether two schedules are being claimed, and the older one has been after the
+// newer one appeared.
 func (c *TaskClock) bothInUse(older, newer *task.Schedule) bool {
 	if older.FirstSeen > newer.FirstSeen {
 		older, newer = newer, older
 	}
-	return older.Returned >= max(newer.FirstSeen, 1) && c.bothCalled(older, newer)
+	return older.Returned >= max(newer.FirstSeen, 1) && c.isCalled(older) && c.isCalled(newer)
+}
+
+// firstCallDelay is how long the hosts may take to call in a new period.
+const firstCallDelay = 15 * time.Minute
+
+// isCalled reports whether a schedule has been claimed in its current period, or in the previous one
+// if the current one has only just started.
+func (c *TaskClock) isCalled(k *task.Schedule) bool {
+	if c.now.Before(wall(k.SeenUntil)) {
+		return true
+	}
+	start, end, ok := c.slot(k.Spec, wall(k.SeenUntil))
+	return ok && c.now.Before(end) && c.now.Sub(start) < firstCallDelay
 }
 
 // comparedPeriods is enough to tell a daily schedule from one that omits a day of the week or month.
@@ -101,68 +137,6 @@ func quotedAfter(separator, text string) string {
 		return ""
 	}
 	return fmt.Sprintf("%s%.200q", separator, text)
-}
-
-// analyzeFailedAttempt returns the finding for the run of a task's latest failed attempt. It lasts
-// while a retry is running, so that an alert does not start over with each one.
-func analyzeFailedAttempt(r *task.Report, failed *task.Run) Finding {
-	f := Finding{
-		Kind: TaskAttemptFailed, Lock: r.Name, Weight: 600, Figures: []Figure{{"attempts", float64(failed.Attempts)}},
-		Summary: fmt.Sprintf("attempt %d failed%s", failed.Attempts, briefly(failed.Text)),
-		Text:    fmt.Sprintf("Attempt %d failed%s.", failed.Attempts, quotedAfter(" with ", failed.Text)),
-		Advice:  `Fix the cause. A success clears this finding, and so does deleting the record with "doubledutch task forget".`,
-	}
-	if failed.SlotEnd != 0 {
-		f.Text = fmt.Sprintf("Attempt %d of the run scheduled for %s failed%s.", failed.Attempts, formatTime(wall(failed.SlotStart)), quotedAfter(" with ", failed.Text))
-		f.Advice = `Fix the cause. To run the job again now, or to record that it was done by hand, use "doubledutch task settle".`
-	}
-	if r.Status == task.Running {
-		f.Text += fmt.Sprintf(" %s is retrying.", Owner(r.Owner))
-	} else {
-		f.Text += fmt.Sprintf(" It was run by %s.", Owner(failed.Owner))
-	}
-	return f
-}
-
-// latestFailure returns the run of the latest attempt that has ended, if that attempt failed.
-func latestFailure(r *task.Report) (failed task.Run, found bool) {
-	current := task.Run{Attempts: r.Attempts, Text: r.Text, Owner: r.Owner, SlotStart: r.SlotStart, SlotEnd: r.SlotEnd}
-	switch {
-	case r.Status == task.Running:
-		current.Attempts--
-		return current, current.Attempts > 0
-	case r.Status == task.Done && !r.Skipped():
-		return failed, false
-	case len(r.Schedules) == 0:
-		return current, r.Status == task.Open && r.Attempts > 0
-	}
-	// The current run may have been skipped, or claimed without an attempt. And the history is in the
-	// order of its changes, which include verdicts on earlier runs.
-	runs := slices.DeleteFunc(r.Runs(), func(run task.Run) bool { return run.Attempts == 0 && run.Outcome != task.RunSucceeded })
-	if len(runs) == 0 {
-		return failed, false
-	}
-	latest := slices.MaxFunc(runs, func(a, b task.Run) int { return cmp.Compare(a.Started, b.Started) })
-	return latest, latest.Outcome != task.RunSucceeded
-}
-
-// analyzeFailure returns the finding for a task that has failed or whose outcome is unknown.
-func analyzeFailure(t *task.Info) Finding {
-	f := Finding{Kind: TaskFailed, Lock: t.Name, Weight: 600, Figures: []Figure{{"attempts", float64(t.Attempts)}}}
-	if t.Status == task.Unknown {
-		f.Text, f.Advice = fmt.Sprintf("The attempt of %s at this at-most-once task ended without a result, so its outcome is unknown.", Owner(t.Owner)), settleAdvice
-		if f.Summary = "the outcome is unknown" + briefly(t.Text); t.Text != "" {
-			f.Text += fmt.Sprintf(" The last error was %.200q.", t.Text)
-		}
-		return f
-	}
-	f.Summary = "failed after " + count(int(t.Attempts), "attempt", "attempts") + briefly(t.Text)
-	f.Text = fmt.Sprintf("The task has failed after %s, the last by %s.", count(int(t.Attempts), "attempt", "attempts"), Owner(t.Owner))
-	if t.Text != "" {
-		f.Text += fmt.Sprintf(" The last error was %.200q.", t.Text)
-	}
-	f.Advice = `Fix the cause and retry with "doubledutch task settle", or delete the record with "doubledutch task forget".`
-	return f
 }
 
 func lastSuccess(r *task.Report) string {

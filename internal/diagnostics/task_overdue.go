@@ -47,8 +47,9 @@ func wall(nanos int64) time.Time { return time.Unix(0, nanos).UTC() }
 
 // Overdue describes a scheduled run that can no longer succeed in time.
 type Overdue struct {
-	// Scheduled is the earliest scheduled time that no success has covered.
-	Scheduled time.Time
+	// Scheduled is the earliest scheduled time that no success has covered, and End is the end of its
+	// period.
+	Scheduled, End time.Time
 	// Since is when its deadline passed.
 	Since time.Time
 }
@@ -56,11 +57,11 @@ type Overdue struct {
 // Overdue reports whether a task is overdue.
 //
 // A schedule's deadlines count while the hosts use it. So an edit ends the monitoring of the old
-// schedule, but does not hide a run that was overdue before it.
+// schedule, but does not hide a run that was overdue before it. No time before the end of a pause
+// needs a success.
 func (c *TaskClock) Overdue(r *task.Report) (earliest Overdue, overdue bool) {
 	for i := range r.Schedules {
-		k, latest := &r.Schedules[i], &r.Schedules[0]
-		isInUse := i == 0 || k.Alternates(*latest) && c.bothCalled(k, latest)
+		k, isInUse := &r.Schedules[i], i == 0
 		if !isInUse && r.LastSuccess >= k.Replaced {
 			continue
 		}
@@ -73,15 +74,10 @@ func (c *TaskClock) Overdue(r *task.Report) (earliest Overdue, overdue bool) {
 	return earliest, overdue
 }
 
-// bothCalled reports whether two schedules have been claimed in their current periods.
-func (c *TaskClock) bothCalled(a, b *task.Schedule) bool {
-	return c.now.Before(wall(min(a.SeenUntil, b.SeenUntil)))
-}
-
 // firstDeadline returns the earliest run of a schedule that needs a success, and its deadline. found
 // is false if no such run is due yet.
 func (c *TaskClock) firstDeadline(r *task.Report, k *task.Schedule) (o Overdue, found bool) {
-	covered := wall(k.Covered)
+	covered := wall(max(k.Covered, r.PausedUntil()))
 	if c.now.Before(covered) {
 		return o, false
 	}
@@ -90,12 +86,13 @@ func (c *TaskClock) firstDeadline(r *task.Report, k *task.Schedule) (o Overdue, 
 		runs = r.PastRuns()
 	}
 	due, end, found := c.slot(k.Spec, covered)
-	if found && due.Before(covered) && !startedBetween(runs, due, min(k.Covered, r.LastSuccess), cmp.Or(k.Replaced, math.MaxInt64)) {
-		// A long run or at_least used up part of this period, perhaps too much for a host to call. So its
-		// run needs a success only if it has started all the same.
+	// If a long run or at_least used up part of this period, that was perhaps too much for a host to
+	// call. So its run needs a success only if it has started all the same.
+	isExcused := due.Before(covered) && !startedBetween(runs, due, min(k.Covered, r.LastSuccess), cmp.Or(k.Replaced, math.MaxInt64))
+	if found && (isExcused || due.UnixNano() < r.PausedUntil()) {
 		due, end, found = c.slot(k.Spec, end)
 	}
-	return Overdue{Scheduled: due, Since: deadline(k, due, end, runs)}, found
+	return Overdue{Scheduled: due, End: end, Since: deadline(k, due, end, runs)}, found
 }
 
 // deadline returns when the run of the period from due to end makes the task overdue.
@@ -135,4 +132,12 @@ func startedBetween(runs []task.Run, scheduled time.Time, from, until int64) (st
 		started = started || run.SlotStart == scheduled.UnixNano() && run.Attempts > 0 && from <= at && at < until
 	}
 	return started
+}
+
+// Pause returns the pause that is in effect, or nil.
+func (c *TaskClock) Pause(r *task.Report) *task.Pause {
+	if c.now.UnixNano() >= r.PausedUntil() {
+		return nil
+	}
+	return &r.Pauses[len(r.Pauses)-1]
 }

@@ -38,6 +38,7 @@ var titles = map[Kind]string{
 	TaskFailed:          "Task failed",
 	TaskAttemptFailed:   "Task attempt failed",
 	TaskNameReused:      "Task name reused",
+	TaskPaused:          "Task paused",
 }
 
 // Title returns a heading of two or three words.
@@ -52,6 +53,15 @@ func (f *Finding) Subject() string {
 		return "node"
 	}
 	return "lock"
+}
+
+// Group names the findings with which f competes for room in the table, so that no amount of one kind
+// hides another. Tasks without a schedule have their own groups, because they can be countless.
+func (f *Finding) Group() string {
+	if f.unscheduled {
+		return string(f.Kind) + "/unscheduled"
+	}
+	return string(f.Kind)
 }
 
 // maxRowNames is the number of names that a row lists.
@@ -76,15 +86,15 @@ func (r *Row) ID() string {
 
 // Triage builds the table. It is not safe for concurrent use.
 type Triage struct {
-	errors    *Survey
-	numErrors int // including those that errors has dropped
-	notices   map[Kind]*Survey
-	expired   int // leases, summed over all locks
+	limit   int
+	errors  map[string]*Survey // by group
+	notices map[Kind]*Survey
+	expired int // leases, summed over all locks
 }
 
-// NewTriage returns a table with room for limit rows that need action.
+// NewTriage returns a table with room for limit errors of each group.
 func NewTriage(limit int) *Triage {
-	return &Triage{errors: NewSurvey(limit), notices: map[Kind]*Survey{}}
+	return &Triage{limit: limit, errors: map[string]*Survey{}, notices: map[Kind]*Survey{}}
 }
 
 // Add adds the findings of one lock, task or node, most important first.
@@ -96,12 +106,19 @@ func (t *Triage) Add(found []Finding) {
 		switch {
 		case isSymptom || f.routine:
 		case f.NeedsAction():
-			t.numErrors++
-			t.errors.Add(found[i : i+1])
+			t.addError(f)
 		default:
 			t.addNotice(f)
 		}
 	}
+}
+
+func (t *Triage) addError(f *Finding) {
+	group := f.Group()
+	if t.errors[group] == nil {
+		t.errors[group] = NewSurvey(t.limit)
+	}
+	t.errors[group].Add([]Finding{*f})
 }
 
 func (t *Triage) addNotice(f *Finding) {
@@ -118,22 +135,28 @@ func (t *Triage) addNotice(f *Finding) {
 // must have been added before.
 func (t *Triage) AddDeadlocks(deadlocks []Finding) {
 	inCycle := ByLock(deadlocks)
-	t.errors.top = slices.DeleteFunc(t.errors.top, func(f Finding) bool { return f.IsStuck() && inCycle[f.Lock] != nil })
-	t.errors.Add(deadlocks)
-	t.numErrors += len(deadlocks) - len(inCycle)
+	for _, group := range t.errors {
+		group.top = slices.DeleteFunc(group.top, func(f Finding) bool { return f.IsStuck() && inCycle[f.Lock] != nil })
+	}
+	for i := range deadlocks {
+		t.addError(&deadlocks[i])
+	}
 }
 
-// Rows returns the table, the worst row first. truncated means that rows which need action were
-// left out.
-func (t *Triage) Rows() (rows []Row, truncated bool) {
-	for _, f := range t.errors.Findings() {
-		names := []string{f.Lock}
-		if f.Kind == ProbableDeadlock {
-			names = f.cycle
+// Rows returns the table, the worst row first, and the groups that had more errors than fit.
+func (t *Triage) Rows() (rows []Row, truncated []string) {
+	for _, group := range slices.Sorted(maps.Keys(t.errors)) {
+		for _, f := range t.errors[group].Findings() {
+			names := []string{f.Lock}
+			if f.Kind == ProbableDeadlock {
+				names = f.cycle
+			}
+			rows = append(rows, Row{Finding: f, Count: len(names), Names: names[:min(len(names), maxRowNames)]})
 		}
-		rows = append(rows, Row{Finding: f, Count: len(names), Names: names[:min(len(names), maxRowNames)]})
+		if t.errors[group].Locks > t.limit {
+			truncated = append(truncated, group)
+		}
 	}
-	truncated = t.numErrors > len(rows)
 	for _, kind := range slices.Sorted(maps.Keys(t.notices)) {
 		rows = append(rows, t.noticeRow(kind))
 	}

@@ -48,22 +48,23 @@ func TestExpiredLeasesAreOneRow(t *testing.T) {
 		table.Add(Analyze(&locktable.LockInfo{Name: fmt.Sprint("job-", i)}, nil, &Incidents{Lost: 2}, now))
 	}
 	rows, truncated := table.Rows()
-	if len(rows) != 1 || truncated {
-		t.Fatalf("got %d rows, truncated: %t", len(rows), truncated)
+	if len(rows) != 1 || truncated != nil {
+		t.Fatalf("got %d rows, truncated: %v", len(rows), truncated)
 	}
 	if r := &rows[0]; r.NeedsAction() || r.ID() != "lost_lease" || r.Count != 100 || len(r.Names) != maxRowNames || !strings.HasPrefix(r.Summary, "200 leases") {
 		t.Errorf("got %+v", r)
 	}
 }
 
-func TestTruncatedTableKeepsTheWorstErrorsAndAllNotices(t *testing.T) {
+func TestTruncatedTableKeepsTheWorstErrorsOfEachKindAndAllNotices(t *testing.T) {
 	table := NewTriage(2)
 	for i := range 20 {
 		table.Add([]Finding{{Kind: LongHold, Lock: fmt.Sprint(i), Weight: 700 + float64(i)}, {Kind: Lost, Lock: fmt.Sprint(i), Weight: 400}})
 	}
+	table.Add([]Finding{{Kind: TaskFailed, Lock: "job", Weight: 600}})
 	rows, truncated := table.Rows()
-	if len(rows) != 3 || rows[0].ID() != "long_hold:19" || rows[2].Count != 20 || !truncated {
-		t.Errorf("got %+v, truncated: %t", rows, truncated)
+	if len(rows) != 4 || rows[0].ID() != "long_hold:19" || rows[2].ID() != "task_failed:job" || rows[3].Count != 20 || !slices.Equal(truncated, []string{"long_hold"}) {
+		t.Errorf("got %+v, truncated: %v", rows, truncated)
 	}
 }
 

@@ -310,15 +310,16 @@
 //
 // A claim may also name the schedule that yields its slot. It then claims the run of the slot's
 // start, its scheduled time, whichever schedule has named that time before. A time that is older
-// than the task's history is skipped, because it may have run. Only if claims have alternated
-// between two schedules before a time does each have its own run then, unless their slots are
-// equal. A task remembers the task.MaxSchedules most recently claimed schedules, and its record
+// than the task's history is skipped, because it may have run. The first claim of each
+// schedule that finds its time started under another one is told so (OtherSchedule). A task
+// remembers the task.MaxSchedules most recently claimed schedules, and its record
 // outlives all their slots. A record without a schedule adopts its next claim's schedule. A schedule
 // lapses if it is not claimed for a whole period while another one is.
 //
 // A run's window ends with the claim's slot, or after the schedule's StartWithin. For the first run
 // of a cron schedule that replaces another, the default is task.FirstRunDeadline, counted to the
-// schedule's first claim. A claim after the window skips the run: it is NotClaimable, and the run is
+// schedule's first claim. A time that only the new schedule has, and that precedes its first claim by
+// more than a minute or by a success, has no window. A claim after the window skips the run: it is NotClaimable, and the run is
 // done with a text that starts with task.SkippedPrefix (EventTaskDone). A FinishTask with such a
 // text skips the run too. A skip is neither an attempt nor a success. A claim with CannotStart is
 // never granted; where it would be, the history records its reason.
@@ -328,10 +329,16 @@
 // when its turn comes after its window.
 //
 // SettleTask applies to any scheduled run that is neither running nor has succeeded. It names the
-// run by the fencing token of its last attempt or, if it has had none, by the present slot. After
+// run by the fencing token of its last attempt or, if it has had none, by its slot. After
 // the verdict retry, every claim that cannot start its own run is for that one until an attempt has
 // ended, and no window applies. There is one such request at a time. If its run has had no attempt,
 // a later run's success or retry ends it.
+//
+// ControlTask pauses, resumes or triggers a scheduled task. A claim for a time before the end of the
+// latest pause changes no run. It is NotClaimable, and its run is described as skipped. A pause
+// withdraws the pending request, dismisses the waiters, and keeps the record. A trigger requests a
+// manual run, which has one attempt, precedes retries, and neither uses a scheduled time nor starts
+// the interval of AtLeast. A requested run is exempt from the pause.
 //
 // A forced Calendar that sets the wall clock back drops the runs of scheduled tasks whose times are
 // then in the future. A running attempt keeps its claim, but loses its scheduled time.

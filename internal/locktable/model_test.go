@@ -204,6 +204,8 @@ func (m *model) run(c *command.Command) Outcome {
 		return m.renewTask(op.RenewTask)
 	case *command.Command_ForgetTask:
 		return m.forgetTaskCommand(op.ForgetTask)
+	case *command.Command_ControlTask:
+		return Outcome{} // the tests of package task take the model's place
 	case *command.Command_SettleTask:
 		return m.settleTask(op.SettleTask)
 	}

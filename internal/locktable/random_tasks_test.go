@@ -121,7 +121,7 @@ func (w *world) stepWithoutModel(steps int) (err error) {
 	return nil
 }
 
-// useNewerTaskFields sometimes adds the fields of level 7 to c.
+// useNewerTaskFields sometimes adds the fields of levels 7 and 8 to c, or turns it into a ControlTask.
 func (w *world) useNewerTaskFields(c *command.Command) {
 	if s := c.GetSettleTask(); s != nil { // the model's fencing tokens have diverged
 		x, _ := w.t.Task(s.GetName())
@@ -134,11 +134,42 @@ func (w *world) useNewerTaskFields(c *command.Command) {
 		a.CannotStart = "no"
 	}
 	if f := c.GetFinishTask(); f != nil {
-		f.Unknown = f.GetFailed()
+		f.Unknown, f.Output = f.GetFailed(), "output"
+	}
+	if name := cmp.Or(c.GetForgetTask().GetName(), c.GetRenewTask().GetName()); name != "" {
+		action, duration := command.TaskControl(1+w.g.c.Intn(3)), int64(w.g.c.Intn(3))*1e9
+		c.Op = &command.Command_ControlTask{ControlTask: &command.ControlTask{Name: name, Action: action, Owner: "operator", Duration: duration, Reason: "why"}}
 	}
 	if s := c.GetSettleTask(); s != nil {
 		var present command.ClaimTask
 		w.g.nameSchedule(&present)
 		s.Token, s.SlotStart, s.SlotEnd = 0, present.GetSlotStart(), present.GetSlotEnd()
+	}
+}
+
+// level8TaskCommands returns the task commands of level 8 for the golden log. They leave no tasks
+// behind, and the model grants as many claims as the table.
+func level8TaskCommands() []*command.Command {
+	claim := func(key string, every int64) *command.Command {
+		return command.FromClaimTask(&command.ClaimTask{
+			Name: "job", Key: pad(key), Ttl: 1e9, Keep: -1, SlotStart: 6e9, SlotEnd: 6e9 + every, Schedule: &command.TaskSchedule{Every: every},
+		})
+	}
+	control := func(action command.TaskControl) *command.Command {
+		return command.FromControlTask(&command.ControlTask{Name: "job", Action: action, Owner: "ada", Duration: 1e9, Reason: "why"})
+	}
+	return []*command.Command{
+		command.FromCalendar(&command.Calendar{At: 6e9}),
+		claim("m1", 3e9),
+		claim("m2", 2e9),
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("m1"), Failed: true, Text: "exit code 3", Output: "disk full"}),
+		control(command.TaskControl_CONTROL_PAUSE),
+		control(command.TaskControl_CONTROL_TRIGGER),
+		claim("m3", 3e9),
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("m3")}),
+		control(command.TaskControl_CONTROL_RESUME),
+		command.FromSettleTask(&command.SettleTask{Name: "job", Verdict: command.TaskVerdict_VERDICT_DONE, Owner: "ada", SlotStart: 3e9, SlotEnd: 6e9, Earlier: true}),
+		command.FromCalendar(&command.Calendar{At: 1, Force: true}),
+		command.FromForgetTask(&command.ForgetTask{Name: "job"}),
 	}
 }

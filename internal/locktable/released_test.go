@@ -225,6 +225,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	}
 	put(0, level6Commands())
 	put(0, level7TaskCommands())
+	put(0, level8TaskCommands())
 	put(0, []*command.Command{command.FromConfigure(&command.Configure{Settings: smallSettings()})})
 	for _, e := range ties() {
 		put(e.now, e.cmds)

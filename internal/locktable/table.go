@@ -163,6 +163,8 @@ func (t *Table) executeNewer(c *command.Command) Outcome {
 		return t.forgetTask(op.ForgetTask)
 	case *command.Command_SettleTask:
 		return t.settleTask(op.SettleTask)
+	case *command.Command_ControlTask:
+		return t.controlTask(op.ControlTask)
 	case *command.Command_Ask:
 		return t.ask(op.Ask)
 	case *command.Command_Break:
@@ -211,6 +213,12 @@ func (t *Table) raiseLevel(v uint32) {
 	}
 	if t.level >= command.VersionTaskGate {
 		t.tasks.EnableGate()
+	}
+	if t.level >= command.VersionOneJobPerName {
+		t.tasks.EnableOneJobPerName()
+	}
+	if t.level >= command.VersionTaskControls {
+		t.tasks.EnableControls()
 	}
 }
 

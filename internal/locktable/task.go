@@ -35,6 +35,14 @@ func CheckTaskText(s *command.Settings, text string) error {
 	return checkText("the text", text, true)
 }
 
+// CheckTaskOutput validates the output of a failed attempt: up to task.MaxOutput bytes of such text.
+func CheckTaskOutput(output string) error {
+	if len(output) > task.MaxOutput {
+		return errors.New("the output is longer than " + strconv.Itoa(task.MaxOutput) + " bytes")
+	}
+	return checkText("the output", output, true)
+}
+
 // Owner implements task.Host.
 func (observer) Owner(c *grant.Claim) string { return ownerName(c) }
 

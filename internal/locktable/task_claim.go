@@ -129,13 +129,27 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 		}
 	}
 	t.tasks.NoteSchedule(x, a)
-	switch decision := t.tasks.Decide(x, a); {
+	decision := t.tasks.Decide(x, a)
+	if decision == task.Paused {
+		return Outcome{Code: NotClaimable, Task: t.tasks.PausedInfo(x, a)}
+	}
+	o := t.carryOut(decision, &r, x, a)
+	if o.Code == NotClaimable && t.tasks.TellOfOtherSchedule(t.tasks.Get(a.GetName()), a) {
+		o = t.withTask(o, a.GetName())
+		o.Task.OtherSchedule = true
+	}
+	return o
+}
+
+// carryOut carries out the gate's decision about the claim a on x, which is nil for a new task.
+func (t *Table) carryOut(decision task.Decision, r *grant.Request, x *task.Task, a *command.ClaimTask) Outcome {
+	switch {
 	case decision == task.Skip, decision == task.Start && a.GetCannotStart() != "":
 		return t.recordCall(x, a, decision)
 	case decision == task.Start:
-		return t.startAttempt(&r, x, a)
+		return t.startAttempt(r, x, a)
 	case decision == task.Wait && a.GetWait() != 0:
-		return t.waitForTask(&r, x, a)
+		return t.waitForTask(r, x, a)
 	case decision == task.Outdated && x.MayRestore(a.GetRevision()) && t.isUndelivered(x.Claimant()):
 		o := Outcome{Code: NotClaimable, Task: t.tasks.Info(x)}
 		o.Task.Reserved = true // to this caller, the newer revision has not started

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"errors"
 	"hash/crc32"
 	"time"
@@ -45,7 +46,7 @@ func (t *Table) byClaimant(name, key, session string, q request, do func(x *task
 }
 
 func (t *Table) finishTask(f *command.FinishTask) Outcome {
-	err := CheckTaskText(t.settings, f.GetText())
+	err := cmp.Or(CheckTaskText(t.settings, f.GetText()), CheckTaskOutput(f.GetOutput()))
 	if f.GetRequest() != 0 && f.GetSession() == "" {
 		err = errRequest
 	}
@@ -66,7 +67,11 @@ func (t *Table) finishTask(f *command.FinishTask) Outcome {
 		if t.level >= command.VersionDelivery {
 			t.delivered(c, 0)
 		}
-		t.tasks.Finish(x, f)
+		output := f.GetOutput()
+		if output != "" && t.checkReplacement(x.Text()+x.Output(), f.GetText()+output) != nil {
+			output = "" // the failure matters more
+		}
+		t.tasks.Finish(x, f, output)
 		o := Outcome{Code: Finished, Task: t.tasks.Info(x)}
 		t.tasks.Serve(x.Lock())
 		return o

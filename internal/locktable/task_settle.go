@@ -54,21 +54,25 @@ func (t *Table) settleTask(v *command.SettleTask) Outcome {
 }
 
 func (t *Table) settleScheduledRun(x *task.Task, v *command.SettleTask, to TaskStatus) Outcome {
-	if v.GetSlotEnd() != 0 && !t.isPresent(v.GetSlotStart(), v.GetSlotEnd()) {
+	present, _ := t.Calendar(t.Now())
+	isEarlier := v.GetEarlier() && v.GetSlotStart() <= present
+	if v.GetSlotEnd() != 0 && !isEarlier && !t.isPresent(v.GetSlotStart(), v.GetSlotEnd()) {
 		return Outcome{Code: SlotPassed}
 	}
 	if o := t.checkReplacement(x.Text(), v.GetText()); o != nil {
 		return *o
 	}
-	switch changed, err := t.tasks.SettleScheduled(x, v, to); {
-	case err != nil:
+	start, end, changed, err := t.tasks.SettleScheduled(x, v, to)
+	if err != nil {
 		return t.taskChanged(t.tasks.Info(x), "task %q cannot be settled: %v", x.Name(), err)
-	case !changed:
-		return Outcome{Code: Done, Task: t.tasks.Info(x)}
 	}
-	o := t.settled(x)
-	t.tasks.Serve(x.Lock())
-	return o
+	run := t.tasks.Info(x)
+	run.SlotStart, run.SlotEnd = start, end // the outcome says which run was settled
+	if changed {
+		t.settled(x)
+		t.tasks.Serve(x.Lock())
+	}
+	return Outcome{Code: Done, Task: run}
 }
 
 // settled emits the event for a verdict on x, and returns its outcome.

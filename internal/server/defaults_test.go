@@ -22,12 +22,13 @@ var validBodies = map[string][]string{
 		`{"names":["@a","@b"]}`, `{"names":[{"name":"@a","mode":"shared"},{"name":"@b/","tree":true}]}`,
 		`{"any":[{"name":"@a"},{"name":"@b","slots":2}]}`,
 	},
-	"POST /v1/tasks/{name}":       {`{}`, `{"every":60}`, `{"cron":"* * * * *"}`, `{"revision":3}`, `{"at_most_once":true}`},
-	"POST /v1/tasks/{name}/fail":  {`{"key":"0123456789abcdef0123456789abcdef"}`},
-	"POST /v1/tasks/{name}/renew": {`{"key":"0123456789abcdef0123456789abcdef"}`},
-	"POST /v1/locks/{name}/ask":   {`{"reason":"r"}`},
-	"POST /terraform/{name}":      {`{"ID":"@"}`},
-	"DELETE /terraform/{name}":    {`{"ID":"@"}`},
+	"POST /v1/tasks/{name}":        {`{}`, `{"every":60}`, `{"cron":"* * * * *"}`, `{"revision":3}`, `{"at_most_once":true}`},
+	"POST /v1/tasks/{name}/fail":   {`{"key":"0123456789abcdef0123456789abcdef"}`},
+	"POST /v1/tasks/{name}/renew":  {`{"key":"0123456789abcdef0123456789abcdef"}`},
+	"POST /v1/tasks/{name}/settle": {`{"verdict":"done"}`, `{"verdict":"done","token":1}`},
+	"POST /v1/locks/{name}/ask":    {`{"reason":"r"}`},
+	"POST /terraform/{name}":       {`{"ID":"@"}`},
+	"DELETE /terraform/{name}":     {`{"ID":"@"}`},
 }
 
 // Generated clients send every default that the document declares, so sending a default must be the

@@ -37,7 +37,15 @@ const (
 	ActionResetLimit  = "reset_limit"
 	ActionEndSessions = "end_sessions"
 	ActionKill        = "kill" // a connection and its locks
+	ActionPauseTask   = "pause_task"
+	ActionResumeTask  = "resume_task"
+	ActionTriggerTask = "trigger_task"
 )
+
+// taskActions are the actions of the operations that control a scheduled task.
+var taskActions = map[command.TaskControl]string{
+	command.TaskControl_CONTROL_PAUSE: ActionPauseTask, command.TaskControl_CONTROL_RESUME: ActionResumeTask, command.TaskControl_CONTROL_TRIGGER: ActionTriggerTask,
+}
 
 // The actions of operations that frontends describe themselves.
 const (
@@ -192,6 +200,13 @@ func auditEventOf(c *command.Command) *AuditEvent {
 		return &AuditEvent{Action: ActionEndSessions, Name: op.EndSessions.GetAccessToken()}
 	case *command.Command_RemoveLimit:
 		return &AuditEvent{Action: ActionRemoveLimit, Name: op.RemoveLimit.GetName()}
+	case *command.Command_ControlTask:
+		t := op.ControlTask
+		e := &AuditEvent{Action: taskActions[t.GetAction()], Name: t.GetName(), Reason: t.GetReason()}
+		if _, e.Owner = locktable.SplitOwner(t.GetOwner()); t.GetDuration() > 0 {
+			e.Detail = "for " + SecondsText(time.Duration(t.GetDuration())) + " seconds"
+		}
+		return e
 	}
 	return nil
 }

@@ -64,6 +64,8 @@ func requiredFor(c *command.Command) (acl.Permission, []string) {
 		return acl.Task, one(op.ForgetTask.GetName())
 	case *command.Command_SettleTask:
 		return acl.Task, one(op.SettleTask.GetName())
+	case *command.Command_ControlTask:
+		return acl.Task, one(op.ControlTask.GetName())
 	case *command.Command_Ask:
 		return acl.Break, one(op.Ask.GetName())
 	case *command.Command_Break:
@@ -109,6 +111,8 @@ func ownerIn(c *command.Command) *string {
 		if op.SettleTask.GetOwner() != "" { // older cluster versions have no such field
 			return &op.SettleTask.Owner
 		}
+	case *command.Command_ControlTask:
+		return &op.ControlTask.Owner
 	case *command.Command_Ask:
 		return &op.Ask.Owner
 	case *command.Command_Break:

@@ -12,7 +12,7 @@ func TestEveryCommandRequiresAPermission(t *testing.T) {
 	rule := map[string]acl.Permission{
 		"acquire": acl.Lock, "release": acl.Lock, "renew": acl.Lock,
 		"open_session": acl.Read, "renew_session": acl.Read, "end_session": acl.Read,
-		"claim_task": acl.Task, "finish_task": acl.Task, "renew_task": acl.Task, "forget_task": acl.Task, "settle_task": acl.Task,
+		"claim_task": acl.Task, "finish_task": acl.Task, "renew_task": acl.Task, "forget_task": acl.Task, "settle_task": acl.Task, "control_task": acl.Task,
 		"ask": acl.Break, "break": acl.Break, "hand_over": acl.Break,
 		"put_access_token": acl.Admin, "remove_access_token": acl.Admin, "put_limit": acl.Break, "remove_limit": acl.Break, "configure": acl.Admin, "raise": acl.Admin,
 		"reset_lock": acl.Break, "end_sessions": acl.Admin,

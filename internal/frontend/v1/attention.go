@@ -34,7 +34,7 @@ type survey struct {
 	findings  []diagnostics.Finding
 	counts    map[diagnostics.Kind]int
 	rows      []diagnostics.Row               // the findings, reduced to one row per problem
-	truncated bool                            // rows is incomplete
+	truncated []string                        // the groups that are incomplete in rows
 	deadlocks map[string]*diagnostics.Finding // probable ones, by lock
 	locks     int
 	at        time.Time
@@ -151,7 +151,7 @@ func appendDiagnosis(b []byte, f *diagnostics.Finding) []byte {
 	b = appendString(b, `,"title":`, f.Kind.Title())
 	b = appendString(b, `,"summary":`, cmp.Or(f.Summary, f.Text))
 	b = appendString(b, `,"text":`, f.Text)
-	b = appendString(b, `,"advice":`, f.Advice)
+	b = appendText(appendString(b, `,"advice":`, f.Advice), "last_output", f.LastOutput)
 	b = append(b, `,"figures":{`...)
 	for i, n := range f.Figures {
 		if i > 0 {

@@ -29,13 +29,16 @@ func (s *Frontend) listFindings(c *call) error {
 	}
 	others := diagnostics.NewTriage(maxFindings)
 	others.Add(cluster.Analyze(time.Now()))
-	moreTasks := s.visitTaskFindings(s.visibleTasks(c), others.Add)
+	s.visitTaskFindings(s.visibleTasks(c), others.Add)
 	rows, truncated := others.Rows()
-	rows = slices.Concat(rows, locks.rows)
+	rows, truncated = slices.Concat(rows, locks.rows), slices.Concat(truncated, locks.truncated)
 	diagnostics.SortRows(rows)
 
 	b := appendList(c.Buf[:0], `{"findings":`, rows, appendRow)
-	b = appendBool(b, `,"truncated":`, truncated || moreTasks || locks.truncated)
+	b = appendBool(b, `,"truncated":`, len(truncated) > 0)
+	if len(truncated) > 0 {
+		b = appendTexts(b, `,"truncated_groups":`, truncated)
+	}
 	b = appendNumber(b, `,"locks":`, locks.locks)
 	b = appendTime(b, `,"looked_at":`, locks.at)
 	c.Buf = append(appendStaleness(b, locks.stale), '}')
@@ -74,6 +77,7 @@ func (s *Frontend) clusterView(c *call) (*diagnostics.Cluster, error) {
 func appendRow(b []byte, r *diagnostics.Row) []byte {
 	b = appendString(b, `{"id":`, r.ID())
 	b = appendString(b, `,"kind":`, string(r.Kind))
+	b = appendString(b, `,"group":`, r.Group())
 	b = appendString(b, `,"subject":`, r.Subject())
 	b = appendTexts(b, `,"names":`, r.Names)
 	b = appendNumber(b, `,"count":`, r.Count)

@@ -123,8 +123,19 @@ func TestFailedOneTimeTasksDoNotCrowdOutAScheduledJob(t *testing.T) {
 				t.Errorf("%s%v: got %v, want %v", c.metric, c.labels, got, c.want)
 			}
 		}
-		if table := srv.OK("GET", "/v1/findings", ""); table["truncated"] != true || len(parts(t, table, "findings")) != 200 {
+		if table := srv.OK("GET", "/v1/findings", ""); table["truncated"] != true || len(parts(t, table, "findings")) != 202 {
 			t.Errorf("got %d rows, truncated: %v", len(parts(t, table, "findings")), table["truncated"])
+		}
+		wantFields(t, srv.OK("GET", "/v1/findings", ""), "truncated_groups=[task_failed/unscheduled]")
+
+		// After a day they are one notice. Setting the cluster's clock back makes them that old.
+		setCalendar(srv, time.Now().Add(-25*time.Hour))
+		var rows []string
+		for _, row := range parts(t, srv.OK("GET", "/v1/findings", ""), "findings") {
+			rows = append(rows, fmt.Sprint(row["id"], " ", row["severity"]))
+		}
+		if len(rows) > 3 || rows[len(rows)-1] != "task_failed notice" || srv.Metric("task_finding", "task_failed") > 1 {
+			t.Errorf("got the rows %.200q", rows)
 		}
 	})
 }

@@ -174,6 +174,12 @@ func (s *Frontend) finish(c *call, fields []field[finishBody], failed bool) (*lo
 	if err := s.checkTaskText(c, fields[1].Name, body.text); err != nil {
 		return nil, err
 	}
+	if err := s.checkField(c, "output", func(*command.Settings) error { return locktable.CheckTaskOutput(body.output) }); err != nil {
+		return nil, err
+	}
+	if body.output != "" && s.level() >= command.VersionTaskControls { // the failure matters more than its output
+		f.Output = body.output
+	}
 	out, err := s.svc.Do(c, command.FromFinishTask(f))
 	return &out, err
 }

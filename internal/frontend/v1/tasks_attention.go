@@ -2,6 +2,7 @@ package v1
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
@@ -46,34 +47,40 @@ func (s *Frontend) visibleTasks(c *call) taskReader {
 	}
 }
 
-// visitTaskFindings calls visit with the findings of each task that has any. It covers all
-// scheduled tasks, and then up to maxFindings others. It reports whether there are more.
-func (s *Frontend) visitTaskFindings(next taskReader, visit func([]diagnostics.Finding)) (truncated bool) {
+// visitTaskFindings calls visit with the findings of each task that has any. It covers all scheduled
+// tasks. Of the others, it covers one more of each kind and severity than the table has room for, so
+// that the table can tell when it is incomplete.
+func (s *Frontend) visitTaskFindings(next taskReader, visit func([]diagnostics.Finding)) {
 	s.visitTasks(next, task.Scheduled, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
 		if found := schedules.Analyze(r); len(found) > 0 {
 			visit(found)
 		}
 		return true
 	})
-	others := 0
 	for _, index := range []task.Index{task.Unresolved, task.Retrying} {
+		seen := map[bool]int{} // by whether they are abandoned
 		s.visitTasks(next, index, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
 			if len(r.Schedules) > 0 {
 				return true
 			}
-			if others++; others <= maxFindings {
+			isAbandoned := schedules.IsAbandoned(r)
+			if seen[isAbandoned]++; seen[isAbandoned] <= maxFindings+1 {
 				visit(schedules.Analyze(r))
 			}
-			return others <= maxFindings
+			return seen[false] <= maxFindings
 		})
 	}
-	return others > maxFindings
 }
 
 // TaskFindings calls visit with the findings about the tasks in this node's table: those of all
-// scheduled tasks in name order, and then those of a bounded number of others.
+// scheduled tasks in name order, and then those of a bounded number of others. It omits abandoned
+// tasks, so that their alerts end.
 func (s *Frontend) TaskFindings(visit func([]diagnostics.Finding)) {
-	s.visitTaskFindings(allTasks, visit)
+	s.visitTaskFindings(allTasks, func(found []diagnostics.Finding) {
+		visit(slices.DeleteFunc(found, func(f diagnostics.Finding) bool {
+			return !f.NeedsAction() && (f.Kind == diagnostics.TaskFailed || f.Kind == diagnostics.TaskAttemptFailed)
+		}))
+	})
 }
 
 // withTaskFindings returns a copy of v with the findings about the tasks that the caller may read.

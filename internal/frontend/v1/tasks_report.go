@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
@@ -55,7 +56,7 @@ func (s *Frontend) showTask(c *call) error {
 		return err
 	}
 	schedules := clock.taskClock()
-	b := appendSeries(appendTask(c.Buf[:0], &r.Info, &clock, true), &r, schedules)
+	b := appendText(appendReport(c.Buf[:0], &r, &clock, schedules, true), "output", r.Output)
 	if len(r.WaitingRevisions) > 0 {
 		b = appendList(b, `,"waiting_revisions":`, r.WaitingRevisions, func(b []byte, n *uint64) []byte { return appendNumber(b, "", *n) })
 	}
@@ -76,12 +77,34 @@ func (s *Frontend) showTaskHistory(c *call) error {
 		return err
 	}
 	b := appendString(c.Buf[:0], `{"name":`, r.Name)
-	c.Buf = append(appendList(b, `,"runs":`, clock.taskClock().Runs(&r), appendRun), '}')
+	b = appendList(b, `,"runs":`, clock.taskClock().Runs(&r), appendRun)
+	if pauses := slices.Clone(r.Pauses); len(pauses) > 0 {
+		slices.Reverse(pauses)
+		b = appendList(b, `,"pauses":`, pauses, appendPause)
+	}
+	c.Buf = append(b, '}')
 	return c.JSON(http.StatusOK)
 }
 
-// taskFilters maps the values of the parameter "only" to the index that has all matching tasks.
-var taskFilters = map[string]task.Index{"": task.All, "scheduled": task.Scheduled, "overdue": task.Scheduled, "failed": task.Unresolved}
+// taskFilter selects tasks for a listing. All of them are in one of its indexes.
+type taskFilter struct {
+	indexes []task.Index
+	matches func(*task.Report, *diagnostics.TaskClock) bool // nil for all
+}
+
+// taskFilters has the filter for each value of the parameter "only".
+var taskFilters = map[string]taskFilter{
+	"":          {indexes: []task.Index{task.All}},
+	"scheduled": {indexes: []task.Index{task.Scheduled}},
+	"overdue": {[]task.Index{task.Scheduled}, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
+		_, overdue := schedules.Overdue(r)
+		return overdue
+	}},
+	"failed": {[]task.Index{task.Unresolved, task.Scheduled}, func(r *task.Report, schedules *diagnostics.TaskClock) bool {
+		run, _ := schedules.CurrentRun(r)
+		return r.Status >= task.Failed || run.Outcome == task.RunFailed
+	}},
+}
 
 // listTasks handles GET /v1/tasks. It omits results, errors and progress, which could make a page
 // very large.
@@ -103,13 +126,13 @@ func (s *Frontend) listTasks(c *call) error {
 		return apierr.New(apierr.CodeInvalidRequest, `Listing tasks supports only the parameters "prefix", "only", "runs", "limit" and "cursor".`)
 	}
 	b := append(c.Buf[:0], `{"tasks":[`...)
-	last, more := q.after, true
+	filter, last, more := taskFilters[only], q.after, true
 	for left, scanned := q.limit, 0; left > 0 && more && scanned < maxSearched; {
 		step := min(left, listStep)
 		var page []task.Report
 		var clock wallClock
 		if err := s.svc.Read(c, func(t *locktable.Table, now locktable.Time) {
-			page, clock = s.taskPage(c, t, taskFilters[only], q.prefix, last, step), wallClockOf(t, now, 0)
+			page, clock = s.mergedTaskPage(c, t, filter.indexes, q.prefix, last, step), wallClockOf(t, now, 0)
 		}); err != nil {
 			return err
 		}
@@ -118,13 +141,13 @@ func (s *Frontend) listTasks(c *call) error {
 		for i := range page {
 			r := &page[i]
 			last = r.Name
-			if _, overdue := schedules.Overdue(r); only == "overdue" && !overdue {
+			if filter.matches != nil && !filter.matches(r, schedules) {
 				continue
 			}
 			if left < q.limit {
 				b = append(b, ',')
 			}
-			if b = appendSeries(appendTask(b, &r.Info, &clock, false), r, schedules); withRuns && r.Recurring {
+			if b = appendReport(b, r, &clock, schedules, false); withRuns && r.Recurring {
 				runs := schedules.Runs(r)
 				b = appendList(b, `,"runs":`, runs[:min(len(runs), task.MaxRuns)], appendRunBriefly)
 			}
@@ -135,10 +158,43 @@ func (s *Frontend) listTasks(c *call) error {
 	return endList(c, b, last, more, nil)
 }
 
+// mergedTaskPage is like taskPage for the union of several indexes.
+func (s *Frontend) mergedTaskPage(c *call, t *locktable.Table, indexes []task.Index, prefix, after string, limit int) []task.Report {
+	page := s.taskPage(c, t, indexes[0], prefix, after, limit)
+	for _, index := range indexes[1:] {
+		page = append(page, s.taskPage(c, t, index, prefix, after, limit)...)
+		slices.SortFunc(page, func(a, b task.Report) int { return cmp.Compare(a.Name, b.Name) })
+		page = slices.CompactFunc(page, func(a, b task.Report) bool { return a.Name == b.Name })
+	}
+	return page[:min(len(page), limit)]
+}
+
 // taskPage returns the next batch of tasks in an index that the caller may read.
 func (s *Frontend) taskPage(c *call, t *locktable.Table, index task.Index, prefix, after string, limit int) []task.Report {
 	return service.Page(s.svc, c.Caller(), prefix, after, limit, func(r *task.Report) string { return r.Name },
 		func(prefix, after string, limit int) []task.Report { return t.TaskReports(index, prefix, after, limit) })
+}
+
+// appendReport appends a task as an operator sees it, without its closing brace. Its status is what
+// a claim gets, which is "done" for a run whose attempts had all failed when its window closed. So
+// the outcome and the owner come from the history.
+func appendReport(b []byte, r *task.Report, clock *wallClock, schedules *diagnostics.TaskClock, texts bool) []byte {
+	info := r.Info
+	run, hasEntry := schedules.CurrentRun(r)
+	hasFailed := hasEntry && info.Skipped() && run.Attempts > 0
+	if hasFailed {
+		info.Owner, info.Metadata, info.Ended = run.Owner, "", min(info.Ended, info.Since.Add(run.Duration))
+	}
+	if b = appendTask(b, &info, clock, texts); hasEntry {
+		b = appendString(b, `,"outcome":`, outcomeNames[run.Outcome])
+	}
+	if hasFailed && texts {
+		b = appendText(b, "error", run.Text)
+	}
+	if p := schedules.Pause(r); p != nil {
+		b = appendPause(append(b, `,"paused":`...), p)
+	}
+	return appendSeries(b, r, schedules)
 }
 
 // appendSeries appends the schedule of a task, its last success and whether it is overdue.
@@ -185,6 +241,9 @@ func appendRunHead(b []byte, r *task.Run) []byte {
 	if r.Revision > 0 {
 		b = appendNumber(b, `,"revision":`, r.Revision)
 	}
+	if r.IsManual() {
+		b = append(b, `,"manual":true`...)
+	}
 	return appendNumber(b, `,"attempts":`, r.Attempts)
 }
 
@@ -201,6 +260,9 @@ func appendRun(b []byte, r *task.Run) []byte {
 	}
 	if r.Token > 0 {
 		b = appendNumber(b, `,"token":`, r.Token)
+	}
+	if r.TriggeredBy != "" {
+		b = appendString(b, `,"triggered_by":`, diagnostics.Owner(r.TriggeredBy))
 	}
 	if r.SettledBy != "" {
 		b = appendString(b, `,"settled_by":`, diagnostics.Owner(r.SettledBy))

@@ -200,8 +200,8 @@ func (b *claimBody) schedule() (*schedule.Schedule, error) {
 // finishBody is the body of POST /v1/tasks/{name}/complete and /fail. text is the result or the
 // error.
 type finishBody struct {
-	key, session, text string
-	unknown            bool
+	key, session, text, output string
+	unknown                    bool
 }
 
 func finishFields(text string) []field[finishBody] {
@@ -214,7 +214,10 @@ func finishFields(text string) []field[finishBody] {
 
 var (
 	completeFields = finishFields("result")
-	failFields     = append(finishFields("error"), bind("unknown", readBool, func(b *finishBody) *bool { return &b.unknown }))
+	failFields     = append(finishFields("error"),
+		bind("unknown", readBool, func(b *finishBody) *bool { return &b.unknown }),
+		bind("output", readString, func(b *finishBody) *string { return &b.output }),
+	)
 )
 
 // renewTaskBody is the body of POST /v1/tasks/{name}/renew.

@@ -44,6 +44,8 @@ func appendTask(b []byte, t *locktable.TaskInfo, clock *wallClock, texts bool) [
 	}
 	if t.Token > 0 {
 		b = appendNumber(b, `,"token":`, t.Token)
+	}
+	if t.Token > 0 || t.Skipped() {
 		b = appendSince(append(b, ','), t.Since, clock)
 	}
 	identity, owner := locktable.SplitOwner(t.Owner)
@@ -75,14 +77,19 @@ func appendRevision(b []byte, t *locktable.TaskInfo) []byte {
 	return appendNumber(b, `,"revision":`, t.Revision)
 }
 
-// appendFlags marks a task whose claimant has yet to start its work, and one that an operator has
-// asked to run.
+// appendFlags appends the properties of a task that are present only if they are true.
 func appendFlags(b []byte, t *locktable.TaskInfo) []byte {
 	if t.Reserved {
 		b = append(b, `,"reserved":true`...)
 	}
 	if t.Requested {
 		b = append(b, `,"requested":true`...)
+	}
+	if t.IsManual() {
+		b = append(b, `,"manual":true`...)
+	}
+	if t.OtherSchedule {
+		b = append(b, `,"other_schedule":true`...)
 	}
 	return b
 }

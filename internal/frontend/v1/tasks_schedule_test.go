@@ -157,14 +157,15 @@ func TestLateRunIsSkippedAndOverdue(t *testing.T) {
 
 func TestHealthyJobIsNeverOverdue(t *testing.T) {
 	for name, c := range map[string]struct {
-		fields  string
-		runs    []string
-		checkAt string // just before the next run
+		fields   string
+		runs     []string
+		checkAt  string // just before the next run
+		heldBack int
 	}{
-		"weekend":     {`"cron":"0 9 * * MON-FRI","overdue_after":600`, []string{"11-07 09:00", "11-08 09:00"}, "11-11 08:59"},
-		"summer time": {nightly + `,"zone":"Europe/Zurich","overdue_after":600`, []string{"03-30 01:30", "03-31 01:00", "04-01 00:30"}, "04-02 00:29"},
-		"winter time": {nightly + `,"zone":"Europe/Zurich","overdue_after":600`, []string{"10-26 00:30", "10-27 00:30", "10-28 01:30"}, "10-29 01:29"},
-		"at_least":    {`"every":3600,"at_least":36000,"overdue_after":600`, []string{"11-04 00:05"}, "11-04 10:59"},
+		"weekend":     {`"cron":"0 9 * * MON-FRI","overdue_after":600`, []string{"11-07 09:00", "11-08 09:00"}, "11-11 08:59", 0},
+		"summer time": {nightly + `,"zone":"Europe/Zurich","overdue_after":600`, []string{"03-30 01:30", "03-31 01:00", "04-01 00:30"}, "04-02 00:29", 0},
+		"winter time": {nightly + `,"zone":"Europe/Zurich","overdue_after":600`, []string{"10-26 00:30", "10-27 00:30", "10-28 01:30"}, "10-29 01:29", 0},
+		"at_least":    {`"every":3600,"at_least":36000,"overdue_after":600`, []string{"11-04 00:05"}, "11-04 10:59", 9},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -176,7 +177,7 @@ func TestHealthyJobIsNeverOverdue(t *testing.T) {
 					j.succeed(c.fields)
 				}
 				j.at(c.checkAt).wantOverdue("")
-				j.wantHistory(strings.TrimSpace(strings.Repeat("succeeded ", len(c.runs))))
+				j.wantHistory(strings.TrimSpace(strings.Repeat("skipped ", c.heldBack) + strings.Repeat("succeeded ", len(c.runs))))
 			})
 		})
 	}
@@ -217,25 +218,23 @@ func TestTwoSpellingsShareARun(t *testing.T) {
 	})
 }
 
-func TestSchedulesThatShareANameTakeTurns(t *testing.T) {
+func TestSchedulesThatShareANameAreOneJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j, hourly, limited := newJob(t), `"cron":"30 * * * *"`, nightly+`,"max_attempts":2`
+		j, hourly := newJob(t), `"cron":"30 * * * *"`
 		j.at("11-03 02:30").succeed(hourly)
-		j.claim(limited, "status=done result=ok") // a new schedule does not repeat a scheduled time
+		j.claim(nightly, "status=done result=ok other_schedule=true").claim(nightly, "other_schedule=<nil>")
 		for at := time.Date(2126, 11, 3, 3, 30, 0, 0, time.UTC); at.Hour() != 2; at = at.Add(time.Hour) {
 			j.at(at.Format("01-02 15:04")).succeed(hourly)
-			j.claim(limited, "status=done")
+			j.claim(nightly, "status=done other_schedule=<nil>").claim(hourly, "status=done other_schedule=<nil>")
 		}
-		j.at("11-04 02:30").succeed(hourly)
-		j.fail(limited)
-		j.claim(hourly, "status=done result=ok")
-		j.at("11-04 03:30").claim(hourly, "status=claimed attempt=1")
+		j.at("11-04 02:30")
+		wantFields(t, parts(t, j.show(), "attention")[0], "kind=task_name_reused severity=error")
 
-		// The nightly job waits for the hourly one, and then continues its own run.
-		wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{`+limited+`}`), "status=running")
+		// A call that waits for the other schedule's attempt is told too.
+		j.claim(hourly, "status=claimed")
 		waited := make(chan *servertest.Response, 1)
 		go func() {
-			response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,"key":"`+key(1)+`",`+limited+`}`)
+			response, err := j.srv.Request(t.Context(), "POST", "/v1/tasks/t", `{"wait":600,`+nightly+`}`)
 			if err != nil {
 				response = &servertest.Response{Body: err.Error()}
 			}
@@ -243,14 +242,10 @@ func TestSchedulesThatShareANameTakeTurns(t *testing.T) {
 		}()
 		j.srv.Await("a waiter", func(table *locktable.Table) bool { return table.Stats().TaskWaiters == 1 })
 		j.complete()
-		wantFields(t, (<-waited).JSON(t), "status=claimed attempt=2")
-		wantFields(t, j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+key(1)+`"}`), "status=failed")
-		j.claim(hourly, "status=done").claim(limited, "status=failed")
+		wantFields(t, (<-waited).JSON(t), "status=done other_schedule=true")
 
-		found := parts(t, j.srv.OK("GET", "/v1/tasks/t", ""), "attention")
-		if len(found) != 2 || found[0]["kind"] != "task_name_reused" || found[1]["kind"] != "task_failed" || j.srv.Metric("failed_tasks") != 1 {
-			t.Errorf("got the findings %v, want a shared name and a failure", found)
-		}
+		j.at("11-05 03:30").succeed(hourly)
+		j.wantFindings("")
 	})
 }
 
@@ -258,7 +253,7 @@ func TestRecordIsKeptForTheLongestOfItsSchedules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t)
 		j.at("11-04 02:30").succeed(`"every":86400,"keep":0`)
-		j.succeed(`"every":3600,"keep":0`)
+		j.at("11-04 03:00").succeed(`"every":3600,"keep":0`)
 		if left, _ := j.srv.OK("GET", "/v1/tasks/t", "")["forgotten_in"].(float64); left < (20 * time.Hour).Seconds() {
 			t.Errorf("the record expires in %v s, after which the daily run could start again", left)
 		}

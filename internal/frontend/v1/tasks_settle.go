@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/proto"
@@ -11,8 +14,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
 // settleTask handles POST /v1/tasks/{name}/settle.
@@ -41,18 +46,23 @@ func (s *Frontend) settleTask(c *call) error {
 	if err := s.checkField(c, "owner", func(set *command.Settings) error { return locktable.CheckSettleTask(set, st) }); err != nil {
 		return err
 	}
-	out, err := s.settle(c, st)
+	out, err := s.settle(c, st, body.due)
 	if err != nil {
 		return err
 	}
 	if out.Code != locktable.Done {
 		return taskError(&out)
 	}
-	return respond(c, `{"status":"`+settled[body.verdict]+`"}`)
+	b := appendString(c.Buf[:0], `{"status":`, settled[body.verdict])
+	if out.Task != nil && out.Task.SlotEnd != 0 {
+		b = appendTime(b, `,"scheduled":`, time.Unix(0, out.Task.SlotStart))
+	}
+	c.Buf = append(b, '}')
+	return c.JSON(http.StatusOK)
 }
 
-// settle submits a verdict. Without a fencing token, it concerns the scheduled run that is due now.
-func (s *Frontend) settle(c *call, st *command.SettleTask) (out locktable.Outcome, err error) {
+// settle submits a verdict. Without a fencing token, nameRun decides which run it concerns.
+func (s *Frontend) settle(c *call, st *command.SettleTask, due bool) (out locktable.Outcome, err error) {
 	if st.GetToken() != 0 {
 		return s.svc.Do(c, command.FromSettleTask(st))
 	}
@@ -61,7 +71,7 @@ func (s *Frontend) settle(c *call, st *command.SettleTask) (out locktable.Outcom
 	}
 	for range claimTries {
 		made := proto.CloneOf(st) // the node may still be reading the previous message
-		if made.SlotStart, made.SlotEnd, err = s.presentPeriod(c, st.GetName()); err != nil {
+		if err := s.nameRun(c, made, due); err != nil {
 			return out, err
 		}
 		if out, err = s.svc.Do(c, command.FromSettleTask(made)); err != nil || out.Code != locktable.SlotPassed {
@@ -71,24 +81,54 @@ func (s *Frontend) settle(c *call, st *command.SettleTask) (out locktable.Outcom
 	return out, err
 }
 
-// presentPeriod returns the current period of the schedule with which a task was last claimed.
-func (s *Frontend) presentPeriod(c *call, name string) (start, end int64, err error) {
-	r, clock, err := s.readTask(c, name)
+// nameRun adds the period of a scheduled run to a verdict. That is the current period of the schedule
+// with which the task was last claimed. But unless due is set, the verdict "done" goes to a missed run
+// rather than cancel one that can still start.
+func (s *Frontend) nameRun(c *call, st *command.SettleTask, due bool) error {
+	r, clock, err := s.readTask(c, st.GetName())
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	if len(r.Schedules) == 0 {
-		return 0, 0, errMissing("token", fmt.Sprintf("it is the fencing token of the attempt, and the newest attempt has %d", r.Token))
+		return errMissing("token", fmt.Sprintf("it is the fencing token of the attempt, and the newest attempt has %d", r.Token))
 	}
 	plan, err := (&claimBody{every: r.Schedules[0].Every, cron: r.Schedules[0].Cron, zone: r.Schedules[0].Zone}).schedule()
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
-	from, to, err := plan.Slot(clock.at(clock.now))
+	start, end, err := plan.Slot(clock.at(clock.now))
 	if err != nil {
-		return 0, 0, apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
+		return apierr.New(apierr.CodeInvalidRequest, apierr.Sentence(err.Error()))
 	}
-	return from.UnixNano(), to.UnixNano(), nil
+	st.SlotStart, st.SlotEnd = start.UnixNano(), end.UnixNano()
+	if st.GetVerdict() != command.TaskVerdict_VERDICT_DONE || due {
+		return nil
+	}
+	if missed, found := missedBefore(&r, clock.taskClock(), st.GetSlotStart()); found {
+		st.SlotStart, st.SlotEnd, st.Earlier = missed.SlotStart, missed.SlotEnd, true
+	}
+	return nil
+}
+
+// missedBefore returns the run that an operator means while the run of the time present can still
+// start: the one for which the task is overdue. If there is none, and the previous run has been
+// settled without an attempt, it is that one, so that sending the verdict twice cancels nothing.
+func missedBefore(r *task.Report, schedules *diagnostics.TaskClock, present int64) (run task.Run, found bool) {
+	runs := slices.DeleteFunc(schedules.Runs(r), func(run task.Run) bool { return run.IsManual() })
+	isOver := func(run task.Run) bool {
+		return run.SlotStart == present && run.Outcome != task.RunOpen && run.Outcome != task.RunRunning
+	}
+	if slices.ContainsFunc(runs, isOver) {
+		return run, false
+	}
+	if o, overdue := schedules.Overdue(r); overdue {
+		return task.Run{SlotStart: o.Scheduled.UnixNano(), SlotEnd: o.End.UnixNano()}, o.Scheduled.UnixNano() < present
+	}
+	i := slices.IndexFunc(runs, func(run task.Run) bool { return run.SlotStart < present })
+	if i < 0 {
+		return run, false
+	}
+	return runs[i], runs[i].Outcome == task.RunSucceeded && runs[i].Attempts == 0
 }
 
 var settled = map[command.TaskVerdict]string{
@@ -100,6 +140,7 @@ type settleBody struct {
 	verdict              command.TaskVerdict
 	token                uint64
 	result, error, owner string
+	due                  bool
 }
 
 var errVerdict = errors.New(`must be "done", "failed" or "retry"`)
@@ -107,6 +148,7 @@ var errVerdict = errors.New(`must be "done", "failed" or "retry"`)
 var settleFields = []field[settleBody]{
 	bind("verdict", readVerdict, func(b *settleBody) *command.TaskVerdict { return &b.verdict }),
 	bind("token", readToken, func(b *settleBody) *uint64 { return &b.token }),
+	bind("due", readBool, func(b *settleBody) *bool { return &b.due }),
 	bind("result", readString, func(b *settleBody) *string { return &b.result }),
 	bind("error", readString, func(b *settleBody) *string { return &b.error }),
 	bind("owner", readString, func(b *settleBody) *string { return &b.owner }),
@@ -133,6 +175,8 @@ func (b *settleBody) check() error {
 	switch {
 	case b.verdict == command.TaskVerdict_VERDICT_UNSPECIFIED:
 		return errMissing("verdict", `it is "done", "failed" or "retry"`)
+	case b.due && b.token != 0:
+		return errExclusive("due", "token")
 	case b.result != "" && b.verdict != command.TaskVerdict_VERDICT_DONE:
 		return apierr.InvalidField("result", `The field "result" is allowed only with the verdict "done".`)
 	case b.error != "" && b.verdict == command.TaskVerdict_VERDICT_DONE:

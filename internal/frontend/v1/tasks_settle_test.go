@@ -52,11 +52,25 @@ func TestRunThatWasDoneByHandIsNotRepeated(t *testing.T) {
 		j := newJob(t)
 		j.at("11-04 02:30").succeed(nightly)
 		j.at("11-06 12:00").wantOverdue("No host has called")
-		j.settle(`"verdict":"done","result":"by-hand"`)
+		j.settle(`"verdict":"done","result":"by-hand","due":true`)
 		j.claim(nightly, "status=done result=by-hand").wantOverdue("")
 		j.wantHistory("succeeded missed succeeded")
 		wantFields(t, j.pastRun(0), "settled_by=ada attempts=0")
 		j.at("11-07 02:30").succeed(nightly)
+	})
+}
+
+func TestVerdictDoneSettlesTheMissedRunAndNotTheDueOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(nightly)
+		j.at("11-06 02:31").wantOverdue("No host has called")
+		for range 2 {
+			wantFields(t, j.srv.OK("POST", "/v1/tasks/t/settle", `{"verdict":"done"}`), "status=done scheduled=2126-11-05T02:30:00.000Z")
+		}
+		j.wantOverdue("")
+		j.succeed(nightly)
+		j.wantHistory("succeeded succeeded succeeded")
 	})
 }
 
@@ -69,6 +83,7 @@ func TestUnknownRunCanBeSettledAfterTheNextRun(t *testing.T) {
 		}
 		j.at("11-05 02:30").succeed(fields)
 		wantFields(t, j.pastRun(1), "outcome=unknown error=exit-code-3")
+		j.wantFindings("task_failed")
 		j.settle(fmt.Sprint(`"verdict":"retry","token":`, j.pastRun(1)["token"]))
 		j.succeed(fields)
 		j.claim(fields, "status=done").wantHistory("succeeded succeeded")

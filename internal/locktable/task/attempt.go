@@ -43,6 +43,9 @@ func (s *Store) Ended(c *grant.Claim, why grant.EndReason, counts bool) (owner s
 		if x.series != nil {
 			x.series.previous = nil
 		}
+		if isLost := counts && x.finisher != c.Key(); isLost {
+			x.output = ""
+		}
 	})
 	x.ended = s.now()
 	switch {
@@ -60,7 +63,7 @@ func (s *Store) Ended(c *grant.Claim, why grant.EndReason, counts bool) (owner s
 		}
 	case why != grant.Failed && x.terms.atMostOnce:
 		s.setOver(x, Unknown)
-	case !x.allow(&x.terms):
+	case !x.allow(&x.terms), s.isManualRun(x):
 		s.setOver(x, Failed)
 	default:
 		s.setOpen(x, x.terms.retryDelay)
@@ -80,11 +83,12 @@ func (s *Store) setOpen(x *Task, delay time.Duration) {
 
 func (s *Store) setOver(x *Task, status Status) {
 	s.setStatus(x, status)
-	if status != Unknown {
+	if status != Unknown && !s.isManualRun(x) { // a manual run does not delay a scheduled one
 		x.lastRun = s.now()
 	}
 	s.startRetention(x)
 	if status == Done {
+		s.rewrite(x, func() { x.output = "" })
 		s.cover(x)
 	}
 }
@@ -107,8 +111,17 @@ func (s *Store) startRetention(x *Task) {
 	s.arm(x)
 }
 
-// Finish ends the running attempt of x with a result or an error. The caller must serve x.
-func (s *Store) Finish(x *Task, f *command.FinishTask) {
+// restartRetention recomputes when the record of x expires, after an operator's action.
+func (s *Store) restartRetention(x *Task) {
+	if x.Over() {
+		s.disarm(x)
+		s.startRetention(x)
+	}
+}
+
+// Finish ends the running attempt of x with a result, or with an error and the given output. The
+// caller must serve x.
+func (s *Store) Finish(x *Task, f *command.FinishTask, output string) {
 	c, why := x.Claimant(), grant.Finished
 	s.host.Changing(x.lock)
 	switch {
@@ -123,7 +136,11 @@ func (s *Store) Finish(x *Task, f *command.FinishTask) {
 	}
 	// If a reserved claim is given back, no attempt has failed, and the last error stands.
 	if why == grant.Finished || !x.Reserved() {
-		s.rewrite(x, func() { x.text = strings.Clone(f.GetText()) })
+		s.rewrite(x, func() {
+			if x.text = strings.Clone(f.GetText()); f.GetFailed() {
+				x.output = strings.Clone(output)
+			}
+		})
 	} else if s.HasScheduledRuns(x) && f.GetText() != "" {
 		s.recordCannotStart(x, &x.state, s.host.Owner(c), f.GetText())
 	}

@@ -20,6 +20,9 @@ func (s *Store) Check(maxRuns int, maxRunText uint64) error {
 		if fault := cmp.Or(s.checkState(&x.state), s.checkSeries(x), s.checkTimer(x), checkClaimant(x), s.checkWaiters(x)); fault != "" {
 			return fmt.Errorf("task %q: %s", name, fault)
 		}
+		if len(x.output) > MaxOutput || x.output != "" && !s.hasControls {
+			return fmt.Errorf("task %q: its output is too long, or newer than the level", name)
+		}
 		text += x.textBytes()
 		if x.series != nil {
 			history.count(x, 1)
@@ -81,6 +84,9 @@ func (s *Store) checkSeries(x *Task) string {
 	if p := x.previous(); p != nil && (x.status != Running || p.status == Running || p.revision >= x.revision || p.slot != x.slot || s.checkState(p) != "") {
 		return "the run before its unconfirmed revision is invalid"
 	}
+	if fault := s.checkPauses(x); fault != "" {
+		return fault
+	}
 	for i := range x.series.runs {
 		if r := &x.series.runs[i]; r.Outcome < RunSucceeded || r.Outcome > RunOpen || len(r.Text) > maxRunText || x.findEntry(r) != r {
 			return "a past run is invalid or duplicated"
@@ -90,6 +96,17 @@ func (s *Store) checkSeries(x *Task) string {
 		return s.checkSeriesOfVersion6(x)
 	}
 	return s.checkScheduledRuns(x)
+}
+
+func (s *Store) checkPauses(x *Task) string {
+	isInvalid := func(p Pause) bool { return p.Since < 0 || p.Until < p.Since || len(p.Reason) > MaxReason }
+	switch pauses := x.series.pauses; {
+	case !s.hasControls:
+		return checkSeriesOfVersion7(x)
+	case len(pauses) > maxPauses || slices.ContainsFunc(pauses, isInvalid) || len(pauses) > 0 && len(x.series.schedules) == 0:
+		return "its pauses are invalid"
+	}
+	return ""
 }
 
 func (s *Store) checkScheduledRuns(x *Task) string {

@@ -26,7 +26,9 @@ func (s *Store) Claim(x *Task, a *command.ClaimTask, r *grant.Request) *grant.Cl
 	if newRevision {
 		s.startRevision(x, &call.Terms, r.RequestID)
 	}
-	x.adopt(&call)
+	if x.adopt(&call); x.slot.start == a.GetSlotStart() {
+		s.noteServed(x, a)
+	}
 	c := s.grants.Grant(grant.LockRequest{Lock: x.lock}, r)
 	if displaces {
 		s.dismissDisplaced(x)
@@ -49,7 +51,9 @@ func (s *Store) switchRun(x *Task, a *command.ClaimTask, run target) (displaces 
 // Queue makes r a waiter for x. The decision about a must be Wait.
 func (s *Store) Queue(x *Task, a *command.ClaimTask, r *grant.Request, deadlines grant.WaitDeadlines) *grant.Claim {
 	run, call := s.resolve(x, a)
-	call.otherRun = a.GetSchedule() != nil && (run.state != &x.state || call.startBy == longAgo)
+	// A waiter that has to be told of another schedule learns of it when it claims again.
+	mustBeTold := x.status == Running && s.ranUnderOtherSchedule(x, a)
+	call.otherRun = a.GetSchedule() != nil && (run.state != &x.state || call.startBy == longAgo || mustBeTold)
 	r.Attrs.UserData = &call
 	x.mayHaveNewer = x.mayHaveNewer || call.revision > x.revision
 	return s.grants.Queue(grant.LockRequest{Lock: x.lock}, r, deadlines, false)
@@ -77,9 +81,12 @@ func (s *Store) Skip(x *Task, a *command.ClaimTask) {
 // skipReason returns the result of a skipped run. It is replicated state, so its wording can change
 // only with the cluster version.
 func (s *Store) skipReason(run target, startBy int64) string {
-	why := SkippedPrefix + time.Unix(0, run.slot.start).UTC().Format("2006-01-02 15:04 MST")
+	why := SkippedPrefix + run.slot.formatStart()
 	if run.mayHaveRun {
 		return why + " is older than the task's history, so it may have run already"
+	}
+	if run.predatesEdit {
+		return why + " is from before the schedule was edited"
 	}
 	late, limit := time.Duration(s.wallNow()-run.slot.start), time.Duration(startBy-run.slot.start)
 	// The seconds come first, as in the text with which the Python and Java clients skip a run.

@@ -37,6 +37,7 @@ func (s *Store) dropFuture(x *Task, step time.Duration) {
 	s.setRuns(x, runs)
 	s.rewrite(x, func() {
 		x.series.others = slices.DeleteFunc(x.series.others, func(o state) bool { return o.slot.start > now })
+		x.series.pauses = correctPauses(x.series.pauses, now, step)
 	})
 	correct(&x.series.lastSuccess)
 	x.series.forgotten = min(x.series.forgotten, now)
@@ -46,6 +47,9 @@ func (s *Store) dropFuture(x *Task, step time.Duration) {
 	for i := range x.series.schedules {
 		k := &x.series.schedules[i]
 		correct(&k.FirstSeen, &k.Replaced, &k.Returned)
+		if k.served > now {
+			k.served = 0
+		}
 		k.Covered = min(k.Covered, s.wallOfNextRun(x))
 		if k.slot.start > now {
 			k.slot, k.SeenUntil = period{max(0, now-1), now + 1}, now+1

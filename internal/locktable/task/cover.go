@@ -23,15 +23,25 @@ func (s *Store) cover(x *Task) {
 		if k.slot != x.slot && s.runsSeparately(x, k, x.slot.start) {
 			continue
 		}
-		if k.Covered = max(k.Covered, s.coveredBySuccess(x)); k.slot.start == x.slot.start {
+		if k.Covered = max(k.Covered, s.coveredBySuccess(x)); k.slot.start == x.slot.start && !s.isManualRun(x) {
 			k.Covered = max(k.Covered, k.slot.end)
 		}
 	}
-	s.rewrite(x, func() { // keep one entry per schedule
-		seen := map[Spec]bool{}
+	// Keep one entry per schedule. From version 8, one that had lapsed stays, because the history
+	// lists the times that it has missed.
+	type use struct {
+		Spec
+		since int64
+	}
+	s.rewrite(x, func() {
+		seen := map[use]bool{}
 		x.series.schedules = slices.DeleteFunc(x.series.schedules, func(k knownSchedule) bool {
-			isDuplicate := seen[k.Spec]
-			seen[k.Spec] = true
+			u := use{Spec: k.Spec}
+			if s.oneJobPerName {
+				u.since = k.FirstSeen
+			}
+			isDuplicate := seen[u]
+			seen[u] = true
 			return isDuplicate
 		})
 	})

@@ -27,6 +27,8 @@ const (
 	TooEarly
 	// Outdated means that a higher revision has started.
 	Outdated
+	// Paused means that the claim's scheduled time is before the end of a pause.
+	Paused
 )
 
 const (
@@ -59,6 +61,8 @@ func (s *Store) gate(x *Task, run target, call *Call) Decision {
 	switch {
 	case x.outdates(call):
 		return Outdated
+	case call.revision == 0 && !run.succeeded() && s.isPaused(x, run.slot):
+		return Paused
 	case isOtherRun && !run.offers(&call.Terms, s.now()):
 		return Reject // the queue belongs to the current run
 	case x.status == Running:
@@ -98,7 +102,10 @@ func (s *Store) decideForWaiter(x *Task, call *Call) Decision {
 
 // MayStartWork reports whether the claimant of x, whose claim is reserved, is still in time.
 func (s *Store) MayStartWork(x *Task) bool {
-	return x.series == nil || s.now().Sub(x.since) <= startAllowance || !s.isLate(x, x.slot, x.series.startBy)
+	if x.series == nil || s.now().Sub(x.since) <= startAllowance {
+		return true
+	}
+	return !s.isLate(x, x.slot, x.series.startBy) && !s.isPaused(x, x.slot)
 }
 
 // isLate reports whether a window that ends at startBy forbids an attempt of the run of a period.
@@ -119,8 +126,12 @@ func (s *Store) resolve(x *Task, a *command.ClaimTask) (target, Call) {
 	call.startBy = s.windowEnd(x, a, run)
 	// A call that cannot start its own run gets the one that an operator has asked for. Its own goes
 	// first, because released clients refuse a late run, and would otherwise never run the job again.
-	hasRequest := x.series != nil && x.series.requested != period{} && !x.isRequested(run.slot)
-	if hasRequest && s.gate(x, run, &call) != Start && !s.runsSeparately(x, &x.series.schedules[0], a.GetSlotStart()) {
+	// But a manual run precedes a retry, which could otherwise hold it back for the whole window.
+	if hasRequest := x.series != nil && x.series.requested != (period{}) && !x.isRequested(run.slot); !hasRequest {
+		return run, call
+	}
+	yieldsToManual := s.hasControls && x.series.requested.isManual() && run.attempts > 0
+	if (yieldsToManual || s.gate(x, run, &call) != Start) && !s.runsSeparately(x, &x.series.schedules[0], a.GetSlotStart()) {
 		run, call.startBy = s.runAt(x, x.series.requested), longAgo
 	}
 	return run, call
@@ -129,7 +140,7 @@ func (s *Store) resolve(x *Task, a *command.ClaimTask) (target, Call) {
 // windowEnd returns the last wall-clock time at which the scheduled claim a may start run.
 func (s *Store) windowEnd(x *Task, a *command.ClaimTask, run target) int64 {
 	scheduled, limit := a.GetSlotStart(), a.GetSchedule().GetStartWithin()
-	if run.mayHaveRun {
+	if run.mayHaveRun || run.predatesEdit {
 		return longAgo // only an operator's request admits it
 	}
 	if !run.isNew && run.slot.end < x.series.schedules[0].FirstSeen {

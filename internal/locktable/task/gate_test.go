@@ -230,3 +230,56 @@ func TestUpgradeDoesNotTakeAnEditForTwoJobs(t *testing.T) {
 	s.call(job{cron: weekdays}, success, 4*day)
 	s.call(job{cron: nightly}, success, nothing) // the edit is reverted
 }
+
+// stagedEdit lets two hosts call with different schedules until both have the time of the next day,
+// for which the first one runs the job.
+func stagedEdit(s *story) (edited job) {
+	old, edited := job{cron: hourly}, job{cron: nightly}
+	s.call(old, success, 0)
+	s.elapsed = day - time.Hour
+	s.call(old, success, s.elapsed)
+	for range 2 {
+		s.call(edited, success, nothing)
+		s.call(old, success, nothing)
+	}
+	s.elapsed = day
+	s.call(old, success, day)
+	return edited
+}
+
+func TestEditThatHasReachedOnlySomeHostsRepeatsNoRun(t *testing.T) {
+	s := newStory(t, command.Version)
+	s.call(stagedEdit(s), success, nothing)
+}
+
+func TestVersion7ReplaysAsBefore(t *testing.T) {
+	s := newStory(t, 7)
+	edited := stagedEdit(s)
+	s.call(edited, success, day)
+
+	// The record, which has two runs for one time, works on after the upgrade.
+	s.apply(command.FromRaise(&command.Raise{Version: command.Version}))
+	s.call(edited, success, nothing)
+	s.call(job{cron: hourly}, success, nothing)
+	s.elapsed = 2 * day
+	s.call(edited, success, 2*day)
+	s.call(job{cron: hourly}, success, nothing)
+
+	s = newStory(t, 7)
+	s.call(job{cron: nightly, startWithin: 4 * time.Hour}, success, 0)
+	s.elapsed = 90 * time.Minute
+	s.call(job{cron: "0 1 * * *", startWithin: 4 * time.Hour}, success, time.Hour)
+}
+
+func TestUnknownRunOutlastsTheHistory(t *testing.T) {
+	s, j := newStory(t, command.Version), job{cron: hourly}
+	a := s.claim(j)
+	a.AtMostOnce = true
+	token := s.apply(command.FromClaimTask(a)).Token
+	for s.elapsed = time.Hour; s.elapsed < 2*day; s.elapsed += time.Hour {
+		s.call(j, success, s.elapsed)
+	}
+	s.wantFindings(diagnostics.TaskFailed)
+	s.settle(done, token, locktable.Done)
+	s.wantFindings()
+}

@@ -70,6 +70,8 @@ type Run struct {
 	// CannotStart is why the latest call did not start an attempt, unless one has ended since. In a run
 	// without attempts, Owner and Started describe that call.
 	CannotStart string
+	// TriggeredBy is the operator who asked for a manual run.
+	TriggeredBy string
 }
 
 // Is reports whether r and o describe the same run.
@@ -83,7 +85,7 @@ func (r *Run) period() period { return period{r.SlotStart, r.SlotEnd} }
 func (r *Run) isUntouched() bool { return r.Outcome == RunOpen && r.Attempts == 0 }
 
 func (r *Run) textBytes() int {
-	return len(r.Owner) + len(r.Text) + len(r.EarlierError) + len(r.SettledBy) + len(r.CannotStart)
+	return len(r.Owner) + len(r.Text) + len(r.EarlierError) + len(r.SettledBy) + len(r.CannotStart) + len(r.TriggeredBy)
 }
 
 func isSkip(status Status, slotEnd int64, text string) bool {
@@ -113,16 +115,22 @@ func (x *Task) findEntry(r *Run) *Run {
 
 func (s *Store) putRun(x *Task, r Run) {
 	if len(x.series.runs) == MaxRuns && x.findEntry(&r) == nil {
-		s.noteDropped(x, &x.series.runs[0])
+		s.dropOldestRun(x)
 	}
 	s.setRuns(x, withRun(x.series.runs, r))
 }
 
-// noteDropped makes sure that a scheduled run is not repeated after the history has dropped it.
-func (s *Store) noteDropped(x *Task, r *Run) {
-	if s.gated && !r.isUntouched() {
+// dropOldestRun shortens the history of x by one run, and makes sure that its time is not run again.
+// A scheduled run whose outcome is unknown goes last, because an operator has yet to settle it.
+func (s *Store) dropOldestRun(x *Task) {
+	runs, i := x.series.runs, 0
+	if s.hasControls {
+		i = max(0, slices.IndexFunc(runs, func(r Run) bool { return r.Outcome != RunUnknown || r.SlotEnd == 0 }))
+	}
+	if r := &runs[i]; s.gated && !r.isUntouched() && r.TriggeredBy == "" {
 		x.series.forgotten = max(x.series.forgotten, r.SlotStart)
 	}
+	s.setRuns(x, slices.Concat(runs[:i], runs[i+1:]))
 }
 
 // withRun returns a copy of runs in which r is the newest, and replaces any entry for the same run.
@@ -130,7 +138,7 @@ func withRun(runs []Run, r Run) []Run {
 	if i := slices.IndexFunc(runs, func(o Run) bool { return o.Is(&r) }); i >= 0 {
 		return slices.Concat(runs[:i], runs[i+1:], []Run{r})
 	}
-	return slices.Concat(runs[max(0, len(runs)-MaxRuns+1):], []Run{r})
+	return slices.Concat(runs, []Run{r})
 }
 
 // shorten returns a copy of up to maxRunText bytes of text.
@@ -184,7 +192,6 @@ func (s *Store) PruneRuns(most int, text uint64) {
 	for s.history.runs > most || s.history.text > text {
 		x, _ := s.history.byLength.Max()
 		s.host.Changing(x.lock)
-		s.noteDropped(x, &x.series.runs[0])
-		s.setRuns(x, slices.Clone(x.series.runs[1:]))
+		s.dropOldestRun(x)
 	}
 }

@@ -26,6 +26,8 @@ const (
 	atLeast      feature = "at_least"
 	edits        feature = "edits"
 	operators    feature = "operators"
+	pauses       feature = "pauses"
+	triggers     feature = "triggers"
 	clockResets  feature = "clock resets"
 	busyLocks    feature = "busy locks"
 	oldClients   feature = "released clients"
@@ -60,6 +62,12 @@ type claimant struct {
 	ending    ending
 }
 
+// caller is a call that may be granted the claim.
+type caller struct {
+	job      job
+	reserved bool
+}
+
 // world is the hosts and operators of one job, and their cluster.
 type world struct {
 	rand     *rand.Rand
@@ -67,26 +75,26 @@ type world struct {
 	table    *locktable.Table
 	oracle   *oracle
 
-	job        job
-	keys       int
-	claimant   *claimant
-	waiting    map[string]bool // lock keys, and whether the claim is reserved
-	events     []locktable.Event
-	outage     int                  // for how many more ticks no host calls
-	lastCalled map[string]time.Time // by cron expression
-	lastRevert time.Time
-	ahead      time.Duration // the error of the wall clock
+	job      job    // as it was last edited
+	hosts    [3]job // as each host has it
+	keys     int
+	claimant *claimant
+	waiting  map[string]caller // by lock key
+	events   []locktable.Event
+	outage   int           // for how many more ticks no host calls
+	ahead    time.Duration // the error of the wall clock
 }
 
 func newWorld(seed uint64, features []feature) *world {
 	r := rand.New(rand.NewPCG(seed, 1))
 	wall := time.Date(2030, 1, 1, 0, 1, 0, 0, time.UTC).Add(time.Duration(r.IntN(144)) * tick)
-	w := &world{rand: r, features: features, table: newTable(wall), oracle: newOracle(wall), waiting: map[string]bool{}, lastCalled: map[string]time.Time{}}
+	w := &world{rand: r, features: features, table: newTable(wall), oracle: newOracle(wall), waiting: map[string]caller{}}
 	w.job = job{cron: crons[0], retryDelay: pick(r, 0, 0, 25*time.Minute), maxAttempts: pick[uint32](r, 0, 1, 3), atMostOnce: w.chance(4)}
 	w.chooseDeadlines()
 	if w.has(atLeast) {
 		w.job.atLeast = pick(r, 0, time.Hour, 3*time.Hour, 5*time.Hour)
 	}
+	w.hosts = [...]job{w.job, w.job, w.job}
 	return w
 }
 
@@ -109,8 +117,14 @@ func (w *world) simulate() error {
 		if w.has(clockResets) && (w.ahead == 0 && w.chance(150) || w.ahead > 0 && w.chance(25)) {
 			w.setClock()
 		}
-		if w.has(edits) && w.chance(30) {
+		if w.has(edits) {
 			w.edit()
+		}
+		if w.has(pauses) && w.chance(60) || w.oracle.isPaused(w.oracle.wall) && w.chance(20) {
+			w.pauseOrResume()
+		}
+		if w.has(triggers) && w.chance(40) {
+			w.trigger()
 		}
 		if w.has(operators) && w.claimant == nil && w.chance(10) {
 			w.settle()
@@ -142,16 +156,16 @@ func (w *world) deliver() {
 			w.claimant = nil
 			w.oracle.ended(dies, "")
 		}
-		reserved, waits := w.waiting[key]
+		waiter, waits := w.waiting[key]
 		if !waits || e.Kind == locktable.EventTaskQueued {
 			continue
 		}
 		delete(w.waiting, key)
 		switch e.Kind {
 		case locktable.EventTaskClaimed:
-			w.granted(key, e.Task, reserved, false)
+			w.granted(key, e.Task, waiter, false)
 		case locktable.EventTaskOutdated:
-			w.call(true, "") // as the HTTP frontend does
+			w.call(waiter.job, true, "") // as the HTTP frontend does
 		}
 	}
 }
@@ -160,24 +174,22 @@ func (w *world) callFromHosts() {
 	if w.outage--; w.outage < 0 && w.chance(50) {
 		w.outage = w.rand.IntN(50)
 	}
-	for range 3 {
+	for _, j := range w.hosts {
 		switch {
 		case w.outage > 0 || w.chance(2):
 		case w.has(busyLocks) && w.oracle.wall.Hour()%12 < 5:
-			w.call(false, "the lock is held")
+			w.call(j, false, "the lock is held")
 		default:
-			w.call(w.has(waiters) && len(w.waiting) < 2, "")
+			w.call(j, w.has(waiters) && len(w.waiting) < 2, "")
 		}
 		w.deliver()
 	}
 }
 
 // call is one call of the job on one host.
-func (w *world) call(wait bool, cannotStart string) {
-	j := w.job
+func (w *world) call(j job, wait bool, cannotStart string) {
 	start, end := j.period(w.oracle.wall)
 	w.keys++
-	w.lastCalled[j.cron] = w.oracle.wall
 	a := &command.ClaimTask{
 		Name: taskName, Key: fmt.Sprintf("%032x", w.keys), Owner: "host", Ttl: int64(tick + time.Minute), Keep: -1, MaxAttempts: j.maxAttempts,
 		RetryDelay: int64(j.retryDelay), AtLeast: int64(j.atLeast), AtMostOnce: j.atMostOnce, SlotStart: start.UnixNano(), SlotEnd: end.UnixNano(),
@@ -196,26 +208,28 @@ func (w *world) call(wait bool, cannotStart string) {
 	o := w.apply(command.FromClaimTask(a))
 	switch {
 	case o.Code == locktable.Granted && cannotStart == "":
-		w.granted(a.Key, o.Task, a.Reserve, !hasRecord)
+		w.granted(a.Key, o.Task, caller{j, a.Reserve}, !hasRecord)
 	case mustStart:
 		w.oracle.fail("T4: a host called in time for %s, and nothing started: %+v", hm(start), o.Task)
 	case o.Code == locktable.Waiting:
-		w.waiting[a.Key] = a.Reserve
+		w.waiting[a.Key] = caller{j, a.Reserve}
 	case o.Code != locktable.NotClaimable:
 		w.oracle.fail("the claim ended with code %d %s", o.Code, o.Detail)
-	case o.Task.Skipped():
+	case w.oracle.isPaused(start) && w.oracle.requested == nil && w.claimant == nil && o.Task.Status != task.Done:
+		w.oracle.fail("a call during a pause was not told that there is nothing to do: %+v", o.Task)
+	case o.Task.Skipped() && !w.oracle.isPaused(start):
 		w.oracle.skipped(time.Unix(0, o.Task.SlotStart))
 	}
 }
 
 // granted handles a claim as the clients do. They skip the late first run of a task that had no
 // record. Released clients also apply start_within, whatever an operator has asked for.
-func (w *world) granted(key string, t *locktable.TaskInfo, reserved, isNewTask bool) {
+func (w *world) granted(key string, t *locktable.TaskInfo, by caller, isNewTask bool) {
 	scheduled, limit := time.Unix(0, t.SlotStart), time.Duration(0)
-	if isNewTask && w.job.startWithin == 0 {
+	if isNewTask && by.job.startWithin == 0 {
 		limit = firstRunDeadline
 	} else if w.has(oldClients) && w.chance(2) {
-		limit = w.job.startWithin
+		limit = by.job.startWithin
 	}
 	if limit > 0 && w.oracle.wall.Sub(scheduled) > limit {
 		w.oracle.skipped(scheduled)
@@ -225,8 +239,8 @@ func (w *world) granted(key string, t *locktable.TaskInfo, reserved, isNewTask b
 	if w.claimant != nil {
 		w.oracle.fail("T1: two hosts hold the claim")
 	}
-	w.claimant = &claimant{job: w.job, key: key, scheduled: scheduled, token: t.Token, reserved: reserved, ticksLeft: w.rand.IntN(4)}
-	if !reserved || w.claimant.ticksLeft == 0 {
+	w.claimant = &claimant{job: by.job, key: key, scheduled: scheduled, token: t.Token, reserved: by.reserved, ticksLeft: w.rand.IntN(4)}
+	if !by.reserved || w.claimant.ticksLeft == 0 {
 		w.start()
 	}
 }
@@ -272,9 +286,28 @@ func (w *world) work() {
 	w.deliver()
 }
 
-// edit changes the job on all hosts, which ends the calls that have not started it. Hosts that go
-// back to an earlier schedule twice in a short time would be using two, which is not an edit.
+// edit sometimes changes the job, and then copies it to one host at a time.
 func (w *world) edit() {
+	outdated := slices.IndexFunc(w.hosts[:], func(j job) bool { return j != w.job })
+	switch {
+	case outdated >= 0 && w.chance(6):
+		w.install(outdated)
+	case outdated < 0 && w.chance(20):
+		w.changeJob()
+		w.install(w.rand.IntN(len(w.hosts)))
+	}
+}
+
+func (w *world) changeJob() {
+	if next := pick(w.rand, crons...); next != w.job.cron {
+		w.job.cron = next
+	} else {
+		w.chooseDeadlines()
+	}
+}
+
+// install copies the job to a host, and ends the calls that have not started it.
+func (w *world) install(host int) {
 	for _, key := range slices.Sorted(maps.Keys(w.waiting)) {
 		w.apply(command.FromRelease(&command.Release{Key: key}))
 	}
@@ -283,25 +316,47 @@ func (w *world) edit() {
 		w.apply(command.FromRelease(&command.Release{Key: c.key}))
 	}
 	w.deliver()
-	isRecent := func(t time.Time) bool { return w.oracle.wall.Sub(t) < 36*time.Hour }
-	switch next := pick(w.rand, crons...); {
-	case next == w.job.cron || isRecent(w.lastCalled[next]) && isRecent(w.lastRevert):
-		w.chooseDeadlines()
-	case isRecent(w.lastCalled[next]):
-		w.job.cron, w.lastRevert = next, w.oracle.wall
-	default:
-		w.job.cron = next
+	w.hosts[host] = w.job
+	w.call(w.job, false, "")
+	w.deliver()
+}
+
+// control applies an operator's action, and reports whether the task has accepted it.
+func (w *world) control(action command.TaskControl, d time.Duration) bool {
+	return w.apply(command.FromControlTask(&command.ControlTask{Name: taskName, Action: action, Owner: "operator", Duration: int64(d)})).Code == locktable.Done
+}
+
+func (w *world) pauseOrResume() {
+	d := pick(w.rand, 0, time.Hour, 9*time.Hour)
+	if w.oracle.isPaused(w.oracle.wall) && !w.chance(4) {
+		w.control(command.TaskControl_CONTROL_RESUME, 0)
+		w.oracle.resumed()
+	} else if w.control(command.TaskControl_CONTROL_PAUSE, d) {
+		w.oracle.paused(d)
 	}
-	w.call(false, "")
+	w.deliver()
+}
+
+func (w *world) trigger() {
+	_, hasRecord := w.table.Task(taskName)
+	switch accepted, pending := w.control(command.TaskControl_CONTROL_TRIGGER, 0), w.oracle.requested; {
+	case accepted != (hasRecord && (pending == nil || pending.manual)):
+		w.oracle.fail("the trigger was accepted: %v", accepted)
+	case accepted && pending == nil:
+		w.oracle.triggered()
+	}
 	w.deliver()
 }
 
 // settle gives an operator's verdict on a recent run that has not succeeded.
 func (w *world) settle() {
-	start, end := w.job.period(w.oracle.wall)
+	if w.oracle.job.cron == "" {
+		return
+	}
+	start, end := w.oracle.job.period(w.oracle.wall)
 	scheduled := start
 	if w.chance(3) {
-		scheduled, _ = w.job.period(start.Add(-time.Minute))
+		scheduled, _ = w.oracle.job.period(start.Add(-time.Minute))
 	}
 	r := w.oracle.run(scheduled)
 	s := &command.SettleTask{Name: taskName, Token: r.token, Owner: "operator", Verdict: pick(w.rand, command.TaskVerdict_VERDICT_RETRY, command.TaskVerdict_VERDICT_DONE)}
@@ -346,7 +401,11 @@ func (w *world) observe(withHistory bool) {
 	clock := diagnostics.NewTaskClock(w.oracle.wall)
 	w.oracle.checkOverdue(clock.Overdue(&report))
 	if withHistory && w.claimant == nil {
-		w.oracle.checkHistory(clock.Runs(&report))
+		history := clock.Runs(&report)
+		w.oracle.checkHistory(history)
+		if len(report.Schedules) < task.MaxSchedules {
+			w.oracle.checkComplete(history)
+		}
 	}
 }
 

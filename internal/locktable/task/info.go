@@ -62,6 +62,8 @@ type Info struct {
 	// NewSchedule means that the run is the first of a schedule that the task did not start with. It
 	// is set only below cluster version 7, where the frontend skips such a run if it is late.
 	NewSchedule bool
+	// OtherSchedule tells a claim that one with another schedule has started the run of its time.
+	OtherSchedule bool
 }
 
 // Skipped reports whether the run is done without having been executed, because it was too late.
@@ -72,7 +74,24 @@ func (s *Store) Info(x *Task) *Info {
 	i := s.describe(x.lock, &x.state)
 	i.Requested = x.series != nil && x.series.requested != period{}
 	i.NewSchedule = !s.gated && x.hasNewSchedule()
+	if s.hasControls && len(x.schedules()) > 0 && x.status != Running && !i.Requested {
+		i.ClaimableAt = s.nextScheduledClaim(x, i.ClaimableAt)
+	}
 	return i
+}
+
+// nextScheduledClaim corrects the time at which the current run says that x is claimable, for a manual
+// run and for a pause. It never returns Never for a pause, because released clients would then expect
+// work, and acquire the job's lock.
+func (s *Store) nextScheduledClaim(x *Task, at grant.Time) grant.Time {
+	latest := x.series.schedules[0].slot
+	if x.slot.isManual() {
+		at = s.describe(x.lock, s.runAt(x, latest).state).ClaimableAt
+	}
+	if s.isPaused(x, latest) {
+		at = max(at, s.clock.Reaches(s.now(), latest.end), min(s.endOfPause(x), s.now().Add(MaxDuration)))
+	}
+	return at
 }
 
 // InfoFor describes x with the run that a claims.

@@ -1,6 +1,7 @@
 package task_test
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -53,8 +54,10 @@ type run struct {
 	nextAttempt       time.Duration // by oracle.elapsed
 	lastError         string
 	called            bool // at a time when it could have started
+	predatesEdit      bool // only an edit after its time has scheduled it
 	ended, succeeded  bool
-	settled           bool
+	settled, manual   bool
+	expected          bool // a host has called for it with a schedule that was in use before it
 }
 
 // oracle decides from the manual what must and must not happen.
@@ -63,13 +66,15 @@ type oracle struct {
 	elapsed time.Duration
 	runs    map[int64]*run // by scheduled time
 
-	job       job       // of the latest call
-	firstCall time.Time // with its schedule
-	reverted  bool      // that schedule had been in use before
-	crons     map[string]bool
-	active    *run
-	activeJob job
-	requested *run
+	job                      job                  // of the latest call
+	firstCall                time.Time            // with its schedule
+	reverted                 bool                 // that schedule had been in use before
+	crons                    map[string]time.Time // for each schedule, the end of the period of its latest call
+	foreseen                 map[int64]bool       // the scheduled times of the periods of all calls, and those that follow them
+	pausedSince, pausedUntil time.Time
+	active                   *run
+	activeJob                job
+	requested                *run
 
 	// When at_least allows the next run, by elapsed: at the latest, and at the earliest.
 	nextRun, notBefore time.Duration
@@ -86,7 +91,7 @@ type oracle struct {
 }
 
 func newOracle(wall time.Time) *oracle {
-	return &oracle{wall: wall, runs: map[int64]*run{}, crons: map[string]bool{}}
+	return &oracle{wall: wall, runs: map[int64]*run{}, crons: map[string]time.Time{}, foreseen: map[int64]bool{}}
 }
 
 func hm(t time.Time) string { return t.UTC().Format("Jan 2 15:04") }
@@ -115,26 +120,32 @@ func (o *oracle) forgotten() {
 	if (o.attempts > 0 || !o.possibleSuccess.IsZero()) && o.lastReset.IsZero() {
 		o.fail("T8: the record is gone")
 	}
-	o.job, o.crons, o.mustBeOverdue, o.wasOverdue = job{}, map[string]bool{}, false, false
+	o.job, o.crons, o.mustBeOverdue, o.wasOverdue = job{}, map[string]time.Time{}, false, false
 }
 
 func (o *oracle) called(j job, idle bool) {
 	if j != o.job {
+		o.judgeLatestRuns()
 		o.say("the job is now %+v", j)
 	}
 	if j.cron != o.job.cron {
-		o.firstCall, o.reverted, o.crons[j.cron] = o.wall, o.crons[j.cron], true
+		o.firstCall, o.reverted = o.wall, !o.crons[j.cron].IsZero()
 	}
 	o.job = j
 	start, end := j.period(o.wall)
 	r := o.run(start)
+	if isEdit := o.crons[j.cron].IsZero() && len(o.crons) > 0; isEdit && !o.foreseen[start.Unix()] && o.wall.Sub(start) > time.Minute {
+		r.predatesEdit = true
+	}
+	r.expected = r.expected || o.crons[j.cron].Equal(start)
+	o.crons[j.cron], o.foreseen[start.Unix()], o.foreseen[end.Unix()] = end, true, true
 	if r.firstEnd.IsZero() || end.Before(r.firstEnd) {
 		r.firstEnd = end
 	}
 	if r.total == 0 && end.After(r.lastEnd) {
 		r.lastEnd = end
 	}
-	if idle && o.requested == nil && o.elapsed >= o.nextRun {
+	if idle && o.requested == nil && o.elapsed >= o.nextRun && !o.isPaused(start) {
 		r.called = true
 	}
 }
@@ -150,6 +161,8 @@ func (o *oracle) isDue() bool {
 	switch r := o.run(start); {
 	case o.requested != nil:
 		return true
+	case o.isPaused(start), len(o.crons) > 1 && r.total == 0 && start.Before(o.firstCall):
+		return false
 	case r.ended, o.isLateFirstRun(start), o.job.startWithin > 0 && o.wall.Sub(start) > o.job.startWithin:
 		return false
 	case (r.total > 0 || r.settled) && r.firstEnd.Before(o.firstCall):
@@ -178,6 +191,10 @@ func (o *oracle) started(j job, scheduled time.Time, token uint64) {
 		o.requested, o.mayBeOverdue, o.mustBeOverdue, o.wasOverdue = nil, true, false, false
 	case scheduled.IsZero():
 		o.fail("T3: it was claimed for a time that the clock's reset has undone")
+	case o.isPaused(scheduled):
+		o.fail("T3: its time is before the end of a pause")
+	case r.predatesEdit && !r.settled && r.total == 0 && !o.reverted && o.lastReset.IsZero():
+		o.fail("T3: its time is before the edit")
 	case r.ended, r.total > 0 && !r.settled && !o.reverted && j == o.job && r.lastEnd.Before(o.firstCall) && o.lastReset.IsZero():
 		o.fail("T2: that run had ended")
 	case !start.Equal(scheduled), j.startWithin > 0 && o.wall.Sub(scheduled) > j.startWithin:
@@ -205,6 +222,10 @@ func (o *oracle) ended(how ending, report string) {
 		r.lastError = report
 	}
 	switch {
+	case r.manual && !o.wasUndone(r):
+		if r.ended = true; how == succeeds {
+			o.succeededManually(r)
+		}
 	case how == succeeds:
 		o.succeeded(r)
 		o.success, o.mayBeOverdue, o.notBefore = o.wall, false, o.nextRun
@@ -218,14 +239,47 @@ func (o *oracle) ended(how ending, report string) {
 func (o *oracle) succeeded(r *run) {
 	r.ended, r.succeeded, o.possibleSuccess, o.nextRun = true, true, o.wall, o.elapsed+o.job.atLeast
 	o.mustBeOverdue, o.wasOverdue = false, false
-	if o.requestYieldsTo(r) {
+	if !o.wasUndone(r) && o.requestYieldsTo(r) {
 		o.requested = nil
 	}
 }
 
+// wasUndone reports whether a reset of the clock has taken a run's time from it.
+func (o *oracle) wasUndone(r *run) bool { return o.runs[r.scheduled.Unix()] != r }
+
+// succeededManually records a success that covers the times up to now, but delays no later run.
+func (o *oracle) succeededManually(r *run) {
+	r.succeeded, o.possibleSuccess = true, o.wall
+	o.mustBeOverdue, o.mayBeOverdue, o.wasOverdue = false, false, false
+}
+
+func (o *oracle) triggered() {
+	o.say("an operator triggers a run")
+	o.requested = o.run(o.wall)
+	o.requested.manual = true
+}
+
+// isPaused reports whether a time is before the end of the latest pause.
+func (o *oracle) isPaused(t time.Time) bool { return t.Before(o.pausedUntil) }
+
+// paused records a pause of the length d, or without an end if that is 0.
+func (o *oracle) paused(d time.Duration) {
+	o.say("an operator pauses the job for %v", d)
+	if !o.isPaused(o.wall) {
+		o.pausedSince = o.wall
+	}
+	o.pausedUntil, o.requested = o.wall.Add(cmp.Or(d, task.MaxDuration)), nil
+	o.mustBeOverdue, o.mayBeOverdue, o.wasOverdue = false, false, false
+}
+
+func (o *oracle) resumed() {
+	o.say("an operator resumes the job")
+	o.pausedUntil = o.wall
+}
+
 // requestYieldsTo reports whether an operator has asked for a run before r that has had no attempt.
 func (o *oracle) requestYieldsTo(r *run) bool {
-	return o.requested != nil && o.requested.total == 0 && o.requested.scheduled.Before(r.scheduled)
+	return o.requested != nil && o.requested.total == 0 && !o.requested.manual && o.requested.scheduled.Before(r.scheduled)
 }
 
 // settled records an operator's verdict: done, or retry.
@@ -257,8 +311,12 @@ func (o *oracle) clockSet(step time.Duration) {
 		}
 		return scheduled > o.wall.Unix()
 	})
+	if hadEnded := !o.pausedUntil.After(o.wall.Add(-step)); o.pausedUntil.After(o.wall) && (hadEnded || o.pausedSince.After(o.wall)) {
+		o.pausedUntil = o.pausedUntil.Add(step)
+	}
+	o.success = o.success.Add(step) // at_least counts elapsed time
 	o.lastReset, o.mustBeOverdue, o.wasOverdue = o.wall, false, false
-	for _, t := range []*time.Time{&o.firstCall, &o.success, &o.possibleSuccess} {
+	for _, t := range []*time.Time{&o.firstCall, &o.possibleSuccess, &o.pausedSince} {
 		if t.After(o.wall) {
 			*t = t.Add(step)
 		}
@@ -267,10 +325,7 @@ func (o *oracle) clockSet(step time.Duration) {
 
 // checkOverdue checks T5, T6 and T7.
 func (o *oracle) checkOverdue(reported diagnostics.Overdue, overdue bool) {
-	start, end := o.job.period(o.wall)
-	previous, _ := o.job.period(start.Add(-time.Minute))
-	o.judge(previous, start)
-	o.judge(start, end)
+	o.judgeLatestRuns()
 	switch {
 	case o.mustBeOverdue && !overdue:
 		o.fail("T5: a run has missed its deadline, and the job is not overdue")
@@ -284,10 +339,20 @@ func (o *oracle) checkOverdue(reported diagnostics.Overdue, overdue bool) {
 	}
 }
 
+func (o *oracle) judgeLatestRuns() {
+	if o.job.cron == "" {
+		return
+	}
+	start, end := o.job.period(o.wall)
+	previous, _ := o.job.period(start.Add(-time.Minute))
+	o.judge(previous, start)
+	o.judge(start, end)
+}
+
 // judge decides whether the run of one period of the present schedule makes the job overdue.
 func (o *oracle) judge(start, end time.Time) {
 	r := o.run(start)
-	if r.succeeded || !end.After(o.firstCall) && !o.reverted {
+	if r.succeeded || o.isPaused(start) || !end.After(o.firstCall) && !o.reverted {
 		return
 	}
 	// A success covers the times that it kept from starting, but not a later run that started after it.
@@ -337,7 +402,7 @@ func (o *oracle) checkHistory(history []task.Run) {
 		case h.Outcome == task.RunMissed && r.called:
 			o.fail("T8: %s counts as missed, but a host called", hm(scheduled))
 		case (h.Outcome == task.RunSucceeded) != r.succeeded, h.Outcome == task.RunSkipped && r.total > 0, h.Outcome == task.RunFailed && r.total == 0,
-			h.Attempts != r.total, r.settled != (h.SettledBy == "operator"):
+			h.Attempts != r.total, h.IsManual() != r.manual, r.settled != (h.SettledBy == "operator"):
 			o.fail("T8: %s is recorded as %+v, but this happened: %+v", hm(scheduled), *h, *r)
 		case r.lastError != "" && h.Text != r.lastError && h.EarlierError != r.lastError:
 			o.fail("T8: the error of %s is gone: %+v", hm(scheduled), *h)
@@ -346,5 +411,19 @@ func (o *oracle) checkHistory(history []task.Run) {
 	start, _ := o.job.period(o.wall)
 	if o.run(start).total > 0 && !slices.ContainsFunc(history, func(h task.Run) bool { return h.SlotStart == start.UnixNano() }) {
 		o.fail("T8: the history lacks %s", hm(start))
+	}
+}
+
+// checkComplete checks that the history lacks no scheduled time of the last day whose period has ended.
+func (o *oracle) checkComplete(history []task.Run) {
+	for t := o.wall.Add(-24 * time.Hour).Truncate(time.Hour); t.Before(o.wall); t = t.Add(time.Hour) {
+		start, end := o.job.period(t)
+		r := o.run(t)
+		isOfSchedule := start.Equal(t) && t.After(o.firstCall) && !end.After(o.wall)
+		wasCalledFor := r.expected && !r.lastEnd.After(o.wall)
+		isListed := slices.ContainsFunc(history, func(h task.Run) bool { return h.SlotStart == t.UnixNano() })
+		if (isOfSchedule || wasCalledFor) && t.After(o.lastReset) && !isListed {
+			o.fail("T8: the history lacks %s", hm(t))
+		}
 	}
 }

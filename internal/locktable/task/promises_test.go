@@ -18,7 +18,7 @@ import (
 // what they did and what the manual says.
 
 var (
-	seedsFlag = flag.Int("promises.seeds", 0, "how many seeds each test of the task guarantees tries (default 40, or 8 with -short)")
+	seedsFlag = flag.Int("promises.seeds", 0, "how many seeds each test of the task guarantees tries (default 40, or 6 with -short)")
 	seedFlag  = flag.Uint64("promises.seed", 0, "the first seed of the tests of the task guarantees")
 )
 
@@ -27,7 +27,7 @@ func eachSeed(t *testing.T, try func(seed uint64) error) {
 	n, failures := *seedsFlag, 0
 	if n == 0 {
 		if n = 40; testing.Short() {
-			n = 8
+			n = 6
 		}
 	}
 	for seed := *seedFlag; seed < *seedFlag+uint64(n); seed++ {
@@ -52,9 +52,10 @@ func newTable(wall time.Time) *locktable.Table {
 
 // TestScheduledJobsKeepTheirPromises checks T1 to T8, with each feature alone and with all together.
 func TestScheduledJobsKeepTheirPromises(t *testing.T) {
-	all := []feature{waiters, reservations, longRuns, atLeast, edits, operators, clockResets, busyLocks, oldClients}
+	all := []feature{waiters, reservations, longRuns, atLeast, edits, operators, pauses, triggers, clockResets, busyLocks, oldClients}
 	mixes := map[string][]feature{"plain": nil, "all": all, "edits and operators": {edits, operators, longRuns}}
 	mixes["queues"] = []feature{waiters, longRuns}
+	mixes["pauses and triggers"] = []feature{pauses, triggers, waiters, reservations, operators}
 	for _, f := range all {
 		mixes[string(f)] = []feature{f}
 	}

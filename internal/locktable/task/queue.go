@@ -27,7 +27,10 @@ func (s *Store) Serve(l *grant.Lock) {
 			// A waiter whose window has passed claims again, and then skips its run or gets the next one.
 			// One that allows no further attempt stays: snapshots omit passedOver, so time alone must
 			// not change the result of this pass.
-			s.dismiss(x, grant.Outdated, func(call *Call) bool { return x.allow(&call.Terms) && s.decideForWaiter(x, call) == Skip })
+			s.dismiss(x, grant.Outdated, func(call *Call) bool {
+				decision := s.decideForWaiter(x, call)
+				return x.allow(&call.Terms) && (decision == Skip || decision == Paused)
+			})
 		}
 		if w := s.firstEligible(x); w != nil {
 			s.grants.GrantManual(w)
@@ -42,7 +45,7 @@ func (s *Store) Serve(l *grant.Lock) {
 
 // isBlank reports whether x has nothing to remember, because its only claim was revoked.
 func (s *Store) isBlank(x *Task) bool {
-	hasHistory := s.HasScheduledRuns(x) && (len(x.series.runs) > 0 || x.isRequested(x.slot))
+	hasHistory := s.HasScheduledRuns(x) && (len(x.series.runs)+len(x.series.pauses) > 0 || x.isRequested(x.slot))
 	return x.attempts == 0 && x.lastRun == noRun && x.revision == 0 && !x.hadEarlierPeriod() && !hasHistory
 }
 

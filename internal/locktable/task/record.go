@@ -82,7 +82,7 @@ func (s *Store) describeAttempt(x *Task, r *Run) {
 // blockedUntil returns the wall-clock time from which the attempt that has just ended lets the next
 // run start.
 func (s *Store) blockedUntil(x *Task) int64 {
-	if x.status == Done || x.status == Failed {
+	if (x.status == Done || x.status == Failed) && !s.isManualRun(x) {
 		return s.wall(x.earliestNextRun(0))
 	}
 	return s.wall(x.ended)

@@ -22,6 +22,15 @@ type Report struct {
 	ReadyWaiters int
 	// RequestedRun is the scheduled time of the run that an operator has asked for, if Requested.
 	RequestedRun int64
+	// Forgotten is the latest scheduled time whose run the history has dropped, or 0.
+	Forgotten int64
+	// Pauses are the latest pauses, oldest first. They must not be modified.
+	Pauses []Pause
+	// Output is the end of what the latest attempt has printed, if it has failed.
+	Output string
+	// IdleSince is the wall-clock time at which the latest attempt ended, or its retry delay ends; 0
+	// if an attempt is running or the time is not known.
+	IdleSince int64
 
 	past    []Run
 	running *Run
@@ -36,6 +45,9 @@ func (r *Report) Runs() []Run {
 	slices.Reverse(runs)
 	return runs
 }
+
+// PausedUntil returns the end of the latest pause, which may be Indefinitely, or 0 if there is none.
+func (r *Report) PausedUntil() int64 { return endOfPauses(r.Pauses) }
 
 // PastRuns returns the history without an attempt that is in progress. It must not be modified.
 func (r *Report) PastRuns() []Run { return r.past }
@@ -94,11 +106,19 @@ func (s *Store) Reports(index Index, prefix, after string, limit int) []Report {
 }
 
 func (s *Store) report(x *Task) Report {
-	r := Report{Info: *s.Info(x)}
+	r := Report{Info: *s.Info(x), Output: x.output}
+	if idleSince := x.ended; x.status != Running && s.wallNow() != 0 {
+		if x.status == Open {
+			idleSince = x.at
+		}
+		// Counting back from now keeps a step of the wall clock from aging the task.
+		r.IdleSince = s.wallNow() - int64(s.now().Sub(idleSince))
+	}
 	if x.series == nil {
 		return r
 	}
 	r.Recurring, r.LastSuccess, r.RequestedRun, r.past = true, x.series.lastSuccess, x.series.requested.start, x.series.runs
+	r.Forgotten, r.Pauses = x.series.forgotten, x.series.pauses
 	if s.gated {
 		for _, k := range x.series.schedules {
 			r.Schedules = append(r.Schedules, k.Schedule)

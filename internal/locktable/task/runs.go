@@ -20,8 +20,9 @@ const maxOtherRuns = MaxSchedules
 // target is the run that a claim or a verdict concerns. Only the current run may be modified.
 type target struct {
 	*state
-	isNew      bool // no attempt of it has been granted
-	mayHaveRun bool // it is new, but older than the history
+	isNew        bool // no attempt of it has been granted
+	mayHaveRun   bool // it is new, but older than the history
+	predatesEdit bool // it is new, but only an edit since its time has scheduled it
 }
 
 // runOf returns the run of the period that a names.
@@ -57,10 +58,12 @@ func (s *Store) runAt(x *Task, p period) target {
 	if s.runsSeparately(x, &x.series.schedules[0], p.start) {
 		return x.newRun(p)
 	}
-	run, found := s.findRun(x, func(o period) bool { return o.end != 0 && o.start == p.start })
+	isScheduled := func(o period) bool { return o.end != 0 && (!o.isManual() || !s.hasControls) }
+	run, found := s.findRun(x, func(o period) bool { return isScheduled(o) && o.start == p.start })
 	if !found {
 		run = x.newRun(p)
 		run.mayHaveRun = x.series.forgotten != 0 && p.start <= x.series.forgotten
+		run.predatesEdit = s.predatesEdit(x, p.start)
 	}
 	return run
 }
@@ -144,10 +147,11 @@ func (x *Task) isRequested(p period) bool {
 }
 
 // requestYieldsTo reports whether the run of the period p can take the place of the requested run.
-// It can if that one is earlier and has had no attempt, so that the request only meant "run it now".
+// It can if that one is an earlier scheduled run without an attempt, so that the request only meant
+// "run it now".
 func (x *Task) requestYieldsTo(p period) bool {
-	hadAttempt := func(r Run) bool { return x.isRequested(r.period()) && r.Token != 0 }
-	return x.series.requested.start < p.start && !slices.ContainsFunc(x.series.runs, hadAttempt)
+	isOwed := func(r Run) bool { return x.isRequested(r.period()) && (r.Token != 0 || r.TriggeredBy != "") }
+	return x.series.requested.start < p.start && !slices.ContainsFunc(x.series.runs, isOwed)
 }
 
 // dropRequest withdraws an operator's request for the run of the period p, if there is one.

@@ -74,6 +74,7 @@ func (k Schedule) Check() error {
 type knownSchedule struct {
 	Schedule
 	slot   period
+	served int64  // the latest scheduled time about which its callers need no warning; see edit.go
 	parked *state // only in version 6
 }
 
@@ -195,17 +196,4 @@ func (s *Store) putFirst(x *Task, k knownSchedule) {
 		x.series.schedules = slices.Insert(others[:min(len(others), MaxSchedules-1)], 0, k)
 	})
 	s.scheduled.Set(x.Name(), x)
-}
-
-// runsSeparately reports whether k gets a run of its own at a scheduled time, even if another
-// schedule has had one. It does if the hosts were alternating between the two before that time, as
-// they do when two jobs share a name. Neither an edit nor reverting one looks like that.
-func (s *Store) runsSeparately(x *Task, k *knownSchedule, scheduled int64) bool {
-	if k.Returned == 0 || k.Returned >= scheduled {
-		return false
-	}
-	return slices.ContainsFunc(x.series.schedules, func(o knownSchedule) bool {
-		isInUse := s.wallNow()-o.SeenUntil < o.slot.end-o.slot.start
-		return isInUse && k.Alternates(o.Schedule)
-	})
 }

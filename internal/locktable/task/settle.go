@@ -33,19 +33,26 @@ func (s *Store) Settle(x *Task, to Status, text, operator string) {
 // task go to SettleScheduled.
 func (s *Store) HasScheduledRuns(x *Task) bool { return s.gated && len(x.schedules()) > 0 }
 
-// SettleScheduled applies a verdict to the run that it names. changed is false if the run already
-// has that verdict. An error says why the verdict does not apply. The caller must serve x.
-func (s *Store) SettleScheduled(x *Task, v *command.SettleTask, to Status) (changed bool, err error) {
+// SettleScheduled applies a verdict to the run that it names, and returns that run's period. changed
+// is false if the run already has that verdict. An error says why the verdict does not apply. The
+// caller must serve x.
+func (s *Store) SettleScheduled(x *Task, v *command.SettleTask, to Status) (start, end int64, changed bool, err error) {
 	run, err := s.runToSettle(x, v)
 	if err != nil {
-		return false, err
+		return 0, 0, false, err
 	}
+	start, end = run.slot.start, run.slot.end
 	if x.hasVerdict(run.state, to, v.GetText()) {
-		return false, nil
+		return start, end, false, nil
 	}
 	if err := checkVerdict(x, run.state, v, to); err != nil {
-		return false, err
+		return 0, 0, false, err
 	}
+	s.applyVerdict(x, run, v, to)
+	return start, end, true, nil
+}
+
+func (s *Store) applyVerdict(x *Task, run target, v *command.SettleTask, to Status) {
 	s.host.Changing(x.lock)
 	if x.dropRequest(run.slot); to == Open {
 		x.series.requested = run.slot
@@ -54,10 +61,10 @@ func (s *Store) SettleScheduled(x *Task, v *command.SettleTask, to Status) (chan
 	if to != Done && !run.skipped() {
 		text = cmp.Or(text, run.text) // the error stands
 	}
-	isEarlierRun := run.state != &x.state && v.GetToken() != 0 && (run.slot.start < x.slot.start || x.status == Running)
-	if isEarlierRun {
+	isFollowed := v.GetToken() != 0 && (run.slot.start < x.slot.start || x.status == Running)
+	if run.state != &x.state && (isFollowed || v.GetEarlier()) {
 		s.settleEarlierRun(x, *run.state, to, text, v.GetOwner())
-		return true, nil
+		return
 	}
 	displaces := s.makeCurrent(x, run)
 	if s.Settle(x, to, text, v.GetOwner()); to == Done {
@@ -66,7 +73,6 @@ func (s *Store) SettleScheduled(x *Task, v *command.SettleTask, to Status) (chan
 	if displaces {
 		s.dismissDisplaced(x)
 	}
-	return true, nil
 }
 
 // runToSettle returns the run of the attempt that v names, or else the run of v's period.
@@ -103,7 +109,7 @@ func (x *Task) hasVerdict(run *state, to Status, text string) bool {
 
 func checkVerdict(x *Task, run *state, v *command.SettleTask, to Status) error {
 	switch name := run.slot.runName(); {
-	case run.status == Running, x.status == Running && v.GetToken() == 0:
+	case run.status == Running, x.status == Running && v.GetToken() == 0 && !v.GetEarlier():
 		return errors.New("an attempt is running")
 	case run.succeeded() && v.GetToken() != 0:
 		return errors.New(name + " has succeeded; omit the fencing token to settle the run that is due now")
@@ -114,9 +120,17 @@ func checkVerdict(x *Task, run *state, v *command.SettleTask, to Status) error {
 	case to == Failed && run.attempts == 0:
 		return errors.New(name + " has had no attempt that could have failed")
 	case to == Open && x.series.requested != period{} && !x.isRequested(run.slot) && !x.requestYieldsTo(run.slot):
-		return fmt.Errorf("the retry of %s is still pending; wait for it, or settle that run", x.series.requested.runName())
+		return x.series.requested.errPending()
 	}
 	return nil
+}
+
+// errPending says that the run of the period p has been requested, and keeps out another request.
+func (p period) errPending() error {
+	if p.isManual() {
+		return errors.New("a manual run is still pending; wait for it, or withdraw it by pausing the job")
+	}
+	return fmt.Errorf("the retry of %s is still pending; wait for it, or settle that run", p.runName())
 }
 
 // runName names the run of the period p in a message.

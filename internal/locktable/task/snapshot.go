@@ -17,6 +17,7 @@ const never = -1
 func (x *Task) Record() *command.TaskRecord {
 	r := x.record()
 	r.Name, r.TimerSeq, r.FinisherFailed, r.Series = x.Name(), x.seq, x.finisherFailed, x.series.record()
+	r.Output = x.output
 	if x.finisher != (grant.Key{}) {
 		r.Finisher = x.finisher.Reveal()
 	}
@@ -36,7 +37,7 @@ func (s *Store) Restore(r *command.TaskRecord) (*Task, error) {
 	}
 	x := &Task{
 		lock: grant.NewManual(r.GetName()), state: *restoreState(r), seq: r.GetTimerSeq(), finisher: finisher,
-		finisherFailed: r.GetFinisherFailed(), mayHaveNewer: true, series: restoreSeries(r.GetSeries()),
+		finisherFailed: r.GetFinisherFailed(), output: r.GetOutput(), mayHaveNewer: true, series: restoreSeries(r.GetSeries()),
 	}
 	if x.series != nil {
 		if !proto.Equal(x.series.record(), r.GetSeries()) {
@@ -110,7 +111,7 @@ func (x *series) record() *command.TaskSeries {
 				Every: int64(k.Every), Cron: k.Cron, Zone: k.Zone, StartWithin: int64(k.StartWithin), OverdueAfter: int64(k.OverdueAfter),
 			},
 			FirstSeen: k.FirstSeen, SeenUntil: k.SeenUntil, Covered: k.Covered, SlotStart: k.slot.start, SlotEnd: k.slot.end,
-			Parked: k.parked.record(), Replaced: k.Replaced, Returned: k.Returned,
+			Parked: k.parked.record(), Replaced: k.Replaced, Returned: k.Returned, Served: k.served,
 		})
 	}
 	for _, p := range x.runs {
@@ -118,7 +119,11 @@ func (x *series) record() *command.TaskSeries {
 			Outcome: uint32(p.Outcome), SlotStart: p.SlotStart, SlotEnd: p.SlotEnd, Revision: p.Revision, Owner: p.Owner,
 			Started: p.Started, Duration: int64(p.Duration), Attempts: p.Attempts, Text: p.Text, BlockedUntil: p.BlockedUntil,
 			Token: p.Token, EarlierError: p.EarlierError, SettledBy: p.SettledBy, CannotStart: p.CannotStart, FirstStarted: p.FirstStarted,
+			TriggeredBy: p.TriggeredBy,
 		})
+	}
+	for _, p := range x.pauses {
+		r.Pauses = append(r.Pauses, &command.TaskPause{Since: p.Since, Until: p.Until, Owner: p.Owner, Reason: p.Reason, ResumedBy: p.ResumedBy})
 	}
 	return r
 }
@@ -138,15 +143,18 @@ func restoreSeries(r *command.TaskSeries) *series {
 		schedule := ScheduleOf(k.GetSchedule())
 		schedule.FirstSeen, schedule.SeenUntil, schedule.Covered = k.GetFirstSeen(), k.GetSeenUntil(), k.GetCovered()
 		schedule.Replaced, schedule.Returned = k.GetReplaced(), k.GetReturned()
-		x.schedules = append(x.schedules, knownSchedule{schedule, period{k.GetSlotStart(), k.GetSlotEnd()}, restoreState(k.GetParked())})
+		x.schedules = append(x.schedules, knownSchedule{schedule, period{k.GetSlotStart(), k.GetSlotEnd()}, k.GetServed(), restoreState(k.GetParked())})
 	}
 	for _, p := range r.GetRuns() {
 		x.runs = append(x.runs, Run{
 			Outcome: Outcome(p.GetOutcome()), SlotStart: p.GetSlotStart(), SlotEnd: p.GetSlotEnd(), Revision: p.GetRevision(), Owner: p.GetOwner(),
 			Started: p.GetStarted(), Duration: time.Duration(p.GetDuration()), Attempts: p.GetAttempts(), Text: p.GetText(),
 			BlockedUntil: p.GetBlockedUntil(), Token: p.GetToken(), EarlierError: p.GetEarlierError(), SettledBy: p.GetSettledBy(),
-			CannotStart: p.GetCannotStart(), FirstStarted: p.GetFirstStarted(),
+			CannotStart: p.GetCannotStart(), FirstStarted: p.GetFirstStarted(), TriggeredBy: p.GetTriggeredBy(),
 		})
+	}
+	for _, p := range r.GetPauses() {
+		x.pauses = append(x.pauses, Pause{Since: p.GetSince(), Until: p.GetUntil(), Owner: p.GetOwner(), Reason: p.GetReason(), ResumedBy: p.GetResumedBy()})
 	}
 	return x
 }

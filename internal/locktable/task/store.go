@@ -4,8 +4,9 @@
 // enforces limits and emits events, and passes on what package grant reports about claims on tasks.
 //
 // A claim is handled in four steps: schedule.go notes its schedule, runs.go finds its run, gate.go
-// decides, and claim.go carries the decision out. version6.go has the rules that older clusters
-// still need, and upgrade.go converts their records.
+// decides, and claim.go carries the decision out. edit.go, pause.go and manual.go add the rules for
+// edited schedules, pauses and manual runs. version6.go and version7.go have the rules that older
+// clusters still need, and upgrade.go converts their records.
 package task
 
 import (
@@ -37,6 +38,8 @@ type Store struct {
 	keepsSeries bool
 	// gated enables the rules of cluster version 7.
 	gated bool
+	// oneJobPerName and hasControls enable the rules of cluster version 8.
+	oneJobPerName, hasControls bool
 
 	// Derived state.
 	text      uint64
@@ -58,6 +61,12 @@ func NewStore(grants *grant.Table, clock *wallclock.Clock, host Host) *Store {
 
 // EnableSeries makes tasks with a schedule or revisions keep more than their current run.
 func (s *Store) EnableSeries() { s.keepsSeries = true }
+
+// EnableOneJobPerName gives each scheduled time one run, whichever schedules are in use.
+func (s *Store) EnableOneJobPerName() { s.oneJobPerName = true }
+
+// EnableControls enables pauses, manual runs and what else helps an operator with a failed job.
+func (s *Store) EnableControls() { s.hasControls = true }
 
 func (s *Store) now() grant.Time { return s.grants.Now() }
 
@@ -187,7 +196,7 @@ func (s *Store) Fire(x *Task) {
 	}
 	if at := s.slotsOver(x); at > s.now() {
 		// The wall clock was set back, so the slot has not ended yet.
-		x.at = at
+		x.at, x.seq = at, 0
 		s.arm(x)
 		return
 	}
@@ -195,9 +204,12 @@ func (s *Store) Fire(x *Task) {
 }
 
 // slotsOver returns when the slots of all remembered runs of x have ended. If the record expired
-// earlier, one of these runs could start again.
+// earlier, one of these runs could start again. A pause and a pending manual run keep the record too.
 func (s *Store) slotsOver(x *Task) grant.Time {
-	at := s.slotOver(&x.state)
+	if s.hasControls && x.series != nil && x.series.requested.isManual() && !x.isRequested(x.slot) {
+		return grant.Never
+	}
+	at := max(s.slotOver(&x.state), s.endOfPause(x))
 	for _, k := range x.schedules() {
 		if k.parked != nil {
 			at = max(at, s.slotOver(k.parked))

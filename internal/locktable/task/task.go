@@ -22,6 +22,7 @@ type Task struct {
 	// The key that last finished an attempt (zero if none), and its verdict.
 	finisherFailed bool
 	finisher       grant.Key
+	output         string  // the end of what the latest attempt has printed, if it has failed
 	series         *series // nil for a one-time task
 }
 
@@ -49,6 +50,11 @@ type period struct{ start, end int64 }
 
 func periodOf(a *command.ClaimTask) period { return period{a.GetSlotStart(), a.GetSlotEnd()} }
 
+// formatStart formats the scheduled time for the result of a skipped run.
+func (p period) formatStart() string {
+	return time.Unix(0, p.start).UTC().Format("2006-01-02 15:04 MST")
+}
+
 // series is what a task with a schedule or revisions remembers beyond its current run.
 type series struct {
 	schedules   []knownSchedule // most recently claimed first
@@ -62,6 +68,8 @@ type series struct {
 	forgotten int64   // the latest scheduled time whose run the history has dropped, or 0
 	requested period  // the run of which an operator has asked for an attempt, or zero
 	startBy   int64   // the end of the window in which the newest claim was granted
+
+	pauses []Pause // oldest first; replaced rather than modified
 }
 
 // Terms are the options of a task claim.
@@ -78,6 +86,8 @@ const (
 	MaxRevision = 1<<53 - 1
 	// MaxDuration bounds the durations in Terms, so that adding one to the clock cannot overflow.
 	MaxDuration = 100 * 366 * 24 * time.Hour
+	// MaxOutput is the size of the longest output of a failed attempt, in bytes.
+	MaxOutput = 2 << 10
 )
 
 const noRun grant.Time = -1
@@ -115,7 +125,7 @@ func (x *Task) adopt(call *Call) {
 // textBytes returns how much of the space for text x uses. Space for the finishing key is reserved from
 // the start, so that an attempt can always be finished.
 func (x *Task) textBytes() uint64 {
-	n := len(x.Name()) + grant.KeyLen + x.state.textBytes()
+	n := len(x.Name()) + grant.KeyLen + x.state.textBytes() + len(x.output)
 	if x.series != nil {
 		n += x.series.previous.textBytes()
 		for _, k := range x.series.schedules {
@@ -123,6 +133,9 @@ func (x *Task) textBytes() uint64 {
 		}
 		for i := range x.series.others {
 			n += x.series.others[i].textBytes()
+		}
+		for _, p := range x.series.pauses {
+			n += len(p.Owner) + len(p.Reason) + len(p.ResumedBy)
 		}
 	}
 	return uint64(n)
@@ -148,6 +161,9 @@ func (x *state) allow(terms *Terms) bool {
 
 // Text returns the result or the last error of the current run.
 func (x *Task) Text() string { return x.text }
+
+// Output returns the end of what the latest attempt has printed, if it has failed.
+func (x *Task) Output() string { return x.output }
 
 // Owner returns the owner against whose quota the record counts while no attempt is running.
 func (x *Task) Owner() string { return x.owner }

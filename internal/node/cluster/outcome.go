@@ -63,7 +63,7 @@ func decodeTask(t *command.WireTask) *locktable.TaskInfo {
 		TTL: time.Duration(t.GetTtl()), Ended: locktable.Time(t.GetEnded()), KeepUntil: locktable.Time(t.GetKeepUntil()),
 		ClaimableAt: locktable.Time(t.GetClaimableAt()), SlotStart: t.GetSlotStart(), SlotEnd: t.GetSlotEnd(),
 		Waiters: int(t.GetWaiters()), Revision: t.GetRevision(), NewSchedule: t.GetNewSchedule(), Reserved: t.GetReserved(),
-		Requested: t.GetRequested(),
+		Requested: t.GetRequested(), OtherSchedule: t.GetOtherSchedule(),
 	}
 }
 
@@ -112,7 +112,7 @@ func encodeTask(t *locktable.TaskInfo) *command.WireTask {
 		AtMostOnce: t.AtMostOnce, Owner: t.Owner, Metadata: t.Metadata, Text: t.Text, Progress: t.Progress, Since: int64(t.Since),
 		Deadline: int64(t.Deadline), Ttl: int64(t.TTL), Ended: int64(t.Ended), KeepUntil: int64(t.KeepUntil),
 		ClaimableAt: int64(t.ClaimableAt), SlotStart: t.SlotStart, SlotEnd: t.SlotEnd, Waiters: int64(t.Waiters), Revision: t.Revision,
-		NewSchedule: t.NewSchedule, Reserved: t.Reserved, Requested: t.Requested,
+		NewSchedule: t.NewSchedule, Reserved: t.Reserved, Requested: t.Requested, OtherSchedule: t.OtherSchedule,
 	}
 }
 

@@ -1,0 +1,167 @@
+package diagnostics
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+)
+
+// This file has the findings about attempts that have failed. They last while a retry or a later run
+// is in progress, so that an alert does not start over with each one.
+
+// abandonedAfter is how long a failed task without a schedule needs action.
+const abandonedAfter = 24 * time.Hour
+
+// IsAbandoned reports whether a task without a schedule has been left alone for so long that its
+// failure is only a notice. An unknown outcome always needs an operator.
+func (c *TaskClock) IsAbandoned(r *task.Report) bool {
+	return r.Status != task.Unknown && r.IdleSince != 0 && c.now.Sub(wall(r.IdleSince)) > abandonedAfter
+}
+
+// analyzeUnscheduled returns the findings about a task without a schedule.
+func (c *TaskClock) analyzeUnscheduled(r *task.Report) []Finding {
+	found := analyzeCurrentRun(r)
+	for i := range found {
+		if found[i].unscheduled = true; c.IsAbandoned(r) {
+			found[i].Weight = 250
+		}
+	}
+	return found
+}
+
+// analyzeCurrentRun judges a task without consulting its history.
+func analyzeCurrentRun(r *task.Report) []Finding {
+	run := task.Run{Outcome: task.RunOpen, Attempts: r.Attempts, Text: r.Text, Owner: r.Owner, SlotStart: r.SlotStart, SlotEnd: r.SlotEnd}
+	kind := TaskAttemptFailed
+	switch r.Status {
+	case task.Running:
+		run.Attempts--
+	case task.Failed:
+		run.Outcome, kind = task.RunFailed, TaskFailed
+	case task.Unknown:
+		run.Outcome, kind = task.RunUnknown, TaskFailed
+	}
+	if r.Status == task.Done || kind == TaskAttemptFailed && run.Attempts == 0 {
+		return nil
+	}
+	return []Finding{failure(r, kind, &run, r.Output)}
+}
+
+// analyzeFailedRuns returns the findings about the history of a scheduled task. A failure lasts until
+// a later success, and an unknown outcome until it is settled.
+func analyzeFailedRuns(r *task.Report) (found []Finding) {
+	if len(r.PastRuns()) == 0 {
+		return analyzeCurrentRun(r)
+	}
+	var newest, unknown, failed *task.Run // the latest of each
+	kind := TaskAttemptFailed
+	for i := range r.PastRuns() {
+		run := &r.PastRuns()[i]
+		if run.Attempts == 0 {
+			continue
+		}
+		switch newest = later(newest, run); {
+		case run.Outcome == task.RunUnknown:
+			unknown = later(unknown, run)
+		case run.Outcome != task.RunSucceeded && !hasSucceededSince(r, run):
+			if failed = later(failed, run); run.Outcome == task.RunFailed {
+				kind = TaskFailed
+			}
+		}
+	}
+	report := func(kind Kind, run *task.Run) {
+		output := ""
+		if run == newest {
+			output = r.Output
+		}
+		found = append(found, failure(r, kind, run, output))
+	}
+	if unknown != nil { // a task has at most one finding of each kind
+		report(TaskFailed, unknown)
+		kind = TaskAttemptFailed
+	}
+	if failed != nil {
+		report(kind, failed)
+	}
+	return found
+}
+
+// later returns the run whose last attempt started later. a may be nil.
+func later(a, b *task.Run) *task.Run {
+	if a != nil && cmp.Or(cmp.Compare(a.Token, b.Token), cmp.Compare(a.Started, b.Started)) > 0 {
+		return a
+	}
+	return b
+}
+
+// hasSucceededSince reports whether a later attempt than that of failed has succeeded, or an operator
+// has settled a later run as done.
+func hasSucceededSince(r *task.Report, failed *task.Run) bool {
+	return r.LastSuccess > failed.Started+int64(failed.Duration) || slices.ContainsFunc(r.PastRuns(), func(run task.Run) bool {
+		isLater := run.Token > failed.Token || run.Token == 0 && run.SlotStart > failed.SlotStart
+		return run.Outcome == task.RunSucceeded && isLater
+	})
+}
+
+// failure returns a finding about a run whose last attempt has not succeeded, and has printed output.
+func failure(r *task.Report, kind Kind, run *task.Run, output string) Finding {
+	f := Finding{
+		Kind: kind, Lock: r.Name, Weight: actionWeight, Figures: []Figure{{"attempts", float64(run.Attempts)}},
+		LastOutput: lastLine(output), Advice: "Fix the cause. " + runNowAdvice,
+	}
+	name, lastError := runName(run), ""
+	if run.Text != "" {
+		lastError = fmt.Sprintf(" The last error was %.200q.", run.Text)
+	}
+	switch run.Outcome {
+	case task.RunUnknown:
+		f.Summary, f.Advice = "the outcome is unknown"+briefly(run.Text), settleAdvice
+		f.Text = fmt.Sprintf("The attempt of %s at %s ended without a result, so its outcome is unknown.%s", Owner(run.Owner), cmp.Or(name, "this at-most-once task"), lastError)
+		if run.Token != 0 {
+			f.Advice += fmt.Sprintf(" The attempt's fencing token is %d.", run.Token)
+		}
+	case task.RunFailed:
+		attempts := count(int(run.Attempts), "attempt", "attempts")
+		f.Summary = "failed after " + attempts + briefly(run.Text)
+		f.Text = fmt.Sprintf("The %s has failed after %s, the last by %s.%s", strings.TrimPrefix(cmp.Or(name, "task"), "the "), attempts, Owner(run.Owner), lastError)
+		if name == "" {
+			f.Advice = `Fix the cause and retry with "doubledutch task settle", or delete the record with "doubledutch task forget".`
+		}
+	default:
+		attempt := fmt.Sprintf("Attempt %d of %s", run.Attempts, name)
+		if name == "" {
+			attempt = fmt.Sprint("Attempt ", run.Attempts)
+			f.Advice = `Fix the cause. A success clears this finding, and so does deleting the record with "doubledutch task forget".`
+		}
+		f.Summary = fmt.Sprintf("attempt %d failed%s", run.Attempts, briefly(run.Text))
+		if f.Text = attempt + " failed" + quotedAfter(" with ", run.Text) + "."; r.Status != task.Running {
+			f.Text += fmt.Sprintf(" It was run by %s.", Owner(run.Owner))
+		}
+	}
+	if r.Status == task.Running {
+		f.Text += fmt.Sprintf(" %s is retrying.", Owner(r.Owner))
+	}
+	return f
+}
+
+// runName names a run in a sentence. It returns "" for a task without a schedule.
+func runName(run *task.Run) string {
+	switch {
+	case run.SlotEnd == 0:
+		return ""
+	case run.IsManual():
+		return "the manual run of " + formatTime(wall(run.SlotStart))
+	}
+	return "the run scheduled for " + formatTime(wall(run.SlotStart))
+}
+
+// lastLine returns the start of the last line of output that is not blank, with single spaces.
+func lastLine(output string) string {
+	output = strings.TrimSpace(output)
+	words := strings.Fields(output[strings.LastIndexByte(output, '\n')+1:])
+	return fmt.Sprintf("%.300s", strings.Join(words, " "))
+}

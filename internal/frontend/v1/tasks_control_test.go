@@ -1,0 +1,168 @@
+package v1_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+)
+
+// control pauses, resumes or triggers the job.
+func (j *job) control(action, fields string) *job {
+	j.Helper()
+	j.srv.OK("POST", "/v1/tasks/t/"+action, `{"owner":"ada"`+fields+`}`)
+	return j
+}
+
+func (j *job) show() map[string]any {
+	j.Helper()
+	return j.srv.OK("GET", "/v1/tasks/t", "")
+}
+
+const skipped = "status=done skipped=true"
+
+func TestPausedJobNeitherRunsNorIsOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").claim(nightly, "status=claimed").control("pause", `,"reason":"upgrade"`)
+		j.claim(nightly+`,"wait":60`, skipped).complete()
+		j.at("11-05 02:30").claim(nightly, skipped)
+		j.at("11-07 12:00").wantOverdue("")
+		j.wantFindings("task_paused")
+		if left, _ := j.show()["claimable_in"].(float64); left < 86400 {
+			t.Errorf("the job is claimable in %v s, so a released client would acquire its lock", left)
+		}
+
+		j.control("resume", "").control("resume", "").claim(nightly, skipped).wantFindings("")
+		j.at("11-08 02:30").wantOverdue("")
+		j.succeed(nightly)
+		j.wantHistory("succeeded skipped skipped skipped succeeded")
+		if got := j.pastRun(1)["result"]; got != "paused by ada" {
+			t.Errorf("the history says %q", got)
+		}
+		wantFields(t, parts(t, j.srv.OK("GET", "/v1/tasks/t/history", ""), "pauses")[0], "by=ada reason=upgrade resumed_by=ada")
+		j.at("11-10 02:31").wantOverdue("No host has called")
+	})
+}
+
+func TestPauseEndsByItselfAndKeepsTheRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, fields := newJob(t), `"every":60,"keep":0`
+		j.at("11-04 02:30").succeed(fields)
+		j.control("pause", `,"duration":600`).wantFindings("")
+		time.Sleep(9 * time.Minute)
+		j.claim(fields, skipped)
+		time.Sleep(70 * time.Second)
+		wantFields(t, j.srv.OK("GET", "/v1/tasks", ""), "tasks=[]")
+		j.succeed(fields)
+	})
+}
+
+func TestTriggerRunsTheJobOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, fields := newJob(t), withinAnHour+`,"max_attempts":1,"at_least":60`
+		j.at("11-04 02:30").fail(fields)
+		time.Sleep(time.Minute)
+		j.at("11-04 23:00").control("trigger", "").control("trigger", "").wantOverdue("operator has asked")
+		j.claim(fields, "status=claimed manual=true requested=true attempt=1").claim(fields, "status=running").complete()
+		j.claim(fields, "status=failed").wantFindings("")
+		wantFields(t, j.pastRun(0), "outcome=succeeded manual=true triggered_by=ada")
+
+		// A manual run neither replaces nor overlaps a scheduled one, even at the same instant.
+		j.at("11-05 02:30").control("trigger", "").claim(fields, "status=claimed manual=<nil>").claim(fields, "status=running").complete()
+		j.fail(nightly)
+		j.claim(nightly, "status=done").wantFindings("task_failed")
+		if left, _ := j.show()["claimable_in"].(float64); left < 80000 {
+			t.Errorf("after a manual run, the job is claimable in %v s", left)
+		}
+	})
+}
+
+func TestPauseWithdrawsATriggerButAllowsALaterOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").fail(nightly)
+		j.at("11-04 03:00").control("trigger", "").control("pause", "").claim(nightly, skipped)
+		j.at("11-04 04:00").control("trigger", "").succeed(nightly)
+		j.claim(nightly, skipped).wantHistory("succeeded skipped failed")
+	})
+}
+
+func TestControlsRejectInvalidInput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.srv.Problem(404, apierr.CodeNoTask, "POST", "/v1/tasks/t/pause", "")
+		j.claim(`"keep":-1`, "status=claimed").srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/trigger", "")
+		for _, body := range []string{`{"duration":0}`, `{"duration":4e9}`, `{"reason":"a\nb"}`, `{"reason":"` + strings.Repeat("x", 201) + `"}`, `{"owner":"\u0007"}`} {
+			j.srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/t/pause", body)
+		}
+		for _, output := range []string{`\u001b`, strings.Repeat("x", 2049)} {
+			j.srv.Problem(400, apierr.CodeInvalidField, "POST", "/v1/tasks/t/fail", `{"key":"`+j.key+`","output":"`+output+`"}`)
+		}
+	})
+}
+
+func TestFailedNightIsShownAsFailedUntilASuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").claim(withinAnHour, "status=claimed")
+		j.srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+j.key+`","error":"exit-1","output":"copying\nsecret\n"}`)
+		j.at("11-04 04:00")
+		wantFields(t, j.show(), "status=open outcome=failed")
+		wantFields(t, j.srv.OK("POST", "/v1/tasks/t", `{"owner":"late",`+withinAnHour+`}`), skipped+" output=<nil>")
+		wantFields(t, j.show(), "outcome=failed owner=host error=exit-1")
+		if listed := parts(t, j.srv.OK("GET", "/v1/tasks?only=failed", ""), "tasks"); len(listed) != 1 {
+			t.Errorf("the failed tasks are %v", listed)
+		}
+
+		j.at("11-05 02:30").claim(withinAnHour, "status=claimed").wantFindings("task_overdue task_failed")
+		rows := parts(t, j.srv.OK("GET", "/v1/findings", ""), "findings")
+		wantFields(t, rows[len(rows)-1], "kind=task_failed last_output=secret")
+		if got := j.show()["output"]; got != "copying\nsecret\n" || strings.Contains(j.srv.Do("GET", "/metrics", "").Body, "secret") {
+			t.Errorf("the output is %q, or has reached a metric", got)
+		}
+		j.complete()
+		j.wantFindings("")
+		wantFields(t, j.show(), "outcome=succeeded output=<nil>")
+	})
+}
+
+func TestEditCreatesNoRunForAnEarlierTime(t *testing.T) {
+	const window = `,"start_within":14400`
+	for _, c := range []struct{ at, edited, want string }{
+		{"11-04 03:00", `"cron":"45 2 * * *"`, skipped},
+		{"11-04 03:00", `"cron":"0 2 * * *"`, skipped},
+		{"11-04 03:00", nightly + `,"zone":"Europe/Zurich"`, skipped},
+		{"11-04 03:10", `"every":3600`, skipped},
+		{"11-04 05:00", `"cron":"0 5 * * *"`, "status=claimed"}, // a line that calls only at that time
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			j := newJob(t)
+			j.at("11-04 02:30").succeed(nightly + window)
+			j.at(c.at).claim(c.edited+window, c.want).wantOverdue("")
+		})
+	}
+}
+
+func TestTimesBehindALongRunAreInTheHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").claim(nightly, "status=claimed")
+		j.at("11-07 02:00").wantHistory("skipped running")
+		j.complete()
+		j.at("11-08 03:00").wantHistory("missed skipped skipped succeeded")
+	})
+}
+
+func TestDroppedRunsDoNotCountAsMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		for minute := range 35 {
+			j.at(fmt.Sprintf("11-04 00:%02d", minute)).fail(`"every":60,"max_attempts":1`)
+		}
+		j.wantHistory(strings.TrimSpace(strings.Repeat("failed ", 30)))
+	})
+}
