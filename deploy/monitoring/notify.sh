@@ -8,10 +8,12 @@
 set -euo pipefail
 : "${WEBHOOK_URL:?set it to the incoming webhook of your chat}"
 
-# Clients choose names and error texts, so escape the characters that form mentions and links.
+# Clients choose names, errors and output, so disarm the characters that form mentions and links. A
+# zero-width space after "@" prevents a mention in Mattermost, and a code span prevents markup.
 message='select(.severity == "error")
-	| "\(.event): \(.title): \(.names | join(", "))" + (if .event == "new" then "\n\(.text)\n\(.advice)" else "" end)
-	| {text: (gsub("&"; "&amp;") | gsub("<"; "&lt;") | gsub(">"; "&gt;"))}'
+	| (if .last_output then "\nLast output: `\(.last_output | gsub("`"; "\u0027"))`" else "" end) as $output
+	| "\(.event): \(.title): \(.names | join(", "))" + (if .event == "cleared" then "" else "\n\(.text)\($output)\n\(.advice)" end)
+	| {text: (gsub("&"; "&amp;") | gsub("<"; "&lt;") | gsub(">"; "&gt;") | gsub("(?<![[:alnum:]])@"; "@\u200b"))}'
 
 exec 3< <(exec doubledutch findings --watch --json "$@")
 watcher=$!

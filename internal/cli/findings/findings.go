@@ -19,9 +19,10 @@ import (
 
 // Cmd lists the findings.
 type Cmd struct {
-	Details bool             `env:"-" xor:"format" help:"Print the full description of each finding, with advice."`
-	Watch   bool             `env:"-" xor:"format" help:"Keep running, and print one line when a finding appears and one when it clears."`
-	For     cmdutil.Duration `env:"-" placeholder:"DURATION" help:"With --watch, report a change only once it has lasted this long."`
+	Details bool                     `env:"-" xor:"format" help:"Print the full description of each finding, with advice."`
+	Watch   bool                     `env:"-" xor:"format" help:"Keep running, and print one line when a finding appears and one when it clears."`
+	For     cmdutil.Duration         `env:"-" placeholder:"DURATION" help:"With --watch, report a change only once it has lasted this long."`
+	Repeat  cmdutil.PositiveDuration `env:"-" placeholder:"DURATION" help:"With --watch, report an error again at this interval until it clears."`
 	cmdutil.ClientFlags
 }
 
@@ -37,18 +38,28 @@ Examples:
 
     doubledutch findings
     doubledutch findings --details
-    doubledutch findings --watch --for 2m --json`
+    doubledutch findings --watch --for 2m --repeat 12h --json`
 }
 
 // report is the response to GET /v1/findings.
 type report struct {
 	Findings  []finding `json:"findings"`
 	Truncated bool      `json:"truncated"`
+	// TruncatedGroups are the groups that have more errors than Findings lists. Older servers do not
+	// say, and then it can be any group.
+	TruncatedGroups []string `json:"truncated_groups"`
+}
+
+// mayOmit reports whether f can be absent from r although it has not cleared.
+func (r *report) mayOmit(f *finding) bool {
+	isGroupTruncated := r.TruncatedGroups == nil || slices.Contains(r.TruncatedGroups, f.Group)
+	return r.Truncated && isGroupTruncated && f.ID != outageID
 }
 
 type finding struct {
 	ID       string             `json:"id"`
 	Kind     string             `json:"kind"`
+	Group    string             `json:"group,omitempty"`
 	Subject  string             `json:"subject"`
 	Names    []string           `json:"names"`
 	Count    int                `json:"count"`
@@ -58,6 +69,8 @@ type finding struct {
 	Text     string             `json:"text"`
 	Advice   string             `json:"advice"`
 	Figures  map[string]float64 `json:"figures"`
+	// LastOutput is the last line that a failed attempt has printed.
+	LastOutput string `json:"last_output,omitempty"`
 }
 
 func (f *finding) needsAction() bool { return f.Severity == "error" }
@@ -73,6 +86,9 @@ func (f *finding) name() string {
 func (cmd *Cmd) Run(c *cmdutil.Console) error {
 	if cmd.For != 0 && !cmd.Watch {
 		return exitcode.With(exitcode.Usage, errors.New("--for needs --watch"))
+	}
+	if cmd.Repeat != 0 && !cmd.Watch {
+		return exitcode.With(exitcode.Usage, errors.New("--repeat needs --watch"))
 	}
 	return cmd.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		if cmd.Watch {
@@ -140,6 +156,9 @@ func (r *report) print(w io.Writer, details bool) error {
 func (f *finding) describe(t *cmdutil.Table) {
 	t.Line(fmt.Sprintf("%s: %s: %s", cmdutil.Cell(f.Severity), cmdutil.Cell(f.Title), f.name()))
 	t.Row("  Cause:", cmdutil.Cell(f.Text))
+	if f.LastOutput != "" {
+		t.Row("  Output:", cmdutil.Cell(f.LastOutput))
+	}
 	t.Row("  Advice:", cmdutil.Cell(f.Advice))
 	if f.Count > 2 {
 		names := cmdutil.Cell(strings.Join(f.Names, ", "))

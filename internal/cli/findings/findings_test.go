@@ -81,3 +81,46 @@ func TestWatchPrintsOneLinePerChange(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestWatchRepeatsAnErrorUntilItClears(t *testing.T) {
+	var got []string
+	for _, line := range watchPolls(t, &Cmd{Repeat: cmdutil.PositiveDuration(2 * pollInterval)}, "a a a a + a - - -") {
+		got = append(got, strings.Join(strings.Fields(line[len("2000-01-01T00:00:"):])[:2], " "))
+	}
+	if want := []string{"00Z new", "04Z ongoing", "10Z ongoing", "12Z cleared"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// events returns the changes that one tracker reports for a series of reports.
+func events(reports ...report) string {
+	var known tracker
+	var all []string
+	for i := range reports {
+		for _, c := range known.update(&reports[i], time.Now()) {
+			all = append(all, c.Event+" "+c.ID)
+		}
+		all = append(all, "/")
+	}
+	return strings.Join(all, " ")
+}
+
+func TestTruncatedGroupDoesNotMuteAnother(t *testing.T) {
+	a, b := finding{ID: "a", Group: "full"}, finding{ID: "b", Group: "other"}
+	with := func(found ...finding) report {
+		return report{Findings: found, Truncated: true, TruncatedGroups: []string{"full"}}
+	}
+	if got, want := events(with(a, b), with(), with(a, b)), "new a new b / cleared b / new b /"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestFailedAttemptDoesNotClearWhenItsRunFails(t *testing.T) {
+	as := func(kind string) report {
+		return report{Findings: []finding{{ID: kind, Kind: kind, Names: []string{"job"}, Severity: "error"}}}
+	}
+	want := "new task_attempt_failed / new task_failed / cleared task_attempt_failed cleared task_failed /"
+	if got := events(as("task_attempt_failed"), as("task_failed"), report{}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
