@@ -59,8 +59,40 @@ func TestTaskCommands(t *testing.T) {
 	s.client("run", "--verbose", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, "not run: the run of ")
 	s.client("task", "claim", "yearly", "--cron", "0 0 1 1 *", "--start-within", "366d").check(exitcode.OK, "claimed")
 	s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms").check(exitcode.TaskDone, "not run: the run of ")
+	for _, field := range []string{`"schedule": {`, `"since": "`} {
+		s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms", "--json").check(exitcode.TaskDone, field)
+	}
 	s.client("task", "claim", "job", "--start-within", "1h").check(exitcode.Usage, "--start-within needs a schedule")
 	s.client("task", "claim", "..").check(exitcode.Usage, `".." is not a valid name`)
+}
+
+func TestPauseAndTrigger(t *testing.T) {
+	t.Parallel()
+	audit := t.TempDir() + "/audit.log"
+	s := startServer(t, doubledutch(t, "--volatile", "--audit-log", audit))
+	call := func(want string) {
+		t.Helper()
+		if r := s.client("run", "job", "--every", "3650d", "--", "sh", "-c", "echo ran").check(exitcode.OK, ""); r.out+r.stderr != want {
+			t.Errorf("the call printed %q, want %q", r.out+r.stderr, want)
+		}
+	}
+	s.client("task", "pause", "job").check(exitcode.Failure, "no record")
+	s.client("run", "job", "--every", "3650d", "--", "false").check(1, "")
+	s.client("task", "pause", "job", "--for", "4h", "--reason", "upgrade", "--owner", "ada").check(exitcode.OK, `paused "job" until 2`)
+	call("")
+	s.client("task", "ls").check(exitcode.OK, "job   paused")
+	s.client("task", "trigger", "job", "--owner", "bo").check(exitcode.OK, `triggered "job"`)
+	call("ran\n")
+	s.client("task", "resume", "job").check(exitcode.OK, `resumed "job"`)
+	call("")
+	s.client("task", "history", "job").check(exitcode.OK, "manual run, triggered by bo")
+	s.client("task", "history", "job").check(exitcode.OK, "resumed it: upgrade")
+	lines, err := os.ReadFile(audit)
+	for _, want := range []string{`"action":"pause_task","name":"job","detail":"for 14400 seconds"`, `"owner":"ada","reason":"upgrade"`, "trigger_task", "resume_task"} {
+		if !bytes.Contains(lines, []byte(want)) {
+			t.Errorf("the audit log lacks %s: %s %v", want, lines, err)
+		}
+	}
 }
 
 func TestVerify(t *testing.T) {

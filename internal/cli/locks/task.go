@@ -21,29 +21,36 @@ type TaskCmd struct {
 	Ls       taskLsCmd       `cmd:"" help:"List tasks."`
 	Forget   taskForgetCmd   `cmd:"" help:"Delete the record of a task, so that it can run again."`
 	Settle   taskSettleCmd   `cmd:"" help:"Retry a run that has not succeeded, or record its outcome."`
+	Pause    taskPauseCmd    `cmd:"" help:"Keep a scheduled job from running."`
+	Resume   taskResumeCmd   `cmd:"" help:"End the pause of a scheduled job."`
+	Trigger  taskTriggerCmd  `cmd:"" help:"Run a scheduled job once, on the next host that calls."`
 }
 
 // taskResponse is a task in the HTTP API.
 type taskResponse struct {
 	cmdutil.Caller
-	Name        string    `json:"name"`
-	Status      string    `json:"status"`
-	Skipped     bool      `json:"skipped"`   // a scheduled run that started too late; its status is "done"
-	Reserved    bool      `json:"reserved"`  // the claimant of a running task has yet to start its work
-	Requested   bool      `json:"requested"` // an operator has asked for a run
-	Key         string    `json:"key"`
-	Token       uint64    `json:"token"`
-	Attempt     int       `json:"attempt"`
-	Revision    uint64    `json:"revision"`
-	Metadata    string    `json:"metadata"`
-	Progress    string    `json:"progress"`
-	Result      string    `json:"result"`
-	Error       string    `json:"error"`
-	ExpiresIn   float64   `json:"expires_in"`
-	ClaimableIn *float64  `json:"claimable_in"`
-	Since       time.Time `json:"since"`
-	Ended       time.Time `json:"ended"`
-	QueueLength int       `json:"queue_length"`
+	Name        string     `json:"name"`
+	Status      string     `json:"status"`
+	Skipped     bool       `json:"skipped"`   // a scheduled run that started too late; its status is "done"
+	Reserved    bool       `json:"reserved"`  // the claimant of a running task has yet to start its work
+	Requested   bool       `json:"requested"` // an operator has asked for a run
+	Manual      bool       `json:"manual"`    // the run is one that an operator has triggered
+	Outcome     string     `json:"outcome"`   // of the run, as in the history
+	Output      string     `json:"output"`
+	Paused      *taskPause `json:"paused"`
+	Key         string     `json:"key"`
+	Token       uint64     `json:"token"`
+	Attempt     int        `json:"attempt"`
+	Revision    uint64     `json:"revision"`
+	Metadata    string     `json:"metadata"`
+	Progress    string     `json:"progress"`
+	Result      string     `json:"result"`
+	Error       string     `json:"error"`
+	ExpiresIn   float64    `json:"expires_in"`
+	ClaimableIn *float64   `json:"claimable_in"`
+	Since       time.Time  `json:"since"`
+	Ended       time.Time  `json:"ended"`
+	QueueLength int        `json:"queue_length"`
 	Slot        *struct {
 		Start time.Time `json:"start"`
 		End   time.Time `json:"end"`
@@ -70,19 +77,25 @@ type taskSchedule struct {
 	OverdueAfter float64 `json:"overdue_after"`
 }
 
-// state is the status, except that it tells a skipped run from one that was done, and says if the
-// task is overdue.
+// state is the status, except that it agrees with the history about a run that can no longer succeed,
+// and says if the task is paused or overdue.
 func (a *taskResponse) state() string {
 	state := a.Status
-	if a.Skipped {
+	if a.Outcome == "failed" {
+		state = "failed"
+	} else if a.Skipped || a.Outcome == "skipped" {
 		state = "skipped"
 	}
 	switch {
+	case a.Paused != nil && state == "running":
+		return "paused (running)"
+	case a.Paused != nil:
+		return "paused"
 	case a.Overdue != nil && state == "done": // an earlier run
 		return "overdue"
 	case a.Overdue != nil:
 		return "overdue (" + state + ")"
-	case a.Skipped && a.LastSuccess.IsZero(): // the run was due before the job existed
+	case state == "skipped" && a.LastSuccess.IsZero(): // the run was due before the job existed
 		return "awaiting first run"
 	}
 	return state
@@ -109,7 +122,11 @@ func (a *taskResponse) summary() string {
 	if by := a.Label(); by != "" {
 		who = " by " + by
 	}
-	switch a.Status {
+	status := a.Status
+	if a.Outcome == "failed" {
+		status = "failed"
+	}
+	switch status {
 	case "running":
 		text := fmt.Sprintf("the task is running, attempt %d%s; the claim expires in %s unless renewed", a.Attempt, who, cmdutil.FormatSeconds(a.ExpiresIn))
 		if a.Reserved {
@@ -130,6 +147,9 @@ func (a *taskResponse) summary() string {
 	case "outdated":
 		return OutdatedText(a.Revision)
 	case "failed":
+		if a.Attempt == 1 {
+			return "the task has failed after 1 attempt: " + cmdutil.Cell(a.Error)
+		}
 		return fmt.Sprintf("the task has failed after %d attempts: %s", a.Attempt, cmdutil.Cell(a.Error))
 	case "unknown":
 		return "the outcome of the task is unknown, because the attempt" + who + " ended without a result; resolve it with \"doubledutch task settle\""

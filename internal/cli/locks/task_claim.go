@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -55,6 +56,9 @@ func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 		if done != nil && done.LeftOut && done.Ended.IsZero() {
 			response, err = server.Do(ctx, cmdutil.Request{Path: t.Name.Path("tasks")})
 		}
+		if err == nil && done != nil && done.LeftOut && !done.Ended.IsZero() && t.JSON {
+			response = t.withSchedule(ctx, server, response)
+		}
 		if response == nil {
 			return err
 		}
@@ -73,6 +77,21 @@ func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 		}
 		return a.asExit()
 	})
+}
+
+// withSchedule adds to the response for a skipped run what only a read of the task returns.
+func (t *taskClaimCmd) withSchedule(ctx context.Context, server *cmdutil.Client, response json.RawMessage) json.RawMessage {
+	var task map[string]json.RawMessage
+	if server.Get(ctx, t.Name.Path("tasks"), &task) != nil {
+		return response
+	}
+	merged := bytes.TrimSuffix(bytes.Clone(bytes.TrimSpace(response)), []byte("}"))
+	for _, name := range []string{"schedule", "last_success", "overdue", "paused", "attention"} {
+		if value, ok := task[name]; ok {
+			merged = fmt.Appendf(merged, ",%q:%s", name, value)
+		}
+	}
+	return append(merged, '}')
 }
 
 func (t *taskClaimCmd) options() []dd.TaskOption {

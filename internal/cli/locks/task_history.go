@@ -40,21 +40,30 @@ type runResponse struct {
 	EarlierError string    `json:"earlier_error"`
 	SettledBy    string    `json:"settled_by"`
 	CannotStart  string    `json:"cannot_start"`
+	TriggeredBy  string    `json:"triggered_by"`
 }
 
 func (t *taskHistoryCmd) Run(c *cmdutil.Console) error {
 	var history struct {
-		Runs []runResponse `json:"runs"`
+		Runs   []runResponse `json:"runs"`
+		Pauses []taskPause   `json:"pauses"`
 	}
 	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks") + "/history"}, &history, func() error {
 		tab := cmdutil.NewTable(c.Out, 3, cmdutil.LastColumn)
-		if len(history.Runs) == 0 {
+		if len(history.Runs)+len(history.Pauses) == 0 {
 			tab.Line("The task has no past runs. Only tasks with a schedule or revisions have a history.")
 			return tab.Done()
 		}
 		tab.Row("RUN", "OUTCOME", "ATTEMPTS", "OWNER", "STARTED", "DURATION", "RESULT")
-		for i := range history.Runs {
-			tab.Row(history.Runs[i].cells()...)
+		for runs, pauses := history.Runs, history.Pauses; len(runs)+len(pauses) > 0; {
+			if len(pauses) > 0 && (len(runs) == 0 || pauses[0].Since.After(runs[0].Scheduled)) {
+				p := &pauses[0]
+				tab.Row(timeText(p.Since), "paused", "-", cmdutil.Cell(p.By), "-", "-", cmdutil.Cell(p.details()))
+				pauses = pauses[1:]
+			} else {
+				tab.Row(runs[0].cells()...)
+				runs = runs[1:]
+			}
 		}
 		return tab.Done()
 	})
@@ -81,6 +90,9 @@ func (r *runResponse) cells() []string {
 // details returns the result or the error of the run, and what else has happened to it.
 func (r *runResponse) details() string {
 	var parts []string
+	if r.TriggeredBy != "" {
+		parts = append(parts, "manual run, triggered by "+r.TriggeredBy)
+	}
 	if r.CannotStart != "" {
 		parts = append(parts, "could not start: "+r.CannotStart)
 	}

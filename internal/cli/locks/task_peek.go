@@ -34,10 +34,12 @@ func (t *TaskFlags) LooksIdle(ctx context.Context, server *cmdutil.Client, name 
 	switch {
 	case !ok:
 		return false
-	case a.Status == "running":
+	case a.Status == "running" && a.Paused == nil:
 		return t.Scheduled() && !waits && !a.Reserved
-	case a.Requested:
+	case a.Requested && a.Status != "running":
 		return false
+	case a.Paused != nil:
+		return true
 	case !t.Scheduled():
 		return a.Status != "open"
 	case a.Slot == nil || a.ClaimableIn == nil:

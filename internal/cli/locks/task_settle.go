@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
@@ -15,6 +16,7 @@ type taskSettleCmd struct {
 	Name    cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
 	Verdict string       `arg:"" enum:"done,failed,retry" help:"done, failed, or retry to let the next call run the task."`
 	Token   uint64       `env:"DOUBLEDUTCH_SETTLE_TOKEN" placeholder:"TOKEN" help:"Fencing token of the attempt, as printed by \"task show\" and \"task history\". Omit it for a scheduled run that was missed or skipped."`
+	Due     bool         `env:"-" help:"Settle the run that is due now, so that it does not start, even if an earlier run was missed."`
 	Result  string       `placeholder:"TEXT" help:"Result to store, with done."`
 	Error   string       `placeholder:"TEXT" help:"Error message to store, with failed or retry."`
 	Owner   string       `placeholder:"TEXT" help:"Your name, for the history (default: user@host)."`
@@ -23,7 +25,8 @@ type taskSettleCmd struct {
 
 func (*taskSettleCmd) Help() string {
 	return `Without --token, the verdict applies to the latest scheduled time, whose run must have had no
-attempt. After retry, the next call runs the job even if --start-within has passed.
+attempt. But if that run can still start and the job is overdue for an earlier one, done applies to
+the earlier one. After retry, the next call runs the job even if --start-within has passed.
 
 Examples:
 
@@ -36,6 +39,9 @@ func (t *taskSettleCmd) Run(c *cmdutil.Console) error {
 	body := map[string]any{"verdict": t.Verdict, "owner": cmp.Or(t.Owner, DefaultOwner())}
 	if t.Token != 0 {
 		body["token"] = t.Token
+	}
+	if t.Due {
+		body["due"] = true
 	}
 	if t.Result != "" {
 		body["result"] = t.Result
@@ -56,8 +62,16 @@ func (t *taskSettleCmd) Run(c *cmdutil.Console) error {
 		if err != nil {
 			return err
 		}
-		var a taskResponse
-		return t.Print(c, response, &a, c.PrintLine(func() string { return fmt.Sprintf("settled %q: it is %s now", t.Name, a.Status) }))
+		var a struct {
+			Status    string    `json:"status"`
+			Scheduled time.Time `json:"scheduled"`
+		}
+		return t.Print(c, response, &a, c.PrintLine(func() string {
+			if a.Scheduled.IsZero() {
+				return fmt.Sprintf("settled %q: it is %s now", t.Name, a.Status)
+			}
+			return fmt.Sprintf("settled %q: the run of %s is %s now", t.Name, timeText(a.Scheduled), a.Status)
+		}))
 	})
 }
 

@@ -44,12 +44,19 @@ func printTask(w io.Writer, a *taskResponse) error {
 	t := cmdutil.NewTable(w, cmdutil.LastColumn)
 	t.Line(cmdutil.Cell(a.Name) + ": " + cmdutil.Printable(a.summary()))
 	t.Line("")
-	period := ""
-	if a.Slot != nil {
+	period, requested := "", ""
+	if a.Slot != nil && a.Manual {
+		period = "a manual run, triggered at " + timeText(a.Slot.Start)
+	} else if a.Slot != nil {
 		period = timeText(a.Slot.Start) + " to " + timeText(a.Slot.End)
+	}
+	if a.Requested && a.Status != "running" {
+		requested = "the next host that calls runs the job"
 	}
 	for _, row := range [][2]string{
 		{"STATUS", a.state()},
+		{"PAUSED", a.Paused.text()},
+		{"REQUESTED", requested},
 		{"REVISION", revisionText(a.Revision)},
 		{"ATTEMPT", strconv.Itoa(a.Attempt)},
 		{"TOKEN", strconv.FormatUint(a.Token, 10)},
@@ -66,6 +73,13 @@ func printTask(w io.Writer, a *taskResponse) error {
 	} {
 		if row[1] != "" {
 			t.Row(row[0], cmdutil.Cell(row[1]))
+		}
+	}
+	if a.Output != "" {
+		t.Line("")
+		t.Line("The output of the last failed attempt ended with:")
+		for line := range strings.SplitSeq(a.Output, "\n") {
+			t.Line(cmdutil.Printable("  " + strings.ReplaceAll(line, "\t", "    ")))
 		}
 	}
 	for _, f := range a.Attention {

@@ -1,0 +1,123 @@
+package locks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	dd "github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// controlArgs are the arguments of the commands that pause, resume and trigger a job.
+type controlArgs struct {
+	Name  cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
+	Owner string       `placeholder:"TEXT" help:"Your name, for the history (default: user@host)."`
+	cmdutil.ClientFlags
+}
+
+// post sends body to a path below the task, and prints the line for the end of the pause, if any.
+func (a *controlArgs) post(c *cmdutil.Console, what string, body map[string]any, line func(until time.Time) string) error {
+	body["owner"] = cmp.Or(a.Owner, DefaultOwner())
+	return a.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+		response, err := server.Do(ctx, cmdutil.Request{Method: "POST", Path: a.Name.Path("tasks") + what, Body: body})
+		if p, ok := errors.AsType[*dd.Problem](err); ok && p.Status == http.StatusNotFound && p.Code != "" && p.Code != "no_task" {
+			return cmdutil.Reword(err, "the server is too old for this command; upgrade it")
+		} else if err != nil {
+			return err
+		}
+		var pause taskPause
+		return a.Print(c, response, &pause, c.PrintLine(func() string { return line(pause.Until) }))
+	})
+}
+
+type taskPauseCmd struct {
+	controlArgs
+	For    cmdutil.PositiveDuration `env:"-" placeholder:"DURATION" help:"End the pause after this time (default: at \"task resume\")."`
+	Reason string                   `env:"-" placeholder:"TEXT" help:"Why the job is paused, for the history."`
+}
+
+func (*taskPauseCmd) Help() string {
+	return `A running attempt finishes. During the pause, calls exit with 0 without running the job, and the
+job is not overdue. Runs that fall into the pause are not made up for. Pausing a paused job replaces
+its end and its reason.
+
+Examples:
+
+    doubledutch task pause nightly --for 4h --reason "database upgrade"`
+}
+
+func (t *taskPauseCmd) Run(c *cmdutil.Console) error {
+	body := map[string]any{"reason": t.Reason}
+	if t.For > 0 {
+		body["duration"] = t.For.Seconds()
+	}
+	return t.post(c, "/pause", body, func(until time.Time) string {
+		return fmt.Sprintf("paused %q until %s", t.Name, cmp.Or(timeText(until), "it is resumed"))
+	})
+}
+
+type taskResumeCmd struct{ controlArgs }
+
+func (*taskResumeCmd) Help() string {
+	return `The job runs again at its next scheduled time. To run it now, use "doubledutch task trigger".
+
+Examples:
+
+    doubledutch task resume nightly`
+}
+
+func (t *taskResumeCmd) Run(c *cmdutil.Console) error {
+	return t.post(c, "/resume", map[string]any{}, func(time.Time) string {
+		return fmt.Sprintf("resumed %q: it runs at its next scheduled time", t.Name)
+	})
+}
+
+type taskTriggerCmd struct{ controlArgs }
+
+func (*taskTriggerCmd) Help() string {
+	return `The next host that calls makes one attempt, whatever the last outcome was, and even during a
+pause. This manual run waits for a running attempt, and does not replace a scheduled run.
+
+Examples:
+
+    doubledutch task trigger nightly`
+}
+
+func (t *taskTriggerCmd) Run(c *cmdutil.Console) error {
+	return t.post(c, "/trigger", map[string]any{}, func(time.Time) string {
+		return fmt.Sprintf("triggered %q: the next host that calls runs it", t.Name)
+	})
+}
+
+// taskPause is a pause in the HTTP API.
+type taskPause struct {
+	Since     time.Time `json:"since"`
+	Until     time.Time `json:"until"`
+	By        string    `json:"by"`
+	Reason    string    `json:"reason"`
+	ResumedBy string    `json:"resumed_by"`
+}
+
+// text describes p, or returns "" if it is nil.
+func (p *taskPause) text() string {
+	if p == nil {
+		return ""
+	}
+	return fmt.Sprintf("by %s since %s, %s", p.By, timeText(p.Since), p.details())
+}
+
+// details returns the end of p and its reason.
+func (p *taskPause) details() string {
+	text := "until " + cmp.Or(timeText(p.Until), "it is resumed")
+	if p.ResumedBy != "" {
+		text += ", when " + p.ResumedBy + " resumed it"
+	}
+	if p.Reason != "" {
+		text += ": " + p.Reason
+	}
+	return text
+}
