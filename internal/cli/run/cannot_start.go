@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"strings"
 	"time"
 
@@ -20,11 +21,11 @@ const (
 	maxReason = 200
 )
 
-// reportCannotStart ignores errors, because the call's own outcome matters more, and older servers
-// reject the report.
-func (r *Cmd) reportCannotStart(server *cmdutil.Client, why string) {
+// reportCannotStart returns the server's response, if any. It ignores errors, because the call's own
+// outcome matters more, and older servers reject the report.
+func (r *Cmd) reportCannotStart(server *cmdutil.Client, why string) json.RawMessage {
 	if !r.Scheduled() {
-		return
+		return nil
 	}
 	reason := []rune(cmdutil.Printable(strings.ReplaceAll(why, "\n", "; ")))
 	body := map[string]any{"cannot_start": string(reason[:min(len(reason), maxReason)]), "owner": cmp.Or(r.Owner, locks.DefaultOwner())}
@@ -44,7 +45,8 @@ func (r *Cmd) reportCannotStart(server *cmdutil.Client, why string) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 	defer cancel()
-	_, _ = server.Do(ctx, cmdutil.Request{Method: "POST", Path: cmdutil.Name(r.task()).Path("tasks"), Body: body})
+	response, _ := server.Do(ctx, cmdutil.Request{Method: "POST", Path: cmdutil.Name(r.task()).Path("tasks"), Body: body})
+	return response
 }
 
 // reportBadCommand reports that the command cannot be executed.

@@ -3,6 +3,7 @@ package run
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
@@ -19,9 +20,9 @@ func (j *job) runCommand(signals *supervise.Signals) error {
 	if j.lock != nil {
 		go j.printReleaseRequests(j.lock.Asked(), lease.end)
 	}
-	out, err := supervise.Run(&supervise.Options{
+	out, err := j.supervise(&supervise.Options{
 		Argv: j.console.Command, Env: j.environment(), Lease: lease,
-		Grace: j.cmd.grace(), Reserve: j.cmd.reserve(), Poll: min(j.cmd.TTL.Value()/50, time.Second),
+		Grace: j.cmd.grace(), MaxRuntime: j.cmd.MaxRuntime.Value(), Reserve: j.cmd.reserve(), Poll: min(j.cmd.TTL.Value()/50, time.Second),
 		Files: j.files(), OnLost: supervise.OnLost(j.cmd.OnLost), Leftover: supervise.Leftover(j.cmd.Leftover), Print: j.print,
 	}, signals)
 	j.commandStarted = out.Started
@@ -35,11 +36,33 @@ func (j *job) runCommand(signals *supervise.Signals) error {
 	if out.Lost {
 		return exitcode.With(exitcode.RunLost, errors.New("the lease was lost, so the command was terminated"))
 	}
+	if out.TimedOut {
+		return exitcode.With(exitcode.RunTimedOut, errors.New("timed out after "+shortDuration(j.cmd.MaxRuntime.Value())))
+	}
 	j.verbose(fmt.Sprintf("the command exited with code %d", out.Code))
 	if out.Code == 0 {
 		return nil
 	}
 	return exitcode.With(out.Code, cmdutil.ErrSilent)
+}
+
+// supervise calls supervise.Run. With --keep-output, it gives the end of the output to the claim.
+func (j *job) supervise(o *supervise.Options, signals *supervise.Signals) (supervise.Outcome, error) {
+	if !j.cmd.KeepOutput || j.claim == nil {
+		return supervise.Run(o, signals)
+	}
+	c, err := startCapture()
+	if err != nil {
+		return supervise.Outcome{}, fmt.Errorf("cannot capture the command's output: %w", err)
+	}
+	defer func() { j.claim.SetOutput(c.finish()) }()
+	o.Stdout, o.Stderr = c.stdout, c.stderr
+	return supervise.Run(o, signals)
+}
+
+// shortDuration formats d without trailing zero units, as in "1h" or "1h30m".
+func shortDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
 
 // printReleaseRequests prints other clients' requests to release the lock, until end is closed.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -62,6 +63,7 @@ func (j *job) environment() []string {
 		set["TASK"] = j.cmd.task()
 		set["TASK_TOKEN"] = strconv.FormatUint(j.claim.Token(), 10)
 		set["TASK_ATTEMPT"] = strconv.Itoa(j.claim.Attempt)
+		set["TASK_SCHEDULED"] = j.scheduledTime()
 	}
 	env := slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
@@ -80,6 +82,19 @@ func (j *job) environment() []string {
 		}
 	}
 	return env
+}
+
+// scheduledTime returns the scheduled time of the claimed run, or "" if it has none. It is in the
+// job's time zone, so that its date is the one that the schedule means.
+func (j *job) scheduledTime() string {
+	if j.claim.SlotStart.IsZero() {
+		return ""
+	}
+	zone, err := time.LoadLocation(string(j.cmd.Timezone))
+	if err != nil { // only the server knows the zone
+		zone = time.UTC
+	}
+	return j.claim.SlotStart.In(zone).Format(time.RFC3339)
 }
 
 // permits returns the permit numbers of all semaphores in the lease, both as one comma-separated

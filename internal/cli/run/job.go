@@ -92,7 +92,7 @@ func (j *job) run(signals *supervise.Signals) error {
 				return cmdutil.ErrInterrupted
 			case err != nil:
 				if !errors.Is(err, dd.ErrUnavailable) {
-					j.cmd.reportCannotStart(j.server, cmdutil.Message(err))
+					j.warnOfSharedRun(j.cmd.reportCannotStart(j.server, cmdutil.Message(err)))
 				}
 				return j.acquireError(err)
 			case name == "":
@@ -113,7 +113,7 @@ func (j *job) acquireLockFirst(ctx context.Context) error {
 	reported := make(chan struct{})
 	timer := time.AfterFunc(peekInterval, func() {
 		defer close(reported)
-		j.cmd.reportCannotStart(j.server, fmt.Sprintf("it is waiting for the lock %q", j.cmd.List()))
+		j.warnOfSharedRun(j.cmd.reportCannotStart(j.server, fmt.Sprintf("it is waiting for the lock %q", j.cmd.List())))
 	})
 	err := j.acquireLock(ctx)
 	if !timer.Stop() {
@@ -122,9 +122,16 @@ func (j *job) acquireLockFirst(ctx context.Context) error {
 	return err
 }
 
+// scheduledLockWait is how long a scheduled call that is not meant to wait queues for its lock. The
+// server takes rejected try-locks for a polling client, but these calls are supposed to recur.
+const scheduledLockWait = 50 * time.Millisecond
+
 func (j *job) acquireLock(ctx context.Context) error {
 	var grant json.RawMessage
 	request := &locks.Request{Options: &j.cmd.Options, Console: j.console, Server: j.server, Timeout: j.remainingWait(), Verbose: j.cmd.Verbose}
+	if request.Timeout == 0 && j.cmd.Scheduled() {
+		request.Timeout = scheduledLockWait
+	}
 	lease, err := request.Acquire(ctx, dd.TTL(j.cmd.TTL.Value()), dd.Metadata(j.reason()), dd.Answer(&grant))
 	if err != nil {
 		return err
@@ -152,6 +159,10 @@ func (j *job) acquireError(err error) error {
 	case errors.Is(err, dd.ErrHeld):
 		return exitcode.With(int(j.cmd.ConflictExitCode), err)
 	case errors.Is(err, dd.ErrFailed), errors.Is(err, dd.ErrUnsettled):
+		if j.cmd.Scheduled() && j.cmd.IfBusy == "skip" { // the attempt has already reported its failure
+			j.printSkipped(cmdutil.Message(err))
+			err = cmdutil.ErrSilent
+		}
 		return exitcode.With(exitcode.RunTaskFailed, err)
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown):
 		return exitcode.With(exitcode.RunUnavailable, err)

@@ -29,10 +29,12 @@ type Cmd struct {
 	Once            cmdutil.NonEmpty `group:"task" placeholder:"NAME" help:"Run the command as the task NAME: on one host at a time, and never again after it has succeeded. With --every or --cron, the default is the lock name."`
 	locks.TaskFlags `group:"task"`
 	SkippedExitCode uint8  `group:"task" placeholder:"CODE" help:"Exit code if the command is skipped, because the task is done, the revision is outdated, the run is too late, or --if-busy=skip applies (default 0)."`
+	KeepOutput      bool   `group:"task" help:"Store the last 20 lines (at most 2 KiB) that a failed attempt has printed. Anyone who may read the task can see them."`
 	IfLockDenied    string `group:"task" enum:"fail,warn" default:"fail" help:"With --revision, what to do if the access token has no permission for the lock: fail, or warn and run under the task claim alone."`
 
 	TTL                 cmdutil.PositiveDuration `group:"supervision" name:"ttl" default:"30s" placeholder:"DURATION" help:"TTL of the lease: how long the lock stays held if this host fails (default ${default})."`
-	Grace               *cmdutil.Duration        `group:"supervision" placeholder:"DURATION" help:"Time between SIGTERM and SIGKILL if the lease cannot be renewed (default: a sixth of --ttl)."`
+	MaxRuntime          cmdutil.PositiveDuration `group:"supervision" placeholder:"DURATION" help:"Time limit of the command, after which all its processes receive SIGTERM, and SIGKILL after --grace (default: no limit)."`
+	Grace               *cmdutil.Duration        `group:"supervision" placeholder:"DURATION" help:"Time between SIGTERM and SIGKILL, if the lease cannot be renewed or --max-runtime is reached (default: a sixth of --ttl)."`
 	OnLost              string                   `group:"supervision" enum:"kill,signal,warn" default:"kill" help:"What to do if the lease cannot be renewed: kill (SIGTERM, then SIGKILL before it expires), signal (SIGTERM only) or warn."`
 	Leftover            string                   `group:"supervision" enum:"wait,kill,leave" default:"wait" help:"What to do with processes that outlive the command: wait for them, kill them, or leave those that are outside its process group."`
 	Reason              string                   `group:"supervision" aliases:"metadata,value" placeholder:"TEXT" help:"Why the lock is held, which other clients see as its metadata (default: the name of the command)."`
@@ -63,7 +65,7 @@ Examples:
     doubledutch run llm/requests,llm/tokens --take llm/tokens=2000 -- ./summarize
     doubledutch run --once migrate-42 -- ./migrate
     doubledutch run deploy/prod --once deploy/prod --revision "$BUILD_NUMBER" -- ./deploy
-    doubledutch run nightly --cron "30 2 * * *" --start-within 2h --if-busy=skip -- ./nightly-job
+    doubledutch run nightly --cron "30 2 * * *" --max-runtime 1h --keep-output --if-busy=skip -- ./nightly-job
 
 The command's environment:
 
@@ -115,6 +117,10 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 		return errors.New("--keep and --max-attempts need a task; add --once, --every or --cron")
 	case task == "" && max(s.From["retry-delay"], s.From["at-most-once"], s.From["at-least"]) == cmdutil.FromCommandLine:
 		return errors.New("--retry-delay, --at-most-once and --at-least need a task; add --once, --every or --cron")
+	case task == "" && s.From["keep-output"] == cmdutil.FromCommandLine && r.KeepOutput:
+		return errors.New("--keep-output needs a task; add --once, --every or --cron")
+	case task != "" && r.KeepOutput && r.Leftover == string(supervise.Leave):
+		return errors.New("--keep-output and --leftover=leave contradict each other, because a process that outlives run could no longer print; use only one of them")
 	case r.grace() > r.TTL.Value()/3:
 		return fmt.Errorf("--grace must not exceed a third of --ttl, or one failed renewal would stop the command; a grace period of %s needs --ttl %s",
 			cmdutil.FormatSeconds(r.grace().Seconds()), cmdutil.FormatSeconds(3*r.grace().Seconds()))

@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -32,6 +33,7 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 	}
 	j.claim = nil
 	var lockErr, end error
+	var response json.RawMessage
 	stop := locks.ReportProgress(j.console, j.cmd.Verbose, func(ctx context.Context) locks.WaitStatus { return locks.TaskStatus(ctx, j.server, name) })
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
@@ -62,8 +64,10 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 			j.rollBackAttempt(ctx)
 		}
 		return "", j.attemptError(end)
-	}, j.taskOptions()...)
-	switch err = stop(err); {
+	}, append(j.taskOptions(), dd.Answer(&response))...)
+	err = stop(err)
+	j.warnOfSharedRun(response)
+	switch {
 	case j.claim == nil && errors.Is(context.Cause(ctx), errDeadlock):
 		return exitcode.With(int(j.cmd.ConflictExitCode), context.Cause(ctx))
 	case j.claim == nil:
@@ -104,6 +108,18 @@ func (j *job) notClaimed(done *dd.Done, err error, interrupted func() bool) erro
 		j.printSkipped("the task is done by " + done.Owner)
 	}
 	return j.skipped()
+}
+
+// warnOfSharedRun warns if the response to a claim says that a call with another schedule has taken
+// this scheduled time. The server says so once per time, so the warning is never suppressed.
+func (j *job) warnOfSharedRun(response json.RawMessage) {
+	var task struct {
+		OtherSchedule bool `json:"other_schedule"`
+	}
+	if json.Unmarshal(response, &task) == nil && task.OtherSchedule {
+		j.print(fmt.Sprintf("warning: a call with another schedule has already started task %q for this scheduled time. "+
+			"That is expected after an edit. If they are two jobs, give each its own task name with --once", j.cmd.task()))
+	}
 }
 
 // needsLock reports whether the job has yet to acquire its lock.
