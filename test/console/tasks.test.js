@@ -90,3 +90,24 @@ test("a missed run can be marked as done by hand, and the history says who did i
 	await page.getByRole("button", { name: "Close" }).click();
 	await page.getByRole("table", { name: "Runs" }).getByRole("row", { name: /succeeded .* settled by console user/ }).waitFor();
 });
+
+test("a job can be paused, run now and resumed, and its output stays text", async (t) => {
+	const server = await serve(t), job = { every: year, max_attempts: 1 };
+	await runTask(server, "report", job, "fail", { error: "exit code 1", output: "  copying\n<img src=x> disk full" });
+	const page = await open(t, server.url + "/#/task/report");
+	assert.equal(await page.locator("dd pre").innerText(), "  copying\n<img src=x> disk full");
+	const act = async (label, fill) => {
+		await page.getByRole("button", { name: label + "…" }).click();
+		await fill?.();
+		await page.getByRole("button", { name: label, exact: true }).click();
+		await page.getByRole("button", { name: "Close" }).click();
+	};
+	await act("Pause", () => page.getByLabel("Reason").fill("<b>upgrade</b>"));
+	await page.getByText("by console user until it is resumed: <b>upgrade</b>").waitFor();
+	await act("Run now");
+	await runTask(server, "report", job, "complete");
+	await page.getByRole("table", { name: "Runs" }).getByRole("row", { name: /succeeded .* manual run, triggered by console user/ }).waitFor();
+	await act("Resume");
+	await page.getByRole("table", { name: "Pauses" }).getByRole("row", { name: /console user <b>upgrade<.b> console user/ }).waitFor();
+	await page.getByText("paused", { exact: true }).waitFor({ state: "detached" });
+});

@@ -38,7 +38,7 @@ export function confirmAction(action, done) {
 }
 
 /** @param {string} name @param {string} label @param {Record<string, any>} [more] */
-function field(name, label, more = {}) {
+export function field(name, label, more = {}) {
   return h("label", {}, label, h("input", { name, required: true, autocomplete: "off", maxlength: 200, ...more }));
 }
 

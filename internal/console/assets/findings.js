@@ -13,7 +13,8 @@ const shownRows = 10, roomyRows = 7;
 export const loadFindings = (signal) => request("v1/findings", { signal });
 
 /** @param {Finding} f */
-const details = (f) => [h("p", { class: "wrap" }, withLocalTimes(f.text)), h("p", { class: "dim" }, withLocalTimes(f.advice))];
+const details = (f) => [h("p", { class: "wrap" }, withLocalTimes(f.text)),
+  f.last_output !== undefined && h("pre", { class: "output" }, visible(f.last_output)), h("p", { class: "dim" }, withLocalTimes(f.advice))];
 
 /**
  * Renders the findings of one lock or task. If a lock is stuck, only the first reason is shown,

@@ -28,6 +28,7 @@ export function runTable(runs) {
   return table("Runs", ["Run", "Outcome", "Attempts", "Owner", "Started", "Duration", "Result or error"], runs.map((run) => {
     const outcome = run.result ?? run.error ?? "";
     const text = [
+      run.triggered_by && "manual run, triggered by " + visible(run.triggered_by),
       run.cannot_start && "could not start: " + visible(run.cannot_start), run.outcome === "skipped" ? withLocalTimes(outcome) : visible(outcome),
       run.settled_by && "settled by " + visible(run.settled_by), run.earlier_error && "earlier error: " + visible(run.earlier_error),
     ].filter(Boolean).join("; ");
@@ -37,4 +38,12 @@ export function runTable(runs) {
       run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, text) : "–",
     ];
   }));
+}
+
+/** @param {import("./types.js").Pause[]} pauses */
+export function pauseTable(pauses) {
+  return table("Pauses", ["From", "Until", "Paused by", "Reason", "Resumed by"], pauses.map((p) => [
+    timestamp(p.since), p.until ? timestamp(p.until) : "it is resumed", visible(p.by),
+    p.reason ? h("span", { class: "wrap" }, visible(p.reason)) : "–", p.resumed_by ? visible(p.resumed_by) : "–",
+  ]));
 }

@@ -3,10 +3,11 @@ import { confirmAction, nameField, rememberName } from "./actions.js";
 import { resourcePath, request } from "./api.js";
 import { h, replace, table, taskLink, visible } from "./dom.js";
 import { findingCards } from "./findings.js";
-import { duration, setTimeZone, timestamp, owner, ticking, ownerCell, withLocalTimes } from "./format.js";
+import { duration, setTimeZone, timestamp, timeText, owner, ticking, ownerCell, withLocalTimes } from "./format.js";
 import { isAllowed } from "./identity.js";
 import { autoRefresh } from "./refresh.js";
-import { runStrip, runTable } from "./task-runs.js";
+import { controlButtons } from "./task-controls.js";
+import { pauseTable, runStrip, runTable } from "./task-runs.js";
 
 /** @typedef {import("./types.js").Task} Task */
 
@@ -14,13 +15,14 @@ const pageSize = 50, listedRuns = 12;
 const colors = /** @type {Record<string, string>} */ ({ done: "good", failed: "bad", unknown: "warn" });
 
 /** Reports whether a job's only run so far was due before the job existed. @param {Task} t */
-const isNew = (t) => t.skipped === true && !t.overdue && !t.last_success && (t.runs?.length ?? 0) <= 1;
+const isNew = (t) => t.skipped === true && t.outcome !== "failed" && !t.overdue && !t.last_success && (t.runs?.length ?? 0) <= 1;
 
 /** @param {Task} t @returns {[string, string]} the text and the color */
 function describeStatus(t) {
-  if (t.requested) return ["run requested", "warn"];
+  if (t.requested && t.status !== "running") return ["run requested", "warn"];
+  if (t.outcome === "failed") return ["failed", "bad"];
   if (isNew(t)) return ["waiting for its first run", "dim"];
-  if (t.skipped) return ["skipped", "warn"];
+  if (t.skipped || t.outcome === "skipped") return ["skipped", "warn"];
   if (t.status === "open" && (t.claimable_in ?? 0) === 0 && t.attempt > 0) return ["awaiting retry", "warn"];
   return [t.status, colors[t.status] ?? ""];
 }
@@ -29,7 +31,7 @@ function describeStatus(t) {
 function status(t) {
   const [text, color] = describeStatus(t);
   const isOldSuccess = t.overdue && text === "done";
-  return h("span", {}, t.overdue && [h("span", { class: "tag bad" }, "overdue"), " "], !isOldSuccess && h("span", { class: "tag " + color }, text));
+  return h("span", {}, t.paused && [h("span", { class: "tag warn" }, "paused"), " "], t.overdue && [h("span", { class: "tag bad" }, "overdue"), " "], !isOldSuccess && h("span", { class: "tag " + color }, text));
 }
 
 /** @param {Task} t */
@@ -37,6 +39,7 @@ function attempts(t) { return t.max_attempts ? `${t.attempt} of ${t.max_attempts
 
 /** @param {Task} t */
 function next(t) {
+  if (t.paused && !t.requested) return "after the pause";
   if (t.claimable_in !== undefined) return t.claimable_in > 0 ? h("span", {}, "in ", ticking(t.claimable_in, -1)) : "now";
   return t.status === "open" ? "now" : "–";
 }
@@ -65,7 +68,7 @@ const verdicts = {
  * @param {Task} t @param {() => void} done
  */
 function settleButton(t, done) {
-  const hasFailed = t.status === "failed" || t.status === "unknown", isMissing = t.overdue && t.status !== "running";
+  const hasFailed = t.outcome === "failed" || t.status === "failed" || t.status === "unknown", isMissing = t.overdue && t.status !== "running";
   const choices = t.status === "unknown" ? ["retry", "done", "failed"] : hasFailed || isMissing ? ["retry", "done"] : [];
   // The fencing token prevents the request from settling a later run. A missed run has none.
   const isDue = t.slot !== undefined && Date.parse(t.slot.end) > Date.now();
@@ -81,8 +84,8 @@ function settleButton(t, done) {
       send: async (values) => {
         const { verdict = "", owner } = values;
         rememberName(values);
-        await request(resourcePath("tasks", t.name) + "/settle", { method: "POST", body: { verdict, token, owner } });
-        return verdicts[verdict]?.[1] ?? "";
+        const { scheduled } = await request(resourcePath("tasks", t.name) + "/settle", { method: "POST", body: { verdict, token, owner } });
+        return (verdicts[verdict]?.[1] ?? "") + (scheduled ? ` This applies to the run of ${timeText(scheduled)}.` : "");
       },
     }, done);
   };
@@ -141,16 +144,27 @@ export function tasksView(root, _parameter, signal) {
   });
 }
 
+/** @param {import("./types.js").Pause} p */
+function describePause(p) {
+  return h("span", {}, `by ${visible(p.by)} until `, p.until ? timestamp(p.until) : "it is resumed", p.reason && ": " + visible(p.reason));
+}
+
+/** Escapes a line of a job's output, but keeps its indentation. @param {string} line */
+const outputLine = (line) => line.replace(/[^ \t]+/g, (word) => visible(word));
+
 /** @param {Task} t */
 function facts(t) {
   /** @type {[string, import("./dom.js").Child][]} */
   const rows = [
-    ["Status", status(t)], ["Schedule", t.schedule && describeSchedule(t.schedule)], ["Last success", t.last_success && timestamp(t.last_success)],
+    ["Status", status(t)], ["Paused", t.paused && describePause(t.paused)],
+    ["Schedule", t.schedule && describeSchedule(t.schedule)], ["Last success", t.last_success && timestamp(t.last_success)],
     ["Revision", t.revision], ["Attempt", attempts(t)],
     ["Owner", t.since && visible(owner(t))], ["Started", t.since && timestamp(t.since)], ["Ended", t.ended && timestamp(t.ended)],
     ["Task claim expires in", t.expires_in !== undefined && ticking(t.expires_in, -1)], ["Progress", t.progress && visible(t.progress)],
     ["Result", t.result && (t.skipped ? withLocalTimes(t.result) : visible(t.result))], ["Error", t.error && visible(t.error)],
-    ["Scheduled run", t.slot && h("span", {}, timestamp(t.slot.start), " to ", timestamp(t.slot.end))], ["Next run", next(t)],
+    ["Output of the last failed attempt", t.output && h("pre", { class: "output" }, t.output.split("\n").map(outputLine).join("\n"))],
+    ["Manual run", t.manual && t.slot && timestamp(t.slot.start)],
+    ["Scheduled run", !t.manual && t.slot && h("span", {}, timestamp(t.slot.start), " to ", timestamp(t.slot.end))], ["Next run", next(t)],
     ["Waiters", t.queue_length], ["Waiting revisions", t.waiting_revisions?.join(", ")],
   ];
   return h("dl", { class: "facts card" }, rows.filter(([, value]) => value !== undefined && value !== false && value !== "")
@@ -162,11 +176,11 @@ export function taskView(root, name, signal) {
   const state = h("section"), history = h("section"), path = resourcePath("tasks", name);
   root.append(h("h1", {}, visible(name)), state, history);
   const refresh = autoRefresh(signal, path + "/events", async (signal) => {
-    const [t, { runs }] = /** @type {[Task, {runs: import("./types.js").Run[]}]} */ (
+    const [t, { runs, pauses }] = /** @type {[Task, {runs: import("./types.js").Run[], pauses?: import("./types.js").Pause[]}]} */ (
       await Promise.all([request(path, { signal }), request(path + "/history", { signal })]));
     if (signal.aborted) return;
     setTimeZone(t.schedule?.zone); // a job at 02:30 shows its runs at 02:30
-    replace(state, t.attention && findingCards(t.attention), facts({ ...t, runs }), settleButton(t, refresh));
-    replace(history, ...runs.length > 0 ? [h("h2", {}, "Runs"), runStrip(runs), runTable(runs)] : []);
+    replace(state, t.attention && findingCards(t.attention), facts({ ...t, runs }), h("div", { class: "row" }, controlButtons(t, refresh), settleButton(t, refresh)));
+    replace(history, ...runs.length > 0 ? [h("h2", {}, "Runs"), runStrip(runs), runTable(runs)] : [], ...pauses ? [h("h2", {}, "Pauses"), pauseTable(pauses)] : []);
   });
 }

@@ -10,7 +10,7 @@ export interface Waiter {
 }
 export interface Blocker { name?: string; identity?: string; owner?: string; token?: number; queued?: boolean }
 export interface Wait { owner: string; waits_for: string; via?: string; held_by: string; token?: number; queued?: boolean }
-export interface Finding { kind: string; severity: "error" | "notice"; title: string; summary: string; text: string; advice: string }
+export interface Finding { kind: string; severity: "error" | "notice"; title: string; summary: string; text: string; advice: string; last_output?: string }
 export interface FindingRow extends Finding { id: string; subject: "lock" | "task" | "node"; names: string[]; count: number }
 export interface Lock {
   name: string; held: boolean; slots?: number; taken?: number; per?: number; limited?: boolean; holder_count: number; holders: Holder[]; queue_length: number; queue: Waiter[];
@@ -26,10 +26,12 @@ export interface Task {
   error?: string; expires_in?: number; ended?: string; claimable_in?: number; slot?: { start: string; end: string }; queue_length: number;
   token?: number; skipped?: boolean; requested?: boolean; schedule?: { every?: number; cron?: string; zone?: string; start_within?: number; overdue_after?: number };
   last_success?: string; overdue?: { scheduled: string; since: string }; waiting_revisions?: number[]; attention?: Finding[]; runs?: Run[];
+  outcome?: string; manual?: boolean; output?: string; paused?: Pause;
 }
+export interface Pause { since: string; until?: string; by: string; reason?: string; resumed_by?: string }
 export interface Run {
   outcome: string; attempts: number; scheduled?: string; revision?: number; identity?: string; owner?: string; started?: string; duration?: number;
-  result?: string; error?: string; settled_by?: string; earlier_error?: string; cannot_start?: string;
+  result?: string; error?: string; settled_by?: string; earlier_error?: string; cannot_start?: string; triggered_by?: string;
 }
 export interface Member {
   name: string; address: string; voter: boolean; leader: boolean; reachable: boolean; applied_index?: number; last_contact?: number;

@@ -1,0 +1,53 @@
+// The buttons that pause, resume and trigger a scheduled job.
+import { confirmAction, field, nameField, rememberName } from "./actions.js";
+import { resourcePath, request } from "./api.js";
+import { h, visible } from "./dom.js";
+import { isAllowed } from "./identity.js";
+
+/** @typedef {{label: string, affected: string[], fields?: () => HTMLElement[], result: string}} Control */
+
+/** @type {Record<"trigger" | "pause" | "resume", Control>} */
+const controls = {
+  trigger: {
+    label: "Run now",
+    affected: ["The next host that calls runs the job once, after any running attempt.", "The scheduled runs are not affected."],
+    result: "The next host that calls runs the job.",
+  },
+  pause: {
+    label: "Pause",
+    affected: ["A running attempt finishes. No other starts, and the job is not overdue.", "Runs that fall into the pause are not made up for."],
+    fields: () => [
+      field("reason", "Reason", { required: false }),
+      field("hours", "Duration in hours (empty: until it is resumed)", { required: false, type: "number", min: 0.01, step: "any" }),
+    ],
+    result: "The job is paused.",
+  },
+  resume: { label: "Resume", affected: ["The job runs again at its next scheduled time."], result: "The job is resumed." },
+};
+
+/** @param {string} name @param {keyof typeof controls} action @param {() => void} done */
+function controlButton(name, action, done) {
+  const { label, affected, fields, result } = controls[action];
+  const confirm = () => {
+    confirmAction({
+      title: `${label}: ${visible(name)}`, affected, fields: [...fields?.() ?? [], nameField("recorded in the history and the audit log")], button: label,
+      send: async (values) => {
+        const { owner, reason, hours } = values;
+        rememberName(values);
+        const body = { owner, reason, duration: hours ? Math.round(Number(hours) * 3600) : undefined };
+        await request(`${resourcePath("tasks", name)}/${action}`, { method: "POST", body });
+        return result;
+      },
+    }, done);
+  };
+  return h("button", { "data-key": action, onclick: confirm }, label + "…");
+}
+
+/**
+ * Returns the buttons that the user may use on a task.
+ * @param {import("./types.js").Task} t @param {() => void} done
+ */
+export function controlButtons(t, done) {
+  if (!t.schedule || !isAllowed("task", t.name)) return [];
+  return [controlButton(t.name, "trigger", done), controlButton(t.name, t.paused ? "resume" : "pause", done)];
+}
