@@ -122,7 +122,28 @@ func (m *Manager) remove(s raftutil.Server) error {
 	if err := m.checkQuorum(remaining); err != nil {
 		return err
 	}
+	if s.ID == m.cluster.ID() {
+		return m.handOverForRemoval()
+	}
 	return m.engine.RemoveServer(s.ID, changeTimeout)
+}
+
+// handOverForRemoval transfers leadership, and fails with ErrUnavailable so that the removal is
+// retried at the next leader.
+//
+// A leader never removes itself. If it lost leadership before the others had that entry, it would
+// not stand for election, because it is not a member by its own log. Nor would it vote for the
+// others, because their logs are shorter. A cluster that needs its vote would never have a leader.
+func (m *Manager) handOverForRemoval() error {
+	successor, found := m.findSuccessor(anyVoter)
+	if !found {
+		return nodeerr.Refusef("cannot remove node %s: it is the leader, and no other voter is ready to take over; try again in %v",
+			m.opts.Store.Name(), transferCooldown)
+	}
+	if err := m.transferTo(successor); err != nil {
+		m.logger.Debug("could not transfer leadership; retrying", "error", err)
+	}
+	return nodeerr.ErrUnavailable
 }
 
 // checkQuorum rejects a change unless a quorum of the resulting voters responds. Raft would start

@@ -44,12 +44,14 @@ func (m *Manager) transfer(s raftutil.Server, named bool) error {
 
 // TransferLeadership transfers leadership to any suitable voter.
 func (m *Manager) TransferLeadership() error {
-	s, found := m.findSuccessor(func(*command.HelloResponse) bool { return true })
+	s, found := m.findSuccessor(anyVoter)
 	if !found {
 		return fmt.Errorf("%w: no other voter is reachable and up to date", nodeerr.ErrUnavailable)
 	}
 	return m.transferTo(s)
 }
+
+func anyVoter(*command.HelloResponse) bool { return true }
 
 // findSuccessor returns the first voter that responds, has caught up and is eligible. Raft would
 // choose the one with the newest log, even if it is paused, and accept no commands while waiting
