@@ -143,6 +143,61 @@ func (WireOutcome_Failure) EnumDescriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{7, 0}
 }
 
+type HelloResponse_Problem int32
+
+const (
+	HelloResponse_NONE HelloResponse_Problem = 0
+	// The node is the leader and cannot commit its entries, or follows such a leader.
+	HelloResponse_CANNOT_COMMIT HelloResponse_Problem = 1
+	// The node gets heartbeats from the leader, but no responses to its own calls.
+	HelloResponse_LEADER_UNREACHABLE HelloResponse_Problem = 2
+	// The node does not catch up with the committed entries.
+	HelloResponse_BEHIND HelloResponse_Problem = 3
+)
+
+// Enum value maps for HelloResponse_Problem.
+var (
+	HelloResponse_Problem_name = map[int32]string{
+		0: "NONE",
+		1: "CANNOT_COMMIT",
+		2: "LEADER_UNREACHABLE",
+		3: "BEHIND",
+	}
+	HelloResponse_Problem_value = map[string]int32{
+		"NONE":               0,
+		"CANNOT_COMMIT":      1,
+		"LEADER_UNREACHABLE": 2,
+		"BEHIND":             3,
+	}
+)
+
+func (x HelloResponse_Problem) Enum() *HelloResponse_Problem {
+	p := new(HelloResponse_Problem)
+	*p = x
+	return p
+}
+
+func (x HelloResponse_Problem) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HelloResponse_Problem) Descriptor() protoreflect.EnumDescriptor {
+	return file_internal_command_wire_proto_enumTypes[2].Descriptor()
+}
+
+func (HelloResponse_Problem) Type() protoreflect.EnumType {
+	return &file_internal_command_wire_proto_enumTypes[2]
+}
+
+func (x HelloResponse_Problem) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HelloResponse_Problem.Descriptor instead.
+func (HelloResponse_Problem) EnumDescriptor() ([]byte, []int) {
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{16, 0}
+}
+
 type Change_Kind int32
 
 const (
@@ -182,11 +237,11 @@ func (x Change_Kind) String() string {
 }
 
 func (Change_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_internal_command_wire_proto_enumTypes[2].Descriptor()
+	return file_internal_command_wire_proto_enumTypes[3].Descriptor()
 }
 
 func (Change_Kind) Type() protoreflect.EnumType {
-	return &file_internal_command_wire_proto_enumTypes[2]
+	return &file_internal_command_wire_proto_enumTypes[3]
 }
 
 func (x Change_Kind) Number() protoreflect.EnumNumber {
@@ -1859,7 +1914,11 @@ type HelloResponse struct {
 	// On the leader, the last committed command entry, which it may not have applied yet.
 	CommittedIndex uint64 `protobuf:"varint,17,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	// A write to the node's disk has recently been slow.
-	DiskSlow      bool `protobuf:"varint,18,opt,name=disk_slow,json=diskSlow,proto3" json:"disk_slow,omitempty"`
+	DiskSlow bool `protobuf:"varint,18,opt,name=disk_slow,json=diskSlow,proto3" json:"disk_slow,omitempty"`
+	// Why the node makes no progress although it knows a leader.
+	Problem HelloResponse_Problem `protobuf:"varint,19,opt,name=problem,proto3,enum=doubledutch.command.HelloResponse_Problem" json:"problem,omitempty"`
+	// If not 0, the node wants the leader of this term to be replaced.
+	ObjectsToTerm uint64 `protobuf:"varint,20,opt,name=objects_to_term,json=objectsToTerm,proto3" json:"objects_to_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2018,6 +2077,20 @@ func (x *HelloResponse) GetDiskSlow() bool {
 		return x.DiskSlow
 	}
 	return false
+}
+
+func (x *HelloResponse) GetProblem() HelloResponse_Problem {
+	if x != nil {
+		return x.Problem
+	}
+	return HelloResponse_NONE
+}
+
+func (x *HelloResponse) GetObjectsToTerm() uint64 {
+	if x != nil {
+		return x.ObjectsToTerm
+	}
+	return 0
 }
 
 type Member struct {
@@ -2694,7 +2767,7 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1b\n" +
 	"\tleader_id\x18\x04 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\"\a\n" +
-	"\x05Hello\"\xba\x04\n" +
+	"\x05Hello\"\xf4\x05\n" +
 	"\rHelloResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -2717,7 +2790,15 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"last_index\x18\x0f \x01(\x04R\tlastIndex\x12\x1b\n" +
 	"\tlast_term\x18\x10 \x01(\x04R\blastTerm\x12'\n" +
 	"\x0fcommitted_index\x18\x11 \x01(\x04R\x0ecommittedIndex\x12\x1b\n" +
-	"\tdisk_slow\x18\x12 \x01(\bR\bdiskSlow\"h\n" +
+	"\tdisk_slow\x18\x12 \x01(\bR\bdiskSlow\x12D\n" +
+	"\aproblem\x18\x13 \x01(\x0e2*.doubledutch.command.HelloResponse.ProblemR\aproblem\x12&\n" +
+	"\x0fobjects_to_term\x18\x14 \x01(\x04R\robjectsToTerm\"J\n" +
+	"\aProblem\x12\b\n" +
+	"\x04NONE\x10\x00\x12\x11\n" +
+	"\rCANNOT_COMMIT\x10\x01\x12\x16\n" +
+	"\x12LEADER_UNREACHABLE\x10\x02\x12\n" +
+	"\n" +
+	"\x06BEHIND\x10\x03\"h\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x18\n" +
@@ -2773,83 +2854,85 @@ func file_internal_command_wire_proto_rawDescGZIP() []byte {
 	return file_internal_command_wire_proto_rawDescData
 }
 
-var file_internal_command_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_internal_command_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_internal_command_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_internal_command_wire_proto_goTypes = []any{
 	(PeerError_Code)(0),         // 0: doubledutch.command.PeerError.Code
 	(WireOutcome_Failure)(0),    // 1: doubledutch.command.WireOutcome.Failure
-	(Change_Kind)(0),            // 2: doubledutch.command.Change.Kind
-	(*PeerRequest)(nil),         // 3: doubledutch.command.PeerRequest
-	(*PeerResponse)(nil),        // 4: doubledutch.command.PeerResponse
-	(*PeerError)(nil),           // 5: doubledutch.command.PeerError
-	(*Message)(nil),             // 6: doubledutch.command.Message
-	(*MessageResponse)(nil),     // 7: doubledutch.command.MessageResponse
-	(*Forward)(nil),             // 8: doubledutch.command.Forward
-	(*Forwarded)(nil),           // 9: doubledutch.command.Forwarded
-	(*WireOutcome)(nil),         // 10: doubledutch.command.WireOutcome
-	(*WireTask)(nil),            // 11: doubledutch.command.WireTask
-	(*WireWait)(nil),            // 12: doubledutch.command.WireWait
-	(*WireBlocker)(nil),         // 13: doubledutch.command.WireBlocker
-	(*WireAsk)(nil),             // 14: doubledutch.command.WireAsk
-	(*WireHolder)(nil),          // 15: doubledutch.command.WireHolder
-	(*ReadIndex)(nil),           // 16: doubledutch.command.ReadIndex
-	(*ReadIndexAt)(nil),         // 17: doubledutch.command.ReadIndexAt
-	(*Hello)(nil),               // 18: doubledutch.command.Hello
-	(*HelloResponse)(nil),       // 19: doubledutch.command.HelloResponse
-	(*Member)(nil),              // 20: doubledutch.command.Member
-	(*Join)(nil),                // 21: doubledutch.command.Join
-	(*Joined)(nil),              // 22: doubledutch.command.Joined
-	(*Change)(nil),              // 23: doubledutch.command.Change
-	(*Changed)(nil),             // 24: doubledutch.command.Changed
-	(*PushResults)(nil),         // 25: doubledutch.command.PushResults
-	(*WaitResult)(nil),          // 26: doubledutch.command.WaitResult
-	(*PushResultsResponse)(nil), // 27: doubledutch.command.PushResultsResponse
-	(*Adopt)(nil),               // 28: doubledutch.command.Adopt
-	(*Adopted)(nil),             // 29: doubledutch.command.Adopted
-	(*Command)(nil),             // 30: doubledutch.command.Command
-	(Mode)(0),                   // 31: doubledutch.command.Mode
-	(*SetMember)(nil),           // 32: doubledutch.command.SetMember
+	(HelloResponse_Problem)(0),  // 2: doubledutch.command.HelloResponse.Problem
+	(Change_Kind)(0),            // 3: doubledutch.command.Change.Kind
+	(*PeerRequest)(nil),         // 4: doubledutch.command.PeerRequest
+	(*PeerResponse)(nil),        // 5: doubledutch.command.PeerResponse
+	(*PeerError)(nil),           // 6: doubledutch.command.PeerError
+	(*Message)(nil),             // 7: doubledutch.command.Message
+	(*MessageResponse)(nil),     // 8: doubledutch.command.MessageResponse
+	(*Forward)(nil),             // 9: doubledutch.command.Forward
+	(*Forwarded)(nil),           // 10: doubledutch.command.Forwarded
+	(*WireOutcome)(nil),         // 11: doubledutch.command.WireOutcome
+	(*WireTask)(nil),            // 12: doubledutch.command.WireTask
+	(*WireWait)(nil),            // 13: doubledutch.command.WireWait
+	(*WireBlocker)(nil),         // 14: doubledutch.command.WireBlocker
+	(*WireAsk)(nil),             // 15: doubledutch.command.WireAsk
+	(*WireHolder)(nil),          // 16: doubledutch.command.WireHolder
+	(*ReadIndex)(nil),           // 17: doubledutch.command.ReadIndex
+	(*ReadIndexAt)(nil),         // 18: doubledutch.command.ReadIndexAt
+	(*Hello)(nil),               // 19: doubledutch.command.Hello
+	(*HelloResponse)(nil),       // 20: doubledutch.command.HelloResponse
+	(*Member)(nil),              // 21: doubledutch.command.Member
+	(*Join)(nil),                // 22: doubledutch.command.Join
+	(*Joined)(nil),              // 23: doubledutch.command.Joined
+	(*Change)(nil),              // 24: doubledutch.command.Change
+	(*Changed)(nil),             // 25: doubledutch.command.Changed
+	(*PushResults)(nil),         // 26: doubledutch.command.PushResults
+	(*WaitResult)(nil),          // 27: doubledutch.command.WaitResult
+	(*PushResultsResponse)(nil), // 28: doubledutch.command.PushResultsResponse
+	(*Adopt)(nil),               // 29: doubledutch.command.Adopt
+	(*Adopted)(nil),             // 30: doubledutch.command.Adopted
+	(*Command)(nil),             // 31: doubledutch.command.Command
+	(Mode)(0),                   // 32: doubledutch.command.Mode
+	(*SetMember)(nil),           // 33: doubledutch.command.SetMember
 }
 var file_internal_command_wire_proto_depIdxs = []int32{
-	8,  // 0: doubledutch.command.PeerRequest.forward:type_name -> doubledutch.command.Forward
-	16, // 1: doubledutch.command.PeerRequest.read_index:type_name -> doubledutch.command.ReadIndex
-	18, // 2: doubledutch.command.PeerRequest.hello:type_name -> doubledutch.command.Hello
-	21, // 3: doubledutch.command.PeerRequest.join:type_name -> doubledutch.command.Join
-	23, // 4: doubledutch.command.PeerRequest.change:type_name -> doubledutch.command.Change
-	25, // 5: doubledutch.command.PeerRequest.push_results:type_name -> doubledutch.command.PushResults
-	28, // 6: doubledutch.command.PeerRequest.adopt:type_name -> doubledutch.command.Adopt
-	6,  // 7: doubledutch.command.PeerRequest.message:type_name -> doubledutch.command.Message
-	9,  // 8: doubledutch.command.PeerResponse.forwarded:type_name -> doubledutch.command.Forwarded
-	17, // 9: doubledutch.command.PeerResponse.read_index:type_name -> doubledutch.command.ReadIndexAt
-	19, // 10: doubledutch.command.PeerResponse.hello:type_name -> doubledutch.command.HelloResponse
-	22, // 11: doubledutch.command.PeerResponse.join:type_name -> doubledutch.command.Joined
-	24, // 12: doubledutch.command.PeerResponse.change:type_name -> doubledutch.command.Changed
-	27, // 13: doubledutch.command.PeerResponse.push_results:type_name -> doubledutch.command.PushResultsResponse
-	29, // 14: doubledutch.command.PeerResponse.adopt:type_name -> doubledutch.command.Adopted
-	7,  // 15: doubledutch.command.PeerResponse.message:type_name -> doubledutch.command.MessageResponse
-	5,  // 16: doubledutch.command.PeerResponse.error:type_name -> doubledutch.command.PeerError
+	9,  // 0: doubledutch.command.PeerRequest.forward:type_name -> doubledutch.command.Forward
+	17, // 1: doubledutch.command.PeerRequest.read_index:type_name -> doubledutch.command.ReadIndex
+	19, // 2: doubledutch.command.PeerRequest.hello:type_name -> doubledutch.command.Hello
+	22, // 3: doubledutch.command.PeerRequest.join:type_name -> doubledutch.command.Join
+	24, // 4: doubledutch.command.PeerRequest.change:type_name -> doubledutch.command.Change
+	26, // 5: doubledutch.command.PeerRequest.push_results:type_name -> doubledutch.command.PushResults
+	29, // 6: doubledutch.command.PeerRequest.adopt:type_name -> doubledutch.command.Adopt
+	7,  // 7: doubledutch.command.PeerRequest.message:type_name -> doubledutch.command.Message
+	10, // 8: doubledutch.command.PeerResponse.forwarded:type_name -> doubledutch.command.Forwarded
+	18, // 9: doubledutch.command.PeerResponse.read_index:type_name -> doubledutch.command.ReadIndexAt
+	20, // 10: doubledutch.command.PeerResponse.hello:type_name -> doubledutch.command.HelloResponse
+	23, // 11: doubledutch.command.PeerResponse.join:type_name -> doubledutch.command.Joined
+	25, // 12: doubledutch.command.PeerResponse.change:type_name -> doubledutch.command.Changed
+	28, // 13: doubledutch.command.PeerResponse.push_results:type_name -> doubledutch.command.PushResultsResponse
+	30, // 14: doubledutch.command.PeerResponse.adopt:type_name -> doubledutch.command.Adopted
+	8,  // 15: doubledutch.command.PeerResponse.message:type_name -> doubledutch.command.MessageResponse
+	6,  // 16: doubledutch.command.PeerResponse.error:type_name -> doubledutch.command.PeerError
 	0,  // 17: doubledutch.command.PeerError.code:type_name -> doubledutch.command.PeerError.Code
-	30, // 18: doubledutch.command.Forward.commands:type_name -> doubledutch.command.Command
-	10, // 19: doubledutch.command.Forwarded.outcomes:type_name -> doubledutch.command.WireOutcome
+	31, // 18: doubledutch.command.Forward.commands:type_name -> doubledutch.command.Command
+	11, // 19: doubledutch.command.Forwarded.outcomes:type_name -> doubledutch.command.WireOutcome
 	1,  // 20: doubledutch.command.WireOutcome.failure:type_name -> doubledutch.command.WireOutcome.Failure
-	31, // 21: doubledutch.command.WireOutcome.mode:type_name -> doubledutch.command.Mode
-	15, // 22: doubledutch.command.WireOutcome.holder:type_name -> doubledutch.command.WireHolder
-	11, // 23: doubledutch.command.WireOutcome.task:type_name -> doubledutch.command.WireTask
-	12, // 24: doubledutch.command.WireOutcome.cycle:type_name -> doubledutch.command.WireWait
-	14, // 25: doubledutch.command.WireOutcome.ask:type_name -> doubledutch.command.WireAsk
-	32, // 26: doubledutch.command.WireOutcome.members:type_name -> doubledutch.command.SetMember
-	13, // 27: doubledutch.command.WireOutcome.blocked_by:type_name -> doubledutch.command.WireBlocker
-	31, // 28: doubledutch.command.WireHolder.mode:type_name -> doubledutch.command.Mode
-	20, // 29: doubledutch.command.HelloResponse.members:type_name -> doubledutch.command.Member
-	20, // 30: doubledutch.command.Join.member:type_name -> doubledutch.command.Member
-	2,  // 31: doubledutch.command.Change.kind:type_name -> doubledutch.command.Change.Kind
-	26, // 32: doubledutch.command.PushResults.results:type_name -> doubledutch.command.WaitResult
-	10, // 33: doubledutch.command.WaitResult.outcome:type_name -> doubledutch.command.WireOutcome
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	32, // 21: doubledutch.command.WireOutcome.mode:type_name -> doubledutch.command.Mode
+	16, // 22: doubledutch.command.WireOutcome.holder:type_name -> doubledutch.command.WireHolder
+	12, // 23: doubledutch.command.WireOutcome.task:type_name -> doubledutch.command.WireTask
+	13, // 24: doubledutch.command.WireOutcome.cycle:type_name -> doubledutch.command.WireWait
+	15, // 25: doubledutch.command.WireOutcome.ask:type_name -> doubledutch.command.WireAsk
+	33, // 26: doubledutch.command.WireOutcome.members:type_name -> doubledutch.command.SetMember
+	14, // 27: doubledutch.command.WireOutcome.blocked_by:type_name -> doubledutch.command.WireBlocker
+	32, // 28: doubledutch.command.WireHolder.mode:type_name -> doubledutch.command.Mode
+	21, // 29: doubledutch.command.HelloResponse.members:type_name -> doubledutch.command.Member
+	2,  // 30: doubledutch.command.HelloResponse.problem:type_name -> doubledutch.command.HelloResponse.Problem
+	21, // 31: doubledutch.command.Join.member:type_name -> doubledutch.command.Member
+	3,  // 32: doubledutch.command.Change.kind:type_name -> doubledutch.command.Change.Kind
+	27, // 33: doubledutch.command.PushResults.results:type_name -> doubledutch.command.WaitResult
+	11, // 34: doubledutch.command.WaitResult.outcome:type_name -> doubledutch.command.WireOutcome
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_wire_proto_init() }
@@ -2884,7 +2967,7 @@ func file_internal_command_wire_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_wire_proto_rawDesc), len(file_internal_command_wire_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
