@@ -45,10 +45,13 @@ func (n *Node) Status() Status {
 	case <-n.draining:
 		s.Reason = ErrStopping.Error()
 	default:
-		if !hasLeader {
+		switch {
+		case !hasLeader:
 			s.Reason = ErrUnavailable.Error()
-		} else if s.DiskStall > unreadyDiskStall {
+		case s.DiskStall > unreadyDiskStall:
 			s.Reason = "the disk is stalled"
+		default:
+			s.Reason = p.Membership.Problem()
 		}
 	}
 	s.Ready = s.Reason == ""

@@ -40,10 +40,10 @@ func (m *Manager) checkDisk() {
 	}
 }
 
-// isDiskSlow reports whether checkDisk has recently seen a slow write.
-func (m *Manager) isDiskSlow() bool {
+// hadSlowWrite reports whether checkDisk has seen a slow write within the given time.
+func (m *Manager) hadSlowWrite(within time.Duration) bool {
 	at := m.lastSlowWrite.Load()
-	return at != nil && time.Since(*at) < slowDiskMemory
+	return at != nil && time.Since(*at) < within
 }
 
 func hasHealthyDisk(g *command.HelloResponse) bool { return !g.GetDiskFull() && !g.GetDiskSlow() }

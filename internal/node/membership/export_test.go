@@ -33,5 +33,5 @@ func (m *Manager) CommitLevel(ctx context.Context, asked []Status, level uint32,
 
 // Suspect makes the node suspect its leader for a minute.
 func (m *Manager) Suspect(leader raft.ServerID, term uint64) {
-	m.failure.Store(&leaderFailure{leader: leader, term: term, ignoreUntil: time.Now().Add(time.Minute), detected: time.Now()})
+	m.suspect(leader, term, time.Now().Add(time.Minute))
 }

@@ -38,11 +38,20 @@ func (m *Manager) leaderTimeout() time.Duration { return m.electionTimeout * 7 /
 // Disconnected tells the failure detector that a connection with a node has closed.
 func (m *Manager) Disconnected(p cluster.Peer) {
 	if _, leader := m.engine.Leader(); leader == p.ServerID() {
-		select {
-		case m.leaderDisconnected <- struct{}{}:
-		default:
-		}
+		m.wakeFailureDetector()
 	}
+}
+
+func (m *Manager) wakeFailureDetector() {
+	select {
+	case m.leaderDisconnected <- struct{}{}:
+	default:
+	}
+}
+
+// suspect records that the leader of term has failed, unless it is heard from after ignoreUntil.
+func (m *Manager) suspect(leader raftutil.ID, term uint64, ignoreUntil time.Time) {
+	m.failure.Store(&leaderFailure{leader: leader, term: term, ignoreUntil: ignoreUntil, detected: time.Now()})
 }
 
 // watchLeader runs the failure detector until the node stops.
@@ -104,7 +113,7 @@ func (m *Manager) checkLeader(leader raftutil.ID, disconnected bool) (started bo
 			}
 			ignoreUntil = time.Now().Add(m.electionTimeout / 4) // Raft may still be handling its last messages
 		}
-		m.failure.Store(&leaderFailure{leader: leader, term: m.engine.Term(), ignoreUntil: ignoreUntil, detected: time.Now()})
+		m.suspect(leader, m.engine.Term(), ignoreUntil)
 	}
 	silent := time.Since(m.cluster.LastLeaderContact())
 	if !m.isBestCandidate() || !m.engine.StartElection(m.failure.Load().term) {

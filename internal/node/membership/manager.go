@@ -7,6 +7,7 @@
 //   - degraded.go: a leader with a full or slow disk transfers leadership.
 //   - monitor.go: every node watches for its own removal and for members that have moved.
 //   - failure_detector.go: followers detect a failed leader sooner than Raft does.
+//   - progress.go: followers replace a leader that sends heartbeats, but does not serve them.
 package membership
 
 import (
@@ -65,6 +66,9 @@ type Manager struct {
 
 	leaderDisconnected chan struct{}
 	failure            atomic.Pointer[leaderFailure] // the last one detected, or nil
+
+	progressMu sync.Mutex // guards progress
+	progress   progress
 }
 
 // New returns a Manager that can respond to other nodes.
@@ -84,6 +88,7 @@ func (m *Manager) Monitor() {
 	}
 	var wg sync.WaitGroup
 	wg.Go(m.watchLeader)
+	wg.Go(m.watchProgress)
 	m.watchMembership()
 	wg.Wait()
 }

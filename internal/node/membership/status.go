@@ -18,7 +18,7 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	self := m.cluster.Self()
 	g := &command.HelloResponse{
 		ClusterId: m.opts.Store.ClusterID(), Name: self.Name, Instance: self.Instance, DiskFull: m.opts.Store.Full(),
-		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(), DiskSlow: m.isDiskSlow(),
+		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(), DiskSlow: m.hadSlowWrite(slowDiskMemory),
 	}
 	if !m.engine.Started() {
 		return g
@@ -33,6 +33,10 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	if m.leaderHasFailed() {
 		g.MissesLeader = true
 		g.LastIndex, g.LastTerm = m.engine.LastEntry()
+	}
+	p := m.currentProgress()
+	if g.Problem = p.problem; p.objects {
+		g.ObjectsToTerm = p.term
 	}
 	g.AppliedIndex = m.opts.FSM.AppliedIndex()
 	for _, s := range m.engine.Servers() {
@@ -96,6 +100,7 @@ type Status struct {
 	AppliedIndex uint64
 	LastContact  time.Duration // since it heard from the leader; 0 on the leader
 	DiskFull     bool
+	Problem      string // why it makes no progress although it knows a leader, or ""
 	Version      string // of its binary
 	Knows        uint32 // the highest cluster version that it supports
 }
@@ -131,5 +136,5 @@ func (m *Manager) Members(ctx context.Context) []Status {
 func (s *Status) fill(g *command.HelloResponse) {
 	s.Reachable, s.AppliedIndex, s.DiskFull = true, g.GetAppliedIndex(), g.GetDiskFull()
 	s.Version, s.Knows = g.GetVersion(), max(g.GetLogVersion(), command.FirstVersion)
-	s.LastContact = time.Duration(g.GetLastContact())
+	s.LastContact, s.Problem = time.Duration(g.GetLastContact()), describe(g.GetProblem())
 }

@@ -13,10 +13,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
+// hashicorp/raft sends a follower entries at least this often. After repeated failures, it backs off
+// for 10 s, in addition to an RPC timeout.
+const maxReplicationPause = 15 * time.Second
+
 // After a failed transfer, its target is not tried again for this long. hashicorp/raft v1.7.3 may
 // have left a message for the goroutine that replicates to the target, and a second transfer can
-// get stuck until that is read. The goroutine may back off for 10 s, plus an RPC timeout.
-const transferCooldown = 15 * time.Second
+// get stuck until that is read.
+const transferCooldown = maxReplicationPause
 
 // transfer transfers leadership to s or, if named is false, to any suitable voter.
 func (m *Manager) transfer(s raftutil.Server, named bool) error {

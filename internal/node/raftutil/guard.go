@@ -19,6 +19,8 @@ import (
 //     checkTerm when sending.
 //   - RequestVote: clearStaleLeader and hideCandidate when receiving; checkResponder when sending.
 //
+// It also rejects the messages of a leader that this node has given up on (ignore.go).
+//
 // These goroutines write Raft's state:
 //
 //	Goroutine               Term, vote  Role  Commit index  Log
@@ -47,6 +49,9 @@ type guard struct {
 	passing   Mutex // held while Raft handles a message
 
 	lastHeartbeat atomic.Pointer[time.Time] // when the guard last responded to one itself
+	ignored       atomic.Pointer[ignoredLeader]
+	// Incremented before and after Raft handles entries or a snapshot, so it is odd meanwhile.
+	receipts atomic.Uint64
 
 	hint   atomic.Pointer[CommitHint] // the one with the highest index
 	hinted chan struct{}              // signals that hint has changed
@@ -104,6 +109,13 @@ func (g *guard) pass(rpc raft.RPC) {
 func (g *guard) handle(rpc raft.RPC) raft.RPCResponse {
 	g.passing.Lock()
 	defer g.passing.Unlock()
+	if g.ignores(rpc.Command) {
+		return raft.RPCResponse{Response: &raft.AppendEntriesResponse{}, Error: errIgnored}
+	}
+	if carriesLog(rpc.Command) {
+		g.receipts.Add(1)
+		defer g.receipts.Add(1)
+	}
 	switch req := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
 		// A snapshot must not be installed while this node takes its own. Raft would install the
@@ -131,6 +143,17 @@ func (g *guard) handle(rpc raft.RPC) raft.RPCResponse {
 	resp := g.exchange(rpc)
 	g.applyHint() // the hinted entry may have just arrived
 	return resp
+}
+
+// carriesLog reports whether a request has entries or a snapshot.
+func carriesLog(request any) bool {
+	switch req := request.(type) {
+	case *raft.InstallSnapshotRequest:
+		return true
+	case *raft.AppendEntriesRequest:
+		return len(req.Entries) > 0
+	}
+	return false
 }
 
 // exchange sends a message to Raft's main loop and waits for the response.

@@ -24,6 +24,10 @@ func (g *guard) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // heartbeat responds to a heartbeat.
 func (g *guard) heartbeat(rpc raft.RPC) {
+	if g.ignores(rpc.Command) {
+		rpc.Respond(&raft.AppendEntriesResponse{}, errIgnored)
+		return
+	}
 	if !g.passing.tryLock() {
 		term, r := rpc.Command.(*raft.AppendEntriesRequest).Term, g.engine.Raft()
 		if r.State() == raft.Follower && r.CurrentTerm() == term {

@@ -37,5 +37,12 @@ func (e *Engine) LastIndex() uint64 { return e.Raft().LastIndex() }
 // CommitIndex returns the index of the last entry that this node knows to be committed.
 func (e *Engine) CommitIndex() uint64 { return e.Raft().CommitIndex() }
 
+// Received returns how many requests with entries or a snapshot this node has handled, and whether
+// it is handling another.
+func (e *Engine) Received() (requests uint64, receiving bool) {
+	n := e.guard.receipts.Load()
+	return n / 2, n%2 == 1
+}
+
 // DispatchedIndex returns the index of the last entry that Raft has queued for the FSM or skipped.
 func (e *Engine) DispatchedIndex() uint64 { return e.Raft().AppliedIndex() }
