@@ -6122,6 +6122,11 @@ components:
           description: Seconds since the member last heard from the leader; 0 for the leader.
         disk_full:
           type: boolean
+        problem:
+          type: string
+          description: |-
+            Why the member makes no progress although it knows a leader. It is absent if there is no
+            such problem. The text is for people, and may change.
         version:
           type: string
           description: The version of the member's binary.

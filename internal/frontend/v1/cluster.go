@@ -77,6 +77,7 @@ func appendMember(b []byte, m *node.MemberStatus) []byte {
 		b = appendNumber(b, `,"applied_index":`, m.AppliedIndex)
 		b = appendMillis(b, `,"last_contact":`, m.LastContact)
 		b = appendBool(b, `,"disk_full":`, m.DiskFull)
+		b = appendText(b, "problem", m.Problem)
 		b = appendString(b, `,"version":`, m.Version)
 		b = appendNumber(b, `,"knows_level":`, m.Knows)
 	}
