@@ -56,6 +56,17 @@ func TestClusterStatus(t *testing.T) {
 	}
 }
 
+func TestClusterStatusShowsStalledMember(t *testing.T) {
+	const members = `{"cluster_id":"c","name":"n1","leader":"n1","members":[` +
+		`{"name":"n1","address":"h:1","voter":true,"leader":true,"reachable":true,"problem":"the leader cannot commit"}]}`
+	url, _ := fakeServer(t, respondWith(200, jsonType, members))
+	out := doubledutch(t, "cluster", "status", "--server", url).check(exitcode.OK, "n1 is stalled (the leader cannot commit)").out
+	if !strings.Contains(strings.Join(strings.Fields(out), " "), "n1 h:1 leader stalled") {
+		t.Errorf("the table does not show the state:\n%s", out)
+	}
+	doubledutch(t, "cluster", "status", "--check", "--server", url).check(exitcode.Unavailable, "not healthy: n1 is stalled")
+}
+
 // A rolling restart must not stop the next node until a new member is a voter.
 func TestClusterWaitsForVotes(t *testing.T) {
 	t.Parallel()

@@ -45,12 +45,13 @@ type memberResponse struct {
 	AppliedIndex uint64  `json:"applied_index"`
 	LastContact  float64 `json:"last_contact"` // seconds
 	DiskFull     bool    `json:"disk_full"`
+	Problem      string  `json:"problem"`
 	Version      string  `json:"version"`
 	KnowsLevel   uint32  `json:"knows_level"`
 }
 
 type clusterStatusCmd struct {
-	Check bool `env:"-" help:"Exit with code 5 unless there is a leader, and every member is a reachable voter with free disk space."`
+	Check bool `env:"-" help:"Exit with code 5 unless there is a leader, and every member is a reachable voter that makes progress and has free disk space."`
 	cmdutil.ClientFlags
 }
 
@@ -97,6 +98,8 @@ func (a *ClusterResponse) checkHealthy() error {
 		switch m := &a.Members[i]; {
 		case !m.Reachable:
 			problems = append(problems, cmdutil.Cell(m.Name)+" is unreachable")
+		case m.Problem != "":
+			problems = append(problems, m.describeProblem())
 		case m.DiskFull:
 			problems = append(problems, "the disk of "+cmdutil.Cell(m.Name)+" is nearly full")
 		case !m.Voter:
@@ -122,6 +125,11 @@ func printCluster(w io.Writer, a *ClusterResponse) error {
 	}
 	if a.Volatile {
 		t.Line("in memory only: nothing survives a restart")
+	}
+	for i := range a.Members {
+		if m := &a.Members[i]; m.Problem != "" {
+			t.Line(m.describeProblem())
+		}
 	}
 	t.Line("")
 	t.Row("NODE", "ADDRESS", "ROLE", "STATE", "APPLIED", "LAST CONTACT", "VERSION")
@@ -173,11 +181,17 @@ func (m *memberResponse) state() string {
 	switch {
 	case !m.Reachable:
 		return "unreachable"
+	case m.Problem != "":
+		return "stalled"
 	case m.DiskFull:
 		return "disk full"
 	default:
 		return "ok"
 	}
+}
+
+func (m *memberResponse) describeProblem() string {
+	return fmt.Sprintf("%s is stalled (%s)", cmdutil.Cell(m.Name), cmdutil.Printable(m.Problem))
 }
 
 type clusterAddCmd struct {
