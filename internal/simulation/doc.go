@@ -19,6 +19,8 @@
 //
 //   - Network: partitions (one machine, one direction, a minority, a ring, flapping), and lost,
 //     delayed and duplicated messages.
+//   - Partial connectivity: one machine can only open connections, or only accept them, or its large
+//     messages are lost.
 //   - Delays: one connection or single messages are held back for up to 10 s, even after the sender
 //     has retried them, and one node applies its log slowly.
 //   - Processes: one or all are killed, or paused for 0.1 to 20 s.
@@ -37,7 +39,7 @@
 //     schedules or neither, and long polls, and take locks in opposite orders.
 //   - Operators: they break locks, settle tasks and change limits, sometimes twice.
 //
-// scenarios_test.go adds scripted faults that random runs rarely produce.
+// scenarios_test.go and progress_test.go add scripted faults that random runs rarely produce.
 //
 // # Checks
 //
@@ -58,6 +60,8 @@
 //   - S14: every 48 entries, each node's table equals the oracle's. So does an offline backup of each
 //     node at the end of the run.
 //   - L1, L2, L3: waits and leases end in time, and writes succeed 10 s after the last fault.
+//   - L2: while the leader is paused, or one machine has partial connectivity, the others serve
+//     again in time. A follower with partial connectivity causes no election.
 //   - A process exits after a failed or hung write, and a node that has lost its disk is rejected
 //     under its old name.
 //

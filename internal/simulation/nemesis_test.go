@@ -38,6 +38,10 @@ func (w *world) nemesis() {
 			w.settle()
 		}
 		time.Sleep(w.between(time.Second, 15*time.Second)) // a period without faults
+		if w.intN(4) == 0 {
+			w.outlast(partialFaults[w.intN(len(partialFaults))], w.victim)
+			w.settle()
+		}
 	}
 }
 
@@ -72,6 +76,7 @@ var allFaults = []fault{
 	{"election burst", 6, (*world).electionBurst},
 	{"slow apply", 8, (*world).slowApply},
 	{"triggered faults", 12, (*world).triggeredFaults},
+	{"partial connectivity", 8, (*world).partialConnectivity},
 }
 
 // choose returns one of the run's faults, by weight.

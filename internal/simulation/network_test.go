@@ -18,10 +18,20 @@ import (
 // link describes the faults between two machines, in one direction.
 type link struct {
 	cut       bool          // all messages are lost
-	refused   bool          // with cut, the sender gets an error at once
+	refused   bool          // with cut or firewalled, the sender gets an error at once
 	drop      float64       // the fraction of messages that are lost
 	duplicate float64       // the fraction of messages that are duplicated
 	delay     time.Duration // the maximum added latency
+	// The sender cannot open connections, so its requests are lost. Its responses still arrive.
+	firewalled bool
+	mtu        int // if not 0, larger messages are lost
+}
+
+// packet is what the network knows about a request or a response.
+type packet struct {
+	kind     traffic
+	response bool
+	size     int // of the payload, in bytes
 }
 
 const (
@@ -29,6 +39,8 @@ const (
 	rpcTimeout = 2 * time.Second
 	// The maximum delay of a duplicate.
 	maxDuplicateDelay = 3 * time.Second
+	// How long a connection for calls is silent before the real transport replaces it.
+	silenceTimeout = 3 * time.Second
 )
 
 var (
@@ -45,7 +57,9 @@ type network struct {
 	rand  *rand.Rand
 	links map[[2]string]link
 	holds map[connection]hold
-	ends  map[string]*endpoint // of the running processes, by address
+	// Until when each connection is stuck behind a message that is too large.
+	jammed map[connection]time.Time
+	ends   map[string]*endpoint // of the running processes, by address
 	// How often each snapshot has been installed successfully.
 	installed map[installation]int
 	arrived   time.Time // when the last message in flight arrives
@@ -71,7 +85,7 @@ type installation struct {
 func newNetwork(w *world) *network {
 	return &network{
 		world: w, count: w.count, rand: rand.New(rand.NewPCG(w.opts.seed, 11)), links: map[[2]string]link{}, ends: map[string]*endpoint{},
-		holds: map[connection]hold{}, installed: map[installation]int{},
+		holds: map[connection]hold{}, jammed: map[connection]time.Time{}, installed: map[installation]int{},
 	}
 }
 
@@ -88,6 +102,7 @@ func (w *network) heal() {
 	defer w.mu.Unlock()
 	clear(w.links)
 	clear(w.holds)
+	clear(w.jammed)
 }
 
 // delivery is the network's decision about one message.
@@ -107,7 +122,7 @@ func (f *delivery) travel(delay time.Duration) {
 	}
 }
 
-func (w *network) route(from, to string, kind traffic) delivery {
+func (w *network) route(from, to string, m packet) delivery {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := w.links[[2]string{from, to}]
@@ -116,13 +131,18 @@ func (w *network) route(from, to string, kind traffic) delivery {
 		f.delay += time.Duration(w.rand.Int64N(int64(r.delay)))
 		w.count.add("delayed messages", 1)
 	}
-	w.applyHold(connection{from, to, kind}, &f)
+	w.applyHold(connection{from, to, m.kind}, &f)
 	switch {
 	case f.to == nil:
 		f.lost, f.refused = true, true
 	case r.cut:
 		f.lost, f.refused = true, r.refused
 		w.count.add("cut messages", 1)
+	case r.firewalled && !m.response:
+		f.lost, f.refused = true, r.refused
+		w.count.add("requests blocked by a firewall", 1)
+	case w.jams(from, to, m):
+		f.lost = true
 	case r.drop > 0 && w.rand.Float64() < r.drop:
 		f.lost = true
 		w.count.add("dropped messages", 1)
@@ -134,6 +154,26 @@ func (w *network) route(from, to string, kind traffic) delivery {
 		w.arrived = at
 	}
 	return f
+}
+
+// jams reports whether m is lost because of its size. Calls share a TCP connection, so such a
+// message also blocks the calls behind it. w.mu is held.
+func (w *network) jams(from, to string, m packet) bool {
+	c := connection{from, to, m.kind}
+	if m.response {
+		c.from, c.to = to, from
+	}
+	if time.Now().Before(w.jammed[c]) {
+		return true
+	}
+	if mtu := w.links[[2]string{from, to}].mtu; mtu == 0 || m.size <= mtu {
+		return false
+	}
+	w.count.add("large messages lost", 1)
+	if m.kind == calls {
+		w.jammed[c] = time.Now().Add(silenceTimeout)
+	}
+	return true
 }
 
 // awaitDelayed waits until all messages in flight have arrived.
@@ -217,7 +257,7 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 	if err := e.process.awaitRunning(ctx.Done()); err != nil {
 		return nil, fmt.Errorf("%w: %w", node.ErrNotDelivered, err)
 	}
-	f := e.net.route(e.addr, addr, calls)
+	f := e.net.route(e.addr, addr, packet{kind: calls, size: len(request)})
 	if f.refused {
 		return nil, fmt.Errorf("%w: connection refused", node.ErrNotDelivered)
 	}
@@ -245,7 +285,7 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
-		back := e.net.route(f.to.addr, e.addr, calls)
+		back := e.net.route(f.to.addr, e.addr, packet{kind: calls, response: true, size: len(a.data)})
 		if back.lost {
 			e.net.count.add("lost responses", 1)
 			return
@@ -346,7 +386,7 @@ func send[R any](e *endpoint, to raft.ServerAddress, message func() any, resp *R
 	if err := e.net.world.sending(e.process, m); err != nil {
 		return err
 	}
-	f := e.net.route(e.addr, string(to), trafficOf(m))
+	f := e.net.route(e.addr, string(to), packet{kind: trafficOf(m), size: sizeOf(m)})
 	if f.refused {
 		return errors.New("connection refused")
 	}
@@ -416,7 +456,7 @@ func (e *endpoint) deliver(f delivery, after time.Duration, rpc raft.RPC, got ch
 		if f.to.process.awaitRunning(nil) != nil {
 			return
 		}
-		back := e.net.route(f.to.addr, e.addr, trafficOf(rpc.Command))
+		back := e.net.route(f.to.addr, e.addr, packet{kind: trafficOf(rpc.Command), response: true})
 		if back.lost {
 			return
 		}
@@ -435,6 +475,16 @@ func (e *endpoint) heartbeatFor(m any) func(raft.RPC) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.heartbeat
+}
+
+// sizeOf returns the size of the log entries in a Raft request.
+func sizeOf(m any) (size int) {
+	if req, ok := m.(*raft.AppendEntriesRequest); ok {
+		for _, entry := range req.Entries {
+			size += len(entry.Data)
+		}
+	}
+	return size
 }
 
 // trafficOf returns the kind of a Raft request.

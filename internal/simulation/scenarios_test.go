@@ -20,9 +20,14 @@ import (
 
 // scenario runs script on a formed cluster of three without clients, and returns the violations.
 func scenario(t *testing.T, seed uint64, script func(w *world)) (violations []string) {
+	return scenarioOf(t, seed, 3, script)
+}
+
+// scenarioOf is like scenario, for any number of nodes.
+func scenarioOf(t *testing.T, seed uint64, nodes int, script func(w *world)) (violations []string) {
 	synctest.Test(t, func(t *testing.T) {
 		o := optionsOf(seed, 0)
-		o.nodes, o.timing, o.snapshotEntries, o.trailing = 3, node.LAN, 1000, 1000
+		o.nodes, o.timing, o.snapshotEntries, o.trailing = nodes, node.LAN, 1000, 1000
 		w := newWorld(t, o)
 		w.startCluster()
 		time.Sleep(5 * time.Second) // until the cluster version is raised and all logs are equal

@@ -20,14 +20,15 @@ func (e *endpoint) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args 
 	if err != nil {
 		return err
 	}
-	f := e.net.route(e.addr, string(to), entries)
+	m := packet{kind: entries, size: len(content)}
+	f := e.net.route(e.addr, string(to), m)
 	if f.refused {
 		return errors.New("connection refused")
 	}
 	a := *args
 	got := make(chan raft.RPCResponse, 2)
 	if !f.lost {
-		if torn := e.net.route(e.addr, string(to), entries); torn.lost {
+		if torn := e.net.route(e.addr, string(to), m); torn.lost {
 			content = content[:len(content)/2]
 		}
 		e.net.count.add("snapshots sent", 1)

@@ -1,0 +1,190 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+// These scenarios check that nodes without progress say so, and that they replace their leader only
+// if that helps.
+
+// trio is the machines of a scenario, by the roles that they have at its start.
+type trio struct {
+	*world
+	leader, first, second *machine
+	term                  uint64
+}
+
+func runTrio(t *testing.T, script func(c trio)) {
+	t.Helper()
+	violations := scenario(t, 1, func(w *world) {
+		leader := w.leader()
+		followers := w.allExcept(leader)
+		script(trio{w, leader, followers[0], followers[1], w.serving(leader).ClusterStats().Term})
+	})
+	for _, v := range violations {
+		t.Error(v)
+	}
+}
+
+func (c trio) crash(m *machine) {
+	l, _ := m.current()
+	c.kill(l, errors.New("killed"))
+}
+
+// writeLargeFor keeps a client of m busy for the given time.
+func (c trio) writeLargeFor(m *machine, d time.Duration) {
+	ctx, cancel := within(d)
+	defer cancel()
+	c.keepWritingLarge(ctx, m)
+}
+
+func (c trio) expectNoElection() {
+	if s := c.serving(c.leader).ClusterStats(); !s.Leads || s.Term != c.term {
+		c.violated("needless election", "the term has gone from %d to %d; %s leads: %v", c.term, s.Term, c.leader.name, s.Leads)
+	}
+}
+
+func (c trio) expectService(machines ...*machine) {
+	for _, m := range machines {
+		if err := c.checkServes(m); err != nil {
+			c.violated("L2", "%s %v", m.name, err)
+		}
+	}
+}
+
+// expectProblem checks that m is not ready, and that the leader lists it with the same reason.
+func (c trio) expectProblem(m *machine, want string) {
+	if s := c.serving(m).Status(); s.Ready || !strings.Contains(s.Reason, want) {
+		c.violated("readiness", "%s is ready: %v, with the reason %q; want %q", m.name, s.Ready, s.Reason, want)
+	}
+	for _, s := range c.serving(c.leader).Members(context.Background()) {
+		if s.Name == m.name && !strings.Contains(s.Problem, want) {
+			c.violated("readiness", "%s is listed with the problem %q, want %q", m.name, s.Problem, want)
+		}
+	}
+}
+
+// The leader has no quorum without this follower.
+func TestLoneFollowerThatCannotCallLeaderStaysInQuorum(t *testing.T) {
+	runTrio(t, func(c trio) {
+		c.crash(c.second)
+		heal := c.impair(c.first, partialFault{out: link{firewalled: true}})
+		c.writeLargeFor(c.leader, 20*time.Second)
+		c.expectProblem(c.first, "does not respond")
+		c.expectService(c.leader)
+		heal()
+		time.Sleep(2 * time.Second)
+		c.expectService(c.first)
+		c.expectNoElection()
+	})
+}
+
+// Both followers object, but they could not elect another leader.
+func TestFollowersThatCannotCallAnyoneKeepTheirLeader(t *testing.T) {
+	runTrio(t, func(c trio) {
+		for _, from := range c.allExcept(c.leader) {
+			for _, to := range c.allExcept(from) {
+				c.net.set(from.addr, to.addr, link{firewalled: true})
+			}
+		}
+		c.writeLargeFor(c.leader, 20*time.Second)
+		c.expectProblem(c.first, "does not respond")
+		c.expectService(c.leader)
+		c.expectNoElection()
+	})
+}
+
+func TestFollowerThatGetsNoEntriesIsNotReady(t *testing.T) {
+	runTrio(t, func(c trio) {
+		c.net.set(c.leader.addr, c.first.addr, link{mtu: mtu})
+		c.writeLargeFor(c.leader, partialRecovery)
+		c.expectProblem(c.first, "has fallen behind")
+		c.expectService(c.leader, c.second)
+		c.expectNoElection()
+	})
+}
+
+func TestLeaderThatCannotCommitAndCannotBeReplacedIsNotReady(t *testing.T) {
+	runTrio(t, func(c trio) {
+		c.crash(c.second)
+		c.net.set(c.leader.addr, c.first.addr, link{mtu: mtu})
+		c.writeLargeFor(c.leader, 20*time.Second)
+		c.expectProblem(c.leader, "cannot replicate")
+		c.expectProblem(c.first, "cannot replicate")
+		c.expectNoElection()
+	})
+}
+
+// The leader cannot commit, but neither could another one.
+func TestSlowFollowersKeepTheirLeader(t *testing.T) {
+	for name, slowDown := range map[string]func(l *process, d *disk, by time.Duration){
+		"disk":  func(_ *process, d *disk, by time.Duration) { d.change(func() { d.latency = by }) },
+		"apply": func(l *process, _ *disk, by time.Duration) { l.applyDelay.Store(int64(by)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTrio(t, func(c trio) {
+				slowDownFollowers := func(by time.Duration) {
+					for _, m := range c.allExcept(c.leader) {
+						l, d := m.current()
+						slowDown(l, d, by)
+					}
+				}
+				slowDownFollowers(longestPause)
+				leader, stalled := c.serving(c.leader), false
+				for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(50 * time.Millisecond) {
+					c.canWrite(leader)
+					stalled = stalled || !leader.Status().Ready
+				}
+				if !stalled {
+					t.Error("the leader was never held up")
+				}
+				slowDownFollowers(0)
+				c.writeLargeFor(c.leader, longestPause+afterEffects)
+				c.expectService(c.leader)
+				c.expectNoElection()
+			})
+		})
+	}
+}
+
+// One follower crashes just as both have given up on the leader, which is then needed again.
+func TestIgnoredLeaderReturnsIfNoOtherCanBeElected(t *testing.T) {
+	runTrio(t, func(c trio) {
+		c.impair(c.leader, partialFault{in: link{firewalled: true}})
+		for start := time.Now(); !c.serving(c.first).Components().Engine.IgnoresLeader(); time.Sleep(100 * time.Microsecond) {
+			if time.Since(start) > partialRecovery {
+				c.violated("L2", "%s does not give up on its leader", c.first.name)
+				return
+			}
+		}
+		c.crash(c.second)
+		time.Sleep(partialRecovery)
+		c.expectService(c.leader)
+	})
+}
+
+// The link between the last two voters fails at some point during the removal of their leader.
+func TestClusterOfTwoSurvivesRemovalOfItsLeader(t *testing.T) {
+	for _, after := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond, 150 * time.Millisecond} {
+		runTrio(t, func(c trio) {
+			leader := c.serving(c.leader)
+			if err := leader.Remove(c.second.name); err != nil {
+				c.violated("L2", "%s was not removed: %v", c.second.name, err)
+			}
+			for _, m := range c.machines {
+				_, d := m.current()
+				d.change(func() { d.latency = 20 * time.Millisecond })
+			}
+			go func() { _ = leader.Remove(c.leader.name) }()
+			time.Sleep(after)
+			heal := c.partition(c.leader)
+			time.Sleep(4 * time.Second)
+			heal()
+			c.awaitWrite(c.first, time.Now())
+		})
+	}
+}
