@@ -151,6 +151,20 @@ func TestSlowFollowersKeepTheirLeader(t *testing.T) {
 	}
 }
 
+// The last message of an idle leader is a heartbeat, which can be old when the stall begins.
+func TestShortStallOfIdleLeaderCausesNoElection(t *testing.T) {
+	runTrio(t, func(c trio) {
+		l, _ := c.leader.current()
+		for range 20 {
+			l.freeze()
+			time.Sleep(c.opts.timing.Election * 19 / 20)
+			l.unfreeze()
+			time.Sleep(c.between(time.Second, 2*time.Second))
+		}
+		c.expectNoElection()
+	})
+}
+
 // One follower crashes just as both have given up on the leader, which is then needed again.
 func TestIgnoredLeaderReturnsIfNoOtherCanBeElected(t *testing.T) {
 	runTrio(t, func(c trio) {

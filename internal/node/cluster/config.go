@@ -31,11 +31,11 @@ type Config struct {
 
 // Timing holds Raft's timeouts.
 type Timing struct {
-	// Election is the minimum time that a follower waits for its leader before starting an
-	// election; the actual wait is up to twice as long. It is also how long a leader keeps leading
-	// without a quorum.
+	// Election is about the longest stall of a leader that causes no election. A follower waits up
+	// to twice as long before it starts one. A leader without a quorum keeps leading a little longer
+	// than Election.
 	Election time.Duration
-	// Commit is how soon an idle leader sends its commit index to the followers.
+	// Commit is how soon after its last entry a leader sends the commit index to the followers.
 	Commit time.Duration
 }
 

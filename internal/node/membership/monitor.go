@@ -51,7 +51,7 @@ func (m *Manager) watchMembership() {
 		}
 		dropped := wasMember && !isMember
 		removed = dropped && m.engine.ConfigurationCommitted() ||
-			report.confirm((dropped || leaderless) && m.othersReportRemoval(), m.electionTimeout)
+			report.confirm((dropped || leaderless) && m.othersReportRemoval(), m.engine.SilenceTimeout())
 		if removed {
 			m.opts.Fatal(fmt.Errorf("%w; to add it again, start it with an empty data directory and --join", nodeerr.ErrRemoved))
 		}

@@ -68,7 +68,7 @@ func (b *electionBackoff) update(termStart time.Time) {
 		b.since = termStart
 	}
 	config := r.ReloadableConfig()
-	config.ElectionTimeout = b.engine.opts.ElectionTimeout
+	config.ElectionTimeout = b.engine.SilenceTimeout()
 	if !b.since.IsZero() {
 		config.ElectionTimeout = max(config.ElectionTimeout, min(time.Since(b.since), maxElectionTimeout))
 	}

@@ -46,7 +46,8 @@ type Options struct {
 	Store *storage.Store
 	// Durable is false if Store is kept in memory, so that writes cost nothing.
 	Durable bool
-	// ElectionTimeout and CommitTimeout are Raft's settings. A single server ignores them.
+	// ElectionTimeout is how long a leader may stall; see [Engine.SilenceTimeout]. CommitTimeout is
+	// Raft's setting. A single server ignores both.
 	ElectionTimeout, CommitTimeout time.Duration
 	// TrailingLogs is the number of entries to keep after a snapshot. The default is 1024.
 	TrailingLogs uint64
@@ -138,7 +139,7 @@ func (e *Engine) config(clustered bool) *raft.Config {
 	c.LocalID = ServerID(e.opts.Store.Name(), e.opts.Store.NodeID())
 	c.Logger = newLogger(e.opts.Logger, &e.serving)
 	if clustered {
-		timeout := e.opts.ElectionTimeout
+		timeout := e.SilenceTimeout()
 		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = timeout, timeout, timeout
 		c.CommitTimeout, c.MaxAppendEntries = e.opts.CommitTimeout, maxAppendEntries
 	} else {
@@ -157,6 +158,11 @@ func (e *Engine) config(clustered bool) *raft.Config {
 	c.ShutdownOnRemove = false
 	return c
 }
+
+// SilenceTimeout returns how long after the last message Raft may give up on a leader, or a leader
+// on its quorum. It exceeds Options.ElectionTimeout by about the longest gap between two heartbeats,
+// which is how old the last message can already be when an idle leader stalls.
+func (e *Engine) SilenceTimeout() time.Duration { return e.opts.ElectionTimeout * 6 / 5 }
 
 // Raft returns the running instance, or nil before Start. Outside this package, only tests may call
 // it.

@@ -19,7 +19,8 @@ import (
 //     checkTerm when sending.
 //   - RequestVote: clearStaleLeader and hideCandidate when receiving; checkResponder when sending.
 //
-// It also rejects the messages of a leader that this node has given up on (ignore.go).
+// It also rejects the messages of a leader that this node has given up on (ignore.go), and holds
+// back the redundant requests of an idle leader (idle.go).
 //
 // These goroutines write Raft's state:
 //
@@ -52,6 +53,7 @@ type guard struct {
 	ignored       atomic.Pointer[ignoredLeader]
 	// Incremented before and after Raft handles entries or a snapshot, so it is odd meanwhile.
 	receipts atomic.Uint64
+	idle     idleFollowers
 
 	hint   atomic.Pointer[CommitHint] // the one with the highest index
 	hinted chan struct{}              // signals that hint has changed

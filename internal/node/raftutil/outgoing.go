@@ -24,10 +24,16 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 	if slices.ContainsFunc(req.Entries, isConfiguration) {
 		g.awaitNewConfiguration()
 	}
-	if err := g.Transport.AppendEntries(id, to, g.engine.log.capCommitIndex(req), resp); err != nil {
-		return err
+	sent := g.engine.log.capCommitIndex(req)
+	if g.holdBack(id, sent) {
+		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
+		return nil
 	}
-	return checkResponder(id, resp.RPCHeader)
+	if err = g.Transport.AppendEntries(id, to, sent, resp); err == nil {
+		err = checkResponder(id, resp.RPCHeader)
+	}
+	g.idle.record(id, sent, err == nil && resp.Success)
+	return err
 }
 
 var errDeposed = errors.New("the term of the request has ended")

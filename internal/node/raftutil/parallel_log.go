@@ -30,7 +30,8 @@ type parallelLog struct {
 	firstPending atomic.Uint64 // index of the first entry not yet on disk; 0 if none
 	// The index of a removed entry for which GetLog returns a placeholder with term 0, or 0. Raft
 	// then truncates its log there and accepts the leader's entries. See guard.phantomEntry.
-	phantom atomic.Uint64
+	phantom  atomic.Uint64
+	appended signal // notified after each call to StoreLogs
 
 	mu      sync.Mutex // guards all below
 	changed sync.Cond  // signals a change of pending or err
@@ -53,6 +54,7 @@ func (l *parallelLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft
 
 // StoreLogs appends logs. A leader's commands may not be on disk yet when it returns.
 func (l *parallelLog) StoreLogs(logs []*raft.Log) error {
+	defer l.appended.notify()
 	if !l.isLeader() || !allCommands(logs) {
 		if err := l.flush(); err != nil {
 			return err

@@ -1,0 +1,95 @@
+package raftutil
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// After every CommitTimeout without entries, Raft sends each follower an empty AppendEntries request
+// with the commit index. The first such request is urgent, because the follower waits for it to
+// apply the last entry. The others repeat it, and would be most of an idle cluster's work.
+//
+// The guard therefore holds back a request that the follower has already acknowledged, which also
+// stops Raft's timer. It lets go when there is a new entry, when the follower may have restarted, or
+// after idleInterval. Raft commits nothing on the response to an empty request, so the guard can
+// make that response up.
+
+// An idle leader repeats its commit index this often.
+const idleInterval = time.Second
+
+// idleFollower is a follower that has the leader's whole log, and knows that it is committed.
+type idleFollower struct {
+	term, index uint64
+	lost        chan struct{} // closed when a heartbeat to the follower fails
+}
+
+// idleFollowers maps a raft.ServerID to an *idleFollower.
+type idleFollowers struct{ sync.Map }
+
+// onlyCommits reports whether req has no entries, and commits all entries before it.
+func onlyCommits(req *raft.AppendEntriesRequest) bool {
+	return len(req.Entries) == 0 && req.PrevLogEntry != 0 && req.LeaderCommitIndex == req.PrevLogEntry
+}
+
+// record notes the result of a request to a follower.
+func (f *idleFollowers) record(id raft.ServerID, req *raft.AppendEntriesRequest, succeeded bool) {
+	switch {
+	case !succeeded:
+		if old, ok := f.LoadAndDelete(id); ok {
+			close(old.(*idleFollower).lost)
+		}
+	case onlyCommits(req):
+		f.Store(id, &idleFollower{term: req.Term, index: req.PrevLogEntry, lost: make(chan struct{})})
+	}
+}
+
+// holdBack blocks for as long as req would tell the follower nothing new, and reports whether req
+// has become obsolete meanwhile.
+func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) (obsolete bool) {
+	if !onlyCommits(req) {
+		return false
+	}
+	known, _ := g.idle.Load(id)
+	follower, ok := known.(*idleFollower)
+	if !ok || follower.term != req.Term || follower.index != req.PrevLogEntry {
+		return false
+	}
+	appended := g.engine.log.appended.next()
+	if last, err := g.engine.log.LastIndex(); err == nil && last > req.PrevLogEntry {
+		return true
+	}
+	timer := time.NewTimer(idleInterval)
+	defer timer.Stop()
+	select {
+	case <-appended:
+		return true
+	case <-g.closed:
+		return true
+	case <-follower.lost:
+	case <-timer.C:
+	}
+	// A message from a leader that has stepped down would delay the next election.
+	return !g.engine.LeadsIn(req.Term)
+}
+
+// signal wakes any number of goroutines. It costs almost nothing while none waits.
+type signal struct{ waiting atomic.Pointer[chan struct{}] }
+
+// next returns a channel that the next call to notify closes.
+func (s *signal) next() <-chan struct{} {
+	for {
+		if c := s.waiting.Load(); c != nil {
+			return *c
+		}
+		s.waiting.CompareAndSwap(nil, new(make(chan struct{})))
+	}
+}
+
+func (s *signal) notify() {
+	if c := s.waiting.Swap(nil); c != nil {
+		close(*c)
+	}
+}

@@ -1,0 +1,54 @@
+package raftutil_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+// Heartbeats are at least a tenth of the timeout apart, and little else may reach a follower.
+func TestIdleLeaderSendsLittleBesidesHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		f := c.Followers()[0]
+		time.Sleep(5 * time.Second) // until the cluster is idle
+		const period = 2 * time.Second
+		messages, last := 0, f.Engine.LastContact()
+		for start := time.Now(); time.Since(start) < period; time.Sleep(2 * time.Millisecond) {
+			if at := f.Engine.LastContact(); at.After(last) {
+				messages, last = messages+1, at
+			}
+		}
+		if most := int(period / (f.Engine.SilenceTimeout() / 10)); messages == 0 || messages > most {
+			t.Errorf("got %d messages in %v, want 1 to %d", messages, period, most)
+		}
+	})
+}
+
+// The in-memory network has no latency, so any delay comes from waiting for a timer.
+func TestWriteToIdleClusterIsNotDelayed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		time.Sleep(5 * time.Second)
+		for range 10 {
+			time.Sleep(330 * time.Millisecond)
+			start := time.Now()
+			MustPropose(t, leader, TryLockCmd(node.NewKey()), locktable.Granted)
+			if took := time.Since(start); took != 0 {
+				t.Errorf("the write waited %v for a timer", took)
+			}
+			index := leader.FSM.AppliedIndex()
+			time.Sleep(2 * node.LAN.Commit)
+			for _, f := range c.Followers() {
+				if f.FSM.AppliedIndex() < index {
+					t.Errorf("%s has not applied the write after two commit timeouts", f.Store.Name())
+				}
+			}
+		}
+	})
+}
