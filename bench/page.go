@@ -82,6 +82,7 @@ func (r *results) text() string {
 	r.cyclesTable(p)
 	r.clientsTable(p)
 	r.handoffTable(p)
+	r.idleTable(p)
 	r.settingsTable(p)
 	listFailures(p, r.Failures)
 	return b.String()

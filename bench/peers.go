@@ -87,7 +87,7 @@ func (r *results) measurePeers(ctx context.Context, o *options, shared string) {
 				return true
 			}
 			progress("round %d: %s", round+1, s.Name)
-			err := withSystem(ctx, o, shared, s.start, s.measureSpeed)
+			err := withSystem(ctx, o, shared, s.start, s.measure)
 			if err != nil {
 				r.fail(fmt.Errorf("%s: %w", s.Name, err))
 			}
@@ -97,9 +97,12 @@ func (r *results) measurePeers(ctx context.Context, o *options, shared string) {
 	}
 }
 
-// measureSpeed measures acquire/release cycles and hand-offs.
-func (s *systemResult) measureSpeed(ctx context.Context, b *bench) error {
+// measure measures the idle cost, acquire/release cycles and hand-offs.
+func (s *systemResult) measure(ctx context.Context, b *bench) error {
 	s.Version = b.service.version
+	if slices.Contains(idleSystems, s.Name) {
+		s.Idle = append(s.Idle, b.idle(ctx))
+	}
 	if s.jit {
 		if _, err := b.cycles(ctx, compared); err != nil {
 			return fmt.Errorf("warm-up: %w", err)

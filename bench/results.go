@@ -40,6 +40,7 @@ type systemResult struct {
 	Version  string       `json:"version"`
 	Cycles   []cycleRun   `json:"cycles"`
 	Handoffs []handoffRun `json:"handoffs"`
+	Idle     []idleRun    `json:"idle,omitempty"`
 }
 
 func newResults(o *options, chosen []*System, dir string) *results {

@@ -39,8 +39,8 @@ func readStat(path string) (stat, bool) {
 	return s, true
 }
 
-// schedStat returns the CPU time of a process's main thread, in nanoseconds. With one process per
-// connection, the errors from rounding each to whole ticks would add up.
+// schedStat returns the exact CPU time of a thread, or of a process's main thread. With one process
+// per connection, the errors from rounding each to whole ticks would add up.
 func schedStat(process string) (time.Duration, bool) {
 	text, err := os.ReadFile(process + "/schedstat")
 	if err != nil {
