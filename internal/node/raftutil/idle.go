@@ -46,33 +46,48 @@ func (f *idleFollowers) record(id raft.ServerID, req *raft.AppendEntriesRequest,
 	}
 }
 
-// holdBack blocks for as long as req would tell the follower nothing new, and reports whether req
-// has become obsolete meanwhile.
-func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) (obsolete bool) {
+// holdBack blocks for as long as req would tell the follower nothing new. It returns the
+// request to send, or nil if req has become obsolete.
+func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	if !onlyCommits(req) {
-		return false
+		return req
 	}
 	known, _ := g.idle.Load(id)
 	follower, ok := known.(*idleFollower)
 	if !ok || follower.term != req.Term || follower.index != req.PrevLogEntry {
-		return false
+		return req
 	}
 	appended := g.engine.log.appended.next()
 	if last, err := g.engine.log.LastIndex(); err == nil && last > req.PrevLogEntry {
-		return true
+		return g.withNewConfiguration(req)
 	}
 	timer := time.NewTimer(idleInterval)
 	defer timer.Stop()
 	select {
 	case <-appended:
-		return true
+		return g.withNewConfiguration(req)
 	case <-g.closed:
-		return true
+		return nil
 	case <-follower.lost:
 	case <-timer.C:
 	}
-	// A message from a leader that has stepped down would delay the next election.
-	return !g.engine.LeadsIn(req.Term)
+	if !g.engine.LeadsIn(req.Term) {
+		return nil // a message from a leader that has stepped down would delay the next election
+	}
+	return req
+}
+
+// withNewConfiguration returns a copy of the empty request req with the next entry, if that is a
+// configuration, and nil otherwise. Raft sends all other entries itself, but does not tell a
+// follower of its removal if a request to it was in progress.
+func (g *guard) withNewConfiguration(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	var entry raft.Log
+	if g.engine.log.GetLog(req.PrevLogEntry+1, &entry) != nil || !isConfiguration(&entry) || entry.Term != req.Term {
+		return nil
+	}
+	extended := *req
+	extended.Entries = []*raft.Log{&entry}
+	return &extended
 }
 
 // signal wakes any number of goroutines. It costs almost nothing while none waits.

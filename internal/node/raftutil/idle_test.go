@@ -29,6 +29,24 @@ func TestIdleLeaderSendsLittleBesidesHeartbeats(t *testing.T) {
 	})
 }
 
+func TestIdleFollowerIsSentItsRemoval(t *testing.T) {
+	for range 10 { // Raft's goroutines race
+		synctest.Test(t, func(t *testing.T) {
+			c := OpenTrio(t)
+			_, leader := c.Leader()
+			f := c.Followers()[0]
+			time.Sleep(5500 * time.Millisecond)
+			if err := leader.Remove(f.Store.Name()); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if f.Cluster.HasMember(f.Cluster.ID()) {
+				t.Error("the follower does not know that it was removed")
+			}
+		})
+	}
+}
+
 // The in-memory network has no latency, so any delay comes from waiting for a timer.
 func TestWriteToIdleClusterIsNotDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

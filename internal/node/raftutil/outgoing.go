@@ -25,7 +25,7 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 		g.awaitNewConfiguration()
 	}
 	sent := g.engine.log.capCommitIndex(req)
-	if g.holdBack(id, sent) {
+	if sent = g.holdBack(id, sent); sent == nil {
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 		return nil
 	}
