@@ -138,7 +138,8 @@ func writeLarge(ctx context.Context, n *node.Node) error {
 	return err
 }
 
-// Each fault hits a leader and a follower, in clusters of three and of five.
+// Each fault hits a leader and a follower, in clusters of three and of five. With -short, it hits
+// only the leader of three.
 func TestQuorumOutlastsPartialConnectivity(t *testing.T) {
 	for i, f := range partialFaults {
 		t.Run(f.name, func(t *testing.T) {
@@ -149,8 +150,10 @@ func TestQuorumOutlastsPartialConnectivity(t *testing.T) {
 				}
 				violations := scenarioOf(t, uint64(i), nodes, func(w *world) {
 					w.outlast(f, w.leader)
-					w.settle()
-					w.outlast(f, func() *machine { return w.other(w.leader()) })
+					if !testing.Short() {
+						w.settle()
+						w.outlast(f, func() *machine { return w.other(w.leader()) })
+					}
 				})
 				if len(violations) > 0 {
 					t.Errorf("%d nodes: %s", nodes, violations[0])
