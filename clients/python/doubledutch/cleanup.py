@@ -23,6 +23,7 @@ class Resource:
     _mark: signals.Mark | None = None  # set if it belongs to the main thread
     _is_held = True
     _runner: Any
+    _loop: object = None  # the event loop that acquired it, if any
     _thread: threading.Thread  # the thread that acquired it
 
     def _abandon(self, within: float) -> bool:

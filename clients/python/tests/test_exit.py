@@ -17,7 +17,7 @@ from unittest import mock
 from doubledutch import LeaseLost, aio
 from doubledutch.aio.runner import MAX_EXIT_CONNECTIONS
 
-from .cases import ServerCase
+from .cases import Background, ServerCase
 from .common import CLIENT_DIR, TIMEOUT, FakeCase, eventually, has, run_script
 from .fake import HANG, Action, Received, lock_server, respond
 from .server import needs_server, unique_address
@@ -165,6 +165,25 @@ class ExitTest(ServerCase):
             return await aio.Client(self.server.url, ttl=600).lock(self.name)
 
         self.assertRaisesRegex(LeaseLost, "event loop has ended", asyncio.run(main()).check)
+
+    def test_end_of_an_event_loop_affects_only_its_own_leases_and_connections(self) -> None:
+        dd = aio.Client(self.server.url, ttl=600)
+
+        async def other_loop() -> None:
+            await dd.lock("other loop")
+
+        async def main() -> None:
+            async with dd.lock("this loop") as lease:
+                thread = Background(lambda: [asyncio.run(other_loop()) for _ in range(3)])
+                while thread.is_alive():
+                    await dd.show("this loop")
+                thread.result()
+                self.assertEqual([(await dd.show(name)).held for name in ("this loop", "other loop")], [True, False])
+                lease.check()
+
+        with mock.patch("asyncio.open_connection", wraps=asyncio.open_connection) as connect:
+            asyncio.run(main())
+        self.assertEqual([call.kwargs["sock"].fileno() for call in connect.call_args_list], [-1] * 4, "want one each, closed")
 
     def test_killed_process_releases_nothing(self) -> None:
         """The manual documents this. Update it if this test starts to fail."""

@@ -25,7 +25,6 @@ from ..wire import Request
 from .events import Events
 from .lease import Claim, Lease, Opening, PendingAcquire, Session, start_session
 from .runner import Runner
-from .transport import Transport
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -34,13 +33,14 @@ if TYPE_CHECKING:
 class Client(BaseClient["Once"]):
     """An asyncio client for a DoubleDutch server or cluster.
 
-    Use it from one event loop at a time. A lease belongs to the loop and process that acquired it.
+    Several event loops may share it, even in different threads. A lease or session belongs to the
+    loop and process that acquired it.
     """
 
     _runner: Runner
 
     def _make_runner(self, tls: TLSSource) -> Runner:
-        return Runner(self._settings, Transport(tls))
+        return Runner(self._settings, tls)
 
     def lock(self, name: Names, **options: Unpack[LockOptions]) -> Opening[Lease]:
         """Acquires a lock: `async with dd.lock(…) as lease:` or `lease = await dd.lock(…)`.
@@ -147,12 +147,12 @@ class Client(BaseClient["Once"]):
         return await self._runner.finish(release_key(self._settings, key))
 
     async def close(self) -> None:
-        """Closes idle connections. It never releases a lock.
+        """Closes the idle connections of the running event loop. It never releases a lock.
 
         Leases are renewed until their holders release them, waiting calls keep waiting, and later
         calls open new connections.
         """
-        self._runner.close()
+        await self._runner.close()
 
     async def __aenter__(self) -> Client:
         return self
@@ -181,7 +181,6 @@ class Client(BaseClient["Once"]):
         """Runs an acquire. If it fails or is cancelled, releases whatever it may have left."""
         pending = PendingAcquire(self._runner, acquisition, mark)
         try:
-            await self._runner.hook_loop_shutdown()
             acquired = await self._runner.run(acquire(self._settings, acquisition))
             cleanup.unregister(pending)
             return acquired

@@ -75,6 +75,7 @@ class _Held(Expiring):
 
     def __init__(self, runner: Runner, what: str, validity: Validity) -> None:
         super().__init__(runner, what, validity)
+        self._loop = asyncio.get_running_loop()
         self._renewer: Renewer | None = None
         self._guard = Guard()
         # Leases that are lost together with this one.
@@ -187,7 +188,8 @@ class Opening(Generic[H]):
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         task = asyncio.current_task()
-        held = next((held for held in reversed(self._held) if held._guard.is_of(task)), self._held[-1])
+        newest_first = self._held[::-1]  # a copy, because loops in other threads may change the list
+        held = next((held for held in newest_first if held._guard.is_of(task)), newest_first[0])
         self._held.remove(held)
         await held.__aexit__(kind, error, trace)
 
@@ -200,6 +202,7 @@ class PendingAcquire(Resource):
 
     def __init__(self, runner: Runner, acquisition: Acquisition, mark: signals.Mark | None) -> None:
         self._runner = runner
+        self._loop = asyncio.get_running_loop()
         self._acquisition = acquisition
         self._mark = mark
         cleanup.register(self)
@@ -319,7 +322,6 @@ async def start_session(
 ) -> Session:  # fmt: skip
     """Opens a session. On failure, ends the session in case the server did create it."""
     session, mark = protocol.new_key(), signals.begin(asyncio.current_task())
-    await runner.hook_loop_shutdown()
     try:
         validity = await runner.run(open_session(runner.settings, session, ttl, owner, metadata))
     except BaseException as error:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncGenerator, Coroutine
-from typing import Any, Callable, TypeVar
+from typing import Any, Callable, NamedTuple, TypeVar
 
 from .. import cleanup, tracing
 from ..flow import CLEANUP_TIMEOUT, Flow, Settings, Sleep, notify
 from ..renewing import Renewal, renew_until_lost
 from ..runner import Runner as BlockingRunner
+from ..transport import TLSSource
+from ..transport import Transport as BlockingTransport
 from ..unfinished import Activity
 from .transport import Transport
 
@@ -21,36 +23,48 @@ MAX_EXIT_CONNECTIONS = 8
 """How many leases are released at a time when the event loop shuts down."""
 
 
+class _LoopState(NamedTuple):
+    """What a Runner keeps for one event loop. Only that loop may use it."""
+
+    transport: Transport
+    shutdown_hook: AsyncGenerator[None, None]  # the loop references it only weakly
+
+
 class Runner:
-    """Runs flows in the current event loop."""
+    """Runs flows in the current event loop. Loops in different threads may share a Runner."""
 
-    def __init__(self, settings: Settings, transport: Transport) -> None:
+    def __init__(self, settings: Settings, tls: TLSSource) -> None:
         self.settings = settings
-        self.transport = transport
-        self._blocking = BlockingRunner(settings, transport.blocking())
+        self._tls = tls
+        self._blocking = BlockingRunner(settings, BlockingTransport(tls))
         self._background: set[asyncio.Task[Any]] = set()  # keeps tasks from being garbage collected
-        self._loop: asyncio.AbstractEventLoop | None = None  # the loop that has the shutdown hook
-        self._shutdown_hook: AsyncGenerator[None, None] | None = None
+        self._loops: dict[asyncio.AbstractEventLoop, _LoopState] = {}
 
-    async def hook_loop_shutdown(self) -> None:
-        """Arranges to release the remaining leases when the event loop shuts down.
+    async def _transport(self) -> Transport:
+        """Returns the running loop's transport. On first use, it hooks into the loop's shutdown."""
+        loop = asyncio.get_running_loop()
+        if loop not in self._loops:
+            for other in self._loops.copy():
+                if other.is_closed():
+                    self._loops.pop(other, None)
+            self._loops[loop] = _LoopState(Transport(self._tls), self._clean_up_at_shutdown(loop))
+            await self._loops[loop].shutdown_hook.__anext__()
+        return self._loops[loop].transport
 
-        The hook is an asynchronous generator, because asyncio.run closes those after all tasks have
+    async def _clean_up_at_shutdown(self, loop: asyncio.AbstractEventLoop) -> AsyncGenerator[None, None]:
+        """Releases the leases of one event loop, and closes its connections, when it shuts down.
+
+        This is an asynchronous generator, because asyncio.run closes those after all tasks have
         finished.
         """
-        loop = asyncio.get_running_loop()
-        if self._loop is not loop:
-            self._loop, self._shutdown_hook = loop, self._release_at_shutdown()
-            await self._shutdown_hook.__anext__()
-
-    async def _release_at_shutdown(self) -> AsyncGenerator[None, None]:
         try:
             yield
         finally:
             deadline, now = cleanup.ExitDeadline(), Activity()
-            left = [resource for resource in cleanup.of_runner(self) if not resource._is_in_use(now)]
+            left = [resource for resource in cleanup.of_runner(self) if resource._loop is loop and not resource._is_in_use(now)]
             workers = [self._release_each(left, deadline) for _ in left[:MAX_EXIT_CONNECTIONS]]
             await asyncio.gather(*workers, return_exceptions=True)
+            self._loops[loop].transport.close()
 
     async def _release_each(self, left: list[Any], deadline: cleanup.ExitDeadline) -> None:
         while left:
@@ -60,9 +74,9 @@ class Runner:
                 deadline.record_silence(resource)
             cleanup.unregister(resource)
 
-    def close(self) -> None:
-        """Closes the idle connections."""
-        self.transport.close()
+    async def close(self) -> None:
+        """Closes the idle connections, except those of other event loops."""
+        (await self._transport()).close()
         self._blocking.transport.close()
 
     def run_blocking(self, flow: Flow[T]) -> T:
@@ -73,6 +87,7 @@ class Runner:
         """Runs a flow and returns its result."""
         reply: Any = None
         try:
+            transport = await self._transport()
             while True:
                 try:
                     effect = flow.send(reply)
@@ -83,7 +98,7 @@ class Runner:
                     await asyncio.sleep(effect.seconds)
                     reply = None
                 else:
-                    reply = await self.transport.send(
+                    reply = await transport.send(
                         effect.endpoint, effect.request, effect.timeout, effect.stream, effect.new_connection
                     )
         finally:

@@ -9,7 +9,6 @@ from collections.abc import Coroutine
 from dataclasses import replace
 from typing import Any, TypeVar
 
-from .. import transport
 from ..connection_errors import describe_failure
 from ..interruptions import is_interruption
 from ..transport import MAX_IDLE_CONNECTIONS, MAX_IDLE_TIME, READ_SIZE, TLSSource
@@ -50,7 +49,7 @@ class Connection:
         return fresh and not self.reader.at_eof() and not self.writer.is_closing()
 
     def close(self) -> None:
-        self.writer.close()
+        self.writer.transport.abort()  # an orderly TLS shutdown could outlast the event loop
 
 
 class Stream:
@@ -76,12 +75,11 @@ class Stream:
 
 
 class Transport:
-    """Sends requests over pooled connections. Each new event loop gets new connections."""
+    """Sends requests over pooled connections. It belongs to one event loop."""
 
     def __init__(self, tls: TLSSource) -> None:
         self._tls = tls
         self._idle: dict[Endpoint, list[Connection]] = {}
-        self._loop: asyncio.AbstractEventLoop | None = None
 
     async def send(
         self, endpoint: Endpoint, request: Request, timeout: float, stream: bool = False, new_connection: bool = False
@@ -101,13 +99,9 @@ class Transport:
 
     def close(self) -> None:
         """Closes the idle connections. The transport remains usable."""
-        for idle in self._pool().values():
+        for idle in self._idle.values():
             while idle:
                 idle.pop().close()
-
-    def blocking(self) -> transport.Transport:
-        """Returns an equivalent transport that needs no event loop."""
-        return transport.Transport(self._tls)
 
     async def _send(self, endpoint: Endpoint, request: Request, stream: bool, new_connection: bool, progress: _Progress) -> Reply:
         pooled = None if stream or new_connection else self._take(endpoint)
@@ -160,20 +154,13 @@ class Transport:
             elif not streaming:
                 connection.close()
 
-    def _pool(self) -> dict[Endpoint, list[Connection]]:
-        """Returns the running loop's idle connections. Another loop's cannot be used or closed."""
-        loop = asyncio.get_running_loop()
-        if self._loop is not loop:
-            self._idle, self._loop = {}, loop
-        return self._idle
-
     def _close_idle(self, endpoint: Endpoint) -> None:
         """Closes an endpoint's idle connections, which are probably dead too if one has failed."""
-        for connection in self._pool().pop(endpoint, []):
+        for connection in self._idle.pop(endpoint, []):
             connection.close()
 
     def _take(self, endpoint: Endpoint) -> Connection | None:
-        idle = self._pool().get(endpoint, [])
+        idle = self._idle.get(endpoint, [])
         while idle:
             connection = idle.pop()
             if connection.is_usable():
@@ -183,7 +170,7 @@ class Transport:
 
     def _put(self, endpoint: Endpoint, connection: Connection) -> None:
         connection.idle_since = time.monotonic()
-        idle = self._pool().setdefault(endpoint, [])
+        idle = self._idle.setdefault(endpoint, [])
         # Requests take the newest connections, so those from an earlier burst stay at the front.
         while idle and not idle[0].is_usable():
             idle.pop(0).close()
