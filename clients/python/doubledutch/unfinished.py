@@ -17,32 +17,24 @@ release_on_interrupt=False.
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import itertools
-import os
 import sys
 import threading
 import traceback
 from dataclasses import dataclass
 from types import FrameType
-from typing import Any, Callable
+from typing import Callable
 
 from . import signals
-from .clock import best_clock
 from .interruptions import is_interruption
-
-if sys.platform == "linux":
-    import resource
+from .processes import children as _children
+from .processes import is_alone, reaped_children, since_boot, start_time
 
 _EXECUTOR_MODULE = "concurrent.futures.thread"
 _WAITING_MODULES = ("subprocess", "asyncio.subprocess", "billiard", "multiprocessing", "concurrent.futures")
 _INHERITED_MODULES = ("multiprocessing.queues", "multiprocessing.synchronize")
 """Only related processes share these objects. A connection or a manager can lead anywhere."""
-_PF_FORKNOEXEC = 0x40
-"""The flag in proc(5) of a process that has not called exec since it was forked."""
-
-_since_boot = best_clock()
 
 
 @dataclass(frozen=True)
@@ -78,8 +70,8 @@ class Baseline:
     """What was already running when a lock was acquired."""
 
     def __init__(self) -> None:
-        self._time = _since_boot()
-        self._reaped = _reaped_children()
+        self._time = since_boot()
+        self._reaped = reaped_children()
         # Outside the main thread, new threads are mostly the holder's siblings in a server.
         self._threads = threading.enumerate() if threading.current_thread() is threading.main_thread() else None
 
@@ -92,7 +84,7 @@ class Baseline:
 
     def unfinished(self, now: Activity, interruption: BaseException | None = None) -> Work | None:
         """Returns the work that may have started since the acquire and is still running, if any."""
-        if any(waits and not self._waited_for_nobody(waits, now) for waits in (_waits(interruption), _waits(signals.raised()))):
+        if any(waits and not self._waited_for_nobody(waits) for waits in (_waits(interruption), _waits(signals.raised()))):
             # Its end cannot be observed: subprocess.run kills a shell, but not the shell's children.
             return Work("the thread or process that the holder was waiting for", lambda: True)
         children = [pid for pid, time in now.children.items() if time >= self._time or signals.is_terminating()]
@@ -104,23 +96,16 @@ class Baseline:
         return Work(
             what,
             lambda: (
-                any(_start_time(pid) is not None for pid in children)
+                any(start_time(pid) is not None for pid in children)
                 or any(thread.is_alive() for thread in threads)
                 or (bool(jobs) and not jobs.isdisjoint(_executor_jobs()))
             ),
         )
 
-    def _waited_for_nobody(self, waits: list[FrameType], now: Activity) -> bool:
+    def _waited_for_nobody(self, waits: list[FrameType]) -> bool:
         """Returns whether it is certain that no other thread or process could have ended the wait."""
-        if sys.platform != "linux" or not any(_is_in(frame, _INHERITED_MODULES) for frame in waits):
-            return False
-        if _other_threads() or now.children or _fork_server() or _forks or _is_fork():
-            return False
-        multiprocessing: Any = sys.modules.get("multiprocessing")
-        if multiprocessing is not None and multiprocessing.parent_process() is not None:
-            return False  # its siblings may
-        # A child that has ended may have left children of its own.
-        return not _has_zombie() and _reaped_children() == self._reaped
+        is_private = any(_is_in(frame, _INHERITED_MODULES) for frame in waits)
+        return is_private and not _other_threads() and is_alone(self._reaped)
 
 
 def _module(frame: FrameType) -> str:
@@ -182,7 +167,7 @@ def _executor_jobs() -> dict[FrameType, float]:
     An endless job, such as a queue's consumer, thus delays only the first interrupted holder.
     """
     global _first_seen
-    threads, now = _other_threads(), _since_boot()
+    threads, now = _other_threads(), since_boot()
     stacks = sys._current_frames() if threads else {}
     frames = (frame for thread in threads for frame in _executor_frames(stacks.get(thread.ident or 0)))
     seen = _first_seen = {frame: _first_seen.get(frame, now) for frame in frames if frame.f_code.co_name == "run"}
@@ -193,81 +178,3 @@ def _other_threads() -> list[threading.Thread]:
     """Returns the application's threads, except the current one."""
     current = threading.current_thread()
     return [thread for thread in threading.enumerate() if thread is not current and not thread.name.startswith("doubledutch-")]
-
-
-def _children() -> dict[int, float]:
-    """Returns the running child processes, and when each started."""
-    try:
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-    except (AttributeError, ChildProcessError):  # not Linux, or no children
-        return {}
-    try:
-        pids = {int(name) for name in os.listdir("/proc") if name.isdigit()}
-    except FileNotFoundError:
-        return {}
-    others = _other_processes(int(_since_boot()))
-    started = {pid: _start_time(pid) for pid in pids - others - {_helper("resource_tracker", "_pid"), _fork_server()}}
-    others.update(pid for pid, time in started.items() if time is None)
-    return {pid: time for pid, time in started.items() if time is not None}
-
-
-_forks: set[bool] = set()
-"""Not empty once this process, or one that it was forked from, has forked."""
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=functools.partial(_forks.add, True))
-
-
-def _is_fork() -> bool:
-    """Returns whether this process may be a fork, which may have happened before the import."""
-    fields = _stat(os.getpid())
-    return not fields or bool(int(fields[6]) & _PF_FORKNOEXEC)
-
-
-def _has_zombie() -> bool:
-    try:
-        return os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
-    except ChildProcessError:
-        return False
-
-
-def _reaped_children() -> object:
-    """Returns a value that changes whenever this process reaps a child."""
-    return resource.getrusage(resource.RUSAGE_CHILDREN) if sys.platform == "linux" else None
-
-
-def _helper(name: str, attribute: str) -> int:
-    """Returns the ID of a helper process of multiprocessing, or 0 if it has not been started.
-
-    Helpers live as long as this process and do none of its work. There is no public API for this.
-    """
-    return getattr(getattr(sys.modules.get(f"multiprocessing.{name}"), f"_{name}", None), attribute, None) or 0
-
-
-def _fork_server() -> int:
-    """Returns the ID of the helper whose children count as this process's own."""
-    return _helper("forkserver", "_forkserver_pid")
-
-
-@functools.lru_cache(maxsize=1)
-def _other_processes(second: int) -> set[int]:
-    """Returns a cache of the processes that are not children, which lasts for one second.
-
-    It spares each of many cancelled holders a scan of all processes. No ID is reused that quickly.
-    """
-    return set()
-
-
-def _start_time(pid: int) -> float | None:
-    """Returns the latest time since boot at which a running child started, or None if it is none."""
-    fields = _stat(pid)
-    if len(fields) > 19 and fields[0] != b"Z" and int(fields[1]) in (os.getpid(), _fork_server() or None):
-        return (int(fields[19]) + 1) / os.sysconf("SC_CLK_TCK")
-    return None
-
-
-def _stat(pid: int) -> list[bytes]:
-    """Returns the fields of proc(5) after the name, or none if they cannot be read."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError), open(f"/proc/{pid}/stat", "rb") as file:
-        return file.read().rpartition(b")")[2].split()
-    return []
