@@ -49,8 +49,9 @@ class BaseClient(Generic[OnceT]):
           $DOUBLEDUTCH_CA_CERT, or the system's.
         - `use_proxies`: whether to use the proxy in $HTTP_PROXY or $HTTPS_PROXY, subject to
           $NO_PROXY. Default: only for a server that cannot be reached directly.
-        - `release_on_interrupt`: False lets the lease of an interrupted block or task expire instead
-          of releasing it. Use it if work can outlive its block, for example in a process pool.
+        - `release_on_interrupt`: False lets a lease or task claim expire instead of releasing it if
+          its block or function ends with any exception, or if the process exits. Use it if work can
+          outlive its block, for example in a process pool or on another machine.
         """
         if patience is not None:
             if retry_timeout is not None:

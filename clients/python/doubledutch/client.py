@@ -52,7 +52,11 @@ class Client(BaseClient["Once"]):
         return self._acquire(lock_acquisition(self._settings, name, None, options))
 
     def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
-        """Like `lock`, but returns None instead of waiting."""
+        """Like `lock`, but returns None instead of waiting.
+
+        None is not a context manager. In a `with` statement, use `lock(name, wait=0)`, which raises
+        Held.
+        """
         try:
             return self.lock(name, **without_waiting(options))
         except Held:

@@ -7,12 +7,12 @@ from typing import Any
 from . import deferred, protocol, signals
 from .acquiring import AcquireResult, Acquisition
 from .cleanup import EXIT_TIMEOUT, Resource
-from .errors import LeaseLost, Problem, Refused
+from .errors import LeaseLost, NotDone, Problem, Refused
 from .flow import Flow, Settings, call_established, log
 from .protocol import Json
 from .releasing import release, send_release
 from .renewing import Renewal, SessionLock
-from .unfinished import Activity, Baseline, Work, interrupts_block
+from .unfinished import Activity, Baseline, Work
 from .usage import Usage
 from .validity import Validity
 from .wire import Request
@@ -120,9 +120,9 @@ class Expiring(Resource):
         """
         if self._ended or not self._validity.in_owner_process:
             return False
-        must_expire = not self._release_on_interrupt and error is not None and interrupts_block(error)
+        must_expire = not self._release_on_interrupt and not _has_finished(error)
         if must_expire and self._session is None:
-            log.info("%s was interrupted, and is left to expire", self._what)
+            log.info("%s is left to expire, because release_on_interrupt is False", self._what)
             self._confirmed = False
             self._mark_ended()
             return True
@@ -149,6 +149,13 @@ class Expiring(Resource):
         finally:
             self._mark_ended()
         return True
+
+
+def _has_finished(error: BaseException | None) -> bool:
+    """Returns whether a holder that ends with `error`, if any, vouches that its work has ended."""
+    if signals.is_terminating():  # the client's own handler is what runs each `finally` clause
+        return False
+    return error is None or isinstance(error, NotDone)
 
 
 class HeldLock(Expiring):

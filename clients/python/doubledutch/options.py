@@ -72,8 +72,8 @@ class TryOptions(HoldOptions, total=False):
     on_asked: Callable[[Json], object] | None
     """Called when another client asks the holder to release the lock."""
     release_on_interrupt: bool | None
-    """False lets the lease expire instead of releasing it if its block is interrupted, by a
-    cancellation, a timeout or a signal, or if the process exits. Default: the client's setting.
+    """False lets the lease expire instead of releasing it if its block ends with any
+    exception, or if the process exits. Default: the client's setting.
     """
 
 

@@ -1,18 +1,15 @@
 """Finds work that may still be running after the code that holds a lock has been interrupted.
 
 A signal, Ctrl-C, a cancellation or a timeout unwinds the holder, but not the threads and child
-processes to which it has handed work. The lock must not be released while those run. The client
-cannot know which of them use the lock, so it counts:
+processes to which it has handed work. The lock must not be released while those run.
 
-- whatever the holder was waiting for, if its traceback shows a wait for a thread or process,
-  unless it is certain that there is none;
-- child processes that started after the acquire, on Linux. If a signal is terminating this process,
-  older ones count too, such as the workers of a pool;
-- non-daemon threads that started after an acquire in the main thread;
-- the functions that a ThreadPoolExecutor is running, which includes asyncio.to_thread.
+1. `Baseline` records what is running when the lock is acquired.
+2. When the block raises an exception, `_interruptions` decides whether it was interrupted. An
+   ordinary exception releases the lock at once.
+3. After an interruption, and at exit, `Baseline.unfinished` looks for work that started later.
 
-No such list can be complete, so do not extend it. An application whose work is not on it passes
-release_on_interrupt=False.
+The search cannot be complete, so do not extend it. An application whose work it misses passes
+release_on_interrupt=False, which depends on nothing in this module.
 """
 
 from __future__ import annotations
@@ -77,16 +74,14 @@ class Baseline:
 
     def unfinished_after(self, error: BaseException) -> Work | None:
         """Like `unfinished`, for a block that raised `error`. An ordinary exception leaves none."""
-        if _is_asynchronous(error):
-            return self.unfinished(Activity(), error)
-        # Applications retry after a timeout, so only work that is seen running delays the release.
-        return self.unfinished(Activity()) if _is_abandoned_wait(error) else None
+        return self.unfinished(Activity(), error) if _interruptions(error) else None
 
-    def unfinished(self, now: Activity, interruption: BaseException | None = None) -> Work | None:
+    def unfinished(self, now: Activity, error: BaseException | None = None) -> Work | None:
         """Returns the work that may have started since the acquire and is still running, if any."""
-        if any(waits and not self._waited_for_nobody(waits) for waits in (_waits(interruption), _waits(signals.raised()))):
+        if any(map(self._left_work_behind, _interruptions(error, signals.raised()))):
             # Its end cannot be observed: subprocess.run kills a shell, but not the shell's children.
             return Work("the thread or process that the holder was waiting for", lambda: True)
+        # Older children, such as the workers of a pool, can outlive a process that a signal terminates.
         children = [pid for pid, time in now.children.items() if time >= self._time or signals.is_terminating()]
         threads = [thread for thread in now.threads if self._threads is not None and thread not in self._threads]
         jobs = {job for job, time in now.jobs.items() if time >= self._time}
@@ -102,55 +97,66 @@ class Baseline:
             ),
         )
 
-    def _waited_for_nobody(self, waits: list[FrameType]) -> bool:
-        """Returns whether it is certain that no other thread or process could have ended the wait."""
-        is_private = any(_is_in(frame, _INHERITED_MODULES) for frame in waits)
-        return is_private and not _other_threads() and is_alone(self._reaped)
+    def _left_work_behind(self, interruption: BaseException) -> bool:
+        """Returns whether the exception arrived during a wait for another thread or process."""
+        if _is_timeout_of_wait(interruption):
+            return False  # applications retry after it, so only work that is seen running counts
+        frames = _frames(interruption)
+        if frames and frames[0].f_code.co_name == "_bootstrap":  # multiprocessing has called the holder, not the reverse
+            frames = list(itertools.dropwhile(lambda frame: _is_in(_module(frame), _WAITING_MODULES), frames))
+        if any(_is_in(_module(frame), _INHERITED_MODULES) for frame in frames):
+            return bool(_other_threads()) or not is_alone(self._reaped)
+        joins_thread = any((_module(frame), frame.f_code.co_name) == ("threading", "join") for frame in frames)
+        return joins_thread or any(_is_in(_module(frame), _WAITING_MODULES) for frame in frames)
 
 
-def _module(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__"))
+def _interruptions(*errors: BaseException | None) -> list[BaseException]:
+    """Returns the interruptions among these exceptions and all that they wrap.
 
-
-def _is_in(frame: FrameType, packages: tuple[str, ...]) -> bool:
-    return any(f"{_module(frame)}.".startswith(f"{package}.") for package in packages)
-
-
-def _frames(error: BaseException) -> list[FrameType]:
-    return [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
-
-
-def interrupts_block(error: BaseException) -> bool:
-    """Returns whether an exception is a cancellation, a signal, an exit or any kind of timeout.
-
-    A group of exceptions, as from a TaskGroup, counts if any of its members does.
+    An interruption comes from outside the block's own code: from a signal handler, an exit, a
+    cancellation or the timeout of a wait. A TaskGroup or an `except` clause may have wrapped it.
     """
-    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)  # built in, or its backport
-    members = getattr(error, "exceptions", ()) if is_group else ()
-    return _is_asynchronous(error) or _is_timeout(error) or any(map(interrupts_block, members))
+    found, seen, left = [], set(), list(errors)
+    while left:
+        error = left.pop()
+        if not isinstance(error, BaseException) or id(error) in seen:
+            continue
+        seen.add(id(error))
+        if _is_timeout_of_wait(error):
+            found.append(error)
+            continue  # the cancellation that it wraps is only how asyncio implements it
+        if _is_asynchronous(error):
+            found.append(error)
+        members = getattr(error, "exceptions", None)
+        left += [error.__cause__, error.__context__, *(members if isinstance(members, tuple) else ())]
+    return found
 
 
 def _is_asynchronous(error: BaseException) -> bool:
     return not isinstance(error, Exception) or is_interruption(error)
 
 
-def _is_timeout(error: BaseException) -> bool:
-    return any(kind.__name__ in ("TimeoutError", "TimeoutExpired") for kind in type(error).__mro__)  # each module has its own
+def _is_timeout_of_wait(error: BaseException) -> bool:
+    """Returns whether a wait for a task, thread or process gave up before that work had ended."""
+    modules = ("asyncio", *_WAITING_MODULES)
+    is_from_wait = any(_is_in(_module(frame), modules) for frame in _frames(error)[-1:])
+    if not is_from_wait or _is_asynchronous(error):
+        return False
+    # A wait also passes on the outcome of finished work: its exception, or its exit status.
+    is_own = isinstance(error, TimeoutError) or _is_in(type(error).__module__, modules)
+    return is_own and not hasattr(error, "returncode")
 
 
-def _is_abandoned_wait(error: BaseException) -> bool:
-    """Returns whether the exception is the timeout of a wait for a task, thread or process."""
-    return _is_timeout(error) and any(_is_in(frame, ("asyncio", *_WAITING_MODULES)) for frame in _frames(error)[-1:])
+def _module(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
 
 
-def _waits(interruption: BaseException | None) -> list[FrameType]:
-    """Returns the frames in which the exception interrupted a wait for another thread or process."""
-    if interruption is None:
-        return []
-    frames = _frames(interruption)
-    if frames and frames[0].f_code.co_name == "_bootstrap":  # multiprocessing has called the holder, not the reverse
-        frames = list(itertools.dropwhile(lambda frame: _is_in(frame, _WAITING_MODULES), frames))
-    return [f for f in frames if (_module(f), f.f_code.co_name) == ("threading", "join") or _is_in(f, _WAITING_MODULES)]
+def _is_in(module: str, packages: tuple[str, ...]) -> bool:
+    return any(f"{module}.".startswith(f"{package}.") for package in packages)
+
+
+def _frames(error: BaseException) -> list[FrameType]:
+    return [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
 
 
 def _executor_frames(top: FrameType | None) -> list[FrameType]:

@@ -14,8 +14,9 @@ import unittest
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
+from unittest import mock
 
-from doubledutch import Client, LeaseLost, aio
+from doubledutch import Client, LeaseLost, NotDone, aio
 
 from .cases import ServerCase
 from .common import TIMEOUT, eventually, fast_renewals, run_script
@@ -73,8 +74,7 @@ class BusyTest(ServerCase):
 
 @needs_server
 class NoReleaseOnInterruptTest(ServerCase):
-    def test_only_an_interruption_leaves_the_lease_to_expire(self) -> None:
-        errors = {KeyboardInterrupt: True, SystemExit: True, TimeoutError: True, ValueError: False}
+    def test_any_exception_leaves_the_lease_to_expire(self) -> None:
         careful = Client(self.server.url, ttl=600, release_on_interrupt=False)
 
         def in_session(name: str, error: BaseException) -> None:
@@ -94,10 +94,10 @@ class NoReleaseOnInterruptTest(ServerCase):
             "campaign": raising(lambda name: self.dd.campaign(name, ttl=600, release_on_interrupt=False)),
             "session": in_session,
         }.items():
-            for kind, held in errors.items():
+            for kind in (KeyboardInterrupt, SystemExit, TimeoutError, ValueError):
                 with self.subTest(form=form, error=kind):
                     run(f"{form} {kind.__name__}", kind("as planned"))
-                    self.assertEqual(self.dd.show(f"{form} {kind.__name__}").held, held)
+                    self.assertTrue(self.dd.show(f"{form} {kind.__name__}").held)
 
     def test_timeout_in_a_task_group_leaves_the_lease_to_expire(self) -> None:
         if sys.version_info < (3, 11):
@@ -123,10 +123,18 @@ class NoReleaseOnInterruptTest(ServerCase):
             asyncio.run(main())
             self.assertEqual([next(events).kind, next(events).kind], ["granted", "expired"])
 
-    def test_interrupted_task_keeps_its_claim(self) -> None:
-        with self.assertRaises(SystemExit):
-            Client(self.server.url, ttl=600, release_on_interrupt=False).once(self.name).run(sys.exit)
-        self.assertEqual((self.dd.show_task(self.name) or {})["status"], "running")
+    def test_failed_task_keeps_its_claim_unless_it_did_nothing(self) -> None:
+        careful = Client(self.server.url, ttl=600, release_on_interrupt=False)
+        for kind, status in {SystemExit: "running", ValueError: "running", NotDone: "open"}.items():
+            with self.subTest(kind):
+                self.assertRaises(kind, careful.once(kind.__name__).run, mock.Mock(side_effect=kind("as planned")))
+                self.assertEqual((self.dd.show_task(kind.__name__) or {})["status"], status)
+
+    def test_release_in_a_finally_clause_leaves_the_lease_to_expire_on_sigterm(self) -> None:
+        text = f"import time\nlease = dd.lock({self.name!r}, release_on_interrupt=False)\n"
+        text += "try:\n    os.kill(os.getpid(), 15)\n    time.sleep(600)\nfinally:\n    lease.release()"
+        self.assertEqual(run_script(self.server.url, text).returncode, -15)
+        self.assertTrue(self.dd.show(self.name).held)
 
     def test_exit_releases_nothing_but_an_explicit_release_does(self) -> None:
         text = "kept, freed = (dd.lock(name, release_on_interrupt=False) for name in ('kept', 'freed'))\n"
@@ -173,6 +181,40 @@ class UnfinishedWorkTest(ServerCase):
             self.assert_released_only_after(finished.set)
 
         asyncio.run(main())
+
+    def test_wrapped_timeout_waits_for_to_thread(self) -> None:
+        async def in_task_group(wait: Any) -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(wait)
+
+        async def translated(wait: Any) -> None:
+            try:
+                await wait
+            except asyncio.TimeoutError:
+                raise ValueError("as planned") from None
+
+        async def main(wrap: Callable[[Any], Any]) -> None:
+            finished = threading.Event()
+            try:
+                with self.assertRaisesRegex(Exception, "TaskGroup|as planned"):
+                    async with aio.Client(self.server.url, ttl=600).lock(self.name):
+                        await wrap(asyncio.wait_for(await start_in_thread(finished), 0.01))
+                self.assert_released_only_after(finished.set)
+            finally:
+                finished.set()
+
+        for wrap in (translated, in_task_group) if sys.version_info >= (3, 11) else (translated,):
+            with self.subTest(wrap.__name__):
+                asyncio.run(main(wrap))
+
+    def test_ordinary_failure_releases_at_once_beside_other_work(self) -> None:
+        finished = threading.Event()
+        self.addCleanup(finished.set)
+        for fail in (lambda: int("x"), lambda: subprocess.run(["false"], check=True), lambda: subprocess.run(["/missing"])):
+            with self.assertRaises((ValueError, subprocess.CalledProcessError, OSError)), self.dd.lock(self.name):
+                threading.Thread(target=finished.wait).start()
+                fail()
+            self.assertFalse(self.dd.show(self.name).held)
 
     def test_block_that_times_out_waits_for_its_future(self) -> None:
         finished = threading.Event()

@@ -54,7 +54,10 @@ class Client(BaseClient["Once"]):
         return self._open(lock_acquisition(self._settings, name, None, options))
 
     async def try_lock(self, name: Names, **options: Unpack[TryOptions]) -> Lease | None:
-        """Like `lock`, but returns None instead of waiting."""
+        """Like `await lock(…)`, but returns None instead of waiting.
+
+        In an `async with` statement, use `lock(name, wait=0)`, which raises Held.
+        """
         try:
             return await self.lock(name, **without_waiting(options))
         except Held:
