@@ -13,6 +13,7 @@ import java.security.KeyStore;
 import java.util.Base64;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Set;
 import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509TrustManager;
 import org.junit.jupiter.api.Test;
@@ -52,6 +53,7 @@ class TlsTest {
 			assertTrue(errorMessage(variables, UnavailableException.class).contains("cannot trust the certificate of " + url));
 			variables.put("DOUBLEDUTCH_CA_CERT", certificate.toString());
 			assertTrue(errorMessage(variables, RefusedException.class).contains("set DOUBLEDUTCH_API_KEY"));
+			assertDenialsLeaveNoThreads(variables);
 			variables.put("DOUBLEDUTCH_API_KEY", "s3cret");
 			DoubleDutch.builder().environment(variables).build().lock("secure").close();
 			assertCaFileIsReloaded(variables, certificate);
@@ -64,6 +66,14 @@ class TlsTest {
 		} finally {
 			server.destroyForcibly().waitFor();
 		}
+	}
+
+	private static void assertDenialsLeaveNoThreads(Map<String, String> variables) throws InterruptedException {
+		DoubleDutch dd = DoubleDutch.builder().environment(variables).build();
+		Set<Thread> before = Thread.getAllStackTraces().keySet();
+		for (int i = 0; i < 10; i++) assertThrows(RefusedException.class, () -> dd.show("secure"));
+		SharedServer.await("the HTTP clients' threads have ended", () -> Thread.getAllStackTraces().keySet().stream()
+				.noneMatch(thread -> thread.getName().startsWith("HttpClient") && !before.contains(thread)));
 	}
 
 	private void assertCaFileIsReloaded(Map<String, String> original, Path certificate) throws Exception {

@@ -37,29 +37,20 @@ import javax.net.ssl.SSLSessionContext;
 /**
  * Sends requests over pooled HTTP/1.1 connections.
  *
- * <p>When a connection fails or times out, all idle connections to that server are discarded. A
+ * <p>When a reused connection fails or times out, all connections to that server are discarded. A
  * load balancer that has silently dropped one of them has usually dropped them all, and trying each
  * in turn would outlast a lease. {@link HttpClient} cannot empty its pool, so each server has its
  * own client, which is replaced.
+ *
+ * <p>The failure of a new connection discards nothing. A server at its connection limit closes new
+ * connections, and the waiters would not get back the ones that they have.
  */
 public final class HttpTransport implements Transport {
 	private final Duration connectTimeout;
 	private final Supplier<SSLContext> sslContext;
 	private final ProxySelector proxies;
 	private final Executor threads;
-	private final Map<Endpoint, Pool> pools = new ConcurrentHashMap<>();
-
-	private static final class Pool {
-		final HttpClient http;
-		final SSLContext tls;
-		/** Whether it has received a response. Before that it has no idle connections. */
-		volatile boolean isUsed;
-
-		Pool(HttpClient http, SSLContext tls) {
-			this.http = http;
-			this.tls = tls;
-		}
-	}
+	private final Map<Endpoint, ConnectionPool> pools = new ConcurrentHashMap<>();
 
 	/**
 	 * @param connectTimeout in seconds
@@ -75,25 +66,26 @@ public final class HttpTransport implements Transport {
 
 	@Override
 	public Reply send(Endpoint to, Request request, double timeout) throws InterruptedException {
-		Pool pool = pool(to); // the first one is slow to create, which is not the server's fault
+		ConnectionPool pool = retainPool(to); // the first one is slow to create, which is not the server's fault
 		double deadline = Clock.SYSTEM.now() + timeout;
-		for (boolean retried = false;; pool = pool(to)) {
+		for (boolean retried = false;; retried = true, pool = retainPool(to)) {
 			Body body = new Body(request);
+			LineStream stream = null;
+			boolean mayBeReused = pool.takeIdle();
 			try {
-				Reply.Received response = exchange(pool.http, to, request, body, retried, deadline - Clock.SYSTEM.now());
-				pool.isUsed = true;
+				Reply.Received response = exchange(pool, to, request, body, retried, deadline - Clock.SYSTEM.now());
+				stream = response.stream();
 				if (response.status() == 401) dropAfterDenial(to, pool);
 				return response;
 			} catch (IOException e) {
 				Reply.Failed failed = NetworkErrors.explain(to, e, body.started);
-				boolean wasDiscarded = pools.get(to) != pool;
-				if (pool.isUsed) discard(to, pool);
-				// Retry immediately, but only once: the server may just have closed an idle
-				// connection, or another thread may have shut the pool down.
-				boolean canRetry = (failed.sent() || wasDiscarded) && !NetworkErrors.isTimeout(e);
-				if (retried && !failed.sent()) return failed.afterUnknownOutcome();
-				if (retried || !canRetry || Clock.SYSTEM.now() >= deadline) return failed;
-				retried = failed.sent();
+				if (mayBeReused) discard(to, pool);
+				if (retried) return failed.sent() ? failed : failed.afterUnknownOutcome();
+				// Retry immediately, but only once: the server may just have closed an idle connection.
+				if (!failed.sent() || NetworkErrors.isTimeout(e) || Clock.SYSTEM.now() >= deadline) return failed;
+			} finally {
+				if (stream == null) pool.release();
+				else stream.ended.thenRun(pool::release);
 			}
 		}
 	}
@@ -105,20 +97,18 @@ public final class HttpTransport implements Transport {
 
 	@Override
 	public void closeIdleConnections(Endpoint server) {
-		Pool pool = pools.get(server);
+		ConnectionPool pool = pools.get(server);
 		if (pool != null) discard(server, pool);
 	}
 
 	/** Drops the connections, which may carry a client certificate that has since been replaced. */
-	private void dropAfterDenial(Endpoint server, Pool pool) {
+	private void dropAfterDenial(Endpoint server, ConnectionPool pool) {
 		if (server.secure()) forgetTlsSessions(server, pool);
-		// A plain connection carries no credential. Before Java 21, dropping it would leave a thread
-		// behind for each rejected request, until the next garbage collection.
-		if (server.secure() || Runtime.version().feature() >= 21) discard(server, pool);
+		discard(server, pool);
 	}
 
 	/** Makes the next handshake a full one, because a resumed session keeps its certificate. */
-	private static void forgetTlsSessions(Endpoint server, Pool pool) {
+	private static void forgetTlsSessions(Endpoint server, ConnectionPool pool) {
 		SSLSessionContext sessions = pool.http.sslContext().getClientSessionContext();
 		for (byte[] id : Collections.list(sessions.getIds())) {
 			SSLSession session = sessions.getSession(id);
@@ -127,29 +117,23 @@ public final class HttpTransport implements Transport {
 		}
 	}
 
-	private Pool pool(Endpoint server) {
-		SSLContext tls = sslContext == null ? null : sslContext.get();
-		Pool old = pools.get(server);
-		if (old != null && old.tls == tls) return old;
-		if (old != null) discard(server, old);
-		return pools.computeIfAbsent(server, key -> {
-			HttpClient.Builder builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(connectTimeout)
-					.proxy(proxies);
-			return new Pool((tls == null ? builder : builder.sslContext(tls)).build(), tls);
-		});
-	}
-
-	/** Stops using a pool. Its requests in flight complete. */
-	private void discard(Endpoint server, Pool pool) {
-		if (!pools.remove(server, pool)) return;
-		try {
-			HttpClient.class.getMethod("shutdown").invoke(pool.http);
-		} catch (ReflectiveOperationException e) {
-			// Before Java 21, only the garbage collector closes an HttpClient.
+	/** Returns the server's current pool, which the caller must release. */
+	private ConnectionPool retainPool(Endpoint server) {
+		for (;;) {
+			SSLContext tls = sslContext == null ? null : sslContext.get();
+			ConnectionPool pool = pools.computeIfAbsent(server, key -> new ConnectionPool(HttpClient.newBuilder()
+					.version(HttpClient.Version.HTTP_1_1).connectTimeout(connectTimeout).proxy(proxies).executor(threads), tls));
+			if (pool.tls != tls) discard(server, pool);
+			else if (pool.retain()) return pool;
 		}
 	}
 
-	private Reply.Received exchange(HttpClient http, Endpoint to, Request request, Body body, boolean retried, double timeout)
+	/** Stops using a pool. It is closed when its requests in flight have completed. */
+	private void discard(Endpoint server, ConnectionPool pool) {
+		if (pools.remove(server, pool)) pool.release();
+	}
+
+	private Reply.Received exchange(ConnectionPool pool, Endpoint to, Request request, Body body, boolean retried, double timeout)
 			throws IOException, InterruptedException {
 		HttpRequest.Builder builder = HttpRequest.newBuilder(uri(to, request.path())).method(request.method(), body);
 		if (request.body() != null) builder.header("Content-Type", "application/json");
@@ -161,11 +145,14 @@ public final class HttpTransport implements Transport {
 			if (isStream) {
 				return BodySubscribers.mapping(BodySubscribers.ofPublisher(), lines -> received(head, "", retried, LineStream.of(lines)));
 			}
-			return BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8), text -> received(head, text, retried, null));
+			return BodySubscribers.mapping(BodySubscribers.ofString(StandardCharsets.UTF_8), text -> {
+				if (!head.headers().firstValue("Connection").orElse("").equalsIgnoreCase("close")) pool.addIdle();
+				return received(head, text, retried, null);
+			});
 		};
 		Future<?> exchange = request.isLongPoll()
-				? startLongPoll(http, builder.build(), handler, result)
-				: start(http, builder.build(), handler, result);
+				? startLongPoll(pool.http, builder.build(), handler, result)
+				: start(pool.http, builder.build(), handler, result);
 		try {
 			return result.get((long) (Math.max(timeout, 0) * 1e9), TimeUnit.NANOSECONDS);
 		} catch (TimeoutException e) {

@@ -19,6 +19,8 @@ public final class LineStream implements Flow.Subscriber<String> {
 	/** Holds at most one line. An empty element marks the end of the stream. */
 	private final BlockingQueue<Optional<String>> lines = new LinkedBlockingQueue<>();
 	private final CompletableFuture<Flow.Subscription> subscription = new CompletableFuture<>();
+	/** Completes when the stream has ended, failed or been closed. */
+	final CompletableFuture<Void> ended = new CompletableFuture<>();
 
 	static LineStream of(Flow.Publisher<List<ByteBuffer>> body) {
 		LineStream stream = new LineStream();
@@ -60,5 +62,6 @@ public final class LineStream implements Flow.Subscriber<String> {
 	@Override
 	public void onComplete() {
 		lines.add(Optional.empty());
+		ended.complete(null);
 	}
 }

@@ -1,0 +1,71 @@
+package io.github.doubledutch.wire;
+
+import java.net.http.HttpClient;
+import java.util.concurrent.atomic.AtomicInteger;
+import javax.net.ssl.SSLContext;
+
+/**
+ * An {@link HttpClient} that is closed when its last user has released it. Safe for concurrent use.
+ *
+ * <p>A client that is merely dropped keeps its thread and its idle connections until the next
+ * garbage collection. At a server's connection limit, those connections keep the waiters out.
+ */
+final class ConnectionPool {
+	final HttpClient http;
+	/** The TLS configuration that it was built with, or null. */
+	final SSLContext tls;
+
+	private final Runnable close;
+	/** Its creator, and each exchange in progress. */
+	private final AtomicInteger users = new AtomicInteger(1);
+	/** The estimated number of its idle connections, which {@link HttpClient} does not report. */
+	private final AtomicInteger idle = new AtomicInteger();
+
+	ConnectionPool(HttpClient.Builder builder, SSLContext tls) {
+		http = (tls == null ? builder : builder.sslContext(tls)).build();
+		this.tls = tls;
+		close = Runtime.version().feature() >= 21 ? this::shutDown : selectorInterrupter(http);
+	}
+
+	/** Adds a user. Returns false if the pool is already closed. */
+	boolean retain() {
+		return users.getAndUpdate(count -> count == 0 ? 0 : count + 1) > 0;
+	}
+
+	void release() {
+		if (users.decrementAndGet() == 0) close.run();
+	}
+
+	/** Records that a request starts, and returns whether it may get an idle connection. */
+	boolean takeIdle() {
+		return idle.getAndUpdate(count -> Math.max(count - 1, 0)) > 0;
+	}
+
+	/** Records that a response has left its connection open. */
+	void addIdle() {
+		idle.incrementAndGet();
+	}
+
+	private void shutDown() {
+		try {
+			HttpClient.class.getMethod("shutdown").invoke(http);
+		} catch (ReflectiveOperationException e) {
+			throw new AssertionError("HttpClient.shutdown exists since Java 21", e);
+		}
+	}
+
+	/**
+	 * Before Java 21, a client has no method to close it, but it closes its connections when its
+	 * selector thread is interrupted. That thread is in its creator's group, and is named after the
+	 * ID at the end of the client's description. If there is no such thread, the garbage collector
+	 * closes the client.
+	 */
+	private static Runnable selectorInterrupter(HttpClient http) {
+		String name = http.toString().replaceFirst(".*\\((\\d+)\\)$", "HttpClient-$1-SelectorManager");
+		Thread[] threads = new Thread[2 * Thread.activeCount()]; // with room for threads that start meanwhile
+		for (int i = Thread.enumerate(threads) - 1; i >= 0; i--) {
+			if (threads[i].getName().equals(name)) return threads[i]::interrupt;
+		}
+		return () -> {};
+	}
+}

@@ -1,0 +1,92 @@
+package io.github.doubledutch.wire;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+
+import io.github.doubledutch.values.Addresses;
+import io.github.doubledutch.values.Endpoint;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.util.Map;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+
+/** When the transport keeps and closes its connections. The test plays the server. */
+class HttpTransportTest {
+	private static final int TIMEOUT_SECONDS = 60;
+
+	private final ExecutorService threads = Executors.newCachedThreadPool();
+	private final HttpTransport transport = new HttpTransport(TIMEOUT_SECONDS, null, new Proxies(Map.of()), threads);
+	private final ServerSocket listener = new ServerSocket(0, 10, InetAddress.getByName("127.0.0.1"));
+	private final Endpoint server = Addresses.read("http://127.0.0.1:" + listener.getLocalPort()).get(0);
+
+	HttpTransportTest() throws IOException {
+		listener.setSoTimeout(1000 * TIMEOUT_SECONDS);
+	}
+
+	@AfterEach
+	void close() throws IOException {
+		transport.closeIdleConnections();
+		listener.close();
+	}
+
+	private Future<Reply> send() {
+		return threads.submit(() -> transport.send(server, Request.delete("/", body -> true), TIMEOUT_SECONDS));
+	}
+
+	private Socket acceptRequest() throws IOException {
+		Socket connection = listener.accept();
+		connection.setSoTimeout(1000 * TIMEOUT_SECONDS);
+		readRequest(connection);
+		return connection;
+	}
+
+	private static void readRequest(Socket connection) throws IOException {
+		BufferedReader lines = new BufferedReader(new InputStreamReader(connection.getInputStream(), UTF_8));
+		assertEquals("DELETE / HTTP/1.1", lines.readLine());
+		while (!lines.readLine().isEmpty()) continue;
+	}
+
+	private static void respond(Socket connection, Future<Reply> reply) throws Exception {
+		connection.getOutputStream().write("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}".getBytes(UTF_8));
+		assertInstanceOf(Reply.Received.class, reply.get());
+	}
+
+	@Test
+	void discardedConnectionIsClosedAfterItsResponse() throws Exception {
+		Future<Reply> reply = send();
+		try (Socket connection = acceptRequest()) {
+			transport.closeIdleConnections();
+			respond(connection, reply);
+			assertEquals(-1, connection.getInputStream().read());
+		}
+	}
+
+	/** A server at its connection limit closes new connections, and keeps serving the others. */
+	@Test
+	void failureOfANewConnectionKeepsTheOthers() throws Exception {
+		Future<Reply> first = send();
+		try (Socket admitted = acceptRequest()) {
+			respond(admitted, first);
+			Future<Reply> waiting = send();
+			readRequest(admitted);
+
+			Future<Reply> rejected = send();
+			for (int tries = 0; tries < 2; tries++) acceptRequest().close();
+			assertInstanceOf(Reply.Failed.class, rejected.get());
+
+			respond(admitted, waiting);
+			Future<Reply> next = send();
+			readRequest(admitted);
+			respond(admitted, next);
+		}
+	}
+}
