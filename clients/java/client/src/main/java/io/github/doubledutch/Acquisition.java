@@ -23,8 +23,11 @@ import java.util.concurrent.ThreadLocalRandom;
  *
  * <p>Invariant: if the grant is not delivered, whatever the lock key may hold is cancelled in the
  * background, unless the application chose the key and may come back with it.
+ *
+ * <p>The JVM's shutdown does not end an acquire, because a graceful shutdown waits for the work that
+ * needs the lock.
  */
-final class Acquisition implements ShutdownHook.Resource {
+final class Acquisition {
 	/**
 	 * Bounds of a long poll, in seconds. The server keeps a queue position for 15 s after the last
 	 * poll, and within that time the client must notice a dead server and fail over. The first
@@ -53,9 +56,9 @@ final class Acquisition implements ShutdownHook.Resource {
 	private final AcquireOptions options;
 	private final boolean isUserKey;
 	/** The current lock key. */
-	private volatile String key;
+	private String key;
 	/** Whether the server may have a grant or a queue position for the key. */
-	private volatile boolean pending;
+	private boolean pending;
 	/** Whether the server has queued or granted the request. */
 	private boolean isEstablished;
 	private int expiredGrants;
@@ -63,10 +66,6 @@ final class Acquisition implements ShutdownHook.Resource {
 	private double deadline;
 	/** Limits retries to the wait; null if only the retry timeout limits them. */
 	private RetryPolicy.WaitWindow window;
-
-	private enum State { RUNNING, DELIVERED, ABANDONED }
-
-	private State state = State.RUNNING; // guarded by this
 
 	Acquisition(ClientContext context, Target target, AcquireOptions options) {
 		this.context = context;
@@ -90,26 +89,14 @@ final class Acquisition implements ShutdownHook.Resource {
 
 	/** Acquires the target and returns the handler's result. Cancels the request on any failure. */
 	<T> T run(GrantHandler<T> handler) throws InterruptedException {
-		ShutdownHook.register(this);
 		boolean isDelivered = false;
 		try {
-			Grant grant = acquire();
-			markDelivered();
-			T result = handler.accept(grant);
+			T result = handler.accept(acquire());
 			isDelivered = true;
 			return result;
 		} finally {
-			if (isDelivered || !pending || isUserKey) ShutdownHook.unregister(this);
-			else Background.run(this::cancelPending);
+			if (!isDelivered && pending && !isUserKey) cancelInBackground();
 		}
-	}
-
-	/** Prevents the shutdown hook from releasing a grant that the application is about to use. */
-	private synchronized void markDelivered() {
-		if (state == State.ABANDONED) {
-			throw new UnavailableException("cannot acquire " + target + ": the JVM is shutting down", null);
-		}
-		state = State.DELIVERED;
 	}
 
 	private Grant acquire() throws InterruptedException {
@@ -222,7 +209,20 @@ final class Acquisition implements ShutdownHook.Resource {
 	}
 
 	/** Cancels the grant or queue position that a failed acquire may have left on the server. */
-	private void cancelPending() {
+	private void cancelInBackground() {
+		// The application may exit before the daemon thread has sent anything.
+		ShutdownHook.Resource atShutdown = hasChildren -> cancel(CANCEL_TIMEOUT);
+		ShutdownHook.register(atShutdown);
+		Background.run(() -> {
+			try {
+				cancelWithRetries();
+			} finally {
+				ShutdownHook.unregister(atShutdown);
+			}
+		});
+	}
+
+	private void cancelWithRetries() {
 		double cancelDeadline = clock.now() + CANCEL_TIMEOUT;
 		try {
 			for (double delay : CANCEL_DELAYS) {
@@ -231,8 +231,6 @@ final class Acquisition implements ShutdownHook.Resource {
 			}
 		} catch (UnavailableException | InterruptedException e) {
 			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to cancel an acquire; it will expire on the server", e);
-		} finally {
-			ShutdownHook.unregister(this);
 		}
 	}
 
@@ -251,14 +249,5 @@ final class Acquisition implements ShutdownHook.Resource {
 			if (context.api().call(request, new RetryPolicy(timeout, timeout)).problem() == null) return true;
 		}
 		return false;
-	}
-
-	@Override
-	public void onShutdown(boolean hasChildren) throws InterruptedException {
-		synchronized (this) {
-			if (state != State.RUNNING || isUserKey) return;
-			state = State.ABANDONED;
-		}
-		cancel(CANCEL_TIMEOUT);
 	}
 }

@@ -38,9 +38,9 @@ import javax.net.ssl.SSLContext;
  * keeps its queue position across lost connections and server restarts.
  *
  * <p>When the JVM shuts down (at the end of {@code main}, on {@link System#exit} or on a signal),
- * its waiters leave their queues and its leases are shortened to {@link Builder#shutdownTtl}. They
- * are not released, because threads keep running during shutdown. After a crash, or if the JVM has
- * child processes, leases last for their TTL.
+ * its leases are shortened to {@link Builder#shutdownTtl}. They are not released, and waiters keep
+ * waiting, because threads keep running during shutdown. After a crash, or if the JVM has child
+ * processes, leases last for their TTL.
  */
 public final class DoubleDutch implements AutoCloseable {
 	private final ClientContext context;

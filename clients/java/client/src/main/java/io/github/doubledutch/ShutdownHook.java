@@ -9,7 +9,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Frees the locks and queue positions of a JVM that is shutting down.
+ * Frees the locks of a JVM that is shutting down.
  *
  * <p>Application threads keep running during shutdown, so releasing their locks would let them work
  * alongside the next holder. Instead, each lease gets its client's shutdown TTL. It is renewed for

@@ -9,8 +9,10 @@ import java.io.IOException;
 import java.lang.reflect.Field;
 import java.net.URL;
 import java.net.URLClassLoader;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 
@@ -38,7 +40,7 @@ class ShutdownTest extends SharedServer {
 	}
 
 	@Test
-	void locksAndQueuePositionsAreFreedSoonAfterExit() throws Exception {
+	void locksAndQueuePositionsExpireSoonAfterExit() throws Exception {
 		DoubleDutch dd = connect();
 		try (Lease wanted = dd.lock("wanted")) {
 			for (String exitMode : List.of("return", "exit", "signal")) {
@@ -58,6 +60,38 @@ class ShutdownTest extends SharedServer {
 			wanted.check();
 		}
 		assertFalse(dd.show("wanted").held());
+	}
+
+	/** Waits for a lock in a thread for which the shutdown waits, as a graceful one does. */
+	static final class Draining {
+		private Draining() {}
+
+		public static void main(String[] arguments) {
+			CompletableFuture<Lease> request = new CompletableFuture<>();
+			Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+				LockSupport.parkNanos(1_000_000_000L); // lets the client's own hook finish
+				System.out.print("draining");
+				request.join().close();
+				System.out.print("served");
+			}));
+			try {
+				request.complete(DoubleDutch.connect(arguments[0]).lock(arguments[1]));
+			} finally {
+				request.cancel(false);
+			}
+		}
+	}
+
+	@Test
+	void waiterIsServedDuringTheShutdown() throws Exception {
+		DoubleDutch dd = connect();
+		Lease held = dd.lock("drained");
+		Process process = run(Draining.class, "drained");
+		await("the waiter is queued", () -> dd.show("drained").queueLength() > 0);
+		process.toHandle().destroy(); // unlike Process.destroy, this leaves its output open
+		assertEquals('d', process.getInputStream().read());
+		held.close();
+		assertEquals("rainingserved", new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8));
 	}
 
 	/** Holds one lock, and exits while a child process runs. The child ends with its input. */
