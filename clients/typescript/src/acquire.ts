@@ -45,10 +45,14 @@ export async function acquire(
 	try {
 		for (;;) {
 			const lease = await acquisition.run();
-			if (lease) return lease;
+			if (!lease) continue;
+			dispose();
+			return lease;
 		}
-	} finally {
+	} catch (error) {
 		dispose();
+		await core.platform.exitListenersRemoved?.();
+		throw error;
 	}
 }
 

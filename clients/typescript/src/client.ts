@@ -49,6 +49,7 @@ export interface ClientOptions {
 	/**
 	 * `false` lets leases expire when the process exits or the page closes, instead of releasing
 	 * them. Use it if work can outlive the process, such as a query or a detached child process.
+	 * The client then does not listen for signals either.
 	 */
 	readonly releaseOnExit?: boolean;
 	/** A logger, such as `console`, for lost leases and failovers. Default: no logging. */
@@ -170,7 +171,11 @@ export abstract class BaseClient implements AsyncDisposable {
 		work: (claim: Claim, signal: AbortSignal) => (T & Keepable<T>) | Promise<T & Keepable<T>>,
 		options: OnceOptions = {},
 	): Promise<Done<T>> {
-		return (await once(this.#core, name, work, options)) as Done<T>;
+		try {
+			return (await once(this.#core, name, work, options)) as Done<T>;
+		} finally {
+			await this.#core.platform.exitListenersRemoved?.();
+		}
 	}
 
 	/**

@@ -201,7 +201,7 @@ export class Core implements Caller {
 	/** Keeps the exit hook installed while there is anything to abort or release. */
 	#updateExitHook(): void {
 		if (this.#exitReleases.size + this.#held.size > 0) {
-			this.#disposeExit ??= this.platform.atExit((exit) => this.#onExit(exit));
+			this.#disposeExit ??= this.platform.atExit((exit) => this.#onExit(exit), this.settings.releaseOnExit);
 		} else {
 			this.#disposeExit?.();
 			this.#disposeExit = undefined;
@@ -268,5 +268,6 @@ export class Core implements Caller {
 		for (const lease of [...this.#held]) lease.finish(closed);
 		this.#closing.abort(closed);
 		while (this.#background.size > 0) await Promise.all(this.#background);
+		await this.platform.exitListenersRemoved?.(true);
 	}
 }

@@ -125,6 +125,7 @@ export abstract class Held extends Kept implements AsyncDisposable {
 		const released = this.sendRelease(atUnload);
 		this.core.background(() => released);
 		const result = await released;
+		await this.core.platform.exitListenersRemoved?.();
 		if (before instanceof LeaseLostError) throw before;
 		if (result.kind === "success") return;
 		if (result.kind === "rejected") {
@@ -259,6 +260,7 @@ export class Lease extends Held {
 		const result = await this.core.call(request);
 		if (result.kind === "success" || (result.kind === "rejected" && result.uncertain && meansLost(result.problem))) {
 			this.markEnded();
+			await this.core.platform.exitListenersRemoved?.();
 			return;
 		}
 		this.renewer.handingOver = false;

@@ -98,6 +98,25 @@ describe("a signal has the effect that it would have without the client", needsS
 			}
 		});
 	}
+
+	// Signals the process in the middle of synchronous work, and exits with 9 if the work goes on.
+	const KILL = "process.kill(process.pid); process.reallyExit(9);";
+	for (const [name, steps] of Object.entries({
+		"after a release": `await dd.withLock(name, () => {}); ${KILL}`,
+		"after a close": `await dd.lock(name); await dd.close(); ${KILL}`,
+		"after many locks and a close": `for (let i = 0; i < 50; i++) await dd.withLock(name, () => {}); await dd.close(); ${KILL}`,
+		"at the end, after many locks": "for (let i = 0; i < 50; i++) await dd.withLock(name, () => {}); process.kill(process.pid);",
+		"after a task": `await dd.once(name, () => {}); ${KILL}`,
+		"after a try that failed": `await new Client(url, { releaseOnExit: false }).lock(name); await dd.tryLock(name); ${KILL}`,
+		"under a lock, with releaseOnExit: false": `await new Client(url, { releaseOnExit: false }).lock(name); ${KILL}`,
+		"under a lock, at the latest when it is released": "await dd.withLock(name, () => process.kill(process.pid)); process.reallyExit(9);",
+	})) {
+		it(`in synchronous work ${name}`, async () => {
+			const script = `import { Client } from "./build/src/node.js"; const [, url, name] = process.argv; const dd = new Client(url); ${steps}`;
+			const child = spawn(process.execPath, ["--input-type=module", "--eval", script, server.url, name], { timeout: TIMEOUT, killSignal: "SIGKILL" });
+			assert.deepEqual(await once(child, "exit"), [null, "SIGTERM"]);
+		});
+	}
 });
 
 describe("everything is released at exit", { ...needsServer, concurrency: false }, () => {

@@ -1,5 +1,6 @@
 import { ChildProcess } from "node:child_process";
 import { constants } from "node:os";
+import { setImmediate as timersImmediate } from "node:timers";
 import { isMainThread, Worker } from "node:worker_threads";
 
 import type { AbruptExit, WireRequest } from "../platform.js";
@@ -27,34 +28,92 @@ const WORKER_START_TIMEOUT = 5_000;
 /** The signals that terminate a process that has no listener for them. */
 const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
-const registered = new Set<(exit: AbruptExit) => ExitReleases>();
+type Releases = (exit: AbruptExit) => ExitReleases;
+
+/** The clients that hold or wait for a lock, and whether each of them wants to handle signals. */
+const registered = new Map<Releases, boolean>();
+
+/** Whether the listeners for the exit, and those for signals, are installed. */
+let watchesExit = false;
+let watchesSignals = false;
 
 /** Registers releases to send if the process exits abruptly. Returns a function that undoes it. */
-export function atExit(releases: (exit: AbruptExit) => ExitReleases): () => void {
-	if (!installed) {
-		installed = true;
-		process.on("exit", sendAll);
-		process.on("worker", onWorker);
-		if (isMainThread) {
-			process.on("newListener", onNewListener);
-			process.on("removeListener", onRemoveListener);
-			for (const signal of SIGNALS) listenIfAlone(signal);
-		}
-	}
-	registered.add(releases);
+export function atExit(releases: Releases, onSignals: boolean): () => void {
+	registered.set(releases, onSignals && isMainThread);
+	install();
 	return () => {
 		registered.delete(releases);
-		if (registered.size === 0) idle ??= setTimeout(uninstallIfIdle, UNINSTALL_DELAY).unref();
+		if (++removals <= MAX_REMOVALS) uninstallSoon();
+		else pollBeforeExit();
+		nextSecond ??= setTimeout(() => {
+			[removals, nextSecond] = [0, undefined];
+			uninstallSoon();
+		}, 1_000).unref();
 	};
 }
 
 /**
- * How long the listeners stay installed after the last release. Installing them takes system calls,
- * which a process that acquires locks in a loop should not repeat.
+ * How often per second the listeners are removed. Node drops a signal that arrives between its last
+ * poll and the removal, some 50 µs, so a process that locks in a tight loop would lose one in twenty.
+ * Beyond this rate, the listeners stay until the second ends or a client is closed.
  */
-const UNINSTALL_DELAY = 1_000;
-let idle: NodeJS.Timeout | undefined;
-let installed = false;
+const MAX_REMOVALS = 10;
+let removals = 0;
+let nextSecond: NodeJS.Timeout | undefined;
+let uninstalling = Promise.resolve();
+
+/** Removes the listeners that are no longer needed, after Node has delivered any pending signal. */
+function uninstallSoon(): void {
+	uninstalling = afterPoll().then(uninstallUnneeded);
+}
+
+/** Resolves when the removal in progress is complete. With `force`, it starts one first. */
+export function exitListenersRemoved(force = false): Promise<void> {
+	if (force) uninstallSoon();
+	return uninstalling;
+}
+
+/** The real function, even if a test framework installs fake timers later. */
+const immediate = timersImmediate;
+
+/** Resolves when the event loop has polled again. The first callback may still precede that. */
+function afterPoll(): Promise<void> {
+	return new Promise((resolve) => immediate(() => immediate(resolve)));
+}
+
+function needsSignals(): boolean {
+	return [...registered.values()].includes(true);
+}
+
+function install(): void {
+	if (!watchesExit) {
+		watchesExit = true;
+		process.on("exit", sendAll);
+		process.on("worker", onWorker);
+	}
+	if (!watchesSignals && needsSignals()) {
+		watchesSignals = true;
+		process.on("newListener", onNewListener);
+		process.on("removeListener", onRemoveListener);
+		for (const signal of SIGNALS) listenIfAlone(signal);
+	}
+}
+
+/** A signal listener must not outlast the locks: it delays the signal until synchronous work ends. */
+function uninstallUnneeded(): void {
+	if (watchesSignals && !needsSignals()) {
+		watchesSignals = false;
+		for (const signal of SIGNALS) process.off(signal, onSignal);
+		process.off("newListener", onNewListener);
+		process.off("removeListener", onRemoveListener);
+		process.off("beforeExit", pollSignals);
+	}
+	if (watchesExit && registered.size === 0) {
+		watchesExit = false;
+		process.off("exit", sendAll);
+		process.off("worker", onWorker);
+	}
+}
 
 /** The worker threads that started while the listeners were installed. */
 const workers = new Set<Worker>();
@@ -83,21 +142,6 @@ function hasChildProcesses(): boolean {
 	return listed.length > exited.length;
 }
 
-function uninstallIfIdle(): void {
-	idle = undefined;
-	if (registered.size === 0) uninstall();
-}
-
-function uninstall(): void {
-	installed = false;
-	process.off("exit", sendAll);
-	process.off("worker", onWorker);
-	process.off("newListener", onNewListener);
-	process.off("removeListener", onRemoveListener);
-	process.off("beforeExit", pollSignals);
-	for (const signal of SIGNALS) process.off(signal, onSignal);
-}
-
 /**
  * Listens for a signal only while it would otherwise terminate the process.
  *
@@ -105,7 +149,7 @@ function uninstall(): void {
  * time that the next is called, and many libraries terminate the process only if they are alone.
  */
 function listenIfAlone(signal: NodeJS.Signals): void {
-	if (!installed || hasOtherListener(signal)) process.off(signal, onSignal);
+	if (!watchesSignals || hasOtherListener(signal)) process.off(signal, onSignal);
 	else if (process.listenerCount(signal) === 0) process.on(signal, onSignal);
 }
 
@@ -129,13 +173,15 @@ function onRemoveListener(event: string | symbol, listener: unknown): void {
 	} else {
 		listenIfAlone(signal);
 	}
+	// An application that removes its listener often raises the signal again as its last action.
+	pollBeforeExit();
+}
+
+/** Runs the event loop once more at its end. Node would exit with status 0 despite a pending signal. */
+function pollBeforeExit(): void {
 	process.off("beforeExit", pollSignals).once("beforeExit", pollSignals);
 }
 
-/**
- * Runs the event loop once more. An application that removes its listener often raises the signal
- * again as its last action, and Node would exit with status 0 before delivering it.
- */
 function pollSignals(): void {
 	setImmediate(() => undefined);
 }
@@ -153,7 +199,7 @@ function onSignal(signal?: NodeJS.Signals): void {
 function beforeFatalSignal(signal: NodeJS.Signals): void {
 	sendAll();
 	registered.clear();
-	uninstall();
+	uninstallUnneeded();
 	// The first process of a container ignores its own signal, and would work on without its locks.
 	if (process.pid === 1) process.exit(128 + constants.signals[signal]);
 }
@@ -185,7 +231,7 @@ function interceptKill(): void {
 	const { kill } = target;
 	const intercept: typeof kill = (pid, signal) => {
 		const fatal = SIGNALS.find((name) => name === (signal ?? "SIGTERM") && process.listenerCount(name) === 0);
-		if (installed && fatal && pid === process.pid) beforeFatalSignal(fatal);
+		if (watchesSignals && fatal && pid === process.pid) beforeFatalSignal(fatal);
 		return kill.call(process, pid, signal);
 	};
 	target.kill = intercept;
@@ -202,7 +248,7 @@ function interceptKill(): void {
  */
 function sendAll(): void {
 	const workMayContinue = hasWorkers() || hasChildProcesses();
-	const all = [...registered].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
+	const all = [...registered.keys()].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
 	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
 	const left = new Int32Array(new SharedArrayBuffer(8));

@@ -8,7 +8,7 @@ import { Duplex } from "node:stream";
 import * as tls from "node:tls";
 
 import { suspendAwareClock, TransportError, type Platform, type FailureKind, type WireReply, type WireRequest } from "../platform.js";
-import { atExit } from "./exit.js";
+import { atExit, exitListenersRemoved } from "./exit.js";
 import { lookup } from "./lookup.js";
 import { proxyFor } from "./proxy.js";
 import type { Secure } from "./tls.js";
@@ -100,7 +100,8 @@ export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 				if (beforeExit.size === 0) process.off("beforeExit", onBeforeExit);
 			};
 		},
-		atExit: (releases) => atExit((exit) => ({ requests: releases(exit), secure: secure() })),
+		atExit: (releases, onSignals) => atExit((exit) => ({ requests: releases(exit), secure: secure() }), onSignals),
+		exitListenersRemoved,
 		owner: () => `${basename(process.argv[1] ?? "node").slice(0, 100)}@${hostname().slice(0, 100)}#${process.pid}`,
 	};
 }
