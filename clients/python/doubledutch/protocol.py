@@ -150,8 +150,8 @@ def complete(target: Target, key: str, result: str) -> Request:
     return post(target.path + "/complete", {"key": key, "result": result}, "status")
 
 
-def fail(target: Target, key: str, error: str) -> Request:
-    return post(target.path + "/fail", {"key": key, "error": clip(error)}, "status")
+def fail(target: Target, key: str, error: str, unknown: bool = False) -> Request:
+    return post(target.path + "/fail", {"key": key, "error": clip(error), "unknown": unknown or None}, "status")
 
 
 def hand_over(name: str, key: str, to: str) -> Request:

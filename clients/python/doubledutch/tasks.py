@@ -235,14 +235,16 @@ def report_failure(
 ) -> Flow[None]:
     """Reports a failed attempt.
 
-    An at-most-once task that may have had an effect is released instead. That makes its outcome
-    unknown, so it is not retried until an operator settles it.
+    If an at-most-once task may have had an effect, its outcome becomes unknown, so it is not retried
+    until an operator settles it.
     """
-    if at_most_once and not isinstance(error, NotDone):
-        request = protocol.release(key)
-    else:
-        request = protocol.fail(target, key, f"{type(error).__name__}: {error}")
-    yield from call_established(settings, request, ttl)
+    is_unknown = at_most_once and not isinstance(error, NotDone)
+    result = yield from call_established(
+        settings, protocol.fail(target, key, f"{type(error).__name__}: {error}", is_unknown), ttl
+    )
+    if is_unknown and result.problem is not None and not protocol.means_ended(result.problem):
+        # An older server rejects that report. A release has the same effect, without the error.
+        yield from call_established(settings, protocol.release(key), ttl)
 
 
 def report_progress(settings: Settings, target: Target, key: str, text: str, renewal: Renewal) -> Flow[None]:

@@ -522,13 +522,15 @@ class FlowTest(unittest.TestCase):
 
     def test_failure_reports(self) -> None:
         s, target = self.settings(), self.claim().target
-        self.script(response(200, {"status": "open"}), response(200, {"status": "open"}), response(200, {"released": True}))
+        reported = response(200, {"status": "open"})
+        self.script(reported, reported, problem(400, "unknown_field"), response(200, {"released": True}))
         self.world.result(tasks.report_failure(s, target, "k", ValueError("boom\x00"), False))
         self.assertEqual(self.sent[0][2]["error"], "ValueError: boom ")
         self.world.result(tasks.report_failure(s, target, "k", NotDone("nothing"), True))
         self.assertEqual(self.sent[1][2]["error"], "NotDone: nothing")
         self.world.result(tasks.report_failure(s, target, "k", ValueError("boom"), True))
-        self.assertEqual(self.sent[2][2], {}, "want a plain release, because the outcome is unknown")
+        self.assertEqual(self.sent[2][2], {"key": "k", "error": "ValueError: boom", "unknown": True})
+        self.assertEqual(self.sent[3][2], {}, "want a plain release, because this older server rejects the report")
 
 
 class ValidityTest(unittest.TestCase):

@@ -84,6 +84,7 @@ class TaskTest(ServerCase):
         self.assertRaises(NotDone, pay)
         self.assertRaises(ConnectionError, pay)
         self.assertRaises(TaskUnknown, pay)
+        self.assertEqual((self.dd.show_task(self.name) or {})["error"], "ConnectionError: lost")
         self.assertEqual(len(runs), 2)
 
     def test_unstorable_result(self) -> None:

@@ -160,9 +160,11 @@ export class Claim extends Kept {
 		return this.#send({ method: "POST", path: `${taskPath(this.name)}/${verb}`, body: { key: this.#key, ...more }, accept: hasStatus });
 	}
 
-	/** Releases the claim without an outcome, so that it counts as lost. @internal */
-	lose(): Promise<Result> {
-		return this.#send(releaseClaimRequest(this.#key));
+	/** Reports an attempt that may be half done, so that it is not retried until it is settled. @internal */
+	async reportUnknown(error: string): Promise<void> {
+		const result = await this.report("fail", { error, unknown: true });
+		// An older server rejects that report. A release has the same effect, without the error.
+		if (result.kind === "rejected" && !meansLost(result.problem)) await this.#send(releaseClaimRequest(this.#key));
 	}
 
 	#send(request: Omit<Request, "retryTimeout">): Promise<Result> {
@@ -250,10 +252,9 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 	try {
 		result = await work();
 	} catch (error) {
-		// An at-most-once task that may be half done must not be retried until an operator has
-		// checked it.
-		if (o.atMostOnce && !(error instanceof NotDoneError)) await claim.lose();
-		else await claim.report("fail", { error: clip(String(error)) });
+		const text = clip(String(error));
+		if (o.atMostOnce && !(error instanceof NotDoneError)) await claim.reportUnknown(text);
+		else await claim.report("fail", { error: text });
 		throw error;
 	}
 	const { text, notStored } = encodeResult(result);

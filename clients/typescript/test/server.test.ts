@@ -202,6 +202,7 @@ describe("server", { ...needsServer, concurrency: true }, () => {
 		await assert.rejects(dd.once("rather not", nothing, { atMostOnce: true }), NotDoneError);
 		await assert.rejects(dd.once("rather not", fail, { atMostOnce: true }), /disk/);
 		await assert.rejects(dd.once("rather not", fail, { atMostOnce: true }), TaskUnsettledError);
+		assert.match((await dd.task("rather not"))?.error ?? "", /disk/);
 		await assert.rejects(dd.once("long", () => "x".repeat(20_000)), ResultNotKeptError);
 		assert.equal((await dd.once("long", () => "again")).result, undefined);
 		for (const mine of [true, false]) {

@@ -61,9 +61,11 @@ public final class Claim extends Kept {
 		return send(Routes.report(target, action, Map.of("key", key, field, text)));
 	}
 
-	/** Releases the claim without an outcome, which the server treats as a lost claim. */
-	void abandon() {
-		send(Routes.release(key));
+	/** Reports an attempt that may have had an effect, so that it is not retried until it is settled. */
+	void reportUnknown(String error) {
+		Problem problem = send(Routes.report(target, "fail", Map.of("key", key, "error", error, "unknown", true))).problem();
+		// An older server rejects that report. A release has the same effect, without the error.
+		if (problem != null && !problem.meansLost()) send(Routes.release(key));
 	}
 
 	private Response send(Request request) {

@@ -70,13 +70,14 @@ record TaskRunner(ClientContext context, Target target, AcquireOptions options, 
 	}
 
 	/**
-	 * Reports a failed attempt. If an at-most-once task may have had an effect, the claim is
-	 * abandoned instead, so that no client retries until an operator has settled the task.
+	 * Reports a failed attempt. If an at-most-once task may have had an effect, its outcome
+	 * becomes unknown, so that no client retries until an operator has settled the task.
 	 */
 	private void fail(Claim claim, Throwable error) {
 		try {
-			if (target.options().containsKey("at_most_once") && !(error instanceof NotDoneException)) claim.abandon();
-			else claim.report("fail", "error", clip(error.toString()));
+			String text = clip(error.toString());
+			if (target.options().containsKey("at_most_once") && !(error instanceof NotDoneException)) claim.reportUnknown(text);
+			else claim.report("fail", "error", text);
 		} catch (DoubleDutchException e) {
 			error.addSuppressed(e); // the work's own exception is the more useful one
 		}

@@ -66,6 +66,7 @@ class TaskTest extends SharedServer {
 			throw new IllegalStateException("the line went dead");
 		}));
 		assertThrows(TaskUnknownException.class, () -> task.once(() -> {}));
+		assertTrue(RawHttp.get(server.url() + "/v1/tasks/payment").contains("IllegalStateException: the line went dead"));
 	}
 
 	@Test
