@@ -73,13 +73,8 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 	defer end()
 	c.probeClusters()
 	a := c.newAcquisition(names, set, o)
-	if o.session != nil {
-		if o.session.client != c {
-			return nil, reject("the session belongs to another Client")
-		}
-		if err := o.session.renewer.validate(); err != nil {
-			return nil, err
-		}
+	if o.session != nil && o.session.client != c {
+		return nil, reject("the session belongs to another Client")
 	}
 	for restarts := 0; ; {
 		l, again, err := a.poll(ctx, callerCtx)
@@ -157,6 +152,13 @@ func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acqui
 
 // poll sends one request: the first one, or a long poll that keeps the queue position.
 func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool, err error) {
+	if a.o.session != nil {
+		// The server may not know yet that the session has ended, and still grant the lock.
+		if err := a.o.session.renewer.validate(); err != nil {
+			a.giveUp(callerCtx)
+			return nil, false, err
+		}
+	}
 	r := a.request()
 	var g granted
 	res := a.client.do(ctx, r, func(body []byte) bool {
@@ -177,9 +179,18 @@ func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool
 		a.onServer = true // the retry carries the same lock key, so it finds what the first request did
 		return nil, true, nil
 	}
-	a.onServer = (a.onServer && res.err != nil) || res.maybeApplied
+	a.onServer = (a.onServer && !res.endsWait()) || res.maybeApplied
 	a.giveUp(callerCtx)
 	return nil, false, res.asError()
+}
+
+// endsWait reports whether the server has given its verdict on the lock key of a failed acquire.
+// After any other failure, such as a rejected credential, a waiter is still queued.
+func (r *result) endsWait() bool {
+	if r.err != nil || r.problem.Code == "" {
+		return false
+	}
+	return r.problem.Status == http.StatusNotFound || r.problem.Status == http.StatusConflict
 }
 
 // request builds the next long poll. When the poll interval ends without a grant, the server

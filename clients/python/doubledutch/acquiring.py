@@ -156,7 +156,8 @@ def _poll(
         raise
     fields, problem = result.fields, result.problem
     if problem is not None:
-        acquisition.pending = False
+        # Only a verdict on the lock key ends its wait, and an unanswered attempt may still arrive.
+        acquisition.pending = result.retried or (before and not protocol.means_ended(problem))
         if acquisition.session is not None and problem.code in ("no_session", "session_private"):
             acquisition.session.lose(str(problem), problem)
             acquisition.session.check("the session")
@@ -173,7 +174,7 @@ def _poll(
         )
         return None
     if acquisition.target.is_task and fields.get("status") != "claimed":
-        acquisition.pending = False
+        acquisition.pending = result.retried
         return AcquireResult(fields, None)
     yield from check_cluster(settings, result.endpoint)
     return (yield from _accept(settings, acquisition, result))

@@ -196,8 +196,9 @@ class Client(BaseClient["Once"]):
         try:
             acquired = self._runner.run(acquire(self._settings, acquisition))
             if acquired.validity is None:
+                done = tasks.outcome(name, acquired.fields)
                 pending.finish()
-                return tasks.outcome(name, acquired.fields)
+                return done
             claim = Claim(self._runner, acquisition, acquired)
             claim._mark = mark
             claim._start(protocol.renew(acquisition.target, acquisition.key), task_options.on_lost, None)

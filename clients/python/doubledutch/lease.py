@@ -12,7 +12,7 @@ from . import cleanup, protocol, signals
 from .acquiring import Acquisition, abandon_acquire, open_session
 from .cleanup import Resource
 from .cluster_check import DIFFERENT_CLUSTERS
-from .errors import DoubleDutchError, Held, Refused, Unavailable
+from .errors import DoubleDutchError, Held, Refused, TaskBusy, Unavailable
 from .flow import CLEANUP_TIMEOUT, Flow
 from .interruptions import is_interruption, start_thread
 from .lease_base import Expiring, HeldLock, HeldTask
@@ -150,12 +150,12 @@ class PendingAcquire(Resource):
     def abort(self, error: BaseException, held: _Held | None) -> None:
         """Releases whatever the failed acquire may have left.
 
-        If no server is available, this happens in the background so that the caller does not wait
-        again.
+        If no server is available or the wait is over, this happens in the background so that the
+        caller does not wait again.
         """
         if held is not None:
             held._mark_ended()
-        if self._acquisition.pending and not self._acquisition.own_key and isinstance(error, Unavailable):
+        if self._acquisition.pending and not self._acquisition.own_key and isinstance(error, (Unavailable, Held, TaskBusy)):
             try:
                 start_thread(threading.Thread(target=self._clean_up, name="doubledutch-cleanup", daemon=True))
                 return

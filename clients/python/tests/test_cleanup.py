@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from typing import Any, Callable
 from unittest import mock
 
-from doubledutch import Client, LeaseLost, Refused, new_key
+from doubledutch import Client, Held, LeaseLost, Refused, TaskBusy, new_key
 from doubledutch.aio import Client as AsyncClient
 
 from .cases import ServerCase
@@ -131,6 +131,25 @@ class ReleaseOvertakesAcquireTest(FakeCase):
         asyncio.run(main())
         for server in (interrupted, cancelled):
             self.assertEqual(server.paths(), ["POST /v1/tasks/t", "GET /v1/tasks/t", "POST /v1/tasks/t/fail"])
+
+    def test_key_is_released_if_a_try_fails_after_an_unanswered_attempt(self) -> None:
+        """That attempt may still arrive, and be granted."""
+
+        async def nothing() -> None:
+            pass
+
+        held, busy = respond(409, {"code": "held"}), respond(200, {"status": "running"})
+        for verdict, call in (
+            (held, lambda url: Client(url).lock("a", wait=0)),
+            (held, lambda url: asyncio.run(asyncio.wait_for(AsyncClient(url).lock("a", wait=0), TIMEOUT))),
+            (busy, lambda url: Client(url).once("t", wait=0).run(print)),
+            (busy, lambda url: asyncio.run(AsyncClient(url).once("t", wait=0).run(nothing))),
+        ):
+            replies = [verdict, DROP]
+            server = self.serve(lambda h: replies.pop() if replies else respond(200, {"released": True, "status": "open"}))
+            self.assertRaises((Held, TaskBusy), call, server.url)
+            eventually("the lock key is released", lambda: len(server.received) > 2)
+            self.assertIn(server.paths()[2], ("DELETE /v1/holds", "POST /v1/tasks/t/fail"))
 
     def test_rejected_acquire_sends_no_release(self) -> None:
         server = self.serve(lambda h: respond(400, {"code": "invalid_field"}))

@@ -102,7 +102,7 @@ class Acquisition {
 	/** Polls until the lock is granted. Returns `undefined` to restart with a new lock key. */
 	async run(): Promise<Lease | undefined> {
 		for (;;) {
-			this.#session?.check();
+			this.#checkSession();
 			const result = await this.#core.call(this.#request(), this.#o.signal);
 			if (result.kind === "success") {
 				this.#mayExist = true;
@@ -114,12 +114,22 @@ class Acquisition {
 				this.#session.skipSequences();
 				this.#mayExist = true; // a retry with the same lock key reveals the outcome
 			} else {
-				this.#mayExist = (this.#mayExist && result.kind === "none") || result.uncertain;
+				this.#mayExist = (this.#mayExist && !endsWait(result)) || result.uncertain;
 				const isSpent = result.kind === "rejected" && result.problem.code === "key_spent";
 				if (isSpent && this.#restart()) return undefined;
 				this.#cleanUp(result.settled);
 				throw errorOf(describe(this.#names), result);
 			}
+		}
+	}
+
+	/** Throws if the session has ended here. The server may not know that yet, and still grant the lock. */
+	#checkSession(): void {
+		try {
+			this.#session?.check();
+		} catch (error) {
+			this.#cleanUp();
+			throw error;
 		}
 	}
 
@@ -183,6 +193,11 @@ class Acquisition {
 	#cleanUp(settled: Promise<unknown> = Promise.resolve()): void {
 		if (this.#mayExist && !this.#o.key) cleanUp(this.#core, settled, this.releaseRequest());
 	}
+}
+
+/** Whether the server has given its verdict on the lock key. After any other failure, a waiter is still queued. */
+export function endsWait(result: Result): boolean {
+	return result.kind === "rejected" && [404, 409].includes(result.problem.status) && result.problem.code !== "";
 }
 
 export function placeOf(fields: Fields): Place {

@@ -1,4 +1,4 @@
-import { DEFAULT_TTL, placeOf } from "./acquire.js";
+import { DEFAULT_TTL, endsWait, placeOf } from "./acquire.js";
 import { errorOf, type Request, type Result } from "./call.js";
 import type { Core, ReleaseRequest } from "./core.js";
 import {
@@ -308,7 +308,7 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 			o.signal,
 		);
 		if (result.kind !== "success") {
-			if (result.uncertain || (waiting.isQueued && result.kind === "none")) cleanUp(result.settled);
+			if (result.uncertain || (waiting.isQueued && !endsWait(result))) cleanUp(result.settled);
 			throw errorOf(describeTask(name), result);
 		}
 		const { fields, sent } = result;

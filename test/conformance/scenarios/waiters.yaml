@@ -144,3 +144,12 @@
     - {op: responded, method: POST, status: 202}
     - {op: revoke}
     - {op: await, lease: l, want: rejected, within: 4}
+
+- name: wait that ends with a denial releases its lock key
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, ttl: 3, wait: -1, lease: l, background: true}
+    - {op: responded, method: POST, status: 202}
+    - {op: fault, kind: unauthorized, method: POST}
+    - {op: await, lease: l, want: rejected}
+    - {op: responded, method: DELETE, status: 200}

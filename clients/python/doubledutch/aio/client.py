@@ -185,6 +185,8 @@ class Client(BaseClient["Once"]):
         pending = PendingAcquire(self._runner, acquisition, mark)
         try:
             acquired = await self._runner.run(acquire(self._settings, acquisition))
+            if acquisition.target.is_task and acquired.validity is None:
+                tasks.outcome(acquisition.target.names[0], acquired.fields)  # raises unless it is done
             cleanup.unregister(pending)
             return acquired
         except BaseException as error:

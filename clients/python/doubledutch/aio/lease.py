@@ -13,7 +13,7 @@ from .. import cleanup, protocol, signals
 from ..acquiring import Acquisition, abandon_acquire, open_session
 from ..cleanup import Resource
 from ..cluster_check import DIFFERENT_CLUSTERS
-from ..errors import Held, Problem, Refused, Unavailable
+from ..errors import Held, Problem, Refused, TaskBusy, Unavailable
 from ..flow import CLEANUP_TIMEOUT, Flow
 from ..lease_base import Expiring, HeldLock, HeldTask
 from ..options import HoldOptions, SessionOptions, session_acquisition, without_waiting
@@ -210,12 +210,12 @@ class PendingAcquire(Resource):
     async def abort(self, error: BaseException) -> None:
         """Releases whatever the failed acquire may have left.
 
-        If no server is available, this happens in the background so that the caller does not wait
-        again.
+        If no server is available or the wait is over, this happens in the background so that the
+        caller does not wait again.
         """
         if not self._acquisition.pending or self._acquisition.own_key:
             self.finish()
-        elif isinstance(error, Unavailable):
+        elif isinstance(error, (Unavailable, Held, TaskBusy)):
             self._runner.start(self._clean_up())
         else:
             await self._clean_up()

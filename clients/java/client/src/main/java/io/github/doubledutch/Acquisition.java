@@ -155,7 +155,8 @@ final class Acquisition {
 		}
 		Problem problem = response.problem();
 		if (problem == null) return response;
-		if (!problem.code().isEmpty()) pending = false; // a proxy's error page says nothing about the key
+		// Only a verdict on the lock key ends its wait, and an unanswered attempt may still arrive.
+		pending = response.retried() || (wasPending && !problem.meansLost());
 		if (options.session != null && SESSION_ENDED_CODES.contains(problem.code())) options.session.lose(problem);
 		return response;
 	}
@@ -185,7 +186,7 @@ final class Acquisition {
 			return null;
 		}
 		if (target.isTask() && !body.text("status").equals("claimed")) {
-			pending = false;
+			pending = response.retried();
 			return new Grant(key, body, null);
 		}
 		context.clusterIdCheck().check(response.from());
