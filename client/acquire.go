@@ -285,7 +285,7 @@ func (a *acquisition) granted(ctx, callerCtx context.Context, by *response, g *g
 		l.names = append(l.names, lock.Name)
 	}
 	l.renewer = a.client.newRenewer(callerCtx, l)
-	l.renewer.renew = l.renew
+	l.renewer.renew, l.renewer.maxHold = l.renew, a.o.maxHold
 	var err error
 	if l.session != nil {
 		err = l.session.take(l)

@@ -171,6 +171,8 @@ func (o *lockOptions) check(names []string) error {
 		return reject("the list of lock names is empty")
 	case o.session != nil && o.ttl > 0:
 		return reject("a lock in a session has the session's TTL; remove the TTL option")
+	case o.session != nil && o.maxHold > 0:
+		return reject("MaxHold cannot end a lease in a session; pass it to Open")
 	case count != nil && !o.pool:
 		return reject("Count applies only to LockAny and TryLockAny")
 	case count != nil && (*count < 1 || *count > len(names)):

@@ -202,6 +202,7 @@ type WaitOption interface {
 // commonOptions are the options that locks, sessions and tasks share.
 type commonOptions struct {
 	ttl             time.Duration
+	maxHold         time.Duration // 0: no limit
 	owner, metadata string
 	key             string // the lock key, or the ID of the session to open
 	sessionID       string // ID of a session that another process keeps alive
@@ -249,6 +250,14 @@ func TTL(d time.Duration) CommonOption {
 	return commonOption(func(o *commonOptions) { o.ttl = d })
 }
 
+// MaxHold sets the maximum holding time, for a holder that may hang. When d has passed since the
+// grant, the lease, session or task claim is lost with [ErrLost] and is no longer renewed. It is not
+// released, because the work may still be running, so it expires within one TTL. With 0, or by
+// default, there is no limit. A lock in a session has the session's limit instead.
+func MaxHold(d time.Duration) CommonOption {
+	return commonOption(func(o *commonOptions) { o.maxHold = d })
+}
+
 // Owner overrides the client's owner name ([WithOwner]) for this request. It is at most 256 bytes.
 func Owner(s string) CommonOption {
 	return commonOption(func(o *commonOptions) { o.owner = s })
@@ -282,6 +291,10 @@ func (o *commonOptions) check() error {
 	switch {
 	case o.ttl < 0 || o.ttl > 0 && o.ttl < time.Millisecond:
 		return reject("the TTL must be at least 1ms, got %v", o.ttl)
+	case o.maxHold < 0:
+		return reject("MaxHold must not be negative, got %v", o.maxHold)
+	case o.maxHold > 0 && o.sessionID != "":
+		return reject("MaxHold cannot end a lease in a session; pass it to Open")
 	case o.key != "" && !isKey(o.key):
 		return reject("a lock key or session ID must be 32 ASCII letters and digits; use NewKey")
 	}

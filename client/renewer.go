@@ -26,6 +26,9 @@ type renewer struct {
 	what   fmt.Stringer // names the lease in log messages
 	ttl    time.Duration
 	margin time.Duration
+	// maxHold, unless it is 0, ends validity that long after start.
+	maxHold time.Duration
+	started instant
 	// renew sends a renewal, retrying until the given instant, and passes the response to use.
 	renew func(ctx context.Context, until instant, use func(instant, *granted)) result
 	// parent is the renewer of the session that this lease belongs to, or nil.
@@ -132,7 +135,9 @@ func (r *renewer) acknowledge(sent instant, g *granted) {
 // start schedules the first renewal. It returns false if the deadline has passed or the client is
 // closed.
 func (r *renewer) start() bool {
-	left := r.until.sub(r.client.clock.now())
+	r.started = r.client.clock.now()
+	r.until = r.limited(r.until)
+	left := r.until.sub(r.started)
 	if left <= 0 || !r.client.register(r) {
 		return false
 	}
@@ -146,6 +151,14 @@ func (r *renewer) start() bool {
 	}
 	r.first = time.AfterFunc(min(pause, left), r.run)
 	return true
+}
+
+// limited returns the deadline, or the end of the maximum holding time if that is earlier.
+func (r *renewer) limited(deadline instant) instant {
+	if r.maxHold > 0 && deadline.sub(r.started) > r.maxHold {
+		return r.started.add(r.maxHold)
+	}
+	return deadline
 }
 
 // startUnder makes r a child of parent. It returns false if parent is no longer valid.
@@ -174,9 +187,12 @@ func (r *renewer) expire() {
 		r.mu.Unlock()
 		return
 	}
-	failure := r.failure
+	why := both(errNotRenewed, r.failure)
+	if r.maxHold > 0 && r.until.sub(r.started) == r.maxHold {
+		why = fmt.Errorf("it has reached its maximum holding time (MaxHold) of %v", r.maxHold)
+	}
 	r.mu.Unlock()
-	r.finish(both(ErrLost, both(errNotRenewed, failure)))
+	r.finish(both(ErrLost, why))
 }
 
 var errNotRenewed = errors.New("no renewal succeeded before the deadline")
@@ -358,6 +374,9 @@ func (r *renewer) untilRenewal() time.Duration {
 // renewOnce renews through any endpoint. It ends validity if the server says that the lease is
 // gone.
 func (r *renewer) renewOnce(ctx context.Context) {
+	if r.validate() != nil {
+		return
+	}
 	r.mu.Lock()
 	until := r.until
 	r.mu.Unlock()
@@ -382,7 +401,7 @@ func (r *renewer) extend(sent instant, g *granted) {
 		return
 	}
 	r.failure, r.confirmed = nil, true
-	r.until = max(r.until, r.deadline(sent, g))
+	r.until = max(r.until, r.limited(r.deadline(sent, g)))
 	r.renewed = max(r.renewed, sent)
 	if r.timer != nil {
 		r.timer.Reset(r.until.sub(r.client.clock.now()))

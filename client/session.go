@@ -29,8 +29,8 @@ type Session struct {
 	outcome error // result of ending the session; valid once ended is closed
 }
 
-// Open opens a session and keeps it alive. It accepts [TTL], [Owner], [Metadata], and [Key] to set
-// the session ID.
+// Open opens a session and keeps it alive. It accepts [TTL], [MaxHold], [Owner], [Metadata], and
+// [Key] to set the session ID.
 func (c *Client) Open(ctx context.Context, options ...SessionOption) (*Session, error) {
 	var o commonOptions
 	for _, f := range options {
@@ -66,7 +66,7 @@ func (c *Client) openSession(ctx context.Context, o *commonOptions) (*Session, e
 	defer end()
 	s := &Session{client: c, id: body.ID, callerID: o.key != "", leases: map[*Lease]struct{}{}, ended: make(chan struct{})}
 	s.renewer = c.newRenewer(callerCtx, s)
-	s.renewer.renew = s.renew
+	s.renewer.renew, s.renewer.maxHold = s.renew, o.maxHold
 	onServer, err := s.open(ctx, body)
 	if err != nil && onServer && o.key == "" {
 		c.abandon(callerCtx, s.endRequest())

@@ -33,6 +33,7 @@ var goLockOptions = map[string]func(v any) client.LockOption{
 	"head_start": func(v any) client.LockOption { return client.HeadStart(duration(v)) },
 	"key":        func(v any) client.LockOption { return client.Key(v.(string)) },
 	"lock_delay": func(v any) client.LockOption { return client.LockDelay(duration(v)) },
+	"max_hold":   func(v any) client.LockOption { return client.MaxHold(duration(v)) },
 	"metadata":   func(v any) client.LockOption { return client.Metadata(v.(string)) },
 	"mode":       func(any) client.LockOption { return client.Shared() },
 	"owner":      func(v any) client.LockOption { return client.Owner(v.(string)) },
@@ -146,6 +147,9 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 		return errors.New("the watch ended without an error")
 	case "check":
 		return lookUp[*client.Lease](d, pop(r, "lease")).Err()
+	case "await_loss":
+		<-lookUp[*client.Lease](d, pop(r, "lease")).Lost()
+		return nil
 	case "release":
 		lease := lookUp[*client.Lease](d, pop(r, "lease"))
 		for _, used := range convert[[]request](pop(r, "used")) {
@@ -157,7 +161,11 @@ func (d *goDriver) handle(ctx context.Context, r request, result reply) (err err
 		}
 		return lease.Unlock(ctx)
 	case "open_session":
-		session, err := lookUp[*client.Client](d, pop(r, "client")).Open(ctx)
+		var options []client.SessionOption
+		for _, option := range popLockOptions(r) {
+			options = append(options, option.(client.SessionOption))
+		}
+		session, err := lookUp[*client.Client](d, pop(r, "client")).Open(ctx, options...)
 		d.handles.Store(pop(r, "session"), session)
 		return err
 	case "end_session":
@@ -194,9 +202,18 @@ func (d *goDriver) once(ctx context.Context, r request, result reply) error {
 	if v := pop(r, "every"); v != nil {
 		options = append(options, client.Every(duration(v)))
 	}
-	text := pop(r, "result").(string)
-	run := func(context.Context, *client.Claim) (string, error) {
+	for _, option := range popLockOptions(r) {
+		options = append(options, option.(client.TaskOption))
+	}
+	text, hangs := pop(r, "result").(string), pop(r, "hang") != nil
+	run := func(_ context.Context, claim *client.Claim) (string, error) {
 		result["ran"] = true
+		for hangs {
+			if err := claim.Err(); err != nil {
+				return "", err
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
 		return text, nil
 	}
 	done, err := lookUp[*client.Client](d, pop(r, "client")).Once(ctx, pop(r, "name").(string), run, options...)

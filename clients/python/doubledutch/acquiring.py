@@ -71,6 +71,7 @@ class Acquisition:
     retry_timeout: float | None = None
     is_campaign: bool = False
     release_on_interrupt: bool | None = None  # None uses the client's setting
+    max_hold: float | None = None
     key: str = field(default_factory=protocol.new_key, repr=False)
     pending: bool = False
     established: bool = False  # the server has queued or granted the request
@@ -201,6 +202,7 @@ def _accept(settings: Settings, acquisition: Acquisition, result: CallResult) ->
             return None
         ttl, expires_in = protocol.lease_of(renewed.fields)
         validity = Validity(settings.clock, renewed.sent, expires_in, settings.margin_of(ttl))
+    validity.limit(acquisition.max_hold)
     return AcquireResult(result.fields, validity)
 
 

@@ -10,6 +10,7 @@ from .acquiring import Place
 from .environment import make_settings
 from .tasks import TaskName, TaskOptions, TaskPolicy
 from .transport import TLSSource
+from .values import check_max_hold
 
 OnceT = TypeVar("OnceT")
 """The type of the decorator that `once` returns."""
@@ -84,6 +85,7 @@ class BaseClient(Generic[OnceT]):
         overdue_after: float | None = None,
         revision: int | None = None,
         ttl: float | None = None,
+        max_hold: float | None = None,
         metadata: str | None = None,
         on_lost: Callable[[Any], object] | None = None,
         on_wait: Callable[[Place], object] | None = None,
@@ -115,6 +117,7 @@ class BaseClient(Generic[OnceT]):
           the task's starts a new run. A lower one is not run: calls return None, and
           `Done.outdated_by` is the task's revision. Not allowed with a schedule or `at_least`.
         - `ttl`: the TTL of the task claim.
+        - `max_hold`: how long an attempt may take before its claim is lost. Default: no limit.
         - `metadata`: a description that is shown in listings and the console.
         - `on_lost`: called with the claim if it is lost. The threaded client calls it in another
           thread; the asyncio client also cancels the function.
@@ -130,7 +133,7 @@ class BaseClient(Generic[OnceT]):
         policy = TaskPolicy(
             keep, max_attempts, retry_delay, at_most_once, every, cron, zone, at_least, start_within, revision, overdue_after
         )
-        return self._make_once(TaskOptions(name, policy, ttl, wait, metadata, on_lost, on_wait))
+        return self._make_once(TaskOptions(name, policy, ttl, wait, metadata, on_lost, on_wait, check_max_hold(max_hold)))
 
     def _make_once(self, task_options: TaskOptions) -> OnceT:
         raise NotImplementedError

@@ -22,7 +22,7 @@ from .releasing import release_key
 from .runner import Runner
 from .tasks import Done, Function, TaskOptions, TaskPolicy
 from .transport import TLSSource, Transport
-from .values import check_seconds
+from .values import check_max_hold, check_seconds
 from .wire import Request
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class Client(BaseClient["Once"]):
 
     def campaign(
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
-        head_start: float | None = None,
+        head_start: float | None = None, max_hold: float | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
         on_asked: Callable[[dict[str, Any]], object] | None = None, release_on_interrupt: bool | None = None,
     ) -> Lease:  # fmt: skip
@@ -83,12 +83,13 @@ class Client(BaseClient["Once"]):
 
         Releasing the returned lease resigns. `value` is published to clients that look up the
         leader. A candidate with a `head_start` is queued as if it had arrived that much earlier.
-        `on_asked` is called when another client asks the leader to resign.
+        `on_asked` is called when another client asks the leader to resign. `max_hold` limits the
+        length of the term.
         """
         options = LockOptions(
             ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait, on_asked=on_asked
         )
-        options["release_on_interrupt"] = release_on_interrupt
+        options["release_on_interrupt"], options["max_hold"] = release_on_interrupt, max_hold
         acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout, acquisition.is_campaign = float("inf"), True
         return self._acquire(acquisition)
@@ -96,12 +97,14 @@ class Client(BaseClient["Once"]):
     def session(
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
         on_lost: Callable[[Session], object] | None = None, release_on_interrupt: bool | None = None,
+        max_hold: float | None = None,
     ) -> Session:  # fmt: skip
         """Opens a session, which renews many locks with one lease. Use it in a `with` statement."""
         check_seconds(ttl=ttl)
+        check_max_hold(max_hold)
         ttl = self._settings.ttl if ttl is None else ttl
         return Session(
-            self._runner, self._acquire, ttl, owner or self._settings.owner_now(), metadata, on_lost, release_on_interrupt
+            self._runner, self._acquire, ttl, owner or self._settings.owner_now(), metadata, on_lost, release_on_interrupt, max_hold
         )
 
     def _make_once(self, task_options: TaskOptions) -> Once:

@@ -232,12 +232,13 @@ class Session(_Held):
 
     def __init__(
         self, runner: Runner, acquirer: Acquirer, ttl: float, owner: str, metadata: str | None,
-        on_lost: Callable[[Session], object] | None, release_on_interrupt: bool | None,
+        on_lost: Callable[[Session], object] | None, release_on_interrupt: bool | None, max_hold: float | None,
     ) -> None:  # fmt: skip
         self.id = protocol.new_key()
         mark = signals.begin()
         try:
             validity = runner.run(open_session(runner.settings, self.id, ttl, owner, metadata))
+            validity.limit(max_hold)
             super().__init__(runner, "the session", validity)
             self._mark = mark
             self._set_release_on_interrupt(release_on_interrupt)

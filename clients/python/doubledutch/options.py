@@ -15,7 +15,7 @@ from .acquiring import Acquisition, Place
 from .flow import Settings
 from .protocol import Json, Names, Want, lock_target
 from .validity import Validity
-from .values import check_seconds
+from .values import check_max_hold, check_seconds
 
 
 class HoldOptions(TypedDict, total=False):
@@ -63,6 +63,10 @@ class TryOptions(HoldOptions, total=False):
 
     ttl: float | None
     """How long other clients wait if this process dies. Default: the client's TTL."""
+    max_hold: float | None
+    """The maximum holding time. This long after the grant, the lease is lost and is no longer
+    renewed. Default: no limit.
+    """
     key: str | None
     """A lock key from `new_key()`. Any process that has it can resume the lease by repeating the
     call, or end it with `Client.release`. The client does not release it after a failed acquire.
@@ -95,6 +99,7 @@ def lock_acquisition(settings: Settings, names: Names, count: int | None, option
     acquisition = _acquisition(names, count, ttl, {"ttl": ttl, "owner": settings.owner_now()}, options)
     acquisition.on_lost, acquisition.on_asked = options.get("on_lost"), options.get("on_asked")
     acquisition.release_on_interrupt = options.get("release_on_interrupt")
+    acquisition.max_hold = check_max_hold(options.get("max_hold"))
     return acquisition.with_key(options.get("key"))
 
 
@@ -102,7 +107,7 @@ def session_acquisition(
     session_id: str, ttl: float, validity: Validity, names: Names, count: int | None, options: SessionOptions
 ) -> Acquisition:
     """Prepares an acquire in a session, whose TTL and validity apply to the lock."""
-    for name in ("ttl", "on_lost", "release_on_interrupt"):
+    for name in ("ttl", "max_hold", "on_lost", "release_on_interrupt"):
         if name in options:
             raise ValueError(f"a lock in a session has no {name} of its own: pass it to dd.session({name}=…) instead")
     _check(options, SessionOptions)

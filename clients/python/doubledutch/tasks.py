@@ -151,6 +151,7 @@ class TaskOptions:
     metadata: str | None
     on_lost: Callable[[Any], object] | None
     on_wait: Callable[[Place], object] | None
+    max_hold: float | None = None
 
     def acquisition(self, settings: Settings, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Acquisition:
         """Returns the acquisition that claims the task for a call with these arguments."""
@@ -159,7 +160,7 @@ class TaskOptions:
         ttl = settings.ttl if self.ttl is None else self.ttl
         common = {"ttl": ttl, "owner": settings.owner_now(), "metadata": self.metadata}
         target = protocol.task_target(name, self.policy.fields(), self.policy.headers())
-        return Acquisition(target, ttl, self.wait, common, self.on_wait)
+        return Acquisition(target, ttl, self.wait, common, self.on_wait, max_hold=self.max_hold)
 
 
 def outcome(name: str, fields: dict[str, Any]) -> Done:

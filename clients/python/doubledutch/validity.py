@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 
 from .clock import Clock
@@ -41,13 +42,15 @@ class Validity:
         self._sent = sent
         self._duration = expires_in
         self._end = end_of(sent, expires_in, margin)
+        self._max_hold, self._hold_end = math.inf, math.inf
         self._why = ""
         self._last_error = ""
         self._problem: Problem | None = None
 
     @property
     def end(self) -> float:
-        return self._end
+        """When the lease is lost, unless a renewal moves that time."""
+        return min(self._end, self._hold_end)
 
     @property
     def ttl(self) -> float:
@@ -64,6 +67,11 @@ class Validity:
         """Whether the current process acquired the lease."""
         return self._pid == os.getpid()
 
+    def limit(self, max_hold: float | None) -> None:
+        """Ends the lease `max_hold` seconds from now, whatever its renewals. None sets no limit."""
+        if max_hold is not None:
+            self._max_hold, self._hold_end = max_hold, self._clock() + max_hold
+
     def renew_at(self, fraction: float) -> float:
         """Returns the time at which this fraction of the last renewal's duration has passed."""
         return self._sent + self._duration * fraction
@@ -72,7 +80,7 @@ class Validity:
         """Returns the seconds left, or 0 if the lease is lost."""
         if not self.in_owner_process:
             return 0.0
-        return 0.0 if self._find_loss() else max(self._end - self._clock(), 0.0)
+        return 0.0 if self._find_loss() else max(self.end - self._clock(), 0.0)
 
     def remaining_on_server(self) -> float:
         """Returns the seconds until the last renewal ends on the server, without any margin."""
@@ -113,6 +121,10 @@ class Validity:
             raise LeaseLost(f"{what} is lost: {why}", self._problem)
 
     def _find_loss(self) -> str:
-        if not self._why and self._clock() >= self._end:
-            self._why = "it was not renewed in time" + (f" ({self._last_error})" if self._last_error else "")
+        if self._why or self._clock() < self.end:
+            return self._why
+        if self._hold_end <= self._end:
+            self.lose(f"it has reached its maximum holding time (max_hold) of {self._max_hold:g} s")
+        else:
+            self.lose("it was not renewed in time" + (f" ({self._last_error})" if self._last_error else ""))
         return self._why

@@ -177,6 +177,14 @@ def check_seconds(**given: Any) -> None:
             raise ValueError(f"{name} must be a number of seconds, such as {name}=30, got {value!r}")
 
 
+def check_max_hold(max_hold: float | None) -> float | None:
+    """Validates a maximum holding time, which no server sees, and returns it."""
+    check_seconds(max_hold=max_hold)
+    if max_hold is not None and not max_hold > 0:
+        raise ValueError(f"max_hold must be more than 0 seconds, or None for no limit, got {max_hold!r}")
+    return max_hold
+
+
 def text(data: bytes) -> str:
     """Decodes UTF-8 or UTF-16 text, with or without a byte-order mark."""
     if data[:4] in (b"\xff\xfe\0\0", b"\0\0\xfe\xff"):

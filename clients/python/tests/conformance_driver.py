@@ -14,6 +14,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 
@@ -134,8 +135,8 @@ class Driver:
         self._handles[lease] = held
         return {"token": held.token, "locks": [{"name": name, "permits": held.permits_of(name)} for name in held.names]}
 
-    async def op_campaign(self, client: str, lease: str, name: str, head_start: Any = None) -> None:
-        self._handles[lease] = await self._call(self._handles[client].campaign, name, head_start=head_start)
+    async def op_campaign(self, client: str, lease: str, name: str, **options: Any) -> None:
+        self._handles[lease] = await self._call(self._handles[client].campaign, name, **options)
 
     async def op_watch(self, client: str, name: str) -> None:
         def watch() -> None:
@@ -180,8 +181,8 @@ class Driver:
             confirmed = await self._call(held.release)
         return {} if confirmed else {"error": "unknown", "message": "release returned False"}
 
-    async def op_open_session(self, client: str, session: str) -> None:
-        self._handles[session] = await self._call(self._handles[client].session)
+    async def op_open_session(self, client: str, session: str, **options: Any) -> None:
+        self._handles[session] = await self._call(self._handles[client].session, **options)
 
     async def op_end_session(self, session: str, client: str = "") -> Json:
         return await self.op_release(session)
@@ -191,14 +192,19 @@ class Driver:
         head_starts = [waiter.head_start for waiter in state.queue]
         return {"held": state.held, "tree": state.tree, "head_starts": head_starts, "blocked_by": blocker(state.blocked_by)}
 
-    async def op_once(self, client: str, name: str, result: Any, **options: Any) -> Json:
+    async def op_once(self, client: str, name: str, result: Any, hang: bool = False, **options: Any) -> Json:
         reply: Json = {}
 
         def function() -> Any:
             reply["ran"] = True
+            while hang:
+                doubledutch.current_claim().check()
+                time.sleep(0.1)
             return result
 
         async def coroutine() -> Any:
+            if hang:
+                await asyncio.Event().wait()  # the loss of the claim cancels it
             return function()
 
         once = self._handles[client].once(name, **options)

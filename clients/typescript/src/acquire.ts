@@ -3,7 +3,7 @@ import type { Core, ReleaseRequest } from "./core.js";
 import { RefusedError } from "./errors.js";
 import { describe, releaseRequest, isStaleSequence, Lease, lockPath, type ParentSession } from "./lease.js";
 import type { Fields } from "./fields.js";
-import { type AcquireOptions, checkedKey, kindOf, type Place, requestFieldsOf, type Want, wantedOf } from "./options.js";
+import { type AcquireOptions, checkedKey, kindOf, maxHoldOf, type Place, requestFieldsOf, type Want, wantedOf } from "./options.js";
 import { makeKey, milliseconds, shown } from "./values.js";
 import { Waiting } from "./waiting.js";
 
@@ -66,6 +66,7 @@ class Acquisition {
 	readonly #path: string;
 	readonly #body: object;
 	readonly #waiting: Waiting;
+	readonly #maxHold: number;
 	#key: string;
 	/** The server may have a lease or a waiter under the lock key. */
 	#mayExist = false;
@@ -77,13 +78,15 @@ class Acquisition {
 		const [first] = wanted;
 		if (!first) throw new RefusedError("invalid_field", "The array of locks is empty.");
 		const ttl = o.ttl === undefined ? undefined : milliseconds("ttl", o.ttl);
-		if (ttl !== undefined && session) throw new RefusedError("invalid_field", "A lock in a session has no ttl of its own: pass it to client.session instead.");
+		const ofSession = (["ttl", "maxHold"] as const).find((name) => o[name] !== undefined);
+		if (session && ofSession) throw new RefusedError("invalid_field", `A lock in a session has no ${ofSession} of its own: pass it to client.session instead.`);
 		const wait = o.wait === undefined ? Infinity : milliseconds("wait", o.wait);
 		this.#core = core;
 		this.#o = o;
 		this.#session = session;
 		this.#names = wanted.map(({ name }) => name);
 		this.#multi = multi;
+		this.#maxHold = maxHoldOf(o);
 		this.#path = multi ? "/v1/locks" : lockPath(first.name);
 		this.#body = {
 			...(multi ? { [multi]: wanted, count: o.count } : kindOf(o)),
@@ -179,7 +182,7 @@ class Acquisition {
 				session.attach(lease);
 			} else {
 				lease.renewer.acknowledge(sent, fields);
-				await lease.renewer.start(signal);
+				await lease.renewer.start(signal, this.#maxHold);
 			}
 			return lease;
 		} catch (error) {

@@ -32,6 +32,11 @@ export interface TTLOptions {
 	 * process dies. The client renews after a third of the TTL. Default: `"30s"`.
 	 */
 	readonly ttl?: Duration;
+	/**
+	 * The maximum holding time. This long after the grant, the lease is lost and is no longer renewed.
+	 * It is not released, because the work may still be running. Default: no limit.
+	 */
+	readonly maxHold?: Duration;
 }
 
 /** Options of every call that can wait. */
@@ -163,6 +168,13 @@ export function kindOf({ shared, tree, slots, take, per }: { readonly shared?: b
 		...(take !== undefined && { take }),
 		...(per !== undefined && { per: milliseconds("per", per) / 1000 }),
 	};
+}
+
+/** Returns the maximum holding time in milliseconds, or `Infinity` if there is none. */
+export function maxHoldOf({ maxHold }: TTLOptions): number {
+	const ms = maxHold === undefined ? Infinity : milliseconds("maxHold", maxHold);
+	if (ms === 0) throw invalid("invalid_field", "maxHold must be greater than zero. Omit it for no limit.");
+	return ms;
 }
 
 export function checkedKey(key: string | undefined): string | undefined {

@@ -57,6 +57,9 @@ export class Renewer {
 	#margin = 0;
 	/** The lease is valid until this time. */
 	#until = 0;
+	/** The maximum holding time, and when it ends the lease. */
+	#maxHold = Infinity;
+	#holdEnd = Infinity;
 	/** When the last acknowledged request was sent. */
 	#renewed = 0;
 	/** Why the lease ended. */
@@ -117,9 +120,9 @@ export class Renewer {
 
 	/**
 	 * Renews the grant until enough of its TTL is left, and starts background renewal. If this
-	 * throws, the caller must release the grant.
+	 * throws, the caller must release the grant. The lease is lost `maxHold` ms after this returns.
 	 */
-	async start(signal: AbortSignal | undefined): Promise<void> {
+	async start(signal: AbortSignal | undefined, maxHold: number): Promise<void> {
 		if (this.#margin * 3 > this.#ttl) {
 			const text = `${this.#what}: a margin of ${this.#margin} ms exceeds a third of the ttl of ${this.#ttl} ms. Increase the ttl or reduce the margin.`;
 			throw new RefusedError("invalid_field", text);
@@ -135,6 +138,8 @@ export class Renewer {
 			if (result.kind === "success") this.acknowledge(result.sent, result.fields);
 		}
 		if (this.#core.closed) throw this.#core.closing.reason;
+		this.#maxHold = maxHold;
+		this.#holdEnd = this.#core.platform.now() + maxHold;
 		this.#core.track(this);
 		this.#disposeExit = this.#exitRelease && this.#core.releaseAtExit("lease", this.#exitRelease);
 		this.#scheduleExpiry();
@@ -150,7 +155,7 @@ export class Renewer {
 	}
 
 	#left(): number {
-		return this.#until - this.#core.platform.now();
+		return Math.min(this.#until, this.#holdEnd) - this.#core.platform.now();
 	}
 
 	/**
@@ -159,11 +164,16 @@ export class Renewer {
 	lost(): Error | undefined {
 		const parentEnd = this.#parent?.lost();
 		if (parentEnd) this.finish(parentEnd);
-		if (!this.#parent && !this.#endReason && this.#left() <= 0) {
-			const why = this.#lastError && ` The last error was: ${this.#lastError}`;
-			this.finish(new LeaseLostError("lease_expired", `${this.#what} is lost: it was not renewed in time.${why}`));
-		}
+		if (!this.#parent && !this.#endReason && this.#left() <= 0) this.finish(this.#expiryError());
 		return this.#endReason;
+	}
+
+	#expiryError(): LeaseLostError {
+		if (this.#holdEnd <= this.#until) {
+			return new LeaseLostError("max_hold", `${this.#what} is lost: it has reached its maximum holding time (maxHold) of ${this.#maxHold / 1000} s.`);
+		}
+		const why = this.#lastError && ` The last error was: ${this.#lastError}`;
+		return new LeaseLostError("lease_expired", `${this.#what} is lost: it was not renewed in time.${why}`);
 	}
 
 	/** Throws if the lease has ended. */
@@ -240,7 +250,7 @@ export class Renewer {
 	}
 
 	async #renewNow(): Promise<void> {
-		if (this.#renewing || this.#parent || this.#endReason) return;
+		if (this.#renewing || this.#parent || this.lost()) return;
 		this.#renewing = true;
 		const result = await this.#renew(this.#until, this.signal, (why) => (this.#lastError = why));
 		this.#renewing = false;

@@ -7,6 +7,7 @@ import { Renewer } from "./renewer.js";
 import { Held, type Lease, lockPath, renewal } from "./lease.js";
 import {
 	checkedKey,
+	maxHoldOf,
 	type OwnerOptions,
 	type PoolWant,
 	type SessionLockAllOptions,
@@ -55,6 +56,7 @@ export class Session extends Held {
 	/** @internal */
 	static async open(core: Core, o: SessionOptions): Promise<Session> {
 		const id = checkedKey(o.key) ?? makeKey(core.platform);
+		const maxHold = maxHoldOf(o);
 		const session = new Session(core, id, o.key !== undefined);
 		const body = {
 			id,
@@ -68,7 +70,7 @@ export class Session extends Held {
 			if (result.kind !== "success") throw errorOf("open a session", result);
 			await core.clusterCheck.check(result.from);
 			session.renewer.acknowledge(result.sent, result.fields);
-			await session.renewer.start(o.signal);
+			await session.renewer.start(o.signal, maxHold);
 		} catch (error) {
 			if (!o.key && (result.kind === "success" || result.uncertain)) core.background(() => session.sendRelease(false));
 			throw error;

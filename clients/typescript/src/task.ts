@@ -14,7 +14,7 @@ import { type Slot, slotOf, type TaskInfo, taskInfoOf } from "./info.js";
 import { Renewer } from "./renewer.js";
 import { Kept, releaseRequest, renewal } from "./lease.js";
 import { type Fields, having } from "./fields.js";
-import { checkedKey, type OwnerOptions, type TTLOptions, type WaitOptions } from "./options.js";
+import { checkedKey, maxHoldOf, type OwnerOptions, type TTLOptions, type WaitOptions } from "./options.js";
 import { meansLost } from "./problem.js";
 import { checkName, type Duration, makeKey, milliseconds, quote, shown } from "./values.js";
 import { Waiting } from "./waiting.js";
@@ -286,6 +286,7 @@ async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting:
 
 async function pollForClaim(core: Core, name: string, key: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
 	const body = { ...bodyOf(o), key, owner: o.owner ?? core.settings.owner };
+	const maxHold = maxHoldOf(o);
 	// The server monitors the starting deadline. Older servers would reject it as a field.
 	const headers = o.startWithin === undefined ? {} : { "Task-Start-Within": String(milliseconds("startWithin", o.startWithin) / 1000) };
 	const cleanUp = (settled: Promise<unknown>) => {
@@ -319,7 +320,7 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 			claim.renewer.acknowledge(sent, fields);
 			try {
 				await core.clusterCheck.check(result.from);
-				await claim.renewer.start(o.signal);
+				await claim.renewer.start(o.signal, maxHold);
 			} catch (error) {
 				cleanUp(result.settled);
 				throw error;

@@ -27,6 +27,7 @@ const PLAIN = ["name", "tree", "slots", "take", "count", "key", "owner", "metada
 const DURATIONS: Readonly<Record<string, string>> = {
 	per: "per",
 	ttl: "ttl",
+	max_hold: "maxHold",
 	wait: "wait",
 	every: "every",
 	start_within: "startWithin",
@@ -136,9 +137,8 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 			await lease.release();
 		}
 	},
-	async open_session(client, { session, ...others }) {
-		rejectOthers(others);
-		sessions.set(session, await get(clients, client).session());
+	async open_session(client, { session, ...fields }) {
+		sessions.set(session, await get(clients, client).session(optionsOf(fields)));
 	},
 	end_session(_, { session, ...others }) {
 		rejectOthers(others);
@@ -149,10 +149,11 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 		const { held, tree, queue, blockedBy } = await get(clients, client).get(name as string);
 		return { held, tree, blocked_by: blockedBy, head_starts: queue.map((waiter) => waiter.headStartMs / 1000) };
 	},
-	async once(client, { name, result, ...fields }) {
+	async once(client, { name, result, hang, ...fields }) {
 		const reply: Json = {};
-		const work = () => {
+		const work = async (claim: dd.Claim) => {
 			reply["ran"] = true;
+			if (hang) await once(claim.signal, "abort").then(() => claim.check());
 			return result as string;
 		};
 		const done = await get(clients, client).once(name as string, work, optionsOf(fields));

@@ -52,6 +52,7 @@ public final class Driver {
 	private static final Map<String, BiConsumer<LockRequest, Object>> REQUEST_OPTIONS = Map.of(
 			"count", (request, value) -> request.any(integer(value)),
 			"ttl", (request, value) -> request.ttl(duration(value)),
+			"max_hold", (request, value) -> request.maxHold(duration(value)),
 			"key", (request, value) -> request.key((String) value),
 			"owner", (request, value) -> request.owner((String) value),
 			"metadata", (request, value) -> request.metadata((String) value),
@@ -110,7 +111,7 @@ public final class Driver {
 			case "terminate_during_work" -> terminateDuringWork(request);
 			case "check" -> ((Lease) HANDLES.get(request.remove("lease"))).check();
 			case "release" -> release(request);
-			case "open_session" -> HANDLES.put(request.remove("session"), client(request).session());
+			case "open_session" -> openSession(request);
 			case "end_session" -> ((Session) HANDLES.get(request.remove("session"))).close();
 			case "inspect" -> inspect(client(request).show((String) request.remove("name")), reply);
 			case "once" -> once(request, reply);
@@ -121,8 +122,20 @@ public final class Driver {
 	private static void campaign(Map<String, Object> request) {
 		DoubleDutch client = client(request);
 		String name = (String) request.remove("name");
+		if (request.containsKey("max_hold")) {
+			LockRequest candidacy = client.candidacy(name, "");
+			apply(REQUEST_OPTIONS, request, candidacy);
+			HANDLES.put(request.remove("lease"), candidacy.lock());
+			return;
+		}
 		HANDLES.put(request.remove("lease"), request.containsKey("head_start")
 				? client.campaign(name, "", duration(request.remove("head_start"))) : client.campaign(name, ""));
+	}
+
+	private static void openSession(Map<String, Object> request) {
+		DoubleDutch client = client(request);
+		HANDLES.put(request.remove("session"), request.containsKey("max_hold")
+				? client.session(duration(request.remove("ttl")), duration(request.remove("max_hold"))) : client.session());
 	}
 
 	private static void watch(Map<String, Object> request) {
@@ -181,9 +194,12 @@ public final class Driver {
 		if (request.containsKey("every")) task.every(duration(request.remove("every")));
 		if (request.containsKey("start_within")) task.startWithin(duration(request.remove("start_within")));
 		if (request.containsKey("overdue_after")) task.overdueAfter(duration(request.remove("overdue_after")));
+		if (request.containsKey("max_hold")) task.maxHold(duration(request.remove("max_hold")));
 		Object result = request.remove("result");
+		boolean hangs = request.remove("hang") != null;
 		Done done = task.once(claim -> {
 			reply.put("ran", true);
+			for (; hangs; LockSupport.parkNanos(100_000_000)) claim.check();
 			return result;
 		});
 		reply.put("result", done.result());

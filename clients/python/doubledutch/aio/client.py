@@ -20,7 +20,7 @@ from ..protocol import Names
 from ..releasing import release_key
 from ..tasks import Done, Function, TaskOptions, TaskPolicy
 from ..transport import TLSSource
-from ..values import check_seconds
+from ..values import check_max_hold, check_seconds
 from ..wire import Request
 from .events import Events
 from .lease import Claim, Lease, Opening, PendingAcquire, Session, start_session
@@ -76,7 +76,7 @@ class Client(BaseClient["Once"]):
 
     def campaign(
         self, name: str, *, value: str | None = None, ttl: float = 10.0, owner: str | None = None,
-        head_start: float | None = None,
+        head_start: float | None = None, max_hold: float | None = None,
         on_lost: Callable[[Lease], object] | None = None, on_wait: Callable[[Place], object] | None = None,
         on_asked: Callable[[dict[str, Any]], object] | None = None, release_on_interrupt: bool | None = None,
     ) -> Opening[Lease]:  # fmt: skip
@@ -84,12 +84,13 @@ class Client(BaseClient["Once"]):
 
         Leaving the `async with` block resigns. `value` is published to clients that look up the
         leader. A candidate with a `head_start` is queued as if it had arrived that much earlier.
-        `on_asked` is called when another client asks the leader to resign.
+        `on_asked` is called when another client asks the leader to resign. `max_hold` limits the
+        length of the term.
         """
         options = LockOptions(
             ttl=ttl, owner=owner, metadata=value, head_start=head_start, on_lost=on_lost, on_wait=on_wait, on_asked=on_asked
         )
-        options["release_on_interrupt"] = release_on_interrupt
+        options["release_on_interrupt"], options["max_hold"] = release_on_interrupt, max_hold
         acquisition = lock_acquisition(self._settings, name, None, options)
         acquisition.retry_timeout, acquisition.is_campaign = float("inf"), True
         return self._open(acquisition)
@@ -97,14 +98,16 @@ class Client(BaseClient["Once"]):
     def session(
         self, *, ttl: float | None = None, owner: str | None = None, metadata: str | None = None,
         on_lost: Callable[[Session], object] | None = None, release_on_interrupt: bool | None = None,
+        max_hold: float | None = None,
     ) -> Opening[Session]:  # fmt: skip
         """Opens a session, which renews many locks with one lease. Use it with `async with`."""
         check_seconds(ttl=ttl)
+        check_max_hold(max_hold)
         session_ttl = self._settings.ttl if ttl is None else ttl
         session_owner = owner or self._settings.owner_now()
         return Opening(
             lambda: start_session(
-                self._runner, self._acquire, session_ttl, session_owner, metadata, on_lost, release_on_interrupt
+                self._runner, self._acquire, session_ttl, session_owner, metadata, on_lost, release_on_interrupt, max_hold
             )
         )
 

@@ -318,7 +318,7 @@ class Session(_Held):
 
 async def start_session(
     runner: Runner, acquirer: Acquirer, ttl: float, owner: str, metadata: str | None,
-    on_lost: Callable[[Session], object] | None, release_on_interrupt: bool | None,
+    on_lost: Callable[[Session], object] | None, release_on_interrupt: bool | None, max_hold: float | None,
 ) -> Session:  # fmt: skip
     """Opens a session. On failure, ends the session in case the server did create it."""
     session, mark = protocol.new_key(), signals.begin(asyncio.current_task())
@@ -331,6 +331,7 @@ async def start_session(
         finally:
             signals.end(mark)
         raise
+    validity.limit(max_hold)
     opened = Session(runner, acquirer, session, ttl, validity)
     opened._mark = mark
     opened._set_release_on_interrupt(release_on_interrupt)

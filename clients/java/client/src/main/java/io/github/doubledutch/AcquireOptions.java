@@ -17,6 +17,8 @@ final class AcquireOptions implements Cloneable {
 	/** How long to wait in the queue. */
 	double wait = Double.POSITIVE_INFINITY;
 	double retryTimeout;
+	/** How long after its grant the lease is lost. */
+	double maxHold = Double.POSITIVE_INFINITY;
 	/** The session that owns the lease, or null. */
 	Session session;
 	/** A lock key that the application chose, or null. It is never replaced or cancelled. */

@@ -195,7 +195,10 @@ final class Acquisition {
 		for (int refreshes = 0;; refreshes++) {
 			double ttl = latest.body().number("ttl");
 			Validity validity = new Validity(context, target.granted(body).toString(), latest);
-			if (!options.renews || validity.remaining() >= ttl / 2) return new Grant(key, body, validity);
+			if (!options.renews || validity.remaining() >= ttl / 2) {
+				validity.limit(options.maxHold);
+				return new Grant(key, body, validity);
+			}
 			if (refreshes == MAX_REFRESHES) throw UnavailableException.tooSlow(ttl);
 			latest = context.api().call(Routes.renew(target.renewal(), Map.of("key", key)), policy(0));
 			if (latest.problem() == null) continue;

@@ -124,12 +124,20 @@ public final class DoubleDutch implements AutoCloseable {
 
 	/** Opens a session, whose locks share one TTL and are renewed together. */
 	public Session session() {
-		return Session.open(context, null);
+		return Session.open(context, null, Double.POSITIVE_INFINITY);
 	}
 
 	/** Like {@link #session()}, with the given TTL. */
 	public Session session(Duration ttl) {
-		return Session.open(context, ttl);
+		return Session.open(context, ttl, Double.POSITIVE_INFINITY);
+	}
+
+	/**
+	 * Like {@link #session(Duration)}, with a {@linkplain LockRequest#maxHold maximum holding time},
+	 * after which the session and all its locks are lost.
+	 */
+	public Session session(Duration ttl, Duration maxHold) {
+		return Session.open(context, ttl, Seconds.positive("maxHold", maxHold));
 	}
 
 	/**
@@ -164,7 +172,11 @@ public final class DoubleDutch implements AutoCloseable {
 		return candidacy(election, value).headStart(headStart).lock();
 	}
 
-	private LockRequest candidacy(String election, String value) {
+	/**
+	 * Starts a campaign with options, such as {@link LockRequest#maxHold} to limit the term.
+	 * {@link LockRequest#lock} then waits as {@link #campaign(String, String)} does.
+	 */
+	public LockRequest candidacy(String election, String value) {
 		return request(election).ttl(Duration.ofSeconds(10)).metadata(value).campaign();
 	}
 

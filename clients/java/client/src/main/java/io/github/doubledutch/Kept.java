@@ -13,9 +13,10 @@ import java.util.function.Consumer;
  * {@link Lease}, a {@link Session} or a {@link Claim}. Safe for concurrent use.
  *
  * <p>It is lost if no renewal succeeds within the TTL, for example during a network partition or
- * while the machine is suspended, or if an operator breaks it. The client detects an expiry before
- * the server can grant the lock to another client, provided that the rates of their clocks differ
- * by less than 1%. It detects a break at the next renewal. A loss is permanent.
+ * while the machine is suspended, if it reaches its {@linkplain LockRequest#maxHold maximum holding
+ * time}, or if an operator breaks it. The client detects an expiry before the server can grant the
+ * lock to another client, provided that the rates of their clocks differ by less than 1%.
+ * It detects a break at the next renewal. A loss is permanent.
  */
 public abstract sealed class Kept permits Lease, Session, Claim {
 	final ClientContext context;

@@ -125,6 +125,21 @@ public final class LockRequest {
 		return this;
 	}
 
+	/**
+	 * Sets the maximum holding time. This long after the grant, the lease is lost and is no longer
+	 * renewed. It is not released, because the work may still be running. By default there is no
+	 * limit.
+	 *
+	 * @throws IllegalArgumentException in a session, whose limit applies to all its locks
+	 */
+	public LockRequest maxHold(Duration time) {
+		if (options.session != null) {
+			throw new IllegalArgumentException("a lock in a session has no maxHold of its own; pass it to session(ttl, maxHold)");
+		}
+		options.maxHold = Seconds.positive("maxHold", time);
+		return this;
+	}
+
 	/** Sets the owner name that {@code doubledutch show} and the console display. */
 	public LockRequest owner(String name) {
 		return option("owner", name);

@@ -31,7 +31,7 @@ public final class Session extends Kept implements AutoCloseable {
 		this.ttl = ttl;
 	}
 
-	static Session open(ClientContext context, Duration requestedTtl) {
+	static Session open(ClientContext context, Duration requestedTtl, double maxHold) {
 		String id = Names.newKey();
 		double ttl = requestedTtl == null ? context.settings().ttl() : Seconds.positive("ttl", requestedTtl);
 		Map<String, ?> fields = Map.of("id", id, "ttl", ttl, "owner", context.settings().owner());
@@ -43,6 +43,7 @@ public final class Session extends Kept implements AutoCloseable {
 				context.clusterIdCheck().check(response.from());
 				Validity validity = new Validity(context, "the session", response);
 				if (validity.lost() != null) throw UnavailableException.tooSlow(ttl);
+				validity.limit(maxHold);
 				return new Session(context, id, ttl, validity);
 			});
 			WeakReference<Session> weak = new WeakReference<>(session); // see OpenLeases

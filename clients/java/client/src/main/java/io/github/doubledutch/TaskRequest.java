@@ -106,6 +106,12 @@ public final class TaskRequest {
 		return this;
 	}
 
+	/** Limits how long an attempt may take before its claim is lost. See {@link LockRequest#maxHold}. */
+	public TaskRequest maxHold(Duration time) {
+		claimOptions.maxHold = Seconds.positive("maxHold", time);
+		return this;
+	}
+
 	/** Attaches a description that the CLI and the console display. */
 	public TaskRequest metadata(String text) {
 		return option("metadata", text);

@@ -26,6 +26,9 @@ final class Validity {
 	 */
 	private final AtomicReference<State> state = new AtomicReference<>(new State(0, Double.POSITIVE_INFINITY, null));
 	private volatile String lastError = "";
+	/** The maximum holding time, and the clock time at which it ends the lease. */
+	private volatile double maxHold = Double.POSITIVE_INFINITY;
+	private volatile double holdEnd = Double.POSITIVE_INFINITY;
 
 	/** Creates a validity without a deadline, for a lease that expires with its session. */
 	Validity(ClientContext context, String description) {
@@ -39,22 +42,33 @@ final class Validity {
 		state.set(new State(response.sent(), response.body().number("expires_in"), null));
 	}
 
+	/** Ends the lease this many seconds from now, whatever its renewals. */
+	void limit(double seconds) {
+		maxHold = seconds;
+		holdEnd = context.clock().now() + seconds;
+	}
+
+	/** Returns when the lease is lost unless it is renewed. */
+	private double end(State current) {
+		return Math.min(deadline(current.sent, current.ttl), holdEnd);
+	}
+
 	private double deadline(double start, double seconds) {
 		return start + seconds * (1 - DRIFT) - context.settings().marginOf(seconds);
 	}
 
 	/** Returns the state, marked as lost if its deadline has passed. */
 	private State checked(State old) {
-		if (old.lost != null || context.clock().now() < deadline(old.sent, old.ttl)) return old;
-		String cause = lastError.isEmpty() ? "" : " (" + lastError + ")";
-		return new State(old.sent, old.ttl,
-				new LeaseLostException(description + " is lost: it was not renewed in time" + cause, null));
+		if (old.lost != null || context.clock().now() < end(old)) return old;
+		String why = "it was not renewed in time" + (lastError.isEmpty() ? "" : " (" + lastError + ")");
+		if (end(old) == holdEnd) why = "it has reached its maximum holding time (maxHold) of " + maxHold + " s";
+		return new State(old.sent, old.ttl, new LeaseLostException(description + " is lost: " + why, null));
 	}
 
 	/** Returns the remaining seconds, or 0 if the lease is lost. */
 	double remaining() {
 		State current = state.updateAndGet(this::checked);
-		return current.lost == null ? Math.max(deadline(current.sent, current.ttl) - context.clock().now(), 0) : 0;
+		return current.lost == null ? Math.max(end(current) - context.clock().now(), 0) : 0;
 	}
 
 	/** Returns why the lease is lost, or null if it is valid. */

@@ -1,0 +1,58 @@
+# The maximum holding time: the lease is lost and no longer renewed, but it is not released.
+
+- name: lease is renewed until the limit, and then expires
+  steps:
+    - {op: acquire, lock: $a, ttl: 6, max_hold: 12, lease: l}
+    - {op: rival, name: $a, wait: 7, want: held}
+    - {op: await_loss, lease: l, within: 5}
+    - {op: check, lease: l, want: lost, says: [maximum holding time, "12"]}
+    - {op: rival, name: $a, wait: 20}
+
+- name: lease is not released at the limit
+  forms: [lock, names, any]
+  steps:
+    - {op: acquire, lock: $a, ttl: 600, max_hold: 1, lease: l}
+    - {op: await_loss, lease: l, within: 1}
+    - {op: rival, name: $a, wait: 1, want: held}
+    - {op: release, lease: l, want: lost, says: [maximum holding time]}
+    - {op: state, name: $a, want: {held: false}}
+
+- name: time in the queue does not count
+  steps:
+    - {op: rival, name: $a}
+    - {op: acquire, lock: $a, wait: -1, max_hold: 8, lease: l, background: true}
+    - {op: rival, name: $a, wait: 9, want: held}
+    - {op: break, name: $a}
+    - {op: await, lease: l}
+    - {op: check, lease: l}
+
+- name: session loses its locks and its waits together
+  steps:
+    - {op: rival, name: $b}
+    - {op: open_session, session: s, ttl: 600, max_hold: 8}
+    - {op: acquire, lock: $a, session: s, lease: l}
+    - {op: acquire, lock: $b, session: s, wait: -1, want: lost, says: [maximum holding time]}
+    - {op: check, lease: l, want: lost, says: [maximum holding time]}
+    - {op: responded, method: DELETE, status: 200}
+    - {op: state, name: $b, want: {queue_length: 0}}
+    - {op: rival, name: $a, want: held}
+
+- name: lock in a session has no limit of its own
+  steps:
+    - {op: open_session, session: s}
+    - {op: acquire, lock: $a, session: s, max_hold: 5, want: rejected, says: [session]}
+
+- name: term of a leader ends
+  steps:
+    - {op: campaign, name: $a, ttl: 4, max_hold: 1, lease: l}
+    - {op: rival, name: $a, wait: 20}
+    - {op: check, lease: l, want: lost, says: [maximum holding time]}
+
+- name: claim of a hung task is lost
+  steps:
+    - {op: once, name: $t, max_hold: 1, hang: true, result: a, want: lost, says: [maximum holding time], within: 1}
+
+- name: negative limit is rejected
+  steps:
+    - {op: acquire, lock: $a, max_hold: -1, want: rejected}
+    - {op: state, name: $a, want: {held: false}, within: 0}
