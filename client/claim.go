@@ -89,6 +89,9 @@ func (c *Claim) renewNow(ctx context.Context, body renewTaskBody) error {
 		return err
 	}
 	defer end()
+	if err := c.renewer.validate(); errors.Is(err, ErrLost) {
+		return err // a report must not keep a lost claim alive on the server
+	}
 	until := c.client.clock.now().add(c.renewer.remaining())
 	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", body, until, c.renewer.extend)
 	return res.asError()

@@ -173,7 +173,7 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 		a, res := c.pollTask(ctx, name, o, &body, waits)
 		switch {
 		case res.response == nil:
-			if res.maybeApplied || queued && res.err != nil {
+			if res.maybeApplied || queued && !res.endsWait() {
 				abandon()
 			}
 			return nil, nil, res.asError()
@@ -190,7 +190,7 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 				abandon()
 				return nil, nil, err
 			}
-			claim, err := c.claimed(ctx, callerCtx, name, body, a, res.response.sent)
+			claim, err := c.claimed(ctx, callerCtx, name, body, a, res.response.sent, o.maxHold)
 			if err != nil {
 				abandon()
 			}
@@ -292,13 +292,13 @@ func (a *taskResponse) outcome() (*Done, error) {
 	return nil, both(ErrHeld, fmt.Errorf("the task is %s, attempt %d by %q", a.Status, a.TaskInfo.Attempt, a.Owner))
 }
 
-func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claimBody, a taskResponse, sent instant) (*Claim, error) {
+func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claimBody, a taskResponse, sent instant, maxHold time.Duration) (*Claim, error) {
 	claim := &Claim{
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
 		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision, Reserved: a.Reserved, requested: a.Requested,
 	}
 	claim.renewer = c.newRenewer(callerCtx, claim)
-	claim.renewer.renew = claim.renew
+	claim.renewer.renew, claim.renewer.maxHold = claim.renew, maxHold
 	claim.renewer.acknowledge(sent, &a.granted)
 	if err := claim.renewer.begin(ctx); err != nil {
 		return nil, err

@@ -104,7 +104,14 @@ class Client(BaseClient["Once"]):
         check_max_hold(max_hold)
         ttl = self._settings.ttl if ttl is None else ttl
         return Session(
-            self._runner, self._acquire, ttl, owner or self._settings.owner_now(), metadata, on_lost, release_on_interrupt, max_hold
+            self._runner,
+            self._acquire,
+            ttl,
+            owner or self._settings.owner_now(),
+            metadata,
+            on_lost,
+            release_on_interrupt,
+            max_hold,
         )
 
     def _make_once(self, task_options: TaskOptions) -> Once:
