@@ -1,0 +1,52 @@
+package clienttest
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client"
+)
+
+func TestMaxHoldEndsLeaseWithoutReleasingIt(t *testing.T) {
+	for _, maxHold := range []time.Duration{time.Second, 100 * time.Second} { // before and after renewals
+		synctest.Test(t, func(t *testing.T) {
+			c, ctx := open(t), within(t)
+			lease := must[*client.Lease](t)(c.Lock(ctx, "a", client.TTL(30*time.Second), client.MaxHold(maxHold)))
+			granted := time.Now()
+			if left := lease.Remaining(); left > maxHold {
+				t.Errorf("got %v remaining, want at most %v", left, maxHold)
+			}
+			<-lease.Lost()
+			wantErr(t, lease.Err(), client.ErrLost)
+			if held := time.Since(granted); held != maxHold || !strings.Contains(lease.Err().Error(), "(MaxHold) of "+maxHold.String()) {
+				t.Errorf("lost after %v with %q, want it lost at the limit of %v", held, lease.Err(), maxHold)
+			}
+			_, err := c.Lock(ctx, "a", client.Wait(15*time.Second))
+			wantErr(t, err, client.ErrHeld)
+			unlock(t, must[*client.Lease](t)(c.Lock(ctx, "a", client.Wait(16*time.Second))))
+		})
+	}
+}
+
+func TestProgressDoesNotKeepClaimBeyondMaxHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t), within(t)
+		hung := func(_ context.Context, claim *client.Claim) (string, error) {
+			var err error
+			for range 30 {
+				time.Sleep(time.Second)
+				err = claim.Progress(ctx, "still working")
+			}
+			if info := must[*client.TaskInfo](t)(c.Task(ctx, "t")); info.Status != client.TaskOpen {
+				t.Errorf("the task is %s, want its claim to have expired", info.Status)
+			}
+			return "", errors.Join(errors.New("gave up"), err)
+		}
+		_, err := c.Once(ctx, "t", hung, client.TTL(10*time.Second), client.MaxHold(5*time.Second))
+		wantErr(t, err, client.ErrLost)
+	})
+}
