@@ -43,23 +43,27 @@ export function atExit(releases: Releases, onSignals: boolean): () => void {
 	install();
 	return () => {
 		registered.delete(releases);
-		if (++removals <= MAX_REMOVALS) uninstallSoon();
-		else pollBeforeExit();
-		nextSecond ??= setTimeout(() => {
-			[removals, nextSecond] = [0, undefined];
+		const now = performance.now();
+		if (budgetFullAt - now < (MAX_REMOVALS - 1) * REMOVAL_INTERVAL) {
+			budgetFullAt = Math.max(budgetFullAt, now) + REMOVAL_INTERVAL;
 			uninstallSoon();
-		}, 1_000).unref();
+		} else {
+			pollBeforeExit();
+			clearTimeout(postponed);
+			postponed = setTimeout(uninstallSoon, REMOVAL_INTERVAL).unref();
+		}
 	};
 }
 
 /**
- * How often per second the listeners are removed. Node drops a signal that arrives between its last
- * poll and the removal, some 50 µs, so a process that locks in a tight loop would lose one in twenty.
- * Beyond this rate, the listeners stay until the second ends or a client is closed.
+ * A budget for removing the listeners: ten times in a row, and then once a second. Node drops a
+ * signal that arrives between its last poll and the removal, so a process that locks in a tight loop
+ * would lose one in twenty. Beyond the budget, the listeners stay for a second or until a close.
  */
 const MAX_REMOVALS = 10;
-let removals = 0;
-let nextSecond: NodeJS.Timeout | undefined;
+const REMOVAL_INTERVAL = 1_000;
+let budgetFullAt = 0;
+let postponed: NodeJS.Timeout | undefined;
 let uninstalling = Promise.resolve();
 
 /** Removes the listeners that are no longer needed, after Node has delivered any pending signal. */
