@@ -84,13 +84,14 @@ type report struct {
 }
 
 // TestJavaClient runs "mvn install" with the JUnit tests on the oldest JDK, runs the tests again on
-// one with virtual threads, and then runs an application that uses the installed client.
+// one with virtual threads, and then runs applications that use the installed client.
 func TestJavaClient(t *testing.T) {
 	t.Parallel()
 	w := newWorkspace(t)
 	w.runJUnit(t, prereq.OldestJava(t), "install")
 	t.Run("virtual threads", func(t *testing.T) { w.runJUnit(t, prereq.JavaWithVirtualThreads(t), "test") })
 	t.Run("Spring Boot", func(t *testing.T) { testSpringBoot(t, w) })
+	t.Run("graceful shutdown", func(t *testing.T) { testGracefulShutdown(t, w) })
 }
 
 // runJUnit builds up to a Maven phase, and reports each JUnit test as a subtest.
