@@ -2,6 +2,9 @@ package orders;
 
 import io.github.doubledutch.DoubleDutch;
 import io.github.doubledutch.Lease;
+import jakarta.servlet.http.HttpServletResponse;
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
@@ -30,9 +33,17 @@ public class Orders {
 			this.dd = dd;
 		}
 
-		/** Returns the next order number. Requests that overlap would get the same one. */
 		@PostMapping("/orders")
-		int next() throws InterruptedException {
+		void create(HttpServletResponse response) throws IOException, InterruptedException {
+			byte[] body = Integer.toString(nextNumber()).getBytes(StandardCharsets.UTF_8);
+			// The graceful shutdown waits for this method, but not for a response that Tomcat sends later.
+			response.setContentLength(body.length);
+			response.getOutputStream().write(body);
+			response.flushBuffer();
+		}
+
+		/** Requests that overlap would get the same number. */
+		private int nextNumber() throws InterruptedException {
 			try (Lease lease = dd.lock("orders")) {
 				int number = last + 1;
 				Thread.sleep(20);
