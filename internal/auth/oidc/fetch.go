@@ -42,7 +42,7 @@ func (s *Issuers) fetch(issuer string) (jsontext.Value, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
 	client := &http.Client{Transport: s.transport(), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	body, err := get(ctx, client, strings.TrimSuffix(issuer, "/")+"/.well-known/openid-configuration")
+	body, err := get(ctx, client, strings.TrimSuffix(issuer, "/")+"/.well-known/openid-configuration", "application/json")
 	if err != nil {
 		return nil, err
 	}
@@ -61,16 +61,20 @@ func (s *Issuers) fetch(issuer string) (jsontext.Value, error) {
 	if err != nil || at.Scheme != "https" && !(strings.HasPrefix(issuer, "http:") && isCleartextLoopback(at)) {
 		return nil, setupError{fmt.Errorf("its keys are at %s, which is not an https URL", quoted(about.Keys))}
 	}
-	return get(ctx, client, about.Keys)
+	return get(ctx, client, about.Keys, keySetTypes)
 }
 
-// get downloads a JSON document.
-func get(ctx context.Context, client *http.Client, address string) (jsontext.Value, error) {
+// keySetTypes are the media types of a JSON Web Key Set. The Kubernetes API server offers only the
+// registered type (RFC 7517, section 8.5), and many other issuers only plain JSON.
+const keySetTypes = "application/jwk-set+json, application/json"
+
+// get downloads a JSON document that has one of the media types in accept.
+func get(ctx context.Context, client *http.Client, address, accept string) (jsontext.Value, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Accept", "application/json")
+	req.Header.Set("Accept", accept)
 	resp, err := client.Do(req)
 	if untrusted := (*tls.CertificateVerificationError)(nil); errors.As(err, &untrusted) {
 		return nil, setupError{errors.New("this server does not trust its certificate; add its CA to --issuer-ca")}

@@ -40,6 +40,7 @@ type fakeIssuer struct {
 	issuerName   string        // "issuer" in the discovery document
 	at           string        // "jwks_uri" in the discovery document
 	latency      time.Duration // response latency
+	keysType     string        // if set, the only media type in which it offers the key set
 }
 
 func newFakeIssuer(t *testing.T) *fakeIssuer {
@@ -76,6 +77,9 @@ func (w *fakeIssuer) RoundTrip(r *http.Request) (*http.Response, error) {
 	case address + "/.well-known/openid-configuration":
 		body = map[string]string{"issuer": w.issuerName, "jwks_uri": w.at}
 	case address + "/keys":
+		if !strings.Contains(r.Header.Get("Accept"), w.keysType) {
+			return &http.Response{StatusCode: http.StatusNotAcceptable, Status: "406 Not Acceptable", Body: http.NoBody}, nil
+		}
 		body = jose.JSONWebKeySet{Keys: w.published}
 		if w.keysResponse != "" {
 			body = jsontext.Value(w.keysResponse)
@@ -493,4 +497,15 @@ func FuzzClaims(f *testing.F) {
 		}
 		_ = token.Claim(claim)
 	})
+}
+
+// The Kubernetes API server offers the first type only, and responds with 406 to other requests.
+func TestKeySetMediaTypes(t *testing.T) {
+	for _, mediaType := range []string{"application/jwk-set+json", "application/json"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, key := newFakeIssuer(t), newSigner(t, "1")
+			w.published, w.keysType = []jose.JSONWebKey{key.public()}, mediaType
+			expectVerify(t, w.start(), key.sign(t, nil), "")
+		})
+	}
 }
