@@ -17,6 +17,9 @@ type clusterWaitCmd struct {
 	Members uint32           `placeholder:"N" help:"Also wait until the cluster has at least N members."`
 	Within  cmdutil.Duration `default:"5m" placeholder:"DURATION" help:"Maximum time to wait (default ${default})."`
 	Linger  cmdutil.Duration `placeholder:"DURATION" help:"Additional time to wait after all members are up to date."`
+	// The Kubernetes manifests set this flag in the environment, which older binaries ignore. It needs
+	// --linger, so that it affects the preStop hook but not an operator's commands in the same pod.
+	LeaderlessTimeout cmdutil.Duration `placeholder:"DURATION" help:"With --linger, give up early if the node does not report a leader for this long."`
 	cmdutil.ClientFlags
 }
 
@@ -29,7 +32,8 @@ that has not joined yet is not a member, so pass --members while you add nodes.
 
 In Kubernetes, each pod runs this command before it stops, so that a rolling update does not lose
 the quorum while another pod is down. Pods that all stop at once stay visible to each other for the
---linger time, so none of them blocks.
+--linger time, so none of them blocks. A node that has no leader or does not respond has no quorum to
+protect, so --leaderless-timeout ends its wait early.
 
 Examples:
 
@@ -55,14 +59,24 @@ func (w *clusterWaitCmd) Run(c *cmdutil.Console) error {
 func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) error {
 	inTime, cancel := context.WithTimeout(ctx, w.Within.Value())
 	defer cancel()
+	leaderTimeout := w.Within.Value()
+	if w.Linger > 0 && w.LeaderlessTimeout > 0 {
+		leaderTimeout = w.LeaderlessTimeout.Value()
+	}
+	leaderDeadline := time.Now().Add(leaderTimeout)
 	var first *ClusterResponse
 	for {
 		a := &ClusterResponse{}
-		err := server.Get(inTime, "/v1/cluster", a)
+		request, done := context.WithDeadline(inTime, leaderDeadline)
+		err := server.Get(request, "/v1/cluster", a)
+		done()
 		if err != nil && (exitcode.Of(err) != exitcode.Unavailable || cmdutil.IsCertificateError(err)) {
 			return err // a retry would not help
 		}
 		if err == nil {
+			if a.Leader != "" {
+				leaderDeadline = time.Now().Add(leaderTimeout)
+			}
 			if first == nil {
 				first = a
 			}
@@ -70,7 +84,7 @@ func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) erro
 				return nil
 			}
 		}
-		if cmdutil.Sleep(inTime, clusterPollInterval) == nil {
+		if cmdutil.Sleep(inTime, clusterPollInterval) == nil && time.Now().Before(leaderDeadline) {
 			continue
 		}
 		if ctx.Err() != nil { // interrupted by a signal
