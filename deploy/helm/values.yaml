@@ -1,3 +1,5 @@
+# docs/operate/kubernetes.md shows how to install and operate the chart.
+
 # Image name and tag in your registry.
 image: doubledutch
 imagePullPolicy: ""
@@ -15,8 +17,18 @@ replicas: 3
 founders: 3
 # Ordinals of bootstrap pods that lost their disk and must join instead, for example [2].
 joining: []
+# Give each pod a Service with its name, and use those for traffic between the pods. A new pod is
+# then reachable at once, instead of when DNS caches expire. Do not change it after installation.
+podServices: false
 
-# A Secret with ca.pem, and POD.pem and POD-key.pem for each pod. See docs/operate/cluster.md.
+restore:
+  # Install a single pod that reads a backup from "kubectl attach", and that clients cannot reach
+  # until you upgrade with false.
+  enabled: false
+  # "doubledutch restore --token-epoch". Needed if this backup, or a newer one, was restored before.
+  tokenEpoch: 0
+
+# A Secret with ca.pem, and POD.pem and POD-key.pem for each pod.
 clusterSecret: doubledutch-cluster
 apiKey:
   secret: doubledutch-api-key
@@ -35,7 +47,7 @@ storage:
   # Must provide local or block volumes with working fsync and flock, not NFS. If empty, the default
   # storage class is used.
   className: ""
-  # Existing volumes keep their size. To grow them, see docs/operate/cluster.md.
+  # Existing volumes keep their size. To grow them, see docs/operate/kubernetes.md.
   size: 2Gi
   # persistentVolumeClaimRetentionPolicy. With {whenScaled: Delete}, scaling to zero deletes all locks.
   retention: {}
@@ -46,6 +58,10 @@ resources:
 # whenUnsatisfiable of the topology spread constraint. Two nodes on one machine would fail together,
 # so use ScheduleAnyway only on a single-machine test cluster.
 spread: DoNotSchedule
+# No two pods share a machine while fewer than this many machines can take one. Use 3 in production,
+# or the number of your machines if you have fewer. With 0, pods share a machine only if every other
+# machine has a pod, including tainted and cordoned machines.
+minMachines: 0
 # Before a pod stops, it waits up to this many seconds for all other members to be available.
 stopWait: 300
 
@@ -67,7 +83,7 @@ podLabels: {}
 podAnnotations: {}
 
 # Additional "doubledutch serve" flags and environment variables, for example
-# ["--max-connections=50000", "--audit-log=/data/audit.log"].
+# ["--max-connections=50000", "--audit-log=/dev/stdout"].
 extraArgs: []
 extraEnv: []
 extraVolumes: []

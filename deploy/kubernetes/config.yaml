@@ -1,11 +1,11 @@
 # One configuration file per pod, which says whether the node bootstraps or joins the cluster. The
 # setting is ignored once the node is a member.
 #
-# A pod that has lost its disk, and every pod beyond these three, must join instead:
+# Once the cluster exists, a pod with an empty volume must join instead:
 #
-#   {"serve": {"join": "doubledutch-0.doubledutch-peers:7334"}}
+#   {"serve": {"join": "doubledutch-join:7334"}}
 #
-# Any running pod's address works. See "In Kubernetes" in docs/operate/membership.md.
+# The component join-only gives every pod that file. See docs/operate/kubernetes.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# Create the two Secrets that statefulset.yaml names (see docs/operate/cluster.md), then run
+# Create the two Secrets that statefulset.yaml names (see docs/operate/kubernetes.md), then run
 # "kubectl apply -k deploy/kubernetes".
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -8,5 +8,10 @@ resources:
   - statefulset.yaml
   - disruption.yaml
   - network.yaml
+# Each component's kustomization.yaml says when to enable it.
+components:
+#  - components/pod-services
+#  - components/join-only
+#  - components/restore
 images:
   - name: doubledutch # name and tag where your registry has it

@@ -22,3 +22,14 @@ spec:
   selector: {app.kubernetes.io/name: doubledutch}
   ports:
     - {name: peers, port: 7334, targetPort: peers}
+---
+# For a pod with an empty volume: routes to any ready pod, which is a member that knows the leader.
+apiVersion: v1
+kind: Service
+metadata:
+  name: doubledutch-join
+  labels: {app.kubernetes.io/name: doubledutch}
+spec:
+  selector: {app.kubernetes.io/name: doubledutch}
+  ports:
+    - {name: peers, port: 7334, targetPort: peers}

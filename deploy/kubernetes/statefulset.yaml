@@ -1,4 +1,4 @@
-# A three-node cluster. It needs two Secrets, described in docs/operate/cluster.md:
+# A three-node cluster. It needs two Secrets, described in docs/operate/kubernetes.md:
 #
 #     doubledutch-api-key  key, and next-key during a rotation
 #     doubledutch-cluster  ca.pem, and POD.pem and POD-key.pem for each pod
@@ -38,7 +38,10 @@ spec:
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          nodeTaintsPolicy: Honor # a machine that takes no such pod does not count
+          # A cordoned machine still counts, so a drained pod waits instead of joining another pod's
+          # machine. So do tainted machines, and deleted ones do not. If you have three machines or
+          # more, "minDomains: 3" with "nodeTaintsPolicy: Honor" is better in both respects.
+          nodeTaintsPolicy: Ignore
           whenUnsatisfiable: DoNotSchedule
           labelSelector: &nodes
             matchLabels: {app.kubernetes.io/name: doubledutch}
@@ -77,6 +80,8 @@ spec:
             - {name: DOUBLEDUTCH_INSECURE, value: "true"}
             # For `kubectl exec … -- /bin/doubledutch cluster status`.
             - {name: DOUBLEDUTCH_SERVER, value: "http://127.0.0.1:7333"}
+            # For preStop: a node without a leader has no quorum to protect, so it need not wait.
+            - {name: DOUBLEDUTCH_LEADERLESS_TIMEOUT, value: 10s}
             # Below the memory limit, so that the garbage collector works harder before the OOM
             # killer steps in.
             - {name: GOMEMLIMIT, value: 900MiB}
@@ -90,16 +95,19 @@ spec:
               exec:
                 command: [/bin/doubledutch, cluster, wait, --within=300s, --linger=5s]
           # Live: the process responds, even while it waits for peers or has no quorum. A restart
-          # would not help with either.
+          # would not help with either. A process that does not respond cannot stop gracefully, so
+          # these probes replace the pod's long grace period.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 2
             failureThreshold: 30
+            terminationGracePeriodSeconds: 5
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
+            terminationGracePeriodSeconds: 5
           # Ready: the node knows a leader and its disk is not stalled.
           readinessProbe:
             httpGet: {path: /readyz, port: http}

@@ -6,5 +6,5 @@
 // The tests act as the orchestrator: they put files where a volume would be mounted, give each
 // container an address, and expand variables. If they may create mount namespaces, pod names are
 // resolved from a hosts file that mirrors the cluster's DNS. The schemas of the files are checked
-// in tools/deploy.
+// in tools/deploy, and test/kubernetes runs the chart and the manifests on a real Kubernetes.
 package deploy

@@ -238,6 +238,7 @@ func (k *kubelet) replace(t *testing.T, running []*process, ips []string, held f
 	if out, code := running[0].exec(t, "cluster", "remove", pod); code != 0 {
 		t.Fatalf("remove: %d %s", code, out)
 	}
+	k.names.set("doubledutch-join", ips[0]) // the Service routes to a ready pod
 	k.config[pod+".json"] = joinConfig(t)
 	if err := os.RemoveAll(k.data(pod)); err != nil {
 		t.Fatal(err)

@@ -1,10 +1,13 @@
 package deploy
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -125,14 +128,55 @@ func prune(tree any) {
 func TestChartPodsThatJoin(t *testing.T) {
 	data := get[corev1.ConfigMap](t, render(t, "{replicas: 5, joining: [0]}"), "ConfigMap/doubledutch").Data
 	for pod, want := range map[string]string{
-		"doubledutch-0": `"join": "doubledutch-1.doubledutch-peers:7334"`,
+		"doubledutch-0": `"join": "doubledutch-join:7334"`,
 		"doubledutch-1": `"cluster": "doubledutch-0=doubledutch-0.doubledutch-peers:7334,`,
 		"doubledutch-2": `"cluster": "doubledutch-0=doubledutch-0.doubledutch-peers:7334,`,
-		"doubledutch-3": `"join": "doubledutch-0.doubledutch-peers:7334"`,
-		"doubledutch-4": `"join": "doubledutch-0.doubledutch-peers:7334"`,
+		"doubledutch-3": `"join": "doubledutch-join:7334"`,
+		"doubledutch-4": `"join": "doubledutch-join:7334"`,
 	} {
 		if got := data[pod+".json"]; !strings.Contains(got, want) || strings.Contains(got, "doubledutch-3=") {
 			t.Errorf("%s: %s", pod, got)
+		}
+	}
+}
+
+func TestChartPodServices(t *testing.T) {
+	all := render(t, "{podServices: true, replicas: 5}")
+	if got := get[corev1.Service](t, all, "Service/doubledutch-4").Spec; got.Selector[appsv1.StatefulSetPodNameLabel] != "doubledutch-4" || !got.PublishNotReadyAddresses {
+		t.Errorf("got the Service %+v", got)
+	}
+	// The server rejects an address in --cluster that differs from --cluster-advertise.
+	args := get[appsv1.StatefulSet](t, all, "StatefulSet/doubledutch").Spec.Template.Spec.Containers[0].Args
+	config := get[corev1.ConfigMap](t, all, "ConfigMap/doubledutch").Data["doubledutch-1.json"]
+	if !slices.Contains(args, "--cluster-advertise=$(POD_NAME):7334") || !strings.Contains(config, ",doubledutch-1=doubledutch-1:7334,") {
+		t.Errorf("got the arguments %v and the file %s", args, config)
+	}
+}
+
+func TestChartMinMachines(t *testing.T) {
+	for values, want := range map[string]string{
+		"{}":                                       "Ignore 1",
+		"{minMachines: 1}":                         "Honor 1",
+		"{minMachines: 3}":                         "Honor 3",
+		"{minMachines: 3, spread: ScheduleAnyway}": "Honor 1", // the API server rejects minDomains here
+	} {
+		c := get[appsv1.StatefulSet](t, render(t, values), "StatefulSet/doubledutch").Spec.Template.Spec.TopologySpreadConstraints[0]
+		if got := fmt.Sprint(*c.NodeTaintsPolicy, " ", *cmp.Or(c.MinDomains, new(int32(1)))); got != want {
+			t.Errorf("%s: got %s, want %s", values, got, want)
+		}
+	}
+}
+
+// A restore runs one pod, which must never bootstrap an empty cluster.
+func TestChartRestore(t *testing.T) {
+	all := render(t, "{restore: {enabled: true, tokenEpoch: 7}}")
+	set := get[appsv1.StatefulSet](t, all, "StatefulSet/doubledutch").Spec
+	if args := set.Template.Spec.InitContainers[0].Args; *set.Replicas != 1 || !slices.Contains(args, "--token-epoch=7") {
+		t.Errorf("%d pods run %v", *set.Replicas, args)
+	}
+	for file, config := range get[corev1.ConfigMap](t, all, "ConfigMap/doubledutch").Data {
+		if !strings.Contains(config, `"join"`) {
+			t.Errorf("%s: %s", file, config)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func read(t *testing.T) objects {
 	if err := yaml.Unmarshal(text, &k); err != nil {
 		t.Fatal(err)
 	}
-	files, err := os.ReadDir(manifests)
+	files, err := filepath.Glob(manifests + "/*.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,6 +128,7 @@ func checkStatefulSet(t *testing.T, all objects) {
 	want("the selector fits the pods", reflect.DeepEqual(set.Spec.Selector.MatchLabels, set.Spec.Template.Labels))
 	want("a pod goes when the others are there", slices.Equal(c.Lifecycle.PreStop.Exec.Command, []string{"/bin/doubledutch", "cluster", "wait", "--within=300s", "--linger=5s"}))
 	want("more grace than that and --shutdown-timeout", *pod.TerminationGracePeriodSeconds > 300+5+10)
+	want("a process that fails its probes is killed before preStop ends", *c.LivenessProbe.TerminationGracePeriodSeconds <= 10 && *c.StartupProbe.TerminationGracePeriodSeconds <= 10)
 	want("no token of the API server", !*pod.AutomountServiceAccountToken)
 	want("not root", *pod.SecurityContext.RunAsNonRoot && *pod.SecurityContext.RunAsUser == 65532 && *pod.SecurityContext.FSGroup == 65532)
 	want("seccomp", pod.SecurityContext.SeccompProfile.Type == corev1.SeccompProfileTypeRuntimeDefault)
@@ -187,7 +188,7 @@ func checkPorts(t *testing.T, c *corev1.Container, all objects) {
 			t.Errorf("a probe uses unknown port %v", probe.HTTPGet.Port)
 		}
 	}
-	for _, name := range []string{"Service/doubledutch", "Service/doubledutch-peers"} {
+	for _, name := range []string{"Service/doubledutch", "Service/doubledutch-peers", "Service/doubledutch-join"} {
 		for _, p := range get[corev1.Service](t, all, name).Spec.Ports {
 			if known[p.TargetPort.StrVal] != p.Port {
 				t.Errorf("%s leads from %d to %v", name, p.Port, p.TargetPort)
@@ -211,6 +212,9 @@ func checkServicesAndPolicies(t *testing.T, all objects) {
 	}
 	if s := get[corev1.Service](t, all, "Service/doubledutch").Spec; s.PublishNotReadyAddresses || s.ClusterIP != "" {
 		t.Error("clients are sent to nodes that are not ready")
+	}
+	if get[corev1.Service](t, all, "Service/doubledutch-join").Spec.PublishNotReadyAddresses {
+		t.Error("pods join through nodes that are not ready")
 	}
 	labels := get[appsv1.StatefulSet](t, all, "StatefulSet/doubledutch").Spec.Template.Labels
 	budget := get[policyv1.PodDisruptionBudget](t, all, "PodDisruptionBudget/doubledutch").Spec

@@ -8,6 +8,12 @@ named after it. A subchart with an alias gets its own prefix. */}}
 {{- end }}
 {{- end }}
 
+{{/* The address of a pod's peer port. The argument is a list of the root context and the pod's name. */}}
+{{- define "doubledutch.peerAddress" -}}
+{{- $root := first . }}
+{{- last . }}{{ if not $root.Values.podServices }}.{{ include "doubledutch.name" $root }}-peers{{ end }}:7334
+{{- end }}
+
 {{/* The selector labels. */}}
 {{- define "doubledutch.selector" -}}
 app.kubernetes.io/name: doubledutch

@@ -1,4 +1,6 @@
 {{- $name := include "doubledutch.name" . }}
+{{- $minMachines := include "doubledutch.minMachines" . | int }}
+{{- $restoring := (.Values.restore).enabled }}
 {{- $scheme := empty .Values.tls.secret | ternary "" ", scheme: HTTPS" }}
 # deploy/kubernetes/statefulset.yaml is the same manifest without templating, and explains each
 # setting.
@@ -9,7 +11,7 @@ metadata:
   labels: {{- include "doubledutch.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-peers
-  replicas: {{ .Values.replicas }}
+  replicas: {{ if $restoring }}1{{ else }}{{ .Values.replicas }}{{ end }}
   podManagementPolicy: Parallel
   minReadySeconds: 5
   updateStrategy: {type: RollingUpdate}
@@ -48,7 +50,10 @@ spec:
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          nodeTaintsPolicy: Honor
+          {{- if and (eq .Values.spread "DoNotSchedule") (gt $minMachines 1) }}
+          minDomains: {{ $minMachines }}
+          {{- end }}
+          nodeTaintsPolicy: {{ if $minMachines }}Honor{{ else }}Ignore{{ end }}
           whenUnsatisfiable: {{ .Values.spread }}
           labelSelector:
             matchLabels: {{- include "doubledutch.selector" . | nindent 14 }}
@@ -58,6 +63,24 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "doubledutch.selector" . | nindent 14 }}
+      {{- if $restoring }}
+      initContainers:
+        - name: restore
+          image: {{ .Values.image }}
+          {{- with .Values.imagePullPolicy }}
+          imagePullPolicy: {{ . }}
+          {{- end }}
+          args: [restore, "-", --data-dir=/data/doubledutch, --name={{ $name }}-0, --token-epoch={{ .Values.restore.tokenEpoch | int64 }}]
+          stdin: true
+          stdinOnce: true
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+      {{- end }}
       containers:
         - name: doubledutch
           image: {{ .Values.image }}
@@ -72,7 +95,7 @@ spec:
             - --data-dir=/data/doubledutch
             - --name=$(POD_NAME)
             - --cluster-listen=0.0.0.0:7334
-            - --cluster-advertise=$(POD_NAME).{{ $name }}-peers:7334
+            - --cluster-advertise={{ include "doubledutch.peerAddress" (list . "$(POD_NAME)") }}
             - --cluster-cert=/certs/$(POD_NAME).pem
             - --cluster-key=/certs/$(POD_NAME)-key.pem
             - --cluster-ca=/certs/ca.pem
@@ -98,6 +121,7 @@ spec:
             - {name: DOUBLEDUTCH_INSECURE, value: "true"}
             - {name: DOUBLEDUTCH_SERVER, value: "http://127.0.0.1:7333"}
             {{- end }}
+            - {name: DOUBLEDUTCH_LEADERLESS_TIMEOUT, value: 10s}
             {{- with include "doubledutch.memory" . }}
             - {name: GOMEMLIMIT, value: {{ . }}}
             {{- end }}
@@ -118,11 +142,13 @@ spec:
             httpGet: {path: /healthz, port: http{{ $scheme }}}
             periodSeconds: 2
             failureThreshold: 30
+            terminationGracePeriodSeconds: 5
           livenessProbe:
             httpGet: {path: /healthz, port: http{{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
+            terminationGracePeriodSeconds: 5
           readinessProbe:
             httpGet: {path: /readyz, port: http{{ $scheme }}}
             periodSeconds: 2

@@ -30,6 +30,8 @@ containers:
     value: https://127.0.0.1:7333
   - name: DOUBLEDUTCH_TLS_SERVER_CERT
     value: /tls/tls.crt
+  - name: DOUBLEDUTCH_LEADERLESS_TIMEOUT
+    value: 10s
   - name: GOMEMLIMIT
     value: 900MiB
   image: doubledutch
@@ -49,6 +51,7 @@ containers:
       port: http
       scheme: HTTPS
     periodSeconds: 10
+    terminationGracePeriodSeconds: 5
     timeoutSeconds: 5
   name: doubledutch
   ports:
@@ -83,6 +86,7 @@ containers:
       port: http
       scheme: HTTPS
     periodSeconds: 2
+    terminationGracePeriodSeconds: 5
   volumeMounts:
   - mountPath: /data
     name: data

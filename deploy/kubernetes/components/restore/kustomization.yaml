@@ -1,0 +1,34 @@
+# Runs a single pod that reads a backup from "kubectl attach", and that clients cannot reach. Enable
+# it together with join-only, after you have deleted the old cluster's pods and PVCs. Disable it to
+# start the other pods and admit clients.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+patches:
+  - patch: |
+      apiVersion: apps/v1
+      kind: StatefulSet
+      metadata: {name: doubledutch}
+      spec:
+        replicas: 1
+        template:
+          spec:
+            initContainers:
+              - name: restore
+                image: doubledutch
+                # Raise --token-epoch if this backup, or a newer one, was restored before.
+                args: [restore, "-", --data-dir=/data/doubledutch, --name=doubledutch-0, --token-epoch=0]
+                stdin: true
+                stdinOnce: true
+                resources:
+                  requests: {cpu: 250m, memory: 256Mi}
+                  limits: {memory: 1Gi}
+                securityContext:
+                  allowPrivilegeEscalation: false
+                  readOnlyRootFilesystem: true
+                  capabilities: {drop: [ALL]}
+                volumeMounts:
+                  - {name: data, mountPath: /data}
+  # No pod has this label.
+  - target: {kind: Service, name: "doubledutch(-[0-9]+)?"}
+    patch: |
+      - {op: add, path: /spec/selector/doubledutch-restore, value: finished}
