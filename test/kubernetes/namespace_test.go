@@ -1,0 +1,116 @@
+//go:build linux && kubernetes
+
+package kubernetes
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A namespace is an operator's shell: a working directory with a copy of deploy/, and a kubeconfig
+// whose current namespace belongs to one test.
+type namespace struct {
+	name, dir string
+}
+
+func newNamespace(t *testing.T) *namespace {
+	t.Helper()
+	n := &namespace{name: "doubledutch-test-" + strings.ToLower(rand.Text()[:6]), dir: t.TempDir()}
+	deploy, err := filepath.Abs(root + "/deploy")
+	must(t, err)
+	n.sh(t, `cp -RL %q deploy; cp %q kubeconfig`, deploy, filepath.Join(work, "kubeconfig"))
+	n.sh(t, `kubectl config set-context --current --namespace $NAMESPACE; kubectl create namespace $NAMESPACE`)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(n.describe())
+		}
+		n.sh(t, `kubectl delete statefulset --all --cascade=orphan; kubectl delete pods --all --grace-period=1
+			kubectl delete namespace $NAMESPACE --wait=false`)
+	})
+	n.sh(t, `kubectl label namespace $NAMESPACE pod-security.kubernetes.io/enforce=restricted`)
+	return n
+}
+
+// try runs a script until its first failure, and returns its standard output.
+func (n *namespace) try(format string, args ...any) (string, error) {
+	env := []string{
+		"NAMESPACE=" + n.name, "KUBECONFIG=" + filepath.Join(n.dir, "kubeconfig"), "PATH=" + work + ":" + os.Getenv("PATH"),
+		"HELM_CACHE_HOME=" + n.dir, "HELM_CONFIG_HOME=" + n.dir, "HELM_DATA_HOME=" + n.dir,
+	}
+	out, err := run(n.dir, env, "bash", "-euo", "pipefail", "-c", fmt.Sprintf(format, args...))
+	return strings.TrimSpace(out), err
+}
+
+// sh is try for a script that must succeed.
+func (n *namespace) sh(t *testing.T, format string, args ...any) string {
+	t.Helper()
+	out, err := n.try(format, args...)
+	must(t, err)
+	return out
+}
+
+// await repeats a script until it succeeds and its output contains want.
+func (n *namespace) await(t *testing.T, want, format string, args ...any) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Second) {
+		out, err := n.try(format, args...)
+		if err == nil && strings.Contains(out, want) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s\nprints %q, want %q (error: %v)", fmt.Sprintf(format, args...), out, want, err)
+		}
+	}
+}
+
+// cli runs a doubledutch command in the pod with the given ordinal.
+func (n *namespace) cli(t *testing.T, pod int, command string) string {
+	t.Helper()
+	return n.sh(t, `kubectl exec doubledutch-%d -c doubledutch -- /bin/doubledutch %s`, pod, command)
+}
+
+// helm installs the chart, or upgrades it and keeps the other values. The pods request little CPU,
+// so that several tests fit on a small machine.
+func (n *namespace) helm(t *testing.T, flags string) string {
+	t.Helper()
+	return n.sh(t, `helm upgrade --install doubledutch deploy/helm --reset-then-reuse-values --set image=%s,resources.requests.cpu=10m %s`, serverImage, flags)
+}
+
+// createSecrets creates the manual's two Secrets, with certificates for five pods.
+func (n *namespace) createSecrets(t *testing.T) {
+	t.Helper()
+	n.sh(t, `doubledutch cluster certs certs doubledutch-3 doubledutch-4`)
+	n.follow(t, "secrets")
+}
+
+// awaitMembers waits until the StatefulSet has that many pods, all current and ready, and all of
+// them are voters in one cluster.
+func (n *namespace) awaitMembers(t *testing.T, count int) {
+	t.Helper()
+	n.sh(t, `kubectl rollout status statefulset doubledutch`)
+	n.await(t, fmt.Sprintf("%[1]d %[1]d %[1]d", count), `kubectl get statefulset doubledutch -o jsonpath='{.status.replicas} {.status.updatedReplicas} {.status.readyReplicas}'`)
+	n.await(t, "up to date", `kubectl exec doubledutch-0 -c doubledutch -- /bin/doubledutch cluster wait --within 10s --members %d`, count)
+	if status := n.cli(t, 0, "cluster status --check"); strings.Count(status, " ok ") != count {
+		t.Fatalf("want %d members:\n%s", count, status)
+	}
+}
+
+// requireHolder checks through one pod that the lock has a holder with this owner.
+func (n *namespace) requireHolder(t *testing.T, pod int, lock, owner string) {
+	t.Helper()
+	if out := n.cli(t, pod, "show "+lock); !strings.Contains(out, owner) {
+		t.Errorf("%s does not hold %s:\n%s", owner, lock, out)
+	}
+}
+
+// describe returns what an operator would look at first.
+func (n *namespace) describe() string {
+	out, _ := n.try(`kubectl get pods,pvc -o wide; kubectl get events --field-selector type=Warning | tail -n 20
+		for pod in $(kubectl get pods -o name); do kubectl logs $pod --all-containers --prefix --tail 20 || true; done`)
+	return out
+}
