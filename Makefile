@@ -28,7 +28,7 @@ PKGS ?= $(ALL)
 # Modules with dependencies that the server must not have.
 PROTOCOL_CLIENTS := test/protocols/clients/go
 MODULES := client/ddtest test/fencing bench $(PROTOCOL_CLIENTS)
-TAGS := -tags clients,compat,release,torture
+TAGS := -tags clients,compat,kubernetes,release,torture
 
 .PHONY: $(shell sed -nE 's/^([a-z-]+):.*\#\# .*/\1/p' Makefile) test-binary npm-tools
 
@@ -129,6 +129,12 @@ test-platforms: ## build for macOS and Windows, and run the ARM and Windows bina
 	@$(MAKE) --no-print-directory test-binary platforms
 	$(GO_TEST) $(TESTFLAGS) -tags release ./test/platforms
 
+# Two at a time, because each test runs up to five pods.
+test-kubernetes: ## test the chart, the manifests and their manual on an isolated Kubernetes, or in KUBERNETES_TEST_CONTEXT
+	@[ -n "$${KUBERNETES_TEST_CONTEXT:-}" ] || tools/system-packages check kubernetes
+	@$(MAKE) --no-print-directory test-binary
+	test/kubernetes/rig/run env $(GO_TEST) $(TESTFLAGS) -timeout 60m -parallel 2 -tags kubernetes ./test/kubernetes
+
 test-release: ## run the deploy, packages and platforms tiers
 	@for tier in deploy packages platforms; do $(MAKE) --no-print-directory test-$$tier; done
 
@@ -184,7 +190,7 @@ night: MINUTES := 60
 night: FUZZTIME := 10000x
 night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 night: export VET_PLATFORMS := true
-night: fuzz search power-loss simulate torture upgrade mutants test-release ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release tiers
+night: fuzz search power-loss simulate torture upgrade mutants test-release test-kubernetes ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release and Kubernetes tiers
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends
 # (go.dev/issue/75804).
