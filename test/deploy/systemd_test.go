@@ -89,9 +89,43 @@ func TestUnitWithDropInServes(t *testing.T) {
 	if out, code := nodes[1].exec(t, "cluster", "status"); code != 0 || strings.Count(out, " ok ") != 3 {
 		t.Errorf("cluster status: %d %s", code, out)
 	}
+	backup := filepath.Join(dir, "locks.backup")
+	for _, args := range [][]string{{"acquire", "db", "--ttl", "1h"}, {"backup", backup}} {
+		if out, code := nodes[1].exec(t, args...); code != 0 {
+			t.Fatalf("%v: %d %s", args, code, out)
+		}
+	}
 	for _, n := range nodes {
 		if code := n.stop(syscall.SIGTERM); code != 0 {
 			t.Errorf("ended with %d", code)
 		}
+	}
+	t.Run("restore", func(t *testing.T) { restoreUnits(t, nodes, hosts, backup) })
+}
+
+// restoreUnits follows "Restore" in docs/operate/recovery.md with the stopped nodes' settings.
+func restoreUnits(t *testing.T, nodes []*process, hosts []string, backup string) {
+	for i, through := range []string{hosts[1], hosts[0], hosts[0]} {
+		env := nodes[i].env
+		if err := os.Rename(env["DOUBLEDUTCH_DATA_DIR"], env["DOUBLEDUTCH_DATA_DIR"]+".old"); err != nil {
+			t.Fatal(err)
+		}
+		delete(env, "DOUBLEDUTCH_CLUSTER")
+		env["DOUBLEDUTCH_JOIN"] = through + ":7334"
+	}
+	if out, code := nodes[0].exec(t, "restore", backup, "--name", "n1"); code != 0 {
+		t.Fatalf("restore: %d %s", code, out)
+	}
+	alone := nodes[0].start(t)
+	eventually(t, "n1 serves alone", func() bool { _, code := alone.exec(t, "token", "ls"); return code == 0 })
+	alone.stop(syscall.SIGTERM)
+	for _, n := range nodes {
+		n.start(t)
+	}
+	if out, code := nodes[0].exec(t, "cluster", "wait", "--members", "3"); code != 0 {
+		t.Fatalf("cluster wait: %d %s", code, out)
+	}
+	if out, code := nodes[2].exec(t, "acquire", "db"); code != 3 {
+		t.Errorf("acquire of the held lock: %d %s", code, out)
 	}
 }
