@@ -172,6 +172,7 @@ func TestVerify(t *testing.T) {
 			{"no claims", "eyJhbGciOiJFUzI1NiJ9.W10.AAAA", "cannot be read"},
 			{"huge", strings.Repeat("a", maxToken) + ".b.c", "not a JWT"},
 			{"algorithm none", "eyJhbGciOiJub25lIn0." + strings.Split(with("x", 1), ".")[1] + ".", `the algorithm "none"`},
+			{"algorithm Ed25519", "eyJhbGciOiJFZDI1NTE5In0." + strings.Split(with("x", 1), ".")[1] + ".AAAA", `"Ed25519"; configure its issuer to use one of [RS256 `},
 			{"a secret", sign(t, jose.SigningKey{Algorithm: jose.HS256, Key: jose.JSONWebKey{Key: []byte("a secret that the issuer tells all"), KeyID: "3"}}, nil), `the algorithm "HS256"`},
 		} {
 			t.Log(c.what)

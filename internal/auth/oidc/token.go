@@ -40,7 +40,7 @@ func parseToken(text string) (*Token, error) {
 	}
 	signed, err := jose.ParseSignedCompact(text, algorithms)
 	if other := (*jose.ErrUnexpectedSignatureAlgorithm)(nil); errors.As(err, &other) {
-		return nil, fmt.Errorf("it is signed with the algorithm %s, which is not a public-key algorithm", quoted(string(other.Got)))
+		return nil, fmt.Errorf("it is signed with the algorithm %s; configure its issuer to use one of %v", quoted(string(other.Got)), algorithms)
 	}
 	if err != nil {
 		return nil, ErrNoToken
