@@ -95,6 +95,7 @@ extraPorts: []
 service:
   type: "" # ClusterIP, LoadBalancer or NodePort
   annotations: {}
+# With tls.secret, add the annotation that makes your controller use HTTPS towards the pods.
 ingress:
   enabled: false
   className: ""

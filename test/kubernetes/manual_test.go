@@ -51,6 +51,13 @@ func TestManual(t *testing.T) {
 		n.cli(t, 0, "token create audited --allow 'read:*'")
 		n.await(t, `"node":"doubledutch-0","action":"create_token","name":"audited"`, `kubectl logs doubledutch-0`)
 	})
+	step(t, "all pods deleted", func(t *testing.T) {
+		n.watchLoad(t, func() {
+			n.sh(t, `kubectl delete pods -l app.kubernetes.io/name=doubledutch`)
+			n.awaitMembers(t, 3)
+		})
+		n.requireHolder(t, 1, "web/deploy", "alice")
+	})
 	n.unnoticed(t, "backup", func(t *testing.T) { n.follow(t, "backup") })
 	step(t, "restore", func(t *testing.T) { n.watchLoad(t, func() { n.restore(t) }) })
 	n.unnoticed(t, "restart after the restore", func(t *testing.T) {
