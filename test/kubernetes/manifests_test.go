@@ -11,7 +11,9 @@ func TestManifests(t *testing.T) {
 	edit := func(t *testing.T, script, files string) {
 		n.sh(t, `cd deploy/kubernetes; sed -i '%s' %s`, script, files)
 	}
-	enable := func(t *testing.T, component string) { edit(t, `/components\/`+component+`/s/^#//`, "kustomization.yaml") }
+	enable := func(t *testing.T, component string) {
+		edit(t, `/components\/`+component+`/s/^#//`, "kustomization.yaml")
+	}
 	edit(t, "s/cpu: 250m/cpu: 10m/", "statefulset.yaml components/restore/kustomization.yaml")
 	n.sh(t, `echo '    newName: %s' >>deploy/kubernetes/kustomization.yaml`, serverImage)
 	n.createSecrets(t)

@@ -109,6 +109,11 @@ func (n *namespace) restore(t *testing.T) {
 	must(t, err)
 	n.follow(t, "uninstall")
 	n.follow(t, "restore")
+	// After a truncated backup, the pod must wait for another.
+	const initContainer = `kubectl get pod doubledutch-0 -o jsonpath='{.status.initContainerStatuses[0].started} {.status.initContainerStatuses[0].restartCount}'`
+	n.await(t, "true 0", initContainer)
+	_, _ = n.try(`head -c 200 locks.backup | kubectl attach -i doubledutch-0 -c restore`)
+	n.await(t, "true 1", initContainer)
 	n.follow(t, "send-backup")
 	n.requireHolder(t, 0, "web/deploy", "alice")
 	if out := n.sh(t, `kubectl get endpointslices -l 'kubernetes.io/service-name in (doubledutch,doubledutch-0)' -o jsonpath='{..addresses}'`); out != "" {

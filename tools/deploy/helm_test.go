@@ -155,9 +155,9 @@ func TestChartPodServices(t *testing.T) {
 
 func TestChartMinMachines(t *testing.T) {
 	for values, want := range map[string]string{
-		"{}":                                       "Ignore 1",
-		"{minMachines: 1}":                         "Honor 1",
-		"{minMachines: 3}":                         "Honor 3",
+		"{}":               "Ignore 1",
+		"{minMachines: 1}": "Honor 1",
+		"{minMachines: 3}": "Honor 3",
 		"{minMachines: 3, spread: ScheduleAnyway}": "Honor 1", // the API server rejects minDomains here
 	} {
 		c := get[appsv1.StatefulSet](t, render(t, values), "StatefulSet/doubledutch").Spec.Template.Spec.TopologySpreadConstraints[0]
