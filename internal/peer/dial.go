@@ -157,6 +157,10 @@ func (p *Peer) authorize(c *conn, self, remote Identity, kind Kind) error {
 		return err
 	}
 	if err := sameCluster(c.outgoing, self, remote, kind); err != nil {
+		calledAsMember := !c.outgoing && kind == Raft && remote.ClusterID != ""
+		if calledAsMember && p.config.Foreign != nil {
+			p.config.Foreign(remote)
+		}
 		return err
 	}
 	return p.admit(remote, kind)
@@ -186,8 +190,17 @@ func sameCluster(outgoing bool, self, remote Identity, kind Kind) error {
 	case remote.ClusterID == "":
 		return fmt.Errorf("node %s does not belong to a cluster yet", remote.Name)
 	case self.ClusterID != remote.ClusterID:
-		return fmt.Errorf("node %s belongs to a different cluster than node %s; to move a node to another cluster, start it with "+
-			"an empty data directory and --join", remote.Name, self.Name)
+		return fmt.Errorf("node %s %s (%.8s) than node %s (%.8s); find out which of the two is in the wrong cluster (doubledutch cluster status), "+
+			"and start that node with an empty data directory and --join", remote.Name, otherClusterText, remote.ClusterID, self.Name, self.ClusterID)
 	}
 	return nil
+}
+
+// otherClusterText is part of the protocol: IsOtherCluster searches for it in a rejection, which
+// may come from a node of any version.
+const otherClusterText = "belongs to a different cluster"
+
+// IsOtherCluster reports whether a call failed because the remote node belongs to another cluster.
+func IsOtherCluster(err error) bool {
+	return errors.Is(err, ErrRefused) && strings.Contains(err.Error(), otherClusterText)
 }

@@ -32,8 +32,11 @@ type Config struct {
 	Handle func(ctx context.Context, from Identity, request []byte) ([]byte, error)
 	// Ended, if set, is called when an established connection closes for any reason. It must not
 	// block.
-	Ended  func(remote Identity)
-	Logger *slog.Logger // nil discards messages
+	Ended func(remote Identity)
+	// Foreign, if set, is called when a node of another cluster tries to open a Raft connection,
+	// which is then rejected. With TLS, that node has been authenticated. It must not block.
+	Foreign func(remote Identity)
+	Logger  *slog.Logger // nil discards messages
 	// Network defaults to TCP. Tests use an in-memory network, which accepts any address.
 	Network Network
 	// Version is the highest protocol version to use, or 0 for the latest. Tests set it to emulate

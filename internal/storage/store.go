@@ -19,6 +19,8 @@ type Store struct {
 	mu sync.Mutex // guards id
 	id identity
 
+	notes sync.Map // text by Note
+
 	log    *logStore
 	stable *stableStore
 	snaps  raft.SnapshotStore
