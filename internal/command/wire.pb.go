@@ -250,7 +250,7 @@ func (x Change_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Change_Kind.Descriptor instead.
 func (Change_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{20, 0}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type PeerRequest struct {
@@ -1918,7 +1918,8 @@ type HelloResponse struct {
 	// Why the node makes no progress although it knows a leader.
 	Problem HelloResponse_Problem `protobuf:"varint,19,opt,name=problem,proto3,enum=doubledutch.command.HelloResponse_Problem" json:"problem,omitempty"`
 	// If not 0, the node wants the leader of this term to be replaced.
-	ObjectsToTerm uint64 `protobuf:"varint,20,opt,name=objects_to_term,json=objectsToTerm,proto3" json:"objects_to_term,omitempty"`
+	ObjectsToTerm uint64   `protobuf:"varint,20,opt,name=objects_to_term,json=objectsToTerm,proto3" json:"objects_to_term,omitempty"`
+	Hazards       *Hazards `protobuf:"bytes,21,opt,name=hazards,proto3" json:"hazards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2093,6 +2094,95 @@ func (x *HelloResponse) GetObjectsToTerm() uint64 {
 	return 0
 }
 
+func (x *HelloResponse) GetHazards() *Hazards {
+	if x != nil {
+		return x.Hazards
+	}
+	return nil
+}
+
+// Hazards are the problems with its flags and its data directory that a node reports about itself.
+type Hazards struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The flags that would keep the node from bootstrapping a second cluster on an empty disk.
+	MissingFlags string `protobuf:"bytes,1,opt,name=missing_flags,json=missingFlags,proto3" json:"missing_flags,omitempty"`
+	// The name of a node of another cluster that has recently called this node as a member.
+	ForeignCaller string `protobuf:"bytes,2,opt,name=foreign_caller,json=foreignCaller,proto3" json:"foreign_caller,omitempty"`
+	// The node's --join address, if that belongs to another cluster than its data directory.
+	IgnoredJoin string `protobuf:"bytes,3,opt,name=ignored_join,json=ignoredJoin,proto3" json:"ignored_join,omitempty"`
+	// The path of the data directory, or of a file in it, that was removed while the node ran.
+	LostPath string `protobuf:"bytes,4,opt,name=lost_path,json=lostPath,proto3" json:"lost_path,omitempty"`
+	// The name of a follower that has recently lacked log entries that it had acknowledged.
+	ShrunkFollower string `protobuf:"bytes,5,opt,name=shrunk_follower,json=shrunkFollower,proto3" json:"shrunk_follower,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Hazards) Reset() {
+	*x = Hazards{}
+	mi := &file_internal_command_wire_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hazards) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hazards) ProtoMessage() {}
+
+func (x *Hazards) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_command_wire_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hazards.ProtoReflect.Descriptor instead.
+func (*Hazards) Descriptor() ([]byte, []int) {
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Hazards) GetMissingFlags() string {
+	if x != nil {
+		return x.MissingFlags
+	}
+	return ""
+}
+
+func (x *Hazards) GetForeignCaller() string {
+	if x != nil {
+		return x.ForeignCaller
+	}
+	return ""
+}
+
+func (x *Hazards) GetIgnoredJoin() string {
+	if x != nil {
+		return x.IgnoredJoin
+	}
+	return ""
+}
+
+func (x *Hazards) GetLostPath() string {
+	if x != nil {
+		return x.LostPath
+	}
+	return ""
+}
+
+func (x *Hazards) GetShrunkFollower() string {
+	if x != nil {
+		return x.ShrunkFollower
+	}
+	return ""
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2105,7 +2195,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_internal_command_wire_proto_msgTypes[17]
+	mi := &file_internal_command_wire_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +2207,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[17]
+	mi := &file_internal_command_wire_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +2220,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{17}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Member) GetName() string {
@@ -2173,7 +2263,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_internal_command_wire_proto_msgTypes[18]
+	mi := &file_internal_command_wire_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2275,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[18]
+	mi := &file_internal_command_wire_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2288,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{18}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Join) GetMember() *Member {
@@ -2224,7 +2314,7 @@ type Joined struct {
 
 func (x *Joined) Reset() {
 	*x = Joined{}
-	mi := &file_internal_command_wire_proto_msgTypes[19]
+	mi := &file_internal_command_wire_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2326,7 @@ func (x *Joined) String() string {
 func (*Joined) ProtoMessage() {}
 
 func (x *Joined) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[19]
+	mi := &file_internal_command_wire_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2339,7 @@ func (x *Joined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Joined.ProtoReflect.Descriptor instead.
 func (*Joined) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{19}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Joined) GetClusterId() string {
@@ -2275,7 +2365,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_internal_command_wire_proto_msgTypes[20]
+	mi := &file_internal_command_wire_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2377,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[20]
+	mi := &file_internal_command_wire_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2390,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{20}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Change) GetKind() Change_Kind {
@@ -2339,7 +2429,7 @@ type Changed struct {
 
 func (x *Changed) Reset() {
 	*x = Changed{}
-	mi := &file_internal_command_wire_proto_msgTypes[21]
+	mi := &file_internal_command_wire_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2441,7 @@ func (x *Changed) String() string {
 func (*Changed) ProtoMessage() {}
 
 func (x *Changed) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[21]
+	mi := &file_internal_command_wire_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2454,7 @@ func (x *Changed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changed.ProtoReflect.Descriptor instead.
 func (*Changed) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{21}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{22}
 }
 
 // PushResults pushes the outcomes of blocked acquires to the node that parks them. That node would
@@ -2378,7 +2468,7 @@ type PushResults struct {
 
 func (x *PushResults) Reset() {
 	*x = PushResults{}
-	mi := &file_internal_command_wire_proto_msgTypes[22]
+	mi := &file_internal_command_wire_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2480,7 @@ func (x *PushResults) String() string {
 func (*PushResults) ProtoMessage() {}
 
 func (x *PushResults) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[22]
+	mi := &file_internal_command_wire_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2493,7 @@ func (x *PushResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushResults.ProtoReflect.Descriptor instead.
 func (*PushResults) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{22}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PushResults) GetResults() []*WaitResult {
@@ -2424,7 +2514,7 @@ type WaitResult struct {
 
 func (x *WaitResult) Reset() {
 	*x = WaitResult{}
-	mi := &file_internal_command_wire_proto_msgTypes[23]
+	mi := &file_internal_command_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2526,7 @@ func (x *WaitResult) String() string {
 func (*WaitResult) ProtoMessage() {}
 
 func (x *WaitResult) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[23]
+	mi := &file_internal_command_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2539,7 @@ func (x *WaitResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResult.ProtoReflect.Descriptor instead.
 func (*WaitResult) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{23}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WaitResult) GetKey() string {
@@ -2481,7 +2571,7 @@ type PushResultsResponse struct {
 
 func (x *PushResultsResponse) Reset() {
 	*x = PushResultsResponse{}
-	mi := &file_internal_command_wire_proto_msgTypes[24]
+	mi := &file_internal_command_wire_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2583,7 @@ func (x *PushResultsResponse) String() string {
 func (*PushResultsResponse) ProtoMessage() {}
 
 func (x *PushResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[24]
+	mi := &file_internal_command_wire_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2596,7 @@ func (x *PushResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushResultsResponse.ProtoReflect.Descriptor instead.
 func (*PushResultsResponse) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{24}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{25}
 }
 
 // Adopt tells a waiting node which cluster it now belongs to.
@@ -2523,7 +2613,7 @@ type Adopt struct {
 
 func (x *Adopt) Reset() {
 	*x = Adopt{}
-	mi := &file_internal_command_wire_proto_msgTypes[25]
+	mi := &file_internal_command_wire_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2625,7 @@ func (x *Adopt) String() string {
 func (*Adopt) ProtoMessage() {}
 
 func (x *Adopt) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[25]
+	mi := &file_internal_command_wire_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2638,7 @@ func (x *Adopt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopt.ProtoReflect.Descriptor instead.
 func (*Adopt) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{25}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Adopt) GetClusterId() string {
@@ -2580,7 +2670,7 @@ type Adopted struct {
 
 func (x *Adopted) Reset() {
 	*x = Adopted{}
-	mi := &file_internal_command_wire_proto_msgTypes[26]
+	mi := &file_internal_command_wire_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2592,7 +2682,7 @@ func (x *Adopted) String() string {
 func (*Adopted) ProtoMessage() {}
 
 func (x *Adopted) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_command_wire_proto_msgTypes[26]
+	mi := &file_internal_command_wire_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2605,7 +2695,7 @@ func (x *Adopted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adopted.ProtoReflect.Descriptor instead.
 func (*Adopted) Descriptor() ([]byte, []int) {
-	return file_internal_command_wire_proto_rawDescGZIP(), []int{26}
+	return file_internal_command_wire_proto_rawDescGZIP(), []int{27}
 }
 
 var File_internal_command_wire_proto protoreflect.FileDescriptor
@@ -2767,7 +2857,7 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1b\n" +
 	"\tleader_id\x18\x04 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\"\a\n" +
-	"\x05Hello\"\xf4\x05\n" +
+	"\x05Hello\"\xac\x06\n" +
 	"\rHelloResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -2792,13 +2882,20 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x0fcommitted_index\x18\x11 \x01(\x04R\x0ecommittedIndex\x12\x1b\n" +
 	"\tdisk_slow\x18\x12 \x01(\bR\bdiskSlow\x12D\n" +
 	"\aproblem\x18\x13 \x01(\x0e2*.doubledutch.command.HelloResponse.ProblemR\aproblem\x12&\n" +
-	"\x0fobjects_to_term\x18\x14 \x01(\x04R\robjectsToTerm\"J\n" +
+	"\x0fobjects_to_term\x18\x14 \x01(\x04R\robjectsToTerm\x126\n" +
+	"\ahazards\x18\x15 \x01(\v2\x1c.doubledutch.command.HazardsR\ahazards\"J\n" +
 	"\aProblem\x12\b\n" +
 	"\x04NONE\x10\x00\x12\x11\n" +
 	"\rCANNOT_COMMIT\x10\x01\x12\x16\n" +
 	"\x12LEADER_UNREACHABLE\x10\x02\x12\n" +
 	"\n" +
-	"\x06BEHIND\x10\x03\"h\n" +
+	"\x06BEHIND\x10\x03\"\xbe\x01\n" +
+	"\aHazards\x12#\n" +
+	"\rmissing_flags\x18\x01 \x01(\tR\fmissingFlags\x12%\n" +
+	"\x0eforeign_caller\x18\x02 \x01(\tR\rforeignCaller\x12!\n" +
+	"\fignored_join\x18\x03 \x01(\tR\vignoredJoin\x12\x1b\n" +
+	"\tlost_path\x18\x04 \x01(\tR\blostPath\x12'\n" +
+	"\x0fshrunk_follower\x18\x05 \x01(\tR\x0eshrunkFollower\"h\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x18\n" +
@@ -2855,7 +2952,7 @@ func file_internal_command_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_command_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_internal_command_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_internal_command_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_internal_command_wire_proto_goTypes = []any{
 	(PeerError_Code)(0),         // 0: doubledutch.command.PeerError.Code
 	(WireOutcome_Failure)(0),    // 1: doubledutch.command.WireOutcome.Failure
@@ -2878,61 +2975,63 @@ var file_internal_command_wire_proto_goTypes = []any{
 	(*ReadIndexAt)(nil),         // 18: doubledutch.command.ReadIndexAt
 	(*Hello)(nil),               // 19: doubledutch.command.Hello
 	(*HelloResponse)(nil),       // 20: doubledutch.command.HelloResponse
-	(*Member)(nil),              // 21: doubledutch.command.Member
-	(*Join)(nil),                // 22: doubledutch.command.Join
-	(*Joined)(nil),              // 23: doubledutch.command.Joined
-	(*Change)(nil),              // 24: doubledutch.command.Change
-	(*Changed)(nil),             // 25: doubledutch.command.Changed
-	(*PushResults)(nil),         // 26: doubledutch.command.PushResults
-	(*WaitResult)(nil),          // 27: doubledutch.command.WaitResult
-	(*PushResultsResponse)(nil), // 28: doubledutch.command.PushResultsResponse
-	(*Adopt)(nil),               // 29: doubledutch.command.Adopt
-	(*Adopted)(nil),             // 30: doubledutch.command.Adopted
-	(*Command)(nil),             // 31: doubledutch.command.Command
-	(Mode)(0),                   // 32: doubledutch.command.Mode
-	(*SetMember)(nil),           // 33: doubledutch.command.SetMember
+	(*Hazards)(nil),             // 21: doubledutch.command.Hazards
+	(*Member)(nil),              // 22: doubledutch.command.Member
+	(*Join)(nil),                // 23: doubledutch.command.Join
+	(*Joined)(nil),              // 24: doubledutch.command.Joined
+	(*Change)(nil),              // 25: doubledutch.command.Change
+	(*Changed)(nil),             // 26: doubledutch.command.Changed
+	(*PushResults)(nil),         // 27: doubledutch.command.PushResults
+	(*WaitResult)(nil),          // 28: doubledutch.command.WaitResult
+	(*PushResultsResponse)(nil), // 29: doubledutch.command.PushResultsResponse
+	(*Adopt)(nil),               // 30: doubledutch.command.Adopt
+	(*Adopted)(nil),             // 31: doubledutch.command.Adopted
+	(*Command)(nil),             // 32: doubledutch.command.Command
+	(Mode)(0),                   // 33: doubledutch.command.Mode
+	(*SetMember)(nil),           // 34: doubledutch.command.SetMember
 }
 var file_internal_command_wire_proto_depIdxs = []int32{
 	9,  // 0: doubledutch.command.PeerRequest.forward:type_name -> doubledutch.command.Forward
 	17, // 1: doubledutch.command.PeerRequest.read_index:type_name -> doubledutch.command.ReadIndex
 	19, // 2: doubledutch.command.PeerRequest.hello:type_name -> doubledutch.command.Hello
-	22, // 3: doubledutch.command.PeerRequest.join:type_name -> doubledutch.command.Join
-	24, // 4: doubledutch.command.PeerRequest.change:type_name -> doubledutch.command.Change
-	26, // 5: doubledutch.command.PeerRequest.push_results:type_name -> doubledutch.command.PushResults
-	29, // 6: doubledutch.command.PeerRequest.adopt:type_name -> doubledutch.command.Adopt
+	23, // 3: doubledutch.command.PeerRequest.join:type_name -> doubledutch.command.Join
+	25, // 4: doubledutch.command.PeerRequest.change:type_name -> doubledutch.command.Change
+	27, // 5: doubledutch.command.PeerRequest.push_results:type_name -> doubledutch.command.PushResults
+	30, // 6: doubledutch.command.PeerRequest.adopt:type_name -> doubledutch.command.Adopt
 	7,  // 7: doubledutch.command.PeerRequest.message:type_name -> doubledutch.command.Message
 	10, // 8: doubledutch.command.PeerResponse.forwarded:type_name -> doubledutch.command.Forwarded
 	18, // 9: doubledutch.command.PeerResponse.read_index:type_name -> doubledutch.command.ReadIndexAt
 	20, // 10: doubledutch.command.PeerResponse.hello:type_name -> doubledutch.command.HelloResponse
-	23, // 11: doubledutch.command.PeerResponse.join:type_name -> doubledutch.command.Joined
-	25, // 12: doubledutch.command.PeerResponse.change:type_name -> doubledutch.command.Changed
-	28, // 13: doubledutch.command.PeerResponse.push_results:type_name -> doubledutch.command.PushResultsResponse
-	30, // 14: doubledutch.command.PeerResponse.adopt:type_name -> doubledutch.command.Adopted
+	24, // 11: doubledutch.command.PeerResponse.join:type_name -> doubledutch.command.Joined
+	26, // 12: doubledutch.command.PeerResponse.change:type_name -> doubledutch.command.Changed
+	29, // 13: doubledutch.command.PeerResponse.push_results:type_name -> doubledutch.command.PushResultsResponse
+	31, // 14: doubledutch.command.PeerResponse.adopt:type_name -> doubledutch.command.Adopted
 	8,  // 15: doubledutch.command.PeerResponse.message:type_name -> doubledutch.command.MessageResponse
 	6,  // 16: doubledutch.command.PeerResponse.error:type_name -> doubledutch.command.PeerError
 	0,  // 17: doubledutch.command.PeerError.code:type_name -> doubledutch.command.PeerError.Code
-	31, // 18: doubledutch.command.Forward.commands:type_name -> doubledutch.command.Command
+	32, // 18: doubledutch.command.Forward.commands:type_name -> doubledutch.command.Command
 	11, // 19: doubledutch.command.Forwarded.outcomes:type_name -> doubledutch.command.WireOutcome
 	1,  // 20: doubledutch.command.WireOutcome.failure:type_name -> doubledutch.command.WireOutcome.Failure
-	32, // 21: doubledutch.command.WireOutcome.mode:type_name -> doubledutch.command.Mode
+	33, // 21: doubledutch.command.WireOutcome.mode:type_name -> doubledutch.command.Mode
 	16, // 22: doubledutch.command.WireOutcome.holder:type_name -> doubledutch.command.WireHolder
 	12, // 23: doubledutch.command.WireOutcome.task:type_name -> doubledutch.command.WireTask
 	13, // 24: doubledutch.command.WireOutcome.cycle:type_name -> doubledutch.command.WireWait
 	15, // 25: doubledutch.command.WireOutcome.ask:type_name -> doubledutch.command.WireAsk
-	33, // 26: doubledutch.command.WireOutcome.members:type_name -> doubledutch.command.SetMember
+	34, // 26: doubledutch.command.WireOutcome.members:type_name -> doubledutch.command.SetMember
 	14, // 27: doubledutch.command.WireOutcome.blocked_by:type_name -> doubledutch.command.WireBlocker
-	32, // 28: doubledutch.command.WireHolder.mode:type_name -> doubledutch.command.Mode
-	21, // 29: doubledutch.command.HelloResponse.members:type_name -> doubledutch.command.Member
+	33, // 28: doubledutch.command.WireHolder.mode:type_name -> doubledutch.command.Mode
+	22, // 29: doubledutch.command.HelloResponse.members:type_name -> doubledutch.command.Member
 	2,  // 30: doubledutch.command.HelloResponse.problem:type_name -> doubledutch.command.HelloResponse.Problem
-	21, // 31: doubledutch.command.Join.member:type_name -> doubledutch.command.Member
-	3,  // 32: doubledutch.command.Change.kind:type_name -> doubledutch.command.Change.Kind
-	27, // 33: doubledutch.command.PushResults.results:type_name -> doubledutch.command.WaitResult
-	11, // 34: doubledutch.command.WaitResult.outcome:type_name -> doubledutch.command.WireOutcome
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	21, // 31: doubledutch.command.HelloResponse.hazards:type_name -> doubledutch.command.Hazards
+	22, // 32: doubledutch.command.Join.member:type_name -> doubledutch.command.Member
+	3,  // 33: doubledutch.command.Change.kind:type_name -> doubledutch.command.Change.Kind
+	28, // 34: doubledutch.command.PushResults.results:type_name -> doubledutch.command.WaitResult
+	11, // 35: doubledutch.command.WaitResult.outcome:type_name -> doubledutch.command.WireOutcome
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_internal_command_wire_proto_init() }
@@ -2961,14 +3060,14 @@ func file_internal_command_wire_proto_init() {
 		(*PeerResponse_Adopt)(nil),
 		(*PeerResponse_Message)(nil),
 	}
-	file_internal_command_wire_proto_msgTypes[20].OneofWrappers = []any{}
+	file_internal_command_wire_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_command_wire_proto_rawDesc), len(file_internal_command_wire_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
