@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // The kinds of findings about the cluster. Their Lock is the name of a node.
@@ -13,9 +15,13 @@ const (
 	DiskFull            Kind = "disk_full"            // a member's disk is nearly full
 	CertificateExpiring Kind = "certificate_expiring" // a certificate of the reporting node expires soon, or has expired
 	ClockAhead          Kind = "clock_ahead"          // the cluster's wall clock is ahead of the reporting node's clock
+	BootstrapFlags      Kind = "bootstrap_flags"      // a member would bootstrap a second cluster on an empty disk
+	SecondCluster       Kind = "second_cluster"       // a member is in contact with another cluster
+	DataDirLost         Kind = "data_dir_lost"        // a member's data directory was removed while it ran
+	LogShrank           Kind = "log_shrank"           // a member has lost log entries that it had acknowledged
 )
 
-var nodeKinds = []Kind{NoLeader, NodeUnreachable, DiskFull, CertificateExpiring, ClockAhead}
+var nodeKinds = []Kind{NoLeader, NodeUnreachable, DiskFull, CertificateExpiring, ClockAhead, BootstrapFlags, SecondCluster, DataDirLost, LogShrank}
 
 const (
 	certificateNotice = 30 * 24 * time.Hour
@@ -37,6 +43,7 @@ type Cluster struct {
 type Member struct {
 	Name, Address                      string
 	Voter, Leader, Reachable, DiskFull bool
+	Hazards                            *command.Hazards // nil if it has reported none
 }
 
 // Certificate is a TLS certificate or CA in use.
@@ -71,8 +78,34 @@ func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 				Advice: "Free space on the file system, but delete nothing in the data directory.",
 			})
 		}
+		found = append(found, m.bootstrapFindings()...)
 	}
 	return slices.Concat(found, c.expiry(now), c.clock())
+}
+
+// bootstrapFindings reports a second cluster, and flags that could lead to one.
+func (m *Member) bootstrapFindings() (found []Finding) {
+	if addr := m.Hazards.GetIgnoredJoin(); addr != "" {
+		found = append(found, Finding{
+			Kind: SecondCluster, Lock: m.Name, Weight: 1150, Summary: "is a cluster of its own, and ignores --join",
+			Text:   fmt.Sprintf("%s was told to join the cluster at %s, but its data directory belongs to a cluster of its own. Both can grant the same lock.", m.Name, addr),
+			Advice: "To join, stop the node, move its data directory aside, and start it again. If it is meant to be a separate cluster, remove --join.",
+		})
+	} else if caller := m.Hazards.GetForeignCaller(); caller != "" {
+		found = append(found, Finding{
+			Kind: SecondCluster, Lock: m.Name, Weight: 1150, Summary: "another cluster has a member at its address",
+			Text:   fmt.Sprintf("Node %s of another cluster has a member at %s, which is the address of %s. Both clusters can grant the same lock.", caller, m.Address, m.Name),
+			Advice: "Stop the nodes of the obsolete cluster, which after a restore is the old one. To reuse them, start them with empty data directories and --join.",
+		})
+	}
+	if flags := m.Hazards.GetMissingFlags(); flags != "" {
+		found = append(found, Finding{
+			Kind: BootstrapFlags, Lock: m.Name, Weight: 500, Summary: "would bootstrap a second cluster on an empty disk",
+			Text:   fmt.Sprintf("%s has the flags that bootstrap a cluster of one. If it lost its data directory, it could start a second cluster.", m.Name),
+			Advice: fmt.Sprintf("Restart it with %s, and without --cluster.", flags),
+		})
+	}
+	return found
 }
 
 // tolerance says how many more failures the cluster survives.
