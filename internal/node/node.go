@@ -25,6 +25,7 @@ type Node struct {
 	parts     Components
 	assembled atomic.Bool // parts is set
 	open      atomic.Bool // the node serves clients
+	halted    atomic.Bool // the node was open, and has closed itself; see haltOnConflict
 	topics    sync.Map    // func(message []byte) bool by topic; see HandleTopic
 
 	draining  chan struct{} // closed by StopWaiting
@@ -86,6 +87,7 @@ func (n *Node) Open(ctx context.Context, mayServe func(*locktable.AccessTokens) 
 		return errors.Join(err, n.Close())
 	}
 	n.open.Store(true)
+	n.running.Go(n.haltOnConflict)
 	return nil
 }
 
@@ -143,12 +145,16 @@ func (n *Node) assemble(store *storage.Store) {
 // start joins the cluster if necessary, starts Raft, and waits until the node has caught up.
 func (n *Node) start(ctx context.Context) error {
 	p := &n.parts
-	if err := p.Cluster.Listen(n.handlePeer, p.Membership.Disconnected); err != nil {
+	if err := p.Cluster.Listen(n.handlePeer, p.Membership.Disconnected, p.Membership.HandleForeignCall); err != nil {
 		return err
 	}
 	var bootstrap *raftutil.Configuration
 	hasState, err := p.Engine.HasState()
-	if err == nil && !hasState {
+	switch {
+	case err != nil:
+	case hasState:
+		err = p.Membership.CheckConflict()
+	default:
 		bootstrap, err = p.Membership.Enter(ctx)
 	}
 	if err != nil {
@@ -199,7 +205,7 @@ func (n *Node) StopWaiting() {
 			n.parts.Waiters.SendKeepalives(time.Second)
 		}
 		close(n.draining)
-		if n.open.Load() {
+		if n.open.Load() || n.halted.Load() {
 			n.parts.Waiters.WakeAll()
 		}
 	})
@@ -222,7 +228,8 @@ func (n *Node) shutDown() error {
 	if n.open.Load() {
 		p.Replicator.Flush()
 	}
-	if !p.Cluster.IsSingleServer() && p.Cluster.IsLeader() { // spare the others an election timeout
+	// Spare the others an election timeout, unless they are part of a second cluster.
+	if !p.Cluster.IsSingleServer() && p.Cluster.IsLeader() && !n.halted.Load() {
 		if err := p.Membership.TransferLeadership(); err != nil {
 			n.config.Logger.Info("could not transfer leadership before shutdown", "error", err)
 		}

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"time"
 
@@ -12,17 +11,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
 )
 
-// A cluster member opens its client port first, and may then look for the other members for any
-// length of time.
-const notOpenReason = "this node is starting and has not found a leader yet"
-
-var errNotOpen = fmt.Errorf("%w: %s", ErrUnavailable, notOpenReason)
-
 // Propose commits c and returns its outcome. If ctx ends first, or the log makes no progress for
 // about 5 s, the error wraps ErrUnknown; c may then still be read and take effect.
 func (n *Node) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
 	if !n.open.Load() {
-		return locktable.Outcome{}, errNotOpen
+		return locktable.Outcome{}, n.errNotOpen()
 	}
 	return n.parts.Replicator.Propose(ctx, c)
 }
@@ -38,7 +31,7 @@ func (n *Node) ProposeAll(ctx context.Context, batch []Proposal) {
 		return
 	}
 	for i := range batch {
-		batch[i].Err = cmp.Or(batch[i].Err, errNotOpen)
+		batch[i].Err = cmp.Or(batch[i].Err, n.errNotOpen())
 	}
 }
 
@@ -54,7 +47,7 @@ func (n *Node) ProposeAll(ctx context.Context, batch []Proposal) {
 // If ctx ends first, the error wraps ctx.Err(), and q is abandoned.
 func (n *Node) Acquire(ctx context.Context, q Queued, p Policy) (out locktable.Outcome, err error) {
 	if !n.open.Load() {
-		return out, errNotOpen
+		return out, n.errNotOpen()
 	}
 	_, err = n.parts.Waiters.Acquire(ctx, q, &p, false, &out)
 	return out, err
@@ -64,7 +57,7 @@ func (n *Node) Acquire(ctx context.Context, q Queued, p Policy) (out locktable.O
 // *Parked instead of blocking. The caller then gets the outcome from Parked.End.
 func (n *Node) AcquireOrPark(ctx context.Context, q Queued, p Policy) (out locktable.Outcome, parked *Parked, err error) {
 	if !n.open.Load() {
-		return out, nil, errNotOpen
+		return out, nil, n.errNotOpen()
 	}
 	parked, err = n.parts.Waiters.Acquire(ctx, q, &p, true, &out)
 	return out, parked, err
@@ -89,7 +82,7 @@ func (n *Node) SetCalendar(ctx context.Context, force bool) (locktable.Outcome, 
 // the log, and must not keep a reference to the table.
 func (n *Node) Read(ctx context.Context, f func(t *locktable.Table, now locktable.Time)) error {
 	if !n.open.Load() {
-		return errNotOpen
+		return n.errNotOpen()
 	}
 	return n.parts.Replicator.Read(ctx, f)
 }
@@ -108,7 +101,7 @@ func (n *Node) ReadStale(f func(t *locktable.Table, index uint64, age time.Durat
 // and makes the first call to Next return ErrMissed.
 func (n *Node) Events(ctx context.Context, after *EventID, want func(*locktable.Event) bool) (*Events, error) {
 	if !n.open.Load() {
-		return nil, errNotOpen
+		return nil, n.errNotOpen()
 	}
 	j := n.parts.FSM.Journal()
 	end := j.End()
@@ -134,7 +127,7 @@ func (n *Node) Events(ctx context.Context, after *EventID, want func(*locktable.
 // [fsm.FSM.Backup]. Reading it fails with ErrStopping once the node shuts down.
 func (n *Node) Backup(ctx context.Context, version string) (io.ReadCloser, error) {
 	if !n.open.Load() {
-		return nil, errNotOpen
+		return nil, n.errNotOpen()
 	}
 	p := &n.parts
 	at, err := p.Replicator.ReadIndex(ctx)
@@ -177,7 +170,7 @@ func (n *Node) Transfer(name string) error { return n.change(command.Change_TRAN
 
 func (n *Node) change(kind command.Change_Kind, name, addr string) error {
 	if !n.open.Load() {
-		return errNotOpen
+		return n.errNotOpen()
 	}
 	return n.parts.Membership.Change(&command.Change{Kind: kind, Name: name, Address: addr})
 }

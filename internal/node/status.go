@@ -32,7 +32,7 @@ const unreadyDiskStall = 2 * time.Second
 // Status returns the node's current health. It does not block.
 func (n *Node) Status() Status {
 	if !n.open.Load() {
-		return Status{Reason: notOpenReason}
+		return Status{Reason: n.notOpenReason().Error()}
 	}
 	p := &n.parts
 	s := Status{

@@ -64,13 +64,13 @@ func New(o Options) *Cluster {
 type Handler func(ctx context.Context, from Peer, req *command.PeerRequest) *command.PeerResponse
 
 // Listen opens the transport, unless this is a single server. disconnected is called whenever a
-// connection with another node closes.
-func (c *Cluster) Listen(handle Handler, disconnected func(Peer)) (err error) {
+// connection with another node closes, and foreign is [Hooks.Foreign].
+func (c *Cluster) Listen(handle Handler, disconnected, foreign func(Peer)) (err error) {
 	if c.IsSingleServer() {
 		return nil
 	}
 	c.transport, err = c.config.Listen(Hooks{
-		Self: c.Self, Admit: c.admit, Ended: disconnected,
+		Self: c.Self, Admit: c.admit, Ended: disconnected, Foreign: foreign,
 		Handle: func(ctx context.Context, from Peer, data []byte) ([]byte, error) {
 			req, err := command.DecodeRequest(data)
 			if err != nil {

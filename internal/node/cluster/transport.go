@@ -32,6 +32,8 @@ type Hooks struct {
 	Handle func(ctx context.Context, from Peer, request []byte) ([]byte, error)
 	// Ended reports that a connection with another node has closed.
 	Ended func(with Peer)
+	// Foreign reports that a node of another cluster has called this node as one of its members.
+	Foreign func(from Peer)
 }
 
 // Transport connects a node to the other nodes. Tests replace it with an in-memory network.
@@ -68,6 +70,7 @@ func ListenTCP(c peer.Config) func(Hooks) (Transport, error) {
 			return h.Handle(ctx, fromIdentity(from), request)
 		}
 		c.Ended = func(with peer.Identity) { h.Ended(fromIdentity(with)) }
+		c.Foreign = func(from peer.Identity) { h.Foreign(fromIdentity(from)) }
 		p, err := peer.Listen(c)
 		if err != nil {
 			return nil, err
@@ -75,6 +78,9 @@ func ListenTCP(c peer.Config) func(Hooks) (Transport, error) {
 		return &tcpTransport{Peer: p}, nil
 	}
 }
+
+// IsOtherCluster reports whether a call failed because the other node belongs to another cluster.
+func IsOtherCluster(err error) bool { return peer.IsOtherCluster(err) }
 
 func fromIdentity(i peer.Identity) Peer {
 	return Peer{ClusterID: i.ClusterID, Name: i.Name, Instance: i.Instance}

@@ -13,6 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
 const (
@@ -25,6 +26,24 @@ const (
 // Enter makes a node without a log a member of a cluster, as its Config says. It returns the first
 // Raft configuration if this node must write it, and nil if the leader will send it.
 func (m *Manager) Enter(ctx context.Context) (*raftutil.Configuration, error) {
+	if m.bootstrapsAlone() {
+		if err := m.listenForCluster(ctx); err != nil {
+			return nil, err
+		}
+		return m.enter(ctx)
+	}
+	if caller, ok := m.opts.Store.Note(storage.Conflict); ok && m.cluster.IsSingleServer() {
+		return nil, m.conflictError(caller, false)
+	}
+	config, err := m.enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// An earlier start with other flags may have left these notes.
+	return config, errors.Join(m.opts.Store.RemoveNote(storage.Conflict), m.opts.Store.RemoveNote(storage.Provisional))
+}
+
+func (m *Manager) enter(ctx context.Context) (*raftutil.Configuration, error) {
 	switch c := m.opts.Config; {
 	case c == nil:
 	case c.Join != "":

@@ -1,6 +1,7 @@
 // Package membership decides who belongs to the cluster and who should lead it.
 //
 //   - bootstrap.go, add.go: a node without a log forms a cluster, joins one, or waits to be added.
+//   - bootstrap_guard.go: a node that has lost its disk does not bootstrap a second cluster.
 //   - change.go, transfer.go: operators add, promote and remove members, and transfer leadership.
 //   - reconcile.go, level.go: the leader promotes members that have caught up, records new
 //     addresses, and raises the cluster version.
@@ -59,6 +60,7 @@ type Manager struct {
 	// Held on the leader while it changes the members or raises the cluster version.
 	changing raftutil.Mutex
 
+	guard           bootstrapGuard
 	awaitingAdd     atomic.Bool
 	adoptions       chan adoption
 	failedTransfers sync.Map // time of the last failure, by raftutil.ID
@@ -76,6 +78,7 @@ func New(o Options) *Manager {
 	return &Manager{
 		opts: o, engine: o.Engine, cluster: o.Cluster, logger: o.Logger,
 		electionTimeout: o.Config.EffectiveTiming().Election, changing: raftutil.NewMutex(),
+		guard:     bootstrapGuard{called: make(chan struct{}, 1)},
 		adoptions: make(chan adoption), leaderDisconnected: make(chan struct{}, 1),
 	}
 }

@@ -38,7 +38,7 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	if g.Problem = p.problem; p.objects {
 		g.ObjectsToTerm = p.term
 	}
-	g.AppliedIndex = m.opts.FSM.AppliedIndex()
+	g.AppliedIndex, g.Hazards = m.opts.FSM.AppliedIndex(), m.hazards()
 	for _, s := range m.engine.Servers() {
 		g.Members = append(g.Members, toMember(s))
 	}
@@ -103,6 +103,7 @@ type Status struct {
 	Problem      string // why it makes no progress although it knows a leader, or ""
 	Version      string // of its binary
 	Knows        uint32 // the highest cluster version that it supports
+	Hazards      *command.Hazards
 }
 
 // Members asks all members for their status. It takes at most a second.
@@ -137,4 +138,5 @@ func (s *Status) fill(g *command.HelloResponse) {
 	s.Reachable, s.AppliedIndex, s.DiskFull = true, g.GetAppliedIndex(), g.GetDiskFull()
 	s.Version, s.Knows = g.GetVersion(), max(g.GetLogVersion(), command.FirstVersion)
 	s.LastContact, s.Problem = time.Duration(g.GetLastContact()), describe(g.GetProblem())
+	s.Hazards = g.GetHazards()
 }

@@ -1,0 +1,205 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
+	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
+)
+
+// A node that bootstraps a cluster on its own cannot tell its first start from a start after it has
+// lost its disk. In the second case it would grant the locks of its former cluster again. There are
+// three defences (docs/adr/0009):
+//
+//  1. Once its cluster has other members, the node asks to be given --join.
+//  2. Before it bootstraps, it waits for its former cluster to call.
+//  3. If that call comes later, the node stops serving, provided that it is still provisional.
+//
+// A call is a Raft connection from an authenticated node of another cluster. Raft dials only the
+// members in its configuration, so that cluster has a member at this node's address.
+//
+// A node is provisional from when it bootstraps on its own until its cluster has three voters. No
+// other node is ever stopped: not one that was restored from a backup, not one that joined, and
+// not one whose cluster would continue without it.
+//
+// The second and third defence leave a conflict note in the data directory. The calls end when the
+// operator removes the lost member, and a supervisor may restart the node with its old flags then.
+
+const (
+	// A cluster that can do without one member cannot be stopped by stopping its first node.
+	establishedVoters = 3
+	// How long a call from another cluster is reported.
+	foreignCallMemory = time.Minute
+)
+
+// bootstrapGuard is the state of the defences.
+type bootstrapGuard struct {
+	lastCall    atomic.Pointer[foreignCall] // nil if there was none
+	called      chan struct{}               // signals a new lastCall
+	joinIgnored atomic.Bool                 // the node at Config.Join is in another cluster
+}
+
+type foreignCall struct {
+	from cluster.Peer
+	at   time.Time
+}
+
+// HandleForeignCall records that a node of another cluster has tried to open a Raft connection. It
+// does not block.
+func (m *Manager) HandleForeignCall(from cluster.Peer) {
+	m.guard.lastCall.Store(&foreignCall{from, time.Now()})
+	select {
+	case m.guard.called <- struct{}{}:
+	default:
+	}
+}
+
+// foreignCaller returns the name of a node of another cluster that has called recently, or "".
+func (m *Manager) foreignCaller() string {
+	call := m.guard.lastCall.Load()
+	// A node that is joining gets calls from its new cluster before it knows the cluster ID.
+	if call == nil || call.from.ClusterID == m.opts.Store.ClusterID() || time.Since(call.at) > foreignCallMemory {
+		return ""
+	}
+	return call.from.Name
+}
+
+// bootstrapsAlone reports whether this node would bootstrap a cluster of one if it had no log,
+// although it could be a member of a larger one.
+func (m *Manager) bootstrapsAlone() bool {
+	c := m.opts.Config
+	if c == nil || c.Join != "" || c.Await {
+		return false
+	}
+	_, listed := c.Members[m.opts.Store.Name()]
+	return len(c.Members) == 0 || len(c.Members) == 1 && listed
+}
+
+// listenTime is how long a running cluster may need to call a member that has come back: 3 s on a
+// LAN. A connection attempt from before the node started takes up to 2 s to fail, and a candidate
+// waits for up to two election timeouts before it tries again.
+func (m *Manager) listenTime() time.Duration { return 2*time.Second + m.electionTimeout*5/2 }
+
+// listenForCluster returns nil if no cluster calls this node, which is provisional from then on.
+func (m *Manager) listenForCluster(ctx context.Context) error {
+	if caller, ok := m.opts.Store.Note(storage.Conflict); ok {
+		return m.conflictError(caller, false)
+	}
+	m.logger.Info("the data directory is empty; waiting for an existing cluster to call before bootstrapping a new one", "for", m.listenTime())
+	select {
+	case <-time.After(m.listenTime()):
+		return m.opts.Store.SetNote(storage.Provisional, "")
+	case <-m.guard.called:
+		caller := m.guard.lastCall.Load().from.Name
+		return errors.Join(m.conflictError(caller, false), m.opts.Store.SetNote(storage.Conflict, caller))
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-m.opts.Stop:
+		return nodeerr.ErrStopping
+	}
+}
+
+// CheckConflict returns an error if the log in the data directory is that of a second cluster.
+func (m *Manager) CheckConflict() error {
+	if caller, ok := m.opts.Store.Note(storage.Conflict); ok {
+		return m.conflictError(caller, true)
+	}
+	return nil
+}
+
+// conflictError says how to resolve a conflict with the cluster of the node named caller.
+func (m *Manager) conflictError(caller string, bootstrapped bool) error {
+	name := m.opts.Store.Name()
+	problem, prepare := "has an empty data directory and will not bootstrap a second cluster", ""
+	if bootstrapped {
+		problem, prepare = "has bootstrapped a second cluster and no longer serves", ", move this data directory aside,"
+	}
+	reset := "restart this node"
+	if path := m.opts.Store.NotePath(storage.Conflict); path != "" {
+		reset = "delete " + path + " and " + reset
+	}
+	return fmt.Errorf("node %s %s: node %s of another cluster has a member at this address; "+
+		"if that member's data directory still exists, mount it or pass it with --data-dir; "+
+		"otherwise remove the member from that cluster (doubledutch cluster remove %s)%s and start this node with --join and the peer address of %s, without --cluster; "+
+		"if that cluster is obsolete, stop all its nodes, then %s", name, problem, caller, name, prepare, caller, reset)
+}
+
+// WatchBootstrap runs the first and the third defence. It returns nil when the node shuts down, and
+// an error if the node must stop serving. The engine must be started.
+func (m *Manager) WatchBootstrap() error {
+	if m.cluster.IsSingleServer() {
+		return nil
+	}
+	ticker := time.NewTicker(monitorInterval)
+	defer ticker.Stop()
+	logged := &command.Hazards{}
+	for {
+		if len(m.votersExcept("")) >= establishedVoters {
+			_ = m.opts.Store.RemoveNote(storage.Provisional) // the store reports its own failures
+		}
+		_, provisional := m.opts.Store.Note(storage.Provisional)
+		if caller := m.foreignCaller(); caller != "" && provisional {
+			return errors.Join(m.conflictError(caller, true), m.opts.Store.SetNote(storage.Conflict, caller))
+		}
+		m.guard.joinIgnored.Store(m.isJoinIgnored())
+		current := m.hazards()
+		m.logNewHazards(logged, current)
+		logged = current
+		select {
+		case <-ticker.C:
+		case <-m.guard.called:
+		case <-m.opts.Stop:
+			return nil
+		}
+	}
+}
+
+// isJoinIgnored reports whether this node is a cluster of its own, although it was told to join
+// another. That happens if it was once started without --join.
+func (m *Manager) isJoinIgnored() bool {
+	addr := m.opts.Config.Join
+	if addr == "" || len(m.engine.Servers()) != 1 {
+		return false
+	}
+	_, err := m.probe(raftutil.Address(addr), probeTimeout)
+	return cluster.IsOtherCluster(err)
+}
+
+// hazards returns the problems that this node reports about itself.
+func (m *Manager) hazards() *command.Hazards {
+	h := &command.Hazards{ForeignCaller: m.foreignCaller()}
+	if m.guard.joinIgnored.Load() {
+		h.IgnoredJoin = m.opts.Config.Join
+	}
+	if !m.bootstrapsAlone() {
+		return h
+	}
+	for _, s := range m.engine.Servers() {
+		if s.ID != m.cluster.ID() {
+			h.MissingFlags = fmt.Sprintf("--join %s --cluster-advertise %s", s.Address, m.cluster.Address())
+			break
+		}
+	}
+	return h
+}
+
+func (m *Manager) logNewHazards(before, now *command.Hazards) {
+	if before.GetMissingFlags() == "" && now.GetMissingFlags() != "" {
+		m.logger.Warn("this node would bootstrap a second cluster if it lost its data directory; add the flags, and remove --cluster",
+			"flags", now.GetMissingFlags())
+	}
+	if before.GetForeignCaller() == "" && now.GetForeignCaller() != "" {
+		m.logger.Error("another cluster has a member at this node's address; stop the nodes of the obsolete cluster", "caller", now.GetForeignCaller())
+	}
+	if before.GetIgnoredJoin() == "" && now.GetIgnoredJoin() != "" {
+		m.logger.Error("this node is a cluster of its own and ignores --join; to join, move its data directory aside and restart it",
+			"join", now.GetIgnoredJoin())
+	}
+}
