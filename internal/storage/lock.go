@@ -9,27 +9,88 @@ import (
 	"syscall"
 )
 
-// lockDir locks the data directory dir exclusively, using the lock file at path. The lock is held
-// until the file is closed or the process exits.
-func lockDir(dir, path string) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, fileMode)
-	if err != nil {
-		return nil, err
-	}
-	err = inUse(dir, path, lockFile(f))
-	if err == nil {
-		err = writePID(f)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+// A dirLock holds the locks on a data directory, until Close or until the process exits.
+//
+// It locks the directory itself, because an operator may delete a lock file that looks stale. It
+// locks log/ and snapshots/, because a copy of a directory shares them with the original if they
+// are symbolic links. And it locks the file LOCK, which is all that earlier releases check.
+type dirLock struct {
+	dirs []*os.File // the data directory comes first
+	file *os.File   // nil for a shared lock on a directory without the file
 }
 
-// inUse converts the error for a contended file lock into ErrLocked.
-func inUse(dir, path string, err error) error {
+// lockDir locks the data directory exclusively.
+func lockDir(dir layout) (*dirLock, error) {
+	l := new(dirLock)
+	err := l.acquire(dir, lockFile, os.O_CREATE|os.O_RDWR)
+	if err == nil {
+		err = writePID(l.file)
+	}
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// lockDirShared takes a shared lock on the data directory, and changes nothing in it.
+func lockDirShared(dir layout) (*dirLock, error) {
+	l := new(dirLock)
+	if err := l.acquire(dir, lockFileShared, os.O_RDONLY); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// acquire calls lock for the directories and for the lock file, which it opens with flag.
+func (l *dirLock) acquire(dir layout, lock func(*os.File) error, flag int) error {
+	for _, path := range []string{string(dir), dir.log(), dir.snapshots()} {
+		if err := l.addDir(dir, path, lock); err != nil {
+			return err
+		}
+	}
+	f, err := os.OpenFile(dir.lock(), flag, fileMode)
+	if errors.Is(err, os.ErrNotExist) && flag&os.O_CREATE == 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	l.file = f
+	return inUse(dir, string(dir), lock(f))
+}
+
+// addDir locks the directory at path, unless it is a subdirectory that does not exist yet.
+func (l *dirLock) addDir(dir layout, path string, lock func(*os.File) error) error {
+	d, err := os.Open(path)
+	if errors.Is(err, os.ErrNotExist) && path != string(dir) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	l.dirs = append(l.dirs, d)
+	// Other errors mean that this file system can lock only files.
+	if err := lock(d); errors.Is(err, syscall.EWOULDBLOCK) {
+		return inUse(dir, path, err)
+	}
+	return nil
+}
+
+// Close releases the locks.
+func (l *dirLock) Close() (err error) {
+	if l.file != nil {
+		err = l.file.Close()
+	}
+	for _, d := range l.dirs {
+		err = errors.Join(err, d.Close())
+	}
+	return err
+}
+
+// inUse converts the error for a contended lock on path into ErrLocked.
+func inUse(dir layout, path string, err error) error {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return fmt.Errorf("%w: %s%s", ErrLocked, dir, lockHolder(path))
+		return fmt.Errorf("%w: %s%s; stop that process, or use another directory", ErrLocked, path, lockHolder(dir.lock()))
 	}
 	return err
 }
@@ -50,7 +111,7 @@ func writePID(f *os.File) error {
 	return err
 }
 
-// lockHolder returns " (process N)" for the holder of the lock at path, or "" if it is unknown.
+// lockHolder returns " (process N)" for the holder of the lock file at path, or "" if it is unknown.
 // Read-only openers do not write their PID, so the file may name a server that has exited.
 func lockHolder(path string) string {
 	b, err := os.ReadFile(path)

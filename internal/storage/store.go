@@ -2,7 +2,6 @@ package storage
 
 import (
 	"errors"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,7 +31,7 @@ type Store struct {
 	// These are nil unless the Store has a directory.
 	wal  *wal
 	meta *metaFile
-	lock *os.File
+	lock *dirLock
 
 	stale bool // the log ends before the newest snapshot; only used by Open
 
