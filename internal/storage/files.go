@@ -57,17 +57,15 @@ func syncDir(g *guard, path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(g.step("sync "+path, func() error { return g.fs.Sync(d) }), d.Close())
+	return errors.Join(g.sync("sync "+path, d), d.Close())
 }
 
 // overwrite durably writes data at offset off of f, into blocks that are already allocated.
 func overwrite(g *guard, op string, f *os.File, data []byte, off int64) error {
-	return g.step(op, func() error {
-		if err := g.fs.WriteAt(f, data, off); err != nil {
-			return err
-		}
-		return g.fs.SyncData(f)
-	})
+	if err := g.writeAt(op, f, data, off); err != nil {
+		return err
+	}
+	return g.syncData(op, f)
 }
 
 // writeFile creates a new file that contains data and fsyncs it. It does not sync the directory.
@@ -76,9 +74,9 @@ func writeFile(g *guard, path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	err = g.step("write "+path, func() error {
-		return errors.Join(g.fs.WriteAt(f, data, 0), g.fs.Sync(f))
-	})
+	if err = g.writeAt("write "+path, f, data, 0); err == nil {
+		err = g.sync("sync "+path, f)
+	}
 	return errors.Join(err, f.Close())
 }
 
@@ -92,7 +90,7 @@ func writeFileAtomic(g *guard, path string, data []byte) error {
 	if err := writeFile(g, tmp, data); err != nil {
 		return err
 	}
-	if err := g.fs.Rename(tmp, path); err != nil {
+	if err := g.rename(tmp, path); err != nil {
 		return err
 	}
 	return syncDir(g, filepath.Dir(path))

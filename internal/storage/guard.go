@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -98,21 +99,21 @@ func (g *guard) latch(err error) error {
 }
 
 // begin registers the start of op, or returns the latched failure. After a successful begin, the
-// caller must pass the returned handle to end.
+// caller must pass the returned handle to end. The watchdog times each step of op, and whatever
+// happens between two steps.
 func (g *guard) begin(op string) (int, error) {
 	if err := g.awaitErr(); err != nil {
 		return 0, err
 	}
-	return g.track(op), nil
+	return g.register(operation{op: op, sequence: true}), nil
 }
 
-// sequence runs do, which may make several calls of step, and latches its error. The watchdog times
-// each step, and whatever do does between two steps.
+// sequence runs do between begin and end.
 func (g *guard) sequence(op string, do func() error) error {
-	if err := g.awaitErr(); err != nil {
+	n, err := g.begin(op)
+	if err != nil {
 		return err
 	}
-	n := g.register(operation{op: op, sequence: true})
 	return g.end(n, do())
 }
 
@@ -136,12 +137,39 @@ func (g *guard) register(o operation) int {
 // step runs one write or sync under the watchdog. It returns a failure as a *FailedError but does
 // not latch it, because only the caller knows whether it is fatal.
 func (g *guard) step(op string, do func() error) error {
-	defer g.untrack(g.track(op))
-	if err := do(); err != nil {
+	if err := g.timed(op, do); err != nil {
 		return failed(op, err)
 	}
-	g.restartSequences()
 	return nil
+}
+
+// timed is like step, but returns the error of do unchanged.
+func (g *guard) timed(op string, do func() error) error {
+	defer g.restartSequences()
+	defer g.untrack(g.track(op))
+	return do()
+}
+
+// The following methods each make one call to the file system as a step of its own.
+
+func (g *guard) writeAt(op string, f *os.File, p []byte, off int64) error {
+	return g.step(op, func() error { return g.fs.WriteAt(f, p, off) })
+}
+
+func (g *guard) sync(op string, f *os.File) error {
+	return g.step(op, func() error { return g.fs.Sync(f) })
+}
+
+func (g *guard) syncData(op string, f *os.File) error {
+	return g.step(op, func() error { return g.fs.SyncData(f) })
+}
+
+func (g *guard) rename(from, to string) error {
+	return g.timed("rename "+from, func() error { return g.fs.Rename(from, to) })
+}
+
+func (g *guard) removeAll(path string) error {
+	return g.timed("remove "+path, func() error { return os.RemoveAll(path) })
 }
 
 // restartSequences notes that the disk has responded. It need not know which sequence the step

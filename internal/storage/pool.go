@@ -81,7 +81,7 @@ func (p *pool) refill(g *guard) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	if err := g.fs.Rename(path+tmpSuffix, path); err != nil {
+	if err := g.rename(path+tmpSuffix, path); err != nil {
 		return err
 	}
 	if err := syncDir(g, p.dir); err != nil {
@@ -107,7 +107,7 @@ func (p *pool) prepare(g *guard, path string, size int64) (*os.File, error) {
 	if used == "" {
 		return prepare(g, path, size)
 	}
-	if err := g.fs.Rename(used, path); err != nil {
+	if err := g.rename(used, path); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -126,7 +126,7 @@ func (p *pool) recycle(g *guard, dir string, names []string) error {
 	var used []string
 	for _, name := range names {
 		to := p.next("used") + tmpSuffix
-		if err := g.fs.Rename(filepath.Join(dir, name), to); errors.Is(err, os.ErrNotExist) {
+		if err := g.rename(filepath.Join(dir, name), to); errors.Is(err, os.ErrNotExist) {
 			continue
 		} else if err != nil {
 			return err
@@ -190,7 +190,7 @@ func (p *pool) install(g *guard, spare, path string) (*os.File, error) {
 	} else if taken {
 		return nil, fmt.Errorf("%s already exists", path)
 	}
-	if err := g.fs.Rename(spare, path); err != nil {
+	if err := g.rename(spare, path); err != nil {
 		return nil, err
 	}
 	if err := syncDir(g, filepath.Dir(path)); err != nil {
@@ -231,22 +231,22 @@ func allocate(g *guard, f *os.File, from, to int64) error {
 	op := "preallocate " + f.Name()
 	err := g.step(op, func() error { return fallocate(f, from, to) })
 	for off := from; off < to && err == nil; off += allocateStep {
-		err = g.step(op, func() error { return writeZeros(g.fs, f, off, min(to, off+allocateStep)) })
+		err = writeZeros(g, op, f, off, min(to, off+allocateStep))
 	}
 	if err != nil {
 		return err
 	}
-	return g.step(op, func() error { return g.fs.Sync(f) })
+	return g.sync(op, f)
 }
 
 // writeZeros writes zeros to the range [from, to) of f and syncs them.
-func writeZeros(fs fileSystem, f *os.File, from, to int64) error {
+func writeZeros(g *guard, op string, f *os.File, from, to int64) error {
 	for off := from; off < to; off += int64(len(zeros)) {
-		if err := fs.WriteAt(f, zeros[:min(int64(len(zeros)), to-off)], off); err != nil {
+		if err := g.writeAt(op, f, zeros[:min(int64(len(zeros)), to-off)], off); err != nil {
 			return err
 		}
 	}
-	return fs.SyncData(f)
+	return g.syncData(op, f)
 }
 
 // allZero reports whether the file at path is readable and contains only zeros.

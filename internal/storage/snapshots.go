@@ -93,14 +93,14 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 
 // begin creates a snapshot's directory and opens its state file, reusing the spare file.
 func (s *snapshotStore) begin(tmp string) (*writebackFile, error) {
-	if err := os.Mkdir(tmp, dirMode); err != nil {
+	if err := s.g.timed("create "+tmp, func() error { return os.Mkdir(tmp, dirMode) }); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(tmp, stateFile)
-	if err := s.g.fs.Rename(s.spare(), path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := s.g.rename(s.spare(), path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	return openWriteback(path)
+	return openWriteback(s.g, path)
 }
 
 // end completes operation n of the guard. Running out of disk space does not fail the Store.
@@ -132,14 +132,14 @@ func (s *snapshotStore) reap() error {
 func (s *snapshotStore) retire(id string) error {
 	// Rename the directory first, because a partly deleted snapshot would look corrupt.
 	gone := filepath.Join(s.dir, "gone"+tmpSuffix)
-	if err := os.RemoveAll(gone); err != nil {
+	if err := s.g.removeAll(gone); err != nil {
 		return err
 	}
 	old := filepath.Join(s.dir, id)
-	if err := s.g.fs.Rename(old, gone); errors.Is(err, syscall.EXDEV) {
+	if err := s.g.rename(old, gone); errors.Is(err, syscall.EXDEV) {
 		// overlayfs cannot rename a directory from a lower layer, such as a container image. If a
 		// crash leaves this older snapshot partly deleted, the next start removes the rest.
-		return errors.Join(os.RemoveAll(old), syncDir(s.g, s.dir))
+		return errors.Join(s.g.removeAll(old), syncDir(s.g, s.dir))
 	} else if err != nil {
 		return err
 	}
@@ -147,11 +147,11 @@ func (s *snapshotStore) retire(id string) error {
 		return err
 	}
 	if s.readers[id] == 0 {
-		if err := s.g.fs.Rename(filepath.Join(gone, stateFile), s.spare()); err != nil {
+		if err := s.g.rename(filepath.Join(gone, stateFile), s.spare()); err != nil {
 			return err
 		}
 	}
-	return os.RemoveAll(gone)
+	return s.g.removeAll(gone)
 }
 
 // List returns the snapshots, newest first.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"hash"
 	"hash/crc64"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -46,9 +45,9 @@ func (s *snapshotSink) Close() error {
 	if s.done.Swap(true) {
 		return nil
 	}
-	writeErr := s.store.g.step("write a snapshot", s.out.Flush)
+	writeErr := s.out.Flush()
 	if writeErr == nil {
-		writeErr = s.file.truncate(s.store.g)
+		writeErr = s.file.truncate()
 	}
 	n, err := s.store.g.begin("finish a snapshot")
 	if err != nil {
@@ -68,7 +67,7 @@ func (s *snapshotSink) Close() error {
 // finish syncs the snapshot and then renames it into place.
 func (s *snapshotSink) finish() error {
 	g := s.store.g
-	if err := errors.Join(g.fs.Sync(s.file.f), s.file.Close()); err != nil {
+	if err := errors.Join(g.sync("sync a snapshot", s.file.f), s.file.Close()); err != nil {
 		return err
 	}
 	s.meta.Size, s.meta.CRC = s.file.size, s.sum.Sum(nil)
@@ -85,7 +84,7 @@ func (s *snapshotSink) finish() error {
 	if err := syncDir(g, s.tmp); err != nil {
 		return err
 	}
-	if err := g.fs.Rename(s.tmp, strings.TrimSuffix(s.tmp, tmpSuffix)); err != nil {
+	if err := g.rename(s.tmp, strings.TrimSuffix(s.tmp, tmpSuffix)); err != nil {
 		return err
 	}
 	return syncDir(g, s.store.dir)
@@ -107,7 +106,7 @@ func (s *snapshotSink) Cancel() error {
 // remove deletes the unfinished snapshot.
 func (s *snapshotSink) remove() {
 	_ = s.file.Close() // may already be closed
-	if err := os.RemoveAll(s.tmp); err != nil {
+	if err := s.store.g.removeAll(s.tmp); err != nil {
 		s.store.logger.Warn("failed to remove an unfinished snapshot", "error", err)
 	}
 }

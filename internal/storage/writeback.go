@@ -13,6 +13,7 @@ const writebackStep = 1 << 20
 // the final fsync would write the whole file at once and delay the WAL syncs that clients wait for
 // (by 43 to 82 ms for an 80 MB file in our measurements).
 type writebackFile struct {
+	g *guard
 	f *os.File
 	// syncFD is a second descriptor for the same file, used for sync_file_range. The kernel reports
 	// a writeback error once per descriptor, so using f would hide the error from the final fsync.
@@ -22,7 +23,7 @@ type writebackFile struct {
 }
 
 // openWriteback opens or creates the file at path, without truncating it.
-func openWriteback(path string) (*writebackFile, error) {
+func openWriteback(g *guard, path string) (*writebackFile, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, fileMode)
 	if err != nil {
 		return nil, err
@@ -31,34 +32,46 @@ func openWriteback(path string) (*writebackFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &writebackFile{f: f, syncFD: syncFD}, nil
+	return &writebackFile{g: g, f: f, syncFD: syncFD}, nil
 }
 
 // Write appends p. It blocks until writeback is at most two steps behind.
-func (w *writebackFile) Write(p []byte) (int, error) {
-	n, err := w.f.Write(p)
+func (w *writebackFile) Write(p []byte) (n int, err error) {
+	err = w.g.step("write a snapshot", func() error {
+		n, err = w.f.Write(p)
+		return err
+	})
 	w.size += int64(n)
 	for w.size-w.submitted >= writebackStep {
-		syncRange(w.syncFD, w.submitted, writebackStep, false)
+		w.flush(w.submitted, false)
 		w.submitted += writebackStep
 		if w.submitted-w.flushed > writebackStep {
-			syncRange(w.syncFD, w.flushed, writebackStep, true)
+			w.flush(w.flushed, true)
 			w.flushed += writebackStep
 		}
 	}
 	return n, err
 }
 
+// flush starts the writeback of one step at offset off, and optionally waits for it. The final
+// fsync reports any error.
+func (w *writebackFile) flush(off int64, wait bool) {
+	_ = w.g.timed("flush a snapshot", func() error {
+		syncRange(w.syncFD, off, writebackStep, wait)
+		return nil
+	})
+}
+
 // truncate discards the old contents that follow the last byte written. It frees them in small
 // steps, so that no single system call takes long.
-func (w *writebackFile) truncate(g *guard) error {
+func (w *writebackFile) truncate() error {
 	st, err := w.f.Stat()
 	if err != nil {
 		return err
 	}
 	for at := st.Size(); at > w.size; time.Sleep(time.Millisecond) {
 		at = max(w.size, at-writebackStep)
-		if err := g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
+		if err := w.g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 func mustOpenWriteback(t *testing.T, path string) *writebackFile {
 	t.Helper()
-	w, err := openWriteback(path)
+	w, err := openWriteback(testGuard(), path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestWritebackOverwritesAndTruncates(t *testing.T) {
 	if _, err := w.Write([]byte("short")); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.truncate(testGuard()); err != nil {
+	if err := w.truncate(); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(path); err != nil || string(got) != "short" {
