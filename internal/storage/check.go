@@ -6,25 +6,32 @@ import "time"
 // changes nothing on disk, and reports what a crash cannot explain as a *CorruptError.
 func (s *Store) verify(meta *metaFile, snaps *snapshotStore) (*verifiedLog, error) {
 	start := time.Now()
-	mark, clean, err := readMarker(s.dir.marker())
+	mark, err := readMarker(s.dir.marker())
 	if err != nil {
 		return nil, err
 	}
-	log, err := verifyLog(s.dir.log(), meta, clean)
+	snapshot, seen, err := snaps.verify()
+	if err != nil {
+		return nil, err
+	}
+	log, err := verifyLog(s.dir.log(), meta, mark, snapshot)
 	if err != nil {
 		return nil, err
 	}
 	first, last := log.segments.bounds()
-	snapshot, seen, err := snaps.verify(first, last)
-	if err != nil {
+	if err := snaps.requireReplaceable(snapshot, first, last); err != nil {
 		return nil, err
 	}
+	clean := mark != nil
 	if clean && (last != mark.last || seen != mark.snapshot) {
 		return nil, corrupt(string(s.dir), "at the last shutdown the log ended at entry %d and the newest snapshot at entry %d, "+
 			"but they now end at %d and %d", mark.last, mark.snapshot, last, seen)
 	}
 	if err := s.checkContiguous(log, snapshot); err != nil {
 		return nil, err
+	}
+	for _, path := range log.ignored {
+		s.o.Logger.Warn("ignored corruption in a part of the WAL that is not needed; no data was lost", "file", path)
 	}
 	if last != 0 || snapshot != 0 { // not a new data directory
 		s.o.Logger.Info("data directory verified", "dir", string(s.dir), "clean", clean, "first_index", first,
@@ -46,6 +53,14 @@ func (s *Store) checkContiguous(log *verifiedLog, snapshot uint64) error {
 		s.stale = true
 	}
 	return nil
+}
+
+// dropCorrupt deletes the entries that verifyLog has given up, so that Raft never reads them.
+func (s *Store) dropCorrupt(log *verifiedLog) error {
+	if log.intactFrom == 0 {
+		return nil
+	}
+	return s.log.DeleteRange(0, log.intactFrom-1)
 }
 
 // dropStale empties a log that ends before the newest snapshot. A crash leaves such a log if it

@@ -21,22 +21,23 @@ func writeMarker(g *guard, path string, m marker) error {
 	return writeFileAtomic(g, path, fmt.Appendf(nil, "%scheck %08x\n", s, crc32.Checksum([]byte(s), castagnoli)))
 }
 
-// readMarker reads the marker at path. ok is false if the marker is corrupt or missing, as it is
+// readMarker reads the marker at path. It returns nil if the marker is corrupt or missing, as it is
 // after a crash.
-func readMarker(path string) (m marker, ok bool, err error) {
+func readMarker(path string) (*marker, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return m, false, nil
+		return nil, nil //nolint:nilnil // not an error
 	}
 	if err != nil {
-		return m, false, err
+		return nil, err
 	}
 	body, sum, _ := strings.Cut(string(b), "check ")
-	if sum != fmt.Sprintf("%08x\n", crc32.Checksum([]byte(body), castagnoli)) {
-		return m, false, nil
-	}
+	var m marker
 	_, err = fmt.Sscanf(body, "last %d\nsnapshot %d\n", &m.last, &m.snapshot)
-	return m, err == nil, nil
+	if err != nil || sum != fmt.Sprintf("%08x\n", crc32.Checksum([]byte(body), castagnoli)) {
+		return nil, nil //nolint:nilnil,nilerr // like a missing marker
+	}
+	return &m, nil
 }
 
 // newestSnapshot returns the index of the newest snapshot in s, or 0 if there is none.

@@ -68,7 +68,7 @@ func (w *wal) repairTail(found tailState, logger *slog.Logger) error {
 	if err := overwrite(w.g, "write "+s.file.Name(), s.file, tail, int64(s.end-len(found.lastBatch))); err != nil {
 		return err
 	}
-	if found.torn > 0 {
+	if found.torn > 0 && !found.unused {
 		_, last := w.segments.bounds()
 		logger.Warn("dropped a torn batch from the end of the WAL; a crash interrupted it before it was acknowledged",
 			"file", s.file.Name(), "bytes", found.torn, "entries_seen", found.tornEntries, "last_index", last)

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"hash/crc64"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,37 +39,45 @@ type snapshotName struct {
 	term, index, millis uint64
 }
 
-// verify checks all snapshots against a log that contains the entries first to last. A corrupt
-// snapshot is ignored if a newer snapshot or the log covers its content, and is an error otherwise.
-// newest is the index of the newest valid snapshot, and seen is the highest index including ignored
-// ones. Both are 0 if there is no such snapshot.
-func (s *snapshotStore) verify(first, last uint64) (newest, seen uint64, err error) {
+// parseSnapshotName reports whether name is the name of a snapshot directory, and parses it.
+func parseSnapshotName(name string) (n snapshotName, ok bool) {
+	n.name = name
+	_, err := fmt.Sscanf(name, "%d-%d-%d", &n.term, &n.index, &n.millis)
+	return n, err == nil
+}
+
+// verify checks all snapshots, and ignores the corrupt ones from then on. newest is the index of the
+// newest valid snapshot, and seen is the highest index including ignored ones. Both are 0 if there
+// is no such snapshot.
+func (s *snapshotStore) verify() (newest, seen uint64, err error) {
 	names, err := s.names()
 	if err != nil {
 		return 0, 0, err
 	}
-	corrupted := make(map[string]error)
 	for _, n := range names {
 		seen = max(seen, n.index)
 		if err := s.check(n); tooManyOpen(err) {
 			return 0, 0, err
 		} else if err != nil {
-			corrupted[n.name] = err
+			s.ignored[n.name] = err
 		} else if newest == 0 {
 			newest = n.index
 		}
 	}
-	for _, n := range names {
-		err := corrupted[n.name]
-		if err == nil {
-			continue
-		}
-		if replaceable := n.index <= newest || first > 0 && first <= newest+1 && n.index <= last; !replaceable {
-			return 0, 0, corrupt(filepath.Join(s.dir, n.name), "%v, and the log no longer contains its entries", err)
-		}
-		s.ignored[n.name] = err
-	}
 	return newest, seen, nil
+}
+
+// requireReplaceable returns an error unless the content of every corrupt snapshot is also in the
+// valid snapshot at newest, or in the log that follows it with the entries first to last.
+func (s *snapshotStore) requireReplaceable(newest, first, last uint64) error {
+	logContinues := first > 0 && first <= newest+1
+	for _, name := range slices.Sorted(maps.Keys(s.ignored)) {
+		n, _ := parseSnapshotName(name)
+		if inLog := logContinues && n.index <= last; n.index > newest && !inLog {
+			return corrupt(filepath.Join(s.dir, name), "%v, and the log no longer contains its entries", s.ignored[name])
+		}
+	}
+	return nil
 }
 
 // removeCorrupt deletes the snapshots that verify ignored.
@@ -95,8 +104,8 @@ func (s *snapshotStore) names() ([]snapshotName, error) {
 		if !e.IsDir() || strings.HasSuffix(e.Name(), tmpSuffix) || s.ignored[e.Name()] != nil {
 			continue
 		}
-		n := snapshotName{name: e.Name()}
-		if _, err := fmt.Sscanf(n.name, "%d-%d-%d", &n.term, &n.index, &n.millis); err != nil {
+		n, ok := parseSnapshotName(e.Name())
+		if !ok {
 			return nil, corrupt(filepath.Join(s.dir, n.name), "it is not a snapshot")
 		}
 		names = append(names, n)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -132,20 +133,27 @@ func TestTornTailAfterCleanShutdown(t *testing.T) {
 	}
 }
 
-// A bit flip anywhere in the log is detected, including in the last batch.
+// A bit flip in any entry that the snapshot lacks is detected, including in the last batch.
 func TestFlippedBitInLog(t *testing.T) {
 	template, _, _ := sample(t)
 	r := rand.New(rand.NewPCG(3, 4))
 	all := segments(t, template)
+	needed, neededFrom := entryOffset(t, template, 300)
+	firstNeeded := slices.Index(all, needed)
+	all = all[firstNeeded:]
 	_, _, tail := tailOf(t, template)
 	for i := range trials(6) * len(all) {
 		dir := copyDir(t, template)
-		path := segments(t, dir)[i%len(all)]
+		path := segments(t, dir)[firstNeeded+i%len(all)]
 		end := tail.end
 		if i%len(all) < len(all)-1 {
 			end = sealedEnd(t, path)
 		}
-		off, bit := r.IntN(end), r.IntN(8)
+		from := 0
+		if i%len(all) == 0 {
+			from = neededFrom
+		}
+		off, bit := from+r.IntN(end-from), r.IntN(8)
 		flip(t, path, off, bit)
 		if c := wantCorrupt(t, dir); c.Path != path {
 			t.Errorf("flip in %s at %d: %v", path, off, c)
