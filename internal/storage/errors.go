@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 )
 
 var (
@@ -55,6 +56,14 @@ type CorruptError struct {
 
 func (e *CorruptError) Error() string {
 	return fmt.Sprintf("%s is corrupt: %s; %s", e.Path, e.What, e.Advice)
+}
+
+// stray reports a file or directory that the server cannot have created.
+func stray(path, what string) *CorruptError {
+	return &CorruptError{
+		Path: filepath.Dir(path), What: fmt.Sprintf("%q is not %s", filepath.Base(path), what),
+		Advice: fmt.Sprintf("if it was renamed, give it its original name; otherwise move %s out of the data directory", path),
+	}
 }
 
 func corrupt(path, format string, args ...any) *CorruptError {

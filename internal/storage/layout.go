@@ -50,6 +50,18 @@ func (l layout) create(g *guard) error {
 	return syncDir(g, parent)
 }
 
+// checkLinks returns an error if the directory or a part of it is a dangling symbolic link, which
+// usually means that a volume is not mounted.
+func (l layout) checkLinks() error {
+	for _, path := range []string{filepath.Clean(string(l)), l.log(), l.reserve(), l.snapshots()} {
+		target, notLink := os.Readlink(path)
+		if _, err := os.Stat(path); notLink == nil && errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("%s is a symbolic link to %s, which does not exist; mount its volume, or correct the link", path, target)
+		}
+	}
+	return nil
+}
+
 // requireData returns an error if the directory is missing, empty or not a data directory.
 func (l layout) requireData() error {
 	if ok, err := exists(string(l)); err != nil || !ok {

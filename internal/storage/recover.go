@@ -70,7 +70,7 @@ func (w *wal) repairTail(found tailState, logger *slog.Logger) error {
 	}
 	if found.torn > 0 && !found.unused {
 		_, last := w.segments.bounds()
-		logger.Warn("dropped a torn batch from the end of the WAL; a crash interrupted it before it was acknowledged",
+		logger.Warn("dropped a torn batch from the end of the WAL; that is normal after a crash, but a disk that has lost synced writes looks the same",
 			"file", s.file.Name(), "bytes", found.torn, "entries_seen", found.tornEntries, "last_index", last)
 	}
 	return nil

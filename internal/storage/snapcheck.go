@@ -43,13 +43,16 @@ type snapshotName struct {
 func parseSnapshotName(name string) (n snapshotName, ok bool) {
 	n.name = name
 	_, err := fmt.Sscanf(name, "%d-%d-%d", &n.term, &n.index, &n.millis)
-	return n, err == nil
+	return n, err == nil && name == fmt.Sprintf("%d-%d-%d", n.term, n.index, n.millis)
 }
 
 // verify checks all snapshots, and ignores the corrupt ones from then on. newest is the index of the
 // newest valid snapshot, and seen is the highest index including ignored ones. Both are 0 if there
 // is no such snapshot.
 func (s *snapshotStore) verify() (newest, seen uint64, err error) {
+	if err := s.rejectStrays(); err != nil {
+		return 0, 0, err
+	}
 	names, err := s.names()
 	if err != nil {
 		return 0, 0, err
@@ -65,6 +68,18 @@ func (s *snapshotStore) verify() (newest, seen uint64, err error) {
 		}
 	}
 	return newest, seen, nil
+}
+
+// rejectStrays returns an error for a directory that is not a snapshot. It could be a snapshot that
+// was renamed, without which the state is incomplete. A running server ignores such directories.
+func (s *snapshotStore) rejectStrays() error {
+	entries, err := readDir(s.dir)
+	for _, e := range entries {
+		if _, ok := parseSnapshotName(e.Name()); !ok && e.IsDir() && !strings.HasSuffix(e.Name(), tmpSuffix) {
+			return stray(filepath.Join(s.dir, e.Name()), "a snapshot")
+		}
+	}
+	return err
 }
 
 // requireReplaceable returns an error unless the content of every corrupt snapshot is also in the
@@ -101,14 +116,9 @@ func (s *snapshotStore) names() ([]snapshotName, error) {
 	}
 	var names []snapshotName
 	for _, e := range entries {
-		if !e.IsDir() || strings.HasSuffix(e.Name(), tmpSuffix) || s.ignored[e.Name()] != nil {
-			continue
+		if n, ok := parseSnapshotName(e.Name()); ok && e.IsDir() && s.ignored[n.name] == nil {
+			names = append(names, n)
 		}
-		n, ok := parseSnapshotName(e.Name())
-		if !ok {
-			return nil, corrupt(filepath.Join(s.dir, n.name), "it is not a snapshot")
-		}
-		names = append(names, n)
 	}
 	slices.SortFunc(names, func(a, b snapshotName) int {
 		return slices.Compare([]uint64{b.term, b.index, b.millis}, []uint64{a.term, a.index, a.millis})

@@ -74,7 +74,7 @@ func TestQuickStartIsSilent(t *testing.T) {
 func TestClassifyOpenError(t *testing.T) {
 	g := testGuard()
 	var f *FailedError
-	for _, err := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, failed("x", syscall.EROFS)} {
+	for _, err := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS, failed("x", syscall.EROFS)} {
 		if got := classifyOpenError("d", g, err); !errors.As(got, &f) || !errors.Is(got, err) {
 			t.Errorf("%v became %v", err, got)
 		}
