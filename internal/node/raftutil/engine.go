@@ -69,6 +69,7 @@ type Engine struct {
 	single *singleNodeLog // nil in a cluster
 
 	addresses addressOverrides
+	followers followerLogs
 	snapshots Mutex // held while a snapshot is taken or installed
 	calls     gate  // callers that wait for a Raft future
 	serving   atomic.Bool

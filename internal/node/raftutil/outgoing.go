@@ -29,8 +29,12 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 		return nil
 	}
+	acknowledged := g.engine.followers.acknowledged(id, req.Term)
 	if err = g.Transport.AppendEntries(id, to, sent, resp); err == nil {
 		err = checkResponder(id, resp.RPCHeader)
+	}
+	if err == nil {
+		g.engine.checkFollowerLog(id, acknowledged, sent, resp)
 	}
 	g.idle.record(id, sent, err == nil && resp.Success)
 	return err
