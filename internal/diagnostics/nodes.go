@@ -78,7 +78,7 @@ func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 				Advice: "Free space on the file system, but delete nothing in the data directory.",
 			})
 		}
-		found = append(found, m.bootstrapFindings()...)
+		found = slices.Concat(found, m.bootstrapFindings(), m.dataFindings())
 	}
 	return slices.Concat(found, c.expiry(now), c.clock())
 }
@@ -103,6 +103,26 @@ func (m *Member) bootstrapFindings() (found []Finding) {
 			Kind: BootstrapFlags, Lock: m.Name, Weight: 500, Summary: "would bootstrap a second cluster on an empty disk",
 			Text:   fmt.Sprintf("%s has the flags that bootstrap a cluster of one. If it lost its data directory, it could start a second cluster.", m.Name),
 			Advice: fmt.Sprintf("Restart it with %s, and without --cluster.", flags),
+		})
+	}
+	return found
+}
+
+// dataFindings reports the loss of data that a node had written to its disk.
+func (m *Member) dataFindings() (found []Finding) {
+	if path := m.Hazards.GetLostPath(); path != "" {
+		found = append(found, Finding{
+			Kind: DataDirLost, Lock: m.Name, Weight: 1180, Summary: "its data on disk was removed; do not restart it",
+			Text: fmt.Sprintf("%s was removed or replaced while %s was running. The node's state is lost when it stops, which it may do at any time.", path, m.Name),
+			Advice: `Take a backup now: "doubledutch backup FILE". If the path was only moved, move it back. ` +
+				`Otherwise stop a single server and restore that backup, or replace a cluster node: "doubledutch cluster remove".`,
+		})
+	}
+	if name := m.Hazards.GetShrunkFollower(); name != "" {
+		found = append(found, Finding{
+			Kind: LogShrank, Lock: name, Weight: 1040, Summary: "has lost log entries that it had acknowledged",
+			Text:   fmt.Sprintf("In the last hour, %s lacked log entries that it had acknowledged to %s. It gets them again, but such a loss on two nodes can lose leases.", name, m.Name),
+			Advice: "Never start a node from an older copy of its data directory or of its virtual machine. If that did not happen, its disk loses synced writes: replace the node.",
 		})
 	}
 	return found

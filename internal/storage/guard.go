@@ -17,6 +17,7 @@ type guard struct {
 	fs     fileSystem
 	fatal  func(error)
 	logger *slog.Logger
+	place  place // set by Open
 
 	failed atomic.Pointer[failure]
 

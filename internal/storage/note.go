@@ -50,7 +50,7 @@ func (s *Store) NotePath(n Note) string {
 // SetNote durably creates or replaces a note.
 func (s *Store) SetNote(n Note, text string) error {
 	s.notes.Store(n, text)
-	if s.dir == "" {
+	if s.dir == "" || s.g.place.lost() != "" {
 		return nil
 	}
 	return s.g.sequence("write "+s.NotePath(n), func() error { return writeFileAtomic(s.g, s.NotePath(n), []byte(text+"\n")) })
@@ -58,7 +58,7 @@ func (s *Store) SetNote(n Note, text string) error {
 
 // RemoveNote durably removes a note, if it exists.
 func (s *Store) RemoveNote(n Note) error {
-	if _, existed := s.notes.LoadAndDelete(n); !existed || s.dir == "" {
+	if _, existed := s.notes.LoadAndDelete(n); !existed || s.dir == "" || s.g.place.lost() != "" {
 		return nil
 	}
 	return s.g.sequence("remove "+s.NotePath(n), func() error { return removeDurably(s.g, s.NotePath(n)) })

@@ -65,6 +65,7 @@ func (s *snapshotStore) verify() (newest, seen uint64, err error) {
 			s.ignored[n.name] = err
 		} else if newest == 0 {
 			newest = n.index
+			s.newest.Store(n.name)
 		}
 	}
 	return newest, seen, nil

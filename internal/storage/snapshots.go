@@ -29,7 +29,8 @@ type snapshotStore struct {
 	dir    string
 	logger *slog.Logger
 
-	outOfSpace atomic.Bool // the last snapshot ran out of disk space, which has been logged
+	newest     atomic.Value // the string that newestID returns
+	outOfSpace atomic.Bool  // the last snapshot ran out of disk space, which has been logged
 
 	mu      sync.Mutex     // guards the fields below; held while creating or deleting snapshots
 	millis  int64          // the timestamp in the newest snapshot ID
@@ -44,6 +45,12 @@ var _ raft.SnapshotStore = (*snapshotStore)(nil)
 func openSnapshots(dir string, logger *slog.Logger, g *guard) (*snapshotStore, error) {
 	s := &snapshotStore{g: g, dir: dir, logger: logger, readers: make(map[string]int), ignored: make(map[string]error)}
 	return s, s.sweep()
+}
+
+// newestID returns the ID of the newest snapshot that was verified or written, or "".
+func (s *snapshotStore) newestID() string {
+	id, _ := s.newest.Load().(string)
+	return id
 }
 
 // spare returns the path of the file that the next snapshot overwrites, if it exists.
@@ -70,6 +77,9 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 ) (raft.SnapshotSink, error) {
 	if version != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("unsupported snapshot version %d", version)
+	}
+	if err := s.g.place.check(); err != nil {
+		return nil, err // not fatal, so that a backup can still be taken
 	}
 	n, err := s.g.begin("create a snapshot")
 	if err != nil {
@@ -122,6 +132,9 @@ func (s *snapshotStore) reap() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	names, err := s.names()
+	if len(names) > 0 {
+		s.newest.Store(names[0].name)
+	}
 	for i := retainedSnapshots; i < len(names) && err == nil; i++ {
 		err = s.retire(names[i].name)
 	}

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // A spaceMonitor watches the free disk space and keeps the segment pool filled.
@@ -27,23 +26,6 @@ func newSpaceMonitor(o Options, p *pool, full *atomic.Bool) *spaceMonitor {
 	return &spaceMonitor{
 		dir: o.Dir, minFree: o.MinFree, segment: allocatedSize(p.size), pool: p,
 		logger: o.Logger, full: full, wake: make(chan struct{}, 1),
-	}
-}
-
-// run calls check periodically until stop is closed. It uses a guard of its own, which has no
-// watchdog, because no client waits for a spare segment.
-func (s *spaceMonitor) run(fs fileSystem, stop <-chan struct{}) {
-	g := newQuietGuard(fs)
-	t := time.NewTicker(spaceInterval)
-	defer t.Stop()
-	for {
-		_ = s.check(g) // check logs its errors
-		select {
-		case <-stop:
-			return
-		case <-t.C:
-		case <-s.wake:
-		}
 	}
 }
 

@@ -24,14 +24,16 @@ type Store struct {
 	stable *stableStore
 	snaps  raft.SnapshotStore
 
+	lost  atomic.Value // the string that LostPath returns
 	full  atomic.Bool
 	space *spaceMonitor // nil for a volatile store
 	media Media         // replaces the directory; nil unless opened with OpenOn
 
 	// These are nil unless the Store has a directory.
-	wal  *wal
-	meta *metaFile
-	lock *dirLock
+	wal         *wal
+	meta        *metaFile
+	lock        *dirLock
+	snapshotDir *snapshotStore // the same as snaps
 
 	stale bool // the log ends before the newest snapshot; only used by Open
 
@@ -101,6 +103,7 @@ func (s *Store) shutDown() error {
 		return nil
 	}
 	last, err := s.log.LastIndex()
+	err = errors.Join(err, s.g.place.check()) // while the meta file is open
 	err = errors.Join(err, s.wal.Close(), s.meta.Close())
 	if err == nil && s.g.err() == nil {
 		err = s.leaveMarker(last)
@@ -121,4 +124,27 @@ func (s *Store) leaveMarker(last uint64) error {
 		return nil
 	}
 	return err
+}
+
+// monitor checks the free space and the presence of the files until the Store is closed. It uses a
+// guard of its own, which has no watchdog, because no client waits for a spare segment.
+func (s *Store) monitor() {
+	g := newQuietGuard(s.o.fs)
+	t := time.NewTicker(spaceInterval)
+	defer t.Stop()
+	for checked := time.Now(); ; {
+		if time.Since(checked) >= presenceInterval {
+			s.checkPresence()
+			checked = time.Now()
+		}
+		if s.g.place.lost() == "" {
+			_ = s.space.check(g) // check logs its errors
+		}
+		select {
+		case <-s.stop:
+			return
+		case <-t.C:
+		case <-s.space.wake:
+		}
+	}
 }

@@ -174,7 +174,7 @@ func (m *Manager) isJoinIgnored() bool {
 
 // hazards returns the problems that this node reports about itself.
 func (m *Manager) hazards() *command.Hazards {
-	h := &command.Hazards{ForeignCaller: m.foreignCaller()}
+	h := &command.Hazards{ForeignCaller: m.foreignCaller(), LostPath: m.opts.Store.LostPath(), ShrunkFollower: m.engine.ShrunkFollower()}
 	if m.guard.joinIgnored.Load() {
 		h.IgnoredJoin = m.opts.Config.Join
 	}

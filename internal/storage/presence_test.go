@@ -1,0 +1,73 @@
+package storage
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestLostPathNamesWhatTheNextStartNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := mustOpen(t, options(t, filepath.Join(t.TempDir(), "data")))
+		fill(t, s, 1, 120, 40)
+		id := snapshot(t, s, 50, []byte("state"))
+		aside := filepath.Join(t.TempDir(), "aside")
+		needed := append(segments(t, string(s.dir)), string(s.dir), s.dir.format(), s.dir.meta(), filepath.Join(s.dir.snapshots(), id))
+		for _, path := range needed {
+			must(t, os.Rename(path, aside))
+			time.Sleep(2 * presenceInterval)
+			if got := s.LostPath(); got != path {
+				t.Errorf("got %q, want %s", got, path)
+			}
+			must(t, os.Rename(aside, path))
+			time.Sleep(2 * presenceInterval)
+			if got := s.LostPath(); got != "" {
+				t.Errorf("%s is back, but got %s", path, got)
+			}
+		}
+		must(t, errors.Join(os.Remove(s.dir.lock()), s.Log().DeleteRange(1, 110)))
+		for index := range uint64(retainedSnapshots) {
+			snapshot(t, s, 110+index, []byte("state"))
+		}
+		time.Sleep(2 * presenceInterval)
+		if got := s.LostPath(); got != "" {
+			t.Errorf("got %s, which is not needed", got)
+		}
+	})
+}
+
+// The operator has moved a running server's directory, and put another one in its place.
+func TestStoreDoesNotWriteToAReplacedDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(t, filepath.Join(t.TempDir(), "data"))
+		other := mustOpen(t, options(t, t.TempDir()))
+		mustClose(t, other)
+		for name, end := range map[string]func(*Store) error{
+			"shutdown":   (*Store).Close,
+			"truncation": func(s *Store) error { return errors.Join(s.Log().DeleteRange(5, 20), s.Close()) },
+		} {
+			o.Fatal = func(error) {}
+			s := mustOpen(t, o)
+			fill(t, s, 1, 10, 5)
+			synctest.Wait()
+			moved := filepath.Join(t.TempDir(), "moved")
+			must(t, errors.Join(os.Rename(o.Dir, moved), os.Rename(crashed(t, other), o.Dir)))
+			before := fingerprint(t, o.Dir)
+			if _, err := s.Snapshots().Create(raft.SnapshotVersionMax, 5, 1, raft.Configuration{}, 1, nil); err == nil {
+				t.Errorf("%s: a snapshot was started", name)
+			}
+			fill(t, s, 11, 20, 5)
+			time.Sleep(2 * presenceInterval)
+			if err := end(s); err == nil || fingerprint(t, o.Dir) != before {
+				t.Errorf("%s: got error %v, or the other directory has changed", name, err)
+			}
+			checkLog(t, mustOpen(t, options(t, moved)), 1, 20)
+			must(t, os.RemoveAll(o.Dir))
+		}
+	})
+}
