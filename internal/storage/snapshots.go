@@ -25,9 +25,10 @@ import (
 // A snapshot that does not fit on the disk is aborted and deleted. That does not fail the Store,
 // because nothing depends on the snapshot yet.
 type snapshotStore struct {
-	g      *guard
-	dir    string
-	logger *slog.Logger
+	g        *guard
+	dir      string
+	logger   *slog.Logger
+	diskFull *atomic.Bool // the Store's; nil during a restore
 
 	newest     atomic.Value // the string that newestID returns
 	outOfSpace atomic.Bool  // the last snapshot ran out of disk space, which has been logged
@@ -127,7 +128,8 @@ func (s *snapshotStore) end(n int, err error) error {
 
 func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-// reap retires all but the newest retainedSnapshots snapshots.
+// reap retires all but the newest retainedSnapshots snapshots. On a full disk it keeps only the
+// newest, and no spare file, because those may be much larger than the current state.
 func (s *snapshotStore) reap() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,8 +137,15 @@ func (s *snapshotStore) reap() error {
 	if len(names) > 0 {
 		s.newest.Store(names[0].name)
 	}
-	for i := retainedSnapshots; i < len(names) && err == nil; i++ {
+	keep, full := retainedSnapshots, s.diskFull != nil && s.diskFull.Load()
+	if full {
+		keep = 1
+	}
+	for i := keep; i < len(names) && err == nil; i++ {
 		err = s.retire(names[i].name)
+	}
+	if full && err == nil {
+		err = s.g.removeAll(s.spare())
 	}
 	return err
 }

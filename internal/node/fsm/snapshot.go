@@ -41,10 +41,9 @@ func (f *FSM) Snapshot() (raftutil.FSMSnapshot, error) {
 func (f *FSM) BeginSnapshot() (state raftutil.FSMSnapshot, index, term uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.logBytes.Store(0)
-	f.logEntries.Store(0)
-	index = f.AppliedIndex()
-	return &snapshot{fsm: f, state: f.table.Snapshot(), index: index}, index, f.term
+	s := &snapshot{fsm: f, state: f.table.Snapshot(), index: f.AppliedIndex()}
+	s.logBytes, s.logEntries = f.LogSinceSnapshot()
+	return s, s.index, f.term
 }
 
 // Restore replaces the lock table with the snapshot in r.
@@ -94,6 +93,8 @@ type snapshot struct {
 	state  *locktable.Snapshot
 	index  uint64
 	chunks int // returned so far
+
+	logBytes, logEntries int64 // the size of the log that it replaces
 }
 
 func (s *snapshot) Persist(sink raftutil.SnapshotSink) error {
@@ -106,7 +107,12 @@ func (s *snapshot) Persist(sink raftutil.SnapshotSink) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
 	}
-	return sink.Close()
+	if err := sink.Close(); err != nil {
+		return err
+	}
+	s.fsm.logBytes.Add(-s.logBytes)
+	s.fsm.logEntries.Add(-s.logEntries)
+	return nil
 }
 
 func (s *snapshot) Release() { s.fsm.View(func(*locktable.Table) { s.state.Close() }) }

@@ -26,12 +26,16 @@ const (
 
 // takeSnapshots takes a snapshot whenever the log has grown enough, until the node stops.
 func (r *Replicator) takeSnapshots() {
+	start := time.Now() // of the last attempt
 	for pause := snapshotCheckInterval; r.cluster.Sleep(pause); {
 		pause = snapshotCheckInterval
-		if !r.needsSnapshot(r.fsm.LogSinceSnapshot()) {
+		bytes, entries := r.fsm.LogSinceSnapshot()
+		// One entry can release most of the state, and the last snapshot may be what fills the disk.
+		mayFreeSpace := r.opts.Store.Full() && entries > 0 && time.Since(start) >= snapshotRetryInterval
+		if !mayFreeSpace && !r.needsSnapshot(bytes, entries) {
 			continue
 		}
-		start := time.Now()
+		start = time.Now()
 		switch err := r.Snapshot(); {
 		case err == nil:
 			r.opts.Logger.Debug("snapshot taken", "duration", time.Since(start))

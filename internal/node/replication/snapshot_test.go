@@ -1,6 +1,7 @@
 package replication_test
 
 import (
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
@@ -20,7 +22,9 @@ type fullDisk struct {
 	*raft.InmemSnapshotStore
 
 	id    []byte
-	tries int // read it after closing the node
+	fits  atomic.Bool // a snapshot fits, although the disk stays nearly full
+	roomy bool        // the disk does not report that it is full
+	tries int         // read it after closing the node
 }
 
 func (d *fullDisk) Log() raft.LogStore { return d.InmemStore }
@@ -35,10 +39,14 @@ func (d *fullDisk) SaveIdentity(id []byte) error { d.id = id; return nil }
 
 func (d *fullDisk) Ended() bool { return false }
 
-func (d *fullDisk) Full() bool { return true }
+func (d *fullDisk) Full() bool { return !d.roomy }
 
-func (d *fullDisk) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
+func (d *fullDisk) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	d.tries++
+	if d.fits.Load() {
+		_, transport := raft.NewInmemTransport("")
+		return d.InmemSnapshotStore.Create(v, index, term, c, at, transport)
+	}
 	return nil, syscall.ENOSPC
 }
 
@@ -60,6 +68,34 @@ func TestFailedSnapshotsAreRetriedSlowly(t *testing.T) {
 			t.Errorf("got %d attempts in a minute", disk.tries)
 		}
 	})
+}
+
+// In both cases, no further entries arrive that would trigger a snapshot.
+func TestSnapshotIsTakenWhenItFits(t *testing.T) {
+	for name, c := range map[string]struct {
+		roomy     bool
+		threshold int64
+	}{"after a failure": {true, 50}, "on a full disk, below the threshold": {false, 1e6}} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := &fullDisk{InmemStore: raft.NewInmemStore(), InmemSnapshotStore: raft.NewInmemSnapshotStore(), roomy: c.roomy}
+			n := OpenConfig(t, node.Config{Dir: "unused", Simulation: &node.Simulation{
+				Open:            func(o storage.Options) (*storage.Store, error) { return storage.OpenOn(o, disk) },
+				SnapshotEntries: c.threshold,
+			}})
+			for range 50 {
+				if _, err := n.Propose(t.Context(), command.FromPoll(&command.Poll{})); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(5 * time.Second)
+			disk.fits.Store(true)
+			time.Sleep(20 * time.Second)
+			list, err := n.Store.Snapshots().List()
+			if _, entries := n.FSM.LogSinceSnapshot(); len(list) == 0 || entries >= 50 {
+				t.Errorf("%s: got %d snapshots and %d entries after them: %v", name, len(list), entries, err)
+			}
+		})
+	}
 }
 
 func TestSnapshotThresholds(t *testing.T) {
