@@ -168,7 +168,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := p.Engine.Start(p.FSM, newTransport, bootstrap); err != nil {
 		return err
 	}
-	if err := p.Membership.CheckTransport(); err != nil {
+	if err := errors.Join(p.Membership.CheckTransport(), p.Membership.CheckNotACopy()); err != nil {
 		return err
 	}
 	n.running.Go(func() { p.Replicator.Run(p.Waiters) })

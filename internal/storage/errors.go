@@ -44,7 +44,7 @@ func (e *FailedError) Unwrap() error { return e.Err }
 
 // restoreAdvice lists the ways to recover from a corrupt data directory.
 const restoreAdvice = "to recover, restore a backup into a new directory (doubledutch restore), " +
-	"rejoin the cluster with an empty directory if the node is a cluster member, " +
+	"remove a cluster member (doubledutch cluster remove NAME) and start it with an empty directory and --join, " +
 	"or move the directory aside and start empty, which loses every lock and resets fencing tokens"
 
 // A CorruptError reports an inconsistency in the data directory that a crash cannot have caused.

@@ -41,9 +41,10 @@ const (
 
 // bootstrapGuard is the state of the defences.
 type bootstrapGuard struct {
-	lastCall    atomic.Pointer[foreignCall] // nil if there was none
-	called      chan struct{}               // signals a new lastCall
-	joinIgnored atomic.Bool                 // the node at Config.Join is in another cluster
+	lastCall     atomic.Pointer[foreignCall] // nil if there was none
+	called       chan struct{}               // signals a new lastCall
+	joinIgnored  atomic.Bool                 // the node at Config.Join is in another cluster
+	calledBySelf atomic.Bool                 // see CheckNotACopy
 }
 
 type foreignCall struct {
