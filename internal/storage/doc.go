@@ -10,8 +10,8 @@
 //     and every later write fails. A file is never written again after an error.
 //   - Entries, votes and snapshots are checksummed. A read returns what was written, or an error.
 //   - Open repairs the effects of a crash: a torn last batch, an unfinished snapshot, or one bad
-//     copy in the meta file. For any other inconsistency it returns a *CorruptError that names the
-//     file, the problem and the fix.
+//     copy in the meta file. It skips corruption in parts of the log that nothing needs. For any
+//     other inconsistency it returns a *CorruptError that names the file, the problem and the fix.
 //
 // # Failures
 //
