@@ -4805,6 +4805,7 @@ components:
           type: string
           description: |-
             The kind of a `Finding`, or `no_leader`, `node_unreachable`, `disk_full`,
+            `data_dir_lost`, `log_shrank`, `second_cluster`, `bootstrap_flags`,
             `certificate_expiring` or `clock_ahead`. Later versions may add kinds.
         group:
           type: string
