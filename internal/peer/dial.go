@@ -157,9 +157,9 @@ func (p *Peer) authorize(c *conn, self, remote Identity, kind Kind) error {
 		return err
 	}
 	if err := sameCluster(c.outgoing, self, remote, kind); err != nil {
-		calledAsMember := !c.outgoing && kind == Raft && remote.ClusterID != ""
+		calledAsMember := !c.outgoing && (kind == Raft || kind == Call) && remote.ClusterID != ""
 		if calledAsMember && p.config.Foreign != nil {
-			p.config.Foreign(remote)
+			p.config.Foreign(remote, kind)
 		}
 		return err
 	}

@@ -33,9 +33,10 @@ type Config struct {
 	// Ended, if set, is called when an established connection closes for any reason. It must not
 	// block.
 	Ended func(remote Identity)
-	// Foreign, if set, is called when a node of another cluster tries to open a Raft connection,
-	// which is then rejected. With TLS, that node has been authenticated. It must not block.
-	Foreign func(remote Identity)
+	// Foreign, if set, is called when a node of another cluster tries to open a Raft or Call
+	// connection, which is then rejected. With TLS, that node has been authenticated. It must not
+	// block.
+	Foreign func(remote Identity, kind Kind)
 	Logger  *slog.Logger // nil discards messages
 	// Network defaults to TCP. Tests use an in-memory network, which accepts any address.
 	Network Network

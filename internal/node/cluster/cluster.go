@@ -65,7 +65,7 @@ type Handler func(ctx context.Context, from Peer, req *command.PeerRequest) *com
 
 // Listen opens the transport, unless this is a single server. disconnected is called whenever a
 // connection with another node closes, and foreign is [Hooks.Foreign].
-func (c *Cluster) Listen(handle Handler, disconnected, foreign func(Peer)) (err error) {
+func (c *Cluster) Listen(handle Handler, disconnected func(Peer), foreign func(Peer, bool)) (err error) {
 	if c.IsSingleServer() {
 		return nil
 	}

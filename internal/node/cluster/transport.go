@@ -32,8 +32,8 @@ type Hooks struct {
 	Handle func(ctx context.Context, from Peer, request []byte) ([]byte, error)
 	// Ended reports that a connection with another node has closed.
 	Ended func(with Peer)
-	// Foreign reports that a node of another cluster has called this node as one of its members.
-	Foreign func(from Peer)
+	// Foreign reports that a node of another cluster has tried to connect, for Raft or for a call.
+	Foreign func(from Peer, forRaft bool)
 }
 
 // Transport connects a node to the other nodes. Tests replace it with an in-memory network.
@@ -70,7 +70,7 @@ func ListenTCP(c peer.Config) func(Hooks) (Transport, error) {
 			return h.Handle(ctx, fromIdentity(from), request)
 		}
 		c.Ended = func(with peer.Identity) { h.Ended(fromIdentity(with)) }
-		c.Foreign = func(from peer.Identity) { h.Foreign(fromIdentity(from)) }
+		c.Foreign = func(from peer.Identity, kind peer.Kind) { h.Foreign(fromIdentity(from), kind == peer.Raft) }
 		p, err := peer.Listen(c)
 		if err != nil {
 			return nil, err

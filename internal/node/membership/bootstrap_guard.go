@@ -23,7 +23,9 @@ import (
 //  3. If that call comes later, the node stops serving, provided that it is still provisional.
 //
 // A call is a Raft connection from an authenticated node of another cluster. Raft dials only the
-// members in its configuration, so that cluster has a member at this node's address.
+// members in its configuration, so that cluster has a member at this node's address. Before the
+// node has bootstrapped, a status request counts too: a member without a leader sends one every
+// second, while its elections may have backed off for longer than the node waits.
 //
 // A node is provisional from when it bootstraps on its own until its cluster has three voters. No
 // other node is ever stopped: not one that was restored from a backup, not one that joined, and
@@ -43,6 +45,7 @@ const (
 type bootstrapGuard struct {
 	lastCall     atomic.Pointer[foreignCall] // nil if there was none
 	called       chan struct{}               // signals a new lastCall
+	listening    atomic.Bool                 // listenForCluster is waiting
 	joinIgnored  atomic.Bool                 // the node at Config.Join is in another cluster
 	calledBySelf atomic.Bool                 // see CheckNotACopy
 }
@@ -52,9 +55,11 @@ type foreignCall struct {
 	at   time.Time
 }
 
-// HandleForeignCall records that a node of another cluster has tried to open a Raft connection. It
-// does not block.
-func (m *Manager) HandleForeignCall(from cluster.Peer) {
+// HandleForeignCall records that a node of another cluster has tried to connect. It does not block.
+func (m *Manager) HandleForeignCall(from cluster.Peer, forRaft bool) {
+	if !forRaft && !m.guard.listening.Load() {
+		return // the address may only be left over in the caller's flags
+	}
 	m.guard.lastCall.Store(&foreignCall{from, time.Now()})
 	select {
 	case m.guard.called <- struct{}{}:
@@ -84,8 +89,8 @@ func (m *Manager) bootstrapsAlone() bool {
 }
 
 // listenTime is how long a running cluster may need to call a member that has come back: 3 s on a
-// LAN. A connection attempt from before the node started takes up to 2 s to fail, and a candidate
-// waits for up to two election timeouts before it tries again.
+// LAN. A connection attempt from before the node started takes up to 2 s to fail, and the caller
+// tries again within a second, or within an election timeout.
 func (m *Manager) listenTime() time.Duration { return 2*time.Second + m.electionTimeout*5/2 }
 
 // listenForCluster returns nil if no cluster calls this node, which is provisional from then on.
@@ -94,6 +99,8 @@ func (m *Manager) listenForCluster(ctx context.Context) error {
 		return m.conflictError(caller, false)
 	}
 	m.logger.Info("the data directory is empty; waiting for an existing cluster to call before bootstrapping a new one", "for", m.listenTime())
+	m.guard.listening.Store(true)
+	defer m.guard.listening.Store(false)
 	select {
 	case <-time.After(m.listenTime()):
 		return m.opts.Store.SetNote(storage.Provisional, "")
