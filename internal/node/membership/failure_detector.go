@@ -174,7 +174,10 @@ func (m *Manager) isBestCandidate() bool {
 		}
 		responded++
 		best = best && (g.GetTerm() <= failure.term || g.GetMissesLeader())
-		if g.GetMissesLeader() {
+		// Such a voter ignores this node (progress.go). Elections that must fail would only lengthen
+		// the election timeout, and so delay the one that can succeed.
+		objectsToThisNode := failure.leader == m.cluster.ID() && g.GetObjectsToTerm() == failure.term
+		if g.GetMissesLeader() && !objectsToThisNode {
 			suspecting++
 			rank := cmp.Or(cmp.Compare(lastTerm, g.GetLastTerm()), cmp.Compare(lastIndex, g.GetLastIndex()),
 				cmp.Compare(g.GetName(), m.opts.Store.Name()))
