@@ -31,7 +31,10 @@ func (m *Manager) deliver(ctx context.Context, q replication.Queued, policy *Pol
 		*out = delivered
 		return err
 	}
-	out.TTL, out.Deadline, out.Now = delivered.TTL, delivered.Deadline, delivered.Now
+	out.TTL, out.Deadline = delivered.TTL, delivered.Deadline
+	if delivered.Code == locktable.Renewed { // the TTL counts from the renewal instead of the grant
+		out.Now = delivered.Now
+	}
 	return nil
 }
 
