@@ -229,7 +229,6 @@ func TestLongLeaseOfADepartedClientExpiresEarly(t *testing.T) {
 		body := `{"key":"` + servertest.Key(1) + `","ttl":3600}`
 		servertest.Send(t, conn, fmt.Sprintf("POST /v1/locks/a HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
 		time.Sleep(locktable.MaxFirstTTL - time.Second)
-		srv.UseBackend(srv.Backend)
 		srv.Want(200, "false", "GET", "/getLock/a", "")
 		time.Sleep(2 * time.Second)
 		srv.Acquire("a")
