@@ -2,10 +2,12 @@ package waiter
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
 
@@ -24,6 +26,9 @@ func (m *Manager) deliver(ctx context.Context, q replication.Queued, policy *Pol
 		return nil
 	}
 	delivered, err := m.replicator.Propose(ctx, c)
+	if err != nil && ctx.Err() == nil { // the cause may promise that nothing has changed, but the grant stands
+		err = fmt.Errorf("%w: the grant could not be delivered: %s", nodeerr.ErrUnknown, err.Error())
+	}
 	if err != nil || (delivered.Code != locktable.Done && delivered.Code != locktable.Renewed) {
 		if !policy.MayResume() {
 			m.Abandon(q, *policy)

@@ -2,6 +2,7 @@ package waiter_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -122,5 +123,29 @@ func TestGrantIsNotSentIfItsDeliveryFails(t *testing.T) {
 		if r := Receive(t, result); r.Err != nil || r.Out.Code != locktable.NotHeld {
 			t.Errorf("got code %d, error %v; want to be told that the lease has ended", r.Out.Code, r.Err)
 		}
+	})
+}
+
+// beforeDelivery is a client that calls a function between its grant and the delivery.
+type beforeDelivery func()
+
+func (beforeDelivery) Wait() context.Context   { return context.Background() }
+func (f beforeDelivery) MayReceiveGrant() bool { f(); return true }
+
+// The error must not say that the request had no effect (S15).
+func TestOutcomeIsUnknownIfDeliveryFindsNoLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		c.AwaitLevel(command.Version)
+		name, leader := c.Leader()
+		isolate := beforeDelivery(func() {
+			c.Isolate(c.Addrs[name], true)
+			time.Sleep(5 * time.Second)
+		})
+		_, err := leader.Acquire(t.Context(), forAnHour("a", 0), node.Policy{Client: isolate})
+		if !errors.Is(err, node.ErrUnknown) || errors.Is(err, node.ErrUnavailable) {
+			t.Errorf("got the error %v, want an unknown outcome", err)
+		}
+		c.Isolate(c.Addrs[name], false)
 	})
 }
