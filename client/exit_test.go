@@ -119,15 +119,20 @@ func TestLockStateAfterProcessExit(t *testing.T) {
 				if info := must[*client.LockInfo](t)(c.Get(ctx, "x")); tt.free && info.QueueLength > 0 {
 					t.Error("the waiter is still in the queue")
 				}
+				// 5 s are expected; the rest is for slow machines
+				for start := time.Now(); must[*client.LockInfo](t)(c.Get(ctx, "x")).QueueLength > 0; time.Sleep(100 * time.Millisecond) {
+					if time.Since(start) > 11*time.Second {
+						t.Fatal("the waiter has not left the queue")
+					}
+				}
 				unlock(t, before)
 			}
 			l, err := c.TryLock(ctx, "x")
-			// the queue position may already have timed out
-			if tt.free != (err == nil) && !(waits && err == nil) {
-				t.Errorf("TryLock after the exit: got %v, want it to succeed: %v", err, tt.free)
+			if wantFree := tt.free || waits; wantFree != (err == nil) {
+				t.Errorf("TryLock after the exit: got %v, want it to succeed: %v", err, wantFree)
 			}
 			if errors.Is(err, client.ErrHeld) {
-				// 5 s are expected; the rest is for slow machines
+				// 3 s are expected; the rest is for slow machines
 				soon, cancel := context.WithTimeout(ctx, 11*time.Second)
 				defer cancel()
 				l = must[*client.Lease](t)(c.Lock(soon, "x"))

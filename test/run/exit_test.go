@@ -82,9 +82,15 @@ func TestLockIsFreedWhenRunExits(t *testing.T) {
 		if info, err := c.Get(t.Context(), "x"); err != nil || s != syscall.SIGKILL && info.QueueLength > 0 {
 			t.Errorf("after %v, run is still in the queue: %+v, %v", s, info, err)
 		}
+		eventually(t, "run has left the queue", func() bool {
+			info, err := c.Get(t.Context(), "x")
+			return err == nil && info.QueueLength == 0
+		})
 		if err := held.Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
-		free(11 * time.Second) // 5 seconds, plus slack for a slow machine
+		if !free(time.Minute) {
+			t.Errorf("after %v, the lock was granted to the run that had left", s)
+		}
 	}
 }
