@@ -107,6 +107,14 @@ func TestStrayFilesInDataDir(t *testing.T) {
 	checkLease(t, dir)
 }
 
+func TestUnrelatedDirectory(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "notes.txt"), nil, 0o600))
+	refusesToStart(doubledutch(t, "--data-dir", dir), exitcode.Failure, "empty")
+	startServer(t, doubledutch(t, "--data-dir", filepath.Join(dir, "data"))).acquire("db", testKey("a"), "")
+}
+
 func TestPartOfDataDirDeleted(t *testing.T) {
 	t.Parallel()
 	s, original := serverWithLease(t)

@@ -74,3 +74,23 @@ func TestDataDirOfAnotherUser(t *testing.T) {
 		start(t, options{dir: dir, wrap: asUser}).acquire(canaryName, request{})
 	}
 }
+
+func TestLogOnAnotherFileSystem(t *testing.T) {
+	t.Parallel()
+	elsewhere := filepath.Join(smallDisk(t, 64<<20), "log")
+	s := start(t, options{})
+	w := &workload{s: s, sessions: map[string]ackState{}}
+	w.single(canaryName, 0)
+	s.kill()
+	log := filepath.Join(s.dir, "log")
+	if err := errors.Join(exec.Command("mv", log, elsewhere).Run(), os.Symlink(elsewhere, log)); err != nil {
+		t.Fatal(err)
+	}
+	if text := failsToStart(t, s.dir, exitcode.Failure); !strings.Contains(text, "put them on the same one") {
+		t.Errorf("the message does not say what to do: %s", text)
+	}
+	if err := errors.Join(os.Remove(log), exec.Command("mv", elsewhere, log).Run()); err != nil {
+		t.Fatal(err)
+	}
+	w.verify(t, s.restart())
+}
