@@ -74,6 +74,49 @@ func TestKeepOutput(t *testing.T) {
 	}
 }
 
+func TestLostOutputFailsTheAttempt(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	p := start(t, []string{"sh", "-c", `"$@" >/dev/full`, "sh"}, []string{"DOUBLEDUTCH_SERVER=" + address},
+		"run", "--once", "dump", "--keep-output", "--", "echo", "rows")
+	if code := p.code(); code != exitcode.RunFailed {
+		t.Errorf("got exit code %d, want %d", code, exitcode.RunFailed)
+	}
+	if task, err := newClient(t, address).Task(t.Context(), "dump"); err != nil || !strings.Contains(task.Error, "no space left") {
+		t.Errorf("got %+v, %v", task, err)
+	}
+}
+
+func TestUnreadOutputDoesNotKeepTheLock(t *testing.T) {
+	t.Parallel()
+	// The output is more than one pipe holds, and less than two.
+	const fill = "head -c 100000 /dev/zero"
+	for name, c := range map[string]struct {
+		maxRuntime, script string
+		code               int
+	}{
+		"the command times out":     {"1s", fill + "; sleep 600", exitcode.RunTimedOut},
+		"the command is terminated": {"1h", fill + "; kill $$", 128 + int(syscall.SIGTERM)},
+		"the time is up afterwards": {"3s", fill, exitcode.RunFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, address := serve(t, "127.0.0.1:0")
+			fifo := t.TempDir() + "/fifo"
+			if err := syscall.Mkfifo(fifo, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			p := start(t, []string{"sh", "-c", `"$@" 1<>"$0"`, fifo}, []string{"DOUBLEDUTCH_SERVER=" + address},
+				"run", "db", "--once", "job", "--keep-output", "--max-runtime", c.maxRuntime, "--", "sh", "-c", c.script)
+			// On a slow machine, any of the commands can reach its time limit.
+			if code := p.code(); code != c.code && code != exitcode.RunTimedOut {
+				t.Errorf("got exit code %d, want %d", code, c.code)
+			}
+			command(t, address, 0, "run", "db", "--nonblock", "--once", "job", "--", "true")
+		})
+	}
+}
+
 func TestScheduledTimeIsInTheZoneOfTheJob(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")

@@ -1,8 +1,10 @@
 package run
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -13,7 +15,12 @@ const (
 	drainTimeout = time.Second
 	// maxPipeBytes is the most that an exited command can have left in a pipe.
 	maxPipeBytes = 1 << 20
+	// abandonTimeout is how long the reader of the output gets to take the rest, once the command is
+	// supposed to have ended.
+	abandonTimeout = 5 * time.Second
 )
+
+var errUnread = errors.New("its reader has stopped reading")
 
 // capture passes the command's output on to this process's streams, and remembers its end.
 type capture struct {
@@ -22,13 +29,13 @@ type capture struct {
 	stdout, stderr *os.File
 
 	readers []*os.File
-	copying sync.WaitGroup
+	copied  chan error // one result for each reader
 	exited  atomic.Bool
 	tail    tail
 }
 
 func startCapture() (c *capture, err error) {
-	c = new(capture)
+	c = &capture{copied: make(chan error, 2)}
 	if c.stdout, err = c.pipeTo(os.Stdout); err != nil {
 		return nil, err
 	}
@@ -53,13 +60,14 @@ func (c *capture) pipeTo(dst *os.File) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err == nil {
 		c.readers = append(c.readers, r)
-		c.copying.Go(func() { c.copy(dst, r) })
+		go func() { c.copied <- c.copy(dst, r) }()
 	}
 	return w, err
 }
 
-// copy copies until src ends. If dst fails, it closes src, so that the command's writes fail too.
-func (c *capture) copy(dst, src *os.File) {
+// copy copies until src ends. If dst fails, it closes src, so that the command's later writes fail
+// too, and returns the error.
+func (c *capture) copy(dst, src *os.File) error {
 	defer func() { _ = src.Close() }()
 	buf := make([]byte, 64<<10)
 	for drained := 0; drained <= maxPipeBytes; {
@@ -72,25 +80,39 @@ func (c *capture) copy(dst, src *os.File) {
 			continue // finish has interrupted the read
 		}
 		if err != nil {
-			return
+			break
 		}
 		c.tail.add(buf[:n])
 		if _, err := dst.Write(buf[:n]); err != nil {
-			return
+			return err
 		}
 		if isDraining {
 			drained += n
 		}
 	}
+	return nil
 }
 
-// finish waits until the output of the exited command has been passed on, and returns its end.
-func (c *capture) finish() string {
+// finish waits until the output of the exited command has been passed on, or until abandonTimeout
+// after ctx has ended. An error means that some of the output was lost.
+func (c *capture) finish(ctx context.Context) (err error) {
 	_, _ = c.stdout.Close(), c.stderr.Close()
 	for _, r := range c.readers {
 		_ = r.SetReadDeadline(time.Now().Add(drainTimeout))
 	}
 	c.exited.Store(true)
-	c.copying.Wait()
-	return c.tail.text()
+	ended := ctx.Done()
+	var abandon <-chan time.Time
+	for left := len(c.readers); left > 0; {
+		select {
+		case failed := <-c.copied:
+			err = cmp.Or(err, failed)
+			left--
+		case <-ended:
+			ended, abandon = nil, time.After(abandonTimeout)
+		case <-abandon:
+			return cmp.Or(err, errUnread)
+		}
+	}
+	return err
 }

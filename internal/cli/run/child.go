@@ -1,9 +1,12 @@
 package run
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
@@ -40,24 +43,50 @@ func (j *job) runCommand(signals *supervise.Signals) error {
 		return exitcode.With(exitcode.RunTimedOut, errors.New("timed out after "+shortDuration(j.cmd.MaxRuntime.Value())))
 	}
 	j.verbose(fmt.Sprintf("the command exited with code %d", out.Code))
+	if out.outputErr != nil { // the command may not know, because its writes to the pipe succeeded
+		return exitcode.With(cmp.Or(out.Code, exitcode.RunFailed), fmt.Errorf("cannot pass on the command's output: %w", out.outputErr))
+	}
 	if out.Code == 0 {
 		return nil
 	}
 	return exitcode.With(out.Code, cmdutil.ErrSilent)
 }
 
+// outcome is how the command has ended.
+type outcome struct {
+	supervise.Outcome
+	outputErr error // why --keep-output has not passed on all of the output
+}
+
 // supervise calls supervise.Run. With --keep-output, it gives the end of the output to the claim.
-func (j *job) supervise(o *supervise.Options, signals *supervise.Signals) (supervise.Outcome, error) {
+func (j *job) supervise(o *supervise.Options, signals *supervise.Signals) (out outcome, err error) {
 	if !j.cmd.KeepOutput || j.claim == nil {
-		return supervise.Run(o, signals)
+		out.Outcome, err = supervise.Run(o, signals)
+		return out, err
 	}
 	c, err := startCapture()
 	if err != nil {
-		return supervise.Outcome{}, fmt.Errorf("cannot capture the command's output: %w", err)
+		return out, fmt.Errorf("cannot capture the command's output: %w", err)
 	}
-	defer func() { j.claim.SetOutput(c.finish()) }()
 	o.Stdout, o.Stderr = c.stdout, c.stderr
-	return supervise.Run(o, signals)
+	began := time.Now()
+	out.Outcome, err = supervise.Run(o, signals)
+
+	// The lock is held while the rest of the output is passed on. So whatever would end a command that
+	// is blocked in a write must end this wait too.
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer signals.Until(cancel)()
+	if o.MaxRuntime > 0 {
+		limit := time.AfterFunc(o.MaxRuntime-time.Since(began), cancel)
+		defer limit.Stop()
+	}
+	if wasTerminated := out.Lost || out.Interrupted || out.Code == 128+int(syscall.SIGTERM); wasTerminated || err != nil {
+		cancel()
+	}
+	out.outputErr = c.finish(ctx)
+	j.claim.SetOutput(c.tail.text())
+	return out, err
 }
 
 // shortDuration formats d without trailing zero units, as in "1h" or "1h30m".
