@@ -17,6 +17,9 @@ func (*Signals) ReraiseInterrupt() {}
 // Run returns ErrUnsupported.
 func Run(*Options, *Signals) (Outcome, error) { return Outcome{}, ErrUnsupported }
 
+// WithoutSIGTTOU calls f.
+func WithoutSIGTTOU(f func()) { f() }
+
 // Supported reports whether Run works on this system.
 func Supported() bool { return false }
 

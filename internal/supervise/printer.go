@@ -29,7 +29,7 @@ func newPrinter(print func(string)) *printer {
 				close(l.printed)
 				continue
 			}
-			withoutSIGTTOU(func() { print(l.text) })
+			WithoutSIGTTOU(func() { print(l.text) })
 		}
 	}()
 	return p

@@ -161,8 +161,8 @@ func (g *guard) sendTerm() {
 
 func (g *guard) kill() { g.job.kill() }
 
-// withoutSIGTTOU calls f. Windows has no job control.
-func withoutSIGTTOU(f func()) { f() }
+// WithoutSIGTTOU calls f. Windows has no job control.
+func WithoutSIGTTOU(f func()) { f() }
 
 func now() instant { return instant(windows.DurationSinceBoot()) }
 

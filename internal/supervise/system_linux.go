@@ -51,9 +51,9 @@ func stopSelf() {
 	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), unix.SIGSTOP)
 }
 
-// withoutSIGTTOU calls f with SIGTTOU blocked, so that f can use the terminal from the background.
+// WithoutSIGTTOU calls f with SIGTTOU blocked, so that f can use the terminal from the background.
 // Ignoring the signal would also work, but the command would inherit that.
-func withoutSIGTTOU(f func()) {
+func WithoutSIGTTOU(f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var block, before unix.Sigset_t

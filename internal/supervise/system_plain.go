@@ -39,9 +39,9 @@ func guardianAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: 
 // stopSelf stops this process, and returns when it is continued.
 func stopSelf() { _ = unix.Kill(os.Getpid(), unix.SIGSTOP) }
 
-// withoutSIGTTOU ignores SIGTTOU and calls f, so that f can use the terminal from the background.
+// WithoutSIGTTOU ignores SIGTTOU and calls f, so that f can use the terminal from the background.
 // The signal cannot be blocked for one thread here, so later children ignore it too.
-func withoutSIGTTOU(f func()) {
+func WithoutSIGTTOU(f func()) {
 	signal.Ignore(unix.SIGTTOU)
 	f()
 }

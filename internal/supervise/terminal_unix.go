@@ -39,7 +39,7 @@ func (t *terminal) setForeground(from, to int) bool {
 		return false
 	}
 	given := false
-	withoutSIGTTOU(func() { given = unix.IoctlSetPointerInt(int(t.file.Fd()), unix.TIOCSPGRP, to) == nil })
+	WithoutSIGTTOU(func() { given = unix.IoctlSetPointerInt(int(t.file.Fd()), unix.TIOCSPGRP, to) == nil })
 	return given
 }
 

@@ -3,8 +3,11 @@
 package run
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -12,6 +15,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
 // command runs the binary against a server, and requires an exit code.
@@ -114,6 +118,28 @@ func TestUnreadOutputDoesNotKeepTheLock(t *testing.T) {
 			}
 			command(t, address, 0, "run", "db", "--nonblock", "--once", "job", "--", "true")
 		})
+	}
+}
+
+// With tostop, a write to the terminal from the background stops the writer or fails.
+func TestOutputIsPassedOnWhileTheCommandHasTheTerminal(t *testing.T) {
+	t.Parallel()
+	_, address := serve(t, "127.0.0.1:0")
+	master, slave, err := harness.Terminal()
+	if err != nil {
+		t.Skipf("there are no pseudo terminals here: %v", err)
+	}
+	defer func() { _, _ = master.Close(), slave.Close() }()
+	go func() { _, _ = io.Copy(io.Discard, master) }()
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
+	defer cancel()
+	// The command cannot end before some of its output has been passed on.
+	cmd := exec.CommandContext(ctx, program, "run", "--server", "http://"+address, "--once", "job", "--keep-output", "--",
+		"sh", "-c", "stty tostop && seq 50000")
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	if err := cmd.Run(); err != nil {
+		t.Error(err)
 	}
 }
 

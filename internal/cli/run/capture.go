@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
 const (
@@ -83,7 +85,8 @@ func (c *capture) copy(dst, src *os.File) error {
 			break
 		}
 		c.tail.add(buf[:n])
-		if _, err := dst.Write(buf[:n]); err != nil {
+		// The command may have the terminal, which puts this process in the background.
+		if supervise.WithoutSIGTTOU(func() { _, err = dst.Write(buf[:n]) }); err != nil {
 			return err
 		}
 		if isDraining {
