@@ -104,6 +104,11 @@ func (s *Frontend) nameRun(c *call, st *command.SettleTask, due bool) error {
 	if st.GetVerdict() != command.TaskVerdict_VERDICT_DONE || due {
 		return nil
 	}
+	// The operator probably means the manual run, and would cancel or settle a scheduled one instead.
+	if r.IsManual() && (r.Status == task.Failed || r.Status == task.Unknown) {
+		return apierr.New(apierr.CodeTaskChanged, fmt.Sprintf(
+			`The last attempt was a manual run that has not succeeded. To settle it, pass its fencing token %d. To settle the latest scheduled run, set "due".`, r.Token))
+	}
 	if missed, found := missedBefore(&r, clock.taskClock(), st.GetSlotStart()); found {
 		st.SlotStart, st.SlotEnd, st.Earlier = missed.SlotStart, missed.SlotEnd, true
 	}

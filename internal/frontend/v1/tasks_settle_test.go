@@ -74,6 +74,20 @@ func TestVerdictDoneSettlesTheMissedRunAndNotTheDueOne(t *testing.T) {
 	})
 }
 
+func TestVerdictDoneAfterAFailedManualRunCancelsNoScheduledRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(nightly)
+		j.at("11-04 23:00").control("trigger", "").fail(nightly)
+		for _, at := range []string{"11-04 23:30", "11-05 02:31"} {
+			j.at(at).srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/settle", `{"verdict":"done"}`)
+		}
+		j.settle(fmt.Sprint(`"verdict":"done","token":`, j.show()["token"]))
+		j.wantFindings("")
+		j.succeed(nightly)
+	})
+}
+
 func TestUnknownRunCanBeSettledAfterTheNextRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j, fields := newJob(t), nightly+`,"at_most_once":true`
