@@ -12,8 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// AuditEvent describes an administrative operation: one that ends another client's lease, or
-// changes limits, access tokens or the cluster. It contains no secrets.
+// AuditEvent describes an administrative operation: one that ends another client's lease,
+// overrides a task, or changes limits, access tokens or the cluster. It contains no secrets.
 type AuditEvent struct {
 	Action string // such as break or add_member
 	Name   string // the lock, access token or member
@@ -40,6 +40,8 @@ const (
 	ActionPauseTask   = "pause_task"
 	ActionResumeTask  = "resume_task"
 	ActionTriggerTask = "trigger_task"
+	ActionSettleTask  = "settle_task"
+	ActionForgetTask  = "forget_task"
 )
 
 // taskActions are the actions of the operations that control a scheduled task.
@@ -207,8 +209,23 @@ func auditEventOf(c *command.Command) *AuditEvent {
 			e.Detail = "for " + SecondsText(time.Duration(t.GetDuration())) + " seconds"
 		}
 		return e
+	case *command.Command_SettleTask:
+		v := op.SettleTask
+		_, owner := locktable.SplitOwner(v.GetOwner())
+		return &AuditEvent{Action: ActionSettleTask, Name: v.GetName(), Detail: describeVerdict(v), Owner: owner}
+	case *command.Command_ForgetTask:
+		return &AuditEvent{Action: ActionForgetTask, Name: op.ForgetTask.GetName()}
 	}
 	return nil
+}
+
+// describeVerdict returns the audit detail for a verdict. It omits the result, which may be secret.
+func describeVerdict(v *command.SettleTask) string {
+	verdict := strings.ToLower(strings.TrimPrefix(v.GetVerdict().String(), "VERDICT_"))
+	if v.GetToken() == 0 {
+		return verdict + ", run of " + time.Unix(0, v.GetSlotStart()).UTC().Format(time.RFC3339)
+	}
+	return verdict + ", fencing token " + strconv.FormatUint(v.GetToken(), 10)
 }
 
 // describeLimit returns the audit detail for a new limit.

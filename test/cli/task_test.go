@@ -87,8 +87,14 @@ func TestPauseAndTrigger(t *testing.T) {
 	call("")
 	s.client("task", "history", "job").check(exitcode.OK, "manual run, triggered by bo")
 	s.client("task", "history", "job").check(exitcode.OK, "resumed it: upgrade")
+	s.client("run", "--once", "pay", "--max-attempts", "1", "--", "false").check(1, "")
+	s.client("task", "settle", "pay", "done", "--token", "999").check(exitcode.Failure, "999")
+	s.client("task", "forget", "job").check(exitcode.OK, "forgot")
 	lines, err := os.ReadFile(audit)
-	for _, want := range []string{`"action":"pause_task","name":"job","detail":"for 14400 seconds"`, `"owner":"ada","reason":"upgrade"`, "trigger_task", "resume_task"} {
+	for _, want := range []string{
+		`"action":"pause_task","name":"job","detail":"for 14400 seconds"`, `"owner":"ada","reason":"upgrade"`, "trigger_task", "resume_task",
+		`"action":"settle_task","name":"pay","detail":"done, fencing token 999"`, `"action":"forget_task","name":"job"`,
+	} {
 		if !bytes.Contains(lines, []byte(want)) {
 			t.Errorf("the audit log lacks %s: %s %v", want, lines, err)
 		}

@@ -79,7 +79,7 @@ function settleButton(t, done) {
       affected: [t.status === "unknown" ? "The claim was lost, so the work may or may not have been done. Find out first." : "The run has not succeeded.",
         "The server starts nothing itself: the next client that claims the task runs it."],
       fields: [h("label", {}, "Verdict", h("select", { name: "verdict", required: true },
-        h("option", { value: "" }, "Choose…"), choices.map((value) => h("option", { value }, verdicts[value]?.[0])))), nameField("recorded in the history")],
+        h("option", { value: "" }, "Choose…"), choices.map((value) => h("option", { value }, verdicts[value]?.[0])))), nameField("recorded in the history and the audit log")],
       button: "Settle",
       send: async (values) => {
         const { verdict = "", owner } = values;
