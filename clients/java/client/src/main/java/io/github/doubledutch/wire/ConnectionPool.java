@@ -41,6 +41,10 @@ final class ConnectionPool {
 		return idle.getAndUpdate(count -> Math.max(count - 1, 0)) > 0;
 	}
 
+	boolean hasIdle() {
+		return idle.get() > 0;
+	}
+
 	/** Records that a response has left its connection open. */
 	void addIdle() {
 		idle.incrementAndGet();

@@ -42,8 +42,9 @@ import javax.net.ssl.SSLSessionContext;
  * in turn would outlast a lease. {@link HttpClient} cannot empty its pool, so each server has its
  * own client, which is replaced.
  *
- * <p>The failure of a new connection discards nothing. A server at its connection limit closes new
- * connections, and the waiters would not get back the ones that they have.
+ * <p>A new connection has that effect only if it times out and the retry would get an older one. A
+ * server at its connection limit closes new connections, and the waiters would not get back the ones
+ * that they have.
  */
 public final class HttpTransport implements Transport {
 	private final Duration connectTimeout;
@@ -79,7 +80,7 @@ public final class HttpTransport implements Transport {
 				return response;
 			} catch (IOException e) {
 				Reply.Failed failed = NetworkErrors.explain(to, e, body.started);
-				if (mayBeReused) discard(to, pool);
+				if (mayBeReused || (NetworkErrors.isTimeout(e) && pool.hasIdle())) discard(to, pool);
 				if (retried) return failed.sent() ? failed : failed.afterUnknownOutcome();
 				// Retry immediately, but only once: the server may just have closed an idle connection.
 				if (!failed.sent() || NetworkErrors.isTimeout(e) || Clock.SYSTEM.now() >= deadline) return failed;

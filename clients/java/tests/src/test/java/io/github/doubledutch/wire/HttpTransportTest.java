@@ -3,6 +3,7 @@ package io.github.doubledutch.wire;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
 import io.github.doubledutch.values.Addresses;
 import io.github.doubledutch.values.Endpoint;
@@ -87,6 +88,21 @@ class HttpTransportTest {
 			Future<Reply> next = send();
 			readRequest(admitted);
 			respond(admitted, next);
+		}
+	}
+
+	/** A load balancer that has dropped the new connection has dropped the older ones too. */
+	@Test
+	void timeoutOfANewConnectionDiscardsTheIdleOnes() throws Exception {
+		Future<Reply> first = send();
+		try (Socket older = acceptRequest()) {
+			Future<Reply> unanswered = threads.submit(() -> transport.send(server, Request.delete("/", body -> true), 2));
+			Socket silent = listener.accept();
+			respond(older, first);
+			assumeFalse(unanswered.isDone(), "the machine stalled, so no connection was idle at the timeout");
+			assertInstanceOf(Reply.Failed.class, unanswered.get());
+			silent.close();
+			assertEquals(-1, older.getInputStream().read());
 		}
 	}
 }
