@@ -81,6 +81,9 @@ func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (
 	}
 	bound := c.startDeadline(ctx, name, o, &waits)
 	claim, done, err := c.claim(ctx, name, o, &waits)
+	for restarts := 0; restarts < maxRestarts && o.mayRestart(err, &waits); restarts++ {
+		claim, done, err = c.claim(ctx, name, o, &waits)
+	}
 	// a later attempt means that the task is not new
 	if claim == nil || claim.requested || bound == 0 || o.startWithin == 0 && claim.Attempt > 1 {
 		return claim, done, err
@@ -90,6 +93,17 @@ func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (
 		return nil, done, err
 	}
 	return claim, nil, nil
+}
+
+// mayRestart reports whether a claim that ended before the caller got it should be requested again
+// with a new key. That is safe for an at-most-once task too: no work has started, and the server
+// decides whether another attempt may.
+func (o *taskOptions) mayRestart(err error, waits *waitState) bool {
+	if o.key != "" || o.sessionID != "" || waits.left() == 0 {
+		return false
+	}
+	var p *Problem
+	return errors.As(err, &p) && (p.Code == "key_spent" || p.Code == "not_claimant")
 }
 
 // firstRunDeadline is how late the first run of a cron task may start.
