@@ -13,7 +13,7 @@ import { Waiting } from "./waiting.js";
 export const DEFAULT_TTL = 30_000;
 
 /** How often in a row an acquire takes a new lock key because its grant ended before it arrived. */
-const MAX_RESTARTS = 3;
+export const MAX_RESTARTS = 3;
 
 /** How long to wait before releasing again, in case a request on a lost connection arrives late. */
 const LATE_REQUEST_DELAY = 1_000;

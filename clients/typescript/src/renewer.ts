@@ -132,7 +132,7 @@ export class Renewer {
 			if (signal?.aborted) throw signal.reason;
 			// The caller never received this lease, so its expiry is not a LeaseLostError.
 			if (!result || (result.kind === "rejected" && EXPIRED.has(result.problem.code))) {
-				throw new UnavailableError("unavailable", `${this.#what}: the servers respond too slowly for a ttl of ${this.#ttl} ms. Increase the ttl.`);
+				throw new UnavailableError("unavailable", `${this.#what}: the servers respond too slowly for a ttl of ${this.#ttl} ms. Increase the ttl.`, result?.problem);
 			}
 			if (result.kind === "rejected") throw rejectionOf(this.#what, result.problem);
 			if (result.kind === "success") this.acknowledge(result.sent, result.fields);

@@ -1,7 +1,8 @@
-import { DEFAULT_TTL, endsWait, placeOf } from "./acquire.js";
+import { DEFAULT_TTL, endsWait, MAX_RESTARTS, placeOf } from "./acquire.js";
 import { errorOf, type Request, type Result } from "./call.js";
 import type { Core, ReleaseRequest } from "./core.js";
 import {
+	DoubleDutchError,
 	invalid,
 	NotDoneError,
 	ResultNotKeptError,
@@ -273,14 +274,23 @@ async function attempt(core: Core, claim: Claim, work: () => unknown, o: OnceOpt
 	return { result: decodeResult(text), mine: true, attempt: claim.attempt, owner, token: claim.token };
 }
 
-/** Waits until the task is claimed by this client or has an outcome. */
+/**
+ * Waits until the task is claimed by this client or has an outcome. A claim that ended before it
+ * arrived is requested again with a new key. That is safe for an at-most-once task too: no work has
+ * started, and the server decides whether another attempt may.
+ */
 async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
-	const key = checkedKey(o.key) ?? makeKey(core.platform);
-	const dispose = o.key === undefined ? core.releaseAtExit("waiter", () => releaseClaimRequest(key)) : () => undefined;
-	try {
-		return await pollForClaim(core, name, key, o, waiting);
-	} finally {
-		dispose();
+	for (let restarts = 0; ; restarts++) {
+		const key = checkedKey(o.key) ?? makeKey(core.platform);
+		const dispose = o.key === undefined ? core.releaseAtExit("waiter", () => releaseClaimRequest(key)) : () => undefined;
+		try {
+			return await pollForClaim(core, name, key, o, waiting);
+		} catch (error) {
+			const hasEnded = error instanceof DoubleDutchError && ["key_spent", "not_claimant"].includes(error.problem?.code ?? "");
+			if (!hasEnded || restarts >= MAX_RESTARTS || o.key || waiting.over) throw error;
+		} finally {
+			dispose();
+		}
 	}
 }
 

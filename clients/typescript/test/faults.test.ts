@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
-import { HeldError, LeaseLostError, RefusedError, UnavailableError, UnknownOutcomeError } from "../src/errors.js";
+import { HeldError, LeaseLostError, RefusedError, TaskUnsettledError, UnavailableError, UnknownOutcomeError } from "../src/errors.js";
 import { uptimeClock } from "../src/node/platform.js";
 import { suspendAwareClock, TransportError } from "../src/platform.js";
 import { type SimResponse, type Network, perfect, problem, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
@@ -108,6 +108,36 @@ describe("retries", () => {
 		};
 		assert.ok((await world.run(new SimClient(world.platform(network)).campaign("db"))).held);
 	});
+
+	// The work has not started, so the server's record decides whether it may still run.
+	for (const [name, statuses, options, thrown] of [
+		["a spent key is replaced", ["spent", "claimed"], {}, undefined],
+		["a claim that expired on its way is replaced", ["expired", "claimed"], {}, undefined],
+		["a counted attempt is not repeated", ["spent", "unknown"], { atMostOnce: true }, TaskUnsettledError],
+		["the number of keys is limited", ["spent", "spent", "spent", "spent"], {}, LeaseLostError],
+		["the caller's key is not replaced", ["spent"], { key: "k".repeat(32) }, LeaseLostError],
+	] as const) {
+		it(`once: ${name}`, async () => {
+			const world = new World();
+			const keys = new Set<string>();
+			const respond = (path: string, key: string): SimResponse => {
+				if (path.endsWith("/renew")) return problem(409, "not_claimant");
+				if (path !== "/v1/tasks/n") return { status: 200, body: { status: "done" } };
+				const status = statuses[keys.add(key).size - 1] ?? "spent";
+				if (status === "spent") return problem(409, "key_spent");
+				if (status === "unknown") return { status: 200, body: { name: "n", status } };
+				return { status: 200, body: { name: "n", key, status: "claimed", attempt: 1, token: 1, ttl: 30, expires_in: status === "expired" ? 1 : 30 } };
+			};
+			const network: Network = (request) => {
+				const { key = "" } = JSON.parse(request.body ?? "{}") as { key?: string };
+				return Promise.resolve(replyOf(respond(new URL(request.url).pathname, key)));
+			};
+			let runs = 0;
+			const done = world.run(new SimClient(world.platform(network)).once("n", () => ++runs, options));
+			await (thrown ? assert.rejects(done, thrown) : done);
+			assert.deepEqual([runs, keys.size], [thrown ? 0 : 1, statuses.length]);
+		});
+	}
 });
 
 describe("faults", () => {
