@@ -2,6 +2,7 @@ package waiter
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -15,8 +16,11 @@ import (
 // most locktable.MaxFirstTTL, and does not count a task claim as an attempt, until a node to which
 // the client is connected says that it is about to send the grant.
 
-// deliver commits that step if the grant in out needs it, and updates out. If the lease has ended
-// meanwhile, the outcome is no longer Granted. err is the request's error so far.
+var errLeaseEnded = errors.New("its lease has ended")
+
+// deliver commits that step if the grant in out needs it, and updates out. If it fails, the outcome
+// is unknown, and a retry tells the client what became of its lock key. err is the request's error so
+// far.
 func (m *Manager) deliver(ctx context.Context, q replication.Queued, policy *Policy, out *locktable.Outcome, err error) error {
 	if err != nil || out.Code != locktable.Granted {
 		return err
@@ -26,14 +30,17 @@ func (m *Manager) deliver(ctx context.Context, q replication.Queued, policy *Pol
 		return nil
 	}
 	delivered, err := m.replicator.Propose(ctx, c)
-	if err != nil && ctx.Err() == nil { // the cause may promise that nothing has changed, but the grant stands
+	if err == nil && delivered.Code != locktable.Done && delivered.Code != locktable.Renewed {
+		err = errLeaseEnded
+	}
+	if err != nil && ctx.Err() == nil { // the cause may promise that nothing has changed, but the grant was committed
 		err = fmt.Errorf("%w: the grant could not be delivered: %s", nodeerr.ErrUnknown, err.Error())
 	}
-	if err != nil || (delivered.Code != locktable.Done && delivered.Code != locktable.Renewed) {
+	if err != nil {
 		if !policy.MayResume() {
 			m.Abandon(q, *policy)
 		}
-		*out = delivered
+		*out = locktable.Outcome{}
 		return err
 	}
 	out.TTL, out.Deadline = delivered.TTL, delivered.Deadline

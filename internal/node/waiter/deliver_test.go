@@ -120,8 +120,8 @@ func TestGrantIsNotSentIfItsDeliveryFails(t *testing.T) {
 		MustRelease(t, leader, "db", "a")
 		MustAcquire(t, leader, AcquireCmd("db", "b", 0), locktable.Granted)
 		close(delivering)
-		if r := Receive(t, result); r.Err != nil || r.Out.Code != locktable.NotHeld {
-			t.Errorf("got code %d, error %v; want to be told that the lease has ended", r.Out.Code, r.Err)
+		if r := Receive(t, result); !errors.Is(r.Err, node.ErrUnknown) {
+			t.Errorf("got code %d, error %v; want an unknown outcome", r.Out.Code, r.Err)
 		}
 	})
 }
@@ -148,4 +148,24 @@ func TestOutcomeIsUnknownIfDeliveryFindsNoLeader(t *testing.T) {
 		}
 		c.Isolate(c.Addrs[name], false)
 	})
+}
+
+// The node pauses for longer than the TTL. NotHeld and NotClaimant are not outcomes of an acquire.
+func TestOutcomeIsUnknownIfGrantExpiresBeforeDelivery(t *testing.T) {
+	for name, request := range map[string]func() node.Queued{
+		"lock": func() node.Queued { return forAnHour("a", time.Minute) },
+		"task": func() node.Queued { return ClaimCmd("deploy", "a", time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inEachVersion(t, func(t *testing.T, n *Node) {
+				pause := beforeDelivery(func() { time.Sleep(2 * locktable.MaxFirstTTL) })
+				if out, err := n.Acquire(t.Context(), request(), node.Policy{Client: pause}); !errors.Is(err, node.ErrUnknown) {
+					t.Errorf("got code %d, error %v; want an unknown outcome", out.Code, err)
+				}
+				if out, err := n.Acquire(t.Context(), request(), node.Policy{}); err != nil || out.Code != locktable.KeySpent {
+					t.Errorf("the retry got code %d, error %v; want KeySpent", out.Code, err)
+				}
+			})
+		})
+	}
 }
