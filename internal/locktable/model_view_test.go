@@ -18,7 +18,7 @@ func (m *model) Lock(name string, limit int) (LockInfo, bool) {
 	l.Tree, l.BlockedBy = m.isTree(name), m.blockerOfName(name)
 	for _, c := range hs {
 		h := HolderInfo{Owner: m.reportedOwner(c), Metadata: c.meta, Mode: c.mode, Slots: c.slots, Token: c.token, Since: c.since, Set: len(c.group), Permits: c.permitsOf()}
-		h.LockDelay = c.delay
+		h.LockDelay, h.InSession = c.delay, c.session != ""
 		h.TTL, h.Deadline = m.ttlAndDeadline(c)
 		l.Holders = append(l.Holders, h)
 	}

@@ -17,12 +17,19 @@ type HolderInfo struct {
 	Token           uint64
 	Since, Deadline Time
 	TTL             time.Duration
-	Set             int // the number of locks in its set, or 0
+	Set             int  // the number of locks in its set, or 0
+	InSession       bool // TTL and Deadline are those of a shared session
 }
 
 // LastRenewal returns when the TTL of the lease, or of its session, last started. It is after Since
 // only if the holder has renewed since the grant.
-func (h *HolderInfo) LastRenewal() Time { return h.Deadline.Add(-h.TTL) }
+func (h *HolderInfo) LastRenewal() Time {
+	start := h.Deadline.Add(-h.TTL)
+	if h.InSession {
+		return start
+	}
+	return max(start, h.Since) // an undelivered grant has an earlier deadline; see MaxFirstTTL
+}
 
 // WaiterInfo describes a waiter. It contains no lock key.
 type WaiterInfo struct {
@@ -218,7 +225,7 @@ func (t *Table) lockInfo(l *grant.Lock, limit int) LockInfo {
 func (t *Table) holderInfo(c *grant.Claim) HolderInfo {
 	h := HolderInfo{
 		Owner: t.displayOwner(c), Metadata: c.Metadata(), Mode: Mode(c.Mode()), Slots: c.Lock().Slots(), Token: c.Token(), Since: c.Since(),
-		Set: c.SetSize(), Permits: permitsOf(c), Options: c.Options(),
+		Set: c.SetSize(), Permits: permitsOf(c), Options: c.Options(), InSession: c.Session() != nil,
 	}
 	h.TTL, h.Deadline = c.Lease()
 	return h

@@ -96,6 +96,34 @@ func TestHolderShowsItsLastRenewal(t *testing.T) {
 	})
 }
 
+// Until its client collects it, the grant expires sooner than its TTL says.
+func TestUndeliveredGrantWasLastRenewedWhenItWasGranted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Hold("a", 1, `"ttl":30`)
+		pollOnce(srv, "/v1/locks/a", 2, `"ttl":3600`)
+		srv.OK("DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
+		srv.Advance(10 * time.Second)
+		h := parts(t, srv.OK("GET", "/v1/locks/a", ""), "holders")[0]
+		if h["renewed"] != false || h["renewed_ago"] != h["held_for"] {
+			t.Errorf("unexpected holder: %v", h)
+		}
+	})
+}
+
+func TestHolderInASessionShowsTheLastRenewalOfTheSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.OK("POST", "/v1/sessions", `{"id":"`+key(9)+`","ttl":3600}`)
+		srv.Advance(10 * time.Minute)
+		srv.Hold("a", 1, `"session":"`+key(9)+`"`)
+		h := parts(t, srv.OK("GET", "/v1/locks/a", ""), "holders")[0]
+		if ago, _ := h["renewed_ago"].(float64); ago < 600 {
+			t.Errorf("unexpected holder: %v", h)
+		}
+	})
+}
+
 func TestNoEstimateForALockThatIsStuckOrBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
