@@ -1920,6 +1920,8 @@ type HelloResponse struct {
 	// If not 0, the node wants the leader of this term to be replaced.
 	ObjectsToTerm uint64   `protobuf:"varint,20,opt,name=objects_to_term,json=objectsToTerm,proto3" json:"objects_to_term,omitempty"`
 	Hazards       *Hazards `protobuf:"bytes,21,opt,name=hazards,proto3" json:"hazards,omitempty"`
+	// Chosen at random at each start. It tells apart two processes on copies of one data directory.
+	Incarnation   uint64 `protobuf:"fixed64,22,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2099,6 +2101,13 @@ func (x *HelloResponse) GetHazards() *Hazards {
 		return x.Hazards
 	}
 	return nil
+}
+
+func (x *HelloResponse) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
 }
 
 // Hazards are the problems with its flags and its data directory that a node reports about itself.
@@ -2857,7 +2866,7 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1b\n" +
 	"\tleader_id\x18\x04 \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\x05 \x01(\tR\rleaderAddress\"\a\n" +
-	"\x05Hello\"\xac\x06\n" +
+	"\x05Hello\"\xce\x06\n" +
 	"\rHelloResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -2883,7 +2892,8 @@ const file_internal_command_wire_proto_rawDesc = "" +
 	"\tdisk_slow\x18\x12 \x01(\bR\bdiskSlow\x12D\n" +
 	"\aproblem\x18\x13 \x01(\x0e2*.doubledutch.command.HelloResponse.ProblemR\aproblem\x12&\n" +
 	"\x0fobjects_to_term\x18\x14 \x01(\x04R\robjectsToTerm\x126\n" +
-	"\ahazards\x18\x15 \x01(\v2\x1c.doubledutch.command.HazardsR\ahazards\"J\n" +
+	"\ahazards\x18\x15 \x01(\v2\x1c.doubledutch.command.HazardsR\ahazards\x12 \n" +
+	"\vincarnation\x18\x16 \x01(\x06R\vincarnation\"J\n" +
 	"\aProblem\x12\b\n" +
 	"\x04NONE\x10\x00\x12\x11\n" +
 	"\rCANNOT_COMMIT\x10\x01\x12\x16\n" +

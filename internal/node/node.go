@@ -161,6 +161,9 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	p.Cluster.MarkJoined()
+	if err := p.Membership.CheckAdvertisedAddress(); err != nil {
+		return err
+	}
 	var newTransport func(raftutil.Logger) raftutil.Transport
 	if !p.Cluster.IsSingleServer() {
 		newTransport = p.Cluster.Transport().Raft
@@ -168,7 +171,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := p.Engine.Start(p.FSM, newTransport, bootstrap); err != nil {
 		return err
 	}
-	if err := errors.Join(p.Membership.CheckTransport(), p.Membership.CheckNotACopy()); err != nil {
+	if err := errors.Join(p.Membership.CheckTransport(), p.Membership.CheckRecordedAddress()); err != nil {
 		return err
 	}
 	n.running.Go(func() { p.Replicator.Run(p.Waiters) })

@@ -20,7 +20,6 @@ func (n *Node) handlePeer(ctx context.Context, from cluster.Peer, req *command.P
 	var err error
 	switch op := req.GetOp().(type) {
 	case *command.PeerRequest_Hello:
-		p.Membership.NoteCaller(from)
 		resp.Op = &command.PeerResponse_Hello{Hello: p.Membership.Greeting()}
 	case *command.PeerRequest_Adopt:
 		err = p.Membership.HandleAdopt(ctx, from, op.Adopt)

@@ -201,3 +201,17 @@ func TestMemberAdvertisesAnotherNameForItsAddress(t *testing.T) {
 	alias := strings.Replace(m.addr, ":", ":0", 1) // the same port
 	startServer(t, m.program(t, "--cluster-advertise", alias)).acquire("db", testKey("a"), "")
 }
+
+// The copy listens elsewhere, but its address seems unchanged. It is the only voter, so it would
+// elect itself.
+func TestCopyAdvertisesTheOriginalsAddress(t *testing.T) {
+	t.Parallel()
+	members := threeMembers(t)
+	original := members[0]
+	flags := []string{"--cluster", "n1=" + original.addr, "--cluster-advertise", original.addr}
+	_ = startServer(t, original.program(t, flags...)).stop(syscall.SIGTERM)
+	clone := member{"n1", members[1].addr, copyOf(t, original.dir)}
+	n1 := startServer(t, original.program(t, flags...))
+	refusesToStart(clone.program(t, flags...), exitcode.Failure, "is a copy of the directory of node n1, which is running at "+original.addr)
+	n1.acquire("db", testKey("a"), "")
+}

@@ -8,33 +8,40 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
-// A copy of a member's data directory, or a clone of its machine, has that member's server ID. It
-// would be taken for the member at a new address, and both would vote under one ID.
+// A copy of a member's data directory, or a clone of its machine, has that member's server ID. Both
+// would vote under one ID, and each would lead a cluster in which it is the only voter. A starting
+// node therefore looks for its original at the address that it advertises, and at the one in its log.
 
-// NoteCaller records who has asked for this node's status, for CheckNotACopy.
-func (m *Manager) NoteCaller(from cluster.Peer) {
-	if from.Instance == m.opts.Store.NodeID() {
-		m.guard.calledBySelf.Store(true)
-	}
-}
+// CheckAdvertisedAddress returns an error if this node is a copy of the node at the address that it
+// advertises. It is called before the engine is started, so that such a copy never votes.
+func (m *Manager) CheckAdvertisedAddress() error { return m.checkNotACopyOf(m.cluster.Address()) }
 
-// CheckNotACopy returns an error if the log has another address for this node, and another process
-// responds there with this node's ID. The engine must be started.
-func (m *Manager) CheckNotACopy() error {
+// CheckRecordedAddress returns an error if the log has another address for this node, and this node
+// is a copy of the node there. The engine must be started.
+func (m *Manager) CheckRecordedAddress() error {
 	servers := m.engine.Servers()
 	i := slices.IndexFunc(servers, func(s raftutil.Server) bool { return s.ID == m.cluster.ID() })
-	if i < 0 || m.cluster.IsSingleServer() {
+	if i < 0 {
 		return nil
 	}
 	recorded := servers[i].Address
-	hadNoPeerPort := recorded == raftutil.Address(m.cluster.ID())
-	if hadNoPeerPort || recorded == m.cluster.Address() || !m.respondsAt(m.cluster.ID(), recorded) {
+	if hadNoPeerPort := recorded == raftutil.Address(m.cluster.ID()); hadNoPeerPort || recorded == m.cluster.Address() {
 		return nil
 	}
-	if m.guard.calledBySelf.Load() {
-		return nil // the old address still leads to this process
+	return m.checkNotACopyOf(recorded)
+}
+
+// checkNotACopyOf returns an error if another process responds at addr with this node's ID. Silence
+// proves nothing: a node may be unable to reach its own address.
+func (m *Manager) checkNotACopyOf(addr raftutil.Address) error {
+	// Unlike a member's call, this one reaches an original that is still starting, and a node of
+	// another cluster does not take it for a call from its former cluster.
+	resp, err := m.cluster.CallOutsider(string(addr), cluster.HelloRequest())
+	g := resp.GetHello()
+	if isCopy := err == nil && serverID(g) == m.cluster.ID() && g.GetIncarnation() != m.incarnation; !isCopy {
+		return nil
 	}
 	return fmt.Errorf("the data directory is a copy of the directory of node %s, which is running at %s; "+
 		"to add a node, start it with an empty data directory, its own --name and --join %s; "+
-		"to move the node, stop it first and then copy its directory again", m.opts.Store.Name(), recorded, recorded)
+		"to move the node, stop it first and then copy its directory again", m.opts.Store.Name(), addr, addr)
 }

@@ -43,11 +43,10 @@ const (
 
 // bootstrapGuard is the state of the defences.
 type bootstrapGuard struct {
-	lastCall     atomic.Pointer[foreignCall] // nil if there was none
-	called       chan struct{}               // signals a new lastCall
-	listening    atomic.Bool                 // listenForCluster is waiting
-	joinIgnored  atomic.Bool                 // the node at Config.Join is in another cluster
-	calledBySelf atomic.Bool                 // see CheckNotACopy
+	lastCall    atomic.Pointer[foreignCall] // nil if there was none
+	called      chan struct{}               // signals a new lastCall
+	listening   atomic.Bool                 // listenForCluster is waiting
+	joinIgnored atomic.Bool                 // the node at Config.Join is in another cluster
 }
 
 type foreignCall struct {

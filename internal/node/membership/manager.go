@@ -2,6 +2,7 @@
 //
 //   - bootstrap.go, add.go: a node without a log forms a cluster, joins one, or waits to be added.
 //   - bootstrap_guard.go: a node that has lost its disk does not bootstrap a second cluster.
+//   - bootstrap_copy.go: a copy of a running member's data directory does not start.
 //   - change.go, transfer.go: operators add, promote and remove members, and transfer leadership.
 //   - reconcile.go, level.go: the leader promotes members that have caught up, records new
 //     addresses, and raises the cluster version.
@@ -14,6 +15,7 @@ package membership
 import (
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,6 +58,7 @@ type Manager struct {
 	cluster         *cluster.Cluster
 	logger          *slog.Logger
 	electionTimeout time.Duration
+	incarnation     uint64 // identifies this process; see bootstrap_copy.go
 
 	// Held on the leader while it changes the members or raises the cluster version.
 	changing raftutil.Mutex
@@ -77,7 +80,7 @@ type Manager struct {
 func New(o Options) *Manager {
 	return &Manager{
 		opts: o, engine: o.Engine, cluster: o.Cluster, logger: o.Logger,
-		electionTimeout: o.Config.EffectiveTiming().Election, changing: raftutil.NewMutex(),
+		electionTimeout: o.Config.EffectiveTiming().Election, changing: raftutil.NewMutex(), incarnation: rand.Uint64(),
 		guard:     bootstrapGuard{called: make(chan struct{}, 1)},
 		adoptions: make(chan adoption), leaderDisconnected: make(chan struct{}, 1),
 	}

@@ -19,6 +19,7 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	g := &command.HelloResponse{
 		ClusterId: m.opts.Store.ClusterID(), Name: self.Name, Instance: self.Instance, DiskFull: m.opts.Store.Full(),
 		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(), DiskSlow: m.hadSlowWrite(slowDiskMemory),
+		Incarnation: m.incarnation,
 	}
 	if !m.engine.Started() {
 		return g
