@@ -19,7 +19,7 @@ from typing import Any, Callable
 
 from . import protocol
 from .cluster_check import check_cluster
-from .errors import Deadlock, Held, Problem, Refused, Unavailable, Unknown
+from .errors import Deadlock, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
 from .flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, WaitWindow, call, notify, sleep_until
 from .protocol import Target
 from .releasing import clean_up
@@ -68,6 +68,7 @@ class Acquisition:
     on_lost: Callable[[Any], object] | None = None
     on_asked: Callable[[dict[str, Any]], object] | None = None
     session: Validity | None = None
+    is_session_released: Callable[[], bool] | None = None
     retry_timeout: float | None = None
     is_campaign: bool = False
     release_on_interrupt: bool | None = None  # None uses the client's setting
@@ -91,6 +92,13 @@ class Acquisition:
         retry_timeout = self.retry_timeout or settings.established_timeout(ttl)
         return call(settings, request, retry_timeout, settings.try_timeout, poll=poll, window=window, denial_timeout=ttl)
 
+    def check_session(self) -> None:
+        """Raises LeaseLost if its session has ended. The server may not know yet, and still grant the lock."""
+        if self.session is not None:
+            self.session.check("the session")
+        if self.is_session_released is not None and self.is_session_released():
+            raise LeaseLost("the session was released")
+
     def with_new_key(self) -> Acquisition:
         """Returns an independent acquisition with the same options."""
         return self if self.own_key else replace(self, key=protocol.new_key())
@@ -110,8 +118,8 @@ class AcquireResult:
 def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]:
     """Waits until the lock is granted or, for a task, until it is claimed or finished.
 
-    Raises Held, Deadlock, Refused, Unavailable or Unknown, and LeaseLost if the lock's session is
-    lost.
+    Raises Held, Deadlock, Refused, Unavailable or Unknown, and LeaseLost if the lock's session has
+    ended.
     """
     if acquisition.wait is not None and not acquisition.wait >= 0:
         raise ValueError(f"wait must be 0 or more seconds, or None to wait forever, got {acquisition.wait!r}")
@@ -120,8 +128,7 @@ def acquire(settings: Settings, acquisition: Acquisition) -> Flow[AcquireResult]
     window = settings.wait_window(acquisition.wait)
     keys, acquisition.established = 1, False
     while True:
-        if acquisition.session is not None:
-            acquisition.session.check("the session")
+        acquisition.check_session()
         left, poll = max(until - settings.clock(), 0.0), min(acquisition.ttl / 3, poll_length, MAX_POLL)
         poll_length = min(2 * poll_length, MAX_POLL)
         acquired = yield from _poll(settings, acquisition, -1.0 if left == math.inf else left, poll, window)
@@ -184,6 +191,7 @@ def _poll(
 def _accept(settings: Settings, acquisition: Acquisition, result: CallResult) -> Flow[AcquireResult | None]:
     """Accepts a grant, renewing it first if it arrived late. Returns None if it has expired."""
     if acquisition.session is not None:
+        acquisition.check_session()
         return AcquireResult(result.fields, None)
     ttl, expires_in = protocol.lease_of(result.fields)
     validity = Validity(settings.clock, result.sent, expires_in, settings.margin_of(ttl))

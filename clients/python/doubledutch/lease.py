@@ -278,7 +278,9 @@ class Session(_Held):
 
     def _lock(self, names: Names, count: int | None, options: SessionOptions) -> Lease:
         self.check()
-        return self._acquirer(session_acquisition(self.id, self._ttl, self._validity, names, count, options), self)
+        acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, options)
+        acquisition.is_session_released = self._is_released
+        return self._acquirer(acquisition, self)
 
     def _check_locks(self) -> Flow[None]:
         locks = [lease._as_session_lock() for lease in self._leases.copy() if not lease._ended and lease._broken is None]

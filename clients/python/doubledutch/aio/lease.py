@@ -302,6 +302,7 @@ class Session(_Held):
     async def _lock(self, names: Names, count: int | None, options: SessionOptions) -> Lease:
         self.check()
         acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, options)
+        acquisition.is_session_released = self._is_released
         lease = await self._acquirer(acquisition)
         self._dependents.add(lease)
         lease._session, lease._release_on_interrupt = self, self._release_on_interrupt

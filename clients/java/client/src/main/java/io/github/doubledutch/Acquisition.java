@@ -190,7 +190,10 @@ final class Acquisition {
 			return new Grant(key, body, null);
 		}
 		context.clusterIdCheck().check(response.from());
-		if (options.session != null) return new Grant(key, body, null);
+		if (options.session != null) {
+			options.session.check(); // the server may not know yet that the session has ended
+			return new Grant(key, body, null);
+		}
 		Response latest = response;
 		for (int refreshes = 0;; refreshes++) {
 			double ttl = latest.body().number("ttl");
