@@ -89,7 +89,9 @@ def release(
     timeout for a process that is about to exit.
     """
     why = validity.why_lost()
-    retry_timeout = CLEANUP_TIMEOUT if hurry else min(settings.retry_timeout, max(validity.remaining(), CLEANUP_TIMEOUT))
+    # A lease that only the client has given up, as at its maximum holding time, still blocks others.
+    blocks_for = validity.remaining_on_server() if validity.problem is None else 0.0
+    retry_timeout = CLEANUP_TIMEOUT if hurry else min(settings.retry_timeout, max(blocks_for, CLEANUP_TIMEOUT))
     problem, failure = None, ""
     try:
         # Leave time to retry on a new connection.

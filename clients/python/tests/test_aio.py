@@ -257,6 +257,23 @@ class FakeTest(FakeCase):
         with fast_renewals():
             run(main)
 
+    def test_release_after_max_hold_outlasts_an_outage(self) -> None:
+        releases: list[float] = []
+
+        def act(h: Received) -> Action:
+            if h.method == "DELETE":
+                releases.append(time.monotonic())
+                if releases[-1] < releases[0] + 2:
+                    return respond(503, {"code": "unavailable"})
+            return lock_server(h)
+
+        async def main() -> None:
+            async with Client(self.serve(act).url, retry_timeout=TIMEOUT).lock("a", ttl=600, max_hold=0.5):
+                await asyncio.sleep(TIMEOUT)
+
+        self.assertRaisesRegex(LeaseLost, "maximum holding time", run, main)
+        self.assertGreaterEqual(releases[-1], releases[0] + 2)
+
     def test_external_cancellation_propagates(self) -> None:
         server = self.serve(lock_server)
 

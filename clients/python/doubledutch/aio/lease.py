@@ -128,13 +128,17 @@ class _Held(Expiring):
         """
         return await self._release(None)
 
-    async def _release(self, error: BaseException | None) -> bool:
-        """`error` is the exception with which the holder's block ended, if any."""
+    async def _release(self, error: BaseException | None, is_guard_error: bool = False) -> bool:
+        """`error` is the exception with which the holder's block ended, if any.
+
+        A cancellation by the guard does not hurry the release, because nobody is waiting for the
+        task to end.
+        """
         if not self._validity.in_owner_process:
             self.check()
         if not self._defer_release(error) and self._stop():
             try:
-                self._confirmed = await self._runner.finish(self._release_flow(error))
+                self._confirmed = await self._runner.finish(self._release_flow(None if is_guard_error else error))
             finally:
                 signals.end(self._mark)
         return self._confirmed
@@ -161,7 +165,7 @@ class _Held(Expiring):
             await self.release()
             return
         try:
-            await self._release(error)
+            await self._release(error, is_guard_error=lost)
         except Exception as cleanup_error:  # the block's own exception takes precedence
             log.debug("the release after an exception in the block failed: %s", cleanup_error)
         if lost:

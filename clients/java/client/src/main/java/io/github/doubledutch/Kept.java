@@ -105,7 +105,7 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	final Problem release(List<Request> requests) {
 		if (!released.compareAndSet(false, true)) return null;
 		LeaseLostException lostEarlier = lossReason();
-		double retryTimeout = Math.min(context.settings().retryTimeout(), Math.max(remainingSeconds(), 1));
+		double retryTimeout = Math.min(context.settings().retryTimeout(), Math.max(remainingOnServer(), 1));
 		markReleased();
 		// Leave time to retry on a new connection.
 		double tryTimeout = Math.min(context.settings().tryTimeout(), Math.max(retryTimeout / 2, 1));
@@ -144,6 +144,10 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 
 	private double remainingSeconds() {
 		return parent == null ? validity.remaining() : parent.remainingSeconds();
+	}
+
+	private double remainingOnServer() {
+		return parent == null ? validity.remainingOnServer() : parent.remainingOnServer();
 	}
 
 	/** Marks it as released locally and stops renewing it. */

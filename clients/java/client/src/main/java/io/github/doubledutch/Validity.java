@@ -71,6 +71,16 @@ final class Validity {
 		return current.lost == null ? Math.max(end(current) - context.clock().now(), 0) : 0;
 	}
 
+	/**
+	 * Returns the seconds for which the server keeps the lease without another renewal, even if the
+	 * client has given it up, as at the maximum holding time.
+	 */
+	double remainingOnServer() {
+		State current = state.get();
+		boolean hasEndedOnServer = current.lost != null && current.lost.problem().isPresent();
+		return hasEndedOnServer ? 0 : Math.max(current.sent + current.ttl - context.clock().now(), 0);
+	}
+
 	/** Returns why the lease is lost, or null if it is valid. */
 	LeaseLostException lost() {
 		return state.updateAndGet(this::checked).lost;
