@@ -51,7 +51,8 @@ type Done struct {
 //     before the next attempt could start;
 //   - [ErrFailed] if no attempts are left;
 //   - [ErrUnsettled], as described at [AtMostOnce];
-//   - [ErrLost] if the claim was lost, in which case another client may run the task as well.
+//   - [ErrLost] if the claim was lost, in which case another client may run the task as well. If do
+//     succeeds and the server still accepts its result, the task is done and there is no error.
 func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Context, claim *Claim) (string, error), options ...TaskOption) (*Done, error) {
 	claim, done, err := c.claimOrSkip(ctx, name, newTaskOptions(options))
 	if claim != nil {
@@ -339,6 +340,10 @@ func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (strin
 	returned = true
 	cancel(nil) // tell any goroutines of do to stop before another client can claim the task
 	if err != nil {
+		// After a loss, do usually returns the error of its context, which does not name the cause.
+		if lost := c.renewer.validate(); errors.Is(lost, ErrLost) && !errors.Is(err, ErrLost) {
+			err = both(err, lost)
+		}
 		if failed := c.failed(ctx, err); failed != nil {
 			return nil, errors.Join(err, wrap("report the failure", failed))
 		}
