@@ -244,14 +244,13 @@ class Client(BaseClient["Once"]):
             claim._guard.leave(None)
             return value
         except BaseException as error:
-            if claim._guard.leave(error):
-                claim.check()
+            failure = claim._loss() if claim._guard.leave(error) else error
             try:
                 report = functools.partial(
                     tasks.report_failure,
                     target=claim.target,
                     key=claim.key,
-                    error=error,
+                    error=failure,
                     at_most_once=policy.at_most_once,
                     ttl=claim._validity.ttl,
                 )
@@ -259,7 +258,9 @@ class Client(BaseClient["Once"]):
                     await self._runner.finish(report(self._settings))
             except Exception as report_error:  # the claim expires by itself
                 log.debug("could not report the failure of task %r: %s", claim.name, report_error)
-            raise
+            if failure is error:
+                raise
+            raise failure from error
         finally:
             tasks.current.reset(mark)
 
