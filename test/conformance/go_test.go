@@ -206,13 +206,11 @@ func (d *goDriver) once(ctx context.Context, r request, result reply) error {
 		options = append(options, option.(client.TaskOption))
 	}
 	text, hangs := pop(r, "result").(string), pop(r, "hang") != nil
-	run := func(_ context.Context, claim *client.Claim) (string, error) {
+	run := func(work context.Context, _ *client.Claim) (string, error) {
 		result["ran"] = true
-		for hangs {
-			if err := claim.Err(); err != nil {
-				return "", err
-			}
-			time.Sleep(100 * time.Millisecond)
+		if hangs {
+			<-work.Done()
+			return "", work.Err()
 		}
 		return text, nil
 	}

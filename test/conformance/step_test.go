@@ -40,7 +40,7 @@ type run struct {
 func (r *run) step(label string, step request) {
 	label += " " + fmt.Sprintf("%.300s", string(convert[json.RawMessage](step)))
 	want, says, within, permits := pop(step, "want"), pop(step, "says"), pop(step, "within"), pop(step, "permits")
-	blocker := pop(step, "blocked_by")
+	blocker, lasts := pop(step, "blocked_by"), pop(step, "lasts")
 	start := time.Now()
 	got := r.perform(step, want)
 
@@ -68,6 +68,9 @@ func (r *run) step(label string, step request) {
 	}
 	if took := time.Since(start); within != nil && took > duration(within)+slack {
 		r.t.Errorf("%s:\ntook %v, want at most %v", label, took, duration(within))
+	}
+	if took := time.Since(start); lasts != nil && took < duration(lasts) {
+		r.t.Errorf("%s:\ntook %v, want at least %v", label, took, duration(lasts))
 	}
 }
 

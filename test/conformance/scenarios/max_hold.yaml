@@ -17,6 +17,22 @@
     - {op: release, lease: l, want: lost, says: [maximum holding time]}
     - {op: state, name: $a, want: {held: false}}
 
+- name: release after the limit keeps retrying
+  client: {retry_timeout: 6}
+  steps:
+    - {op: acquire, lock: $a, ttl: 600, max_hold: 1, lease: l}
+    - {op: await_loss, lease: l}
+    - {op: fault, kind: no_leader}
+    - {op: release, lease: l, want: lost, lasts: 3}
+
+- name: end of a session after the limit keeps retrying
+  client: {retry_timeout: 6}
+  steps:
+    - {op: open_session, session: s, ttl: 600, max_hold: 1}
+    - {op: fault_over, after: 1}
+    - {op: fault, kind: no_leader}
+    - {op: end_session, session: s, want: lost, lasts: 3}
+
 - name: time in the queue does not count
   steps:
     - {op: rival, name: $a}
@@ -37,6 +53,45 @@
     - {op: state, name: $b, want: {queue_length: 0}}
     - {op: rival, name: $a, want: held}
 
+- name: grant that arrives after the limit of its session is released
+  forms: [lock, names, any]
+  steps:
+    - {op: open_session, session: s, ttl: 600, max_hold: 3}
+    - {op: fault, kind: hold, method: POST, times: 1}
+    - {op: acquire, lock: $a, session: s, wait: -1, lease: l, background: true}
+    - {op: fault_over, want: ok|lost} # a slow machine reaches the limit before it sends the request
+    - {op: fault_over, after: 3, want: ok|lost}
+    - {op: resume}
+    - {op: await, lease: l, want: lost, says: [maximum holding time]}
+    - {op: state, name: $a, want: {held: false}}
+
+- name: late reentrant grant does not release the lock of its session
+  steps:
+    - {op: open_session, session: s, ttl: 600, max_hold: 10}
+    - {op: acquire, lock: $a, session: s}
+    - {op: fault_over, after: 7} # so that no retry of the next request is granted in time
+    - {op: fault, kind: hold, method: POST, path: $a, times: 1}
+    - {op: acquire, lock: $a, session: s, wait: -1, lease: l, background: true}
+    - {op: fault_over, want: ok|lost}
+    - {op: fault_over, after: 3, want: ok|lost}
+    - {op: resume}
+    - {op: await, lease: l, want: lost}
+    - {op: rival, name: $a, wait: 2, want: held}
+
+- name: grant that arrives while its session is being ended is not returned
+  steps:
+    - {op: rival, name: $a}
+    - {op: open_session, session: s}
+    - {op: acquire, lock: $a, session: s, wait: -1, lease: l, background: true}
+    - {op: state, name: $a, want: {queue_length: 1}}
+    - {op: fault, kind: hold, method: DELETE, times: 1}
+    - {op: end_session, session: s, background: true}
+    - {op: fault_over, want: ok|lost|other}
+    - {op: break, name: $a}
+    - {op: await, lease: l, want: lost|other, says: [was released]}
+    - {op: resume}
+    - {op: await, want: ok|unknown}
+
 - name: lock in a session has no limit of its own
   steps:
     - {op: open_session, session: s}
@@ -48,9 +103,12 @@
     - {op: rival, name: $a, wait: 20}
     - {op: check, lease: l, want: lost, says: [maximum holding time]}
 
-- name: claim of a hung task is lost
+- name: claim of a hung task is lost, and its attempt fails
   steps:
-    - {op: once, name: $t, max_hold: 1, hang: true, result: a, want: lost, says: [maximum holding time], within: 1}
+    - {op: once, name: $t, ttl: 600, max_hold: 1, hang: true, result: a, want: lost, says: [maximum holding time], within: 1}
+    # The asyncio client defers the report while an executor job runs. This ends the job that reads the driver's input.
+    - {op: inspect, name: $t}
+    - {op: responded, method: POST, path: /fail, status: 200}
 
 - name: negative limit is rejected
   steps:
