@@ -161,7 +161,7 @@ func (m *Manager) isBestCandidate() bool {
 		go func() {
 			var g *command.HelloResponse // stays nil without a response
 			if s.ID != failure.leader {
-				g, _ = m.probe(s.Address, m.electionTimeout/4)
+				g, _ = m.probeMember(context.Background(), s, m.electionTimeout/4)
 			}
 			greetings <- g
 		}()

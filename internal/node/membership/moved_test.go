@@ -155,3 +155,57 @@ func TestAllMembersHaveMoved(t *testing.T) {
 		})
 	}
 }
+
+// The log keeps the old addresses of two members that have swapped them. One of the two is elected,
+// because the third member reaches neither.
+func TestStatusAfterTwoMembersHaveSwappedAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, dir := NewNetwork(), t.TempDir()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		// Each node is sent when it has opened, or as nil if it never does.
+		start := func(at, members map[string]string) <-chan *Node {
+			opened := make(chan *Node, len(at))
+			for name, addr := range at {
+				go func() {
+					n, _ := TryOpen(ctx, node.Config{
+						Dir:     filepath.Join(dir, name),
+						Cluster: &node.Cluster{Name: name, Members: members, Listen: w.Listen(addr)},
+						Fatal:   func(err error) { t.Errorf("%s: fatal: %v", name, err) },
+					})
+					opened <- n
+				}()
+			}
+			return opened
+		}
+		before := map[string]string{"n1": "addr1", "n2": "addr2", "n3": "addr3"}
+		opened := start(before, before)
+		nodes := []*Node{<-opened, <-opened, <-opened}
+		time.Sleep(time.Second)
+		w.Isolate("addr1", true) // so that no log is newer than another
+		w.Isolate("addr2", true)
+		for _, n := range nodes {
+			_ = n.Close()
+		}
+		w.Isolate("addr1", false)
+		w.Isolate("addr2", false)
+
+		after := map[string]string{"n1": "addr1", "n2": "addr3", "n3": "addr2"}
+		opened = start(after, nil)
+		nodes = []*Node{<-opened, <-opened}
+		for _, n := range nodes {
+			for _, m := range n.Members(ctx) {
+				serves := m.Name == nodes[0].Store.Name() || m.Name == nodes[1].Store.Name()
+				if m.Reachable != serves || serves && m.Address != after[m.Name] {
+					t.Errorf("%s says that %s is at %s and is reachable: %v", n.Store.Name(), m.Name, m.Address, m.Reachable)
+				}
+			}
+		}
+		cancel()
+		for _, n := range append(nodes, <-opened) {
+			if n != nil {
+				_ = n.Close()
+			}
+		}
+	})
+}

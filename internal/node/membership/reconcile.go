@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -87,7 +88,7 @@ func (m *Manager) updateVoter(s raftutil.Server, addr raftutil.Address) error {
 // checkNonVoter reports whether s has caught up. If s does not respond as a member, it is adopted
 // again: it may have missed its adoption, or restarted before it received any log.
 func (m *Manager) checkNonVoter(s raftutil.Server) (caughtUp bool) {
-	g, err := m.probe(s.Address, reconcileInterval)
+	g, err := m.probeMember(context.Background(), s, reconcileInterval)
 	if err != nil && m.adopt(toMember(s)) == nil {
 		m.logger.Info("notified the added node", "name", raftutil.NodeName(s.ID))
 	}

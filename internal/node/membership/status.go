@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -64,17 +65,29 @@ func (m *Manager) listsSelf(g *command.HelloResponse) bool {
 	return slices.ContainsFunc(g.GetMembers(), func(member *command.Member) bool { return serverID(member) == m.cluster.ID() })
 }
 
-// probe asks the node at addr for its status.
+// probe asks whichever node is at addr for its status. To ask a member, use probeMember.
 func (m *Manager) probe(addr raftutil.Address, timeout time.Duration) (*command.HelloResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return m.cluster.Hello(ctx, string(addr))
 }
 
+// probeMember asks s for its status. It fails if another node responds, which has taken over the
+// address.
+func (m *Manager) probeMember(ctx context.Context, s raftutil.Server, timeout time.Duration) (*command.HelloResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	g, err := m.cluster.Hello(ctx, string(s.Address))
+	if err == nil && serverID(g) != s.ID {
+		return nil, fmt.Errorf("server %s responds at the address of server %s", serverID(g), s.ID)
+	}
+	return g, err
+}
+
 // respondsAt reports whether the node with the given ID responds at addr.
 func (m *Manager) respondsAt(id raftutil.ID, addr raftutil.Address) bool {
-	g, err := m.probe(addr, probeTimeout)
-	return err == nil && serverID(g) == id
+	_, err := m.probeMember(context.Background(), raftutil.Server{ID: id, Address: addr}, probeTimeout)
+	return err == nil
 }
 
 // unreachable probes the servers concurrently and returns those that do not respond.
@@ -109,13 +122,14 @@ type Status struct {
 
 // Members asks all members for their status. It takes at most a second.
 func (m *Manager) Members(ctx context.Context) []Status {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
 	servers := m.engine.Servers()
-	_, leader := m.engine.Leader()
+	leaderAddress, leader := m.engine.Leader()
 	members := make([]Status, len(servers))
 	var probes sync.WaitGroup
 	for i, s := range servers {
+		if s.ID == leader {
+			s.Address = leaderAddress // from its own messages; the log may still have an old address
+		}
 		st := &members[i]
 		st.Name, st.Instance = raftutil.SplitServerID(s.ID)
 		st.Address, st.Voter = string(s.Address), s.Suffrage == raftutil.Voter
@@ -126,7 +140,7 @@ func (m *Manager) Members(ctx context.Context) []Status {
 			continue
 		}
 		probes.Go(func() {
-			if g, err := m.cluster.Hello(ctx, st.Address); err == nil {
+			if g, err := m.probeMember(ctx, s, probeTimeout); err == nil {
 				st.fill(g)
 			}
 		})

@@ -103,7 +103,7 @@ func (m *Manager) inCooldown(s raftutil.Server) bool {
 // restart, and returns its status.
 func (m *Manager) awaitCaughtUp(ctx context.Context, s raftutil.Server) (*command.HelloResponse, error) {
 	for {
-		g, err := m.cluster.Hello(ctx, string(s.Address))
+		g, err := m.probeMember(ctx, s, m.electionTimeout)
 		switch {
 		case err != nil:
 			return nil, errors.New("it does not respond")
