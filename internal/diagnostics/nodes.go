@@ -56,7 +56,7 @@ type Certificate struct {
 // Analyze returns the findings about the cluster and its nodes.
 func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 	tolerance := c.tolerance()
-	if !slices.ContainsFunc(c.Members, func(m Member) bool { return m.Leader }) {
+	if !c.hasLeader() {
 		found = append(found, Finding{
 			Kind: NoLeader, Lock: c.Self, Weight: 1200, Summary: "this node cannot grant or renew locks",
 			Text:   fmt.Sprintf("%s knows of no leader, so it cannot grant or renew locks, and its other findings may be out of date.", c.Self),
@@ -69,7 +69,8 @@ func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 			found = append(found, Finding{
 				Kind: NodeUnreachable, Lock: m.Name, Weight: 1100, Summary: "does not respond; " + tolerance,
 				Text:   fmt.Sprintf("%s at %s does not respond to %s, and %s.", m.Name, m.Address, c.Self, tolerance),
-				Advice: `Restart the node, or check the network and the certificate of its peer port. If it is gone for good, replace it: "doubledutch cluster remove".`,
+				Advice: `Restart the node, or check the network and the certificate of its peer port. ` +
+					`If nodes have swapped addresses, restart all nodes with the new addresses in --cluster. If it is gone for good, replace it: "doubledutch cluster remove".`,
 			})
 		case m.DiskFull:
 			found = append(found, Finding{
@@ -89,7 +90,8 @@ func (m *Member) bootstrapFindings() (found []Finding) {
 		found = append(found, Finding{
 			Kind: SecondCluster, Lock: m.Name, Weight: 1150, Summary: "is a cluster of its own, and ignores --join",
 			Text:   fmt.Sprintf("%s was told to join the cluster at %s, but its data directory belongs to a cluster of its own. Both can grant the same lock.", m.Name, addr),
-			Advice: "To join, stop the node, move its data directory aside, and start it again. If it is meant to be a separate cluster, remove --join.",
+			Advice: "To keep this node's data, for example after a restore, stop the nodes of the other cluster, and start them with empty data directories and --join. " +
+				"To keep the other cluster's data, stop this node, move its data directory aside, and start it again. If it is meant to be a separate cluster, remove --join.",
 		})
 	} else if caller := m.Hazards.GetForeignCaller(); caller != "" {
 		found = append(found, Finding{
@@ -128,6 +130,10 @@ func (m *Member) dataFindings() (found []Finding) {
 	return found
 }
 
+func (c *Cluster) hasLeader() bool {
+	return slices.ContainsFunc(c.Members, func(m Member) bool { return m.Leader })
+}
+
 // tolerance says how many more failures the cluster survives.
 func (c *Cluster) tolerance() string {
 	voters, reachable := 0, 0
@@ -139,6 +145,8 @@ func (c *Cluster) tolerance() string {
 		}
 	}
 	switch spare := reachable - (voters/2 + 1); {
+	case spare < 0 && c.hasLeader(): // it may reach members that this node does not
+		return "the cluster still has a leader, but may not tolerate another failure"
 	case spare < 0:
 		return "too few nodes are left for a quorum"
 	case spare == 0:

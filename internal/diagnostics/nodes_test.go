@@ -33,3 +33,17 @@ func TestHazardsBecomeFindings(t *testing.T) {
 		}
 	}
 }
+
+// The leader may reach members that the reporting node does not, for example after they have moved.
+func TestQuorumIsNotReportedLostWhileThereIsALeader(t *testing.T) {
+	for _, hasLeader := range []bool{false, true} {
+		view := Cluster{Self: "n1", Members: []Member{
+			{Name: "n1", Voter: true, Reachable: true}, {Name: "n2", Voter: true, Leader: hasLeader}, {Name: "n3", Voter: true},
+		}}
+		for _, f := range view.Analyze(time.Now()) {
+			if f.Kind == NodeUnreachable && strings.Contains(f.Summary, "too few nodes") == hasLeader {
+				t.Errorf("with a leader: %v: got %q", hasLeader, f.Summary)
+			}
+		}
+	}
+}

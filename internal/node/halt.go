@@ -10,8 +10,8 @@ import (
 var errStarting = errors.New("this node is starting and has not found a leader yet")
 
 // The full explanation names nodes and files, so it is only in the server log.
-var errSecondCluster = errors.New("this node has stopped because it bootstrapped a second cluster; " +
-	"it must rejoin the first with an empty data directory and --join, as its server log explains")
+var errSecondCluster = errors.New("this node has stopped because it may have bootstrapped a second cluster; " +
+	"its data is intact, and its server log explains how to keep it, or to rejoin the first cluster with --join")
 
 // notOpenReason says why a node that is not open rejects requests.
 func (n *Node) notOpenReason() error {

@@ -201,7 +201,7 @@ func TestSecondClusterIsKeptIfTheFirstIsObsolete(t *testing.T) {
 	c := growCluster(t)
 	message := c.bootstrapSecondCluster()
 	kill(t, c.nodes[1:])
-	if err := os.Remove(extract(t, message, `stop all its nodes, then delete (\S+) and restart`)); err != nil {
+	if err := os.Remove(extract(t, message, `stop all nodes of the other cluster.*?; then delete (\S+) and restart`)); err != nil {
 		t.Fatal(err)
 	}
 	startServer(t, c.program(0)).client("release", "second", testKey("b")).check(exitcode.OK, "released")
@@ -235,4 +235,51 @@ func TestJoinIsReportedIfANodeWasFirstStartedWithoutIt(t *testing.T) {
 	_ = nodes[1].stop(syscall.SIGTERM)
 	moveAside(t, members[1].dir)
 	startServer(t, members[1].program(t, "--join", members[0].addr)).client("cluster", "wait", "--members", "2").check(exitcode.OK, "")
+}
+
+// As in the manual, the restored node has --join, but the old cluster was not stopped.
+func TestRestoredNodeIsToldHowToKeepItsData(t *testing.T) {
+	t.Parallel()
+	c := growCluster(t)
+	file, _ := c.nodes[1].backUp()
+	c.nodes[1].client("release", "db", testKey("a")).check(exitcode.OK, "released") // only the backup has the lease
+	c.loseFirstDisk()
+	c.members[0].dir = restored(t, file, "--name", "n1")
+	n1 := startServer(t, c.program(0, "--join", c.members[1].addr))
+	n1.awaitLog("ignores --join")
+	const advice = "keep this node's data, for example after a restore, stop the nodes of the other cluster, and start them with empty data directories and --join"
+	n1.awaitLog(advice)
+	n1.client("findings", "--json").check(exitcode.NeedsAction, advice)
+	kill(t, c.nodes[1:])
+	for i := 1; i < 3; i++ {
+		moveAside(t, c.members[i].dir)
+		c.nodes[i] = startServer(t, c.program(i, "--join", c.members[0].addr))
+	}
+	c.checkMember(c.nodes[2])
+}
+
+// A founder has the address of n3 of a cluster that it never belonged to, and which must keep running.
+func TestFounderStoppedByUnrelatedClusterKeepsItsData(t *testing.T) {
+	t.Parallel()
+	c := growCluster(t)
+	kill(t, c.nodes[2:])
+	founder := *c
+	founder.members = []member{{"n1", c.members[2].addr, filepath.Join(t.TempDir(), "founder")}}
+	signal := func(s os.Signal) { must(t, c.nodes[0].cmd.Process.Signal(s), c.nodes[1].cmd.Process.Signal(s)) }
+	signal(syscall.SIGSTOP)
+	n := startServer(t, founder.program(0))
+	n.acquire("wanted", testKey("b"), `,"ttl":3600`)
+	signal(syscall.SIGCONT)
+	n.awaitLog("stopped serving")
+	if _, body := n.probe("/readyz"); !strings.Contains(body, "its data is intact") {
+		t.Errorf("/readyz: %s", body)
+	}
+	_ = n.stop(syscall.SIGTERM)
+
+	message := refusesToStart(founder.program(0), exitcode.Failure, "to keep this node's data")
+	conflict := extract(t, message, `remove its member at this address; then delete (\S+) and restart`)
+	waitFor(t, func() bool { return c.nodes[0].client("cluster", "remove", "n3").run().code == exitcode.OK })
+	must(t, os.Remove(conflict))
+	startServer(t, founder.program(0)).client("release", "wanted", testKey("b")).check(exitcode.OK, "released")
+	c.nodes[0].client("release", "db", testKey("a")).check(exitcode.OK, "released")
 }

@@ -124,9 +124,9 @@ func (m *Manager) CheckConflict() error {
 // conflictError says how to resolve a conflict with the cluster of the node named caller.
 func (m *Manager) conflictError(caller string, bootstrapped bool) error {
 	name := m.opts.Store.Name()
-	problem, prepare := "has an empty data directory and will not bootstrap a second cluster", ""
+	problem, prepare, keep := "has an empty data directory and will not bootstrap a second cluster", "", "bootstrap anyway"
 	if bootstrapped {
-		problem, prepare = "has bootstrapped a second cluster and no longer serves", ", move this data directory aside,"
+		problem, prepare, keep = "has bootstrapped a second cluster and no longer serves", ", move this data directory aside,", "keep this node's data"
 	}
 	reset := "restart this node"
 	if path := m.opts.Store.NotePath(storage.Conflict); path != "" {
@@ -135,7 +135,8 @@ func (m *Manager) conflictError(caller string, bootstrapped bool) error {
 	return fmt.Errorf("node %s %s: node %s of another cluster has a member at this address; "+
 		"if that member's data directory still exists, mount it or pass it with --data-dir; "+
 		"otherwise remove the member from that cluster (doubledutch cluster remove %s)%s and start this node with --join and the peer address of %s, without --cluster; "+
-		"if that cluster is obsolete, stop all its nodes, then %s", name, problem, caller, name, prepare, caller, reset)
+		"or, to %s, stop all nodes of the other cluster if it is obsolete, or remove its member at this address; then %s",
+		name, problem, caller, name, prepare, caller, keep, reset)
 }
 
 // WatchBootstrap runs the first and the third defence. It returns nil when the node shuts down, and
@@ -206,7 +207,8 @@ func (m *Manager) logNewHazards(before, now *command.Hazards) {
 		m.logger.Error("another cluster has a member at this node's address; stop the nodes of the obsolete cluster", "caller", now.GetForeignCaller())
 	}
 	if before.GetIgnoredJoin() == "" && now.GetIgnoredJoin() != "" {
-		m.logger.Error("this node is a cluster of its own and ignores --join; to join, move its data directory aside and restart it",
-			"join", now.GetIgnoredJoin())
+		m.logger.Error("this node is a cluster of its own and ignores --join", "join", now.GetIgnoredJoin(), "advice",
+			"to keep this node's data, for example after a restore, stop the nodes of the other cluster, and start them with empty data directories and --join; "+
+				"to keep the other cluster's data, move this node's data directory aside and restart it")
 	}
 }
