@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 )
 
@@ -27,9 +30,9 @@ const (
 )
 
 // Configure replicates this node's server limits and raises the cluster version if possible. The
-// node calls it once, after it has caught up.
+// node calls it once, after it has caught up. If the leader is lost meanwhile, it waits for another.
 func (m *Manager) Configure(ctx context.Context) error {
-	if err := m.applySettings(ctx); err != nil {
+	if err := m.awaitSettings(ctx); err != nil {
 		return err
 	}
 	if m.cluster.IsSingleServer() {
@@ -37,6 +40,21 @@ func (m *Manager) Configure(ctx context.Context) error {
 	}
 	m.tryRaiseLevel()
 	return nil
+}
+
+// awaitSettings repeats applySettings for as long as it fails for lack of a leader.
+func (m *Manager) awaitSettings(ctx context.Context) error {
+	for {
+		err := m.applySettings(ctx)
+		lostLeader := errors.Is(err, nodeerr.ErrUnavailable) || errors.Is(err, nodeerr.ErrUnknown)
+		_, refused := errors.AsType[*nodeerr.RefusedError](err)
+		if !lostLeader || refused || m.cluster.IsSingleServer() {
+			return err
+		}
+		if !m.cluster.Sleep(cluster.RetryInterval) || ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		}
+	}
 }
 
 func (m *Manager) tryRaiseLevel() {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -291,6 +292,33 @@ func TestWaitersKeepTheirOrderAcrossVersion5(t *testing.T) {
 				t.Fatalf("%s: got code %d, error %v; want the grant after %s", next, r.Out.Code, r.Err, last)
 			}
 			last = next
+		}
+	})
+}
+
+// A starting node has caught up, and is about to replicate its server limits when it loses its
+// leader.
+func TestStartingNodeWaitsForLostLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		via, leader := c.Leader()
+		const addr = "addr-of-n4"
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if resp.GetForwarded() == nil {
+				return nil
+			}
+			c.Intercept(nil)
+			c.Isolate(addr, true)
+			time.AfterFunc(15*time.Second, func() { c.Isolate(addr, false) })
+			return errors.New("connection reset")
+		})
+		var settings *command.Settings
+		leader.FSM.View(func(t *locktable.Table) { settings = proto.CloneOf(t.Settings()) })
+		settings.MaxLocks++
+		start := time.Now()
+		OpenConfig(t, node.Config{Settings: settings, Cluster: &node.Cluster{Name: "n4", Join: c.Addrs[via], Listen: c.Listen(addr)}})
+		if time.Since(start) < 15*time.Second {
+			t.Error("the node did not lose its leader")
 		}
 	})
 }
