@@ -45,8 +45,9 @@ func (m *Manager) watchMembership() {
 			m.announceAddress()
 		}
 		m.findMovedMembers()
-		if leaderless && time.Since(m.cluster.LastLeaderContact()) >= quorumWarningAfter &&
-			time.Since(lastWarning) >= quorumWarningInterval && m.warnIfNoQuorum() {
+		// A joining node does not know the current members until its log lists the node itself.
+		quorumInDoubt := isMember && leaderless && time.Since(m.cluster.LastLeaderContact()) >= quorumWarningAfter
+		if quorumInDoubt && time.Since(lastWarning) >= quorumWarningInterval && m.warnIfNoQuorum() {
 			lastWarning = time.Now()
 		}
 		dropped := wasMember && !isMember

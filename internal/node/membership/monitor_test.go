@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,6 +74,32 @@ func TestLaggingFollowerIsNotAuthoritative(t *testing.T) {
 			if got := n.Membership.IsAuthoritative(&command.HelloResponse{AppliedIndex: g.applied, LastContact: int64(g.contact)}); got != g.may {
 				t.Errorf("applied %d, heard %v ago: %v", g.applied, g.contact, got)
 			}
+		}
+	})
+}
+
+// Until a joining node has received the log, it knows no members that could be missing.
+func TestJoiningNodeDoesNotLogQuorumLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		via, _ := c.Leader()
+		const addr = "addr-of-n4"
+		var once sync.Once
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if resp.GetJoin() != nil {
+				once.Do(func() {
+					c.Isolate(addr, true)
+					time.AfterFunc(15*time.Second, func() { c.Isolate(addr, false) })
+				})
+			}
+			return nil
+		})
+		if _, err := c.Start("n4", nil, &node.Cluster{Join: c.Addrs[via]}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if logs := c.Logs.String(); strings.Contains(logs, "no quorum") {
+			t.Errorf("logged the loss of the quorum while there was one:\n%s", logs)
 		}
 	})
 }
