@@ -25,6 +25,7 @@ type link struct {
 	// The sender cannot open connections, so its requests are lost. Its responses still arrive.
 	firewalled bool
 	mtu        int // if not 0, larger messages are lost
+	bandwidth  int // if not 0, calls queue for this many bytes per second
 }
 
 // packet is what the network knows about a request or a response.
@@ -59,7 +60,9 @@ type network struct {
 	holds map[connection]hold
 	// Until when each connection is stuck behind a message that is too large.
 	jammed map[connection]time.Time
-	ends   map[string]*endpoint // of the running processes, by address
+	// Until when each connection needs its bandwidth for earlier messages.
+	busy map[connection]time.Time
+	ends map[string]*endpoint // of the running processes, by address
 	// How often each snapshot has been installed successfully.
 	installed map[installation]int
 	arrived   time.Time // when the last message in flight arrives
@@ -85,7 +88,8 @@ type installation struct {
 func newNetwork(w *world) *network {
 	return &network{
 		world: w, count: w.count, rand: rand.New(rand.NewPCG(w.opts.seed, 11)), links: map[[2]string]link{}, ends: map[string]*endpoint{},
-		holds: map[connection]hold{}, jammed: map[connection]time.Time{}, installed: map[installation]int{},
+		holds: map[connection]hold{}, jammed: map[connection]time.Time{}, busy: map[connection]time.Time{},
+		installed: map[installation]int{},
 	}
 }
 
@@ -103,6 +107,7 @@ func (w *network) heal() {
 	clear(w.links)
 	clear(w.holds)
 	clear(w.jammed)
+	clear(w.busy)
 }
 
 // delivery is the network's decision about one message.
@@ -131,7 +136,12 @@ func (w *network) route(from, to string, m packet) delivery {
 		f.delay += time.Duration(w.rand.Int64N(int64(r.delay)))
 		w.count.add("delayed messages", 1)
 	}
-	w.applyHold(connection{from, to, m.kind}, &f)
+	c := connection{from, to, m.kind}
+	if r.bandwidth > 0 && m.kind == calls {
+		f.delay += max(0, time.Until(w.busy[c])) + time.Duration(m.size)*time.Second/time.Duration(r.bandwidth)
+		w.busy[c] = time.Now().Add(f.delay)
+	}
+	w.applyHold(c, &f)
 	switch {
 	case f.to == nil:
 		f.lost, f.refused = true, true
@@ -174,6 +184,16 @@ func (w *network) jams(from, to string, m packet) bool {
 		w.jammed[c] = time.Now().Add(silenceTimeout)
 	}
 	return true
+}
+
+// untilBroken returns how long a call waits for a lost message before its connection is closed.
+func (w *network) untilBroken(from, to string) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if left := time.Until(w.jammed[connection{from, to, calls}]); left > 0 {
+		return left
+	}
+	return silenceTimeout
 }
 
 // awaitDelayed waits until all messages in flight have arrived.
@@ -251,8 +271,9 @@ func (e *endpoint) Addr() string                     { return e.addr }
 func (e *endpoint) Recheck()                         {}
 func (e *endpoint) Close() error                     { e.net.unplug(e.process, e.addr); return nil }
 
-// Call sends a request to the node at addr. If the request or the response is lost, the call times
-// out with an unknown outcome. Only a refused connection is known to have had no effect.
+// Call sends a request to the node at addr. If the request or the response is lost, the silent
+// connection breaks, and the outcome is unknown. Only a refused connection is known to have had no
+// effect.
 func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	if err := e.process.awaitRunning(ctx.Done()); err != nil {
 		return nil, fmt.Errorf("%w: %w", node.ErrNotDelivered, err)
@@ -266,6 +287,9 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		err  error
 	}
 	got := make(chan response, 2)
+	breakWhenSilent := func() {
+		time.AfterFunc(e.net.untilBroken(e.addr, addr), func() { got <- response{err: errBroken} })
+	}
 	remoteCtx := ctx
 	if f.held { // a cancellation would be held too
 		remoteCtx = context.WithoutCancel(ctx)
@@ -288,6 +312,7 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		back := e.net.route(f.to.addr, e.addr, packet{kind: calls, response: true, size: len(a.data)})
 		if back.lost {
 			e.net.count.add("lost responses", 1)
+			breakWhenSilent()
 			return
 		}
 		if back.breaks {
@@ -297,7 +322,9 @@ func (e *endpoint) Call(ctx context.Context, addr string, request []byte) ([]byt
 		back.travel(back.delay)
 		got <- a
 	}
-	if !f.lost {
+	if f.lost {
+		breakWhenSilent()
+	} else {
 		// TCP does not duplicate a request, but can delay it until after its retry.
 		go serve(max(f.delay, f.duplicateDelay))
 	}

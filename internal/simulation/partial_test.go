@@ -18,7 +18,7 @@ import (
 const (
 	mtu = 1400
 	// How soon after such a fault has begun all other nodes must serve again, although it lasts.
-	partialRecovery = 8 * time.Second
+	partialRecovery = 10 * time.Second
 	// How long earlier faults can delay that: Raft backs off from a follower that has failed, and
 	// nodes remember a slow disk.
 	afterEffects = 15 * time.Second
@@ -132,9 +132,12 @@ func (w *world) checkServes(m *machine) error {
 }
 
 // writeLarge proposes a command that exceeds mtu and changes nothing.
-func writeLarge(ctx context.Context, n *node.Node) error {
+func writeLarge(ctx context.Context, n *node.Node) error { return writeBytes(ctx, n, mtu) }
+
+// writeBytes proposes a command that exceeds size and changes nothing.
+func writeBytes(ctx context.Context, n *node.Node, size int) error {
 	unused := fmt.Sprintf("%032d", 0)
-	_, err := n.Propose(ctx, command.FromPoll(&command.Poll{Keys: slices.Repeat([]string{unused}, mtu/len(unused)+1)}))
+	_, err := n.Propose(ctx, command.FromPoll(&command.Poll{Keys: slices.Repeat([]string{unused}, size/len(unused)+1)}))
 	return err
 }
 

@@ -3,7 +3,10 @@ package simulation
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -147,6 +150,37 @@ func TestSlowFollowersKeepTheirLeader(t *testing.T) {
 				c.expectService(c.leader)
 				c.expectNoElection()
 			})
+		})
+	}
+}
+
+// The followers' clients keep the links to the leader busy. With 8 clients, a forwarded batch takes
+// longer than a request may.
+func TestSaturatedLinksCauseNoElection(t *testing.T) {
+	const bandwidth = 12_000
+	for _, clients := range []int{1, 8} {
+		runTrio(t, func(c trio) {
+			heal := c.impair(c.leader, partialFault{in: link{bandwidth: bandwidth}})
+			ctx, cancel := within(30 * time.Second)
+			defer cancel()
+			var failed atomic.Int64
+			var writers sync.WaitGroup
+			for _, m := range slices.Repeat(c.allExcept(c.leader), clients) {
+				writers.Go(func() {
+					for n := c.serving(m); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+						if err := writeBytes(ctx, n, bandwidth); err != nil && ctx.Err() == nil {
+							failed.Add(1)
+						}
+					}
+				})
+			}
+			writers.Wait()
+			if clients == 1 && failed.Load() > 0 {
+				t.Errorf("%d writes have failed, although each needs the link for only a second", failed.Load())
+			}
+			heal()
+			c.net.awaitDelayed()
+			c.expectNoElection()
 		})
 	}
 }

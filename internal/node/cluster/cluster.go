@@ -46,7 +46,7 @@ type Cluster struct {
 	transport Transport // set by Listen; nil for a single server
 	joined    atomic.Bool
 	clock     leaderClock
-	slowCall  atomic.Pointer[slowCall] // see ping.go
+	lostCall  atomic.Pointer[lostCall] // see ping.go
 }
 
 // New returns a Cluster that does not accept connections yet.

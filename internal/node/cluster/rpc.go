@@ -73,13 +73,13 @@ func (c *Cluster) CallLeader(ctx context.Context, req *command.PeerRequest) (*co
 	if req.GetChange() != nil { // the change itself may replace the leader, which then still responds
 		giveUp = func() { time.AfterFunc(deposedLeaderGrace, func() { cancel(errLeaderSilent) }) }
 	}
+	defer time.AfterFunc(leaderWatchDelay, func() { c.watchCall(ctx, addr, deadline, giveUp) }).Stop()
 	return roundTrip(ctx, func(ctx context.Context, addr string, request []byte) ([]byte, error) {
-		call := slowCall{term: req.Term, size: len(request)}
-		defer time.AfterFunc(leaderWatchDelay, func() {
-			c.recordSlowCall(call)
-			c.watchCall(ctx, addr, deadline, giveUp)
-		}).Stop()
-		return c.transport.Call(ctx, addr, request)
+		response, err := c.transport.Call(ctx, addr, request)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, nodeerr.ErrNotDelivered) {
+			c.recordLostCall(lostCall{term: req.Term, size: len(request)})
+		}
+		return response, err
 	}, addr, req)
 }
 

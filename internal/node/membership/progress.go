@@ -14,7 +14,7 @@ import (
 // what clients need: that the leader commits entries, that a follower's calls reach it, and that
 // the follower catches up. A node for which one of these has failed for as long as a request may
 // take has a problem, and is not ready. The leader is replaced only if that helps:
-//  1. A follower objects to its leader if the leader does not respond, or if the leader cannot
+//  1. A follower objects to its leader if its connections to the leader fail, or if the leader cannot
 //     commit although this follower is idle and could store its entries.
 //  2. It asks the other voters whether they object too.
 //  3. If it reaches a quorum that does, it ignores the leader (raftutil/ignore.go). So do the others,
@@ -22,13 +22,19 @@ import (
 //
 // A follower that is alone with its problem goes on acknowledging entries, because the leader may
 // need it for its quorum. Followers that are slow or still catching up do not object, because
-// another leader would wait for them just the same.
+// another leader would wait for them just the same. Nor does a follower whose calls are slow: the
+// transport closes a connection that carries no data, so one that stays open is making progress.
 
 const (
 	progressInterval = 500 * time.Millisecond
 	// After this many checks without progress, a node has a problem. Counting checks instead of time
 	// keeps a pause of this process from being blamed on the leader.
 	patience = int(cluster.RequestTimeout / progressInterval)
+	// A follower objects once this many pings in a row have failed. Congestion can break one
+	// connection, but the next ping uses a new one.
+	maxFailedPings = 2
+	// A ping that takes this long has failed, even if its connection is open.
+	pingTimeout = 30 * time.Second
 )
 
 // progress is what a node has observed under one leader in one term.
@@ -46,6 +52,7 @@ type progress struct {
 	leaderStatus             *command.HelloResponse // the last response
 	catchUpTo                uint64
 	received                 uint64 // see Engine.Received
+	failedPings              int    // since the last response
 
 	problem command.HelloResponse_Problem
 	objects bool
@@ -57,6 +64,7 @@ func (m *Manager) watchProgress() {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	defer cancel()
+	var pinging sync.Map // has the terms whose leader is being pinged
 	m.cluster.Every(progressInterval, func() {
 		if m.engine.IgnoresLeader() {
 			return // the objection stands, because the other voters may not have seen it yet
@@ -65,7 +73,13 @@ func (m *Manager) watchProgress() {
 		addr, leader := m.engine.Leader()
 		p := m.checkProgress(leader, term)
 		if leader != "" && leader != m.cluster.ID() {
-			calls.Go(func() { m.pingLeader(ctx, addr, leader, term) }) // a slow response still counts
+			// One ping at a time, so that pings cannot pile up on a slow link.
+			if _, busy := pinging.LoadOrStore(term, true); !busy {
+				calls.Go(func() {
+					defer pinging.Delete(term)
+					m.pingLeader(ctx, addr, leader, term)
+				})
+			}
 		}
 		if p.objects {
 			calls.Go(func() { m.ignoreLeaderIfQuorumObjects(ctx, leader, term) })
@@ -122,7 +136,7 @@ func (m *Manager) checkAsFollower(p *progress) {
 	}
 	switch {
 	case p.unanswered > patience:
-		p.problem, p.objects = command.HelloResponse_LEADER_UNREACHABLE, true
+		p.problem, p.objects = command.HelloResponse_LEADER_UNREACHABLE, p.failedPings >= maxFailedPings
 	case p.leaderStatus.GetProblem() == command.HelloResponse_CANNOT_COMMIT:
 		// After a slow write, Raft may back off from this node before it sends entries again.
 		p.problem, p.objects = command.HelloResponse_CANNOT_COMMIT, p.idle > patience && !m.hadSlowWrite(maxReplicationPause)
@@ -133,19 +147,22 @@ func (m *Manager) checkAsFollower(p *progress) {
 	}
 }
 
-// pingLeader asks the leader for its status, and records the response.
+// pingLeader asks the leader for its status, and records the result.
 func (m *Manager) pingLeader(ctx context.Context, addr raftutil.Address, leader raftutil.ID, term uint64) {
-	ctx, cancel := context.WithTimeout(ctx, cluster.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	g, err := m.cluster.PingLeader(ctx, string(addr), term)
-	if err != nil || serverID(g) != leader {
-		return
-	}
 	m.progressMu.Lock()
 	defer m.progressMu.Unlock()
-	if p := &m.progress; p.leader == leader && p.term == term {
-		p.unanswered, p.leaderStatus = 0, g
+	p := &m.progress
+	if p.leader != leader || p.term != term {
+		return
 	}
+	if err != nil || serverID(g) != leader {
+		p.failedPings++
+		return
+	}
+	p.unanswered, p.failedPings, p.leaderStatus = 0, 0, g
 }
 
 // ignoreLeaderIfQuorumObjects gives up on the leader of term if this node can reach enough voters to
