@@ -236,3 +236,33 @@ func TestClusterOfTwoSurvivesRemovalOfItsLeader(t *testing.T) {
 		})
 	}
 }
+
+// The leader reaches only the follower that it is removing, and then fails. The other two voters
+// need that follower's vote.
+func TestThreeOfFourElectLeaderAfterInterruptedRemoval(t *testing.T) {
+	for _, idle := range []bool{true, false} { // an idle follower gets its removal by another path
+		violations := scenarioOf(t, 1, 4, func(w *world) {
+			old := w.leader()
+			leader, followers := w.serving(old), w.allExcept(old)
+			if !idle {
+				w.canWrite(leader)
+			}
+			for _, m := range followers[1:] {
+				w.net.set(old.addr, m.addr, link{mtu: 1}) // only entries are lost
+			}
+			// Remove would notice that these links have failed, which they can also do after its check.
+			removed := w.serving(followers[0]).Components().Cluster.ID()
+			go func() { _ = leader.Components().Engine.RemoveServer(removed, 0) }()
+			time.Sleep(time.Second)
+			l, _ := old.current()
+			w.kill(l, errors.New("killed"))
+			time.Sleep(partialRecovery)
+			if err := w.checkServes(followers[1]); err != nil {
+				w.violated("L2", "%s %v", followers[1].name, err)
+			}
+		})
+		for _, v := range violations {
+			t.Errorf("idle: %v: %s", idle, v)
+		}
+	}
+}

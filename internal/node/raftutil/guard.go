@@ -14,7 +14,7 @@ import (
 // at its function:
 //   - Heartbeats: heartbeat.go.
 //   - AppendEntries: capAtVerified, trimCommitted, phantomEntry and staysCandidate when receiving;
-//     checkTerm, checkResponder and awaitNewConfiguration when sending.
+//     checkTerm, checkResponder, awaitNewConfiguration and awaitRemovalCommitted when sending.
 //   - InstallSnapshot: isStale, followerOnly, and the snapshot lock in handle when receiving;
 //     checkTerm when sending.
 //   - RequestVote: clearStaleLeader and hideCandidate when receiving; checkResponder when sending.

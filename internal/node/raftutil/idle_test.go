@@ -39,7 +39,7 @@ func TestIdleFollowerIsSentItsRemoval(t *testing.T) {
 			if err := leader.Remove(f.Store.Name()); err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait()
+			time.Sleep(2 * node.LAN.Commit)
 			if f.Cluster.HasMember(f.Cluster.ID()) {
 				t.Error("the follower does not know that it was removed")
 			}

@@ -21,13 +21,16 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 	if err := g.checkTerm(req.Term); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(req.Entries, isConfiguration) {
-		g.awaitNewConfiguration()
-	}
 	sent := g.engine.log.capCommitIndex(req)
 	if sent = g.holdBack(id, sent); sent == nil {
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 		return nil
+	}
+	if slices.ContainsFunc(sent.Entries, isConfiguration) {
+		g.awaitNewConfiguration()
+		if err := g.awaitRemovalCommitted(id, sent); err != nil {
+			return err
+		}
 	}
 	acknowledged := g.engine.followers.acknowledged(id, req.Term)
 	if err = g.Transport.AppendEntries(id, to, sent, resp); err == nil {
@@ -76,6 +79,29 @@ func isConfiguration(entry *raft.Log) bool { return entry.Type == raft.LogConfig
 // A leader that was the only voter still commits alone. That is safe: it is the old quorum, and has
 // the entry on disk.
 func (g *guard) awaitNewConfiguration() { g.exchange(raft.RPC{Command: struct{}{}}) }
+
+// awaitRemovalCommitted blocks until the configurations in req are committed, if req is for a
+// follower that is being removed. It fails if this node stops leading first.
+//
+// Raft never lets a node stand for election once its own log has its removal. If only that node had
+// the entry, it would also deny its vote to the other voters, whose logs are shorter. They would
+// still count it as a voter, and might never elect a leader. Once the removal is committed, every
+// quorum of the remaining voters includes a node that has it, and needs no vote from the removed one.
+func (g *guard) awaitRemovalCommitted(id raft.ServerID, req *raft.AppendEntriesRequest) error {
+	e := g.engine
+	if slices.ContainsFunc(e.ConfiguredServers(), func(s raft.Server) bool { return s.ID == id }) {
+		return g.checkTerm(req.Term) // a later leader may have undone the removal
+	}
+	for _, entry := range req.Entries {
+		for isConfiguration(entry) && e.log.syncedUpTo(e.CommitIndex()) < entry.Index {
+			if !e.LeadsIn(req.Term) {
+				return errDeposed
+			}
+			time.Sleep(e.opts.CommitTimeout)
+		}
+	}
+	return g.checkTerm(req.Term) // a later leader may have committed other entries there
+}
 
 // AppendEntriesPipeline is not supported, because a leader has only one entry in flight.
 func (g *guard) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
