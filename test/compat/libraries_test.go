@@ -34,7 +34,8 @@ var whiteBoxTests = []string{
 // librarySuites are the tests that use only the public API of a client library. They include the
 // examples on each client's page of the manual.
 var librarySuites = []suite{
-	goSuite("client", 57),
+	goSuite("client", 20),
+	goSuite("client/ddtest/clienttest", 50),
 	{
 		dir: "test/readme",
 		command: []string{
@@ -49,17 +50,17 @@ var librarySuites = []suite{
 		command: []string{
 			"python3", "-B", "-m", "tests", "tests.test_server", "tests.test_tasks", "tests.test_aio.ServerTest",
 			"tests.test_cleanup.KeyTest", "tests.test_cleanup.SignalTest", "tests.test_exit.ExitTest",
-			"tests.test_busy.UnfinishedWorkTest",
+			"tests.test_busy.NoReleaseOnInterruptTest", "tests.test_busy.UnfinishedWorkTest",
 		},
 		parse:   parseOutcomes,
-		atLeast: 63,
+		atLeast: 75,
 	},
 	{
 		dir:     "clients/typescript",
 		setup:   npmInstall,
 		command: []string{"node", "test/run.mjs", "--lines", "server", "wire", "exit", "install"},
 		parse:   parseOutcomes,
-		atLeast: 48,
+		atLeast: 70,
 	},
 	{
 		dir: "clients/java",
@@ -68,7 +69,7 @@ var librarySuites = []suite{
 			"mvn --batch-mode --no-transfer-progress -Pcheck -Dmaven.test.failure.ignore test && cat tests/target/surefire-reports/TEST-*.xml",
 		},
 		parse:   parseSurefire,
-		atLeast: 77,
+		atLeast: 85,
 	},
 }
 
@@ -101,14 +102,4 @@ func replaceLibraries(t *testing.T, root string) {
 		return strings.HasSuffix(file, "_test.go")
 	})
 	mustRun(t, current.root, append([]string{"cp", "--parents", "-t", root}, files...)...)
-	if err := os.WriteFile(filepath.Join(root, "client", "export_test.go"), []byte(goTestHooks), 0o644); err != nil {
-		t.Fatal(err)
-	}
 }
-
-// goTestHooks is what the previous release's tests use of the Go client's internals.
-const goTestHooks = `package client
-
-func (l *Lease) RenewNow()   { l.renewer.wake() }
-func (s *Session) RenewNow() { s.renewer.wake() }
-`

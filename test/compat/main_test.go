@@ -15,9 +15,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/harness"
 )
 
-// previousRelease is the git revision that the current tree must be compatible with. It is
-// built with other versions of three dependencies than it was released with: see substitutes.
-const previousRelease = "ccbfea77"
+// previousRelease is the git revision that the current tree must be compatible with.
+const previousRelease = "86c150c4"
 
 // A tree is a version of the repository with its server binary.
 type tree struct {
@@ -75,10 +74,8 @@ func exportPrevious(dir string) error {
 	if _, err := run(current.root, "git", "archive", "--output", archive, previousRelease); err != nil {
 		return fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
 	}
-	if _, err := run(dir, "tar", "-xf", archive); err != nil {
-		return err
-	}
-	return substituteDependencies(dir)
+	_, err := run(dir, "tar", "-xf", archive)
+	return err
 }
 
 // serve starts a server of the tree that listens on address, and waits until it is ready.

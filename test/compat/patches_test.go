@@ -15,22 +15,10 @@ import (
 var patches = []struct{ file, old, new string }{
 	// On a busy machine, a lease of one second can run out before the command starts.
 	{"test/run/run_test.go", "--ttl=1s", "--ttl=6s"},
+	// A waiter that is killed just before its turn keeps the lock for its TTL.
+	{"test/run/exit_test.go", `"x", "echo never"`, `"x --ttl 3s", "echo never"`},
 	// Starting a server for every test at once makes requests time out.
 	{"clients/typescript/test/server.test.ts", "concurrency: true", "concurrency: 2"},
-	// TestPoolWaiterRenewsGrantedLock misses a renewal that follows the grant closely, because the
-	// remaining time hardly grows. Compare deadlines, as the current client/pool_test.go explains.
-	{"client/pool_test.go", "client.TTL(time.Minute), client.OnPlace(", "client.TTL(time.Hour), client.OnPlace("},
-	{
-		"client/pool_test.go",
-		`before := l.Remaining()
-	l.RenewNow()
-	waitFor(t, func() bool { return l.Remaining() > before })`,
-		`for range 2 {
-		remaining := l.Remaining()
-		oldDeadline := time.Now().Add(remaining + time.Millisecond)
-		waitFor(t, func() bool { l.RenewNow(); return l.Deadline().After(oldDeadline) })
-	}`,
-	},
 	// These tests are about packaging, and would build the client again.
 	{"clients/typescript/test/install.test.ts", `it("into esbuild`, `it.skip("into esbuild`},
 	{"clients/typescript/test/install.test.ts", `it("from git`, `it.skip("from git`},

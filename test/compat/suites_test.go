@@ -50,7 +50,7 @@ var suites = []suite{
 		// These require the command to be killed within a fraction of a second of a deadline.
 		"TestNetworkPartition", "TestServerIsFrozen", "TestWrapperIsStopped", "TestCheckDetectsLateHeartbeats",
 	),
-	goSuite("client", 150),
+	goSuite("client", 130),
 
 	// The remaining Python and TypeScript tests use a fake server, or test packaging, browsers and
 	// how the client handles the end of its process.
@@ -61,14 +61,14 @@ var suites = []suite{
 			"tests.test_cluster", "tests.test_aio.ServerTest", "tests.test_cleanup.KeyTest",
 		},
 		parse:   parseOutcomes,
-		atLeast: 48,
+		atLeast: 52,
 	},
 	{
 		dir:     "clients/typescript",
 		setup:   npmInstall,
 		command: []string{"node", "test/run.mjs", "--lines", "server", "rolling", "wire"},
 		parse:   parseOutcomes,
-		atLeast: 34,
+		atLeast: 39,
 	},
 }
 
@@ -76,7 +76,8 @@ var npmInstall = []string{"npm", "ci", "--ignore-scripts", "--loglevel=error"}
 
 // goSuite returns the Go package in dir without the tests whose names start with one of skip.
 func goSuite(dir string, atLeast int, skip ...string) suite {
-	command := []string{"go", "test", "-json", "-short", "-count=1", "-vet=off"}
+	// Without -run, -short would select only a few tests of the packages that start processes.
+	command := []string{"go", "test", "-json", "-short", "-run=.", "-count=1", "-vet=off"}
 	if len(skip) > 0 {
 		command = append(command, "-skip=^"+strings.Join(skip, "|^"))
 	}
