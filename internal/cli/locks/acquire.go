@@ -18,7 +18,7 @@ type AcquireCmd struct {
 	TTL      cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"Time after which the lease expires unless it is renewed (the server's default: 30s)."`
 	Wait     cmdutil.WaitDuration     `placeholder:"DURATION" help:"Maximum time to wait for the lock, or \"forever\" (default: do not wait)."`
 	Mode     string                   `enum:"exclusive,shared" default:"exclusive" help:"Lock mode: exclusive (one holder) or shared (many readers)."`
-	Key      cmdutil.Secret           `env:"DOUBLEDUTCH_ACQUIRE_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). Retries with the same key are idempotent."`
+	Key      cmdutil.Secret           `env:"DOUBLEDUTCH_ACQUIRE_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). A retry with the same key gets the same lease, or fails if that has ended."`
 	Session  cmdutil.Secret           `placeholder:"ID" help:"ID of the session to acquire the lock in."`
 	Metadata string                   `aliases:"reason,value" placeholder:"TEXT" help:"Free-form text that other clients can see."`
 	Options

@@ -17,7 +17,7 @@ type taskClaimCmd struct {
 	TTL  cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"Time after which the claim expires unless it is renewed (the server's default: 30s)."`
 	Wait cmdutil.WaitDuration     `placeholder:"DURATION" help:"Maximum time to wait until the task is done or can be claimed, or \"forever\" (default: do not wait)."`
 	TaskFlags
-	Key      cmdutil.Secret `env:"DOUBLEDUTCH_TASK_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). Retries with the same key are idempotent."`
+	Key      cmdutil.Secret `env:"DOUBLEDUTCH_TASK_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). A retry with the same key gets the same lease, or fails if that has ended."`
 	Session  cmdutil.Secret `placeholder:"ID" help:"ID of the session to claim the task in."`
 	Owner    string         `placeholder:"TEXT" help:"Name of the claimant, as shown to other clients (default: user@host)."`
 	Metadata string         `aliases:"reason,value" placeholder:"TEXT" help:"Free-form text that other clients can see."`
