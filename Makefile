@@ -240,7 +240,7 @@ fault-report: ## run simulate and torture, and write their results to docs/refer
 	@mkdir -p $(BIN)
 	$(MAKE) --no-print-directory simulate >$(BIN)/simulate.log
 	$(MAKE) --no-print-directory torture >$(BIN)/torture.log
-	tools/fault-report $(BIN)/simulate.log $(BIN)/torture.log
+	tools/fault-report '$(VERSION)' $(BIN)/simulate.log $(BIN)/torture.log
 
 ##@ Static checks
 
