@@ -11,7 +11,7 @@ import { suspendAwareClock, TransportError, type Platform, type FailureKind, typ
 import { atExit, exitListenersRemoved } from "./exit.js";
 import { lookup } from "./lookup.js";
 import { proxyFor } from "./proxy.js";
-import type { Secure } from "./tls.js";
+import { isSameSecure, type Secure } from "./tls.js";
 
 /** The resolution of the system uptime: 10 ms on Linux, and one second elsewhere. */
 const UPTIME_RESOLUTION = process.platform === "linux" ? 50 : 1_100;
@@ -56,15 +56,24 @@ function onBeforeExit(): void {
 export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 	const keep = { keepAlive: true, timeout: IDLE, lookup };
 	const plain = new http.Agent(keep);
-	const encrypted = new https.Agent(keep);
 	const tunnels = new Map<string, https.Agent>();
+
+	// Each set of TLS settings has its own agent, so a reloaded certificate gets new connections.
+	// As request options, the certificates would become part of a pool name for every request.
+	let current: { settings: Secure; agent: https.Agent } | undefined;
+	const encrypted = (): https.Agent => {
+		const settings = secure();
+		if (!current || !isSameSecure(current.settings, settings)) {
+			current = { settings, agent: new https.Agent({ ...keep, secureContext: tls.createSecureContext(settings) }) };
+		}
+		return current.agent;
+	};
 
 	/** Selects the agent for a request, and the proxy if there is one. */
 	const route = (url: URL): http.RequestOptions & { agent: http.Agent } => {
 		const proxy = proxyFor(url);
 		if (url.protocol === "https:") {
-			// An agent pools by TLS settings, so a reloaded certificate gets new connections.
-			if (!proxy) return { ...secure(), agent: encrypted };
+			if (!proxy) return { agent: encrypted() };
 			const agent = tunnels.get(proxy.href) ?? new Tunnel(proxy, keep);
 			tunnels.set(proxy.href, agent);
 			return { ...secure(), agent };
@@ -108,7 +117,7 @@ export function nodePlatform(secure: (reread?: boolean) => Secure): Platform {
 
 function send(request: WireRequest, signal: AbortSignal, route: (url: URL) => http.RequestOptions): Promise<WireReply> {
 	const url = new URL(request.url);
-	const target = route(url);
+	const target = { ...addressOf(url), path: url.pathname + url.search, ...route(url) }; // cheaper than passing the URL
 	const { body } = request;
 	const headers = { ...request.headers, ...(target.headers as http.OutgoingHttpHeaders | undefined) };
 	if (body !== undefined) headers["Content-Length"] = Buffer.byteLength(body);
@@ -120,7 +129,7 @@ function send(request: WireRequest, signal: AbortSignal, route: (url: URL) => ht
 		};
 		const module = url.protocol === "https:" ? https : http;
 		const options: TunnelOptions & http.RequestOptions = { method: request.method, ...target, headers, abandoned: signal };
-		const req = module.request(url, options);
+		const req = module.request(options);
 		// Node's `signal` option would add about 10% to the cost of a request.
 		if (signal.aborted) req.destroy();
 		else signal.addEventListener("abort", () => req.destroy(), { once: true });
