@@ -75,7 +75,7 @@ func (m marks) replaceBetween(page, text string) (string, error) {
 func (r *results) text() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
-	r.Machine.describe(p, r.Date)
+	r.Machine.describe(p, r.Version, r.Date)
 	p("Each figure is the median of %d measurements of %g s, with the lowest and the highest in parentheses.", r.Rounds, r.Seconds)
 	p("The raw results are in [peers.json](../plots/peers.json).\n")
 	r.ratiosTable(p)
@@ -91,9 +91,9 @@ func (r *results) text() string {
 // printer appends a formatted line to the page.
 type printer func(format string, args ...any)
 
-func (m machine) describe(p printer, date string) {
-	p("Measured on %s, on %d cores (%s) with Linux %s and %s. The load average before the run was %.1f.", date, m.Cores, m.CPU, m.Kernel, m.Go, m.Load)
-	p("Appending and syncing 4 KiB took %.0f µs.", m.SyncUS)
+func (m machine) describe(p printer, version, date string) {
+	p("Version `%s` was measured on %s, on %d cores (%s) with Linux %s and %s.", version, date, m.Cores, m.CPU, m.Kernel, m.Go)
+	p("The load average before the run was %.1f. Appending and syncing 4 KiB took %.0f µs.", m.Load, m.SyncUS)
 }
 
 // headlineSystems are the rows of the README's table.

@@ -11,7 +11,7 @@ import (
 
 const (
 	plotWidth  = 820
-	labelWidth = 230
+	labelWidth = 290
 	barHeight  = 22
 	ink        = "#24292f"
 	faint      = "#d0d7de"

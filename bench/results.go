@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -13,6 +14,7 @@ import (
 // results holds all figures of a run.
 type results struct {
 	Date    string  `json:"date"`
+	Version string  `json:"version"` // see sourceVersion
 	Machine machine `json:"machine"`
 	Seconds float64 `json:"seconds"` // of each measurement
 	Rounds  int     `json:"rounds"`
@@ -45,13 +47,22 @@ type systemResult struct {
 
 func newResults(o *options, chosen []*System, dir string) *results {
 	r := &results{
-		Date: time.Now().UTC().Format(time.DateOnly), Machine: thisMachine(dir), Rounds: o.rounds, Seconds: o.time.Seconds(),
-		HandoffClients: compared,
+		Date: time.Now().UTC().Format(time.DateOnly), Version: sourceVersion(o.root), Machine: thisMachine(dir),
+		Rounds: o.rounds, Seconds: o.time.Seconds(), HandoffClients: compared,
 	}
 	for _, s := range chosen {
 		r.Systems = append(r.Systems, &systemResult{System: s})
 	}
 	return r
+}
+
+// sourceVersion returns the version of the repository at root, as "make build" names it.
+func sourceVersion(root string) string {
+	out, err := exec.Command("git", "-C", root, "describe", "--tags", "--always", "--dirty").Output()
+	if err != nil {
+		return "unknown"
+	}
+	return strings.TrimPrefix(strings.TrimSpace(string(out)), "client/")
 }
 
 func thisMachine(dir string) machine {

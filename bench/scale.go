@@ -9,6 +9,7 @@ import (
 // scaleResults holds the figures of the scale benchmark.
 type scaleResults struct {
 	Date    string       `json:"date"`
+	Version string       `json:"version"`
 	Machine machine      `json:"machine"`
 	Table   []tablePoint `json:"table"` // the lock table alone
 	Held    []heldPoint  `json:"held"`  // a durable server with many held locks
@@ -37,7 +38,7 @@ func scale(ctx context.Context, o *options) error {
 		return publish(o, scaleMarks, r.text(), r.plots())
 	}
 	err := withBinary(ctx, o, func(shared string) error {
-		r.Date, r.Machine = time.Now().UTC().Format(time.DateOnly), thisMachine(shared)
+		r.Date, r.Version, r.Machine = time.Now().UTC().Format(time.DateOnly), sourceVersion(o.root), thisMachine(shared)
 		r.measure(ctx, o, shared)
 		return ctx.Err()
 	})

@@ -15,7 +15,7 @@ var scaleMarks = marks{
 func (r *scaleResults) text() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
-	r.Machine.describe(p, r.Date)
+	r.Machine.describe(p, r.Version, r.Date)
 	p("Each figure is a single measurement of one durable node with %d TLS connections. The raw results are in [scale.json](../plots/scale.json).\n", scaleConns)
 	r.lockTableTable(p)
 	r.heldTable(p)
