@@ -85,11 +85,11 @@ func (r *scaleResults) lockTableTable(p printer) {
 func (r *scaleResults) heldTable(p printer) {
 	p("### Held locks\n")
 	p("The server grants the locks, renews them for a while, and then runs cycles on other locks. The last columns are the time from a start")
-	p("until the first grant, after SIGTERM and after SIGKILL, and the size of the newest snapshot.\n")
+	p("until the first grant, after SIGTERM and after SIGKILL, and the size of a snapshot of all the locks.\n")
 	p("| Locks | Acquires/s (server CPU, µs) | Renewals/s (µs) | Cycles/s (µs) | Bytes of memory per lock | Restart / crash recovery, s | Snapshot |")
 	p("|---|---|---|---|---|---|---|")
 	for _, h := range r.Held {
-		snapshot := "none written"
+		snapshot := "–"
 		if h.SnapshotBytes > 0 {
 			snapshot = thousands(float64(h.SnapshotBytes)) + " bytes"
 		}

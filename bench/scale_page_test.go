@@ -17,7 +17,7 @@ func scaleSample() *scaleResults {
 	r := &scaleResults{Date: "2026-01-02", Waiting: []waitRun{{Waiters: 10_000, Bytes: 26_000, CPU: .04, DrainSec: 4.5}}}
 	for i, n := range heldSizes {
 		r.Table = append(r.Table, tablePoint{"renew", n, 1000}, tablePoint{"hand-off", n, 2000 + float64(i)})
-		r.Held = append(r.Held, heldPoint{Locks: n, Take: c, Renew: c, Cycle: c, Bytes: 900, Restart: 1.5, Recover: 2.5, Snapshots: i, SnapshotBytes: int64(i) * 77_000_000})
+		r.Held = append(r.Held, heldPoint{Locks: n, Take: c, Renew: c, Cycle: c, Bytes: 900, Restart: 1.5, Recover: 2.5, SnapshotBytes: int64(i) * 77_000_000})
 	}
 	r.Held[3].Snapshotting = &snapshotStalls{Seconds: 2, With: []float64{30, 10, 20}, Without: []float64{4, 16}}
 	r.Sessions = []sessionPoint{{Sessions: 1000, Open: c, Renew: c, Bytes: 400}}
@@ -30,7 +30,7 @@ func TestScalePageAndPlots(t *testing.T) {
 	text := r.text()
 	for _, want := range []string{
 		"| renew | 1,000 | 1,000 | 1,000 | 1,000 |", "| hand-off | 2,000 | 2,001 | 2,002 | 2,003 |", "| 1,000,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | 231,000,000 bytes |",
-		"| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | none written |",
+		"| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | – |",
 		"| 10,000 | 25.4 | 4.00 | 4.50 |", "| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 400 |", "| 1,000 | 12,346 (34.5) | 50 | 100 |",
 		"| 1,000,000 | 3 | 2.00 | 20.0 (30.0) | 16.0 (16.0) |",
 	} {

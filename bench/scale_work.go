@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,10 +22,9 @@ type heldPoint struct {
 	// process memory per lock, including the garbage collector's headroom
 	Bytes float64 `json:"bytes"`
 	// The time from a start until the first grant, after SIGTERM and after SIGKILL.
-	Restart   float64 `json:"restart_seconds"`
-	Recover   float64 `json:"recover_seconds"`
-	Snapshots int     `json:"snapshots"` // written while the locks were acquired
-	// SnapshotBytes is the size of the newest snapshot, or 0 if none was written.
+	Restart float64 `json:"restart_seconds"`
+	Recover float64 `json:"recover_seconds"`
+	// SnapshotBytes is the size of a snapshot with all the locks, or 0 if it was not measured.
 	SnapshotBytes int64 `json:"snapshot_bytes"`
 	// The probe's latency while the locks are acquired, and while they are renewed.
 	Taking   stalls `json:"while_taking"`
@@ -39,12 +37,10 @@ type heldPoint struct {
 func (s *scaleServer) held(ctx context.Context, n int, withSnapshots bool) (p heldPoint, err error) {
 	p.Locks = n
 	before := s.host.memory()
-	seen := s.watchSnapshots()
 	p.Taking, err = s.probe(ctx, func() (err error) {
 		p.Take, err = s.all(n, acquireOne)
 		return err
 	})
-	p.Snapshots, p.SnapshotBytes = seen()
 	if err != nil {
 		return p, err
 	}
@@ -71,6 +67,9 @@ func (s *scaleServer) held(ctx context.Context, n int, withSnapshots bool) (p he
 		return p, err
 	}
 	p.Snapshotting, err = s.probeSnapshots(ctx, n)
+	if p.Snapshotting != nil {
+		p.SnapshotBytes = s.largestSnapshot()
+	}
 	return p, err
 }
 
@@ -104,38 +103,13 @@ func (s *scaleServer) restart(ctx context.Context, signal syscall.Signal) (secon
 	return seconds, s.dialAll(ctx)
 }
 
-// watchSnapshots starts counting snapshots. The returned function stops it, and returns their
-// number and the size of the newest.
-func (s *scaleServer) watchSnapshots() func() (int, int64) {
-	seen := map[string]bool{}
-	var newest int64
-	look := func() {
-		dirs, _ := filepath.Glob(filepath.Join(s.data(), "snapshots", "*"))
-		slices.Sort(dirs)
-		for _, d := range dirs {
-			if !seen[d] && filepath.Ext(d) != ".tmp" {
-				seen[d], newest = true, size(d)
-			}
-		}
+// largestSnapshot returns the size of the largest snapshot in the data directory.
+func (s *scaleServer) largestSnapshot() (largest int64) {
+	dirs, _ := filepath.Glob(filepath.Join(s.data(), "snapshots", "*"))
+	for _, d := range dirs {
+		largest = max(largest, size(d))
 	}
-	over, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		for {
-			select {
-			case <-over:
-				return
-			case <-time.After(50 * time.Millisecond):
-				look()
-			}
-		}
-	}()
-	return func() (int, int64) {
-		close(over)
-		<-ended
-		look()
-		return len(seen), newest
-	}
+	return largest
 }
 
 // sessionPoint holds the measurements for one number of shared sessions.
