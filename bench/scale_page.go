@@ -89,7 +89,7 @@ func (r *scaleResults) heldTable(p printer) {
 	p("| Locks | Acquires/s (server CPU, µs) | Renewals/s (µs) | Cycles/s (µs) | Bytes of memory per lock | Restart / crash recovery, s | Snapshot |")
 	p("|---|---|---|---|---|---|---|")
 	for _, h := range r.Held {
-		snapshot := "–"
+		snapshot := "-"
 		if h.SnapshotBytes > 0 {
 			snapshot = thousands(float64(h.SnapshotBytes)) + " bytes"
 		}
