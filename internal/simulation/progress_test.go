@@ -80,7 +80,7 @@ func TestLoneFollowerThatCannotCallLeaderStaysInQuorum(t *testing.T) {
 		c.expectProblem(c.first, "does not respond")
 		c.expectService(c.leader)
 		heal()
-		time.Sleep(2 * time.Second)
+		time.Sleep(silenceTimeout + time.Second) // the pending ping must fail before the next is sent
 		c.expectService(c.first)
 		c.expectNoElection()
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -303,11 +304,13 @@ func TestStartingNodeWaitsForLostLeader(t *testing.T) {
 		c := OpenTrio(t)
 		via, leader := c.Leader()
 		const addr = "addr-of-n4"
+		var lost atomic.Bool
 		c.Intercept(func(resp *command.PeerResponse) error {
 			if resp.GetForwarded() == nil {
 				return nil
 			}
 			c.Intercept(nil)
+			lost.Store(true)
 			c.Isolate(addr, true)
 			time.AfterFunc(15*time.Second, func() { c.Isolate(addr, false) })
 			return errors.New("connection reset")
@@ -315,9 +318,8 @@ func TestStartingNodeWaitsForLostLeader(t *testing.T) {
 		var settings *command.Settings
 		leader.FSM.View(func(t *locktable.Table) { settings = proto.CloneOf(t.Settings()) })
 		settings.MaxLocks++
-		start := time.Now()
 		OpenConfig(t, node.Config{Settings: settings, Cluster: &node.Cluster{Name: "n4", Join: c.Addrs[via], Listen: c.Listen(addr)}})
-		if time.Since(start) < 15*time.Second {
+		if !lost.Load() {
 			t.Error("the node did not lose its leader")
 		}
 	})
