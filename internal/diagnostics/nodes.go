@@ -68,7 +68,7 @@ func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 		case !m.Reachable:
 			found = append(found, Finding{
 				Kind: NodeUnreachable, Lock: m.Name, Weight: 1100, Summary: "does not respond; " + tolerance,
-				Text:   fmt.Sprintf("%s at %s does not respond to %s, and %s.", m.Name, m.Address, c.Self, tolerance),
+				Text: fmt.Sprintf("%s at %s does not respond to %s, and %s.", m.Name, m.Address, c.Self, tolerance),
 				Advice: `Restart the node, or check the network and the certificate of its peer port. ` +
 					`If nodes have swapped addresses, restart all nodes with the new addresses in --cluster. If it is gone for good, replace it: "doubledutch cluster remove".`,
 			})
@@ -89,7 +89,7 @@ func (m *Member) bootstrapFindings() (found []Finding) {
 	if addr := m.Hazards.GetIgnoredJoin(); addr != "" {
 		found = append(found, Finding{
 			Kind: SecondCluster, Lock: m.Name, Weight: 1150, Summary: "is a cluster of its own, and ignores --join",
-			Text:   fmt.Sprintf("%s was told to join the cluster at %s, but its data directory belongs to a cluster of its own. Both can grant the same lock.", m.Name, addr),
+			Text: fmt.Sprintf("%s was told to join the cluster at %s, but its data directory belongs to a cluster of its own. Both can grant the same lock.", m.Name, addr),
 			Advice: "To keep this node's data, for example after a restore, stop the nodes of the other cluster, and start them with empty data directories and --join. " +
 				"To keep the other cluster's data, stop this node, move its data directory aside, and start it again. If it is meant to be a separate cluster, remove --join.",
 		})
