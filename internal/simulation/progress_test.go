@@ -86,6 +86,23 @@ func TestLoneFollowerThatCannotCallLeaderStaysInQuorum(t *testing.T) {
 	})
 }
 
+// The clients send nothing more, so the pings must show the fault. Whether a forwarded batch is retried
+// in time to block them too depends on the scheduler, so the scenario is repeated.
+func TestOneLostRequestPerFollowerReplacesLeader(t *testing.T) {
+	for range 5 {
+		runTrio(t, func(c trio) {
+			c.impair(c.leader, partialFault{in: link{mtu: mtu}})
+			ctx, cancel := within(time.Second)
+			defer cancel()
+			for _, m := range c.allExcept(c.leader) {
+				go func() { _ = writeLarge(ctx, c.serving(m)) }()
+			}
+			time.Sleep(partialRecovery)
+			c.expectService(c.first, c.second)
+		})
+	}
+}
+
 // Both followers object, but they could not elect another leader.
 func TestFollowersThatCannotCallAnyoneKeepTheirLeader(t *testing.T) {
 	runTrio(t, func(c trio) {
