@@ -30,7 +30,7 @@ type result struct {
 //     goroutine.
 //  3. If that attempt fails or times out, run returns to step 2. An attempt that timed out stays
 //     open, and the first final response from any attempt decides the call. That is safe because
-//     all attempts carry the same idempotent request.
+//     all attempts carry the same idempotent request, except that a retry has a shorter poll.
 //
 // A call never reports that a request had no effect unless that is certain for every attempt.
 type call struct {
@@ -119,9 +119,9 @@ func (k *call) run(ctx context.Context) result {
 	deadline := time.NewTimer(k.over.sub(k.client.clock.now()))
 	defer deadline.Stop()
 	if l := k.slow; l != nil {
-		a := k.open[0]
+		a, r := k.open[0], k.request
 		k.background(a, func(ctx context.Context) attemptResult {
-			return a.readResponse(l, k.request, time.Time{}, nil, l.closeOn(ctx))
+			return a.readResponse(l, r, time.Time{}, nil, l.closeOn(ctx))
 		})
 	}
 	var to *endpoint // nil while launch waits for the newest attempt to time out
@@ -186,6 +186,9 @@ func (k *call) leaderTimeLeft(a *attempt) time.Duration {
 // plan returns the next endpoint and sets launch to fire when it may be tried. It returns nil if
 // there is to be no further attempt.
 func (k *call) plan(launch *time.Timer) *endpoint {
+	if k.failed.latest != nil {
+		k.request = k.request.withRetryPoll()
+	}
 	to, pause := k.next()
 	if to == nil {
 		launch.Stop()

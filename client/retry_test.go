@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"math"
 	"net/http"
@@ -68,6 +69,25 @@ func TestWaiterOutlastsOutageForOneTTL(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The server works throughout, but no long poll gets to its end, as in a series of restarts.
+func TestWaiterOutlastsInterruptedPolls(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		held := b.lock(b.client(), "x")
+		interrupt := roundTripFunc(func(req *http.Request) (*http.Response, error) {
+			ctx, cancel := context.WithTimeout(req.Context(), minPoll/2)
+			defer cancel()
+			return b.net.RoundTrip(req.WithContext(ctx))
+		})
+		const heldFor = 10 * DefaultTTL
+		start := time.Now()
+		time.AfterFunc(heldFor, func() { _ = held.Unlock(t.Context()) })
+		b.lock(b.client(WithHTTPClient(&http.Client{Transport: interrupt})), "x")
+		if took := time.Since(start); took < heldFor || took > heldFor+maxPoll {
+			t.Errorf("the wait ended after %v, want about %v", took, heldFor)
+		}
+	})
 }
 
 // The command line sets both timeouts to the same value if it has one address.

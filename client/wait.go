@@ -1,6 +1,9 @@
 package client
 
-import "time"
+import (
+	"encoding/json"
+	"time"
+)
 
 // waitState tracks a wait in a queue, which the client spends in a series of long polls.
 type waitState struct {
@@ -28,6 +31,9 @@ const (
 	// client's node is partitioned, some of that time has already passed, and the client must
 	// detect the partition and reach another node in the remainder.
 	maxPoll = 5 * time.Second
+	// retryPoll replaces the poll after a failed attempt. Only a response shows that an outage is
+	// over, and a server that restarts often enough may never get to the end of a long poll.
+	retryPoll = 100 * time.Millisecond
 )
 
 // maxWait stays below the server's limit of one year for a wait.
@@ -85,4 +91,16 @@ func serverWait(left, poll time.Duration) time.Duration {
 		return min(left, poll)
 	}
 	return poll
+}
+
+// withRetryPoll returns r, or a copy with a poll of retryPoll if r has a longer one.
+func (r *request) withRetryPoll() *request {
+	var fields map[string]json.RawMessage
+	if r.serverWait <= retryPoll || json.Unmarshal(r.body, &fields) != nil {
+		return r
+	}
+	fields["poll"] = toJSON(inSeconds(retryPoll))
+	retry := *r
+	retry.body, retry.serverWait = toJSON(fields), retryPoll
+	return &retry
 }

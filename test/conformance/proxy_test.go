@@ -1,9 +1,11 @@
 package conformance
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +20,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // A fault is what the proxy does to requests instead of just forwarding them.
@@ -331,6 +334,15 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 	case "reset":
 		panic(http.ErrAbortHandler)
+	case "slow":
+		time.Sleep(faultDelay)
+		p.forward.ServeHTTP(w, r)
+	case "interrupt_polls": // restarts in quick succession, or an idle timeout
+		if pollOf(r) > faultDelay {
+			time.Sleep(faultDelay)
+			panic(http.ErrAbortHandler)
+		}
+		p.forward.ServeHTTP(w, r)
 	case "lose_response":
 		p.forward.ServeHTTP(discardResponse{}, r)
 		panic(http.ErrAbortHandler)
@@ -349,6 +361,18 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(canned.status)
 		_, _ = io.WriteString(w, canned.body)
 	}
+}
+
+// faultDelay is how long the faults "slow" and "interrupt_polls" hold a request.
+const faultDelay = 300 * time.Millisecond
+
+// pollOf returns how long r allows the server to hold it.
+func pollOf(r *http.Request) time.Duration {
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	var fields struct{ Poll float64 }
+	_ = json.Unmarshal(body, &fields) // other requests have no poll
+	return duration(fields.Poll)
 }
 
 type discardResponse struct{}

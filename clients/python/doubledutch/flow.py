@@ -127,6 +127,10 @@ class CallResult:
 RESPONSE_GRACE = 1.0
 """How long an in-flight response may still take after the caller's wait has expired, in seconds."""
 MIN_ATTEMPT_TIMEOUT = 0.02
+RETRY_POLL = 0.1
+"""Replaces the poll after a failed attempt. Only a response shows that an outage is over, and a
+server that restarts often enough may never get to the end of a long poll.
+"""
 
 
 @dataclass(frozen=True)
@@ -144,15 +148,15 @@ def call(
     """Sends a request until it gets a definitive response, for at most `retry_timeout` seconds.
 
     Each round tries every endpoint without delay, and rounds are separated by exponential backoff.
-    An attempt times out after `timeout`. For a long poll, the server may take `poll` seconds more,
-    which does not count against either timeout.
+    An attempt times out after `timeout`. For a long poll, the server may hold the first attempt for
+    `poll` seconds, which does not count against either timeout.
 
     An operation that the server has already accepted passes a `denial_timeout`, and retries a
     rejected credential for that long, because the credential may be in the middle of a rotation.
 
     Raises Unknown if an attempt may have taken effect, and Unavailable otherwise.
     """
-    deadline = settings.clock() + retry_timeout
+    deadline = settings.clock() + poll + retry_timeout
     if window is not None:
         deadline = min(deadline, max(max(window.end, settings.clock()) + RESPONSE_GRACE, window.start + timeout))
     count = len(settings.endpoints)
@@ -163,13 +167,12 @@ def call(
     for tries in itertools.count(1):
         index, sent = settings.preferred % count, settings.clock()
         endpoint = settings.endpoints[index]
-        left = deadline - sent
+        left = deadline - sent - poll
         if window is not None:  # leave time for the endpoints that have not been tried yet
-            left = (left - poll) / max(count - tries + 1, 1)
+            left /= max(count - tries + 1, 1)
         attempt_timeout = min(timeout, max(left, MIN_ATTEMPT_TIMEOUT))
         reply = yield from send(settings, endpoint, request, attempt_timeout, poll, stream)
-        if window is None:
-            deadline += min(settings.clock() - sent, poll)
+        deadline = min(deadline, settings.clock() + retry_timeout)  # the poll may have ended early
         outcome, fields, problem = classify(request, reply)
         result = None
         if isinstance(reply, Response):
@@ -183,6 +186,8 @@ def call(
                 denial_deadline = min(denial_deadline, settings.clock() + denial_timeout)
             if outcome in (Outcome.SUCCESS, Outcome.FINAL) or (outcome is Outcome.DENIED and settings.clock() >= denial_deadline):
                 return result
+        if poll > RETRY_POLL:
+            request, poll = protocol.with_poll(request, RETRY_POLL), RETRY_POLL
         verdict = _failure(endpoint, reply, outcome, problem)
         out_of_time = result is None and settings.clock() >= deadline
         # A final attempt that had too little time does not show that a denial is over.

@@ -124,6 +124,11 @@ def acquire(target: Target, key: str, wait: float, poll: float | None, common: M
     return replace(request, key=key, headers=(*request.headers, *target.headers))
 
 
+def with_poll(request: Request, poll: float) -> Request:
+    """Returns an acquire or claim request with another `poll`."""
+    return replace(request, body=_encode({**json.loads(request.body or "{}"), "poll": poll}).encode())
+
+
 def renew(target: Target, key: str, progress: str | None = None) -> Request:
     return post(target.renew_path, {"key": key, "progress": progress}, "expires_in")
 

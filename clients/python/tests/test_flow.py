@@ -81,6 +81,8 @@ class FlowTest(unittest.TestCase):
             ((problem(401, "unauthorized"),), Refused, 0, 0),
             ((Response(522, {}, b""),), Unknown, 13, 15),
             ((queued, page), Unavailable, 28, 30),
+            ((queued, (1.5, problem(503, "unavailable"))), Unavailable, 28, 32),  # no quorum
+            ((queued, None), Unknown, 30, 32.2),  # the first 2 s are a poll
             ((queued, response(404, {"code": 404})), Unavailable, 28, 30),
             ((queued, problem(403, "forbidden")), Refused, 28, 30),
             ((queued, Response(413, {}, b"")), Refused, 0, 0),
@@ -339,7 +341,8 @@ class FlowTest(unittest.TestCase):
         self.script(None, None, response(200, GRANT))
         self.world.result(acquire(self.settings(), self.acquisition(None)))
         self.assertEqual(self.times()[:2], [0, 4])
-        self.assertAlmostEqual(self.times()[2], 8, delta=0.11)
+        self.assertAlmostEqual(self.times()[2], 7.1, delta=0.11)
+        self.assertEqual([body["poll"] for _, _, body, _ in self.sent[:3]], [1, 0.1, 0.1])
 
     def test_malformed_response_is_not_a_grant(self) -> None:
         for invalid in (response(200, {}), response(200, {"ttl": "x", "expires_in": 3})):

@@ -7,7 +7,7 @@ import {
 	UnavailableError,
 	UnknownOutcomeError,
 } from "./errors.js";
-import { Deadlines, type TimeLimits } from "./deadlines.js";
+import { Deadlines, RETRY_POLL, type TimeLimits } from "./deadlines.js";
 import { Fields } from "./fields.js";
 import { TransportError, type Platform, type Timer, type WireReply } from "./platform.js";
 import type { Endpoint, Pool, EndpointState } from "./pool.js";
@@ -114,7 +114,7 @@ class Call {
 
 	constructor(
 		readonly caller: Caller,
-		readonly request: Request,
+		private request: Request,
 		readonly signal: AbortSignal | undefined,
 		readonly resolve: (result: Result) => void,
 	) {
@@ -145,6 +145,9 @@ class Call {
 
 	/** Schedules the next attempt. If none is worthwhile, only the attempts in flight remain. */
 	#schedule(): void {
+		if (this.#errors.size > 0 && this.#deadlines.shortenPoll()) {
+			this.request = { ...this.request, body: { ...this.request.body, poll: RETRY_POLL / 1000 } };
+		}
 		const picked = this.caller.pool.pick((e) => this.#stateOf(e));
 		// A first attempt is not delayed: the backoff is from another request, whose rejection may
 		// not apply to this one. This one may even be the release that frees an exhausted quota.

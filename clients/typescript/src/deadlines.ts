@@ -19,6 +19,11 @@ export interface TimeLimits {
 
 export const MIN_PAUSE = 10;
 const MIN_ATTEMPT_TIMEOUT = 20;
+/**
+ * Replaces the poll after a failed attempt. Only a response shows that an outage is over, and a
+ * server that restarts often enough may never get to the end of a long poll.
+ */
+export const RETRY_POLL = 100;
 /** How long a server may take to respond, however little time the caller has left. */
 const RESPONSE_GRACE = 1_000;
 /** The shares of the time left before `until` that one attempt and one pause may take. */
@@ -41,7 +46,7 @@ export class Deadlines {
 
 	readonly #now: () => number;
 	readonly #tryTimeout: number;
-	readonly #poll: number;
+	#poll: number;
 	readonly #uselessAt: number;
 	readonly #denialTimeout: number;
 	/** When the caller's wait expires. */
@@ -65,6 +70,13 @@ export class Deadlines {
 		const retriesEnd = start + retryTimeout + pollMs;
 		const lastResponse = Math.max(this.#waitEnd, start) + RESPONSE_GRACE;
 		this.end = Math.min(retriesEnd, Math.max(lastResponse, this.#extendedWaitEnd));
+	}
+
+	/** Limits the poll of later attempts to {@link RETRY_POLL}, and returns whether it was longer. */
+	shortenPoll(): boolean {
+		if (this.#poll <= RETRY_POLL) return false;
+		this.#poll = RETRY_POLL;
+		return true;
 	}
 
 	/** Returns how long an attempt may take, if `untried` other endpoints are still to be tried. */

@@ -70,6 +70,36 @@
     - {op: fault, kind: page_404, disconnect: true}
     - {op: await, lease: l, want: unavailable|unknown, within: 12}
 
+# The server works throughout, but no long poll ends for longer than the retry timeout.
+- name: interrupted polls are no outage
+  client: {retry_timeout: 4}
+  servers: [healthy]
+  steps:
+    - {op: rival, name: $a}
+    - {op: claim, name: $t, key: "{key}"}
+    - {op: acquire, lock: $a, ttl: 30, wait: -1, lease: waiter, background: true}
+    - {op: once, name: $t, result: mine, lease: task, background: true}
+    - {op: responded, method: POST, path: $a, status: 202}
+    - {op: responded, method: POST, path: $t, status: 200}
+    - {op: fault, kind: interrupt_polls, method: POST, disconnect: true}
+    - {op: fault_over, after: 10}
+    - {op: break, name: $a}
+    - {op: complete, name: $t, key: "{key}"}
+    - {op: await, lease: waiter}
+    - {op: await, lease: task, want: {ran: null}}
+
+# The third poll lasts as long as the retry timeout, and the link adds to that.
+- name: time in the queue is not part of the retry timeout
+  client: {retry_timeout: 4}
+  servers: [healthy]
+  steps:
+    - {op: rival, name: $a}
+    - {op: fault, kind: slow, method: POST}
+    - {op: acquire, lock: $a, ttl: 30, wait: 600, lease: l, background: true}
+    - {op: fault_over, after: 10}
+    - {op: break, name: $a}
+    - {op: await, lease: l}
+
 - name: silent connection to the only address
   servers: [healthy]
   steps:

@@ -29,6 +29,11 @@ final class ApiClient {
 	/** Extra time for a response that is in flight when the caller's wait ends. */
 	private static final double FINAL_RESPONSE_GRACE = 1;
 	private static final double MIN_TRY_TIMEOUT = 0.02;
+	/**
+	 * Replaces the poll after a failed attempt. Only a response shows that an outage is over, and a
+	 * server that restarts often enough may never get to the end of a long poll.
+	 */
+	private static final double RETRY_POLL = 0.1;
 	/** The length of a long poll. A proxy may ask for a delay that would cost a waiter its position. */
 	private static final double MAX_RETRY_AFTER = 5;
 	/** How long a closed client keeps the connections that later calls open. */
@@ -88,7 +93,8 @@ final class ApiClient {
 		RetryPolicy.WaitWindow window = policy.window();
 		List<Endpoint> servers = settings.servers();
 		Map<Endpoint, Failure> failures = new LinkedHashMap<>();
-		double deadline = clock.now() + policy.retryTimeout();
+		double poll = policy.poll();
+		double deadline = clock.now() + poll + policy.retryTimeout();
 		if (window != null) {
 			double afterWait = Math.max(window.deadline(), clock.now()) + FINAL_RESPONSE_GRACE;
 			deadline = Math.min(deadline, Math.max(afterWait, window.start() + policy.tryTimeout()));
@@ -102,12 +108,12 @@ final class ApiClient {
 			int index = preferred;
 			Endpoint server = servers.get(index);
 			double sent = clock.now();
-			double remaining = deadline - sent;
+			double remaining = deadline - sent - poll;
 			// Share the time among the servers that have not been tried yet.
-			if (window != null) remaining = (remaining - policy.poll()) / Math.max(servers.size() - tries + 1, 1);
+			if (window != null) remaining /= Math.max(servers.size() - tries + 1, 1);
 			double timeout = Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT));
-			Reply reply = attempt(server, request, timeout, policy.poll());
-			if (window == null) deadline += Math.min(clock.now() - sent, policy.poll());
+			Reply reply = attempt(server, request, timeout, poll);
+			deadline = Math.min(deadline, clock.now() + policy.retryTimeout()); // the poll may have ended early
 			mayHaveApplied |= reply instanceof Reply.Received received && received.retried();
 			Problem problem = problemOf(server, reply);
 			Outcome outcome = Outcome.of(request, reply, problem);
@@ -118,6 +124,10 @@ final class ApiClient {
 			if (outcome == Outcome.DENIED) {
 				denialDeadline = Math.min(denialDeadline, clock.now() + policy.denialTimeout());
 				if (clock.now() >= denialDeadline) return response;
+			}
+			if (poll > RETRY_POLL) {
+				poll = RETRY_POLL;
+				request = request.withPoll(poll);
 			}
 			Failure failure = failureOf(server, reply, problem, outcome);
 			LOG.log(System.Logger.Level.DEBUG, failure.reason);

@@ -94,6 +94,21 @@ class RetryTest {
 		assertEquals(5, network.now(), 1e-9);
 	}
 
+	/** The TTL is 30 s, and the poll that meets the outage lasts 2 s. */
+	@ParameterizedTest
+	@CsvSource({"silent", "leaderless"})
+	void waiterGivesUpAfterOneTtlIfAttemptsFailSlowly(String host) {
+		network.server = (server, request) -> {
+			if (network.requests.size() == 1) return queued(request);
+			if (host.equals("silent")) return null;
+			network.sleep(1.5);
+			return FakeNetwork.problem(503, "unavailable", 0);
+		};
+		DoubleDutch dd = network.client(host).build();
+		assertThrows(UnavailableException.class, () -> dd.lock("x"));
+		assertTrue(network.now() >= 28 && network.now() <= 33, "took " + network.now() + " s");
+	}
+
 	/** An attempt that starts just before the deadline has too little time to show anything. */
 	@ParameterizedTest
 	@CsvSource({"2, UnknownOutcomeException", "4.5, RefusedException"})

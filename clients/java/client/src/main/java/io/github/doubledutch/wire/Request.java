@@ -47,6 +47,13 @@ public record Request(String method, String path, Map<String, ?> body, Map<Strin
 		return new Request(method, path, body, more, proof);
 	}
 
+	/** Returns a copy of a long poll with another length, in seconds. */
+	public Request withPoll(double poll) {
+		Map<String, Object> fields = new LinkedHashMap<>(body);
+		fields.put("poll", poll);
+		return new Request(method, path, fields, headers, proof);
+	}
+
 	/** Returns whether a 2xx response is the one that DoubleDutch sends for this request. */
 	public boolean isProvenBy(Reply.Received response) {
 		return isStream() ? response.stream() != null : proof.test(response.body());
