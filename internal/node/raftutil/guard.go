@@ -19,8 +19,9 @@ import (
 //     checkTerm when sending.
 //   - RequestVote: clearStaleLeader and hideCandidate when receiving; checkResponder when sending.
 //
-// It also rejects the messages of a leader that this node has given up on (ignore.go), and holds
-// back the redundant requests of an idle leader (idle.go).
+// It also rejects the messages of a leader that this node has given up on (ignore.go), holds
+// back the redundant requests of an idle leader (idle.go), and stops calling a removed server
+// (checkNotGone).
 //
 // These goroutines write Raft's state:
 //
@@ -54,6 +55,8 @@ type guard struct {
 	// Incremented before and after Raft handles entries or a snapshot, so it is odd meanwhile.
 	receipts atomic.Uint64
 	idle     idleFollowers
+	// The IDs of the servers whose last AppendEntries request has failed. See checkNotGone.
+	unreachable sync.Map
 
 	hint   atomic.Pointer[CommitHint] // the one with the highest index
 	hinted chan struct{}              // signals that hint has changed

@@ -32,12 +32,18 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 			return err
 		}
 	}
+	if err := g.checkNotGone(id); err != nil {
+		return err
+	}
 	acknowledged := g.engine.followers.acknowledged(id, req.Term)
 	if err = g.Transport.AppendEntries(id, to, sent, resp); err == nil {
 		err = checkResponder(id, resp.RPCHeader)
 	}
 	if err == nil {
+		g.unreachable.Delete(id)
 		g.engine.checkFollowerLog(id, acknowledged, sent, resp)
+	} else {
+		g.unreachable.Store(id, true)
 	}
 	g.idle.record(id, sent, err == nil && resp.Success)
 	return err
@@ -53,6 +59,22 @@ func (g *guard) checkTerm(term uint64) error {
 		return errDeposed
 	}
 	return nil
+}
+
+var errGone = errors.New("the server has been removed and does not respond")
+
+// checkNotGone fails for a removed server whose last request has failed. Raft goes on calling such a
+// server for tens of seconds, and a new node at its address would take that for a call from its
+// former cluster. A removed server that is still running asks the others whether it is a member.
+func (g *guard) checkNotGone(id raft.ServerID) error {
+	if _, failed := g.unreachable.Load(id); failed && !g.engine.isConfigured(id) {
+		return errGone
+	}
+	return nil
+}
+
+func (e *Engine) isConfigured(id raft.ServerID) bool {
+	return slices.ContainsFunc(e.ConfiguredServers(), func(s raft.Server) bool { return s.ID == id })
 }
 
 // checkResponder fails if a response is from another server than id. Raft credits it to whichever
@@ -89,7 +111,7 @@ func (g *guard) awaitNewConfiguration() { g.exchange(raft.RPC{Command: struct{}{
 // quorum of the remaining voters includes a node that has it, and needs no vote from the removed one.
 func (g *guard) awaitRemovalCommitted(id raft.ServerID, req *raft.AppendEntriesRequest) error {
 	e := g.engine
-	if slices.ContainsFunc(e.ConfiguredServers(), func(s raft.Server) bool { return s.ID == id }) {
+	if e.isConfigured(id) {
 		return g.checkTerm(req.Term) // a later leader may have undone the removal
 	}
 	for _, entry := range req.Entries {
@@ -124,7 +146,7 @@ func (g *guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *
 	if err != nil {
 		return err
 	}
-	if err := g.checkTerm(req.Term); err != nil {
+	if err := errors.Join(g.checkTerm(req.Term), g.checkNotGone(id)); err != nil {
 		return err
 	}
 	return g.Transport.InstallSnapshot(id, to, req, resp, data)
