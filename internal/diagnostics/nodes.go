@@ -97,13 +97,14 @@ func (m *Member) bootstrapFindings() (found []Finding) {
 		found = append(found, Finding{
 			Kind: SecondCluster, Lock: m.Name, Weight: 1150, Summary: "another cluster has a member at its address",
 			Text:   fmt.Sprintf("Node %s of another cluster has a member at %s, which is the address of %s. Both clusters can grant the same lock.", caller, m.Address, m.Name),
-			Advice: "Stop the nodes of the obsolete cluster, which after a restore is the old one. To reuse them, start them with empty data directories and --join.",
+			Advice: "Stop the nodes of the obsolete cluster. After a restore, that is the old cluster; if this one was bootstrapped by accident on empty disks, it is this one. " +
+				"To reuse the nodes, start them with empty data directories and --join.",
 		})
 	}
 	if flags := m.Hazards.GetMissingFlags(); flags != "" {
 		found = append(found, Finding{
 			Kind: BootstrapFlags, Lock: m.Name, Weight: 500, Summary: "would bootstrap a second cluster on an empty disk",
-			Text:   fmt.Sprintf("%s has the flags that bootstrap a cluster of one. If it lost its data directory, it could start a second cluster.", m.Name),
+			Text:   fmt.Sprintf("%s has flags that bootstrap a cluster without some of the members. If it and any other nodes in its --cluster lost their data directories, it could start a second cluster.", m.Name),
 			Advice: fmt.Sprintf("Restart it with %s, and without --cluster.", flags),
 		})
 	}

@@ -26,18 +26,15 @@ const (
 // Enter makes a node without a log a member of a cluster, as its Config says. It returns the first
 // Raft configuration if this node must write it, and nil if the leader will send it.
 func (m *Manager) Enter(ctx context.Context) (*raftutil.Configuration, error) {
-	if m.bootstrapsAlone() {
-		if err := m.listenForCluster(ctx); err != nil {
-			return nil, err
-		}
-		return m.enter(ctx)
-	}
 	if caller, ok := m.opts.Store.Note(storage.Conflict); ok && m.cluster.IsSingleServer() {
 		return nil, m.conflictError(caller, false)
 	}
 	config, err := m.enter(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if config != nil && len(config.Servers) < establishedVoters && !m.cluster.IsSingleServer() {
+		return config, m.listenForCluster(ctx)
 	}
 	// An earlier start with other flags may have left these notes.
 	return config, errors.Join(m.opts.Store.RemoveNote(storage.Conflict), m.opts.Store.RemoveNote(storage.Provisional))

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -14,12 +16,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// A node that bootstraps a cluster on its own cannot tell its first start from a start after it has
-// lost its disk. In the second case it would grant the locks of its former cluster again. There are
-// three defences (docs/adr/0009):
+// A node that bootstraps a cluster cannot tell its first start from a start after all founders have
+// lost their disks. In the second case it would grant the locks of its former cluster again. There
+// are three defences (docs/adr/0009):
 //
-//  1. Once its cluster has other members, the node asks to be given --join.
-//  2. Before it bootstraps, it waits for its former cluster to call.
+//  1. Once its cluster has members besides the founders, the node asks to be given --join.
+//  2. Before it bootstraps with fewer than three founders, it waits for its former cluster to call.
 //  3. If that call comes later, the node stops serving, provided that it is still provisional.
 //
 // A call is a Raft connection from an authenticated node of another cluster. Raft dials only the
@@ -27,7 +29,7 @@ import (
 // node has bootstrapped, a status request counts too: a member without a leader sends one every
 // second, while its elections may have backed off for longer than the node waits.
 //
-// A node is provisional from when it bootstraps on its own until its cluster has three voters. No
+// A node is provisional from when it bootstraps a cluster until that cluster has three voters. No
 // other node is ever stopped: not one that was restored from a backup, not one that joined, and
 // not one whose cluster would continue without it.
 //
@@ -76,15 +78,20 @@ func (m *Manager) foreignCaller() string {
 	return call.from.Name
 }
 
-// bootstrapsAlone reports whether this node would bootstrap a cluster of one if it had no log,
-// although it could be a member of a larger one.
-func (m *Manager) bootstrapsAlone() bool {
-	c := m.opts.Config
+// founders returns the names of the nodes with which this node would bootstrap a cluster if none of
+// them had a log. It returns nil if this node would join a cluster, or wait for another founder.
+func (m *Manager) founders() []string {
+	c, self := m.opts.Config, m.opts.Store.Name()
 	if c == nil || c.Join != "" || c.Await {
-		return false
+		return nil
 	}
-	_, listed := c.Members[m.opts.Store.Name()]
-	return len(c.Members) == 0 || len(c.Members) == 1 && listed
+	if len(c.Members) == 0 {
+		return []string{self}
+	}
+	if names := slices.Sorted(maps.Keys(c.Members)); names[0] == self {
+		return names
+	}
+	return nil
 }
 
 // listenTime is how long a running cluster may need to call a member that has come back: 3 s on a
@@ -186,16 +193,28 @@ func (m *Manager) hazards() *command.Hazards {
 	if m.guard.joinIgnored.Load() {
 		h.IgnoredJoin = m.opts.Config.Join
 	}
-	if !m.bootstrapsAlone() {
-		return h
+	h.MissingFlags = m.missingFlags()
+	return h
+}
+
+// missingFlags returns the flags that this node needs if the founders could bootstrap a second
+// cluster beside the other members, and otherwise "".
+func (m *Manager) missingFlags() string {
+	founders := m.founders()
+	if founders == nil {
+		return ""
 	}
-	for _, s := range m.engine.Servers() {
-		if s.ID != m.cluster.ID() {
-			h.MissingFlags = fmt.Sprintf("--join %s --cluster-advertise %s", s.Address, m.cluster.Address())
-			break
+	for _, name := range founders {
+		if _, isMember := m.cluster.Member(name); !isMember {
+			return "" // a bootstrap would wait for this founder in vain
 		}
 	}
-	return h
+	for _, s := range m.engine.Servers() {
+		if !slices.Contains(founders, raftutil.NodeName(s.ID)) {
+			return fmt.Sprintf("--join %s --cluster-advertise %s", s.Address, m.cluster.Address())
+		}
+	}
+	return ""
 }
 
 func (m *Manager) logNewHazards(before, now *command.Hazards) {

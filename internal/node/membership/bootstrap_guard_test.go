@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -27,7 +28,7 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	return &site{t: t, certs: issueCertificates(t, "n1", "n2", "n3", "n9")}
+	return &site{t: t, certs: issueCertificates(t, "n1", "n2", "n3", "n4", "n5", "n9")}
 }
 
 // issueCertificates creates a CA, and certificates that are signed by it.
@@ -148,6 +149,87 @@ func TestWipedFirstNodeDoesNotBootstrapAgain(t *testing.T) {
 			})
 		})
 	}
+}
+
+// found bootstraps a cluster of the given nodes. It returns the error of the first, which leads the
+// bootstrap.
+func (s *site) found(names ...string) ([]*Node, error) {
+	c := node.Cluster{Members: map[string]string{}}
+	for _, name := range names {
+		c.Members[name] = siteAddress(name)
+	}
+	nodes, errs := make([]*Node, len(names)), make([]error, len(names))
+	var started sync.WaitGroup
+	for i, name := range names {
+		started.Go(func() { nodes[i], errs[i] = s.tryStart(name, c) })
+	}
+	started.Wait()
+	return nodes, errs[0]
+}
+
+// The other three nodes are a quorum, and go on granting locks.
+func TestTwoWipedFoundersDoNotBootstrapAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		founders, err := s.found("n1", "n2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"n3", "n4", "n5"} {
+			s.start(name, node.Cluster{Join: siteAddress("n1")})
+		}
+		time.Sleep(3 * time.Second)
+		if err := errors.Join(founders[0].Close(), founders[1].Close()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Second)
+		if _, err := s.found("n1", "n2"); err == nil || !strings.Contains(err.Error(), "will not bootstrap a second cluster") {
+			t.Errorf("got error %v", err)
+		}
+	})
+}
+
+// If the founders lost their disks, only the first would bootstrap, and only with all the others.
+func TestFirstFounderAsksForJoinWhileItsListIsIncomplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		nodes, err := s.found("n1", "n2", "n3")
+		if err != nil {
+			t.Fatal(err)
+		}
+		check := func(when, name string, want bool) {
+			t.Helper()
+			if flags := hazardsOf(t, nodes[0], name).GetMissingFlags(); (flags != "") != want {
+				t.Errorf("%s, %s asks for %q", when, name, flags)
+			}
+		}
+		check("at first", "n1", false)
+		s.start("n4", node.Cluster{Join: siteAddress("n1")})
+		check("with a fourth node", "n1", true)
+		check("with a fourth node", "n2", false)
+		if err := errors.Join(nodes[2].Close(), nodes[0].Remove("n3")); err != nil {
+			t.Fatal(err)
+		}
+		check("without the third founder", "n1", false)
+	})
+}
+
+// Raft keeps replicating to a removed member until its backoff ends.
+func TestRemovedMemberIsNotCalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		nodes := s.grow(node.LAN, "n2", "n3")
+		if err := nodes[2].Close(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(30 * time.Second)
+		if err := nodes[0].Remove("n3"); err != nil {
+			t.Fatal(err)
+		}
+		unrelated := s.start("n3", node.Cluster{})
+		time.Sleep(time.Minute)
+		MustAcquire(t, unrelated, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
 }
 
 // A member whose elections have backed off sends nothing else in time.
