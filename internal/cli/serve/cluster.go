@@ -74,7 +74,8 @@ func (f *clusterFlags) check() error {
 	_, listed := members[f.Name]
 	switch {
 	case f.Cluster != "" && f.Join != "":
-		return errors.New("--cluster and --join contradict each other: --cluster bootstraps a new cluster, and --join joins a running one")
+		return errors.New("--cluster and --join contradict each other: --cluster bootstraps a new cluster, and --join joins a running one; " +
+			"to give a member the new addresses of the others, remove --join")
 	case f.Cluster != "" && f.Name == "":
 		return errors.New("--cluster needs --name, to identify this node in the list")
 	case f.Cluster != "" && !listed:

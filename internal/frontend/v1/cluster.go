@@ -187,4 +187,5 @@ func clusterError(ctx context.Context, err error) error {
 }
 
 // errNotJoined is returned by a node that has no lock table yet.
-var errNotJoined = apierr.New(apierr.CodeUnavailable, "This node has not joined its cluster yet. Retry shortly, or on another node.")
+var errNotJoined = apierr.New(apierr.CodeUnavailable,
+	"This node has not caught up with a leader since it started. Retry shortly, or on another node. If this lasts, see the node's server log.")
