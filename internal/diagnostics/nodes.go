@@ -97,7 +97,7 @@ func (m *Member) bootstrapFindings() (found []Finding) {
 		found = append(found, Finding{
 			Kind: SecondCluster, Lock: m.Name, Weight: 1150, Summary: "another cluster has a member at its address",
 			Text: fmt.Sprintf("Node %s of another cluster has a member at %s, which is the address of %s. Both clusters can grant the same lock.", caller, m.Address, m.Name),
-			Advice: "Stop the nodes of the obsolete cluster. After a restore, that is the old cluster; if this one was bootstrapped by accident on empty disks, it is this one. " +
+			Advice: "Stop the nodes of the obsolete cluster. After a restore, stop the old cluster. After an accidental bootstrap on empty disks, stop the new cluster. " +
 				"To reuse the nodes, start them with empty data directories and --join.",
 		})
 	}
