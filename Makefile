@@ -11,9 +11,10 @@ BIN := bin
 VERSION ?= $(shell (git describe --tags --always --dirty 2>/dev/null || echo 0.0.0-dev) | sed 's,^client/,,')
 IMAGE ?= doubledutch
 
-# Everything is compiled with the flags of a release, so that each package is compiled only once.
+# Everything is compiled with the same flags, so that each package is compiled only once. The
+# binaries are stripped, so debug information would be wasted work.
 export CGO_ENABLED := 0
-export GOFLAGS += -trimpath
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 # By default a process under the race detector sleeps for a second at exit; the tests start hundreds.
 export GORACE := atexit_sleep_ms=0
 # The tests' JVMs exit before optimizing compilation pays off.
