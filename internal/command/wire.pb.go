@@ -2466,7 +2466,7 @@ func (*Changed) Descriptor() ([]byte, []int) {
 	return file_internal_command_wire_proto_rawDescGZIP(), []int{22}
 }
 
-// PushResults pushes the outcomes of blocked acquires to the node that parks them. That node would
+// PushResults pushes the outcomes of blocked acquires to the node that serves them. That node would
 // otherwise learn them from the Raft log a few milliseconds later.
 type PushResults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`

@@ -60,8 +60,8 @@ func TestTLSWaitersAreSmall(t *testing.T) {
 		}
 	}
 	d.awaitQueue(t, "db", numClients)
-	settle(t, goroutines+int(parkedGoroutines.most*numClients))
-	parkedTLSBytes.check(t, (memory()-before)/numClients)
+	settle(t, goroutines+int(waiterGoroutines.most*numClients))
+	waiterTLSBytes.check(t, (memory()-before)/numClients)
 }
 
 // The count includes the client's allocations in crypto/tls.

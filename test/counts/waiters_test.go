@@ -76,10 +76,9 @@ func TestWaitersAreSmall(t *testing.T) {
 		c.send(t, "/getLock/db?timeout=3600")
 	}
 	d.awaitQueue(t, "db", numClients)
-	// The last waiters join the queue before they free their buffers.
-	settle(t, goroutines+int(parkedGoroutines.most*numClients))
-	parkedBytes.check(t, (memory()-before)/numClients)
-	parkedGoroutines.check(t, float64(runtime.NumGoroutine()-goroutines)/numClients)
+	settle(t, goroutines+int(waiterGoroutines.most*numClients))
+	waiterBytes.check(t, (memory()-before)/numClients)
+	waiterGoroutines.check(t, float64(runtime.NumGoroutine()-goroutines)/numClients)
 }
 
 func (d *testServer) awaitQueue(t *testing.T, name string, n int) {

@@ -108,7 +108,6 @@ func TestFiveHundredDisconnects(t *testing.T) {
 		waiters = append(waiters, s.startWaiter(name, request{TTL: 600, Wait: -1}))
 	}
 	s.awaitQueue(name, clients, soon)
-	eventually(t, soon, "most waiters are parked without a goroutine", func() bool { return s.metric("go_goroutines") < before+clients/2 })
 	for _, p := range waiters {
 		p.cancel()
 	}

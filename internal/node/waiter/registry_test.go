@@ -136,21 +136,21 @@ func TestSnapshotResolvesLockWaiters(t *testing.T) {
 		"granted": locktable.Granted, "waiting": 0, "lost": locktable.Cancelled, "early": 0, "late": locktable.Cancelled,
 		"superseded": locktable.Cancelled, "overtaken": locktable.Cancelled, "confirmed": locktable.Granted,
 	}
-	parked := map[string]*waiter{}
+	blocked := map[string]*waiter{}
 	for name, requestID := range map[string]uint64{
 		"granted": 1, "waiting": 3, "lost": 4, "early": 5, "late": 6, "superseded": 8, "overtaken": 10, "confirmed": 12,
 	} {
 		key, _ := locktable.ParseKey(keyOf(name))
-		parked[name] = &waiter{key: key, requestID: requestID}
-		w.add(parked[name])
+		blocked[name] = &waiter{key: key, requestID: requestID}
+		w.add(blocked[name])
 	}
 	for _, name := range []string{"granted", "waiting", "lost", "superseded", "overtaken", "confirmed"} {
-		w.markQueued(parked[name], 1, view)
+		w.markQueued(blocked[name], 1, view)
 	}
-	w.markQueued(parked["early"], 2, view) // the table predates this request
+	w.markQueued(blocked["early"], 2, view) // the table predates this request
 	w.resolveFromSnapshot(table)
-	w.markQueued(parked["late"], 1, view) // queued before the snapshot, but marked after it
-	for name, p := range parked {
+	w.markQueued(blocked["late"], 1, view) // queued before the snapshot, but marked after it
+	for name, p := range blocked {
 		var got locktable.Code
 		select {
 		case o := <-p.result:
@@ -194,15 +194,15 @@ func TestSnapshotResolvesTaskWaiters(t *testing.T) {
 		"forgotten": {"none", 7, locktable.Cancelled, 0},
 		"elsewhere": {"runs", 6, locktable.Cancelled, 0}, // the key is now used for a lock
 	}
-	parked := map[string]*waiter{}
+	blocked := map[string]*waiter{}
 	for name, x := range want {
 		key, _ := locktable.ParseKey(keyOf(name))
-		parked[name] = &waiter{key: key, requestID: x.requestID, task: x.task}
-		w.add(parked[name])
-		w.markQueued(parked[name], 1, func(f func(*locktable.Table)) { f(table) })
+		blocked[name] = &waiter{key: key, requestID: x.requestID, task: x.task}
+		w.add(blocked[name])
+		w.markQueued(blocked[name], 1, func(f func(*locktable.Table)) { f(table) })
 	}
 	w.resolveFromSnapshot(table)
-	for name, p := range parked {
+	for name, p := range blocked {
 		var got locktable.Outcome
 		select {
 		case end := <-p.result:
@@ -237,14 +237,14 @@ func TestRestoreNotifiesWaiters(t *testing.T) {
 	follows, m := fsm.New(fsm.Options{Schema: command.Current}), New(Options{})
 	follows.Subscribe(restoreListener{m})
 	key, _ := locktable.ParseKey(keyOf("k"))
-	parked := &waiter{key: key, requestID: 1}
-	m.registry.add(parked)
-	m.registry.markQueued(parked, 1, follows.View)
+	blocked := &waiter{key: key, requestID: 1}
+	m.registry.add(blocked)
+	m.registry.markQueued(blocked, 1, follows.View)
 	if err := follows.Restore(io.NopCloser(sink)); err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case o := <-parked.result:
+	case o := <-blocked.result:
 		if o.Code != locktable.Granted || o.Token != 1 {
 			t.Errorf("got code %d, token %d", o.Code, o.Token)
 		}
