@@ -1,6 +1,6 @@
 // Command bench runs the same lock workloads against DoubleDutch, etcd, Redis, PostgreSQL, MariaDB
 // and ZooKeeper, in one run on one machine. It writes the results to docs/reference/performance.md,
-// docs/plots and the README.
+// RESULTS.md, docs/plots and the README.
 //
 // A run has two parts. The first (peers.go) uses each system through its usual Go client. The second
 // (libraries.go) uses DoubleDutch's production configuration through each of its clients. With

@@ -16,7 +16,7 @@ func TestIdleCostCountsNewThreadsAndNotExitedOnes(t *testing.T) {
 
 func TestPageShowsIdleCostOnlyIfMeasured(t *testing.T) {
 	r := sample()
-	if strings.Contains(r.text(), "Idle cost") {
+	if strings.Contains(r.details(), "Idle cost") {
 		t.Error("the page has a section without figures")
 	}
 	r.system(productionName).Idle = []idleRun{{30, 900}, {20, 600}, {50, 1000}}
@@ -25,8 +25,8 @@ func TestPageShowsIdleCostOnlyIfMeasured(t *testing.T) {
 		"| **DoubleDutch, three nodes with TLS** | 30.0 (20.0–50.0) | 900 (600–1,000) |",
 		"| Ratio, round by round | 1.50 (1.00–2.00) | 1.00 (0.50–2.00) |",
 	} {
-		if !strings.Contains(r.text(), want) {
-			t.Errorf("the page does not have %q:\n%s", want, r.text())
+		if !strings.Contains(r.details(), want) {
+			t.Errorf("the page does not have %q:\n%s", want, r.details())
 		}
 	}
 }

@@ -22,6 +22,7 @@ const (
 	pythonName  = "Python, one client of a follower, threads"
 	asyncioName = "Python, one client of a follower, asyncio"
 	javaName    = "Java, one client of a follower"
+	renewalName = "HTTP API, a renewal instead of a cycle"
 )
 
 // The warm-ups of the drivers, as multiples of the time of a measurement. The JVM compiles for many
@@ -44,7 +45,7 @@ func librarySetup(o *options) setup {
 		overAllNodes("Redis protocol, `SET NX PX`", connectRESP),
 		{"Redis protocol, `SET NX PX`, pipelined on one connection to the leader", pipelinedCycles},
 		overAllNodes("Redis protocol, bsm/redislock", connectRedislock),
-		overAllNodes("HTTP API, a renewal instead of a cycle", connectRenewer),
+		overAllNodes(renewalName, connectRenewer),
 	}
 	return setup{productionName, production.start, slices.DeleteFunc(all, func(w workload) bool { return !wanted(w.name, o.only) })}
 }

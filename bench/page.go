@@ -20,25 +20,32 @@ var peerMarks = marks{
 
 // The generated files, relative to the root of the repository.
 const (
-	pagePath   = "docs/reference/performance.md"
-	readmePath = "README.md"
-	plotsDir   = "docs/plots"
+	pagePath    = "docs/reference/performance.md"
+	detailsPath = "bench/RESULTS.md"
+	readmePath  = "README.md"
+	plotsDir    = "docs/plots"
 )
 
-// publish writes the plots, and puts text between the marks of the performance page.
-func publish(o *options, m marks, text string, plots map[string]string) error {
-	for name, svg := range plots {
+// A report is the results of a run, ready to be published.
+type report interface {
+	summary() string // for the manual's performance page
+	details() string // for RESULTS.md
+	plots() map[string]string
+}
+
+// publish writes the plots, and puts the report between the marks of both pages.
+func publish(o *options, m marks, r report) error {
+	for name, svg := range r.plots() {
 		if err := writeFile(filepath.Join(o.out, plotsDir, name), svg); err != nil {
 			return err
 		}
 	}
-	return m.rewrite(o, pagePath, text)
+	return errors.Join(m.rewrite(o, pagePath, r.summary()), m.rewrite(o, detailsPath, r.details()))
 }
 
-// publish updates the performance page and, if the run has compared DoubleDutch with etcd, the
-// README's table.
+// publish updates both pages and, if the run has compared DoubleDutch with etcd, the README's table.
 func (r *results) publish(o *options) error {
-	if err := publish(o, peerMarks, r.text(), r.plots()); err != nil || !r.hasHeadline() {
+	if err := publish(o, peerMarks, r); err != nil || !r.hasHeadline() {
 		return err
 	}
 	return peerMarks.rewrite(o, readmePath, r.headline())
@@ -71,15 +78,26 @@ func (m marks) replaceBetween(page, text string) (string, error) {
 	return before + m.begin + "\n\n" + strings.TrimSpace(text) + "\n\n" + m.end + after, nil
 }
 
-// text returns the generated section of the page.
-func (r *results) text() string {
+// summary returns the generated section of the performance page.
+func (r *results) summary() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	r.Machine.describe(p, r.Version, r.Date)
-	p("Each figure is the median of %d measurements of %g s, with the lowest and the highest in parentheses.", r.Rounds, r.Seconds)
-	p("The raw results are in [peers.json](../plots/peers.json).\n")
+	p("Each figure is the median of %d measurements of %g s, with the lowest and the highest in parentheses.\n", r.Rounds, r.Seconds)
 	r.ratiosTable(p)
 	r.cyclesTable(p)
+	if renewals := r.clientRuns(renewalName); len(renewals) > 0 {
+		p("On three nodes with TLS, a renewal takes %s µs of server CPU.", figuresOf(renewals, serverCPU).withRange())
+	}
+	return b.String()
+}
+
+// details returns the generated section of RESULTS.md.
+func (r *results) details() string {
+	var b strings.Builder
+	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
+	p("The raw results are in [peers.json](../docs/plots/peers.json).\n")
+	p("![Server CPU per cycle](../docs/plots/cpu.svg)\n")
 	r.clientsTable(p)
 	r.handoffTable(p)
 	r.idleTable(p)
@@ -131,7 +149,7 @@ func (r *results) cyclesTable(p printer) {
 		p("| %s | %s | %s | %s | %s / %s | %s |", s.title(), s.Durable, s.cycles(compared, perSecond).withRange(), s.cycles(compared, serverCPU).withRange(),
 			positive(median(s.cycles(compared, acquireP50))), positive(median(s.cycles(compared, acquireP99))), s.cycles(1, perSecond).withRange())
 	}
-	p("\n![Server CPU per cycle](../plots/cpu.svg)\n")
+	p("")
 }
 
 func (r *results) clientsTable(p printer) {
@@ -171,7 +189,7 @@ func (r *results) handoffTable(p printer) {
 		}
 		p("| %s | %s | %s / %s | %s | %s |", s.title(), s.handoffRates().withRange(), digits(h.P50), digits(h.P99), digits(h.ServerCPU), fairness)
 	}
-	p("\n![Hand-off latency](../plots/handoff.svg)\n")
+	p("\n![Hand-off latency](../docs/plots/handoff.svg)\n")
 }
 
 func (r *results) settingsTable(p printer) {

@@ -37,7 +37,7 @@ func sample() *results {
 }
 
 func TestPageShowsMeasurements(t *testing.T) {
-	text := sample().text()
+	text := sample().summary() + sample().details()
 	for _, want := range []string{
 		"| **DoubleDutch, three nodes with TLS** | yes, on a quorum | 64,001 (64,000–64,002) | 20.0 (20.0–20.0) | 1.00 / 2.00 | 1,001 (1,000–1,002) |",
 		"| Cycles/s, relative to etcd | 3.00 (3.00–3.00) |",
@@ -223,7 +223,7 @@ func TestRenderRewritesPageAndPlots(t *testing.T) {
 		t.Fatal(err)
 	}
 	page, err := os.ReadFile(dir + "/docs/reference/performance.md")
-	if err != nil || !strings.Contains(string(page), strings.TrimSpace(sample().text())) || !strings.HasPrefix(string(page), "a\n") || !strings.HasSuffix(string(page), "\nz\n") {
+	if err != nil || !strings.Contains(string(page), strings.TrimSpace(sample().summary())) || !strings.HasPrefix(string(page), "a\n") || !strings.HasSuffix(string(page), "\nz\n") {
 		t.Errorf("got error %v and page:\n%s", err, page)
 	}
 	readme, err := os.ReadFile(dir + "/README.md")

@@ -29,7 +29,7 @@ func (r *results) ratios() []ratio {
 // ratiosTable lists the ratios that the run has measured.
 func (r *results) ratiosTable(p printer) {
 	p("### Ratios\n")
-	p("DoubleDutch on three nodes with TLS, compared round by round. The tables below have the absolute figures.\n")
+	p("DoubleDutch on three nodes with TLS, compared round by round.\n")
 	p("| Throughput | Ratio |\n|---|---|")
 	for _, row := range r.ratios() {
 		if ratios := ratiosByRound(row.ours, row.theirs); len(ratios) > 0 {

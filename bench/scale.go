@@ -35,7 +35,7 @@ func scale(ctx context.Context, o *options) error {
 		if err := readResults(o, "scale.json", r); err != nil {
 			return err
 		}
-		return publish(o, scaleMarks, r.text(), r.plots())
+		return publish(o, scaleMarks, r)
 	}
 	err := withBinary(ctx, o, func(shared string) error {
 		r.Date, r.Version, r.Machine = time.Now().UTC().Format(time.DateOnly), sourceVersion(o.root), thisMachine(shared)
@@ -49,7 +49,7 @@ func scale(ctx context.Context, o *options) error {
 		return err
 	}
 	progress("done, with %d failures", len(r.Failures))
-	return publish(o, scaleMarks, r.text(), r.plots())
+	return publish(o, scaleMarks, r)
 }
 
 // measure runs each load on a new server. A failure is recorded and does not affect the other

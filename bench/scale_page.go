@@ -11,12 +11,51 @@ var scaleMarks = marks{
 	end:   "<!-- bench-scale: end -->",
 }
 
-// text returns the generated section of the page.
-func (r *scaleResults) text() string {
+// summary returns the generated section of the performance page: the figures at the largest sizes,
+// which are the ones that capacity planning needs.
+func (r *scaleResults) summary() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	r.Machine.describe(p, r.Version, r.Date)
-	p("Each figure is a single measurement of one durable node with %d TLS connections. The raw results are in [scale.json](../plots/scale.json).\n", scaleConns)
+	p("Each figure is a single measurement of one durable node with %d TLS connections.\n", scaleConns)
+	p("| Figure | Value | Measured with |\n|---|---|---|")
+	row := func(figure, value string, count int, what string) {
+		p("| %s | %s | %s %s |", figure, value, thousands(float64(count)), what)
+	}
+	if w, ok := last(r.Waiting); ok {
+		row("Memory per waiter", positive(w.Bytes/1024)+" KiB", w.Waiters, "waiters, each on its own connection")
+	}
+	if s, ok := last(r.Sessions); ok {
+		row("Memory per session", positive(s.Bytes)+" bytes", s.Sessions, "sessions")
+	}
+	if n, ok := last(r.Names); ok {
+		row("Memory of a server that has seen many lock names", fmt.Sprintf("%d MiB", n.Memory>>20), n.Names, "names, each acquired and released once")
+	}
+	if h, ok := last(r.Held); ok {
+		row("Memory per held lock", positive(h.Bytes)+" bytes", h.Locks, "held locks")
+		row("Size of a snapshot", positive(float64(h.SnapshotBytes)/1e6)+" MB", h.Locks, "held locks")
+		row("Time from a start after a crash until the first grant", positive(h.Recover)+" s", h.Locks, "held locks")
+		for _, t := range r.Table {
+			if t.What == "acquire and release" && t.Held == h.Locks {
+				row("Time of a cycle in the lock table alone", digits(t.NS/1000)+" µs", t.Held, "held locks")
+			}
+		}
+	}
+	return b.String()
+}
+
+func last[T any](all []T) (element T, ok bool) {
+	if len(all) == 0 {
+		return element, false
+	}
+	return all[len(all)-1], true
+}
+
+// details returns the generated section of RESULTS.md.
+func (r *scaleResults) details() string {
+	var b strings.Builder
+	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
+	p("The raw results are in [scale.json](../docs/plots/scale.json).\n")
 	r.lockTableTable(p)
 	r.heldTable(p)
 	r.snapshotTable(p)
@@ -79,7 +118,7 @@ func (r *scaleResults) lockTableTable(p printer) {
 		}
 		p("%s", row)
 	}
-	p("\n![Time per lock table operation by number of held locks](../plots/scale-table.svg)\n")
+	p("\n![Time per lock table operation by number of held locks](../docs/plots/scale-table.svg)\n")
 }
 
 func (r *scaleResults) heldTable(p printer) {
@@ -95,7 +134,7 @@ func (r *scaleResults) heldTable(p printer) {
 		}
 		p("| %s | %s | %s | %s | %s | %.2f / %.2f | %s |", thousands(float64(h.Locks)), h.Take, h.Renew, h.Cycle, digits(h.Bytes), h.Restart, h.Recover, snapshot)
 	}
-	p("\n![Server CPU per operation by number of held locks](../plots/scale-held.svg)\n")
+	p("\n![Server CPU per operation by number of held locks](../docs/plots/scale-held.svg)\n")
 }
 
 func (r *scaleResults) snapshotTable(p printer) {

@@ -27,11 +27,12 @@ func scaleSample() *scaleResults {
 
 func TestScalePageAndPlots(t *testing.T) {
 	r := scaleSample()
-	text := r.text()
+	text := r.summary() + r.details()
 	for _, want := range []string{
 		"| renew | 1,000 | 1,000 | 1,000 | 1,000 |", "| hand-off | 2,000 | 2,001 | 2,002 | 2,003 |", "| 1,000,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | 231,000,000 bytes |",
 		"| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 12,346 (34.5) | 900 | 1.50 / 2.50 | - |",
 		"| 10,000 | 25.4 | 4.00 | 4.50 |", "| 1,000 | 12,346 (34.5) | 12,346 (34.5) | 400 |", "| 1,000 | 12,346 (34.5) | 50 | 100 |",
+		"| Memory per held lock | 900 bytes | 1,000,000 held locks |", "| Size of a snapshot | 231 MB | 1,000,000 held locks |",
 		"| 1,000,000 | 3 | 2.00 | 20.0 (30.0) | 16.0 (16.0) |",
 	} {
 		if !strings.Contains(text, want) {
@@ -72,11 +73,11 @@ func TestScaleRender(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := scale(t.Context(), &options{render: true, out: dir}); err != nil {
+	if err := scale(t.Context(), &options{render: true, root: "..", out: dir}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := os.ReadFile(dir + "/docs/reference/performance.md")
-	if err != nil || !strings.Contains(string(got), strings.TrimSpace(scaleSample().text())) {
+	if err != nil || !strings.Contains(string(got), strings.TrimSpace(scaleSample().summary())) {
 		t.Errorf("got error %v and page:\n%s", err, got)
 	}
 }
