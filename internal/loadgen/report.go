@@ -5,7 +5,7 @@ import (
 )
 
 // Report holds the results of a run. Times are in seconds and sizes in bytes. Its JSON form is
-// documented in docs/reference/cli.md.
+// documented in the help of "doubledutch bench".
 type Report struct {
 	Workload    string   `json:"workload"`
 	Interface   string   `json:"interface"`

@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"bytes"
 	"encoding/json"
 	"os"
 	"regexp"
@@ -45,13 +44,9 @@ func TestBenchPrintsATable(t *testing.T) {
 	r.client("ls", "--api-key", "open", "--json").check(exitcode.OK, `"locks": []`)
 }
 
-// The output is a loadgen.Report, and the manual documents each of its fields.
+// The output is a loadgen.Report, and the help documents each of its fields.
 func TestBenchJSON(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/cli.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	r := startServer(t, doubledutch(t, "--volatile"))
 	args := []string{"bench", "handoff", "--json", "--interface", "seed", "--warm-up", "0", "--server-pid", strconv.Itoa(r.cmd.Process.Pid)}
 	out := r.client(append(args, benchFor...)...).check(exitcode.OK, `"phases": [`).out
@@ -65,9 +60,10 @@ func TestBenchJSON(t *testing.T) {
 	if len(members) < 30 {
 		t.Fatalf("only %d members were found", len(members))
 	}
+	help := r.client("bench", "--help").check(exitcode.OK, "Each phase has these fields").out
 	for _, m := range members {
-		if !bytes.Contains(page, []byte("`"+m[1]+"`")) {
-			t.Errorf("docs/reference/cli.md does not document %q", m[1])
+		if !regexp.MustCompile(`\b` + m[1] + `\b`).MatchString(help) {
+			t.Errorf("the help of bench does not document %q", m[1])
 		}
 	}
 }
