@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -16,11 +17,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/api"
 )
 
-const referencePage = "../docs/reference/http-api.md"
+const (
+	referencePage = "../docs/reference/http-api.md"
+	errorsPage    = "../docs/reference/errors.md"
+)
 
 // generatedTable matches a table of the reference page. Its marker lists the schemas whose fields
-// it shows, or is "routes".
-var generatedTable = regexp.MustCompile(`(?s)<!-- generated: ([\w ]+) -->\n.*?<!-- end -->`)
+// it shows, or is "routes" and the prefixes of the paths that it shows.
+var generatedTable = regexp.MustCompile(`(?s)<!-- generated: ([\w /]+) -->\n.*?<!-- end -->`)
 
 // document is the part of the OpenAPI document that the tables need. It uses yaml.Node to preserve
 // the order of paths and fields.
@@ -42,22 +46,24 @@ func TestGeneratedTablesAreCurrent(t *testing.T) {
 	if err := yaml.Unmarshal(api.YAML, &doc); err != nil {
 		t.Fatal(err)
 	}
-	page := readReference(t)
+	page := readPage(t, referencePage)
+	routes := listRoutes(t, &doc)
 	tables, shown := 0, map[string]bool{}
 	want := generatedTable.ReplaceAllStringFunc(page, func(table string) string {
 		tables++
 		marker := generatedTable.FindStringSubmatch(table)[1]
-		if marker == "routes" {
-			table = doc.routeTable(t, generatedTable.ReplaceAllString(page, ""))
+		if prefixes, ok := strings.CutPrefix(marker, "routes "); ok {
+			table, routes = routeTable(routes, strings.Fields(prefixes))
 		} else {
-			table = doc.fieldTable(t, strings.Fields(marker))
+			table = withoutRepeatedRows(doc.fieldTable(t, strings.Fields(marker)), shown)
 		}
-		table = withoutRepeatedRows(table, shown)
 		return "<!-- generated: " + marker + " -->\n" + table + "<!-- end -->"
 	})
 	switch {
 	case tables == 0:
 		t.Errorf("%s has no generated tables", referencePage)
+	case len(routes) > 0:
+		t.Errorf("no table in %s shows %v", referencePage, routes)
 	case *update:
 		if err := os.WriteFile(referencePage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -89,18 +95,17 @@ func TestReferenceListsEveryErrorCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(readReference(t), "\n## Errors\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	page := readPage(t, errorsPage)
 	for _, code := range doc.Components.Schemas["Code"].Value.Enum {
-		if !strings.Contains(section, fmt.Sprintf("`%s`", code)) {
-			t.Errorf("the Errors section of %s lacks %s", referencePage, code)
+		if !strings.Contains(page, fmt.Sprintf("`%s`", code)) {
+			t.Errorf("%s lacks %s", errorsPage, code)
 		}
 	}
 }
 
-func readReference(t *testing.T) string {
+func readPage(t *testing.T, path string) string {
 	t.Helper()
-	page, err := os.ReadFile(referencePage)
+	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,31 +123,76 @@ func entries(mapping *yaml.Node) iter.Seq2[string, *yaml.Node] {
 	}
 }
 
-// routeTable lists the operations of the v1 API and of the server itself.
-// routeTable lists the routes that the text of the page does not mention.
-func (d *document) routeTable(t *testing.T, text string) string {
+// A route is a row of a route table.
+type route struct{ path, row string }
+
+// listRoutes returns the operations of the v1 API and of the server itself, in the document's order.
+func listRoutes(t *testing.T, d *document) (routes []route) {
 	t.Helper()
-	table := "| Request | Purpose |\n|---|---|\n"
-	for path, item := range entries(&d.Paths) {
-		for method, node := range entries(item) {
+	resolved, err := openapi3.NewLoader().LoadFromData(api.YAML)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, node := range entries(&d.Paths) {
+		item := resolved.Paths.Value(path)
+		for method := range entries(node) {
 			if method == "parameters" {
 				continue
 			}
-			var op struct {
-				Summary string
-				Tags    []string
-			}
-			if err := node.Decode(&op); err != nil {
-				t.Fatal(err)
-			}
-			route := strings.ToUpper(method) + " " + path
-			mentioned := strings.Contains(text, "`"+route+"`") || strings.Contains(text, "`"+route+"?")
-			if !mentioned && (strings.HasPrefix(path, "/v1/") || slices.Contains(op.Tags, "server")) {
-				table += fmt.Sprintf("| `%s` | %s |\n", route, op.Summary)
+			method = strings.ToUpper(method)
+			if op := item.GetOperation(method); strings.HasPrefix(path, "/v1/") || slices.Contains(op.Tags, "server") {
+				routes = append(routes, route{path, fmt.Sprintf("| `%s %s` | %s | %s |\n", method, path, op.Summary, inputs(item, op))})
 			}
 		}
 	}
-	return table
+	return routes
+}
+
+// inputs names the headers, the query parameters and the body fields of an operation.
+func inputs(item *openapi3.PathItem, op *openapi3.Operation) string {
+	const longestList = 8 // a larger body has a table of its own
+	var names []string
+	for _, p := range slices.Concat(item.Parameters, op.Parameters) {
+		switch {
+		case p.Value.In == openapi3.ParameterInQuery:
+			names = append(names, "`?"+p.Value.Name+"`")
+		case p.Value.In == openapi3.ParameterInHeader && p.Value.Required:
+			names = append(names, "`"+p.Value.Name+":`")
+		}
+	}
+	if op.RequestBody != nil {
+		fields := fieldNames(op.RequestBody.Value.Content.Get("application/json").Schema.Value)
+		if len(fields) > longestList {
+			return strings.Join(append(names, "See the table of fields"), ", ")
+		}
+		for _, field := range fields {
+			names = append(names, "`"+field+"`")
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// fieldNames returns the sorted fields of a schema, and of the schemas that it combines.
+func fieldNames(s *openapi3.Schema) []string {
+	names := slices.Collect(maps.Keys(s.Properties))
+	for _, part := range slices.Concat(s.AllOf, s.OneOf, s.AnyOf) {
+		names = append(names, fieldNames(part.Value)...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// routeTable shows the routes whose paths start with one of the prefixes, and returns the others.
+func routeTable(routes []route, prefixes []string) (table string, others []route) {
+	table = "| Request | Purpose | Parameters |\n|---|---|---|\n"
+	for _, r := range routes {
+		if slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(r.path, prefix) }) {
+			table += r.row
+		} else {
+			others = append(others, r)
+		}
+	}
+	return table, others
 }
 
 // fieldTable lists the fields of the named schemas.

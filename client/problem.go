@@ -8,7 +8,7 @@ import (
 )
 
 // Problem is a server's error response. Branch on Code: the meaning of a code never changes, but
-// new codes may be added. They are listed in docs/reference/http-api.md.
+// new codes may be added. They are listed in docs/reference/errors.md.
 type Problem struct {
 	Status int    // the HTTP status
 	Code   string // such as "held"; empty if the response did not come from a DoubleDutch server
