@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Callable
 
 from . import protocol
@@ -22,7 +23,7 @@ from .cluster_check import check_cluster
 from .errors import Deadlock, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
 from .flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, WaitWindow, call, notify, sleep_until
 from .protocol import Target
-from .releasing import clean_up
+from .releasing import UnconfirmedReleases, clean_up
 from .validity import Validity
 from .values import check_key
 from .wire import Request
@@ -69,6 +70,7 @@ class Acquisition:
     on_asked: Callable[[dict[str, Any]], object] | None = None
     session: Validity | None = None
     is_session_released: Callable[[], bool] | None = None
+    unconfirmed: UnconfirmedReleases | None = None  # set for a lock in a session
     retry_timeout: float | None = None
     is_campaign: bool = False
     release_on_interrupt: bool | None = None  # None uses the client's setting
@@ -98,6 +100,11 @@ class Acquisition:
             self.session.check("the session")
         if self.is_session_released is not None and self.is_session_released():
             raise LeaseLost("the session was released")
+
+    def release_after_renewal(self) -> None:
+        """Has the session, if there is one, release the lock key of this failed acquire."""
+        if self.unconfirmed is not None:
+            self.unconfirmed.add(self.key, protocol.release(self.key))
 
     def with_new_key(self) -> Acquisition:
         """Returns an independent acquisition with the same options."""
@@ -161,6 +168,8 @@ def _poll(
         result = yield from acquisition.call(settings, request, poll if wait < 0 else min(poll, wait), window)
     except Unavailable as error:
         acquisition.pending = before or isinstance(error, Unknown)
+        if error._reached_server:  # a server that shuts down rejects the poll, but keeps the waiter
+            acquisition.release_after_renewal()
         raise
     fields, problem = result.fields, result.problem
     if problem is not None:
@@ -172,6 +181,8 @@ def _poll(
         if problem.code == "no_task":
             yield from sleep_until(settings, settings.clock() + 0.1 * settings.random())
             return None
+        if not protocol.means_ended(problem):
+            acquisition.release_after_renewal()
         return problem
     acquisition.established = True
     if fields.get("waiting"):
@@ -227,6 +238,9 @@ def abandon_acquire(settings: Settings, acquisition: Acquisition, within: float 
     task even if it is at-most-once. Returns False if no server responded.
     """
     requests = [protocol.release(acquisition.key)]
+    if acquisition.unconfirmed is not None:
+        acquisition.release_after_renewal()
+        return clean_up(settings, *requests, within=within, on_success=partial(acquisition.unconfirmed.discard, acquisition.key))
     if acquisition.target.is_task:
         requests.insert(0, protocol.fail(acquisition.target, acquisition.key, "the claim was abandoned before the work started"))
     return clean_up(settings, *requests, within=within)

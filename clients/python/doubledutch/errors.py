@@ -101,6 +101,8 @@ class LeaseLost(DoubleDutchError):
 class Unavailable(DoubleDutchError):
     """No server gave a usable response within the retry timeout. Nothing was acquired."""
 
+    _reached_server = False  # a server may have received one of the attempts
+
 
 class Unknown(Unavailable):
     """Like Unavailable, but a request was sent and may have taken effect."""

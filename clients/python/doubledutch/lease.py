@@ -18,7 +18,7 @@ from .interruptions import is_interruption, start_thread
 from .lease_base import Expiring, HeldLock, HeldTask
 from .options import HoldOptions, SessionOptions, session_acquisition, without_waiting
 from .protocol import Json, Names
-from .releasing import clean_up, try_release
+from .releasing import UnconfirmedReleases, clean_up, try_release
 from .renewing import Renewal, check_session_locks
 from .runner import Renewer, Runner, notify_in_thread
 from .tasks import report_progress
@@ -68,7 +68,7 @@ class _Held(Expiring):
         """Releases the lease. Further calls do nothing.
 
         Returns False, and logs a warning, if no server confirmed the release. The lease then
-        expires after its TTL.
+        expires after its TTL. For a lock in a session, the session keeps retrying the release.
 
         Raises LeaseLost if the lease was already lost, in which case another client may have held
         the lock at the same time. In a forked child, it releases nothing and raises LeaseLost.
@@ -244,9 +244,10 @@ class Session(_Held):
             self._set_release_on_interrupt(release_on_interrupt)
             self._acquirer, self._ttl = acquirer, ttl
             self._leases: set[Lease] = set()  # the locks that are currently held
+            self._unconfirmed = UnconfirmedReleases()
             self._start(protocol.renew_session(self.id), on_lost, None)
             assert self._renewal is not None
-            self._renewal.after_renewal = self._check_locks
+            self._renewal.after_renewal = self._after_renewal
         except BaseException as error:
             try:
                 if getattr(self, "_renewer", None) is not None:
@@ -279,12 +280,13 @@ class Session(_Held):
     def _lock(self, names: Names, count: int | None, options: SessionOptions) -> Lease:
         self.check()
         acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, options)
-        acquisition.is_session_released = self._is_released
+        acquisition.is_session_released, acquisition.unconfirmed = self._is_released, self._unconfirmed
         return self._acquirer(acquisition, self)
 
-    def _check_locks(self) -> Flow[None]:
+    def _after_renewal(self) -> Flow[None]:
+        yield from self._unconfirmed.retry(self._runner.settings, self._validity.remaining() / 4)
         locks = [lease._as_session_lock() for lease in self._leases.copy() if not lease._ended and lease._broken is None]
-        return check_session_locks(self._runner.settings, self.id, self._validity, locks)
+        yield from check_session_locks(self._runner.settings, self.id, self._validity, locks)
 
     def _release_request(self) -> Request:
         return protocol.end_session(self.id)

@@ -79,12 +79,24 @@ class Expiring(Resource):
     def _release_request(self) -> Request:
         raise NotImplementedError
 
+    def _retry_release_in_session(self) -> None:
+        """Called after an unconfirmed release. Only a lock in a session does not expire then."""
+
     def _mark_ended(self) -> None:
         """Marks the lease as ended and stops renewing it, without sending a request."""
         raise NotImplementedError
 
     def _release_flow(self, error: BaseException | None) -> Flow[bool]:
         """Releases the lease of a block that ended with `error`, if any. See `release`."""
+        unconfirmed = True
+        try:
+            unconfirmed = not (yield from self._release_now(error))
+            return not unconfirmed
+        finally:
+            if unconfirmed:
+                self._retry_release_in_session()
+
+    def _release_now(self, error: BaseException | None) -> Flow[bool]:
         settings, request, own = self._runner.settings, self._release_request(), self._session is None
         if error is None or isinstance(error, Exception):
             return (yield from release(settings, request, self._validity, self._what, own))
@@ -141,6 +153,7 @@ class Expiring(Resource):
 
         def later(settings: Settings) -> Flow[Any]:
             siblings.discard(work)
+            self._retry_release_in_session()  # in case this attempt fails; a duplicate is harmless
             return report(settings) if report else send_release(settings, request, settings.retry_timeout, settings.try_timeout)
 
         self._confirmed = False
@@ -178,7 +191,7 @@ class HeldLock(Expiring):
         self.names, self.token, self.key = tuple(self._locks), acquired.fields["token"], acquisition.key
         super().__init__(runner, f"the lock {', '.join(map(repr, self.names))}", validity)
         self._set_release_on_interrupt(acquisition.release_on_interrupt)
-        self._target = acquisition.target
+        self._target, self._unconfirmed = acquisition.target, acquisition.unconfirmed
         self._usage = Usage(self._locks, "names" in acquired.fields)
 
     @property
@@ -236,6 +249,10 @@ class HeldLock(Expiring):
 
     def _release_request(self) -> Request:
         return protocol.release(self.key, self._usage.amounts)
+
+    def _retry_release_in_session(self) -> None:
+        if self._unconfirmed is not None:
+            self._unconfirmed.add(self.key, self._release_request())
 
     def __repr__(self) -> str:
         return f"<Lease {', '.join(self.names)} token={self.token} remaining={self.remaining():.3f}>"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Callable
+
 from . import protocol
 from .errors import LeaseLost, Refused, Unavailable
 from .flow import CLEANUP_TIMEOUT, MIN_ATTEMPT_TIMEOUT, CallResult, Flow, Settings, call, log, sleep_until
@@ -41,7 +43,9 @@ def try_release(settings: Settings, request: Request, within: float) -> Flow[boo
     return True
 
 
-def clean_up(settings: Settings, *requests: Request, within: float = CLEANUP_TIMEOUT) -> Flow[bool]:
+def clean_up(
+    settings: Settings, *requests: Request, within: float = CLEANUP_TIMEOUT, on_success: Callable[[], object] = lambda: None
+) -> Flow[bool]:
     """Makes a best-effort attempt, for about `within` seconds, to release something that may exist.
 
     The requests are alternatives: they are sent in order until one succeeds. Returns False if no
@@ -57,10 +61,45 @@ def clean_up(settings: Settings, *requests: Request, within: float = CLEANUP_TIM
                 return responded  # the lease or waiter expires by itself
             problem, responded = result.problem, True
             if problem is None:
+                on_success()
                 return True
         if problem is None or problem.code not in ("not_held", "no_session"):
             break
     return True
+
+
+class UnconfirmedReleases:
+    """The releases that a session retries after each renewal. It is thread-safe.
+
+    A lock in a session never expires by itself, so a lost release would block it for as long as the
+    session lasts. Only lock keys that the client has generated belong here, because an application
+    may acquire again with a key of its own.
+    """
+
+    def __init__(self) -> None:
+        self._requests: dict[str, Request] = {}  # by lock key
+
+    def add(self, key: str, request: Request) -> None:
+        self._requests[key] = request
+
+    def discard(self, key: str) -> None:
+        self._requests.pop(key, None)
+
+    def retry(self, settings: Settings, within: float) -> Flow[None]:
+        """Sends the releases for at most `within` seconds, and keeps those that stay unconfirmed."""
+        end = settings.clock() + within
+        for key, request in self._requests.copy().items():
+            left = end - settings.clock()
+            if left <= 0:
+                return
+            self.discard(key)
+            try:
+                problem = (yield from send_release(settings, request, left, settings.try_timeout)).problem
+                if problem is None or protocol.means_ended(problem):
+                    continue
+            except Unavailable:
+                pass
+            self.add(key, request)  # at the end, so that it cannot starve the others
 
 
 def release_key(settings: Settings, key: str) -> Flow[bool]:

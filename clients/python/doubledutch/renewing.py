@@ -25,7 +25,7 @@ class Renewal:
     request: Request  # the renewal request
     on_asked: Callable[[dict[str, Any]], object] | None = None
     asked: dict[str, Any] | None = None
-    # Runs after each renewal of a session, to find out which of its locks are still held.
+    # Runs after each renewal of a session, to retry releases and detect broken locks.
     after_renewal: Callable[[], Flow[None]] | None = None
     # Whether a release has started. If that release is interrupted, the lease expires.
     is_releasing: Callable[[], bool] = lambda: False

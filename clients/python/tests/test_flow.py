@@ -27,7 +27,7 @@ from doubledutch.errors import (
 )
 from doubledutch.flow import Send, call
 from doubledutch.model import EventReader
-from doubledutch.releasing import release
+from doubledutch.releasing import UnconfirmedReleases, release
 from doubledutch.renewing import Renewal, SessionLock, check_session_locks, renew_until_lost
 from doubledutch.validity import Validity
 from doubledutch.wire import Proxy, Response, TransportFailure
@@ -372,6 +372,18 @@ class FlowTest(unittest.TestCase):
         self.script(TransportFailure("reset", True))
         self.assertRaises(Unknown, self.world.result, acquire(self.settings(), acquisition))
         self.assertTrue(acquisition.pending)
+
+    def test_session_releases_a_failed_acquire_only_if_it_reached_a_server(self) -> None:
+        refused = TransportFailure("refused", False)
+        for first, releases in ((problem(503, "unavailable"), 1), (refused, 0)):
+            self.script(first, *[refused] * 100)
+            acquisition = self.acquisition(3, unconfirmed=UnconfirmedReleases())
+            self.assertRaises(Unavailable, self.world.result, acquire(self.settings(), acquisition))
+            self.script(problem(404, "not_held"))
+            before = len(self.sent)
+            assert acquisition.unconfirmed is not None
+            self.world.result(acquisition.unconfirmed.retry(self.settings(), 5))
+            self.assertEqual(len(self.sent) - before, releases)
 
     def test_acquire_in_an_expired_session_raises(self) -> None:
         self.script(response(200, {"id": "s", "ttl": 30, "expires_in": 30}), problem(404, "no_session"))

@@ -18,6 +18,7 @@ import {
 	type Want,
 } from "./options.js";
 import { meansLost } from "./problem.js";
+import { UnconfirmedReleases } from "./unconfirmed.js";
 import { makeKey, milliseconds } from "./values.js";
 
 /** The options of `client.session`. */
@@ -38,6 +39,7 @@ export class Session extends Held {
 	readonly #ownId: boolean;
 	#sequence = 0;
 	readonly #leases = new Set<Lease>();
+	readonly #unconfirmed = new UnconfirmedReleases();
 
 	/** @internal */
 	constructor(core: Core, id: string, ownKey: boolean) {
@@ -45,7 +47,7 @@ export class Session extends Held {
 			core,
 			new Renewer(core, "the session", async (...limits) => {
 				const result = await renewal(core, `${this.#path}/renew`, {}, ...limits);
-				if (result.kind === "success") void this.#checkLocks();
+				if (result.kind === "success") void Promise.all([this.#unconfirmed.retry(), this.#checkLocks()]);
 				return result;
 			}, ownKey ? undefined : () => ({ method: "DELETE", path: this.#path, accept: having("released") })),
 		);
@@ -138,6 +140,11 @@ export class Session extends Held {
 	 */
 	skipSequences(): void {
 		this.#sequence *= 2;
+	}
+
+	/** @internal */
+	get unconfirmed(): UnconfirmedReleases {
+		return this.#unconfirmed;
 	}
 
 	/** Attaches a lease to the session. @internal */

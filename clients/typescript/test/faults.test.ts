@@ -562,3 +562,71 @@ describe("faults", () => {
 		await assert.rejects(world.run(dd.lock("other")), { code: "client_closed" });
 	});
 });
+
+describe("a session after an outage", () => {
+	/** Opens a session on a server that, while it is down, grants locks without responding, and releases none. */
+	async function open() {
+		const world = new World();
+		const server = { isDown: false, isStopping: false, held: new Set<string>(), releases: 0, releaseDelay: 0 };
+		const network: Network = async (request) => {
+			request.onSend();
+			if (request.url.includes("/v1/sessions")) return replyOf({ status: 200, body: { ttl: 30, expires_in: 30, locks: [], key_count: 9 } });
+			if (request.url.endsWith("/v1/cluster/id")) return replyOf(problem(404, "no_route"));
+			if (request.method === "DELETE") {
+				server.releases++;
+				if (server.isDown) return replyOf(problem(503, "unavailable"));
+				await world.sleep(server.releaseDelay);
+				return replyOf(server.held.delete(request.headers["Lock-Key"] ?? "") ? { status: 200, body: { released: true } } : problem(404, "not_held"));
+			}
+			const { key } = JSON.parse(request.body ?? "{}") as { key: string };
+			server.held.add(key);
+			if (server.isStopping) return replyOf(problem(503, "unavailable"));
+			if (server.isDown) throw new TransportError("connection reset");
+			return replyOf({ status: 200, body: { key, token: 1 } });
+		};
+		const dd = new SimClient(world.platform(network));
+		return { world, server, key: dd.newKey(), session: await world.run(dd.session()) };
+	}
+
+	for (const what of ["a failed acquire", "an acquire that a stopping server rejects", "an unconfirmed release"]) {
+		it(`releases the lock of ${what}, and then stops`, async () => {
+			const { world, server, session } = await open();
+			const lease = what.includes("acquire") ? undefined : await world.run(session.lock("db"));
+			server.isStopping = what.includes("stopping");
+			server.isDown = true;
+			await assert.rejects(world.run<unknown>(lease?.release() ?? session.lock("db", { wait: "3s" })), UnavailableError);
+			await world.run(world.sleep(60_000));
+			assert.equal(server.held.size, 1);
+			server.isDown = false;
+			await world.run(world.sleep(11_000));
+			assert.equal(server.held.size, 0);
+			const { releases } = server;
+			await world.run(world.sleep(60_000));
+			assert.equal(server.releases, releases);
+			session.check();
+		});
+	}
+
+	it("never releases the application's own lock key after a failed acquire", async () => {
+		const { world, server, session, key } = await open();
+		server.isDown = true;
+		await assert.rejects(world.run(session.lock("db", { key, wait: "3s" })), UnknownOutcomeError);
+		server.isDown = false;
+		await world.run(world.sleep(60_000));
+		assert.equal(server.releases, 0);
+	});
+
+	for (const when of ["before", "during"]) {
+		it(`spares a lock key that the application uses again ${when} the retry of its release`, async () => {
+			const { world, server, session, key } = await open();
+			const lease = await world.run(session.lock("db", { key }));
+			server.isDown = true;
+			await assert.rejects(world.run(lease.release()), UnknownOutcomeError);
+			Object.assign(server, { isDown: false, releases: 0, releaseDelay: 1_000 });
+			while (when === "during" && server.releases === 0) await world.run(world.sleep(100));
+			await world.run(session.lock("db", { key }));
+			await world.run(world.sleep(60_000));
+			assert.ok(server.held.has(key));
+		});
+	}
+});

@@ -18,7 +18,7 @@ from ..flow import CLEANUP_TIMEOUT, Flow
 from ..lease_base import Expiring, HeldLock, HeldTask
 from ..options import HoldOptions, SessionOptions, session_acquisition, without_waiting
 from ..protocol import Json, Names
-from ..releasing import clean_up, try_release
+from ..releasing import UnconfirmedReleases, clean_up, try_release
 from ..renewing import Renewal, check_session_locks
 from ..tasks import report_progress
 from ..validity import Validity
@@ -121,7 +121,7 @@ class _Held(Expiring):
         """Releases the lease, even if the caller is cancelled meanwhile. Further calls do nothing.
 
         Returns False, and logs a warning, if no server confirmed the release. The lease then
-        expires after its TTL.
+        expires after its TTL. For a lock in a session, the session keeps retrying the release.
 
         Raises LeaseLost if the lease was already lost, in which case another client may have held
         the lock at the same time.
@@ -283,6 +283,7 @@ class Session(_Held):
         self.id = session
         self._acquirer, self._ttl = acquirer, ttl
         self._leases: weakref.WeakSet[Lease] = weakref.WeakSet()
+        self._unconfirmed = UnconfirmedReleases()
 
     def lock(self, name: Names, **options: Unpack[SessionOptions]) -> Opening[Lease]:
         """Acquires a lock in the session, like `Client.lock`.
@@ -306,16 +307,17 @@ class Session(_Held):
     async def _lock(self, names: Names, count: int | None, options: SessionOptions) -> Lease:
         self.check()
         acquisition = session_acquisition(self.id, self._ttl, self._validity, names, count, options)
-        acquisition.is_session_released = self._is_released
+        acquisition.is_session_released, acquisition.unconfirmed = self._is_released, self._unconfirmed
         lease = await self._acquirer(acquisition)
         self._dependents.add(lease)
         lease._session, lease._release_on_interrupt = self, self._release_on_interrupt
         self._leases.add(lease)
         return lease
 
-    def _check_locks(self) -> Flow[None]:
+    def _after_renewal(self) -> Flow[None]:
+        yield from self._unconfirmed.retry(self._runner.settings, self._validity.remaining() / 4)
         locks = [lease._as_session_lock() for lease in list(self._leases) if not lease._ended and lease._broken is None]
-        return check_session_locks(self._runner.settings, self.id, self._validity, locks)
+        yield from check_session_locks(self._runner.settings, self.id, self._validity, locks)
 
     def _release_request(self) -> Request:
         return protocol.end_session(self.id)
@@ -342,5 +344,5 @@ async def start_session(
     opened._set_release_on_interrupt(release_on_interrupt)
     opened._start(protocol.renew_session(session), on_lost, None)
     assert opened._renewal is not None
-    opened._renewal.after_renewal = opened._check_locks
+    opened._renewal.after_renewal = opened._after_renewal
     return opened

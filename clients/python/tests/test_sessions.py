@@ -1,0 +1,130 @@
+"""Tests that a session leaves no lock behind after an outage, and releases none early."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from typing import Any
+from unittest import mock
+
+from doubledutch import Client, Unavailable
+from doubledutch.aio import Client as AsyncClient
+
+from .common import FakeCase, eventually, fast_renewals
+from .fake import DROP, Action, Received, lock_server, respond
+from .test_aio import run, until
+
+
+class Outage:
+    """A fake server that renews sessions, but fails acquires and releases while it is `down`."""
+
+    def __init__(self) -> None:
+        self.down = False
+        self.failure = DROP
+        self.held: set[str] = set()
+        self.renewals = self.releases = 0
+
+    def __call__(self, h: Received) -> Action:
+        if "/sessions" in h.path:
+            self.renewals += h.path.endswith("/renew")
+        elif h.method == "DELETE":
+            self.releases += 1
+            if self.down:
+                return respond(503, {"code": "unavailable"})
+            if h.headers["lock-key"] not in self.held:
+                return respond(404, {"code": "not_held"})
+            self.held.remove(h.headers["lock-key"])
+        elif h.method == "POST" and not h.path.endswith("/renew"):
+            self.held.add(h.body["key"])
+            if self.down:
+                return self.failure
+        return lock_server(h)
+
+    def await_renewals(self) -> None:
+        before = self.renewals
+        eventually("the session is renewed twice", lambda: self.renewals >= before + 2)
+
+
+class OutageTest(FakeCase):
+    def setUp(self) -> None:
+        self.outage = Outage()
+        self.options: dict[str, Any] = {"ttl": 20, "retry_timeout": 0.2}
+        self.url = self.serve(self.outage).url
+        patches = [mock.patch(f"doubledutch.{module}.CLEANUP_TIMEOUT", 0.2) for module in ("lease", "aio.lease", "releasing")]
+        for patch in (fast_renewals(), *patches):
+            patch.start()
+            self.addCleanup(patch.stop)
+
+    def patiently(self, dd: Any) -> Any:
+        """Lifts the short retry timeout, so that a slow machine cannot fail a test's preparation."""
+        return mock.patch.object(dd._settings, "retry_timeout", 60)
+
+    def recover(self) -> None:
+        """Ends the outage after the client's immediate attempts, and checks the session's retries."""
+        eventually("the cleanup has given up", lambda: all(t.name != "doubledutch-cleanup" for t in threading.enumerate()))
+        eventually("the lock is granted", lambda: self.outage.held)
+        self.outage.down = False
+        eventually("the lock is released", lambda: not self.outage.held)
+        self.outage.await_renewals()
+        releases = self.outage.releases
+        self.outage.await_renewals()
+        self.assertEqual(self.outage.releases, releases, "a confirmed release is not retried")
+
+    def test_failed_acquire(self) -> None:
+        dd = Client(self.url, **self.options)
+        with self.patiently(dd):
+            session = dd.session()
+        with session:
+            self.outage.down = True
+            self.assertRaises(Unavailable, session.lock, "a")
+            self.recover()
+
+    def test_acquire_that_a_stopping_server_rejects(self) -> None:
+        self.outage.failure = respond(503, {"code": "unavailable"})
+        self.test_failed_acquire()
+
+    def test_unconfirmed_release_spares_a_later_lease(self) -> None:
+        dd = Client(self.url, **self.options)
+        with self.patiently(dd):
+            session = dd.session()
+            lease = session.lock("a")
+        with session:
+            self.outage.down = True
+            self.assertFalse(lease.release())
+            self.recover()
+            with self.patiently(dd), session.lock("a") as again:
+                self.outage.await_renewals()
+                self.assertEqual(self.outage.held, {again.key})
+
+    def test_deferred_release_waits_for_the_work_and_is_then_retried(self) -> None:
+        dd, finished = Client(self.url, **self.options), threading.Event()
+        self.addCleanup(finished.set)
+        with self.patiently(dd):
+            session = dd.session()
+            lease = session.lock("a")
+        with session:
+            with self.assertRaises(KeyboardInterrupt), lease:
+                threading.Thread(target=finished.wait).start()
+                raise KeyboardInterrupt
+            self.outage.await_renewals()
+            self.assertEqual(self.outage.releases, 0)
+            self.outage.down = True
+            finished.set()
+            eventually("the deferred release has given up", lambda: self.outage.releases > 4)
+            self.recover()
+
+    def test_asyncio(self) -> None:
+        async def main() -> None:
+            dd = AsyncClient(self.url, **self.options)
+            with self.patiently(dd):
+                session = await dd.session()
+                lease = await session.lock("a")
+            async with session:
+                self.outage.down = True
+                with self.assertRaises(Unavailable):
+                    await session.lock("b")
+                self.assertFalse(await lease.release())
+                await until("only the renewer is left", lambda: len(dd._runner._background) == 1)
+                await asyncio.to_thread(self.recover)
+
+        run(main)
