@@ -139,7 +139,7 @@ test-kubernetes: ## test the chart, the manifests and their manual on an isolate
 test-release: ## run the deploy, packages and platforms tiers
 	@for tier in deploy packages platforms; do $(MAKE) --no-print-directory test-$$tier; done
 
-test-all: ## run every tier
+test-all: ## run every tier except test-kubernetes
 	@for tier in test test-race test-clients test-compat test-release; do $(MAKE) --no-print-directory $$tier; done
 
 # Each platform recompiles everything, so the platforms tier takes only one per operating system.
@@ -237,7 +237,7 @@ upgrade: test-binary ## upgrade a cluster from the previous release under load, 
 mutants: test-binary ## check that the tests catch the bugs in test/mutants, or those that match the patterns in MUTANTS
 	@set -f; BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built' GO='$(GO)' tools/mutants $(MUTANTS)
 
-fault-report: ## run simulate and torture, and write their results to docs/reference/fault-tests.md
+fault-report: ## run simulate and torture, and write their results to docs/concepts/guarantees.md
 	@mkdir -p $(BIN)
 	$(MAKE) --no-print-directory simulate >$(BIN)/simulate.log
 	$(MAKE) --no-print-directory torture >$(BIN)/torture.log

@@ -125,14 +125,49 @@ func isLine(documented, logged string) bool {
 	return documented == logged || cut && strings.HasPrefix(logged, before)
 }
 
-// Every warning and error must be in the manual, and every message in the manual must exist. Info
-// messages need not be documented.
+// selfExplanatory lists the warnings and errors about which the manual has nothing to add, because
+// they say what to do or need no action.
+var selfExplanatory = []string{
+	"dropped a torn batch from the end of the WAL; that is normal after a crash, but a disk that has lost synced writes looks the same",
+	"repaired a torn or corrupt copy in the WAL meta file from the other copy",
+	"discarded the WAL because it ends before the newest snapshot",
+	"this node would bootstrap a second cluster if it lost its data directory; add the flags, and remove --cluster",
+	"waiting for the other members of the new cluster",
+	"could not join the cluster; retrying",
+	"found a member at a new address",
+	"cluster version raised",
+	"could not notify the added node; retrying",
+	"could not promote a node to voter; retrying",
+	"could not raise the cluster version; retrying",
+	"could not record a node's new address; retrying",
+	"ignoring unknown environment variables",
+	"shutdown exceeded --shutdown-timeout; exiting with all acknowledged writes on disk",
+	"shutdown aborted requests that were still running",
+	"received a second signal; stopping immediately",
+	"cannot print the start-up banner",
+	"cannot notify the service manager of readiness",
+	"cannot disable core dumps",
+	"cannot read the limit on open files",
+	"no quorum: start the missing members or, if their addresses have changed, restart all nodes with the new addresses in --cluster",
+	"failed to reload the TLS certificate; keeping the old one",
+	"failed to reload the client CAs; keeping the old ones",
+	"failed to reload the CAs of OIDC issuers; keeping the old ones",
+	"failed to reload the cluster certificates; keeping the previous ones",
+	"failed to reload the API keys; keeping the old ones",
+	"cannot reload all certificates and keys after SIGHUP; the old ones stay in use",
+	"tracing is disabled: the endpoint is not a URL such as http://collector:4318",
+	"failed to export traces",
+	"OIDC issuer has no usable signing keys; rejecting its tokens",
+}
+
+// Every other warning and error must be in the manual, and every message in the manual must exist.
+// Info messages need not be documented.
 func TestLogLinesAreDocumented(t *testing.T) {
 	lines := logLines(t)
 	if len(lines) < 30 {
 		t.Fatalf("only %d lines were found: %v", len(lines), lines)
 	}
-	documented := documentedLines(t, "../docs/reference/log-messages.md")
+	documented := append(documentedLines(t, "../docs/reference/log-messages.md"), selfExplanatory...)
 	for line, bad := range lines {
 		if bad && !slices.ContainsFunc(documented, func(d string) bool { return isLine(d, line) }) {
 			t.Errorf("the server logs %q, which is missing from docs/reference/log-messages.md", line)
@@ -144,7 +179,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 			found = found || isLine(d, line)
 		}
 		if !found {
-			t.Errorf("docs/reference/log-messages.md lists %q, which is never logged", d)
+			t.Errorf("docs/reference/log-messages.md or selfExplanatory lists %q, which is never logged", d)
 		}
 	}
 }

@@ -29,7 +29,7 @@ jobs:
           fetch-depth: 0 # the compat tier builds the previous release
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # Debian 12 has Node.js 18, which is too old for the TypeScript client.
+      # The TypeScript client runs on Node.js 18, which Debian 12 has, but the test tools need 20.
       - if: matrix.tier != 'modules' && matrix.tier != 'test' && matrix.tier != 'race'
         uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:

@@ -15,8 +15,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
-// These tests cover the tables in docs/migrate/mysql.md, which map MySQL's lock functions to the v1
-// API.
+// These tests check that a session of the v1 API can replace a MySQL connection and its lock
+// functions, as docs/migrate/mysql.md says.
 
 // connection emulates a MySQL connection with a session and the lock keys that it holds.
 type connection struct {
