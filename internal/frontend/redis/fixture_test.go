@@ -200,6 +200,7 @@ func (s *testServer) connectWith(caller auth.Caller) *testClient {
 	conn.SetCaller(caller)
 	go func() {
 		defer close(c.done)
+		defer conn.Close()
 		s.frontend.Serve(svc, conn)
 	}()
 	s.t.Cleanup(func() { _ = errors.Join(clientEnd.Close(), serverEnd.Close()) })

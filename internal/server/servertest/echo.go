@@ -79,6 +79,9 @@ func (e *Echo) ProposeAll(ctx context.Context, batch []node.Proposal) {
 // Level returns the newest cluster version.
 func (*Echo) Level() uint32 { return command.Version }
 
+// OutageStart implements server.Backend.
+func (*Echo) OutageStart() time.Time { return time.Time{} }
+
 // Tickets implements server.Backend.
 func (*Echo) Tickets() *locktable.Tickets { return nil }
 
