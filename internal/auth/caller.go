@@ -155,6 +155,14 @@ func (a *Authenticator) Admit(caller Caller) error {
 	return err
 }
 
+// IsRejected reports whether the caller must authenticate before its next request, for example
+// because its credential has expired, or was rotated or revoked. It is false while the node cannot
+// tell.
+func (a *Authenticator) IsRejected(caller Caller) bool {
+	err := a.Admit(caller)
+	return err != nil && apierr.From(err).Code == apierr.CodeUnauthorized
+}
+
 // allPermissions applies to the API key, and to all callers of a server without authentication.
 var allPermissions = acl.Set{{Permission: acl.Admin}}
 

@@ -126,6 +126,10 @@ func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
 		if err != nil || len(b) == 0 || b[0] == comQuit {
 			return
 		}
+		// A pool would keep this connection, although it can no longer lock. A new one logs in again.
+		if b[0] != comChangeUser && svc.IsRejected(conn.Caller()) {
+			return
+		}
 		c.interrupted.Store(false)
 		err = c.dispatch(b[0], b[1:])
 		if errors.Is(err, apierr.ErrGone) {

@@ -26,6 +26,7 @@ type client struct {
 	loggedIn          bool             // AUTH has succeeded, and certCaller is set
 	topics            map[topic]func() // the subscriptions, and the functions that end them
 	subscribeRejected bool
+	closing           bool // no further command is read or answered; see replyError
 	multi             multiState
 	replyMode         replyMode
 	conflicted        bool      // the last transaction that committed needed several attempts
@@ -75,7 +76,7 @@ func (c *client) Read(p []byte) (int, error) {
 // returns false if the connection has ended.
 func (c *client) awaitCommand() bool {
 	var args [maxFastArgs][]byte
-	for {
+	for !c.closing {
 		b := c.in.buffered()
 		if _, size := peekCommand(b, &args); size != incomplete || len(b) >= smallReadBuffer {
 			return true
@@ -84,6 +85,7 @@ func (c *client) awaitCommand() bool {
 			return false
 		}
 	}
+	return false
 }
 
 // serveCommand reads a command and executes it on the general path. It returns false if the
@@ -138,12 +140,12 @@ func (c *client) dispatch(name string, args []string) bool {
 		return false
 	}
 	if err != nil {
-		reply = toErrorReply(err)
-	} else if returned, ok := reply.(errorReply); ok { // by a script
-		err = returned
-	}
-	if reply != noReply {
+		c.replyError(err)
+	} else if reply != noReply {
 		c.reply(reply)
+	}
+	if returned, ok := reply.(errorReply); ok && err == nil { // by a script
+		err = returned
 	}
 	if c.replyMode == replySkip {
 		c.replyMode = replyOn
@@ -224,13 +226,24 @@ type suppressed struct{}
 
 // reply buffers the reply to the current command.
 func (c *client) reply(reply any) {
-	if c.replyMode != replyOn {
+	if c.replyMode != replyOn || c.closing {
 		return
 	}
 	c.unflushed = true
 	if c.write(reply) >= maxBufferedReplies {
 		c.flush()
 	}
+}
+
+// replyError buffers the reply to a command that has failed. If the reason is that the client's
+// credential has ended, it closes the connection instead. Libraries log in only when they connect,
+// and some stop renewing their locks at the first NOAUTH.
+func (c *client) replyError(err error) {
+	reply := toErrorReply(err)
+	if strings.HasPrefix(string(reply), "NOAUTH ") && (c.loggedIn || !c.svc.IsAnonymous(c.conn.Caller())) {
+		c.closing = true
+	}
+	c.reply(reply)
 }
 
 // write appends to the output buffer and returns the buffer's length.

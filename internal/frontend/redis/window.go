@@ -173,7 +173,7 @@ func (c *client) finish(e *windowEntry, p *service.Proposal, start time.Time, la
 		err = apierr.FromOutcome(out)
 	}
 	if err != nil {
-		c.reply(toErrorReply(err))
+		c.replyError(err)
 	}
 	c.observe(e.label, start, err)
 }
