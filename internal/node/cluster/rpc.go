@@ -21,6 +21,8 @@ const (
 	// RequestTimeout is how long a request may be in progress before its outcome counts as unknown.
 	RequestTimeout = 5 * time.Second
 
+	// After this long without a leader, requests no longer wait for one.
+	leaderlessLimit = 5 * time.Second
 	// A call that takes longer than this starts checking whether the leader has changed.
 	leaderWatchDelay = 100 * time.Millisecond
 	// How long a deposed leader may take to report the result of a membership change.
@@ -112,8 +114,15 @@ func HelloRequest() *command.PeerRequest {
 	return &command.PeerRequest{Op: &command.PeerRequest_Hello{Hello: &command.Hello{}}}
 }
 
-// RetryUntilLeader calls f again while it fails for lack of a leader, for up to LeaderWait. A
-// *RefusedError is final.
+// MayWaitForLeader reports whether a request that has waited this long for a leader should go on
+// waiting. On a node that has had no leader for longer than an election takes, it should not: its
+// client needs the time to try another node before its lease expires.
+func (c *Cluster) MayWaitForLeader(waited time.Duration) bool {
+	return waited <= LeaderWait && c.engine.LeaderlessFor() < leaderlessLimit
+}
+
+// RetryUntilLeader calls f again while it fails for lack of a leader, as long as
+// MayWaitForLeader allows. A *RefusedError is final.
 func (c *Cluster) RetryUntilLeader(ctx context.Context, f func() error) error {
 	for start := time.Now(); ; time.Sleep(RetryInterval) {
 		err := f()
@@ -121,7 +130,7 @@ func (c *Cluster) RetryUntilLeader(ctx context.Context, f func() error) error {
 			return err
 		}
 		_, refused := errors.AsType[*nodeerr.RefusedError](err)
-		if refused || time.Since(start) > LeaderWait || ctx.Err() != nil || c.IsStopping() {
+		if refused || !c.MayWaitForLeader(time.Since(start)) || ctx.Err() != nil || c.IsStopping() {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -13,6 +14,7 @@ type electionCounter struct {
 	mu                         sync.Mutex // guards all below
 	leader                     raft.ServerID
 	leaderChanges, candidacies uint64
+	leaderLost                 time.Time // zero while a leader is known, and before the first
 }
 
 // watch counts in the observer's filter, which Raft calls synchronously, so it needs no channel.
@@ -27,6 +29,11 @@ func (c *electionCounter) watch(r *raft.Raft) {
 				c.candidacies++
 			}
 		case raft.LeaderObservation:
+			if data.Leader != "" {
+				c.leaderLost = time.Time{}
+			} else if c.leaderLost.IsZero() {
+				c.leaderLost = time.Now()
+			}
 			if data.LeaderID != "" && data.LeaderID != c.leader {
 				c.leader = data.LeaderID
 				c.leaderChanges++
@@ -34,6 +41,17 @@ func (c *electionCounter) watch(r *raft.Raft) {
 		}
 		return false
 	}))
+}
+
+// LeaderlessFor returns how long ago this node lost its leader. It is 0 while the node knows a
+// leader, and until it has known one.
+func (e *Engine) LeaderlessFor() time.Duration {
+	e.elections.mu.Lock()
+	defer e.elections.mu.Unlock()
+	if e.elections.leaderLost.IsZero() {
+		return 0
+	}
+	return time.Since(e.elections.leaderLost)
 }
 
 // ElectionCounts returns how often this node has seen a new leader and has become a candidate.

@@ -64,7 +64,7 @@ func (r *Replicator) forwardBatch(batch []*request) {
 			return
 		}
 		now := r.queue.now()
-		batch = finishIf(batch, err, func(req *request) bool { return now-req.queuedAt > cluster.LeaderWait })
+		batch = finishIf(batch, err, func(req *request) bool { return !r.cluster.MayWaitForLeader(now - req.queuedAt) })
 	}
 }
 
