@@ -168,7 +168,7 @@ func (p *openPort) identifyByCertificate(c *service.Conn, s *tls.ConnectionState
 	if _, open := p.conns[c]; open {
 		p.conns[c] = time.AfterFunc(time.Until(s.PeerCertificates[0].NotAfter), func() {
 			if c.Caller() == who {
-				c.Abort()
+				c.Evict()
 			}
 		})
 	}

@@ -43,6 +43,7 @@ type Conn struct {
 	ctx     context.Context // cancelled once the client has disconnected
 	gone    context.CancelFunc
 	stopped atomic.Bool
+	evicted atomic.Bool // see Evict
 	caller  atomic.Pointer[auth.Caller]
 
 	reading sync.Mutex // guards the fields below; held during reads
@@ -120,8 +121,10 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Stop makes the next Read fail, which lets the frontend finish its current request.
+// Stop makes the next Read fail, which lets the frontend finish its current request. It is for a
+// shutdown, and leaves the locks of a [Session] to expire, as Evict does.
 func (c *Conn) Stop() {
+	c.evicted.Store(true)
 	c.stopped.Store(true)
 	_ = c.base.SetReadDeadline(past)
 }
@@ -154,6 +157,13 @@ func (c *Conn) Close() error {
 func (c *Conn) Abort() {
 	c.gone()
 	_ = c.base.Close()
+}
+
+// Evict is like Abort, for a client that has done nothing to give up its locks, such as one whose
+// credential has ended. The locks of its [Session] are left to expire, so that it has time to notice.
+func (c *Conn) Evict() {
+	c.evicted.Store(true)
+	c.Abort()
 }
 
 // SetCaller records the client's identity after it has logged in.

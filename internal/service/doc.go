@@ -26,7 +26,7 @@
 //
 //	func Serve(svc *service.Service, c *service.Conn) {
 //		s := svc.NewSession(c, user, "mysql from "+c.RemoteAddr().String())
-//		defer s.ReleaseAll()
+//		defer s.Close()
 //		for each request read from c {
 //			start := time.Now()
 //			token, err := s.Acquire(name, 10*time.Second)

@@ -28,7 +28,7 @@ type lineFrontend struct{ svc *service.Service }
 // serve serves one client until it disconnects.
 func (t *lineFrontend) serve(c *service.Conn) {
 	s := t.svc.NewSession(c, "toy", "toy from "+c.RemoteAddr().String())
-	defer s.ReleaseAll()
+	defer s.Close()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		start, words := time.Now(), append(strings.Fields(lines.Text()), "", "", "")
 		text, err := t.execute(c, s, words)

@@ -89,6 +89,10 @@ func TestRevokedSessionEnds(t *testing.T) {
 		s.change(command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "web"}))
 		time.Sleep(20 * time.Second)
 		<-revoked.ended
+		if identity, _ := s.owner("a"); identity != "web" {
+			t.Error("the lock was released before its session expired")
+		}
+		time.Sleep(11 * time.Second)
 		if identity, _ := s.owner("a"); identity != "" {
 			t.Error("the lock is still held")
 		}

@@ -59,7 +59,7 @@ const (
 var errLost = apierr.New(apierr.CodeUnavailable, "The session of this connection has expired. Retry the request.")
 
 // NewSession returns an empty session. Its locks are listed with the given owner and metadata. The
-// frontend must call ReleaseAll when the connection ends.
+// frontend must call Close when the connection ends.
 func (s *Service) NewSession(c *Conn, owner, metadata string) *Session {
 	return &Session{svc: s, conn: c, owner: owner, metadata: metadata}
 }
@@ -103,7 +103,7 @@ func (s *Session) Acquire(name string, wait time.Duration) (token uint64, err er
 // connection holds the lock, and must not find a lease of its own after it has got the error.
 func (s *Session) withdraw(a *command.Acquire) {
 	if s.conn.Disconnected() {
-		return // ReleaseAll follows
+		return // Close follows
 	}
 	if _, err := s.svc.propose(s.conn, command.FromRelease(&command.Release{Key: a.GetKey()})); err != nil {
 		s.conn.Abort()
@@ -142,6 +142,18 @@ func (s *Session) ReleaseAll() int {
 		s.end(l)
 	}
 	return n
+}
+
+// Close closes the connection, and then releases all holds. If the server has stopped or evicted the
+// connection, they expire instead, as after a crash: the client may still be working under them.
+func (s *Session) Close() {
+	_ = s.conn.Close()
+	s.mu.Lock()
+	if s.conn.evicted.Load() && len(s.holds) > 0 {
+		s.dropLocked()
+	}
+	s.mu.Unlock()
+	s.ReleaseAll()
 }
 
 // Held returns how many times the session holds the lock.
@@ -250,9 +262,10 @@ func (s *Session) renew(l *lease) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), l.ttl/renewDivisor)
 	defer cancel()
 	until := time.Now().Add(l.ttl - l.ttl/safetyDivisor)
-	if err := s.svc.Admit(s.conn.Caller()); err != nil && apierr.From(err).Code == apierr.CodeUnauthorized { // the access token was revoked
-		s.lose(l)
-		s.end(l)
+	if s.svc.IsRejected(s.conn.Caller()) {
+		if held := s.lose(l); !held { // otherwise l expires, as in Close
+			s.end(l)
+		}
 		return false
 	}
 	out, err := s.svc.backend.Propose(ctx, command.FromRenewSession(&command.RenewSession{Id: l.id}))
@@ -307,17 +320,19 @@ func (s *Session) retire(l *lease) bool {
 	return true
 }
 
-// lose drops l, and closes the connection if the client believes that it holds a lock.
-func (s *Session) lose(l *lease) {
+// lose drops l, and closes the connection if the client believes that it holds a lock. It returns
+// false if l is known to have had no holds.
+func (s *Session) lose(l *lease) (held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lease != l {
-		return
+		return true
 	}
-	if len(s.holds) > 0 {
+	if held = len(s.holds) > 0; held {
 		s.conn.Abort()
 	}
 	s.dropLocked()
+	return held
 }
 
 func (s *Session) dropLocked() {

@@ -115,12 +115,7 @@ func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
 	if loginTimer.Stop(); err != nil {
 		return
 	}
-	// Close the connection before releasing its locks. Otherwise the client could still treat a
-	// lock as held after it has been released.
-	defer func() {
-		_ = conn.Close()
-		c.session.ReleaseAll()
-	}()
+	defer func() { c.session.Close() }() // a reset replaces the session
 	for {
 		b, err := c.readPacket(maxPacket)
 		if err != nil || len(b) == 0 || b[0] == comQuit {
@@ -128,6 +123,7 @@ func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
 		}
 		// A pool would keep this connection, although it can no longer lock. A new one logs in again.
 		if b[0] != comChangeUser && svc.IsRejected(conn.Caller()) {
+			conn.Evict()
 			return
 		}
 		c.interrupted.Store(false)
