@@ -24,6 +24,9 @@ type Port struct {
 	// LateTLS means that the protocol starts in plain text, and the frontend upgrades it with
 	// Conn.StartTLS. Otherwise, a server with a certificate uses TLS from the first byte.
 	LateTLS bool
+	// HasSessions means that locks end with their connection, which must therefore outlast a short
+	// loss of packets.
+	HasSessions bool
 	// TooManyClients, if not nil, is sent to a client that exceeds a connection limit.
 	TooManyClients []byte
 	// Serve serves one client until it disconnects or a Read fails. The port closes the connection
@@ -53,6 +56,9 @@ func (s *Server) listenPorts() error {
 				_ = open.listener.Close()
 			}
 			return fmt.Errorf("%s: %w", p.Name, err)
+		}
+		if p.HasSessions {
+			ln = netutil.TolerateLoss(ln)
 		}
 		s.ports = append(s.ports, &openPort{
 			Port: p, server: s, conns: make(map[*service.Conn]*time.Timer),
