@@ -18,6 +18,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis"
 	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
@@ -131,6 +132,8 @@ func TestPortConnectionIsClosedWhenItsCertificateExpires(t *testing.T) {
 		if _, err := conn.Read(make([]byte, 1)); err == nil || time.Since(start) > 2*time.Second {
 			t.Errorf("got %v after %v, want the end of the connection after 2s", err, time.Since(start))
 		}
+		time.Sleep(20 * time.Second)
+		srv.Await("the lease outlasts the connection", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
 	})
 }
 

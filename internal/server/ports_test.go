@@ -26,7 +26,7 @@ import (
 // is a lock to wait for.
 func serveLines(svc *service.Service, c *service.Conn) {
 	s := svc.NewSession(c, "words", "")
-	defer s.ReleaseAll()
+	defer s.Close()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		start := time.Now()
 		switch lines.Text() {
@@ -150,8 +150,8 @@ func TestPortReadsAllTLSRecordsAtOnce(t *testing.T) {
 	})
 }
 
-// At shutdown, a waiting client gets an error and an idle client is disconnected. Both lose their
-// locks.
+// At shutdown, a waiting client gets an error and an idle client is disconnected. The locks of both
+// are left to expire.
 func TestShutdownOfPort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t, withPort(false))
@@ -172,7 +172,8 @@ func TestShutdownOfPort(t *testing.T) {
 		if got, err := io.ReadAll(idle); err != nil || len(got) != 0 {
 			t.Errorf("unexpected result: %q, %v", got, err)
 		}
-		srv.Await("the releases", func(tb *locktable.Table) bool { return tb.Stats().Held == 1 })
+		time.Sleep(20 * time.Second)
+		srv.Await("the leases outlast their connections", func(tb *locktable.Table) bool { return tb.Stats().Held == 3 })
 	})
 }
 
