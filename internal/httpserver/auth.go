@@ -42,7 +42,13 @@ func (h *Handler) authorize(c *Call) error {
 	case "":
 		return h.svc.Require(c.caller, acl.Admin, "")
 	default:
-		return h.svc.Require(c.caller, right, name)
+		err := h.svc.Require(c.caller, right, name)
+		// In /getLock/web/deploy, the name is "web", although the client means "web/deploy".
+		if err != nil && c.Params[1] != "" && h.svc.Require(c.caller, right, name+"/"+c.Params[1]) == nil {
+			denied := apierr.From(err)
+			return apierr.New(denied.Code, denied.Detail+slashHint)
+		}
+		return err
 	}
 }
 

@@ -125,6 +125,9 @@ func RejectTree(q url.Values) error {
 	return nil
 }
 
+// slashHint ends an error that an unencoded slash in a lock name would explain.
+const slashHint = " If the lock name contains a slash, encode it as %2F."
+
 // TTLAndWait returns the TTL and the wait of a text API or classic API request. The TTL comes from
 // lifetime, the path segment, or from the query if lifetime is nil. The defaults are the service's
 // default TTL and no wait.
@@ -136,7 +139,7 @@ func (c *Call) TTLAndWait(svc *service.Service, lifetime []string) (ttl, wait ti
 	if err := RejectTree(q); err != nil {
 		return 0, 0, err
 	}
-	hint := " If the lock name contains a slash, encode it as %2F."
+	hint := slashHint
 	if lifetime == nil {
 		lifetime, hint = FirstParam(q, "lifetime", "ttl"), ""
 	}

@@ -37,3 +37,15 @@ func TestErrorsSayWhatWasMeant(t *testing.T) {
 		}
 	})
 }
+
+func TestDenialOfAnUnencodedSlashHasAHint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.StartAudited(t)
+		for path, want := range map[string]bool{"/getLock/web/deploy": true, "/getLock/web": false, "/getLock/db/30": false} {
+			r := srv.Do("GET", path, "", servertest.Bearer(servertest.WebSecret)...)
+			if r.Status != 403 || !strings.Contains(r.Body, "lacks the permission") || strings.Contains(r.Body, "encode it as %2F") != want {
+				t.Errorf("%s: got %d %s", path, r.Status, r.Body)
+			}
+		}
+	})
+}
