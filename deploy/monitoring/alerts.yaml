@@ -121,7 +121,10 @@ groups:
           summary: "The clock of {{ $labels.instance }} differs from the cluster's wall clock by {{ $value | humanizeDuration }}"
           description: Scheduled jobs may run early or not at all. Correct the system clocks. If the cluster's clock stays ahead, reset it with POST /v1/cluster/calendar.
       - alert: DoubleDutchCertificateExpiring
-        expr: doubledutch_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        # A short-lived certificate counts only in the last quarter of its validity period.
+        expr: |
+          doubledutch_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+          unless doubledutch_certificate_expiry_timestamp_seconds - time() >= doubledutch_certificate_validity_seconds / 4
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in less than 30 days"

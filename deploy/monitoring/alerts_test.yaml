@@ -119,6 +119,21 @@ tests:
             exp_annotations:
               summary: The peer certificate of a expires in less than 30 days
               description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential.
+  - name: of two one-day certificates, one has 12 hours left, and the other 5
+    interval: 15s
+    input_series:
+      - {series: 'doubledutch_certificate_expiry_timestamp_seconds{job="locks", instance="a", use="peer"}', values: '18000x40'}
+      - {series: 'doubledutch_certificate_expiry_timestamp_seconds{job="locks", instance="a", use="server"}', values: '43200x40'}
+      - {series: 'doubledutch_certificate_validity_seconds{job="locks", instance="a", use="peer"}', values: '86400x40'}
+      - {series: 'doubledutch_certificate_validity_seconds{job="locks", instance="a", use="server"}', values: '86400x40'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: DoubleDutchCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, instance: a, use: peer}
+            exp_annotations:
+              summary: The peer certificate of a expires in less than 30 days
+              description: Renew it as described in docs/operate/tls.md. The server reloads the files, but needs a restart if systemd passes them with LoadCredential.
   - name: two nodes report one stuck lock
     interval: 15s
     input_series:

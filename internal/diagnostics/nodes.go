@@ -53,6 +53,13 @@ type Certificate struct {
 	Validity time.Duration // from its start to NotAfter
 }
 
+// ExpiresSoon reports whether the certificate should have been renewed by now. Automatic renewal
+// happens with a third or more of the validity left, which may be only hours.
+// deploy/monitoring/alerts.yaml repeats the rule.
+func (c Certificate) ExpiresSoon(now time.Time) bool {
+	return c.NotAfter.Sub(now) < min(certificateNotice, c.Validity/4)
+}
+
 // Analyze returns the findings about the cluster and its nodes.
 func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 	tolerance := c.tolerance()
@@ -157,12 +164,9 @@ func (c *Cluster) tolerance() string {
 	}
 }
 
-// expiry reports the first to expire of the certificates that should have been renewed. Automatic
-// renewal happens with a third or more of the validity left, which may be only hours.
+// expiry reports the first to expire of the certificates that should have been renewed.
 func (c *Cluster) expiry(now time.Time) []Finding {
-	due := slices.DeleteFunc(slices.Clone(c.Certificates), func(cert Certificate) bool {
-		return cert.NotAfter.Sub(now) >= min(certificateNotice, cert.Validity/4)
-	})
+	due := slices.DeleteFunc(slices.Clone(c.Certificates), func(cert Certificate) bool { return !cert.ExpiresSoon(now) })
 	if len(due) == 0 {
 		return nil
 	}

@@ -12,39 +12,37 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/diagnostics"
 )
 
-const (
-	// expiryWarning is how long before a certificate expires the server starts to warn.
-	expiryWarning = 30 * 24 * time.Hour
-	// expiryCheckInterval is how often the warning is repeated.
-	expiryCheckInterval = 24 * time.Hour
-)
+// expiryCheckInterval is how often the warning about a certificate's expiry is repeated.
+const expiryCheckInterval = 24 * time.Hour
 
 // expiry is when the first of the certificates that were loaded from one file expires.
 type expiry struct {
-	use      string // the value of the metric's label
-	path     string
-	notAfter time.Time
-	validity time.Duration // from its start to notAfter
+	diagnostics.Certificate
+	path string
 }
 
 // certMonitor reports when the certificates of the client port and the peer port, and the CAs,
 // expire. It asks their users, because after a failed reload the files have other contents. It is a
 // prometheus.Collector.
 type certMonitor struct {
-	desc   *prometheus.Desc
-	server *Server
+	expiry, validity *prometheus.Desc
+	server           *Server
 }
 
 func newCertMonitor(s *Server) *certMonitor {
-	return &certMonitor{server: s, desc: desc("certificate_expiry_timestamp_seconds",
-		"Unix time at which a TLS certificate or CA in use expires; the earliest, if its file contains several.", "use")}
+	return &certMonitor{
+		server: s,
+		expiry: desc("certificate_expiry_timestamp_seconds",
+			"Unix time at which a TLS certificate or CA in use expires; the earliest, if its file contains several.", "use"),
+		validity: desc("certificate_validity_seconds", "Length of the validity period of a TLS certificate or CA in use; of the first to expire, if its file contains several.", "use"),
+	}
 }
 
 func (m *certMonitor) current() (all []expiry) {
 	add := func(use, path string, certs []*x509.Certificate) {
 		if len(certs) > 0 {
 			first := slices.MinFunc(certs, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-			all = append(all, expiry{use, path, first.NotAfter, first.NotAfter.Sub(first.NotBefore)})
+			all = append(all, expiry{diagnostics.Certificate{Use: use, NotAfter: first.NotAfter, Validity: first.NotAfter.Sub(first.NotBefore)}, path})
 		}
 	}
 	s, c := m.server, &m.server.config
@@ -78,7 +76,7 @@ func chainOf(pair *tls.Certificate) (chain []*x509.Certificate) {
 // expiries returns the certificates for the table of findings.
 func (m *certMonitor) expiries() (all []diagnostics.Certificate) {
 	for _, f := range m.current() {
-		all = append(all, diagnostics.Certificate{Use: f.use, NotAfter: f.notAfter, Validity: f.validity})
+		all = append(all, f.Certificate)
 	}
 	return all
 }
@@ -86,22 +84,26 @@ func (m *certMonitor) expiries() (all []diagnostics.Certificate) {
 // warn logs each certificate that has expired or is about to.
 func (m *certMonitor) warn(log *slog.Logger) {
 	for _, f := range m.current() {
-		attrs := []any{"use", f.use, "file", f.path, "not_after", f.notAfter.UTC().Format(time.RFC3339)}
-		switch left := time.Until(f.notAfter); {
-		case left <= 0:
+		attrs := []any{"use", f.Use, "file", f.path, "not_after", f.NotAfter.UTC().Format(time.RFC3339)}
+		switch now := time.Now(); {
+		case !now.Before(f.NotAfter):
 			log.Error("TLS certificate has expired", attrs...)
-		case left < expiryWarning:
+		case f.ExpiresSoon(now):
 			log.Warn("TLS certificate expires soon", attrs...)
 		}
 	}
 }
 
 // Describe implements prometheus.Collector.
-func (m *certMonitor) Describe(ch chan<- *prometheus.Desc) { ch <- m.desc }
+func (m *certMonitor) Describe(ch chan<- *prometheus.Desc) {
+	ch <- m.expiry
+	ch <- m.validity
+}
 
 // Collect implements prometheus.Collector.
 func (m *certMonitor) Collect(ch chan<- prometheus.Metric) {
 	for _, f := range m.current() {
-		send(ch, m.desc, float64(f.notAfter.Unix()), f.use)
+		send(ch, m.expiry, float64(f.NotAfter.Unix()), f.Use)
+		send(ch, m.validity, f.Validity.Seconds(), f.Use)
 	}
 }

@@ -45,6 +45,9 @@ func TestCertificateExpiryIsExportedForEveryFile(t *testing.T) {
 			if left := expiresIn(srv, use); left != time.Hour {
 				t.Errorf("%s: expires in %v, want an hour", use, left)
 			}
+			if got := srv.Metric("certificate_validity_seconds", use); got != 7200 {
+				t.Errorf("%s: valid for %v seconds, want two hours", use, got)
+			}
 		}
 	})
 }
@@ -99,7 +102,7 @@ func TestExpiryIsLogged(t *testing.T) {
 			time.Sleep(values.ReloadInterval)
 			var log bytes.Buffer
 			srv.Server.WarnAboutCertificates(slog.New(slog.NewTextHandler(&log, nil)))
-			if !strings.Contains(log.String(), want+" use=server file="+cert) {
+			if want == "" && log.Len() > 0 || want != "" && !strings.Contains(log.String(), want+" use=server file="+cert) {
 				t.Errorf("got log %q, want %s", log.String(), want)
 			}
 		}
@@ -111,6 +114,8 @@ func TestExpiryIsLogged(t *testing.T) {
 		servertest.WriteCertificate(t, cert, key+".other", "second", time.Unix(2000, 0))
 		wantLog(`level=ERROR msg="TLS certificate has expired"`)
 		servertest.WriteCertificate(t, cert, key, "third", time.Unix(3000, 0))
+		wantLog("") // half of its validity period is left
+		time.Sleep(30 * time.Minute)
 		wantLog(`level=WARN msg="TLS certificate expires soon"`)
 	})
 }
