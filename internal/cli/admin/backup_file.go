@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
@@ -64,7 +65,8 @@ func (t *outputFile) commit() error {
 	if t.file == nil {
 		return nil
 	}
-	if err := t.file.Sync(); err != nil {
+	// Windows cannot rename an open file.
+	if err := errors.Join(t.file.Sync(), t.file.Close()); err != nil {
 		return err
 	}
 	if err := t.mayReplace(); err != nil { // the file may have been created in the meantime
@@ -73,9 +75,8 @@ func (t *outputFile) commit() error {
 	if err := os.Rename(t.file.Name(), t.path); err != nil {
 		return err
 	}
-	err := t.file.Close()
 	t.file = nil
-	return errors.Join(err, syncDir(filepath.Dir(t.path)))
+	return syncDir(filepath.Dir(t.path))
 }
 
 // discard removes the file unless it has been committed.
@@ -87,8 +88,12 @@ func (t *outputFile) discard() {
 	}
 }
 
-// syncDir makes the entries of a directory durable.
+// syncDir makes the entries of a directory durable, except on Windows, which cannot sync a
+// directory that was opened for reading.
 func syncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
