@@ -248,7 +248,10 @@ func TestClusterCertsWorkOnTheClientPort(t *testing.T) {
 	dir := t.TempDir()
 	const hosts = "10.0.0.1,127.0.0.1,::1,localhost,locks.example,n1\n"
 	doubledutch(t, "cluster", "certs", dir, "n1", "n2", "--host", "locks.example", "--host", "n1=10.0.0.1").check(exitcode.OK, hosts)
-	doubledutch(t, "cluster", "certs", dir, "n1").check(exitcode.OK, hosts) // a renewal keeps them
+	if r := doubledutch(t, "cluster", "certs", dir, "n1").check(exitcode.OK, hosts); r.stderr != "" { // a renewal keeps them
+		t.Errorf("a renewal printed %q", r.stderr)
+	}
+	doubledutch(t, "cluster", "certs", dir, "n1", "--host", "10.0.0.1,10.0.0.9").check(exitcode.OK, "n1 is no longer valid for locks.example, because")
 	doubledutch(t, "cluster", "certs", dir, "n1", "--host", "n2=a").check(exitcode.Usage, `"n2" is not one of the nodes`)
 	doubledutch(t, "cluster", "certs", dir, "n1", "--host", "a:7333").check(exitcode.Usage, "omit any scheme and port")
 	s := startServer(t, doubledutch(t, "--volatile", "--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem")))

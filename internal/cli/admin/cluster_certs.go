@@ -66,7 +66,7 @@ func (k *clusterCertsCmd) Run(c *cmdutil.Console) error {
 	}
 	nodes := make([]nodeCertificate, len(k.Names))
 	for i, name := range k.Names {
-		if nodes[i], err = k.issue(name, hosts[name]); err != nil {
+		if nodes[i], err = k.issue(c, name, hosts[name]); err != nil {
 			return err
 		}
 	}
@@ -125,12 +125,10 @@ func (k *clusterCertsCmd) ensureCA() (created bool, err error) {
 }
 
 // issue creates or renews the certificate of a node. A renewal without hosts keeps the old ones.
-func (k *clusterCertsCmd) issue(name string, hosts []string) (nodeCertificate, error) {
-	if old, err := values.ReadCertificates(filepath.Join(k.Dir, name+".pem")); err == nil && len(hosts) == 0 {
-		hosts = old[0].DNSNames
-		for _, ip := range old[0].IPAddresses {
-			hosts = append(hosts, ip.String())
-		}
+func (k *clusterCertsCmd) issue(c *cmdutil.Console, name string, hosts []string) (nodeCertificate, error) {
+	previous := hostsIn(filepath.Join(k.Dir, name+".pem"))
+	if len(hosts) == 0 {
+		hosts = slices.Clone(previous)
 	}
 	hosts = append(hosts, name, "localhost", "127.0.0.1", "::1")
 	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
@@ -142,5 +140,22 @@ func (k *clusterCertsCmd) issue(name string, hosts []string) (nodeCertificate, e
 	if err != nil {
 		return nodeCertificate{}, err
 	}
+	if dropped := slices.DeleteFunc(previous, func(h string) bool { return slices.Contains(hosts, h) }); len(dropped) > 0 {
+		c.PrintMessage([]string{fmt.Sprintf("warning: the certificate of %s is no longer valid for %s, because --host replaces the previous hosts; "+
+			"if clients still use them, run the command again with all hosts", name, strings.Join(dropped, ", "))})
+	}
 	return nodeCertificate{Name: name, Cert: files.Cert, Key: files.Key, CA: files.CA, Hosts: hosts, Expires: issued[0].NotAfter}, nil
+}
+
+// hostsIn returns the DNS names and IP addresses of a certificate, or none if it cannot be read.
+func hostsIn(path string) []string {
+	certs, err := values.ReadCertificates(path)
+	if err != nil {
+		return nil
+	}
+	hosts := certs[0].DNSNames
+	for _, ip := range certs[0].IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return hosts
 }
