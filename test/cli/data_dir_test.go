@@ -138,7 +138,7 @@ func TestRestoreOverExistingData(t *testing.T) {
 	file, _ := s.backUp()
 	_ = s.stop(syscall.SIGTERM)
 	restore := func() *program { return doubledutch(t, "restore", file, "--data-dir", dir) }
-	restore().check(exitcode.Failure, "move the old one aside")
+	restore().check(exitcode.Failure, "move its contents aside")
 	moveAside(t, dir)
 	must(t, os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "restoring"), nil, 0o600))
 	refusesToStart(doubledutch(t, "--data-dir", dir), exitcode.Failure, "empty the directory and restore again")

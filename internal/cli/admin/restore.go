@@ -118,8 +118,8 @@ func (r *RestoreCmd) read(c *cmdutil.Console) (*node.Image, error) {
 // explain adds advice and an exit code to the error of a failed restore.
 func (r *RestoreCmd) explain(err error) error {
 	if errors.Is(err, storage.ErrHasData) {
-		return fmt.Errorf("%s holds data already and was not changed: a restore needs a new directory; "+
-			"move the old one aside (keep it until the restore has succeeded), or choose another with --data-dir", r.DataDir)
+		return fmt.Errorf("%s holds data already and was not changed: a restore needs an empty directory; "+
+			"move its contents aside (keep them until the restore has succeeded), or choose another directory with --data-dir", r.DataDir)
 	}
 	return exitcode.With(cmdutil.StorageExitCode(err), fmt.Errorf("restore to %s: %w", r.DataDir, err))
 }
