@@ -63,6 +63,20 @@ describe("retries", () => {
 		assert.ok(world.now >= 5_000 && world.now < 7_000, `it took ${String(world.now)} ms`);
 	});
 
+	it("a release succeeds if the only server takes 2.5 s for each response", async () => {
+		const world = new World();
+		const server = perfect(new SimServer(world));
+		let releases = 0;
+		const slow: Network = async (request, signal) => {
+			if (request.method === "DELETE") releases++;
+			const reply = await server(request, signal);
+			return Promise.race([world.sleep(2_500).then(() => reply), untilAborted(signal)]);
+		};
+		const lease = await world.run(new SimClient(world.platform(slow)).lock("db"));
+		await world.run(lease.release());
+		assert.ok(releases <= 3, `${String(releases)} requests`);
+	});
+
 	it("one request's rejection does not delay other requests", async () => {
 		const world = new World();
 		const server = perfect(new SimServer(world));
