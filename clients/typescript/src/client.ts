@@ -49,7 +49,6 @@ export interface ClientOptions {
 	/**
 	 * `false` lets leases expire when the process exits or the page closes, instead of releasing
 	 * them. Use it if work can outlive the process, such as a query or a detached child process.
-	 * The client then does not listen for signals either.
 	 */
 	readonly releaseOnExit?: boolean;
 	/** A logger, such as `console`, for lost leases and failovers. Default: no logging. */

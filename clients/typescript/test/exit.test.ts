@@ -107,8 +107,8 @@ describe("a signal has the effect that it would have without the client", needsS
 		"after many locks and a close": `for (let i = 0; i < 50; i++) await dd.withLock(name, () => {}); await dd.close(); ${KILL}`,
 		"at the end, after many locks": "for (let i = 0; i < 50; i++) await dd.withLock(name, () => {}); process.kill(process.pid);",
 		"after a task": `await dd.once(name, () => {}); ${KILL}`,
-		"after a try that failed": `await new Client(url, { releaseOnExit: false }).lock(name); await dd.tryLock(name); ${KILL}`,
-		"under a lock, with releaseOnExit: false": `await new Client(url, { releaseOnExit: false }).lock(name); ${KILL}`,
+		"after a try that failed": `await dd.lock(name); await dd.close(); await new Client(url).tryLock(name); ${KILL}`,
+		"after a release, with releaseOnExit: false": `await new Client(url, { releaseOnExit: false }).withLock(name, () => {}); ${KILL}`,
 		"under a lock, at the latest when it is released": "await dd.withLock(name, () => process.kill(process.pid)); process.reallyExit(9);",
 	})) {
 		it(`in synchronous work ${name}`, async () => {
@@ -171,6 +171,23 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 			await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
 			assert.equal(await dd.tryLock(end), undefined, end);
 		}
+	});
+
+	it("except with releaseOnExit: false on SIGTERM, which still stops the work", async () => {
+		await using dd = server.client();
+		const script = `import { Client } from "./build/src/node.js";
+			import { spawn } from "node:child_process";
+			await new Client(process.argv[1], { releaseOnExit: false }).withLock("opted out", (_, signal) => new Promise((_, reject) => {
+				signal.addEventListener("abort", () => console.log("aborted"));
+				spawn("cat", { signal }).on("error", reject);
+				process.kill(process.pid);
+			}), { ttl: "1h" });`;
+		const child = spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]);
+		let output = "";
+		child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
+		assert.deepEqual(await once(child, "close"), [null, "SIGTERM"]);
+		assert.equal(output, "aborted\n");
+		assert.equal(await dd.tryLock("opted out"), undefined);
 	});
 
 	for (const [work, start] of [

@@ -30,16 +30,16 @@ const SIGNALS: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP"];
 
 type Releases = (exit: AbruptExit) => ExitReleases;
 
-/** The clients that hold or wait for a lock, and whether each of them wants to handle signals. */
-const registered = new Map<Releases, boolean>();
+/** The clients that hold or wait for a lock. */
+const registered = new Set<Releases>();
 
 /** Whether the listeners for the exit, and those for signals, are installed. */
 let watchesExit = false;
 let watchesSignals = false;
 
 /** Registers releases to send if the process exits abruptly. Returns a function that undoes it. */
-export function atExit(releases: Releases, onSignals: boolean): () => void {
-	registered.set(releases, onSignals && isMainThread);
+export function atExit(releases: Releases): () => void {
+	registered.add(releases);
 	install();
 	return () => {
 		registered.delete(releases);
@@ -86,7 +86,7 @@ function afterPoll(): Promise<void> {
 }
 
 function needsSignals(): boolean {
-	return [...registered.values()].includes(true);
+	return isMainThread && registered.size > 0;
 }
 
 function install(): void {
@@ -252,7 +252,7 @@ function interceptKill(): void {
  */
 function sendAll(): void {
 	const workMayContinue = hasWorkers() || hasChildProcesses();
-	const all = [...registered.keys()].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
+	const all = [...registered].map((releases) => releases({ workMayContinue })).filter(({ requests }) => requests.length > 0);
 	if (all.length === 0) return;
 	// Element 0 counts the unfinished releases. Element 1 is set once the worker has sent them.
 	const left = new Int32Array(new SharedArrayBuffer(8));
