@@ -1,6 +1,6 @@
 import { ChildProcess } from "node:child_process";
 import { constants } from "node:os";
-import { setImmediate as timersImmediate } from "node:timers";
+import { scheduler } from "node:timers/promises";
 import { isMainThread, Worker } from "node:worker_threads";
 
 import type { AbruptExit, WireRequest } from "../platform.js";
@@ -77,12 +77,13 @@ export function exitListenersRemoved(force = false): Promise<void> {
 	return uninstalling;
 }
 
-/** The real function, even if a test framework installs fake timers later. */
-const immediate = timersImmediate;
-
-/** Resolves when the event loop has polled again. The first callback may still precede that. */
-function afterPoll(): Promise<void> {
-	return new Promise((resolve) => immediate(() => immediate(resolve)));
+/**
+ * Resolves when the event loop has polled again. The first yield may still precede that. Unlike
+ * `setImmediate`, `scheduler.yield` is not replaced by the fake timers of test frameworks.
+ */
+async function afterPoll(): Promise<void> {
+	await scheduler.yield();
+	await scheduler.yield();
 }
 
 function needsSignals(): boolean {
