@@ -47,7 +47,7 @@ async function simulate(seed: number, slow: number, loss?: number): Promise<Simu
 	const world = new World(seed);
 	// A server clock that runs fast is the dangerous direction.
 	const server = new SimServer(world, world.between(1, 1.009));
-	const lossy = loss ?? world.choose(0.01, 0.05, 0.2);
+	const lossy = loss ?? world.choose(0.01, 0.1, 0.3);
 	const windows: Window[] = [];
 	let losses = 0;
 	const live = async () => {
@@ -90,7 +90,7 @@ describe("exclusion", () => {
 			losses += run.losses;
 		}
 		assert.ok(grants > 150, `only ${grants} grants`);
-		assert.ok(losses > 5, "too few leases were lost for the test to be meaningful");
+		assert.ok(losses > 5, `only ${losses} leases were lost, too few for the test to be meaningful`);
 	});
 
 	it("no lease is lost without faults", async () => {
