@@ -281,6 +281,21 @@ describe("wire", () => {
 		rmSync(certs, { recursive: true });
 	});
 
+	it("the CA and the client certificate apply even if the agent is replaced, as by global-agent", needsServer, async () => {
+		const certs = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
+		const [ca, cert, key] = ["ca.pem", "n1.pem", "n1-key.pem"].map((name) => join(certs, name)) as [string, string, string];
+		const server = new Server(["--volatile", "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca], "https");
+		execFileSync(binary, ["cluster", "certs", certs, "n1", "--host", new URL(server.url).hostname]);
+		await server.start().ready();
+		const script = `const https = require("node:https"), { request } = https;
+			https.request = (options) => request({ ...options, agent: https.globalAgent });
+			const [, url, certFile, keyFile] = process.argv;
+			new (require("./dist/cjs/node.js").Client)(url, { certFile, keyFile }).withLock("db", () => console.log("locked"));`;
+		const env = { ...process.env, DOUBLEDUTCH_CA_CERT: ca };
+		assert.equal(execFileSync(process.execPath, ["--eval", script, server.url, cert, key], { env, encoding: "utf8" }), "locked\n");
+		rmSync(certs, { recursive: true });
+	});
+
 	it("the CA file and the client certificate are reloaded", needsServer, async () => {
 		const home = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
 		const at = (name: string) => join(home, name);

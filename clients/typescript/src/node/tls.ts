@@ -22,14 +22,6 @@ export interface Secure {
 	readonly key?: string;
 }
 
-/** Reports whether two sets of TLS settings are equal. */
-export function isSameSecure(a: Secure, b: Secure): boolean {
-	if (a.cert !== b.cert || a.key !== b.key) return false;
-	const [first, second] = [a.ca, b.ca];
-	if (!Array.isArray(first) || !Array.isArray(second)) return first === second;
-	return first.length === second.length && first.every((certificate, i) => certificate === second[i]);
-}
-
 /** Returns a function that gives the current TLS settings. `defaultCA` applies without `ca`. */
 export function secureOf(options: TLSOptions, defaultCA?: () => readonly string[]): (reread?: boolean) => Secure {
 	const identity = identityOf(options);
