@@ -16,10 +16,7 @@ from typing import Any
 def is_interruption(error: BaseException) -> bool:
     """Returns whether a signal handler raised the exception or another thread injected it."""
     frames = _frames(error.__traceback__)
-    if any(_was_passed(frame, interrupted) for interrupted, frame in zip(frames, frames[1:])):
-        return True
-    handlers = _handlers()
-    if any(frame.f_code in handlers for frame in frames[1:]):
+    if len(before_handler(frames)) < len(frames):
         return True
     # PyThreadState_SetAsyncExc raises an exception without arguments, whereas socket errors always
     # have a message.
@@ -27,6 +24,15 @@ def is_interruption(error: BaseException) -> bool:
     while modules and modules[-1] in _WAITING:
         modules.pop()
     return not error.args and bool(modules) and modules[-1].startswith(__package__)
+
+
+def before_handler(frames: list[FrameType]) -> list[FrameType]:
+    """Returns the frames of a traceback without those of the signal handler that raised, if any."""
+    handlers = _handlers()
+    for at in range(len(frames) - 1, 0, -1):
+        if frames[at].f_code in handlers or _was_passed(frames[at], frames[at - 1]):
+            return frames[:at]
+    return frames
 
 
 _WAITING = frozenset(("socket", "ssl", "threading"))

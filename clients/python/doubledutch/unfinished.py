@@ -24,7 +24,7 @@ from types import FrameType
 from typing import Callable
 
 from . import signals
-from .interruptions import is_interruption
+from .interruptions import before_handler, is_interruption
 from .processes import children as _children
 from .processes import is_alone, reaped_children, since_boot, start_time
 
@@ -101,7 +101,7 @@ class Baseline:
         """Returns whether the exception arrived during a wait for another thread or process."""
         if _is_timeout_of_wait(interruption):
             return False  # applications retry after it, so only work that is seen running counts
-        frames = _frames(interruption)
+        frames = before_handler(_frames(interruption))  # Celery's handlers are in billiard, but wait for nothing
         if frames and frames[0].f_code.co_name == "_bootstrap":  # multiprocessing has called the holder, not the reverse
             frames = list(itertools.dropwhile(lambda frame: _is_in(_module(frame), _WAITING_MODULES), frames))
         if any(_is_in(_module(frame), _INHERITED_MODULES) for frame in frames):

@@ -124,6 +124,34 @@ def job():
         time.sleep(0.01)
 """
 
+CELERY_SOFT_LIMIT = """
+import os, subprocess, time
+from celery import Celery
+from celery.exceptions import SoftTimeLimitExceeded
+from doubledutch import Client
+app = Celery("jobs", broker="filesystem://")
+folders = dict.fromkeys(("data_folder_in", "data_folder_out", "processed_folder"), {folder!r})
+app.conf.update(broker_transport_options=folders, task_ignore_result=True)
+dd = Client({url!r}, ttl=600)
+@app.task(soft_time_limit=1)
+def job(name):
+    began = False
+    try:
+        with dd.lock(name):
+            began = True
+            try:
+                subprocess.run(["cat"], stdin=os.pipe()[0]) if name == "subprocess" else time.sleep(600)
+            except SoftTimeLimitExceeded:
+                if name == "translated":
+                    raise RuntimeError("as planned")
+                raise
+    finally:
+        if began:
+            open(name + " ended", "w").close()
+        else:  # a slow machine has used up the limit
+            job.delay(name)
+"""
+
 
 @needs_server
 class ExitTest(ServerCase):
@@ -232,6 +260,20 @@ class ExitTest(ServerCase):
             eventually("the task holds and waits", lambda: self.left() == (True, 1))
             os.remove(busy)
             eventually("everything is released", lambda: self.left() == (False, 0))
+
+    @has("celery")
+    def test_celery_soft_time_limit_releases_unless_it_interrupts_a_wait_for_a_process(self) -> None:
+        want = {"uncaught": False, "translated": False, "subprocess": True}
+        with tempfile.TemporaryDirectory() as home:
+            os.mkdir(broker := os.path.join(home, "broker"))
+            with open(os.path.join(home, "jobs.py"), "w", encoding="utf-8") as file:
+                file.write(CELERY_SOFT_LIMIT.format(url=self.server.url, folder=broker))
+            enqueue = f"import jobs\nfor name in {list(want)}: jobs.job.delay(name)"
+            subprocess.run([sys.executable, "-c", enqueue], cwd=home, env=self.env, check=True, timeout=TIMEOUT)
+            options = ("--concurrency=1", "--without-mingle", "--without-gossip", "--without-heartbeat")
+            self.start(sys.executable, "-m", "celery", "-A", "jobs", "worker", *options, cwd=home)
+            eventually("the tasks end", lambda: all(os.path.exists(os.path.join(home, name + " ended")) for name in want))
+            self.assertEqual({name: self.dd.show(name).held for name in want}, want)
 
 
 class SilentServerTest(FakeCase):
