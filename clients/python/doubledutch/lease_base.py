@@ -124,17 +124,24 @@ class Expiring(Resource):
             return self._baseline.unfinished(Activity(), error)
         return None if error is None else self._baseline.unfinished_after(error)
 
-    def _defer_release(self, error: BaseException | None, report: deferred.Release | None = None) -> bool:
+    def _defer_release(
+        self, error: BaseException | None, report: deferred.Release | None = None, cancelled: bool = False
+    ) -> bool:
         """Ends the lease without releasing it, if an interrupted holder may have left work running.
 
         The lease then expires, unless the work ends first. In that case, a background thread sends
         the release, or the `report` of a task's failure. Returns whether the release was deferred.
+
+        `cancelled` says that the loss of the lease has cancelled the holder. The lease is then left
+        to expire, because the cancellation does not reach work in a pool.
         """
         if self._ended or not self._validity.in_owner_process:
             return False
-        must_expire = not self._release_on_interrupt and not _has_finished(error)
+        # A broken lock is already free, and must not delay the end of its session.
+        is_cut_short = cancelled and error is not None and not self._broken
+        must_expire = (not self._release_on_interrupt or is_cut_short) and not _has_finished(error)
         if must_expire and self._session is None:
-            log.info("%s is left to expire, because release_on_interrupt is False", self._what)
+            log.info("%s is left to expire, because its work may still be running", self._what)
             self._confirmed = False
             self._mark_ended()
             return True

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 import unittest
 from collections.abc import Awaitable
@@ -269,7 +270,8 @@ class FakeTest(FakeCase):
 
         async def main() -> None:
             async with Client(self.serve(act).url, retry_timeout=TIMEOUT).lock("a", ttl=600, max_hold=0.5):
-                await asyncio.sleep(TIMEOUT)
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.sleep(TIMEOUT)
 
         self.assertRaisesRegex(LeaseLost, "maximum holding time", run, main)
         self.assertGreaterEqual(releases[-1], releases[0] + 2)

@@ -16,11 +16,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 from unittest import mock
 
-from doubledutch import Client, LeaseLost, NotDone, aio
+from doubledutch import Client, Held, LeaseLost, NotDone, aio
 
 from .cases import ServerCase
 from .common import TIMEOUT, eventually, fast_renewals, run_script
-from .server import needs_server
+from .server import break_lock, needs_server
 
 
 async def start_in_thread(finished: threading.Event) -> asyncio.Future[bool]:
@@ -99,6 +99,11 @@ class NoReleaseOnInterruptTest(ServerCase):
                     run(f"{form} {kind.__name__}", kind("as planned"))
                     self.assertTrue(self.dd.show(f"{form} {kind.__name__}").held)
 
+    def test_held_error_of_an_inner_lock_leaves_the_outer_lease_to_expire(self) -> None:
+        with self.dd.lock("inner"), self.assertRaises(Held), self.dd.lock(self.name, release_on_interrupt=False):
+            self.dd.lock("inner", wait=0)
+        self.assertTrue(self.dd.show(self.name).held)
+
     def test_timeout_in_a_task_group_leaves_the_lease_to_expire(self) -> None:
         if sys.version_info < (3, 11):
             self.skipTest("task groups need Python 3.11")
@@ -141,6 +146,100 @@ class NoReleaseOnInterruptTest(ServerCase):
         text += "with freed:\n    freed.release()\n    sys.exit()"
         self.assertEqual(run_script(self.server.url, text).returncode, 0)
         self.assertEqual([self.dd.show(name).held for name in ("kept", "freed")], [True, False])
+
+
+@needs_server
+class CancelledByLossTest(ServerCase):
+    """The client cannot see the work of these blocks, as if it ran in a framework's thread pool."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.aio = aio.Client(self.server.url, ttl=600)
+
+    async def work(self, held: Any) -> None:
+        """Lets the maximum holding time end now, so that the test needs no particular speed."""
+        held._validity.limit(0)
+        held._renewer._check_expiry()
+        await asyncio.Event().wait()
+
+    def test_lock_is_left_to_expire_whichever_exception_ends_the_block(self) -> None:
+        async def plain() -> None:
+            async with self.aio.lock("plain") as lease:
+                await self.work(lease)
+
+        async def translated() -> None:
+            async with self.aio.lock("translated") as lease:
+                try:
+                    await self.work(lease)
+                finally:
+                    raise ValueError("as planned")
+
+        for main, kind in ((plain, LeaseLost), (translated, ValueError)):
+            with self.subTest(main.__name__):
+                self.assertRaises(kind, asyncio.run, main())
+                self.assertTrue(self.dd.show(main.__name__).held)
+
+    def test_session_is_left_to_expire(self) -> None:
+        async def nested() -> None:
+            async with self.aio.session() as session, session.lock("nested"):
+                await self.work(session)
+
+        async def released_afterwards() -> None:
+            session = await self.aio.session()
+            try:
+                async with session.lock("released_afterwards"):
+                    await self.work(session)
+            finally:
+                await session.release()
+
+        async def without_lock_block() -> None:
+            async with self.aio.session() as session:
+                await session.lock("without_lock_block")
+                await self.work(session)
+
+        for main in (nested, released_afterwards, without_lock_block):
+            with self.subTest(main.__name__):
+                self.assertRaises(LeaseLost, asyncio.run, main())
+                self.assertTrue(self.dd.show(main.__name__).held)
+
+    def test_task_reports_no_failure(self) -> None:
+        async def task() -> None:
+            await self.work(aio.current_claim())
+
+        self.assertRaises(LeaseLost, asyncio.run, self.aio.once(self.name).run(task))
+        self.assertEqual((self.dd.show_task(self.name) or {})["status"], "running")
+
+    def test_work_that_overruns_and_then_ends_still_releases(self) -> None:
+        async def overrun(held: Any) -> None:
+            with contextlib.suppress(asyncio.CancelledError):
+                await self.work(held)
+
+        async def task() -> None:
+            await overrun(aio.current_claim())
+
+        async def main() -> None:
+            with self.assertRaises(LeaseLost):
+                async with self.aio.lock(self.name) as lease:
+                    await overrun(lease)
+            with contextlib.suppress(LeaseLost):
+                await self.aio.once(self.name).run(task)
+
+        asyncio.run(main())
+        self.assertFalse(self.dd.show(self.name).held)
+        self.assertEqual((self.dd.show_task(self.name) or {})["status"], "done")
+
+    def test_broken_lock_does_not_delay_the_end_of_its_session(self) -> None:
+        async def main() -> None:
+            async with self.aio.session(ttl=30) as session:
+                await session.lock("sibling")
+                with self.assertRaises(LeaseLost):
+                    async with session.lock(self.name):
+                        break_lock(self.server.url, self.name)
+                        await asyncio.Event().wait()
+
+        with fast_renewals():
+            asyncio.run(main())
+        self.assertFalse(self.dd.show("sibling").held)
 
 
 @needs_server

@@ -254,7 +254,7 @@ class Client(BaseClient["Once"]):
                     at_most_once=policy.at_most_once,
                     ttl=claim._validity.ttl,
                 )
-                if claim._validity.in_owner_process and not claim._defer_release(error, report):
+                if claim._validity.in_owner_process and not claim._defer_release(error, report, claim._guard.has_cancelled):
                     await self._runner.finish(report(self._settings))
             except Exception as report_error:  # the claim expires by itself
                 log.debug("could not report the failure of task %r: %s", claim.name, report_error)

@@ -49,6 +49,11 @@ class Guard:
         """Returns whether `task` is the one inside the block."""
         return self._task is task
 
+    @property
+    def has_cancelled(self) -> bool:
+        """Whether it has cancelled the latest block, whichever exception that block then raised."""
+        return self._cancelled
+
     def trip(self) -> None:
         """Cancels the task because the lease is lost."""
         if self._task is not None and not self._cancelled:
@@ -128,17 +133,13 @@ class _Held(Expiring):
         """
         return await self._release(None)
 
-    async def _release(self, error: BaseException | None, is_guard_error: bool = False) -> bool:
-        """`error` is the exception with which the holder's block ended, if any.
-
-        A cancellation by the guard does not hurry the release, because nobody is waiting for the
-        task to end.
-        """
+    async def _release(self, error: BaseException | None) -> bool:
+        """`error` is the exception with which the holder's block ended, if any."""
         if not self._validity.in_owner_process:
             self.check()
-        if not self._defer_release(error) and self._stop():
+        if not self._defer_release(error, cancelled=self._guard.has_cancelled) and self._stop():
             try:
-                self._confirmed = await self._runner.finish(self._release_flow(None if is_guard_error else error))
+                self._confirmed = await self._runner.finish(self._release_flow(error))
             finally:
                 signals.end(self._mark)
         return self._confirmed
@@ -165,7 +166,7 @@ class _Held(Expiring):
             await self.release()
             return
         try:
-            await self._release(error, is_guard_error=lost)
+            await self._release(error)
         except Exception as cleanup_error:  # the block's own exception takes precedence
             log.debug("the release after an exception in the block failed: %s", cleanup_error)
         if lost:
