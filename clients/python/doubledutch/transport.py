@@ -7,13 +7,13 @@ import select
 import socket
 import ssl
 import sys
-import threading
 import time
 from dataclasses import replace
-from typing import Any, Callable
+from typing import Callable
 
 from .connection_errors import describe_failure
-from .interruptions import is_interruption, start_thread
+from .interruptions import is_interruption
+from .resolver import resolve
 from .wire import Endpoint, Reply, Request, Response, ResponseParser, StreamResponse, WireError
 
 MAX_IDLE_TIME = 20.0
@@ -97,36 +97,6 @@ def _left(deadline: float) -> float:
     if left <= 0:
         raise TimeoutError("timed out")
     return left
-
-
-def resolve(host: str, port: int, timeout: float) -> list[tuple[Any, ...]]:
-    """Resolves a host name in a separate thread, because getaddrinfo has no timeout."""
-    try:
-        return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST))
-    except socket.gaierror:
-        pass  # not an IP address
-    found: list[tuple[Any, ...]] = []
-    errors: list[OSError] = []
-
-    def look_up() -> None:
-        try:
-            found.extend(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
-        except OSError as error:
-            errors.append(error)
-
-    thread = threading.Thread(target=look_up, name="doubledutch-resolve", daemon=True)
-    try:
-        start_thread(thread)
-    except RuntimeError as error:  # threads cannot be started during interpreter shutdown
-        if is_interruption(error):
-            raise
-        return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
-    thread.join(timeout)
-    if errors:
-        raise errors[0]
-    if not found:
-        raise TimeoutError(f"resolving {host} timed out")
-    return found
 
 
 class Stream:

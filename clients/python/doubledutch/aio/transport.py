@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 
 from ..connection_errors import describe_failure
 from ..interruptions import is_interruption
+from ..resolver import Addresses, numeric_address, shared_lookup
 from ..transport import MAX_IDLE_CONNECTIONS, MAX_IDLE_TIME, READ_SIZE, TLSSource
 from ..wire import Endpoint, Reply, Request, Response, ResponseParser, StreamResponse, WireError
-from .resolver import Addresses, resolve
 
 T = TypeVar("T")
 
@@ -119,7 +119,7 @@ class Transport:
 
     async def _connect(self, endpoint: Endpoint) -> Connection:
         tls = self._tls() if endpoint.tls else None
-        sock = await _connect_to(await resolve(*endpoint.next_hop))
+        sock = await _connect_to(await _resolve(*endpoint.next_hop))
         try:
             if endpoint.needs_tunnel:
                 await _open_tunnel(sock, endpoint)
@@ -187,6 +187,15 @@ async def _open_tunnel(sock: socket.socket, endpoint: Endpoint) -> None:
     while not reader.complete:
         reader.feed(await loop.sock_recv(sock, READ_SIZE))
     reader.check_tunnel()
+
+
+async def _resolve(host: str, port: int) -> Addresses:
+    """Returns the result of getaddrinfo. Raises OSError."""
+    if addresses := numeric_address(host, port):
+        return addresses
+    lookup = shared_lookup(host, port)
+    await asyncio.wrap_future(lookup.finished)
+    return lookup.result()
 
 
 async def _connect_to(addresses: Addresses) -> socket.socket:

@@ -1,0 +1,92 @@
+"""Resolves host names in threads of the client's own.
+
+getaddrinfo has no timeout, and asyncio would run it in the default executor, behind all of the
+application's `to_thread` calls.
+
+A lookup can take longer than an attempt may, for example if the first name server is silent. It
+therefore outlives the attempt that started it, and later attempts share it.
+"""
+
+from __future__ import annotations
+
+import copy
+import math
+import os
+import socket
+import threading
+import time
+from concurrent.futures import Future
+from typing import Any
+
+from .interruptions import is_interruption, start_thread
+
+Addresses = list[tuple[Any, ...]]
+
+
+class Lookup:
+    """One call of getaddrinfo."""
+
+    def __init__(self, host: str, port: int) -> None:
+        self.outcome: Addresses | Exception | None = None
+        self.shared_until = math.inf
+        # Only asyncio uses the future, because a signal handler could deadlock on its mutex.
+        self.finished: Future[None] = Future()
+        self.finished.set_running_or_notify_cancel()  # so that one caller's timeout does not cancel it for all
+        self.thread = threading.Thread(target=self._run, args=(host, port), name="doubledutch-resolve", daemon=True)
+        try:
+            start_thread(self.thread)
+        except RuntimeError as error:  # the system has run out of threads, or the interpreter is shutting down
+            if is_interruption(error):
+                raise
+            self._run(host, port)
+
+    def _run(self, host: str, port: int) -> None:
+        start = time.monotonic()
+        try:
+            outcome: Addresses | Exception = list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
+        except Exception as error:
+            if is_interruption(error):
+                raise
+            outcome = error
+        # The outcome may arrive between two attempts, so it is kept for as long as the lookup took.
+        end = time.monotonic()
+        self.shared_until, self.outcome = end + (end - start), outcome
+        self.finished.set_result(None)
+
+    def result(self) -> Addresses:
+        if self.outcome is None:
+            raise TimeoutError("the lookup timed out")
+        if isinstance(self.outcome, Exception):
+            raise copy.copy(self.outcome)  # each caller needs its own traceback
+        return self.outcome
+
+
+_lookups: dict[tuple[int, str, int], Lookup] = {}
+"""The latest lookup by process ID, host and port."""
+
+
+def shared_lookup(host: str, port: int) -> Lookup:
+    """Returns the lookup that is in progress or has just finished, or else starts one."""
+    key = (os.getpid(), host, port)
+    lookup = _lookups.get(key)
+    if lookup is None or time.monotonic() >= lookup.shared_until:
+        lookup = _lookups[key] = Lookup(host, port)
+    return lookup
+
+
+def numeric_address(host: str, port: int) -> Addresses:
+    """Returns the address if the host is an IP address, and otherwise an empty list."""
+    try:
+        return list(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST))
+    except socket.gaierror:
+        return []
+
+
+def resolve(host: str, port: int, timeout: float) -> Addresses:
+    """Returns the result of getaddrinfo within `timeout` seconds. Raises OSError."""
+    if addresses := numeric_address(host, port):
+        return addresses
+    lookup = shared_lookup(host, port)
+    if lookup.outcome is None:
+        lookup.thread.join(timeout)
+    return lookup.result()

@@ -1,0 +1,47 @@
+"""Tests name lookups that take longer than an attempt."""
+
+from __future__ import annotations
+
+import socket
+import threading
+import unittest
+from typing import Any
+from unittest import mock
+
+from doubledutch.resolver import resolve, shared_lookup
+
+from .common import TIMEOUT
+
+
+class SlowLookupTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.now, self.lookups, self.responds = 0.0, 0, threading.Event()
+        self.addCleanup(self.responds.set)
+        for patch in (
+            mock.patch("socket.getaddrinfo", self.getaddrinfo),
+            mock.patch("doubledutch.resolver.time", mock.Mock(monotonic=lambda: self.now)),
+            mock.patch.dict("doubledutch.resolver._lookups", clear=True),
+        ):
+            patch.start()
+            self.addCleanup(patch.stop)
+
+    def getaddrinfo(self, host: str, port: int, **options: Any) -> Any:
+        if options.get("flags") or host == "missing.invalid":
+            raise socket.gaierror(socket.EAI_NONAME, "unknown name")
+        self.lookups += 1
+        self.responds.wait(TIMEOUT)
+        self.now += 5
+        return [(f"address {self.lookups}",)]
+
+    def test_later_attempts_get_the_result(self) -> None:
+        for _ in range(2):
+            self.assertRaises(TimeoutError, resolve, "slow.invalid", 1, 0.01)
+        self.responds.set()
+        shared_lookup("slow.invalid", 1).thread.join(TIMEOUT)
+        self.now += 2  # the longest pause between two attempts
+        self.assertEqual(resolve("slow.invalid", 1, 0), [("address 1",)])
+        self.now += 3
+        self.assertEqual(resolve("slow.invalid", 1, TIMEOUT), [("address 2",)])
+
+    def test_error_is_passed_on(self) -> None:
+        self.assertRaisesRegex(socket.gaierror, "unknown name", resolve, "missing.invalid", 1, TIMEOUT)
