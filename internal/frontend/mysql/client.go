@@ -85,6 +85,7 @@ type state struct {
 	prepared                map[uint32]*prepared
 	lastPrepared            uint32
 	parameters              []value // parameters of the current statement
+	resultBytes             int     // in open cursors, and in the values that evalAll holds
 }
 
 // reset releases all locks and starts a new session.
@@ -172,7 +173,7 @@ func (c *client) dispatch(command byte, b []byte) error {
 	case comFetch:
 		return c.fetch(f.uint32(), f.uint32())
 	case comClose:
-		delete(c.prepared, f.uint32())
+		c.closePrepared(f.uint32())
 		return nil // COM_STMT_CLOSE has no response
 	case comLongData:
 		return c.longData(f.uint32())

@@ -27,6 +27,8 @@ var (
 	errInterrupted = newError(1317, "70100", "Query execution was interrupted")
 	errTooDeep     = newError(1436, "HY000", "The statement nests expressions more than %d levels deep.", maxDepth)
 	errTooMany     = newError(1436, "HY000", "The statement has more than %d operands.", maxOperands)
+
+	errResultTooLarge = newError(1301, "HY000", "The values of the statement and of the connection's open cursors exceed the limit of %d MiB.", maxResult>>20)
 )
 
 // unsupported returns the error for a feature that only a real database has.

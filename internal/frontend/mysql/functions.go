@@ -124,7 +124,7 @@ func init() { // avoids an initialization cycle through the parser
 		"LOWER":     lower, "LCASE": lower, "UPPER": upper, "UCASE": upper,
 		"TRIM": strictBuiltin(1, text, func(v []value) (value, error) {
 			s, err := v[0].characters()
-			return textValue(strings.Trim(s, " ")), err
+			return textValue(strings.Clone(strings.Trim(s, " "))), err // a slice would keep all of s in memory
 		}),
 		"SUBSTRING": part, "SUBSTR": part, "MID": part,
 		"LEFT":        sliceBuiltin(func(r []rune, n int) []rune { return r[:n] }),

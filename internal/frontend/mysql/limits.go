@@ -6,6 +6,7 @@ const (
 	maxPacket      = 1 << 20  // bytes in a request; reported as @@max_allowed_packet
 	maxLoginPacket = 16 << 10 // bytes in a request before login
 	maxText        = 64 << 10 // bytes in a computed string
+	maxResult      = 4 << 20  // bytes in a statement's values, together with the rows of open cursors
 	maxDepth       = 100      // nesting depth of expressions
 	maxOperands    = 10_000   // per statement, because a + b + c evaluates recursively
 	maxParameters  = 1000     // per statement

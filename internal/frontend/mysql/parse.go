@@ -509,13 +509,17 @@ func condition(e expression) expression {
 	}}
 }
 
-// evalAll evaluates the expressions in order.
+// evalAll evaluates the expressions in order. Until it returns, their values count towards maxResult.
 func (c *client) evalAll(expressions []expression) ([]value, error) {
+	defer func(before int) { c.resultBytes = before }(c.resultBytes)
 	v := make([]value, len(expressions))
 	for i, e := range expressions {
 		var err error
 		if v[i], err = e.eval(c); err != nil {
 			return nil, err
+		}
+		if c.resultBytes += len(v[i].s); c.resultBytes > maxResult {
+			return nil, errResultTooLarge
 		}
 	}
 	return v, nil

@@ -14,6 +14,7 @@ type prepared struct {
 	types  []byte // two bytes per parameter, from the last execution that sent them
 	cursor *result
 	left   [][]value // the cursor's remaining rows
+	held   int       // their bytes, as counted in the connection's resultBytes
 }
 
 // prepare handles COM_STMT_PREPARE.
@@ -68,12 +69,14 @@ func (c *client) execute(b []byte) error {
 	if c.parameters, err = st.read(f, c.dialect.client); err != nil {
 		return err
 	}
+	c.dropRows(st)
 	return c.run(st.statement, func(r *result) {
 		if !wantsCursor {
 			c.sendResult(r, true)
 			return
 		}
-		st.cursor, st.left = r, r.rows
+		st.cursor, st.left, st.held = r, r.rows, r.size()
+		c.resultBytes += st.held
 		c.sendColumns(r, statusCursor)
 	})
 }
@@ -89,9 +92,27 @@ func (c *client) fetch(id, limit uint32) error {
 		status, n = statusCursor, int(limit)
 	}
 	c.sendRows(st.cursor, st.left[:n], true)
-	st.left = st.left[n:]
+	if st.left = st.left[n:]; len(st.left) == 0 {
+		c.dropRows(st)
+	}
 	c.sendEOF(status)
 	return nil
+}
+
+// closePrepared handles COM_STMT_CLOSE.
+func (c *client) closePrepared(id uint32) {
+	if st := c.prepared[id]; st != nil {
+		c.dropRows(st)
+		delete(c.prepared, id)
+	}
+}
+
+// dropRows leaves the statement's cursor, if it has one, at its end.
+func (c *client) dropRows(st *prepared) {
+	if st.cursor != nil {
+		c.resultBytes -= st.held
+		st.cursor, st.left, st.held = &result{}, nil, 0
+	}
 }
 
 // read decodes the parameter values of an execution.

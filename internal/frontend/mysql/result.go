@@ -38,6 +38,16 @@ func (r *result) kindOf(i int) kind {
 	return r.columns[i].kind
 }
 
+// size returns the bytes in the result's strings.
+func (r *result) size() (n int) {
+	for _, row := range r.rows {
+		for _, v := range row {
+			n += len(v.s)
+		}
+	}
+	return n
+}
+
 func (c *client) sendColumn(name string, k kind) {
 	b := appendString(nil, "def")
 	// schema, table, original table, name, original name
