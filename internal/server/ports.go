@@ -138,6 +138,7 @@ func (p *openPort) enter(nc net.Conn) {
 	}
 	c = service.NewConn(nc)
 	c.TLS = config
+	c.Admitted, c.IdleTimeout = func() bool { return p.server.svc.Admit(c.Caller()) == nil }, httpserver.IdleTimeout
 	c.Count = func(request, outcome string, took time.Duration) {
 		p.server.stats.observePort(p.Name, request, outcome, took)
 	}

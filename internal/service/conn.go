@@ -21,7 +21,7 @@ import (
 //
 // While requests wait in a queue, Conn detects a disconnect without consuming the data that the
 // client has sent meanwhile. A client that sends nothing within a minute of connecting, or of
-// starting TLS, times out. After that, idle timeouts are up to the frontend.
+// starting TLS, times out. After that it may stay idle for ever, once it has been admitted.
 type Conn struct {
 	net.Conn
 	// TLS is the configuration for StartTLS. It is nil if the server has no certificate or the
@@ -37,18 +37,23 @@ type Conn struct {
 	// because it had not caught up with the cluster. It tries again, and returns an error for as long
 	// as that is so. It must not be called after the client has logged in with a secret.
 	Reidentify func() error
+	// Admitted, if not nil, reports whether the server accepts the client's requests. Until it first
+	// does, the client must send something, and read its responses, every IdleTimeout.
+	Admitted    func() bool
+	IdleTimeout time.Duration
 
-	base    net.Conn        // the connection below TLS; immutable
-	raw     syscall.RawConn // nil if the socket cannot be watched
-	ctx     context.Context // cancelled once the client has disconnected
-	gone    context.CancelFunc
-	stopped atomic.Bool
-	evicted atomic.Bool // see Evict
-	caller  atomic.Pointer[auth.Caller]
+	base      net.Conn        // the connection below TLS; immutable
+	raw       syscall.RawConn // nil if the socket cannot be watched
+	ctx       context.Context // cancelled once the client has disconnected
+	gone      context.CancelFunc
+	stopped   atomic.Bool
+	evicted   atomic.Bool // see Evict
+	caller    atomic.Pointer[auth.Caller]
+	spoke     atomic.Bool // the client has sent data since connecting or starting TLS
+	unlimited atomic.Bool // it has been admitted, and its deadlines are cleared
 
 	reading sync.Mutex // guards the fields below; held during reads
 	ahead   []byte     // at most one byte that was read ahead during a wait
-	spoke   bool       // the client has sent data since connecting or starting TLS
 
 	waiting   sync.Mutex // guards the fields below
 	waits     int
@@ -76,7 +81,9 @@ func NewConn(nc net.Conn) *Conn {
 func (c *Conn) StartTLS() {
 	c.reading.Lock()
 	defer c.reading.Unlock()
-	c.Conn, c.TLS, c.spoke = tls.Server(c.Conn, c.TLS), nil, false
+	c.Conn, c.TLS = tls.Server(c.Conn, c.TLS), nil
+	c.spoke.Store(false)
+	c.unlimited.Store(false)
 	_ = c.SetReadDeadline(time.Now().Add(firstRequestTimeout))
 }
 
@@ -110,15 +117,24 @@ func (c *Conn) Read(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(p)
 	switch {
-	case n > 0 && !c.spoke:
-		c.spoke = true
-		_ = c.SetReadDeadline(time.Time{})
+	case n > 0 && !c.unlimited.Load():
+		c.spoke.Store(true)
+		c.extendDeadlines()
 	case c.stopped.Load() && n == 0:
 		return 0, net.ErrClosed
 	case err != nil && !errors.Is(err, os.ErrDeadlineExceeded):
 		c.gone()
 	}
 	return n, err
+}
+
+// extendDeadlines restarts the idle timeout, or ends it if the client has been admitted.
+func (c *Conn) extendDeadlines() {
+	if c.Admitted != nil && !c.Admitted() {
+		_ = c.SetDeadline(time.Now().Add(c.IdleTimeout))
+	} else if !c.unlimited.Swap(true) {
+		_ = c.SetDeadline(time.Time{})
+	}
 }
 
 // Stop makes the next Read fail, which lets the frontend finish its current request. It is for a
@@ -167,7 +183,13 @@ func (c *Conn) Evict() {
 }
 
 // SetCaller records the client's identity after it has logged in.
-func (c *Conn) SetCaller(caller auth.Caller) { c.caller.Store(&caller) }
+func (c *Conn) SetCaller(caller auth.Caller) {
+	c.caller.Store(&caller)
+	// A certificate is looked up during the TLS handshake, before the client has proved that it is its own.
+	if c.spoke.Load() && !c.unlimited.Load() {
+		c.extendDeadlines()
+	}
+}
 
 // Caller implements Client.
 func (c *Conn) Caller() auth.Caller {

@@ -95,7 +95,7 @@ func (c *client) serveCommand() bool {
 	if malformed, ok := errors.AsType[protocolError](err); ok {
 		c.reply(errorReply("ERR Protocol error: " + malformed))
 		// Closing a socket with unread input resets it, and the client would lose the reply.
-		_ = c.conn.SetReadDeadline(time.Now().Add(time.Second))
+		defer time.AfterFunc(time.Second, c.conn.Abort).Stop()
 		_ = c.in.copyTo(io.Discard, 1<<20)
 		return false
 	}
