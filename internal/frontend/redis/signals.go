@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -31,6 +32,15 @@ func signalledLock(list string) (lock string, ok bool) {
 		return "", false
 	}
 	return "lock:" + name, true
+}
+
+// requireForSignal returns an error if a key is a signal list, and the client lacks the permission on
+// the list's lock.
+func (c *client) requireForSignal(permission acl.Permission, key string) error {
+	if lock, ok := signalledLock(key); ok {
+		return c.svc.Require(c.conn.Caller(), permission, lock)
+	}
+	return nil
 }
 
 // onSignal returns the handler of a list command, which accepts only signal lists.
@@ -103,6 +113,9 @@ func blpop(t *tx, args []string) (any, error) {
 	}
 	if timeout == 0 {
 		timeout = 24 * time.Hour
+	}
+	if err := t.c.requireForSignal(acl.Read, args[0]); err != nil {
+		return nil, err
 	}
 	if t.c.flush(); t.c.writeErr != nil {
 		return nil, apierr.ErrGone

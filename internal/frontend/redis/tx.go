@@ -90,6 +90,9 @@ func (t *tx) key(name string) (k *key, err error) {
 		return k, nil
 	}
 	if isSignal(name) {
+		if err := t.c.requireForSignal(acl.Read, name); err != nil {
+			return nil, err
+		}
 		v := t.c.frontend.signals.read(name).value
 		k = &key{before: v, now: v}
 	} else if k, err = t.fetch(name); err != nil {

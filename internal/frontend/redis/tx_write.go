@@ -36,6 +36,9 @@ func (t *tx) put(name string, k *key, v value) error {
 		if len(name)+len(v.text) > maxAuxKeyBytes {
 			return errAuxKeyTooLong
 		}
+		if err := t.c.requireForSignal(acl.Lock, name); err != nil {
+			return err
+		}
 	default:
 		if err := t.checkWritable(name, k); err != nil {
 			return err
@@ -53,6 +56,9 @@ func (t *tx) put(name string, k *key, v value) error {
 func (t *tx) remove(name string, k *key) error {
 	if isMarker(name) && t.scripted && k.before.exists {
 		return errMarkerDeleted
+	}
+	if err := t.c.requireForSignal(acl.Lock, name); err != nil {
+		return err
 	}
 	if !isAuxKey(name) {
 		if err := t.checkWritable(name, k); err != nil {
