@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"io"
+	"log/slog"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -140,7 +141,7 @@ func TestPortConnectionIsClosedWhenItsCertificateExpires(t *testing.T) {
 // After a restart, a pool reconnects before the node knows the access tokens, and keeps that connection.
 func TestRedisCertificateIsLookedUpOnceTokensAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		srv, issue := startWithWorker(t, func(c *server.Config) { c.Ports[0].Serve = redis.New().Serve })
+		srv, issue := startWithWorker(t, func(c *server.Config) { c.Ports[0].Serve = redis.New(slog.New(slog.DiscardHandler)).Serve })
 		srv.UseBackend(notCaughtUp{srv.Backend})
 		conn := tls.Client(srv.DialPort("words"), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*issue(time.Minute)}})
 		replies := bufio.NewReader(conn)

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 )
 
 func withRedis(c *server.Config) {
-	c.Ports = []server.Port{{Name: "redis", Listen: "localhost:0", Serve: redis.New().Serve}}
+	c.Ports = []server.Port{{Name: "redis", Listen: "localhost:0", Serve: redis.New(slog.New(slog.DiscardHandler)).Serve}}
 }
 
 func TestPortClosesIdleConnectionThatIsNotAdmitted(t *testing.T) {

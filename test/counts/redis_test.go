@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -36,7 +37,7 @@ func countRedis(t *testing.T, round func(i int) []*exchange) (entries, bytes, al
 	l := openCountingNode(t)
 	serverEnd, conn := net.Pipe()
 	t.Cleanup(func() { _ = errors.Join(conn.Close(), serverEnd.Close()) })
-	go redis.New().Serve(service.New(l.Node, func() {}), service.NewConn(serverEnd))
+	go redis.New(slog.New(slog.DiscardHandler)).Serve(service.New(l.Node, func() {}), service.NewConn(serverEnd))
 	var todo [][]*exchange
 	for i := range 1 + rounds + 1 + rounds {
 		todo = append(todo, round(i))

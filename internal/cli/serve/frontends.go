@@ -1,6 +1,8 @@
 package serve
 
 import (
+	"log/slog"
+
 	"github.com/doubledutch-lock/doubledutch/internal/frontend/mysql"
 	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -15,7 +17,7 @@ type frontendFlags struct {
 }
 
 // ports returns the additional ports that the flags enable.
-func (f *frontendFlags) ports(nd *node.Node) []server.Port {
+func (f *frontendFlags) ports(nd *node.Node, log *slog.Logger) []server.Port {
 	var ports []server.Port
 	if f.MySQLListen != "" {
 		ports = append(ports, server.Port{
@@ -24,7 +26,7 @@ func (f *frontendFlags) ports(nd *node.Node) []server.Port {
 		})
 	}
 	if f.RedisListen != "" {
-		ports = append(ports, server.Port{Name: "redis", Listen: f.RedisListen, TooManyClients: []byte(redis.TooManyClients), Serve: redis.New().Serve})
+		ports = append(ports, server.Port{Name: "redis", Listen: f.RedisListen, TooManyClients: []byte(redis.TooManyClients), Serve: redis.New(log).Serve})
 	}
 	return ports
 }

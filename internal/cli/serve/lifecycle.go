@@ -188,7 +188,7 @@ func (s *Cmd) serverConfig(nd *node.Node, keys apiKeys, log *slog.Logger, metric
 		MaxConnectionsPerIP: s.MaxConnectionsPerIP,
 		Logger:              log,
 		Metrics:             metrics,
-		Ports:               s.ports(nd),
+		Ports:               s.ports(nd, log),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
@@ -21,7 +22,7 @@ var wholeSeconds = regexp.MustCompile(`^for \d+ seconds$`)
 func TestChangingAnotherIdentitysKeyIsAudited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := servertest.StartAudited(t, func(c *server.Config) {
-			c.Ports = []server.Port{{Name: "redis", Listen: "127.0.0.1:0", Serve: redis.New().Serve}}
+			c.Ports = []server.Port{{Name: "redis", Listen: "127.0.0.1:0", Serve: redis.New(slog.New(slog.DiscardHandler)).Serve}}
 		})
 		run := func(secret string, commands ...string) {
 			t.Helper()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"strconv"
 	"strings"
@@ -55,7 +56,7 @@ func newServerWith(t testing.TB, config node.Config) *testServer {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = n.Close() })
-	s := &testServer{Node: n, t: t, frontend: New()}
+	s := &testServer{Node: n, t: t, frontend: New(slog.New(slog.DiscardHandler))}
 	s.svc = service.New(s, func() {})
 	return s
 }

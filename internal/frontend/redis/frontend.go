@@ -1,8 +1,12 @@
 package redis
 
 import (
+	"log/slog"
 	"strings"
 	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -15,6 +19,9 @@ type Frontend struct {
 	pollers      pollers
 	reservations reservations
 	retries      retryQueue
+
+	log        *slog.Logger
+	ttlWarning rate.Sometimes
 
 	mu       sync.Mutex // guards the fields below
 	watches  map[string]map[*watch]struct{}
@@ -31,8 +38,11 @@ type watch struct {
 }
 
 // New returns a frontend without connections.
-func New() *Frontend {
-	return &Frontend{watches: make(map[string]map[*watch]struct{}), prefixes: make(map[*watch]struct{})}
+func New(log *slog.Logger) *Frontend {
+	return &Frontend{
+		log: log, ttlWarning: rate.Sometimes{Interval: time.Minute},
+		watches: make(map[string]map[*watch]struct{}), prefixes: make(map[*watch]struct{}),
+	}
 }
 
 // watchReleases registers w until stop is called. It is notified of leases of every protocol. A

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +12,7 @@ import (
 
 // serveNode returns a frontend on a member of a cluster.
 func serveNode(t *testing.T, n *nodetest.Node) *testServer {
-	s := &testServer{Node: n.Node, t: t, frontend: New()}
+	s := &testServer{Node: n.Node, t: t, frontend: New(slog.New(slog.DiscardHandler))}
 	s.svc = service.New(s, func() {})
 	return s
 }

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"fmt"
+	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,7 +19,7 @@ import (
 // peer returns another frontend on the same lock table, which stands for another node. Its reads and
 // commits each take latency.
 func (s *testServer) peer(latency time.Duration) *testServer {
-	p := &testServer{Node: s.Node, t: s.t, frontend: New()}
+	p := &testServer{Node: s.Node, t: s.t, frontend: New(slog.New(slog.DiscardHandler))}
 	p.svc = service.New(p, func() {})
 	p.afterRead = func() { time.Sleep(latency) }
 	p.beforeWrite = func(string) { time.Sleep(latency) }

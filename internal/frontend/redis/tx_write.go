@@ -163,6 +163,10 @@ func (t *tx) leaseTTL(ttl time.Duration) (time.Duration, error) {
 		return persistentTTL(limit), err
 	}
 	if ttl > limit {
+		// phpredis turns ERR into the return value false, which its callers take for a held lock.
+		t.c.frontend.ttlWarning.Do(func() {
+			t.c.frontend.log.Warn("rejected a Redis command whose TTL exceeds --max-ttl", "ttl", ttl.String(), "max_ttl", limit.String(), "from", t.c.conn.RemoteAddr().String())
+		})
 		return 0, errorReply("ERR invalid expire time: " + service.SecondsText(ttl) + " seconds exceeds the server's limit of " +
 			service.SecondsText(limit) + " seconds (--max-ttl)")
 	}
