@@ -4,10 +4,12 @@ import (
 	"crypto/sha1"
 	"crypto/subtle"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // client returns the server's side of the fixture's connection.
@@ -55,4 +57,21 @@ func TestEndedCredentialClosesTheConnectionAtItsNextCommand(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDenialExplainsAPermissionInUpperCase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, k := newFixture(t, "ann", utf8mb4), auth.HashKey("secret")
+		token := &command.AccessToken{Name: "billing", Sha256: k.SHA256[:], Sha1Twice: k.SHA1Twice[:], Rights: []string{"lock:Billing/*"}}
+		if _, err := h.node.Propose(t.Context(), command.FromPutAccessToken(&command.PutAccessToken{AccessToken: token})); err != nil {
+			t.Fatal(err)
+		}
+		h.changeUser("secret")
+		for call, explained := range map[string]bool{"GET_LOCK('Billing/a', 0)": true, "IS_FREE_LOCK('Billing/a')": true, "GET_LOCK('Web/a', 0)": false} {
+			got := h.query("SELECT " + call)
+			if !strings.HasPrefix(got, "error 1227") || strings.HasSuffix(got, "lock:Billing/* never matches. Grant lock:billing/* instead.") != explained {
+				t.Errorf("%s: got %s", call, got)
+			}
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/auth/acl"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -37,6 +38,24 @@ func lockName(v value) (string, error) {
 	return strings.ToLower(s), nil
 }
 
+// explainDenial adds the cause to err if the client lacks a permission on name only because its own
+// has upper-case letters. It returns any other error, or nil, unchanged.
+func (c *client) explainDenial(err error, needed acl.Permission, name string) error {
+	denial, ok := errors.AsType[*apierr.Error](err)
+	if !ok || denial.Code != apierr.CodeForbidden {
+		return err
+	}
+	granted, _ := c.svc.Permissions(c.conn.Caller())
+	for _, g := range granted {
+		lower := g
+		if lower.Name = strings.ToLower(g.Name); lower != g && (acl.Set{lower}).Allows(needed, name) {
+			return apierr.New(denial.Code, denial.Detail+" MySQL lock names are converted to lower case, so "+
+				acl.Display([]string{g.String()})+" never matches. Grant "+acl.Display([]string{lower.String()})+" instead.")
+		}
+	}
+	return err
+}
+
 // lockBuiltin returns a builtin whose only argument is a lock name.
 func lockBuiltin(k kind, f func(c *client, name string) (value, error)) builtin {
 	return builtin{1, 1, k, func(a []expression) expression {
@@ -49,7 +68,8 @@ func lockBuiltin(k kind, f func(c *client, name string) (value, error)) builtin 
 			if err != nil {
 				return v, err
 			}
-			return f(c, name)
+			v, err = f(c, name)
+			return v, c.explainDenial(err, acl.Read, name)
 		}}
 	}}
 }
@@ -75,7 +95,7 @@ func getLock(a []expression) expression {
 			return intValue(0), nil
 		}
 		if err != nil {
-			return value{}, err
+			return value{}, c.explainDenial(err, acl.Lock, name)
 		}
 		c.tokens[name] = append(c.tokens[name], token)
 		return intValue(1), nil
