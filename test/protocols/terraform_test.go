@@ -45,10 +45,14 @@ func TestTerraformOverHTTPS(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "main.tf"), []byte(terraformConfiguration), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	ca, err := os.ReadFile(c.caFile)
+	if err != nil {
+		t.Fatal(err)
+	}
 	address := "https://" + addressOf(follower.host, "HTTP") + "/terraform/app%2Fstate"
 	run := func(args ...string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), binary, append(args, "-input=false", "-no-color")...)
-		cmd.Dir, cmd.Env = dir, append(document.Environment(), "CHECKPOINT_DISABLE=1", "SSL_CERT_FILE="+c.caFile,
+		cmd.Dir, cmd.Env = dir, append(document.Environment(), "CHECKPOINT_DISABLE=1", "TF_HTTP_CLIENT_CA_CERTIFICATE_PEM="+string(ca),
 			"TF_HTTP_ADDRESS="+store.URL, "TF_HTTP_LOCK_ADDRESS="+address+"?ttl=1h", "TF_HTTP_UNLOCK_ADDRESS="+address,
 			"TF_HTTP_USERNAME=ci", "TF_HTTP_PASSWORD="+c.secret)
 		out, err := cmd.CombinedOutput()
