@@ -15,13 +15,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// TestHAProxyChecks runs the manual's configuration, whose checks must pass on every node, and fail
+// TestHAProxyChecks runs the shipped configuration, whose checks must pass on every node, and fail
 // on one that has lost its quorum.
 func TestHAProxyChecks(t *testing.T) {
 	prereq.Tool(t, "haproxy")
-	blocks, err := document.Read(page, "<!-- run haproxy -->")
-	if err != nil || len(blocks) != 1 {
-		t.Fatalf("got %d marked examples and error %v, want 1", len(blocks), err)
+	shipped, err := os.ReadFile(filepath.Join(document.Root, "deploy/proxy/haproxy-tcp.cfg"))
+	if err != nil {
+		t.Fatal(err)
 	}
 	nodes, proxy, dir := startNodes(t, "--api-key", apiKey), loopback(51), t.TempDir()
 	names := []string{"bind :", "bind " + proxy + ":"}
@@ -29,7 +29,7 @@ func TestHAProxyChecks(t *testing.T) {
 		names = append(names, n.name+".example.com", n.host)
 	}
 	file, stats := filepath.Join(dir, "haproxy.cfg"), filepath.Join(dir, "stats")
-	config := "global\n  stats socket " + stats + "\n" + strings.NewReplacer(names...).Replace(strings.Join(blocks[0].Code, "\n")) + "\n"
+	config := "global\n  stats socket " + stats + "\n" + strings.NewReplacer(names...).Replace(string(shipped))
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
