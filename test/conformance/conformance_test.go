@@ -55,7 +55,7 @@ func TestMain(m *testing.M) {
 
 func TestConformance(t *testing.T) {
 	scenarios := loadScenarios(t)
-	for _, d := range drivers {
+	for _, d := range registered {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			for prefix := range d.exempt {

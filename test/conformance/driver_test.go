@@ -2,13 +2,10 @@ package conformance
 
 import (
 	"encoding/json"
-	"os"
 	"os/exec"
-	"sync"
 	"testing"
-	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/drivers"
 )
 
 // A request and a reply are the JSON objects of the driver protocol. Numbers are float64.
@@ -33,9 +30,9 @@ type driver struct {
 	exempt map[string]string
 }
 
-var drivers []driver
+var registered []driver
 
-func register(d driver) { drivers = append(drivers, d) }
+func register(d driver) { registered = append(registered, d) }
 
 // inProcess returns the transport for a driver that is a Go function. Messages still pass through
 // JSON, so that the function sees and returns the same types as an external driver.
@@ -58,67 +55,5 @@ func convert[T any](v any) (converted T) {
 // startProcess starts a driver process and returns its transport.
 func startProcess(t *testing.T, cmd *exec.Cmd, env []string) transport {
 	t.Helper()
-	if cmd.Env == nil {
-		cmd.Env = os.Environ()
-	}
-	var stderr harness.Output
-	cmd.Env, cmd.Stderr = append(cmd.Env, env...), &stderr
-	stdin, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-
-	var (
-		mu      sync.Mutex // guards lastID and stdin
-		lastID  float64
-		pending sync.Map // request ID → chan reply
-		readErr error    // may be read once exited is closed
-		exited  = make(chan struct{})
-	)
-	go func() {
-		defer close(exited)
-		for replies := json.NewDecoder(stdout); ; {
-			var r reply
-			if readErr = replies.Decode(&r); readErr != nil {
-				return
-			}
-			if waiter, ok := pending.LoadAndDelete(r["id"]); ok {
-				waiter.(chan reply) <- r
-			}
-		}
-	}()
-	t.Cleanup(func() {
-		_ = stdin.Close()
-		kill := time.AfterFunc(10*time.Second, func() { _ = cmd.Process.Kill() })
-		defer kill.Stop()
-		<-exited
-		_ = cmd.Wait()
-		if t.Failed() && stderr.String() != "" {
-			t.Logf("standard error of the driver:\n%s", stderr.String())
-		}
-	})
-
-	return func(r request) reply {
-		r = convert[request](r)
-		result := make(chan reply, 1)
-		mu.Lock()
-		lastID++
-		r["id"] = lastID
-		pending.Store(lastID, result)
-		_ = json.NewEncoder(stdin).Encode(r) // a failed write shows as the driver's exit
-		mu.Unlock()
-		select {
-		case got := <-result:
-			return got
-		case <-exited:
-			return reply{"error": "other", "message": "cannot read from the driver: " + readErr.Error()}
-		}
-	}
+	return drivers.Start(t, cmd, env)
 }

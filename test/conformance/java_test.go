@@ -3,28 +3,19 @@
 package conformance
 
 import (
-	"fmt"
 	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/test/drivers"
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // buildJavaDriver compiles the driver together with the client, and returns the class path.
 var buildJavaDriver = sync.OnceValues(func() (string, error) {
 	classes := filepath.Join(filepath.Dir(serverBinary), "java")
-	const client = "../../clients/java/client/src/main/java/io/github/doubledutch"
-	args := []string{"-J-XX:TieredStopAtLevel=1", "--release", "17", "-encoding", "UTF-8", "-d", classes}
-	for _, pattern := range []string{"java/*.java", client + "/*.java", client + "/*/*.java"} {
-		sources, _ := filepath.Glob(pattern) // the patterns are well-formed
-		args = append(args, sources...)
-	}
-	if out, err := exec.Command("javac", args...).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("javac: %w\n%s", err, out)
-	}
-	return classes, nil
+	return classes, drivers.CompileJava(classes)
 })
 
 func init() {

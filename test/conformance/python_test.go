@@ -3,19 +3,14 @@
 package conformance
 
 import (
-	"os/exec"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/drivers"
 )
 
 func init() {
 	for _, variant := range []string{"threads", "asyncio"} {
-		start := func(t *testing.T, env []string) transport {
-			cmd := exec.Command(prereq.Tool(t, "python3"), "-B", "-m", "tests.conformance_driver", variant)
-			cmd.Dir = "../../clients/python"
-			return startProcess(t, cmd, env)
-		}
+		start := func(t *testing.T, env []string) transport { return startProcess(t, drivers.Python(t, variant), env) }
 		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start})
 	}
 }
