@@ -10,67 +10,26 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/test/harness"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
-// tool finds a program that Debian may have installed outside a user's PATH.
-func tool(t *testing.T, name string) string {
-	t.Helper()
-	if path, err := exec.LookPath("/usr/sbin/" + name); err == nil {
-		return path
-	}
-	return prereq.Tool(t, name)
-}
-
-func TestHAProxy(t *testing.T) {
-	testProxy(t, tool(t, "haproxy"), func(s *site) []string {
-		return []string{"-db", "-f", writeFile(t, s.path("haproxy.cfg"), s.configuration(t, "haproxy.cfg", "bind :443", "bind "+s.listen))}
-	})
-}
-
-func TestCaddy(t *testing.T) {
-	testProxy(t, tool(t, "caddy"), func(s *site) []string {
-		ip := strings.TrimSuffix(s.listen, s.port())
-		return []string{"run", "--config", writeFile(t, s.path("Caddyfile"), s.configuration(t, "Caddyfile", ":443 {", s.port()+" {\n\tbind "+ip))}
-	})
-}
-
-func TestNginx(t *testing.T) {
-	testProxy(t, tool(t, "nginx"), func(s *site) []string {
-		paths := "access_log " + s.path("access.log") + ";\n"
-		for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-			paths += kind + "_temp_path " + s.path(kind) + ";\n"
-		}
-		text := "daemon off;\nmaster_process off;\npid " + s.path("pid") + ";\n" +
-			s.configuration(t, "nginx.conf", "listen 443", "listen "+s.listen, "\nhttp {\n", "\nhttp {\n"+paths)
-		return []string{"-e", "stderr", "-p", s.dir, "-c", writeFile(t, s.path("nginx.conf"), text)}
-	})
-}
-
-func TestTraefik(t *testing.T) {
-	path, err := exec.LookPath("traefik")
-	if err != nil {
-		t.Skip("traefik is not installed; no tier requires it, because Debian has no package")
-	}
-	testProxy(t, path, func(s *site) []string {
-		return []string{
-			"--global.checkNewVersion=false", "--entryPoints.websecure.address=" + s.listen,
-			"--providers.file.filename=" + writeFile(t, s.path("dynamic.yaml"), s.configuration(t, "traefik.yaml")),
-		}
-	})
-}
+func TestHAProxy(t *testing.T) { testProxy(t, HAProxy) }
+func TestCaddy(t *testing.T)   { testProxy(t, Caddy) }
+func TestNginx(t *testing.T)   { testProxy(t, Nginx) }
+func TestTraefik(t *testing.T) { testProxy(t, Traefik) }
 
 // testProxy checks each requirement of "Reverse proxies" in docs/operate/server.md.
-func testProxy(t *testing.T, path string, arguments func(*site) []string) {
+func testProxy(t *testing.T, p Proxy) {
+	if p.IsOptionalAndMissing() {
+		t.Skip(`Traefik is not installed; "make traefik" installs it`)
+	}
 	s := startSite(t)
-	proxy := start(t, []string{"XDG_DATA_HOME=" + s.dir, "XDG_CONFIG_HOME=" + s.dir}, append([]string{path}, arguments(s)...)...)
+	proxy := s.startProxy(t, p)
 	eventually(t, "the proxy is ready", func() bool {
 		status, _ := s.send(t.Context(), "GET", "/readyz", "")
 		return status == http.StatusOK

@@ -74,22 +74,17 @@ func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
 // port returns the proxy's port, with its colon.
 func (s *site) port() string { return s.listen[strings.LastIndex(s.listen, ":"):] }
 
-// configuration returns a file of deploy/proxy with the site's addresses and paths, and with the
-// given pairs of old and new text replaced.
-func (s *site) configuration(t *testing.T, name string, pairs ...string) string {
+// startProxy starts a proxy with the site's addresses and paths.
+func (s *site) startProxy(t *testing.T, p Proxy) process {
 	t.Helper()
-	text := readFile(t, "../../deploy/proxy/"+name)
-	pairs = append(pairs, "/etc/doubledutch", s.dir, "10.0.0.1:7333", s.addresses[0], "10.0.0.2:7333", s.addresses[1], "10.0.0.3:7333", s.addresses[2])
-	for i := 0; i < len(pairs); i += 2 {
-		if !strings.Contains(text, pairs[i]) {
-			t.Fatalf("%s does not contain %q", name, pairs[i])
-		}
-		text = strings.ReplaceAll(text, pairs[i], pairs[i+1])
-	}
-	if strings.Contains(text, "10.0.0.") {
-		t.Fatalf("%s has an address that is not on this machine", name)
-	}
-	return text
+	edits := map[Proxy][]string{
+		HAProxy: {"bind :443", "bind " + s.listen},
+		Caddy:   {":443 {", s.port() + " {\n\tbind " + strings.TrimSuffix(s.listen, s.port())},
+		Nginx:   {"listen 443", "listen " + s.listen},
+	}[p]
+	edits = append(edits, "/etc/doubledutch", s.dir, "10.0.0.1:7333", s.addresses[0], "10.0.0.2:7333", s.addresses[1], "10.0.0.3:7333", s.addresses[2])
+	c := p.Command(t, s.dir, s.listen, edits...)
+	return start(t, c.Env, c.Argv...)
 }
 
 // open sends a request through the proxy, as the console would.
