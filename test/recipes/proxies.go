@@ -3,6 +3,9 @@
 package recipes
 
 import (
+	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,7 +29,7 @@ var (
 	HAProxyTCP = Proxy{"HAProxy", "haproxy", "haproxy-tcp.cfg"}
 	Caddy      = Proxy{"Caddy", "caddy", "Caddyfile"}
 	Nginx      = Proxy{"nginx", "nginx", "nginx.conf"}
-	Traefik    = Proxy{"Traefik", "traefik", "traefik.yaml"}
+	Traefik    = Proxy{"Traefik", "traefik", "traefik-dynamic.yaml"}
 )
 
 // path returns the path of the program, or "" if it is not installed.
@@ -92,4 +95,27 @@ func confineNginx(config, dir string) string {
 	}
 	return "daemon off;\nmaster_process off;\npid " + filepath.Join(dir, "pid") + ";\n" +
 		strings.Replace(config, "\nhttp {\n", "\nhttp {\n"+paths, 1)
+}
+
+// WithStats returns the edit that gives HAProxy a statistics socket.
+func WithStats(socket string) []string {
+	return []string{"\ndefaults\n", "\nglobal\n    stats socket " + socket + "\ndefaults\n"}
+}
+
+// CheckServers returns an error unless HAProxy's statistics show want servers in this state, such
+// as "UP".
+func CheckServers(socket, state string, want int) error {
+	conn, err := net.Dial("unix", socket)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	if _, err := io.WriteString(conn, "show stat -1 4 -1\n"); err != nil { // 4 selects servers
+		return err
+	}
+	stats, err := io.ReadAll(conn)
+	if got := strings.Count(string(stats), ","+state+","); err == nil && got != want {
+		return fmt.Errorf("%d of HAProxy's servers are %s, want %d:\n%s", got, state, want, stats)
+	}
+	return err
 }

@@ -29,6 +29,8 @@ type site struct {
 	dir       string // stands for /etc/doubledutch
 	nodes     []process
 	addresses []string // of the nodes
+	redis     []string // of the nodes
+	mysql     []string // of the nodes
 	listen    string   // of the proxy
 	url       string   // of the proxy
 	http      *http.Client
@@ -36,19 +38,16 @@ type site struct {
 
 func startSite(t *testing.T) *site {
 	t.Helper()
-	free := harness.FreeAddresses(7)
-	s := &site{dir: t.TempDir(), addresses: free[:3], listen: free[3]}
+	free := harness.FreeAddresses(13)
+	s := &site{dir: t.TempDir(), addresses: free[:3], listen: free[3], redis: free[7:10], mysql: free[10:]}
 	s.url = "https://" + host + s.port()
-	peers := free[4:]
-	if start(t, nil, program, "cluster", "certs", s.dir, "n1", "n2", "n3", "proxy", "--host", host).wait(t) != 0 {
-		t.Fatal("cannot create the certificates")
-	}
-	writeFile(t, s.path("proxy.pem.key"), readFile(t, s.path("proxy-key.pem")))
+	peers := free[4:7]
+	s.writeCertificates(t)
 	for i, address := range s.addresses {
 		name := fmt.Sprint("n", i+1)
 		s.nodes = append(s.nodes, start(t, []string{"DOUBLEDUTCH_API_KEY=" + apiKey}, program, "serve", "--terraform",
-			"--name", name, "--data-dir", s.path(name), "--listen", address,
-			"--tls-cert", s.path(name+".pem"), "--tls-key", s.path(name+"-key.pem"),
+			"--name", name, "--data-dir", s.path(name), "--listen", address, "--redis-listen", s.redis[i], "--mysql-listen", s.mysql[i],
+			"--tls-cert", s.path("proxy.pem"), "--tls-key", s.path("proxy.pem.key"),
 			"--cluster-listen", peers[i], "--cluster", fmt.Sprintf("n1=%s,n2=%s,n3=%s", peers[0], peers[1], peers[2])))
 	}
 	for _, n := range s.nodes {
