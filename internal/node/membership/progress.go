@@ -51,6 +51,7 @@ type progress struct {
 	unanswered, behind, idle int
 	leaderStatus             *command.HelloResponse // the last response
 	catchUpTo                uint64
+	caughtUpLate             bool   // it reached the previous catchUpTo late, and was behind again by then
 	received                 uint64 // see Engine.Received
 	failedPings              int    // since the last response
 
@@ -127,8 +128,9 @@ func (m *Manager) checkAsLeader(p *progress) {
 func (m *Manager) checkAsFollower(p *progress) {
 	p.unanswered++
 	p.behind++
-	if m.opts.FSM.AppliedIndex() >= p.catchUpTo {
-		p.catchUpTo, p.behind = p.leaderStatus.GetCommittedIndex(), 0
+	if applied := m.opts.FSM.AppliedIndex(); applied >= p.catchUpTo {
+		p.catchUpTo = p.leaderStatus.GetCommittedIndex()
+		p.caughtUpLate, p.behind = p.behind > patience && applied < p.catchUpTo, 0
 	}
 	p.idle++
 	if received, receiving := m.engine.Received(); receiving || received != p.received {
@@ -140,7 +142,7 @@ func (m *Manager) checkAsFollower(p *progress) {
 	case p.leaderStatus.GetProblem() == command.HelloResponse_CANNOT_COMMIT:
 		// After a slow write, Raft may back off from this node before it sends entries again.
 		p.problem, p.objects = command.HelloResponse_CANNOT_COMMIT, p.idle > patience && !m.hadSlowWrite(maxReplicationPause)
-	case p.behind > patience:
+	case p.behind > patience, p.caughtUpLate:
 		p.problem, p.objects = command.HelloResponse_BEHIND, false
 	default:
 		p.problem, p.objects = command.HelloResponse_NONE, false

@@ -35,8 +35,9 @@ const (
 	singleVoterTimeout = 30 * time.Millisecond
 	// The most entries that are sent to a follower, or passed to the FSM, at once. Raft allocates
 	// space for this many on every append and apply. Only one entry is in flight at a time, so
-	// larger batches help only a follower that is catching up.
-	maxAppendEntries       = 64
+	// larger batches help only a follower that is distant or catching up, which gets one request per
+	// round trip. 1024 would cost every cluster about 5 % more CPU than 64. See also fitRequest.
+	maxAppendEntries       = 512
 	maxAppendEntriesSingle = 8
 )
 

@@ -21,6 +21,7 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 	if err := g.checkTerm(req.Term); err != nil {
 		return err
 	}
+	req.Entries = fitRequest(req.Entries) // in req itself, from which Raft learns what was sent
 	sent := g.engine.log.capCommitIndex(req)
 	if sent = g.holdBack(id, sent); sent == nil {
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
@@ -47,6 +48,25 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 	}
 	g.idle.record(id, sent, err == nil && resp.Success)
 	return err
+}
+
+// A request has more than entriesOfAnySize entries only if their data fits into maxLongRequestBytes.
+const (
+	entriesOfAnySize    = 64
+	maxLongRequestBytes = 64 << 10
+)
+
+// fitRequest returns the prefix of entries to send in one request. A request has the same timeout
+// whatever its size, and Raft retries it unchanged, so a follower on a link that is too slow for
+// it would never catch up.
+func fitRequest(entries []*raft.Log) []*raft.Log {
+	size := 0
+	for i, entry := range entries {
+		if size += len(entry.Data); i >= entriesOfAnySize && size > maxLongRequestBytes {
+			return entries[:i]
+		}
+	}
+	return entries
 }
 
 var errDeposed = errors.New("the term of the request has ended")
