@@ -15,6 +15,10 @@ const (
 	slowWrite = time.Second
 	// How long it then counts as slow. Between two writes, a slow disk looks like a healthy one.
 	slowDiskMemory = time.Minute
+	// When all disks slow down together, the leader may notice before its followers do. They also
+	// count as slow while a write has been in progress for this long. Such a write is not remembered,
+	// because healthy disks have them too, and a leader whose disk alone is slow needs a successor.
+	suspectWrite = 250 * time.Millisecond
 )
 
 // checkDisk is called periodically on every node.
@@ -44,6 +48,11 @@ func (m *Manager) checkDisk() {
 func (m *Manager) hadSlowWrite(within time.Duration) bool {
 	at := m.lastSlowWrite.Load()
 	return at != nil && time.Since(*at) < within
+}
+
+// hasSlowDisk reports whether this node's disk is too slow for it to take over from a slow leader.
+func (m *Manager) hasSlowDisk() bool {
+	return m.hadSlowWrite(slowDiskMemory) || m.opts.Store.Stalled() >= suspectWrite
 }
 
 func hasHealthyDisk(g *command.HelloResponse) bool { return !g.GetDiskFull() && !g.GetDiskSlow() }

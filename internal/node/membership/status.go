@@ -19,7 +19,7 @@ func (m *Manager) Greeting() *command.HelloResponse {
 	self := m.cluster.Self()
 	g := &command.HelloResponse{
 		ClusterId: m.opts.Store.ClusterID(), Name: self.Name, Instance: self.Instance, DiskFull: m.opts.Store.Full(),
-		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(), DiskSlow: m.hadSlowWrite(slowDiskMemory),
+		LogVersion: m.opts.Schema.Version(), Version: m.opts.Version, Waiting: m.awaitingAdd.Load(), DiskSlow: m.hasSlowDisk(),
 		Incarnation: m.incarnation,
 	}
 	if !m.engine.Started() {
