@@ -22,11 +22,12 @@
 //   - Partial connectivity: one machine can only open connections, or only accept them, or its large
 //     messages are lost.
 //   - Delays: one connection or single messages are held back for up to 10 s, even after the sender
-//     has retried them, and one node applies its log slowly.
+//     has retried them, one node applies its log slowly, or is up to 200 ms away from the others.
 //   - Processes: one or all are killed, or paused for 0.1 to 20 s.
 //   - Slow leaders: a leader with a slow disk crashes, and the nodes with its latest entries are
 //     partitioned.
-//   - Disks: torn writes, and disks that are slow, hung, failing, full or lost.
+//   - Disks: torn writes, and disks that are slow, hung, failing, full or lost. All disks slow down
+//     together.
 //   - Clocks: up to 1 % fast or slow, and wall clocks that are wrong by up to 3 s.
 //   - Membership: nodes leave and join, and leadership is transferred, also away and back in quick
 //     succession. Snapshots are taken every 20 to 200 entries.
@@ -39,7 +40,8 @@
 //     schedules or neither, and long polls, and take locks in opposite orders.
 //   - Operators: they break locks, settle tasks and change limits, sometimes twice.
 //
-// scenarios_test.go and progress_test.go add scripted faults that random runs rarely produce.
+// scenarios_test.go, progress_test.go and slow_replicas_test.go add scripted faults that random
+// runs rarely produce.
 //
 // # Checks
 //

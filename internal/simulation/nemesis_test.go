@@ -77,6 +77,8 @@ var allFaults = []fault{
 	{"slow apply", 8, (*world).slowApply},
 	{"triggered faults", 12, (*world).triggeredFaults},
 	{"partial connectivity", 8, (*world).partialConnectivity},
+	{"distant node", 6, (*world).distantNode},
+	{"all disks slow", 4, (*world).slowDisks},
 }
 
 // choose returns one of the run's faults, by weight.

@@ -22,10 +22,13 @@ type link struct {
 	drop      float64       // the fraction of messages that are lost
 	duplicate float64       // the fraction of messages that are duplicated
 	delay     time.Duration // the maximum added latency
+	distance  time.Duration // the latency that is added to every message
 	// The sender cannot open connections, so its requests are lost. Its responses still arrive.
 	firewalled bool
 	mtu        int // if not 0, larger messages are lost
 	bandwidth  int // if not 0, calls queue for this many bytes per second
+	// If not 0, log entries travel at this many bytes per second.
+	entryBandwidth int
 }
 
 // packet is what the network knows about a request or a response.
@@ -131,7 +134,7 @@ func (w *network) route(from, to string, m packet) delivery {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := w.links[[2]string{from, to}]
-	f := delivery{to: w.ends[to], delay: 100*time.Microsecond + time.Duration(w.rand.Int64N(int64(time.Millisecond)))}
+	f := delivery{to: w.ends[to], delay: r.distance + 100*time.Microsecond + time.Duration(w.rand.Int64N(int64(time.Millisecond)))}
 	if r.delay > 0 {
 		f.delay += time.Duration(w.rand.Int64N(int64(r.delay)))
 		w.count.add("delayed messages", 1)
@@ -140,6 +143,9 @@ func (w *network) route(from, to string, m packet) delivery {
 	if r.bandwidth > 0 && m.kind == calls {
 		f.delay += max(0, time.Until(w.busy[c])) + time.Duration(m.size)*time.Second/time.Duration(r.bandwidth)
 		w.busy[c] = time.Now().Add(f.delay)
+	}
+	if r.entryBandwidth > 0 && m.kind == entries {
+		f.delay += time.Duration(m.size) * time.Second / time.Duration(r.entryBandwidth)
 	}
 	w.applyHold(c, &f)
 	switch {

@@ -23,7 +23,12 @@ type trio struct {
 
 func runTrio(t *testing.T, script func(c trio)) {
 	t.Helper()
-	violations := scenario(t, 1, func(w *world) {
+	runTrioWith(t, func(*options) {}, script)
+}
+
+func runTrioWith(t *testing.T, adjust func(*options), script func(c trio)) {
+	t.Helper()
+	violations := scenarioWith(t, 1, adjust, func(w *world) {
 		leader := w.leader()
 		followers := w.allExcept(leader)
 		script(trio{w, leader, followers[0], followers[1], w.serving(leader).ClusterStats().Term})

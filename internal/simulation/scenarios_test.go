@@ -25,9 +25,15 @@ func scenario(t *testing.T, seed uint64, script func(w *world)) (violations []st
 
 // scenarioOf is like scenario, for any number of nodes.
 func scenarioOf(t *testing.T, seed uint64, nodes int, script func(w *world)) (violations []string) {
+	return scenarioWith(t, seed, func(o *options) { o.nodes = nodes }, script)
+}
+
+// scenarioWith is like scenario, with options that adjust has changed.
+func scenarioWith(t *testing.T, seed uint64, adjust func(*options), script func(w *world)) (violations []string) {
 	synctest.Test(t, func(t *testing.T) {
 		o := optionsOf(seed, 0)
-		o.nodes, o.timing, o.snapshotEntries, o.trailing = nodes, node.LAN, 1000, 1000
+		o.nodes, o.timing, o.snapshotEntries, o.trailing = 3, node.LAN, 1000, 1000
+		adjust(&o)
 		w := newWorld(t, o)
 		w.startCluster()
 		time.Sleep(5 * time.Second) // until the cluster version is raised and all logs are equal

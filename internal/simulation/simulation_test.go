@@ -132,7 +132,7 @@ var requiredEvents = []string{
 	"fault: isolate", "fault: one-way", "fault: minority", "fault: ring", "fault: flap", "fault: lossy network", "fault: crash",
 	"fault: crash all", "fault: pause", "fault: paused leader", "fault: slow disk", "fault: slow leader", "fault: hung disk", "fault: failing disk", "fault: full disk",
 	"fault: lost disk", "fault: transfer", "fault: replace", "fault: held connection", "fault: held messages", "fault: slow apply",
-	"fault: triggered faults", "backups compared",
+	"fault: triggered faults", "fault: distant node", "fault: all disks slow", "backups compared",
 	"fault: partial connectivity", "fault: lasting fault", "requests blocked by a firewall", "large messages lost",
 	"held messages", "leaders elected again", "transactions in conflict", "trees in sessions", "trees in multi-locks",
 }
