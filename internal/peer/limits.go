@@ -8,6 +8,12 @@ const (
 	handshakeTimeout = 5 * time.Second
 	// Timeout for the TCP connect alone, because a dead host does not respond at all.
 	connectTimeout = 2 * time.Second
+	// How long a connect is silent before the host's next IP address is tried too.
+	nextAddressDelay = 300 * time.Millisecond
+	// How long a lookup is awaited if the host's previous addresses can be used instead.
+	freshLookupWait = 200 * time.Millisecond
+	// Timeout for a lookup, which may have to wait for several silent name servers in turn.
+	lookupTimeout = time.Minute
 	// Maximum size of a handshake message.
 	maxHandshake = 4 << 10
 	// Maximum size of the reason in a rejection.

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ type Network interface {
 // tcp is the real Network. It is restricted to loopback addresses unless allowRemote is set.
 type tcp struct {
 	allowRemote bool
+	resolver    *resolver // only Dial needs it
 	// beforeConnect, if set, is called just before connecting to a permitted address. Tests use it
 	// to prevent the connection.
 	beforeConnect func() error
@@ -58,8 +60,56 @@ func (t tcp) checkListen(addr string) error {
 }
 
 func (t tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{Timeout: connectTimeout, KeepAliveConfig: keepAlive, Control: t.control}
-	return d.DialContext(ctx, "tcp", addr)
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	ips, err := t.resolver.resolve(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	d := net.Dialer{KeepAliveConfig: keepAlive, Control: t.control}
+	return connectToAny(ips, func(ip string) (net.Conn, error) { return d.DialContext(ctx, "tcp", net.JoinHostPort(ip, port)) })
+}
+
+// connectToAny returns the first connection to one of the IP addresses, or else the first error. It
+// tries the next address when one has failed, or has been silent for nextAddressDelay (RFC 8305).
+func connectToAny(ips []string, connect func(ip string) (net.Conn, error)) (net.Conn, error) {
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	results, returned := make(chan result), make(chan struct{})
+	defer close(returned)
+	try := func(ip string) {
+		conn, err := connect(ip)
+		select {
+		case results <- result{conn, err}:
+		case <-returned:
+			if err == nil {
+				_ = conn.Close()
+			}
+		}
+	}
+	var firstErr error
+	for started, failed := 0, 0; failed < len(ips); {
+		var silence <-chan time.Time
+		if started < len(ips) {
+			go try(ips[started])
+			started, silence = started+1, time.After(nextAddressDelay)
+		}
+		select {
+		case r := <-results:
+			if r.err == nil {
+				return r.conn, nil
+			}
+			failed, firstErr = failed+1, cmp.Or(firstErr, r.err)
+		case <-silence:
+		}
+	}
+	return nil, firstErr
 }
 
 // control checks the resolved IP address just before connecting.

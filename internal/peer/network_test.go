@@ -55,7 +55,7 @@ var errWouldDial = errors.New("this address would be dialled")
 // would connect.
 func withoutConnecting(allowRemote bool) func(*Config) {
 	return func(c *Config) {
-		c.Network = tcp{allowRemote: allowRemote, beforeConnect: func() error { return errWouldDial }}
+		c.Network = tcp{allowRemote: allowRemote, resolver: newResolver(nil), beforeConnect: func() error { return errWouldDial }}
 	}
 }
 

@@ -108,7 +108,7 @@ func newPeer(c Config) *Peer {
 		p.config.Version = highestVersion
 	}
 	if p.network == nil {
-		p.network = tcp{allowRemote: c.TLS != nil || c.Insecure}
+		p.network = tcp{allowRemote: c.TLS != nil || c.Insecure, resolver: newResolver(net.DefaultResolver.LookupIPAddr)}
 	}
 	p.raft, p.entries = newLayer(p, Raft), newLayer(p, Entries)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
