@@ -64,13 +64,15 @@ func New(o Options) *Cluster {
 type Handler func(ctx context.Context, from Peer, req *command.PeerRequest) *command.PeerResponse
 
 // Listen opens the transport, unless this is a single server. disconnected is called whenever a
-// connection with another node closes, and foreign is [Hooks.Foreign].
-func (c *Cluster) Listen(handle Handler, disconnected func(Peer), foreign func(Peer, bool)) (err error) {
+// connection with another node closes, and foreign is [Hooks.Foreign]. check can reject a connection
+// with a node that has this node's cluster ID.
+func (c *Cluster) Listen(handle Handler, disconnected func(Peer), foreign func(Peer, bool), check func(Peer) error) (err error) {
 	if c.IsSingleServer() {
 		return nil
 	}
 	c.transport, err = c.config.Listen(Hooks{
-		Self: c.Self, Admit: c.admit, Ended: disconnected, Foreign: foreign,
+		Self: c.Self, Ended: disconnected, Foreign: foreign,
+		Admit: func(from Peer, joining bool) error { return c.admit(from, joining, check) },
 		Handle: func(ctx context.Context, from Peer, data []byte) ([]byte, error) {
 			req, err := command.DecodeRequest(data)
 			if err != nil {
@@ -161,12 +163,15 @@ const notMemberText = "it was removed, or never joined"
 //
 // Only the leader rejects former members. A follower's configuration may be stale: one that is
 // catching up on the log may not know its current leader yet.
-func (c *Cluster) admit(from Peer, joining bool) error {
+func (c *Cluster) admit(from Peer, joining bool, check func(Peer) error) error {
 	if joining {
 		return nil
 	}
 	if own := c.store.ClusterID(); from.ClusterID != own {
 		return fmt.Errorf("node %s belongs to cluster %.8s, but this is cluster %.8s", from.Name, from.ClusterID, own)
+	}
+	if err := check(from); err != nil {
+		return err
 	}
 	if c.IsLeader() && !c.HasMember(from.ServerID()) {
 		return fmt.Errorf("node %s is not a member of this cluster: %s", from.Name, notMemberText)

@@ -34,7 +34,9 @@ func (m *Manager) Enter(ctx context.Context) (*raftutil.Configuration, error) {
 		return nil, err
 	}
 	if config != nil && len(config.Servers) < establishedVoters && !m.cluster.IsSingleServer() {
-		return config, m.listenForCluster(ctx)
+		err := m.listenForCluster(ctx)
+		m.guard.alone.Store(err == nil && len(config.Servers) == 1)
+		return config, err
 	}
 	// An earlier start with other flags may have left these notes.
 	return config, errors.Join(m.opts.Store.RemoveNote(storage.Conflict), m.opts.Store.RemoveNote(storage.Provisional))

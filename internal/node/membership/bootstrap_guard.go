@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,10 @@ import (
 // other node is ever stopped: not one that was restored from a backup, not one that joined, and
 // not one whose cluster would continue without it.
 //
+// The third defence also covers a first node whose data directory is rolled back to before its
+// cluster grew, and which would lead itself for good. Its former cluster has its own cluster ID,
+// which no other node can have if this node has never had another member.
+//
 // The second and third defence leave a conflict note in the data directory. The calls end when the
 // operator removes the lost member, and a supervisor may restart the node with its old flags then.
 
@@ -41,14 +46,26 @@ const (
 	establishedVoters = 3
 	// How long a call from another cluster is reported.
 	foreignCallMemory = time.Minute
+	// A conflict note has the caller's name, and then this if the data directory was rolled back.
+	rolledBackSuffix = " (same cluster ID)"
 )
 
 // bootstrapGuard is the state of the defences.
 type bootstrapGuard struct {
 	lastCall    atomic.Pointer[foreignCall] // nil if there was none
-	called      chan struct{}               // signals a new lastCall
+	called      chan struct{}               // signals a new lastCall or lostMember
 	listening   atomic.Bool                 // listenForCluster is waiting
 	joinIgnored atomic.Bool                 // the node at Config.Join is in another cluster
+	alone       atomic.Bool                 // the node is provisional, and has never had another member
+	lostMember  atomic.Pointer[string]      // the name of a node that has called it with its cluster ID, or nil
+}
+
+// wake signals a new call. It does not block.
+func (g *bootstrapGuard) wake() {
+	select {
+	case g.called <- struct{}{}:
+	default:
+	}
 }
 
 type foreignCall struct {
@@ -62,10 +79,18 @@ func (m *Manager) HandleForeignCall(from cluster.Peer, forRaft bool) {
 		return // the address may only be left over in the caller's flags
 	}
 	m.guard.lastCall.Store(&foreignCall{from, time.Now()})
-	select {
-	case m.guard.called <- struct{}{}:
-	default:
+	m.guard.wake()
+}
+
+// CheckPeer returns an error if a node with this node's cluster ID proves that the data directory was
+// rolled back. Being told that it is not a member would make that node exit. It does not block.
+func (m *Manager) CheckPeer(other cluster.Peer) error {
+	if !m.guard.alone.Load() || other.ServerID() == m.cluster.ID() {
+		return nil
 	}
+	m.guard.lostMember.Store(&other.Name)
+	m.guard.wake()
+	return fmt.Errorf("the data directory of node %s is from before its cluster grew; see the server log of that node", m.opts.Store.Name())
 }
 
 // foreignCaller returns the name of a node of another cluster that has called recently, or "".
@@ -111,8 +136,7 @@ func (m *Manager) listenForCluster(ctx context.Context) error {
 	case <-time.After(m.listenTime()):
 		return m.opts.Store.SetNote(storage.Provisional, "")
 	case <-m.guard.called:
-		caller := m.guard.lastCall.Load().from.Name
-		return errors.Join(m.conflictError(caller, false), m.opts.Store.SetNote(storage.Conflict, caller))
+		return m.recordConflict(m.guard.lastCall.Load().from.Name, false)
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-m.opts.Stop:
@@ -120,24 +144,43 @@ func (m *Manager) listenForCluster(ctx context.Context) error {
 	}
 }
 
-// CheckConflict returns an error if the log in the data directory is that of a second cluster.
-func (m *Manager) CheckConflict() error {
-	if caller, ok := m.opts.Store.Note(storage.Conflict); ok {
-		return m.conflictError(caller, true)
+// Resume is the counterpart of Enter for a node that has a log. It returns an error if that is the
+// log of a second cluster.
+func (m *Manager) Resume() error {
+	if note, ok := m.opts.Store.Note(storage.Conflict); ok {
+		return m.conflictError(note, true)
 	}
-	return nil
+	if _, provisional := m.opts.Store.Note(storage.Provisional); !provisional || m.cluster.IsSingleServer() {
+		return nil
+	}
+	alone, err := m.engine.HasAlwaysBeenAlone()
+	m.guard.alone.Store(alone)
+	return err
 }
 
-// conflictError says how to resolve a conflict with the cluster of the node named caller.
-func (m *Manager) conflictError(caller string, bootstrapped bool) error {
+// recordConflict writes the conflict note, and returns the error that explains it.
+func (m *Manager) recordConflict(note string, bootstrapped bool) error {
+	return errors.Join(m.conflictError(note, bootstrapped), m.opts.Store.SetNote(storage.Conflict, note))
+}
+
+// conflictError says how to resolve the conflict that note describes.
+func (m *Manager) conflictError(note string, bootstrapped bool) error {
 	name := m.opts.Store.Name()
-	problem, prepare, keep := "has an empty data directory and will not bootstrap a second cluster", "", "bootstrap anyway"
-	if bootstrapped {
-		problem, prepare, keep = "has bootstrapped a second cluster and no longer serves", ", move this data directory aside,", "keep this node's data"
-	}
 	reset := "restart this node"
 	if path := m.opts.Store.NotePath(storage.Conflict); path != "" {
 		reset = "delete " + path + " and " + reset
+	}
+	caller, rolledBack := strings.CutSuffix(note, rolledBackSuffix)
+	if rolledBack {
+		return fmt.Errorf("node %s no longer serves, because its data directory is an old copy: it is from before node %s joined the cluster; "+
+			"remove this node through %s (doubledutch cluster remove %s), move this data directory aside, "+
+			"and start this node with --join and the peer address of %s, without --cluster; "+
+			"or, to discard everything since the copy was made, stop all other nodes; then %s",
+			name, caller, caller, name, caller, reset)
+	}
+	problem, prepare, keep := "has an empty data directory and will not bootstrap a second cluster", "", "bootstrap anyway"
+	if bootstrapped {
+		problem, prepare, keep = "has bootstrapped a second cluster and no longer serves", ", move this data directory aside,", "keep this node's data"
 	}
 	return fmt.Errorf("node %s %s: node %s of another cluster has a member at this address; "+
 		"if that member's data directory still exists, mount it or pass it with --data-dir; "+
@@ -161,7 +204,10 @@ func (m *Manager) WatchBootstrap() error {
 		}
 		_, provisional := m.opts.Store.Note(storage.Provisional)
 		if caller := m.foreignCaller(); caller != "" && provisional {
-			return errors.Join(m.conflictError(caller, true), m.opts.Store.SetNote(storage.Conflict, caller))
+			return m.recordConflict(caller, true)
+		}
+		if caller := m.guard.lostMember.Load(); caller != nil {
+			return m.recordConflict(*caller+rolledBackSuffix, true)
 		}
 		m.guard.joinIgnored.Store(m.isJoinIgnored())
 		current := m.hazards()

@@ -105,6 +105,7 @@ func (m *Manager) addMember(member *command.Member, maxLevel uint32) error {
 			return m.addVoter(id, addr)
 		}
 	}
+	m.guard.alone.Store(false) // before the new member can learn the cluster ID
 	return m.engine.AddNonvoter(id, addr, changeTimeout)
 }
 

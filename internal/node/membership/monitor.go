@@ -54,7 +54,7 @@ func (m *Manager) watchMembership() {
 		removed = dropped && m.engine.ConfigurationCommitted() ||
 			report.confirm((dropped || leaderless) && m.othersReportRemoval(), m.engine.SilenceTimeout())
 		if removed {
-			m.opts.Fatal(fmt.Errorf("%w; to add it again, start it with an empty data directory and --join", nodeerr.ErrRemoved))
+			m.opts.Fatal(fmt.Errorf("%w; to add it again, move its data directory aside and start it with --join", nodeerr.ErrRemoved))
 		}
 	})
 }

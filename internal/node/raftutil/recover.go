@@ -9,10 +9,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// The stable store key and the term that raft.BootstrapCluster writes. Elections use later terms.
+// The stable store key, the term and the log index that raft.BootstrapCluster writes. Elections use
+// later terms.
 const (
 	keyCurrentTerm = "CurrentTerm"
 	bootstrapTerm  = 1
+	bootstrapIndex = 1
 )
 
 // HasState reports whether the store has a log, a snapshot or the term of an election.
@@ -94,4 +96,36 @@ func conflictsWithSnapshot(getLog func(uint64, *raft.Log) error, index, term uin
 		return false, nil
 	}
 	return err == nil && entry.Term != term, err
+}
+
+// HasAlwaysBeenAlone reports whether the store proves that its cluster has never had a second
+// member. It does not once a snapshot includes any change of the configuration. It reads the whole
+// log, and must be called before Start.
+func (e *Engine) HasAlwaysBeenAlone() (bool, error) {
+	metas, err := e.opts.Store.Snapshots().List() // newest first
+	if err != nil {
+		return false, err
+	}
+	var index uint64
+	if len(metas) > 0 {
+		if metas[0].ConfigurationIndex != bootstrapIndex || len(metas[0].Configuration.Servers) != 1 {
+			return false, nil
+		}
+		index = metas[0].Index
+	}
+	log := e.opts.Store.Log()
+	last, err := log.LastIndex()
+	if err != nil {
+		return false, err
+	}
+	for index++; index <= last; index++ {
+		var entry raft.Log
+		if err := log.GetLog(index, &entry); err != nil {
+			return false, fmt.Errorf("read log entry %d: %w", index, err)
+		}
+		if isConfiguration(&entry) && len(raft.DecodeConfiguration(entry.Data).Servers) != 1 {
+			return false, nil
+		}
+	}
+	return true, nil
 }

@@ -1,0 +1,116 @@
+package membership_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/peer"
+)
+
+func mustClose(t *testing.T, n *Node) {
+	t.Helper()
+	if err := n.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// takeSnapshot makes the next start of n read its members from a snapshot instead of the log.
+func takeSnapshot(t *testing.T, n *Node) {
+	t.Helper()
+	MustPropose(t, n, TryLockCmd("other"), locktable.Granted)
+	if err := n.Replicator.Snapshot(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestFirstNodeStopsAfterRollbackToBeforeItsClusterGrew(t *testing.T) {
+	for name, hasSnapshot := range map[string]bool{"log": false, "snapshot": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, addr, dir, old := newSite(t), siteAddress("n1"), t.TempDir(), filepath.Join(t.TempDir(), "old")
+				n1 := s.mustStartOn(dir, addr, addr)
+				if hasSnapshot {
+					takeSnapshot(t, n1)
+				}
+				mustClose(t, n1)
+				if err := os.CopyFS(old, os.DirFS(dir)); err != nil {
+					t.Fatal(err)
+				}
+				n1 = s.mustStartOn(dir, addr, addr)
+				n2, n3 := s.start("n2", node.Cluster{Join: addr}), s.start("n3", node.Cluster{Join: addr})
+				time.Sleep(3 * time.Second)
+				MustAcquire(t, n2, AcquireCmd("db", "a", 0), locktable.Granted)
+				mustClose(t, n1)
+
+				n1 = s.mustStartOn(old, addr, addr)
+				time.Sleep(2 * time.Second)
+				if out, err := n1.Acquire(t.Context(), AcquireCmd("db", "b", 0), node.Policy{}); err == nil || n1.Status().Ready {
+					t.Errorf("n1 still serves: %+v", out)
+				}
+				MustAcquire(t, n2, AcquireCmd("db", "b", 0), locktable.Held)
+
+				// Without a leader, n2 asks the others whether it was removed. Its exit would fail the test.
+				mustClose(t, n3)
+				time.Sleep(10 * time.Second)
+				mustClose(t, n2)
+				mustClose(t, n1)
+				if _, err := s.startOn(old, addr, addr); err == nil || !strings.Contains(err.Error(), "is an old copy") {
+					t.Errorf("a restart got error %v", err)
+				}
+			})
+		})
+	}
+}
+
+// The first node is provisional and alone again, and the caller has its cluster ID.
+func TestRemovedMemberDoesNotStopFirstNode(t *testing.T) {
+	for _, restart := range []string{"none", "from the log", "from a snapshot"} {
+		t.Run(restart, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, addr, dir := newSite(t), siteAddress("n1"), t.TempDir()
+				n1 := s.mustStartOn(dir, addr, addr)
+				n2 := s.start("n2", node.Cluster{Join: addr})
+				mustClose(t, n2) // before it becomes a voter, so that n1 keeps its quorum
+				if err := n1.Remove("n2"); err != nil {
+					t.Fatal(err)
+				}
+				if restart == "from a snapshot" {
+					takeSnapshot(t, n1)
+				}
+				if restart != "none" {
+					mustClose(t, n1)
+					n1 = s.mustStartOn(dir, addr, addr)
+				}
+				s.call("n1", n1.Store.ClusterID(), s.certs["n9"], func(p *peer.Peer, addr string) error {
+					err := dialCall(p, addr)
+					if !errors.Is(err, peer.ErrRefused) || !strings.Contains(err.Error(), "it was removed") {
+						t.Errorf("the caller got %v", err)
+					}
+					return err
+				})
+				MustAcquire(t, n1, AcquireCmd("db", "a", 0), locktable.Granted)
+			})
+		})
+	}
+}
+
+// A node calls itself if its --join is a name that leads to any member.
+func TestFirstNodeIsNotStoppedByItsOwnCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSite(t).start("n1", node.Cluster{})
+		if _, err := n.Cluster.Hello(context.Background(), n.Addr()); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(2 * time.Second)
+		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
