@@ -7,6 +7,7 @@ package membership_test
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"sync"
@@ -146,6 +147,9 @@ func TestAllMembersHaveMoved(t *testing.T) {
 						}
 					}
 					for _, m := range n.Members(t.Context()) {
+						if isRecorded := next["n1"] != "addr2"; isRecorded != (m.RecordedAddress == "") {
+							t.Errorf("%s says that the log has %q for %s", name, m.RecordedAddress, m.Name)
+						}
 						if m.Address != next[m.Name] || !m.Reachable {
 							t.Errorf("%s says that %s is at %s and is reachable: %v; want %s", name, m.Name, m.Address, m.Reachable, next[m.Name])
 						}
@@ -154,6 +158,64 @@ func TestAllMembersHaveMoved(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Two members have swapped addresses, and one of them then takes a detour through a spare address.
+func TestSwappedAddressesAreRecordedThroughASpareAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, dir := NewNetwork(), t.TempDir()
+		var nodes [3]*Node
+		restart := func(addrs [3]string, which ...int) {
+			members := map[string]string{"n1": addrs[0], "n2": addrs[1], "n3": addrs[2]}
+			for _, i := range which {
+				if nodes[i] != nil {
+					_ = nodes[i].Close()
+				}
+			}
+			var wg sync.WaitGroup
+			for _, i := range which {
+				wg.Go(func() {
+					name := fmt.Sprint("n", i+1)
+					nodes[i] = OpenConfig(t, node.Config{
+						Dir: filepath.Join(dir, name), Cluster: &node.Cluster{Name: name, Members: members, Listen: w.Listen(addrs[i])},
+					})
+				})
+			}
+			wg.Wait()
+			time.Sleep(5 * time.Second)
+		}
+		expect := func(when string, want [3]string) {
+			for _, n := range nodes {
+				for i, m := range n.Members(t.Context()) {
+					if m.RecordedAddress != want[i] || !m.Reachable {
+						t.Errorf("%s, %s reports %+v, want the recorded address %q", when, n.Store.Name(), m, want[i])
+					}
+				}
+			}
+		}
+		restart([3]string{"addr1", "addr2", "addr3"}, 0, 1, 2)
+		restart([3]string{"addr1", "addr3", "addr2"}, 0, 1, 2)
+		expect("after the swap", [3]string{"", "addr2", "addr3"})
+		restart([3]string{"addr1", "spare", "addr2"}, 1)
+		restart([3]string{"addr1", "addr3", "addr2"}, 1)
+		expect("after the detour", [3]string{})
+	})
+}
+
+// A node that advertises another name for its recorded address has not moved.
+func TestAliasOfRecordedAddressIsNotReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, dir := newSite(t), t.TempDir()
+		n1 := s.mustStartOn(dir, "host1:7001", "host1:7001")
+		s.start("n2", node.Cluster{Join: "host1:7001"})
+		s.start("n3", node.Cluster{Join: "host1:7001"})
+		time.Sleep(3 * time.Second)
+		mustClose(t, n1)
+		n1 = s.mustStartOn(dir, "host1:7001", "alias:7001")
+		if m := n1.Members(t.Context())[0]; m.RecordedAddress != "" || m.Address == string(n1.Engine.ConfiguredServers()[0].Address) {
+			t.Errorf("got %+v, and %v in the log", m, n1.Engine.ConfiguredServers())
+		}
+	})
 }
 
 // The log keeps the old addresses of two members that have swapped them. One of the two is elected,

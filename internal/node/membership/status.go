@@ -109,6 +109,9 @@ func (m *Manager) unreachable(servers []raftutil.Server) []raftutil.Server {
 type Status struct {
 	Name, Instance, Address string
 	Voter, Leader, Self     bool
+	// RecordedAddress is set if the log has another address for the member, at which it does not
+	// respond. Nodes that know only the log cannot reach it.
+	RecordedAddress string
 	// Reachable is true if the member has responded. The remaining fields come from its response.
 	Reachable    bool
 	AppliedIndex uint64
@@ -122,20 +125,32 @@ type Status struct {
 
 // Members asks all members for their status. It takes at most a second.
 func (m *Manager) Members(ctx context.Context) []Status {
-	servers := m.engine.Servers()
+	servers := m.engine.ConfiguredServers()
 	leaderAddress, leader := m.engine.Leader()
 	members := make([]Status, len(servers))
 	var probes sync.WaitGroup
-	for i, s := range servers {
-		if s.ID == leader {
-			s.Address = leaderAddress // from its own messages; the log may still have an old address
+	for i, recorded := range servers {
+		s := recorded // the log may still have an old address
+		switch s.ID {
+		case m.cluster.ID():
+			s.Address = m.cluster.Address()
+		case leader:
+			s.Address = leaderAddress // from its own messages
+		default:
+			s.Address = m.engine.AddressOf(recorded)
 		}
 		st := &members[i]
 		st.Name, st.Instance = raftutil.SplitServerID(s.ID)
 		st.Address, st.Voter = string(s.Address), s.Suffrage == raftutil.Voter
 		st.Leader, st.Self = s.ID == leader, s.ID == m.cluster.ID()
+		if s.Address != recorded.Address && !m.cluster.IsSingleServer() {
+			probes.Go(func() {
+				if _, err := m.probeMember(ctx, recorded, probeTimeout); err != nil {
+					st.RecordedAddress = string(recorded.Address)
+				}
+			})
+		}
 		if st.Self {
-			st.Address = string(m.cluster.Address()) // the log may still have an old address
 			st.fill(m.Greeting())
 			continue
 		}
