@@ -4804,8 +4804,8 @@ components:
         kind:
           type: string
           description: |-
-            The kind of a `Finding`, or `no_leader`, `node_unreachable`, `disk_full`,
-            `data_dir_lost`, `log_shrank`, `second_cluster`, `bootstrap_flags`,
+            The kind of a `Finding`, or `no_leader`, `node_unreachable`, `node_stalled`,
+            `disk_full`, `data_dir_lost`, `log_shrank`, `second_cluster`, `bootstrap_flags`,
             `certificate_expiring` or `clock_ahead`. Later versions may add kinds.
         group:
           type: string
@@ -6103,6 +6103,11 @@ components:
         address:
           type: string
           description: The peer address. A node that has never had an address shows its ID.
+        recorded_address:
+          type: string
+          description: |-
+            The member's address in the Raft log. It is present only if the member has moved away from
+            that address, and the cluster has not recorded the new one.
         voter:
           type: boolean
           description: |-

@@ -12,6 +12,7 @@ import (
 const (
 	NoLeader            Kind = "no_leader"            // the reporting node knows of no leader
 	NodeUnreachable     Kind = "node_unreachable"     // a member does not respond to the reporting node
+	NodeStalled         Kind = "node_stalled"         // a member has fallen behind, or makes no progress for another reason
 	DiskFull            Kind = "disk_full"            // a member's disk is nearly full
 	CertificateExpiring Kind = "certificate_expiring" // a certificate of the reporting node expires soon, or has expired
 	ClockAhead          Kind = "clock_ahead"          // the cluster's wall clock is ahead of the reporting node's clock
@@ -21,7 +22,7 @@ const (
 	LogShrank           Kind = "log_shrank"           // a member has lost log entries that it had acknowledged
 )
 
-var nodeKinds = []Kind{NoLeader, NodeUnreachable, DiskFull, CertificateExpiring, ClockAhead, BootstrapFlags, SecondCluster, DataDirLost, LogShrank}
+var nodeKinds = []Kind{NoLeader, NodeUnreachable, NodeStalled, DiskFull, CertificateExpiring, ClockAhead, BootstrapFlags, SecondCluster, DataDirLost, LogShrank}
 
 const (
 	certificateNotice = 30 * 24 * time.Hour
@@ -43,6 +44,7 @@ type Cluster struct {
 type Member struct {
 	Name, Address                      string
 	Voter, Leader, Reachable, DiskFull bool
+	Problem                            string           // why it makes no progress, or ""
 	Hazards                            *command.Hazards // nil if it has reported none
 }
 
@@ -77,7 +79,7 @@ func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 				Kind: NodeUnreachable, Lock: m.Name, Weight: 1100, Summary: "does not respond; " + tolerance,
 				Text: fmt.Sprintf("%s at %s does not respond to %s, and %s.", m.Name, m.Address, c.Self, tolerance),
 				Advice: `Restart the node, or check the network and the certificate of its peer port. ` +
-					`If nodes have swapped addresses, restart all nodes with the new addresses in --cluster. If it is gone for good, replace it: "doubledutch cluster remove".`,
+					`If nodes have swapped addresses, restart all nodes with the new addresses in --cluster, and see "doubledutch cluster status". If it is gone for good, replace it: "doubledutch cluster remove".`,
 			})
 		case m.DiskFull:
 			found = append(found, Finding{
@@ -86,9 +88,27 @@ func (c *Cluster) Analyze(now time.Time) (found []Finding) {
 				Advice: "Free space on the file system, but delete nothing in the data directory.",
 			})
 		}
-		found = slices.Concat(found, m.bootstrapFindings(), m.dataFindings())
+		found = slices.Concat(found, m.progressFindings(), m.bootstrapFindings(), m.dataFindings())
 	}
 	return slices.Concat(found, c.expiry(now), c.clock())
+}
+
+// progressFindings reports a member that responds, but makes no progress. That is only a notice for
+// a new member, which has the whole state to receive and is not needed for the quorum.
+func (m *Member) progressFindings() []Finding {
+	if m.Problem == "" {
+		return nil
+	}
+	f := Finding{
+		Kind: NodeStalled, Lock: m.Name, Weight: 1090, Summary: m.Problem,
+		Text: fmt.Sprintf("%s is not ready, because %s.", m.Name, m.Problem),
+		Advice: "Do not stop another node, because writes may then have to wait for this one. " +
+			"Check its disk latency, its CPU, and the latency and bandwidth of its link to the leader.",
+	}
+	if !m.Voter {
+		f.Weight = 400
+	}
+	return []Finding{f}
 }
 
 // bootstrapFindings reports a second cluster, and flags that could lead to one.

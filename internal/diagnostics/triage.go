@@ -21,6 +21,7 @@ func (f *Finding) NeedsAction() bool { return f.Weight >= actionWeight }
 var titles = map[Kind]string{
 	NoLeader:            "No leader",
 	NodeUnreachable:     "Node unreachable",
+	NodeStalled:         "Node stalled",
 	DiskFull:            "Disk full",
 	CertificateExpiring: "Certificate expiry",
 	ClockAhead:          "Wall clock ahead",

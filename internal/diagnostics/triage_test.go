@@ -92,6 +92,8 @@ func TestClusterFindings(t *testing.T) {
 		"true node_unreachable n3: does not respond; one more failure loses the quorum": func(c *Cluster) { c.Members[2].Reachable = false },
 		"true no_leader n1: this node cannot grant or renew locks":                      func(c *Cluster) { c.Members[0].Leader = false },
 		"true disk_full n2: less than --min-free-space is left":                         func(c *Cluster) { c.Members[1].DiskFull = true },
+		"true node_stalled n2: it is behind":                                            func(c *Cluster) { c.Members[1].Problem = "it is behind" },
+		"false node_stalled n2: it is behind":                                           func(c *Cluster) { c.Members[1].Problem, c.Members[1].Voter = "it is behind", false },
 		"true clock_ahead n1: the cluster's clock is 2d0h ahead of this node's":         func(c *Cluster) { c.ClockLead = 2 * day },
 		"false certificate_expiring n1: the peer certificate expires in 20d0h":          expiresIn(20 * day),
 		"true certificate_expiring n1: the peer certificate expires in 3d0h":            expiresIn(3 * day),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -39,6 +40,7 @@ type ClusterResponse struct {
 type memberResponse struct {
 	Name         string  `json:"name"`
 	Address      string  `json:"address"`
+	Recorded     string  `json:"recorded_address"`
 	Voter        bool    `json:"voter"`
 	Leader       bool    `json:"leader"`
 	Reachable    bool    `json:"reachable"`
@@ -51,7 +53,7 @@ type memberResponse struct {
 }
 
 type clusterStatusCmd struct {
-	Check bool `env:"-" help:"Exit with code 5 unless there is a leader, and every member is a reachable voter that makes progress and has free disk space."`
+	Check bool `env:"-" help:"Exit with code 5 unless there is a leader, and every member is a reachable voter that makes progress, has free disk space, and is at its recorded address."`
 	cmdutil.ClientFlags
 }
 
@@ -104,6 +106,8 @@ func (a *ClusterResponse) checkHealthy() error {
 			problems = append(problems, "the disk of "+cmdutil.Cell(m.Name)+" is nearly full")
 		case !m.Voter:
 			problems = append(problems, cmdutil.Cell(m.Name)+" is not a voter yet")
+		case m.Recorded != "":
+			problems = append(problems, "the new address of "+cmdutil.Cell(m.Name)+" is not recorded")
 		}
 	}
 	if problems == nil {
@@ -131,6 +135,9 @@ func printCluster(w io.Writer, a *ClusterResponse) error {
 			t.Line(m.describeProblem())
 		}
 	}
+	for _, line := range a.unrecordedAddresses() {
+		t.Line(line)
+	}
 	t.Line("")
 	t.Row("NODE", "ADDRESS", "ROLE", "STATE", "APPLIED", "LAST CONTACT", "VERSION")
 	for i := range a.Members {
@@ -142,6 +149,23 @@ func printCluster(w io.Writer, a *ClusterResponse) error {
 		t.Row(cmdutil.Cell(m.Name), cmdutil.Cell(m.Address), m.role(), m.state(), applied, contact, version)
 	}
 	return t.Done()
+}
+
+// unrecordedAddresses describes the members that have moved without the Raft log saying so. Raft
+// cannot record an address that the log still has for another member.
+func (a *ClusterResponse) unrecordedAddresses() (lines []string) {
+	for i := range a.Members {
+		m := &a.Members[i]
+		if m.Recorded == "" {
+			continue
+		}
+		line := fmt.Sprintf("%s is at %s, but the Raft log still has %s", cmdutil.Cell(m.Name), cmdutil.Cell(m.Address), cmdutil.Cell(m.Recorded))
+		if slices.ContainsFunc(a.Members, func(other memberResponse) bool { return other.Recorded == m.Address }) {
+			line += "; to record swapped addresses, move one of the nodes to a spare address and back"
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 // upgradeStatus explains why the cluster version is below the highest version that a member
@@ -229,9 +253,9 @@ type clusterRemoveCmd struct {
 }
 
 func (*clusterRemoveCmd) Help() string {
-	return `The removed node exits with code 14. To add it again, or to replace a node that has lost
-its disk, remove it and then start it with an empty data directory, and with --join instead of
---cluster.
+	return `The removed node exits with code 14. To add it again, move its data directory aside,
+and start it with --join instead of --cluster. A node that has lost its disk must be removed
+before it can join again.
 
 Example:
 

@@ -70,6 +70,7 @@ func appendCluster(b []byte, st node.Status, members []node.MemberStatus) []byte
 func appendMember(b []byte, m *node.MemberStatus) []byte {
 	b = appendString(b, `{"name":`, m.Name)
 	b = appendString(b, `,"address":`, m.Address)
+	b = appendText(b, "recorded_address", m.RecordedAddress)
 	b = appendBool(b, `,"voter":`, m.Voter)
 	b = appendBool(b, `,"leader":`, m.Leader)
 	b = appendBool(b, `,"reachable":`, m.Reachable)

@@ -30,7 +30,7 @@ type cluster struct {
 func (*cluster) Members(context.Context) []node.MemberStatus {
 	return []node.MemberStatus{
 		{Name: "n1", Address: "host1:7334", Voter: true, Self: true, Reachable: true, AppliedIndex: 7, LastContact: 4500 * time.Microsecond, Problem: "behind", Version: "1.2.3", Knows: 2},
-		{Name: "n2", Address: "host2:7334", Voter: true, Leader: true, Reachable: true, AppliedIndex: 9, DiskFull: true, Version: "1.2.4", Knows: 3},
+		{Name: "n2", Address: "host2:7334", RecordedAddress: "host9:7334", Voter: true, Leader: true, Reachable: true, AppliedIndex: 9, DiskFull: true, Version: "1.2.4", Knows: 3},
 		{Name: "n3", Address: "host3:7334"},
 	}
 }
@@ -53,6 +53,16 @@ func (c *cluster) ReadStale(f func(*locktable.Table, uint64, time.Duration)) {
 	c.Backend.ReadStale(func(t *locktable.Table, index uint64, _ time.Duration) { f(t, index, 1500*time.Millisecond+1) })
 }
 
+func TestStalledMemberIsAFinding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Backend.Backend = &cluster{Backend: srv.Backend.Backend}
+		if got := findingIDs(srv); !strings.Contains(got, "node_stalled:n1") {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
 func TestShowCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
@@ -62,7 +72,7 @@ func TestShowCluster(t *testing.T) {
 			`"name":"n1","leader":"n2","volatile":true,`,
 			fmt.Sprintf(`,"level":%d,"members":`, command.Version),
 			`{"name":"n1","address":"host1:7334","voter":true,"leader":false,"reachable":true,"applied_index":7,"last_contact":0.004,"disk_full":false,"problem":"behind","version":"1.2.3","knows_level":2}`,
-			`{"name":"n2","address":"host2:7334","voter":true,"leader":true,"reachable":true,"applied_index":9,"last_contact":0,"disk_full":true,"version":"1.2.4","knows_level":3}`,
+			`{"name":"n2","address":"host2:7334","recorded_address":"host9:7334","voter":true,"leader":true,"reachable":true,"applied_index":9,"last_contact":0,"disk_full":true,"version":"1.2.4","knows_level":3}`,
 			`{"name":"n3","address":"host3:7334","voter":false,"leader":false,"reachable":false}`,
 		} {
 			if !strings.Contains(a.Body, want) {
