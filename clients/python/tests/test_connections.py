@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
+import subprocess
+import tempfile
 import threading
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from unittest import mock
@@ -14,6 +18,7 @@ from doubledutch.wire import Endpoint, Request, Response
 
 from .common import TIMEOUT, FakeCase, eventually
 from .fake import Action, Received, lock_server
+from .server import BINARY, needs_server
 
 CALLERS = 64
 ACQUIRE, RENEW = Request("POST", "/v1/locks/a", {}), Request("POST", "/v1/holds/renew", {})
@@ -96,3 +101,33 @@ class AsyncioTest(ThreadsTest):
 
     def idle(self) -> list[Any]:
         return self.aio._idle[self.endpoint]
+
+
+@needs_server
+class CancelledHandshakeTest(unittest.TestCase):
+    def test_cancellation_at_any_step_leaves_the_event_loop_usable(self) -> None:
+        """A socket that is closed behind its transport breaks the next one with its descriptor."""
+        with tempfile.TemporaryDirectory() as home:
+            subprocess.run([BINARY, "cluster", "certs", home, "n1", "--host", "127.0.0.1"], check=True, capture_output=True)
+            of_server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+            of_server.load_cert_chain(f"{home}/n1.pem", f"{home}/n1-key.pem")
+            of_client = ssl.create_default_context(cafile=f"{home}/ca.pem")
+
+        async def main() -> None:
+            accepted: list[asyncio.StreamWriter] = []
+            server = await asyncio.start_server(lambda _, writer: accepted.append(writer), "127.0.0.1", 0, ssl=of_server)
+            endpoint = Endpoint("127.0.0.1", server.sockets[0].getsockname()[1], tls=True)
+            client = aio_transport.Transport(lambda: of_client)
+            for steps in range(40):
+                connecting = asyncio.ensure_future(client._connect(endpoint))
+                for _ in range(steps):
+                    await asyncio.sleep(0)
+                if not connecting.cancel():
+                    connecting.result().close()
+                await asyncio.wait({connecting})
+                (await aio_transport.within(TIMEOUT, client._connect(endpoint))).close()
+            server.close()
+            for writer in accepted:
+                writer.transport.abort()
+
+        asyncio.run(main())

@@ -123,11 +123,13 @@ class Transport:
         try:
             if endpoint.needs_tunnel:
                 await _open_tunnel(sock, endpoint)
-            name = endpoint.host if endpoint.tls else None
-            return Connection(*await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name, limit=READ_SIZE))
         except BaseException:
             sock.close()
             raise
+        # From here on asyncio closes the socket, even after a cancellation. Closing it behind
+        # asyncio's back would break the next connection that gets the same file descriptor.
+        name = endpoint.host if endpoint.tls else None
+        return Connection(*await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name, limit=READ_SIZE))
 
     async def _exchange(
         self, connection: Connection, endpoint: Endpoint, request: Request, stream: bool, progress: _Progress
