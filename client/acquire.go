@@ -76,6 +76,9 @@ func (c *Client) acquireWith(ctx context.Context, names []string, set bool, o *l
 	if o.session != nil && o.session.client != c {
 		return nil, reject("the session belongs to another Client")
 	}
+	if o.session != nil && o.key != "" {
+		o.session.unreleased.withdraw(ctx, o.key)
+	}
 	for restarts := 0; ; {
 		l, again, err := a.poll(ctx, callerCtx)
 		switch {
@@ -226,27 +229,33 @@ func (a *acquisition) reportPlace(g *granted) {
 }
 
 // giveUp releases, in the background, any queue position or undelivered grant that the acquire may
-// have left on the server.
+// have left on the server. It leaves a lock key of the application alone, because the release could
+// free the lock that a retry with that key has acquired.
 func (a *acquisition) giveUp(callerCtx context.Context) {
-	if a.onServer && a.o.key == "" {
-		a.client.abandon(callerCtx, a.releaseRequest())
+	if !a.onServer || a.o.key != "" {
+		return
 	}
+	r := a.releaseRequest()
+	a.client.abandon(callerCtx, r, a.o.session.trackRelease(r))
 }
 
 // abandon sends r in the background to release what an abandoned request may have left behind. If
 // the server finds nothing, abandon retries, because the abandoned request may still be in flight.
 // If the caller's context is done, the process may be about to exit, so abandon waits for the first
-// response.
-func (c *Client) abandon(callerCtx context.Context, r *request) {
+// response. finish, unless it is nil, receives the last result.
+func (c *Client) abandon(callerCtx context.Context, r *request, finish func(result)) {
 	responded := make(chan struct{})
 	started := c.inBackground(func(ctx context.Context) {
 		res := c.release(ctx, r)
 		close(responded)
 		for _, pause := range abandonPauses {
 			if res.err != nil || res.problem == nil || res.problem.Code != "not_held" || !sleep(ctx, pause) {
-				return
+				break
 			}
 			res = c.release(ctx, r)
+		}
+		if finish != nil {
+			finish(res)
 		}
 	})
 	if started && callerCtx.Err() != nil {

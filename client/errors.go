@@ -28,7 +28,7 @@ var (
 
 	// ErrUnknown means that no server responded, and the request may or may not have taken effect.
 	// After an acquire, the client releases the lock in the background; if that fails too, the lock
-	// becomes free when its TTL expires.
+	// becomes free when its TTL expires. A session instead retries the release after each renewal.
 	ErrUnknown = errors.New("the outcome is unknown")
 
 	// ErrReleased means that the lease was unlocked or handed over, or that its session was ended.

@@ -134,7 +134,7 @@ func quoteNames(names []string) string {
 //   - [ErrLost] if the lease had already been lost. The release is still sent, in case the server
 //     has not expired the lease yet;
 //   - [ErrUnknown] if no server confirmed the release. The lock becomes free at the latest when its
-//     TTL expires;
+//     TTL expires. A session instead retries the release after each renewal;
 //   - [ErrRefused] if the server rejected the credential, so that the lock stays held until its TTL
 //     expires, or if the lock was released but a report from [Lease.Used] was invalid.
 //
@@ -172,6 +172,7 @@ func (l *Lease) startRelease() {
 	if l.session == nil && !l.renewer.isRunning() && l.releaseInline(before, k) {
 		return
 	}
+	finish := l.session.trackRelease(releaseRequest(l.names[0], l.key))
 	started := l.client.inBackground(func(ctx context.Context) {
 		defer close(l.released)
 		l.renewer.wait() // wait for any renewal in progress
@@ -182,6 +183,9 @@ func (l *Lease) startRelease() {
 			res = l.client.release(ctx, l.releaseRequest())
 		}
 		l.outcome = l.ended(ctx, before, res)
+		if finish != nil {
+			finish(res)
+		}
 	})
 	if !started {
 		if k.slow != nil {

@@ -24,6 +24,8 @@ type Session struct {
 	mu     sync.Mutex // guards leases
 	leases map[*Lease]struct{}
 
+	unreleased unreleased
+
 	end     sync.Once // starts ending the session
 	ended   chan struct{}
 	outcome error // result of ending the session; valid once ended is closed
@@ -69,7 +71,7 @@ func (c *Client) openSession(ctx context.Context, o *commonOptions) (*Session, e
 	s.renewer.renew, s.renewer.maxHold = s.renew, o.maxHold
 	onServer, err := s.open(ctx, body)
 	if err != nil && onServer && o.key == "" {
-		c.abandon(callerCtx, s.endRequest())
+		c.abandon(callerCtx, s.endRequest(), nil)
 	}
 	if err != nil {
 		return nil, err
@@ -100,13 +102,25 @@ func (s *Session) endRequest() *request {
 	return &request{method: http.MethodDelete, path: s.path()}
 }
 
-// renew renews the session, and then checks that its locks are still held.
+// renew renews the session. It then retries the unconfirmed releases, and checks that the other
+// locks are still held.
 func (s *Session) renew(ctx context.Context, until instant, use func(instant, *granted)) result {
 	res := s.client.renewal(ctx, s.path()+"/renew", struct{}{}, until, use)
 	if res.response != nil {
+		s.unreleased.retry(s.client)
 		s.review(ctx)
 	}
 	return res
+}
+
+// trackRelease makes the session retry the release r, unless the result that the caller passes to
+// finish confirms it. If s is nil, so is finish.
+func (s *Session) trackRelease(r *request) (finish func(result)) {
+	if s == nil {
+		return nil
+	}
+	p := s.unreleased.add(r)
+	return func(res result) { s.unreleased.finish(p, res) }
 }
 
 // number gives r the session's next sequence number, with which the server deduplicates retries for

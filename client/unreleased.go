@@ -1,0 +1,101 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// unreleased holds the lock keys of a session that the application has given up, until the server
+// confirms that they hold nothing. Their locks would never expire, because the session's renewals
+// keep them alive, so the session retries their releases after each renewal.
+type unreleased struct {
+	mu    sync.Mutex // guards byKey and the fields of its entries
+	byKey map[string]*pendingRelease
+	// retrying is held while the releases are retried.
+	retrying sync.Mutex
+}
+
+// pendingRelease is a release that the server has not confirmed.
+type pendingRelease struct {
+	request request
+	// inProgress is closed when the current call for the release has ended, and is nil between calls.
+	inProgress chan struct{}
+}
+
+// add records that the caller is about to send the release r. The caller must then call finish.
+func (u *unreleased) add(r *request) *pendingRelease {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.byKey == nil {
+		u.byKey = map[string]*pendingRelease{}
+	}
+	p := &pendingRelease{request: *r, inProgress: make(chan struct{})}
+	u.byKey[r.key] = p
+	return p
+}
+
+// finish records the result of a call for p.
+func (u *unreleased) finish(p *pendingRelease, res result) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	close(p.inProgress)
+	p.inProgress = nil
+	holdsNothing := res.response != nil || (res.err == nil && errors.Is(res.problem, ErrLost))
+	if holdsNothing && u.byKey[p.request.key] == p {
+		delete(u.byKey, p.request.key)
+	}
+}
+
+// withdraw stops releasing a lock key with which the application acquires again. The server would
+// return the old grant, and a later release would free it under its new holder. For the same reason,
+// withdraw waits for a call that is in progress.
+func (u *unreleased) withdraw(ctx context.Context, key string) {
+	var inProgress chan struct{}
+	u.mu.Lock()
+	if p := u.byKey[key]; p != nil {
+		inProgress = p.inProgress
+	}
+	delete(u.byKey, key)
+	u.mu.Unlock()
+	if inProgress != nil {
+		select {
+		case <-inProgress:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// retry sends the failed releases again, one at a time and in the background.
+func (u *unreleased) retry(c *Client) {
+	u.mu.Lock()
+	all := slices.Collect(maps.Values(u.byKey))
+	u.mu.Unlock()
+	if len(all) == 0 {
+		return
+	}
+	c.inBackground(func(ctx context.Context) {
+		if !u.retrying.TryLock() {
+			return
+		}
+		defer u.retrying.Unlock()
+		for _, p := range all {
+			if u.startRetry(p) {
+				u.finish(p, c.release(ctx, new(p.request)))
+			}
+		}
+	})
+}
+
+// startRetry marks p as in progress. It returns false if p already is, or is no longer pending.
+func (u *unreleased) startRetry(p *pendingRelease) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.byKey[p.request.key] != p || p.inProgress != nil {
+		return false
+	}
+	p.inProgress = make(chan struct{})
+	return true
+}
