@@ -4,9 +4,7 @@ import io.github.doubledutch.values.Names;
 import io.github.doubledutch.wire.Clock;
 import io.github.doubledutch.wire.JsonObject;
 import io.github.doubledutch.wire.Request;
-import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
@@ -22,7 +20,8 @@ import java.util.concurrent.ThreadLocalRandom;
  * </ol>
  *
  * <p>Invariant: if the grant is not delivered, whatever the lock key may hold is cancelled in the
- * background, unless the application chose the key and may come back with it.
+ * background, unless the application chose the key and may come back with it. A session
+ * retries that cancellation until the server confirms it.
  *
  * <p>The JVM's shutdown does not end an acquire, because a graceful shutdown waits for the work that
  * needs the lock.
@@ -105,6 +104,7 @@ final class Acquisition {
 		boolean usesRetryTimeout = options.wait == Double.POSITIVE_INFINITY
 				|| options.wait == 0 && context.settings().hasRetryTimeout();
 		window = usesRetryTimeout ? null : new RetryPolicy.WaitWindow(start, deadline);
+		if (isUserKey && options.session != null) options.session.unreleased.withdraw(key);
 		double maxPoll = FIRST_POLL;
 		for (int keys = 1;;) {
 			if (options.session != null) options.session.check();
@@ -118,7 +118,9 @@ final class Acquisition {
 			} else if (problem.code().equals("no_task")) {
 				clock.sleep(0.1 * ThreadLocalRandom.current().nextDouble());
 			} else if (KEY_ENDED_CODES.contains(problem.code()) && !isUserKey && (remaining > 0 || keys < MAX_KEYS_PER_TRY)) {
-				// The key's grant or queue position ended unnoticed, as after a lost response.
+				// The key's grant or queue position ended unnoticed, as after a lost response. An attempt
+				// that is still under way may revive it, and a session would then keep its lock.
+				trackRelease().finish(false);
 				key = Names.newKey();
 				clock.sleep(Math.min(0.1 * ++keys, 2) * ThreadLocalRandom.current().nextDouble());
 			} else if (problem.code().equals("held") && clock.now() < deadline) {
@@ -220,41 +222,50 @@ final class Acquisition {
 		// The application may exit before the daemon thread has sent anything.
 		ShutdownHook.Resource atShutdown = hasChildren -> cancel(CANCEL_TIMEOUT);
 		ShutdownHook.register(atShutdown);
+		UnreleasedKeys.Release release = trackRelease();
 		Background.run(() -> {
+			boolean isConfirmed = false;
 			try {
-				cancelWithRetries();
+				isConfirmed = cancelWithRetries();
 			} finally {
+				release.finish(isConfirmed);
 				ShutdownHook.unregister(atShutdown);
 			}
 		});
 	}
 
-	private void cancelWithRetries() {
+	private UnreleasedKeys.Release trackRelease() {
+		return options.session == null ? UnreleasedKeys.Release.UNTRACKED : options.session.unreleased.add(key);
+	}
+
+	/** Returns whether the server said that the key is released or holds nothing. */
+	private boolean cancelWithRetries() {
 		double cancelDeadline = clock.now() + CANCEL_TIMEOUT;
 		try {
+			Problem rejection = null;
 			for (double delay : CANCEL_DELAYS) {
 				clock.sleep(delay);
-				if (cancel(cancelDeadline - clock.now())) break;
+				rejection = cancel(cancelDeadline - clock.now());
+				if (rejection == null) return true;
 			}
+			return rejection.meansLost();
 		} catch (UnavailableException | InterruptedException e) {
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to cancel an acquire; it will expire on the server", e);
+			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to cancel an acquire", e);
+			return false;
 		}
 	}
 
 	/**
-	 * Releases whatever the key holds, and returns whether there was anything. No work has started
-	 * under a task claim, so it is reported as failed, which lets another client run even an
+	 * Releases whatever the key holds, and returns the server's rejection or null. No work has
+	 * started under a task claim, so it is reported as failed, which lets another client run even an
 	 * at-most-once task.
 	 */
-	private boolean cancel(double timeout) throws InterruptedException {
-		List<Request> requests = new ArrayList<>();
+	private Problem cancel(double timeout) throws InterruptedException {
+		RetryPolicy policy = new RetryPolicy(timeout, timeout);
 		if (target.isTask()) {
-			requests.add(Routes.report(target, "fail", Map.of("key", key, "error", "cancelled before the work started")));
+			Request report = Routes.report(target, "fail", Map.of("key", key, "error", "cancelled before the work started"));
+			if (context.api().call(report, policy).problem() == null) return null;
 		}
-		requests.add(Routes.release(key));
-		for (Request request : requests) {
-			if (context.api().call(request, new RetryPolicy(timeout, timeout)).problem() == null) return true;
-		}
-		return false;
+		return context.api().call(Routes.release(key), policy).problem();
 	}
 }

@@ -47,6 +47,11 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	/** Runs after each background renewal. */
 	void afterRenewal() {}
 
+	/** Runs before its release is sent. */
+	UnreleasedKeys.Release trackRelease() {
+		return UnreleasedKeys.Release.UNTRACKED;
+	}
+
 	final LeaseLostException lossReason() {
 		LeaseLostException reason = parent == null ? null : parent.lossReason();
 		return reason == null ? validity.lost() : reason;
@@ -100,7 +105,7 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 	/**
 	 * Releases it, at most once, by sending the requests in order until one is accepted. Returns
 	 * the last rejection, or null. Unreachable servers are not an error, because the TTL ends the
-	 * lease.
+	 * lease, or its session retries the release.
 	 */
 	final Problem release(List<Request> requests) {
 		if (!released.compareAndSet(false, true)) return null;
@@ -110,7 +115,14 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		// Leave time to retry on a new connection.
 		double tryTimeout = Math.min(context.settings().tryTimeout(), Math.max(retryTimeout / 2, 1));
 		RetryPolicy policy = new RetryPolicy(retryTimeout, tryTimeout).established(retryTimeout);
-		Problem problem = Background.runUninterruptibly(() -> send(context.api(), toString(), requests, policy));
+		UnreleasedKeys.Release release = trackRelease();
+		ReleaseResult result = ReleaseResult.UNANSWERED;
+		try {
+			result = Background.runUninterruptibly(() -> send(context.api(), toString(), requests, policy, parent != null));
+		} finally {
+			release.finish(result.isConfirmed);
+		}
+		Problem problem = result.rejection;
 		if (lostEarlier != null) throw lostEarlier.copy();
 		if (problem != null && problem.meansLost()) {
 			throw new LeaseLostException(this + " was lost before it was released: " + problem, problem);
@@ -118,23 +130,32 @@ public abstract sealed class Kept permits Lease, Session, Claim {
 		return problem;
 	}
 
+	/**
+	 * @param isConfirmed whether the server said that the lease is released or already gone
+	 * @param rejection the last rejection, or null
+	 */
+	record ReleaseResult(boolean isConfirmed, Problem rejection) {
+		static final ReleaseResult UNANSWERED = new ReleaseResult(false, null);
+	}
+
 	/** Sends the requests of {@link #release}. The log messages call the lease {@code what}. */
-	static Problem send(ApiClient api, String what, List<Request> requests, RetryPolicy policy) throws InterruptedException {
+	static ReleaseResult send(ApiClient api, String what, List<Request> requests, RetryPolicy policy, boolean isInSession)
+			throws InterruptedException {
 		Problem rejection = null;
 		try {
 			for (Request request : requests) {
 				Response response = api.call(request, policy);
 				rejection = response.problem();
 				// After a retry, "not held" means that the earlier attempt succeeded.
-				if (rejection == null || rejection.meansLost()) return response.retried() ? null : rejection;
+				if (rejection == null || rejection.meansLost()) return new ReleaseResult(true, response.retried() ? null : rejection);
 				ApiClient.LOG.log(System.Logger.Level.WARNING, "release of " + what + " was rejected: " + rejection);
 			}
 		} catch (UnavailableException e) {
-			ApiClient.LOG.log(System.Logger.Level.WARNING,
-					"failed to release " + what + "; it will expire with its TTL: " + e.getMessage());
-			return null;
+			String next = isInSession ? "its session will retry" : "it will expire with its TTL";
+			ApiClient.LOG.log(System.Logger.Level.WARNING, "failed to release " + what + "; " + next + ": " + e.getMessage());
+			return ReleaseResult.UNANSWERED;
 		}
-		return rejection;
+		return new ReleaseResult(false, rejection);
 	}
 
 	/** Returns the retry policy for a request that reports on it, such as a task's outcome. */

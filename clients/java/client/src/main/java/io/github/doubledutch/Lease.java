@@ -142,7 +142,8 @@ public final class Lease extends Kept implements AutoCloseable {
 
 	/**
 	 * Releases the lease, even if the calling thread is interrupted. Further calls do nothing. If
-	 * no server can be reached, a warning is logged and the lease expires with its TTL.
+	 * no server can be reached, a warning is logged and the lease expires with its TTL. A session
+	 * instead retries the release after each renewal.
 	 *
 	 * @throws LeaseLostException if the lease was lost, so the work may have overlapped with
 	 *     another holder's
@@ -150,6 +151,11 @@ public final class Lease extends Kept implements AutoCloseable {
 	@Override
 	public void close() {
 		release(releaseRequests().get());
+	}
+
+	@Override
+	UnreleasedKeys.Release trackRelease() {
+		return parent instanceof Session session ? session.unreleased.add(key) : super.trackRelease();
 	}
 
 	/** Returns a supplier of the release requests that does not keep this lease reachable. */

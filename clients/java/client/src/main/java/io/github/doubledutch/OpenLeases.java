@@ -65,7 +65,7 @@ final class OpenLeases {
 
 	private void release(Entry entry) {
 		try {
-			Kept.send(api, entry.description, entry.release.get(), api.defaultPolicy());
+			Kept.send(api, entry.description, entry.release.get(), api.defaultPolicy(), false);
 		} catch (InterruptedException e) {
 			Thread.currentThread().interrupt(); // the lease expires
 		}

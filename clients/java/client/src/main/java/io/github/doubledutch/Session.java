@@ -21,6 +21,7 @@ import java.util.stream.Collectors;
  * other sessions, fails with a {@link DeadlockException}.
  */
 public final class Session extends Kept implements AutoCloseable {
+	final UnreleasedKeys unreleased;
 	private final String id;
 	private final double ttl;
 	private final Set<Lease> leases = ConcurrentHashMap.newKeySet();
@@ -29,6 +30,7 @@ public final class Session extends Kept implements AutoCloseable {
 		super(context, validity, null, path(id) + "/renew", Map.of());
 		this.id = id;
 		this.ttl = ttl;
+		unreleased = new UnreleasedKeys(context.api());
 	}
 
 	static Session open(ClientContext context, Duration requestedTtl, double maxHold) {
@@ -98,9 +100,13 @@ public final class Session extends Kept implements AutoCloseable {
 		if (lossReason() != null) lease.renewer.lose(lossReason());
 	}
 
-	/** Detects broken leases and release requests, which a session renewal does not report. */
+	/**
+	 * Retries the unconfirmed releases. Detects broken leases and release requests, which a session
+	 * renewal does not report.
+	 */
 	@Override
 	void afterRenewal() {
+		unreleased.retry();
 		// If the whole session is lost, its leases stay until their listeners have been notified.
 		leases.removeIf(lease -> !lease.isHeld() && isHeld());
 		if (leases.isEmpty()) return;
