@@ -349,8 +349,14 @@ func (k *call) mustNotRetry() bool {
 
 // launch starts another attempt.
 func (k *call) launch(to *endpoint) *attempt {
-	if most := max(triesPerTimeout, k.client.balancer.size()); len(k.open) >= most {
-		oldest := k.open[0]
+	// The attempts of an urgent request get ever shorter, so its oldest one stays open to the end.
+	// Otherwise, none might last long enough for a slow server.
+	kept := 0
+	if k.request.isUrgent() {
+		kept = 1
+	}
+	if most := max(triesPerTimeout, k.client.balancer.size()); len(k.open) >= kept+most {
+		oldest := k.open[kept]
 		oldest.cancel()
 		k.drop(oldest)
 		k.cancelled = append(k.cancelled, oldest) // its request may still be sent
