@@ -94,6 +94,9 @@ func (c *Claim) renewNow(ctx context.Context, body renewTaskBody) error {
 	}
 	until := c.client.clock.now().add(c.renewer.remaining())
 	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", body, until, c.renewer.extend)
+	if lost := c.renewer.validate(); res.err != nil && errors.Is(lost, errMaxHold) {
+		return lost // the limit has cut the request short, which says nothing about the servers
+	}
 	return res.asError()
 }
 

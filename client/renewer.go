@@ -189,13 +189,16 @@ func (r *renewer) expire() {
 	}
 	why := both(errNotRenewed, r.failure)
 	if r.maxHold > 0 && r.until.sub(r.started) == r.maxHold {
-		why = fmt.Errorf("it has reached its maximum holding time (MaxHold) of %v", r.maxHold)
+		why = fmt.Errorf("%w of %v", errMaxHold, r.maxHold)
 	}
 	r.mu.Unlock()
 	r.finish(both(ErrLost, why))
 }
 
-var errNotRenewed = errors.New("no renewal succeeded before the deadline")
+var (
+	errNotRenewed = errors.New("no renewal succeeded before the deadline")
+	errMaxHold    = errors.New("it has reached its maximum holding time (MaxHold)")
+)
 
 // validate returns nil if r is valid right now. It reads the clock, because timers can fire late.
 func (r *renewer) validate() error {
@@ -346,9 +349,9 @@ func (r *renewer) beginRun() bool {
 	return true
 }
 
-// firstRenewal is the latest time for a lease's first renewal. A server that is unsure whether its
-// grant was delivered revokes it after 15 s unless the lock key is used again, and a third of a
-// long TTL would be too late for that.
+// firstRenewal is the latest time for a lease's first renewal. Servers below cluster version 8 may
+// revoke a grant whose lock key is not used again within 15 s, and a third of a long TTL would be
+// too late for them.
 const firstRenewal = 10 * time.Second
 
 // untilRenewal returns the delay until the next renewal, which is due a third of the TTL after the

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/client/ddtest"
 )
 
 func TestMaxHoldEndsLeaseWithoutReleasingIt(t *testing.T) {
@@ -48,5 +49,20 @@ func TestProgressDoesNotKeepClaimBeyondMaxHold(t *testing.T) {
 		}
 		_, err := c.Once(ctx, "t", hung, client.TTL(10*time.Second), client.MaxHold(5*time.Second))
 		wantErr(t, err, client.ErrLost)
+	})
+}
+
+func TestProgressJustBeforeMaxHoldNamesTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := serve(t), within(t)
+		_, _ = dial(t, s).Once(ctx, "t", func(_ context.Context, claim *client.Claim) (string, error) {
+			time.Sleep(claim.Remaining() - time.Millisecond)
+			s.Every(ddtest.Renew).Delay(5 * time.Millisecond)
+			err := claim.Progress(ctx, "nearly done")
+			if !errors.Is(err, client.ErrLost) || !strings.Contains(err.Error(), "(MaxHold) of 5s") {
+				t.Errorf("got error %v, want a loss that names the maximum holding time", err)
+			}
+			return "", err
+		}, client.MaxHold(5*time.Second))
 	})
 }
