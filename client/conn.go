@@ -29,6 +29,11 @@ type connPool struct {
 	path          string // prefix of every request path
 	direct        func() bool
 	tls           *poolTLS // nil for an http endpoint
+	dialer        net.Dialer
+
+	ctx    context.Context //nolint:containedctx // bounds the dials, which outlive their requests
+	cancel context.CancelFunc
+	dials  sync.WaitGroup
 
 	mu     sync.Mutex  // guards the fields below
 	idle   []*httpConn // most recently used last
@@ -81,6 +86,8 @@ func newConnPool(base string, source tlsSource, proxyFor func(*http.Request) (*u
 		}
 		p.tls, port = newPoolTLS(source, u.Hostname()), "443"
 	}
+	p.dialer = net.Dialer{Timeout: DefaultPatience, KeepAlive: DefaultTryTimeout}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
 	p.direct = sync.OnceValue(func() bool {
 		proxy, err := proxyFor(&http.Request{URL: u})
@@ -162,12 +169,36 @@ func (p *connPool) get(ctx context.Context) (*httpConn, error) {
 	if p.tls != nil {
 		return p.connectTLS(ctx)
 	}
-	return p.connect(ctx)
+	return p.open(ctx, p.connect)
 }
 
-func (p *connPool) connect(ctx context.Context) (*httpConn, error) {
-	d := net.Dialer{Timeout: DefaultPatience, KeepAlive: DefaultTryTimeout}
-	conn, err := d.DialContext(ctx, "tcp", p.address)
+// open returns the result of connect. If ctx ends first, the connection is still completed and
+// pooled. Otherwise a caller whose deadlines are shorter than a name lookup or a handshake would
+// never get one.
+func (p *connPool) open(ctx context.Context, connect func() (*httpConn, error)) (*httpConn, error) {
+	var c *httpConn
+	done := make(chan error)
+	p.dials.Go(func() {
+		var err error
+		c, err = connect()
+		select {
+		case done <- err:
+		case <-ctx.Done():
+			if err == nil {
+				p.put(c)
+			}
+		}
+	})
+	select {
+	case err := <-done:
+		return c, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (p *connPool) connect() (*httpConn, error) {
+	conn, err := p.dialer.DialContext(p.ctx, "tcp", p.address)
 	if err != nil {
 		return nil, err
 	}
@@ -224,10 +255,8 @@ func (p *connPool) end() {
 	p.closed = true
 	p.mu.Unlock()
 	p.dropIdle()
-	if p.tls != nil {
-		p.tls.cancel()
-		p.tls.dials.Wait()
-	}
+	p.cancel()
+	p.dials.Wait()
 }
 
 // dropIdle closes all idle connections. The caller also replaces net/http's connections.

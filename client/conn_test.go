@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -164,5 +165,31 @@ func TestCancelClosesConnection(t *testing.T) {
 	res := c.do(ctx, &request{method: http.MethodGet, path: "/wait", serverWait: time.Hour, retryTimeout: -1}, nil)
 	if !res.ended || !res.maybeApplied || !errors.Is(res.err, context.Canceled) {
 		t.Errorf("got the unexpected result %+v", res)
+	}
+}
+
+// A dial that outlasts its request, as after a slow name lookup, serves the next one.
+func TestCancelledRequestLeavesItsDialRunning(t *testing.T) {
+	if !canProbe {
+		t.Skip("this system has no connection pool")
+	}
+	s, _ := countingServer(t, echoProtocol)
+	c := clientFor(t, nil, s)
+	ctx, cancel := context.WithCancel(t.Context())
+	pool, proceed := c.balancer.endpoints[0].conns, make(chan struct{})
+	pool.dialer.ControlContext = func(dial context.Context, _, _ string, _ syscall.RawConn) error {
+		cancel()
+		select {
+		case <-proceed:
+		case <-dial.Done():
+		}
+		return dial.Err()
+	}
+	if res := c.do(ctx, &request{method: http.MethodPost, path: "/x", retryTimeout: -1}, nil); !res.ended || res.maybeApplied {
+		t.Errorf("got %+v, want a cancelled request that was not sent", res)
+	}
+	close(proceed)
+	if pool.dials.Wait(); len(pool.idle) != 1 {
+		t.Errorf("the pool has %d connections, want 1", len(pool.idle))
 	}
 }

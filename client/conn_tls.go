@@ -61,10 +61,6 @@ type poolTLS struct {
 	pausedUntil   atomic.Pointer[time.Time]
 	fallbackUntil atomic.Pointer[time.Time] // nil if net/http may have no connection
 
-	ctx    context.Context //nolint:containedctx // bounds the lifetime of this value
-	cancel context.CancelFunc
-	dials  sync.WaitGroup
-
 	// A turn holds a value while a request gets a connection from net/http. Renewals and releases
 	// have their own, so that they never wait behind acquires.
 	turn, urgentTurn chan struct{}
@@ -72,9 +68,7 @@ type poolTLS struct {
 }
 
 func newPoolTLS(source tlsSource, serverName string) *poolTLS {
-	t := &poolTLS{source: source, serverName: serverName, turn: make(chan struct{}, 1), urgentTurn: make(chan struct{}, 1)}
-	t.ctx, t.cancel = context.WithCancel(context.Background())
-	return t
+	return &poolTLS{source: source, serverName: serverName, turn: make(chan struct{}, 1), urgentTurn: make(chan struct{}, 1)}
 }
 
 // accepts reports whether r should use a pooled connection.
@@ -132,42 +126,23 @@ func mayBeConnectionLimit(resp *http.Response) bool {
 	return resp.Close && (resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable)
 }
 
-// connectTLS opens a connection, or returns errUseNetHTTP or errPoolCannotGrow. If ctx ends first,
-// the connection is still completed and pooled. Otherwise a caller whose deadlines are shorter than
-// a handshake would never get one.
+// connectTLS opens a connection, or returns errUseNetHTTP or errPoolCannotGrow.
 func (p *connPool) connectTLS(ctx context.Context) (*httpConn, error) {
 	hasFallback := p.tls.hasFallback()
 	if n := p.tls.open.Add(1); n > baseTLSConns+p.tls.extra.Load() || (n > 1 && !hasFallback) {
 		p.tls.open.Add(-1)
 		return nil, errUseNetHTTP
 	}
-	var c *httpConn
-	done := make(chan error)
-	p.tls.dials.Go(func() {
-		var err error
-		c, err = p.handshake()
-		select {
-		case done <- err:
-		case <-ctx.Done():
-			if err == nil {
-				p.put(c)
-			}
-		}
-	})
-	select {
-	case err := <-done:
-		if err != nil && hasFallback { // if the fallback fails too, net/http reports the cause
-			return nil, errPoolCannotGrow
-		}
-		return c, err
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	c, err := p.open(ctx, p.handshake)
+	if err != nil && ctx.Err() == nil && hasFallback { // if the fallback fails too, net/http reports the cause
+		return nil, errPoolCannotGrow
 	}
+	return c, err
 }
 
 // handshake opens a connection that has already been counted as open.
 func (p *connPool) handshake() (*httpConn, error) {
-	c, err := p.connect(p.tls.ctx)
+	c, err := p.connect()
 	if err != nil {
 		p.tls.open.Add(-1)
 		return nil, err
@@ -177,7 +152,7 @@ func (p *connPool) handshake() (*httpConn, error) {
 	config.ServerName, config.NextProtos = cmp.Or(config.ServerName, p.tls.serverName), []string{"http/1.1"}
 	secure := tls.Client(c.socket, config)
 	c.conn = secure
-	ctx, cancel := context.WithTimeout(p.tls.ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, handshakeTimeout)
 	defer cancel()
 	if err = secure.HandshakeContext(ctx); err == nil {
 		return c, nil

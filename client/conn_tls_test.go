@@ -167,7 +167,6 @@ func TestManyWaitersWithoutHTTP2(t *testing.T) {
 func TestTurnsEndWithoutHTTP2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &connPool{tls: newPoolTLS(nil, "")}
-		defer p.end()
 		first, _ := p.takeTurn(t.Context(), &request{})
 		var others sync.WaitGroup
 		for range 10 {
@@ -186,7 +185,6 @@ func TestTurnsEndWithoutHTTP2(t *testing.T) {
 func TestRenewalDoesNotWaitForTheTurnsOfAcquires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &connPool{tls: newPoolTLS(nil, "")}
-		defer p.end()
 		var acquires sync.WaitGroup
 		defer acquires.Wait()
 		var served atomic.Int64
@@ -449,7 +447,7 @@ func TestCancelledRequestLeavesItsHandshakeRunning(t *testing.T) {
 	}
 	pool := abandonHandshake().balancer.endpoints[0].conns
 	proceed <- struct{}{}
-	if pool.tls.dials.Wait(); len(pool.idle) != 1 {
+	if pool.dials.Wait(); len(pool.idle) != 1 {
 		t.Errorf("the pool has %d connections, want 1", len(pool.idle))
 	}
 	c := abandonHandshake()
