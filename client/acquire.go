@@ -182,6 +182,8 @@ func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool
 		a.onServer = true // the retry carries the same lock key, so it finds what the first request did
 		return nil, true, nil
 	}
+	// Outside a session, a grant to such a waiter expires by itself.
+	a.onServer = a.onServer || (a.waits.interrupted && a.o.session != nil)
 	a.onServer = (a.onServer && !res.endsWait()) || res.maybeApplied
 	a.giveUp(callerCtx)
 	return nil, false, res.asError()
@@ -235,8 +237,7 @@ func (a *acquisition) giveUp(callerCtx context.Context) {
 	if !a.onServer || a.o.key != "" {
 		return
 	}
-	r := a.releaseRequest()
-	a.client.abandon(callerCtx, r, a.o.session.trackRelease(r))
+	a.client.abandon(callerCtx, a.releaseRequest(), a.o.session.trackRelease(a.body.Key))
 }
 
 // abandon sends r in the background to release what an abandoned request may have left behind. If
@@ -334,11 +335,10 @@ func (a *acquisition) grantedLocks(g *granted) []grantedLock {
 // releaseRequest returns the request that releases whatever the lock key holds or waits for. For a
 // pool it names no lock, because only the server knows which ones were granted.
 func (a *acquisition) releaseRequest() *request {
-	r := releaseRequest(a.names[0], a.body.Key)
 	if a.o.pool {
-		r.path = "/v1/holds"
+		return releaseKeyRequest(a.body.Key)
 	}
-	return r
+	return releaseRequest(a.names[0], a.body.Key)
 }
 
 // renew sends one renewal for the lease.

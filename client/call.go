@@ -223,6 +223,9 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	} else {
 		why = got.problem
 		k.maybeApplied = k.maybeApplied || got.problem.mayHaveApplied()
+		if w := k.request.waits; w != nil && w.wait != 0 && got.problem.Code == "unavailable" {
+			w.interrupted = true
+		}
 	}
 	switch {
 	case k.reauth.shouldRetry(k.client, a, why), !k.failed.add(a.to, k.client.config.explainCredentials(why)):

@@ -172,7 +172,7 @@ func (l *Lease) startRelease() {
 	if l.session == nil && !l.renewer.isRunning() && l.releaseInline(before, k) {
 		return
 	}
-	finish := l.session.trackRelease(releaseRequest(l.names[0], l.key))
+	finish := l.session.trackRelease(l.key)
 	started := l.client.inBackground(func(ctx context.Context) {
 		defer close(l.released)
 		l.renewer.wait() // wait for any renewal in progress
@@ -240,6 +240,11 @@ func (l *Lease) releaseRequest() *request {
 
 func releaseRequest(name, key string) *request {
 	return &request{method: http.MethodDelete, path: lockPath(name), key: key}
+}
+
+// releaseKeyRequest returns the request that releases whatever a lock key holds or waits for.
+func releaseKeyRequest(key string) *request {
+	return &request{method: http.MethodDelete, path: "/v1/holds", key: key}
 }
 
 // asRelease makes r retry until its context is done.

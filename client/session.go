@@ -113,13 +113,13 @@ func (s *Session) renew(ctx context.Context, until instant, use func(instant, *g
 	return res
 }
 
-// trackRelease makes the session retry the release r, unless the result that the caller passes to
-// finish confirms it. If s is nil, so is finish.
-func (s *Session) trackRelease(r *request) (finish func(result)) {
+// trackRelease makes the session retry the release of key, unless the result that the caller
+// passes to finish confirms it. If s is nil, so is finish.
+func (s *Session) trackRelease(key string) (finish func(result)) {
 	if s == nil {
 		return nil
 	}
-	p := s.unreleased.add(r)
+	p := s.unreleased.add(key)
 	return func(res result) { s.unreleased.finish(p, res) }
 }
 

@@ -20,20 +20,20 @@ type unreleased struct {
 
 // pendingRelease is a release that the server has not confirmed.
 type pendingRelease struct {
-	request request
+	key string
 	// inProgress is closed when the current call for the release has ended, and is nil between calls.
 	inProgress chan struct{}
 }
 
-// add records that the caller is about to send the release r. The caller must then call finish.
-func (u *unreleased) add(r *request) *pendingRelease {
+// add records that the caller is about to release key. The caller must then call finish.
+func (u *unreleased) add(key string) *pendingRelease {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.byKey == nil {
 		u.byKey = map[string]*pendingRelease{}
 	}
-	p := &pendingRelease{request: *r, inProgress: make(chan struct{})}
-	u.byKey[r.key] = p
+	p := &pendingRelease{key: key, inProgress: make(chan struct{})}
+	u.byKey[key] = p
 	return p
 }
 
@@ -44,8 +44,8 @@ func (u *unreleased) finish(p *pendingRelease, res result) {
 	close(p.inProgress)
 	p.inProgress = nil
 	holdsNothing := res.response != nil || (res.err == nil && errors.Is(res.problem, ErrLost))
-	if holdsNothing && u.byKey[p.request.key] == p {
-		delete(u.byKey, p.request.key)
+	if holdsNothing && u.byKey[p.key] == p {
+		delete(u.byKey, p.key)
 	}
 }
 
@@ -83,7 +83,7 @@ func (u *unreleased) retry(c *Client) {
 		defer u.retrying.Unlock()
 		for _, p := range all {
 			if u.startRetry(p) {
-				u.finish(p, c.release(ctx, new(p.request)))
+				u.finish(p, c.release(ctx, releaseKeyRequest(p.key)))
 			}
 		}
 	})
@@ -93,7 +93,7 @@ func (u *unreleased) retry(c *Client) {
 func (u *unreleased) startRetry(p *pendingRelease) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.byKey[p.request.key] != p || p.inProgress != nil {
+	if u.byKey[p.key] != p || p.inProgress != nil {
 		return false
 	}
 	p.inProgress = make(chan struct{})

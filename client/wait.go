@@ -14,6 +14,9 @@ type waitState struct {
 	n     int // number of completed polls
 	// atLeader means that the wait starts with an extra poll that is short enough for the leader.
 	atLeader bool
+	// interrupted means that a poll got the problem "unavailable". A server that stops responds like
+	// that, and keeps the queue position.
+	interrupted bool
 }
 
 func (c *Client) newWait(ttl, wait time.Duration) waitState {

@@ -2,6 +2,7 @@ package clienttest
 
 import (
 	"context"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -107,4 +108,17 @@ func TestAcquireWithKeyOfUnconfirmedReleaseKeepsLock(t *testing.T) {
 			s.endOutage(1)
 		})
 	}
+}
+
+// A server that stops responds with "unavailable", although it keeps the waiter.
+func TestSessionReleasesWaiterOfUnavailableServer(t *testing.T) {
+	inSession(t, func(ctx context.Context, s sessionTest) {
+		s.server.Every(ddtest.Acquire).Refuse(http.StatusServiceUnavailable, "unavailable")
+		_, err := s.session.Lock(ctx, "a", client.Wait(time.Second))
+		wantErr(s.T, err, client.ErrUnavailable)
+		time.Sleep(time.Second)
+		if s.outage.Count() == 0 {
+			s.Error("the lock key was not released")
+		}
+	})
 }
