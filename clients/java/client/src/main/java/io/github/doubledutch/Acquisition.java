@@ -24,9 +24,10 @@ import java.util.concurrent.ThreadLocalRandom;
  * retries that cancellation until the server confirms it.
  *
  * <p>The JVM's shutdown does not end an acquire, because a graceful shutdown waits for the work that
- * needs the lock.
+ * needs the lock. But from then on, each request asks for only a short wait. The queue position thus
+ * lasts while the JVM runs, and ends before the JVM's shortened leases could pass to a dead waiter.
  */
-final class Acquisition {
+final class Acquisition implements ShutdownHook.Resource {
 	/**
 	 * Bounds of a long poll, in seconds. The server keeps a queue position for 15 s after the last
 	 * poll, and within that time the client must notice a dead server and fail over. The first
@@ -34,6 +35,9 @@ final class Acquisition {
 	 */
 	private static final double FIRST_POLL = 1;
 	private static final double MAX_POLL = 5;
+	/** The wait and the poll of a request during the JVM's shutdown, in seconds. */
+	private static final double SHUTDOWN_WAIT = 1.5;
+	private static final double SHUTDOWN_POLL = 0.25;
 	/** Longer waits (31 years) are sent as unlimited, because the server rejects huge durations. */
 	private static final double MAX_FINITE_WAIT = 1e9;
 	/** How often a late grant is renewed before the servers count as too slow for its TTL. */
@@ -55,14 +59,14 @@ final class Acquisition {
 	private final AcquireOptions options;
 	private final boolean isUserKey;
 	/** The current lock key. */
-	private String key;
+	private volatile String key;
 	/** Whether the server may have a grant or a queue position for the key. */
 	private boolean pending;
 	/** Whether the server has queued or granted the request. */
 	private boolean isEstablished;
 	private int expiredGrants;
-	/** When the wait ends. */
-	private double deadline;
+	/** When the wait ends; in the past unless the acquire is in progress. */
+	private volatile double deadline = Double.NEGATIVE_INFINITY;
 	/** Limits retries to the wait; null if only the retry timeout limits them. */
 	private RetryPolicy.WaitWindow window;
 
@@ -90,12 +94,25 @@ final class Acquisition {
 	<T> T run(GrantHandler<T> handler) throws InterruptedException {
 		boolean isDelivered = false;
 		try {
+			if (options.wait > SHUTDOWN_WAIT) ShutdownHook.register(this);
 			T result = handler.accept(acquire());
 			isDelivered = true;
 			return result;
 		} finally {
+			deadline = Double.NEGATIVE_INFINITY;
+			if (options.wait > SHUTDOWN_WAIT) ShutdownHook.unregister(this);
 			if (!isDelivered && pending && !isUserKey) cancelInBackground();
 		}
+	}
+
+	/**
+	 * Shortens the wait at once, because the JVM may halt before the poll in progress ends. The
+	 * waiting thread gets any grant too, since the lock key is the same.
+	 */
+	@Override
+	public void onShutdown(boolean hasChildren) throws InterruptedException {
+		if (deadline - clock.now() <= SHUTDOWN_WAIT) return;
+		context.api().call(request(SHUTDOWN_WAIT, SHUTDOWN_POLL), new RetryPolicy(SHUTDOWN_WAIT, SHUTDOWN_WAIT));
 	}
 
 	private Grant acquire() throws InterruptedException {
@@ -109,10 +126,13 @@ final class Acquisition {
 		for (int keys = 1;;) {
 			if (options.session != null) options.session.check();
 			double remaining = Math.max(deadline - clock.now(), 0);
-			Response response = poll(remaining, Math.min(options.ttl / 3, maxPoll));
+			boolean isShortened = ShutdownHook.isShuttingDown() && remaining > SHUTDOWN_WAIT;
+			Response response = poll(isShortened ? SHUTDOWN_WAIT : remaining, Math.min(options.ttl / 3, isShortened ? SHUTDOWN_POLL : maxPoll));
 			maxPoll = Math.min(2 * maxPoll, MAX_POLL);
 			Problem problem = response.problem();
 			if (problem == null) {
+				// The state of a task ends the acquire, unless it may only mean that the short wait is over.
+				if (isShortened && isUnclaimedTask(response.body()) && clock.now() - response.sent() >= SHUTDOWN_WAIT) continue;
 				Grant grant = readGrant(response);
 				if (grant != null) return grant;
 			} else if (problem.code().equals("no_task")) {
@@ -132,7 +152,7 @@ final class Acquisition {
 	}
 
 	/** Asks to wait for {@code wait} seconds, and for a response within {@code poll} seconds. */
-	private Response poll(double wait, double poll) throws InterruptedException {
+	private Request request(double wait, double poll) {
 		Map<String, Object> fields = new HashMap<>(target.options());
 		fields.putAll(options.fields);
 		if (options.session == null) fields.put("ttl", options.ttl);
@@ -146,7 +166,14 @@ final class Acquisition {
 		// Headers, because older servers reject unknown fields.
 		if (options.isCampaign) request = request.with("Lock-Election", "true");
 		if (Double.isFinite(options.startWithin)) request = request.with("Task-Start-Within", Double.toString(options.startWithin));
-		boolean wasPending = pending;
+		return request;
+	}
+
+	private Response poll(double wait, double poll) throws InterruptedException {
+		Request request = request(wait, poll);
+		// A server that stops responds with "unavailable", but keeps the waiter. Outside a session, a
+		// grant to that waiter expires by itself.
+		boolean wasPending = pending || (options.session != null && wait > 0);
 		pending = true;
 		Response response;
 		try {
@@ -165,10 +192,14 @@ final class Acquisition {
 
 	/** Grants and queue positions repeat the lock key. The state of an unclaimed task does not. */
 	private boolean isOwnResponse(JsonObject body) {
-		if (target.isTask() && !body.text("status").equals("claimed")) {
+		if (isUnclaimedTask(body)) {
 			return body.flag("waiting") || body.has("status") && body.has("name");
 		}
 		return body.text("key").equals(key) && (body.flag("waiting") || body.has("expires_in"));
+	}
+
+	private boolean isUnclaimedTask(JsonObject body) {
+		return target.isTask() && !body.text("status").equals("claimed");
 	}
 
 	private RetryPolicy policy(double poll) {
@@ -187,7 +218,7 @@ final class Acquisition {
 			if (options.onPlace != null) Renewer.notifyListener(options.onPlace, Place.of(body));
 			return null;
 		}
-		if (target.isTask() && !body.text("status").equals("claimed")) {
+		if (isUnclaimedTask(body)) {
 			pending = response.retried();
 			return new Grant(key, body, null);
 		}

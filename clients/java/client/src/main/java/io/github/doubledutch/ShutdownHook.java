@@ -13,7 +13,8 @@ import java.util.concurrent.TimeoutException;
  *
  * <p>Application threads keep running during shutdown, so releasing their locks would let them work
  * alongside the next holder. Instead, each lease gets its client's shutdown TTL. It is renewed for
- * as long as the process lives and expires soon afterwards.
+ * as long as the process lives and expires soon afterwards. Waiters likewise keep waiting, but
+ * for a short time per request; see {@link Acquisition}.
  *
  * <p>The hook is installed only while there is something to free. A permanent hook would keep the
  * class loader of an undeployed application alive.
@@ -32,12 +33,19 @@ final class ShutdownHook {
 
 	private static final Thread THREAD = new Thread(ShutdownHook::run, "doubledutch-shutdown");
 	private static final Set<Resource> RESOURCES = new HashSet<>(); // guarded by the class
+	private static volatile boolean isShuttingDown;
+
+	/** Returns whether the JVM is known to be shutting down. A registered resource always learns of it. */
+	static boolean isShuttingDown() {
+		return isShuttingDown;
+	}
 
 	static synchronized void register(Resource resource) {
 		if (!RESOURCES.add(resource) || RESOURCES.size() > 1) return;
 		try {
 			Runtime.getRuntime().addShutdownHook(THREAD);
 		} catch (IllegalStateException e) {
+			isShuttingDown = true;
 			ApiClient.LOG.log(System.Logger.Level.DEBUG, "JVM is shutting down; new leases will last for their full TTL");
 		}
 	}
@@ -56,6 +64,7 @@ final class ShutdownHook {
 	}
 
 	private static void run() {
+		isShuttingDown = true;
 		// Once for all leases, because it reads the state of every process on the machine.
 		boolean hasChildren = ProcessHandle.current().children().findAny().isPresent();
 		CompletableFuture<?>[] results = snapshot().stream().map(resource -> Background.start(() -> {

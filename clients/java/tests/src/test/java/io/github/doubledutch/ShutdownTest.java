@@ -15,6 +15,8 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** What happens to leases and waiters when the JVM shuts down. */
 class ShutdownTest extends SharedServer {
@@ -69,10 +71,10 @@ class ShutdownTest extends SharedServer {
 		public static void main(String[] arguments) {
 			CompletableFuture<Lease> request = new CompletableFuture<>();
 			Runtime.getRuntime().addShutdownHook(new Thread(() -> {
-				LockSupport.parkNanos(1_000_000_000L); // lets the client's own hook finish
+				LockSupport.parkNanos(3_000_000_000L); // outlasts the client's own hook, and a short wait
 				System.out.print("draining");
+				System.out.print("served " + request.join().token());
 				request.join().close();
-				System.out.print("served");
 			}));
 			try {
 				request.complete(DoubleDutch.connect(arguments[0]).lock(arguments[1]));
@@ -83,15 +85,47 @@ class ShutdownTest extends SharedServer {
 	}
 
 	@Test
-	void waiterIsServedDuringTheShutdown() throws Exception {
+	void waiterKeepsItsPositionDuringTheShutdown() throws Exception {
 		DoubleDutch dd = connect();
 		Lease held = dd.lock("drained");
 		Process process = run(Draining.class, "drained");
 		await("the waiter is queued", () -> dd.show("drained").queueLength() > 0);
+		CompletableFuture<Lease> later = dd.lockAsync("drained");
+		await("the later waiter is queued", () -> dd.show("drained").queueLength() > 1);
 		process.toHandle().destroy(); // unlike Process.destroy, this leaves its output open
 		assertEquals('d', process.getInputStream().read());
 		held.close();
-		assertEquals("rainingserved", new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8));
+		long laterToken;
+		try (Lease lease = later.join()) {
+			laterToken = lease.token();
+		}
+		String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+		assertTrue(Long.parseLong(output.replace("rainingserved ", "")) < laterToken, "the later waiter was served first");
+	}
+
+	/** Holds a lock and waits for it too. Another hook delays the shutdown by the given milliseconds. */
+	static final class HolderAndWaiter {
+		private HolderAndWaiter() {}
+
+		public static void main(String[] arguments) throws Exception {
+			DoubleDutch dd = DoubleDutch.builder(arguments[0]).ttl(Duration.ofMinutes(10)).build();
+			// Loads the classes that the client's hook needs, for which a busy machine would lack the time.
+			dd.lock(arguments[1]).renew(Duration.ofMinutes(10));
+			ProcessHandle.current().children().count();
+			Runtime.getRuntime().addShutdownHook(new Thread(() -> LockSupport.parkNanos(1_000_000 * Long.parseLong(arguments[1]))));
+			dd.lock(arguments[1]);
+		}
+	}
+
+	@ParameterizedTest
+	@ValueSource(strings = {"0", "2000"})
+	void lockDoesNotPassToAWaiterOfTheHaltedJvm(String delay) throws Exception {
+		DoubleDutch dd = connect();
+		Process process = run(HolderAndWaiter.class, delay);
+		await("the waiter is queued", () -> dd.show(delay).queueLength() > 0);
+		process.destroy();
+		process.waitFor();
+		dd.tryLock(delay, Duration.ofSeconds(20)).orElseThrow().close();
 	}
 
 	/** Holds one lock, and exits while a child process runs. The child ends with its input. */
