@@ -24,7 +24,7 @@ final class Renewer implements ShutdownHook.Resource {
 	 * The most seconds between ticks. Timers stop while the machine is suspended; leases do not.
 	 */
 	private static final double CHECK_INTERVAL = 1;
-	/** In seconds. A server that is unsure whether its grant arrived revokes it after 15. */
+	/** In seconds. Below cluster version 8, a server may revoke a grant that is unused for 15 s. */
 	private static final double MAX_FIRST_RENEWAL_DELAY = 10;
 
 	private final ClientContext context;
@@ -200,7 +200,17 @@ final class Renewer implements ShutdownHook.Resource {
 		fields.putAll(extraFields);
 		double tryTimeout = Math.min(context.settings().tryTimeout(), timeout / 3);
 		RetryPolicy policy = new RetryPolicy(timeout, tryTimeout, Math.min(RetryPolicy.MAX_BACKOFF, timeout / 10), 0, null, timeout);
-		Response response = context.api().call(Routes.renew(path, fields), policy);
+		boolean endsAtMaxHold = validity.untilMaxHold() <= timeout;
+		Response response;
+		try {
+			response = context.api().call(Routes.renew(path, fields), policy);
+		} catch (UnavailableException e) {
+			if (!endsAtMaxHold) throw e;
+			// The maximum holding time has cut the call short, which says nothing about the servers.
+			// The call may have given up a moment before that time.
+			while (validity.untilMaxHold() > 0) context.clock().sleep(Math.max(validity.untilMaxHold(), 0.001));
+			return null;
+		}
 		if (response.problem() == null || !response.problem().meansLost() || handingOver) return response.orThrow();
 		lose(validity.lostBy(response.problem()));
 		return null;

@@ -48,6 +48,11 @@ final class Validity {
 		holdEnd = context.clock().now() + seconds;
 	}
 
+	/** Returns the seconds until the maximum holding time ends the lease; negative afterwards. */
+	double untilMaxHold() {
+		return holdEnd - context.clock().now();
+	}
+
 	/** Returns when the lease is lost unless it is renewed. */
 	private double end(State current) {
 		return Math.min(deadline(current.sent, current.ttl), holdEnd);

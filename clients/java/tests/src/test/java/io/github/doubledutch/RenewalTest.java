@@ -120,4 +120,27 @@ class RenewalTest {
 		assertThrows(LeaseLostException.class, lease::close);
 		assertEquals("/v1/locks/x?used=3&usage=731:a%26b", network.requests.get(1).path());
 	}
+
+	@Test
+	void progressJustBeforeMaxHoldNamesTheLimit() {
+		network.server = (server, sent) -> sent.path().endsWith("/renew") ? null : FakeNetwork.json(200, 0,
+				Map.of("name", "t", "status", "claimed", "key", sent.body().get("key"), "ttl", 30, "expires_in", 30));
+		network.client("a").build().task("t").maxHold(Duration.ofSeconds(5)).once(claim -> {
+			try {
+				network.sleep(4.95);
+			} catch (InterruptedException e) {
+				throw new AssertionError(e);
+			}
+			String message = assertThrows(LeaseLostException.class, () -> claim.progress("nearly done")).getMessage();
+			assertTrue(message.contains("(maxHold) of 5.0 s"), message);
+			return null;
+		});
+	}
+
+	@Test
+	void outageLongBeforeMaxHoldIsReportedAsAnOutage() {
+		Lease lease = request.withoutRenewal().maxHold(Duration.ofSeconds(150)).lock();
+		network.server = (server, sent) -> null;
+		assertThrows(UnavailableException.class, () -> lease.renew(Duration.ofSeconds(100)));
+	}
 }
