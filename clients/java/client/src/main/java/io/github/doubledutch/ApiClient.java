@@ -215,6 +215,7 @@ final class ApiClient {
 		boolean wantsHttps = received.status() == 400 && problem.more().isEmpty() && !server.secure()
 				&& received.text().contains("HTTPS");
 		if (wantsHttps) return problem.withDetail(NetworkErrors.speaksHttps(server));
+		if (received.status() == 407) return problem.withDetail(NetworkErrors.proxyWantsLogin(server));
 		return received.status() == 401 ? problem.withDetail(problem.detail() + " " + settings.apiKeyAdvice()) : problem;
 	}
 

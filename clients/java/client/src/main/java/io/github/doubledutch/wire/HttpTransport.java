@@ -11,6 +11,7 @@ import java.net.http.HttpHeaders;
 import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublisher;
 import java.net.http.HttpRequest.BodyPublishers;
+import java.net.http.HttpResponse;
 import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodySubscribers;
 import java.net.http.HttpResponse.ResponseInfo;
@@ -136,7 +137,11 @@ public final class HttpTransport implements Transport {
 
 	private Reply.Received exchange(ConnectionPool pool, Endpoint to, Request request, Body body, boolean retried, double timeout)
 			throws IOException, InterruptedException {
-		HttpRequest.Builder builder = HttpRequest.newBuilder(uri(to, request.path())).method(request.method(), body);
+		URI uri = uri(to, request.path());
+		HttpRequest.Builder builder = HttpRequest.newBuilder(uri).method(request.method(), body);
+		// Not an Authenticator, which would also intercept the server's own 401 responses.
+		String proxyLogin = proxies instanceof Proxies environment ? environment.authorization(uri) : null;
+		if (proxyLogin != null) builder.header("Proxy-Authorization", proxyLogin);
 		if (request.body() != null) builder.header("Content-Type", "application/json");
 		request.headers().forEach(builder::header);
 		CompletableFuture<Reply.Received> result = new CompletableFuture<>();
@@ -174,7 +179,7 @@ public final class HttpTransport implements Transport {
 	private static Future<?> startLongPoll(HttpClient http, HttpRequest request, BodyHandler<Reply.Received> handler,
 			CompletableFuture<Reply.Received> result) {
 		CompletableFuture<CompletableFuture<?>> started = new CompletableFuture<>();
-		CompletableFuture<?> exchange = http.sendAsync(request, head -> BodySubscribers.mapping(handler.apply(head), response -> {
+		CompletableFuture<HttpResponse<Boolean>> exchange = http.sendAsync(request, head -> BodySubscribers.mapping(handler.apply(head), response -> {
 			// On one or two cores, the JDK starts a new thread for each future that it completes. It
 			// skips a future that is already complete.
 			started.thenAccept(future -> future.complete(null));
@@ -182,6 +187,7 @@ public final class HttpTransport implements Transport {
 		}));
 		exchange.whenComplete((response, error) -> {
 			if (error != null) result.completeExceptionally(error);
+			else if (response != null) completeWithoutBody(result, response);
 		});
 		started.complete(exchange);
 		return exchange;
@@ -198,7 +204,7 @@ public final class HttpTransport implements Transport {
 			CompletableFuture<Reply.Received> result) {
 		FutureTask<?> exchange = new FutureTask<>(() -> {
 			try {
-				http.send(request, head -> BodySubscribers.mapping(handler.apply(head), result::complete));
+				completeWithoutBody(result, http.send(request, head -> BodySubscribers.mapping(handler.apply(head), result::complete)));
 			} catch (IOException e) {
 				result.completeExceptionally(e.getCause() instanceof IOException original ? original : e); // send wraps it
 			} catch (InterruptedException | RuntimeException e) {
@@ -207,6 +213,11 @@ public final class HttpTransport implements Transport {
 		}, null);
 		threads.execute(exchange);
 		return exchange;
+	}
+
+	/** The JDK returns a proxy's 407 response to a CONNECT request without calling the body handler. */
+	private static void completeWithoutBody(CompletableFuture<Reply.Received> result, HttpResponse<?> response) {
+		if (response.statusCode() == 407) result.complete(new Reply.Received(407, "", 0, "", false, null));
 	}
 
 	private static Reply.Received received(ResponseInfo head, String text, boolean retried, LineStream stream) {

@@ -82,6 +82,13 @@ public final class NetworkErrors {
 		return "the server expects HTTPS; use " + server.toString().replaceFirst("http", "https");
 	}
 
+	/** Returns the message for status 407. */
+	public static String proxyWantsLogin(Endpoint server) {
+		String variable = server.secure() ? "HTTPS_PROXY" : "HTTP_PROXY";
+		return "the proxy for " + server + " requires authentication (HTTP status 407); check the user name and password in " + variable
+				+ (server.secure() ? ", which the JDK sends only with -Djdk.http.auth.tunneling.disabledSchemes=" : "");
+	}
+
 	/** Returns the message for a response that came from something else, such as a proxy. */
 	public static String notDoubleDutch(Endpoint server, Reply.Received response) {
 		return "the response from " + server + " is not from DoubleDutch: " + response.summary();

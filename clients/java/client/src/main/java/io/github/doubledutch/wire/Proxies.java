@@ -10,12 +10,20 @@ import java.net.ProxySelector;
 import java.net.SocketAddress;
 import java.net.URI;
 import java.net.UnknownHostException;
+import java.nio.charset.StandardCharsets;
+import java.util.Base64;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Objects;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /** Selects a proxy from HTTP_PROXY, HTTPS_PROXY and NO_PROXY, or else from the JVM's settings. */
 public final class Proxies extends ProxySelector {
+	private static final Pattern ADDRESS = Pattern.compile("(?s)(?<scheme>\\w+://)?(?:(?<user>.*)@)?(?<host>.*)");
+	private static final Pattern ESCAPE = Pattern.compile("%(\\p{XDigit}{2})");
+
 	private final Map<String, String> environment;
 
 	public Proxies(Map<String, String> environment) {
@@ -44,13 +52,36 @@ public final class Proxies extends ProxySelector {
 		String address = value(variable(server));
 		if (address.isEmpty() || isDirect(server)) return null;
 		try {
-			Endpoint proxy = Addresses.read(address.contains("://") ? address : "http://" + address).get(0);
+			Matcher parts = parts(address);
+			Endpoint proxy = Addresses.read(Objects.requireNonNullElse(parts.group("scheme"), "http://") + parts.group("host")).get(0);
 			if (!proxy.secure()) return proxy;
 		} catch (IllegalArgumentException e) {
 			throw new IllegalArgumentException(variable(server)
 					+ " is not a valid proxy address; to bypass the proxy, add the server to NO_PROXY", e);
 		}
 		throw new IllegalArgumentException(variable(server) + ": the Java client supports only http:// proxies");
+	}
+
+	/**
+	 * Returns the Proxy-Authorization header for a server, or null if it has no proxy with a user
+	 * name. The JDK omits the header from a CONNECT request unless the application has removed Basic
+	 * from {@code jdk.http.auth.tunneling.disabledSchemes}. That protects the whole JVM, so the
+	 * client leaves it alone.
+	 */
+	String authorization(URI server) {
+		String address = value(variable(server));
+		String user = address.contains("@") ? parts(address).group("user") : "";
+		if (user.isEmpty() || isDirect(server)) return null;
+		// In ISO 8859-1, each character is one byte, as each percent escape is.
+		String bytes = new String((user.contains(":") ? user : user + ":").getBytes(StandardCharsets.UTF_8), StandardCharsets.ISO_8859_1);
+		String decoded = ESCAPE.matcher(bytes).replaceAll(hex -> Matcher.quoteReplacement(Character.toString(Integer.parseInt(hex.group(1), 16))));
+		return "Basic " + Base64.getEncoder().encodeToString(decoded.getBytes(StandardCharsets.ISO_8859_1));
+	}
+
+	private static Matcher parts(String address) {
+		Matcher parts = ADDRESS.matcher(address);
+		if (!parts.matches()) throw new AssertionError("the pattern matches any text");
+		return parts;
 	}
 
 	private static String variable(URI server) {
