@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -31,6 +32,8 @@ type fault struct {
 	// Disconnect breaks the requests in progress, as a restart of the server does.
 	Disconnect bool
 	Times      int // affects only this many requests; 0 affects all
+	// Delay is how many seconds the fault "slow" holds a request; 0 means faultDelay.
+	Delay float64
 }
 
 type cannedResponse struct {
@@ -323,6 +326,20 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) {
 		case <-r.Context().Done():
 		}
 	}
+	if kind == "lose_grants" { // an outage that a session survives
+		switch {
+		case r.Method == http.MethodDelete:
+			kind = "reset"
+		case r.Method == http.MethodPost && !strings.HasSuffix(r.URL.Path, "/renew"):
+			kind = "lose_response"
+		default:
+			kind = ""
+		}
+	}
+	if kind == "stopping" { // a server that stops keeps its waiters, whose turn may then come
+		p.forward.ServeHTTP(discardResponse{}, r)
+		kind = "no_leader"
+	}
 	if !p.acceptsCertificate(r) {
 		kind = "unauthorized"
 	}
@@ -335,7 +352,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) {
 	case "reset":
 		panic(http.ErrAbortHandler)
 	case "slow":
-		time.Sleep(faultDelay)
+		time.Sleep(p.delay())
 		p.forward.ServeHTTP(w, r)
 	case "interrupt_polls": // restarts in quick succession, or an idle timeout
 		if pollOf(r) > faultDelay {
@@ -365,6 +382,12 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) {
 
 // faultDelay is how long the faults "slow" and "interrupt_polls" hold a request.
 const faultDelay = 300 * time.Millisecond
+
+func (p *proxy) delay() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(duration(p.fault.Delay), faultDelay)
+}
 
 // pollOf returns how long r allows the server to hold it.
 func pollOf(r *http.Request) time.Duration {

@@ -134,8 +134,9 @@ public final class Driver {
 
 	private static void openSession(Map<String, Object> request) {
 		DoubleDutch client = client(request);
+		Duration ttl = request.containsKey("ttl") ? duration(request.remove("ttl")) : null;
 		HANDLES.put(request.remove("session"), request.containsKey("max_hold")
-				? client.session(duration(request.remove("ttl")), duration(request.remove("max_hold"))) : client.session());
+				? client.session(ttl, duration(request.remove("max_hold"))) : client.session(ttl));
 	}
 
 	private static void watch(Map<String, Object> request) {

@@ -73,3 +73,10 @@
   servers: [page_403]
   steps:
     - {op: acquire, lock: $a, wait: 60, want: rejected, says: ["403", Blocked by policy], within: 0}
+
+- name: release waits for a slow server
+  steps:
+    - {op: acquire, lock: $a, ttl: 600, lease: l}
+    - {op: fault, kind: slow, method: DELETE, delay: 2.5}
+    - {op: release, lease: l}
+    - {op: state, name: $a, want: {held: false}}
