@@ -106,7 +106,7 @@ func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult 
 	if c.traced {
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { a.out.Store(true) }})
 	}
-	resp, err := c.send(ctx, r, a.to)
+	resp, err := c.send(ctx, r, a.to, a.bearer)
 	if err != nil {
 		return a.failed(err)
 	}
@@ -157,7 +157,7 @@ func (a *attempt) responded(status int, resp *http.Response, body []byte) attemp
 const userAgent = "doubledutch-go"
 
 // send sends r through net/http. The caller must read and close the response body.
-func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, r *request, to *endpoint, bearer string) (*http.Response, error) {
 	target := to.base + r.path
 	if r.query != "" {
 		target += "?" + r.query
@@ -177,7 +177,7 @@ func (c *Client) send(ctx context.Context, r *request, to *endpoint) (*http.Resp
 	if r.body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if bearer := c.config.bearer(); bearer != "" {
+	if bearer != "" {
 		req.Header.Set("Authorization", "Bearer "+bearer)
 	}
 	if r.key != "" {

@@ -153,7 +153,7 @@ func (c *Client) openOnce(ctx context.Context, r *request, a *attempt, within ti
 	s := &streamBody{from: to}
 	s.ctx, s.end = context.WithCancelCause(ctx)
 	s.alive = time.AfterFunc(within, func() { s.end(errTimeout) })
-	resp, err := c.send(s.ctx, r, to)
+	resp, err := c.send(s.ctx, r, to, a.bearer)
 	if err != nil {
 		if ctx.Err() == nil {
 			c.replaceConnections(to, a.sent)
