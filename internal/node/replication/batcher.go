@@ -5,106 +5,132 @@ import (
 	"time"
 )
 
-// These values were tuned by measurement. With three nodes and 64 clients, an entry holds 45 to 50
-// commands instead of 21, which cuts CPU per command by a fifth, raises throughput by a fifth, and
-// lowers latency. Four busy clients gain a third. A contended lock gains a fifth, because the new
-// holder's release and the previous holder's next acquire share an entry. One durable node gains a
-// fifth with 16 clients and 8 % with 64. There is no change with 256 clients or in memory.
+// A batch responds to all its senders at once, and many of them send their next command right away.
+// Sent without a delay, the next batch would leave with the quickest, and the senders would settle
+// into two alternating groups, at twice the cost. So for each batch, the batcher:
+//
+//  1. expects most of the senders that were active during recent batches;
+//  2. waits until they have queued a command, but only for a multiple of the last batch's duration;
+//  3. stops waiting for a while if waits keep timing out, because the senders are then independent.
+//
+// It counts senders, not commands: a pipelining client or a forwarding follower sends many commands
+// at once, but nothing more until it has their outcomes. docs/adr/0031 explains the values below.
+
 const (
-	// The fraction of the expected senders to wait for.
-	batchFraction = 0.9
-	// How long a batch may wait, as a multiple of the time that the previous one took. An entry costs
-	// a cluster more, so larger batches are worth a longer wait: 3 instead of 1.5 saves a tenth of
-	// its CPU, but would cost a single server 8 % of its throughput.
-	singleServerDelayFactor, clusterDelayFactor = 1.5, 3
-	// The limit of that wait matters on slow disks: where a batch took 6 to 10 ms, 10 ms gave an
-	// eighth more throughput than 5 ms.
+	// The fraction of the active senders that a batch waits for.
+	expectedFraction = 0.9
+	// With fewer expected senders than this, a cluster waits only briefly, and a single server not
+	// at all.
+	manySenders = 8
+
+	// The limit of a wait, as a multiple of the last batch's duration.
+	singleServerDelayFactor   = 1.5
+	clusterDelayFactor        = 3
+	briefDelayFactorPerSender = 0.25
+	// The limit of a wait, however long the last batch took.
 	maxBatchDelay = 10 * time.Millisecond
-	// With fewer expected senders, such a wait would often succeed by chance, and add more latency
-	// than it saves. A single server then does not wait, and a cluster only briefly: by
-	// delayFactorPerSender for each sender. A factor of 0.375 already slowed independent commands.
-	manySenders          = 8
-	delayFactorPerSender = 0.25
-	// After two timeouts in a row, this many batches are sent without waiting.
-	batchCooldown = 16
-	// After brief waits, that number doubles each time up to this limit, so that independent commands
-	// are rarely delayed. It falls by an eighth with each successful wait.
+
+	// The length of a cooldown, in batches. After brief waits, it can grow to maxBriefCooldown.
+	batchCooldown    = 16
 	maxBriefCooldown = 128
 )
 
-// batcher delays a batch briefly when more commands are likely to arrive.
-//
-// A batch responds to all its senders at once, and many send their next command immediately.
-// Without a delay, those that miss the next batch join the one after, and the senders settle into
-// two alternating groups at twice the cost. If commands arrive independently, waiting times out and
-// the batcher mostly stops doing it.
-//
-// It counts senders, not commands: a pipelining client or a forwarding follower sends many commands
-// at once, but nothing more until it has their outcomes.
+// batcher delays a batch when more commands are about to arrive. The queue's consumer calls wait
+// before it takes a batch, and done when that batch has completed.
 type batcher struct {
-	queue         *queue
-	singleServer  bool
-	senders       float64       // moving average of the number of concurrent senders
-	lastTook      time.Duration // how long the previous batch took
-	timedOut      bool          // the previous wait timed out
-	cooldown      int           // batches left to send without waiting
-	briefCooldown int           // the next cooldown after brief waits
-	timer         *time.Timer
+	queue        *queue
+	singleServer bool
+	senders      float64       // moving average of the number of active senders
+	lastTook     time.Duration // the duration of the last batch
+	cooldown     cooldown
+	timer        *time.Timer
 }
 
 func newBatcher(q *queue, singleServer bool) *batcher {
-	return &batcher{queue: q, singleServer: singleServer, briefCooldown: batchCooldown, timer: time.NewTimer(maxBatchDelay)}
+	return &batcher{queue: q, singleServer: singleServer, cooldown: cooldown{briefLength: batchCooldown}, timer: time.NewTimer(maxBatchDelay)}
 }
 
 // wait returns when the queued commands should be sent. It does not block if the queue is empty.
 func (b *batcher) wait() {
-	expected := int(math.Round(b.senders * batchFraction))
-	limit := min(time.Duration(b.delayFactor(expected)*float64(b.lastTook)), maxBatchDelay)
-	switch {
-	case limit == 0 || b.queue.len() == 0:
-		return
-	case b.cooldown > 0:
-		b.cooldown--
+	expected := int(math.Round(b.senders * expectedFraction))
+	limit := b.waitLimit(expected)
+	if limit == 0 || b.queue.len() == 0 {
 		return
 	}
-	began := time.Now()
+	if b.cooldown.skipWait() {
+		return
+	}
+	start := time.Now()
 	b.timer.Reset(limit)
 	arrived := b.queue.awaitSenders(expected, b.timer.C)
-	b.recordWait(expected, arrived, time.Since(began)-limit)
+	b.recordWait(expected, arrived, time.Since(start) > limit)
 }
 
-// recordWait starts a cooldown if waiting does not pay. overrun is how long the wait lasted beyond
-// its limit.
-func (b *batcher) recordWait(expected int, arrived bool, overrun time.Duration) {
-	// The timers of an idle process fire up to a millisecond late, which is most of a brief wait.
-	isBrief := expected < manySenders
-	timedOut := !arrived || (isBrief && overrun > 0)
-	switch {
-	case !timedOut:
-		b.briefCooldown = max(batchCooldown, b.briefCooldown-b.briefCooldown/8)
-	case b.timedOut && isBrief:
-		b.cooldown, b.briefCooldown = b.briefCooldown, min(maxBriefCooldown, 2*b.briefCooldown)
-	case b.timedOut:
-		b.cooldown = batchCooldown
-	}
-	b.timedOut = timedOut
-}
-
-// delayFactor returns how long to wait for that many senders, as a multiple of lastTook.
-func (b *batcher) delayFactor(expected int) float64 {
+// waitLimit returns how long a batch may wait for the expected number of senders.
+func (b *batcher) waitLimit(expected int) time.Duration {
+	var factor float64
 	switch {
 	case expected >= manySenders && b.singleServer:
-		return singleServerDelayFactor
+		factor = singleServerDelayFactor
 	case expected >= manySenders:
-		return clusterDelayFactor
+		factor = clusterDelayFactor
 	case expected > 1 && !b.singleServer:
-		return float64(expected) * delayFactorPerSender
+		factor = float64(expected) * briefDelayFactorPerSender
 	}
-	return 0
+	return min(time.Duration(factor*float64(b.lastTook)), maxBatchDelay)
+}
+
+// recordWait tells the cooldown whether a wait has paid off. overran is true if the wait lasted
+// beyond its limit.
+func (b *batcher) recordWait(expected int, arrived, overran bool) {
+	// The timers of an idle process fire up to a millisecond late, which is most of a brief wait.
+	// Senders that arrive in that extra time do so by chance.
+	isBrief := expected < manySenders
+	if !arrived || isBrief && overran {
+		b.cooldown.recordTimeout(isBrief)
+	} else {
+		b.cooldown.recordSuccess()
+	}
 }
 
 // done records that a batch from that many senders, sent at the given time, has completed.
 func (b *batcher) done(senders int, sent time.Time) {
-	b.senders = (b.senders + float64(senders+b.queue.senderCount())) / 2
+	active := senders + b.queue.senderCount() // with those that have queued a command meanwhile
+	b.senders = (b.senders + float64(active)) / 2
 	b.lastTook = time.Since(sent)
+}
+
+// cooldown suspends waiting after every timeout that follows another.
+type cooldown struct {
+	remaining    int  // batches left to send without waiting
+	lastTimedOut bool // the last wait has timed out
+	// The length of the next cooldown after a brief wait. It doubles with each such cooldown, and
+	// falls by an eighth with each successful wait.
+	briefLength int
+}
+
+// skipWait reports whether a cooldown is in effect, and if so, counts one batch against it.
+func (c *cooldown) skipWait() bool {
+	if c.remaining == 0 {
+		return false
+	}
+	c.remaining--
+	return true
+}
+
+func (c *cooldown) recordSuccess() {
+	c.lastTimedOut = false
+	c.briefLength = max(batchCooldown, c.briefLength-c.briefLength/8)
+}
+
+func (c *cooldown) recordTimeout(isBrief bool) {
+	switch {
+	case !c.lastTimedOut:
+		c.lastTimedOut = true
+	case isBrief:
+		c.remaining = c.briefLength
+		c.briefLength = min(maxBriefCooldown, 2*c.briefLength)
+	default:
+		c.remaining = batchCooldown
+	}
 }

@@ -140,10 +140,10 @@ func TestOverrunBriefWaitIsATimeout(t *testing.T) {
 	for expected, want := range map[int]int{2: batchCooldown, manySenders: 0} {
 		g := newBatcher(newQueue(), false)
 		for range 2 {
-			g.recordWait(expected, true, time.Microsecond)
+			g.recordWait(expected, true, true)
 		}
-		if g.cooldown != want {
-			t.Errorf("%d senders: got a cooldown of %d, want %d", expected, g.cooldown, want)
+		if g.cooldown.remaining != want {
+			t.Errorf("%d senders: got a cooldown of %d, want %d", expected, g.cooldown.remaining, want)
 		}
 	}
 }
