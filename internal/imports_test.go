@@ -83,6 +83,7 @@ var bans = []struct {
 	{"internal/cli/run", module + "internal/node", "client commands use the HTTP API, like any other client"},
 	{"internal/cli/admin", module + "internal/server", "only serve starts a server"},
 	{"internal/cli/bench", module + "internal/node", "it measures a server from outside"},
+	{"internal/cli/reference", "net/http", "it prints the grammar, and calls no server"},
 	{"internal/cli/serve", module + "client", "the server does not call its own API"},
 	{"internal/supervise", module, "it runs commands under any lease; it does not know what a lock is"},
 	{"internal/supervise", "net/http", "the caller renews the lease"},

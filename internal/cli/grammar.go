@@ -98,3 +98,6 @@ func newParser(g any, c *cmdutil.Console) *kong.Kong {
 		[]kong.Option{kong.Name("doubledutch"), kong.Writers(c.Out, c.Err), serve.Vars()},
 	)...)
 }
+
+// Grammar returns the model of the whole command line, from which the reference is generated.
+func Grammar() *kong.Node { return newParser(&grammar{}, &cmdutil.Console{}).Model.Node }

@@ -49,8 +49,8 @@ async function visit(t, base, path, options) {
 }
 
 /**
- * Searches, and follows the result for the given page. That page must be one of the first three
- * that are found, which leaves room for other pages to cover the topic too.
+ * Searches, and follows the result for the given page or section. It must be one of the first three
+ * results, which leaves room for other pages to cover the topic too.
  * @param {import("playwright-core").Page} page @param {string} base @param {string} query @param {string} want
  */
 async function search(page, base, query, want) {
@@ -58,11 +58,11 @@ async function search(page, base, query, want) {
 	await page.getByRole("combobox").fill(query);
 	await page.getByRole("option").first().waitFor();
 	const links = await page.getByRole("option").evaluateAll((results) => results.map((a) => a.href));
-	const paths = links.map((link) => link.slice(base.length).replace(/[?#].*/, ""));
-	const best = [...new Set(paths)].slice(0, 3);
-	assert.ok(best.includes(want), `"${query}" finds ${best.join(", ")} before ${want}; see its keywords in docs/README.md`);
-	await page.getByRole("option").nth(paths.indexOf(want)).click();
-	await page.waitForURL((url) => url.href.startsWith(base + want));
+	const best = links.slice(0, 3).map((link) => link.slice(base.length).replace(/\?[^#]*/, ""));
+	const rank = best.findIndex((link) => link.startsWith(want));
+	assert.ok(rank >= 0, `"${query}" finds ${best.join(", ")} before ${want}; see its keywords in docs/README.md`);
+	await page.getByRole("option").nth(rank).click();
+	await page.waitForURL((url) => url.href.startsWith(base + want.replace(/#.*/, "")));
 }
 
 for (const [query, want] of [
@@ -70,7 +70,13 @@ for (const [query, want] of [
 	["exactly once", "guides/tasks.html"],
 	["graceful shutdown", "operate/server.html"],
 	["cron", "guides/cron.html"],
-	["disk full", "operate/troubleshooting.html"],
+	["rotate certificates", "operate/tls.html"],
+	["choose TTL", "concepts/locks.html#choosing-a-ttl"],
+	["how much memory", "operate/capacity.html#how-much-memory"],
+	["key_spent", "reference/errors.html"],
+	["how do I downgrade, please", "operate/upgrades.html"], // a word that no page has
+	["kuberne", "operate/kubernetes.html"], // not yet complete
+	["prometeus", "operate/monitoring.html"], // misspelled
 ]) {
 	test(`a search for "${query}" leads to ${want}`, async (t) => {
 		await search(await visit(t, served, "index.html"), served, query, want);
@@ -83,8 +89,38 @@ test("search works from disk, offline, on a phone", async (t) => {
 	assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "the page is wider than the screen");
 });
 
+test("the front page shows the console, and leads to the quick start", async (t) => {
+	const page = await visit(t, served, "index.html");
+	assert.ok(await page.locator("article img").evaluate((img) => img.naturalWidth > 0), "the picture is not loaded");
+	await page.locator("article").getByRole("link", { name: "Quick start" }).click();
+	await page.waitForURL(`${served}getting-started/quickstart.html`);
+});
+
+test("the command-line reference has the flags with their defaults, and the exit codes", async (t) => {
+	const page = await visit(t, served, "reference/cli.html");
+	const cells = (text) => page.getByRole("row").filter({ hasText: text }).first().getByRole("cell").allTextContents();
+	assert.equal((await cells("DOUBLEDUTCH_MIN_FREE_SPACE"))[1], "32MiB");
+	assert.equal((await cells("the command was not found"))[0], "127");
+});
+
+test("on a phone, a table fits the screen and no field name is broken", async (t) => {
+	const page = await visit(t, served, "reference/http-api.html", { viewport: { width: 390, height: 844 } });
+	const broken = await page.locator("td code").evaluateAll((all) => all.filter((code) => {
+		const text = document.createRange();
+		text.selectNodeContents(code);
+		return /^\w+$/.test(code.textContent) && (text.getClientRects().length > 1 || text.getBoundingClientRect().right > innerWidth);
+	}).map((code) => code.textContent));
+	assert.deepEqual(broken, []);
+});
+
+test("on a laptop, the whole crontab line is visible", async (t) => {
+	const page = await visit(t, served, "guides/cron.html", { viewport: { width: 1280, height: 800 } });
+	const line = page.locator("pre > code", { hasText: "*/5 * * * *" }).first();
+	assert.ok(await line.evaluate((code) => code.scrollWidth <= code.clientWidth), "the line is cut off");
+});
+
 test("no page embeds a file from another host", async (t) => {
-	assert.ok(pages.size > 50, `found only ${pages.size} pages`);
+	assert.ok(pages.size > 40, `found only ${pages.size} pages`);
 	const page = await open(t, "about:blank");
 	const embedded = await page.evaluate((all) => all.flatMap(([path, html]) => {
 		const elements = new DOMParser().parseFromString(html, "text/html").querySelectorAll("[src], link:not([rel=canonical])");

@@ -6,6 +6,7 @@ bin/site-source, and then runs Zensical on that copy. Any warning fails the buil
 
 from __future__ import annotations
 
+import functools
 import html
 import json
 import posixpath
@@ -26,10 +27,21 @@ SITE = ROOT / "bin/site"
 
 REPOSITORY_URL = "https://github.com/doubledutch-lock/doubledutch/blob/main/"
 OPENAPI = "api/openapi.yaml"
+FRONT = "tools/site/front.md"
+SITE_PATHS = {FRONT: "index.md", INDEX: "contents.md", OPENAPI: "reference/openapi.md"}
+
+# These folders are for contributors. Links to their pages lead to the repository.
+UNPUBLISHED = ("docs/adr/", "docs/contribute/")
+# The title of a file that only keeps an old path alive.
+MOVED = "# Moved\n"
+
+# Where a page takes a part of the command-line reference.
+GENERATED = re.compile(r"^<!-- site: ([a-z-]+) -->$", re.MULTILINE)
 
 # Third-party scripts and their licences, by their folder in the site's assets.
 VENDORED = {
     "iframe-worker": ["iframe-worker/shim/index.js", "iframe-worker/LICENSE"],
+    "lunr": ["lunr/LICENSE"],
     "mermaid": ["@mermaid-js/tiny/dist/mermaid.tiny.js", "@mermaid-js/tiny/LICENSE", "@mermaid-js/tiny/THIRD_PARTY_NOTICES"],
     "swagger-ui": [
         "swagger-ui-dist/swagger-ui-bundle.js",
@@ -46,7 +58,7 @@ CODE_OR_LINK = re.compile(r"(?P<ticks>`+).+?(?P=ticks)|\]\((?P<file>[^)\s#:]+)(?
 
 def site_path(path: str) -> str:
     """Returns the place in the site of a file in the repository."""
-    return "reference/openapi.md" if path == OPENAPI else path.removeprefix("docs/")
+    return SITE_PATHS.get(path, path.removeprefix("docs/"))
 
 
 def rewrite_links(markdown: str, page: str, published: set[str]) -> str:
@@ -67,16 +79,27 @@ def rewrite_links(markdown: str, page: str, published: set[str]) -> str:
     return CODE_OR_LINK.sub(rewrite, markdown)
 
 
+def source_of(page: str) -> str:
+    """Returns a page's Markdown, with the parts that are generated from the CLI's grammar."""
+    return GENERATED.sub(lambda marker: cli_reference(marker[1]), read(ROOT / page))
+
+
+@functools.cache
+def cli_reference(part: str) -> str:
+    command = ["go", "run", "./internal/cli/reference", part]
+    return subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
+
+
 def write_page(page: Page, published: set[str]) -> None:
     settings: dict[str, object] = {}
-    if page.path == INDEX:
-        settings["search"] = {"exclude": True}  # it would match most searches
-        settings["hide"] = ["navigation"]
+    if page.path in (FRONT, INDEX):
+        settings["search"] = {"exclude": True}  # they would match most searches
+        settings["hide"] = ["navigation", "toc", "path"] if page.path == FRONT else ["navigation"]
     if page.path == OPENAPI:
         markdown = read(HERE / "openapi.md")
         settings |= {"template": "openapi.html", "hide": ["toc"]}
     else:
-        markdown = rewrite_links(to_python_markdown(read(ROOT / page.path)), page.path, published)
+        markdown = rewrite_links(to_python_markdown(source_of(page.path)), page.path, published)
     if page.keywords:
         # Shown below the title, so that a search for the index's keywords finds the page itself.
         title, _, body = markdown.partition("\n")
@@ -98,20 +121,22 @@ def write_assets() -> None:
 
 
 def write_configuration(sections: dict[str, list[Page]]) -> None:
-    def entry(page: Page) -> dict[str, object]:
-        if page.children:
-            return {page.title: [{"Overview": site_path(page.path)}, *map(entry, page.children)]}
-        return {page.title: site_path(page.path)}
-
-    nav = [{"Contents": site_path(INDEX)}, *({title: [entry(page) for page in pages]} for title, pages in sections.items())]
+    nav: list[dict[str, object]] = [{"Home": site_path(FRONT)}]
+    nav += [{title: [{page.title: site_path(page.path)} for page in pages]} for title, pages in sections.items()]
+    nav += [{"Contents": site_path(INDEX)}]
     configuration = read(HERE / "zensical.yml")
     (SOURCE / "zensical.yml").write_text(f"{configuration}\nnav: {json.dumps(nav)}\n", encoding="utf-8")
+
+
+def replace_search_worker() -> None:
+    [worker] = (SOURCE / "site/assets/javascripts/workers").glob("search.*.js")
+    worker.write_text(read(HERE / "node_modules/lunr/lunr.min.js") + "\n" + read(HERE / "search-worker.js"), encoding="utf-8")
 
 
 def check_rendering(page: str) -> None:
     built = SOURCE / "site" / site_path(page).replace("README.md", "index.md")
     article = read(built.with_suffix(".html")).partition("<article")[2].partition("</article>")[0]
-    if found := differences(read(ROOT / page), article):
+    if found := differences(source_of(page), article):
         sys.exit(f"{page} is not rendered as on GitHub: it has {', '.join(found)}; see tools/site/dialect.py")
 
 
@@ -124,12 +149,17 @@ def write(path: str, text: str) -> None:
     (PAGES / path).write_text(text, encoding="utf-8")
 
 
+def is_published(path: str) -> bool:
+    file = ROOT / path
+    return file.is_file() and not path.startswith(UNPUBLISHED) and not (file.suffix == ".md" and read(file).startswith(MOVED))
+
+
 def main() -> None:
     sections = read_sections(ROOT)
-    pages = [Page("Contents", INDEX, "")]
-    pages += [page for section in sections.values() for parent in section for page in (parent, *parent.children)]
+    pages = [Page("Home", FRONT, ""), Page("Contents", INDEX, "")]
+    pages += [page for section in sections.values() for page in section]
     listed = {page.path for page in pages}
-    manual = {file.relative_to(ROOT).as_posix() for file in (ROOT / "docs").rglob("*") if file.is_file()}
+    manual = {path for file in (ROOT / "docs").rglob("*") if is_published(path := file.relative_to(ROOT).as_posix())}
     if unlisted := sorted(path for path in manual - listed if path.endswith(".md")):
         sys.exit(f"{INDEX} does not list {', '.join(unlisted)}; add a link there, so that readers can find it")
     if missing := sorted(path for path in listed if not (ROOT / path).is_file()):
@@ -137,7 +167,7 @@ def main() -> None:
 
     for folder in SOURCE, SITE:
         shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(ROOT / "docs", PAGES)
+    shutil.copytree(ROOT / "docs", PAGES, ignore=shutil.ignore_patterns("*.md"))
     for page in pages:
         write_page(page, manual | listed)
     write_assets()
@@ -148,6 +178,7 @@ def main() -> None:
         sys.exit(f"the site was not built; the paths above are those of the pages' copies in {PAGES}")
     for path in sorted(listed - {OPENAPI}):
         check_rendering(path)
+    replace_search_worker()
     (SOURCE / "site").rename(SITE)
     print(f"Open {(SITE / 'index.html').as_uri()}")
 

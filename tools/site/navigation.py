@@ -1,15 +1,14 @@
 """Derives the site's navigation from docs/README.md, which is the only list of the manual's pages.
 
-Each "##" heading of that index is a section, and each link in a list below it is a page. If the
-page is a README.md, the pages of its folder that only it links to, such as the decision records,
-are nested under it.
+Each "##" heading of that index is a section, and each link in a list below it is a page. A link
+outside a list is not published, and leads to the repository.
 """
 
 from __future__ import annotations
 
 import posixpath
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 INDEX = "docs/README.md"
@@ -26,7 +25,6 @@ class Page:
     title: str
     path: str
     keywords: str
-    children: list[Page] = field(default_factory=list)
 
 
 def read_sections(root: Path) -> dict[str, list[Page]]:
@@ -35,22 +33,18 @@ def read_sections(root: Path) -> dict[str, list[Page]]:
     sections = {}
     for section in (root / INDEX).read_text(encoding="utf-8").split("\n## ")[1:]:
         title, _, body = section.partition("\n")
-        sections[title] = _new_pages(body, "docs", seen)
-    for pages in sections.values():
-        for page in pages:
-            folder, name = posixpath.split(page.path)
-            if name == "README.md":
-                page.children = _new_pages((root / page.path).read_text(encoding="utf-8"), folder, seen, within=folder + "/")
+        if pages := _new_pages(body, seen):
+            sections[title] = pages
     return sections
 
 
-def _new_pages(markdown: str, folder: str, seen: set[str], within: str = "") -> list[Page]:
+def _new_pages(markdown: str, seen: set[str]) -> list[Page]:
     """Returns the pages that the lists in markdown link to, and adds their paths to seen."""
     pages = []
     for item in _LIST_ITEM.findall(markdown):
         for text, target, keywords in _PAGE_LINK.findall(" ".join(item.replace("`", "").split())):
-            path = posixpath.normpath(posixpath.join(folder, target))
-            if path not in seen and path.startswith(within):
+            path = posixpath.normpath(posixpath.join("docs", target))
+            if path not in seen:
                 seen.add(path)
                 pages.append(Page(text[0].upper() + text[1:], path, keywords))
     return pages

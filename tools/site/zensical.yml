@@ -32,6 +32,7 @@ theme:
       toggle: {icon: lucide/sun, name: Switch to light mode}
 
 extra_css: [assets/site.css]
+extra_javascript: [assets/layout.js]
 extra:
   # Runs the search when the site is opened from disk.
   polyfills: [assets/iframe-worker/index.js]

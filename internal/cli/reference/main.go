@@ -1,0 +1,137 @@
+// Command reference prints a generated part of the manual's command-line reference as Markdown. Its
+// argument is "commands" or "exit-codes". tools/site runs it when it builds the web site.
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"log"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/cli"
+)
+
+func main() {
+	switch strings.Join(os.Args[1:], " ") {
+	case "commands":
+		fmt.Print(commands(cli.Grammar()))
+	case "exit-codes":
+		fmt.Print(exitCodes())
+	default:
+		log.Fatal("usage: reference commands|exit-codes")
+	}
+}
+
+func exitCodes() string {
+	table := "| Code | Meaning |\n|---|---|\n"
+	for _, m := range exitcode.Meanings {
+		table += fmt.Sprintf("| %d | %s |\n", m.Code, inline(m.Text))
+	}
+	return table
+}
+
+// commands describes every command. The connection flags, which most commands share, are listed once.
+func commands(app *kong.Node) string {
+	var connection []*kong.Flag
+	var sections strings.Builder
+	for _, command := range app.Leaves(true) {
+		fmt.Fprintf(&sections, "### `%s`\n\n%s\n\n", command.Path(), inline(command.Help))
+		fmt.Fprintf(&sections, "```text\ndoubledutch %s\n```\n\n", command.Summary())
+		for _, arg := range command.Positional {
+			fmt.Fprintf(&sections, "- `%s`: %s\n", arg.Summary(), inline(arg.Help))
+		}
+		sections.WriteString("\n")
+		for _, group := range flagGroups(command) {
+			if connection == nil && groupKey(group[0]) == "connection" {
+				connection = group
+			}
+			if flagTable(group) == flagTable(connection) {
+				sections.WriteString("It has the [connection flags](#common-flags).\n\n")
+				continue
+			}
+			if g := group[0].Group; g != nil {
+				fmt.Fprintf(&sections, "#### %s\n\n", strings.TrimSuffix(g.Title, ":"))
+			}
+			sections.WriteString(flagTable(group))
+		}
+	}
+	return "### Common flags\n\nEvery command has these flags:\n\n" + flagTable(app.Flags) +
+		"The commands that call a server have these connection flags:\n\n" + flagTable(connection) + sections.String()
+}
+
+// flagGroups returns the flags of a command by group, with those that have no group first.
+func flagGroups(command *kong.Node) (groups [][]*kong.Flag) {
+	keys, byKey := []string{""}, map[string][]*kong.Flag{}
+	for _, f := range command.Flags {
+		if !slices.Contains(keys, groupKey(f)) {
+			keys = append(keys, groupKey(f))
+		}
+		byKey[groupKey(f)] = append(byKey[groupKey(f)], f)
+	}
+	for _, key := range keys {
+		if len(byKey[key]) > 0 {
+			groups = append(groups, byKey[key])
+		}
+	}
+	return groups
+}
+
+func groupKey(f *kong.Flag) string {
+	if f.Group == nil {
+		return ""
+	}
+	return f.Group.Key
+}
+
+func flagTable(flags []*kong.Flag) string {
+	table := "| Flag and environment variable | Default | Description |\n|---|---|---|\n"
+	for _, f := range flags {
+		name := "--" + f.Name
+		if f.Short != 0 {
+			name = fmt.Sprintf("-%c, %s", f.Short, name)
+		}
+		if !f.IsBool() {
+			name += "=" + cmp.Or(f.PlaceHolder, "VALUE")
+		}
+		names := strings.ReplaceAll(strings.Join(append([]string{name}, f.Envs...), "`<br>`"), "|", `\|`)
+		value, help := splitDefault(f)
+		table += fmt.Sprintf("| `%s` | %s | %s |\n", names, inline(value), inline(help))
+	}
+	return table + "\n"
+}
+
+// defaultInHelp matches the remark in which a flag's help gives its default.
+var defaultInHelp = regexp.MustCompile(` \((?:the server's )?default:? ([^()]+)\)`)
+
+// splitDefault returns the default of a flag, and its help without that default. The help takes
+// precedence over the grammar, because it also describes the defaults that a command computes.
+func splitDefault(f *kong.Flag) (value, help string) {
+	switch m := defaultInHelp.FindStringSubmatch(f.Help); {
+	case m != nil:
+		return m[1], strings.Replace(f.Help, m[0], "", 1)
+	case f.Default != "":
+		return f.Default, f.Help
+	case f.Required:
+		return "required", f.Help
+	case f.IsBool():
+		return "off", f.Help
+	}
+	return "none", f.Help
+}
+
+var (
+	// codeInHelp matches the flags and environment variables in a help text.
+	codeInHelp  = regexp.MustCompile(`\B--[a-z][a-z-]*(=\w+)?|\bDOUBLEDUTCH_[A-Z_]+`)
+	punctuation = strings.NewReplacer(`\`, `\\`, "`", "\\`", "*", `\*`, "[", `\[`, "|", `\|`, "<", "&lt;", "\n", " ")
+)
+
+// inline converts a sentence of the help to Markdown.
+func inline(text string) string {
+	return codeInHelp.ReplaceAllString(punctuation.Replace(text), "`$0`")
+}

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli"
+)
+
+func TestEveryFlagIsListedUnderItsCommand(t *testing.T) {
+	app := cli.Grammar()
+	page := commands(app)
+	common, _, _ := strings.Cut(page, "\n### `")
+	for _, command := range app.Leaves(true) {
+		_, section, found := strings.Cut(page, "### `"+command.Path()+"`\n")
+		if !found {
+			t.Errorf("%s has no section", command.Path())
+		}
+		section, _, _ = strings.Cut(section, "\n### ")
+		if strings.Contains(section, "(#common-flags)") {
+			section += common
+		}
+		for _, f := range command.Flags {
+			if !hasRow(section, f.Name) {
+				t.Errorf("the section of %s has no row for --%s", command.Path(), f.Name)
+			}
+		}
+	}
+}
+
+func hasRow(section, flag string) bool {
+	for row := range strings.Lines(section) {
+		cell, _, _ := strings.Cut(row, " | ")
+		if strings.HasPrefix(cell, "| `") && (strings.Contains(cell, "--"+flag+"`") || strings.Contains(cell, "--"+flag+"=")) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestRowsShowDefaultsAndEnvironmentVariables(t *testing.T) {
+	page := commands(cli.Grammar())
+	for _, want := range []string{
+		"| `--hang-timeout=DURATION`<br>`DOUBLEDUTCH_HANG_TIMEOUT` | 10s | Disk stall timeout",
+		"| `--grace=DURATION`<br>`DOUBLEDUTCH_GRACE` | a sixth of `--ttl` |", // only the help has it
+		"`DOUBLEDUTCH_ON_LOST` | kill |",                                     // only the grammar has it
+		"| `-n, --nonblock`<br>`DOUBLEDUTCH_NONBLOCK` | off |",
+		"`DOUBLEDUTCH_REASON` | required |",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the reference lacks %q", want)
+		}
+	}
+}
+
+func TestHelpTextIsNotTakenForMarkdown(t *testing.T) {
+	got := inline("Use lock:* or <name> | --json.")
+	if want := "Use lock:\\* or &lt;name> \\| `--json`."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
