@@ -1,15 +1,12 @@
 package client
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"io"
-	"net/http"
-	"net/http/httptrace"
 	"sync/atomic"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client/internal/transport"
 )
 
 // request is one logical request to the cluster, which may be sent several times and to several
@@ -37,12 +34,19 @@ type request struct {
 	once bool
 	// events means that the response is an event stream.
 	events bool
-	// singleUse means that the connection that carries the request takes no further ones.
-	singleUse bool
 }
 
 // isUrgent reports whether r is a renewal or a release.
 func (r *request) isUrgent() bool { return r.until != 0 }
+
+// outgoing returns r for one attempt with the given API key.
+func (r *request) outgoing(bearer string) transport.Request {
+	return transport.Request{
+		Method: r.method, Path: r.path, Query: r.query, Body: r.body, Bearer: bearer, Key: r.key, Header: r.header,
+		Waits: r.serverWait != 0, Queued: r.serverWait > 0 && r.waits != nil && r.waits.isQueued(),
+		Urgent: r.isUrgent(),
+	}
+}
 
 // response is a 2xx response.
 type response struct {
@@ -83,116 +87,26 @@ type attemptResult struct {
 	err      error     // no response
 }
 
-// maxResponse is the largest response body that is read, in bytes.
-const maxResponse = 64 << 20
-
 // try sends r to one endpoint, once.
-func (c *Client) try(ctx context.Context, r *request, a *attempt) attemptResult {
-	if a.to.conns.canSend(r, a.bearer) {
-		switch l, err := a.to.conns.get(ctx); {
-		case err == nil:
-			stop := l.closeOn(ctx)
-			a.out.Store(true)
-			if got := a.readResponse(l, r, time.Time{}, l.send(r, a.bearer), stop); !errors.Is(got.err, errConnectionLimit) {
-				return got
-			}
-			c.balancer.dropLeader(a.to)
-		case errors.Is(err, errPoolCannotGrow):
-			c.balancer.dropLeader(a.to)
-		case !errors.Is(err, errUseNetHTTP):
-			return a.failed(err)
-		}
-	}
+func (c *Client) try(ctx context.Context, r *transport.Request, a *attempt) attemptResult {
+	var sending func()
 	if c.traced {
-		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { a.out.Store(true) }})
+		sending = func() { a.out.Store(true) }
 	}
-	resp, err := c.send(ctx, r, a.to, a.bearer)
-	if err != nil {
-		return a.failed(err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
-	if err != nil {
-		return a.failed(err)
-	}
-	a.atFollower = isFollowerResponse(resp.Header)
-	return a.responded(resp.StatusCode, resp, body)
+	return a.result(a.to.conns.Do(ctx, r, sending, func() { c.balancer.dropLeader(a.to) }))
 }
 
-// readResponse reads the response to r from l, which must start before by unless by is zero. err is
-// the result of sending r, and stop is the result of l.closeOn.
-func (a *attempt) readResponse(l *httpConn, r *request, by time.Time, err error, stop func() bool) attemptResult {
-	var status int
-	var resp *http.Response
-	var body []byte
-	keep := false
-	if err == nil {
-		status, resp, body, keep, err = l.receive(r, by)
-		a.atFollower = err == nil && l.atFollower
-	}
-	if stop() && keep {
-		l.conns.put(l)
-	} else {
-		l.close()
-	}
+// result classifies the response to a, or its error.
+func (a *attempt) result(resp transport.Response, err error) attemptResult {
 	if err != nil {
-		return a.failed(err)
+		return attemptResult{of: a, err: explain(a.to.base, err)}
 	}
-	return a.responded(status, resp, body)
-}
-
-func (a *attempt) failed(err error) attemptResult {
-	return attemptResult{of: a, err: explain(a.to.base, err)}
-}
-
-// responded classifies a response by its status. For a 2xx status, resp may be nil.
-func (a *attempt) responded(status int, resp *http.Response, body []byte) attemptResult {
-	if status/100 == 2 {
-		a.got = response{status: status, body: body, sent: a.sent, from: a.to}
+	a.atFollower = resp.AtFollower
+	if resp.Status/100 == 2 {
+		a.got = response{status: resp.Status, body: resp.Body, sent: a.sent, from: a.to}
 		return attemptResult{of: a, response: &a.got}
 	}
-	return attemptResult{of: a, problem: newProblem(resp, body)}
-}
-
-const userAgent = "doubledutch-go"
-
-// send sends r through net/http. The caller must read and close the response body.
-func (c *Client) send(ctx context.Context, r *request, to *endpoint, bearer string) (*http.Response, error) {
-	target := to.base + r.path
-	if r.query != "" {
-		target += "?" + r.query
-	}
-	var body io.Reader
-	if r.body != nil {
-		body = bytes.NewReader(r.body)
-	}
-	ctx, endTurn := to.conns.takeTurn(ctx, r)
-	defer endTurn()
-	req, err := http.NewRequestWithContext(ctx, r.method, target, body)
-	if err != nil {
-		return nil, err
-	}
-	req.Close = r.singleUse
-	req.Header.Set("User-Agent", userAgent)
-	if r.body != nil {
-		req.Header.Set("Content-Type", "application/json")
-	}
-	if bearer != "" {
-		req.Header.Set("Authorization", "Bearer "+bearer)
-	}
-	if r.key != "" {
-		req.Header.Set("Lock-Key", r.key)
-	}
-	for name, value := range r.header {
-		req.Header[name] = []string{value} // not canonicalized; see Session.number
-	}
-	resp, err := cmp.Or(to.http, c.http).Do(req)
-	if err != nil {
-		return nil, err
-	}
-	to.conns.noteFallback(r, resp)
-	resp.Request = req // a custom transport may not have set it
-	return resp, nil
+	return attemptResult{of: a, problem: newProblem(resp.HTTP, resp.Body)}
 }
 
 // mayHaveArrived reports whether the endpoint may have received the request of an attempt that

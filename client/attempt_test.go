@@ -28,12 +28,12 @@ func TestTransportDoesNotRetrySequencedRequests(t *testing.T) {
 	defer func() { _ = c.Close() }()
 	r := &request{method: http.MethodDelete, path: "/v1/locks/a"}
 	new(Session).number(r)
-	first, err := c.send(t.Context(), r, &endpoint{base: s.URL}, "")
+	first, err := c.balancer.endpoints[0].conns.Open(t.Context(), new(r.outgoing("")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_ = first.Body.Close()
-	second, err := c.send(t.Context(), r, &endpoint{base: s.URL}, "")
+	second, err := c.balancer.endpoints[0].conns.Open(t.Context(), new(r.outgoing("")))
 	if err == nil {
 		_ = second.Body.Close()
 	}

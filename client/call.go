@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client/internal/transport"
 )
 
 // result is the outcome of a call.
@@ -39,12 +41,12 @@ type call struct {
 	accept       func(body []byte) bool // reports whether a 2xx body is the expected one; may be nil
 	ctx          context.Context        //nolint:containedctx // bounds the lifetime of this value
 	results      chan attemptResult
-	open         []*attempt // in progress, oldest first
-	cancelled    []*attempt // cancelled to make room for newer attempts
-	first        attempt    // the attempt of tryInline
-	slow         *httpConn  // the connection of the first attempt, if that attempt timed out
-	maybeApplied bool       // a finished attempt may have taken effect
-	over         instant    // when the call gives up
+	open         []*attempt      // in progress, oldest first
+	cancelled    []*attempt      // cancelled to make room for newer attempts
+	first        attempt         // the attempt of tryInline
+	slow         *transport.Conn // the connection of the first attempt, if that attempt timed out
+	maybeApplied bool            // a finished attempt may have taken effect
+	over         instant         // when the call gives up
 	failed       failures
 	reauth       reauthenticator
 	metSilence   bool      // an attempt has timed out
@@ -80,10 +82,11 @@ func (c *Client) newCall(r *request, accept func(body []byte) bool) *call {
 func (k *call) tryInline(ctx context.Context, by instant) (done bool, res result) {
 	bearer := k.client.config.bearer()
 	to, _ := k.next() // a first attempt has no delay
-	if to == nil || len(k.request.body) > maxInlineBody || !to.conns.canSend(k.request, bearer) {
+	if to == nil {
 		return false, result{}
 	}
-	l := to.conns.getIdle()
+	r := k.request.outgoing(bearer)
+	l := to.conns.Idle(&r)
 	if l == nil {
 		return false, result{}
 	}
@@ -92,16 +95,16 @@ func (k *call) tryInline(ctx context.Context, by instant) (done bool, res result
 	a.out.Store(true)
 	by = min(by, k.over, a.sent.add(k.start(a)))
 	limit := time.Now().Add(by.sub(a.sent))
-	stop := l.closeOn(ctx)
-	err := l.send(k.request, bearer)
+	stop := l.CloseOn(ctx)
+	err := l.Send(&r)
 	if err == nil {
-		err = l.await(limit)
+		err = l.Await(limit)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && stop() {
 		k.open, k.slow = append(k.open, a), l
 		return false, result{}
 	}
-	got := a.readResponse(l, k.request, limit, err, stop)
+	got := a.result(l.Finish(&r, limit, err, stop))
 	if got.err != nil && ctx.Err() != nil {
 		k.maybeApplied = true
 		return true, k.ended(ctx)
@@ -119,9 +122,9 @@ func (k *call) run(ctx context.Context) result {
 	deadline := time.NewTimer(k.over.sub(k.client.clock.now()))
 	defer deadline.Stop()
 	if l := k.slow; l != nil {
-		a, r := k.open[0], k.request
+		a, r := k.open[0], k.request.outgoing(k.open[0].bearer)
 		k.background(a, func(ctx context.Context) attemptResult {
-			return a.readResponse(l, r, time.Time{}, nil, l.closeOn(ctx))
+			return a.result(l.Finish(&r, time.Time{}, nil, l.CloseOn(ctx)))
 		})
 	}
 	var to *endpoint // nil while launch waits for the newest attempt to time out
@@ -367,16 +370,16 @@ func (k *call) launch(to *endpoint) *attempt {
 			k.cancelled, k.maybeApplied = k.cancelled[1:], true
 		}
 	}
-	a, r := k.client.newAttempt(to), k.request
-	if k.metSilence && to.transport == nil {
+	a := k.client.newAttempt(to)
+	r := k.request.outgoing(a.bearer)
+	if k.metSilence && !k.client.traced {
 		// The busy HTTP/2 connections of the application's client cannot be replaced. This retry may
 		// get the silent one again, but it is the last request that does.
-		r = new(*r)
-		r.singleUse = true
+		r.SingleUse = true
 	}
 	a.out.Store(!k.client.traced)
 	k.open = append(k.open, a)
-	k.background(a, func(ctx context.Context) attemptResult { return k.client.try(ctx, r, a) })
+	k.background(a, func(ctx context.Context) attemptResult { return k.client.try(ctx, &r, a) })
 	return a
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +18,6 @@ import (
 // reuse it.
 type Client struct {
 	config   config
-	http     *http.Client // the application's HTTP client, or nil
 	clock    *clock
 	balancer *balancer
 	log      *slog.Logger
@@ -93,20 +91,11 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 		operations: newGroup(), releases: newGroup(), running: newGroup(),
 		clustersKnown: make(chan struct{}), cancels: map[uint64]context.CancelCauseFunc{},
 	}
-	c.balancer = newBalancer(servers, c.clock)
-	if c.traced = cfg.http == nil; c.traced {
-		c.balancer.connect(cfg.tlsSource())
-	} else {
-		c.http = withoutRedirects(*cfg.http)
-	}
+	c.balancer, c.traced = newBalancer(servers, c.clock), cfg.http == nil
+	c.balancer.connect(&cfg)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	c.closing, c.stop = context.WithCancelCause(c.ctx)
 	return c, nil
-}
-
-func withoutRedirects(h http.Client) *http.Client {
-	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &h
 }
 
 // replaceConnections makes later requests to an endpoint use new connections, after a request that
@@ -114,12 +103,7 @@ func withoutRedirects(h http.Client) *http.Client {
 // has dropped one connection has usually dropped them all, and finding that out one retry at a time
 // could outlast a lease.
 func (c *Client) replaceConnections(e *endpoint, sent instant) {
-	if e.transport == nil {
-		c.http.CloseIdleConnections()
-		return
-	}
-	e.conns.dropIdle()
-	e.transport.retire(sent)
+	e.conns.ReplaceConnections(time.Duration(sent))
 }
 
 func defaultOwner() string {

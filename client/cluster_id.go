@@ -37,7 +37,8 @@ func (c *Client) probeClusters() {
 func (c *Client) fetchClusterID(ctx context.Context, e *endpoint) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, clusterProbeTimeout)
 	defer cancel()
-	got := c.try(ctx, &request{method: http.MethodGet, path: "/v1/cluster/id"}, c.newAttempt(e))
+	r, a := request{method: http.MethodGet, path: "/v1/cluster/id"}, c.newAttempt(e)
+	got := c.try(ctx, new(r.outgoing(a.bearer)), a)
 	var reply struct {
 		ID    string `json:"cluster_id"`
 		Leads bool   `json:"leader"`

@@ -2,21 +2,18 @@ package client
 
 import (
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client/internal/transport"
 )
 
 // endpoint is one node of the cluster, or a proxy in front of the cluster.
 type endpoint struct {
-	base  string    // scheme://host[:port][/path], without a trailing slash
-	conns *connPool // nil if all requests go through net/http
-	// http sends the other requests through transport. Both are nil if the application has supplied
-	// its own HTTP client.
-	http      *http.Client
-	transport *endpointTransport
+	base  string // scheme://host[:port][/path], without a trailing slash
+	conns *transport.Endpoint
 
 	// The fields below are guarded by the balancer's mutex.
 	failures   int     // consecutive failures
@@ -49,22 +46,22 @@ func newBalancer(bases []string, clock *clock) *balancer {
 	return b
 }
 
-// connect gives each endpoint a transport and, where possible, a connection pool.
-func (b *balancer) connect(source tlsSource) {
+// connect gives each endpoint connections of its own, or the application's HTTP client.
+func (b *balancer) connect(cfg *config) {
+	source, now := cfg.tlsSource(), func() time.Duration { return time.Duration(b.clock.now()) }
 	for _, e := range b.endpoints {
-		e.conns = newConnPool(e.base, source, http.ProxyFromEnvironment)
-		e.transport = &endpointTransport{source: source, clock: b.clock}
-		e.http = withoutRedirects(http.Client{Transport: e.transport})
+		if cfg.http != nil {
+			e.conns = transport.WithClient(e.base, *cfg.http)
+		} else {
+			e.conns = transport.New(e.base, source, now)
+		}
 	}
 }
 
-// disconnect closes the connections of the transports and pools, once their requests have finished.
+// disconnect closes the endpoints' own connections, once their requests have finished.
 func (b *balancer) disconnect() {
 	for _, e := range b.endpoints {
-		if e.transport != nil {
-			e.transport.retire(never)
-		}
-		e.conns.end()
+		e.conns.Close()
 	}
 }
 

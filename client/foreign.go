@@ -107,10 +107,3 @@ func pageTitle(body []byte) string {
 	}
 	return ""
 }
-
-// isHTTP2Frame reports whether b starts with the SETTINGS or GOAWAY frame with which an HTTP/2-only
-// server responds to an HTTP/1.1 request: a small 24-bit length followed by the frame type.
-func isHTTP2Frame(b []byte) bool {
-	const settings, goAway = 4, 7
-	return len(b) >= 4 && b[0] == 0 && b[1] == 0 && (b[3] == settings || b[3] == goAway)
-}

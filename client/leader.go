@@ -2,7 +2,6 @@ package client
 
 import (
 	"net/http"
-	"slices"
 	"time"
 )
 
@@ -18,9 +17,6 @@ import (
 // is no slower for a client of the leader, the leader may be silent for only leaderTimeout.
 
 const (
-	roleHeader   = "Cluster-Role"
-	followerRole = "follower"
-
 	// leaderTimeout is the servers' default election timeout.
 	leaderTimeout = 400 * time.Millisecond
 	// leaderPoll is the longest poll that is sent to the leader. It fits into leaderTimeout.
@@ -97,7 +93,7 @@ func (b *balancer) postponeSearchLocked() {
 func (b *balancer) preferLeader(e *endpoint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	isHealthy := b.clock.now() >= max(e.badUntil, e.avoidUntil) && !e.conns.isPaused()
+	isHealthy := b.clock.now() >= max(e.badUntil, e.avoidUntil) && !e.conns.IsFull()
 	if isHealthy && e.cluster == b.endpoints[b.preferred].cluster {
 		b.leader.Store(e)
 	}
@@ -109,6 +105,3 @@ func (b *balancer) dropLeader(e *endpoint) {
 		b.postponeSearch()
 	}
 }
-
-// isFollowerResponse reports whether the response header has the mark of a follower.
-func isFollowerResponse(h http.Header) bool { return slices.Contains(h[roleHeader], followerRole) }

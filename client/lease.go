@@ -189,7 +189,7 @@ func (l *Lease) startRelease() {
 	})
 	if !started {
 		if k.slow != nil {
-			k.slow.close()
+			k.slow.Close()
 		}
 		l.outcome = ErrClosed
 		close(l.released)

@@ -9,6 +9,8 @@ import (
 	"math"
 	"net/http"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client/internal/transport"
 )
 
 // Request is an arbitrary request to the HTTP API (see docs/reference/http-api.md), for routes that
@@ -153,7 +155,7 @@ func (c *Client) openOnce(ctx context.Context, r *request, a *attempt, within ti
 	s := &streamBody{from: to}
 	s.ctx, s.end = context.WithCancelCause(ctx)
 	s.alive = time.AfterFunc(within, func() { s.end(errTimeout) })
-	resp, err := c.send(s.ctx, r, to, a.bearer)
+	resp, err := to.conns.Open(s.ctx, new(r.outgoing(a.bearer)))
 	if err != nil {
 		if ctx.Err() == nil {
 			c.replaceConnections(to, a.sent)
@@ -171,7 +173,7 @@ func (c *Client) openOnce(ctx context.Context, r *request, a *attempt, within ti
 		return s, nil
 	}
 	defer func() { _ = s.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, transport.MaxResponse))
 	if err != nil {
 		return nil, s.explain(err)
 	}

@@ -1,14 +1,13 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"slices"
 	"sync"
 
+	"github.com/doubledutch-lock/doubledutch/client/internal/transport"
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
@@ -44,23 +43,7 @@ func (c *config) openCAFile(path string) (*values.Reloader[*x509.CertPool], erro
 // choosesCAs reports whether the application has decided which CAs to trust.
 func (c *config) choosesCAs() bool { return c.tls != nil || c.http != nil || c.caFile != nil }
 
-// tlsSource returns the TLS configuration for new connections, or nil for the defaults. It returns
-// the same pointer until a file changes, and the configuration must not be modified.
-//
-// Connections that were opened with an earlier client certificate must not get new requests. The
-// server rejects a request once its connection's client certificate has expired.
-type tlsSource func() *tls.Config
-
-// sameClientCertificate compares two configurations from one source. A change of the CAs alone is
-// no reason to close a connection: if the server does not have its new certificate yet, that
-// connection is the only way to renew a lease.
-func sameClientCertificate(a, b *tls.Config) bool {
-	return a == b || slices.EqualFunc(a.Certificates, b.Certificates, func(x, y tls.Certificate) bool {
-		return slices.EqualFunc(x.Certificate, y.Certificate, bytes.Equal)
-	})
-}
-
-func (c *config) tlsSource() tlsSource {
+func (c *config) tlsSource() transport.TLSSource {
 	var mu sync.Mutex // guards the variables below
 	current := c.tls
 	var usedRoots *x509.CertPool

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/doubledutch-lock/doubledutch/client/internal/transport"
 )
 
 // noResponseError explains why an endpoint did not respond. It deliberately has no Unwrap, so that
@@ -44,8 +46,8 @@ func explain(base string, err error) *noResponseError {
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
 	switch {
-	case errors.Is(err, errConnectionLimit):
-		return errConnectionLimit
+	case errors.Is(err, transport.ErrConnectionLimit):
+		return &noResponseError{text: err.Error(), unsent: true}
 	case errors.Is(err, errTimeout), errors.Is(err, context.DeadlineExceeded):
 		return &noResponseError{text: "timed out waiting for a response from " + base}
 	case errors.As(err, &certificate):
@@ -58,9 +60,9 @@ func explain(base string, err error) *noResponseError {
 		return &noResponseError{text: "the server does not speak HTTPS; use " + plain, unsent: true, permanent: true}
 	case strings.Contains(err.Error(), tlsAlert):
 		return &noResponseError{text: speaksTLS(base), unsent: true, permanent: true}
-	case errors.Is(err, errHTTP2Only), strings.Contains(err.Error(), http2Response):
+	case errors.Is(err, transport.ErrHTTP2Only), strings.Contains(err.Error(), http2Response):
 		return &noResponseError{text: base + " speaks only HTTP/2; enable HTTP/1.1 there, or use https", unsent: true, permanent: true}
-	case strings.HasSuffix(err.Error(), noProtocolAlert):
+	case strings.HasSuffix(err.Error(), transport.NoProtocolAlert):
 		return &noResponseError{
 			text:   base + " does not speak HTTP, and is probably a peer port; use the node's client port (--listen, 7333 by default)",
 			unsent: true, permanent: true,
@@ -98,18 +100,8 @@ func isSandboxed(op *net.OpError) bool {
 // tlsAlert is part of the error from net/http when a server responds with a TLS alert.
 const tlsAlert = `malformed HTTP response "\x15\x03`
 
-// noProtocolAlert ends the error from crypto/tls when the server speaks none of the offered
-// protocols.
-const noProtocolAlert = "tls: no application protocol"
-
 // http2Response is part of the error from net/http when a server responds with an HTTP/2 frame.
 const http2Response = `malformed HTTP response "\x00\x00`
-
-// http2NotEstablished ends the error from net/http when an HTTP/2 connection closes before its
-// first request.
-const http2NotEstablished = "client conn could not be established"
-
-var errHTTP2Only = errors.New("the server speaks only HTTP/2")
 
 // speaksTLS is the message for an http address of an HTTPS server.
 func speaksTLS(base string) string {

@@ -106,6 +106,7 @@ var bans = []struct {
 	{"internal/httpserver", module + "internal/server", "imports go down"},
 	{"internal/httpserver", module + "internal/frontend/", "imports go down: frontends import it"},
 	{"internal/server", module + "internal/storage", "the server gets the disk status from the node"},
+	{"client/internal/transport", module + "client", "imports go down: it knows neither retries nor leases"},
 	{"client/fence", module, "it talks only to the application's database"},
 	{"client/fence", "github.com/", "fencing must not add dependencies to an application"},
 	{"test/external", module, "it runs any external suite, independently of the code under test"},

@@ -13,7 +13,7 @@ import (
 // libraries are the git pathspecs of the client libraries. They include the few test files through
 // which black-box tests reach into a library, because those change together with it.
 var libraries = []string{
-	":(glob)client/*.go", "client/values", "client/fence",
+	":(glob)client/*.go", "client/internal", "client/values", "client/fence",
 	"clients/python/doubledutch",
 	"clients/typescript/src", ":(glob)clients/typescript/*.*",
 	"clients/java/pom.xml", "clients/java/client", "clients/java/ddtest", "clients/java/shedlock",

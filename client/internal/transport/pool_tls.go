@@ -1,4 +1,4 @@
-package client
+package transport
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptrace"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -47,13 +48,13 @@ var errUseNetHTTP = errors.New("no pooled connection is available")
 // to say so, and that the request can be sent through net/http instead.
 var errPoolCannotGrow = errors.New("cannot open another pooled connection")
 
-// errConnectionLimit means that the server rejected a pooled connection, and that the request can be
+// ErrConnectionLimit means that the server rejected a pooled connection, and that the request can be
 // sent through net/http instead.
-var errConnectionLimit = &noResponseError{text: "the server has too many connections", unsent: true}
+var ErrConnectionLimit = errors.New("the server has too many connections")
 
-// poolTLS is the part of a connPool that only https endpoints have.
+// poolTLS is the part of a pool that only https endpoints have.
 type poolTLS struct {
-	source     tlsSource
+	source     TLSSource
 	serverName string
 
 	open          atomic.Int32 // connections that are open or being opened
@@ -67,20 +68,19 @@ type poolTLS struct {
 	onlyHTTP1        atomic.Bool // net/http's last connection did not negotiate HTTP/2
 }
 
-func newPoolTLS(source tlsSource, serverName string) *poolTLS {
+func newPoolTLS(source TLSSource, serverName string) *poolTLS {
 	return &poolTLS{source: source, serverName: serverName, turn: make(chan struct{}, 1), urgentTurn: make(chan struct{}, 1)}
 }
 
 // accepts reports whether r should use a pooled connection.
-func (t *poolTLS) accepts(r *request) bool {
-	queued := r.serverWait > 0 && r.waits != nil && r.waits.isQueued()
-	return !queued && !t.paused()
+func (t *poolTLS) accepts(r *Request) bool {
+	return !r.Queued && !t.paused()
 }
 
 func (t *poolTLS) paused() bool { return isFuture(t.pausedUntil.Load()) }
 
 // isPaused reports whether the server has recently rejected the pool's connections. p may be nil.
-func (p *connPool) isPaused() bool { return p != nil && p.tls != nil && p.tls.paused() }
+func (p *pool) isPaused() bool { return p != nil && p.tls != nil && p.tls.paused() }
 
 // hasFallback reports whether net/http has recently had a working connection to the endpoint.
 func (t *poolTLS) hasFallback() bool { return isFuture(t.fallbackUntil.Load()) }
@@ -88,7 +88,7 @@ func (t *poolTLS) hasFallback() bool { return isFuture(t.fallbackUntil.Load()) }
 func isFuture(t *time.Time) bool { return t != nil && time.Now().Before(*t) }
 
 // noteFallback records that net/http has received a response to r.
-func (p *connPool) noteFallback(r *request, resp *http.Response) {
+func (p *pool) noteFallback(r *Request, resp *http.Response) {
 	// A full server closes the connection, even after a renewal that it has served.
 	if p == nil || p.tls == nil || resp.Close {
 		return
@@ -96,13 +96,13 @@ func (p *connPool) noteFallback(r *request, resp *http.Response) {
 	t := p.tls
 	t.fallbackUntil.Store(new(time.Now().Add(fallbackValidity)))
 	extra := t.extra.Load()
-	if limit := baseTLSConns + extra; r.serverWait == 0 && t.open.Load() >= limit && limit < maxTLSConns {
+	if limit := baseTLSConns + extra; !r.Waits && t.open.Load() >= limit && limit < maxTLSConns {
 		t.extra.CompareAndSwap(extra, extra+1)
 	}
 }
 
 // pause sends all requests through net/http for a while.
-func (p *connPool) pause() {
+func (p *pool) pause() {
 	p.tls.pausedUntil.Store(new(time.Now().Add(poolPause)))
 	p.tls.extra.Store(0)
 	p.closeIdle()
@@ -111,7 +111,7 @@ func (p *connPool) pause() {
 // yieldToFallback pauses the pool if resp rejects a connection for the server's limits, and
 // net/http can take over. Without a fallback, the pool keeps its connections, because a full server
 // would accept no others.
-func (p *connPool) yieldToFallback(resp *http.Response, body []byte) bool {
+func (p *pool) yieldToFallback(resp *http.Response, body []byte) bool {
 	// Only the server's own message proves that the request had no effect.
 	if p.tls == nil || !p.tls.hasFallback() || !mayBeConnectionLimit(resp) || !bytes.Contains(body, []byte("raise --max-connections")) {
 		return false
@@ -127,7 +127,7 @@ func mayBeConnectionLimit(resp *http.Response) bool {
 }
 
 // connectTLS opens a connection, or returns errUseNetHTTP or errPoolCannotGrow.
-func (p *connPool) connectTLS(ctx context.Context) (*httpConn, error) {
+func (p *pool) connectTLS(ctx context.Context) (*Conn, error) {
 	hasFallback := p.tls.hasFallback()
 	if n := p.tls.open.Add(1); n > baseTLSConns+p.tls.extra.Load() || (n > 1 && !hasFallback) {
 		p.tls.open.Add(-1)
@@ -141,7 +141,7 @@ func (p *connPool) connectTLS(ctx context.Context) (*httpConn, error) {
 }
 
 // handshake opens a connection that has already been counted as open.
-func (p *connPool) handshake() (*httpConn, error) {
+func (p *pool) handshake() (*Conn, error) {
 	c, err := p.connect()
 	if err != nil {
 		p.tls.open.Add(-1)
@@ -157,11 +157,11 @@ func (p *connPool) handshake() (*httpConn, error) {
 	if err = secure.HandshakeContext(ctx); err == nil {
 		return c, nil
 	}
-	c.close()
+	c.Close()
 	if e, ok := errors.AsType[tls.RecordHeaderError](err); ok && string(e.RecordHeader[:]) == "HTTP/" {
 		return nil, http.ErrSchemeMismatch
 	}
-	if strings.HasSuffix(err.Error(), noProtocolAlert) { // the server may speak only HTTP/2
+	if strings.HasSuffix(err.Error(), NoProtocolAlert) { // the server may speak only HTTP/2
 		p.pause()
 		return nil, errUseNetHTTP
 	}
@@ -171,12 +171,12 @@ func (p *connPool) handshake() (*httpConn, error) {
 // takeTurn lets requests get their HTTP/2 connection one at a time. Otherwise net/http would dial
 // for every request that finds no free stream, and a burst of waiters would cost a handshake each.
 // The caller must send r with the returned context, and then call end.
-func (p *connPool) takeTurn(ctx context.Context, r *request) (_ context.Context, end func()) {
+func (p *pool) takeTurn(ctx context.Context, r *Request) (_ context.Context, end func()) {
 	if p == nil || p.tls == nil {
 		return ctx, func() {}
 	}
 	t, turn := p.tls, p.tls.turn
-	if r.isUrgent() {
+	if r.Urgent {
 		turn = t.urgentTurn
 	}
 	end = func() {}
@@ -202,3 +202,23 @@ func (p *connPool) takeTurn(ctx context.Context, r *request) (_ context.Context,
 		end()
 	}}), end
 }
+
+// TLSSource returns the TLS configuration for new connections, or nil for the defaults. It returns
+// the same pointer until a file changes, and the configuration must not be modified.
+//
+// Connections that were opened with an earlier client certificate must not get new requests. The
+// server rejects a request once its connection's client certificate has expired.
+type TLSSource func() *tls.Config
+
+// sameClientCertificate compares two configurations from one source. A change of the CAs alone is
+// no reason to close a connection: if the server does not have its new certificate yet, that
+// connection is the only way to renew a lease.
+func sameClientCertificate(a, b *tls.Config) bool {
+	return a == b || slices.EqualFunc(a.Certificates, b.Certificates, func(x, y tls.Certificate) bool {
+		return slices.EqualFunc(x.Certificate, y.Certificate, bytes.Equal)
+	})
+}
+
+// NoProtocolAlert ends the error from crypto/tls when the server speaks none of the offered
+// protocols.
+const NoProtocolAlert = "tls: no application protocol"

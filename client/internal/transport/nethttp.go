@@ -1,4 +1,4 @@
-package client
+package transport
 
 import (
 	"context"
@@ -12,23 +12,23 @@ import (
 	"time"
 )
 
-// endpointTransport sends the requests to one endpoint that do not use its connPool.
+// roundTripper sends the requests to one endpoint that do not use its pool.
 //
 // An http.Transport cannot be told to stop using a connection that is busy, and an HTTP/2
 // connection is busy for as long as it has an unanswered request. To get new connections,
-// endpointTransport therefore retires the whole http.Transport and starts another. Requests in
+// roundTripper therefore retires the whole http.Transport and starts another. Requests in
 // progress continue, because a late response still counts.
-type endpointTransport struct {
-	source tlsSource
-	clock  *clock
+type roundTripper struct {
+	source TLSSource
+	now    func() time.Duration
 
-	mu        sync.Mutex  // guards the fields below
-	current   *generation // nil until a request needs it
-	retiredAt instant     // of the last call to retire that had an effect
+	mu        sync.Mutex    // guards the fields below
+	current   *generation   // nil until a request needs it
+	retiredAt time.Duration // of the last call to retire that had an effect
 }
 
 // RoundTrip implements http.RoundTripper.
-func (t *endpointTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 	g := t.enter()
 	var conn net.Conn
 	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
@@ -54,7 +54,7 @@ func recoverCause(err error, conn net.Conn) error {
 }
 
 // enter returns the generation for a new request, which must call its leave method when it is over.
-func (t *endpointTransport) enter() *generation {
+func (t *roundTripper) enter() *generation {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	config := t.source()
@@ -69,18 +69,18 @@ func (t *endpointTransport) enter() *generation {
 }
 
 // retire makes later requests use new connections, because of a request that was sent at the given
-// instant. It does nothing if the connections have been replaced since then, so that many requests
+// time. It does nothing if the connections have been replaced since then, so that many requests
 // that fail together cost only one handshake.
-func (t *endpointTransport) retire(sent instant) {
+func (t *roundTripper) retire(sent time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if sent >= t.retiredAt {
-		t.retiredAt = t.clock.now()
+		t.retiredAt = t.now()
 		t.retireLocked()
 	}
 }
 
-func (t *endpointTransport) retireLocked() {
+func (t *roundTripper) retireLocked() {
 	if t.current != nil {
 		t.current.leave()
 		t.current = nil
@@ -109,7 +109,7 @@ func newGeneration(config *tls.Config) *generation {
 		IdleConnTimeout:       idleTimeout,
 		ExpectContinueTimeout: time.Second,
 		// Pings detect a dead connection that carries only event streams, or nothing.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: DefaultTryTimeout, PingTimeout: DefaultTryTimeout},
+		HTTP2: &http.HTTP2Config{SendPingTimeout: keepAlive, PingTimeout: keepAlive},
 	}
 	return g
 }
@@ -140,7 +140,7 @@ func (g *generation) leave() {
 }
 
 func (g *generation) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	d := net.Dialer{Timeout: DefaultPatience, KeepAlive: DefaultTryTimeout}
+	d := net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}
 	conn, err := d.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -180,3 +180,7 @@ func (b *notifyingBody) Close() error {
 	defer b.closed()
 	return b.ReadCloser.Close()
 }
+
+// http2NotEstablished ends the error from net/http when an HTTP/2 connection closes before its
+// first request.
+const http2NotEstablished = "client conn could not be established"

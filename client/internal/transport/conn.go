@@ -1,0 +1,249 @@
+package transport
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// Conn is one pooled connection. It is used by one request at a time.
+type Conn struct {
+	pool  *pool
+	conn  net.Conn      // socket, or the TLS connection on top of it
+	in    *bufio.Reader // reads through Conn.Read
+	left  int           // how many more bytes the response may have
+	out   []byte
+	by    time.Time // the current read deadline; zero for none
+	since time.Time // when the connection became idle
+
+	config  *tls.Config // a configuration with the connection's client certificate
+	socket  net.Conn
+	closed  atomic.Bool // it no longer counts against the size of the pool
+	raw     syscall.RawConn
+	probe   func(fd uintptr) // sets healthy
+	healthy bool
+}
+
+const (
+	// MaxResponse is the largest response body that is read, in bytes.
+	MaxResponse = 64 << 20
+	maxHeader   = 1 << 20 // limit on the response header, in bytes
+	// Writing a larger body could block until the server reads it, so it is not done inline.
+	maxInlineBody = 8 << 10
+
+	roleHeader   = "Cluster-Role"
+	followerRole = "follower"
+)
+
+// ErrHTTP2Only means that the server responded to an HTTP/1.1 request with an HTTP/2 frame.
+var ErrHTTP2Only = errors.New("the server speaks only HTTP/2")
+
+// CloseOn closes the connection when ctx is done, unless stop is called first.
+func (c *Conn) CloseOn(ctx context.Context) (stop func() bool) {
+	if ctx.Done() == nil {
+		return func() bool { return true }
+	}
+	return context.AfterFunc(ctx, c.Close)
+}
+
+// Close aborts any request in progress. It may be called repeatedly, from any goroutine. It sends
+// no TLS alert, which could block.
+func (c *Conn) Close() {
+	_ = c.socket.Close()
+	if c.pool.tls != nil && !c.closed.Swap(true) {
+		c.pool.tls.open.Add(-1)
+	}
+}
+
+// Read implements io.Reader for the buffered reader, and enforces the response size limit.
+func (c *Conn) Read(b []byte) (int, error) {
+	if c.left <= 0 {
+		return 0, errors.New("the response is too large")
+	}
+	n, err := c.conn.Read(b)
+	c.left -= n
+	return n, err
+}
+
+// Send writes the request r.
+func (c *Conn) Send(r *Request) error {
+	b := append(c.out[:0], r.Method...)
+	b = append(append(append(b, ' '), c.pool.path...), r.Path...)
+	if r.Query != "" {
+		b = append(append(b, '?'), r.Query...)
+	}
+	b = append(append(b, " HTTP/1.1\r\nHost: "...), c.pool.host...)
+	b = append(append(append(b, "\r\nUser-Agent: "...), userAgent...), "\r\n"...)
+	if r.Body != nil {
+		b = append(b, "Content-Type: application/json\r\nContent-Length: "...)
+		b = append(strconv.AppendInt(b, int64(len(r.Body)), 10), "\r\n"...)
+	} else if r.Method == http.MethodPost {
+		b = append(b, "Content-Length: 0\r\n"...)
+	}
+	if r.Bearer != "" {
+		b = append(append(append(b, "Authorization: Bearer "...), r.Bearer...), "\r\n"...)
+	}
+	if r.Key != "" {
+		b = append(append(append(b, "Lock-Key: "...), r.Key...), "\r\n"...)
+	}
+	for name, value := range r.Header {
+		b = append(append(append(append(b, name...), ": "...), value...), "\r\n"...)
+	}
+	b = append(append(b, "\r\n"...), r.Body...)
+	if cap(b) <= 2*maxInlineBody {
+		c.out = b
+	}
+	c.left = maxHeader + MaxResponse
+	_, err := c.conn.Write(b)
+	return err
+}
+
+// Await blocks until the first byte of a response arrives, or returns os.ErrDeadlineExceeded at the
+// time by. A zero time means no deadline.
+func (c *Conn) Await(by time.Time) error {
+	if !by.IsZero() && (c.by.IsZero() || c.by.After(by)) {
+		c.limit(by)
+	}
+	for {
+		_, err := c.in.Peek(1)
+		if !errors.Is(err, os.ErrDeadlineExceeded) || !by.IsZero() && !time.Now().Before(by) {
+			return err
+		}
+		// an earlier request's deadline has fired; setting one per request is too costly
+		c.limit(by)
+	}
+}
+
+func (c *Conn) limit(by time.Time) {
+	c.by = by
+	_ = c.conn.SetReadDeadline(by)
+}
+
+// Finish reads the response to r, which must start before by unless by is zero, and then returns c
+// to its pool or closes it. err is the result of sending r, and stop is the result of CloseOn.
+func (c *Conn) Finish(r *Request, by time.Time, err error, stop func() bool) (Response, error) {
+	var resp Response
+	keep := false
+	if err == nil {
+		resp, keep, err = c.receive(r, by)
+	}
+	if stop() && keep {
+		c.pool.put(c)
+	} else {
+		c.Close()
+	}
+	return resp, err
+}
+
+// receive reads a response that starts before by; see Await. keep reports whether the connection
+// can be reused.
+func (c *Conn) receive(r *Request, by time.Time) (_ Response, keep bool, _ error) {
+	if err := c.Await(by); err != nil {
+		return Response{}, false, err
+	}
+	if resp := c.readSimple(); resp.Status != 0 {
+		return resp, true, nil
+	}
+	if b, _ := c.in.Peek(c.in.Buffered()); isHTTP2Frame(b) {
+		return Response{}, false, ErrHTTP2Only
+	}
+	c.limit(by)
+	resp, body, err := c.readGeneral(r)
+	if err != nil {
+		return Response{}, false, err
+	}
+	if c.pool.yieldToFallback(resp, body) {
+		return Response{}, false, ErrConnectionLimit
+	}
+	keep = !resp.Close && len(body) < MaxResponse && resp.StatusCode != http.StatusSwitchingProtocols && resp.StatusCode != http.StatusUnauthorized
+	return newResponse(resp, body), keep, nil
+}
+
+// readSimple parses the common case: a 2xx response that is completely buffered. For any other
+// response it returns the status 0 and consumes nothing.
+func (c *Conn) readSimple() Response {
+	b, _ := c.in.Peek(c.in.Buffered())
+	head, rest, whole := bytes.Cut(b, []byte("\r\n\r\n"))
+	if !whole || len(head) <= len("HTTP/1.1 200") || string(head[:len("HTTP/1.1 2")]) != "HTTP/1.1 2" || head[len("HTTP/1.1 200")] != ' ' {
+		return Response{}
+	}
+	status, err := strconv.Atoi(string(head[len("HTTP/1.1 "):len("HTTP/1.1 200")]))
+	length, atFollower := parseHeader(head)
+	if err != nil || length < 0 || length > len(rest) || status == http.StatusNoContent && length > 0 {
+		return Response{}
+	}
+	resp := Response{Status: status, Body: bytes.Clone(rest[:length]), AtFollower: atFollower}
+	_, _ = c.in.Discard(len(head) + len("\r\n\r\n") + length)
+	return resp
+}
+
+// parseHeader returns the length of the body, and whether the response is a follower's. The length
+// is -1 if the header has no single Content-Length, has other fields about the body or the
+// connection, or has irregular line endings.
+func parseHeader(head []byte) (length int, atFollower bool) {
+	if bytes.Count(head, []byte("\n")) != bytes.Count(head, []byte("\r\n")) {
+		return -1, false
+	}
+	length = -1
+	for _, at, more := bytes.Cut(head, []byte("\r\n")); more; {
+		var line []byte
+		line, at, more = bytes.Cut(at, []byte("\r\n"))
+		name, value, _ := bytes.Cut(line, []byte(":"))
+		switch {
+		case len(name) == 0, name[0] == ' ', name[0] == '\t',
+			isHeader(name, "Connection"), isHeader(name, "Transfer-Encoding"), isHeader(name, "Content-Encoding"):
+			return -1, false
+		case isHeader(name, roleHeader):
+			atFollower = string(bytes.Trim(value, " ")) == followerRole
+		case isHeader(name, "Content-Length"):
+			n, err := strconv.ParseUint(string(bytes.Trim(value, " ")), 10, 31)
+			if err != nil || length >= 0 {
+				return -1, false
+			}
+			length = int(n)
+		}
+	}
+	return length, atFollower
+}
+
+func isHeader(name []byte, want string) bool {
+	return len(name) == len(want) && strings.EqualFold(string(name), want)
+}
+
+// readGeneral parses any response with net/http.
+func (c *Conn) readGeneral(r *Request) (*http.Response, []byte, error) {
+	asked, err := http.NewRequest(r.Method, c.pool.base+r.Path, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	for {
+		resp, err := http.ReadResponse(c.in, asked)
+		if err != nil {
+			return nil, nil, err
+		}
+		if resp.StatusCode/100 == 1 && resp.StatusCode != http.StatusSwitchingProtocols {
+			continue // skip informational responses
+		}
+		body, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponse))
+		_ = resp.Body.Close()
+		return resp, body, err
+	}
+}
+
+// isHTTP2Frame reports whether b starts with the SETTINGS or GOAWAY frame with which an HTTP/2-only
+// server responds to an HTTP/1.1 request: a small 24-bit length followed by the frame type.
+func isHTTP2Frame(b []byte) bool {
+	const settings, goAway = 4, 7
+	return len(b) >= 4 && b[0] == 0 && b[1] == 0 && (b[3] == settings || b[3] == goAway)
+}

@@ -1,0 +1,55 @@
+package transport
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"net/http"
+	"testing"
+)
+
+// FuzzReadSimple compares readSimple with net/http.
+func FuzzReadSimple(f *testing.F) {
+	for _, response := range []string{
+		"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}",
+		"HTTP/1.1 200 OK\r\ncontent-length:2 \r\nDate: x\r\n\r\n{}HTTP/1.1 200",
+		"HTTP/1.1 202 Accepted\r\nContent-Length: 5\r\n\r\n{}",
+		"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}",
+		"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\n{}",
+		"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nX: y\r\n Content-Length: 2\r\n\r\n{}",
+		"HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n",
+		"HTTP/1.1 200\r\nContent-Length: +1\r\n\r\n{}",
+		"HTTP/1.1 200 OK\nContent-Length: 2\n\r\n\r\n{}",
+		"HTTP/1.1 20x OK\r\nContent-Length: 2\r\n\r\n{}",
+		"HTTP/1.1 204 No\n\nContent\r\nContent-Length: 0\r\n\r\n",
+		"HTTP/1.1 204 No Content\r\nContent-Length: 2\r\n\r\n{}",
+	} {
+		f.Add([]byte(response))
+	}
+	f.Fuzz(func(t *testing.T, response []byte) {
+		l := &Conn{in: bufio.NewReader(bytes.NewReader(response))}
+		_, _ = l.in.Peek(1)
+		simple := l.readSimple()
+		status, body := simple.Status, simple.Body
+		if status == 0 {
+			if whole, _ := io.ReadAll(l.in); !bytes.Equal(whole, response) {
+				t.Fatalf("readSimple failed but consumed %q", response[:len(response)-len(whole)])
+			}
+			return
+		}
+		in := bufio.NewReader(bytes.NewReader(response))
+		resp, err := http.ReadResponse(in, nil)
+		if err != nil {
+			return // net/http is stricter about header fields that do not matter here
+		}
+		want, err := io.ReadAll(resp.Body)
+		if err != nil || status != resp.StatusCode || !bytes.Equal(body, want) || resp.Close {
+			t.Fatalf("%d %q, net/http reads %d %q, close %v, %v", status, body, resp.StatusCode, want, resp.Close, err)
+		}
+		rest, _ := io.ReadAll(l.in)
+		if wantRest, _ := io.ReadAll(in); !bytes.Equal(rest, wantRest) {
+			t.Fatalf("got %q unread, but net/http leaves %q", rest, wantRest)
+		}
+	})
+}

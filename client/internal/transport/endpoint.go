@@ -1,0 +1,177 @@
+// Package transport manages the client's connections. An [Endpoint] sends requests to one server;
+// retries and failover are up to the caller.
+//
+// A request takes one of two paths. Most use a pool of HTTP/1.1 connections (pool.go, conn.go),
+// which costs much less CPU than net/http. The others go through net/http (nethttp.go): event
+// streams, requests through a proxy, long waits over HTTPS (pool_tls.go), and all requests if the
+// application has supplied its own HTTP client.
+package transport
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"net/http"
+	"net/http/httptrace"
+	"slices"
+	"time"
+)
+
+// Request is an HTTP request to an endpoint.
+type Request struct {
+	Method, Path, Query string
+	Body                []byte            // JSON; nil for no body
+	Bearer              string            // the API key, if not empty
+	Key                 string            // the Lock-Key header, if not empty
+	Header              map[string]string // additional headers, whose names are not canonicalized
+
+	Waits     bool // the server may hold the request while it waits for a lock
+	Queued    bool // it is a later poll of a waiter that the server has queued
+	Urgent    bool // it is a renewal or a release
+	SingleUse bool // the connection that carries it takes no further requests
+}
+
+// Response is a complete HTTP response.
+type Response struct {
+	Status     int
+	Body       []byte
+	HTTP       *http.Response // may be nil if the status is 2xx
+	AtFollower bool           // it has the mark of a follower
+}
+
+func newResponse(resp *http.Response, body []byte) Response {
+	return Response{Status: resp.StatusCode, Body: body, HTTP: resp, AtFollower: slices.Contains(resp.Header[roleHeader], followerRole)}
+}
+
+const userAgent = "doubledutch-go"
+
+// Endpoint holds the connections to one server. It is safe for concurrent use.
+type Endpoint struct {
+	base string // scheme://host[:port][/path], without a trailing slash
+	pool *pool  // nil if all requests go through net/http
+	http *http.Client
+	own  *roundTripper // the transport of http; nil if http is the application's
+}
+
+// New returns an endpoint with connections of its own. now reads the clock to which the argument of
+// [Endpoint.ReplaceConnections] refers.
+func New(base string, source TLSSource, now func() time.Duration) *Endpoint {
+	own := &roundTripper{source: source, now: now}
+	e := WithClient(base, http.Client{Transport: own})
+	e.pool, e.own = newPool(base, source, http.ProxyFromEnvironment), own
+	return e
+}
+
+// WithClient returns an endpoint that sends all requests through h, without following redirects.
+func WithClient(base string, h http.Client) *Endpoint {
+	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &Endpoint{base: base, http: &h}
+}
+
+// Idle returns an idle connection on which r can be sent without blocking, or nil if there is none.
+// The caller must call [Conn.Finish] or [Conn.Close].
+func (e *Endpoint) Idle(r *Request) *Conn {
+	if len(r.Body) > maxInlineBody || !e.pool.canSend(r) {
+		return nil
+	}
+	return e.pool.getIdle()
+}
+
+// Do sends r and reads the response. Unless sending is nil, it is called before any part of r can be
+// sent. rejected is called if the server has no room for another pooled connection, in which case r
+// goes through net/http.
+func (e *Endpoint) Do(ctx context.Context, r *Request, sending, rejected func()) (Response, error) {
+	if e.pool.canSend(r) {
+		switch c, err := e.pool.get(ctx); {
+		case err == nil:
+			stop := c.CloseOn(ctx)
+			if sending != nil {
+				sending()
+			}
+			if resp, err := c.Finish(r, time.Time{}, c.Send(r), stop); !errors.Is(err, ErrConnectionLimit) {
+				return resp, err
+			}
+			rejected()
+		case errors.Is(err, errPoolCannotGrow):
+			rejected()
+		case !errors.Is(err, errUseNetHTTP):
+			return Response{}, err
+		}
+	}
+	if sending != nil {
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sending() }})
+	}
+	resp, err := e.Open(ctx, r)
+	if err != nil {
+		return Response{}, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponse))
+	if err != nil {
+		return Response{}, err
+	}
+	return newResponse(resp, body), nil
+}
+
+// Open sends r through net/http. The caller must read and close the response body.
+func (e *Endpoint) Open(ctx context.Context, r *Request) (*http.Response, error) {
+	target := e.base + r.Path
+	if r.Query != "" {
+		target += "?" + r.Query
+	}
+	var body io.Reader
+	if r.Body != nil {
+		body = bytes.NewReader(r.Body)
+	}
+	ctx, endTurn := e.pool.takeTurn(ctx, r)
+	defer endTurn()
+	req, err := http.NewRequestWithContext(ctx, r.Method, target, body)
+	if err != nil {
+		return nil, err
+	}
+	req.Close = r.SingleUse
+	req.Header.Set("User-Agent", userAgent)
+	if r.Body != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	if r.Bearer != "" {
+		req.Header.Set("Authorization", "Bearer "+r.Bearer)
+	}
+	if r.Key != "" {
+		req.Header.Set("Lock-Key", r.Key)
+	}
+	for name, value := range r.Header {
+		req.Header[name] = []string{value}
+	}
+	resp, err := e.http.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	e.pool.noteFallback(r, resp)
+	resp.Request = req // a custom transport may not have set it
+	return resp, nil
+}
+
+// ReplaceConnections makes later requests use new connections, because of a request that was sent
+// at the given time. Of the application's HTTP client, it can close only the idle ones.
+func (e *Endpoint) ReplaceConnections(sent time.Duration) {
+	if e.own == nil {
+		e.http.CloseIdleConnections()
+		return
+	}
+	e.pool.dropIdle()
+	e.own.retire(sent)
+}
+
+// IsFull reports whether the server has recently rejected pooled connections.
+func (e *Endpoint) IsFull() bool { return e.pool.isPaused() }
+
+// Close closes the endpoint's own connections, once their requests have finished.
+func (e *Endpoint) Close() {
+	if e.own != nil {
+		e.own.retire(math.MaxInt64)
+	}
+	e.pool.end()
+}

@@ -1,0 +1,255 @@
+package transport
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// pool holds the HTTP/1.1 connections to one endpoint. Requests on them bypass net/http's
+// transport, which costs much more per request. A pool is used only for endpoints without a proxy,
+// and only if the application has not supplied its own HTTP client.
+type pool struct {
+	base          string // the endpoint's URL
+	host, address string // the Host header, and the address to dial
+	path          string // prefix of every request path
+	direct        func() bool
+	tls           *poolTLS // nil for an http endpoint
+	dialer        net.Dialer
+
+	ctx    context.Context //nolint:containedctx // bounds the dials, which outlive their requests
+	cancel context.CancelFunc
+	dials  sync.WaitGroup
+
+	mu     sync.Mutex // guards the fields below
+	idle   []*Conn    // most recently used last
+	closed bool
+	sweep  *time.Timer // closes connections that have been idle for too long; nil if none is idle
+}
+
+const (
+	maxIdleConns = 512
+	idleTimeout  = 45 * time.Second // less than that of the server, and of common load balancers
+	// connections idle for less than this are not probed, which saves a system call
+	skipProbeWithin = time.Millisecond
+	dialTimeout     = 15 * time.Second
+	keepAlive       = 3 * time.Second // between TCP probes, and between HTTP/2 pings
+)
+
+// newPool returns nil if requests to base must go through net/http.
+func newPool(base string, source TLSSource, proxyFor func(*http.Request) (*url.URL, error)) *pool {
+	u, err := url.Parse(base)
+	if err != nil || !canProbe {
+		return nil
+	}
+	p := &pool{base: base, host: u.Host, path: u.EscapedPath()}
+	port := "80"
+	if u.Scheme == "https" {
+		// net/http encodes international host names, and offers the application's own protocols.
+		if config := source(); !isPrintable(u.Host) || (config != nil && len(config.NextProtos) > 0) {
+			return nil
+		}
+		p.tls, port = newPoolTLS(source, u.Hostname()), "443"
+	}
+	p.dialer = net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+	p.direct = sync.OnceValue(func() bool {
+		proxy, err := proxyFor(&http.Request{URL: u})
+		return proxy == nil && err == nil
+	})
+	return p
+}
+
+// canSend reports whether r can be sent on this pool. Requests that net/http might reject or escape
+// are left to net/http.
+func (p *pool) canSend(r *Request) bool {
+	if p == nil || !strings.HasPrefix(r.Path, "/") || strings.Contains(r.Path, "#") || !isPrintable(r.Path) || !isPrintable(r.Query) || !isPrintable(r.Key) || !isPrintable(r.Bearer) {
+		return false
+	}
+	for _, value := range r.Header {
+		if !isPrintable(value) {
+			return false
+		}
+	}
+	return p.direct() && (p.tls == nil || p.tls.accepts(r))
+}
+
+func isPrintable(s string) bool {
+	for i := range len(s) {
+		if s[i] <= ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+// getIdle returns a healthy idle connection, or nil if there is none.
+func (p *pool) getIdle() *Conn {
+	for {
+		c := p.newest()
+		if c == nil || c.isReusable() {
+			return c
+		}
+		c.Close()
+	}
+}
+
+// isReusable reports whether an idle connection can take another request.
+func (c *Conn) isReusable() bool {
+	if t := c.pool.tls; t != nil {
+		config := t.source()
+		if !sameClientCertificate(c.config, config) {
+			return false
+		}
+		c.config = config
+	}
+	return c.in.Buffered() == 0 && (time.Since(c.since) < skipProbeWithin || c.isHealthy())
+}
+
+func (p *pool) newest() *Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) == 0 {
+		return nil
+	}
+	last := len(p.idle) - 1
+	c := p.idle[last]
+	p.idle[last] = nil
+	p.idle = p.idle[:last]
+	return c
+}
+
+// isHealthy reports whether the idle connection is still open and has received no data.
+func (c *Conn) isHealthy() bool {
+	c.healthy = false
+	return c.raw.Control(c.probe) == nil && c.healthy
+}
+
+// get returns an idle connection or dials a new one. See connectTLS for its special errors.
+func (p *pool) get(ctx context.Context) (*Conn, error) {
+	if c := p.getIdle(); c != nil {
+		return c, nil
+	}
+	if p.tls != nil {
+		return p.connectTLS(ctx)
+	}
+	return p.open(ctx, p.connect)
+}
+
+// open returns the result of connect. If ctx ends first, the connection is still completed and
+// pooled. Otherwise a caller whose deadlines are shorter than a name lookup or a handshake would
+// never get one.
+func (p *pool) open(ctx context.Context, connect func() (*Conn, error)) (*Conn, error) {
+	var c *Conn
+	done := make(chan error)
+	p.dials.Go(func() {
+		var err error
+		c, err = connect()
+		select {
+		case done <- err:
+		case <-ctx.Done():
+			if err == nil {
+				p.put(c)
+			}
+		}
+	})
+	select {
+	case err := <-done:
+		return c, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (p *pool) connect() (*Conn, error) {
+	conn, err := p.dialer.DialContext(p.ctx, "tcp", p.address)
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{pool: p, conn: conn, socket: conn}
+	c.in = bufio.NewReader(c)
+	c.probe = func(fd uintptr) { c.healthy = probeIdle(fd) }
+	if c.raw, err = conn.(syscall.Conn).SyscallConn(); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// put returns c to the pool.
+func (p *pool) put(c *Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed || len(p.idle) >= maxIdleConns || p.isPaused() {
+		c.Close()
+		return
+	}
+	c.since = time.Now()
+	p.idle = append(p.idle, c)
+	if p.sweep == nil {
+		p.sweep = time.AfterFunc(idleTimeout, p.closeExpired)
+	}
+}
+
+// closeExpired closes the connections that have been idle for too long.
+func (p *pool) closeExpired() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := 0
+	for n < len(p.idle) && time.Since(p.idle[n].since) >= idleTimeout {
+		p.idle[n].Close()
+		n++
+	}
+	p.idle = append([]*Conn(nil), p.idle[n:]...)
+	if p.tls != nil && n > 0 {
+		p.tls.extra.Store(max(p.tls.open.Load()-baseTLSConns, 0))
+	}
+	p.sweep = nil
+	if len(p.idle) > 0 && !p.closed {
+		p.sweep = time.AfterFunc(idleTimeout-time.Since(p.idle[0].since), p.closeExpired)
+	}
+}
+
+// end closes the idle connections now, and all others when their requests finish.
+func (p *pool) end() {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	p.dropIdle()
+	p.cancel()
+	p.dials.Wait()
+}
+
+// dropIdle closes all idle connections. The caller also replaces net/http's connections.
+func (p *pool) dropIdle() {
+	if p == nil {
+		return
+	}
+	if p.tls != nil {
+		p.tls.fallbackUntil.Store(nil)
+	}
+	p.closeIdle()
+}
+
+func (p *pool) closeIdle() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.idle {
+		c.Close()
+	}
+	p.idle = nil
+	if p.sweep != nil && p.sweep.Stop() {
+		p.sweep = nil
+	}
+}
