@@ -99,7 +99,8 @@ def renew_once(settings: Settings, renewal: Renewal, request: Request | None = N
     Raises Unavailable, Unknown, or Refused if the request is rejected for an unrelated reason, such
     as a wrong API key.
     """
-    left = renewal.validity.remaining()
+    # Just before the maximum holding time, the caller's request would time out and blame the servers.
+    left = renewal.validity.remaining() if request is None else renewal.validity.remaining_without_max_hold()
     if left <= 0:
         return False
     timeout, backoff = min(settings.try_timeout, left / 3), min(2.0, left / 10)

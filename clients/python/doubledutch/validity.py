@@ -82,6 +82,10 @@ class Validity:
             return 0.0
         return 0.0 if self._find_loss() else max(self.end - self._clock(), 0.0)
 
+    def remaining_without_max_hold(self) -> float:
+        """Like `remaining`, but a maximum holding time that is still ahead does not count."""
+        return max(self._end - self._clock(), 0.0) if self.remaining() else 0.0
+
     def remaining_on_server(self) -> float:
         """Returns the seconds until the last renewal ends on the server, without any margin."""
         return max(self._sent + self._duration - self._clock(), 0.0)

@@ -29,6 +29,7 @@ from doubledutch.flow import Send, call
 from doubledutch.model import EventReader
 from doubledutch.releasing import UnconfirmedReleases, release
 from doubledutch.renewing import Renewal, SessionLock, check_session_locks, renew_until_lost
+from doubledutch.tasks import report_progress
 from doubledutch.validity import Validity
 from doubledutch.wire import Proxy, Response, TransportFailure
 
@@ -384,6 +385,13 @@ class FlowTest(unittest.TestCase):
             assert acquisition.unconfirmed is not None
             self.world.result(acquisition.unconfirmed.retry(self.settings(), 5))
             self.assertEqual(len(self.sent) - before, releases)
+
+    def test_progress_just_before_max_hold_names_that_limit(self) -> None:
+        self.script(response(200, GRANT), delay=0.1)
+        validity, target = Validity(self.world.clock, 0, 30, 0.5), protocol.task_target("t", {})
+        validity.limit(0.05)
+        progress = report_progress(self.settings(), target, "k", "half", Renewal("t", validity, protocol.renew(target, "k")))
+        self.assertRaisesRegex(LeaseLost, "maximum holding time", self.world.result, progress)
 
     def test_acquire_in_an_expired_session_raises(self) -> None:
         self.script(response(200, {"id": "s", "ttl": 30, "expires_in": 30}), problem(404, "no_session"))

@@ -149,9 +149,8 @@ export class Claim extends Kept {
 	/** Publishes a progress message of at most 16 KiB, and renews the claim. */
 	async progress(text: string): Promise<void> {
 		this.check();
-		const until = this.core.platform.now() + this.remainingMs;
 		const body = { key: this.#key, progress: text };
-		const result = await renewal(this.core, `${taskPath(this.name)}/renew`, body, until, this.signal);
+		const result = await renewal(this.core, `${taskPath(this.name)}/renew`, body, this.renewer.expiry, this.signal);
 		if (result.kind !== "success") throw errorOf(`report the progress of ${describeTask(this.name)}`, result);
 		this.renewer.extend(result.sent, result.fields);
 	}

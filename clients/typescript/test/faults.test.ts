@@ -77,6 +77,18 @@ describe("retries", () => {
 		assert.ok(releases <= 3, `${String(releases)} requests`);
 	});
 
+	it("a progress report just before maxHold names that limit, even if timers fire early", async () => {
+		const world = new World();
+		const network: Network = async (request) => {
+			const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
+			if (request.url.endsWith("/renew")) await world.sleep(100);
+			return replyOf({ status: 200, body: { key, status: "claimed", token: 1, attempt: 1, ttl: 30, expires_in: 30 } });
+		};
+		const dd = new SimClient({ ...world.platform(network), after: (ms, f) => world.after(ms > 1 ? ms - 1 : ms, f) });
+		const done = dd.once("t", (claim) => claim.progress("half"), { maxHold: "50ms" });
+		await assert.rejects(world.run(done), { code: "max_hold" });
+	});
+
 	it("one request's rejection does not delay other requests", async () => {
 		const world = new World();
 		const server = perfect(new SimServer(world));
