@@ -9,6 +9,7 @@ import unittest
 from dataclasses import replace
 from typing import Any, Callable
 from unittest import mock
+from unittest import mock
 
 from doubledutch import protocol, tasks
 from doubledutch.acquiring import Acquisition, Place, acquire, open_session
@@ -392,6 +393,16 @@ class FlowTest(unittest.TestCase):
         validity.limit(0.05)
         progress = report_progress(self.settings(), target, "k", "half", Renewal("t", validity, protocol.renew(target, "k")))
         self.assertRaisesRegex(LeaseLost, "maximum holding time", self.world.result, progress)
+
+    def test_fast_path_for_a_plain_name_matches_the_general_one(self) -> None:
+        for name in ("db", "a/b c?d%", "\u00e9\u00a0"):
+            self.assertEqual(protocol.lock_target(name), protocol.lock_target(protocol.Want(name)))
+
+    def test_default_owner_follows_a_fork(self) -> None:
+        s = replace(self.settings(), owner=None)
+        for pid in (1, 1, 2):
+            with mock.patch("os.getpid", return_value=pid):
+                self.assertRegex(s.owner_now(), f".-{pid}$")
 
     def test_acquire_in_an_expired_session_raises(self) -> None:
         self.script(response(200, {"id": "s", "ttl": 30, "expires_in": 30}), problem(404, "no_session"))
