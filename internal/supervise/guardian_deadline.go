@@ -107,10 +107,15 @@ func (g *guard) startTimeLimit() {
 	}
 }
 
-// onTimeout starts terminating the command, because it has reached its time limit.
+// onTimeout starts terminating the command, because it has reached its time limit. If the command has
+// exited and left only daemons behind, such as gpg-agent, no work is cut short, so its result stands.
 func (g *guard) onTimeout() {
-	g.print.println("the command has reached --max-runtime: sending SIGTERM, and SIGKILL in " + roundDuration(g.config.Grace))
-	g.timedOut, g.forceKillAt = true, now().add(g.config.Grace)
+	what := "the command has reached --max-runtime"
+	if g.timedOut = !g.ended || !g.hasOnlyDaemons(); !g.timedOut {
+		what = "the command has exited, and its detached processes have reached --max-runtime (see --leftover)"
+	}
+	g.print.println(what + ": sending SIGTERM, and SIGKILL in " + roundDuration(g.config.Grace))
+	g.forceKillAt = now().add(g.config.Grace)
 	g.terminate()
 }
 

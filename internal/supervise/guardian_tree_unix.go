@@ -5,6 +5,7 @@ package supervise
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -82,6 +83,17 @@ func (g *guard) group() []process {
 		}
 	}
 	return members
+}
+
+// hasOnlyDaemons reports whether all descendants have left the command's session. A process group of
+// their own is not enough, because timeout(1) and job control give one to ordinary background work.
+func (g *guard) hasOnlyDaemons() bool {
+	all, errList := g.tree.list()
+	own, errSession := unix.Getsid(0)
+	return errList == nil && errSession == nil && !slices.ContainsFunc(all, func(p process) bool {
+		session, err := unix.Getsid(p.pid)
+		return err != nil || session == own
+	})
 }
 
 // signalGroup signals the command's process group. After the command has been reaped, the group ID

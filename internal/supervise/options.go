@@ -95,7 +95,8 @@ type Outcome struct {
 	Started bool
 	// Lost means that the command was terminated, or not started, because its lease was ending.
 	Lost bool
-	// TimedOut means that the command was terminated because it had reached MaxRuntime.
+	// TimedOut means that the command was terminated because it had reached MaxRuntime. It is false
+	// if the command had exited by then, and all its leftover processes were in sessions of their own.
 	TimedOut bool
 	// Interrupted means that SIGINT ended the command or its leftover processes. Alone means that
 	// the command had the terminal, so that Ctrl-C reached no other process of the shell's job.

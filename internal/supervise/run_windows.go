@@ -151,6 +151,9 @@ func (g *guard) gone() bool {
 
 func (g *guard) left() ([]int, error) { return g.job.processes() }
 
+// hasOnlyDaemons returns false, because nothing distinguishes a daemon from background work here.
+func (*guard) hasOnlyDaemons() bool { return false }
+
 // sendTerm sends Ctrl-Break, the closest equivalent of SIGTERM. It reaches only processes that
 // share this console.
 func (g *guard) sendTerm() {
