@@ -5,15 +5,14 @@ import (
 	"context"
 	"errors"
 	"os"
-	"sync/atomic"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
 const (
-	// drainTimeout is how long a pipe may stay silent after the command's processes have exited. It
-	// matters only if one of them has passed its stream to another process, which prevents an EOF.
+	// drainTimeout is how long, in total, to wait for more output after the command has exited. It
+	// matters only if a process that lives on has the pipe open, which prevents an EOF.
 	drainTimeout = time.Second
 	// maxPipeBytes is the most that an exited command can have left in a pipe.
 	maxPipeBytes = 1 << 20
@@ -30,14 +29,14 @@ type capture struct {
 	// the order of their lines.
 	stdout, stderr *os.File
 
-	readers []*os.File
-	copied  chan error // one result for each reader
-	exited  atomic.Bool
-	tail    tail
+	pipes  int
+	copied chan error    // one result for each pipe
+	exited chan struct{} // closed when the command has exited
+	tail   tail
 }
 
 func startCapture() (c *capture, err error) {
-	c = &capture{copied: make(chan error, 2)}
+	c = &capture{copied: make(chan error, 2), exited: make(chan struct{})}
 	if c.stdout, err = c.pipeTo(os.Stdout); err != nil {
 		return nil, err
 	}
@@ -61,52 +60,52 @@ func isSameFile(a, b *os.File) bool {
 func (c *capture) pipeTo(dst *os.File) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err == nil {
-		c.readers = append(c.readers, r)
-		go func() { c.copied <- c.copy(dst, r) }()
+		c.pipes++
+		go func() {
+			c.copied <- c.copy(dst, r)
+			_ = r.Close() // later writes fail, rather than block
+		}()
 	}
 	return w, err
 }
 
-// copy copies until src ends. If dst fails, it closes src, so that the command's later writes fail
-// too, and returns the error.
-func (c *capture) copy(dst, src *os.File) error {
-	defer func() { _ = src.Close() }()
+// copy copies until src ends, dst fails, or what the exited command has left in src has been copied.
+func (c *capture) copy(dst, src *os.File) (err error) {
 	buf := make([]byte, 64<<10)
-	for drained := 0; drained <= maxPipeBytes; {
-		isDraining := c.exited.Load()
-		if isDraining {
-			_ = src.SetReadDeadline(time.Now().Add(drainTimeout))
+	for drained, timeLeft := 0, drainTimeout; drained <= maxPipeBytes && err == nil; {
+		read, n := make(chan int, 1), 0
+		go func() { // pipes have no deadlines on Windows
+			n, _ := src.Read(buf)
+			read <- n
+		}()
+		select {
+		case n = <-read:
+		case <-c.exited:
+			began := time.Now()
+			select {
+			case n = <-read:
+			case <-time.After(timeLeft):
+			}
+			drained, timeLeft = drained+n, timeLeft-time.Since(began)
 		}
-		n, err := src.Read(buf)
-		if os.IsTimeout(err) && !isDraining {
-			continue // finish has interrupted the read
-		}
-		if err != nil {
+		if n == 0 {
 			break
 		}
 		c.tail.add(buf[:n])
 		// The command may have the terminal, which puts this process in the background.
-		if supervise.WithoutSIGTTOU(func() { _, err = dst.Write(buf[:n]) }); err != nil {
-			return err
-		}
-		if isDraining {
-			drained += n
-		}
+		supervise.WithoutSIGTTOU(func() { _, err = dst.Write(buf[:n]) })
 	}
-	return nil
+	return err
 }
 
 // finish waits until the output of the exited command has been passed on, or until abandonTimeout
 // after ctx has ended. An error means that some of the output was lost.
 func (c *capture) finish(ctx context.Context) (err error) {
 	_, _ = c.stdout.Close(), c.stderr.Close()
-	for _, r := range c.readers {
-		_ = r.SetReadDeadline(time.Now().Add(drainTimeout))
-	}
-	c.exited.Store(true)
+	close(c.exited)
 	ended := ctx.Done()
 	var abandon <-chan time.Time
-	for left := len(c.readers); left > 0; {
+	for left := c.pipes; left > 0; {
 		select {
 		case failed := <-c.copied:
 			err = cmp.Or(err, failed)

@@ -65,7 +65,7 @@ Examples:
     doubledutch run llm/requests,llm/tokens --take llm/tokens=2000 -- ./summarize
     doubledutch run --once migrate-42 -- ./migrate
     doubledutch run deploy/prod --once deploy/prod --revision "$BUILD_NUMBER" -- ./deploy
-    doubledutch run nightly --cron "30 2 * * *" --max-runtime 1h --keep-output --if-busy=skip -- ./nightly-job
+    doubledutch run nightly --cron "30 2 * * *" --max-runtime 1h --keep-output --leftover=leave --if-busy=skip -- ./nightly-job
 
 The command's environment:
 
@@ -119,8 +119,6 @@ func (r *Cmd) check(s *cmdutil.Sources) error {
 		return errors.New("--retry-delay, --at-most-once and --at-least need a task; add --once, --every or --cron")
 	case task == "" && s.From["keep-output"] == cmdutil.FromCommandLine && r.KeepOutput:
 		return errors.New("--keep-output needs a task; add --once, --every or --cron")
-	case task != "" && r.KeepOutput && r.Leftover == string(supervise.Leave):
-		return errors.New("--keep-output and --leftover=leave contradict each other, because a process that outlives run could no longer print; use only one of them")
 	case r.grace() > r.TTL.Value()/3:
 		return fmt.Errorf("--grace must not exceed a third of --ttl, or one failed renewal would stop the command; a grace period of %s needs --ttl %s",
 			cmdutil.FormatSeconds(r.grace().Seconds()), cmdutil.FormatSeconds(3*r.grace().Seconds()))
