@@ -30,8 +30,9 @@ func (t *tail) add(p []byte) {
 	t.end = append(append(t.end[:0], kept...), p...)
 }
 
-// controlSequence matches the sequences with which programs colour text and move the cursor.
-var controlSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]`)
+// controlSequence matches the sequences with which programs colour text, move the cursor and select a
+// character set. "tput sgr0" does the first and the last.
+var controlSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|\x1b[ -/]+[0-~]|\x1b[78]|[\x0e\x0f]`)
 
 // text returns the last lines as valid UTF-8 without control characters, except tabs and newlines.
 func (t *tail) text() string {

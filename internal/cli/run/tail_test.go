@@ -14,6 +14,7 @@ func TestTailIsBoundedText(t *testing.T) {
 		"CRLF":          {"a\r\nb\r\n", "a\nb"},
 		"progress bar":  {"1%\r50%\r99%\ndisk full", "99%\ndisk full"},
 		"colours":       {"\x1b[1;31merror\x1b[0m:\tno", "error:\tno"},
+		"tput sgr0":     {"xterm\x1b(B\x1b[m, linux\x1b[m\x0f, \x1b7saved\x1b8", "xterm, linux, saved"},
 		"binary":        {"a\x00\xff\x1b]0;title\a\u009b", "a\uFFFD\uFFFD\uFFFD]0;title\uFFFD\uFFFD"},
 	} {
 		for _, chunk := range []int{1000, 7, len(c.output)} {
