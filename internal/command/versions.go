@@ -13,7 +13,7 @@ package command
 //     and CheckSettings must allow that.
 //  3. Run "make golden" when the version is complete. Keep the older golden files: every later
 //     release must replay them with the same hashes, outcomes and bytes.
-const Version = 8
+const Version = 9
 
 // FirstVersion has locks and sessions. Every table starts with it.
 const FirstVersion = 1
@@ -147,4 +147,17 @@ const (
 	// VersionTaskControls adds pauses, manual runs, the output of failed attempts and verdicts on
 	// earlier times. The history drops a run whose outcome is unknown last.
 	VersionTaskControls = 8
+)
+
+// Version 9.
+const (
+	// VersionLateFirstCalls gives the first call after an edit its run however late it is in the
+	// window, unless the job has run shortly before. A call that is skipped for that reason is told.
+	VersionLateFirstCalls = 9
+	// VersionSharedAttempts lets a pending manual run share a scheduled attempt that starts first, and
+	// makes its success skip the calls for runs that have no attempts left.
+	VersionSharedAttempts = 9
+	// VersionStrictInterval applies AtLeast to a run whose claims were only reserved before another run
+	// ended.
+	VersionStrictInterval = 9
 )

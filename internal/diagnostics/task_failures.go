@@ -13,6 +13,9 @@ import (
 // This file has the findings about attempts that have failed. They last while a retry or a later run
 // is in progress, so that an alert does not start over with each one.
 
+// noticeWeight is the weight of the failure of an abandoned or paused task.
+const noticeWeight = 250
+
 // abandonedAfter is how long a failed task without a schedule needs action.
 const abandonedAfter = 24 * time.Hour
 
@@ -24,18 +27,18 @@ func (c *TaskClock) IsAbandoned(r *task.Report) bool {
 
 // analyzeUnscheduled returns the findings about a task without a schedule.
 func (c *TaskClock) analyzeUnscheduled(r *task.Report) []Finding {
-	found := analyzeCurrentRun(r)
+	found := c.analyzeCurrentRun(r)
 	for i := range found {
 		if found[i].unscheduled = true; c.IsAbandoned(r) {
-			found[i].Weight = 250
+			found[i].Weight = noticeWeight
 		}
 	}
 	return found
 }
 
 // analyzeCurrentRun judges a task without consulting its history.
-func analyzeCurrentRun(r *task.Report) []Finding {
-	run := task.Run{Outcome: task.RunOpen, Attempts: r.Attempts, Text: r.Text, Owner: r.Owner, SlotStart: r.SlotStart, SlotEnd: r.SlotEnd}
+func (c *TaskClock) analyzeCurrentRun(r *task.Report) []Finding {
+	run := task.Run{Outcome: task.RunOpen, Attempts: r.Attempts, Token: r.Token, Text: r.LastError(), Owner: r.Owner, SlotStart: r.SlotStart, SlotEnd: r.SlotEnd}
 	kind := TaskAttemptFailed
 	switch r.Status {
 	case task.Running:
@@ -48,26 +51,23 @@ func analyzeCurrentRun(r *task.Report) []Finding {
 	if r.Status == task.Done || kind == TaskAttemptFailed && run.Attempts == 0 {
 		return nil
 	}
-	return []Finding{failure(r, kind, &run, r.Output)}
+	return []Finding{c.failure(r, kind, &run, r.Output)}
 }
 
 // analyzeFailedRuns returns the findings about the history of a scheduled task. A failure lasts until
 // a later success, and an unknown outcome until it is settled.
-func analyzeFailedRuns(r *task.Report) (found []Finding) {
+func (c *TaskClock) analyzeFailedRuns(r *task.Report) (found []Finding) {
 	if len(r.PastRuns()) == 0 {
-		return analyzeCurrentRun(r)
+		return c.analyzeCurrentRun(r)
 	}
-	var newest, unknown, failed *task.Run // the latest of each
+	var newest, failed *task.Run // the latest of each
 	kind := TaskAttemptFailed
 	for i := range r.PastRuns() {
 		run := &r.PastRuns()[i]
-		if run.Attempts == 0 {
-			continue
+		if run.Attempts > 0 {
+			newest = later(newest, run)
 		}
-		switch newest = later(newest, run); {
-		case run.Outcome == task.RunUnknown:
-			unknown = later(unknown, run)
-		case run.Outcome != task.RunSucceeded && !hasSucceededSince(r, run):
+		if hasFailed(r, run) {
 			if failed = later(failed, run); run.Outcome == task.RunFailed {
 				kind = TaskFailed
 			}
@@ -78,9 +78,9 @@ func analyzeFailedRuns(r *task.Report) (found []Finding) {
 		if run == newest {
 			output = r.Output
 		}
-		found = append(found, failure(r, kind, run, output))
+		found = append(found, c.failure(r, kind, run, output))
 	}
-	if unknown != nil { // a task has at most one finding of each kind
+	if unknown := unknownRun(r); unknown != nil { // a task has at most one finding of each kind
 		report(TaskFailed, unknown)
 		kind = TaskAttemptFailed
 	}
@@ -88,6 +88,21 @@ func analyzeFailedRuns(r *task.Report) (found []Finding) {
 		report(kind, failed)
 	}
 	return found
+}
+
+// hasFailed reports whether the last attempt of a past run has failed, and nothing has succeeded since.
+func hasFailed(r *task.Report, run *task.Run) bool {
+	return run.Attempts > 0 && run.Outcome != task.RunSucceeded && run.Outcome != task.RunUnknown && !hasSucceededSince(r, run)
+}
+
+// unknownRun returns the latest run that an operator has to settle, or nil.
+func unknownRun(r *task.Report) (latest *task.Run) {
+	for i := range r.PastRuns() {
+		if run := &r.PastRuns()[i]; run.Attempts > 0 && run.Outcome == task.RunUnknown {
+			latest = later(latest, run)
+		}
+	}
+	return latest
 }
 
 // later returns the run whose last attempt started later. a may be nil.
@@ -108,10 +123,13 @@ func hasSucceededSince(r *task.Report, failed *task.Run) bool {
 }
 
 // failure returns a finding about a run whose last attempt has not succeeded, and has printed output.
-func failure(r *task.Report, kind Kind, run *task.Run, output string) Finding {
+func (c *TaskClock) failure(r *task.Report, kind Kind, run *task.Run, output string) Finding {
 	f := Finding{
 		Kind: kind, Lock: r.Name, Weight: actionWeight, Figures: []Figure{{"attempts", float64(run.Attempts)}},
-		LastOutput: lastLine(output), Advice: "Fix the cause. " + runNowAdvice,
+		LastOutput: lastLine(output), Advice: c.failureAdvice(r, run),
+	}
+	if c.Pause(r) != nil && run.Outcome != task.RunUnknown {
+		f.Weight = noticeWeight
 	}
 	name, lastError := runName(run), ""
 	if run.Text != "" {
@@ -119,23 +137,16 @@ func failure(r *task.Report, kind Kind, run *task.Run, output string) Finding {
 	}
 	switch run.Outcome {
 	case task.RunUnknown:
-		f.Summary, f.Advice = "the outcome is unknown"+briefly(run.Text), settleAdvice
+		f.Summary = "the outcome is unknown" + briefly(run.Text)
 		f.Text = fmt.Sprintf("The attempt of %s at %s ended without a result, so its outcome is unknown.%s", Owner(run.Owner), cmp.Or(name, "this at-most-once task"), lastError)
-		if run.Token != 0 {
-			f.Advice += fmt.Sprintf(" The attempt's fencing token is %d.", run.Token)
-		}
 	case task.RunFailed:
 		attempts := count(int(run.Attempts), "attempt", "attempts")
 		f.Summary = "failed after " + attempts + briefly(run.Text)
 		f.Text = fmt.Sprintf("The %s has failed after %s, the last by %s.%s", strings.TrimPrefix(cmp.Or(name, "task"), "the "), attempts, Owner(run.Owner), lastError)
-		if name == "" {
-			f.Advice = `Fix the cause and retry with "doubledutch task settle", or delete the record with "doubledutch task forget".`
-		}
 	default:
 		attempt := fmt.Sprintf("Attempt %d of %s", run.Attempts, name)
 		if name == "" {
 			attempt = fmt.Sprint("Attempt ", run.Attempts)
-			f.Advice = `Fix the cause. A success clears this finding, and so does deleting the record with "doubledutch task forget".`
 		}
 		f.Summary = fmt.Sprintf("attempt %d failed%s", run.Attempts, briefly(run.Text))
 		if f.Text = attempt + " failed" + quotedAfter(" with ", run.Text) + "."; r.Status != task.Running {

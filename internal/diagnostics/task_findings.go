@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
@@ -29,7 +30,7 @@ func (c *TaskClock) Analyze(r *task.Report) []Finding {
 	if len(r.Schedules) == 0 {
 		return c.analyzeUnscheduled(r)
 	}
-	return slices.Concat(c.analyzeOverdue(r), c.analyzeSharedName(r), analyzeFailedRuns(r), analyzePause(r))
+	return slices.Concat(c.analyzeOverdue(r), c.analyzeSharedName(r), c.analyzeFailedRuns(r), analyzePause(r))
 }
 
 func (c *TaskClock) analyzeOverdue(r *task.Report) []Finding {
@@ -42,12 +43,10 @@ func (c *TaskClock) analyzeOverdue(r *task.Report) []Finding {
 		Kind: TaskOverdue, Lock: r.Name, Weight: 800 + min(late.Hours(), 99),
 		Text:    fmt.Sprintf("The run scheduled for %s has been overdue for %s. %s %s", formatTime(o.Scheduled), FormatDuration(late), cause.text, lastSuccess(r)),
 		Summary: cause.summary,
-		Advice:  cause.advice + " " + runNowAdvice + ` If it has been retired, use "doubledutch task forget".`,
+		Advice:  strings.TrimSpace(cause.advice+" "+c.nextStep(r)) + ` If the job has been retired, use "doubledutch task forget".`,
 		Figures: []Figure{{"overdue_for", late.Seconds()}},
 	}}
 }
-
-const runNowAdvice = `To run the job now, use "doubledutch task trigger". To record that it was done by hand, use "doubledutch task settle".`
 
 // analyzePause returns a notice about a pause that nothing but an operator will end.
 func analyzePause(r *task.Report) []Finding {

@@ -173,3 +173,32 @@ func level8TaskCommands() []*command.Command {
 		command.FromForgetTask(&command.ForgetTask{Name: "job"}),
 	}
 }
+
+// level9TaskCommands returns the cases of level 9 for the golden log. They leave no tasks behind, and
+// the model grants as many claims as the table.
+func level9TaskCommands() []*command.Command {
+	const hour = 3600e9
+	claim := func(key string, start, every int64) *command.Command {
+		return command.FromClaimTask(&command.ClaimTask{
+			Name: "job", Key: pad(key), Ttl: 1e9, Keep: -1, MaxAttempts: 1, SlotStart: start, SlotEnd: start + every,
+			Schedule: &command.TaskSchedule{Every: every},
+		})
+	}
+	trigger := command.FromControlTask(&command.ControlTask{Name: "job", Action: command.TaskControl_CONTROL_TRIGGER, Owner: "ada"})
+	return []*command.Command{
+		command.FromCalendar(&command.Calendar{At: hour}),
+		claim("n1", hour, hour),
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("n1")}),
+		trigger,
+		command.FromCalendar(&command.Calendar{At: 7 * hour}),
+		claim("n2", 6*hour, 3*hour), // a late first call, whose attempt the manual run shares
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("n2"), Failed: true, Text: "exit code 3"}),
+		trigger,
+		claim("n3", 6*hour, 3*hour),
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("n3")}),
+		claim("n4", 6*hour, 3*hour),
+		claim("n5", 4*hour, 4*hour),
+		command.FromCalendar(&command.Calendar{At: 1, Force: true}),
+		command.FromForgetTask(&command.ForgetTask{Name: "job"}),
+	}
+}

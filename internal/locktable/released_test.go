@@ -226,6 +226,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	put(0, level6Commands())
 	put(0, level7TaskCommands())
 	put(0, level8TaskCommands())
+	put(0, level9TaskCommands())
 	put(0, []*command.Command{command.FromConfigure(&command.Configure{Settings: smallSettings()})})
 	for _, e := range ties() {
 		put(e.now, e.cmds)
@@ -344,6 +345,7 @@ var lastOf = map[uint32]struct {
 	6: {Conflict, EventTaskOutdated},
 	7: {Conflict, EventTaskOutdated},
 	8: {Conflict, EventTaskOutdated},
+	9: {Conflict, EventTaskOutdated},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.

@@ -220,6 +220,15 @@ func (t *Table) raiseLevel(v uint32) {
 	if t.level >= command.VersionTaskControls {
 		t.tasks.EnableControls()
 	}
+	if t.level >= command.VersionLateFirstCalls {
+		t.tasks.EnableLateFirstCalls()
+	}
+	if t.level >= command.VersionSharedAttempts {
+		t.tasks.EnableSharedAttempts()
+	}
+	if t.level >= command.VersionStrictInterval {
+		t.tasks.EnableStrictInterval()
+	}
 }
 
 func (t *Table) configure(c *command.Configure) Outcome {

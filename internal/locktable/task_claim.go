@@ -133,8 +133,9 @@ func (t *Table) claimKey(key Key, a *command.ClaimTask) Outcome {
 	if decision == task.Paused {
 		return Outcome{Code: NotClaimable, Task: t.tasks.PausedInfo(x, a)}
 	}
+	skipsForEdit := decision == task.Skip && t.tasks.SkipsForEdit(x, a)
 	o := t.carryOut(decision, &r, x, a)
-	if o.Code == NotClaimable && t.tasks.TellOfOtherSchedule(t.tasks.Get(a.GetName()), a) {
+	if o.Code == NotClaimable && (skipsForEdit || t.tasks.TellOfOtherSchedule(t.tasks.Get(a.GetName()), a)) {
 		o = t.withTask(o, a.GetName())
 		o.Task.OtherSchedule = true
 	}

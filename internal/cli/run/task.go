@@ -111,15 +111,22 @@ func (j *job) notClaimed(done *dd.Done, err error, interrupted func() bool) erro
 }
 
 // warnOfSharedRun warns if the response to a claim says that a call with another schedule has taken
-// this scheduled time. The server says so once per time, so the warning is never suppressed.
+// this scheduled time, or one close to it. The server says so once per time, so the warning is never
+// suppressed.
 func (j *job) warnOfSharedRun(response json.RawMessage) {
 	var task struct {
-		OtherSchedule bool `json:"other_schedule"`
+		OtherSchedule bool   `json:"other_schedule"`
+		Skipped       bool   `json:"skipped"`
+		Result        string `json:"result"`
 	}
-	if json.Unmarshal(response, &task) == nil && task.OtherSchedule {
-		j.print(fmt.Sprintf("warning: a call with another schedule has already started task %q for this scheduled time. "+
-			"That is expected after an edit. If they are two jobs, give each its own task name with --once", j.cmd.task()))
+	if json.Unmarshal(response, &task) != nil || !task.OtherSchedule {
+		return
 	}
+	what := fmt.Sprintf("a call with another schedule has already started task %q for this scheduled time", j.cmd.task())
+	if task.Skipped {
+		what = fmt.Sprintf("task %q was %s", j.cmd.task(), task.Result)
+	}
+	j.print("warning: " + what + ". That is expected after an edit. If two jobs use this task name, give each its own with --once")
 }
 
 // needsLock reports whether the job has yet to acquire its lock.

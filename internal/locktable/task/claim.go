@@ -85,6 +85,9 @@ func (s *Store) skipReason(run target, startBy int64) string {
 	if run.mayHaveRun {
 		return why + " is older than the task's history, so it may have run already"
 	}
+	if run.predatesEdit && s.lateFirstCalls {
+		return why + " is from before the schedule was edited, and the job has just run"
+	}
 	if run.predatesEdit {
 		return why + " is from before the schedule was edited"
 	}

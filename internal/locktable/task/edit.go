@@ -11,23 +11,41 @@ import (
 // so a new schedule is an edit, even if some hosts still use the old one.
 
 // editAllowance is how long after a scheduled time the first call with a new schedule may come and
-// still get that run. A crontab line that calls only at the scheduled time cannot call any earlier.
+// get that run even if the job has just run. A crontab line that calls only at the scheduled time
+// cannot call any earlier.
 const editAllowance = time.Minute
 
-// predatesEdit reports whether an edit has introduced the most recently claimed schedule of x after
-// one of its scheduled times, which the previous schedule did not have.
-func (s *Store) predatesEdit(x *Task, scheduled int64) bool {
+// predatesEdit reports whether a run of the period p would repeat one of the previous schedule. That is
+// so if only an edit has scheduled p, the first call with that edit came late, and the job has just run.
+func (s *Store) predatesEdit(x *Task, p period) bool {
 	known := x.schedules()
 	i := slices.IndexFunc(known, func(o knownSchedule) bool { return o.Spec != known[0].Spec && o.FirstSeen <= known[0].FirstSeen })
 	if !s.oneJobPerName || i < 0 {
 		return false
 	}
-	if previous := &known[i]; previous.slot.start == scheduled || previous.SeenUntil == scheduled {
+	if previous := &known[i]; previous.slot.start == p.start || previous.SeenUntil == p.start {
 		return false
 	}
 	edited := known[0].FirstSeen
-	succeededInBetween := scheduled < x.series.lastSuccess && x.series.lastSuccess <= edited
-	return edited-scheduled > int64(editAllowance) || succeededInBetween
+	if succeededInBetween := p.start < x.series.lastSuccess && x.series.lastSuccess <= edited; succeededInBetween {
+		return true
+	}
+	isLate := edited-p.start > int64(editAllowance)
+	return isLate && (!s.lateFirstCalls || x.hasRunSince(p.start-(p.end-p.start)/2))
+}
+
+// hasRunSince reports whether an attempt of x is running or has started after a wall-clock time. A later
+// run that was done by hand counts too, and so does one that the history has dropped.
+func (x *Task) hasRunSince(since int64) bool {
+	return x.status == Running || x.series.forgotten > max(0, since) || slices.ContainsFunc(x.series.runs, func(r Run) bool {
+		return r.Attempts > 0 && r.Started > since || r.Outcome == RunSucceeded && r.SlotStart > since
+	})
+}
+
+// SkipsForEdit reports whether the claim a must be told that its run is skipped because the job has just
+// run under another schedule. The decision about a must be Skip. x may be nil.
+func (s *Store) SkipsForEdit(x *Task, a *command.ClaimTask) bool {
+	return s.lateFirstCalls && x != nil && s.runOf(x, a).predatesEdit
 }
 
 // noteServed records that the scheduled claim a needs no warning about its time.

@@ -71,7 +71,7 @@ func (s *Store) gate(x *Task, run target, call *Call) Decision {
 		return Start
 	case run.Over():
 		return Reject
-	case run.isNew && x.earliestNextRun(call.atLeast) > s.now():
+	case (run.isNew || isOtherRun && s.isUnstarted(x, run)) && x.earliestNextRun(call.atLeast) > s.now():
 		return TooEarly
 	case s.isLate(x, run.slot, call.startBy):
 		return Skip
@@ -79,6 +79,12 @@ func (s *Store) gate(x *Task, run target, call *Call) Decision {
 		return Start
 	}
 	return Wait // for the retry delay, or for a claim that allows more attempts
+}
+
+// isUnstarted reports whether the minimum interval between runs applies to a run that is not new, because
+// its claims were only reserved.
+func (s *Store) isUnstarted(x *Task, run target) bool {
+	return s.strictInterval && run.attempts == 0 && !x.isRequested(run.slot)
 }
 
 // Decide returns the decision about the claim a on x, which is nil for a new task. NoteSchedule

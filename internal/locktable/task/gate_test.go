@@ -271,6 +271,55 @@ func TestVersion7ReplaysAsBefore(t *testing.T) {
 	s.call(job{cron: "0 1 * * *", startWithin: 4 * time.Hour}, success, time.Hour)
 }
 
+// control gives the job an operator's order.
+func (s *story) control(action command.TaskControl) {
+	s.Helper()
+	if o := s.apply(command.FromControlTask(&command.ControlTask{Name: taskName, Action: action, Owner: "operator"})); o.Code != locktable.Done {
+		s.Fatalf("%v was rejected: %s", action, o.Detail)
+	}
+}
+
+func TestVersion8ReplaysAsBefore(t *testing.T) {
+	for version, want := range map[uint32]struct {
+		afterSharedAttempt, afterEdit time.Duration
+		afterManualSuccess            task.Status
+	}{8: {day + time.Hour, nothing, task.Failed}, command.Version: {nothing, 3*day + time.Hour, task.Done}} {
+		s, j := newStory(t, version), job{cron: nightly, maxAttempts: 1}
+		s.call(j, failure, 0)
+		s.elapsed = time.Hour
+		s.control(command.TaskControl_CONTROL_TRIGGER)
+		s.call(j, success, time.Hour)
+		if got := s.apply(command.FromClaimTask(s.claim(j))).Task.Status; got != want.afterManualSuccess {
+			t.Errorf("in version %d, the failed run has the status %d after a manual one", version, got)
+		}
+
+		s.elapsed = day + time.Hour
+		s.control(command.TaskControl_CONTROL_TRIGGER)
+		s.call(j, success, day)
+		s.call(j, success, want.afterSharedAttempt)
+
+		s.elapsed = 3*day + 90*time.Minute
+		s.call(job{cron: "0 1 * * *", startWithin: 4 * time.Hour}, success, want.afterEdit)
+	}
+}
+
+func TestMinimumIntervalAppliesToRunThatWasOnlyReserved(t *testing.T) {
+	for version, want := range map[uint32]locktable.Code{8: locktable.Granted, command.Version: locktable.NotClaimable} {
+		s := newStory(t, version)
+		reserved := s.claim(job{cron: nightly})
+		reserved.Reserve = true
+		s.apply(command.FromClaimTask(reserved))
+		s.apply(command.FromFinishTask(&command.FinishTask{Name: taskName, Key: reserved.Key, Failed: true, Text: "the lock is held"}))
+		s.elapsed = time.Hour
+		s.call(job{cron: hourly}, success, time.Hour)
+		again := s.claim(job{cron: nightly})
+		again.AtLeast = int64(time.Hour)
+		if got := s.apply(command.FromClaimTask(again)).Code; got != want {
+			t.Errorf("in version %d, the claim ended with code %d, want %d", version, got, want)
+		}
+	}
+}
+
 func TestUnknownRunOutlastsTheHistory(t *testing.T) {
 	s, j := newStory(t, command.Version), job{cron: hourly}
 	a := s.claim(j)

@@ -31,6 +31,7 @@ const (
 	clockResets  feature = "clock resets"
 	busyLocks    feature = "busy locks"
 	oldClients   feature = "released clients"
+	advice       feature = "advice"
 )
 
 const (
@@ -58,6 +59,7 @@ type claimant struct {
 	scheduled time.Time
 	token     uint64
 	reserved  bool
+	claimed   time.Duration // by oracle.elapsed
 	ticksLeft int
 	ending    ending
 }
@@ -83,6 +85,8 @@ type world struct {
 	events   []locktable.Event
 	outage   int           // for how many more ticks no host calls
 	ahead    time.Duration // the error of the wall clock
+	remedy   *remedy       // nil unless an operator is following the advice
+	remedies int
 }
 
 func newWorld(seed uint64, features []feature) *world {
@@ -114,20 +118,11 @@ func (w *world) simulate() error {
 		w.deliver()
 		w.work()
 		w.observe(false)
-		if w.has(clockResets) && (w.ahead == 0 && w.chance(150) || w.ahead > 0 && w.chance(25)) {
-			w.setClock()
+		if w.remedy == nil {
+			w.intervene()
 		}
-		if w.has(edits) {
-			w.edit()
-		}
-		if w.has(pauses) && w.chance(60) || w.oracle.isPaused(w.oracle.wall) && w.chance(20) {
-			w.pauseOrResume()
-		}
-		if w.has(triggers) && w.chance(40) {
-			w.trigger()
-		}
-		if w.has(operators) && w.claimant == nil && w.chance(10) {
-			w.settle()
+		if w.has(advice) {
+			w.followAdvice()
 		}
 		w.callFromHosts()
 		w.observe(i%10 == 0)
@@ -138,6 +133,25 @@ func (w *world) simulate() error {
 		}
 	}
 	return w.oracle.broken
+}
+
+// intervene lets the operators act on their own initiative.
+func (w *world) intervene() {
+	if w.has(clockResets) && (w.ahead == 0 && w.chance(150) || w.ahead > 0 && w.chance(25)) {
+		w.setClock()
+	}
+	if w.has(edits) {
+		w.edit()
+	}
+	if w.has(pauses) && w.chance(60) || w.oracle.isPaused(w.oracle.wall) && w.chance(20) {
+		w.pauseOrResume()
+	}
+	if w.has(triggers) && w.chance(40) {
+		w.trigger()
+	}
+	if w.has(operators) && w.claimant == nil && w.chance(10) {
+		w.settle()
+	}
 }
 
 func (w *world) apply(c *command.Command) locktable.Outcome {
@@ -170,14 +184,19 @@ func (w *world) deliver() {
 	}
 }
 
+func (w *world) isWaiting(key string) bool {
+	_, waits := w.waiting[key]
+	return waits
+}
+
 func (w *world) callFromHosts() {
-	if w.outage--; w.outage < 0 && w.chance(50) {
+	if w.outage--; w.outage < 0 && w.remedy == nil && w.chance(50) {
 		w.outage = w.rand.IntN(50)
 	}
 	for _, j := range w.hosts {
 		switch {
 		case w.outage > 0 || w.chance(2):
-		case w.has(busyLocks) && w.oracle.wall.Hour()%12 < 5:
+		case w.has(busyLocks) && w.remedy == nil && w.oracle.wall.Hour()%12 < 5:
 			w.call(j, false, "the lock is held")
 		default:
 			w.call(j, w.has(waiters) && len(w.waiting) < 2, "")
@@ -203,7 +222,10 @@ func (w *world) call(j job, wait bool, cannotStart string) {
 	if !hasRecord {
 		w.oracle.forgotten()
 	}
-	w.oracle.called(j, w.claimant == nil)
+	isGranted := func(e locktable.Event) bool {
+		return e.Kind == locktable.EventTaskClaimed && w.isWaiting(e.Key.Reveal())
+	}
+	w.oracle.called(j, w.claimant == nil && !slices.ContainsFunc(w.events, isGranted))
 	mustStart := cannotStart == "" && w.claimant == nil && len(w.waiting) == 0 && len(w.events) == 0 && w.oracle.isDue()
 	o := w.apply(command.FromClaimTask(a))
 	switch {
@@ -228,7 +250,7 @@ func (w *world) granted(key string, t *locktable.TaskInfo, by caller, isNewTask 
 	scheduled, limit := time.Unix(0, t.SlotStart), time.Duration(0)
 	if isNewTask && by.job.startWithin == 0 {
 		limit = firstRunDeadline
-	} else if w.has(oldClients) && w.chance(2) {
+	} else if w.has(oldClients) && w.remedy == nil && w.chance(2) {
 		limit = by.job.startWithin
 	}
 	if limit > 0 && w.oracle.wall.Sub(scheduled) > limit {
@@ -239,7 +261,7 @@ func (w *world) granted(key string, t *locktable.TaskInfo, by caller, isNewTask 
 	if w.claimant != nil {
 		w.oracle.fail("T1: two hosts hold the claim")
 	}
-	w.claimant = &claimant{job: by.job, key: key, scheduled: scheduled, token: t.Token, reserved: by.reserved, ticksLeft: w.rand.IntN(4)}
+	w.claimant = &claimant{job: by.job, key: key, scheduled: scheduled, token: t.Token, reserved: by.reserved, claimed: w.oracle.elapsed, ticksLeft: w.rand.IntN(4)}
 	if !by.reserved || w.claimant.ticksLeft == 0 {
 		w.start()
 	}
@@ -258,10 +280,13 @@ func (w *world) start() {
 		return
 	}
 	c.reserved, c.ticksLeft, c.ending = false, 1+w.rand.IntN(3), pick(w.rand, succeeds, succeeds, succeeds, succeeds, fails, fails, dies)
-	if w.has(longRuns) && w.chance(4) {
+	if w.remedy != nil {
+		c.ending = succeeds
+	} else if w.has(longRuns) && w.chance(4) {
 		c.ticksLeft = 10 + w.rand.IntN(25)
 	}
-	w.oracle.started(c.job, c.scheduled, c.token)
+	w.oracle.started(c.job, c.scheduled, c.token, c.claimed)
+	w.checkNoRepeat()
 }
 
 // work lets the claimant work for one tick.
@@ -369,7 +394,7 @@ func (w *world) settle() {
 	if r.token == 0 {
 		s.SlotStart, s.SlotEnd = start.UnixNano(), end.UnixNano()
 	}
-	w.oracle.settled(scheduled, s.Verdict == command.TaskVerdict_VERDICT_DONE)
+	w.oracle.settled(r, s.Verdict == command.TaskVerdict_VERDICT_DONE)
 	if o := w.apply(command.FromSettleTask(s)); o.Code != locktable.Done {
 		w.oracle.fail("the verdict on %s was rejected: %s", hm(scheduled), o.Detail)
 	}

@@ -62,7 +62,8 @@ type Info struct {
 	// NewSchedule means that the run is the first of a schedule that the task did not start with. It
 	// is set only below cluster version 7, where the frontend skips such a run if it is late.
 	NewSchedule bool
-	// OtherSchedule tells a claim that one with another schedule has started the run of its time.
+	// OtherSchedule tells a claim that one with another schedule has started the run of its time, or
+	// one so close to it that the claim's run is skipped.
 	OtherSchedule bool
 }
 

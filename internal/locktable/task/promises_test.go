@@ -75,6 +75,27 @@ func TestScheduledJobsKeepTheirPromises(t *testing.T) {
 	}
 }
 
+// TestAdviceClearsFindingsWithoutRepeatingWork adds the operator in advice_test.go.
+func TestAdviceClearsFindingsWithoutRepeatingWork(t *testing.T) {
+	for name, features := range map[string][]feature{
+		"plain": {advice},
+		"mixed": {advice, waiters, reservations, longRuns, atLeast, edits, operators, pauses, triggers, busyLocks, oldClients},
+	} {
+		t.Run(name, func(t *testing.T) {
+			remedies := 0
+			eachSeed(t, func(seed uint64) error {
+				w := newWorld(seed, features)
+				err := w.simulate()
+				remedies += w.remedies
+				return err
+			})
+			if *seedsFlag == 0 && remedies < 10 {
+				t.Errorf("the operator cleared only %d errors", remedies)
+			}
+		})
+	}
+}
+
 // TestRevisionsKeepTheirPromise checks T9, and that no build waits for a task that is not running.
 func TestRevisionsKeepTheirPromise(t *testing.T) {
 	eachSeed(t, func(seed uint64) error {

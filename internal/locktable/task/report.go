@@ -52,6 +52,17 @@ func (r *Report) PausedUntil() int64 { return endOfPauses(r.Pauses) }
 // PastRuns returns the history without an attempt that is in progress. It must not be modified.
 func (r *Report) PastRuns() []Run { return r.past }
 
+// LastError is like Text, except that it says so if the history shows that the latest attempt has lost
+// its claim. Text then still has the error of an earlier attempt.
+func (r *Report) LastError() string {
+	current := Run{SlotStart: r.SlotStart, SlotEnd: r.SlotEnd, Revision: r.Revision}
+	i := slices.IndexFunc(r.past, func(run Run) bool { return run.Is(&current) && run.hasNoReport() })
+	if i < 0 || r.Status == Done || r.Text == "" {
+		return r.Text
+	}
+	return r.past[i].Text
+}
+
 // Index selects the tasks that Reports visits.
 type Index uint8
 

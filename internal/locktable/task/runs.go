@@ -22,7 +22,7 @@ type target struct {
 	*state
 	isNew        bool // no attempt of it has been granted
 	mayHaveRun   bool // it is new, but older than the history
-	predatesEdit bool // it is new, but only an edit since its time has scheduled it
+	predatesEdit bool // it is new, but would repeat a run from before an edit
 }
 
 // runOf returns the run of the period that a names.
@@ -63,7 +63,7 @@ func (s *Store) runAt(x *Task, p period) target {
 	if !found {
 		run = x.newRun(p)
 		run.mayHaveRun = x.series.forgotten != 0 && p.start <= x.series.forgotten
-		run.predatesEdit = s.predatesEdit(x, p.start)
+		run.predatesEdit = s.predatesEdit(x, p)
 	}
 	return run
 }

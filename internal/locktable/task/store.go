@@ -40,6 +40,8 @@ type Store struct {
 	gated bool
 	// oneJobPerName and hasControls enable the rules of cluster version 8.
 	oneJobPerName, hasControls bool
+	// lateFirstCalls, sharedAttempts and strictInterval enable the rules of cluster version 9.
+	lateFirstCalls, sharedAttempts, strictInterval bool
 
 	// Derived state.
 	text      uint64
@@ -67,6 +69,15 @@ func (s *Store) EnableOneJobPerName() { s.oneJobPerName = true }
 
 // EnableControls enables pauses, manual runs and what else helps an operator with a failed job.
 func (s *Store) EnableControls() { s.hasControls = true }
+
+// EnableLateFirstCalls lets a late first call after an edit start its run, unless the job has just run.
+func (s *Store) EnableLateFirstCalls() { s.lateFirstCalls = true }
+
+// EnableSharedAttempts lets a manual run share a scheduled attempt, and end runs that have failed.
+func (s *Store) EnableSharedAttempts() { s.sharedAttempts = true }
+
+// EnableStrictInterval applies the minimum interval between runs to every run without an attempt.
+func (s *Store) EnableStrictInterval() { s.strictInterval = true }
 
 func (s *Store) now() grant.Time { return s.grants.Now() }
 
