@@ -25,8 +25,8 @@ type taskSettleCmd struct {
 
 func (*taskSettleCmd) Help() string {
 	return `Without --token, the verdict applies to the latest scheduled time, whose run must have had no
-attempt. But if that run can still start and the job is overdue for an earlier one, done applies to
-the earlier one. After retry, the next call runs the job even if --start-within has passed.
+attempt. But if that run can still start and the job is overdue for earlier ones, done applies to
+the latest of those. After retry, the next call runs the job even if --start-within has passed.
 
 Examples:
 

@@ -116,8 +116,9 @@ func (s *Frontend) nameRun(c *call, st *command.SettleTask, due bool) error {
 }
 
 // missedBefore returns the run that an operator means while the run of the time present can still
-// start: the one for which the task is overdue. If there is none, and the previous run has been
-// settled without an attempt, it is that one, so that sending the verdict twice cancels nothing.
+// start: the latest one without an attempt for which the task is overdue, which covers those before it.
+// If there is none, and the previous run has been settled without an attempt, it is that one, so that
+// sending the verdict twice cancels nothing.
 func missedBefore(r *task.Report, schedules *diagnostics.TaskClock, present int64) (run task.Run, found bool) {
 	runs := slices.DeleteFunc(schedules.Runs(r), func(run task.Run) bool { return run.IsManual() })
 	isOver := func(run task.Run) bool {
@@ -126,14 +127,20 @@ func missedBefore(r *task.Report, schedules *diagnostics.TaskClock, present int6
 	if slices.ContainsFunc(runs, isOver) {
 		return run, false
 	}
-	if o, overdue := schedules.Overdue(r); overdue {
-		return task.Run{SlotStart: o.Scheduled.UnixNano(), SlotEnd: o.End.UnixNano()}, o.Scheduled.UnixNano() < present
+	earlier := slices.DeleteFunc(runs, func(run task.Run) bool { return run.SlotStart >= present })
+	o, overdue := schedules.Overdue(r)
+	if !overdue {
+		if len(earlier) == 0 {
+			return run, false
+		}
+		return earlier[0], earlier[0].Outcome == task.RunSucceeded && earlier[0].Attempts == 0
 	}
-	i := slices.IndexFunc(runs, func(run task.Run) bool { return run.SlotStart < present })
-	if i < 0 {
-		return run, false
+	first := task.Run{SlotStart: o.Scheduled.UnixNano(), SlotEnd: o.End.UnixNano()}
+	i := slices.IndexFunc(earlier, func(run task.Run) bool { return run.Attempts == 0 && run.SlotStart > first.SlotStart })
+	if isHeldBack := r.Status == task.Running && r.SlotStart < present; i >= 0 && !isHeldBack {
+		return earlier[i], true
 	}
-	return runs[i], runs[i].Outcome == task.RunSucceeded && runs[i].Attempts == 0
+	return first, first.SlotStart < present
 }
 
 var settled = map[command.TaskVerdict]string{

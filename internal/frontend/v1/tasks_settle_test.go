@@ -74,6 +74,20 @@ func TestVerdictDoneSettlesTheMissedRunAndNotTheDueOne(t *testing.T) {
 	})
 }
 
+func TestOneVerdictDoneCoversAllMissedRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").succeed(nightly)
+		j.at("11-09 02:31")
+		for range 3 {
+			wantFields(t, j.srv.OK("POST", "/v1/tasks/t/settle", `{"verdict":"done"}`), "status=done scheduled=2126-11-08T02:30:00.000Z")
+			j.wantOverdue("")
+		}
+		j.succeed(nightly)
+		j.wantHistory("succeeded succeeded missed missed missed succeeded")
+	})
+}
+
 func TestVerdictDoneAfterAFailedManualRunCancelsNoScheduledRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t)
