@@ -111,3 +111,29 @@ test("a job can be paused, run now and resumed, and its output stays text", asyn
 	await page.getByRole("table", { name: "Pauses" }).getByRole("row", { name: /console user <b>upgrade<.b> console user/ }).waitFor();
 	await page.getByText("paused", { exact: true }).waitFor({ state: "detached" });
 });
+
+test("a job that awaits its retry says so, and offers that retry", async (t) => {
+	const server = await serve(t), job = { every: year, retry_delay: 3000 };
+	await runTask(server, "report", job, "fail");
+	const page = await open(t, server.url + "/#/task/report");
+	await page.locator("dd").getByText("awaiting retry").waitFor();
+	await page.getByRole("button", { name: "Run now…" }).click();
+	await page.getByText("A retry is pending").waitFor();
+	await page.keyboard.press("Escape");
+	await settle(page, "retry");
+	await page.getByRole("button", { name: "Close" }).click();
+	await page.getByText("at the next call").waitFor();
+	await runTask(server, "report", job, "complete");
+	await page.getByRole("img", { name: "1 of 1 run succeeded" }).waitFor();
+});
+
+test("an unknown run can be settled after a later success", async (t) => {
+	const server = await serve(t), job = { every: year, at_most_once: true };
+	await runTask(server, "report", job, "fail", { unknown: true });
+	await server.request("POST", "/v1/tasks/report/trigger", {});
+	await runTask(server, "report", job, "complete");
+	const page = await open(t, server.url + "/#/task/report");
+	await settle(page, "done");
+	await page.getByRole("button", { name: "Close" }).click();
+	await page.getByRole("img", { name: "2 of 2 runs succeeded" }).waitFor();
+});

@@ -3,6 +3,7 @@ import { confirmAction, field, nameField, rememberName } from "./actions.js";
 import { resourcePath, request } from "./api.js";
 import { h, visible } from "./dom.js";
 import { isAllowed } from "./identity.js";
+import { awaitsRetry } from "./task-runs.js";
 
 /** @typedef {{label: string, affected: string[], fields?: () => HTMLElement[], result: string}} Control */
 
@@ -10,7 +11,7 @@ import { isAllowed } from "./identity.js";
 const controls = {
   trigger: {
     label: "Run now",
-    affected: ["The next host that calls runs the job once, after any running attempt.", "The scheduled runs are not affected."],
+    affected: ["The next host that calls runs the job once. If a scheduled run starts first, its attempt counts for both."],
     result: "The next host that calls runs the job.",
   },
   pause: {
@@ -25,9 +26,16 @@ const controls = {
   resume: { label: "Resume", affected: ["The job runs again at its next scheduled time."], result: "The job is resumed." },
 };
 
-/** @param {string} name @param {keyof typeof controls} action @param {() => void} done */
-function controlButton(name, action, done) {
-  const { label, affected, fields, result } = controls[action];
+/** Returns warnings about the work that a manual run does not replace. @param {import("./types.js").Task} t */
+function otherWork(t) {
+  if (t.status === "running") return ["An attempt is running now, so the job will run once more after it."];
+  return t.runs?.some(awaitsRetry) ? ["A retry is pending, and will run as well. To start only that retry, use Settle instead."] : [];
+}
+
+/** @param {import("./types.js").Task} t @param {keyof typeof controls} action @param {() => void} done */
+function controlButton(t, action, done) {
+  const { name } = t, { label, fields, result } = controls[action];
+  const affected = [...controls[action].affected, ...action === "trigger" ? otherWork(t) : []];
   const confirm = () => {
     confirmAction({
       title: `${label}: ${visible(name)}`, affected, fields: [...fields?.() ?? [], nameField("recorded in the history and the audit log")], button: label,
@@ -49,5 +57,5 @@ function controlButton(name, action, done) {
  */
 export function controlButtons(t, done) {
   if (!t.schedule || !isAllowed("task", t.name)) return [];
-  return [controlButton(t.name, "trigger", done), controlButton(t.name, t.paused ? "resume" : "pause", done)];
+  return [controlButton(t, "trigger", done), controlButton(t, t.paused ? "resume" : "pause", done)];
 }

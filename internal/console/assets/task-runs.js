@@ -8,6 +8,9 @@ const colors = /** @type {Record<string, string>} */ ({
   succeeded: "good", failed: "bad", missed: "bad", skipped: "warn", unknown: "warn", open: "warn", outdated: "dim",
 });
 
+/** Reports whether an attempt of a run has failed, and another can start. @param {Run} run */
+export const awaitsRetry = (run) => run.outcome === "open" && run.attempts > 0;
+
 /** @param {Run} run */
 function label(run) { return run.scheduled ? timeText(run.scheduled) : `Revision ${run.revision ?? ""}`; }
 
@@ -29,11 +32,12 @@ export function runTable(runs) {
     const outcome = run.result ?? run.error ?? "";
     const text = [
       run.triggered_by && "manual run, triggered by " + visible(run.triggered_by),
+      run.triggered_by && run.token && run.attempts === 0 && "shares a scheduled run's attempt",
       run.cannot_start && "could not start: " + visible(run.cannot_start), run.outcome === "skipped" ? withLocalTimes(outcome) : visible(outcome),
       run.settled_by && "settled by " + visible(run.settled_by), run.earlier_error && "earlier error: " + visible(run.earlier_error),
     ].filter(Boolean).join("; ");
     return [
-      run.scheduled ? timestamp(run.scheduled) : label(run), h("span", { class: "tag " + (colors[run.outcome] ?? "") }, run.outcome),
+      run.scheduled ? timestamp(run.scheduled) : label(run), h("span", { class: "tag " + (colors[run.outcome] ?? "") }, awaitsRetry(run) ? "awaiting retry" : run.outcome),
       run.attempts || "–", run.started ? ownerCell(run) : "–", run.started ? timestamp(run.started) : "–",
       run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, text) : "–",
     ];

@@ -7,7 +7,7 @@ import { duration, setTimeZone, timestamp, timeText, owner, ticking, ownerCell, 
 import { isAllowed } from "./identity.js";
 import { autoRefresh } from "./refresh.js";
 import { controlButtons } from "./task-controls.js";
-import { pauseTable, runStrip, runTable } from "./task-runs.js";
+import { awaitsRetry, pauseTable, runStrip, runTable } from "./task-runs.js";
 
 /** @typedef {import("./types.js").Task} Task */
 
@@ -23,7 +23,7 @@ function describeStatus(t) {
   if (t.outcome === "failed") return ["failed", "bad"];
   if (isNew(t)) return ["waiting for its first run", "dim"];
   if (t.skipped || t.outcome === "skipped") return ["skipped", "warn"];
-  if (t.status === "open" && (t.claimable_in ?? 0) === 0 && t.attempt > 0) return ["awaiting retry", "warn"];
+  if (t.status === "open" && t.attempt > 0) return ["awaiting retry", "warn"];
   return [t.status, colors[t.status] ?? ""];
 }
 
@@ -39,6 +39,7 @@ function attempts(t) { return t.max_attempts ? `${t.attempt} of ${t.max_attempts
 
 /** @param {Task} t */
 function next(t) {
+  if (t.requested && t.status !== "running") return "at the next call";
   if (t.paused && !t.requested) return "after the pause";
   if (t.claimable_in !== undefined) return t.claimable_in > 0 ? h("span", {}, "in ", ticking(t.claimable_in, -1)) : "now";
   return t.status === "open" ? "now" : "–";
@@ -64,19 +65,34 @@ const verdicts = {
 };
 
 /**
+ * Returns the run that an operator can settle, if any. Its fencing token prevents the request from
+ * settling a later run. A missed run has none.
+ * @param {Task} t @returns {{outcome: string, token?: number, scheduled?: string} | undefined}
+ */
+function runToSettle(t) {
+  const attempted = t.runs?.filter((run) => run.scheduled && run.token && run.attempts > 0) ?? [], isIdle = t.status !== "running" && !t.requested;
+  const fromHistory = attempted.find((run) => run.outcome === "unknown") ?? (isIdle ? attempted.find(awaitsRetry) : undefined);
+  if (fromHistory) return fromHistory;
+  if (t.status === "unknown") return { outcome: "unknown", token: t.token };
+  if (t.outcome === "failed" || t.status === "failed") return { outcome: "failed", token: t.token };
+  if (!t.overdue || t.status === "running") return undefined;
+  const isDue = t.slot !== undefined && Date.parse(t.slot.end) > Date.now();
+  return { outcome: "missed", token: isDue && t.attempt > 0 && (t.status !== "done" || t.skipped) ? t.token : undefined };
+}
+
+/**
  * Returns a button that settles a task, or false if there is nothing that the user may settle.
  * @param {Task} t @param {() => void} done
  */
 function settleButton(t, done) {
-  const hasFailed = t.outcome === "failed" || t.status === "failed" || t.status === "unknown", isMissing = t.overdue && t.status !== "running";
-  const choices = t.status === "unknown" ? ["retry", "done", "failed"] : hasFailed || isMissing ? ["retry", "done"] : [];
-  // The fencing token prevents the request from settling a later run. A missed run has none.
-  const isDue = t.slot !== undefined && Date.parse(t.slot.end) > Date.now();
-  const token = hasFailed || (isDue && t.attempt > 0 && (t.status !== "done" || t.skipped)) ? t.token : undefined;
+  const run = runToSettle(t);
+  if (!run || !isAllowed("task", t.name)) return false;
+  const { outcome, token } = run, name = run.scheduled ? `The run of ${timeText(run.scheduled)}` : "The run";
+  const choices = outcome === "unknown" ? ["retry", "done", "failed"] : ["retry", "done"];
   const settle = () => {
     confirmAction({
       title: `Settle ${visible(t.name)}`,
-      affected: [t.status === "unknown" ? "The claim was lost, so the work may or may not have been done. Find out first." : "The run has not succeeded.",
+      affected: [name + (outcome === "unknown" ? " ended without a result, so the work may or may not have been done. Find out first." : " has not succeeded."),
         "The server starts nothing itself: the next client that claims the task runs it."],
       fields: [h("label", {}, "Verdict", h("select", { name: "verdict", required: true },
         h("option", { value: "" }, "Choose…"), choices.map((value) => h("option", { value }, verdicts[value]?.[0])))), nameField("recorded in the history and the audit log")],
@@ -89,7 +105,7 @@ function settleButton(t, done) {
       },
     }, done);
   };
-  return choices.length > 0 && isAllowed("task", t.name) && h("button", { "data-key": "settle " + t.name, onclick: settle }, "Settle…");
+  return h("button", { "data-key": "settle " + t.name, onclick: settle }, "Settle…");
 }
 
 /** @param {Task[]} tasks @param {() => void} refresh */
@@ -180,7 +196,7 @@ export function taskView(root, name, signal) {
       await Promise.all([request(path, { signal }), request(path + "/history", { signal })]));
     if (signal.aborted) return;
     setTimeZone(t.schedule?.zone); // a job at 02:30 shows its runs at 02:30
-    replace(state, t.attention && findingCards(t.attention), facts({ ...t, runs }), h("div", { class: "row" }, controlButtons(t, refresh), settleButton(t, refresh)));
+    replace(state, t.attention && findingCards(t.attention), facts({ ...t, runs }), h("div", { class: "row" }, controlButtons({ ...t, runs }, refresh), settleButton({ ...t, runs }, refresh)));
     replace(history, ...runs.length > 0 ? [h("h2", {}, "Runs"), runStrip(runs), runTable(runs)] : [], ...pauses ? [h("h2", {}, "Pauses"), pauseTable(pauses)] : []);
   });
 }

@@ -31,7 +31,7 @@ export interface Task {
 export interface Pause { since: string; until?: string; by: string; reason?: string; resumed_by?: string }
 export interface Run {
   outcome: string; attempts: number; scheduled?: string; revision?: number; identity?: string; owner?: string; started?: string; duration?: number;
-  result?: string; error?: string; settled_by?: string; earlier_error?: string; cannot_start?: string; triggered_by?: string;
+  result?: string; error?: string; settled_by?: string; earlier_error?: string; cannot_start?: string; triggered_by?: string; token?: number;
 }
 export interface Member {
   name: string; address: string; voter: boolean; leader: boolean; reachable: boolean; applied_index?: number; last_contact?: number;
