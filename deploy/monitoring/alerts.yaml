@@ -87,7 +87,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The job {{ $labels.task }} has not succeeded in time"
-          description: '"doubledutch task show" gives the cause.'
+          description: '"doubledutch task show" gives the cause and the next step.'
       - alert: DoubleDutchTaskFailed
         # A task that has attempts left gets four more minutes for a retry to succeed.
         expr: >-
@@ -99,7 +99,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The task {{ $labels.task }} has failed"
-          description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+          description: '"doubledutch task show" gives the error and the next step. For a failed run, that is "doubledutch task settle NAME retry --token N", with the fencing token filled in.'
       - alert: DoubleDutchManyTasks
         expr: >-
           max by (job, cluster_id) ((doubledutch_overdue_tasks > 100 or doubledutch_failed_tasks > 100)

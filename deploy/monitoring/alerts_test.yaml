@@ -168,22 +168,22 @@ tests:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: backup}
             exp_annotations:
               summary: The job backup has not succeeded in time
-              description: '"doubledutch task show" gives the cause.'
+              description: '"doubledutch task show" gives the cause and the next step.'
       - eval_time: 6m
         alertname: DoubleDutchTaskOverdue
         exp_alerts:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: backup}
             exp_annotations:
               summary: The job backup has not succeeded in time
-              description: '"doubledutch task show" gives the cause.'
+              description: '"doubledutch task show" gives the cause and the next step.'
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: report}
             exp_annotations:
               summary: The job report has not succeeded in time
-              description: '"doubledutch task show" gives the cause.'
+              description: '"doubledutch task show" gives the cause and the next step.'
           - exp_labels: {severity: warning, job: locks, cluster_id: c2, task: backup}
             exp_annotations:
               summary: The job backup has not succeeded in time
-              description: '"doubledutch task show" gives the cause.'
+              description: '"doubledutch task show" gives the cause and the next step.'
       - {eval_time: 6m, alertname: DoubleDutchTaskFailed}
       - {eval_time: 9m, alertname: DoubleDutchTaskOverdue}
   - name: a partitioned node misses the runs of a healthy job
@@ -209,21 +209,21 @@ tests:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: migrate}
             exp_annotations:
               summary: The task migrate has failed
-              description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+              description: '"doubledutch task show" gives the error and the next step. For a failed run, that is "doubledutch task settle NAME retry --token N", with the fencing token filled in.'
       - eval_time: 6m
         alertname: DoubleDutchTaskFailed
         exp_alerts:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: broken}
             exp_annotations:
               summary: The task broken has failed
-              description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+              description: '"doubledutch task show" gives the error and the next step. For a failed run, that is "doubledutch task settle NAME retry --token N", with the fencing token filled in.'
       - eval_time: 7m30s
         alertname: DoubleDutchTaskFailed
         exp_alerts:
           - exp_labels: {severity: warning, job: locks, cluster_id: c1, task: broken}
             exp_annotations:
               summary: The task broken has failed
-              description: '"doubledutch task show" gives the error. Fix the cause, and retry with "doubledutch task settle".'
+              description: '"doubledutch task show" gives the error and the next step. For a failed run, that is "doubledutch task settle NAME retry --token N", with the fencing token filled in.'
   - name: more tasks fail than have a series
     interval: 15s
     input_series:
