@@ -18,34 +18,30 @@ const page = "docs/migrate/client-libraries.md"
 var update = flag.Bool("update", false, "write the table of "+page)
 
 // row is a row of the table. It is empty if the client is not installed.
-type row struct{ protocol, name, version, passes string }
+type row struct{ protocol, name, version string }
 
 func rowOf(c client, passed []external.Outcome) row {
 	if len(passed) == 0 {
 		return row{}
 	}
-	var names []string
-	for _, o := range passed[1:] {
-		names = append(names, o.Test)
-	}
-	return row{c.protocol, c.name, passed[0].Text, strings.Join(names, ", ")}
+	return row{c.protocol, c.name, passed[0].Text}
 }
 
 func (r row) String() string {
-	return "| " + strings.Join([]string{r.protocol, r.name, r.version, r.passes}, " | ") + " |"
+	return "| " + strings.Join([]string{r.protocol, r.name, r.version}, " | ") + " |"
 }
 
 // readRow parses a line of the page.
 func readRow(line string) (r row, ok bool) {
 	cells := strings.Split(strings.TrimSuffix(strings.TrimPrefix(line, "| "), " |"), " | ")
-	if len(cells) != 4 {
+	if len(cells) != 3 {
 		return row{}, false
 	}
-	return row{cells[0], cells[1], cells[2], cells[3]}, true
+	return row{cells[0], cells[1], cells[2]}, true
 }
 
 const (
-	tableStart = "|---|---|---|---|\n"
+	tableStart = "|---|---|---|\n"
 	tableEnd   = "\n\n"
 )
 
