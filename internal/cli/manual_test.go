@@ -17,8 +17,9 @@ import (
 // A printedCommand is a command line in the manual or in the help.
 type printedCommand struct {
 	args []string
-	// complete means that it is in a code block. A mention in a sentence may omit arguments.
-	complete bool
+	// complete means that it is in a code block. A mention in a sentence may omit arguments, but
+	// not if it has the binary's name and an argument, because readers then copy it.
+	complete, named bool
 }
 
 var (
@@ -43,16 +44,17 @@ func printedCommands(page string) (found []printedCommand) {
 		case fenced || strings.HasPrefix(line, "    "):
 			code, _, _ := strings.Cut(line, "# ")
 			for _, args := range invocations(strings.TrimSpace(code)) {
-				found = append(found, printedCommand{args, !omission.MatchString(code)})
+				found = append(found, printedCommand{args: args, complete: !omission.MatchString(code)})
 			}
 		default:
 			for _, span := range codeSpan.FindAllStringSubmatch(line, -1) {
 				code := span[1]
+				named := invocation.MatchString(code) && !omission.MatchString(code)
 				if verb, _, more := strings.Cut(code, " "); more && isCommand(verb) {
 					code = "doubledutch " + code
 				}
 				for _, args := range invocations(code) {
-					found = append(found, printedCommand{args, false})
+					found = append(found, printedCommand{args: args, named: named})
 				}
 			}
 		}
@@ -106,12 +108,15 @@ func (c printedCommand) check() error {
 	if err == nil && ctx.Error != nil && strings.HasPrefix(ctx.Error.Error(), "un") { // unknown flag, unexpected argument
 		err = ctx.Error
 	}
+	if err == nil && c.named && slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Positional != nil }) {
+		return printedCommand{args: c.args, complete: true}.check()
+	}
 	return err
 }
 
 func TestCommandsInTheManualAndTheHelpParse(t *testing.T) {
 	pages := map[string]string{}
-	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md"} {
+	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md", "UPGRADING.md", "SECURITY.md"} {
 		paths, err := filepath.Glob("../../" + pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -149,6 +154,7 @@ func TestWrongCommandsInAPageAreFound(t *testing.T) {
 		"```sh\n0 3 * * * root /usr/bin/doubledutch backup \\\n  --no-such-flag x\n```\n",
 		"    KEY=$(doubledutch acquire --ttl soon db)\n",
 		"Run `cluster status --no-such-flag`.\n",
+		"Run `doubledutch break prod`.\n",
 	} {
 		if found := printedCommands(page); len(found) != 1 || found[0].check() == nil {
 			t.Errorf("%q: found %v, want one command that fails", page, found)
