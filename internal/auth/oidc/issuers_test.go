@@ -391,7 +391,7 @@ func TestSlowIssuer(t *testing.T) {
 			t.Errorf("a known key took %v", took)
 		}
 		for range 3 {
-			if took := <-waits; took != fetchTimeout {
+			if took := <-waits; took != unknownKeyWait {
 				t.Errorf("an unknown key took %v", took)
 			}
 		}
@@ -404,6 +404,18 @@ func TestSlowIssuer(t *testing.T) {
 			t.Errorf("an old key took %v", time.Since(start))
 		}
 		time.Sleep(fetchTimeout) // let the fetch finish
+	})
+}
+
+// Each request takes this long if its DNS lookup has to wait for a silent name server.
+func TestSlowFetchOutlivesTheTokenThatStartedIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, signer := newFakeIssuer(t), newSigner(t, "1")
+		w.published, w.latency = []jose.JSONWebKey{signer.public()}, 6*time.Second
+		s := w.start()
+		expectVerify(t, s, signer.sign(t, nil), ErrUnreachable.Error())
+		time.Sleep(2 * w.latency)
+		expectVerify(t, s, signer.sign(t, nil), "")
 	})
 }
 

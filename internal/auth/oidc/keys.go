@@ -153,7 +153,11 @@ func (i *issuer) check(signed *jose.JSONWebSignature) (Signature, error) {
 		}
 	}
 	attempt := i.refresh()
-	<-attempt.done
+	select {
+	case <-attempt.done:
+	case <-time.After(unknownKeyWait):
+		return Signature{}, ErrUnreachable
+	}
 	var key *jose.JSONWebKey
 	err := errUnknownKey
 	if k := i.keys.Load(); k != nil {
