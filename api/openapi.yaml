@@ -2479,8 +2479,8 @@ paths:
                   description: |-
                     The fencing token of the attempt that the verdict applies to. Without it, the
                     verdict applies to the latest scheduled time, whose run must have had no attempt.
-                    But if that run can still start and the task is overdue for an earlier one, `done`
-                    applies to the earlier one.
+                    But if that run can still start and the task is overdue for earlier ones, `done`
+                    applies to the latest of those that has had no attempt.
                 due:
                   type: boolean
                   default: false
@@ -2707,8 +2707,8 @@ paths:
       summary: Run a scheduled job now
       description: |-
         The next claim starts a manual run with one attempt, even during a pause. That run waits for a
-        running attempt, and does not replace a scheduled run. Until it has started, further triggers
-        change nothing.
+        running attempt, and replaces no retry. If a scheduled attempt starts first, it counts for both.
+        Until the manual run has started, further triggers change nothing.
 
         Requires a task with a schedule, and cluster version 8.
       requestBody:
@@ -5695,8 +5695,8 @@ components:
           const: true
           description: |-
             In the response to a claim, present if a claim with another schedule has already started
-            the run for this scheduled time. Each schedule is told once per time. Unless the schedule
-            has just been edited, two jobs share the task's name.
+            the run for this scheduled time, or one so close to it that this run is skipped. Each schedule
+            is told once per time. Unless the schedule has just been edited, two jobs share the task's name.
         outcome:
           type: string
           description: |-
@@ -5901,7 +5901,9 @@ components:
           description: Why the latest call could not start an attempt, unless one has ended since.
         token:
           $ref: "#/components/schemas/Token"
-          description: The fencing token of the last attempt, by which the run can be settled.
+          description: |-
+            The fencing token of the last attempt, by which the run can be settled. A manual run that has
+            one although `attempts` is 0 has shared the attempt of a scheduled run.
         settled_by:
           type: string
           description: The operator who gave the last verdict on the run.
