@@ -47,7 +47,6 @@ var documents = []struct {
 	{"docs/guides/deployments.md", map[string]int{"sh": 1}},
 	{"docs/guides/subtree-locks.md", map[string]int{"sh": 1}},
 	{"docs/reference/queue-order.md", map[string]int{"sh": 2}},
-	{"docs/guides/cron.md", map[string]int{"sh": 1}},
 	{"docs/guides/multiple-locks.md", map[string]int{"sh": 3}},
 	{"docs/guides/rate-limiting.md", map[string]int{"sh": 3, "python": 1}},
 	{"docs/operate/cluster.md", map[string]int{"sh": 1}},

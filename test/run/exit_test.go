@@ -36,7 +36,6 @@ func TestCommandReceivesOneSIGTERM(t *testing.T) {
 	}
 }
 
-// This covers the table "When run exits" in docs/reference/run.md.
 func TestLockIsFreedWhenRunExits(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
