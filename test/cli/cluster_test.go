@@ -174,7 +174,10 @@ func TestClusterOfThree(t *testing.T) {
 	if code := nodes[0].stop(syscall.SIGTERM); code != exitcode.OK {
 		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}
-	nodes[1].client("cluster", "wait", "--within", "1s").check(exitcode.Unavailable, "n1 is unreachable")
+	waitFor(t, func() bool { // a slow machine may not answer one poll within the second
+		r := nodes[1].client("cluster", "wait", "--within", "1s").check(exitcode.Unavailable, "")
+		return strings.Contains(r.stderr, "n1 is unreachable")
+	})
 	nodes[1].client("acquire", "db").check(exitcode.OK, "token 2")
 }
 

@@ -65,6 +65,7 @@ func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) erro
 	}
 	leaderDeadline := time.Now().Add(leaderTimeout)
 	var first *ClusterResponse
+	var cause error // the latest known reason to keep waiting
 	for {
 		a := &ClusterResponse{}
 		request, done := context.WithDeadline(inTime, leaderDeadline)
@@ -84,13 +85,16 @@ func (w *clusterWaitCmd) await(ctx context.Context, server *cmdutil.Client) erro
 				return nil
 			}
 		}
+		if cause == nil || !cmdutil.IsBareDeadline(err) {
+			cause = err
+		}
 		if cmdutil.Sleep(inTime, clusterPollInterval) == nil && time.Now().Before(leaderDeadline) {
 			continue
 		}
 		if ctx.Err() != nil { // interrupted by a signal
 			return ctx.Err()
 		}
-		return exitcode.With(exitcode.Unavailable, err)
+		return exitcode.With(exitcode.Unavailable, cause)
 	}
 }
 

@@ -16,11 +16,11 @@ import (
 // degradedNode is a node whose only peer is unreachable.
 type degradedNode struct {
 	leadsUntil time.Time
-	frozen     bool
+	freezesAt  time.Time // zero for never
 }
 
 func (n degradedNode) RoundTrip(r *http.Request) (*http.Response, error) {
-	if n.frozen {
+	if !n.freezesAt.IsZero() && !time.Now().Before(n.freezesAt) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	}
@@ -30,6 +30,38 @@ func (n degradedNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	body := fmt.Sprintf(`{"cluster_id": "c", "name": "n1", "leader": %q, "members": [{"name": "n1", "voter": true, "reachable": true}, {"name": "n2"}]}`, leader)
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(body))}, nil
+}
+
+func awaitAt(t *testing.T, w *clusterWaitCmd, node degradedNode) error {
+	w.Server, w.Timeout, w.Transport = "http://node.example", cmdutil.Duration(time.Minute), node
+	server, err := w.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = server.Close() }()
+	return w.await(t.Context(), server)
+}
+
+func TestClusterWaitReportsTheLastCauseThatItLearned(t *testing.T) {
+	const within = 5 * time.Minute
+	for _, c := range []struct {
+		name         string
+		freezesAfter time.Duration
+		want         string
+	}{
+		{"every poll is answered", 2 * within, "n2 is unreachable"},
+		{"the deadline interrupts a poll", within - time.Second, "n2 is unreachable"},
+		{"the node stops responding", time.Second, "timed out waiting for a response from http://node.example"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				err := awaitAt(t, &clusterWaitCmd{Within: cmdutil.Duration(within)}, degradedNode{freezesAt: time.Now().Add(c.freezesAfter)})
+				if exitcode.Of(err) != exitcode.Unavailable || !strings.Contains(err.Error(), c.want) {
+					t.Errorf("got %v, want exit code 5 and %q", err, c.want)
+				}
+			})
+		})
+	}
 }
 
 func TestClusterWaitGivesUpWithoutALeader(t *testing.T) {
@@ -51,13 +83,11 @@ func TestClusterWaitGivesUpWithoutALeader(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
 				w := clusterWaitCmd{Within: cmdutil.Duration(within), Linger: cmdutil.Duration(c.linger), LeaderlessTimeout: cmdutil.Duration(c.timeout)}
-				w.Server, w.Timeout, w.Transport = "http://node.example", cmdutil.Duration(time.Minute), degradedNode{start.Add(c.leadsFor), c.frozen}
-				server, err := w.Open()
-				if err != nil {
-					t.Fatal(err)
+				node := degradedNode{leadsUntil: start.Add(c.leadsFor)}
+				if c.frozen {
+					node.freezesAt = start
 				}
-				defer func() { _ = server.Close() }()
-				err = w.await(t.Context(), server)
+				err := awaitAt(t, &w, node)
 				if took := time.Since(start); exitcode.Of(err) != exitcode.Unavailable || (took-c.want).Abs() > clusterPollInterval {
 					t.Errorf("got %v after %v, want exit code 5 after %v", err, took, c.want)
 				}

@@ -159,6 +159,12 @@ func causes(err error) (all []string) {
 	return all
 }
 
+// IsBareDeadline reports whether the caller's deadline ended a request before the request had
+// learned anything about the servers.
+func IsBareDeadline(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) && len(causes(err)) == 0
+}
+
 // Parts of the Go client's messages about a failed TLS handshake.
 const (
 	untrustedServer = "cannot verify the TLS certificate"
