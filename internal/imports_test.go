@@ -105,6 +105,7 @@ var bans = []struct {
 	{"internal/httpserver", module + "internal/node", "it reaches the node only through the service layer"},
 	{"internal/httpserver", module + "internal/server", "imports go down"},
 	{"internal/httpserver", module + "internal/frontend/", "imports go down: frontends import it"},
+	{"internal/server", module + "internal/tracing", "its exporter would link gRPC into ddtest and most test binaries"},
 	{"internal/server", module + "internal/storage", "the server gets the disk status from the node"},
 	{"client/internal/transport", module + "client", "imports go down: it knows neither retries nor leases"},
 	{"client/fence", module, "it talks only to the application's database"},

@@ -17,7 +17,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
-	"github.com/doubledutch-lock/doubledutch/internal/tracing"
 )
 
 // DefaultListen is the default listen address. It accepts only local clients.
@@ -72,7 +71,7 @@ type Config struct {
 	// Metrics is optional; New creates it if it is nil.
 	Metrics *Metrics
 	// Tracer is optional; nil disables tracing.
-	Tracer *tracing.Tracer
+	Tracer Tracer
 }
 
 // New validates c and returns a server that is not listening yet.

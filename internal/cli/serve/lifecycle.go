@@ -52,7 +52,9 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 	metrics := server.NewMetrics()
 	nd := s.newNode(log, metrics)
 	config := s.serverConfig(nd, keys, log, metrics)
-	config.Tracer = tracer
+	if tracer != nil {
+		config.Tracer = tracer
+	}
 	srv, err := server.New(config)
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)

@@ -1,4 +1,4 @@
-package server_test
+package tracing_test
 
 import (
 	"compress/gzip"
