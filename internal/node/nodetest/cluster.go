@@ -42,7 +42,7 @@ func OpenTrio(t *testing.T) *Cluster { return OpenTrioWith(t, nil) }
 func OpenTrioWith(t *testing.T, sim *node.Simulation) *Cluster { return OpenCluster(t, sim, sim, sim) }
 
 // OpenCluster opens one node for each Simulation, which may be nil. The nodes are named n1, n2, …
-// and have the addresses addr1, addr2, ….
+// and have the addresses addr1, addr2, …. It returns when the cluster has settled.
 func OpenCluster(t *testing.T, sims ...*node.Simulation) *Cluster {
 	c := &Cluster{Network: NewNetwork(), Addrs: map[string]string{}, Nodes: map[string]*Node{}, t: t}
 	c.logger = slog.New(slog.NewTextHandler(&c.Logs, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -75,7 +75,25 @@ func OpenCluster(t *testing.T, sims ...*node.Simulation) *Cluster {
 	if t.Failed() {
 		t.FailNow()
 	}
+	c.settle()
 	return c
+}
+
+// settle waits until all nodes have applied the same log, and it has stopped growing. The leader of a
+// new cluster still records the members and the cluster version after the nodes have opened.
+func (c *Cluster) settle() {
+	c.t.Helper()
+	const quiet = 50 * time.Millisecond
+	var index uint64
+	since := time.Now()
+	c.await("the new cluster to settle", func() bool {
+		for _, n := range c.Nodes {
+			if last := n.Raft().LastIndex(); last != index || n.Raft().AppliedIndex() != last {
+				index, since = last, time.Now()
+			}
+		}
+		return time.Since(since) >= quiet
+	})
 }
 
 // Start opens a node without adding it to Nodes. If it is not an initial member, its address is
