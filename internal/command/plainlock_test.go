@@ -7,7 +7,14 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
+
+func TestMain(m *testing.M) {
+	prereq.SeedRapid()
+	m.Run()
+}
 
 // record returns p as a protobuf message.
 func (p *PlainLock) record() *Record {

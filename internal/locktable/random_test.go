@@ -20,6 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // stepsFlag is the number of entries that TestRandom checks. Set LOCKTABLE_SEED to vary them.
@@ -27,6 +28,7 @@ var stepsFlag = flag.Int("locktable.steps", 400_000, "how many entries TestRando
 
 // TestMain makes garbage collection less frequent, which saves a third of the tests' CPU time.
 func TestMain(m *testing.M) {
+	prereq.SeedRapid()
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() == "" {
 		debug.SetGCPercent(400)

@@ -5,7 +5,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
+
+func TestMain(m *testing.M) {
+	prereq.SeedRapid()
+	m.Run()
+}
 
 // The index agrees with a map, even when most hashes collide.
 func TestKeyIndex(t *testing.T) {
