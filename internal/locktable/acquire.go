@@ -74,7 +74,7 @@ func (t *Table) isRetryOf(a *command.Acquire, c *grant.Claim) bool {
 	case c.SetSize() > 0 || len(a.GetSet()) > 0:
 		return t.isRetryOfSet(a, c)
 	}
-	return t.is(c, a)
+	return t.matchesRequest(c, a)
 }
 
 // enter handles a new key that requests a single lock.

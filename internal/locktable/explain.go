@@ -1,47 +1,9 @@
 package locktable
 
 import (
-	"time"
-
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/deadlock"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
-
-// PastHold is a lease that has ended.
-type PastHold struct {
-	Owner        string
-	Mode         Mode
-	Slots        uint32
-	Permits      Permits
-	Token        uint64
-	Since, Ended Time
-	Waited       time.Duration
-	// How is EventReleased, EventExpired, EventBroken or EventHandedOver. By and Reason are as in
-	// that event.
-	How        EventKind
-	By, Reason string
-	// Since and Ended in nanoseconds since the Unix epoch; 0 if unknown.
-	SinceWall, EndedWall int64
-}
-
-// History returns up to limit past leases of a lock, newest first. It takes time linear in the
-// lock's history.
-func (t *Table) History(name string, limit int) []PastHold {
-	var out []PastHold
-	for _, p := range t.past.Of(name, limit) {
-		h := PastHold{
-			Owner: p.Owner, Mode: Mode(p.Mode), Slots: p.Slots, Permits: p.Permits, Token: p.Token, Since: p.Since, Ended: p.Ended,
-			Waited: p.Waited, How: EventKind(p.How),
-		}
-		if p.Cause != nil {
-			h.By, h.Reason = p.Cause.By, p.Cause.Reason
-		}
-		h.SinceWall, _ = t.Calendar(p.Since)
-		h.EndedWall, _ = t.Calendar(p.Ended)
-		out = append(out, h)
-	}
-	return out
-}
 
 // Explanation is the chain of waits behind a lock: its first holder waits for the chain's first
 // lock, whose holder waits for the next, and so on.
@@ -62,44 +24,50 @@ func (t *Table) Explain(name string, limit int) Explanation {
 		return e
 	}
 	seen := map[*grant.Session]bool{}
-	for who := l.Holders().First(); who != nil; {
-		w := who
-		if !who.Waiting() {
-			w = oldestWaiter(who.Session())
-		}
+	for blocker := l.Holders().First(); blocker != nil; {
+		waiter, session := nextWait(blocker), blocker.Session()
 		switch {
-		case w == nil:
+		case waiter == nil:
 			return e
-		case who.Session() != nil && seen[who.Session()]:
+		case seen[session]:
 			e.Loop = true
 			return e
 		case len(e.Waits) == limit:
 			e.More = true
 			return e
 		}
-		if who.Session() != nil {
-			seen[who.Session()] = true
+		if session != nil { // private sessions are all nil, but distinct
+			seen[session] = true
 		}
 		var step Wait
-		step, who = t.blockedBy(t.blockedMember(w))
+		step, blocker = t.blockedBy(t.blockedMember(waiter))
 		e.Waits = append(e.Waits, step)
 	}
 	return e
 }
 
-// oldestWaiter returns the oldest waiter of s, or nil. A private session (nil) that holds a lock
-// waits for nothing.
-func oldestWaiter(s *grant.Session) *grant.Claim {
-	if s == nil {
+// nextWait returns the waiter that keeps the client of c from making progress, or nil.
+func nextWait(c *grant.Claim) *grant.Claim {
+	switch {
+	case c.Waiting():
+		return c
+	case c.Session() == nil: // a private session has no other claim
 		return nil
 	}
-	return s.OldestWaiter()
+	return c.Session().OldestWaiter()
 }
 
 // blockedMember returns the first claim in the set of w that cannot be granted now, or w.
 func (t *Table) blockedMember(w *grant.Claim) *grant.Claim {
+	if w.SetSize() == 0 {
+		return w
+	}
 	for m := range w.Members() {
-		if l := m.Lock(); w.SetSize() > 0 && (l.Waiters().First() != m || !l.Grantable(m.Mode(), m.Take()) || t.grants.BlockerOf(m).Lock != nil) {
+		l := m.Lock()
+		behindWaiter := l.Waiters().First() != m
+		noCapacity := !l.Grantable(m.Mode(), m.Take())
+		blockedByTree := t.grants.BlockerOf(m).Lock != nil
+		if behindWaiter || noCapacity || blockedByTree {
 			return m
 		}
 	}

@@ -3,7 +3,6 @@ package locktable
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -19,8 +18,8 @@ func ToNumbers(list []uint32) Numbers { return grant.ToNumbers(list) }
 // MaxNumbered is the largest number of permits for which a lease gets permit numbers.
 const MaxNumbered = grant.MaxNumbered
 
-// Permits are the semaphore permits of a lease or waiter. In the outcome for a set, they have the
-// numbers of all locks (see JoinNumbers), and Take is 0.
+// Permits are the semaphore permits of a lease or waiter. For a whole set, Take is 0, and the
+// numbers must be read with SetNumbersOf.
 type Permits = grant.Permits
 
 func permitsOf(c *grant.Claim) Permits {
@@ -39,74 +38,11 @@ func permitsInOutcome(c *grant.Claim) Permits {
 	for m := range c.Members() {
 		all = append(all, m.Numbers())
 	}
-	return Permits{Numbers: JoinNumbers(all)}
+	return NewSetNumbers(all...).asPermits()
 }
 
-// JoinNumbers joins the permit numbers of the locks of a set, each preceded by their count. The
-// result is empty if no lock has any.
-func JoinNumbers(all []Numbers) Numbers {
-	if !slices.ContainsFunc(all, func(n Numbers) bool { return n != "" }) {
-		return ""
-	}
-	parts := make([]Numbers, 0, 2*len(all))
-	for _, n := range all {
-		parts = append(parts, grant.Range(uint32(n.Len()), uint32(n.Len())), n)
-	}
-	return grant.Concat(parts...)
-}
-
-// SplitNumbers is the inverse of JoinNumbers.
-func SplitNumbers(joined Numbers) (all []Numbers) {
-	for joined != "" {
-		var count, n Numbers
-		count, joined = joined.Cut(1)
-		n, joined = joined.Cut(int(count.List()[0]))
-		all = append(all, n)
-	}
-	return all
-}
-
-// taking returns the number of permits that a command's take field requests.
-func taking(n uint32) uint32 { return max(1, n) }
-
-// storesRanges reports whether a snapshot stores the numbers of a claim as ranges, which keeps the
-// image of a lock small.
-func (t *Table) storesRanges(take uint32) bool {
-	return t.level >= command.VersionPermitRanges && take > 2
-}
-
-// putPermits writes the permits of a claim to its snapshot record.
-func (t *Table) putPermits(r *command.Claim, p Permits) {
-	if !t.storesRanges(p.Take) {
-		r.Take, r.Permits = p.Record()
-		return
-	}
-	r.Take = p.Take
-	for first, last := range p.Numbers.Ranges() {
-		r.PermitRanges = append(r.PermitRanges, first, last)
-	}
-}
-
-// claimPermits is the inverse of putPermits, for a claim on l.
-func (t *Table) claimPermits(l *grant.Lock, x *command.Claim) (Permits, error) {
-	p, err := grant.RestorePermits(l.Slots(), x.GetTake(), x.GetPermits())
-	if err != nil {
-		return p, bad("%w", err)
-	}
-	var parts []Numbers
-	for ranges := x.GetPermitRanges(); len(ranges) >= 2 && ranges[0] <= ranges[1]; ranges = ranges[2:] {
-		parts = append(parts, grant.Range(ranges[0], ranges[1]))
-	}
-	if t.storesRanges(p.Take) {
-		p.Numbers = grant.Concat(parts...)
-	}
-	var again command.Claim
-	t.putPermits(&again, p)
-	if p.Numbers.Len() > MaxNumbered || !slices.Equal(again.GetPermits(), x.GetPermits()) || !slices.Equal(again.GetPermitRanges(), x.GetPermitRanges()) {
-		return p, bad("the permits of a claim are not canonically encoded")
-	}
-	return p, nil
-}
+// permitsRequested returns the number of permits that a command's take field requests.
+func permitsRequested(take uint32) uint32 { return max(1, take) }
 
 // checkPer validates the window of a rate limit.
 func checkPer(slots uint32, per time.Duration) error {
@@ -137,11 +73,11 @@ type lockSpec interface {
 	GetTree() bool
 }
 
-// lockRequest resolves w. An operator's limit overrides its slots and per.
-func (t *Table) lockRequest(w lockSpec) grant.LockRequest {
+// lockRequest resolves spec. An operator's limit overrides its slots and per.
+func (t *Table) lockRequest(spec lockSpec) grant.LockRequest {
 	out := grant.LockRequest{
-		Name: w.GetName(), Slots: w.GetSlots(), Per: time.Duration(w.GetPer()), Mode: grant.Mode(w.GetMode()), Take: taking(w.GetTake()),
-		Tree: w.GetTree(), Lock: t.grants.Lock(w.GetName()),
+		Name: spec.GetName(), Slots: spec.GetSlots(), Per: time.Duration(spec.GetPer()), Mode: grant.Mode(spec.GetMode()),
+		Take: permitsRequested(spec.GetTake()), Tree: spec.GetTree(), Lock: t.grants.Lock(spec.GetName()),
 	}
 	if out.Lock != nil && out.Lock.Limited() {
 		out.Slots, out.Per = out.Lock.Slots(), out.Lock.Per()
@@ -149,12 +85,14 @@ func (t *Table) lockRequest(w lockSpec) grant.LockRequest {
 	return out
 }
 
-// is reports whether the single claim c matches w. From level 4, a limit may have changed the size
-// of a semaphore since the original request.
-func (t *Table) is(c *grant.Claim, w lockSpec) bool {
+// matchesRequest reports whether spec requests exactly the single claim c.
+func (t *Table) matchesRequest(c *grant.Claim, spec lockSpec) bool {
 	l := c.Lock()
-	return l.Name() == w.GetName() && l.Tree() == w.GetTree() && Mode(c.Mode()) == w.GetMode() && c.Take() == taking(w.GetTake()) &&
-		(l.Slots() == w.GetSlots() || t.level >= command.VersionLimits && l.Slots() > 0)
+	sameLock := l.Name() == spec.GetName() && l.Tree() == spec.GetTree()
+	sameAccess := Mode(c.Mode()) == spec.GetMode() && c.Take() == permitsRequested(spec.GetTake())
+	// An operator's limit may have changed the size of a semaphore since the original request.
+	resizable := t.level >= command.VersionLimits && l.Slots() > 0
+	return sameLock && sameAccess && (resizable || l.Slots() == spec.GetSlots())
 }
 
 // membersOf describes the locks of the set of c. It returns nil if they are all ordinary locks.

@@ -300,7 +300,7 @@ func outcomePermits(p Permits) string {
 		return permits(p)
 	}
 	s := ""
-	for _, n := range SplitNumbers(p.Numbers) {
+	for _, n := range SetNumbersOf(p).ByLock() {
 		s += "+" + strings.TrimPrefix(permits(Permits{Numbers: n}), " permits=")
 	}
 	return " permits=" + s[1:]

@@ -69,7 +69,7 @@ func (t *Table) isRetryOfSet(a *command.Acquire, c *grant.Claim) bool {
 	}
 	for m := range c.Members() {
 		i, named := slices.BinarySearchFunc(asked, m.Lock().Name(), func(x *command.SetMember, name string) int { return strings.Compare(x.GetName(), name) })
-		if !named || !t.is(m, asked[i]) {
+		if !named || !t.matchesRequest(m, asked[i]) {
 			return false
 		}
 	}

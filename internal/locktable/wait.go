@@ -61,7 +61,7 @@ func (o *Outcome) describeGrantedSet(events []Event) {
 			o.Members = &Members{}
 		}
 	}
-	o.Permits, o.Locks = Permits{Numbers: JoinNumbers(numbers)}, JoinNames(names)
+	o.Permits, o.Locks = NewSetNumbers(numbers...).asPermits(), JoinNames(names)
 	if o.Members != nil {
 		o.Members.Locks = members
 	}

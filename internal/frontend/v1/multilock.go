@@ -87,9 +87,9 @@ func (s *Frontend) heldName(names []*command.SetMember, token uint64) (name stri
 }
 
 func appendSetGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
-	permits := out.Permits.Numbers
-	if a.GetNeeded() == 1 && permits != "" { // a grant of one lock carries no per-lock list
-		permits = locktable.JoinNumbers([]locktable.Numbers{permits})
+	permits := locktable.SetNumbersOf(out.Permits)
+	if a.GetNeeded() == 1 { // one lock of a pool is granted as a single lock
+		permits = locktable.NewSetNumbers(out.Permits.Numbers)
 	}
 	b = appendString(b, `{"key":`, a.GetKey())
 	b = appendNumber(b, `,"token":`, out.Token)
@@ -108,7 +108,7 @@ func granted(a *command.Acquire, out *locktable.Outcome) []*command.SetMember {
 }
 
 // appendSetNames appends the locks in request order, each with the permits that were granted.
-func appendSetNames(b []byte, before string, set []*command.SetMember, all locktable.Numbers, effective *locktable.Members) []byte {
+func appendSetNames(b []byte, before string, set []*command.SetMember, all locktable.SetNumbers, effective *locktable.Members) []byte {
 	permits := permitsByName(set, all)
 	return appendList(b, before, set, func(b []byte, each **command.SetMember) []byte {
 		m := *each

@@ -41,8 +41,8 @@ func appendNumbers(b []byte, numbers locktable.Numbers) []byte {
 }
 
 // permitsByName returns the permit numbers of each lock of a multi-lock grant.
-func permitsByName(set []*command.SetMember, all locktable.Numbers) map[string]locktable.Numbers {
-	each := locktable.SplitNumbers(all)
+func permitsByName(set []*command.SetMember, all locktable.SetNumbers) map[string]locktable.Numbers {
+	each := all.ByLock()
 	if len(each) != len(set) {
 		return nil // no lock has numbered permits
 	}

@@ -21,7 +21,7 @@ func appendGrant(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 // appendWaiting appends the response to a long poll that ended without a grant.
 func appendWaiting(b []byte, a *command.Acquire, out *locktable.Outcome) []byte {
 	if len(a.GetSet()) > 0 {
-		b = appendSetNames(b, `{"names":`, a.GetSet(), "", nil)
+		b = appendSetNames(b, `{"names":`, a.GetSet(), locktable.SetNumbers{}, nil)
 	} else {
 		b = appendTree(appendString(b, `{"name":`, a.GetName()), a.GetTree())
 	}
