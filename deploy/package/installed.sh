@@ -18,14 +18,38 @@ restart() {
 	echo "The upgraded server is not ready yet. To see why, run: journalctl -u doubledutch -n 20" >&2
 }
 
-if ! getent passwd doubledutch >/dev/null; then
-	useradd --system --user-group --home-dir /var/lib/doubledutch --no-create-home --shell /usr/sbin/nologin doubledutch
+# On a first installation, dpkg passes "configure" without an old version, and rpm passes 1.
+first=false
+if [ "$1" = 1 ] || { [ "$1" = configure ] && [ -z "$2" ]; }; then first=true; fi
+
+# A unit that was installed by hand takes precedence over the package's. It must keep its user, its
+# data directory and its flags.
+unit=/etc/systemd/system/doubledutch.service
+
+if ! grep -qs '^DynamicUser=yes' $unit; then
+	getent passwd doubledutch >/dev/null ||
+		useradd --system --user-group --home-dir /var/lib/doubledutch --shell /usr/sbin/nologin doubledutch
+elif ! $first && [ -d /var/lib/doubledutch ] && [ ! -L /var/lib/doubledutch ] && getent passwd doubledutch >/dev/null; then
+	# An earlier version of the package has given that unit the static user, in its own drop-in.
+	mkdir -p $unit.d
+	printf '[Service]\nDynamicUser=no\nUser=doubledutch\nGroup=doubledutch\n' >$unit.d/static-user.conf
 fi
+
+if $first && [ -f $unit ] &&
+	grep -hs '^ExecStart=.' $unit $unit.d/*.conf | grep -qvx 'ExecStart=/usr/local/bin/doubledutch serve --quiet'; then
+	mkdir -p $unit.d
+	echo "# Hides the package's drop-in of this name, which would replace your ExecStart." >>$unit.d/package.conf
+	echo "$unit keeps your ExecStart. To use the package's binary, change its path to /usr/bin/doubledutch."
+elif $first && [ -e /usr/local/bin/doubledutch ]; then
+	echo "The service runs /usr/bin/doubledutch. Delete or update /usr/local/bin/doubledutch, which comes first on the PATH."
+fi
+
+[ -e /etc/doubledutch/env ] || install -D -m 600 /usr/share/doubledutch/env /etc/doubledutch/env
+
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	restart
 fi
-# On a first installation, dpkg passes "configure" without an old version, and rpm passes 1.
-if [ "$1" = 1 ] || { [ "$1" = configure ] && [ -z "$2" ]; }; then
+if $first; then
 	echo "To start the server now and at boot, run: systemctl enable --now doubledutch"
 fi

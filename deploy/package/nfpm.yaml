@@ -25,7 +25,9 @@ contents:
   - {src: deploy/doubledutch.service, dst: /usr/lib/systemd/system/doubledutch.service}
   - {src: deploy/package/service.conf, dst: /usr/lib/systemd/system/doubledutch.service.d/package.conf}
   - {src: deploy/doubledutch-cluster.conf, dst: /usr/share/doc/doubledutch/doubledutch-cluster.conf}
-  - {src: deploy/package/env, dst: /etc/doubledutch/env, type: config|noreplace, file_info: {mode: 0600}}
+  # dpkg would stop to ask about an existing configuration file, so installed.sh copies this one.
+  - {src: deploy/package/env, dst: /usr/share/doubledutch/env}
+  - {src: deploy/package/env, dst: /etc/doubledutch/env, type: config|noreplace, file_info: {mode: 0600}, packager: rpm}
 scripts:
   postinstall: deploy/package/installed.sh
   preremove: deploy/package/removing.sh

@@ -1,13 +1,23 @@
 #!/bin/sh
-# Runs after removal. The data in /var/lib/doubledutch and its owner are kept, except on "apt
-# purge".
+# Runs after removal. The data, the settings and the user are kept, except on "apt purge".
 set -e
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 fi
-if [ "$1" = purge ]; then
-	rm -rf /var/lib/doubledutch
-	if getent passwd doubledutch >/dev/null; then
-		userdel doubledutch
+[ "$1" = purge ] || exit 0
+for file in /etc/systemd/system/doubledutch.service /usr/local/bin/doubledutch; do
+	if [ -f $file ]; then
+		echo "Keeping /var/lib/doubledutch and its user, because $file was installed by hand." >&2
+		exit 0
 	fi
+done
+if mountpoint -q /var/lib/doubledutch; then
+	find /var/lib/doubledutch -mindepth 1 -delete
+else
+	rm -rf /var/lib/doubledutch
+fi
+rm -f /etc/doubledutch/env
+rmdir /etc/doubledutch 2>/dev/null || true # it may contain keys and certificates
+if getent passwd doubledutch >/dev/null; then
+	userdel doubledutch
 fi

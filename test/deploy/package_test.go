@@ -41,13 +41,13 @@ func TestPackageUpgradeNeverBlocks(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		for name, text := range map[string]string{
-			"systemctl": fakeSystemctl, "sleep": "#!/bin/sh\n", "useradd": "#!/bin/sh\n", "state": c.state + "\n", "after": c.after + "\n", "log": "",
+			"systemctl": fakeSystemctl, "sleep": "#!/bin/sh\n", "useradd": "#!/bin/sh\n", "install": "#!/bin/sh\n", "state": c.state + "\n", "after": c.after + "\n", "log": "",
 		} {
 			if err := harness.WriteProgram(filepath.Join(dir, name), text); err != nil {
 				t.Fatal(err)
 			}
 		}
-		script := strings.ReplaceAll(mustRead(t, root+"/deploy/package/installed.sh"), "/run/systemd/system", dir)
+		script := strings.NewReplacer("/run/systemd/system", dir, "/etc/", dir+"/etc/").Replace(mustRead(t, root+"/deploy/package/installed.sh"))
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", script, "postinst", "configure", "1.0.0")
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
 		out, err := cmd.CombinedOutput()

@@ -14,14 +14,13 @@ import (
 
 // unit is the part of a systemd unit and its drop-ins that determines how the binary runs.
 type unit struct {
-	args        []string
-	env         map[string]string
-	credentials map[string]string // paths by name
+	args []string
+	env  map[string]string
 }
 
 func readUnit(t *testing.T, files ...string) *unit {
 	t.Helper()
-	u := &unit{env: map[string]string{}, credentials: map[string]string{}}
+	u := &unit{env: map[string]string{}}
 	for _, file := range files {
 		for line := range strings.Lines(mustRead(t, root+"/deploy/"+file)) {
 			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -31,9 +30,6 @@ func readUnit(t *testing.T, files ...string) *unit {
 			case "Environment":
 				k, v, _ := strings.Cut(value, "=")
 				u.env[k] = v
-			case "LoadCredential":
-				name, path, _ := strings.Cut(value, ":")
-				u.credentials[name] = path
 			}
 		}
 	}
@@ -58,19 +54,9 @@ func TestUnitWithDropInServes(t *testing.T) {
 	peers := []string{"10.0.0.1", hosts[0], "10.0.0.2", hosts[1], "10.0.0.3", hosts[2]}
 	var nodes []*process
 	for i, name := range []string{"n1", "n2", "n3"} {
-		// Like systemd, copy the files into the service's credentials directory under their
-		// LoadCredential names.
-		creds := filepath.Join(dir, "credentials", name)
-		if err := os.MkdirAll(creds, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		for credential, from := range u.credentials {
-			text := mustRead(t, filepath.Join(certs, strings.Replace(filepath.Base(from), "node", name, 1)))
-			if err := os.WriteFile(filepath.Join(creds, credential), []byte(text), 0o400); err != nil {
-				t.Fatal(err)
-			}
-		}
-		put := strings.NewReplacer(append([]string{"%d", creds, "/var/lib/doubledutch", filepath.Join(dir, name)}, peers...)...)
+		put := strings.NewReplacer(append([]string{
+			"/etc/doubledutch/node", filepath.Join(certs, name), "/etc/doubledutch", certs, "/var/lib/doubledutch", filepath.Join(dir, name),
+		}, peers...)...)
 		c := &container{args: u.args, env: map[string]string{
 			"DOUBLEDUTCH_SERVER": "https://" + hosts[i] + ":7333", "DOUBLEDUTCH_CA_CERT": filepath.Join(certs, "ca.pem"),
 		}}

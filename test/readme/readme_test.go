@@ -49,7 +49,6 @@ var documents = []struct {
 	{"docs/reference/queue-order.md", map[string]int{"sh": 2}},
 	{"docs/guides/multiple-locks.md", map[string]int{"sh": 3}},
 	{"docs/guides/rate-limiting.md", map[string]int{"sh": 3, "python": 1}},
-	{"docs/operate/cluster.md", map[string]int{"sh": 1}},
 	{"docs/reference/http-api.md", map[string]int{"sh": 5}},
 	{"docs/clients/writing-a-client.md", map[string]int{"sh": 3}},
 	{"docs/reference/text-api.md", map[string]int{"sh": 2}},
