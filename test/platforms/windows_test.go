@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,8 +36,7 @@ func setUpWine(t *testing.T) {
 }
 
 // installRandomDLL provides the DLL from which Go reads random bytes, which Wine lacks before
-// version
-//  9. The DLL forwards to an older API.
+// version 9. The DLL forwards to an older API.
 func installRandomDLL(t *testing.T, library string) {
 	t.Helper()
 	if _, err := os.Stat(library); !errors.Is(err, os.ErrNotExist) {
@@ -65,15 +65,34 @@ func run(t *testing.T, argv ...string) string {
 	return string(out)
 }
 
-// The Windows binary serves locks and runs a command under one, and the supervise package passes
-// its tests.
+// writeFiles runs each command that writes a file twice, because Windows restricts the replacement
+// of files too.
+func writeFiles(t *testing.T, program, address string) {
+	t.Chdir(t.TempDir())
+	for range 2 {
+		run(t, "wine", program, "backup", "--force", "locks.backup", "--server", address)
+		run(t, "wine", program, "cluster", "certs", "certs", "n1")
+		run(t, "wine", program, "man", "man")
+	}
+	run(t, "wine", program, "restore", "--check", "locks.backup")
+	got := strings.Fields(run(t, "find", ".", "-type", "f", "!", "-name", "doubledutch-*.1"))
+	slices.Sort(got)
+	want := []string{"./certs/ca-key.pem", "./certs/ca.pem", "./certs/n1-key.pem", "./certs/n1.pem", "./locks.backup", "./man/doubledutch.1"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the files %q, want %q", got, want)
+	}
+}
+
+// The Windows binary serves locks, runs a command under one and writes its files, and the supervise
+// package passes its tests.
 func TestWindows(t *testing.T) {
 	setUpWine(t)
 	program := filepath.Join(t.TempDir(), "doubledutch.exe")
 	if err := harness.BuildFor("windows", "amd64", program); err != nil {
 		t.Fatal(err)
 	}
-	server, address := serve(t, "wine", program, "serve", "--listen", "127.0.0.1:0", "--volatile")
+	audit := filepath.Join(t.TempDir(), "audit.log")
+	server, address := serve(t, "wine", program, "serve", "--listen", "127.0.0.1:0", "--volatile", "--audit-log", audit)
 	key := get(t, address+"/getLock/db/3600")
 	if len(key) != harness.KeyLength {
 		t.Fatalf("the first lock: %q", key)
@@ -85,7 +104,11 @@ func TestWindows(t *testing.T) {
 	if got := run(t, "wine", program, "run", "db", "--server", address, "--", "cmd", "/c", "echo %DOUBLEDUTCH_TOKEN%"); strings.TrimSpace(got) != "2" {
 		t.Errorf("got fencing token %q", got)
 	}
+	t.Run("files", func(t *testing.T) { writeFiles(t, program, address) })
 	server.KillAll()
+	if text, err := os.ReadFile(audit); !strings.Contains(string(text), "backup") {
+		t.Errorf("the audit log lacks the backup: %q, %v", text, err)
+	}
 
 	t.Setenv("GOOS", "windows")
 	t.Log(run(t, "go", "test", "-count=1", "-exec", "wine", "../../internal/supervise"))
