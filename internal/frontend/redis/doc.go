@@ -6,7 +6,7 @@
 //
 //   - The fast path handles the three operations that make up nearly all lock traffic: set a key if
 //     it is absent, and delete or renew it if it has a given value. They arrive as plain commands
-//     (fastpath.go) or as recognised scripts (script_patterns.go). Each becomes one lock table
+//     (fastpath.go) or as recognised scripts (package recognize). Each becomes one lock table
 //     command and needs no read, so pipelined commands share log entries (window.go).
 //   - The general path handles everything else (commands.go). A command, a Lua script (script.go)
 //     or a MULTI block (multi.go) runs as an optimistic transaction. It reads keys and buffers its

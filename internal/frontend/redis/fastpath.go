@@ -3,6 +3,8 @@ package redis
 import (
 	"bytes"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/recognize"
 )
 
 // lockOp is a command or script that one lock table command can execute. What it does depends only
@@ -13,25 +15,13 @@ type lockOp struct {
 	acquireTTL time.Duration // if positive, an absent key is set
 	renewTTL   time.Duration // if positive, a matching key is renewed
 	release    bool          // a matching key is deleted
-	replies    *repliesByState
+	replies    *recognize.Replies
 }
 
-// keyState says how a key compares with the value in a command.
-type keyState int
-
-const (
-	absent keyState = iota
-	different
-	matching
-)
-
-// repliesByState holds the reply for each state in which a command finds its key.
-type repliesByState [3]any
-
 var (
-	setNXReplies    = repliesByState{absent: status("OK")}
-	setIfEqReplies  = repliesByState{matching: status("OK")}
-	deleteIfReplies = repliesByState{absent: int64(0), different: int64(0), matching: int64(1)}
+	setNXReplies    = recognize.Replies{recognize.Absent: recognize.OK{}}
+	setIfEqReplies  = recognize.Replies{recognize.Matching: recognize.OK{}}
+	deleteIfReplies = recognize.Replies{recognize.Absent: int64(0), recognize.Different: int64(0), recognize.Matching: int64(1)}
 )
 
 // conditional reports whether the operation acts on a key with a matching value.
@@ -81,13 +71,21 @@ func (f *Frontend) parseEval(label string, args [][]byte) (op lockOp, ok bool) {
 		return op, false
 	}
 	p, argv := f.scripts.cached(args[0], label == "evalsha"), args[3:]
-	if p == nil || p.known == nil || len(argv) < p.known.numArgs {
+	if p == nil || p.known == nil || len(argv) < p.known.NumArgs {
 		return op, false
 	}
 	s := p.known
-	op = lockOp{label: label, key: args[2], value: argv[0], release: s.release, replies: &s.replies}
-	op.acquireTTL, op.renewTTL = s.acquire.from(argv), s.renew.from(argv)
-	return op, (op.acquireTTL > 0) == s.acquire.isSet() && (op.renewTTL > 0) == s.renew.isSet()
+	op = lockOp{label: label, key: args[2], value: argv[0], release: s.Release, replies: &s.Replies}
+	op.acquireTTL, op.renewTTL = ttlAt(s.Acquire, argv), ttlAt(s.Renew, argv)
+	return op, (op.acquireTTL > 0) == s.Acquire.IsSet() && (op.renewTTL > 0) == s.Renew.IsSet()
+}
+
+// ttlAt returns a script's TTL as fastTTL does, or 0 if a is not set.
+func ttlAt(a recognize.TTLArg, argv [][]byte) time.Duration {
+	if !a.IsSet() {
+		return 0
+	}
+	return fastTTL(a.Unit, argv[a.Index-1])
 }
 
 // unitOf returns the expiry option of SET that arg spells, or "".

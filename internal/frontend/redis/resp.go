@@ -8,9 +8,11 @@ import (
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/recognize"
 )
 
-// A reply is nil, a string (a bulk string), an int64, a bool, a []any, a pendingToken, or one of these.
+// A reply is nil, a string (a bulk string), an int64, a bool, a []any, a pendingToken, a
+// recognize.OK, or one of these.
 type (
 	status     string // a simple string, such as OK
 	errorReply string // starts with an upper-case error code
@@ -54,6 +56,8 @@ func appendReply(b []byte, reply any, version int) []byte {
 		return append(b, pick(version, "*-1\r\n", "_\r\n")...)
 	case status:
 		return appendLine(b, '+', string(r))
+	case recognize.OK:
+		return appendLine(b, '+', "OK")
 	case errorReply:
 		return appendLine(b, '-', string(r))
 	case pendingToken:

@@ -10,15 +10,16 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/lua"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/recognize"
 )
 
 // program is a compiled script.
 type program struct {
 	code     *lua.Program
-	known    *knownScript  // nil unless the script suits the fast path
-	perKey   *perKeyScript // nil unless it treats each key independently
-	shebang  bool          // its first line is "#!lua", optionally with flags
-	noWrites bool          // it has the flag no-writes
+	known    *recognize.SingleKeyScript // nil unless the script suits the fast path
+	perKey   *recognize.PerKeyScript    // nil unless it treats each key independently
+	shebang  bool                       // its first line is "#!lua", optionally with flags
+	noWrites bool                       // it has the flag no-writes
 }
 
 func compile(source string) (*program, error) {
@@ -38,7 +39,7 @@ func compile(source string) (*program, error) {
 		return nil, errorReply("ERR Error compiling script (new function): " + err.Error())
 	}
 	if p.code = code; !p.noWrites {
-		p.known, p.perKey = classify(chunk), classifyPerKey(chunk)
+		p.known, p.perKey = recognize.SingleKey(chunk), recognize.PerKey(chunk)
 	}
 	return p, nil
 }

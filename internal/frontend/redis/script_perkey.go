@@ -8,54 +8,11 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/recognize"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// Redisson renews all of a process's locks with one script, and Redlock libraries release several
-// keys with one. Such a script treats each key independently:
-//
-//	local result = {}
-//	for i = 1, #KEYS do
-//	  if redis.call('hexists', KEYS[i], ARGV[i + 1]) == 1 then
-//	    redis.call('pexpire', KEYS[i], ARGV[1])
-//	    table.insert(result, 1)
-//	  else
-//	    table.insert(result, 0)
-//	  end
-//	end
-//	return result
-//
-// It needs no read, and so cannot conflict: one Txn compares and changes all keys, and reports which
-// of them matched. The interpreter then runs the script against that report, to compute the reply.
-//
-// classifyPerKey accepts only this shape, with GET or HEXISTS as the test and EXPIRE, PEXPIRE or DEL
-// as the write. All other statements may only accumulate the reply in local variables.
-
-// perKeyScript describes such a script.
-type perKeyScript struct {
-	hash  bool
-	value argRef // the string or the hash field that a key must have
-	ttl   argRef
-	unit  string // of ttl, or "" if the script deletes the keys
-}
-
-// argRef is ARGV[offset] or, with perKey, ARGV[i + offset] for KEYS[i].
-type argRef struct {
-	perKey bool
-	offset int
-}
-
-// from returns the argument for keys[i].
-func (r argRef) from(argv []string, i int) (arg string, ok bool) {
-	index := r.offset - 1
-	if r.perKey {
-		index += i + 1
-	}
-	if index < 0 || index >= len(argv) {
-		return "", false
-	}
-	return argv[index], true
-}
+// This file runs the scripts that recognize.PerKey accepts.
 
 // errGeneralPath means that nothing was changed, and that the script must run as a transaction,
 // which also reports all errors in its arguments and permissions.
@@ -65,18 +22,18 @@ var errGeneralPath = errors.New("the script needs the general path")
 type matches map[string]string
 
 // applyPerKey makes the script's changes.
-func (t *tx) applyPerKey(s *perKeyScript, keys, argv []string) (matches, error) {
+func (t *tx) applyPerKey(s *recognize.PerKeyScript, keys, argv []string) (matches, error) {
 	c := t.c
 	if c.svc.Level() < command.VersionTickets || len(keys) == 0 {
 		return nil, errGeneralPath
 	}
 	txn, values := &command.Txn{Owner: c.owner()}, make(matches, len(keys))
 	for i, name := range keys {
-		text, ok := s.value.from(argv, i)
-		lock := &command.TxnLock{Name: name, IfMetadata: new(value{hash: s.hash, text: text}.metadata()), Release: 1}
-		if s.unit != "" {
-			ttl, _ := s.ttl.from(argv, i)
-			lock.Release, lock.RenewTtl = 0, int64(fastTTL(s.unit, []byte(ttl)))
+		text, ok := s.Value.From(argv, i)
+		lock := &command.TxnLock{Name: name, IfMetadata: new(value{hash: s.Hash, text: text}.metadata()), Release: 1}
+		if s.Unit != "" {
+			ttl, _ := s.TTL.From(argv, i)
+			lock.Release, lock.RenewTtl = 0, int64(fastTTL(s.Unit, []byte(ttl)))
 			ok = ok && lock.RenewTtl > 0
 		}
 		if _, repeated := values[name]; !ok || repeated || !isLockName(name) || strings.HasPrefix(text, foreignValuePrefix) ||

@@ -6,6 +6,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/recognize"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
@@ -35,7 +36,7 @@ type windowEntry struct {
 	size    int // bytes in the read buffer
 	label   string
 	acquire *command.Acquire // nil unless the command sets an absent key
-	replies *repliesByState
+	replies *recognize.Replies
 }
 
 // windows are pooled so that an idle connection does not keep one.
@@ -155,20 +156,20 @@ func (c *client) finish(e *windowEntry, p *service.Proposal, start time.Time, la
 	switch {
 	case err != nil:
 	case out.Code == locktable.Granted || out.Code == locktable.Done || out.Code == locktable.NotHeld:
-		c.reply(e.replies[absent])
+		c.reply(e.replies[recognize.Absent])
 	case out.Code == locktable.Released || out.Code == locktable.Renewed:
-		c.reply(e.replies[matching])
+		c.reply(e.replies[recognize.Matching])
 	case isFreeButUnavailable(out):
 		err = errUnavailableKey
 	case out.Code == locktable.Held && e.acquire != nil && isContended(out.Holder.Waiters, out.Holder.Metadata):
 		var token uint64
 		if token, err = c.poll(e.acquire, last); token != 0 {
-			c.reply(e.replies[absent])
+			c.reply(e.replies[recognize.Absent])
 		} else if err == nil {
-			c.reply(e.replies[different])
+			c.reply(e.replies[recognize.Different])
 		}
 	case out.Code == locktable.Held || out.Code == locktable.ModeMismatch:
-		c.reply(e.replies[different])
+		c.reply(e.replies[recognize.Different])
 	default:
 		err = apierr.FromOutcome(out)
 	}

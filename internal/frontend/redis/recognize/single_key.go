@@ -1,85 +1,90 @@
-package redis
+package recognize
 
 import (
+	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/yuin/gopher-lua/ast"
 )
 
 // Most lock libraries use scripts that do the same few things in different words: set KEYS[1] to
-// ARGV[1] if it is absent, or delete or renew it if it has that value. classify recognises them by
-// executing the script symbolically, once for each keyState. If nothing else can influence the
+// ARGV[1] if it is absent, or delete or renew it if it has that value. SingleKey recognises them by
+// executing the script symbolically, once for each KeyState. If nothing else can influence the
 // script, the fast path replaces it with one lock table command.
-//
-// The analysis must be conservative: it gives up on any construct whose result it cannot be sure
-// of, and the interpreter then runs the script.
 
-// knownScript describes a recognised script.
-type knownScript struct {
-	numArgs int    // it refers to ARGV up to this index; with fewer arguments, it is interpreted
-	acquire ttlArg // if set, it sets an absent key
-	renew   ttlArg // if set, it renews a matching key
-	release bool   // it deletes a matching key
-	replies repliesByState
+// KeyState says how a key compares with the value in a command.
+type KeyState int
+
+// The states of a key.
+const (
+	Absent KeyState = iota
+	Different
+	Matching
+)
+
+// Replies holds the reply for each state in which a command finds its key.
+type Replies [3]any
+
+// OK stands for the status reply of a successful SET.
+type OK struct{}
+
+// SingleKeyScript describes a recognised script. Each of its replies is nil, an int64 or OK.
+type SingleKeyScript struct {
+	NumArgs int    // it refers to ARGV up to this index; with fewer arguments, it is interpreted
+	Acquire TTLArg // if set, it sets an absent key
+	Renew   TTLArg // if set, it renews a matching key
+	Release bool   // it deletes a matching key
+	Replies Replies
 }
 
-// ttlArg locates a TTL among a script's arguments.
-type ttlArg struct {
-	index int    // in ARGV, from 1
-	unit  string // EX, PX, EXAT or PXAT
+// TTLArg locates a TTL among a script's arguments.
+type TTLArg struct {
+	Index int    // in ARGV, from 1
+	Unit  string // EX, PX, EXAT or PXAT
 }
 
-func (a ttlArg) isSet() bool { return a.index > 0 }
+// IsSet reports whether the script has such a TTL.
+func (a TTLArg) IsSet() bool { return a.Index > 0 }
 
-// from returns the TTL as fastTTL does, or 0 if a is not set.
-func (a ttlArg) from(argv [][]byte) time.Duration {
-	if !a.isSet() {
-		return 0
-	}
-	return fastTTL(a.unit, argv[a.index-1])
-}
-
-// A symbolic value is nil, a bool, an int64, a string, or one of these.
+// A symbolic value is nil, a bool, an int64, a string, OK, or one of these.
 type (
 	keyName    struct{} // KEYS[1]
 	argument   int      // ARGV[n]
 	otherValue struct{} // an unknown string that differs from ARGV[1]
-	okTable    struct{} // the result of a successful SET
 )
 
-// classify returns what a script does, or nil if it is not recognised.
-func classify(chunk []ast.Stmt) *knownScript {
-	s := &knownScript{numArgs: 1}
+// SingleKey returns what a script does, or nil if it is not recognised.
+func SingleKey(chunk []ast.Stmt) *SingleKeyScript {
+	s := &SingleKeyScript{NumArgs: 1}
 	var wrote [3]bool
-	for state := absent; state <= matching; state++ {
+	for state := Absent; state <= Matching; state++ {
 		t := &trace{script: s, state: state, locals: make(map[string]any)}
 		result, _ := t.run(chunk)
 		reply, ok := symbolicReply(result)
 		if t.failed || !ok {
 			return nil
 		}
-		s.replies[state], wrote[state] = reply, t.wrote
+		s.Replies[state], wrote[state] = reply, t.wrote
 	}
 	switch {
-	case wrote[absent] != s.acquire.isSet(), wrote[absent] && s.release:
+	case wrote[Absent] != s.Acquire.IsSet(), wrote[Absent] && s.Release:
 		return nil
-	case !wrote[matching] && (!wrote[absent] || s.replies[different] != s.replies[matching]):
+	case !wrote[Matching] && (!wrote[Absent] || s.Replies[Different] != s.Replies[Matching]):
 		return nil // a plain acquire cannot tell these two states apart
 	}
 	return s
 }
 
-// symbolicReply converts a script's result as fromLua does, if it is a constant.
+// symbolicReply converts a script's result into a reply as Redis does, if it is a constant.
 func symbolicReply(result any) (reply any, ok bool) {
 	switch result {
 	case nil, false:
 		return nil, true
 	case true:
 		return int64(1), true
-	case okTable{}:
-		return status("OK"), true
+	case OK{}:
+		return OK{}, true
 	}
 	_, ok = result.(int64)
 	return result, ok
@@ -87,8 +92,8 @@ func symbolicReply(result any) (reply any, ok bool) {
 
 // trace is one symbolic execution of a script.
 type trace struct {
-	script *knownScript
-	state  keyState // of the key, including the script's own write
+	script *SingleKeyScript
+	state  KeyState // of the key, including the script's own write
 	locals map[string]any
 	wrote  bool // the script has made its only write
 	failed bool // the script did something that the analysis does not cover
@@ -259,7 +264,7 @@ func (t *trace) element(e *ast.AttrGetExpr) any {
 	case ok && n == 1 && isIdent(e.Object, "KEYS"):
 		return keyName{}
 	case ok && n > 0 && isIdent(e.Object, "ARGV"):
-		t.script.numArgs = max(t.script.numArgs, int(n))
+		t.script.NumArgs = max(t.script.NumArgs, int(n))
 		return argument(n)
 	}
 	return t.giveUp()
@@ -275,7 +280,7 @@ func isDecidable(a, b any) bool {
 		return !isString(b) || b == argument(1)
 	case argument:
 		return !isString(b) || a == b || a == 1 && b == otherValue{}
-	case okTable:
+	case OK:
 		return a != b
 	}
 	return true
@@ -313,19 +318,19 @@ func (t *trace) call(e *ast.FuncCallExpr) any {
 	}
 	switch args = args[2:]; {
 	case name == "GET" && len(args) == 0:
-		return [...]any{absent: false, different: otherValue{}, matching: argument(1)}[t.state]
+		return [...]any{Absent: false, Different: otherValue{}, Matching: argument(1)}[t.state]
 	case name == "EXISTS" && len(args) == 0:
-		return [...]int64{absent: 0, different: 1, matching: 1}[t.state]
+		return [...]int64{Absent: 0, Different: 1, Matching: 1}[t.state]
 	case t.wrote: // one write at most
 	case name == "SET":
 		return t.set(args)
-	case t.state != matching:
+	case t.state != Matching:
 	case (name == "DEL" || name == "UNLINK") && len(args) == 0:
-		t.wrote, t.state, t.script.release = true, absent, true
+		t.wrote, t.state, t.script.Release = true, Absent, true
 		return int64(1)
 	case expireUnits[name] != "" && len(args) == 1:
 		if n, ok := args[0].(argument); ok {
-			t.wrote, t.script.renew = true, ttlArg{int(n), expireUnits[name]}
+			t.wrote, t.script.Renew = true, TTLArg{int(n), expireUnits[name]}
 			return int64(1)
 		}
 	}
@@ -343,19 +348,19 @@ func (t *trace) set(args []any) any {
 	}
 	unit, _ := args[1].(string)
 	n, ok := args[2].(argument)
-	ttl := ttlArg{int(n), unitOf([]byte(unit))}
-	if args[0] != argument(1) || !ok || ttl.unit == "" {
+	ttl := TTLArg{int(n), unit}
+	if args[0] != argument(1) || !ok || !slices.Contains([]string{"EX", "PX", "EXAT", "PXAT"}, unit) {
 		return t.giveUp()
 	}
 	switch {
-	case t.state == absent:
-		t.wrote, t.state, t.script.acquire = true, matching, ttl
-		return okTable{}
-	case nx && ttl == t.script.acquire: // another TTL could be invalid, which raises an error
+	case t.state == Absent:
+		t.wrote, t.state, t.script.Acquire = true, Matching, ttl
+		return OK{}
+	case nx && ttl == t.script.Acquire: // another TTL could be invalid, which raises an error
 		return false
-	case !nx && t.state == matching:
-		t.wrote, t.script.renew = true, ttl
-		return okTable{}
+	case !nx && t.state == Matching:
+		t.wrote, t.script.Renew = true, ttl
+		return OK{}
 	}
 	return t.giveUp()
 }

@@ -1,4 +1,4 @@
-package redis
+package recognize
 
 import (
 	"slices"
@@ -8,15 +8,62 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// With maxKeys keys, a script within these limits stays below those for instructions and replies.
+// Redisson renews all of a process's locks with one script, and Redlock libraries release several
+// keys with one. Such a script treats each key independently:
+//
+//	local result = {}
+//	for i = 1, #KEYS do
+//	  if redis.call('hexists', KEYS[i], ARGV[i + 1]) == 1 then
+//	    redis.call('pexpire', KEYS[i], ARGV[1])
+//	    table.insert(result, 1)
+//	  else
+//	    table.insert(result, 0)
+//	  end
+//	end
+//	return result
+//
+// It needs no read, and so cannot conflict: one Txn compares and changes all keys, and reports which
+// of them matched. The interpreter then runs the script against that report, to compute the reply.
+//
+// PerKey accepts only this shape, with GET or HEXISTS as the test and EXPIRE, PEXPIRE or DEL
+// as the write. All other statements may only accumulate the reply in local variables.
+
+// PerKeyScript describes such a script.
+type PerKeyScript struct {
+	Hash  bool
+	Value ArgRef // the string or the hash field that a key must have
+	TTL   ArgRef
+	Unit  string // of TTL, or "" if the script deletes the keys
+}
+
+// ArgRef is ARGV[offset] or, with perKey, ARGV[i + offset] for KEYS[i].
+type ArgRef struct {
+	perKey bool
+	offset int
+}
+
+// From returns the argument for keys[i].
+func (r ArgRef) From(argv []string, i int) (arg string, ok bool) {
+	index := r.offset - 1
+	if r.perKey {
+		index += i + 1
+	}
+	if index < 0 || index >= len(argv) {
+		return "", false
+	}
+	return argv[index], true
+}
+
+// With the most keys that a script can have, one within these limits stays below the frontend's
+// limits for instructions and replies.
 const (
 	maxPerKeySize   = 50  // statements and numeric expressions
 	maxPerKeyString = 512 // bytes in a constant
 )
 
-// classifyPerKey returns what a script does to each key, or nil if it is not of that shape. The
+// PerKey returns what a script does to each key, or nil if it is not of that shape. The
 // script runs after its writes have been committed, so it must be unable to raise an error.
-func classifyPerKey(chunk []ast.Stmt) *perKeyScript {
+func PerKey(chunk []ast.Stmt) *PerKeyScript {
 	a := &perKeyAnalysis{}
 	for len(chunk) > 0 && a.accumulator(chunk[0]) {
 		chunk = chunk[1:]
@@ -32,7 +79,7 @@ func classifyPerKey(chunk []ast.Stmt) *perKeyScript {
 }
 
 type perKeyAnalysis struct {
-	script          perKeyScript
+	script          PerKeyScript
 	counters, lists []string // the local variables that accumulate the reply
 	index, key      string   // the loop's variables; key is empty in a numeric loop
 	writes, size    int
@@ -96,11 +143,11 @@ func (a *perKeyAnalysis) guard(e ast.Expr) (ok bool) {
 	}
 	switch name, args := a.keyCommand(equal.Lhs); {
 	case name == "GET" && len(args) == 0:
-		a.script.value, ok = a.argument(equal.Rhs)
+		a.script.Value, ok = a.argument(equal.Rhs)
 		return ok
 	case name == "HEXISTS" && len(args) == 1 && isInt(equal.Rhs, 1):
-		a.script.hash = true
-		a.script.value, ok = a.argument(args[0])
+		a.script.Hash = true
+		a.script.Value, ok = a.argument(args[0])
 		return ok
 	}
 	return false
@@ -112,8 +159,8 @@ func (a *perKeyAnalysis) write(e ast.Expr) (ok bool) {
 	case (name == "DEL" || name == "UNLINK") && len(args) == 0:
 		ok = true
 	case expireUnits[name] != "" && len(args) == 1:
-		a.script.unit = expireUnits[name]
-		a.script.ttl, ok = a.argument(args[0])
+		a.script.Unit = expireUnits[name]
+		a.script.TTL, ok = a.argument(args[0])
 	}
 	if ok {
 		a.writes++
@@ -140,14 +187,14 @@ func (a *perKeyAnalysis) isKey(e ast.Expr) bool {
 }
 
 // argument accepts ARGV[n], ARGV[i] and ARGV[i + n].
-func (a *perKeyAnalysis) argument(e ast.Expr) (ref argRef, ok bool) {
+func (a *perKeyAnalysis) argument(e ast.Expr) (ref ArgRef, ok bool) {
 	element, ok := e.(*ast.AttrGetExpr)
 	if !ok || !isIdent(element.Object, "ARGV") {
 		return ref, false
 	}
 	offset := element.Key
 	if isIdent(offset, a.index) {
-		return argRef{perKey: true}, true
+		return ArgRef{perKey: true}, true
 	}
 	if sum, ok := offset.(*ast.ArithmeticOpExpr); ok && sum.Operator == "+" && isIdent(sum.Lhs, a.index) {
 		ref.perKey, offset = true, sum.Rhs

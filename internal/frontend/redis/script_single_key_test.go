@@ -1,38 +1,42 @@
 package redis
 
-import "testing"
+import (
+	"testing"
 
-func deletes(ifAbsent, ifDifferent int64) knownScript {
-	return knownScript{numArgs: 1, release: true, replies: repliesByState{ifAbsent, ifDifferent, int64(1)}}
+	"github.com/doubledutch-lock/doubledutch/internal/frontend/redis/recognize"
+)
+
+func deletes(ifAbsent, ifDifferent int64) recognize.SingleKeyScript {
+	return recognize.SingleKeyScript{NumArgs: 1, Release: true, Replies: recognize.Replies{ifAbsent, ifDifferent, int64(1)}}
 }
 
-var recognisedScripts = map[string]knownScript{
+var recognisedScripts = map[string]recognize.SingleKeyScript{
 	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`:                                                deletes(0, 0),
 	`if ARGV[1] == redis.pcall("GET",KEYS[1]) then return redis.call("UNLINK",KEYS[1]) end return 0`:                                                 deletes(0, 0),
 	`local v = redis.call('get', KEYS[1]) if not v or v ~= ARGV[1] then return 0 end redis.call('del', KEYS[1]) return 1`:                            deletes(0, 0),
 	`local v = redis.call("GET", KEYS[1]) if v == ARGV[1] then return redis.call("DEL", KEYS[1]) elseif v == false then return -1 else return 0 end`: deletes(-1, 0),
 	`local n = 0 for i, key in ipairs(KEYS) do if redis.call("get", key) == ARGV[1] then redis.pcall("del", key) n = n + 1 end end return n`:         deletes(0, 0),
-	`if redis.call("get",KEYS[1]) == ARGV[1] then redis.call("del",KEYS[1]) return redis.call("get",KEYS[1]) end`:                                    {numArgs: 1, release: true},
+	`if redis.call("get",KEYS[1]) == ARGV[1] then redis.call("del",KEYS[1]) return redis.call("get",KEYS[1]) end`:                                    {NumArgs: 1, Release: true},
 
-	renewScript: {numArgs: 2, renew: ttlArg{2, "PX"}, replies: repliesByState{int64(0), int64(0), int64(1)}},
+	renewScript: {NumArgs: 2, Renew: recognize.TTLArg{Index: 2, Unit: "PX"}, Replies: recognize.Replies{int64(0), int64(0), int64(1)}},
 	`if redis.call("GET", KEYS[1]) == ARGV[1] then redis.call("EXPIRE", KEYS[1], ARGV[3]) return true end`: {
-		numArgs: 3, renew: ttlArg{3, "EX"}, replies: repliesByState{matching: int64(1)},
+		NumArgs: 3, Renew: recognize.TTLArg{Index: 3, Unit: "EX"}, Replies: recognize.Replies{recognize.Matching: int64(1)},
 	},
 	`if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("SET", KEYS[1], ARGV[1], "PXAT", ARGV[2]) end`: {
-		numArgs: 2, renew: ttlArg{2, "PXAT"}, replies: setIfEqReplies,
+		NumArgs: 2, Renew: recognize.TTLArg{Index: 2, Unit: "PXAT"}, Replies: setIfEqReplies,
 	},
 
 	`local ok = redis.call("SET", KEYS[1], ARGV[1], "NX", "PXAT", ARGV[2]) redis.call("GET", KEYS[1]) return ok`: {
-		numArgs: 2, acquire: ttlArg{2, "PXAT"}, replies: setNXReplies,
+		NumArgs: 2, Acquire: recognize.TTLArg{Index: 2, Unit: "PXAT"}, Replies: setNXReplies,
 	},
 	`for _, k in ipairs(KEYS) do if redis.call("exists", k) == 1 then return 0 end end
 for _, k in ipairs(KEYS) do redis.call("set", k, ARGV[1], "px", ARGV[2]) end return #KEYS`: {
-		numArgs: 2, acquire: ttlArg{2, "PX"}, replies: repliesByState{int64(1), int64(0), int64(0)},
+		NumArgs: 2, Acquire: recognize.TTLArg{Index: 2, Unit: "PX"}, Replies: recognize.Replies{int64(1), int64(0), int64(0)},
 	},
 	`local v = redis.call("GET", KEYS[1])
 if not v then redis.call("SET", KEYS[1], ARGV[1], "PX", ARGV[2]) return 1 end
 if v == ARGV[1] then redis.call("PEXPIRE", KEYS[1], ARGV[3]) return 2 end`: {
-		numArgs: 3, acquire: ttlArg{2, "PX"}, renew: ttlArg{3, "PX"}, replies: repliesByState{int64(1), nil, int64(2)},
+		NumArgs: 3, Acquire: recognize.TTLArg{Index: 2, Unit: "PX"}, Renew: recognize.TTLArg{Index: 3, Unit: "PX"}, Replies: recognize.Replies{int64(1), nil, int64(2)},
 	},
 }
 
@@ -64,7 +68,7 @@ var similarScripts = []string{
 }
 
 func TestClassify(t *testing.T) {
-	classified := func(script string) *knownScript {
+	classified := func(script string) *recognize.SingleKeyScript {
 		p, err := compile(script)
 		if err != nil {
 			t.Fatal(err)
