@@ -822,7 +822,7 @@ type Acquire struct {
 	Take uint32 `protobuf:"varint,14,opt,name=take,proto3" json:"take,omitempty"`
 	// How long the client has already been polling for the lock. It is queued as if it had been
 	// waiting.
-	Asked int64 `protobuf:"varint,15,opt,name=asked,proto3" json:"asked,omitempty"`
+	PolledFor int64 `protobuf:"varint,15,opt,name=polled_for,json=polledFor,proto3" json:"polled_for,omitempty"`
 	// The window of a rate limit: permits return after this time, not on release. 0 means none.
 	Per int64 `protobuf:"varint,16,opt,name=per,proto3" json:"per,omitempty"`
 	// Makes `set` a pool: the number of its locks to acquire. 0 means all.
@@ -967,9 +967,9 @@ func (x *Acquire) GetTake() uint32 {
 	return 0
 }
 
-func (x *Acquire) GetAsked() int64 {
+func (x *Acquire) GetPolledFor() int64 {
 	if x != nil {
-		return x.Asked
+		return x.PolledFor
 	}
 	return 0
 }
@@ -6979,7 +6979,7 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"\fcontrol_task\x18  \x01(\v2 .doubledutch.command.ControlTaskB\x04\x88\xb5\x18\bH\x00R\vcontrolTask\x12;\n" +
 	"\x06revoke\x18( \x01(\v2\x1b.doubledutch.command.RevokeB\x04\x88\xb5\x18\bH\x00R\x06revoke\x12>\n" +
 	"\adeliver\x18) \x01(\v2\x1c.doubledutch.command.DeliverB\x04\x88\xb5\x18\bH\x00R\adeliverB\x04\n" +
-	"\x02op\"\xf2\x04\n" +
+	"\x02op\"\xfb\x04\n" +
 	"\aAcquire\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -6997,8 +6997,9 @@ const file_internal_command_command_proto_rawDesc = "" +
 	"request_id\x18\v \x01(\x06R\trequestId\x12\x18\n" +
 	"\arequest\x18\f \x01(\x04R\arequest\x126\n" +
 	"\x03set\x18\r \x03(\v2\x1e.doubledutch.command.SetMemberB\x04\x88\xb5\x18\x02R\x03set\x12\x18\n" +
-	"\x04take\x18\x0e \x01(\rB\x04\x88\xb5\x18\x04R\x04take\x12\x1a\n" +
-	"\x05asked\x18\x0f \x01(\x03B\x04\x88\xb5\x18\x04R\x05asked\x12\x16\n" +
+	"\x04take\x18\x0e \x01(\rB\x04\x88\xb5\x18\x04R\x04take\x12#\n" +
+	"\n" +
+	"polled_for\x18\x0f \x01(\x03B\x04\x88\xb5\x18\x04R\tpolledFor\x12\x16\n" +
 	"\x03per\x18\x10 \x01(\x03B\x04\x88\xb5\x18\x04R\x03per\x12\x1c\n" +
 	"\x06needed\x18\x11 \x01(\rB\x04\x88\xb5\x18\x04R\x06needed\x12#\n" +
 	"\n" +

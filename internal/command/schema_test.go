@@ -73,6 +73,7 @@ func (d *describer) enum(e protoreflect.EnumDescriptor) {
 // encoding.
 var renamed = strings.NewReplacer(
 	".attachment ", ".request_id ",
+	"Acquire.asked ", "Acquire.polled_for ",
 	".enough ", ".needed ",
 	"Access.access ", "AccessToken.access_token ",
 	"Access.", "AccessToken.",

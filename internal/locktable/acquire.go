@@ -41,7 +41,7 @@ func (t *Table) grantKey(key Key, a *command.Acquire) Outcome {
 		}
 		return t.retry(c, a, func() Outcome { return t.heldNow(a) })
 	}
-	r := grant.Request{Options: optionsOf(a), Candidate: a.GetCandidate(), Polled: time.Duration(a.GetAsked()), AwaitsDelivery: a.GetAwaitDelivery()}
+	r := grant.Request{Options: optionsOf(a), Candidate: a.GetCandidate(), PolledFor: time.Duration(a.GetPolledFor()), AwaitsDelivery: a.GetAwaitDelivery()}
 	if o := t.prepareRequest(&r, key, a, numLocks(a)); o != nil {
 		return *o
 	}

@@ -113,14 +113,14 @@ func CheckAcquire(s *command.Settings, a *command.Acquire) error {
 func checkPolling(s *command.Settings, a *command.Acquire) error {
 	alone := a.GetSession() == "" && len(a.GetSet()) == 0 && a.GetMode() == Exclusive && a.GetTake() <= 1
 	switch {
-	case a.GetAsked() == 0:
+	case a.GetPolledFor() == 0:
 		return nil
 	case a.GetHeadStart() != 0 || a.GetTree():
 		return errors.New("a polling client cannot have a head start or lock a subtree")
-	case !alone || a.GetWait() <= 0 || a.GetWait() > int64(MaxAskingWait):
-		return errors.New("a polling client must request one exclusive lock without a session, and wait at most " + seconds(MaxAskingWait) + " seconds")
+	case !alone || a.GetWait() <= 0 || a.GetWait() > int64(MaxPollingWait):
+		return errors.New("a polling client must request one exclusive lock without a session, and wait at most " + seconds(MaxPollingWait) + " seconds")
 	}
-	return checkDuration("the polling time", time.Duration(a.GetAsked()), 0, s.GetMaxWait())
+	return checkDuration("the polling time", time.Duration(a.GetPolledFor()), 0, s.GetMaxWait())
 }
 
 var (

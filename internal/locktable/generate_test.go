@@ -230,13 +230,13 @@ func (g *generator) acquire() *command.Command {
 		g.asSet(a)
 	}
 	if g.c.Intn(8) == 0 && !g.plain && (a.GetSession() == "" && a.GetSet() == nil || g.c.Intn(20) == 0) {
-		a.Wait, a.Asked = 1e9, int64(g.c.Intn(10))*1e9
+		a.Wait, a.PolledFor = 1e9, int64(g.c.Intn(10))*1e9
 		if g.c.Intn(20) > 0 {
 			a.Mode, a.Take = Exclusive, 0
 		}
 	}
 	a.AwaitDelivery = g.m.level >= command.VersionDelivery && a.GetRequestId()%2 == 1
-	if !g.plain && g.c.Intn(4) == 0 && (a.GetAsked() == 0 || g.c.Intn(20) == 0) {
+	if !g.plain && g.c.Intn(4) == 0 && (a.GetPolledFor() == 0 || g.c.Intn(20) == 0) {
 		a.HeadStart = pick(g.c, []int64{1, 1e9, 2e9, 5e9, 1e12, g.duration(4, 10)})
 	}
 	if g.trees {

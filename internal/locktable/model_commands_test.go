@@ -45,8 +45,8 @@ func (m *model) okAcquire(a *command.Acquire) bool {
 	switch {
 	case !m.okLocks(a), !okKey(a.GetKey()), shared && !okKey(a.GetSession()), a.GetKey() == a.GetSession():
 	case shared && a.GetTtl() != 0, !shared && !m.okTTL(a.GetTtl(), false), !shared && a.GetRequest() != 0:
-	case a.GetWait() > m.settings.GetMaxWait(), a.GetAsked() != 0 && !m.okPolling(a):
-	case a.GetHeadStart() < 0, a.GetHeadStart() > int64(3660*24*time.Hour), (a.GetHeadStart() > 0 || a.GetTree()) && a.GetAsked() != 0:
+	case a.GetWait() > m.settings.GetMaxWait(), a.GetPolledFor() != 0 && !m.okPolling(a):
+	case a.GetHeadStart() < 0, a.GetHeadStart() > int64(3660*24*time.Hour), (a.GetHeadStart() > 0 || a.GetTree()) && a.GetPolledFor() != 0:
 	case a.GetLockDelay() < 0, a.GetLockDelay() > m.settings.GetMaxLockDelay():
 	case !m.okText(a.GetOwner(), a.GetMetadata()):
 	default:
@@ -57,7 +57,7 @@ func (m *model) okAcquire(a *command.Acquire) bool {
 
 func (m *model) okPolling(a *command.Acquire) bool {
 	alone := a.GetSession() == "" && a.GetSet() == nil && a.GetMode() == Exclusive && a.GetTake() < 2
-	return alone && a.GetAsked() > 0 && a.GetAsked() <= m.settings.GetMaxWait() && a.GetWait() > 0 && a.GetWait() <= int64(time.Second)
+	return alone && a.GetPolledFor() > 0 && a.GetPolledFor() <= m.settings.GetMaxWait() && a.GetWait() > 0 && a.GetWait() <= int64(time.Second)
 }
 
 // numbered runs f at most once per sequence number of a shared session.
@@ -330,7 +330,7 @@ func (m *model) newClaim(a *command.Acquire, lock string, w mLockSpec) *mClaim {
 	c := &mClaim{
 		key: a.GetKey(), session: a.GetSession(), lock: lock, mode: w.GetMode(), slots: w.GetSlots(), take: mTake(w.GetTake()), owner: a.GetOwner(),
 		per: time.Duration(w.GetPer()), tree: w.GetTree(), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
-		meta: a.GetMetadata(), queued: max(0, m.now-Time(a.GetAsked())), ttl: time.Duration(a.GetTtl()), delay: time.Duration(a.GetLockDelay()),
+		meta: a.GetMetadata(), queued: max(0, m.now-Time(a.GetPolledFor())), ttl: time.Duration(a.GetTtl()), delay: time.Duration(a.GetLockDelay()),
 	}
 	if s := m.session(c.session); s != nil {
 		c.sessionOwner = s.owner

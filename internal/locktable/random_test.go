@@ -103,7 +103,7 @@ func (w *world) apply(now Time, cmds []*command.Command) error {
 	if err := cmp.Or(w.m.checkCycles(outs), w.m.checkQueues(), w.m.checkTrees()); err != nil {
 		return err
 	}
-	polls := slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetAcquire().GetAsked() > 0 })
+	polls := slices.ContainsFunc(cmds, func(c *command.Command) bool { return c.GetAcquire().GetPolledFor() > 0 })
 	w.late = w.late || polls && w.j == nil // a poller that passes a tree can cause a deadlock
 	if (w.steps%4 == 0 || w.j == nil) && w.m.level >= 2 && !w.late {
 		if err := w.m.checkProgress(); err != nil {

@@ -222,7 +222,7 @@ func (p *options) command(verb string, word func(int) string) *command.Command {
 		a := &command.Acquire{
 			Key: pad(word(0)), Name: word(1), Session: pad(p.take("session")), Ttl: p.seconds("ttl"), Wait: p.seconds("wait"),
 			Slots: uint32(p.number("slots")), Owner: p.take("owner"), Metadata: p.take("metadata"), LockDelay: p.seconds("lock-delay"),
-			RequestId: p.number("via"), Request: p.number("request"), Take: uint32(p.number("take")), Asked: p.seconds("asked"), Per: p.seconds("per"),
+			RequestId: p.number("via"), Request: p.number("request"), Take: uint32(p.number("take")), PolledFor: p.seconds("asked"), Per: p.seconds("per"),
 			Needed: uint32(p.number("enough")), HeadStart: p.seconds("head-start"), Tree: p.number("tree") > 0,
 		}
 		if word(2) == "shared" {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
 // The default limits of the lock table, which a Configure can change, and its fixed limits. The
@@ -36,8 +37,10 @@ const (
 
 	// MinTTL is the shortest TTL. Frontends round shorter values up.
 	MinTTL = time.Millisecond
-	// MaxAskingWait is the longest wait of a polling client, which can overtake waiters.
-	MaxAskingWait = time.Second
+	// MaxPollingWait is the longest wait of a polling client, which can overtake waiters.
+	MaxPollingWait = time.Second
+	// PollingWeight is the factor by which Acquire.PolledFor counts towards the queue position.
+	PollingWeight = grant.PollingWeight
 
 	// maxDuration bounds durations in settings, so that adding one to the clock cannot overflow.
 	maxDuration = 100 * 366 * day

@@ -82,9 +82,11 @@ func queueTime(pause time.Duration) time.Duration {
 	return min(max(minQueueTime, pause+pause/2+rand.N(pause)), maxQueueTime)
 }
 
-// seniority returns Acquire.Asked for a poller, such that it is queued as if it had arrived with its
-// first attempt. The lock table triples the value, which must not be 0.
-func seniority(first time.Time) int64 { return max(1, int64(time.Since(first)/3)) }
+// polledFor returns the Acquire.PolledFor that queues a poller as if it had arrived with its first
+// attempt. It is never 0, which would mean that the client does not poll.
+func polledFor(first time.Time) int64 {
+	return max(1, int64(time.Since(first)/locktable.PollingWeight))
+}
 
 // isContended reports whether pollers risk starving on a lock whose holder has this metadata.
 func isContended(waiters int, metadata string) bool {
@@ -134,7 +136,7 @@ func (c *client) queueFor(a *command.Acquire, metadata string, mayWait bool) *co
 	busy := !mayWait || c.isBusy()
 	if !busy {
 		queued := &command.Acquire{
-			Name: a.GetName(), Key: service.NewKey(), Owner: c.owner(), Metadata: metadata, Asked: seniority(first),
+			Name: a.GetName(), Key: service.NewKey(), Owner: c.owner(), Metadata: metadata, PolledFor: polledFor(first),
 			Ttl:  min(int64(reservationTTL), c.svc.CachedSettings().GetMaxTtl()),
 			Wait: min(int64(queueTime(pause)), a.GetTtl()/queueTimeDivisor),
 		}

@@ -67,7 +67,7 @@ func (c *client) startReservation(lock string, ttl time.Duration, first time.Tim
 	}
 	remaining := func() time.Duration {
 		if f.isWatched(lock, false) {
-			return locktable.MaxAskingWait
+			return locktable.MaxPollingWait
 		}
 		return f.reservations.remaining(r)
 	}
@@ -78,7 +78,7 @@ func (c *client) startReservation(lock string, ttl time.Duration, first time.Tim
 		for wait := remaining(); wait > 0; wait = remaining() {
 			a := &command.Acquire{
 				Name: id.lock, Key: service.NewKey(), Ttl: int64(ttl), Owner: owner, Metadata: reservationMetadata,
-				Wait: int64(min(wait, locktable.MaxAskingWait)), Asked: seniority(first),
+				Wait: int64(min(wait, locktable.MaxPollingWait)), PolledFor: polledFor(first),
 			}
 			out, err := svc.Acquire(caller, a, waitPolicy)
 			if err == nil && out.Code == locktable.Granted {

@@ -87,9 +87,9 @@ func (t *Table) joinQueue(c *Claim, together bool) {
 // wait would time out anyway.
 const maxOvertaken = 100
 
-// pollingWeight multiplies the time that a client has been polling, because the lock usually
+// PollingWeight multiplies the time that a client has been polling, because the lock usually
 // becomes free while the client is between attempts.
-const pollingWeight = 3
+const PollingWeight = 3
 
 // pollerPosition returns the waiter before which a polling client is inserted, or nil: the first
 // one near the head that arrived after the client started polling. So that the insertion adds no
@@ -102,7 +102,7 @@ func (t *Table) pollerPosition(c *Claim) *Claim {
 	if c.since == t.now {
 		return nil
 	}
-	w, since := c.lock.waiters.head, t.now-pollingWeight*(t.now-c.since)
+	w, since := c.lock.waiters.head, t.now-PollingWeight*(t.now-c.since)
 	for range maxOvertaken {
 		if w == nil {
 			break

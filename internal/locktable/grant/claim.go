@@ -257,7 +257,7 @@ type Request struct {
 	TTL     time.Duration
 	Options
 	Candidate      bool          // see Claim.Candidate
-	Polled         time.Duration // how long the client has been polling; see Table.Queue
+	PolledFor      time.Duration // how long the client has been polling; see Table.Queue
 	RequestID      uint64
 	AwaitsDelivery bool  // see Table.LimitFirstDeadlines
 	Attrs          Attrs // strings are copied, so that they do not pin a command's buffer
@@ -266,7 +266,7 @@ type Request struct {
 // newClaim creates the primary claim of a new key. It is not yet linked to its lock.
 func (t *Table) newClaim(l *Lock, m Mode, take uint32, r *Request) *Claim {
 	c := &Claim{
-		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.Polled)), mode: m, ttl: r.TTL, requestID: r.RequestID,
+		key: r.Key, lock: l, session: r.Session, seq: t.NextSeq(), since: max(0, t.now-Time(r.PolledFor)), mode: m, ttl: r.TTL, requestID: r.RequestID,
 		candidate: r.Candidate, awaitsDelivery: r.AwaitsDelivery,
 	}
 	if r.Options != (Options{}) || r.Attrs.Owner != "" || r.Attrs.Metadata != "" || r.Attrs.UserData != nil {
