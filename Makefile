@@ -29,7 +29,7 @@ PKGS ?= $(ALL)
 # Modules with dependencies that the server must not have.
 PROTOCOL_CLIENTS := test/protocols/clients/go
 MODULES := client/ddtest test/fencing bench $(PROTOCOL_CLIENTS)
-TAGS := -tags clients,compat,kubernetes,release,torture
+TAGS := -tags clients,compat,hosts,kubernetes,release,torture
 
 .PHONY: $(shell sed -nE 's/^([a-z-]+):.*\#\# .*/\1/p' Makefile) test-binary npm-tools
 
@@ -136,10 +136,14 @@ test-kubernetes: ## test the chart, the manifests and their manual on an isolate
 	@$(MAKE) --no-print-directory test-binary
 	test/kubernetes/rig/run env $(GO_TEST) $(TESTFLAGS) -timeout 60m -parallel 2 -tags kubernetes ./test/kubernetes
 
+test-hosts: ## test the systemd units, the Debian package and their manual on isolated hosts with systemd
+	@tools/system-packages check hosts
+	test/hosts/rig/run $(GO) test $(TESTFLAGS) -parallel 3 -tags hosts ./test/hosts
+
 test-release: ## run the deploy, packages and platforms tiers
 	@for tier in deploy packages platforms; do $(MAKE) --no-print-directory test-$$tier; done
 
-test-all: ## run every tier except test-kubernetes
+test-all: ## run every tier except test-hosts and test-kubernetes
 	@for tier in test test-race test-clients test-compat test-release; do $(MAKE) --no-print-directory $$tier; done
 
 # Each platform recompiles everything, so the platforms tier takes only one per operating system.
@@ -191,7 +195,7 @@ night: MINUTES := 60
 night: FUZZTIME := 10000x
 night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 night: export VET_PLATFORMS := true
-night: fuzz search power-loss simulate torture upgrade mutants test-release test-kubernetes ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release and Kubernetes tiers
+night: fuzz search power-loss simulate torture upgrade mutants test-release test-hosts test-kubernetes ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release, hosts and Kubernetes tiers
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends
 # (go.dev/issue/75804).

@@ -1,0 +1,193 @@
+//go:build linux && hosts
+
+package hosts
+
+import "testing"
+
+// The tests in this file start with an installation of dynamicUserRelease that holds a lock. Its
+// env file sets the port, so no command reaches a server that has lost that file.
+
+const (
+	privateDir = "/var/lib/private/doubledutch"
+	dataDir    = "/var/lib/doubledutch"
+)
+
+// useOwnSettings starts the server with an env file, and acquires a lock.
+func (h *host) useOwnSettings() {
+	h.t.Helper()
+	h.profile = "export DOUBLEDUTCH_SERVER=http://127.0.0.1:7400"
+	h.run("echo DOUBLEDUTCH_LISTEN=127.0.0.1:7400 >>/etc/doubledutch/env")
+	h.start()
+	h.hold()
+}
+
+// wantLayout checks that the server runs with its lock, the kind of user, and the directory.
+func (h *host) wantLayout(user, dir string) {
+	h.t.Helper()
+	h.wantHeld()
+	// systemd takes dynamic users from 61184 upwards.
+	h.prints(user, `if [ "$(ps -o uid= `+mainPID+`)" -ge 61184 ]; then echo dynamic; else echo static; fi`)
+	h.prints(dir, "realpath "+dataDir)
+}
+
+// eachDisk runs a test with the data on the root file system, and with the data on a volume.
+func eachDisk(t *testing.T, test func(h *host)) {
+	for name, volume := range map[string]bool{"root file system": false, "volume": true} {
+		t.Run(name, func(t *testing.T) {
+			h := newServer(t)
+			h.installWithDynamicUser()
+			if volume {
+				h.mountVolume(privateDir)
+			}
+			h.useOwnSettings()
+			test(h)
+		})
+	}
+}
+
+func TestNewBinaryUnderTheOldUnit(t *testing.T) {
+	eachDisk(t, func(h *host) {
+		h.replaceBinary(current)
+		h.wantBinary(current)
+		h.wantLayout("dynamic", privateDir)
+
+		h.run("doubledutch backup /share/locks.backup", "doubledutch acquire undone")
+		h.moveDataAside()
+		h.restore()
+		h.start()
+		h.wantLayout("dynamic", privateDir)
+		h.run("doubledutch acquire undone")
+	})
+}
+
+func TestPackageOverTheOldUnit(t *testing.T) {
+	eachDisk(t, func(h *host) {
+		h.installPackage(current)
+		h.wantBinary(current)
+		h.wantLayout("dynamic", privateDir)
+
+		h.run(apt + "purge doubledutch")
+		h.wantHeld()
+		h.replaceBinary(current)
+		h.wantLayout("dynamic", privateDir)
+	})
+}
+
+func TestPackageOverTheCurrentUnit(t *testing.T) {
+	h := newServer(t)
+	h.installByHand(previous)
+	h.useOwnSettings()
+	h.installPackage(current)
+	h.wantBinary(current)
+	h.wantLayout("static", dataDir)
+
+	h.run(apt + "purge doubledutch")
+	h.wantHeld()
+	h.replaceBinary(current)
+	h.wantLayout("static", dataDir)
+}
+
+// Without the unit's own flags, the server would use another data directory.
+func TestPackageKeepsAnEditedCommand(t *testing.T) {
+	h := newServer(t)
+	h.installWithDynamicUser()
+	h.run("sed -i 's|serve --quiet|& --data-dir /var/lib/doubledutch/n1|' /etc/systemd/system/doubledutch.service")
+	h.useOwnSettings()
+	h.installPackage(current)
+	h.wantLayout("dynamic", privateDir)
+}
+
+func TestPackageUpgrade(t *testing.T) {
+	for name, overUnit := range map[string]bool{"alone": false, "over a stopped unit": true} {
+		t.Run(name, func(t *testing.T) {
+			h := newServer(t)
+			if overUnit {
+				h.installWithDynamicUser()
+			}
+			h.installPackage(previous)
+			h.mountVolume(dataDir)
+			h.useOwnSettings()
+			// What a restore by the previous release's manual has left behind.
+			h.run("doubledutch backup - | doubledutch restore - --data-dir " + privateDir)
+			h.installPackage(current)
+			h.wantBinary(current)
+			h.wantLayout("static", dataDir)
+		})
+	}
+}
+
+func (h *host) replaceUnit() string {
+	h.t.Helper()
+	return "cd " + current + "\n" + h.manual(upgradingPage, "install -m 644 doubledutch.service")
+}
+
+func TestMoveToTheNewUnitAndBack(t *testing.T) {
+	h := newServer(t)
+	h.installWithDynamicUser()
+	// A drop-in that passes credentials keeps working.
+	h.run("openssl rand -hex 32 | install -m 600 /dev/stdin /etc/doubledutch/api-key", "mkdir /etc/systemd/system/doubledutch.service.d",
+		"grep -E '^\\[Service|api-key$' "+previous+"/doubledutch-cluster.conf >"+dropIn)
+	h.profile = "export DOUBLEDUTCH_API_KEY_FILE=/etc/doubledutch/api-key"
+	h.start()
+	h.hold()
+
+	h.run(h.replaceUnit())
+	h.wantLayout("static", dataDir)
+	h.fails("API key", "DOUBLEDUTCH_API_KEY_FILE= doubledutch acquire other")
+
+	h.run("systemctl stop doubledutch", "userdel doubledutch", "cp "+previous+"/doubledutch.service /etc/systemd/system/", "systemctl daemon-reload")
+	h.start()
+	h.wantLayout("dynamic", privateDir)
+}
+
+func TestMoveToTheUnitOfThePackage(t *testing.T) {
+	h := newServer(t)
+	h.installWithDynamicUser()
+	h.useOwnSettings()
+	h.installPackage(current)
+	h.run(h.manual(upgradingPage, "install -m 644 doubledutch.service",
+		"install -m 644 doubledutch.service /etc/systemd/system/", h.manual(upgradingPage, "systemctl reenable")))
+	h.wantLayout("static", dataDir)
+	h.shutDown()
+	h.boot()
+	h.await("systemctl is-active doubledutch")
+	h.wantHeld()
+}
+
+func TestNewUnitRefusesToLeaveAVolumeBehind(t *testing.T) {
+	for name, c := range map[string]struct{ mountPoint, rearrange string }{
+		"at":    {privateDir, "true"},
+		"above": {"/var/lib/private", "mv " + dataDir + "/doubledutch/* " + dataDir + "; rmdir " + dataDir + "/doubledutch"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newServer(t)
+			h.installWithDynamicUser()
+			h.mountVolume(c.mountPoint)
+			h.useOwnSettings()
+
+			h.fails("doubledutch.service", h.replaceUnit())
+			refused := func(times string) {
+				t.Helper()
+				h.await(`test "$(journalctl -u doubledutch | grep -c 'Remount its volume on /var/lib/doubledutch')" = `+times,
+					"systemctl show -P ActiveState doubledutch | grep -xE 'inactive|failed'")
+				h.prints("", "ls "+dataDir)
+			}
+			refused("1")
+			h.fails("doubledutch.service", "systemctl start doubledutch")
+			refused("2")
+			h.shutDown()
+			h.boot()
+			refused("3")
+
+			h.run("umount " + c.mountPoint)
+			h.mountVolume(dataDir)
+			if name == "above" { // the data is in a subdirectory
+				h.fails("doubledutch.service", "systemctl start doubledutch")
+				h.run("systemctl stop doubledutch")
+			}
+			h.run(c.rearrange)
+			h.start()
+			h.wantLayout("static", dataDir)
+		})
+	}
+}

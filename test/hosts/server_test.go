@@ -1,0 +1,96 @@
+//go:build linux && hosts
+
+package hosts
+
+import "testing"
+
+func newServer(t *testing.T) *host {
+	t.Helper()
+	t.Parallel()
+	return newLAN(t).newHost("n1", "10.0.0.1")
+}
+
+func TestVolumeOnTheDataDirectory(t *testing.T) {
+	for _, m := range methods {
+		t.Run(m.name, func(t *testing.T) {
+			h := newServer(t)
+			m.install(h, current)
+			h.mountVolume("/var/lib/doubledutch")
+			h.start()
+			h.hold()
+
+			// The unit has no default dependencies, and must still be stopped in an orderly way.
+			h.shutDown()
+			h.boot()
+			h.await("systemctl is-active doubledutch")
+			h.wantHeld()
+			h.prints("1", "journalctl -u doubledutch -o cat | grep -c '^Stopped doubledutch'")
+
+			h.run("doubledutch backup /share/locks.backup", "doubledutch acquire undone")
+			h.moveDataAside()
+			h.restore()
+			h.start()
+			h.wantHeld()
+			h.run("doubledutch acquire undone", "test -e /share/volume/format")
+
+			// Without its volume, the server must not start empty.
+			h.run("systemctl stop doubledutch", "umount /var/lib/doubledutch", "sed -i 's/ none bind/ nonsense nofail/' /etc/fstab", "systemctl daemon-reload")
+			h.fails("dependency", "systemctl start doubledutch")
+			h.prints("", "ls /var/lib/doubledutch")
+
+			if m.name == "package" {
+				h.mountVolume("/var/lib/doubledutch")
+				h.run(apt + "purge doubledutch")
+				h.prints("", "ls /share/volume")
+			}
+		})
+	}
+}
+
+func TestAddressThatAppearsLate(t *testing.T) {
+	h := newServer(t)
+	h.installByHand(current)
+	h.run(write("/etc/doubledutch/env", "DOUBLEDUTCH_LISTEN=10.0.0.9:7333\nDOUBLEDUTCH_INSECURE=true"), "systemctl start --no-block doubledutch")
+	h.await(`test "$(systemctl show -P NRestarts doubledutch)" -gt 7`)
+	h.run("ip address add 10.0.0.9/24 dev eth0")
+	h.await("doubledutch ping --server http://10.0.0.9:7333")
+}
+
+// The settings of the package's template work when they are enabled.
+func TestEnvironmentTemplate(t *testing.T) {
+	h := newServer(t)
+	h.installPackage(current)
+	h.run("doubledutch cluster certs . n1", h.manual(accessPage, "openssl rand"), h.manual(clusterPage, "n1-key.pem"),
+		"sed -i 's/^#DOUBLEDUTCH/DOUBLEDUTCH/' /etc/doubledutch/env")
+	h.start()
+	h.profile = "export DOUBLEDUTCH_SERVER=https://localhost:7333 DOUBLEDUTCH_CA_CERT=ca.pem"
+	h.run("doubledutch acquire db --api-key-file api-key")
+	h.fails("API key", "doubledutch acquire other")
+}
+
+func TestRestoreOntoANewMachine(t *testing.T) {
+	for name, install := range map[string]func(*host){
+		"binary":  func(h *host) { h.installByHand(current) },
+		"package": func(h *host) { h.installPackage(current) },
+		"dynamic user": func(h *host) {
+			h.installWithDynamicUser()
+			h.run("install " + current + "/doubledutch /usr/local/bin/")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lost := newServer(t)
+			install(lost)
+			lost.start()
+			lost.hold()
+			lost.run("doubledutch run --once pay -- true", "doubledutch backup /share/locks.backup")
+			lost.cutPower()
+
+			h := lost.newHost("n2", "10.0.0.2")
+			install(h)
+			h.restore()
+			h.start()
+			h.wantHeld()
+			h.run("doubledutch run --once pay -- false")
+		})
+	}
+}
