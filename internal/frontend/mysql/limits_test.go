@@ -26,12 +26,20 @@ func (h *fixture) skipToEOF() {
 	}
 }
 
+func (h *fixture) expectTooLarge(statement string) {
+	h.t.Helper()
+	h.send(0, append([]byte{comQuery}, statement...))
+	if got := string(h.packet()); !strings.HasSuffix(got, errResultTooLarge.text) {
+		h.t.Fatalf("%.40s: got %.100q, want the error for too large a result", statement, got)
+	}
+}
+
 func TestResultIsBounded(t *testing.T) {
-	const fit, tooLarge = maxResult / maxText, "error 1301: The values of the statement"
+	const fit = maxResult / maxText
 	h := newFixtureWithLongVariable(t)
-	h.expect("SELECT "+timesA(fit+1), tooLarge)
-	h.expect("DO "+timesA(fit+1), tooLarge)
-	h.expect("SELECT CONCAT("+timesA(fit/2)+", CONCAT("+timesA(fit/2+1)+"))", tooLarge)
+	h.expectTooLarge("SELECT " + timesA(fit+1))
+	h.expectTooLarge("DO " + timesA(fit+1))
+	h.expectTooLarge("SELECT CONCAT(" + timesA(fit/2) + ", CONCAT(" + timesA(fit/2+1) + "))")
 	h.expect("SELECT 0"+strings.Repeat(" + LENGTH(@a) * 0", 2*fit), "0") // one at a time
 	h.send(0, []byte("\x03SELECT "+timesA(fit)))
 	h.skipToEOF()
@@ -50,7 +58,7 @@ func TestOpenCursorsCountTowardsTheBound(t *testing.T) {
 			h.send(0, []byte{comExecute, 1, 0, 0, 0, 1, 1, 0, 0, 0})
 			h.skipToEOF()
 		}
-		h.expect("SELECT 'x'", "error 1301")
+		h.expectTooLarge("SELECT 'x'")
 		if h.send(0, end); end[0] == comFetch {
 			h.skipToEOF()
 		}
