@@ -75,7 +75,7 @@ for (const [query, want] of [
 	["how much memory", "operate/capacity.html#how-much-memory"],
 	["key_spent", "reference/errors.html"],
 	["how do I downgrade, please", "operate/upgrades.html"], // a word that no page has
-	["kuberne", "operate/kubernetes.html"], // not yet complete
+	["rotate certifica", "operate/tls.html"], // not yet complete
 	["prometeus", "operate/monitoring.html"], // misspelled
 ]) {
 	test(`a search for "${query}" leads to ${want}`, async (t) => {

@@ -46,22 +46,27 @@ function buildIndex() {
 	return builder.build();
 }
 
+/** Returns the stems of the manual's words that start with prefix. */
+function completions(prefix) {
+	return [...new Set([...stems].filter(([word, term]) => word.startsWith(prefix) && term in index.invertedIndex).map(([, term]) => term))];
+}
+
 /** Ranks the sections by relevance, weighted by how many of the question's terms they have. */
 function search(question) {
-	const wanted = [...new Set(terms(question).map(({ term }) => term))];
-	if (wanted.length === 0) return [];
+	const typed = [...new Set(terms(question).map(({ term }) => term))];
+	if (typed.length === 0) return [];
 	index ??= buildIndex(); // not earlier, because a page that is opened from disk has no worker thread
 	const found = index.query((query) => {
-		for (const term of wanted) {
-			// A word that the manual lacks is either not yet complete, or misspelled.
-			if (term in index.invertedIndex) query.term(term);
-			else query.term(`${term}*`).term(term, { editDistance: term.length > 4 ? 1 : 0 });
+		for (const term of typed) {
+			const known = term in index.invertedIndex ? [term] : completions(term);
+			if (known.length > 0) query.term(known);
+			else query.term(term, { editDistance: term.length > 4 ? 1 : 0 }); // it may be misspelled
 		}
 	});
 	return found
 		.map(({ ref, score, matchData }) => {
 			const matched = Object.keys(matchData.metadata);
-			return { id: Number(ref), matched, score: score * Math.min(matched.length, wanted.length) ** 2 };
+			return { id: Number(ref), matched, score: score * Math.min(matched.length, typed.length) ** 2 };
 		})
 		.sort((a, b) => b.score - a.score)
 		.slice(0, MAX_RESULTS);
