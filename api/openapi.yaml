@@ -5565,7 +5565,7 @@ components:
           minLength: 1
           description: |-
             Why the caller cannot run the job, such as a busy lock. The server records the schedule
-            and this reason, and grants nothing. Requires `every` or `cron`, and cluster version 7.
+            and this reason, and grants nothing. Requires `every` or `cron`.
             Not allowed with `wait`.
         revision:
           $ref: "#/components/schemas/Revision"
