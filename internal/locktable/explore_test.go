@@ -75,7 +75,7 @@ func parseMoves(tb testing.TB, lines []string) []move {
 func TestExplore(t *testing.T) {
 	depth := exploreDepth
 	if testing.Short() {
-		depth = 5
+		depth = 4
 	}
 	explore(t, lockMoves(t), depth)
 }

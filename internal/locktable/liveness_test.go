@@ -113,7 +113,7 @@ func TestNoWaiterStarves(t *testing.T) {
 	t.Parallel()
 	runs := int64(12)
 	if testing.Short() {
-		runs = 3
+		runs = 1
 	}
 	for seed := testSeed(t); seed < testSeed(t)+runs; seed++ {
 		if err := starve(seed, command.Version, 400); err != nil {

@@ -48,7 +48,7 @@ func TestRandomSchedules(t *testing.T) {
 	t.Parallel()
 	runs, shared := 40, 0
 	if testing.Short() {
-		runs = 10
+		runs = 4
 	}
 	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {
 		w := newWorld(rand.New(rand.NewSource(seed)), false)

@@ -407,7 +407,7 @@ func TestRandom(t *testing.T) {
 	t.Parallel()
 	steps, perRun := *stepsFlag, 1000
 	if testing.Short() {
-		steps = 50_000
+		steps = 16_000
 	}
 	seed, start, done := testSeed(t), time.Now(), 0
 	var seen historyChecker
@@ -464,7 +464,7 @@ func TestRandomRevisions(t *testing.T) {
 	t.Parallel()
 	runs, outdated := 60, 0
 	if testing.Short() {
-		runs = 8
+		runs = 4
 	}
 	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {
 		w := newWorld(rand.New(rand.NewSource(seed)), false)

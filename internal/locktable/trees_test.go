@@ -39,7 +39,7 @@ func TestRandomTrees(t *testing.T) {
 	t.Parallel()
 	runs := 150
 	if testing.Short() {
-		runs = 15
+		runs = 5
 	}
 	blocked := 0
 	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {

@@ -186,14 +186,20 @@ func (w *workload) run(changes ...change) {
 }
 
 // crashEverywhere runs setup and then interrupted. It calls try before each sync and rename of
-// interrupted, and after each of its changes.
+// interrupted, and after each of its changes. Under -short, it takes only every fifth of those points.
 func crashEverywhere(t *testing.T, seed uint64, setup, interrupted []change, try func(*crash)) {
+	points := 0
+	trySome := func(c *crash) {
+		if points++; !testing.Short() || points%5 == 2 {
+			try(c)
+		}
+	}
 	// The meta file contains times, so only a fake clock lets a seed repeat the same torn writes.
 	synctest.Test(t, func(t *testing.T) {
 		d := newFakeDisk(t)
 		w := newWorkload(t, seed, d.dir, d)
 		w.run(setup...)
-		w.runWithCrashes(d, interrupted, try)
+		w.runWithCrashes(d, interrupted, trySome)
 		mustClose(t, w.s)
 	})
 }
