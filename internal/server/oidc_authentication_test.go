@@ -1,4 +1,4 @@
-package auth_test
+package server_test
 
 import (
 	"encoding/base64"

@@ -1,4 +1,4 @@
-package httpserver_test
+package integration_test
 
 import (
 	"io"

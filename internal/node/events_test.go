@@ -1,4 +1,4 @@
-package journal_test
+package node_test
 
 import (
 	"context"
