@@ -115,14 +115,16 @@ func (m *Manager) announceAddress() {
 
 // findMovedMembers looks for unreachable members at the addresses in this node's Config.
 func (m *Manager) findMovedMembers() {
-	for _, s := range m.engine.Servers() {
+	for _, s := range m.engine.ConfiguredServers() {
 		name := raftutil.NodeName(s.ID)
-		addr := raftutil.Address(m.opts.Config.Members[name])
-		if addr == "" || addr == s.Address || s.ID == m.cluster.ID() || m.respondsAt(s.ID, s.Address) || !m.respondsAt(s.ID, addr) {
-			continue
+		switch addr := raftutil.Address(m.opts.Config.Members[name]); {
+		case addr == "" || s.ID == m.cluster.ID():
+		case addr == s.Address || m.respondsAt(s.ID, s.Address):
+			m.engine.ClearOverride(s.ID)
+		case addr != m.engine.AddressOf(s) && m.respondsAt(s.ID, addr):
+			m.engine.OverrideAddress(s, addr)
+			m.logger.Warn("found a member at a new address", "name", name, "known", s.Address, "found", addr)
 		}
-		m.engine.OverrideAddress(s, addr)
-		m.logger.Warn("found a member at a new address", "name", name, "known", s.Address, "found", addr)
 	}
 }
 

@@ -176,12 +176,23 @@ func TestSwappedAddressesAreRecordedThroughASpareAddress(t *testing.T) {
 			for _, i := range which {
 				wg.Go(func() {
 					name := fmt.Sprint("n", i+1)
-					nodes[i] = OpenConfig(t, node.Config{
+					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+					defer cancel()
+					n, err := TryOpen(ctx, node.Config{
 						Dir: filepath.Join(dir, name), Cluster: &node.Cluster{Name: name, Members: members, Listen: w.Listen(addrs[i])},
+						Fatal: func(err error) { t.Errorf("%s: fatal: %v", name, err) },
 					})
+					if err != nil {
+						t.Errorf("%s at %s: %v", name, addrs[i], err)
+						return
+					}
+					nodes[i] = n
+					t.Cleanup(func() { _ = n.Close() })
 				})
 			}
-			wg.Wait()
+			if wg.Wait(); t.Failed() {
+				t.FailNow()
+			}
 			time.Sleep(5 * time.Second)
 		}
 		expect := func(when string, want [3]string) {
@@ -199,6 +210,12 @@ func TestSwappedAddressesAreRecordedThroughASpareAddress(t *testing.T) {
 		restart([3]string{"addr1", "spare", "addr2"}, 1)
 		restart([3]string{"addr1", "addr3", "addr2"}, 1)
 		expect("after the detour", [3]string{})
+
+		// The others must have forgotten where they once found these two.
+		restart([3]string{"addr1", "spare", "addr2"}, 1)
+		restart([3]string{"addr1", "spare", "addr3"}, 2)
+		restart([3]string{"addr1", "addr2", "addr3"}, 1)
+		expect("after swapping back", [3]string{})
 	})
 }
 

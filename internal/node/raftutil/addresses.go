@@ -30,6 +30,10 @@ func (e *Engine) OverrideAddress(s raft.Server, actual raft.ServerAddress) {
 	e.addresses.Store(s.ID, addressOverride{logged: s.Address, actual: actual})
 }
 
+// ClearOverride undoes OverrideAddress. An override that is left behind would apply again if the
+// member returned to its former address.
+func (e *Engine) ClearOverride(id raft.ServerID) { e.addresses.Delete(id) }
+
 // AddressOf returns the address at which a configured server is reached.
 func (e *Engine) AddressOf(s raft.Server) raft.ServerAddress {
 	return e.addresses.resolve(s.ID, s.Address)
