@@ -63,6 +63,7 @@ clean: ## remove build outputs
 # many tests mostly wait. "make check" runs vet.
 TESTFLAGS ?= -count=1 -p 4 -vet=off -timeout 30m
 GO_TEST = BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built' $(GO) test
+DDTEST = GOWORK='$(CURDIR)/tools/ddtest.work' $(GO_TEST) -C client/ddtest
 # With TEST_TIER set, a missing tool fails a test instead of skipping it (see test/prereq).
 test-race test-clients test-compat test-deploy test-packages test-platforms: export TEST_TIER = $(@:test-%=%)
 
@@ -73,24 +74,24 @@ test-binary:
 
 test: test-binary ## run the tests that need only Go
 	$(LESS_GC) $(GO_TEST) -short $(TESTFLAGS) $(PKGS)
-	$(LESS_GC) $(GO_TEST) -C client/ddtest -short $(TESTFLAGS) ./...
+	$(LESS_GC) $(DDTEST) -short $(TESTFLAGS) ./...
 
 # The race detector finds nothing in packages without goroutines, and black-box tests choose for
-# themselves which servers run under it.
-NO_RACE := /(api|internal)$$|/internal/(backup|command|locktable|schedule|simulation|cli)|/cmd/|/test/
+# themselves which servers run under it. All tests of peer run under it, in a step of their own.
+NO_RACE := /(api|internal)$$|/internal/(backup|command|locktable|peer|schedule|simulation|cli)|/cmd/|/test/
 # With several processors, the race detector occasionally crashes on the timers of a synctest bubble
 # (go.dev/issue/78156).
 RACE_SHORT := -race -short -cpu 1
 # The packages that have tests which -short skips or shortens, or which need other tools than Go. The
 # conformance suite belongs to the clients tier.
 LONG_PKGS = $$($(GO) list -f '{{.ImportPath}} {{.Dir}}' $(ALL) | while read -r pkg dir; do \
-	if [[ $$pkg != */conformance ]] && grep -qsE 'testing\.Short|prereq\.' "$$dir"/*_test.go; then echo "$$pkg"; fi; done)
+	if [[ $$pkg != */conformance && $$pkg != */peer ]] && grep -qsE 'testing\.Short|prereq\.' "$$dir"/*_test.go; then echo "$$pkg"; fi; done)
 test-race: ## run the short tests under the race detector, then the long tests and 90 seconds of fault injection
 	@tools/system-packages check race
 	@$(MAKE) --no-print-directory test-binary
 	CGO_ENABLED=1 $(LESS_GC) $(GO) build -race -o $(BIN)/built/doubledutch-raced ./cmd/doubledutch
 	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) $(RACE_SHORT) -skip '^TestPowerLoss' $(TESTFLAGS) $$($(GO) list $(ALL) | grep -vE '$(NO_RACE)')
-	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) -C client/ddtest $(RACE_SHORT) $(TESTFLAGS) ./...
+	CGO_ENABLED=1 $(LESS_GC) $(DDTEST) $(RACE_SHORT) $(TESTFLAGS) ./...
 	CGO_ENABLED=1 $(LESS_GC) $(GO_TEST) $(RACE_SHORT) $(TESTFLAGS) ./internal/simulation ./test/cli \
 		-run '^(TestSimulation|TestClusterOfThree|TestBackupUnderLoad)$$'
 	CGO_ENABLED=1 $(GO_TEST) -race $(TESTFLAGS) ./internal/peer
@@ -116,6 +117,7 @@ test-deploy: ## test the manifests, the alerts, the workflows and the developmen
 	@tools/system-packages check deploy
 	@$(MAKE) --no-print-directory test-binary
 	$(GO_TEST) $(TESTFLAGS) -tags release ./test/deploy
+	$(GO) vet -C tools ./...
 	$(GO_TEST) -C tools $(TESTFLAGS) ./...
 	$(GO_TEST) -C bench -short $(TESTFLAGS) ./...
 
@@ -123,6 +125,7 @@ test-packages: ## build and test the archives, the packages and the image
 	@tools/system-packages check packages
 	@$(MAKE) --no-print-directory test-binary python-tools
 	$(GO_TEST) $(TESTFLAGS) -tags release ./test/container ./test/release
+	$(GO) vet -C tools/release ./...
 	$(GO_TEST) -C tools/release $(TESTFLAGS) ./...
 
 test-platforms: ## build for macOS and Windows, and run the ARM and Windows binaries
@@ -195,7 +198,7 @@ night: MINUTES := 60
 night: FUZZTIME := 10000x
 night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 night: export VET_PLATFORMS := true
-night: fuzz search power-loss simulate torture upgrade mutants test-release test-hosts test-kubernetes ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release, hosts and Kubernetes tiers
+night: fuzz search sweep power-loss simulate torture upgrade mutants test-release test-hosts test-kubernetes ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release, hosts and Kubernetes tiers
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends
 # (go.dev/issue/75804).
@@ -217,7 +220,11 @@ STEPS ?= 50000000
 SCHEDULES ?= 2000
 search: ## compare the lock table with its model for STEPS entries, and check the task guarantees for SCHEDULES seeds, starting at SEED
 	LOCKTABLE_SEED=$(SEED) $(GO) test ./internal/locktable -run '^TestRandom$$' -v -timeout 0 -locktable.steps=$(STEPS)
+	RAPID_SEED=$(SEED) $(GO) test ./internal/command ./internal/locktable ./internal/locktable/grant -run '^Test(PlainLockIsProtobuf|Rapid|KeyIndex)$$' -rapid.checks=10000
 	$(GO) test ./internal/locktable/task -timeout 0 -promises.seed=$(SEED) -promises.seeds=$(SCHEDULES)
+
+sweep: test-binary ## repeat the fast short tests of PKGS TIMES times, to find those that depend on scheduling
+	$(LESS_GC) BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built' GO='$(GO)' tools/sweep $(TIMES) $(PKGS)
 
 WORKLOADS ?= 200
 power-loss: ## cut the power at every sync and rename of WORKLOADS random storage workloads, starting at SEED
@@ -260,10 +267,9 @@ fmt-check: ## check formatting with gofumpt
 	@bad=$$($(call TOOL,gofumpt) -l .); \
 	if [ -n "$$bad" ]; then echo "gofumpt would change:"; echo "$$bad"; exit 1; fi
 
+# The deploy and packages tiers vet the modules in tools, whose dependencies take minutes to compile.
 vet: ## run go vet
 	$(call IN_MODULES,$(LESS_GC) $(GO) vet $(TAGS))
-	$(GO) vet -C tools ./...
-	$(GO) vet -C tools/release ./...
 
 staticcheck: ## run staticcheck
 	$(call IN_MODULES,$(call TOOL,staticcheck) $(TAGS))
