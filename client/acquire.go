@@ -132,7 +132,7 @@ func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acqui
 	}
 	switch {
 	case o.session != nil:
-		a.body.Session, a.waits.ttl = o.session.id, o.session.renewer.ttl
+		a.body.Session, a.waits.ttl = o.session.id, o.session.renewals.ttl
 	case o.ttl == 0:
 		a.waits.ttl = DefaultTTL // the server's default applies, which could be lower
 	}
@@ -157,7 +157,7 @@ func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acqui
 func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool, err error) {
 	if a.o.session != nil {
 		// The server may not know yet that the session has ended, and still grant the lock.
-		if err := a.o.session.renewer.validate(); err != nil {
+		if err := a.o.session.validity.check(); err != nil {
 			a.giveUp(callerCtx)
 			return nil, false, err
 		}
@@ -294,14 +294,13 @@ func (a *acquisition) granted(ctx, callerCtx context.Context, by *response, g *g
 	for _, lock := range l.locks {
 		l.names = append(l.names, lock.Name)
 	}
-	l.renewer = a.client.newRenewer(callerCtx, l)
-	l.renewer.renew, l.renewer.maxHold = l.renew, a.o.maxHold
+	l.validity = a.client.newValidity(callerCtx, l, a.o.maxHold)
+	l.renewals = renewalLoop{client: a.client, validity: l.validity, renew: l.renew, asks: &l.asks}
 	var err error
 	if l.session != nil {
 		err = l.session.take(l)
 	} else {
-		l.renewer.acknowledge(by.sent, g)
-		err = l.renewer.begin(ctx)
+		err = l.renewals.start(ctx, by.sent, g)
 	}
 	if err != nil {
 		a.late = ctx.Err() == nil && !errors.Is(err, ErrRefused)

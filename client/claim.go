@@ -13,11 +13,12 @@ import (
 // Claim is the exclusive right to work on a task. Like a lease, it is renewed in the background.
 // [Client.Claim] returns a claim, and [Client.Once] passes one to its function.
 type Claim struct {
-	client  *Client
-	name    string
-	body    claimBody
-	token   uint64
-	renewer *renewer
+	client   *Client
+	name     string
+	body     claimBody
+	token    uint64
+	validity *validity
+	renewals *renewalLoop
 	// requested means that an operator has asked for the attempt, so it cannot be too late.
 	requested bool
 	output    string // see SetOutput
@@ -47,10 +48,10 @@ func (c *Claim) Key() string { return c.body.Key }
 
 // Remaining returns how long the claim stays valid without a further renewal, or 0 once it has
 // ended.
-func (c *Claim) Remaining() time.Duration { return c.renewer.remaining() }
+func (c *Claim) Remaining() time.Duration { return c.validity.remaining() }
 
 // Err returns nil as long as the claim is valid. It checks the clock on every call.
-func (c *Claim) Err() error { return wrap(c.String(), c.renewer.validate()) }
+func (c *Claim) Err() error { return wrap(c.String(), c.validity.check()) }
 
 // String describes the claim without revealing its key.
 func (c *Claim) String() string { return "task " + quoteNames([]string{c.name}) }
@@ -89,12 +90,12 @@ func (c *Claim) renewNow(ctx context.Context, body renewTaskBody) error {
 		return err
 	}
 	defer end()
-	if err := c.renewer.validate(); errors.Is(err, ErrLost) {
+	if err := c.validity.check(); errors.Is(err, ErrLost) {
 		return err // a report must not keep a lost claim alive on the server
 	}
-	until := c.client.clock.now().add(c.renewer.remaining())
-	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", body, until, c.renewer.extend)
-	if lost := c.renewer.validate(); res.err != nil && errors.Is(lost, errMaxHold) {
+	until := c.client.clock.now().add(c.validity.remaining())
+	res := c.client.renewal(ctx, taskPath(c.name)+"/renew", body, until, c.renewals.extend)
+	if lost := c.validity.check(); res.err != nil && errors.Is(lost, errMaxHold) {
 		return lost // the limit has cut the request short, which says nothing about the servers
 	}
 	return res.asError()
@@ -210,11 +211,11 @@ func (c *Claim) send(ctx context.Context, r *request, accept func([]byte) bool) 
 		return result{err: err, ended: true, maybeApplied: true}
 	}
 	defer end()
-	c.client.persist(r, c.renewer.ttl)
+	c.client.persist(r, c.renewals.ttl)
 	if r.retryTimeout < 0 {
-		r.retryTimeout = max(c.renewer.ttl, DefaultPatience)
+		r.retryTimeout = max(c.renewals.ttl, DefaultPatience)
 	}
-	r.denialTimeout = c.renewer.remaining() // the renewals are denied too, so the claim ends then
+	r.denialTimeout = c.validity.remaining() // the renewals are denied too, so the claim ends then
 	if ended {
 		r.retryTimeout = min(r.retryTimeout, shutdownGrace)
 	}
@@ -223,6 +224,6 @@ func (c *Claim) send(ctx context.Context, r *request, accept func([]byte) bool) 
 
 // end stops the renewals.
 func (c *Claim) end() {
-	c.renewer.finish(ErrReleased)
-	c.renewer.wait()
+	c.validity.end(ErrReleased)
+	c.renewals.wait()
 }

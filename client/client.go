@@ -42,9 +42,9 @@ type Client struct {
 
 	mu         sync.Mutex // guards the fields below
 	closed     bool
-	leases     map[*renewer]struct{} // the valid leases, sessions and task claims
-	monitoring bool                  // monitorSuspend is running
-	lastID     uint64                // ID of the most recent operation
+	leases     map[*renewalLoop]struct{} // the valid leases, sessions and task claims
+	monitoring bool                      // monitorSuspend is running
+	lastID     uint64                    // ID of the most recent operation
 	// cancels holds the cancel function of each operation in progress, by ID.
 	cancels map[uint64]context.CancelCauseFunc
 }
@@ -87,7 +87,7 @@ func New(endpoints []string, options ...Option) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{
-		config: cfg, clock: newClock(cfg.suspended), log: cfg.logger, leases: map[*renewer]struct{}{},
+		config: cfg, clock: newClock(cfg.suspended), log: cfg.logger, leases: map[*renewalLoop]struct{}{},
 		operations: newGroup(), releases: newGroup(), running: newGroup(),
 		clustersKnown: make(chan struct{}), cancels: map[uint64]context.CancelCauseFunc{},
 	}
@@ -126,14 +126,14 @@ func (c *Client) Close() error {
 	c.mu.Lock()
 	first := !c.closed
 	c.closed = true
-	var held []*renewer
+	var held []*renewalLoop
 	for k := range c.leases {
 		held = append(held, k)
 	}
 	c.mu.Unlock()
 	if first {
 		for _, k := range held {
-			k.finish(ErrClosed)
+			k.validity.end(ErrClosed)
 		}
 		c.stop(ErrClosed)
 		c.endOperations()
@@ -181,7 +181,7 @@ func (c *Client) endOperations() {
 }
 
 // register adds k to the valid leases. It returns false if the client is closed.
-func (c *Client) register(k *renewer) bool {
+func (c *Client) register(k *renewalLoop) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -197,7 +197,7 @@ func (c *Client) register(k *renewer) bool {
 }
 
 // unregister removes k from the valid leases.
-func (c *Client) unregister(k *renewer) {
+func (c *Client) unregister(k *renewalLoop) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.leases, k)
@@ -239,7 +239,7 @@ func (c *Client) stopIfIdle() bool {
 
 func (c *Client) wake() {
 	c.mu.Lock()
-	var held []*renewer
+	var held []*renewalLoop
 	for k := range c.leases {
 		held = append(held, k)
 	}

@@ -22,21 +22,15 @@ type Lease struct {
 	waited  time.Duration
 	locks   []grantedLock // in the order of names
 	session *Session      // nil if the lease has its own TTL
-	renewer *renewer      // in a session, a child of the session's renewer
+
+	validity *validity
+	renewals renewalLoop // never starts in a session, whose renewals cover the lease
+	asks     askBuffer
 
 	usage    usage
 	release  sync.Once // starts the release
 	released chan struct{}
 	outcome  error // result of the release; valid once released is closed
-}
-
-// Ask is another client's request that the holder finish up and release the lock. The holder is
-// free to ignore it.
-type Ask struct {
-	Owner, Reason string
-	Since         time.Time     // when the request was made, by the cluster's wall clock
-	Within        time.Duration // how much time the holder is given, counted from Since
-	DueIn         time.Duration // how much of Within was left when the server responded
 }
 
 // Name returns the name of the lock, or of the first lock if the lease has several.
@@ -75,13 +69,13 @@ func (l *Lease) Waited() time.Duration { return l.waited }
 // cause is [ErrLost] if the lease was lost, and [ErrReleased] after Unlock. Run the protected work
 // under it. It inherits the values of the context passed to Lock, but not its cancellation; see
 // [Lease.With].
-func (l *Lease) Context() context.Context { return l.renewer.context() }
+func (l *Lease) Context() context.Context { return l.validity.context() }
 
 // With returns a context that is cancelled when ctx is done or the lease ends. Call cancel when you
 // no longer need it.
 func (l *Lease) With(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
-	life := l.renewer.context()
+	life := l.validity.context()
 	stop := context.AfterFunc(life, func() { end(context.Cause(life)) })
 	return ctx, func() { stop(); end(nil) }
 }
@@ -93,16 +87,16 @@ func (l *Lease) Deadline() time.Time { return time.Now().Add(l.Remaining()) }
 
 // Remaining returns the time until Deadline, or 0 once the lease has ended. It reads the clock on
 // every call, so it is correct even right after the process or the machine was paused.
-func (l *Lease) Remaining() time.Duration { return l.renewer.remaining() }
+func (l *Lease) Remaining() time.Duration { return l.validity.remaining() }
 
 // Lost returns a channel that is closed when the lease ends for any reason other than a release.
-func (l *Lease) Lost() <-chan struct{} { return l.renewer.loss() }
+func (l *Lease) Lost() <-chan struct{} { return l.validity.loss() }
 
 // Err returns nil as long as the lease is valid, checking the clock on every call. Afterwards it
 // returns [ErrLost], [ErrReleased] or [ErrClosed]. If an operator broke the lock, the error
 // includes a *Problem that says who did so and why.
 func (l *Lease) Err() error {
-	if err := l.renewer.validate(); err != nil {
+	if err := l.validity.check(); err != nil {
 		return wrap(l.String(), err)
 	}
 	return nil
@@ -110,7 +104,7 @@ func (l *Lease) Err() error {
 
 // Asked returns a channel of other clients' requests to release the lock. It buffers the newest
 // request.
-func (l *Lease) Asked() <-chan Ask { return l.renewer.asks() }
+func (l *Lease) Asked() <-chan Ask { return l.asks.channel() }
 
 // String describes the lease without revealing its lock key.
 func (l *Lease) String() string {
@@ -160,22 +154,19 @@ func (l *Lease) Unlock(ctx context.Context) error {
 // startRelease ends the lease and sends the release: inline if a server responds quickly, and
 // otherwise in the background.
 func (l *Lease) startRelease() {
-	before := l.renewer.validate()
-	if before == nil && !l.renewer.finish(ErrReleased) {
-		before = l.renewer.validate() // lost just now
-	}
+	before := l.validity.release()
 	if errors.Is(before, ErrReleased) { // its session has ended and released it
 		close(l.released)
 		return
 	}
 	k := l.client.newCall(l.releaseRequest().asRelease(l.client), isReleased)
-	if l.session == nil && !l.renewer.isRunning() && l.releaseInline(before, k) {
+	if l.session == nil && !l.renewals.isRunning() && l.releaseInline(before, k) {
 		return
 	}
 	finish := l.session.trackRelease(l.key)
 	started := l.client.inBackground(func(ctx context.Context) {
 		defer close(l.released)
-		l.renewer.wait() // wait for any renewal in progress
+		l.renewals.wait() // wait for any renewal in progress
 		res := k.run(ctx)
 		// A rejected sequence number says nothing about the lock.
 		for l.session != nil && res.sequenceRejected() {
@@ -271,7 +262,7 @@ func (l *Lease) HandOver(ctx context.Context, to string) error {
 }
 
 func (l *Lease) handOver(ctx context.Context, to string) error {
-	if err := l.renewer.validate(); err != nil {
+	if err := l.validity.check(); err != nil {
 		return err
 	}
 	ctx, end, err := l.client.begin(ctx)
@@ -279,7 +270,7 @@ func (l *Lease) handOver(ctx context.Context, to string) error {
 		return err
 	}
 	defer end()
-	l.renewer.handingOver.Store(true)
+	l.renewals.handingOver.Store(true)
 	res := l.client.do(ctx, &request{
 		method: http.MethodPost, path: lockPath(l.names[0]) + "/handover",
 		body: toJSON(map[string]string{"key": l.key, "to": to}), retryTimeout: l.client.config.retryTimeout,
@@ -290,12 +281,12 @@ func (l *Lease) handOver(ctx context.Context, to string) error {
 	handedOverEarlier := res.problem != nil && res.maybeApplied && errors.Is(res.problem, ErrLost)
 	if res.response != nil || handedOverEarlier {
 		l.release.Do(func() {
-			l.renewer.finish(ErrReleased)
+			l.validity.end(ErrReleased)
 			close(l.released)
 		})
 		return nil
 	}
-	l.renewer.handingOver.Store(false)
-	l.renewer.wake() // a renewal reveals whether the handover took effect after all
+	l.renewals.handingOver.Store(false)
+	l.renewals.wake() // a renewal reveals whether the handover took effect after all
 	return res.asError()
 }

@@ -482,7 +482,7 @@ func TestRenewalDuringHandOver(t *testing.T) {
 			b.server.serve(t.Context(), http.MethodDelete, "/v1/locks/x", l.Key(), nil)
 			return fault{response: &fakeResponse{http.StatusOK, map[string]any{"released": true}}, responseLatency: time.Second}
 		})
-		time.AfterFunc(time.Second/2, l.renewer.wake)
+		time.AfterFunc(time.Second/2, l.renewals.wake)
 		if err := l.HandOver(t.Context(), "next"); err != nil {
 			t.Error(err)
 		}

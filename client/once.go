@@ -312,10 +312,9 @@ func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claim
 		client: c, name: name, body: body, token: a.granted.Token, Attempt: a.TaskInfo.Attempt, LastError: a.Error,
 		SlotStart: a.Slot.Start, SlotEnd: a.Slot.End, Revision: a.Revision, Reserved: a.Reserved, requested: a.Requested,
 	}
-	claim.renewer = c.newRenewer(callerCtx, claim)
-	claim.renewer.renew, claim.renewer.maxHold = claim.renew, maxHold
-	claim.renewer.acknowledge(sent, &a.granted)
-	if err := claim.renewer.begin(ctx); err != nil {
+	claim.validity = c.newValidity(callerCtx, claim, maxHold)
+	claim.renewals = &renewalLoop{client: c, validity: claim.validity, renew: claim.renew}
+	if err := claim.renewals.start(ctx, sent, &a.granted); err != nil {
 		return nil, err
 	}
 	return claim, nil
@@ -326,7 +325,7 @@ func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (strin
 	defer c.end()
 	work, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	life := c.renewer.context()
+	life := c.validity.context()
 	stop := context.AfterFunc(life, func() { cancel(context.Cause(life)) })
 	defer stop()
 	returned := false
@@ -341,7 +340,7 @@ func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (strin
 	cancel(nil) // tell any goroutines of do to stop before another client can claim the task
 	if err != nil {
 		// After a loss, do usually returns the error of its context, which does not name the cause.
-		if lost := c.renewer.validate(); errors.Is(lost, ErrLost) && !errors.Is(err, ErrLost) {
+		if lost := c.validity.check(); errors.Is(lost, ErrLost) && !errors.Is(err, ErrLost) {
 			err = both(err, lost)
 		}
 		if failed := c.failed(ctx, err); failed != nil {

@@ -48,13 +48,13 @@ func TestRequestSentDuringCancellationIsRolledBack(t *testing.T) {
 func TestLeaseIsInvalidOnceItsSessionIs(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		c := b.client()
-		session, lease := c.newRenewer(t.Context(), &Session{}), c.newRenewer(t.Context(), &Lease{names: []string{"x"}})
-		session.until = never
-		if !lease.startUnder(session) || lease.validate() != nil {
+		session, lease := c.newValidity(t.Context(), &Session{}, 0), c.newValidity(t.Context(), &Lease{names: []string{"x"}}, 0)
+		session.deadline = never
+		if !session.adopt(lease) || lease.check() != nil {
 			t.Fatal("the lease did not start")
 		}
 		session.err = ErrLost
-		wantErr(t, lease.validate(), ErrLost)
+		wantErr(t, lease.check(), ErrLost)
 		if !isDone(lease.context()) || lease.remaining() != 0 {
 			t.Error("the lease outlived its session")
 		}

@@ -17,7 +17,8 @@ import (
 type Session struct {
 	client   *Client
 	id       string
-	renewer  *renewer
+	validity *validity
+	renewals *renewalLoop
 	callerID bool          // the application supplied the ID
 	numbers  atomic.Uint64 // sequence number of the last request
 
@@ -67,8 +68,8 @@ func (c *Client) openSession(ctx context.Context, o *commonOptions) (*Session, e
 	}
 	defer end()
 	s := &Session{client: c, id: body.ID, callerID: o.key != "", leases: map[*Lease]struct{}{}, ended: make(chan struct{})}
-	s.renewer = c.newRenewer(callerCtx, s)
-	s.renewer.renew, s.renewer.maxHold = s.renew, o.maxHold
+	s.validity = c.newValidity(callerCtx, s, o.maxHold)
+	s.renewals = &renewalLoop{client: c, validity: s.validity, renew: s.renew}
 	onServer, err := s.open(ctx, body)
 	if err != nil && onServer && o.key == "" {
 		c.abandon(callerCtx, s.endRequest(), nil)
@@ -91,8 +92,7 @@ func (s *Session) open(ctx context.Context, body openBody) (onServer bool, err e
 	if err := s.client.checkSameCluster(ctx, res.response.from); err != nil {
 		return true, err
 	}
-	s.renewer.acknowledge(res.response.sent, &g)
-	return true, s.renewer.begin(ctx)
+	return true, s.renewals.start(ctx, res.response.sent, &g)
 }
 
 // path returns the session's URL path. It contains the session ID, which is a secret.
@@ -145,13 +145,13 @@ func (s *Session) skip() { s.numbers.Add(s.numbers.Load()) }
 
 // take adds a lease to the session, which renews it from then on.
 func (s *Session) take(l *Lease) error {
-	if !l.renewer.startUnder(s.renewer) {
-		return s.renewer.validate()
+	if !s.validity.adopt(l.validity) {
+		return s.validity.check()
 	}
 	s.mu.Lock()
 	s.leases[l] = struct{}{}
 	s.mu.Unlock()
-	context.AfterFunc(l.renewer.context(), func() {
+	context.AfterFunc(l.validity.context(), func() {
 		s.mu.Lock()
 		delete(s.leases, l)
 		s.mu.Unlock()
@@ -172,7 +172,7 @@ func (s *Session) review(ctx context.Context) {
 		return
 	}
 	// The session's next renewal waits for this review, however many of its requests fail.
-	ctx, cancel := context.WithTimeout(ctx, s.renewer.remaining()/2)
+	ctx, cancel := context.WithTimeout(ctx, s.validity.remaining()/2)
 	defer cancel()
 	var now struct {
 		KeyCount int `json:"key_count"`
@@ -197,7 +197,7 @@ func (s *Session) review(ctx context.Context) {
 		ask, listed := asked[l.token]
 		switch {
 		case listed:
-			l.renewer.deliverAsk(ask)
+			l.asks.deliver(ask)
 		// otherwise the listing is truncated and may just omit the lock
 		case now.KeyCount <= len(now.Locks):
 			s.probe(ctx, l)
@@ -208,9 +208,9 @@ func (s *Session) review(ctx context.Context) {
 // probe renews one lease by its lock key to find out whether it is lost. Its absence from the
 // listing does not prove that, because the application may have unlocked it meanwhile.
 func (s *Session) probe(ctx context.Context, l *Lease) {
-	res := l.renew(ctx, s.client.clock.now().add(s.renewer.remaining()), func(instant, *granted) {})
+	res := l.renew(ctx, s.client.clock.now().add(s.validity.remaining()), func(instant, *granted) {})
 	if res.problem != nil && res.err == nil && res.problem.Is(ErrLost) {
-		l.renewer.finish(both(ErrLost, res.problem))
+		l.validity.end(both(ErrLost, res.problem))
 	}
 }
 
@@ -219,14 +219,14 @@ func (s *Session) ID() string { return s.id }
 
 // Context returns a context that is cancelled when the session is lost, with the cause [ErrLost],
 // or ended.
-func (s *Session) Context() context.Context { return s.renewer.context() }
+func (s *Session) Context() context.Context { return s.validity.context() }
 
 // Lost returns a channel that is closed when the session ends for any reason other than End.
-func (s *Session) Lost() <-chan struct{} { return s.renewer.loss() }
+func (s *Session) Lost() <-chan struct{} { return s.validity.loss() }
 
 // Err returns nil as long as the session is valid.
 func (s *Session) Err() error {
-	if err := s.renewer.validate(); err != nil {
+	if err := s.validity.check(); err != nil {
 		return wrap("session", err)
 	}
 	return nil
@@ -270,13 +270,10 @@ func (s *Session) End(ctx context.Context) error {
 }
 
 func (s *Session) startRelease() {
-	before := s.renewer.validate()
-	if before == nil && !s.renewer.finish(ErrReleased) {
-		before = s.renewer.validate()
-	}
+	before := s.validity.release()
 	started := s.client.inBackground(func(ctx context.Context) {
 		defer close(s.ended)
-		s.renewer.wait()
+		s.renewals.wait()
 		s.outcome = releaseError(before, s.client.release(ctx, s.endRequest()))
 	})
 	if !started {

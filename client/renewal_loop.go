@@ -1,0 +1,246 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// renewalLoop renews a lease, a session or a task claim until its [validity] ends:
+//
+//  1. start renews a grant that has arrived late, and sets a timer for the first renewal. A short
+//     lease costs no more than that timer.
+//  2. run renews after each third of the TTL, in a goroutine of its own.
+//
+// Each deadline lies before the time at which the server can grant the lock to another client. It
+// counts from when a request was sent, not from when its response arrived, less a drift allowance
+// and the margin.
+type renewalLoop struct {
+	client      *Client
+	validity    *validity
+	renew       renewFunc
+	asks        *askBuffer // receives the release requests in renewals; may be nil
+	ttl, margin time.Duration
+	// handingOver means that a renewal that finds the lease gone is no loss.
+	handingOver atomic.Bool
+
+	mu        sync.Mutex  // guards the fields below
+	renewed   instant     // when the last acknowledged request was sent
+	confirmed bool        // a renewal has shown the server that the client received the grant
+	stopped   bool        // the validity has ended
+	first     *time.Timer // starts run
+	// The channels are nil until run has started.
+	woken chan struct{} // capacity 1; makes run renew now
+	done  chan struct{} // closed when run has returned
+}
+
+// renewFunc sends a renewal, retrying until the given instant, and passes the response to use.
+type renewFunc func(ctx context.Context, until instant, use func(sent instant, g *granted)) result
+
+const (
+	// driftDivisor shortens each TTL by 1%, because the clocks of client and server may run at
+	// different rates.
+	driftDivisor = 100
+
+	// A new lease has at least 1/minLeftDivisor of its TTL left when the caller gets it. If it has
+	// less, it is renewed first, up to maxRefreshes times.
+	minLeftDivisor = 2
+	maxRefreshes   = 3
+
+	// firstRenewal is the latest time for a lease's first renewal. Servers below cluster version 8
+	// may revoke a grant whose lock key is not used again within 15 s, and a third of a long TTL
+	// would be too late for them.
+	firstRenewal = 10 * time.Second
+)
+
+var errTooSlow = errors.New("the servers respond too slowly for this TTL; use a longer TTL")
+
+// marginOf returns the safety margin for a TTL.
+func (c *Client) marginOf(ttl time.Duration) time.Duration {
+	if c.config.margin >= 0 {
+		return c.config.margin
+	}
+	return min(ttl/20, 500*time.Millisecond)
+}
+
+// deadline returns until when g is valid. g is the response to a request sent at the given instant.
+func (l *renewalLoop) deadline(sent instant, g *granted) instant {
+	left := g.ExpiresIn.duration()
+	return sent.add(left - left/driftDivisor - l.margin)
+}
+
+// start starts the validity and the renewals of the grant g, whose request was sent at the given
+// instant. If it fails, the caller must release the grant.
+func (l *renewalLoop) start(ctx context.Context, sent instant, g *granted) error {
+	deadline, err := l.refresh(ctx, sent, g)
+	if err != nil {
+		return err
+	}
+	left := l.validity.start(deadline, l.stop)
+	if left <= 0 || !l.client.register(l) {
+		if l.client.closing.Err() != nil {
+			return ErrClosed
+		}
+		return both(ErrUnavailable, errTooSlow)
+	}
+	pause := l.untilRenewal()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.stopped { // the client may have been closed just now
+		l.client.running.add() // until run returns, or stop stops the timer
+		l.first = time.AfterFunc(min(pause, left), l.run)
+	}
+	return nil
+}
+
+// refresh renews a new grant until enough of its TTL is left, and returns its deadline. The TTL
+// counts from when the request was sent, which may be long ago. The caller has not seen the grant
+// yet, so it is safe to renew it even after its deadline.
+func (l *renewalLoop) refresh(ctx context.Context, sent instant, g *granted) (deadline instant, _ error) {
+	deadline = l.adopt(sent, g)
+	if l.margin*3 > l.ttl { // a new lease must have more than half of its TTL left
+		return 0, reject("the margin of %v is more than a third of the TTL of %v; lower the margin or raise the TTL", l.margin, l.ttl)
+	}
+	for refreshes := 0; ; refreshes++ {
+		now := l.client.clock.now()
+		if deadline.sub(now) >= l.ttl/minLeftDivisor {
+			return deadline, nil
+		}
+		if refreshes == maxRefreshes {
+			return 0, both(ErrUnavailable, errTooSlow)
+		}
+		var renewed instant
+		if res := l.renew(ctx, now.add(l.ttl), func(sent instant, g *granted) { renewed = l.adopt(sent, g) }); res.response == nil {
+			return 0, res.asError()
+		}
+		deadline = renewed
+	}
+}
+
+// adopt takes the TTL from a response before the loop has started, and returns its deadline.
+func (l *renewalLoop) adopt(sent instant, g *granted) instant {
+	l.ttl, l.renewed = g.TTL.duration(), sent
+	l.margin = l.client.marginOf(l.ttl)
+	return l.deadline(sent, g)
+}
+
+// run renews immediately, and then periodically until the validity ends.
+func (l *renewalLoop) run() {
+	defer l.client.running.done()
+	l.mu.Lock()
+	if l.stopped {
+		l.mu.Unlock()
+		return
+	}
+	l.woken, l.done = make(chan struct{}, 1), make(chan struct{})
+	l.mu.Unlock()
+	defer close(l.done)
+
+	l.validity.watchDeadline()
+	valid := l.validity.context()
+	ctx, cancel := context.WithCancel(l.client.ctx)
+	defer cancel()
+	defer context.AfterFunc(valid, cancel)()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-valid.Done():
+			return
+		case <-timer.C:
+		case <-l.woken:
+		}
+		l.renewOnce(ctx)
+		timer.Reset(l.untilRenewal())
+	}
+}
+
+// renewOnce renews through any endpoint. It ends the validity if the server says that the lease is
+// gone.
+func (l *renewalLoop) renewOnce(ctx context.Context) {
+	if l.validity.check() != nil {
+		return
+	}
+	deadline, _ := l.validity.state()
+	switch res := l.renew(ctx, deadline, l.extend); {
+	case res.response != nil: // extend has handled the response
+	case res.err == nil && res.problem.Is(ErrLost) && !l.handingOver.Load():
+		l.validity.end(both(ErrLost, res.problem))
+	default:
+		l.validity.recordFailure(res.asError())
+	}
+}
+
+// extend applies the response to a renewal.
+func (l *renewalLoop) extend(sent instant, g *granted) {
+	if !l.validity.extend(l.deadline(sent, g)) {
+		return
+	}
+	l.mu.Lock()
+	l.renewed, l.confirmed = max(l.renewed, sent), true
+	l.mu.Unlock()
+	if l.asks != nil {
+		l.asks.deliver(g.Asked)
+	}
+}
+
+// untilRenewal returns the delay until the next renewal, which is due a third of the TTL after the
+// last one was sent. Up to 10% of jitter is subtracted, so that leases that were acquired together
+// drift apart.
+func (l *renewalLoop) untilRenewal() time.Duration {
+	now := l.client.clock.now()
+	if deadline, isFailing := l.validity.state(); isFailing {
+		return max(deadline.sub(now)/8, minPause) // there is still time for another try
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	pause := l.ttl / 3
+	if !l.confirmed {
+		pause = min(pause, firstRenewal)
+	}
+	pause -= time.Duration(rand.Int64N(int64(pause)/10 + 1))
+	return max(l.renewed.add(pause).sub(now), minPause)
+}
+
+// wake checks the deadline, and renews immediately.
+func (l *renewalLoop) wake() {
+	_ = l.validity.check()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.first != nil && l.first.Stop() {
+		go l.run()
+		return
+	}
+	select {
+	case l.woken <- struct{}{}:
+	default:
+	}
+}
+
+// stop keeps run from starting. The validity calls it when it ends.
+func (l *renewalLoop) stop() {
+	l.mu.Lock()
+	l.stopped = true
+	if l.first != nil && l.first.Stop() {
+		l.client.running.done()
+	}
+	l.mu.Unlock()
+	l.client.unregister(l)
+}
+
+// isRunning reports whether run has started.
+func (l *renewalLoop) isRunning() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.done != nil
+}
+
+// wait blocks until run has returned. The validity must have ended.
+func (l *renewalLoop) wait() {
+	if l.isRunning() {
+		<-l.done
+	}
+}
