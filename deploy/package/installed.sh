@@ -25,10 +25,19 @@ if [ "$1" = 1 ] || { [ "$1" = configure ] && [ -z "$2" ]; }; then first=true; fi
 # A unit that was installed by hand takes precedence over the package's. It must keep its user, its
 # data directory and its flags.
 unit=/etc/systemd/system/doubledutch.service
+useradd='useradd --system --user-group --home-dir /var/lib/doubledutch --shell /usr/sbin/nologin doubledutch'
+may_restart=true
 
 if ! grep -qs '^DynamicUser=yes' $unit; then
-	getent passwd doubledutch >/dev/null ||
-		useradd --system --user-group --home-dir /var/lib/doubledutch --shell /usr/sbin/nologin doubledutch
+	case $(getent passwd doubledutch) in
+	'') $useradd ;;
+	*':Dynamic User:'*)
+		# That user exists only until the server stops, and prevents the creation of a static one.
+		echo "The server still runs under a unit with a dynamic user, and was not restarted. Before its next start, run:" \
+			"systemctl stop doubledutch; $useradd; systemctl start doubledutch" >&2
+		may_restart=false
+		;;
+	esac
 elif ! $first && [ -d /var/lib/doubledutch ] && [ ! -L /var/lib/doubledutch ] && getent passwd doubledutch >/dev/null; then
 	# An earlier version of the package has given that unit the static user, in its own drop-in.
 	mkdir -p $unit.d
@@ -48,7 +57,7 @@ fi
 
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	restart
+	if $may_restart; then restart; fi
 fi
 if $first; then
 	echo "To start the server now and at boot, run: systemctl enable --now doubledutch"

@@ -97,6 +97,16 @@ func TestPackageKeepsAnEditedCommand(t *testing.T) {
 	h.wantLayout("dynamic", privateDir)
 }
 
+func TestPackageAfterTheRunningUnitWasDeleted(t *testing.T) {
+	h := newServer(t)
+	h.installWithDynamicUser()
+	h.useOwnSettings()
+	advice := h.run("rm /etc/systemd/system/doubledutch.service", apt+"install "+current+"/doubledutch.deb 2>&1 | sed -n 's/.*next start, run: //p' | tr -d '\\r'")
+	h.wantLayout("dynamic", privateDir)
+	h.run(advice)
+	h.wantLayout("static", dataDir)
+}
+
 func TestPackageUpgrade(t *testing.T) {
 	for name, overUnit := range map[string]bool{"alone": false, "over a stopped unit": true} {
 		t.Run(name, func(t *testing.T) {

@@ -23,6 +23,7 @@ start() {
 	exit 1
 }
 unset DOUBLEDUTCH_SERVER
+rm -f /usr/local/bin/doubledutch /etc/systemd/system/doubledutch.service # a purge would spare their data
 dpkg -i /packages/old.deb | grep 'systemctl enable --now doubledutch'
 doubledutch version | grep 'doubledutch 0\.0\.1-rc\.1 '
 start
