@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -25,6 +26,8 @@ type site struct {
 	memnet.Network
 	t     *testing.T
 	certs map[string]*peer.TLSFiles
+	// While it is set, dials to n1 fail.
+	firstUnreachable atomic.Bool
 }
 
 func newSite(t *testing.T) *site {
@@ -50,6 +53,9 @@ func issueCertificates(t *testing.T, names ...string) map[string]*peer.TLSFiles 
 func siteAddress(name string) string { return "host" + name[1:] + ":700" + name[1:] }
 
 func (s *site) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if s.firstUnreachable.Load() && addr == siteAddress("n1") {
+		return nil, syscall.EHOSTUNREACH
+	}
 	return s.DialContext(ctx, "tcp", addr)
 }
 

@@ -51,10 +51,12 @@ func TestFirstNodeStopsAfterRollbackToBeforeItsClusterGrew(t *testing.T) {
 				MustAcquire(t, n2, AcquireCmd("db", "a", 0), locktable.Granted)
 				mustClose(t, n1)
 
+				s.firstUnreachable.Store(true) // until n1 has elected itself
 				n1 = s.mustStartOn(old, addr, addr)
+				s.firstUnreachable.Store(false)
 				time.Sleep(2 * time.Second)
 				if out, err := n1.Acquire(t.Context(), AcquireCmd("db", "b", 0), node.Policy{}); err == nil || n1.Status().Ready {
-					t.Errorf("n1 still serves: %+v", out)
+					t.Errorf("n1 still serves: got code %d and error %v", out.Code, err)
 				}
 				MustAcquire(t, n2, AcquireCmd("db", "b", 0), locktable.Held)
 
