@@ -17,7 +17,7 @@ import (
 )
 
 // runCommand runs the command, and returns when all its processes have exited.
-func (j *job) runCommand(signals *supervise.Signals) error {
+func (j *job) runCommand() error {
 	lease := newLeaseGroup(j.leases())
 	defer lease.stop()
 	if j.lock != nil {
@@ -27,7 +27,7 @@ func (j *job) runCommand(signals *supervise.Signals) error {
 		Argv: j.console.Command, Env: j.environment(), Lease: lease,
 		Grace: j.cmd.grace(), MaxRuntime: j.cmd.MaxRuntime.Value(), Reserve: j.cmd.reserve(), Poll: min(j.cmd.TTL.Value()/50, time.Second),
 		Files: j.files(), OnLost: supervise.OnLost(j.cmd.OnLost), Leftover: supervise.Leftover(j.cmd.Leftover), Print: j.print,
-	}, signals)
+	})
 	j.commandStarted = out.Started
 	j.reportUsage(out.Collected)
 	if err != nil {
@@ -59,9 +59,9 @@ type outcome struct {
 }
 
 // supervise calls supervise.Run. With --keep-output, it gives the end of the output to the claim.
-func (j *job) supervise(o *supervise.Options, signals *supervise.Signals) (out outcome, err error) {
+func (j *job) supervise(o *supervise.Options) (out outcome, err error) {
 	if !j.cmd.KeepOutput || j.claim == nil {
-		out.Outcome, err = supervise.Run(o, signals)
+		out.Outcome, err = supervise.Run(o, j.signals)
 		return out, err
 	}
 	c, err := startCapture()
@@ -70,13 +70,13 @@ func (j *job) supervise(o *supervise.Options, signals *supervise.Signals) (out o
 	}
 	o.Stdout, o.Stderr = c.stdout, c.stderr
 	began := time.Now()
-	out.Outcome, err = supervise.Run(o, signals)
+	out.Outcome, err = supervise.Run(o, j.signals)
 
 	// The lock is held while the rest of the output is passed on. So whatever would end a command that
 	// is blocked in a write must end this wait too.
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	defer signals.Until(cancel)()
+	defer j.signals.Until(cancel)()
 	if o.MaxRuntime > 0 {
 		limit := time.AfterFunc(o.MaxRuntime-time.Since(began), cancel)
 		defer limit.Stop()

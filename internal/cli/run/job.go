@@ -23,6 +23,10 @@ type job struct {
 	server  *cmdutil.Client
 	start   time.Time
 
+	signals *supervise.Signals
+	// interrupted reports whether a signal has ended the waiting. After a call, signals go to the command.
+	interrupted func() bool
+
 	lock           *dd.Lease  // nil without a lock
 	rateLimits     []string   // the locks of the lease that are rate limits
 	claim          *taskClaim // nil without a task
@@ -70,56 +74,27 @@ func (j *job) reason() string {
 }
 
 // run acquires the lock, claims the task, runs the command, and releases both.
-//
-// A revision claims its task first, so that outdated revisions never queue for the lock. So does a
-// job that expects nothing to do, which then takes no lock. Such a claim is only reserved until the
-// job has the lock. Other jobs take the lock first.
-//
-// The two orders cannot deadlock. A job that holds the lock does not wait for the task: it releases
-// the lock and changes to the other order. A job that holds the claim gives it up for a caller of
-// another kind, which may be waiting for the task with the lock in hand.
-func (j *job) run(signals *supervise.Signals) error {
+func (j *job) run() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	interrupted := signals.Until(cancel)
+	j.interrupted = j.signals.Until(cancel)
 	defer j.release()
-	name := cmdutil.Name(j.cmd.task())
-	lockFirst := name == "" || (j.cmd.HasLock() && j.cmd.Revision == nil && !j.cmd.LooksIdle(ctx, j.server, name, j.cmd.waitLimit() != 0))
-	for {
-		if lockFirst {
-			switch err := j.acquireLockFirst(ctx); {
-			case (err != nil || name == "") && interrupted():
-				return cmdutil.ErrInterrupted
-			case err != nil:
-				if !errors.Is(err, dd.ErrUnavailable) {
-					j.warnOfSharedRun(j.cmd.reportCannotStart(j.server, cmdutil.Message(err)))
-				}
-				return j.acquireError(err)
-			case name == "":
-				return j.runCommand(signals)
-			}
-		}
-		err := j.runOnce(ctx, interrupted, signals)
-		if !errors.Is(err, errClaimAgain) {
-			return err
-		}
-		lockFirst = errors.Is(err, errLockFirst) && j.needsLock()
+	if j.cmd.task() == "" {
+		return j.runLocked(ctx)
 	}
+	return j.runTask(ctx)
 }
 
-// acquireLockFirst acquires the lock before the task is claimed. If that takes long, it tells the
-// server that a host is waiting to run the job.
-func (j *job) acquireLockFirst(ctx context.Context) error {
-	reported := make(chan struct{})
-	timer := time.AfterFunc(peekInterval, func() {
-		defer close(reported)
-		j.warnOfSharedRun(j.cmd.reportCannotStart(j.server, fmt.Sprintf("it is waiting for the lock %q", j.cmd.List())))
-	})
+// runLocked runs a command that has no task.
+func (j *job) runLocked(ctx context.Context) error {
 	err := j.acquireLock(ctx)
-	if !timer.Stop() {
-		<-reported
+	switch {
+	case j.interrupted():
+		return cmdutil.ErrInterrupted
+	case err != nil:
+		return j.acquireError(err)
 	}
-	return err
+	return j.runCommand()
 }
 
 // scheduledLockWait is how long a scheduled call that is not meant to wait queues for its lock. The

@@ -184,7 +184,7 @@ func (r *Cmd) Run(c *cmdutil.Console) error {
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
-	err = (&job{cmd: r, console: c, server: server, start: time.Now()}).run(signals)
+	err = (&job{cmd: r, console: c, server: server, start: time.Now(), signals: signals}).run()
 	// After a loss, the server is probably unreachable, and Close would block.
 	if exitcode.Of(err) != exitcode.RunLost {
 		_ = server.Close()

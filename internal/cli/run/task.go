@@ -13,21 +13,77 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
-	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
-// errClaimAgain means that the job holds no claim, and must start over.
-var errClaimAgain = errors.New("the task must be claimed again")
+// A restart is why a job has no claim, and must start over. It is also the error with which the job
+// gives a reserved claim back.
+type restart struct {
+	reason    string
+	lockFirst bool // the job must acquire its lock before it claims again
+}
 
-// errLockFirst means that the job must also acquire its lock before it claims again.
-var errLockFirst = cmdutil.Reword(errClaimAgain, "another caller waits for the task and may hold the lock, so waiting for the lock first")
+func (r *restart) Error() string { return r.reason }
+
+func isRestart(err error) bool {
+	_, is := errors.AsType[*restart](err)
+	return is
+}
 
 var errDeadlock = errors.New("deadlock")
 
-// runOnce claims the task, acquires the lock if that is still to do, runs the command unless the
-// task is already done, and reports the outcome.
-func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *supervise.Signals) error {
+// runTask runs the command as an attempt at the task.
+//
+// A revision claims its task first, so that outdated revisions never queue for the lock. So does a
+// job that expects nothing to do, which then takes no lock. Such a claim is only reserved until the
+// job has the lock. Other jobs take the lock first.
+//
+// The two orders cannot deadlock. A job that holds the lock does not wait for the task: it releases
+// the lock and changes to the other order. A job that holds the claim gives it up for a caller of
+// another kind, which may be waiting for the task with the lock in hand.
+func (j *job) runTask(ctx context.Context) error {
 	name := cmdutil.Name(j.cmd.task())
+	lockFirst := j.cmd.HasLock() && j.cmd.Revision == nil && !j.cmd.LooksIdle(ctx, j.server, name, j.cmd.waitLimit() != 0)
+	for {
+		if lockFirst {
+			if err := j.lockBeforeClaim(ctx); err != nil {
+				return err
+			}
+		}
+		err := j.runOnce(ctx, name)
+		again, mustRestart := errors.AsType[*restart](err)
+		if !mustRestart {
+			return err
+		}
+		lockFirst = again.lockFirst
+	}
+}
+
+// lockBeforeClaim acquires the lock for a job that has yet to claim its task. If that takes long or
+// fails, it tells the server why the job is not starting.
+func (j *job) lockBeforeClaim(ctx context.Context) error {
+	reported := make(chan struct{})
+	timer := time.AfterFunc(peekInterval, func() {
+		defer close(reported)
+		j.warnOfSharedRun(j.cmd.reportCannotStart(j.server, fmt.Sprintf("it is waiting for the lock %q", j.cmd.List())))
+	})
+	err := j.acquireLock(ctx)
+	if !timer.Stop() {
+		<-reported
+	}
+	switch {
+	case err == nil:
+		return nil
+	case j.interrupted():
+		return cmdutil.ErrInterrupted
+	case !errors.Is(err, dd.ErrUnavailable):
+		j.warnOfSharedRun(j.cmd.reportCannotStart(j.server, cmdutil.Message(err)))
+	}
+	return j.acquireError(err)
+}
+
+// runOnce claims the task, acquires the lock if that is still to do, runs the command unless the
+// task is already done, and reports the outcome. It returns the exit status, or a restart.
+func (j *job) runOnce(ctx context.Context, name cmdutil.Name) error {
 	if j.cmd.waitLimit() != 0 && locks.IsOuterTask(ctx, j.server, name) {
 		return exitcode.With(int(j.cmd.ConflictExitCode), fmt.Errorf("the run that started this command has claimed task %q, so it would wait for itself", name))
 	}
@@ -51,14 +107,14 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 			lockErr = claim.Start(work)
 		}
 		switch {
-		case errors.Is(lockErr, errClaimAgain):
+		case isRestart(lockErr):
 			end = lockErr // without calling interrupted, after which signals would not end the next wait
-		case interrupted():
+		case j.interrupted():
 			lockErr, end = nil, cmdutil.ErrInterrupted
 		case lockErr != nil:
 			end = lockErr
 		default:
-			end = j.runCommand(signals)
+			end = j.runCommand()
 		}
 		if !j.commandStarted {
 			j.rollBackAttempt(ctx)
@@ -71,8 +127,8 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 	case j.claim == nil && errors.Is(context.Cause(ctx), errDeadlock):
 		return exitcode.With(int(j.cmd.ConflictExitCode), context.Cause(ctx))
 	case j.claim == nil:
-		return j.notClaimed(done, err, interrupted)
-	case errors.Is(lockErr, errClaimAgain):
+		return j.notClaimed(done, err)
+	case isRestart(lockErr):
 		j.verbose(lockErr.Error())
 		return lockErr
 	case lockErr != nil:
@@ -89,12 +145,12 @@ func (j *job) runOnce(ctx context.Context, interrupted func() bool, signals *sup
 }
 
 // notClaimed returns the exit status of a job that did not get the claim.
-func (j *job) notClaimed(done *dd.Done, err error, interrupted func() bool) error {
+func (j *job) notClaimed(done *dd.Done, err error) error {
 	switch {
 	case errors.Is(err, dd.ErrHeld) && j.lock != nil && j.remainingWait() != 0:
 		j.release()
-		return errClaimAgain
-	case interrupted():
+		return &restart{reason: "the task is busy, so waiting for it without the lock"}
+	case j.interrupted():
 		return cmdutil.ErrInterrupted
 	case err != nil:
 		return j.acquireError(err)
@@ -149,7 +205,7 @@ func (j *job) lockUnderClaim(work context.Context) error {
 	began := time.Now()
 	err := j.acquireLock(ctx)
 	if err == nil && j.cmd.Scheduled() && j.claim.Reserved && time.Since(began) > maxLockWaitOfARun {
-		return cmdutil.Reword(errClaimAgain, "waited for the lock, so checking whether the scheduled run is still due")
+		return &restart{reason: "waited for the lock, so checking whether the scheduled run is still due"}
 	}
 	if problem, ok := errors.AsType[*dd.Problem](err); ok && problem.Code == "forbidden" && j.cmd.IfLockDenied == "warn" {
 		j.print(fmt.Sprintf("warning: running without the lock, so only jobs with a revision are kept out; add the permission lock:%s to the access token", j.cmd.List()))
@@ -179,9 +235,9 @@ func (j *job) yieldClaim(ctx context.Context, own uint64, cancel context.CancelC
 		}
 		switch {
 		case newest > own:
-			cancel(cmdutil.Reword(errClaimAgain, fmt.Sprintf("yielded to revision %d while waiting for the lock", newest)))
+			cancel(&restart{reason: fmt.Sprintf("yielded to revision %d while waiting for the lock", newest)})
 		case seen >= peeksBeforeYield:
-			cancel(errLockFirst)
+			cancel(&restart{reason: "another caller waits for the task and may hold the lock, so waiting for the lock first", lockFirst: true})
 		}
 	}
 }
@@ -223,7 +279,7 @@ func (j *job) taskOptions() []dd.TaskOption {
 	c := j.cmd
 	options := append(c.TaskOptions(), dd.TTL(c.TTL.Value()), dd.Owner(cmp.Or(c.Owner, locks.DefaultOwner())), dd.Metadata(j.reason()))
 	if j.lock != nil {
-		return append(options, dd.Wait(0)) // see job.run
+		return append(options, dd.Wait(0)) // see runTask
 	}
 	if j.needsLock() {
 		options = append(options, dd.Reserve())
