@@ -79,6 +79,8 @@ var bans = []struct {
 	{"internal/cli/locks", module + "internal/node", "client commands use the HTTP API, like any other client"},
 	{"internal/cli/locks", module + "internal/locktable", "client commands must work with servers of other versions"},
 	{"internal/cli/locks", module + "internal/cli/run", "imports go down: run builds on the acquire options"},
+	{"internal/cli/tasks", module + "internal/locktable", "client commands must work with servers of other versions"},
+	{"internal/cli/tasks", module + "internal/cli/run", "imports go down: run builds on the task options"},
 	{"internal/cli/findings", module + "internal/diagnostics", "client commands must work with servers of other versions"},
 	{"internal/cli/run", module + "internal/node", "client commands use the HTTP API, like any other client"},
 	{"internal/cli/admin", module + "internal/server", "only serve starts a server"},

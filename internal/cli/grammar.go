@@ -16,6 +16,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/run"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/serve"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/tasks"
 )
 
 // grammar is the whole command line.
@@ -27,7 +28,7 @@ type grammar struct {
 	Acquire locks.AcquireCmd `cmd:"" group:"everyday" help:"Acquire a lock and print its lock key."`
 	Renew   locks.RenewCmd   `cmd:"" group:"everyday" help:"Renew a lease, which restarts its TTL."`
 	Release locks.ReleaseCmd `cmd:"" group:"everyday" help:"Release a lock, or leave its queue."`
-	Task    locks.TaskCmd    `cmd:"" group:"everyday" help:"Manage tasks that run once, or once per scheduled time."`
+	Task    tasks.Cmd        `cmd:"" group:"everyday" help:"Manage tasks that run once, or once per scheduled time."`
 
 	Findings findings.Cmd     `cmd:"" group:"inspect" help:"List the problems of nodes, locks and tasks."`
 	Ls       locks.LsCmd      `cmd:"" group:"inspect" help:"List locks that have holders or waiters."`

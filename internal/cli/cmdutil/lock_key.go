@@ -90,3 +90,19 @@ func ReadLockKey(name string, in io.Reader) (string, error) {
 	}
 	return key, err
 }
+
+// LockKeyArgument returns the lock key in a required argument. If that is "-", it reads the key from in.
+func LockKeyArgument(arg Secret, in io.Reader) (string, error) {
+	if arg.Reveal() == "-" {
+		key, err := ReadLockKey("-", in)
+		if err != nil {
+			return "", fmt.Errorf("reading the lock key from standard input: %w", err)
+		}
+		return key, nil
+	}
+	key, err := ParseLockKey(arg.Reveal())
+	if err == nil && key == "" {
+		err = exitcode.With(exitcode.Usage, errors.New("no lock key; pass it as an argument, in DOUBLEDUTCH_KEY, or on standard input with -"))
+	}
+	return key, err
+}

@@ -3,6 +3,7 @@ package cmdutil
 import (
 	"fmt"
 	"reflect"
+	"strconv"
 
 	"github.com/alecthomas/kong"
 )
@@ -22,4 +23,12 @@ func decodeRevision(ctx *kong.DecodeContext, target reflect.Value) error {
 	}
 	target.Set(reflect.ValueOf(&n))
 	return nil
+}
+
+// FormatRevision formats a revision, or returns "" if there is none.
+func FormatRevision(revision uint64) string {
+	if revision == 0 {
+		return ""
+	}
+	return strconv.FormatUint(revision, 10)
 }

@@ -170,7 +170,7 @@ func (*limitLsCmd) Help() string {
 }
 
 func (l *limitLsCmd) Run(c *cmdutil.Console) error {
-	query, header := prefixQuery(l.Prefix), []string{"LOCK", "SLOTS", "TAKEN", "WAITING"}
+	query, header := cmdutil.PrefixQuery(l.Prefix), []string{"LOCK", "SLOTS", "TAKEN", "WAITING"}
 	if l.All {
 		query.Set("all", "true")
 		header = append(header, "SET BY")

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
@@ -64,29 +63,18 @@ func (r *Request) readOuter(ctx context.Context, path, key string, into any) boo
 	return cmdutil.Decode(got, into) == nil
 }
 
-// IsOuterTask reports whether the run that encloses this process holds the claim on the task.
-func IsOuterTask(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) bool {
-	var a taskResponse
-	return string(name) == os.Getenv("DOUBLEDUTCH_TASK") && server.Get(ctx, name.Path("tasks"), &a) == nil && a.Status == "running" &&
-		strconv.FormatUint(a.Token, 10) == strings.TrimSpace(os.Getenv("DOUBLEDUTCH_TASK_TOKEN"))
-}
-
 // OuterLockNames returns the locks of the run that encloses this process, as that run lists them.
 func OuterLockNames() string { return os.Getenv("DOUBLEDUTCH_LOCK") }
 
-// OuterLockBlockingClaimant returns a lock of the enclosing run for which the claimant of the task
-// waits, or "". A claimant with a lower revision than the given one is ignored, because it yields.
-func OuterLockBlockingClaimant(ctx context.Context, server *cmdutil.Client, task cmdutil.Name, revision uint64) string {
-	a, _ := peekTask(ctx, server, task)
-	if !a.Reserved || a.Revision < revision {
-		return ""
-	}
-	isClaimant := func(w waiterResponse) bool { return w.Caller == a.Caller && w.Metadata == a.Metadata }
+// OuterLockAwaitedBy returns a lock of the enclosing run for which a caller with the given metadata
+// waits, or "".
+func OuterLockAwaitedBy(ctx context.Context, server *cmdutil.Client, caller cmdutil.Caller, metadata string) string {
+	isCaller := func(w waiterResponse) bool { return w.Caller == caller && w.Metadata == metadata }
 	for name := range strings.SplitSeq(OuterLockNames(), ",") {
 		for _, key := range outerKeys() {
 			// A semaphore or rate limit may have a permit for the claimant later.
 			l, err := getLock(ctx, server, name, key)
-			if err == nil && l.Hold != nil && l.Slots <= 1 && l.Per == 0 && slices.ContainsFunc(l.Queue, isClaimant) {
+			if err == nil && l.Hold != nil && l.Slots <= 1 && l.Per == 0 && slices.ContainsFunc(l.Queue, isCaller) {
 				return name
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
@@ -14,10 +13,10 @@ import (
 
 // WaitStatus describes what a command is waiting for.
 type WaitStatus struct {
-	text    string
+	Text    string
 	details []string // further lines
-	// fingerprint changes only when there is news, unlike text, which contains elapsed times.
-	fingerprint string
+	// Fingerprint changes only when there is news, unlike Text, which contains elapsed times.
+	Fingerprint string
 	// unreachable means that no server responds. That is reported even without a terminal.
 	unreachable bool
 }
@@ -48,13 +47,13 @@ func ReportProgress(c *cmdutil.Console, verbose bool, poll func(ctx context.Cont
 		last, printed := "", start
 		for wait := firstReportDelay; cmdutil.Sleep(ctx, wait) == nil; wait = min(max(2*wait, minPollInterval), maxPollInterval) {
 			now := pollOnce(ctx, poll)
-			due := now.fingerprint != last || (verbose && time.Since(printed) >= repeatInterval)
+			due := now.Fingerprint != last || (verbose && time.Since(printed) >= repeatInterval)
 			wanted := visible || (now.unreachable && !reportedUnreachable)
-			if ctx.Err() != nil || now.text == "" || !due || !wanted {
+			if ctx.Err() != nil || now.Text == "" || !due || !wanted {
 				continue
 			}
-			last, printed, reportedUnreachable = now.fingerprint, time.Now(), reportedUnreachable || now.unreachable
-			c.PrintMessage(append([]string{now.text}, now.details...))
+			last, printed, reportedUnreachable = now.Fingerprint, time.Now(), reportedUnreachable || now.unreachable
+			c.PrintMessage(append([]string{now.Text}, now.details...))
 		}
 	}()
 	return func(err error) error {
@@ -74,27 +73,12 @@ func pollOnce(ctx context.Context, poll func(ctx context.Context) WaitStatus) Wa
 	return poll(ctx)
 }
 
-// unreachableStatus reports an unreachable server. Other errors are not reported here, because they
+// UnreachableStatus reports an unreachable server. Other errors are not reported here, because they
 // also end the wait.
-func unreachableStatus(err error) WaitStatus {
+func UnreachableStatus(err error) WaitStatus {
 	if exitcode.Of(err) != exitcode.Unavailable {
 		return WaitStatus{}
 	}
 	lines := cmdutil.Lines(err)
-	return WaitStatus{text: lines[0] + " (still trying)", details: lines[1:], fingerprint: "unreachable", unreachable: true}
-}
-
-// TaskStatus describes a task that another client is running.
-func TaskStatus(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) WaitStatus {
-	var a taskResponse
-	if err := server.Get(ctx, name.Path("tasks"), &a); err != nil {
-		return unreachableStatus(err)
-	}
-	if a.Status != "running" && a.Status != "open" {
-		return WaitStatus{}
-	}
-	return WaitStatus{
-		text:        fmt.Sprintf("waiting for the task %q: %s", name, strings.TrimPrefix(a.summary(), "the task is ")),
-		fingerprint: fmt.Sprint(a.Status, a.Token, a.Progress),
-	}
+	return WaitStatus{Text: lines[0] + " (still trying)", details: lines[1:], Fingerprint: "unreachable", unreachable: true}
 }

@@ -15,7 +15,7 @@ func TestVerboseWaitRepeatsItsStatusEveryMinute(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			stop := ReportProgress(&cmdutil.Console{Err: &out}, verbose, func(context.Context) WaitStatus {
-				return WaitStatus{text: "waiting", fingerprint: "unchanged"}
+				return WaitStatus{Text: "waiting", Fingerprint: "unchanged"}
 			})
 			time.Sleep(10 * time.Minute)
 			if err := stop(nil); err != nil {

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
-	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
@@ -17,22 +15,6 @@ import (
 type leaseArgs struct {
 	Name cmdutil.Name   `arg:"" predictor:"lock" help:"Name of the lock."`
 	Key  cmdutil.Secret `arg:"" optional:"" env:"DOUBLEDUTCH_KEY" help:"Lock key that acquire printed, or - to read it from standard input. Other users of this host can see command lines, so prefer - or the environment variable."`
-}
-
-// key returns the lock key. If the argument is "-", it reads the key from in.
-func (h *leaseArgs) key(in io.Reader) (string, error) {
-	if h.Key.Reveal() == "-" {
-		key, err := cmdutil.ReadLockKey("-", in)
-		if err != nil {
-			return "", fmt.Errorf("reading the lock key from standard input: %w", err)
-		}
-		return key, nil
-	}
-	key, err := cmdutil.ParseLockKey(h.Key.Reveal())
-	if err == nil && key == "" {
-		err = exitcode.With(exitcode.Usage, errors.New("no lock key; pass it as an argument, in DOUBLEDUTCH_KEY, or on standard input with -"))
-	}
-	return key, err
 }
 
 // send sends r, whose path is relative to the lock. If the name is a comma-separated list, as
@@ -70,7 +52,7 @@ Examples:
 }
 
 func (r *RenewCmd) Run(c *cmdutil.Console) error {
-	key, err := r.key(c.In)
+	key, err := cmdutil.LockKeyArgument(r.Key, c.In)
 	if err != nil {
 		return err
 	}
@@ -120,7 +102,7 @@ Examples:
 }
 
 func (r *ReleaseCmd) Run(c *cmdutil.Console) error {
-	key, err := r.key(c.In)
+	key, err := cmdutil.LockKeyArgument(r.Key, c.In)
 	if err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func (s *ShowCmd) Run(c *cmdutil.Console) error {
 // warnIfTask points to "task show" if a task has the name of the free lock.
 func (s *ShowCmd) warnIfTask(c *cmdutil.Console) {
 	err := s.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
-		return server.Get(ctx, s.Name.Path("tasks"), &taskResponse{})
+		return server.Get(ctx, s.Name.Path("tasks"), &struct{}{})
 	})
 	if err == nil {
 		_, _ = fmt.Fprintf(c.Err, "doubledutch: this shows the lock %q; for the task with that name, use \"doubledutch task show\"\n", s.Name)

@@ -102,7 +102,7 @@ func (r *Request) status(ctx context.Context) WaitStatus {
 	for _, name := range r.Options.names {
 		l, err := getLock(ctx, r.Server, name, "")
 		if err != nil {
-			return unreachableStatus(err)
+			return UnreachableStatus(err)
 		}
 		subject := fmt.Sprintf("%q", name)
 		if r.Options.IsPool() {
@@ -168,7 +168,7 @@ func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus
 	if expected >= 1 {
 		text += "; expected wait " + cmdutil.FormatSeconds(expected)
 	}
-	return WaitStatus{text: text, fingerprint: fingerprint}
+	return WaitStatus{Text: text, Fingerprint: fingerprint}
 }
 
 // JoinNames returns the names of the lease's locks, separated by commas.

@@ -106,7 +106,7 @@ func eventLine(e *dd.Event) string {
 		{"metadata", e.Metadata},
 		{"head_start", headStartText(e.HeadStart.Seconds())},
 		{"status", e.Status},
-		{"revision", revisionText(e.Revision)},
+		{"revision", cmdutil.FormatRevision(e.Revision)},
 		{"progress", e.Progress},
 		{"result", e.Result},
 		{"error", e.Error},

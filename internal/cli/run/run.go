@@ -11,6 +11,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/tasks"
 	"github.com/doubledutch-lock/doubledutch/internal/supervise"
 )
 
@@ -27,7 +28,7 @@ type Cmd struct {
 	locks.Options    `group:"lock"`
 
 	Once            cmdutil.NonEmpty `group:"task" placeholder:"NAME" help:"Run the command as the task NAME: on one host at a time, and never again after it has succeeded. With --every or --cron, the default is the lock name."`
-	locks.TaskFlags `group:"task"`
+	tasks.Flags     `group:"task"`
 	SkippedExitCode uint8  `group:"task" placeholder:"CODE" help:"Exit code if the command is skipped, because the task is done, the revision is outdated, the run is too late, or --if-busy=skip applies (default 0)."`
 	KeepOutput      bool   `group:"task" help:"Store the last 20 lines (at most 2 KiB) that a failed attempt has printed. Anyone who may read the task can see them."`
 	IfLockDenied    string `group:"task" enum:"fail,warn" default:"fail" help:"With --revision, what to do if the access token has no permission for the lock: fail, or warn and run under the task claim alone."`

@@ -13,6 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/tasks"
 )
 
 // A restart is why a job has no claim, and must start over. It is also the error with which the job
@@ -84,13 +85,13 @@ func (j *job) lockBeforeClaim(ctx context.Context) error {
 // runOnce claims the task, acquires the lock if that is still to do, runs the command unless the
 // task is already done, and reports the outcome. It returns the exit status, or a restart.
 func (j *job) runOnce(ctx context.Context, name cmdutil.Name) error {
-	if j.cmd.waitLimit() != 0 && locks.IsOuterTask(ctx, j.server, name) {
+	if j.cmd.waitLimit() != 0 && tasks.IsOuter(ctx, j.server, name) {
 		return exitcode.With(int(j.cmd.ConflictExitCode), fmt.Errorf("the run that started this command has claimed task %q, so it would wait for itself", name))
 	}
 	j.claim = nil
 	var lockErr, end error
 	var response json.RawMessage
-	stop := locks.ReportProgress(j.console, j.cmd.Verbose, func(ctx context.Context) locks.WaitStatus { return locks.TaskStatus(ctx, j.server, name) })
+	stop := locks.ReportProgress(j.console, j.cmd.Verbose, func(ctx context.Context) locks.WaitStatus { return tasks.Status(ctx, j.server, name) })
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	waiting, stopWaiting := context.WithCancel(ctx)
@@ -155,7 +156,7 @@ func (j *job) notClaimed(done *dd.Done, err error) error {
 	case err != nil:
 		return j.acquireError(err)
 	case done.OutdatedBy > 0:
-		j.print(locks.OutdatedText(done.OutdatedBy) + "; skipped")
+		j.print(tasks.OutdatedText(done.OutdatedBy) + "; skipped")
 	case done.LeftOut:
 		j.printSkipped(done.Result)
 	case done.Result != "":
@@ -229,7 +230,7 @@ const peeksBeforeYield = 3
 // may hold the one that this job is waiting for.
 func (j *job) yieldClaim(ctx context.Context, own uint64, cancel context.CancelCauseFunc) {
 	for seen := 0; cmdutil.Sleep(ctx, peekInterval) == nil; {
-		newest, ready := locks.TaskWaiters(ctx, j.server, cmdutil.Name(j.cmd.task()))
+		newest, ready := tasks.Waiters(ctx, j.server, cmdutil.Name(j.cmd.task()))
 		if ready {
 			seen++
 		}
@@ -247,7 +248,7 @@ func (j *job) yieldClaim(ctx context.Context, own uint64, cancel context.CancelC
 func (j *job) abortOnDeadlock(ctx context.Context, abort context.CancelCauseFunc) {
 	task, revision := cmdutil.Name(j.cmd.task()), *cmp.Or(j.cmd.Revision, new(uint64))
 	for cmdutil.Sleep(ctx, peekInterval) == nil {
-		if lock := locks.OuterLockBlockingClaimant(ctx, j.server, task, revision); lock != "" {
+		if lock := tasks.OuterLockBlockingClaimant(ctx, j.server, task, revision); lock != "" {
 			abort(fmt.Errorf("%w: the claimant of task %q waits for %q, which the run that started this command holds; name the lock and the task in one run", errDeadlock, task, lock))
 		}
 	}

@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"bytes"
@@ -10,13 +10,14 @@ import (
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 )
 
-type taskClaimCmd struct {
+type claimCmd struct {
 	Name cmdutil.Name             `arg:"" predictor:"task" help:"Name of the task."`
 	TTL  cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"Time after which the claim expires unless it is renewed (the server's default: 30s)."`
 	Wait cmdutil.WaitDuration     `placeholder:"DURATION" help:"Maximum time to wait until the task is done or can be claimed, or \"forever\" (default: do not wait)."`
-	TaskFlags
+	Flags
 	Key      cmdutil.Secret `env:"DOUBLEDUTCH_TASK_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). A retry with the same key gets the same lease, or fails if that has ended."`
 	Session  cmdutil.Secret `placeholder:"ID" help:"ID of the session to claim the task in."`
 	Owner    string         `placeholder:"TEXT" help:"Name of the claimant, as shown to other clients (default: user@host)."`
@@ -24,7 +25,7 @@ type taskClaimCmd struct {
 	cmdutil.ClientFlags
 }
 
-func (*taskClaimCmd) Help() string {
+func (*claimCmd) Help() string {
 	return `On success, prints the claim's lock key on standard output. Otherwise the exit code is 3
 if another client is running the task or it cannot start yet, 6 if it is done or --revision is
 outdated, and 7 if it has failed or its outcome is unknown.
@@ -35,7 +36,7 @@ Examples:
     KEY=$(doubledutch task claim --cron "30 2 * * *" --zone Europe/Zurich nightly) && nightly-job`
 }
 
-func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
+func (t *claimCmd) Run(c *cmdutil.Console) error {
 	if err := t.CheckSchedule(); err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
@@ -48,7 +49,7 @@ func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 		var response json.RawMessage
 		ended := cmdutil.Explain
 		if t.Wait != 0 {
-			ended = ReportProgress(c, false, func(ctx context.Context) WaitStatus { return TaskStatus(ctx, server, t.Name) })
+			ended = locks.ReportProgress(c, false, func(ctx context.Context) locks.WaitStatus { return Status(ctx, server, t.Name) })
 		}
 		claim, done, err := server.Claim(ctx, string(t.Name), append(t.options(), dd.Key(key), dd.Answer(&response))...)
 		err = ended(err)
@@ -80,7 +81,7 @@ func (t *taskClaimCmd) Run(c *cmdutil.Console) error {
 }
 
 // withSchedule adds to the response for a skipped run what only a read of the task returns.
-func (t *taskClaimCmd) withSchedule(ctx context.Context, server *cmdutil.Client, response json.RawMessage) json.RawMessage {
+func (t *claimCmd) withSchedule(ctx context.Context, server *cmdutil.Client, response json.RawMessage) json.RawMessage {
 	var task map[string]json.RawMessage
 	if server.Get(ctx, t.Name.Path("tasks"), &task) != nil {
 		return response
@@ -94,16 +95,16 @@ func (t *taskClaimCmd) withSchedule(ctx context.Context, server *cmdutil.Client,
 	return append(merged, '}')
 }
 
-func (t *taskClaimCmd) options() []dd.TaskOption {
+func (t *claimCmd) options() []dd.TaskOption {
 	options := append(t.TaskOptions(),
-		dd.TTL(t.TTL.Value()), dd.InSessionOf(t.Session.Reveal()), dd.Owner(cmp.Or(t.Owner, DefaultOwner())), dd.Metadata(t.Metadata))
+		dd.TTL(t.TTL.Value()), dd.InSessionOf(t.Session.Reveal()), dd.Owner(cmp.Or(t.Owner, locks.DefaultOwner())), dd.Metadata(t.Metadata))
 	if t.Wait >= 0 {
 		options = append(options, dd.Wait(t.Wait.Value()))
 	}
 	return options
 }
 
-func (t *taskClaimCmd) printResult(c *cmdutil.Console, response json.RawMessage, a *taskResponse) error {
+func (t *claimCmd) printResult(c *cmdutil.Console, response json.RawMessage, a *taskResponse) error {
 	return t.Print(c, response, &struct{}{}, func() error {
 		if a.Status != "claimed" {
 			return nil // the error message and the exit code explain why

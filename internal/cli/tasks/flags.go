@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"errors"
@@ -7,8 +7,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// TaskFlags are the task and schedule flags of both "run" and "task claim".
-type TaskFlags struct {
+// Flags are the task and schedule flags of both "run" and "task claim".
+type Flags struct {
 	Keep         cmdutil.WaitDuration     `default:"forever" placeholder:"DURATION" help:"Retention: how long a completed task is remembered as done (default ${default})."`
 	Every        cmdutil.PositiveDuration `placeholder:"DURATION" help:"Run once in each period of this length."`
 	Cron         cmdutil.NonEmpty         `placeholder:"EXPRESSION" help:"Run once at each time that this cron expression matches, by the cluster's wall clock."`
@@ -23,10 +23,10 @@ type TaskFlags struct {
 }
 
 // Scheduled reports whether the task has a schedule.
-func (t *TaskFlags) Scheduled() bool { return t.Every > 0 || t.Cron != "" }
+func (t *Flags) Scheduled() bool { return t.Every > 0 || t.Cron != "" }
 
 // CheckSchedule validates the flags that determine when the task runs.
-func (t *TaskFlags) CheckSchedule() error {
+func (t *Flags) CheckSchedule() error {
 	switch {
 	case t.Timezone != "" && t.Cron == "":
 		return errors.New("--timezone (--zone) needs --cron")
@@ -43,7 +43,7 @@ func (t *TaskFlags) CheckSchedule() error {
 }
 
 // TaskOptions returns the client options for the flags.
-func (t *TaskFlags) TaskOptions() []dd.TaskOption {
+func (t *Flags) TaskOptions() []dd.TaskOption {
 	options := []dd.TaskOption{
 		dd.Keep(t.Keep.Value()), dd.MaxAttempts(int(t.MaxAttempts)), dd.Every(t.Every.Value()), dd.Cron(string(t.Cron), string(t.Timezone)),
 		dd.OverdueAfter(t.OverdueAfter.Value()), dd.RetryDelay(t.RetryDelay.Value()), dd.AtLeast(t.AtLeast.Value()),

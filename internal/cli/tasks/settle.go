@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"cmp"
@@ -10,9 +10,10 @@ import (
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 )
 
-type taskSettleCmd struct {
+type settleCmd struct {
 	Name    cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
 	Verdict string       `arg:"" enum:"done,failed,retry" help:"done, failed, or retry to let the next call run the task."`
 	Token   uint64       `env:"DOUBLEDUTCH_SETTLE_TOKEN" placeholder:"TOKEN" help:"Fencing token of the attempt, as printed by \"task show\" and \"task history\". Omit it for a scheduled run that was missed or skipped."`
@@ -23,7 +24,7 @@ type taskSettleCmd struct {
 	cmdutil.ClientFlags
 }
 
-func (*taskSettleCmd) Help() string {
+func (*settleCmd) Help() string {
 	return `Without --token, the verdict applies to the latest scheduled time, whose run must have had no
 attempt. But if that run can still start and the job is overdue for earlier ones, done applies to
 the latest of those. After retry, the next call runs the job even if --start-within has passed.
@@ -35,8 +36,8 @@ Examples:
     doubledutch task settle payout-17 done --token 42 --result "seen in the bank statement"`
 }
 
-func (t *taskSettleCmd) Run(c *cmdutil.Console) error {
-	body := map[string]any{"verdict": t.Verdict, "owner": cmp.Or(t.Owner, DefaultOwner())}
+func (t *settleCmd) Run(c *cmdutil.Console) error {
+	body := map[string]any{"verdict": t.Verdict, "owner": cmp.Or(t.Owner, locks.DefaultOwner())}
 	if t.Token != 0 {
 		body["token"] = t.Token
 	}

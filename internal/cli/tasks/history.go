@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"cmp"
@@ -11,12 +11,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-type taskHistoryCmd struct {
+type historyCmd struct {
 	Name cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
 	cmdutil.ClientFlags
 }
 
-func (*taskHistoryCmd) Help() string {
+func (*historyCmd) Help() string {
 	return `The newest run comes first, and times are shown in the local time zone. The server
 keeps the last 30 runs of each task that has a schedule or revisions.
 
@@ -43,7 +43,7 @@ type runResponse struct {
 	TriggeredBy  string    `json:"triggered_by"`
 }
 
-func (t *taskHistoryCmd) Run(c *cmdutil.Console) error {
+func (t *historyCmd) Run(c *cmdutil.Console) error {
 	var history struct {
 		Runs   []runResponse `json:"runs"`
 		Pauses []taskPause   `json:"pauses"`
@@ -72,7 +72,7 @@ func (t *taskHistoryCmd) Run(c *cmdutil.Console) error {
 func (r *runResponse) cells() []string {
 	run, started, duration := timeText(r.Scheduled), timeText(r.Started), ""
 	if r.Revision > 0 {
-		run = "revision " + revisionText(r.Revision)
+		run = "revision " + cmdutil.FormatRevision(r.Revision)
 	}
 	if !r.Started.IsZero() && !r.Scheduled.IsZero() {
 		started = cmdutil.FormatTimeNear(r.Started, r.Scheduled)

@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"fmt"
@@ -10,13 +10,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-type taskShowCmd struct {
+type showCmd struct {
 	Name   cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
 	Result bool         `help:"Print only the result. If the task is not done, or its run was skipped, exit as \"task claim\" would."`
 	cmdutil.ClientFlags
 }
 
-func (*taskShowCmd) Help() string {
+func (*showCmd) Help() string {
 	return `Times are shown in the local time zone.
 
 Examples:
@@ -25,7 +25,7 @@ Examples:
     RESULT=$(doubledutch task show --result migrate-42)`
 }
 
-func (t *taskShowCmd) Run(c *cmdutil.Console) error {
+func (t *showCmd) Run(c *cmdutil.Console) error {
 	var a taskResponse
 	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks")}, &a, func() error {
 		switch {
@@ -57,7 +57,7 @@ func printTask(w io.Writer, a *taskResponse) error {
 		{"STATUS", a.state()},
 		{"PAUSED", a.Paused.text()},
 		{"REQUESTED", requested},
-		{"REVISION", revisionText(a.Revision)},
+		{"REVISION", cmdutil.FormatRevision(a.Revision)},
 		{"ATTEMPT", strconv.Itoa(a.Attempt)},
 		{"TOKEN", strconv.FormatUint(a.Token, 10)},
 		{"OWNER", a.Label()},
@@ -105,7 +105,7 @@ func (a *taskResponse) waitingText() string {
 	}
 	var revisions []string
 	for _, revision := range a.WaitingRevisions {
-		revisions = append(revisions, revisionText(revision))
+		revisions = append(revisions, cmdutil.FormatRevision(revision))
 	}
 	return fmt.Sprintf("%d (revision %s)", a.QueueLength, strings.Join(revisions, ", "))
 }

@@ -1,29 +1,28 @@
-package locks
+package tasks
 
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// TaskCmd groups the "task" commands.
-type TaskCmd struct {
-	Claim    taskClaimCmd    `cmd:"" help:"Claim a task and print the claim's lock key."`
-	Complete taskCompleteCmd `cmd:"" help:"Mark a claimed task as done."`
-	Fail     taskFailCmd     `cmd:"" help:"Report that an attempt has failed."`
-	Renew    taskRenewCmd    `cmd:"" help:"Renew a task claim, and optionally report progress."`
-	Show     taskShowCmd     `cmd:"" help:"Show the state of a task."`
-	History  taskHistoryCmd  `cmd:"" help:"Show the past runs of a task."`
-	Ls       taskLsCmd       `cmd:"" help:"List tasks."`
-	Forget   taskForgetCmd   `cmd:"" help:"Delete the record of a task, so that it can run again."`
-	Settle   taskSettleCmd   `cmd:"" help:"Retry a run that has not succeeded, or record its outcome."`
-	Pause    taskPauseCmd    `cmd:"" help:"Keep a scheduled job from running."`
-	Resume   taskResumeCmd   `cmd:"" help:"End the pause of a scheduled job."`
-	Trigger  taskTriggerCmd  `cmd:"" help:"Run a scheduled job once, on the next host that calls."`
+// Cmd groups the "task" commands.
+type Cmd struct {
+	Claim    claimCmd    `cmd:"" help:"Claim a task and print the claim's lock key."`
+	Complete completeCmd `cmd:"" help:"Mark a claimed task as done."`
+	Fail     failCmd     `cmd:"" help:"Report that an attempt has failed."`
+	Renew    renewCmd    `cmd:"" help:"Renew a task claim, and optionally report progress."`
+	Show     showCmd     `cmd:"" help:"Show the state of a task."`
+	History  historyCmd  `cmd:"" help:"Show the past runs of a task."`
+	Ls       lsCmd       `cmd:"" help:"List tasks."`
+	Forget   forgetCmd   `cmd:"" help:"Delete the record of a task, so that it can run again."`
+	Settle   settleCmd   `cmd:"" help:"Retry a run that has not succeeded, or record its outcome."`
+	Pause    pauseCmd    `cmd:"" help:"Keep a scheduled job from running."`
+	Resume   resumeCmd   `cmd:"" help:"End the pause of a scheduled job."`
+	Trigger  triggerCmd  `cmd:"" help:"Run a scheduled job once, on the next host that calls."`
 }
 
 // taskResponse is a task in the HTTP API.
@@ -171,12 +170,4 @@ func (a *taskResponse) summary() string {
 // OutdatedText explains that a claim was not granted because of the given newer revision.
 func OutdatedText(newer uint64) string {
 	return fmt.Sprintf("this revision is outdated: revision %d of the task has already started", newer)
-}
-
-// revisionText formats a revision, or returns "" if there is none.
-func revisionText(revision uint64) string {
-	if revision == 0 {
-		return ""
-	}
-	return strconv.FormatUint(revision, 10)
 }

@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"context"
@@ -13,14 +13,14 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-type taskLsCmd struct {
+type lsCmd struct {
 	Prefix  string `arg:"" optional:"" predictor:"task" help:"List only tasks whose names start with this prefix."`
 	Overdue bool   `xor:"only" help:"List only scheduled tasks that have not succeeded in time, and exit with 8 if there is one."`
 	Failed  bool   `xor:"only" help:"List only tasks that have failed or whose outcome is unknown."`
 	cmdutil.ClientFlags
 }
 
-func (*taskLsCmd) Help() string {
+func (*lsCmd) Help() string {
 	return `The table lists overdue jobs first.
 
 Examples:
@@ -30,8 +30,8 @@ Examples:
     doubledutch task ls --overdue || echo "a job needs attention"`
 }
 
-func (t *taskLsCmd) Run(c *cmdutil.Console) error {
-	q := prefixQuery(t.Prefix)
+func (t *lsCmd) Run(c *cmdutil.Console) error {
+	q := cmdutil.PrefixQuery(t.Prefix)
 	switch {
 	case t.Overdue:
 		q.Set("only", "overdue")
@@ -41,7 +41,7 @@ func (t *taskLsCmd) Run(c *cmdutil.Console) error {
 	return t.Connect(c, func(ctx context.Context, server *cmdutil.Client) (err error) {
 		n := 0
 		if t.JSON {
-			n, err = listJSON(ctx, server, c.Out, "tasks", q, 0)
+			n, err = cmdutil.ListJSON(ctx, server, c.Out, "tasks", q, 0)
 		} else {
 			n, err = t.printTable(ctx, server, c.Out, q)
 		}
@@ -53,7 +53,7 @@ func (t *taskLsCmd) Run(c *cmdutil.Console) error {
 }
 
 // printTable prints the tasks that q selects, and returns the number of overdue ones.
-func (t *taskLsCmd) printTable(ctx context.Context, server *cmdutil.Client, w io.Writer, q url.Values) (int, error) {
+func (t *lsCmd) printTable(ctx context.Context, server *cmdutil.Client, w io.Writer, q url.Values) (int, error) {
 	tab := cmdutil.NewTable(w, 0, 3, 6)
 	tab.Row("TASK", "STATUS", "ATTEMPT", "OWNER", "TOKEN", "WAITING", "SCHEDULE", "LAST OK", "REVISION")
 	overdue := map[string]bool{} // those that are in the table
@@ -68,9 +68,9 @@ func (t *taskLsCmd) printTable(ctx context.Context, server *cmdutil.Client, w io
 		return tab.FlushIfLarge()
 	}
 	if !q.Has("only") {
-		first := prefixQuery(t.Prefix)
+		first := cmdutil.PrefixQuery(t.Prefix)
 		first.Set("only", "overdue")
-		err := eachItem(ctx, server, "tasks", first, 0, func(a *taskResponse) error {
+		err := cmdutil.EachItem(ctx, server, "tasks", first, 0, func(a *taskResponse) error {
 			if a.Overdue == nil {
 				return nil
 			}
@@ -81,7 +81,7 @@ func (t *taskLsCmd) printTable(ctx context.Context, server *cmdutil.Client, w io
 			return 0, err
 		}
 	}
-	if err := eachItem(ctx, server, "tasks", q, 0, add); err != nil {
+	if err := cmdutil.EachItem(ctx, server, "tasks", q, 0, add); err != nil {
 		return 0, err
 	}
 	return len(overdue), tab.Done()
@@ -94,6 +94,6 @@ func (a *taskResponse) cells() []string {
 	}
 	return []string{
 		cmdutil.Cell(a.Name), cmdutil.Cell(a.state()), strconv.Itoa(a.Attempt), cmdutil.Cell(a.Label()), strconv.FormatUint(a.Token, 10),
-		strconv.Itoa(a.QueueLength), cmdutil.Cell(a.Schedule.period()), cmdutil.Cell(timeText(lastSuccess)), cmdutil.Cell(revisionText(a.Revision)),
+		strconv.Itoa(a.QueueLength), cmdutil.Cell(a.Schedule.period()), cmdutil.Cell(timeText(lastSuccess)), cmdutil.Cell(cmdutil.FormatRevision(a.Revision)),
 	}
 }

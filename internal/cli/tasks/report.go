@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"fmt"
@@ -16,19 +16,19 @@ type claimArgs struct {
 
 // post sends body and the claim's lock key to a path below the task, and prints the result.
 func (h *claimArgs) post(c *cmdutil.Console, what string, body map[string]any, line func(*taskResponse) string) (err error) {
-	if body["key"], err = (&leaseArgs{Key: h.Key}).key(c.In); err != nil {
+	if body["key"], err = cmdutil.LockKeyArgument(h.Key, c.In); err != nil {
 		return err
 	}
 	var a taskResponse
 	return h.Report(c, cmdutil.Request{Method: "POST", Path: h.Name.Path("tasks") + what, Body: body}, &a, func() string { return line(&a) })
 }
 
-type taskCompleteCmd struct {
+type completeCmd struct {
 	claimArgs
 	Result string `placeholder:"TEXT" help:"Result to store for clients that wait for the task or query it later."`
 }
 
-func (*taskCompleteCmd) Help() string {
+func (*completeCmd) Help() string {
 	return `If the claim was lost, nothing changes and the exit code is 4.
 
 Examples:
@@ -36,16 +36,16 @@ Examples:
     doubledutch task complete migrate-42 "$KEY" --result "schema is at 42"`
 }
 
-func (t *taskCompleteCmd) Run(c *cmdutil.Console) error {
+func (t *completeCmd) Run(c *cmdutil.Console) error {
 	return t.post(c, "/complete", map[string]any{"result": t.Result}, func(*taskResponse) string { return fmt.Sprintf("completed %q", t.Name) })
 }
 
-type taskFailCmd struct {
+type failCmd struct {
 	claimArgs
 	Error string `placeholder:"TEXT" help:"Error message to store."`
 }
 
-func (*taskFailCmd) Help() string {
+func (*failCmd) Help() string {
 	return `If the claim was lost, nothing changes and the exit code is 4.
 
 Examples:
@@ -53,7 +53,7 @@ Examples:
     doubledutch task fail migrate-42 "$KEY" --error "the database is read-only"`
 }
 
-func (t *taskFailCmd) Run(c *cmdutil.Console) error {
+func (t *failCmd) Run(c *cmdutil.Console) error {
 	return t.post(c, "/fail", map[string]any{"error": t.Error}, func(a *taskResponse) string {
 		text := fmt.Sprintf("failed %q: it is %s now", t.Name, a.Status)
 		if a.ClaimableIn != nil {
@@ -63,13 +63,13 @@ func (t *taskFailCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-type taskRenewCmd struct {
+type renewCmd struct {
 	claimArgs
 	TTL      cmdutil.PositiveDuration `name:"ttl" placeholder:"DURATION" help:"New TTL (default: unchanged)."`
 	Progress *string                  `placeholder:"TEXT" help:"Progress text that other clients can see."`
 }
 
-func (*taskRenewCmd) Help() string {
+func (*renewCmd) Help() string {
 	return `If the claim was lost, the exit code is 4, and you must stop working on the task.
 
 Examples:
@@ -77,7 +77,7 @@ Examples:
     doubledutch task renew migrate-42 "$KEY" --progress "3 of 7 tables"`
 }
 
-func (t *taskRenewCmd) Run(c *cmdutil.Console) error {
+func (t *renewCmd) Run(c *cmdutil.Console) error {
 	body := map[string]any{}
 	if t.TTL > 0 {
 		body["ttl"] = t.TTL.Seconds()
@@ -90,19 +90,19 @@ func (t *taskRenewCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-type taskForgetCmd struct {
+type forgetCmd struct {
 	Name  cmdutil.Name `arg:"" predictor:"task" help:"Name of the task."`
 	Token uint64       `env:"DOUBLEDUTCH_FORGET_TOKEN" placeholder:"TOKEN" help:"Delete the record only if this is its newest fencing token. Required for a running task."`
 	cmdutil.ClientFlags
 }
 
-func (*taskForgetCmd) Help() string {
+func (*forgetCmd) Help() string {
 	return `Examples:
 
     doubledutch task forget migrate-42`
 }
 
-func (t *taskForgetCmd) Run(c *cmdutil.Console) error {
+func (t *forgetCmd) Run(c *cmdutil.Console) error {
 	path := t.Name.Path("tasks")
 	if t.Token != 0 {
 		path += "?token=" + strconv.FormatUint(t.Token, 10)

@@ -1,4 +1,4 @@
-package locks
+package tasks
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
 )
 
 // controlArgs are the arguments of the commands that pause, resume and trigger a job.
@@ -28,7 +29,7 @@ func (a *controlArgs) post(c *cmdutil.Console, what string, body map[string]any,
 
 // send is like post, for a caller that has connected.
 func (a *controlArgs) send(ctx context.Context, c *cmdutil.Console, server *cmdutil.Client, what string, body map[string]any, line func(time.Time) string) error {
-	body["owner"] = cmp.Or(a.Owner, DefaultOwner())
+	body["owner"] = cmp.Or(a.Owner, locks.DefaultOwner())
 	response, err := server.Do(ctx, cmdutil.Request{Method: "POST", Path: a.Name.Path("tasks") + what, Body: body})
 	if p, ok := errors.AsType[*dd.Problem](err); ok && p.Status == http.StatusNotFound && p.Code != "" && p.Code != "no_task" {
 		return cmdutil.Reword(err, "the server is too old for this command; upgrade it")
@@ -39,13 +40,13 @@ func (a *controlArgs) send(ctx context.Context, c *cmdutil.Console, server *cmdu
 	return a.Print(c, response, &pause, c.PrintLine(func() string { return line(pause.Until) }))
 }
 
-type taskPauseCmd struct {
+type pauseCmd struct {
 	controlArgs
 	For    cmdutil.PositiveDuration `env:"-" placeholder:"DURATION" help:"End the pause after this time (default: at \"task resume\")."`
 	Reason string                   `env:"-" placeholder:"TEXT" help:"Why the job is paused, for the history."`
 }
 
-func (*taskPauseCmd) Help() string {
+func (*pauseCmd) Help() string {
 	return `A running attempt finishes. During the pause, calls exit with 0 without running the job, and the
 job is not overdue. Runs that fall into the pause are not made up for. Pausing a paused job replaces
 its end and its reason.
@@ -55,7 +56,7 @@ Examples:
     doubledutch task pause nightly --for 4h --reason "database upgrade"`
 }
 
-func (t *taskPauseCmd) Run(c *cmdutil.Console) error {
+func (t *pauseCmd) Run(c *cmdutil.Console) error {
 	body := map[string]any{"reason": t.Reason}
 	if t.For > 0 {
 		body["duration"] = t.For.Seconds()
@@ -65,9 +66,9 @@ func (t *taskPauseCmd) Run(c *cmdutil.Console) error {
 	})
 }
 
-type taskResumeCmd struct{ controlArgs }
+type resumeCmd struct{ controlArgs }
 
-func (*taskResumeCmd) Help() string {
+func (*resumeCmd) Help() string {
 	return `The job runs again at its next scheduled time. To run it now, use "doubledutch task trigger".
 
 Examples:
@@ -75,15 +76,15 @@ Examples:
     doubledutch task resume nightly`
 }
 
-func (t *taskResumeCmd) Run(c *cmdutil.Console) error {
+func (t *resumeCmd) Run(c *cmdutil.Console) error {
 	return t.post(c, "/resume", map[string]any{}, func(time.Time) string {
 		return fmt.Sprintf("resumed %q: it runs at its next scheduled time", t.Name)
 	})
 }
 
-type taskTriggerCmd struct{ controlArgs }
+type triggerCmd struct{ controlArgs }
 
-func (*taskTriggerCmd) Help() string {
+func (*triggerCmd) Help() string {
 	return `The next host that calls makes one attempt, whatever the last outcome was, and even during a
 pause. This manual run waits for a running attempt. If a scheduled run starts first, its attempt
 counts for both. A trigger does not replace the retry of a failed run: to start that retry now, use
@@ -94,7 +95,7 @@ Examples:
     doubledutch task trigger nightly`
 }
 
-func (t *taskTriggerCmd) Run(c *cmdutil.Console) error {
+func (t *triggerCmd) Run(c *cmdutil.Console) error {
 	return t.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		otherWork := t.otherWork(ctx, server) // beforehand, because the manual run may start at once
 		return t.send(ctx, c, server, "/trigger", map[string]any{}, func(time.Time) string {
@@ -105,7 +106,7 @@ func (t *taskTriggerCmd) Run(c *cmdutil.Console) error {
 
 // otherWork describes an attempt or a retry that a manual run does not replace, as the end of a line. It
 // returns "" if there is none, or if that is not known.
-func (t *taskTriggerCmd) otherWork(ctx context.Context, server *cmdutil.Client) string {
+func (t *triggerCmd) otherWork(ctx context.Context, server *cmdutil.Client) string {
 	if task, _ := peekTask(ctx, server, t.Name); task.Status == "running" && !task.Reserved {
 		return "; an attempt is running now, so the job will run once more after it"
 	}

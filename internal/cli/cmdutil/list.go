@@ -1,0 +1,122 @@
+package cmdutil
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+)
+
+// PrefixQuery returns the query of a listing that is restricted to prefix, if that is not empty.
+func PrefixQuery(prefix string) url.Values {
+	if prefix == "" {
+		return url.Values{}
+	}
+	return url.Values{"prefix": {prefix}}
+}
+
+// maxPage is the page size of listings.
+const maxPage = 1000
+
+// ListJSON prints a collection as JSON, and returns the number of items.
+func ListJSON(ctx context.Context, server *Client, w io.Writer, collection string, q url.Values, limit int) (n int, err error) {
+	array := jsonArray{out: bufio.NewWriter(w), name: collection}
+	err = eachPage(ctx, server, collection, q, limit, func(items []json.RawMessage) error {
+		n += len(items)
+		return array.add(items)
+	})
+	if err != nil {
+		return n, err
+	}
+	return n, array.end()
+}
+
+// EachItem calls do with each decoded item of a collection, up to limit items if limit is positive.
+func EachItem[T any](ctx context.Context, server *Client, collection string, q url.Values, limit int, do func(*T) error) error {
+	return eachPage(ctx, server, collection, q, limit, func(items []json.RawMessage) error {
+		for _, raw := range items {
+			var item T
+			if err := Decode(raw, &item); err != nil {
+				return err
+			}
+			if err := do(&item); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// eachPage calls do with each page of a collection, up to limit items if limit is positive.
+func eachPage(ctx context.Context, server *Client, collection string, q url.Values, limit int, do func(items []json.RawMessage) error) error {
+	for left := limit; ; {
+		q.Set("limit", strconv.Itoa(maxPage))
+		if limit > 0 {
+			q.Set("limit", strconv.Itoa(min(left, maxPage)))
+		}
+		var page map[string]json.RawMessage
+		if err := server.Get(ctx, "/v1/"+collection+"?"+q.Encode(), &page); err != nil {
+			return err
+		}
+		var items []json.RawMessage
+		cursor := ""
+		if err := errors.Join(decodeField(page, collection, &items), decodeField(page, "cursor", &cursor)); err != nil {
+			return err
+		}
+		if limit > 0 {
+			items = items[:min(left, len(items))]
+			left -= len(items)
+		}
+		if err := do(items); err != nil {
+			return err
+		}
+		if cursor == "" || cursor == q.Get("cursor") || limit > 0 && left == 0 {
+			return nil
+		}
+		q.Set("cursor", cursor)
+	}
+}
+
+func decodeField(object map[string]json.RawMessage, name string, into any) error {
+	if object[name] == nil {
+		return nil
+	}
+	return Decode(object[name], into)
+}
+
+// jsonArray prints {"NAME": […]} like PrintJSON, but incrementally.
+type jsonArray struct {
+	out     *bufio.Writer
+	name    string
+	started bool
+}
+
+func (a *jsonArray) add(items []json.RawMessage) error {
+	for _, raw := range items {
+		before := ",\n    "
+		if !a.started {
+			a.started, before = true, fmt.Sprintf("{\n  %q: [\n    ", a.name)
+		}
+		var text bytes.Buffer
+		if err := json.Indent(&text, raw, "    ", "  "); err != nil {
+			return err
+		}
+		_, _ = a.out.WriteString(before) // Flush returns the error
+		_, _ = a.out.WriteString(PrintableJSON(text.String()))
+	}
+	return a.out.Flush()
+}
+
+func (a *jsonArray) end() error {
+	if !a.started {
+		_, _ = fmt.Fprintf(a.out, "{\n  %q: []\n}\n", a.name)
+		return a.out.Flush()
+	}
+	_, _ = a.out.WriteString("\n  ]\n}\n")
+	return a.out.Flush()
+}
