@@ -67,7 +67,7 @@ const verdicts = {
 /**
  * Returns the run that an operator can settle, if any. Its fencing token prevents the request from
  * settling a later run. A missed run has none.
- * @param {Task} t @returns {{outcome: string, token?: number, scheduled?: string} | undefined}
+ * @param {Task} t @returns {{outcome: string, token?: number | undefined, scheduled?: string} | undefined}
  */
 function runToSettle(t) {
   const attempted = t.runs?.filter((run) => run.scheduled && run.token && run.attempts > 0) ?? [], isIdle = t.status !== "running" && !t.requested;
