@@ -97,11 +97,22 @@ func (w *world) follow(advice string) {
 		o.fail("this advice names no run that needs a verdict: %s", advice)
 		return
 	}
+	pending, mayEndRequest := o.requested, verdict == done && o.requestYieldsTo(r)
 	o.settled(r, verdict == done)
 	if out := w.apply(command.FromSettleTask(&command.SettleTask{Name: taskName, Token: token, Verdict: verdict, Owner: "operator"})); out.Code != locktable.Done {
 		o.fail("the advised verdict was rejected: %s", out.Detail)
 	}
+	if mayEndRequest { // it does unless another run has followed r
+		if o.requested = nil; w.isRequested() {
+			o.requested = pending
+		}
+	}
 	w.deliver()
+}
+
+func (w *world) isRequested() bool {
+	report, _ := w.table.TaskReport(taskName)
+	return report.Requested
 }
 
 func (w *world) triggerAsAdvised() {
