@@ -201,7 +201,7 @@ func (s *testServer) connectWith(caller auth.Caller) *testClient {
 	conn.SetCaller(caller)
 	go func() {
 		defer close(c.done)
-		defer conn.Close()
+		defer conn.Abort()
 		s.frontend.Serve(svc, conn)
 	}()
 	s.t.Cleanup(func() { _ = errors.Join(clientEnd.Close(), serverEnd.Close()) })
