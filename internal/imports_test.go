@@ -51,6 +51,7 @@ var bans = []struct {
 	{"internal/frontend/redis", "net/http", "it implements its own wire protocol"},
 	{"internal/frontend/redis/lua", module, "it runs scripts; its caller supplies the commands"},
 	{"internal/frontend/redis/lua", "os", "a script must not reach the operating system"},
+	{"internal/frontend/redis/recognize", module, "it only analyzes syntax trees"},
 	{"internal/tracing", module, "callers pass requests and events to the tracer"},
 	{"internal/console", module, "the console uses the public HTTP API, like any other client"},
 	{"internal/console", "net/http", "it only embeds files; the server serves them"},
