@@ -39,6 +39,7 @@ type node struct {
 	name  string
 	data  string
 	url   string
+	flags []string // besides those for its addresses, its data and its peers
 	busy  sync.Mutex
 
 	mu      sync.Mutex // guards the fields below and process.expected
@@ -61,10 +62,22 @@ const (
 
 // newCluster starts a cluster whose files are in dir, and waits until all nodes are ready.
 func newCluster(dir, program string, net network, h *history) (*cluster, error) {
+	c := planCluster(dir, program, net, h)
+	certs := []string{program, "cluster", "certs", filepath.Join(dir, "certs")}
+	for _, n := range c.nodes {
+		certs = append(certs, n.name)
+	}
+	if _, err := run(certs...); err != nil {
+		return nil, err
+	}
+	return c, c.start()
+}
+
+// planCluster returns a cluster that has not been started, and that has no certificates yet.
+func planCluster(dir, program string, net network, h *history) *cluster {
 	c := &cluster{dir: dir, program: program, net: net, history: h, http: &http.Client{
 		Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true},
 	}}
-	certs := []string{program, "cluster", "certs", filepath.Join(dir, "certs")}
 	var members []string
 	for i := range nodeCount {
 		n := &node{c: c, index: i, name: fmt.Sprintf("n%d", i+1), data: filepath.Join(dir, fmt.Sprintf("n%d", i+1))}
@@ -72,24 +85,26 @@ func newCluster(dir, program string, net network, h *history) (*cluster, error) 
 		n.url = "http://" + dial
 		_, advertise := net.peerAddr(i)
 		members = append(members, n.name+"="+advertise)
-		certs = append(certs, n.name)
+		n.flags = []string{"--insecure", "--max-connections-per-ip", "5000", "--snapshot-size", "64KiB", "--shutdown-timeout", "20s"}
 		c.nodes = append(c.nodes, n)
 	}
 	c.list = strings.Join(members, ",")
-	if _, err := run(certs...); err != nil {
-		return nil, err
-	}
+	return c
+}
+
+// start starts all nodes, and waits until they are ready.
+func (c *cluster) start() error {
 	for _, n := range c.nodes {
 		if err := n.start(); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	for _, n := range c.nodes {
 		if err := n.awaitReady(startTimeout); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return c, nil
+	return nil
 }
 
 // useSmallDisks mounts a small file system for each node's data, so that a fault can fill it.
@@ -155,12 +170,12 @@ func (n *node) argvLocked() []string {
 	peer, advertise := n.c.net.peerAddr(n.index)
 	certs := filepath.Join(n.c.dir, "certs", n.name)
 	argv := []string{
-		n.c.program, "serve", "--listen", listen, "--insecure", "--data-dir", filepath.Join(n.data, "data"), "--name", n.name,
+		n.c.program, "serve", "--listen", listen, "--data-dir", filepath.Join(n.data, "data"), "--name", n.name,
 		"--cluster-listen", peer, "--cluster-cert", certs + ".pem", "--cluster-key", certs + "-key.pem",
 		"--cluster-ca", filepath.Join(n.c.dir, "certs", "ca.pem"), "--log-format", "json", "--quiet",
-		"--max-connections-per-ip", "5000", "--snapshot-size", "64KiB", "--shutdown-timeout", "20s",
 		"--redis-listen", redis,
 	}
+	argv = append(argv, n.flags...)
 	if n.joins != "" {
 		return append(argv, "--join", n.joins, "--cluster-advertise", advertise)
 	}

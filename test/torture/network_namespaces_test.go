@@ -73,6 +73,10 @@ func run(argv ...string) (string, error) {
 	return string(out), nil
 }
 
+// networksCreated gives each network its own names and subnet, because the kernel removes the
+// previous one only when its last socket has closed.
+var networksCreated atomic.Int64
+
 // newNamespaces creates the network. It requires root, ip and iptables.
 func newNamespaces(nodes int) (*namespaces, error) {
 	for _, tool := range []string{"ip", "iptables"} {
@@ -84,24 +88,24 @@ func newNamespaces(nodes int) (*namespaces, error) {
 		return nil, errors.New("creating network namespaces requires root")
 	}
 	sweep()
-	pid := os.Getpid()
-	n := &namespaces{prefix: fmt.Sprintf("dd%d", pid), subnet: fmt.Sprintf("10.%d.%d.", 64+pid>>8&63, pid&255), nodes: nodes}
+	pid, serial := os.Getpid(), int(networksCreated.Add(1))
+	n := &namespaces{prefix: fmt.Sprintf("dd%dx%d", pid, serial%100), subnet: fmt.Sprintf("10.%d.%d.", 64+(pid>>8+serial)&63, pid&255), nodes: nodes}
 	if err := n.make(); err != nil {
 		return nil, errors.Join(err, n.close())
 	}
 	return n, nil
 }
 
-var leftOver = regexp.MustCompile(`(?m)^dd(\d+)n\d+`)
+var leftOver = regexp.MustCompile(`(?m)^(dd(\d+)x\d+)n\d+`)
 
 // sweep removes the namespaces that killed runs have left behind.
 func sweep() {
 	list, _ := run("ip", "netns", "list")
 	for _, m := range leftOver.FindAllStringSubmatch(list, -1) {
-		if _, err := os.Stat("/proc/" + m[1]); err != nil {
+		if _, err := os.Stat("/proc/" + m[2]); err != nil {
 			_, _ = run("ip", "netns", "del", m[0])
 			// succeeds only for the first namespace of a run
-			_, _ = run("ip", "link", "del", "dd"+m[1]+"b")
+			_, _ = run("ip", "link", "del", m[1]+"b")
 		}
 	}
 }
@@ -169,6 +173,16 @@ func (n *namespaces) source(node int) string {
 		return n.subnet + "1"
 	}
 	return n.address(node)
+}
+
+// plug connects a host to the bridge, or disconnects it. The host does not notice: its link stays up.
+func (n *namespaces) plug(node int, isIn bool) error {
+	argv := []string{"ip", "link", "set", fmt.Sprintf("%sv%d", n.prefix, node+1), "nomaster"}
+	if isIn {
+		argv = append(argv[:4], "master", n.prefix+"b")
+	}
+	_, err := run(argv...)
+	return err
 }
 
 // disturb adds a packet filter chain in the receiving node's namespace. Packets to clients are

@@ -1,4 +1,4 @@
-// Package issuertest provides an OpenID Connect issuer for tests. It listens on loopback with TLS.
+// Package issuertest provides an OpenID Connect issuer for tests. It uses TLS.
 package issuertest
 
 import (
@@ -6,6 +6,8 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"encoding/pem"
+	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -27,8 +29,19 @@ type Issuer struct {
 	signer jose.Signer
 }
 
-// New starts an issuer with a new key.
+// New starts an issuer with a new key, on loopback.
 func New(t testing.TB) *Issuer {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewOn(t, listener, "127.0.0.1")
+}
+
+// NewOn is like New, for a listener that clients reach under the name host. The issuer's certificate
+// is valid for 127.0.0.1 and example.com.
+func NewOn(t testing.TB, listener net.Listener, host string) *Issuer {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -44,10 +57,10 @@ func New(t testing.TB) *Issuer {
 	mux := http.NewServeMux()
 	mux.Handle("/.well-known/openid-configuration", serve(func() any { return map[string]string{"issuer": i.URL, "jwks_uri": i.URL + "/keys"} }))
 	mux.Handle("/keys", serve(func() any { return jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: private.Public(), KeyID: "1"}}} }))
-	i.server = httptest.NewUnstartedServer(mux)
+	i.URL = fmt.Sprintf("https://%s:%d", host, listener.Addr().(*net.TCPAddr).Port)
+	i.server = &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
 	i.server.StartTLS()
 	t.Cleanup(i.Close)
-	i.URL = i.server.URL
 	if err := os.WriteFile(i.CA, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.server.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
