@@ -102,11 +102,14 @@ test-race: ## run the short tests under the race detector, then the long tests a
 # The slowest first. CI adds compat, because both tiers spend much of their time waiting.
 CLIENT_SUITES := java protocols conformance console python typescript readme recipes site
 MORE_SUITES ?=
+# It runs in real time with many processes, so nothing else runs beside it.
+SILENT_FAILURES = $(GO_TEST) $(TESTFLAGS) -tags clients,torture ./test/torture
 test-clients: ## test the Python, TypeScript and Java clients, third-party clients, the console and the manual
 	@tools/system-packages check clients
-	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients site
+	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients traefik site
 	$(GO_TEST) $(TESTFLAGS) -tags clients,compat $(addprefix ./test/,$(MORE_SUITES) $(CLIENT_SUITES))
 	$(GO_TEST) -C test/fencing $(TESTFLAGS) ./...
+	$(SILENT_FAILURES) -run '^(TestSilentFailures|TestManualHasTheFatesThatAreTested)$$/follower_partitioned'
 
 test-compat: ## compare the public interfaces with the previous release, and run its tests with this server and these clients
 	@tools/system-packages check compat
@@ -187,6 +190,10 @@ protocol-clients: test/protocols/clients/node_modules/.package-lock.json ## inst
 	@rm -rf test/protocols/clients/java/target/jars # Maven leaves older versions there
 	@mvn --quiet --batch-mode --file test/protocols/clients/java/pom.xml compile dependency:copy-dependencies
 
+traefik: ## install Traefik, which Debian lacks, into bin/traefik; does nothing without micromamba
+	@[ -x $(BIN)/traefik/bin/traefik ] || ! command -v micromamba >/dev/null || \
+		micromamba create --quiet --yes --prefix '$(CURDIR)/$(BIN)/traefik' --channel conda-forge traefik
+
 protocol-suites: build ## run third-party libraries' own test suites, checked out in SUITES, against the server
 	@[ -d '$(SUITES)' ] || { echo 'usage: make protocol-suites SUITES=DIR (see test/protocols/suites/suites.txt)'; exit 2; }
 	@python3 test/protocols/suites/run.py $(BIN)/doubledutch '$(SUITES)'
@@ -198,7 +205,7 @@ night: MINUTES := 60
 night: FUZZTIME := 10000x
 night: export PLATFORMS := linux/arm64 darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 night: export VET_PLATFORMS := true
-night: fuzz search sweep power-loss simulate torture upgrade mutants test-release test-hosts test-kubernetes ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release, hosts and Kubernetes tiers
+night: fuzz search sweep power-loss simulate torture silent-failures upgrade mutants test-release test-hosts test-kubernetes ## run all long searches with new seeds (SEED=N repeats them), the upgrade, the mutants, and the release, hosts and Kubernetes tiers
 
 # A count, not a duration: before Go 1.27, a target can fail when its duration ends
 # (go.dev/issue/75804).
@@ -241,6 +248,14 @@ MINUTES ?= 10
 torture: ## inject faults into a cluster of real processes, and restart its nodes under the Go client, for MINUTES
 	$(GO) test -tags torture ./test/torture -run '^(TestTorture|TestClientHoldsThroughRollingRestarts)$$' -v -timeout 0 \
 		-torture.minutes=$(MINUTES) -torture.rolling=$(MINUTES)
+
+silent-failures: ## test every client, directly and through each proxy, against every silent failure, in about 15 minutes
+	@tools/system-packages check clients
+	@$(MAKE) --no-print-directory test-binary npm-tools protocol-clients traefik
+	TEST_TIER=clients $(SILENT_FAILURES) -run '^TestSilentFailures$$' -v -timeout 0 $(SILENT_FLAGS)
+
+silent-failures-report: ## run silent-failures, and write its table to docs/concepts/failure-modes.md
+	@$(MAKE) --no-print-directory silent-failures SILENT_FLAGS=-torture.publish
 
 upgrade: test-binary ## upgrade a cluster from the previous release under load, and roll it back
 	$(GO_TEST) -count=1 -tags compat ./test/compat -run '^TestRollingUpgrade' -v -timeout 0 -compat.upgrade

@@ -10,6 +10,10 @@
 //   - Checkers (check_*_test.go) verify the history of what the clients observed against the
 //     guarantees.
 //
+// silent_*_test.go is a separate test on the same network and cluster: every client, directly and
+// through the shipped proxies, against failures that close no connection. It also needs the build
+// tag clients.
+//
 // No checker assumes anything about the speed of the machine: each uses only the responses and the
 // times at which requests were sent and responses received. A run also fails if it has exercised
 // too little, for example no election, no expiry, or a kind of fault that never had an effect.
