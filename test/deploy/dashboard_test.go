@@ -197,6 +197,7 @@ func (c *monitoredCluster) await(title, pattern string, describe func(p *panel, 
 }
 
 func withColor(p *panel, legend string, value float64) string { return legend + " " + p.color(value) }
+
 func withValue(_ *panel, legend string, value float64) string { return fmt.Sprint(legend, " ", value) }
 
 func TestDashboardFollowsFailures(t *testing.T) {
