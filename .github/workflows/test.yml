@@ -34,7 +34,15 @@ jobs:
         uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: 20
+      # Only the build cache is kept, so that every run shows that the modules can be downloaded.
+      - if: matrix.tier != 'modules'
+        uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        with:
+          path: /tmp/go-build-cache
+          key: go-build-${{ matrix.tier }}-${{ github.sha }}
+          restore-keys: go-build-${{ matrix.tier }}-
       - run: .ci/run "$TIER"
         env:
+          GOCACHE: /tmp/go-build-cache
           TIER: ${{ matrix.tier }}
           CI_BASE: ${{ github.event.pull_request.base.sha }}
