@@ -85,6 +85,7 @@ type world struct {
 	events   []locktable.Event
 	outage   int           // for how many more ticks no host calls
 	ahead    time.Duration // the error of the wall clock
+	lastFull time.Time     // when the task last had task.MaxSchedules schedules
 	remedy   *remedy       // nil unless an operator is following the advice
 	remedies int
 }
@@ -228,6 +229,9 @@ func (w *world) call(j job, wait bool, cannotStart string) {
 	w.oracle.called(j, w.claimant == nil && !slices.ContainsFunc(w.events, isGranted))
 	mustStart := cannotStart == "" && w.claimant == nil && len(w.waiting) == 0 && len(w.events) == 0 && w.oracle.isDue()
 	o := w.apply(command.FromClaimTask(a))
+	if w.has(edits) {
+		w.noteSchedules()
+	}
 	switch {
 	case o.Code == locktable.Granted && cannotStart == "":
 		w.granted(a.Key, o.Task, caller{j, a.Reserve}, !hasRecord)
@@ -393,6 +397,7 @@ func (w *world) settle() {
 	}
 	if r.token == 0 {
 		s.SlotStart, s.SlotEnd = start.UnixNano(), end.UnixNano()
+		r.mayEndAt(end)
 	}
 	w.oracle.settled(r, s.Verdict == command.TaskVerdict_VERDICT_DONE)
 	if o := w.apply(command.FromSettleTask(s)); o.Code != locktable.Done {
@@ -428,9 +433,14 @@ func (w *world) observe(withHistory bool) {
 	if withHistory && w.claimant == nil {
 		history := clock.Runs(&report)
 		w.oracle.checkHistory(history)
-		if len(report.Schedules) < task.MaxSchedules {
-			w.oracle.checkComplete(history)
-		}
+		w.oracle.checkComplete(history, w.lastFull)
+	}
+}
+
+// noteSchedules notes whether the task has as many schedules as it can remember.
+func (w *world) noteSchedules() {
+	if report, _ := w.table.TaskReport(taskName); len(report.Schedules) == task.MaxSchedules && w.oracle.wall.After(w.lastFull) {
+		w.lastFull = w.oracle.wall
 	}
 }
 
