@@ -9,7 +9,6 @@ import unittest
 from dataclasses import replace
 from typing import Any, Callable
 from unittest import mock
-from unittest import mock
 
 from doubledutch import protocol, tasks
 from doubledutch.acquiring import Acquisition, Place, acquire, open_session
