@@ -338,6 +338,10 @@ bench-failover: ## measure failover time and cluster CPU for ROUNDS minutes, alt
 
 bench-peers: ## compare with Redis, etcd, PostgreSQL, MariaDB and ZooKeeper, and update the performance page and the README
 	cd bench && $(GO) run . -root ..
+	@$(MAKE) --no-print-directory bench-clients
+
+bench-clients: ## compare the Python, TypeScript and Java clients with etcd and Redis libraries, and update the performance page
+	cd bench && $(GO) run . -clients
 
 bench-scale: ## measure a million locks, ten thousand waiters and similar loads, and update the performance page
 	cd bench && $(GO) run . -scale

@@ -13,36 +13,13 @@ import (
 	"time"
 )
 
-// A driver is a program in the directory drivers that runs cycles with the client of one language.
-// Its arguments are the number of workers, which share one client, and a node's URL. Its
-// credentials are in the environment. For each line on its standard input, it prints how many cycles
-// have finished and, optionally, how many threads have been started. At the end of the input it
-// exits, and it does so with an error as soon as a cycle fails.
-
-// driverCycles measures a running driver.
-func (b *bench) driverCycles(ctx context.Context, d *driver, warmUp time.Duration) (*cycleRun, error) {
-	for n := (counts{}); n.cycles < 10*compared; pause(ctx, 10*time.Millisecond) { // until the workers are up to speed
-		var err error
-		if n, err = d.count(); err != nil {
-			return nil, err
-		}
-	}
-	pause(ctx, warmUp)
-	before, err := d.count()
-	if err != nil {
-		return nil, err
-	}
-	cpu, begun := b.host.cpu(), time.Now()
-	pause(ctx, b.time)
-	after, err := d.count()
-	took, n := time.Since(begun), after.cycles-before.cycles
-	return &cycleRun{
-		Clients: compared, PerSecond: float64(n) / took.Seconds(), ServerCPU: per(b.host.cpu()-cpu, n),
-		Threads: 1000 * float64(after.threads-before.threads) / float64(max(n, 1)),
-	}, err
-}
-
-// driver is a running driver.
+// A driver is a running program from the directory drivers, which runs cycles with a lock library
+// of one language. Its arguments are the library's name, the number of workers, which share one
+// client, and a server's URL. Its credentials are in the environment.
+//
+// Each line on its standard input is a number of seconds. It runs cycles for that long, and then
+// prints how many have finished and, optionally, how many threads it has ever started. At the end
+// of the input it exits, and it does so with an error if a cycle fails.
 type driver struct {
 	cmd    *exec.Cmd
 	in     io.WriteCloser
@@ -50,9 +27,11 @@ type driver struct {
 	stderr bytes.Buffer
 }
 
-func startDriver(ctx context.Context, s *service, node int, command []string) (*driver, error) {
-	d := &driver{cmd: exec.CommandContext(ctx, command[0], slices.Concat(command[1:], []string{strconv.Itoa(compared), s.urls[node]})...)}
-	d.cmd.Env = append(os.Environ(), "DOUBLEDUTCH_SERVER=", "DOUBLEDUTCH_API_KEY="+s.accessToken, "DOUBLEDUTCH_CA_CERT="+s.caFile)
+func startDriver(ctx context.Context, s *service, url string, command []string) (*driver, error) {
+	d := &driver{cmd: exec.CommandContext(ctx, command[0], slices.Concat(command[1:], []string{strconv.Itoa(compared), url})...)}
+	d.cmd.Env = append(os.Environ(), "DOUBLEDUTCH_SERVER=", "DOUBLEDUTCH_API_KEY="+s.accessToken, "DOUBLEDUTCH_CA_CERT="+s.caFile,
+		"NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1",
+		"JAVA_TOOL_OPTIONS=") // the Makefile turns the optimizing compiler off, for the tests
 	d.cmd.Stderr = &d.stderr
 	out, err := d.cmd.StdoutPipe()
 	if err != nil {
@@ -65,11 +44,11 @@ func startDriver(ctx context.Context, s *service, node int, command []string) (*
 	return d, d.cmd.Start()
 }
 
-// counts is what a driver has done so far.
+// counts is what a driver prints after a run.
 type counts struct{ cycles, threads int64 }
 
-func (d *driver) count() (n counts, err error) {
-	if _, err := io.WriteString(d.in, "\n"); err != nil {
+func (d *driver) run(duration time.Duration) (n counts, err error) {
+	if _, err := fmt.Fprintln(d.in, duration.Seconds()); err != nil {
 		return n, err
 	}
 	line, err := d.out.ReadString('\n')
@@ -80,10 +59,35 @@ func (d *driver) count() (n counts, err error) {
 	return n, err
 }
 
+// cpu returns the driver's CPU time so far.
+func (d *driver) cpu() time.Duration {
+	s, _ := readStat(fmt.Sprintf("/proc/%d/stat", d.cmd.Process.Pid))
+	return s.cpu
+}
+
 func (d *driver) stop() error {
 	_ = d.in.Close() // fails only if the driver has exited, which Wait reports
 	if err := d.cmd.Wait(); err != nil {
 		return fmt.Errorf("%w\n%s", err, &d.stderr)
 	}
 	return nil
+}
+
+// driverCycles measures a driver after a warm-up.
+func (b *bench) driverCycles(d *driver, warmUp time.Duration) (*cycleRun, error) {
+	var before counts
+	for cycles := int64(0); cycles < 2*compared; cycles += before.cycles { // until the workers have connected
+		var err error
+		if before, err = d.run(warmUp); err != nil {
+			return nil, err
+		}
+	}
+	server, client, begun := b.host.cpu(), d.cpu(), time.Now()
+	n, err := d.run(b.time)
+	took := time.Since(begun)
+	return &cycleRun{
+		Clients: compared, PerSecond: float64(n.cycles) / took.Seconds(),
+		ServerCPU: per(b.host.cpu()-server, n.cycles), ClientCPU: per(d.cpu()-client, n.cycles),
+		Threads: 1000 * float64(n.threads-before.threads) / float64(max(n.cycles, 1)),
+	}, err
 }

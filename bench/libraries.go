@@ -53,25 +53,31 @@ func pipelinedCycles(ctx context.Context, b *bench) (*cycleRun, error) {
 	return b.through(conn.newTask).cycles(ctx, compared)
 }
 
-// driverWorkload runs a driver against a follower. These clients stay at a random node, and most
-// nodes are followers.
+// driverWorkload runs a driver against a follower.
 func driverWorkload(name string, o *options, warmUp int, prepare prepareFunc) workload {
 	var command []string // set in the first round
 	return workload{name, func(ctx context.Context, b *bench) (_ *cycleRun, err error) {
 		if command == nil {
-			if command, err = prepare(ctx, o.root, b.host.shared); err != nil {
+			if command, err = prepare(ctx, o.root, b.host.shared, ourLibrary); err != nil {
 				return nil, err
 			}
 		}
-		leader, err := b.service.leader(ctx)
+		url, err := followerURL(ctx, b.service)
 		if err != nil {
 			return nil, err
 		}
-		d, err := startDriver(ctx, b.service, (leader+1)%len(b.service.urls), command)
+		d, err := startDriver(ctx, b.service, url, command)
 		if err != nil {
 			return nil, err
 		}
-		run, err := b.driverCycles(ctx, d, time.Duration(warmUp)*b.time)
+		run, err := b.driverCycles(d, time.Duration(warmUp)*b.time)
 		return run, errors.Join(d.stop(), err)
 	}}
+}
+
+// followerURL returns the URL of a follower. The Python, TypeScript and Java clients stay at a
+// random node, and most nodes are followers.
+func followerURL(ctx context.Context, s *service) (string, error) {
+	leader, err := s.leader(ctx)
+	return s.urls[(leader+1)%len(s.urls)], err
 }

@@ -15,16 +15,17 @@ import (
 
 // options holds the command-line flags.
 type options struct {
-	rounds int
-	time   time.Duration
-	only   string
-	root   string
-	out    string
-	bin    string
-	render bool
-	beside string
-	scale  bool
-	most   int
+	rounds  int
+	time    time.Duration
+	only    string
+	root    string
+	out     string
+	bin     string
+	render  bool
+	beside  string
+	scale   bool
+	clients bool
+	most    int
 }
 
 func main() {
@@ -38,6 +39,7 @@ func main() {
 	flag.BoolVar(&o.render, "render", false, "rewrite the page and plots from the saved results, without measuring")
 	flag.StringVar(&o.beside, "beside", "", "only print server CPU per cycle relative to this other doubledutch `binary`")
 	flag.BoolVar(&o.scale, "scale", false, "measure one node with many locks, waiters and sessions")
+	flag.BoolVar(&o.clients, "clients", false, "compare the Python, TypeScript and Java clients with their languages' etcd and Redis libraries")
 	flag.IntVar(&o.most, "most", 1_000_000, "with -scale, the largest size to measure")
 	flag.Parse()
 	if o.out == "" {
@@ -49,6 +51,8 @@ func main() {
 	switch {
 	case o.scale:
 		mode = scale
+	case o.clients:
+		mode = compareLanguages
 	case o.beside != "":
 		mode = printBeside
 	}

@@ -181,9 +181,11 @@ func TestFailureLeavesOtherResults(t *testing.T) {
 	r := &results{Systems: []*systemResult{{System: &System{Name: "first", start: broken}}, {System: &System{Name: "second", start: working}}}}
 	r.measurePeers(t.Context(), o, t.TempDir())
 	driver := func(name, script string) workload {
-		return driverWorkload(name, o, scriptWarmUp, func(context.Context, string, string) ([]string, error) { return []string{"sh", "-c", script}, nil })
+		return driverWorkload(name, o, scriptWarmUp, func(context.Context, string, string, string) ([]string, error) {
+			return []string{"sh", "-c", script}, nil
+		})
 	}
-	workloads := []workload{driver("crashes", "exit 3"), driver("counts", "n=0; while read -r _; do echo $((n += 100)); done")}
+	workloads := []workload{driver("crashes", "exit 3"), driver("counts", "while read -r _; do echo 100; done")}
 	r.measureWorkloads(t.Context(), o, t.TempDir(), setup{"third", broken, workloads}, setup{"fourth", working, workloads})
 	if want := []string{"first: it broke", "third: it broke", "fourth: crashes: exit status 3"}; !slices.Equal(r.Failures, want) {
 		t.Errorf("got failures %q, want %q", r.Failures, want)

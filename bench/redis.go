@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/bsm/redislock"
@@ -12,7 +13,9 @@ func redisVolatile() *System {
 	return &System{
 		Name: "Redis, no persistence", Durable: "no", Settings: "`--save '' --appendonly no`; the same client",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
-		start: func(ctx context.Context, h *host) (*service, error) { return startRedis(ctx, h, "--appendonly", "no") },
+		start: func(ctx context.Context, h *host) (*service, error) {
+			return startRedis(ctx, h, false, "--appendonly", "no")
+		},
 	}
 }
 
@@ -21,26 +24,41 @@ func redisDurable() *System {
 		Name: "Redis, appendfsync always", Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; go-redis with bsm/redislock, polling every 10 ms",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) {
-			return startRedis(ctx, h, "--appendonly", "yes", "--appendfsync", "always")
+			return startRedis(ctx, h, false, "--appendonly", "yes", "--appendfsync", "always")
 		},
 	}
 }
 
-func startRedis(ctx context.Context, h *host, flags ...string) (*service, error) {
+// startRedisWithTLS starts a durable server.
+func startRedisWithTLS(ctx context.Context, h *host) (*service, error) {
+	return startRedis(ctx, h, true, "--appendonly", "yes", "--appendfsync", "always")
+}
+
+// redisURL returns the URL of a server with TLS.
+func redisURL(_ context.Context, s *service) (string, error) { return "rediss://" + s.redis[0], nil }
+
+func startRedis(ctx context.Context, h *host, secure bool, flags ...string) (*service, error) {
 	at, err := address()
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"redis-server", "--bind", "127.0.0.1", "--port", port(at), "--dir", h.dir, "--save", ""}
-	if err := h.start("", append(args, flags...)...); err != nil {
+	s, listen := &service{redis: []string{at}}, []string{"--port", port(at)}
+	if secure {
+		certs, err := makeCertificates(ctx, h, s, 1)
+		if err != nil {
+			return nil, err
+		}
+		listen = []string{"--port", "0", "--tls-port", port(at), "--tls-cert-file", certs.cert(0), "--tls-key-file", certs.key(0), "--tls-auth-clients", "no"}
+	}
+	args := []string{"redis-server", "--bind", "127.0.0.1", "--dir", h.dir, "--save", ""}
+	if err := h.start("", slices.Concat(args, listen, flags)...); err != nil {
 		return nil, err
 	}
-	s := &service{redis: []string{at}}
 	s.dial = connectRedislock(s, 0)
 	if _, err := h.await(ctx, s); err != nil {
 		return nil, err
 	}
-	r := redis.NewClient(&redis.Options{Addr: at})
+	r := redis.NewClient(&redis.Options{Addr: at, TLSConfig: s.tls})
 	defer func() { _ = r.Close() }()
 	info, err := r.InfoMap(ctx, "server").Result()
 	s.version = info["Server"]["redis_version"]

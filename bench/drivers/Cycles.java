@@ -1,42 +1,62 @@
-import io.github.doubledutch.DoubleDutch;
+import java.io.BufferedReader;
 import java.io.IOException;
+import java.io.InputStream;
+import java.io.InputStreamReader;
 import java.lang.management.ManagementFactory;
-import java.lang.management.ThreadMXBean;
-import java.time.Duration;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.atomic.LongAdder;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import javax.net.ssl.TrustManagerFactory;
 
-/** Runs acquire/release cycles with the Java client. See libraries.go for the protocol. */
-public final class Cycles {
-	private static final LongAdder count = new LongAdder();
-	private static volatile boolean stopping;
+/** The loop that the Java drivers share. See driver.go for the protocol. */
+interface Cycles {
+	/** Acquires and releases one lock. */
+	void cycle(int worker, String name) throws Exception;
 
-	public static void main(String[] args) throws IOException, InterruptedException {
-		Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
-			error.printStackTrace();
+	static void serve(int workers, Cycles library) {
+		BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
+		ExecutorService threads = Executors.newFixedThreadPool(workers);
+		try {
+			for (String line; (line = in.readLine()) != null; ) {
+				long end = System.nanoTime() + (long) (Double.parseDouble(line) * 1e9);
+				List<Future<Long>> counts = new ArrayList<>();
+				for (int i = 0; i < workers; i++) {
+					int worker = i;
+					counts.add(threads.submit(() -> work(library, worker, end)));
+				}
+				long cycles = 0;
+				for (Future<Long> count : counts) cycles += count.get();
+				System.out.println(cycles + " " + ManagementFactory.getThreadMXBean().getTotalStartedThreadCount());
+			}
+		} catch (Exception e) {
+			e.printStackTrace();
 			Runtime.getRuntime().halt(1);
-		});
-		// A cold JVM is so slow at TLS that many handshakes at once could exceed the default timeouts.
-		Duration timeout = Duration.ofMinutes(1);
-		DoubleDutch client = DoubleDutch.builder(args[1]).tryTimeout(timeout).retryTimeout(timeout).build();
-		List<Thread> threads = new ArrayList<>();
-		for (int i = 0; i < Integer.parseInt(args[0]); i++) {
-			int worker = i;
-			threads.add(new Thread(() -> work(client, worker)));
 		}
-		threads.forEach(Thread::start);
-		ThreadMXBean jvm = ManagementFactory.getThreadMXBean();
-		while (System.in.read() >= 0) System.out.println(count.sum() + " " + jvm.getTotalStartedThreadCount());
-		stopping = true;
-		for (Thread thread : threads) thread.join();
 		System.exit(0);
 	}
 
-	private static void work(DoubleDutch client, int worker) {
-		for (int n = 0; !stopping; n++) {
-			client.lock("java/" + worker + "-" + n % 100).close();
-			count.increment();
+	private static long work(Cycles library, int worker, long end) throws Exception {
+		long cycles = 0;
+		for (; System.nanoTime() - end < 0; cycles++) library.cycle(worker, "java/" + worker + "-" + cycles % 100);
+		return cycles;
+	}
+
+	/** Returns trust in the CA of the servers. */
+	static TrustManagerFactory trust() throws GeneralSecurityException, IOException {
+		KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
+		store.load(null);
+		try (InputStream ca = Files.newInputStream(Path.of(System.getenv("DOUBLEDUTCH_CA_CERT")))) {
+			store.setCertificateEntry("ca", CertificateFactory.getInstance("X.509").generateCertificate(ca));
 		}
+		TrustManagerFactory trust = TrustManagerFactory.getInstance("PKIX");
+		trust.init(store);
+		return trust;
 	}
 }

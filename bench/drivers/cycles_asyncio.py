@@ -1,34 +1,55 @@
-"""Runs acquire/release cycles with the asyncio client. See libraries.go for the protocol."""
+"""Runs acquire/release cycles in asyncio tasks. See driver.go for the protocol."""
 
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
-import threading
+import time
+from pathlib import Path
+from typing import Any, Callable
+from urllib.parse import urlsplit
 
-from doubledutch.aio import Client
+library, workers, url = sys.argv[1], int(sys.argv[2]), sys.argv[3]
+ca = os.environ["DOUBLEDUTCH_CA_CERT"]
 
-counts = [0] * int(sys.argv[1])
-stopping = threading.Event()
-
-
-def report() -> None:
-    for _ in sys.stdin:
-        print(sum(counts), flush=True)
-    stopping.set()
+Lock = Callable[[str], Any]
+"""Returns an asynchronous context manager that holds the named lock."""
 
 
-async def work(client: Client, worker: int) -> None:
-    while not stopping.is_set():
-        async with client.lock(f"asyncio/{worker}-{counts[worker] % 100}"):
-            pass
-        counts[worker] += 1
+async def doubledutch() -> Lock:
+    from doubledutch.aio import Client
+
+    return Client(url).lock
+
+
+async def redis_py() -> Lock:
+    from redis.asyncio import Redis
+
+    client = Redis.from_url(url, ssl_ca_certs=ca, socket_timeout=60, socket_connect_timeout=60)
+    return lambda name: client.lock(name, timeout=30)
+
+
+async def etcd3aio() -> Lock:
+    from etcd3aio import Etcd3Client
+
+    client = await Etcd3Client([urlsplit(url).netloc], ca_cert=Path(ca).read_bytes()).__aenter__()
+    return client.lock
+
+
+async def work(lock: Lock, worker: int, end: float) -> int:
+    cycles = 0
+    while time.monotonic() < end:
+        async with lock(f"asyncio/{worker}-{cycles % 100}"):
+            cycles += 1
+    return cycles
 
 
 async def main() -> None:
-    client = Client(sys.argv[2])
-    await asyncio.gather(*(work(client, worker) for worker in range(len(counts))))
+    lock = await {"doubledutch": doubledutch, "redis-py": redis_py, "etcd3aio": etcd3aio}[library]()
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        end = time.monotonic() + float(line)
+        print(sum(await asyncio.gather(*(work(lock, worker, end) for worker in range(workers)))), flush=True)
 
 
-threading.Thread(target=report, daemon=True).start()
 asyncio.run(main())
