@@ -327,6 +327,18 @@ test("the page survives a leader failover", async (t) => {
 	await lock.getByRole("table", { name: "Holders" }).getByRole("cell", { name: "next" }).waitFor();
 });
 
+test("a stalled member does not look healthy", async (t) => {
+	const server = await serve(t);
+	const status = await server.request("GET", "/v1/cluster");
+	const [leader] = status.members;
+	const members = [leader, { ...leader, name: "n2", leader: false }, { ...leader, name: "n3", leader: false, problem: "behind" }];
+	const page = await open(t, server.url);
+	await page.route("**/v1/cluster", (route) => route.fulfill({ json: { ...status, members } }));
+	await page.evaluate(() => { location.hash = "#/cluster"; });
+	await page.locator(".tag.bad", { hasText: "stalled: behind" }).waitFor();
+	await page.getByText("The cluster loses its quorum if one more node fails.").waitFor();
+});
+
 for (const colorScheme of ["light", "dark"]) {
 	test(`every view passes the accessibility checks in ${colorScheme} mode`, async (t) => {
 		const server = await serve(t);
