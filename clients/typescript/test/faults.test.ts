@@ -649,7 +649,10 @@ describe("a session after an outage", () => {
 			server.isDown = true;
 			await assert.rejects(world.run(lease.release()), UnknownOutcomeError);
 			Object.assign(server, { isDown: false, releases: 0, releaseDelay: 1_000 });
-			while (when === "during" && server.releases === 0) await world.run(world.sleep(100));
+			while (when === "during" && server.releases === 0) {
+				assert.ok(world.now < 60_000, "the release is not retried");
+				await world.run(world.sleep(100));
+			}
 			await world.run(session.lock("db", { key }));
 			await world.run(world.sleep(60_000));
 			assert.ok(server.held.has(key));
