@@ -7,20 +7,21 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/test/harness"
 	"github.com/doubledutch-lock/doubledutch/test/prereq"
 )
 
 // Python returns the command of the Python client's driver. variant is "threads" or "asyncio".
 func Python(t *testing.T, variant string) *exec.Cmd {
 	cmd := exec.Command(prereq.Tool(t, "python3"), "-B", "-m", "tests.conformance_driver", variant)
-	cmd.Dir = "../../clients/python"
+	cmd.Dir = harness.InRepository("clients/python")
 	return cmd
 }
 
 // TypeScript bundles the driver with the client's sources, and returns the command that runs it in
 // Node.
 func TypeScript(t *testing.T) *exec.Cmd {
-	const client = "../../clients/typescript"
+	client := harness.InRepository("clients/typescript")
 	node, esbuild := prereq.Tool(t, "node"), filepath.Join(client, "node_modules/esbuild/bin/esbuild")
 	if _, err := os.Stat(esbuild); err != nil {
 		prereq.Missing(t, "esbuild in clients/typescript (npm ci)")
@@ -36,9 +37,9 @@ func TypeScript(t *testing.T) *exec.Cmd {
 
 // CompileJava compiles the Java client and its main class Driver into the directory classes.
 func CompileJava(classes string) error {
-	const client = "../../clients/java/client/src/main/java/io/github/doubledutch"
+	client := harness.InRepository("clients/java/client/src/main/java/io/github/doubledutch")
 	args := []string{"-J-XX:TieredStopAtLevel=1", "--release", "17", "-encoding", "UTF-8", "-d", classes}
-	for _, pattern := range []string{"../conformance/java/*.java", client + "/*.java", client + "/*/*.java"} {
+	for _, pattern := range []string{harness.InRepository("test/conformance/java/*.java"), client + "/*.java", client + "/*/*.java"} {
 		sources, _ := filepath.Glob(pattern) // the patterns are well-formed
 		args = append(args, sources...)
 	}

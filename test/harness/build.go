@@ -12,8 +12,7 @@ import (
 // sets it, so that the binary is built once for all packages.
 const builtVariable = "BUILT_DOUBLEDUTCH"
 
-// Build builds the doubledutch binary, without cgo, at the path to. All build functions assume that
-// the calling test is two directories below the repository root.
+// Build builds the doubledutch binary, without cgo, at the path to.
 func Build(to string) error { return linkOrBuild("doubledutch", to, "0") }
 
 // BuildRaced is Build with the race detector. Without a C compiler, it falls back to Build.
@@ -45,7 +44,7 @@ func build(to string, env []string, flags ...string) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("go", append([]string{"build", "-C", "../..", "-o", to}, append(flags, "./cmd/doubledutch")...)...)
+	cmd := exec.Command("go", append([]string{"build", "-C", InRepository("."), "-o", to}, append(flags, "./cmd/doubledutch")...)...)
 	cmd.Env = append(os.Environ(), env...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%v: %w: %s", cmd, err, out)

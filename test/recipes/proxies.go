@@ -35,7 +35,7 @@ var (
 // path returns the path of the program, or "" if it is not installed.
 func (p Proxy) path() string {
 	// Debian installs some outside a user's PATH, and "make traefik" installs into bin.
-	for _, name := range []string{"/usr/sbin/" + p.program, "../../bin/traefik/bin/" + p.program, p.program} {
+	for _, name := range []string{"/usr/sbin/" + p.program, harness.InRepository("bin/traefik/bin/" + p.program), p.program} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}
@@ -55,7 +55,7 @@ func (p Proxy) Command(t *testing.T, dir, listen string, edits ...string) harnes
 	if p.path() == "" {
 		prereq.Missing(t, p.program)
 	}
-	shipped, err := os.ReadFile("../../deploy/proxy/" + p.file)
+	shipped, err := os.ReadFile(harness.InRepository("deploy/proxy/" + p.file))
 	if err != nil {
 		t.Fatal(err)
 	}
