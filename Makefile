@@ -27,8 +27,8 @@ LESS_GC := GOGC=400 GOMEMLIMIT=1GiB
 ALL := ./... github.com/doubledutch-lock/doubledutch/client/...
 PKGS ?= $(ALL)
 # Modules with dependencies that the server must not have.
-PROTOCOL_CLIENTS := test/protocols/clients/go
-MODULES := client/ddtest test/fencing bench $(PROTOCOL_CLIENTS)
+PROTOCOL_CLIENTS := test/clients/protocols/clients/go
+MODULES := client/ddtest test/manual/fencing bench $(PROTOCOL_CLIENTS)
 TAGS := -tags clients,compat,hosts,kubernetes,release,torture
 
 .PHONY: $(shell sed -nE 's/^([a-z-]+):.*\#\# .*/\1/p' Makefile) test-binary npm-tools
@@ -64,7 +64,7 @@ clean: ## remove build outputs
 TESTFLAGS ?= -count=1 -p 4 -vet=off -timeout 30m
 GO_TEST = BUILT_DOUBLEDUTCH='$(CURDIR)/$(BIN)/built' $(GO) test
 DDTEST = GOWORK='$(CURDIR)/tools/ddtest.work' $(GO_TEST) -C client/ddtest
-# With TEST_TIER set, a missing tool fails a test instead of skipping it (see test/prereq).
+# With TEST_TIER set, a missing tool fails a test instead of skipping it (see test/support/prereq).
 test-race test-clients test-compat test-deploy test-packages test-platforms: export TEST_TIER = $(@:test-%=%)
 
 # The server binary that the black-box tests share.
@@ -100,7 +100,7 @@ test-race: ## run the short tests under the race detector, then the long tests a
 	$(GO_TEST) $(TESTFLAGS) -tags torture ./test/torture
 
 # The slowest first. CI adds compat, because both tiers spend much of their time waiting.
-CLIENT_SUITES := java protocols conformance console python typescript readme recipes site
+CLIENT_SUITES := $(addprefix clients/,java protocols conformance console python typescript) manual/readme shipping/recipes manual/site
 MORE_SUITES ?=
 # It runs in real time with many processes, so nothing else runs beside it.
 SILENT_FAILURES = $(GO_TEST) $(TESTFLAGS) -tags clients,torture ./test/torture
@@ -108,7 +108,7 @@ test-clients: ## test the Python, TypeScript and Java clients, third-party clien
 	@tools/system-packages check clients
 	@$(MAKE) --no-print-directory test-binary python-tools npm-tools protocol-clients traefik site
 	$(GO_TEST) $(TESTFLAGS) -tags clients,compat $(addprefix ./test/,$(MORE_SUITES) $(CLIENT_SUITES))
-	$(GO_TEST) -C test/fencing $(TESTFLAGS) ./...
+	$(GO_TEST) -C test/manual/fencing $(TESTFLAGS) ./...
 	$(SILENT_FAILURES) -run '^(TestSilentFailures|TestManualHasTheFatesThatAreTested)$$/follower_partitioned'
 
 test-compat: ## compare the public interfaces with the previous release, and run its tests with this server and these clients
@@ -119,7 +119,7 @@ test-compat: ## compare the public interfaces with the previous release, and run
 test-deploy: ## test the manifests, the alerts, the workflows and the development tools
 	@tools/system-packages check deploy
 	@$(MAKE) --no-print-directory test-binary
-	$(GO_TEST) $(TESTFLAGS) -tags release ./test/deploy
+	$(GO_TEST) $(TESTFLAGS) -tags release ./test/shipping/deploy
 	$(GO) vet -C tools ./...
 	$(GO_TEST) -C tools $(TESTFLAGS) ./...
 	$(GO_TEST) -C bench -short $(TESTFLAGS) ./...
@@ -127,24 +127,24 @@ test-deploy: ## test the manifests, the alerts, the workflows and the developmen
 test-packages: ## build and test the archives, the packages and the image
 	@tools/system-packages check packages
 	@$(MAKE) --no-print-directory test-binary python-tools
-	$(GO_TEST) $(TESTFLAGS) -tags release ./test/container ./test/release
+	$(GO_TEST) $(TESTFLAGS) -tags release ./test/shipping/container ./test/shipping/release
 	$(GO) vet -C tools/release ./...
 	$(GO_TEST) -C tools/release $(TESTFLAGS) ./...
 
 test-platforms: ## build for macOS and Windows, and run the ARM and Windows binaries
 	@tools/system-packages check platforms
 	@$(MAKE) --no-print-directory test-binary platforms
-	$(GO_TEST) $(TESTFLAGS) -tags release ./test/platforms
+	$(GO_TEST) $(TESTFLAGS) -tags release ./test/shipping/platforms
 
 # Two at a time, because each test runs up to five pods.
 test-kubernetes: ## test the chart, the manifests and their manual on an isolated Kubernetes, or in KUBERNETES_TEST_CONTEXT
 	@[ -n "$${KUBERNETES_TEST_CONTEXT:-}" ] || tools/system-packages check kubernetes
 	@$(MAKE) --no-print-directory test-binary
-	test/kubernetes/rig/run env $(GO_TEST) $(TESTFLAGS) -timeout 60m -parallel 2 -tags kubernetes ./test/kubernetes
+	test/shipping/kubernetes/rig/run env $(GO_TEST) $(TESTFLAGS) -timeout 60m -parallel 2 -tags kubernetes ./test/shipping/kubernetes
 
 test-hosts: ## test the systemd units, the Debian package and their manual on isolated hosts with systemd
 	@tools/system-packages check hosts
-	test/hosts/rig/run $(GO) test $(TESTFLAGS) -parallel 3 -tags hosts ./test/hosts
+	test/shipping/hosts/rig/run $(GO) test $(TESTFLAGS) -parallel 3 -tags hosts ./test/shipping/hosts
 
 test-release: ## run the deploy, packages and platforms tiers
 	@for tier in deploy packages platforms; do $(MAKE) --no-print-directory test-$$tier; done
@@ -177,26 +177,26 @@ python-tools: ## install the Python client's development tools into bin/python
 	@$(BIN)/python/bin/pip install --quiet --disable-pip-version-check -r clients/python/requirements-dev.txt
 
 NPM_CI := npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
-npm-tools: clients/typescript/node_modules/.package-lock.json test/console/node_modules/.package-lock.json
+npm-tools: clients/typescript/node_modules/.package-lock.json test/clients/console/node_modules/.package-lock.json
 %/node_modules/.package-lock.json: %/package-lock.json
 	@$(NPM_CI) --prefix $*
 
-protocol-clients: test/protocols/clients/node_modules/.package-lock.json ## install the third-party clients that test/protocols runs
+protocol-clients: test/clients/protocols/clients/node_modules/.package-lock.json ## install the third-party clients that test/clients/protocols runs
 	@[ -x $(BIN)/protocol-clients/bin/pip ] || /usr/bin/python3 -m venv --system-site-packages $(BIN)/protocol-clients
-	@$(BIN)/protocol-clients/bin/pip install --quiet --disable-pip-version-check -r test/protocols/clients/requirements.txt
+	@$(BIN)/protocol-clients/bin/pip install --quiet --disable-pip-version-check -r test/clients/protocols/clients/requirements.txt
 	@$(GO) build -C $(PROTOCOL_CLIENTS) -o $(CURDIR)/$(BIN)/protocol-clients/bin/clients .
 	@[ -x $(BIN)/opentofu/bin/tofu ] || ! command -v micromamba >/dev/null || \
 		micromamba create --quiet --yes --prefix '$(CURDIR)/$(BIN)/opentofu' --channel conda-forge opentofu
-	@rm -rf test/protocols/clients/java/target/jars # Maven leaves older versions there
-	@mvn --quiet --batch-mode --file test/protocols/clients/java/pom.xml compile dependency:copy-dependencies
+	@rm -rf test/clients/protocols/clients/java/target/jars # Maven leaves older versions there
+	@mvn --quiet --batch-mode --file test/clients/protocols/clients/java/pom.xml compile dependency:copy-dependencies
 
 traefik: ## install Traefik, which Debian lacks, into bin/traefik; does nothing without micromamba
 	@[ -x $(BIN)/traefik/bin/traefik ] || ! command -v micromamba >/dev/null || \
 		micromamba create --quiet --yes --prefix '$(CURDIR)/$(BIN)/traefik' --channel conda-forge traefik
 
 protocol-suites: build ## run third-party libraries' own test suites, checked out in SUITES, against the server
-	@[ -d '$(SUITES)' ] || { echo 'usage: make protocol-suites SUITES=DIR (see test/protocols/suites/suites.txt)'; exit 2; }
-	@python3 test/protocols/suites/run.py $(BIN)/doubledutch '$(SUITES)'
+	@[ -d '$(SUITES)' ] || { echo 'usage: make protocol-suites SUITES=DIR (see test/clients/protocols/suites/suites.txt)'; exit 2; }
+	@python3 test/clients/protocols/suites/run.py $(BIN)/doubledutch '$(SUITES)'
 
 ##@ Long searches
 

@@ -113,7 +113,7 @@ var bans = []struct {
 	{"client/internal/transport", module + "client", "imports go down: it knows neither retries nor leases"},
 	{"client/fence", module, "it talks only to the application's database"},
 	{"client/fence", "github.com/", "fencing must not add dependencies to an application"},
-	{"test/external", module, "it runs any external suite, independently of the code under test"},
+	{"test/support/external", module, "it runs any external suite, independently of the code under test"},
 	{"internal/server", "net/http/pprof", "it registers debug handlers on the default mux, which must never be exposed"},
 	{"internal/server", "expvar", "it registers debug handlers on the default mux, which must never be exposed"},
 }

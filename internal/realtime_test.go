@@ -101,7 +101,7 @@ func newTestPackage() *testPackage {
 }
 
 // helperPackages poll, and may be used outside a bubble.
-var helperPackages = []string{"internal/server/servertest", "internal/node/nodetest", "test/harness"}
+var helperPackages = []string{"internal/server/servertest", "internal/node/nodetest", "test/support/harness"}
 
 func parseTests(t *testing.T, dir string) *testPackage {
 	t.Helper()

@@ -13,7 +13,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client/fence"
 )
 
-// These tests check the order of statements and the handling of database errors. test/fencing runs
+// These tests check the order of statements and the handling of database errors. test/manual/fencing runs
 // against real databases.
 
 // script is a fake database that records its statements and can fail at a given step.

@@ -20,7 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // stepsFlag is the number of entries that TestRandom checks. Set LOCKTABLE_SEED to vary them.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 var errRejected = errors.New("node n1 has lost its disk; remove it and join it again")

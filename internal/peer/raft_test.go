@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // raftNode is a cluster member with in-memory stores.

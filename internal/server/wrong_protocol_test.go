@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
-	"github.com/doubledutch-lock/doubledutch/test/memnet"
+	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 )
 
 func TestWrongProtocolIsLogged(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
-	"github.com/doubledutch-lock/doubledutch/test/memnet"
+	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 )
 
 // timeout is so generous that only a hang reaches it.

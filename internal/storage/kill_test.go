@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // TestHelperAppend is the subprocess that TestKillAtSync kills. It appends, votes, takes snapshots

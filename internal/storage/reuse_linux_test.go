@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // inode returns the inode number of path, which identifies a file across renames.

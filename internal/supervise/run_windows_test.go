@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// These tests run on Windows. test/platforms runs them under Wine.
+// These tests run on Windows. test/shipping/platforms runs them under Wine.
 
 const modeVariable = "SUPERVISE_TEST_MODE"
 

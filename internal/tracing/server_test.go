@@ -23,7 +23,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 	"github.com/doubledutch-lock/doubledutch/internal/tracing"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // collect starts a trace collector, and returns its URL and a function that returns the spans

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 const healthyCluster = `{"cluster_id":"c","name":"n1","leader":"n1","members":[{"name":"n1","voter":true,"leader":true,"reachable":true}]}`

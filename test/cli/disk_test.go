@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // serveTampered runs a new server under strace with a fault injection, until it exits.

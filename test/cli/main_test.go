@@ -22,8 +22,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
-	"github.com/doubledutch-lock/doubledutch/test/harness"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // runMainVariable makes the test binary run the command line instead of the tests.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // On Ctrl-C, a waiting run must die from SIGINT, so that a shell aborts its script.

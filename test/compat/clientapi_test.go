@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 func TestPythonClientKeepsItsPublicAPI(t *testing.T) {

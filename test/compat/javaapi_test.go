@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // javaType matches the first line that javap prints for a type, and captures the type's name.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // jsonCommands run in order against one server. $A to $E are lock keys, $DIR is a directory,

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 )

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // exitNewerData is the exit code of a server whose data directory is from a newer version.

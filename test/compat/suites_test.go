@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // suiteTimeout is a deadline that only a hung suite misses.

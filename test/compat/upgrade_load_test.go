@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // A load is a set of clients that use random nodes, and retry on another while one restarts. Any

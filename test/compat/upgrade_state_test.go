@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // kindsOfState has a function for each kind of replicated state. It creates that state under the

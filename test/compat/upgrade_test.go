@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 var rollingUpgrade = flag.Bool("compat.upgrade", false, "run the rolling upgrades, which take minutes")

@@ -5,7 +5,7 @@ package counts
 import (
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 func TestMain(m *testing.M) {

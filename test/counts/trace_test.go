@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // traced is a server process running under strace.

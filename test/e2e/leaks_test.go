@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // Canary values that must not leak. The owner and metadata may appear only when a client inspects a

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // minParallel is the minimum test parallelism. These tests mostly wait, so it can exceed the CPUs.

@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // smallDisk mounts a tmpfs of size bytes and returns its path. It skips the test under -short.

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// Each protocol is reachable in the real binary, and sees the locks of the others. test/protocols has
+// Each protocol is reachable in the real binary, and sees the locks of the others. test/clients/protocols has
 // the tests with real client libraries.
 func TestEveryProtocolSharesTheLocks(t *testing.T) {
 	t.Parallel()

@@ -12,7 +12,7 @@ import (
 // readmeRequest matches a curl command of the README, and captures its path and promised response.
 var readmeRequest = regexp.MustCompile(`(?m)curl .*?127\.0\.0\.1:7333(/[^\s")]+).*?(?:# → (\S+).*)?$`)
 
-// The README's first requests get the responses that it shows. test/readme runs them with curl itself.
+// The README's first requests get the responses that it shows. test/manual/readme runs them with curl itself.
 func TestREADMERequests(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile("../../README.md")

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // The deadlines are generous, so that only a hang exceeds them.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // certificate holds the paths of a self-signed certificate for 127.0.0.1 and its private key.

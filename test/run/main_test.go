@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
-	"github.com/doubledutch-lock/doubledutch/test/harness"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // hangTimeout is a timeout that only a hang exceeds.

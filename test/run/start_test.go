@@ -10,7 +10,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/client"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // write creates an executable file.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // cluster is a cluster of three server processes.

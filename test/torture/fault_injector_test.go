@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // injector injects faults into a cluster. It draws them from a shuffled deck, so that every kind

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // maxFailoverPause is longer than an election, but shorter than the timeout of a silent connection.

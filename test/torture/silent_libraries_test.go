@@ -13,9 +13,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/doubledutch-lock/doubledutch/test/drivers"
-	"github.com/doubledutch-lock/doubledutch/test/harness"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/drivers"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // A protocol is identified by its port on a node.
@@ -55,7 +55,7 @@ var (
 )
 
 const (
-	thirdPartyClients = "../protocols/clients/"
+	thirdPartyClients = "../clients/protocols/clients/"
 	thirdPartyPython  = "../../bin/protocol-clients/bin/python"
 )
 
@@ -81,7 +81,7 @@ func buildPrograms(t *testing.T) programs {
 	prereq.Tool(t, "javac")
 	dir := t.TempDir()
 	p := programs{filepath.Join(dir, "doubledutch"), filepath.Join(dir, "go-driver"), filepath.Join(dir, "java")}
-	_, err := run("go", "test", "-c", "-vet=off", "-o", p.goDriver, "../conformance")
+	_, err := run("go", "test", "-c", "-vet=off", "-o", p.goDriver, "../clients/conformance")
 	for _, err := range []error{err, harness.Build(p.server), drivers.CompileJava(p.javaClasses)} {
 		if err != nil {
 			t.Fatal(err)

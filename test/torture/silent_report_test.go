@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/recipes"
+	"github.com/doubledutch-lock/doubledutch/test/shipping/recipes"
 )
 
 const failureModesPage = "../../docs/concepts/failure-modes.md"

@@ -18,9 +18,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/internal/auth/oidc/issuertest"
-	"github.com/doubledutch-lock/doubledutch/test/harness"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
-	"github.com/doubledutch-lock/doubledutch/test/recipes"
+	"github.com/doubledutch-lock/doubledutch/test/shipping/recipes"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // A site is a deployment as the manual describes it: three nodes with TLS and access tokens, each

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
-	"github.com/doubledutch-lock/doubledutch/test/recipes"
+	"github.com/doubledutch-lock/doubledutch/test/shipping/recipes"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // This file is the table of ways in against silent failures. Each failure gets a site of its own

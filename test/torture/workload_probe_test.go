@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // probe detects periods in which the cluster or this machine made no progress. It keeps renewing a

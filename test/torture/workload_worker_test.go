@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/test/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 // lease is one acquisition as a correct client tracks it: a unique lock key, and the time until

@@ -1,6 +1,6 @@
 // The site's search. build.py puts it, after Lunr, in the place of the theme's own worker, which has
 // no stemming, requires every word of a question, and has no setting for either. The messages are
-// those of the theme, so test/site must pass after each upgrade of Zensical.
+// those of the theme, so test/manual/site must pass after each upgrade of Zensical.
 /* global lunr */
 const [SETUP, READY, QUERY, RESULT] = [0, 1, 2, 3];
 const MAX_RESULTS = 30;

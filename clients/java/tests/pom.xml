@@ -8,7 +8,7 @@
 	</parent>
 	<artifactId>doubledutch-tests</artifactId>
 	<name>DoubleDutch tests</name>
-	<description>The tests of all modules, in one JVM. Run them with: go test -tags clients ./test/java</description>
+	<description>The tests of all modules, in one JVM. Run them with: go test -tags clients ./test/clients/java</description>
 	<properties>
 		<!-- With fewer than three processors, the JDK avoids the common pool, which hides its starvation. -->
 		<argLine>-XX:ActiveProcessorCount=8 -XX:TieredStopAtLevel=1</argLine>

@@ -1,4 +1,4 @@
-"""Classifies the result of an attempt, as test/conformance/RULES.md defines it."""
+"""Classifies the result of an attempt, as test/clients/conformance/RULES.md defines it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs the tests and prints one JSON line for each, for the Go test in test/python.
+"""Runs the tests and prints one JSON line for each, for the Go test in test/clients/python.
 
 Usage: python3 -m tests [NAME...]
 """

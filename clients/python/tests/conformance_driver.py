@@ -1,4 +1,4 @@
-"""The Python driver for the conformance suite. test/conformance/README.md defines its protocol.
+"""The Python driver for the conformance suite. test/clients/conformance/README.md defines its protocol.
 
 Usage: python3 -m tests.conformance_driver threads|asyncio
 """

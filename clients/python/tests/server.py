@@ -17,7 +17,7 @@ from typing import Any
 from .common import eventually
 
 BINARY = os.environ.get("DOUBLEDUTCH_PROGRAM", "")
-needs_server = unittest.skipUnless(BINARY, "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/python")
+needs_server = unittest.skipUnless(BINARY, "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/clients/python")
 
 _addresses = iter(range(2, 250))
 _guard = threading.Lock()

@@ -1,4 +1,4 @@
-"""Tests fencing with SQLite. test/fencing covers PostgreSQL and MariaDB."""
+"""Tests fencing with SQLite. test/manual/fencing covers PostgreSQL and MariaDB."""
 
 from __future__ import annotations
 

@@ -86,7 +86,7 @@ export function messageOf(p: Problem): string {
 	return p.detail || p.title || `The server responded with status ${p.status} (${p.code}).`;
 }
 
-/** The class of an error response, as test/conformance/RULES.md defines it. */
+/** The class of an error response, as test/clients/conformance/RULES.md defines it. */
 export type Disposition =
 	/** The request had no effect and may be retried. */
 	| "not done"

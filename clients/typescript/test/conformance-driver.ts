@@ -1,4 +1,4 @@
-// The TypeScript driver for the conformance suite. test/conformance/README.md defines its protocol.
+// The TypeScript driver for the conformance suite. test/clients/conformance/README.md defines its protocol.
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, open, openSync, rmSync } from "node:fs";

@@ -1,6 +1,6 @@
 // Builds the client and runs its tests: all of them, or the files named in the arguments.
 //
-// With --lines, it prints one JSON line per test, for the Go test in test/typescript.
+// With --lines, it prints one JSON line per test, for the Go test in test/clients/typescript.
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";

@@ -13,7 +13,7 @@ import { Client, type NodeClientOptions } from "../src/node.js";
 export const binary = process.env["DOUBLEDUTCH_PROGRAM"] ?? "";
 
 /** Test options that skip the test if there is no server binary. */
-export const needsServer = binary ? {} : { skip: "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/typescript" };
+export const needsServer = binary ? {} : { skip: "set DOUBLEDUTCH_PROGRAM, or run go test -tags clients ./test/clients/typescript" };
 
 /** A deadline that only a hang misses. */
 export const TIMEOUT = 60_000;

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
-	"github.com/doubledutch-lock/doubledutch/test/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
 // A long-running command picks up a replaced CA file and a renewed client certificate.

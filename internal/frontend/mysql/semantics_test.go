@@ -13,7 +13,7 @@ func newClient() *client {
 }
 
 // Numbers become part of lock names, so they must be formatted exactly as MariaDB does.
-// test/protocols compares many more cases with a real MariaDB.
+// test/clients/protocols compares many more cases with a real MariaDB.
 func TestNumberFormattingMatchesMariaDB(t *testing.T) {
 	for s, want := range map[string]string{
 		`18446744073709551615`: `18446744073709551615`, `9223372036854775808`: `9223372036854775808`, `99999999999999999999`: `99999999999999999999`,

@@ -24,7 +24,7 @@ func interpret(script string) string {
 	return string(appendReply(nil, reply, 3))
 }
 
-// test/protocols compares many more scripts with Redis.
+// test/clients/protocols compares many more scripts with Redis.
 func TestScriptReplies(t *testing.T) {
 	for script, want := range map[string]string{
 		`return {1, 'two', false, 3.9, {ok = 'fine'}, {err = 'NO way'}}`: "*6\r\n:1\r\n$3\r\ntwo\r\n_\r\n:3\r\n+fine\r\n-NO way\r\n",

@@ -15,7 +15,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
-	"github.com/doubledutch-lock/doubledutch/test/memnet"
+	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 )
 
 const (

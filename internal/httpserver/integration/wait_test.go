@@ -20,7 +20,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
-	"github.com/doubledutch-lock/doubledutch/test/memnet"
+	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 )
 
 func TestDisconnectLeavesTheQueue(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
-	"github.com/doubledutch-lock/doubledutch/test/memnet"
+	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 )
 
 // A site runs in-memory nodes with the real peer protocol and mutual TLS, on an in-memory network.

@@ -19,7 +19,7 @@ func run(script string) string {
 	return describe(&State{}, Args{result})[0].(string)
 }
 
-// The expected values are those of Redis, with which test/protocols compares generated scripts.
+// The expected values are those of Redis, with which test/clients/protocols compares generated scripts.
 func TestSemantics(t *testing.T) {
 	for script, want := range map[string]string{
 		`local a, b = 1, 2 a, b = b, a return a .. b`:                                                 "21",

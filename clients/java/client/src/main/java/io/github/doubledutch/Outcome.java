@@ -4,7 +4,7 @@ import io.github.doubledutch.wire.Reply;
 import io.github.doubledutch.wire.Request;
 import java.util.Set;
 
-/** The class of an attempt's result, as test/conformance/RULES.md defines it. */
+/** The class of an attempt's result, as test/clients/conformance/RULES.md defines it. */
 enum Outcome {
 	SUCCESS,
 	/** A retry may succeed. */

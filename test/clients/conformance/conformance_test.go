@@ -1,0 +1,192 @@
+package conformance
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+)
+
+const (
+	// hang is a timeout that only a hang reaches, even on an overloaded machine.
+	hang = 2 * time.Minute
+	// concurrency is how many scenarios a driver runs at a time. Most of their time is waiting.
+	concurrency = 4
+	// apiKey protects the server of the scenarios that set environment variables.
+	apiKey = "conformance-suite-api-key-0123456789"
+	// accessToken is the name of an access token on that server.
+	accessToken = "application"
+)
+
+// serverBinary is the path of the doubledutch binary.
+var serverBinary string
+
+func TestMain(m *testing.M) {
+	if os.Getenv(goDriverVariable) != "" {
+		serveGoDriver()
+		return
+	}
+	prereq.ShortTests("TestScenariosCoverAcquireSchema")
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "DOUBLEDUTCH_") {
+			_ = os.Unsetenv(name)
+		}
+	}
+	dir, err := os.MkdirTemp("", "doubledutch-conformance-")
+	if err != nil {
+		panic(err)
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	serverBinary = filepath.Join(dir, "doubledutch")
+	if err := harness.Build(serverBinary); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
+
+func TestConformance(t *testing.T) {
+	scenarios := loadScenarios(t)
+	for _, d := range registered {
+		t.Run(d.name, func(t *testing.T) {
+			t.Parallel()
+			for prefix := range d.exempt {
+				if !slices.ContainsFunc(scenarios, func(s scenario) bool { return strings.HasPrefix(s.Name, prefix) }) {
+					t.Errorf("the exemption %q matches no scenario", prefix)
+				}
+			}
+			server, send := startServer(t), d.start(t, nil)
+			checkRejectsUnknownOption(t, send, server)
+
+			var running sync.WaitGroup
+			turns := make(chan struct{}, concurrency)
+			for _, s := range scenarios {
+				if s.Close != "" && (s.Close == "reusable") != d.reusableAfterClose {
+					continue
+				}
+				if s.Application && !d.actsAsApplication {
+					continue
+				}
+				turns <- struct{}{}
+				running.Go(func() {
+					defer func() { <-turns }()
+					t.Run(s.Name, func(t *testing.T) { runScenario(t, d, s, server, send) })
+				})
+			}
+			running.Wait()
+		})
+	}
+}
+
+// checkRejectsUnknownOption verifies what the coverage of options relies on. It also absorbs the
+// driver's start-up time, which would otherwise count against the first scenarios.
+func checkRejectsUnknownOption(t *testing.T, send transport, server string) {
+	t.Helper()
+	if got := send(request{"op": "connect", "client": "probe", "servers": []string{server}}); got["error"] != nil {
+		t.Fatalf("connect: %v", got)
+	}
+	got := send(request{"op": "acquire", "client": "probe", "lease": "probe-lease", "lock": "probe", "no_such_option": 1})
+	if got["error"] != "unsupported" {
+		t.Errorf("acquire with an unknown option: got %v, want the error \"unsupported\"", got)
+	}
+	send(request{"op": "inspect", "client": "probe", "name": "probe"})
+}
+
+// runScenario sets up the proxies and the client of a scenario, and runs its steps.
+func runScenario(t *testing.T, d driver, s scenario, server string, send transport) {
+	for prefix, reason := range d.exempt {
+		if strings.HasPrefix(s.Name, prefix) {
+			t.Skip("exempt: " + reason)
+		}
+	}
+	if s.Env != nil {
+		server = startServer(t, "--api-key", apiKey)
+	}
+	r := &run{t: t, name: s.Name, server: server, send: send, pending: map[any]chan reply{}}
+	var urls, env []string
+	for _, kind := range orBlank(s.Servers) {
+		kind, https := strings.CutPrefix(kind, "https+")
+		p := newProxy(t, server)
+		url := map[bool]string{false: "http://", true: "https://"}[https] + p.address
+		if s.route != "" {
+			url, env = r.setUpRoute(s.route, p)
+		}
+		if kind != "down" {
+			p.inject(fault{Kind: strings.TrimPrefix(kind, "healthy")})
+			p.listen(t)
+		}
+		r.proxies, urls = append(r.proxies, p), append(urls, url)
+	}
+	if s.Env != nil {
+		_, port, _ := strings.Cut(r.proxies[0].address, ":")
+		r.apiKey = apiKey
+		fill := strings.NewReplacer("{secret_file}", r.createAccessToken(), "{port}", port, "{api_key}", apiKey, "{server}", server)
+		env = append(env, strings.Split(fill.Replace(strings.Join(s.Env, "\n")), "\n")...)
+	}
+	if env != nil {
+		r.send = d.start(t, env)
+	}
+
+	if s.Application {
+		r.send, urls[0] = d.start(t, nil), strings.Replace(urls[0], "127.0.0.1", "localhost", 1)
+	}
+
+	connect := request{"op": "connect", "servers": urls}
+	if s.Servers == nil { // the default of 3 s could expire on an overloaded machine
+		connect["try_timeout"] = 30
+	}
+	if s.Certificate != "" {
+		r.ca.writeClientCertificate(s.Certificate)
+		connect["cert_file"] = r.ca.clientFile
+	}
+	if strings.HasSuffix(s.route, "-proxy") {
+		connect["use_proxy"] = true
+	}
+	maps.Copy(connect, s.Client)
+	r.step("connect", connect)
+	defer r.cleanUp()
+	for i, step := range s.Steps {
+		r.step(fmt.Sprintf("step %d", i+1), convert[request](step))
+	}
+}
+
+var listening = regexp.MustCompile(` serves on (\S+)\n`)
+
+// startServer starts an in-memory server and returns its URL.
+func startServer(t *testing.T, flags ...string) (url string) {
+	t.Helper()
+	var out harness.Output
+	argv := append([]string{serverBinary, "serve", "--volatile", "--listen", "127.0.0.1:0"}, flags...)
+	process, err := harness.Start(harness.Command{Argv: argv, Stdout: &out, Stderr: &out})
+	check(t, err)
+	t.Cleanup(process.KillAll)
+	if !eventually(hang, func() bool { return listening.MatchString(out.String()) || process.IsGone() }) || process.IsGone() {
+		t.Fatalf("the server did not start:\n%s", out.String())
+	}
+	return listening.FindStringSubmatch(out.String())[1]
+}
+
+// eventually polls until done returns true, and returns false after the timeout.
+func eventually(timeout time.Duration, done func() bool) bool {
+	for deadline := time.Now().Add(timeout); !done(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			return false
+		}
+	}
+	return true
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,59 @@
+package conformance
+
+import (
+	"encoding/json"
+	"os/exec"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/drivers"
+)
+
+// A request and a reply are the JSON objects of the driver protocol. Numbers are float64.
+type (
+	request = map[string]any
+	reply   = map[string]any
+)
+
+// A transport sends one request to a driver and waits for the reply. It is safe for concurrent use.
+type transport func(request) reply
+
+// A driver connects the suite to one client.
+type driver struct {
+	name string
+	// start launches the driver with additional environment variables, until the end of the test.
+	start func(t *testing.T, env []string) transport
+	// reusableAfterClose selects which of the two documented close behaviours the client has.
+	reusableAfterClose bool
+	// actsAsApplication is set if the driver can run the scenarios that have "application".
+	actsAsApplication bool
+	// exempt maps a prefix of scenario names to the reason why the client cannot run them.
+	exempt map[string]string
+}
+
+var registered []driver
+
+func register(d driver) { registered = append(registered, d) }
+
+// inProcess returns the transport for a driver that is a Go function. Messages still pass through
+// JSON, so that the function sees and returns the same types as an external driver.
+func inProcess(handle func(request) reply) transport {
+	return func(r request) reply { return convert[reply](handle(convert[request](r))) }
+}
+
+// convert copies v into a T by way of JSON.
+func convert[T any](v any) (converted T) {
+	data, err := json.Marshal(v)
+	if err == nil {
+		err = json.Unmarshal(data, &converted)
+	}
+	if err != nil {
+		panic(err)
+	}
+	return converted
+}
+
+// startProcess starts a driver process and returns its transport.
+func startProcess(t *testing.T, cmd *exec.Cmd, env []string) transport {
+	t.Helper()
+	return drivers.Start(t, cmd, env)
+}

@@ -1,0 +1,35 @@
+//go:build linux && clients
+
+package console
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/document"
+	"github.com/doubledutch-lock/doubledutch/test/support/external"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+)
+
+// TestConsole runs the browser tests and reports each one as a subtest.
+func TestConsole(t *testing.T) {
+	t.Parallel()
+	prereq.Tool(t, "node")
+	chromium := prereq.Tool(t, "chromium")
+	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
+		prereq.Missing(t, "playwright-core in test/clients/console (npm ci)")
+	}
+	program := filepath.Join(t.TempDir(), "doubledutch")
+	if err := harness.Build(program); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
+	defer cancel()
+	cmd := external.CommandWithBrowser(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout",
+		"refresh.test.js", "incident.test.js", "findings.test.js", "views.test.js", "tasks.test.js")
+	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "CHROMIUM="+chromium)
+	external.Run(t, cmd, 12)
+}

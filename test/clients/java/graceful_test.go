@@ -1,0 +1,137 @@
+//go:build linux && clients
+
+package java
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+)
+
+// hang is a timeout that only a hang reaches, even on an overloaded machine.
+const hang = 2 * time.Minute
+
+// testGracefulShutdown sends SIGTERM to a Spring Boot application whose requests are waiting for a
+// lock. Spring waits for them, so each must get the lock in turn and succeed.
+func testGracefulShutdown(t *testing.T, w *workspace) {
+	home := filepath.Join(w.dir, "orders")
+	if err := os.CopyFS(home, os.DirFS("testdata/orders")); err != nil {
+		t.Fatal(err)
+	}
+	if output, err := w.maven(t, home, "package"); err != nil {
+		t.Fatalf("mvn: %v\n%s", err, output)
+	}
+	addresses := harness.FreeAddresses(2)
+	server, ca := startTLSServer(t, w.program, addresses[0])
+	host, port, _ := strings.Cut(addresses[1], ":")
+	app, appLog := start(t, []string{"DOUBLEDUTCH_SERVER=" + server, "DOUBLEDUTCH_CA_CERT=" + ca},
+		"java", "-XX:TieredStopAtLevel=1", "-jar", filepath.Join(home, "target", "orders-1.jar"),
+		"--server.address="+host, "--server.port="+port, "--spring.lifecycle.timeout-per-shutdown-phase=2m")
+	awaitOutput(t, appLog, "Started Orders")
+
+	c, err := client.New([]string{server}, client.WithCACertFile(ca))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+	lease, err := c.Lock(t.Context(), "orders", client.TTL(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{"200 1", "200 2", "200 3", "200 4", "200 5"}
+	responses := make(chan string, len(want))
+	for range want {
+		go func() { responses <- post("http://" + addresses[1] + "/orders") }()
+	}
+	await(t, "all requests are queued", appLog, func() bool {
+		info, err := c.Get(t.Context(), "orders")
+		return err == nil && info.QueueLength == len(want)
+	})
+
+	if err := app.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	awaitOutput(t, appLog, "Commencing graceful shutdown")
+	time.Sleep(time.Second) // the longest that the client's own shutdown hook runs
+	if err := lease.Unlock(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for range want {
+		got = append(got, <-responses)
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("got the responses %q, want %q\n%s", got, want, appLog)
+	}
+	if _, err := app.Exit(hang); err != nil {
+		t.Fatalf("%v\n%s", err, appLog)
+	}
+	if info, err := c.Get(t.Context(), "orders"); err != nil || info.Held {
+		t.Errorf("got %+v and the error %v after the exit, want a free lock", info, err)
+	}
+}
+
+// startTLSServer starts a server, and returns its URL and the file with its CA certificate.
+func startTLSServer(t *testing.T, program, address string) (url, ca string) {
+	t.Helper()
+	dir := t.TempDir()
+	host, _, _ := strings.Cut(address, ":")
+	if out, err := exec.CommandContext(t.Context(), program, "cluster", "certs", dir, "n1", "--host", host).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	_, log := start(t, nil, program, "serve", "--volatile", "--listen", address,
+		"--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem"))
+	awaitOutput(t, log, "serves on")
+	return "https://" + address, filepath.Join(dir, "ca.pem")
+}
+
+// start starts a process that ends with the test.
+func start(t *testing.T, env []string, argv ...string) (*harness.Process, *harness.Output) {
+	t.Helper()
+	log := &harness.Output{}
+	p, err := harness.Start(harness.Command{Argv: argv, Env: env, Stdout: log, Stderr: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.KillAll)
+	return p, log
+}
+
+func await(t *testing.T, what string, log *harness.Output, done func() bool) {
+	t.Helper()
+	for end := time.Now().Add(hang); !done(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("timed out waiting until %s\n%s", what, log)
+		}
+	}
+}
+
+func awaitOutput(t *testing.T, log *harness.Output, text string) {
+	t.Helper()
+	await(t, fmt.Sprintf("the process has printed %q", text), log, func() bool { return strings.Contains(log.String(), text) })
+}
+
+// post returns the status and body of the response, or the error.
+func post(url string) string {
+	response, err := (&http.Client{Timeout: 2 * hang}).Post(url, "text/plain", nil)
+	if err != nil {
+		return err.Error()
+	}
+	defer func() { _ = response.Body.Close() }()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err.Error()
+	}
+	return fmt.Sprintf("%d %s", response.StatusCode, body)
+}

@@ -1,0 +1,138 @@
+//go:build linux && clients
+
+package java
+
+import (
+	"context"
+	"encoding/xml"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/document"
+	"github.com/doubledutch-lock/doubledutch/test/support/external"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+)
+
+const root = "../../.."
+
+// A workspace is a temporary directory with a copy of the Java sources and a private Maven
+// repository, so that the test does not install the client into the user's repository.
+type workspace struct {
+	dir, program string
+}
+
+func newWorkspace(t *testing.T) *workspace {
+	t.Helper()
+	prereq.Tool(t, "javac")
+	prereq.Tool(t, "mvn")
+	w := &workspace{dir: t.TempDir()}
+	w.program = filepath.Join(w.dir, "doubledutch")
+	if err := harness.Build(w.program); err != nil {
+		t.Fatal(err)
+	}
+	w.shell(t, `
+		mkdir "$CLONE"
+		git ls-files -z --cached --others --exclude-standard -- clients/java test/cases docs/clients/java.md examples/spring-boot |
+			xargs -0 cp --parents -t "$CLONE"
+		mkdir -p "$HOME/.m2/repository"
+		cp -al "$HOME/.m2/repository" "$M2" 2>/dev/null || cp -a "$HOME/.m2/repository" "$M2"`)
+	// Keep the downloaded dependencies for the next run.
+	t.Cleanup(func() {
+		w.shell(t, `rm -rf "$M2/io/github/doubledutch-lock" && cp -an "$M2/." "$HOME/.m2/repository/"`)
+	})
+	return w
+}
+
+func (w *workspace) shell(t *testing.T, script string) {
+	t.Helper()
+	cmd := exec.CommandContext(context.Background(), "bash", "-euo", "pipefail", "-c", script)
+	cmd.Dir = root
+	cmd.Env = append(os.Environ(), "CLONE="+w.clone(), "M2="+w.repository())
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+func (w *workspace) clone() string      { return filepath.Join(w.dir, "clone") }
+func (w *workspace) repository() string { return filepath.Join(w.dir, "m2") }
+
+// maven runs Maven in dir and returns its output.
+func (w *workspace) maven(t *testing.T, dir string, args ...string) (string, error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "mvn", append([]string{"--batch-mode", "--no-transfer-progress", "-Dmaven.repo.local=" + w.repository()}, args...)...)
+	cmd.Dir = dir
+	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+w.program)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// A report is Surefire's XML report for one test class.
+type report struct {
+	Cases []struct {
+		Class   string  `xml:"classname,attr"`
+		Name    string  `xml:"name,attr"`
+		Seconds float64 `xml:"time,attr"`
+		Failure *string `xml:"failure"`
+		Error   *string `xml:"error"`
+	} `xml:"testcase"`
+}
+
+// TestJavaClient runs "mvn install" with the JUnit tests on the oldest JDK, runs the tests again on
+// one with virtual threads, and then runs applications that use the installed client.
+func TestJavaClient(t *testing.T) {
+	t.Parallel()
+	w := newWorkspace(t)
+	w.runJUnit(t, prereq.OldestJava(t), "install")
+	t.Run("virtual threads", func(t *testing.T) { w.runJUnit(t, prereq.JavaWithVirtualThreads(t), "test") })
+	t.Run("Spring Boot", func(t *testing.T) { testSpringBoot(t, w) })
+	t.Run("graceful shutdown", func(t *testing.T) { testGracefulShutdown(t, w) })
+}
+
+// runJUnit builds up to a Maven phase, and reports each JUnit test as a subtest.
+func (w *workspace) runJUnit(t *testing.T, java, phase string) {
+	t.Helper()
+	output, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), "-Pcheck", "-Djvm="+java, phase)
+	files, _ := filepath.Glob(filepath.Join(w.clone(), "clients", "java", "tests", "target", "surefire-reports", "TEST-*.xml"))
+	passed := 0
+	for _, file := range files {
+		passed += replayReport(t, file)
+	}
+	if err != nil {
+		t.Fatalf("mvn: %v\n%s", err, output)
+	}
+	if passed < 290 {
+		t.Errorf("got %d passing tests, want at least 290", passed)
+	}
+}
+
+// replayReport runs a subtest for each case in a Surefire report, and returns how many passed.
+func replayReport(t *testing.T, file string) (passed int) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var r report
+	if err := xml.Unmarshal(text, &r); err != nil {
+		t.Fatalf("%s: %v", file, err)
+	}
+	for _, c := range r.Cases {
+		t.Run(strings.TrimPrefix(c.Class, "io.github.doubledutch.")+"/"+c.Name, func(t *testing.T) {
+			for _, failure := range []*string{c.Failure, c.Error} {
+				if failure != nil {
+					t.Errorf("after %.1f s: %s", c.Seconds, *failure)
+				}
+			}
+			if !t.Failed() {
+				passed++
+			}
+		})
+	}
+	return passed
+}

@@ -1,0 +1,162 @@
+// Tests the site in bin/site as a reader uses it: from a web server, and opened from disk.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readdir, readFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import { extname } from "node:path";
+import { after, test } from "node:test";
+import { addCleanup, closeBrowser, open } from "../../clients/console/harness.js";
+
+const onDisk = new URL("../../../bin/site/", import.meta.url).href;
+
+/** The HTML of every page, by its path in the site. @type {Map<string, string>} */
+const pages = new Map();
+for (const path of await readdir(new URL(onDisk), { recursive: true })) {
+	if (path.endsWith(".html")) pages.set(path, await readFile(new URL(path, onDisk), "utf8"));
+}
+
+// The site is served below a prefix, as on GitHub Pages.
+const prefix = "/manual/";
+const types = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml" };
+const server = createServer(async (request, response) => {
+	const { pathname } = new URL(request.url, served);
+	const body = pathname.startsWith(prefix) && await readFile(new URL(onDisk + pathname.slice(prefix.length))).catch(() => false);
+	response.writeHead(body ? 200 : 404, { "Content-Type": types[extname(pathname)] ?? "application/octet-stream" }).end(body || "");
+}).listen(0, "127.0.0.1");
+await once(server, "listening");
+const served = `http://127.0.0.1:${server.address().port}${prefix}`;
+
+after(async () => {
+	await closeBrowser();
+	server.close();
+});
+
+/**
+ * Opens a page of the site. A request for anything outside the site is blocked, and fails the test.
+ * @param {import("node:test").TestContext} t @param {string} base @param {string} path
+ * @param {import("playwright-core").BrowserContextOptions} [options]
+ */
+async function visit(t, base, path, options) {
+	const page = await open(t, "about:blank", { ...options, expectedErrors: /ERR_BLOCKED_BY_CLIENT/ });
+	const outside = [];
+	await page.context().route((url) => !url.href.startsWith(base), (route) => {
+		outside.push(route.request().url());
+		return route.abort("blockedbyclient");
+	});
+	addCleanup(t, () => assert.deepEqual(outside, [], "requests that leave the site"));
+	await page.goto(base + path);
+	return page;
+}
+
+/**
+ * Searches, and follows the result for the given page or section. It must be one of the first three
+ * results, which leaves room for other pages to cover the topic too.
+ * @param {import("playwright-core").Page} page @param {string} base @param {string} query @param {string} want
+ */
+async function search(page, base, query, want) {
+	await page.locator(".md-search__button:visible, .md-header__button[for=__search]:visible").first().click();
+	await page.getByRole("combobox").fill(query);
+	await page.getByRole("option").first().waitFor();
+	const links = await page.getByRole("option").evaluateAll((results) => results.map((a) => a.href));
+	const best = links.slice(0, 3).map((link) => link.slice(base.length).replace(/\?[^#]*/, ""));
+	const rank = best.findIndex((link) => link.startsWith(want));
+	assert.ok(rank >= 0, `"${query}" finds ${best.join(", ")} before ${want}; see its keywords in docs/README.md`);
+	await page.getByRole("option").nth(rank).click();
+	await page.waitForURL((url) => url.href.startsWith(base + want.replace(/#.*/, "")));
+}
+
+for (const [query, want] of [
+	["high availability", "operate/cluster.html"],
+	["exactly once", "guides/tasks.html"],
+	["graceful shutdown", "operate/server.html"],
+	["cron", "guides/cron.html"],
+	["rotate certificates", "operate/tls.html"],
+	["choose TTL", "concepts/locks.html#choosing-a-ttl"],
+	["how much memory", "operate/capacity.html#how-much-memory"],
+	["key_spent", "reference/errors.html"],
+	["how do I downgrade, please", "operate/upgrades.html"], // a word that no page has
+	["rotate certifica", "operate/tls.html"], // not yet complete
+	["prometeus", "operate/monitoring.html"], // misspelled
+]) {
+	test(`a search for "${query}" leads to ${want}`, async (t) => {
+		await search(await visit(t, served, "index.html"), served, query, want);
+	});
+}
+
+test("search works from disk, offline, on a phone", async (t) => {
+	const page = await visit(t, onDisk, "concepts/glossary.html", { offline: true, viewport: { width: 390, height: 844 } });
+	await search(page, onDisk, "disk full", "operate/troubleshooting.html");
+	assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "the page is wider than the screen");
+});
+
+test("the front page shows the console, and leads to the quick start", async (t) => {
+	const page = await visit(t, served, "index.html");
+	assert.ok(await page.locator("article img").evaluate((img) => img.naturalWidth > 0), "the picture is not loaded");
+	await page.locator("article").getByRole("link", { name: "Quick start" }).click();
+	await page.waitForURL(`${served}getting-started/quickstart.html`);
+});
+
+test("the command-line reference has the flags with their defaults, and the exit codes", async (t) => {
+	const page = await visit(t, served, "reference/cli.html");
+	const cells = (text) => page.getByRole("row").filter({ hasText: text }).first().getByRole("cell").allTextContents();
+	assert.equal((await cells("DOUBLEDUTCH_MIN_FREE_SPACE"))[1], "32MiB");
+	assert.equal((await cells("the command was not found"))[0], "127");
+});
+
+test("on a phone, a table fits the screen and no field name is broken", async (t) => {
+	const page = await visit(t, served, "reference/http-api.html", { viewport: { width: 390, height: 844 } });
+	const broken = await page.locator("td code").evaluateAll((all) => all.filter((code) => {
+		const text = document.createRange();
+		text.selectNodeContents(code);
+		return /^\w+$/.test(code.textContent) && (text.getClientRects().length > 1 || text.getBoundingClientRect().right > innerWidth);
+	}).map((code) => code.textContent));
+	assert.deepEqual(broken, []);
+});
+
+test("on a laptop, the whole crontab line is visible", async (t) => {
+	const page = await visit(t, served, "guides/cron.html", { viewport: { width: 1280, height: 800 } });
+	const line = page.locator("pre > code", { hasText: "*/5 * * * *" }).first();
+	assert.ok(await line.evaluate((code) => code.scrollWidth <= code.clientWidth), "the line is cut off");
+});
+
+test("no page embeds a file from another host", async (t) => {
+	assert.ok(pages.size > 40, `found only ${pages.size} pages`);
+	const page = await open(t, "about:blank");
+	const embedded = await page.evaluate((all) => all.flatMap(([path, html]) => {
+		const elements = new DOMParser().parseFromString(html, "text/html").querySelectorAll("[src], link:not([rel=canonical])");
+		return [...elements].map((e) => ({ path, url: e.getAttribute("src") ?? e.getAttribute("href") }));
+	}), [...pages]);
+	assert.ok(embedded.length > pages.size);
+	assert.deepEqual(embedded.filter(({ url }) => new URL(url, served).origin !== new URL(served).origin), []);
+});
+
+test("every diagram is drawn", async (t) => {
+	const withDiagrams = [...pages].filter(([, html]) => html.includes('<pre class="mermaid"'));
+	assert.ok(withDiagrams.length > 0);
+	for (const [path, html] of withDiagrams) {
+		const page = await visit(t, served, path);
+		// The theme replaces each diagram's source with a div once Mermaid has drawn it.
+		const count = html.split('<pre class="mermaid"').length - 1;
+		await page.locator("div.mermaid").nth(count - 1).waitFor();
+	}
+});
+
+test("the OpenAPI page shows every operation, and follows the colour scheme", async (t) => {
+	const { paths } = JSON.parse(await readFile(new URL("../../../api/openapi.json", import.meta.url), "utf8"));
+	const operations = Object.values(paths).flatMap(Object.values).filter((operation) => operation.responses);
+	const page = await visit(t, onDisk, "reference/openapi.html", { colorScheme: "dark" });
+	await page.locator(".opblock-summary").first().click();
+	await page.locator(".responses-table").waitFor();
+	assert.equal(await page.locator(".opblock").count(), operations.length);
+	assert.equal(await page.locator("html.dark-mode").count(), 1);
+	await page.getByTitle("Switch to light mode").click();
+	await page.locator("html:not(.dark-mode)").waitFor();
+});
+
+test("the copy button copies a code block", async (t) => {
+	const page = await visit(t, served, "getting-started/quickstart.html", { permissions: ["clipboard-read", "clipboard-write"] });
+	const block = page.locator("article pre").first();
+	await block.getByRole("button").click();
+	await page.getByText("Copied to clipboard").waitFor();
+	assert.equal(await page.evaluate(() => navigator.clipboard.readText()), (await block.locator("code").textContent()).trimEnd());
+});

@@ -1,0 +1,30 @@
+//go:build linux && clients
+
+package site
+
+import (
+	"context"
+	"os"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/external"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+)
+
+// TestSite runs the browser tests and reports each one as a subtest.
+func TestSite(t *testing.T) {
+	prereq.Tool(t, "node")
+	chromium := prereq.Tool(t, "chromium")
+	if _, err := os.Stat("../../clients/console/node_modules/playwright-core"); err != nil {
+		prereq.Missing(t, "playwright-core in test/clients/console (npm ci)")
+	}
+	if _, err := os.Stat("../../../bin/site/index.html"); err != nil {
+		prereq.Missing(t, "the web site in bin/site (make site)")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
+	defer cancel()
+	cmd := external.CommandWithBrowser(ctx, "node", "--test",
+		"--test-reporter=../../clients/console/report.js", "--test-reporter-destination=stdout", "site.test.mjs")
+	cmd.Env = append(os.Environ(), "CHROMIUM="+chromium)
+	external.Run(t, cmd, 10)
+}

@@ -1,0 +1,207 @@
+//go:build linux && release
+
+package container
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/document"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+)
+
+const (
+	root = "../../.."
+	// hangTimeout is a deadline that only a hanging process misses.
+	hangTimeout = 10 * time.Minute
+)
+
+// engine is podman with a private image store.
+type engine struct{ dir string }
+
+// newEngine returns an engine, or ends the test if podman cannot run.
+func newEngine(t *testing.T) *engine {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		prereq.Missing(t, "root, to build and run containers")
+	}
+	for _, program := range []string{"podman", "runc", "slirp4netns", "busybox", "tar", "curl"} {
+		if _, err := exec.LookPath(program); err != nil {
+			prereq.Missing(t, program)
+		}
+	}
+	dir, err := os.MkdirTemp("", "doubledutch-container")
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &engine{dir}
+	t.Cleanup(func() {
+		_, _ = e.try("rm", "--force", "--all", "--time=0")
+		_ = os.RemoveAll(dir)
+	})
+	return e
+}
+
+// command prepares a podman command. It selects runc, because podman's default runtime rejects
+// hosts with hybrid cgroups.
+func (e *engine) command(ctx context.Context, args ...string) *exec.Cmd {
+	own := []string{
+		"--root", filepath.Join(e.dir, "store"), "--runroot", filepath.Join(e.dir, "run"), "--tmpdir", filepath.Join(e.dir, "tmp"),
+		"--storage-driver", "vfs", "--runtime", "runc", "--cgroup-manager", "cgroupfs",
+	}
+	cmd := exec.CommandContext(ctx, "podman", append(own, args...)...)
+	cmd.Dir = root
+	return cmd
+}
+
+// try runs a podman command and returns its standard output. The error includes its standard error.
+func (e *engine) try(args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
+	defer cancel()
+	cmd := e.command(ctx, args...)
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
+	if err := cmd.Run(); err != nil {
+		return out.String(), fmt.Errorf("podman %s: %w\n%s", strings.Join(args, " "), err, stderr.String())
+	}
+	return strings.TrimSpace(out.String()), nil
+}
+
+// do is like try, but fails the test on error.
+func (e *engine) do(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := e.try(args...)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return out
+}
+
+var from = regexp.MustCompile(`(?m)^FROM (golang\S*)`)
+
+// build builds the image and tags it doubledutch. The builder image counts the CA in the given file
+// among the public ones.
+func (e *engine) build(t *testing.T, publicCA string) {
+	t.Helper()
+	dockerfile, err := os.ReadFile(filepath.Join(root, "Dockerfile"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	base := from.FindSubmatch(dockerfile)
+	if base == nil {
+		t.Fatal("the Dockerfile does not start from a Go image")
+	}
+	goEnv := func(name string) string {
+		out, err := exec.Command("go", "env", name).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	e.do(t, "import", "--change", "ENV PATH=/usr/local/go/bin:/bin", "--change", "ENV GOPATH=/go", "--change", "ENV GOCACHE=/cache",
+		"--change", "ENV GOPROXY="+goEnv("GOPROXY"), e.shell(t, publicCA), "localhost/"+string(base[1]))
+	e.do(t, "build", "--quiet", "--layers=false", "--isolation=chroot", "--pull=never", "--format=docker", "--tag=doubledutch",
+		"--volume="+goEnv("GOROOT")+":/usr/local/go:ro", "--volume="+goEnv("GOMODCACHE")+":/go/pkg/mod", "--volume="+goEnv("GOCACHE")+":/cache", ".")
+}
+
+// shell returns an archive with busybox and the CA certificates, which is all that the build needs
+// in addition to Go.
+func (e *engine) shell(t *testing.T, publicCA string) string {
+	t.Helper()
+	archive := filepath.Join(e.dir, "base.tar")
+	script := `set -e; mkdir -p "$1/bin" "$1/tmp" "$1/etc/ssl/certs"; cp "$(command -v busybox)" "$1/bin/busybox"
+for name in $(busybox --list); do [ "$name" = busybox ] || ln -s busybox "$1/bin/$name"; done
+cat /etc/ssl/certs/ca-certificates.crt "$3" >"$1/etc/ssl/certs/ca-certificates.crt"; tar -C "$1" -cf "$2" .`
+	if out, err := exec.Command("sh", "-c", script, "sh", filepath.Join(e.dir, "base"), archive, publicCA).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return archive
+}
+
+// container is a running container.
+type container struct {
+	*engine
+	t       *testing.T
+	id      string
+	address string // host address of the container's port 80
+}
+
+// documentedRun matches the command that the list of downloads tells users to run.
+var documentedRun = regexp.MustCompile("`podman (run .*) doubledutch:VERSION`")
+
+// run starts a container on a volume with the documented command plus flags, and waits
+// until it is healthy.
+func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(root, "docs/contribute/releasing.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	command := documentedRun.FindSubmatch(page)
+	if command == nil {
+		t.Fatal("docs/contribute/releasing.md does not say how to run the image")
+	}
+	own := strings.NewReplacer("127.0.0.1:7333:80", "127.0.0.1::80", "doubledutch:/data", volume+":/data")
+	args := append(strings.Fields(own.Replace(string(command[1]))), "--detach", "--network=slirp4netns", "--ulimit=nofile=4096", "--ulimit=nproc=4096")
+	c := &container{engine: e, t: t}
+	c.id = e.do(t, append(append(args, flags...), "doubledutch")...)
+	c.address = e.do(t, "port", c.id, "80")
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		out, err := e.try("healthcheck", "run", c.id)
+		if err == nil {
+			return c
+		}
+		if time.Since(began) > time.Minute {
+			log, _ := e.command(context.Background(), "logs", c.id).CombinedOutput()
+			output, _ := e.try("inspect", "--format={{json .State.Healthcheck}}", c.id)
+			t.Fatalf("not healthy with %v: %s %v\n%s\n%s", flags, out, err, output, log)
+		}
+	}
+}
+
+// stop stops the container as an orchestrator does, and checks that it exits cleanly.
+func (c *container) stop() {
+	c.t.Helper()
+	c.do(c.t, "stop", "--time=15", c.id)
+	if code := c.do(c.t, "inspect", "--format={{.State.ExitCode}}", c.id); code != "0" {
+		c.t.Errorf("exit code after stop: %s, want 0", code)
+	}
+	c.do(c.t, "rm", c.id)
+}
+
+func (c *container) url(path string) string { return "http://" + c.address + path }
+
+// curl runs curl and returns its output.
+func curl(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := exec.Command("curl", append([]string{"--silent", "--show-error", "--max-time", "60"}, args...)...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("curl %v: %v: %s", args, err, out)
+	}
+	return string(out)
+}
+
+// runManualExamples runs the curl examples at the top of two manual pages against the container.
+func (c *container) runManualExamples() {
+	c.t.Helper()
+	h := &document.Runner{Address: c.address}
+	for page, first := range map[string]int{"README.md": 1, "docs/reference/http-api.md": 2} {
+		blocks, err := document.Read(page, document.RunMark)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		for _, b := range blocks[:first] {
+			if err := h.Run(&b); err != nil {
+				c.t.Errorf("%s, line %d: %v", page, b.Line, err)
+			}
+		}
+	}
+}

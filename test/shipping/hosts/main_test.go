@@ -1,0 +1,99 @@
+//go:build linux && hosts
+
+package hosts
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+const root = "../../.."
+
+// dynamicUserRelease is the last release whose plain unit had a dynamic user.
+const dynamicUserRelease = "c8871069"
+
+// The hosts have the binary, the package and the files of deploy/ of two releases in these
+// directories.
+const (
+	current  = "/releases/current"
+	previous = "/releases/previous"
+)
+
+// work is the directory that contains "releases".
+var work string
+
+func TestMain(m *testing.M) {
+	code, err := run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func run(m *testing.M) (code int, err error) {
+	if os.Getenv("HOSTS_CGROUP") == "" {
+		return 0, errors.New(`run these tests with "make test-hosts", or under test/shipping/hosts/rig/run`)
+	}
+	if work, err = os.MkdirTemp("", "doubledutch-hosts"); err != nil {
+		return 0, err
+	}
+	defer func() { _ = os.RemoveAll(work) }()
+	source, nfpm := filepath.Join(work, "source"), filepath.Join(work, "nfpm")
+	if _, err := command(root+"/tools/release", "go", "build", "-o", nfpm, "github.com/goreleaser/nfpm/v2/cmd/nfpm"); err != nil {
+		return 0, err
+	}
+	if _, err := command(root, "bash", "-ec", `mkdir "$1"; git archive "$0" | tar -xC "$1"`, dynamicUserRelease, source); err != nil {
+		return 0, fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
+	}
+	err = errors.Join(release(nfpm, source, "1.0.0", work+previous), release(nfpm, root, "2.0.0", work+current))
+	if err != nil {
+		return 0, err
+	}
+	return m.Run(), nil
+}
+
+// generatedFiles matches the contents of the package that only "make release" generates.
+var generatedFiles = regexp.MustCompile(`.*FILES\}/(man|completions|licenses).*\n`)
+
+// release fills the new directory dir with a source tree's deploy/, binary and Debian package.
+func release(nfpm, source, version, dir string) error {
+	settings, err := os.ReadFile(filepath.Join(source, "deploy/package/nfpm.yaml"))
+	if err != nil {
+		return err
+	}
+	text := strings.NewReplacer("${FILES}", dir, "${VERSION}", version, "${ARCH}", runtime.GOARCH, "gzip:6", "none").
+		Replace(generatedFiles.ReplaceAllString(string(settings), ""))
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/nfpm.yaml", []byte(text), 0o644)); err != nil {
+		return err
+	}
+	for _, argv := range [][]string{
+		{"cp", "-r", "deploy/.", dir},
+		{"go", "build", "-ldflags", "-s -w -X main.buildVersion=" + version, "-o", dir + "/doubledutch", "./cmd/doubledutch"},
+		{nfpm, "package", "-p", "deb", "-f", dir + "/nfpm.yaml", "-t", dir + "/doubledutch.deb"},
+	} {
+		if _, err := command(source, argv...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// command runs a command on this machine in dir, and returns its standard output.
+func command(dir string, argv ...string) (string, error) {
+	var stderr strings.Builder
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%v: %w\n%s", argv, err, &stderr)
+	}
+	return strings.TrimSpace(string(out)), nil
+}

@@ -1,0 +1,125 @@
+//go:build linux && clients
+
+package recipes
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+)
+
+const (
+	// host is the name in the configurations. It is never resolved.
+	host   = "locks.example.com"
+	apiKey = "the-api-key-of-the-proxy-tests"
+)
+
+// A site is a three-node cluster with TLS, and a client that reaches it through a proxy.
+type site struct {
+	dir       string // stands for /etc/doubledutch
+	nodes     []process
+	addresses []string // of the nodes
+	redis     []string // of the nodes
+	mysql     []string // of the nodes
+	listen    string   // of the proxy
+	url       string   // of the proxy
+	http      *http.Client
+}
+
+func startSite(t *testing.T) *site {
+	t.Helper()
+	free := harness.FreeAddresses(13)
+	s := &site{dir: t.TempDir(), addresses: free[:3], listen: free[3], redis: free[7:10], mysql: free[10:]}
+	s.url = "https://" + host + s.port()
+	peers := free[4:7]
+	s.writeCertificates(t)
+	for i, address := range s.addresses {
+		name := fmt.Sprint("n", i+1)
+		s.nodes = append(s.nodes, start(t, []string{"DOUBLEDUTCH_API_KEY=" + apiKey}, program, "serve", "--terraform",
+			"--name", name, "--data-dir", s.path(name), "--listen", address, "--redis-listen", s.redis[i], "--mysql-listen", s.mysql[i],
+			"--tls-cert", s.path("proxy.pem"), "--tls-key", s.path("proxy.pem.key"),
+			"--cluster-listen", peers[i], "--cluster", fmt.Sprintf("n1=%s,n2=%s,n3=%s", peers[0], peers[1], peers[2])))
+	}
+	for _, n := range s.nodes {
+		eventually(t, "a node is ready", func() bool { return strings.Contains(n.log.String(), "serves on") })
+	}
+
+	roots, err := values.ReadCertPool(s.path("ca.pem"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.http = &http.Client{Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots},
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, network, s.listen)
+		},
+	}}
+	t.Cleanup(s.http.CloseIdleConnections)
+	return s
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+
+// port returns the proxy's port, with its colon.
+func (s *site) port() string { return s.listen[strings.LastIndex(s.listen, ":"):] }
+
+// startProxy starts a proxy with the site's addresses and paths.
+func (s *site) startProxy(t *testing.T, p Proxy) process {
+	t.Helper()
+	edits := map[Proxy][]string{
+		HAProxy: {"bind :443", "bind " + s.listen},
+		Caddy:   {":443 {", s.port() + " {\n\tbind " + strings.TrimSuffix(s.listen, s.port())},
+		Nginx:   {"listen 443", "listen " + s.listen},
+	}[p]
+	edits = append(edits, "/etc/doubledutch", s.dir, "10.0.0.1:7333", s.addresses[0], "10.0.0.2:7333", s.addresses[1], "10.0.0.3:7333", s.addresses[2])
+	c := p.Command(t, s.dir, s.listen, edits...)
+	return start(t, c.Env, c.Argv...)
+}
+
+// open sends a request through the proxy, as the console would.
+func (s *site) open(ctx context.Context, method, path, body string) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, method, s.url+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("Authorization", "Bearer "+apiKey)
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("Origin", s.url)
+	return s.http.Do(r)
+}
+
+// send returns the status and the body of a response. The status is 0 if the request failed.
+func (s *site) send(ctx context.Context, method, path, body string) (int, string) {
+	response, err := s.open(ctx, method, path, body)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer func() { _ = response.Body.Close() }()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		return 0, err.Error()
+	}
+	return response.StatusCode, string(text)
+}
+
+// awaitQueue waits until a lock has n waiters.
+func (s *site) awaitQueue(t *testing.T, name string, n int) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("%s has %d waiters", name, n), func() bool {
+		var lock struct {
+			QueueLength int `json:"queue_length"`
+		}
+		status, body := s.send(t.Context(), "GET", "/v1/locks/"+name, "")
+		return status == http.StatusOK && json.Unmarshal([]byte(body), &lock) == nil && lock.QueueLength == n
+	})
+}

@@ -1,0 +1,68 @@
+//go:build linux && clients
+
+package recipes
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+)
+
+// When a node is marked down, its Redis clients must reconnect. Its MySQL clients must stay,
+// because closing their connections would release their locks.
+func TestHAProxyClosesOnlyRedisConnectionsOfAFailedNode(t *testing.T) {
+	s, front := startSite(t), harness.FreeAddresses(2)
+	stats := s.path("stats")
+	edits := append(WithStats(stats), "/etc/doubledutch", s.dir, "bind :6379", "bind "+front[0], "bind :3306", "bind "+front[1])
+	for i, address := range s.addresses {
+		_, port, _ := net.SplitHostPort(address)
+		edits = append(edits, fmt.Sprintf("10.0.0.%d:6379", i+1), s.redis[i]+" port "+port, fmt.Sprintf("10.0.0.%d:3306", i+1), s.mysql[i])
+	}
+	c := HAProxyTCP.Command(t, s.dir, "", edits...)
+	start(t, c.Env, c.Argv...)
+	eventually(t, "all checks pass", func() bool { return CheckServers(stats, "L7OK", 6) == nil })
+
+	config := s.http.Transport.(*http.Transport).TLSClientConfig.Clone()
+	config.ServerName = host
+	redis, err := tls.Dial("tcp", front[0], config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = redis.Close() }()
+	mysql, err := net.Dial("tcp", front[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = mysql.Close() }()
+	if _, err := mysql.Read(make([]byte, 1)); err != nil { // the greeting
+		t.Fatal(err)
+	}
+
+	for _, n := range s.nodes {
+		if err := n.Signal(syscall.SIGSTOP); err != nil { // so that only HAProxy can close connections
+			t.Fatal(err)
+		}
+	}
+	eventually(t, "all checks fail", func() bool { return CheckServers(stats, "DOWN", 6) == nil })
+	if !isClosedWithin(redis, hangTimeout) {
+		t.Error("the Redis connection is still open")
+	}
+	if isClosedWithin(mysql, time.Second) {
+		t.Error("the MySQL connection was closed")
+	}
+}
+
+func isClosedWithin(conn net.Conn, d time.Duration) bool {
+	_ = conn.SetReadDeadline(time.Now().Add(d))
+	_, err := io.Copy(io.Discard, conn)
+	return !errors.Is(err, os.ErrDeadlineExceeded)
+}

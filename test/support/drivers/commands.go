@@ -1,0 +1,50 @@
+package drivers
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+)
+
+// Python returns the command of the Python client's driver. variant is "threads" or "asyncio".
+func Python(t *testing.T, variant string) *exec.Cmd {
+	cmd := exec.Command(prereq.Tool(t, "python3"), "-B", "-m", "tests.conformance_driver", variant)
+	cmd.Dir = harness.InRepository("clients/python")
+	return cmd
+}
+
+// TypeScript bundles the driver with the client's sources, and returns the command that runs it in
+// Node.
+func TypeScript(t *testing.T) *exec.Cmd {
+	client := harness.InRepository("clients/typescript")
+	node, esbuild := prereq.Tool(t, "node"), filepath.Join(client, "node_modules/esbuild/bin/esbuild")
+	if _, err := os.Stat(esbuild); err != nil {
+		prereq.Missing(t, "esbuild in clients/typescript (npm ci)")
+	}
+	bundle := filepath.Join(t.TempDir(), "driver.mjs")
+	out, err := exec.Command(esbuild, filepath.Join(client, "test/conformance-driver.ts"), "--bundle",
+		"--platform=node", "--format=esm", "--target=node18", "--outfile="+bundle).CombinedOutput()
+	if err != nil {
+		t.Fatalf("esbuild: %v\n%s", err, out)
+	}
+	return exec.Command(node, bundle)
+}
+
+// CompileJava compiles the Java client and its main class Driver into the directory classes.
+func CompileJava(classes string) error {
+	client := harness.InRepository("clients/java/client/src/main/java/io/github/doubledutch")
+	args := []string{"-J-XX:TieredStopAtLevel=1", "--release", "17", "-encoding", "UTF-8", "-d", classes}
+	for _, pattern := range []string{harness.InRepository("test/clients/conformance/java/*.java"), client + "/*.java", client + "/*/*.java"} {
+		sources, _ := filepath.Glob(pattern) // the patterns are well-formed
+		args = append(args, sources...)
+	}
+	if out, err := exec.Command("javac", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("javac: %w\n%s", err, out)
+	}
+	return nil
+}
