@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(runMainVariable) != "" {
 		cli.Main("")
 	}
-	prereq.ShortTests("TestVersion", "TestHelpListsTheExitCodes", "TestManualListsCommandsAndExitCodes", "TestServeWithAPIKey",
+	prereq.ShortTests("TestVersion", "TestHelpListsTheExitCodes", "TestServeWithAPIKey",
 		"TestServeKeepsLocksOverRestarts", "TestTaskCommands", "TestBackupFiles", "TestClusterOfThree")
 	closedAddress = harness.FreeAddresses(2)
 	os.Exit(m.Run())
