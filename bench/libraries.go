@@ -19,6 +19,7 @@ const (
 // seconds, and meanwhile runs at a fraction of its later speed.
 const (
 	scriptWarmUp = 1
+	nodeWarmUp   = 3
 	jvmWarmUp    = 10
 )
 
