@@ -21,7 +21,11 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 	if err := g.checkTerm(req.Term); err != nil {
 		return err
 	}
-	req.Entries = fitRequest(req.Entries) // in req itself, from which Raft learns what was sent
+	// Raft learns from req what was sent. It reuses the request of a heartbeat, which must not be
+	// written while an earlier one may still be in flight.
+	if fitting := fitRequest(req.Entries); len(fitting) < len(req.Entries) {
+		req.Entries = fitting
+	}
 	sent := g.engine.log.capCommitIndex(req)
 	if sent = g.holdBack(id, sent); sent == nil {
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
