@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -94,6 +95,7 @@ func (c *Cluster) settle() {
 		}
 		return time.Since(since) >= quiet
 	})
+	synctest.Wait() // for the periodic work that is due at this instant
 }
 
 // Start opens a node without adding it to Nodes. If it is not an initial member, its address is
