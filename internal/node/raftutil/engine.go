@@ -74,6 +74,7 @@ type Engine struct {
 	snapshots Mutex // held while a snapshot is taken or installed
 	calls     gate  // callers that wait for a Raft future
 	serving   atomic.Bool
+	transfers atomic.Int32 // leadership transfers in progress
 	elections electionCounter
 	backoff   electionBackoff
 }

@@ -13,9 +13,9 @@ import (
 // apply the last entry. The others repeat it, and would be most of an idle cluster's work.
 //
 // The guard therefore holds back a request that the follower has already acknowledged, which also
-// stops Raft's timer. It lets go when there is a new entry, when the follower may have restarted, or
-// after idleInterval. Raft commits nothing on the response to an empty request, so the guard can
-// make that response up.
+// stops Raft's timer. It lets go when there is a new entry, when the follower may have restarted, for
+// a leadership transfer, or after idleInterval. Raft commits nothing on the response to an empty
+// request, so the guard can make that response up.
 
 // An idle leader repeats its commit index this often.
 const idleInterval = time.Second
@@ -60,6 +60,9 @@ func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) *raft
 	appended := g.engine.log.appended.next()
 	if last, err := g.engine.log.LastIndex(); err == nil && last > req.PrevLogEntry {
 		return g.withNewConfiguration(req)
+	}
+	if g.engine.transfers.Load() > 0 {
+		return req
 	}
 	timer := time.NewTimer(idleInterval)
 	defer timer.Stop()

@@ -1,6 +1,8 @@
 package raftutil_test
 
 import (
+	"reflect"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,4 +71,25 @@ func TestWriteToIdleClusterIsNotDelayed(t *testing.T) {
 			}
 		}
 	})
+}
+
+// If a transfer starts before the leader has processed the follower's last acknowledgement, Raft
+// waits for one more request to it. The leader accepts no commands meanwhile.
+func TestTransferDoesNotWaitForAnIdleRequest(t *testing.T) {
+	for idleFor := 5 * time.Second; idleFor < 6*time.Second; idleFor += 300 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			c := OpenTrio(t)
+			_, leader := c.Leader()
+			f := c.Followers()[0]
+			time.Sleep(idleFor)
+			synctest.Wait()
+			replication := reflect.ValueOf(leader.Raft()).Elem().FieldByName("leaderState").FieldByName("replState")
+			next := replication.MapIndex(reflect.ValueOf(f.Cluster.ID())).Elem().FieldByName("nextIndex")
+			atomic.StoreUint64((*uint64)(next.Addr().UnsafePointer()), leader.Raft().LastIndex())
+			start := time.Now()
+			if err := leader.Transfer(f.Store.Name()); err != nil || time.Since(start) > 50*time.Millisecond {
+				t.Errorf("after %v without commands, the transfer took %v: %v", idleFor, time.Since(start), err)
+			}
+		})
+	}
 }

@@ -31,5 +31,9 @@ func (e *Engine) RemoveServer(id ID, timeout time.Duration) error {
 
 // TransferLeadership transfers leadership to s.
 func (e *Engine) TransferLeadership(s Server) error {
+	// Raft may first wait for a request to s, which the guard must not hold back.
+	e.transfers.Add(1)
+	defer e.transfers.Add(-1)
+	e.log.appended.notify()
 	return Classify(e.Raft().LeadershipTransferToServer(s.ID, s.Address).Error())
 }
