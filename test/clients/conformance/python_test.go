@@ -11,9 +11,10 @@ import (
 func init() {
 	for _, variant := range []string{"threads", "asyncio"} {
 		start := func(t *testing.T, env []string) transport { return startProcess(t, drivers.Python(t, variant), env) }
-		register(driver{
-			name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start,
-			exempt: map[string]string{"sessions/own key": "a lock in a session cannot have a lock key of the application"},
-		})
+		exempt := map[string]string{"sessions/own key": "a lock in a session cannot have a lock key of the application"}
+		if variant == "asyncio" {
+			exempt["max_hold/failure of a hung task"] = "the cancelled function may have left work running in a pool"
+		}
+		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start, exempt: exempt})
 	}
 }

@@ -103,11 +103,13 @@
     - {op: rival, name: $a, wait: 20}
     - {op: check, lease: l, want: lost, says: [maximum holding time]}
 
-- name: claim of a hung task is lost, and its attempt fails
+- name: claim of a hung task is lost
   steps:
     - {op: once, name: $t, ttl: 600, max_hold: 1, hang: true, result: a, want: lost, says: [maximum holding time], within: 1}
-    # The asyncio client defers the report while an executor job runs. This ends the job that reads the driver's input.
-    - {op: inspect, name: $t}
+
+- name: failure of a hung task is reported
+  steps:
+    - {op: once, name: $t, ttl: 600, max_hold: 1, hang: true, result: a, want: lost, says: [maximum holding time], within: 1}
     - {op: responded, method: POST, path: /fail, status: 200}
 
 - name: negative limit is rejected
