@@ -67,13 +67,14 @@ func TestConnectionIsReused(t *testing.T) {
 // If a pooled connection is slow, the request also goes to another endpoint, and the first response
 // wins.
 func TestSlowConnectionStillDeliversResponse(t *testing.T) {
+	t.Parallel()
 	var slow atomic.Bool
 	other := make(chan struct{})
-	first, connections := countingServer(t, func(w http.ResponseWriter, r *http.Request) {
+	first, _ := countingServer(t, func(w http.ResponseWriter, r *http.Request) {
 		if slow.Load() {
 			<-other
 		}
-		_, _ = io.WriteString(w, "first")
+		_, _ = io.WriteString(w, r.RemoteAddr) // identifies the connection
 	})
 	release := sync.OnceFunc(func() { close(other) })
 	second, _ := countingServer(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -81,16 +82,19 @@ func TestSlowConnectionStillDeliversResponse(t *testing.T) {
 		<-r.Context().Done()
 	})
 	t.Cleanup(release)
-	c := clientFor(t, []Option{WithTryTimeout(50 * time.Millisecond)}, first, second)
-	for range 2 {
+	c := clientFor(t, []Option{WithTryTimeout(time.Minute)}, first, second)
+	get := func() string {
 		res := c.do(t.Context(), &request{method: http.MethodGet, path: "/x", retryTimeout: -1}, nil)
-		if res.response == nil || string(res.response.body) != "first" || res.maybeApplied != slow.Load() {
-			t.Errorf("got %+v, %v; want the response of the first endpoint", res, res.asError())
+		if res.response == nil || res.maybeApplied != slow.Load() {
+			t.Fatalf("got %+v, %v; want the response of the first endpoint", res, res.asError())
 		}
-		slow.Store(true)
+		return string(res.response.body)
 	}
-	if n := connections.Load(); n != 1 {
-		t.Errorf("got %d connections, want 1", n)
+	pooled := get()
+	slow.Store(true)
+	c.config.tryTimeout = time.Second
+	if got := get(); got != pooled {
+		t.Errorf("the response came on the connection %s, want %s", got, pooled)
 	}
 }
 
