@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -27,8 +26,8 @@ type Cluster struct {
 	// Nodes has the running nodes by name. Tests add and delete entries as they start and lose
 	// nodes.
 	Nodes map[string]*Node
-	// Logs has the warnings of all nodes. Read it only after synctest.Wait.
-	Logs bytes.Buffer
+	// Logs has the warnings of all nodes.
+	Logs ServerLog
 
 	t      *testing.T
 	logger *slog.Logger
