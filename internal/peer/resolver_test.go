@@ -70,6 +70,8 @@ func TestDialSucceedsAlthoughLookupsOutlastItsLimit(t *testing.T) {
 			time.Sleep(slowLookup / 10)
 		}
 		time.Sleep(slowLookup)
+		dns.mu.Lock()
+		defer dns.mu.Unlock()
 		if dns.lookups != 3 {
 			t.Errorf("got %d lookups, want the dials to share 3", dns.lookups)
 		}
