@@ -21,7 +21,7 @@ func languages() []language {
 		{"Python with threads", "etcd3gw", "redis-py", scriptWarmUp, preparePython("cycles.py")},
 		{"Python with asyncio", "etcd3aio", "redis-py", scriptWarmUp, preparePython("cycles_asyncio.py")},
 		{"TypeScript", "etcd3", "redis-semaphore", nodeWarmUp, prepareTypeScript},
-		{"Java", "jetcd", "redisson", jvmWarmUp, prepareJava},
+		{"Java", "jetcd", "redisson", comparedJVMWarmUp, prepareJava},
 	}
 }
 

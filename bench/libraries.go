@@ -21,6 +21,9 @@ const (
 	scriptWarmUp = 1
 	nodeWarmUp   = 3
 	jvmWarmUp    = 10
+	// In a comparison, the library whose code is compiled last would lose. On two cores, compilation
+	// still takes a quarter of a JVM's CPU time after 45 seconds.
+	comparedJVMWarmUp = 30
 )
 
 // librarySetup returns the production configuration with a workload for each way to use it.
