@@ -48,9 +48,11 @@ class Lookup:
             if is_interruption(error):
                 raise
             outcome = error
-        # The outcome may arrive between two attempts, so it is kept for as long as the lookup took.
+        # The addresses may arrive between two attempts, so they are kept for as long as the lookup
+        # took. An error is not kept, because the name server may be back.
         end = time.monotonic()
-        self.shared_until, self.outcome = end + (end - start), outcome
+        self.shared_until = -math.inf if isinstance(outcome, Exception) else end + (end - start)
+        self.outcome = outcome
         self.finished.set_result(None)
 
     def result(self) -> Addresses:
@@ -66,7 +68,7 @@ _lookups: dict[tuple[int, str, int], Lookup] = {}
 
 
 def shared_lookup(host: str, port: int) -> Lookup:
-    """Returns the lookup that is in progress or has just finished, or else starts one."""
+    """Returns the lookup that is in progress or has just succeeded, or else starts one."""
     key = (os.getpid(), host, port)
     lookup = _lookups.get(key)
     if lookup is None or time.monotonic() >= lookup.shared_until:

@@ -16,6 +16,7 @@ from .common import TIMEOUT
 class SlowLookupTest(unittest.TestCase):
     def setUp(self) -> None:
         self.now, self.lookups, self.responds = 0.0, 0, threading.Event()
+        self.is_down = False
         self.addCleanup(self.responds.set)
         for patch in (
             mock.patch("socket.getaddrinfo", self.getaddrinfo),
@@ -31,6 +32,8 @@ class SlowLookupTest(unittest.TestCase):
         self.lookups += 1
         self.responds.wait(TIMEOUT)
         self.now += 5
+        if self.is_down:
+            raise socket.gaierror(socket.EAI_AGAIN, "no name server responded")
         return [(f"address {self.lookups}",)]
 
     def test_later_attempts_get_the_result(self) -> None:
@@ -41,6 +44,13 @@ class SlowLookupTest(unittest.TestCase):
         self.now += 2  # the longest pause between two attempts
         self.assertEqual(resolve("slow.invalid", 1, 0), [("address 1",)])
         self.now += 3
+        self.assertEqual(resolve("slow.invalid", 1, TIMEOUT), [("address 2",)])
+
+    def test_slow_failure_does_not_outlast_the_outage(self) -> None:
+        self.responds.set()
+        self.is_down = True
+        self.assertRaisesRegex(socket.gaierror, "no name server", resolve, "slow.invalid", 1, TIMEOUT)
+        self.is_down = False
         self.assertEqual(resolve("slow.invalid", 1, TIMEOUT), [("address 2",)])
 
     def test_error_is_passed_on(self) -> None:
