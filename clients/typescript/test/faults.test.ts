@@ -89,6 +89,21 @@ describe("retries", () => {
 		await assert.rejects(world.run(done), { code: "max_hold" });
 	});
 
+	it("a renewal succeeds if its first connection is dead and the only server is slower than the try timeout", async () => {
+		const world = new World();
+		const server = perfect(new SimServer(world));
+		let renewals = 0;
+		const slow: Network = async (request, signal) => {
+			if (!request.url.endsWith("/renew")) return server(request, signal);
+			if (renewals++ === 0) return untilAborted(signal);
+			const reply = await server(request, signal);
+			return Promise.race([world.sleep(3_500).then(() => reply), untilAborted(signal)]);
+		};
+		const lease = await world.run(new SimClient(world.platform(slow)).lock("db"));
+		await world.run(world.sleep(31_000));
+		lease.check();
+	});
+
 	it("one request's rejection does not delay other requests", async () => {
 		const world = new World();
 		const server = perfect(new SimServer(world));
