@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -66,6 +67,10 @@ func (s *Cmd) Run(c *cmdutil.Console) error {
 
 	served := make(chan error, 1)
 	if up, err := s.open(ctx, log, nd, srv, served); !up {
+		if lacksAddress(err) && os.Getenv("NOTIFY_SOCKET") != "" {
+			log.Warn("an address to listen on is missing; waiting for it before exiting, so that systemd keeps restarting the server", "error", err)
+			awaitAddresses(ctx, []string{s.Listen, s.ClusterListen, s.RedisListen, s.MySQLListen}, isMissing)
+		}
 		return err
 	}
 	if err := s.announce(ctx, c, log, srv, nd, keys.primary); err != nil {

@@ -51,9 +51,21 @@ func TestAddressThatAppearsLate(t *testing.T) {
 	h := newServer(t)
 	h.installByHand(current)
 	h.run(write("/etc/doubledutch/env", "DOUBLEDUTCH_LISTEN=10.0.0.9:7333\nDOUBLEDUTCH_INSECURE=true"), "systemctl start --no-block doubledutch")
-	h.await(`test "$(systemctl show -P NRestarts doubledutch)" -gt 7`)
+	h.await(`test "$(systemctl show -P NRestarts doubledutch)" -gt 5`) // more than StartLimitBurst
 	h.run("ip address add 10.0.0.9/24 dev eth0")
 	h.await("doubledutch ping --server http://10.0.0.9:7333")
+}
+
+func TestServerThatCannotStartEndsAsAFailedUnit(t *testing.T) {
+	h := newServer(t)
+	h.installByHand(current)
+	h.run("mkdir /etc/systemd/system/doubledutch.service.d",
+		write("/etc/systemd/system/doubledutch.service.d/page.conf", "[Unit]\nOnFailure=page.service"),
+		write("/etc/systemd/system/page.service", "[Service]\nExecStart=touch /share/paged"),
+		"systemd-run systemd-socket-activate --listen 127.0.0.1:7333 --accept true")
+	h.await("ss -ltn | grep :7333")
+	h.fails("doubledutch.service", "systemctl start doubledutch")
+	h.await("test -e /share/paged", "systemctl is-failed doubledutch")
 }
 
 // The settings of the package's template work when they are enabled.
