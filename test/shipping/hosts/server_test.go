@@ -19,12 +19,10 @@ func TestVolumeOnTheDataDirectory(t *testing.T) {
 			h.start()
 			h.hold()
 
-			// The unit has no default dependencies, and must still be stopped in an orderly way.
 			h.shutDown()
 			h.boot()
 			h.await("systemctl is-active doubledutch")
 			h.wantHeld()
-			h.prints("1", "journalctl -u doubledutch -o cat | grep -c '^Stopped doubledutch'")
 
 			h.run("doubledutch backup /share/locks.backup", "doubledutch acquire undone")
 			h.moveDataAside()
@@ -66,6 +64,26 @@ func TestServerThatCannotStartEndsAsAFailedUnit(t *testing.T) {
 	h.await("ss -ltn | grep :7333")
 	h.fails("doubledutch.service", "systemctl start doubledutch")
 	h.await("test -e /share/paged", "systemctl is-failed doubledutch")
+}
+
+// Units such as cloud-init's last stage run after multi-user.target, and may use a single server.
+func TestOnlyASingleServerDelaysTheBoot(t *testing.T) {
+	const delays = "systemctl show -P After multi-user.target | grep -cw doubledutch.service || true"
+	h := newServer(t)
+	h.installByHand(current)
+	h.start()
+	h.prints("1", delays)
+
+	h.run("systemctl stop doubledutch", "cd /share", "doubledutch cluster certs certs n1", h.manual(accessPage, "openssl rand"))
+	h.configure("n1")
+	h.run(h.manual(clusterPage, "enable --now"))
+	h.prints("0", delays)
+
+	// Without its default dependencies, the unit must still be stopped in an orderly way.
+	h.await("journalctl -u doubledutch | grep 'waiting for cluster peers'")
+	h.shutDown()
+	h.boot()
+	h.prints("2", "journalctl -u doubledutch -o cat | grep -c '^Stopped doubledutch'")
 }
 
 // The settings of the package's template work when they are enabled.
