@@ -151,17 +151,22 @@ func TestMoveToTheNewUnitAndBack(t *testing.T) {
 }
 
 func TestMoveToTheUnitOfThePackage(t *testing.T) {
-	h := newServer(t)
-	h.installWithDynamicUser()
-	h.useOwnSettings()
-	h.installPackage(current)
-	h.run(h.manual(upgradingPage, "install -m 644 doubledutch.service",
-		"install -m 644 doubledutch.service /etc/systemd/system/", h.manual(upgradingPage, "systemctl reenable")))
-	h.wantLayout("static", dataDir)
-	h.shutDown()
-	h.boot()
-	h.await("systemctl is-active doubledutch")
-	h.wantHeld()
+	for name, flags := range map[string]string{"original command": "", "edited command": " --log-level warn"} {
+		t.Run(name, func(t *testing.T) {
+			h := newServer(t)
+			h.installWithDynamicUser()
+			h.run("sed -i 's|serve --quiet|&" + flags + "|' /etc/systemd/system/doubledutch.service")
+			h.useOwnSettings()
+			h.installPackage(current)
+			h.run(h.manual(upgradingPage, "install -m 644 doubledutch.service",
+				"install -m 644 doubledutch.service /etc/systemd/system/", h.manual(upgradingPage, "systemctl reenable")))
+			h.wantLayout("static", dataDir)
+			h.shutDown()
+			h.boot()
+			h.await("systemctl is-active doubledutch")
+			h.wantHeld()
+		})
+	}
 }
 
 func TestNewUnitRefusesToLeaveAVolumeBehind(t *testing.T) {
