@@ -1,6 +1,7 @@
 import { ChildProcess } from "node:child_process";
 import { constants } from "node:os";
-import { scheduler } from "node:timers/promises";
+import { setImmediate as timersImmediate } from "node:timers";
+import * as timerPromises from "node:timers/promises";
 import { isMainThread, Worker } from "node:worker_threads";
 
 import type { AbruptExit, WireRequest } from "../platform.js";
@@ -77,13 +78,23 @@ export function exitListenersRemoved(force = false): Promise<void> {
 	return uninstalling;
 }
 
-/**
- * Resolves when the event loop has polled again. The first yield may still precede that. Unlike
- * `setImmediate`, `scheduler.yield` is not replaced by the fake timers of test frameworks.
- */
+/** Resolves when the event loop has polled again. The first turn may still precede that. */
 async function afterPoll(): Promise<void> {
-	await scheduler.yield();
-	await scheduler.yield();
+	await nextTurn();
+	await nextTurn();
+}
+
+/** The real function, unless a test framework installed fake timers before the import. */
+const immediate = timersImmediate;
+
+/** Node's fake timers leave the scheduler alone. Deno 1 has none, and Bun 1.1's can be faked. */
+const { scheduler } = timerPromises as Partial<typeof timerPromises>;
+
+function nextTurn(): Promise<void> {
+	return new Promise((resolve) => {
+		immediate(resolve);
+		void scheduler?.yield().then(resolve);
+	});
 }
 
 function needsSignals(): boolean {
