@@ -101,7 +101,11 @@ class Baseline:
         """Returns whether the exception arrived during a wait for another thread or process."""
         if _is_timeout_of_wait(interruption):
             return False  # applications retry after it, so only work that is seen running counts
-        frames = before_handler(_frames(interruption))  # Celery's handlers are in billiard, but wait for nothing
+        frames = _frames(interruption)
+        interrupted = before_handler(frames)
+        # Celery's handlers are in billiard, but wait for nothing. Any other handler may wait.
+        if all(_is_in(_module(frame), ("billiard",)) for frame in frames[len(interrupted) :]):
+            frames = interrupted
         if frames and frames[0].f_code.co_name == "_bootstrap":  # multiprocessing has called the holder, not the reverse
             frames = list(itertools.dropwhile(lambda frame: _is_in(_module(frame), _WAITING_MODULES), frames))
         if any(_is_in(_module(frame), _INHERITED_MODULES) for frame in frames):

@@ -444,6 +444,18 @@ except KeyboardInterrupt:
                 self.assertEqual(run_script(self.server.url, f"import subprocess\nname = {form!r}\n{text}").returncode, -15)
                 self.assertTrue(self.dd.show(form).held)
 
+    def test_shell_command_counts_in_a_function_that_looks_like_a_signal_handler(self) -> None:
+        script = f"""
+import signal, subprocess, sys
+signal.signal(signal.SIGINT, signal.default_int_handler)
+def work(caller):
+    subprocess.run('kill -INT $PPID; exec cat', shell=True, stdin=os.pipe()[0])
+with dd.lock({self.name!r}):
+    work(sys._getframe())
+"""
+        self.assertIn(b"KeyboardInterrupt", run_script(self.server.url, script).stderr)
+        self.assertTrue(self.dd.show(self.name).held)
+
 
 if __name__ == "__main__":
     unittest.main()
