@@ -353,6 +353,32 @@ func TestLostLeaseIsCountedOnce(t *testing.T) {
 	h.checkEmpty()
 }
 
+// If the holder loses its lease, the waiters get the lock early, and the report has the error.
+func TestWaitReportsLostLease(t *testing.T) {
+	t.Parallel()
+	h := startServer(t)
+	p := plan(t, loadgen.Wait, h.url)
+	p.Duration = time.Hour
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	broken := false
+	r, err := loadgen.Run(ctx, p, loadgen.Options{Watch: func(m loadgen.Moment) {
+		if broken {
+			cancel()
+		} else if m.Phase == "stay" {
+			broken = true
+			h.breakOne()
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if drain := r.Phases[2]; drain.Errors["broken"]+drain.Errors["not_held"] != 1 {
+		t.Errorf("got %+v, want the holder's release to fail", drain)
+	}
+	h.checkEmpty()
+}
+
 // breakOne force-releases one of the run's locks.
 func (h *testServer) breakOne() {
 	var list struct{ Locks []struct{ Name string } }

@@ -17,13 +17,14 @@ const maxDials = 64
 
 // waitRun is the state of the Wait workload.
 type waitRun struct {
-	run     *run
-	holder  *worker
-	hold    claim
-	rec     atomic.Pointer[recorder] // of the current phase
-	dialing chan struct{}
-	waiting sync.WaitGroup
-	waiters atomic.Int64 // workers that are waiting
+	run      *run
+	holder   *worker
+	hold     claim
+	rec      atomic.Pointer[recorder] // of the current phase
+	handoffs *recorder                // of the last phase; handoffs begin earlier if the holder loses its lease
+	dialing  chan struct{}
+	waiting  sync.WaitGroup
+	waiters  atomic.Int64 // workers that are waiting
 }
 
 // wait queues all connections for one lock, keeps them waiting, and then passes the lock to each in
@@ -31,6 +32,7 @@ type waitRun struct {
 func (r *run) wait(ctx context.Context) {
 	p := &waitRun{run: r, holder: r.workers[r.plan.Connections], dialing: make(chan struct{}, maxDials)}
 	p.hold = claim{key: p.holder.newKey()}
+	p.handoffs = newRecorder(r.plan.Connections, "handoff", "release")
 	park := &phase{name: "park", rec: newRecorder(r.plan.Connections)}
 	p.rec.Store(park.rec)
 	r.do(ctx, park, []*worker{p.holder}, func(ctx context.Context, _ *worker) { p.park(ctx) })
@@ -40,7 +42,7 @@ func (r *run) wait(ctx context.Context) {
 		p.rec.Store(stay.rec)
 		r.do(ctx, stay, []*worker{p.holder}, func(ctx context.Context, _ *worker) { p.stay(ctx, stay.rec) })
 	}
-	drain := &phase{name: "drain", rec: newRecorder(r.plan.Connections, "handoff", "release")}
+	drain := &phase{name: "drain", rec: p.handoffs}
 	p.rec.Store(drain.rec)
 	r.do(context.WithoutCancel(ctx), drain, []*worker{p.holder}, func(ctx context.Context, _ *worker) { p.drain(ctx, drain.rec) })
 }
@@ -52,22 +54,24 @@ func (p *waitRun) park(ctx context.Context) {
 		p.holder.failed(ctx, rec, code)
 		return
 	}
+	renewed := p.run.now()
 	for _, w := range p.run.loadWorkers() {
 		if ctx.Err() != nil {
 			return
 		}
+		renewed = p.renew(ctx, rec, renewed)
 		p.dialing <- struct{}{}
 		p.waiters.Add(1)
 		p.waiting.Go(func() { p.waiter(ctx, w) })
 	}
-	for due := p.run.now(); sleep(ctx, queuePollInterval); {
+	for sleep(ctx, queuePollInterval) {
 		if n, ok := p.queue(); ok && n >= p.waiters.Load() {
 			for range n {
 				rec.operation(p.holder.id) // their arrival times are unknown
 			}
 			return
 		}
-		due = p.renew(ctx, rec, due)
+		renewed = p.renew(ctx, rec, renewed)
 	}
 }
 
@@ -93,7 +97,7 @@ func (p *waitRun) waiter(ctx context.Context, w *worker) {
 		p.rec.Load().failed(w.id, code)
 		return
 	}
-	w.passOn(ctx, p.rec.Load(), c)
+	w.passOn(ctx, p.handoffs, c)
 }
 
 // queue returns the length of the lock's queue.
