@@ -44,7 +44,8 @@ func TestTwoReplacedPodsJoin(t *testing.T) {
 	n.cli(t, 2, "cluster remove doubledutch-0")
 	n.cli(t, 2, "cluster remove doubledutch-1")
 	n.helm(t, "--set 'joining={0,1}'")
-	n.sh(t, `kubectl delete pvc data-doubledutch-0 data-doubledutch-1 --wait=false; kubectl delete pod doubledutch-0 doubledutch-1`)
+	n.sh(t, `kubectl delete pvc data-doubledutch-0 data-doubledutch-1 --wait=false`)
+	n.deletePods(t, "doubledutch-0 doubledutch-1")
 	n.awaitMembers(t, 5)
 	n.requireHolder(t, 0, "payroll", "alice")
 }

@@ -53,7 +53,7 @@ func TestManual(t *testing.T) {
 	})
 	step(t, "all pods deleted", func(t *testing.T) {
 		n.watchLoad(t, func() {
-			n.sh(t, `kubectl delete pods -l app.kubernetes.io/name=doubledutch`)
+			n.deletePods(t, "-l app.kubernetes.io/name=doubledutch")
 			n.awaitMembers(t, 3)
 		})
 		n.requireHolder(t, 1, "web/deploy", "alice")

@@ -88,6 +88,17 @@ func (n *namespace) createSecrets(t *testing.T) {
 	n.follow(t, "secrets")
 }
 
+// deletePods deletes several pods of a StatefulSet, and waits until they are gone. kubectl's own wait
+// takes them in turn, and can hang on one that has already been replaced
+// (kubernetes/kubernetes#135562).
+func (n *namespace) deletePods(t *testing.T, pods string) {
+	t.Helper()
+	const uids = `-o jsonpath='{.items[*].metadata.uid}'`
+	deleted := strings.Fields(n.sh(t, `kubectl get pods %s %s`, pods, uids))
+	n.sh(t, `kubectl delete pods %s --wait=false`, pods)
+	n.await(t, "", `left=$(kubectl get pods %s); ! grep -E '%s' <<<"$left"`, uids, strings.Join(deleted, "|"))
+}
+
 // awaitMembers waits until the StatefulSet has that many pods, all current and ready, and all of
 // them are voters in one cluster.
 func (n *namespace) awaitMembers(t *testing.T, count int) {
