@@ -114,7 +114,6 @@ func (l language) measure(ctx context.Context, o *options, t targets) (_ *langua
 		}
 	}
 	for _, e := range all {
-		progress("%s: warming up %s", l.name, e.result.Library)
 		var url string
 		if url, err = e.url(ctx, e.service); err != nil {
 			return nil, err
@@ -123,8 +122,14 @@ func (l language) measure(ctx context.Context, o *options, t targets) (_ *langua
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, e.driver.stop()) }()
-		if _, err := e.driver.run(time.Duration(l.warmUp) * o.time); err != nil {
-			return nil, fmt.Errorf("%s: %w", e.result.Library, err)
+	}
+	// The warm-ups alternate too. After a long pause, a JVM reconnects and compiles much of its code again.
+	progress("%s: warming up", l.name)
+	for range l.warmUp {
+		for _, e := range all {
+			if _, err := e.driver.run(o.time); err != nil {
+				return nil, fmt.Errorf("%s: %w", e.result.Library, err)
+			}
 		}
 	}
 	for round := range o.rounds {
