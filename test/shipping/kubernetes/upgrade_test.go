@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	previousRelease = "86c150c4"
+	previousRelease = "c8871069"
 	previousImage   = "registry.example/doubledutch:" + previousRelease
 )
 
