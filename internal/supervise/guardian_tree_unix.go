@@ -85,14 +85,14 @@ func (g *guard) group() []process {
 	return members
 }
 
-// hasOnlyDaemons reports whether all descendants have left the command's session. A process group of
-// their own is not enough, because timeout(1) and job control give one to ordinary background work.
+// hasOnlyDaemons reports whether every descendant is in a session that a descendant leads. Ordinary
+// background work can have a process group of its own, from timeout(1) or job control. It can also be
+// in another session, which "su -c" has created for a shell that has since exited.
 func (g *guard) hasOnlyDaemons() bool {
-	all, errList := g.tree.list()
-	own, errSession := unix.Getsid(0)
-	return errList == nil && errSession == nil && !slices.ContainsFunc(all, func(p process) bool {
+	all, err := g.tree.list()
+	return err == nil && !slices.ContainsFunc(all, func(p process) bool {
 		session, err := unix.Getsid(p.pid)
-		return err != nil || session == own
+		return err != nil || !slices.ContainsFunc(all, func(leader process) bool { return leader.pid == session })
 	})
 }
 

@@ -144,6 +144,7 @@ func TestCronJobThatOverrunsFailsAndIsRetried(t *testing.T) {
 		"in the foreground":        {"sleep 600", "leave"},
 		"in the background":        {"sleep 600 >/dev/null 2>&1 &", "leave"},
 		"in its own process group": {"timeout 600 sleep 600 &", "wait"},
+		"in a session, as with su": {"setsid sh -c 'sleep 600 &'", "wait"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newCronJob(t, "[ -e again ] && exit; touch again; "+c.work).set("--leftover", c.leftover).set("--retry-delay", "1ms")
