@@ -3,6 +3,7 @@ package diagnostics
 import (
 	"fmt"
 	"regexp"
+	"slices"
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
@@ -47,9 +48,13 @@ func (c *TaskClock) nextStep(r *task.Report) string {
 
 // waitAdvice returns the advice to wait if an attempt is running or has been requested, and otherwise "".
 func waitAdvice(r *task.Report) string {
+	isRequestedRetry := func(run task.Run) bool { return run.SlotStart == r.RequestedRun && !run.IsManual() }
 	switch {
 	case r.Status == task.Running:
 		return "Wait for the running attempt to end."
+	case r.Requested && slices.ContainsFunc(r.PastRuns(), isRequestedRetry):
+		return "Wait for the next host that calls while no newer run is due, which starts the requested retry. " +
+			"If the hosts call only at the scheduled times, make that call by hand."
 	case r.Requested:
 		return "Wait for the next host that calls, which starts the requested run."
 	}

@@ -332,3 +332,22 @@ func TestUnknownRunOutlastsTheHistory(t *testing.T) {
 	s.settle(done, token, locktable.Done)
 	s.wantFindings()
 }
+
+func TestAdviceSaysThatARetryNeedsACallOfItsOwn(t *testing.T) {
+	s, j := newStory(t, command.Version), job{cron: nightly}
+	advisesCall := func() bool {
+		report, _ := s.table.TaskReport(taskName)
+		return strings.Contains(diagnostics.NewTaskClock(monday.Add(s.elapsed)).Analyze(&report)[0].Advice, "call by hand")
+	}
+	s.settle(retry, s.call(j, failure, 0), locktable.Done)
+	s.elapsed = day
+	s.call(j, failure, day) // the only call of that day
+	if !advisesCall() {
+		t.Error("the advice is to wait for a retry that no scheduled call starts")
+	}
+	s.elapsed += time.Hour
+	s.call(job{cron: nightly, maxAttempts: 1}, failure, 0)
+	if s.control(command.TaskControl_CONTROL_TRIGGER); advisesCall() {
+		t.Error("the advice is to call for a manual run, which shares the next attempt")
+	}
+}
