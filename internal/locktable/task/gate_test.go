@@ -351,3 +351,23 @@ func TestAdviceSaysThatARetryNeedsACallOfItsOwn(t *testing.T) {
 		t.Error("the advice is to call for a manual run, which shares the next attempt")
 	}
 }
+
+func TestVerdictResolvesTheManualRunThatSharedAnUnknownAttempt(t *testing.T) {
+	for verdict, want := range map[command.TaskVerdict]task.Outcome{done: task.RunSucceeded, retry: task.RunFailed} {
+		s, j := newStory(t, command.Version), job{cron: nightly}
+		s.call(j, success, 0)
+		s.elapsed = time.Hour
+		s.control(command.TaskControl_CONTROL_TRIGGER)
+		s.elapsed = day
+		a := s.claim(j)
+		a.AtMostOnce = true
+		token := s.apply(command.FromClaimTask(a)).Token
+		s.apply(command.FromFinishTask(&command.FinishTask{Name: taskName, Key: a.Key, Failed: true, Unknown: true}))
+		s.settle(verdict, token, locktable.Done)
+		report, _ := s.table.TaskReport(taskName)
+		runs := report.Runs()
+		if got := runs[slices.IndexFunc(runs, func(r task.Run) bool { return r.IsManual() })]; got.Outcome != want || got.SettledBy != "operator" {
+			t.Errorf("after %v, the manual run is %+v, want the outcome %d", verdict, got, want)
+		}
+	}
+}

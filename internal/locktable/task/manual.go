@@ -96,6 +96,22 @@ func (s *Store) endSharedAttempt(x *Task, c *grant.Claim, why grant.EndReason, h
 	}
 }
 
+// settleSharedAttempt passes a verdict on run to the manual runs that shared its last attempt, if the
+// outcome of that attempt was unknown. No verdict can name them.
+func (s *Store) settleSharedAttempt(x *Task, run *state, operator string) {
+	if x.series == nil {
+		return
+	}
+	for _, r := range x.series.runs {
+		if r.SharesAttempt() && r.Outcome == RunUnknown && r.Token == x.entryOf(run).Token {
+			if r.Outcome, r.SettledBy = RunFailed, strings.Clone(operator); run.status == Done {
+				r.Outcome = RunSucceeded
+			}
+			s.putRun(x, r)
+		}
+	}
+}
+
 // outcomeOfAttempt returns the outcome of a run whose only attempt has ended.
 func (x *Task) outcomeOfAttempt(why grant.EndReason) Outcome {
 	switch {
