@@ -235,6 +235,18 @@ func TestAliasOfRecordedAddressIsNotReported(t *testing.T) {
 	})
 }
 
+// A cluster of one is ready before it has recorded its address, as after a restore.
+func TestAddressOfTheOnlyMemberIsNotReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, dir := newSite(t), t.TempDir()
+		mustClose(t, s.mustStartOn(dir, "host1:7001", "host1:7001"))
+		n := s.mustStartOn(dir, "host2:7002", "host2:7002")
+		if m := n.Members(t.Context())[0]; m.RecordedAddress != "" || m.Address == string(n.Engine.ConfiguredServers()[0].Address) {
+			t.Errorf("got %+v, and %v in the log", m, n.Engine.ConfiguredServers())
+		}
+	})
+}
+
 // The log keeps the old addresses of two members that have swapped them. One of the two is elected,
 // because the third member reaches neither.
 func TestStatusAfterTwoMembersHaveSwappedAddresses(t *testing.T) {

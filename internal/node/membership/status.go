@@ -143,7 +143,7 @@ func (m *Manager) Members(ctx context.Context) []Status {
 		st.Name, st.Instance = raftutil.SplitServerID(s.ID)
 		st.Address, st.Voter = string(s.Address), s.Suffrage == raftutil.Voter
 		st.Leader, st.Self = s.ID == leader, s.ID == m.cluster.ID()
-		if s.Address != recorded.Address && !m.cluster.IsSingleServer() {
+		if s.Address != recorded.Address && len(servers) > 1 { // no node has to find the only member
 			probes.Go(func() {
 				if _, err := m.probeMember(ctx, recorded, probeTimeout); err != nil {
 					st.RecordedAddress = string(recorded.Address)
