@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -27,6 +28,8 @@ type pool struct {
 	ctx    context.Context //nolint:containedctx // bounds the dials, which outlive their requests
 	cancel context.CancelFunc
 	dials  sync.WaitGroup
+	// abandoned counts the dials in progress whose requests have ended.
+	abandoned atomic.Int32
 
 	mu     sync.Mutex // guards the fields below
 	idle   []*Conn    // most recently used last
@@ -41,6 +44,8 @@ const (
 	skipProbeWithin = time.Millisecond
 	dialTimeout     = 15 * time.Second
 	keepAlive       = 3 * time.Second // between TCP probes, and between HTTP/2 pings
+	// A silent host would otherwise cost a socket for each request that was made within dialTimeout.
+	maxAbandonedDials = baseTLSConns
 )
 
 // newPool returns nil if requests to base must go through net/http.
@@ -145,17 +150,20 @@ func (p *pool) get(ctx context.Context) (*Conn, error) {
 }
 
 // open returns the result of connect. If ctx ends first, the connection is still completed and
-// pooled. Otherwise a caller whose deadlines are shorter than a name lookup or a handshake would
-// never get one.
-func (p *pool) open(ctx context.Context, connect func() (*Conn, error)) (*Conn, error) {
+// pooled, up to maxAbandonedDials at a time. Otherwise a caller whose deadlines are shorter than a
+// name lookup or a handshake would never get one.
+func (p *pool) open(ctx context.Context, connect func(context.Context) (*Conn, error)) (*Conn, error) {
 	var c *Conn
-	done := make(chan error)
+	done, abandoned := make(chan error), make(chan struct{})
+	dial, cancel := context.WithCancel(p.ctx)
 	p.dials.Go(func() {
+		defer cancel()
 		var err error
-		c, err = connect()
+		c, err = connect(dial)
 		select {
 		case done <- err:
-		case <-ctx.Done():
+		case <-abandoned:
+			p.abandoned.Add(-1)
 			if err == nil {
 				p.put(c)
 			}
@@ -165,12 +173,16 @@ func (p *pool) open(ctx context.Context, connect func() (*Conn, error)) (*Conn, 
 	case err := <-done:
 		return c, err
 	case <-ctx.Done():
+		if p.abandoned.Add(1) > maxAbandonedDials {
+			cancel()
+		}
+		close(abandoned)
 		return nil, ctx.Err()
 	}
 }
 
-func (p *pool) connect() (*Conn, error) {
-	conn, err := p.dialer.DialContext(p.ctx, "tcp", p.address)
+func (p *pool) connect(ctx context.Context) (*Conn, error) {
+	conn, err := p.dialer.DialContext(ctx, "tcp", p.address)
 	if err != nil {
 		return nil, err
 	}

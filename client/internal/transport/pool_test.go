@@ -414,3 +414,33 @@ func TestCancelledRequestLeavesItsDialRunning(t *testing.T) {
 		t.Errorf("the pool has %d connections, want 1", len(pool.idle))
 	}
 }
+
+// Requests with short deadlines do not pile up sockets while a host is silent. Nothing is dialed.
+func TestAbandonedDialsAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &pool{ctx: t.Context()}
+		var dialing atomic.Int32
+		silent := func(ctx context.Context) (*Conn, error) {
+			dialing.Add(1)
+			defer dialing.Add(-1)
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			defer cancel()
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		for range 2 { // the first dials make room when they time out
+			for range 3 * maxAbandonedDials {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+				_, err := p.open(ctx, silent)
+				if cancel(); !errors.Is(err, context.DeadlineExceeded) {
+					t.Fatalf("got error %v, want a timeout", err)
+				}
+				synctest.Wait()
+			}
+			if n := dialing.Load(); n != maxAbandonedDials {
+				t.Errorf("got %d dials in progress, want %d", n, maxAbandonedDials)
+			}
+			p.dials.Wait()
+		}
+	})
+}

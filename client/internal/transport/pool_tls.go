@@ -141,8 +141,8 @@ func (p *pool) connectTLS(ctx context.Context) (*Conn, error) {
 }
 
 // handshake opens a connection that has already been counted as open.
-func (p *pool) handshake() (*Conn, error) {
-	c, err := p.connect()
+func (p *pool) handshake(ctx context.Context) (*Conn, error) {
+	c, err := p.connect(ctx)
 	if err != nil {
 		p.tls.open.Add(-1)
 		return nil, err
@@ -152,7 +152,7 @@ func (p *pool) handshake() (*Conn, error) {
 	config.ServerName, config.NextProtos = cmp.Or(config.ServerName, p.tls.serverName), []string{"http/1.1"}
 	secure := tls.Client(c.socket, config)
 	c.conn = secure
-	ctx, cancel := context.WithTimeout(p.ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err = secure.HandshakeContext(ctx); err == nil {
 		return c, nil
