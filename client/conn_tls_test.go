@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client/internal/transport"
 )
 
 // tlsServer is an https server that counts its connections.
@@ -160,4 +162,37 @@ func TestWrongPortIsExplained(t *testing.T) {
 	s, _ := countingServer(t, echoProtocol)
 	s.URL = strings.Replace(s.URL, "http:", "https:", 1)
 	wantFetch(t, clientFor(t, nil, s), request{}, "does not speak HTTPS")
+}
+
+// A leader that accepts no further connections still serves the request, but loses the preference.
+func TestFullLeaderIsNoLongerPreferred(t *testing.T) {
+	var isFull atomic.Bool
+	s := startTLS(t, func(w http.ResponseWriter, r *http.Request) {
+		if isFull.Load() && r.ProtoMajor == 1 {
+			w.Header().Set("Connection", "close")
+			http.Error(w, "The server has too many connections. Retry later, or raise --max-connections.", http.StatusServiceUnavailable)
+			return
+		}
+		echoProtocol(w, r)
+	}, bothProtocols())
+	c := s.client(t, s.trust())
+	leader := c.balancer.endpoints[0]
+	c.balancer.preferLeader(leader)
+	wantFetch(t, c, request{}, "HTTP/1.1")
+	if c.balancer.leader.Load() != leader {
+		t.Fatal("a leader with room is not preferred")
+	}
+	isFull.Store(true)
+	// A rejection counts only soon after an HTTP/2 response, so a stalled machine needs another try.
+	for try := 0; try < 10 && !leader.conns.IsFull(); try++ {
+		wantFetch(t, c, byProtocol["HTTP/2.0"], "HTTP/2.0")
+		c.balancer.leader.Store(leader)
+		c.try(t.Context(), &transport.Request{Method: http.MethodGet, Path: "/x"}, c.newAttempt(leader))
+	}
+	if c.balancer.leader.Load() != nil {
+		t.Error("the full leader is still preferred")
+	}
+	if c.balancer.preferLeader(leader); c.balancer.leader.Load() != nil {
+		t.Error("a search has made the full leader preferred again")
+	}
 }
