@@ -51,16 +51,19 @@ func (u *unreleased) finish(p *pendingRelease, res result) {
 
 // withdraw stops releasing a lock key with which the application acquires again. The server would
 // return the old grant, and a later release would free it under its new holder. For the same reason,
-// withdraw waits for a call that is in progress.
+// withdraw waits for a call that is in progress. If ctx ends first, the release stays pending, so
+// that the next acquire waits too.
 func (u *unreleased) withdraw(ctx context.Context, key string) {
-	var inProgress chan struct{}
-	u.mu.Lock()
-	if p := u.byKey[key]; p != nil {
-		inProgress = p.inProgress
-	}
-	delete(u.byKey, key)
-	u.mu.Unlock()
-	if inProgress != nil {
+	for ctx.Err() == nil {
+		u.mu.Lock()
+		p := u.byKey[key]
+		if p == nil || p.inProgress == nil {
+			delete(u.byKey, key)
+			u.mu.Unlock()
+			return
+		}
+		inProgress := p.inProgress
+		u.mu.Unlock()
 		select {
 		case <-inProgress:
 		case <-ctx.Done():

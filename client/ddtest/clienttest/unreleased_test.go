@@ -110,6 +110,24 @@ func TestAcquireWithKeyOfUnconfirmedReleaseKeepsLock(t *testing.T) {
 	}
 }
 
+func TestAcquireAfterCancelledOneStillWaitsForRelease(t *testing.T) {
+	inSession(t, func(ctx context.Context, s sessionTest) {
+		key := client.Key(client.NewKey())
+		first := must[*client.Lease](s.T)(s.session.Lock(ctx, "a", key))
+		s.outage.Stop()
+		s.server.Every(ddtest.Release).Late(3 * time.Second)
+		brief, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		go func() { unlock(s.T, first) }()
+		synctest.Wait()
+		_, err := s.session.Lock(brief, "a", key)
+		wantErr(s.T, err, context.DeadlineExceeded)
+		_, err = s.session.Lock(ctx, "a", key)
+		wantErr(s.T, err, client.ErrLost) // the release has spent the key
+		time.Sleep(5 * time.Second)
+	})
+}
+
 // A server that stops responds with "unavailable", although it keeps the waiter.
 func TestSessionReleasesWaiterOfUnavailableServer(t *testing.T) {
 	inSession(t, func(ctx context.Context, s sessionTest) {

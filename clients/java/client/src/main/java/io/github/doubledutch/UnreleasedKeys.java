@@ -44,11 +44,15 @@ final class UnreleasedKeys {
 	/**
 	 * Stops releasing a key with which the application acquires again. The server would return the
 	 * old grant, and a later release would free it under its new holder. For the same reason, this
-	 * waits for a release that is in progress.
+	 * waits for a release that is in progress. If it is interrupted, the release stays pending, so that
+	 * the next acquire waits too.
 	 */
 	void withdraw(String key) throws InterruptedException {
-		Semaphore idle = keys.remove(key);
-		if (idle != null) idle.acquire();
+		Semaphore idle = keys.get(key);
+		if (idle == null) return;
+		idle.acquire();
+		keys.remove(key, idle);
+		idle.release();
 	}
 
 	/** Sends the failed releases again, one at a time and in the background. */

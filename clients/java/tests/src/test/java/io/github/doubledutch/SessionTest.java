@@ -81,4 +81,18 @@ class SessionTest extends SharedServer {
 			lease.check();
 		}
 	}
+
+	@Test
+	void acquireAfterAnInterruptedOneStillWaitsForTheReleaseOfItsKey() throws Exception {
+		try (Session session = dd.session()) {
+			String key = DoubleDutch.newKey();
+			UnreleasedKeys.Release release = session.unreleased.add(key);
+			for (int i = 0; i < 2; i++) {
+				Thread.currentThread().interrupt(); // ends any wait at once
+				assertThrows(InterruptedException.class, () -> session.unreleased.withdraw(key));
+			}
+			release.finish(false);
+			session.request("own key").key(key).lock().close();
+		}
+	}
 }
