@@ -30,6 +30,13 @@ final class ApiClient {
 	private static final double FINAL_RESPONSE_GRACE = 1;
 	private static final double MIN_TRY_TIMEOUT = 0.02;
 	/**
+	 * A policy may shorten the client's try timeout to leave time for retries. It grows back by this
+	 * factor with each timeout, because the servers may be slow rather than silent.
+	 */
+	private static final double TRY_TIMEOUT_GROWTH = 1.5;
+	/** A shorter try timeout stays as it is, because the last try would have too little time left. */
+	private static final double MIN_GROWING_TRY = 1.5;
+	/**
 	 * Replaces the poll after a failed attempt. Only a response shows that an outage is over, and a
 	 * server that restarts often enough may never get to the end of a long poll.
 	 */
@@ -102,6 +109,7 @@ final class ApiClient {
 		boolean mayHaveApplied = false;
 		double retryAfter = 0; // the longest Retry-After of this round
 		double backoff = FIRST_BACKOFF;
+		double tryTimeout = policy.tryTimeout();
 		double denialDeadline = Double.POSITIVE_INFINITY;
 		Response rejection = null; // the latest error, if it is a denial or a foreign response
 		for (int tries = 1;; tries++) {
@@ -111,8 +119,11 @@ final class ApiClient {
 			double remaining = deadline - sent - poll;
 			// Share the time among the servers that have not been tried yet.
 			if (window != null) remaining /= Math.max(servers.size() - tries + 1, 1);
-			double timeout = Math.min(policy.tryTimeout(), Math.max(remaining, MIN_TRY_TIMEOUT));
+			double timeout = Math.min(tryTimeout, Math.max(remaining, MIN_TRY_TIMEOUT));
 			Reply reply = attempt(server, request, timeout, poll);
+			if (clock.now() >= sent + timeout + poll && tryTimeout >= MIN_GROWING_TRY && tryTimeout < settings.tryTimeout()) {
+				tryTimeout = Math.min(TRY_TIMEOUT_GROWTH * tryTimeout, settings.tryTimeout());
+			}
 			deadline = Math.min(deadline, clock.now() + policy.retryTimeout()); // the poll may have ended early
 			mayHaveApplied |= reply instanceof Reply.Received received && received.retried();
 			Problem problem = problemOf(server, reply);

@@ -22,6 +22,8 @@ final class FakeNetwork implements Clock, Transport {
 
 	final List<Request> requests = new CopyOnWriteArrayList<>();
 	volatile Server server = (to, request) -> success(request);
+	/** How many seconds each reply takes. */
+	volatile double responseTime;
 	private final Thread owner = Thread.currentThread();
 	private volatile double now;
 
@@ -44,7 +46,10 @@ final class FakeNetwork implements Clock, Transport {
 	public Reply send(Endpoint to, Request request, double timeout) throws InterruptedException {
 		requests.add(request);
 		Reply reply = server.handle(to, request);
-		if (reply != null) return reply;
+		if (reply != null && (responseTime == 0 || responseTime < timeout)) {
+			if (responseTime > 0) sleep(responseTime);
+			return reply;
+		}
 		sleep(timeout);
 		return new Reply.Failed("no response from " + to + " in time", true, false);
 	}

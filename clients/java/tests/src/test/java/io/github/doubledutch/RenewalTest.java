@@ -71,6 +71,26 @@ class RenewalTest {
 		assertEquals(197, lease.remaining().toSeconds());
 	}
 
+	@ParameterizedTest
+	@CsvSource({"a, 2.5", "'a,b,c', 2.5", "'silent:1,silent:2,c', 0.5"})
+	void renewalOfAShortLeaseWaitsForASlowServer(String servers, double responseTime) throws Exception {
+		Lease lease = network.client(servers).build().request("x").ttl(Duration.ofSeconds(10)).withoutRenewal().lock();
+		network.sleep(10 / 3d);
+		network.responseTime = responseTime;
+		network.server = (server, sent) -> server.host().equals("silent") ? null
+				: FakeNetwork.json(200, 0, Map.of("expires_in", 10));
+		assertTrue(lease.renewer.renewNow(Map.of()));
+	}
+
+	@Test
+	void renewalOfAVeryShortLeaseHasTimeForAThirdTry() throws Exception {
+		Lease lease = request.ttl(Duration.ofSeconds(3)).withoutRenewal().lock();
+		network.sleep(1);
+		network.responseTime = 0.25;
+		network.server = (server, sent) -> network.requests.size() <= 3 ? null : FakeNetwork.json(200, 0, Map.of("expires_in", 3));
+		assertTrue(lease.renewer.renewNow(Map.of()));
+	}
+
 	@Test
 	void notFoundFromAProxyIsNotALoss() {
 		Lease lease = request.withoutRenewal().lock();
