@@ -26,6 +26,7 @@ import java.util.concurrent.ThreadLocalRandom;
  * <p>The JVM's shutdown does not end an acquire, because a graceful shutdown waits for the work that
  * needs the lock. But from then on, each request asks for only a short wait. The queue position thus
  * lasts while the JVM runs, and ends before the JVM's shortened leases could pass to a dead waiter.
+ * A position with the application's own key is left alone, because a restarted JVM may resume it.
  */
 final class Acquisition implements ShutdownHook.Resource {
 	/**
@@ -64,6 +65,8 @@ final class Acquisition implements ShutdownHook.Resource {
 	private boolean pending;
 	/** Whether the server has queued or granted the request. */
 	private boolean isEstablished;
+	/** Whether the JVM's shutdown shortens the wait. */
+	private boolean mayShorten;
 	private int expiredGrants;
 	/** When the wait ends; in the past unless the acquire is in progress. */
 	private volatile double deadline = Double.NEGATIVE_INFINITY;
@@ -93,14 +96,15 @@ final class Acquisition implements ShutdownHook.Resource {
 	/** Acquires the target and returns the handler's result. Cancels the request on any failure. */
 	<T> T run(GrantHandler<T> handler) throws InterruptedException {
 		boolean isDelivered = false;
+		mayShorten = options.wait > SHUTDOWN_WAIT && !isUserKey;
 		try {
-			if (options.wait > SHUTDOWN_WAIT) ShutdownHook.register(this);
+			if (mayShorten) ShutdownHook.register(this);
 			T result = handler.accept(acquire());
 			isDelivered = true;
 			return result;
 		} finally {
 			deadline = Double.NEGATIVE_INFINITY;
-			if (options.wait > SHUTDOWN_WAIT) ShutdownHook.unregister(this);
+			if (mayShorten) ShutdownHook.unregister(this);
 			if (!isDelivered && pending && !isUserKey) cancelInBackground();
 		}
 	}
@@ -126,7 +130,7 @@ final class Acquisition implements ShutdownHook.Resource {
 		for (int keys = 1;;) {
 			if (options.session != null) options.session.check();
 			double remaining = Math.max(deadline - clock.now(), 0);
-			boolean isShortened = ShutdownHook.isShuttingDown() && remaining > SHUTDOWN_WAIT;
+			boolean isShortened = mayShorten && ShutdownHook.isShuttingDown() && remaining > SHUTDOWN_WAIT;
 			Response response = poll(isShortened ? SHUTDOWN_WAIT : remaining, Math.min(options.ttl / 3, isShortened ? SHUTDOWN_POLL : maxPoll));
 			maxPoll = Math.min(2 * maxPoll, MAX_POLL);
 			Problem problem = response.problem();

@@ -16,6 +16,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** What happens to leases and waiters when the JVM shuts down. */
@@ -126,6 +127,31 @@ class ShutdownTest extends SharedServer {
 		process.destroy();
 		process.waitFor();
 		dd.tryLock(delay, Duration.ofSeconds(20)).orElseThrow().close();
+	}
+
+	/** Prints the wait that an acquire asks for during the shutdown. Its server is a fake. */
+	static final class Waiter {
+		private Waiter() {}
+
+		public static void main(String[] arguments) {
+			Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+				FakeNetwork network = new FakeNetwork();
+				DoubleDutch.Builder builder = network.client("a");
+				LockRequest request = builder.build().request("x");
+				if (arguments[1].equals("own key")) request.key(DoubleDutch.newKey());
+				builder.build().lock("notices the shutdown");
+				network.requests.clear();
+				request.lock();
+				System.out.print(network.requests.get(0).body().get("wait"));
+			}));
+		}
+	}
+
+	@ParameterizedTest
+	@CsvSource({"default, 1.5", "own key, -1"})
+	void waitDuringTheShutdown(String kind, double want) throws Exception {
+		byte[] output = run(Waiter.class, kind).getInputStream().readAllBytes();
+		assertEquals(want, Double.parseDouble(new String(output, StandardCharsets.UTF_8)));
 	}
 
 	/** Holds one lock, and exits while a child process runs. The child ends with its input. */
