@@ -36,8 +36,8 @@ final class Acquisition implements ShutdownHook.Resource {
 	 */
 	private static final double FIRST_POLL = 1;
 	private static final double MAX_POLL = 5;
-	/** The wait and the poll of a request during the JVM's shutdown, in seconds. */
-	private static final double SHUTDOWN_WAIT = 1.5;
+	/** The shortest wait, and the poll, of a request during the JVM's shutdown, in seconds. */
+	private static final double MIN_SHUTDOWN_WAIT = 1.5;
 	private static final double SHUTDOWN_POLL = 0.25;
 	/** Longer waits (31 years) are sent as unlimited, because the server rejects huge durations. */
 	private static final double MAX_FINITE_WAIT = 1e9;
@@ -59,6 +59,8 @@ final class Acquisition implements ShutdownHook.Resource {
 	private final Target target;
 	private final AcquireOptions options;
 	private final boolean isUserKey;
+	/** The wait of a request during the JVM's shutdown. It ends before the shortened leases do. */
+	private final double shutdownWait;
 	/** The current lock key. */
 	private volatile String key;
 	/** Whether the server may have a grant or a queue position for the key. */
@@ -79,6 +81,7 @@ final class Acquisition implements ShutdownHook.Resource {
 		this.options = options;
 		clock = context.clock();
 		isUserKey = options.key != null;
+		shutdownWait = Math.max(context.settings().shutdownTtl() / 2, MIN_SHUTDOWN_WAIT);
 		key = isUserKey ? options.key : Names.newKey();
 	}
 
@@ -96,7 +99,7 @@ final class Acquisition implements ShutdownHook.Resource {
 	/** Acquires the target and returns the handler's result. Cancels the request on any failure. */
 	<T> T run(GrantHandler<T> handler) throws InterruptedException {
 		boolean isDelivered = false;
-		mayShorten = options.wait > SHUTDOWN_WAIT && !isUserKey;
+		mayShorten = options.wait > shutdownWait && !isUserKey;
 		try {
 			if (mayShorten) ShutdownHook.register(this);
 			T result = handler.accept(acquire());
@@ -115,8 +118,8 @@ final class Acquisition implements ShutdownHook.Resource {
 	 */
 	@Override
 	public void onShutdown(boolean hasChildren) throws InterruptedException {
-		if (deadline - clock.now() <= SHUTDOWN_WAIT) return;
-		context.api().call(request(SHUTDOWN_WAIT, SHUTDOWN_POLL), new RetryPolicy(SHUTDOWN_WAIT, SHUTDOWN_WAIT));
+		if (deadline - clock.now() <= shutdownWait) return;
+		context.api().call(request(shutdownWait, SHUTDOWN_POLL), new RetryPolicy(MIN_SHUTDOWN_WAIT, MIN_SHUTDOWN_WAIT));
 	}
 
 	private Grant acquire() throws InterruptedException {
@@ -130,13 +133,13 @@ final class Acquisition implements ShutdownHook.Resource {
 		for (int keys = 1;;) {
 			if (options.session != null) options.session.check();
 			double remaining = Math.max(deadline - clock.now(), 0);
-			boolean isShortened = mayShorten && ShutdownHook.isShuttingDown() && remaining > SHUTDOWN_WAIT;
-			Response response = poll(isShortened ? SHUTDOWN_WAIT : remaining, Math.min(options.ttl / 3, isShortened ? SHUTDOWN_POLL : maxPoll));
+			boolean isShortened = mayShorten && ShutdownHook.isShuttingDown() && remaining > shutdownWait;
+			Response response = poll(isShortened ? shutdownWait : remaining, Math.min(options.ttl / 3, isShortened ? SHUTDOWN_POLL : maxPoll));
 			maxPoll = Math.min(2 * maxPoll, MAX_POLL);
 			Problem problem = response.problem();
 			if (problem == null) {
 				// The state of a task ends the acquire, unless it may only mean that the short wait is over.
-				if (isShortened && isUnclaimedTask(response.body()) && clock.now() - response.sent() >= SHUTDOWN_WAIT) continue;
+				if (isShortened && isUnclaimedTask(response.body()) && clock.now() - response.sent() >= shutdownWait) continue;
 				Grant grant = readGrant(response);
 				if (grant != null) return grant;
 			} else if (problem.code().equals("no_task")) {

@@ -325,7 +325,8 @@ public final class DoubleDutch implements AutoCloseable {
 		 *
 		 * <p>Other clients wait this long after the exit. The cost of a short TTL is that work which
 		 * continues during the shutdown loses its lease in an equally short outage. A value as long
-		 * as the leases' own TTL leaves them unchanged.
+		 * as the leases' own TTL leaves them unchanged. Likewise, a waiter loses its queue position in
+		 * an outage of half this length.
 		 */
 		public Builder shutdownTtl(Duration duration) {
 			shutdownTtl = Seconds.positive("shutdownTtl", duration);

@@ -137,6 +137,7 @@ class ShutdownTest extends SharedServer {
 			Runtime.getRuntime().addShutdownHook(new Thread(() -> {
 				FakeNetwork network = new FakeNetwork();
 				DoubleDutch.Builder builder = network.client("a");
+				if (arguments[1].endsWith("S")) builder.shutdownTtl(Duration.parse(arguments[1]));
 				LockRequest request = builder.build().request("x");
 				if (arguments[1].equals("own key")) request.key(DoubleDutch.newKey());
 				builder.build().lock("notices the shutdown");
@@ -148,7 +149,7 @@ class ShutdownTest extends SharedServer {
 	}
 
 	@ParameterizedTest
-	@CsvSource({"default, 1.5", "own key, -1"})
+	@CsvSource({"default, 1.5", "own key, -1", "PT30S, 15", "PT1S, 1.5"})
 	void waitDuringTheShutdown(String kind, double want) throws Exception {
 		byte[] output = run(Waiter.class, kind).getInputStream().readAllBytes();
 		assertEquals(want, Double.parseDouble(new String(output, StandardCharsets.UTF_8)));
