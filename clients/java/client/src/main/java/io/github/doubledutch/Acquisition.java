@@ -7,6 +7,7 @@ import io.github.doubledutch.wire.Request;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
@@ -39,6 +40,12 @@ final class Acquisition implements ShutdownHook.Resource {
 	/** The shortest wait, and the poll, of a request during the JVM's shutdown, in seconds. */
 	private static final double MIN_SHUTDOWN_WAIT = 1.5;
 	private static final double SHUTDOWN_POLL = 0.25;
+	/**
+	 * How many waiters the shutdown may shorten. The frequent polls of many more would
+	 * crowd out the renewals of the shortened leases.
+	 */
+	static final int MAX_SHORTENED = 64;
+	private static final Semaphore SHORTENED = new Semaphore(MAX_SHORTENED);
 	/** Longer waits (31 years) are sent as unlimited, because the server rejects huge durations. */
 	private static final double MAX_FINITE_WAIT = 1e9;
 	/** How often a late grant is renewed before the servers count as too slow for its TTL. */
@@ -99,7 +106,7 @@ final class Acquisition implements ShutdownHook.Resource {
 	/** Acquires the target and returns the handler's result. Cancels the request on any failure. */
 	<T> T run(GrantHandler<T> handler) throws InterruptedException {
 		boolean isDelivered = false;
-		mayShorten = options.wait > shutdownWait && !isUserKey;
+		mayShorten = options.wait > shutdownWait && !isUserKey && SHORTENED.tryAcquire();
 		try {
 			if (mayShorten) ShutdownHook.register(this);
 			T result = handler.accept(acquire());
@@ -107,7 +114,10 @@ final class Acquisition implements ShutdownHook.Resource {
 			return result;
 		} finally {
 			deadline = Double.NEGATIVE_INFINITY;
-			if (mayShorten) ShutdownHook.unregister(this);
+			if (mayShorten) {
+				ShutdownHook.unregister(this);
+				SHORTENED.release();
+			}
 			if (!isDelivered && pending && !isUserKey) cancelInBackground();
 		}
 	}

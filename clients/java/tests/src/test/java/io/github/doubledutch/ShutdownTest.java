@@ -1,5 +1,6 @@
 package io.github.doubledutch;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -13,6 +14,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -141,6 +143,20 @@ class ShutdownTest extends SharedServer {
 				LockRequest request = builder.build().request("x");
 				if (arguments[1].equals("own key")) request.key(DoubleDutch.newKey());
 				builder.build().lock("notices the shutdown");
+				if (arguments[1].equals("crowd")) {
+					CountDownLatch waiting = new CountDownLatch(Acquisition.MAX_SHORTENED);
+					FakeNetwork silent = new FakeNetwork();
+					silent.server = (to, sent) -> {
+						waiting.countDown();
+						Thread.sleep(Long.MAX_VALUE);
+						return null;
+					};
+					DoubleDutch crowd = silent.client("a").build();
+					for (int i = 0; i < Acquisition.MAX_SHORTENED; i++) crowd.lockAsync("x");
+					assertDoesNotThrow(() -> await(waiting));
+				} else {
+					for (int i = 0; i < Acquisition.MAX_SHORTENED; i++) builder.build().lock("no longer waits");
+				}
 				network.requests.clear();
 				request.lock();
 				System.out.print(network.requests.get(0).body().get("wait"));
@@ -149,7 +165,7 @@ class ShutdownTest extends SharedServer {
 	}
 
 	@ParameterizedTest
-	@CsvSource({"default, 1.5", "own key, -1", "PT30S, 15", "PT1S, 1.5"})
+	@CsvSource({"default, 1.5", "own key, -1", "crowd, -1", "PT30S, 15", "PT1S, 1.5"})
 	void waitDuringTheShutdown(String kind, double want) throws Exception {
 		byte[] output = run(Waiter.class, kind).getInputStream().readAllBytes();
 		assertEquals(want, Double.parseDouble(new String(output, StandardCharsets.UTF_8)));
