@@ -117,6 +117,8 @@ type acquisition struct {
 	waits    waitState
 	late     bool // the grant arrived too late to be returned to the caller
 	onServer bool // the server may have a waiter or a lease for the lock key
+	// mayArriveLate means that an attempt has had no response, so that it may still reach a server.
+	mayArriveLate bool
 }
 
 func (c *Client) newAcquisition(names []string, set bool, o *lockOptions) *acquisition {
@@ -167,6 +169,7 @@ func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool
 	res := a.client.do(ctx, r, func(body []byte) bool {
 		return g.read(body) == nil && g.Key == a.body.Key && (g.Waiting || len(a.grantedLocks(&g)) > 0)
 	})
+	a.mayArriveLate = a.mayArriveLate || res.maybeApplied
 	switch {
 	case res.response != nil && g.Waiting:
 		a.onServer = true
@@ -184,7 +187,7 @@ func (a *acquisition) poll(ctx, callerCtx context.Context) (l *Lease, again bool
 	}
 	// Outside a session, a grant to such a waiter expires by itself.
 	a.onServer = a.onServer || (a.waits.interrupted && a.o.session != nil)
-	a.onServer = (a.onServer && !res.endsWait()) || res.maybeApplied
+	a.onServer = (a.onServer && !res.endsWait()) || res.maybeApplied || (a.mayArriveLate && a.o.session != nil)
 	a.giveUp(callerCtx)
 	return nil, false, res.asError()
 }
@@ -237,7 +240,7 @@ func (a *acquisition) giveUp(callerCtx context.Context) {
 	if !a.onServer || a.o.key != "" {
 		return
 	}
-	a.client.abandon(callerCtx, a.releaseRequest(), a.o.session.trackRelease(a.body.Key))
+	a.client.abandon(callerCtx, a.releaseRequest(), a.o.session.trackRelease(a.body.Key, a.mayArriveLate))
 }
 
 // abandon sends r in the background to release what an abandoned request may have left behind. If

@@ -163,7 +163,7 @@ func (l *Lease) startRelease() {
 	if l.session == nil && !l.renewals.isRunning() && l.releaseInline(before, k) {
 		return
 	}
-	finish := l.session.trackRelease(l.key)
+	finish := l.session.trackRelease(l.key, false)
 	started := l.client.inBackground(func(ctx context.Context) {
 		defer close(l.released)
 		l.renewals.wait() // wait for any renewal in progress

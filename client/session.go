@@ -114,13 +114,18 @@ func (s *Session) renew(ctx context.Context, until instant, use func(instant, *g
 }
 
 // trackRelease makes the session retry the release of key, unless the result that the caller
-// passes to finish confirms it. If s is nil, so is finish.
-func (s *Session) trackRelease(key string) (finish func(result)) {
+// passes to finish confirms it. mayArriveLate means that an acquire with key may still reach a
+// server. If s is nil, so is finish.
+func (s *Session) trackRelease(key string, mayArriveLate bool) (finish func(result)) {
 	if s == nil {
 		return nil
 	}
-	p := s.unreleased.add(key)
-	return func(res result) { s.unreleased.finish(p, res) }
+	settled := s.client.clock.now()
+	if mayArriveLate {
+		settled = settled.add(maxRequestDelay)
+	}
+	p := s.unreleased.add(key, settled)
+	return func(res result) { s.unreleased.finish(p, res, s.client.clock.now()) }
 }
 
 // number gives r the session's next sequence number, with which the server deduplicates retries for

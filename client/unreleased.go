@@ -6,7 +6,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 )
+
+// maxRequestDelay is how late an acquire may arrive, from a paused node or by TCP retransmission.
+const maxRequestDelay = 2 * time.Minute
 
 // unreleased holds the lock keys of a session that the application has given up, until the server
 // confirms that they hold nothing. Their locks would never expire, because the session's renewals
@@ -21,29 +25,31 @@ type unreleased struct {
 // pendingRelease is a release that the server has not confirmed.
 type pendingRelease struct {
 	key string
+	// settled is the instant from which a key that holds nothing will not get a lock either.
+	settled instant
 	// inProgress is closed when the current call for the release has ended, and is nil between calls.
 	inProgress chan struct{}
 }
 
 // add records that the caller is about to release key. The caller must then call finish.
-func (u *unreleased) add(key string) *pendingRelease {
+func (u *unreleased) add(key string, settled instant) *pendingRelease {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.byKey == nil {
 		u.byKey = map[string]*pendingRelease{}
 	}
-	p := &pendingRelease{key: key, inProgress: make(chan struct{})}
+	p := &pendingRelease{key: key, settled: settled, inProgress: make(chan struct{})}
 	u.byKey[key] = p
 	return p
 }
 
 // finish records the result of a call for p.
-func (u *unreleased) finish(p *pendingRelease, res result) {
+func (u *unreleased) finish(p *pendingRelease, res result, now instant) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	close(p.inProgress)
 	p.inProgress = nil
-	holdsNothing := res.response != nil || (res.err == nil && errors.Is(res.problem, ErrLost))
+	holdsNothing := res.response != nil || (res.err == nil && errors.Is(res.problem, ErrLost) && now >= p.settled)
 	if holdsNothing && u.byKey[p.key] == p {
 		delete(u.byKey, p.key)
 	}
@@ -86,7 +92,8 @@ func (u *unreleased) retry(c *Client) {
 		defer u.retrying.Unlock()
 		for _, p := range all {
 			if u.startRetry(p) {
-				u.finish(p, c.release(ctx, releaseKeyRequest(p.key)))
+				res := c.release(ctx, releaseKeyRequest(p.key))
+				u.finish(p, res, c.clock.now())
 			}
 		}
 	})

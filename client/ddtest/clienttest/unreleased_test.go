@@ -1,7 +1,9 @@
 package clienttest
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -139,4 +141,34 @@ func TestSessionReleasesWaiterOfUnavailableServer(t *testing.T) {
 			s.Error("the lock key was not released")
 		}
 	})
+}
+
+// A paused node may carry out an attempt long after the acquire has failed at another node.
+func TestSessionReleasesLockOfLateAttempt(t *testing.T) {
+	for _, isDelivered := range []bool{true, false} {
+		inSession(t, func(ctx context.Context, s sessionTest) {
+			s.outage.Stop()
+			held := must[*client.Lease](s.T)(dial(s.T, s.server).Lock(ctx, "a"))
+			first := make(chan []byte, 1)
+			s.server.Next(func(r *http.Request) bool {
+				if !ddtest.Acquire(r) {
+					return false
+				}
+				first <- must[[]byte](s.T)(io.ReadAll(r.Body))
+				return true
+			}).Swallow()
+			_, err := s.session.Lock(ctx, "a", client.Wait(10*time.Second))
+			wantErr(s.T, err, client.ErrHeld)
+			unlock(s.T, held)
+			time.Sleep(100 * time.Second)
+			if isDelivered {
+				late := must[*http.Response](s.T)(s.server.HTTPClient().Post(s.server.URL()+"/v1/locks/a", "application/json", bytes.NewReader(<-first)))
+				if err := late.Body.Close(); err != nil || late.StatusCode != http.StatusOK {
+					s.Fatalf("the late attempt got %s and error %v, want a grant", late.Status, err)
+				}
+			}
+			time.Sleep(15 * time.Second)
+			s.endOutage(0)
+		})
+	}
 }

@@ -72,6 +72,8 @@ final class Acquisition implements ShutdownHook.Resource {
 	private volatile String key;
 	/** Whether the server may have a grant or a queue position for the key. */
 	private boolean pending;
+	/** Whether an attempt has had no response, so that it may still reach a server. */
+	private boolean mayArriveLate;
 	/** Whether the server has queued or granted the request. */
 	private boolean isEstablished;
 	/** Whether the JVM's shutdown shortens the wait. */
@@ -118,7 +120,8 @@ final class Acquisition implements ShutdownHook.Resource {
 				ShutdownHook.unregister(this);
 				SHORTENED.release();
 			}
-			if (!isDelivered && pending && !isUserKey) cancelInBackground();
+			// Outside a session, the grant of a late attempt expires by itself.
+			if (!isDelivered && (pending || (mayArriveLate && options.session != null)) && !isUserKey) cancelInBackground();
 		}
 	}
 
@@ -191,14 +194,18 @@ final class Acquisition implements ShutdownHook.Resource {
 		// A server that stops responds with "unavailable", but keeps the waiter. Outside a session, a
 		// grant to that waiter expires by itself.
 		boolean wasPending = pending || (options.session != null && wait > 0);
+		boolean hadUnanswered = mayArriveLate;
 		pending = true;
+		mayArriveLate = true;
 		Response response;
 		try {
 			response = context.api().call(request, policy(Math.min(poll, wait)));
 		} catch (UnavailableException e) {
 			pending = wasPending || e instanceof UnknownOutcomeException;
+			mayArriveLate = hadUnanswered || e instanceof UnknownOutcomeException;
 			throw e;
 		}
+		mayArriveLate = hadUnanswered || response.retried();
 		Problem problem = response.problem();
 		if (problem == null) return response;
 		// Only a verdict on the lock key ends its wait, and an unanswered attempt may still arrive.
@@ -283,10 +290,10 @@ final class Acquisition implements ShutdownHook.Resource {
 	}
 
 	private UnreleasedKeys.Release trackRelease() {
-		return options.session == null ? UnreleasedKeys.Release.UNTRACKED : options.session.unreleased.add(key);
+		return options.session == null ? UnreleasedKeys.Release.UNTRACKED : options.session.unreleased.add(key, mayArriveLate);
 	}
 
-	/** Returns whether the server said that the key is released or holds nothing. */
+	/** Returns whether the key is released, or holds nothing and never will. */
 	private boolean cancelWithRetries() {
 		double cancelDeadline = clock.now() + CANCEL_TIMEOUT;
 		try {
@@ -296,7 +303,7 @@ final class Acquisition implements ShutdownHook.Resource {
 				rejection = cancel(cancelDeadline - clock.now());
 				if (rejection == null) return true;
 			}
-			return rejection.meansLost();
+			return rejection.meansLost() && !mayArriveLate;
 		} catch (UnavailableException | InterruptedException e) {
 			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to cancel an acquire", e);
 			return false;

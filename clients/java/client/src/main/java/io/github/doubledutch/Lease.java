@@ -155,7 +155,7 @@ public final class Lease extends Kept implements AutoCloseable {
 
 	@Override
 	UnreleasedKeys.Release trackRelease() {
-		return parent instanceof Session session ? session.unreleased.add(key) : super.trackRelease();
+		return parent instanceof Session session ? session.unreleased.add(key, false) : super.trackRelease();
 	}
 
 	/** Returns a supplier of the release requests that does not keep this lease reachable. */

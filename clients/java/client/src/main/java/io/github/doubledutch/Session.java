@@ -30,7 +30,7 @@ public final class Session extends Kept implements AutoCloseable {
 		super(context, validity, null, path(id) + "/renew", Map.of());
 		this.id = id;
 		this.ttl = ttl;
-		unreleased = new UnreleasedKeys(context.api());
+		unreleased = new UnreleasedKeys(context.api(), context.clock());
 	}
 
 	static Session open(ClientContext context, Duration requestedTtl, double maxHold) {

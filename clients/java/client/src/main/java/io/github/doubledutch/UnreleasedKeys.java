@@ -1,5 +1,6 @@
 package io.github.doubledutch;
 
+import io.github.doubledutch.wire.Clock;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
@@ -12,6 +13,8 @@ import java.util.concurrent.Semaphore;
 final class UnreleasedKeys {
 	/** For how many seconds one release is retried after a renewal. */
 	private static final double RETRY_TIMEOUT = 5;
+	/** How many seconds late an acquire may arrive, from a paused node or by TCP retransmission. */
+	private static final double MAX_REQUEST_DELAY = 120;
 
 	/** A release in progress. */
 	interface Release {
@@ -22,22 +25,33 @@ final class UnreleasedKeys {
 		void finish(boolean isConfirmed);
 	}
 
+	/**
+	 * @param idle has a permit while no release of the key is in progress
+	 * @param settled the clock time from which a key that holds nothing will not get a lock either
+	 */
+	private record Pending(Semaphore idle, double settled) {}
+
 	private final ApiClient api;
-	/** The semaphore of a key has a permit while no release of that key is in progress. */
-	private final Map<String, Semaphore> keys = new ConcurrentHashMap<>();
+	private final Clock clock;
+	private final Map<String, Pending> keys = new ConcurrentHashMap<>();
 	private final Semaphore retrying = new Semaphore(1);
 
-	UnreleasedKeys(ApiClient api) {
+	UnreleasedKeys(ApiClient api, Clock clock) {
 		this.api = api;
+		this.clock = clock;
 	}
 
-	/** Records that the caller is about to release the key. The caller must finish the result. */
-	Release add(String key) {
-		Semaphore idle = new Semaphore(0);
-		keys.put(key, idle);
+	/**
+	 * Records that the caller is about to release the key. The caller must finish the result.
+	 *
+	 * @param mayArriveLate whether an acquire with the key may still reach a server
+	 */
+	Release add(String key, boolean mayArriveLate) {
+		Pending pending = new Pending(new Semaphore(0), clock.now() + (mayArriveLate ? MAX_REQUEST_DELAY : 0));
+		keys.put(key, pending);
 		return isConfirmed -> {
-			if (isConfirmed) keys.remove(key, idle);
-			idle.release();
+			if (isConfirmed) keys.remove(key, pending);
+			pending.idle.release();
 		};
 	}
 
@@ -48,20 +62,24 @@ final class UnreleasedKeys {
 	 * the next acquire waits too.
 	 */
 	void withdraw(String key) throws InterruptedException {
-		Semaphore idle = keys.get(key);
-		if (idle == null) return;
-		idle.acquire();
-		keys.remove(key, idle);
-		idle.release();
+		Pending pending = keys.get(key);
+		if (pending == null) return;
+		pending.idle.acquire();
+		keys.remove(key, pending);
+		pending.idle.release();
+	}
+
+	boolean isEmpty() {
+		return keys.isEmpty();
 	}
 
 	/** Sends the failed releases again, one at a time and in the background. */
 	void retry() {
-		if (keys.isEmpty()) return;
+		if (isEmpty()) return;
 		Background.tryRun(() -> {
 			if (!retrying.tryAcquire()) return;
 			try {
-				for (Map.Entry<String, Semaphore> entry : keys.entrySet()) retry(entry.getKey(), entry.getValue());
+				for (Map.Entry<String, Pending> entry : keys.entrySet()) retry(entry.getKey(), entry.getValue());
 			} catch (UnavailableException | InterruptedException e) {
 				ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to release a lock of the session; will retry after the next renewal", e);
 			} finally {
@@ -70,14 +88,14 @@ final class UnreleasedKeys {
 		});
 	}
 
-	private void retry(String key, Semaphore idle) throws InterruptedException {
-		if (!idle.tryAcquire()) return;
+	private void retry(String key, Pending pending) throws InterruptedException {
+		if (!pending.idle.tryAcquire()) return;
 		try {
-			if (keys.get(key) != idle) return;
+			if (keys.get(key) != pending) return;
 			Problem problem = api.call(Routes.release(key), new RetryPolicy(RETRY_TIMEOUT, api.settings.tryTimeout())).problem();
-			if (problem == null || problem.meansLost()) keys.remove(key, idle);
+			if (problem == null || (problem.meansLost() && clock.now() >= pending.settled)) keys.remove(key, pending);
 		} finally {
-			idle.release();
+			pending.idle.release();
 		}
 	}
 }

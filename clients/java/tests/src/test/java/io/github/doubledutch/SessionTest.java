@@ -6,7 +6,9 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 
 class SessionTest extends SharedServer {
@@ -86,13 +88,49 @@ class SessionTest extends SharedServer {
 	void acquireAfterAnInterruptedOneStillWaitsForTheReleaseOfItsKey() throws Exception {
 		try (Session session = dd.session()) {
 			String key = DoubleDutch.newKey();
-			UnreleasedKeys.Release release = session.unreleased.add(key);
+			UnreleasedKeys.Release release = session.unreleased.add(key, false);
 			for (int i = 0; i < 2; i++) {
 				Thread.currentThread().interrupt(); // ends any wait at once
 				assertThrows(InterruptedException.class, () -> session.unreleased.withdraw(key));
 			}
 			release.finish(false);
 			session.request("own key").key(key).lock().close();
+		}
+	}
+
+	/** The first poll may still be in a paused node, and get the lock after the second has failed. */
+	@Test
+	void keyOfAnUnansweredAcquireIsReleasedForTwoMinutes() throws Exception {
+		FakeNetwork network = new FakeNetwork();
+		AtomicInteger polls = new AtomicInteger();
+		AtomicInteger releases = new AtomicInteger();
+		network.server = (to, sent) -> {
+			if (sent.path().equals("/v1/holds")) {
+				releases.incrementAndGet();
+				return FakeNetwork.problem(404, "not_held", 0);
+			}
+			if (sent.path().startsWith("/v1/sessions")) {
+				Object id = sent.body() == null ? "" : sent.body().get("id");
+				return FakeNetwork.json(200, 0, Map.of("id", id, "expires_in", 3600, "released", true));
+			}
+			return switch (polls.incrementAndGet()) {
+				case 1 -> null;
+				case 2 -> FakeNetwork.json(202, 0, Map.of("key", sent.body().get("key"), "waiting", true));
+				default -> FakeNetwork.problem(409, "deadlock", 0);
+			};
+		};
+		try (Session session = network.client("a").build().session()) {
+			assertThrows(DeadlockException.class, () -> session.lock("x"));
+			network.sleep(110);
+			await("the release is repeated after not_held", () -> {
+				session.afterRenewal();
+				return releases.get() > 10;
+			});
+			network.sleep(20);
+			await("the session has forgotten the key", () -> {
+				session.afterRenewal();
+				return session.unreleased.isEmpty();
+			});
 		}
 	}
 }
