@@ -37,8 +37,9 @@ final class Acquisition implements ShutdownHook.Resource {
 	 */
 	private static final double FIRST_POLL = 1;
 	private static final double MAX_POLL = 5;
-	/** The shortest wait, and the poll, of a request during the JVM's shutdown, in seconds. */
+	/** Bounds of the wait, and the poll, of a request during the JVM's shutdown, in seconds. */
 	private static final double MIN_SHUTDOWN_WAIT = 1.5;
+	private static final double MAX_SHUTDOWN_WAIT = 15;
 	private static final double SHUTDOWN_POLL = 0.25;
 	/**
 	 * How many waiters the shutdown may shorten. The frequent polls of many more would
@@ -90,7 +91,7 @@ final class Acquisition implements ShutdownHook.Resource {
 		this.options = options;
 		clock = context.clock();
 		isUserKey = options.key != null;
-		shutdownWait = Math.max(context.settings().shutdownTtl() / 2, MIN_SHUTDOWN_WAIT);
+		shutdownWait = Math.min(Math.max(context.settings().shutdownTtl() / 2, MIN_SHUTDOWN_WAIT), MAX_SHUTDOWN_WAIT);
 		key = isUserKey ? options.key : Names.newKey();
 	}
 

@@ -165,7 +165,7 @@ class ShutdownTest extends SharedServer {
 	}
 
 	@ParameterizedTest
-	@CsvSource({"default, 1.5", "own key, -1", "crowd, -1", "PT30S, 15", "PT1S, 1.5"})
+	@CsvSource({"default, 1.5", "own key, -1", "crowd, -1", "PT20S, 10", "PT1S, 1.5", "PT99999999S, 15"})
 	void waitDuringTheShutdown(String kind, double want) throws Exception {
 		byte[] output = run(Waiter.class, kind).getInputStream().readAllBytes();
 		assertEquals(want, Double.parseDouble(new String(output, StandardCharsets.UTF_8)));
