@@ -23,7 +23,7 @@ from .cluster_check import check_cluster
 from .errors import Deadlock, Held, LeaseLost, Problem, Refused, Unavailable, Unknown
 from .flow import CLEANUP_TIMEOUT, CallResult, Flow, Settings, WaitWindow, call, notify, sleep_until
 from .protocol import Target
-from .releasing import UnconfirmedReleases, clean_up
+from .releasing import LATE_ACQUIRE_WINDOW, UnconfirmedReleases, clean_up
 from .validity import Validity
 from .values import check_key
 from .wire import Request
@@ -77,6 +77,7 @@ class Acquisition:
     max_hold: float | None = None
     key: str = field(default_factory=protocol.new_key, repr=False)
     pending: bool = False
+    unanswered: bool = False  # an attempt has had no response, and may still arrive
     established: bool = False  # the server has queued or granted the request
     own_key: bool = False
     """The caller supplied the lock key and may retry with it, so it is never replaced or released.
@@ -172,9 +173,11 @@ def _poll(
             acquisition.release_after_renewal()
         raise
     fields, problem = result.fields, result.problem
+    # A late grant for an earlier poll matters only in a session, where it would never expire.
+    acquisition.unanswered = result.retried or (acquisition.unanswered and acquisition.unconfirmed is not None)
     if problem is not None:
         # Only a verdict on the lock key ends its wait, and an unanswered attempt may still arrive.
-        acquisition.pending = result.retried or (before and not protocol.means_ended(problem))
+        acquisition.pending = acquisition.unanswered or (before and not protocol.means_ended(problem))
         if acquisition.session is not None and problem.code in ("no_session", "session_private"):
             acquisition.session.lose(str(problem), problem)
             acquisition.session.check("the session")
@@ -239,7 +242,7 @@ def abandon_acquire(settings: Settings, acquisition: Acquisition, within: float 
     """
     requests = [protocol.release(acquisition.key)]
     if acquisition.unconfirmed is not None:
-        acquisition.release_after_renewal()
+        acquisition.unconfirmed.add(acquisition.key, requests[0], settings.clock() + LATE_ACQUIRE_WINDOW)
         return clean_up(settings, *requests, within=within, on_success=partial(acquisition.unconfirmed.discard, acquisition.key))
     if acquisition.target.is_task:
         requests.insert(0, protocol.fail(acquisition.target, acquisition.key, "the claim was abandoned before the work started"))

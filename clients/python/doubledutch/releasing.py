@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Callable
 
 from . import protocol
@@ -14,6 +15,11 @@ from .wire import Request
 CLEANUP_PAUSES = (0.1, 0.4, 1.0)
 """Pauses, in seconds, before retrying a release that found nothing. The release may have overtaken
 the acquire that it is meant to undo.
+"""
+
+LATE_ACQUIRE_WINDOW = 120.0
+"""For how many seconds a session expects that an unanswered acquire may still arrive, for example
+from a node that was paused.
 """
 
 _ENDED_CODES = frozenset(("not_held", "broken", "key_spent", "no_session"))
@@ -77,10 +83,11 @@ class UnconfirmedReleases:
     """
 
     def __init__(self) -> None:
-        self._requests: dict[str, Request] = {}  # by lock key
+        self._requests: dict[str, tuple[Request, float]] = {}  # by lock key
 
-    def add(self, key: str, request: Request) -> None:
-        self._requests[key] = request
+    def add(self, key: str, request: Request, until: float = -math.inf) -> None:
+        """Adds a release. Before the clock time `until`, it is retried even if it finds nothing."""
+        self._requests[key] = request, until
 
     def discard(self, key: str) -> None:
         self._requests.pop(key, None)
@@ -88,18 +95,18 @@ class UnconfirmedReleases:
     def retry(self, settings: Settings, within: float) -> Flow[None]:
         """Sends the releases for at most `within` seconds, and keeps those that stay unconfirmed."""
         end = settings.clock() + within
-        for key, request in self._requests.copy().items():
+        for key, (request, until) in self._requests.copy().items():
             left = end - settings.clock()
             if left <= 0:
                 return
             self.discard(key)
             try:
                 problem = (yield from send_release(settings, request, left, settings.try_timeout)).problem
-                if problem is None or protocol.means_ended(problem):
+                if problem is None or (protocol.means_ended(problem) and settings.clock() >= until):
                     continue
             except Unavailable:
                 pass
-            self.add(key, request)  # at the end, so that it cannot starve the others
+            self.add(key, request, until)  # at the end, so that it cannot starve the others
 
 
 def release_key(settings: Settings, key: str) -> Flow[bool]:

@@ -11,7 +11,7 @@ from typing import Any, Callable
 from unittest import mock
 
 from doubledutch import protocol, tasks
-from doubledutch.acquiring import Acquisition, Place, acquire, open_session
+from doubledutch.acquiring import Acquisition, Place, abandon_acquire, acquire, open_session
 from doubledutch.clock import best_clock
 from doubledutch.errors import (
     Deadlock,
@@ -25,7 +25,7 @@ from doubledutch.errors import (
     Unavailable,
     Unknown,
 )
-from doubledutch.flow import Send, call
+from doubledutch.flow import Send, call, sleep_until
 from doubledutch.model import EventReader
 from doubledutch.releasing import UnconfirmedReleases, release
 from doubledutch.renewing import Renewal, SessionLock, check_session_locks, renew_until_lost
@@ -385,6 +385,23 @@ class FlowTest(unittest.TestCase):
             assert acquisition.unconfirmed is not None
             self.world.result(acquisition.unconfirmed.retry(self.settings(), 5))
             self.assertEqual(len(self.sent) - before, releases)
+
+    def test_session_repeats_a_release_while_an_unanswered_attempt_may_arrive(self) -> None:
+        not_held, released = problem(404, "not_held"), response(200, {"released": True})
+        for replies in ([not_held] * 3, [not_held, released]):
+            self.script(TransportFailure("reset", True), response(202, {"waiting": True}), (3, problem(409, "held")))
+            s, unconfirmed = self.settings(try_timeout=20), UnconfirmedReleases()
+            acquisition = self.acquisition(3, unconfirmed=unconfirmed)
+            self.assertRaises(Held, self.world.result, acquire(s, acquisition))
+            self.assertTrue(acquisition.pending)
+            self.script(not_held)
+            self.world.result(abandon_acquire(s, acquisition))
+            self.script(*replies)
+            before = len(self.sent)
+            for _ in range(5):
+                self.world.result(sleep_until(s, self.world.now + 50))
+                self.world.result(unconfirmed.retry(s, 5))
+            self.assertEqual(len(self.sent) - before, len(replies))
 
     def test_progress_just_before_max_hold_names_that_limit(self) -> None:
         self.script(response(200, GRANT), delay=0.1)

@@ -39,7 +39,7 @@ export class Session extends Held {
 	readonly #ownId: boolean;
 	#sequence = 0;
 	readonly #leases = new Set<Lease>();
-	readonly #unconfirmed = new UnconfirmedReleases();
+	readonly #unconfirmed = new UnconfirmedReleases(() => this.core.platform.now());
 
 	/** @internal */
 	constructor(core: Core, id: string, ownKey: boolean) {

@@ -11,12 +11,18 @@ export function confirmsRelease(result: Result): boolean {
  * itself, so a lost release would block it for as long as the session lasts.
  */
 export class UnconfirmedReleases {
-	/** Sends the release of each lock key. */
-	readonly #releases = new Map<string, () => Promise<Result>>();
+	readonly #now: () => number;
+	/** The release of each lock key. */
+	readonly #releases = new Map<string, { readonly send: () => Promise<Result>; readonly until: number }>();
 	#inFlight: { readonly key: string; readonly result: Promise<Result> } | undefined;
 
-	add(key: string, release: () => Promise<Result>): void {
-		this.#releases.set(key, release);
+	constructor(now: () => number) {
+		this.#now = now;
+	}
+
+	/** Adds a release. For the first `persistFor` ms, it is retried even if it finds nothing. */
+	add(key: string, send: () => Promise<Result>, persistFor = 0): void {
+		this.#releases.set(key, { send, until: this.#now() + persistFor });
 	}
 
 	/**
@@ -31,13 +37,16 @@ export class UnconfirmedReleases {
 	/** Sends the releases one after another, until one stays unconfirmed. */
 	async retry(): Promise<void> {
 		if (this.#inFlight) return;
-		for (const [key, release] of this.#releases) {
-			this.#inFlight = { key, result: release() };
+		for (const key of [...this.#releases.keys()]) {
+			const release = this.#releases.get(key);
+			if (!release) continue; // withdrawn meanwhile
+			this.#inFlight = { key, result: release.send() };
 			const result = await this.#inFlight.result;
 			this.#inFlight = undefined;
-			if (!this.#releases.delete(key) || confirmsRelease(result)) continue;
+			const isOver = result.kind === "success" || (confirmsRelease(result) && this.#now() >= release.until);
+			if (!this.#releases.delete(key) || isOver) continue;
 			this.#releases.set(key, release); // at the end, so that it cannot starve the others
-			return;
+			if (!confirmsRelease(result)) return;
 		}
 	}
 }

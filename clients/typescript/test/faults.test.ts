@@ -608,8 +608,9 @@ describe("a session after an outage", () => {
 	/** Opens a session on a server that, while it is down, grants locks without responding, and releases none. */
 	async function open() {
 		const world = new World();
-		const server = { isDown: false, isStopping: false, held: new Set<string>(), releases: 0, releaseDelay: 0 };
-		const network: Network = async (request) => {
+		const replies: (SimResponse | undefined)[] = []; // for the next acquires; `undefined` never responds
+		const server = { isDown: false, isStopping: false, held: new Set<string>(), releases: 0, releaseDelay: 0, replies, lastKey: "" };
+		const network: Network = async (request, signal) => {
 			request.onSend();
 			if (request.url.includes("/v1/sessions")) return replyOf({ status: 200, body: { ttl: 30, expires_in: 30, locks: [], key_count: 9 } });
 			if (request.url.endsWith("/v1/cluster/id")) return replyOf(problem(404, "no_route"));
@@ -620,6 +621,11 @@ describe("a session after an outage", () => {
 				return replyOf(server.held.delete(request.headers["Lock-Key"] ?? "") ? { status: 200, body: { released: true } } : problem(404, "not_held"));
 			}
 			const { key } = JSON.parse(request.body ?? "{}") as { key: string };
+			server.lastKey = key;
+			if (replies.length > 0) {
+				const reply = replies.shift();
+				return reply ? replyOf({ ...reply, body: { key, ...reply.body } }) : untilAborted(signal);
+			}
 			server.held.add(key);
 			if (server.isStopping) return replyOf(problem(503, "unavailable"));
 			if (server.isDown) throw new TransportError("connection reset");
@@ -645,6 +651,21 @@ describe("a session after an outage", () => {
 			await world.run(world.sleep(60_000));
 			assert.equal(server.releases, releases);
 			session.check();
+		});
+	}
+
+	for (const arrives of [true, false]) {
+		it(`releases for two minutes after an unanswered attempt that ${arrives ? "arrives late" : "never arrives"}`, async () => {
+			const { world, server, session } = await open();
+			server.replies.push(undefined, { status: 202, body: { waiting: true } }, problem(409, "held"));
+			await assert.rejects(world.run(session.lock("db", { wait: "20s" })), HeldError);
+			await world.run(world.sleep(100_000));
+			if (arrives) server.held.add(server.lastKey);
+			await world.run(world.sleep(40_000));
+			assert.equal(server.held.size, 0);
+			const { releases } = server;
+			await world.run(world.sleep(60_000));
+			assert.equal(server.releases, releases);
 		});
 	}
 
