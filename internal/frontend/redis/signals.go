@@ -43,6 +43,16 @@ func (c *client) requireForSignal(permission acl.Permission, key string) error {
 	return nil
 }
 
+// checkSignalWritable returns an error if a key is a signal list, and the client may neither acquire
+// nor break the list's lock. Libraries also signal when they delete another client's lock.
+func (c *client) checkSignalWritable(key string) error {
+	err := c.requireForSignal(acl.Lock, key)
+	if err != nil && c.requireForSignal(acl.Break, key) == nil {
+		return nil
+	}
+	return err
+}
+
 // onSignal returns the handler of a list command, which accepts only signal lists.
 func onSignal(command string, f func(t *tx, k *key, args []string) (any, error)) func(*tx, []string) (any, error) {
 	return func(t *tx, args []string) (any, error) {

@@ -25,3 +25,13 @@ func TestSignalListNeedsThePermissionForItsLock(t *testing.T) {
 		owner.expect(":1", "DEL", list)
 	}
 }
+
+func TestBreakingALockMaySignalItsWaiters(t *testing.T) {
+	s := newServer(t)
+	owner := s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:lock:web/*"}})
+	operator := s.connectAs(&command.AccessToken{Name: "ops", Rights: []string{"break:lock:web/*"}})
+	owner.expect("+OK", setNXCommand("lock:web/a", "mine")...)
+	const forceRelease = `redis.call("del", KEYS[2]) redis.call("lpush", KEYS[2], 1) return redis.call("del", KEYS[1])`
+	operator.expect(":1", "EVAL", forceRelease, "2", "lock:web/a", signalPrefix+"web/a")
+	operator.expect("-NOPERM", "LPUSH", signalPrefix+"db/a", "1")
+}

@@ -36,7 +36,7 @@ func (t *tx) put(name string, k *key, v value) error {
 		if len(name)+len(v.text) > maxAuxKeyBytes {
 			return errAuxKeyTooLong
 		}
-		if err := t.c.requireForSignal(acl.Lock, name); err != nil {
+		if err := t.c.checkSignalWritable(name); err != nil {
 			return err
 		}
 	default:
@@ -57,7 +57,7 @@ func (t *tx) remove(name string, k *key) error {
 	if isMarker(name) && t.scripted && k.before.exists {
 		return errMarkerDeleted
 	}
-	if err := t.c.requireForSignal(acl.Lock, name); err != nil {
+	if err := t.c.checkSignalWritable(name); err != nil {
 		return err
 	}
 	if !isAuxKey(name) {
