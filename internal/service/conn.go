@@ -14,6 +14,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
 // Conn is the connection of a non-HTTP client, and the Client for all its requests. A frontend
@@ -201,7 +202,11 @@ func (c *Conn) Caller() auth.Caller {
 
 // Context implements Client. It is never cancelled, because a client that has closed its sending
 // half still reads the responses.
-func (c *Conn) Context() context.Context { return context.Background() }
+func (c *Conn) Context() context.Context { return patient }
+
+// Redis libraries retry a fixed number of times, with short pauses and at the same address. If each
+// attempt failed at once, they would stop renewing their locks early in an outage.
+var patient = node.WithPatience(context.Background())
 
 // Wait implements Client. On systems that cannot report a disconnect, Wait reads ahead by one byte
 // instead. It then misses a disconnect that follows further input, and clears the read deadline

@@ -44,6 +44,31 @@ func TestOutageClosesEarlierConnectionsAtTheirNextCommand(t *testing.T) {
 	})
 }
 
+// A library with a fixed number of retries would otherwise use them up early in the outage.
+func TestCommandsWaitForALeaderThroughoutAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := nodetest.OpenTrio(t)
+		follower := cluster.Followers()[0]
+		s := serveNode(t, follower)
+		s.connect().expect("+OK", setNXCommand("a", "mine")...)
+		cluster.Isolate(follower.Addr(), true)
+		time.Sleep(8 * time.Second)
+		c := s.connect()
+		for _, args := range [][]string{{"SET", "a", "mine", "IFEQ", "mine", "PX", "60000"}, {"GET", "a"}} {
+			start := time.Now()
+			c.send(args)
+			time.Sleep(time.Second)
+			if _, err := follower.Propose(t.Context(), nodetest.TryLockCmd("b")); err == nil || time.Since(start) > 2*time.Second {
+				t.Errorf("another protocol's request got %v after %v, want it to fail at once", err, time.Since(start))
+			}
+			c.expectReply("-LOADING")
+			if took := time.Since(start); took < 4*time.Second {
+				t.Errorf("%s failed after %v, want it to wait 4 s for a leader", args[0], took)
+			}
+		}
+	})
+}
+
 func TestElectionClosesNoConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := nodetest.OpenTrio(t)

@@ -99,6 +99,7 @@ func (r *Replicator) validate(batch []Proposal) {
 // commit queues the proposals without an error and waits for their results. Unless term is anyTerm,
 // they fail if this node does not propose them as the leader of that term.
 func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) {
+	r.cluster.HoldIfPatient(ctx)
 	r.await(ctx, r.enqueue(term, batch), batch)
 }
 
