@@ -29,7 +29,7 @@ var (
 	HAProxyTCP = Proxy{"HAProxy", "haproxy", "haproxy-tcp.cfg"}
 	Caddy      = Proxy{"Caddy", "caddy", "Caddyfile"}
 	Nginx      = Proxy{"nginx", "nginx", "nginx.conf"}
-	Traefik    = Proxy{"Traefik", "traefik", "traefik-dynamic.yaml"}
+	Traefik    = Proxy{"Traefik", "traefik", "traefik.yaml"}
 )
 
 // path returns the path of the program, or "" if it is not installed.
@@ -76,6 +76,7 @@ func (p Proxy) Command(t *testing.T, dir, listen string, edits ...string) harnes
 	case Caddy:
 		argv = append(argv, "run", "--config", file)
 	case Traefik:
+		file = filepath.Join(dir, "locks.yaml") // as the file's first lines advise
 		argv = append(argv, "--global.checkNewVersion=false", "--entryPoints.websecure.address="+listen, "--providers.file.filename="+file)
 	case Nginx:
 		argv = append(argv, "-e", "stderr", "-p", dir, "-c", file)

@@ -1,10 +1,10 @@
 # Traefik in front of a three-node cluster. See "Reverse proxies" in docs/operate/server.md.
 # The nodes' certificates must be valid for locks.example.com ("cluster certs --host").
 #
-# This is dynamic configuration for the file provider. Do not name the file traefik.yaml, which
-# Traefik reads as its static configuration.
+# This is dynamic configuration for the file provider. Give your copy another name, because Traefik
+# reads a traefik.yaml in its working directory or in /etc/traefik as its static configuration.
 #
-#     traefik --entryPoints.websecure.address=:443 --providers.file.filename=traefik-dynamic.yaml
+#     traefik --entryPoints.websecure.address=:443 --providers.file.filename=locks.yaml
 #
 # Leave the access log off and add no retry middleware. The entry point must accept encoded
 # characters such as %2F in paths (http.encodedCharacters).
