@@ -82,6 +82,8 @@ type Route struct {
 	// a health probe, a request that renews or ends a lease, or the read that precedes a break. It must
 	// not wait for a lock or stream.
 	Essential bool
+	// Patient marks a route whose clients retry only a few times; see service.WithPatience.
+	Patient bool
 	// MissingAuth, if not nil, replaces the usual error for a request without credentials.
 	MissingAuth error
 	// Handle serves a request. If it returns an error, the Handler writes the error response. Once

@@ -14,7 +14,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/netutil"
-	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
 // Conn is the connection of a non-HTTP client, and the Client for all its requests. A frontend
@@ -206,7 +205,7 @@ func (c *Conn) Context() context.Context { return patient }
 
 // Redis libraries retry a fixed number of times, with short pauses and at the same address. If each
 // attempt failed at once, they would stop renewing their locks early in an outage.
-var patient = node.WithPatience(context.Background())
+var patient = WithPatience(context.Background())
 
 // Wait implements Client. On systems that cannot report a disconnect, Wait reads ahead by one byte
 // instead. It then misses a disconnect that follows further input, and clears the read deadline

@@ -34,9 +34,11 @@ func Frontend(svc *service.Service, on bool) httpserver.Frontend {
 		off := func(*httpserver.Call) error { return errOff }
 		lock, unlock = off, off
 	}
+	// Terraform makes only three attempts. If they failed at once during an outage, a run that has
+	// finished would leave its state locked until the TTL ends.
 	return httpserver.Frontend{FormatError: formatError, TrailingNewline: true, Routes: []httpserver.Route{
-		{Method: http.MethodPost, AltMethod: "LOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: acl.Lock, Handle: lock},
-		{Method: http.MethodDelete, AltMethod: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: httpserver.CheckedByHandler, Essential: true, Handle: unlock},
+		{Method: http.MethodPost, AltMethod: "LOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: acl.Lock, Patient: true, Handle: lock},
+		{Method: http.MethodDelete, AltMethod: "UNLOCK", Pattern: "/terraform/{name}", Auth: httpserver.AuthBasic, Requires: httpserver.CheckedByHandler, Essential: true, Patient: true, Handle: unlock},
 	}}
 }
 
