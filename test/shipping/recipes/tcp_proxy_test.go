@@ -18,7 +18,8 @@ import (
 )
 
 // When a node is marked down, its Redis clients must reconnect. Its MySQL clients must stay,
-// because closing their connections would release their locks.
+// because closing their connections would release their locks. While all nodes are down, new Redis
+// connections wait until one is up.
 func TestHAProxyClosesOnlyRedisConnectionsOfAFailedNode(t *testing.T) {
 	s, front := startSite(t), harness.FreeAddresses(2)
 	stats := s.path("stats")
@@ -58,6 +59,23 @@ func TestHAProxyClosesOnlyRedisConnectionsOfAFailedNode(t *testing.T) {
 	}
 	if isClosedWithin(mysql, time.Second) {
 		t.Error("the MySQL connection was closed")
+	}
+
+	waiting, err := net.Dial("tcp", front[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = waiting.Close() }()
+	if isClosedWithin(waiting, time.Second) {
+		t.Fatal("a new Redis connection was closed while no node was ready")
+	}
+	for _, n := range s.nodes {
+		if err := n.Signal(syscall.SIGCONT); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !isClosedWithin(waiting, hangTimeout/2) { // the node closes a silent connection after a minute
+		t.Error("a Redis connection stays on a node that was never checked")
 	}
 }
 
