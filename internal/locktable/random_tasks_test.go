@@ -174,9 +174,8 @@ func level8TaskCommands() []*command.Command {
 	}
 }
 
-// level9TaskCommands returns the cases of level 9 for the golden log. They leave no tasks behind, and
-// the model grants as many claims as the table.
-func level9TaskCommands() []*command.Command {
+// level9TaskCommands returns the cases of level 9 for the golden log. They leave no tasks behind.
+func level9TaskCommands(lastToken uint64) []*command.Command {
 	const hour = 3600e9
 	claim := func(key string, start, every int64) *command.Command {
 		return command.FromClaimTask(&command.ClaimTask{
@@ -185,6 +184,10 @@ func level9TaskCommands() []*command.Command {
 		})
 	}
 	trigger := command.FromControlTask(&command.ControlTask{Name: "job", Action: command.TaskControl_CONTROL_TRIGGER, Owner: "ada"})
+	reserved, tooSoon, atMostOnce := claim("n6", 0, 24*hour), claim("n8", 0, 24*hour), claim("n9", 9*hour, hour)
+	reserved.GetClaimTask().Reserve = true
+	tooSoon.GetClaimTask().AtLeast = hour
+	atMostOnce.GetClaimTask().AtMostOnce = true
 	return []*command.Command{
 		command.FromCalendar(&command.Calendar{At: hour}),
 		claim("n1", hour, hour),
@@ -198,6 +201,21 @@ func level9TaskCommands() []*command.Command {
 		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("n3")}),
 		claim("n4", 6*hour, 3*hour),
 		claim("n5", 4*hour, 4*hour),
+		command.FromForgetTask(&command.ForgetTask{Name: "job"}),
+
+		reserved,
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("n6"), Failed: true, Text: "the lock is held"}),
+		command.FromCalendar(&command.Calendar{At: 8 * hour}),
+		claim("n7", 8*hour, hour),
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("n7")}),
+		tooSoon,
+
+		trigger,
+		command.FromCalendar(&command.Calendar{At: 9 * hour}),
+		atMostOnce,
+		command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("n9"), Failed: true, Unknown: true, Text: "exit code 3"}),
+		// The verdict passes on to the manual run.
+		command.FromSettleTask(&command.SettleTask{Name: "job", Verdict: command.TaskVerdict_VERDICT_DONE, Owner: "ada", Token: lastToken + 6}),
 		command.FromCalendar(&command.Calendar{At: 1, Force: true}),
 		command.FromForgetTask(&command.ForgetTask{Name: "job"}),
 	}

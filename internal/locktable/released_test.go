@@ -226,7 +226,9 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	put(0, level6Commands())
 	put(0, level7TaskCommands())
 	put(0, level8TaskCommands())
-	put(0, level9TaskCommands())
+	for _, c := range level9TaskCommands(r.table.Stats().LastToken) { // one per entry, because only the state shows their effects
+		put(0, []*command.Command{c})
+	}
 	put(0, []*command.Command{command.FromConfigure(&command.Configure{Settings: smallSettings()})})
 	for _, e := range ties() {
 		put(e.now, e.cmds)
@@ -258,6 +260,7 @@ release f1; release f3; release d1; release f2
 acquire u1 u ttl=1 slots=9 per=5 take=3; release u1 usage=u:7; reset u* delay
 task claim v1 v ttl=1 attempts=1 keep=1; task fail v1 v
 task settle v done token=$LAST; task forget v
+acquire b1 b ttl=1; break b token=99 owner=ada; release b1
 configure max-waiters=1 max-holders=1 max-keys=1 max-replies=1; session open s9 ttl=1
 acquire h1 h shared session=s9 request=2; acquire h2 h shared ttl=1; acquire h3 i session=s9 request=3; release h1 session=s9 request=1
 acquire h4 h ttl=1 wait=1 owner=bob; acquire h5 h ttl=1 wait=1; hand-over h1 h to=bob; release h4; session end s9`
