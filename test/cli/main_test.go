@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	}
 	prereq.ShortTests("TestVersion", "TestHelpListsTheExitCodes", "TestServeWithAPIKey",
 		"TestServeKeepsLocksOverRestarts", "TestTaskCommands", "TestBackupFiles", "TestClusterOfThree")
-	closedAddress = harness.FreeAddresses(2)
+	closedAddress = harness.ClosedAddresses(2)
 	os.Exit(m.Run())
 }
 

@@ -202,4 +202,4 @@ func rival(t *testing.T, address, name string) <-chan time.Duration {
 }
 
 // closedAddress has addresses at which nothing listens.
-var closedAddress = harness.FreeAddresses(2)
+var closedAddress = harness.ClosedAddresses(2)
