@@ -49,12 +49,19 @@ func (hc *historyChecker) ofPool(me chkKey) {
 
 // settledPools checks that each key that left a queue got exactly the number of locks it needed.
 func (hc *historyChecker) settledPools() error {
-	for k, missing := range hc.settling {
-		if missing != 0 {
-			return fmt.Errorf("a pool lacks %d locks", missing)
+	for k := range hc.settling {
+		if err := hc.settledPool(k); err != nil {
+			return err
 		}
-		delete(hc.settling, k)
 	}
+	return nil
+}
+
+func (hc *historyChecker) settledPool(k Key) error {
+	if missing := hc.settling[k]; missing != 0 {
+		return fmt.Errorf("a pool lacks %d locks", missing)
+	}
+	delete(hc.settling, k)
 	return nil
 }
 

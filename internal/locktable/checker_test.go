@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -193,7 +194,8 @@ func (hc *historyChecker) event(e Event, cmds []*command.Command) error {
 	case EventGranted:
 		return hc.granted(e, cmds)
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
-		return hc.ended(e, cmds)
+		// A pool has all its locks by now. If its grant is revoked, its key can get others in this entry.
+		return cmp.Or(hc.settledPool(e.Key), hc.ended(e, cmds))
 	case EventAsked:
 		return hc.checkAskEvent(e)
 	case EventCancelled, EventTimedOut:
