@@ -10,17 +10,25 @@ import (
 
 const (
 	previousRelease = "c8871069"
-	previousImage   = "registry.example/doubledutch:" + previousRelease
+	// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
+	releaseWithoutMinMachines = "86c150c4"
 )
 
-// TestUpgrade installs the previous release, and upgrades the chart and the image one after the
-// other, with a values file that was written for the previous chart.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
+	for _, release := range []string{previousRelease, releaseWithoutMinMachines} {
+		t.Run(release, func(t *testing.T) { testUpgrade(t, release) })
+	}
+}
+
+// testUpgrade installs a release, and upgrades the chart and the image one after the other, with a
+// values file that was written for that release's chart.
+func testUpgrade(t *testing.T, release string) {
+	previousImage := "registry.example/doubledutch:" + release
 	n := newNamespace(t)
 	repository, err := filepath.Abs(root)
 	must(t, err)
-	n.sh(t, `mkdir previous; git -C %q archive %s | tar -x -C previous`, repository, previousRelease)
+	n.sh(t, `mkdir previous; git -C %q archive %s | tar -x -C previous`, repository, release)
 	source, binary := filepath.Join(n.dir, "previous"), filepath.Join(n.dir, "previous-doubledutch")
 	must(t, goBuild(source, binary, "./cmd/doubledutch"))
 	must(t, loadServerImage(previousImage, source, binary))
@@ -36,7 +44,8 @@ func TestUpgrade(t *testing.T) {
 	n.unnoticed(t, "chart", func(t *testing.T) {
 		machines := n.machines(t)
 		notes := n.sh(t, `helm upgrade doubledutch deploy/helm -f values.yaml`)
-		if strings.Contains(notes, "share a machine, and would fail together") != sharesMachine(machines) {
+		wantsWarning := release == releaseWithoutMinMachines && sharesMachine(machines)
+		if strings.Contains(notes, "share a machine, and would fail together") != wantsWarning {
 			t.Errorf("the pods are on %v, and the notes say:\n%s", machines, notes)
 		}
 		n.awaitMembers(t, 3)
