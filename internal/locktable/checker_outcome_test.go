@@ -18,11 +18,15 @@ func (hc *historyChecker) outcome(c *command.Command, o Outcome, events []Event)
 	switch op := c.GetOp().(type) {
 	case *command.Command_PutLimit:
 		if o.Code == Done {
-			hc.resized(op.PutLimit.GetName(), o.Slots)
+			hc.lockLimits[op.PutLimit.GetName()] = o.Slots
+			if o.Slots > 0 { // a paused lock keeps its size
+				hc.resized(op.PutLimit.GetName(), o.Slots)
+			}
 			delete(hc.rates, op.PutLimit.GetName()) // a new window starts a new rate limit
 		}
 	case *command.Command_RemoveLimit:
 		if o.Code == Done {
+			delete(hc.lockLimits, op.RemoveLimit.GetName())
 			hc.resized(op.RemoveLimit.GetName(), 0)
 		}
 	case *command.Command_Acquire:

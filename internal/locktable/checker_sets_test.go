@@ -338,7 +338,6 @@ func (hc *historyChecker) sameSlots(e Event) {
 // resized records a new limit. With 0, the limit is removed, and the lock keeps its slots or the
 // permits in use, whichever is greater.
 func (hc *historyChecker) resized(lock string, slots uint32) {
-	hc.lockLimits[lock] = slots
 	taken := uint32(0)
 	for _, h := range hc.live {
 		if h.lock == lock {
