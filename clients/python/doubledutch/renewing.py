@@ -8,6 +8,7 @@ from typing import Any, Callable
 from . import protocol
 from .errors import Problem, Refused, Unavailable
 from .flow import Flow, Settings, call, notify, sleep_until
+from .releasing import UnconfirmedReleases
 from .validity import Validity
 from .wire import Request
 
@@ -66,6 +67,18 @@ class SessionLock:
     token: int
     request: Request
     lose: Callable[[Problem], object]
+
+
+def review_session(
+    settings: Settings, session: str, validity: Validity, locks: list[SessionLock], releases: UnconfirmedReleases
+) -> Flow[None]:
+    """Checks the locks of a session that has just been renewed, and retries its releases.
+
+    The releases get only the time until the next renewal. A late renewal has shorter timeouts,
+    which a slow server would miss.
+    """
+    yield from check_session_locks(settings, session, validity, locks)
+    yield from releases.retry(settings, renewal_due(settings, validity) - settings.clock())
 
 
 def check_session_locks(settings: Settings, session: str, validity: Validity, locks: list[SessionLock]) -> Flow[None]:

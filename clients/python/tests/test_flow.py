@@ -7,6 +7,7 @@ import sys
 import time
 import unittest
 from dataclasses import replace
+from functools import partial
 from typing import Any, Callable
 from unittest import mock
 
@@ -28,7 +29,7 @@ from doubledutch.errors import (
 from doubledutch.flow import Send, call, sleep_until
 from doubledutch.model import EventReader
 from doubledutch.releasing import UnconfirmedReleases, release
-from doubledutch.renewing import Renewal, SessionLock, check_session_locks, renew_until_lost
+from doubledutch.renewing import Renewal, SessionLock, check_session_locks, renew_until_lost, review_session
 from doubledutch.tasks import report_progress
 from doubledutch.validity import Validity
 from doubledutch.wire import Proxy, Response, TransportFailure
@@ -133,6 +134,29 @@ class FlowTest(unittest.TestCase):
         locks = [SessionLock(token, renewal, self.fail) for token in range(500)]
         self.world.result(check_session_locks(self.settings(), "id", validity, locks))
         self.assertGreater(validity.remaining(), 9)
+
+    def test_repeated_releases_do_not_cost_a_slow_session_its_lease(self) -> None:
+        def network(effect, reply):
+            is_release = effect.request.method == "DELETE"
+            releases.append(is_release)
+            fields = {"ttl": 10.0, "expires_in": 10.0, "locks": [{"token": 7, "held": True}], "key_count": 1}
+            what = problem(404, "not_held") if is_release else response(200, fields)
+            self.world.at(self.world.now + delay, lambda: reply(what))
+
+        for delay in (0.1, 1.2, 1.6):
+            with self.subTest(delay=delay):
+                self.world, releases = World(1), []
+                self.world.network = network
+                s, validity, unconfirmed = self.settings(), Validity(self.world.clock, 0, 10, 0.5), UnconfirmedReleases()
+                validity.limit(100)
+                for key in "abc":
+                    unconfirmed.add(key, protocol.release(protocol.new_key()), until=120)
+                locks = [SessionLock(7, protocol.show("db"), self.fail)]
+                renewal = Renewal("the session", validity, protocol.renew_session("id"))
+                renewal.after_renewal = partial(review_session, s, "id", validity, locks, unconfirmed)
+                self.world.result(renew_until_lost(s, renewal))
+                self.assertIn("max_hold", validity.why_lost())
+                self.assertTrue(any(releases))
 
     def test_candidate_survives_any_number_of_missed_terms(self) -> None:
         missed_term = (response(202, {"waiting": True}), problem(409, "key_spent"))

@@ -19,7 +19,7 @@ from ..lease_base import Expiring, HeldLock, HeldTask
 from ..options import HoldOptions, SessionOptions, session_acquisition, without_waiting
 from ..protocol import Json, Names
 from ..releasing import UnconfirmedReleases, clean_up, try_release
-from ..renewing import Renewal, check_session_locks
+from ..renewing import Renewal, review_session
 from ..tasks import report_progress
 from ..validity import Validity
 from ..wire import Request
@@ -316,9 +316,8 @@ class Session(_Held):
         return lease
 
     def _after_renewal(self) -> Flow[None]:
-        yield from self._unconfirmed.retry(self._runner.settings, self._validity.remaining() / 4)
         locks = [lease._as_session_lock() for lease in list(self._leases) if not lease._ended and lease._broken is None]
-        yield from check_session_locks(self._runner.settings, self.id, self._validity, locks)
+        return review_session(self._runner.settings, self.id, self._validity, locks, self._unconfirmed)
 
     def _release_request(self) -> Request:
         return protocol.end_session(self.id)
