@@ -47,7 +47,7 @@ export class Session extends Held {
 			core,
 			new Renewer(core, "the session", async (...limits) => {
 				const result = await renewal(core, `${this.#path}/renew`, {}, ...limits);
-				if (result.kind === "success") void Promise.all([this.#unconfirmed.retry(), this.#checkLocks()]);
+				if (result.kind === "success") void Promise.all([this.#unconfirmed.retry(this.signal), this.#checkLocks()]);
 				return result;
 			}, ownKey ? undefined : () => ({ method: "DELETE", path: this.#path, accept: having("released") })),
 		);

@@ -34,10 +34,11 @@ export class UnconfirmedReleases {
 		if (this.#inFlight?.key === key) await this.#inFlight.result;
 	}
 
-	/** Sends the releases one after another, until one stays unconfirmed. */
-	async retry(): Promise<void> {
+	/** Sends the releases one after another, until one stays unconfirmed or the session has ended. */
+	async retry(session: AbortSignal): Promise<void> {
 		if (this.#inFlight) return;
 		for (const key of [...this.#releases.keys()]) {
+			if (session.aborted) return;
 			const release = this.#releases.get(key);
 			if (!release) continue; // withdrawn meanwhile
 			this.#inFlight = { key, result: release.send() };

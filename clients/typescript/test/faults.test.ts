@@ -612,7 +612,9 @@ describe("a session after an outage", () => {
 		const server = { isDown: false, isStopping: false, held: new Set<string>(), releases: 0, releaseDelay: 0, replies, lastKey: "" };
 		const network: Network = async (request, signal) => {
 			request.onSend();
-			if (request.url.includes("/v1/sessions")) return replyOf({ status: 200, body: { ttl: 30, expires_in: 30, locks: [], key_count: 9 } });
+			if (request.url.includes("/v1/sessions")) {
+				return replyOf({ status: 200, body: request.method === "DELETE" ? { released: 0 } : { ttl: 30, expires_in: 30, locks: [], key_count: 9 } });
+			}
 			if (request.url.endsWith("/v1/cluster/id")) return replyOf(problem(404, "no_route"));
 			if (request.method === "DELETE") {
 				server.releases++;
@@ -668,6 +670,21 @@ describe("a session after an outage", () => {
 			assert.equal(server.releases, releases);
 		});
 	}
+
+	it("stops releasing when it has ended, so that the process can exit", async () => {
+		const { world, server, session } = await open();
+		server.isDown = true;
+		await world.run(Promise.allSettled(Array.from({ length: 50 }, (_, i) => session.lock(`db${i}`, { wait: "3s" }))));
+		await world.run(world.sleep(60_000));
+		server.isDown = false;
+		server.releaseDelay = 1_000;
+		await world.run(world.sleep(20_000));
+		await world.run(session.release());
+		const { releases } = server;
+		assert.ok(server.held.size > 10, "the retries had nearly finished");
+		await world.run(world.sleep(60_000));
+		assert.equal(server.releases, releases);
+	});
 
 	it("never releases the application's own lock key after a failed acquire", async () => {
 		const { world, server, session, key } = await open();
