@@ -225,5 +225,5 @@ func (s *site) awaitProxies() {
 			return nil
 		}))
 	}
-	s.must(eventually(startTimeout, func() error { return recipes.CheckServers(s.path("stats"), "L7OK", 2*nodeCount) }))
+	s.must(eventually(startTimeout, func() error { return recipes.CheckServers(s.path("stats"), "L7OK", 3*nodeCount) }))
 }

@@ -17,20 +17,43 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// When a node is marked down, its Redis clients must reconnect. Its MySQL clients must stay,
-// because closing their connections would release their locks. While all nodes are down, new Redis
-// connections wait until one is up.
-func TestHAProxyClosesOnlyRedisConnectionsOfAFailedNode(t *testing.T) {
-	s, front := startSite(t), harness.FreeAddresses(2)
-	stats := s.path("stats")
-	edits := append(WithStats(stats), "/etc/doubledutch", s.dir, "bind :6379", "bind "+front[0], "bind :3306", "bind "+front[1])
+// startTCPProxy starts HAProxy in front of s, and returns its Redis and MySQL addresses and its
+// statistics socket.
+func startTCPProxy(t *testing.T, s *site, edits ...string) (front []string, stats string) {
+	t.Helper()
+	front, stats = harness.FreeAddresses(2), s.path("stats")
+	edits = append(edits, WithStats(stats)...)
+	edits = append(edits, "/etc/doubledutch", s.dir, "bind :6379", "bind "+front[0], "bind :3306", "bind "+front[1])
 	for i, address := range s.addresses {
 		_, port, _ := net.SplitHostPort(address)
 		edits = append(edits, fmt.Sprintf("10.0.0.%d:6379", i+1), s.redis[i]+" port "+port, fmt.Sprintf("10.0.0.%d:3306", i+1), s.mysql[i])
 	}
 	c := HAProxyTCP.Command(t, s.dir, "", edits...)
 	start(t, c.Env, c.Argv...)
-	eventually(t, "all checks pass", func() bool { return CheckServers(stats, "L7OK", 6) == nil })
+	return front, stats
+}
+
+// If the backup servers hid a check that never passes, clients would stay on a frozen node.
+func TestHAProxyDoesNotHideAMisconfiguredCheck(t *testing.T) {
+	front, stats := startTCPProxy(t, startSite(t), "uri /readyz", "uri /ready")
+	eventually(t, "the Redis checks fail", func() bool { return CheckServers(stats, "DOWN", 6) == nil })
+	redis, err := net.Dial("tcp", front[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = redis.Close() }()
+	if !isClosedWithin(redis, hangTimeout/2) { // the node closes a silent connection after a minute
+		t.Error("a Redis connection was forwarded")
+	}
+}
+
+// When a node is marked down, its Redis clients must reconnect. Its MySQL clients must stay,
+// because closing their connections would release their locks. While all nodes are down, new Redis
+// connections wait until one is up.
+func TestHAProxyClosesOnlyRedisConnectionsOfAFailedNode(t *testing.T) {
+	s := startSite(t)
+	front, stats := startTCPProxy(t, s)
+	eventually(t, "all checks pass", func() bool { return CheckServers(stats, "L7OK", 9) == nil })
 
 	config := s.http.Transport.(*http.Transport).TLSClientConfig.Clone()
 	config.ServerName = host
@@ -75,7 +98,7 @@ func TestHAProxyClosesOnlyRedisConnectionsOfAFailedNode(t *testing.T) {
 		}
 	}
 	if !isClosedWithin(waiting, hangTimeout/2) { // the node closes a silent connection after a minute
-		t.Error("a Redis connection stays on a node that was never checked")
+		t.Error("a Redis connection stays on a backup server")
 	}
 }
 
