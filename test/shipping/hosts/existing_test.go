@@ -150,21 +150,45 @@ func TestMoveToTheNewUnitAndBack(t *testing.T) {
 	h.wantLayout("dynamic", privateDir)
 }
 
+func (h *host) replaceUnitByThePackages() string {
+	h.t.Helper()
+	return h.manual(upgradingPage, "install -m 644 doubledutch.service",
+		"install -m 644 doubledutch.service /etc/systemd/system/", h.manual(upgradingPage, "systemctl reenable"))
+}
+
 func TestMoveToTheUnitOfThePackage(t *testing.T) {
-	for name, flags := range map[string]string{"original command": "", "edited command": " --log-level warn"} {
+	h := newServer(t)
+	h.installWithDynamicUser()
+	h.useOwnSettings()
+	h.installPackage(current)
+	h.run(h.replaceUnitByThePackages())
+	h.wantLayout("static", dataDir)
+	h.shutDown()
+	h.boot()
+	h.await("systemctl is-active doubledutch")
+	h.wantHeld()
+}
+
+// Without its flags, the server would start with an empty data directory. It must not start until
+// the operator has set them again.
+func TestMoveToTheUnitOfThePackageWithAnEditedCommand(t *testing.T) {
+	const unit, flags = "/etc/systemd/system/doubledutch.service", "--data-dir " + dataDir + "/n1"
+	for name, edit := range map[string]string{
+		"in the unit": "sed -i 's|serve --quiet|& " + flags + "|' " + unit,
+		"in a drop-in": "mkdir " + unit + ".d; printf '[Service]\\nExecStart=\\nExecStart=/usr/local/bin/doubledutch serve --quiet " + flags +
+			"\\n' >" + unit + ".d/override.conf",
+	} {
 		t.Run(name, func(t *testing.T) {
 			h := newServer(t)
 			h.installWithDynamicUser()
-			h.run("sed -i 's|serve --quiet|&" + flags + "|' /etc/systemd/system/doubledutch.service")
+			h.run(edit)
 			h.useOwnSettings()
 			h.installPackage(current)
-			h.run(h.manual(upgradingPage, "install -m 644 doubledutch.service",
-				"install -m 644 doubledutch.service /etc/systemd/system/", h.manual(upgradingPage, "systemctl reenable")))
+			h.fails("doubledutch.service", h.replaceUnitByThePackages())
+
+			h.run("systemctl stop doubledutch", "systemctl reset-failed doubledutch", h.manual(serverPage, "package.conf", "--log-level warn", flags))
+			h.start()
 			h.wantLayout("static", dataDir)
-			h.shutDown()
-			h.boot()
-			h.await("systemctl is-active doubledutch")
-			h.wantHeld()
 		})
 	}
 }
