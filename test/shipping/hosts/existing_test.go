@@ -169,10 +169,10 @@ func TestMoveToTheUnitOfThePackage(t *testing.T) {
 	h.wantHeld()
 }
 
-// Without its flags, the server would start with an empty data directory. It must not start until
-// the operator has set them again.
+// Without its flags, the server would accept clients that have no API key. It must not start until
+// the operator has set the flags again.
 func TestMoveToTheUnitOfThePackageWithAnEditedCommand(t *testing.T) {
-	const unit, flags = "/etc/systemd/system/doubledutch.service", "--data-dir " + dataDir + "/n1"
+	const unit, flags = "/etc/systemd/system/doubledutch.service", "--api-key-file /etc/doubledutch/api-key"
 	for name, edit := range map[string]string{
 		"in the unit": "sed -i 's|serve --quiet|& " + flags + "|' " + unit,
 		"in a drop-in": "mkdir " + unit + ".d; printf '[Service]\\nExecStart=\\nExecStart=/usr/local/bin/doubledutch serve --quiet " + flags +
@@ -181,14 +181,17 @@ func TestMoveToTheUnitOfThePackageWithAnEditedCommand(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newServer(t)
 			h.installWithDynamicUser()
-			h.run(edit)
-			h.useOwnSettings()
+			h.run("openssl rand -hex 32 | install -m 644 /dev/stdin /etc/doubledutch/api-key", edit)
+			h.profile = "export DOUBLEDUTCH_API_KEY_FILE=/etc/doubledutch/api-key"
+			h.start()
+			h.hold()
 			h.installPackage(current)
 			h.fails("doubledutch.service", h.replaceUnitByThePackages())
 
 			h.run("systemctl stop doubledutch", "systemctl reset-failed doubledutch", h.manual(serverPage, "package.conf", "--log-level warn", flags))
 			h.start()
 			h.wantLayout("static", dataDir)
+			h.fails("API key", "DOUBLEDUTCH_API_KEY_FILE= doubledutch acquire other")
 		})
 	}
 }
