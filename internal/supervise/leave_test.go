@@ -137,18 +137,50 @@ disown; trap 'kill -KILL $(<leader); exit 3' TERM`, 0)
 // As after Python's Popen("./server &", shell=True, start_new_session=True), whose shell stays a zombie.
 func TestLeaveReleasesBesideADaemonWhoseLeaderWasNeverReaped(t *testing.T) {
 	t.Parallel()
-	w := wrap(t, `setsid bash -c 'echo $$ >leader; "$@" & until [ -e end ]; do sleep 0.01; done; sleep $SEEN' - `+work+` work &
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, exit := range map[string]string{"one thread": "exit", "several threads": modeVariable + "=exit-in-thread exec " + self} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := wrap(t, `setsid bash -c 'echo $$ >leader; "$@" & until [ -e end ]; do sleep 0.01; done; sleep $SEEN; `+exit+`' - `+work+` work &
 echo $$ >ready; exec sleep 300`, "-leftover", "leave")
-	daemon := w.startWork()
-	command, leader := w.pidOf("ready"), w.pidOf("leader")
-	eventually(t, "the command has become sleep", func() bool {
-		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", command))
-		return string(name) == "sleep\n"
-	})
-	touch(t, w.file("end"))
+			daemon := w.startWork()
+			leader := w.pidOf("leader")
+			w.awaitSleep(w.pidOf("ready"))
+			touch(t, w.file("end"))
+			eventually(t, "the leader has exited", func() bool { return !isRunning(leader) })
+			_ = w.cmd.Process.Signal(unix.SIGTERM)
+			w.wantLeft(daemon, 128+int(unix.SIGTERM))
+		})
+	}
+}
+
+// As when all processes are signalled at once, and su has yet to reap its shell.
+func TestLeaveWaitsForAStepWhoseLeaderWasKilledBeforeTheCommand(t *testing.T) {
+	t.Parallel()
+	if scanInterval > 0 {
+		t.Skip("a scan lists no zombies")
+	}
+	w := wrap(t, `setsid bash -c 'echo $$ >leader; "$@" & wait' - `+work+` work &
+until [ -s work ]; do sleep 0.01; done; sleep $SEEN; echo $$ >ready; exec sleep 300`, "-leftover", "leave")
+	step := w.startWork()
+	leader := w.pidOf("leader")
+	w.awaitSleep(w.pidOf("ready"))
+	_ = unix.Kill(leader, unix.SIGKILL)
 	eventually(t, "the leader has exited", func() bool { return !isRunning(leader) })
 	_ = w.cmd.Process.Signal(unix.SIGTERM)
-	w.wantLeft(daemon, 128+int(unix.SIGTERM))
+	w.wantWait(step, 128+int(unix.SIGTERM))
+}
+
+// awaitSleep waits until a shell has replaced itself with sleep, which reaps no children.
+func (w *wrapped) awaitSleep(pid int) {
+	w.t.Helper()
+	eventually(w.t, "the command has become sleep", func() bool {
+		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+		return string(name) == "sleep\n"
+	})
 }
 
 // A command that handles a broadcast SIGTERM can exit before the wrapper has reported that signal.

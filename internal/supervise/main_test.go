@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -37,12 +38,23 @@ func TestMain(m *testing.M) {
 		<-interrupted
 		fmt.Println("<interrupted>")
 		os.Exit(0)
+	case "exit-in-thread":
+		exitInAnotherThread()
 	case "log-signals":
 		os.Exit(logSignals(os.Args[1]))
 	case "":
 		prereq.ShortTests("TestExitCodesMatchAShell", "TestStreamsArePassedThrough", "TestSleepIsSubtractedUntilTheSecondRenewal")
 		os.Exit(m.Run())
 	}
+}
+
+// exitInAnotherThread exits with 0 from a thread other than the main one, as a JVM or a Go program may.
+func exitInAnotherThread() {
+	if runtime.LockOSThread(); unix.Gettid() != os.Getpid() {
+		os.Exit(0)
+	}
+	go exitInAnotherThread()
+	select {}
 }
 
 // wrapMain runs a command under a lease that is renewed for as long as a file exists.
