@@ -88,6 +88,9 @@ func TestServers(t *testing.T) {
 	for _, c := range table(t, "addresses.json", &struct{}{}) {
 		got, err := Servers(c.Input)
 		check(t, c, got, err)
+		if err != nil && strings.Contains(err.Error(), "secret") {
+			t.Errorf("the message contains a password: %v", err)
+		}
 		for _, server := range got { // parsing is idempotent
 			again, err := Servers(server)
 			if err != nil || len(again) != 1 || again[0] != server {

@@ -47,10 +47,8 @@ relay() {
 }
 
 relay "$@"
-# The error can quote a server address with a password, which the chat must not see.
 post "$(jq --null-input --arg text "${error:-The watcher exited with $status.}" '{
-	severity: "error", event: "new", title: "Monitoring has stopped", names: ["notify.sh"],
-	text: ($text | sub("\".*\" is not a valid server address"; "the value is not a valid server address")),
+	severity: "error", event: "new", title: "Monitoring has stopped", names: ["notify.sh"], text: $text,
 	advice: "Fix the cause, and restart the script. Until then, this message repeats every hour."}')"
 # Each restart would post the error again, so stay for an hour.
 while ((SECONDS < 3600)); do

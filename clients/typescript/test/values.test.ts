@@ -56,6 +56,7 @@ describe("values", () => {
 		const { cases } = table("addresses");
 		checkCases(cases, ({ input = "" }) => addressesOf(input));
 		for (const { input = "", refused } of cases) if (refused === undefined) assert.deepEqual(addressesOf(addressesOf(input).join()), addressesOf(input));
+		for (const { input = "" } of cases) if (input.includes("@")) assert.throws(() => addressesOf(input), (error: Error) => !error.message.includes("secret"), input);
 		assert.throws(() => new Client([]), /No server address/);
 	});
 

@@ -22,6 +22,8 @@ public final class Addresses {
 
 	/** Parses one address or a comma-separated list. */
 	public static List<Endpoint> read(String text) {
+		// The other errors quote an address, and a password may contain a comma.
+		check(!text.contains("@"), "a server address must not contain a user name or password; set the API key separately");
 		List<Endpoint> found = Stream.of(Texts.unquote(text).split(",")).map(Texts::trim).filter(part -> !part.isEmpty())
 				.map(Addresses::parse).toList();
 		if (found.isEmpty()) throw new IllegalArgumentException("no server address was given; use one such as " + DEFAULT);
@@ -32,7 +34,7 @@ public final class Addresses {
 		try {
 			return endpoint(text);
 		} catch (IllegalArgumentException e) {
-			String shown = text.contains("@") ? "…" : text.substring(0, Math.min(text.length(), 200)).replaceAll("[\\r\\n]", " ");
+			String shown = text.substring(0, Math.min(text.length(), 200)).replaceAll("[\\r\\n]", " ");
 			throw new IllegalArgumentException("invalid server address \"" + shown + "\": " + e.getMessage(), e);
 		}
 	}
@@ -46,7 +48,6 @@ public final class Addresses {
 		String rest = colon < 0 ? text : text.substring(colon + 3);
 		check(scheme.equals("http") || scheme.equals("https"),"it must start with http:// or https://");
 		check(!rest.matches(".*[?#\\\\].*"),"it must not contain ?, # or \\");
-		check(!rest.contains("@"),"it must not contain a user name or password; set the API key separately");
 		int slash = rest.indexOf('/') < 0 ? rest.length() : rest.indexOf('/');
 		String path = rest.substring(slash).replaceAll("/+$", "");
 		check(!path.matches(".*%(?![0-9A-Fa-f]{2}).*"),"its path has an invalid percent escape");
