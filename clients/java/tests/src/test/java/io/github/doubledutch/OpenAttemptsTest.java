@@ -14,6 +14,7 @@ import io.github.doubledutch.wire.Reply;
 import io.github.doubledutch.wire.Request;
 import io.github.doubledutch.wire.Transport;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
@@ -47,6 +48,7 @@ class OpenAttemptsTest {
 		final List<String> avoided = new CopyOnWriteArrayList<>();
 		volatile Predicate<Request> isSlow = request -> false;
 		volatile boolean areLocksGone;
+		volatile long token = 7;
 		volatile double now;
 
 		@Override
@@ -72,10 +74,10 @@ class OpenAttemptsTest {
 			}
 		}
 
-		private static Reply success(Request request) {
+		private Reply success(Request request) {
 			Map<String, Object> sent = request.body() == null ? Map.of() : Map.copyOf(request.body());
 			return FakeNetwork.json(200, 0, Map.of("name", "x", "key", sent.getOrDefault("key", ""), "id", sent.getOrDefault("id", ""),
-					"token", 7, "ttl", 30, "expires_in", 30, "released", true, "key_count", 0));
+					"token", token, "ttl", 30, "expires_in", 30, "released", true, "key_count", 0));
 		}
 
 		@Override
@@ -156,7 +158,7 @@ class OpenAttemptsTest {
 			network.now = 10;
 			Exchange listing = network.next("GET");
 			network.next("GET");
-			listing.reply.complete(Network.success(listing.request));
+			listing.reply.complete(network.success(listing.request));
 			Exchange probe = network.next("POST");
 			network.next("POST");
 			probe.reply.complete(GONE);
@@ -203,6 +205,29 @@ class OpenAttemptsTest {
 			CountDownLatch isStillAsked = new CountDownLatch(1);
 			lease.onAsked(ask -> isStillAsked.countDown());
 			SharedServer.await(isStillAsked);
+		}
+	}
+
+	@Test
+	void listingIsAppliedBeforeMissingLocksAreProbed() throws Exception {
+		try (Session session = client.session(Duration.ofSeconds(30))) {
+			int count = 10; // the session visits its locks in no particular order
+			CountDownLatch areAsked = new CountDownLatch(count);
+			Map<String, ?> asked = Map.of("owner", "rival", "since", "2030-01-01T00:00:00Z");
+			List<Map<String, ?>> listed = new ArrayList<>();
+			for (int i = 0; i < count; i++) {
+				network.token++;
+				session.lock("missing" + i);
+				listed.add(Map.of("held", true, "token", ++network.token, "asked", asked));
+				session.lock("listed" + i).onAsked(ask -> areAsked.countDown());
+			}
+			Consumer<List<Map<String, ?>>> check = slowCheck(session);
+			network.isSlow = request -> request.path().endsWith("/renew");
+			Background.run(() -> check.accept(listed));
+			Exchange probe = network.next("POST");
+			SharedServer.await(areAsked);
+			network.isSlow = request -> false;
+			probe.reply.complete(RENEWED);
 		}
 	}
 
