@@ -34,6 +34,9 @@ import (
 //
 // An API key defeats both attacks, because the page does not know it. A client certificate does
 // not, because the browser presents it for any page.
+//
+// Routes that are marked Linkable, such as forward-auth, skip the checks that concern browsers. They
+// change nothing, and a reverse proxy calls them with the headers of another site's visitors.
 
 // hostRule selects the requests whose Host header must be one of the server's own names.
 type hostRule uint8
@@ -142,7 +145,7 @@ func isBrowser(h http.Header) bool {
 }
 
 // fromOwnPage reports whether Origin or Referer names a page of this server. A proxy may have
-// rewritten Host, so any allowed host name is accepted too.
+// rewritten Host, so any other allowed host name is accepted too, on any port.
 func (g *guard) fromOwnPage(r *http.Request) bool {
 	from := r.Header["Origin"]
 	if len(from) == 0 {

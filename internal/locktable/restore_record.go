@@ -14,6 +14,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
+// This file reads and decodes the records of a snapshot.
+//
+// A snapshot is a sequence of protobuf records, each after its length. They are grouped in parts of a
+// fixed order: a header, the sessions, the locks and so on, and a trailer. r.part is the part being
+// read, and r.inPart checks that a record comes in its place. A record must be encoded exactly as this
+// server would encode it, so that nothing in it can be lost unnoticed.
+
 // read returns the next record of the snapshot. The bytes are valid until the next call.
 func (r *restorer) read() ([]byte, error) {
 	n, err := binary.ReadUvarint(r.in)
@@ -67,10 +74,11 @@ func (r *restorer) rejectRecord(raw []byte) error {
 	return badSnapshot("a record is not canonically encoded")
 }
 
-// restorePlain is the fast path for a command.PlainLock. It declines any record that could be
-// invalid for a reason other than its order, and the caller then decodes that record with protobuf.
+// restorePlain is the fast path for the commonest record, a lock with one holder and no session,
+// queue or other extras. It declines any other record, and any that may be invalid; the caller then
+// decodes that one with protobuf. Only a record that is out of order is an error here.
 func (r *restorer) restorePlain(raw []byte) (taken bool, err error) {
-	if r.part == partHeader {
+	if r.part == partHeader { // the header has yet to come
 		return false, nil
 	}
 	p, ok := command.ParsePlainLock(raw)
@@ -82,6 +90,7 @@ func (r *restorer) restorePlain(raw []byte) (taken bool, err error) {
 		return false, nil
 	}
 	return true, r.inPart(partLocks, p.Name, func() error {
+		// r.grants is the loader that fills r.table.grants.
 		r.grants.Claim(r.grants.Lock(p.Name, grant.LockState{Slots: p.Slots}), grant.Mode(p.Mode), &grant.Request{
 			Key: key, TTL: time.Duration(p.TTL), RequestID: p.RequestId,
 		}, grant.ClaimState{Token: p.Token, Seq: p.Seq, Since: Time(p.Since), Deadline: Time(p.Deadline)})

@@ -8,6 +8,13 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
+// This file validates requests for subtree locks, and reports what blocks a request across locks.
+//
+// A subtree lock such as "a/" conflicts with the locks that it covers, such as "a/b". A request for
+// either can therefore be blocked by something on the other: a lease, an earlier waiter or a lock
+// delay. That is its blocker. Package grant finds it as a grant.Blocker, which points into the table,
+// and this file copies it into a Blocker for the response.
+
 // Limits of subtree locks, which bound the work of one command.
 const (
 	// MaxTreeDepth is the maximum number of slashes in the name of a subtree lock.
@@ -53,15 +60,15 @@ func notATreeName(name string) error {
 	return fmt.Errorf(rule+" and has no wildcards; %q covers every name that starts with it", parent)
 }
 
-// errTreeTooLarge is reported as Invalid, because clients would retry TooManyLocks, which was its
-// code before VersionLateTreeIndex.
+// errTreeTooLarge is reported as Invalid, so that clients do not retry. In a cluster below
+// VersionLateTreeIndex, it is reported as TooManyLocks.
 var errTreeTooLarge = fmt.Errorf("the requested subtree covers more than %d locks or %d waiters; lock a smaller subtree",
 	MaxLocksBelow, MaxWaitersBelow)
 
-// describeBlocker converts b, which must not be zero.
+// describeBlocker copies b, which must not be zero, out of the table.
 func describeBlocker(b grant.Blocker) Blocker {
 	c := b.Claim
-	if c == nil {
+	if c == nil { // a lock delay
 		return Blocker{Name: b.Lock.Name(), Deadline: b.Lock.BlockedUntil()}
 	}
 	d := Blocker{Name: b.Lock.Name(), Owner: ownerName(c), Token: c.Token(), Queued: c.Waiting()}
@@ -71,7 +78,7 @@ func describeBlocker(b grant.Blocker) Blocker {
 	return d
 }
 
-// optionalBlocker converts b, or returns nil if it is zero.
+// optionalBlocker is like describeBlocker, but returns nil if b is zero, which means that nothing blocks.
 func optionalBlocker(b grant.Blocker) *Blocker {
 	if b.Lock == nil {
 		return nil

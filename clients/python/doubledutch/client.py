@@ -179,6 +179,11 @@ class Client(BaseClient["Once"]):
         return self._call(call(self._settings, request, self._settings.retry_timeout, self._settings.try_timeout))
 
     def _acquire(self, acquisition: Acquisition, session: Session | None = None) -> Lease:
+        """Acquires a lease, and starts renewing it.
+
+        An interrupt or an exit can come at any line. Until the caller has the lease, `pending` is
+        registered to release whatever the server may have granted or queued.
+        """
         # The mark records that the main thread holds or waits for a lock. Until the release ends it,
         # SIGTERM and SIGHUP unwind `with` blocks before the process exits. A session has its own mark.
         mark = signals.begin() if session is None else None
@@ -190,7 +195,7 @@ class Client(BaseClient["Once"]):
                 lease._start(protocol.renew(acquisition.target, acquisition.key), acquisition.on_lost, acquisition.on_asked)
             else:
                 lease._join(session)
-            cleanup.unregister(pending)
+            cleanup.unregister(pending)  # the lease cleans up from now on, and ends the mark
             return lease
         # Includes KeyboardInterrupt: do not leave a lease that the caller never received.
         except BaseException as error:
@@ -200,6 +205,12 @@ class Client(BaseClient["Once"]):
     def _run_task(
         self, task_options: TaskOptions, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Done:
+        """Claims a task and runs the function, or returns the outcome of another client's attempt.
+
+        As in `_acquire`, `pending` cleans up until the function can start. It ends in one of three
+        ways: there is nothing to release (`finish`), the claim takes over (`unregister`), or an
+        error makes it release what there is (`abort`).
+        """
         acquisition, policy = task_options.acquisition(self._settings, args, kwargs), task_options.policy
         name = acquisition.target.names[0]
         max_delay = self._runner.run(tasks.max_start_delay(self._settings, name, policy))
@@ -221,7 +232,7 @@ class Client(BaseClient["Once"]):
                 )
             )
             if skipped is not None:
-                claim._mark_ended()
+                claim._mark_ended()  # the skip has completed the run, so stop renewing
                 pending.finish()
                 return skipped
             claim.check()
@@ -233,12 +244,17 @@ class Client(BaseClient["Once"]):
             return self._run_claimed(claim, policy, functools.partial(function, *args, **kwargs))
 
     def _run_claimed(self, claim: Claim, policy: TaskPolicy, function: Callable[[], Any]) -> Done:
+        """Runs the function under the claim, and reports its result to the server.
+
+        `claim._reported` tells the caller's `with claim` that it need not release the claim.
+        """
         assert claim._renewal is not None
         renewal = claim._renewal
         value = self._attempt(claim, policy, function)
         if not claim._validity.in_owner_process:
             claim.check()  # a child forked inside the function must not report a result
         encoded, not_stored = tasks.try_encode(value)
+        # Unlike `run`, `finish` sends the request once more if it is interrupted.
         self._runner.finish(lambda settings: tasks.complete(settings, claim.target, claim.key, encoded, policy.keep, renewal))
         claim._reported = True
         if not_stored is not None:
@@ -246,6 +262,7 @@ class Client(BaseClient["Once"]):
         return Done(tasks.decode_result(encoded), True, claim.attempt, claim.owner, claim.token)
 
     def _attempt(self, claim: Claim, policy: TaskPolicy, function: Callable[[], Any]) -> Any:
+        """Calls the function and returns its value. If it raises, reports the failure and re-raises."""
         before = tasks.current.get(None)
         try:
             tasks.current.set(claim)
@@ -260,6 +277,8 @@ class Client(BaseClient["Once"]):
                     at_most_once=policy.at_most_once,
                     ttl=claim._validity.ttl,
                 )
+                # After an interrupt, the function's threads or child processes may still be working.
+                # The report would admit the next attempt, so it is then deferred until they have ended.
                 if claim._validity.in_owner_process and not claim._defer_release(error, report):
                     self._runner.finish(report)
             except Exception as report_error:  # the claim expires by itself

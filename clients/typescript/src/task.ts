@@ -129,6 +129,7 @@ export class Claim extends Kept {
 	/** @internal */
 	constructor(core: Core, name: string, key: string, fields: Fields, ownKey: boolean) {
 		const path = `${taskPath(name)}/renew`;
+		// A caller that has supplied the key may resume the claim after a restart, so an exit leaves it.
 		const exitRelease = ownKey ? undefined : () => releaseClaimRequest(key);
 		super(core, new Renewer(core, describeTask(name), (...limits) => renewal(core, path, { key }, ...limits), exitRelease));
 		const slot = fields.object("slot");
@@ -203,7 +204,7 @@ export async function once(
 		return await attempt(core, claim, () => work(claim, signal.signal), o);
 	} finally {
 		signal.dispose();
-		claim.renewer.release();
+		claim.renewer.release(); // only stops renewing: the attempt has reported its outcome
 	}
 }
 
@@ -293,6 +294,14 @@ async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting:
 	}
 }
 
+/**
+ * Sends long polls with one key until the task is claimed or has an outcome.
+ *
+ * If it returns no claim, the server may still have a claim or a queue position for that key, which
+ * `cleanUp` releases in the background. That is the case if an attempt without a response may have
+ * taken effect (`uncertain`), or if the request was queued and the server has not ended the wait. A key
+ * that the caller has supplied is never released, because the caller may retry with it.
+ */
 async function pollForClaim(core: Core, name: string, key: string, o: OnceOptions, waiting: Waiting): Promise<Claim | Done<unknown>> {
 	const body = { ...bodyOf(o), key, owner: o.owner ?? core.settings.owner };
 	const maxHold = maxHoldOf(o);
@@ -302,6 +311,8 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 		if (!o.key) cleanUpClaim(core, requestsEnded, name, key);
 	};
 	for (; ; waiting.isQueued = true) {
+		// For the server, in seconds: the rest of the whole wait, and the length of this poll. `pollMs` is
+		// how long the response may take because of that.
 		const { wait, poll, pollMs } = waiting.next();
 		const result = await core.call(
 			{
@@ -310,8 +321,8 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 				body: { ...body, ...(wait !== 0 && { wait, poll }) },
 				headers,
 				pollMs,
-				...core.retryPolicy(waiting.establishedTTL),
-				waits: core.retryLimit(waiting),
+				...core.retryPolicy(waiting.establishedTTL), // a queued request is retried for at least its TTL
+				waits: core.retryLimit(waiting), // the end of the wait limits the retries too
 				lingers: true, // requests in flight may finish after a failure, so that cleanUp can release a late claim
 				accept: (m) => m.has("status") && (m.text("status") !== "claimed" || m.text("key") === key),
 			},

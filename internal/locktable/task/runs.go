@@ -8,26 +8,35 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// This file finds the run of a scheduled time.
+// This file finds the run that a request concerns, and makes it the task's current run.
 //
-// A run is identified by its scheduled time, whichever schedule names it, so that an edit cannot
-// repeat it. A task remembers its runs in decreasing detail: the current run; the other runs whose
-// period has not ended; the history; and the latest time that the history has dropped.
+// A scheduled task has one run for each period, which lasts from one scheduled time to the next. A
+// run's period is in its field slot; the period's end is 0 if the task has no schedule. A run is
+// identified by the start of its period, whichever schedule names that time, so that editing the
+// schedule cannot repeat a run.
 //
-// A run's period is in its field slot. The period's end is 0 if the run has no schedule.
+// A task x remembers its runs in decreasing detail:
+//
+//	x.state             the current run, which is the only one that can be running or be modified
+//	x.series.others     other runs that a client can still claim, usually until their period ends
+//	x.series.runs       the history, with a summary of each recent run
+//	x.series.forgotten  the latest scheduled time that the history has dropped
+//
+// x.series is nil for a task that has had neither a schedule nor a revision.
 
 // maxOtherRuns bounds series.others.
 const maxOtherRuns = MaxSchedules
 
-// target is the run that a claim or a verdict concerns. Only the current run may be modified.
+// target is the run that a client asks to attempt, or that an operator settles.
 type target struct {
 	*state
 	isNew        bool // no attempt of it has been granted
 	mayHaveRun   bool // it is new, but older than the history
-	predatesEdit bool // it is new, but would repeat a run from before an edit
+	predatesEdit bool // it is new, but would repeat a run of the schedule that was in use before
 }
 
-// runOf returns the run of the period that a names.
+// runOf returns the run of the period that the request a names. A request that has a period but no
+// schedule starts a new run only if that period is later than the current one.
 func (s *Store) runOf(x *Task, a *command.ClaimTask) target {
 	p := periodOf(a)
 	if a.GetSchedule() == nil {
@@ -47,21 +56,23 @@ func (x *Task) precedes(p period) bool {
 	return p.end != 0 && (x.slot.end == 0 || p.start > x.slot.start)
 }
 
-// newRun returns a run for the period p that has not started.
+// newRun returns a run for the period p that has not started, and so has no end time in lastRun.
 func (x *Task) newRun(p period) target {
 	return target{state: &state{status: Open, slot: p, revision: x.revision, lastRun: noRun}, isNew: true}
 }
 
-// runAt returns the run for a period of the most recently claimed schedule.
+// runAt returns the run for a period of the most recently claimed schedule: the run of exactly that
+// period, or else one that another schedule has had at the same time, or else a new one.
 func (s *Store) runAt(x *Task, p period) target {
 	if run, found := s.findRun(x, func(o period) bool { return o == p }); found {
 		return run
 	}
-	// The exception of cluster version 7: two schedules can each have a run at the same time.
+	// Only at cluster version 7, two schedules that are both in use each get a run at the same time.
 	if s.runsSeparately(x, &x.series.schedules[0], p.start) {
 		return x.newRun(p)
 	}
-	// Manual runs came with cluster version 8 (hasControls). Before it, no period is manual.
+	// A period of one nanosecond marks a manual run, but only from cluster version 8 (hasControls).
+	// Entries of earlier versions must still be applied as they were then.
 	isScheduled := func(o period) bool { return o.end != 0 && (!o.isManual() || !s.hasControls) }
 	run, found := s.findRun(x, func(o period) bool { return isScheduled(o) && o.start == p.start })
 	if !found {
@@ -94,7 +105,7 @@ var statusOfOutcome = [...]Status{RunSucceeded: Done, RunSkipped: Done, RunFaile
 
 // runFromHistory reconstructs a scheduled run from its entry in the history.
 func (s *Store) runFromHistory(x *Task, r *Run) target {
-	if r.isUntouched() {
+	if r.isUntouched() { // the entry only records that a call could not start the run
 		return x.newRun(r.period())
 	}
 	age := time.Duration(max(0, s.wallNow()-r.Started))
@@ -103,7 +114,7 @@ func (s *Store) runFromHistory(x *Task, r *Run) target {
 		owner: r.Owner, since: max(0, s.now()-grant.Time(age)), lastRun: noRun,
 	}
 	if run.ended = min(run.since.Add(r.Duration), s.now()); run.Over() {
-		run.at = grant.Never
+		run.at = grant.Never // for an ended run, this is when its record expires
 	}
 	return target{state: run}
 }
@@ -134,7 +145,8 @@ func (s *Store) makeCurrent(x *Task, run target) (displaces bool) {
 func (s *Store) keepOtherRun(x *Task, run state) {
 	others := append(slices.DeleteFunc(x.series.others, func(o state) bool { return o.slot == run.slot }), run)
 	others = slices.DeleteFunc(others, func(o state) bool {
-		hasRetryDelay := o.slot.end != 0 && o.status == Open && o.at > s.now() // which the history would lose
+		// For an open run, o.at is when its retry delay ends. The history does not record that.
+		hasRetryDelay := o.slot.end != 0 && o.status == Open && o.at > s.now()
 		return o.slot.end <= s.wallNow() && !hasRetryDelay && !x.isRequested(o.slot)
 	})
 	if len(others) > maxOtherRuns {

@@ -11,6 +11,9 @@ import (
 // A copy of a member's data directory, or a clone of its machine, has that member's server ID. Both
 // would vote under one ID, and each would lead a cluster in which it is the only voter. A starting
 // node therefore looks for its original at the address that it advertises, and at the one in its log.
+//
+// It may reach itself there. Each process therefore has a random number, its incarnation, which it
+// reports beside its server ID.
 
 // CheckAdvertisedAddress returns an error if this node is a copy of the node at the address that it
 // advertises. It is called before the engine is started, so that such a copy never votes.
@@ -25,6 +28,7 @@ func (m *Manager) CheckRecordedAddress() error {
 		return nil
 	}
 	recorded := servers[i].Address
+	// A single server has no peer port, so its log has the server ID in place of an address.
 	if hadNoPeerPort := recorded == raftutil.Address(m.cluster.ID()); hadNoPeerPort || recorded == m.cluster.Address() {
 		return nil
 	}
@@ -34,9 +38,10 @@ func (m *Manager) CheckRecordedAddress() error {
 // checkNotACopyOf returns an error if another process responds at addr with this node's ID. Silence
 // proves nothing: a node may be unable to reach its own address.
 func (m *Manager) checkNotACopyOf(addr raftutil.Address) error {
-	// CallOutsider reaches the original even while it is starting. A member's call could also harm
-	// an unrelated node at addr, which would conclude that it once belonged to this cluster, and
-	// refuse to bootstrap (see bootstrap_guard.go).
+	// Connect as a node that wants to join does (CallOutsider), not as a member of a cluster (Call).
+	// The original accepts such a connection even while it is starting. And if the node at addr is an
+	// unrelated, empty one, a member's connection would make it conclude that it once belonged to this
+	// cluster, so that it refuses to bootstrap (see bootstrap_guard.go).
 	resp, err := m.cluster.CallOutsider(string(addr), cluster.HelloRequest())
 	g := resp.GetHello()
 	if isCopy := err == nil && serverID(g) == m.cluster.ID() && g.GetIncarnation() != m.incarnation; !isCopy {

@@ -57,7 +57,8 @@ func (r *Replicator) ProposeQueued(ctx context.Context, c *command.Command, regi
 }
 
 // ProposeInBackground queues c and returns without its outcome. While there is no leader, c is
-// retried for up to timeout, so it must be idempotent.
+// retried for up to timeout, so it must be idempotent. It is not validated, so it must be a command
+// that the node has built itself, and that its cluster version supports.
 func (r *Replicator) ProposeInBackground(c *command.Command, timeout time.Duration) error {
 	if r.direct.Load() {
 		r.applyDirect([]Proposal{{Command: c}}, nil) // fails only at shutdown, when all state is lost
@@ -99,11 +100,17 @@ func (r *Replicator) validate(batch []Proposal) {
 // commit queues the proposals without an error and waits for their results. Unless term is anyTerm,
 // they fail if this node does not propose them as the leader of that term.
 func (r *Replicator) commit(ctx context.Context, term uint64, batch []Proposal) {
-	r.cluster.AwaitLeaderIfPatient(ctx) // only for a context from cluster.WithPatience
+	// After a long time without a leader, proposals fail at once. A caller whose client retries only a
+	// few times can ask, through ctx, to wait for a leader first.
+	r.cluster.AwaitLeaderIfPatient(ctx)
 	r.await(ctx, r.enqueue(term, batch), batch)
 }
 
-// enqueue is the first half of commit. It returns nil if there is nothing to wait for.
+// enqueue is the first half of commit. It queues one request for each proposal, and returns them as
+// a group that is awaited together, or nil if there is nothing to wait for.
+//
+// Commands that add state, such as acquires, are rejected first when the node is in trouble, so that
+// releases and renewals still get through. They also have the lower of the two queue limits.
 func (r *Replicator) enqueue(term uint64, batch []Proposal) *group {
 	size, pressure := 0, r.checkPressure()
 	for i := range batch {
@@ -120,7 +127,9 @@ func (r *Replicator) enqueue(term uint64, batch []Proposal) *group {
 	if size == 0 {
 		return nil
 	}
-	g, accessVersion := r.groups.get(size), r.fsm.AccessTokens().Seen()
+	g := r.groups.get(size)
+	// The leader rejects a request that this node has authorized with outdated access tokens.
+	accessVersion := r.fsm.AccessTokens().Seen()
 	rest := g.requests
 	for i := range batch {
 		b := &batch[i]
@@ -143,6 +152,7 @@ func (r *Replicator) await(ctx context.Context, g *group, batch []Proposal) {
 	if g == nil {
 		return
 	}
+	// Groups are pooled. One whose wait has ended early is still in the queue, and cannot be reused.
 	if finished := g.collect(batch, g.wait(ctx)); finished {
 		r.groups.put(g)
 	}
