@@ -36,7 +36,7 @@ export class Session extends Held {
 	 * The caller supplied the session ID, so an earlier process may have used sequence numbers.
 	 * Such a session relies on lock keys alone for deduplication.
 	 */
-	readonly #ownId: boolean;
+	readonly #isCallersId: boolean;
 	#sequence = 0;
 	/** When the newest listing of the session's locks was requested. */
 	#listed = -Infinity;
@@ -44,17 +44,17 @@ export class Session extends Held {
 	readonly #unconfirmed = new UnconfirmedReleases(() => this.core.platform.now());
 
 	/** @internal */
-	constructor(core: Core, id: string, ownKey: boolean) {
+	constructor(core: Core, id: string, isCallersKey: boolean) {
 		super(
 			core,
 			new Renewer(core, "the session", async (...limits) => {
 				const result = await renewal(core, `${this.#path}/renew`, {}, ...limits);
 				if (result.kind === "success") void Promise.all([this.#unconfirmed.retry(this.signal), this.#checkLocks()]);
 				return result;
-			}, ownKey ? undefined : () => ({ method: "DELETE", path: this.#path, accept: having("released") })),
+			}, isCallersKey ? undefined : () => ({ method: "DELETE", path: this.#path, accept: having("released") })),
 		);
 		this.#id = id;
-		this.#ownId = ownKey;
+		this.#isCallersId = isCallersKey;
 	}
 
 	/** @internal */
@@ -131,7 +131,7 @@ export class Session extends Held {
 	 * @internal
 	 */
 	nextSequence(): Record<string, string> {
-		return this.#ownId ? {} : { "Idempotency-Key": String(++this.#sequence) };
+		return this.#isCallersId ? {} : { "Idempotency-Key": String(++this.#sequence) };
 	}
 
 	/**

@@ -127,10 +127,10 @@ export class Claim extends Kept {
 	readonly #key: string;
 
 	/** @internal */
-	constructor(core: Core, name: string, key: string, fields: Fields, ownKey: boolean) {
+	constructor(core: Core, name: string, key: string, fields: Fields, isCallersKey: boolean) {
 		const path = `${taskPath(name)}/renew`;
 		// A caller that has supplied the key may resume the claim after a restart, so an exit leaves it.
-		const exitRelease = ownKey ? undefined : () => releaseClaimRequest(key);
+		const exitRelease = isCallersKey ? undefined : () => releaseClaimRequest(key);
 		super(core, new Renewer(core, describeTask(name), (...limits) => renewal(core, path, { key }, ...limits), exitRelease));
 		const slot = fields.object("slot");
 		this.name = name;
@@ -329,7 +329,7 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 			o.signal,
 		);
 		if (result.kind !== "success") {
-			if (result.uncertain || (waiting.isQueued && !endsWait(result))) cleanUp(result.settled);
+			if (result.uncertain || (waiting.isQueued && !endsWait(result))) cleanUp(result.attemptsEnded);
 			throw errorOf(describeTask(name), result);
 		}
 		const { fields, sent } = result;
@@ -342,12 +342,12 @@ async function pollForClaim(core: Core, name: string, key: string, o: OnceOption
 				await core.clusterCheck.check(result.from);
 				await claim.renewer.start(o.signal, maxHold);
 			} catch (error) {
-				cleanUp(result.settled);
+				cleanUp(result.attemptsEnded);
 				throw error;
 			}
 			return claim;
 		} else {
-			if (result.uncertain) cleanUp(result.settled);
+			if (result.uncertain) cleanUp(result.attemptsEnded);
 			if (fields.text("status") === "outdated") {
 				return { result: undefined, mine: false, outdatedBy: fields.number("revision"), attempt: 0, owner: "", token: 0 };
 			}
