@@ -168,6 +168,10 @@ export class Claim extends Kept {
 		if (result.kind === "rejected" && !meansLost(result.problem)) await this.#send(releaseClaimRequest(this.#key));
 	}
 
+	/**
+	 * Sends a report. A rejected credential is retried for one TTL, in case it is being rotated. Even a
+	 * client that retries for ever gives up at some point, because the claim is renewed meanwhile.
+	 */
 	#send(request: Omit<Request, "retryTimeout">): Promise<Result> {
 		const { ttl } = this.renewer;
 		const { retryTimeout } = this.core.retryPolicy(ttl);
@@ -232,6 +236,7 @@ async function maxStartDelay(core: Core, name: string, o: OnceOptions, waits: Wa
  */
 async function skipReason(core: Core, claim: Claim, maxDelay: number): Promise<string> {
 	const result = await core.call({ method: "GET", path: taskPath(claim.name), retryTimeout: core.tryTimeout, accept: hasStatus }, claim.signal);
+	// `since` is when the server granted this claim.
 	const since = result.kind === "success" ? taskInfoOf(result.fields).since : undefined;
 	const scheduled = claim.slot?.start;
 	if (!since || !scheduled || since.getTime() - scheduled.getTime() <= maxDelay) return "";
@@ -298,7 +303,7 @@ async function claimOrOutcome(core: Core, name: string, o: OnceOptions, waiting:
  * Sends long polls with one key until the task is claimed or has an outcome.
  *
  * If it returns no claim, the server may still have a claim or a queue position for that key, which
- * `cleanUp` releases in the background. That is the case if an attempt without a response may have
+ * `cleanUp` releases in the background. That is the case if a request without a response may have
  * taken effect (`uncertain`), or if the request was queued and the server has not ended the wait. A key
  * that the caller has supplied is never released, because the caller may retry with it.
  */

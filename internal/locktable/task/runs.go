@@ -22,7 +22,12 @@ import (
 //	x.series.runs       the history, with a summary of each recent run
 //	x.series.forgotten  the latest scheduled time that the history has dropped
 //
-// x.series is nil for a task that has had neither a schedule nor a revision.
+// x.series is nil for a task that has had neither a schedule nor a revision of its code. Each client
+// sends its own schedule, so after an edit there are several until all hosts have it. They are in
+// x.series.schedules, the most recently claimed first.
+//
+// An operator can request an attempt of one run, x.series.requested: of a scheduled run that is due,
+// of one that has failed (a retry), or of an extra run outside the schedule (a manual run).
 
 // maxOtherRuns bounds series.others.
 const maxOtherRuns = MaxSchedules
@@ -120,8 +125,8 @@ func (s *Store) runFromHistory(x *Task, r *Run) target {
 }
 
 // makeCurrent makes run the current run of x, which is not running. It copies only the period, the
-// attempts and their limit, the text and the fencing token; the caller must set the status. It
-// reports whether another scheduled run was current before.
+// attempts and their limit, the result or error, and the fencing token; the caller sets the status. It
+// reports whether it has displaced a run of a task with a schedule, which it then keeps in others.
 func (s *Store) makeCurrent(x *Task, run target) (displaces bool) {
 	if run.state == &x.state {
 		return false
