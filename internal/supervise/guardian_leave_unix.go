@@ -67,8 +67,7 @@ func (g *guard) isStep(p process, all []process) bool {
 
 // noteCutShort records the sessions in which the command may leave a step behind: the guardian's
 // own, and those that a descendant leads now. A leader that has exited by itself has started a daemon,
-// even if its parent has not reaped it yet. Only its wait status tells, because the exit of one thread
-// kills the others.
+// even if its parent has not reaped it yet.
 func (g *guard) noteCutShort() {
 	if g.config.Leftover != Leave {
 		return
@@ -78,7 +77,7 @@ func (g *guard) noteCutShort() {
 	}
 	all, _ := g.tree.list()
 	for _, p := range all {
-		if session, err := unix.Getsid(p.pid); err == nil && session == p.pid && (p.endedBySignal || !p.dead()) {
+		if session, err := unix.Getsid(p.pid); err == nil && session == p.pid && (p.killed || !p.dead()) {
 			g.stepSessions[session] = true
 		}
 	}

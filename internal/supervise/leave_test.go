@@ -163,21 +163,48 @@ func TestLeaveWaitsForAStepWhoseLeaderWasKilledBeforeTheCommand(t *testing.T) {
 	if scanInterval > 0 {
 		t.Skip("a scan lists no zombies")
 	}
-	w := wrap(t, `setsid bash -c 'echo $$ >leader; "$@" & wait' - `+work+` work &
-until [ -s work ]; do sleep 0.01; done; sleep $SEEN; echo $$ >ready; exec sleep 300`, "-leftover", "leave")
-	step := w.startWork()
-	leader := w.pidOf("leader")
-	w.awaitSleep(w.pidOf("ready"))
-	_ = unix.Kill(leader, unix.SIGKILL)
-	eventually(t, "the leader has exited", func() bool { return !isRunning(leader) })
-	_ = w.cmd.Process.Signal(unix.SIGTERM)
-	w.wantWait(step, 128+int(unix.SIGTERM))
+	for name, isOtherUser := range map[string]bool{"same user": false, "other user, whom the wrapper may not trace": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			leader := "sleep 300"
+			if isOtherUser {
+				leader = "setpriv --reuid 65534 " + leader
+			}
+			w := wrap(t, `setsid bash -c 'echo $$ >leader; "$@" & exec `+leader+`' - `+work+` work &
+until [ -s work ]; do sleep 0.01; done; echo $$ >ready; exec sleep 300`, "-leftover", "leave")
+			if isOtherUser {
+				w.dropCapability("sys_ptrace") // as Docker does
+			}
+			step := w.startWork()
+			pid := w.pidOf("leader")
+			w.awaitSleep(pid)
+			w.awaitSleep(w.pidOf("ready"))
+			_ = unix.Kill(pid, unix.SIGKILL)
+			eventually(t, "the leader has exited", func() bool { return !isRunning(pid) })
+			_ = w.cmd.Process.Signal(unix.SIGTERM)
+			w.wantWait(step, 128+int(unix.SIGTERM))
+		})
+	}
+}
+
+// dropCapability makes the wrapper start as root without one capability, or skips the test.
+func (w *wrapped) dropCapability(name string) {
+	w.t.Helper()
+	if os.Geteuid() != 0 {
+		w.t.Skip("only root can start a process of another user")
+	}
+	setpriv := prereq.Tool(w.t, "setpriv")
+	self, err := os.Executable()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.cmd.Path, w.cmd.Args = setpriv, append([]string{setpriv, "--bounding-set", "-" + name, self}, w.cmd.Args[1:]...)
 }
 
 // awaitSleep waits until a shell has replaced itself with sleep, which reaps no children.
 func (w *wrapped) awaitSleep(pid int) {
 	w.t.Helper()
-	eventually(w.t, "the command has become sleep", func() bool {
+	eventually(w.t, "the shell has become sleep", func() bool {
 		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 		return string(name) == "sleep\n"
 	})
@@ -198,7 +225,7 @@ func TestLeaveAllowsTimeForTheReportOfABroadcast(t *testing.T) {
 // is forwarded without a delay, makes it do so.
 func TestLeaveSparesADaemonFromASignalThatWasMeantForTheCommand(t *testing.T) {
 	t.Parallel()
-	w, step := leave(t, "setsid sleep 300 >/dev/null 2>&1 & echo $! >daemon; disown; "+inOwnGroup+"; trap : TERM; trap 'exit 3' WINCH", 0)
+	w, step := leave(t, "setsid bash -c 'echo $$ >daemon; exec sleep 300' >/dev/null 2>&1 & disown; "+inOwnGroup+"; trap : TERM; trap 'exit 3' WINCH", 0)
 	daemon := w.pidOf("daemon")
 	_ = w.cmd.Process.Signal(unix.SIGTERM)
 	_ = w.cmd.Process.Signal(unix.SIGWINCH)
@@ -231,21 +258,13 @@ func (w *wrapped) stopRenewing() {
 // As after "sudo nginx". The wrapper lacks CAP_KILL, and the daemon belongs to another user.
 func TestLostLeaseDoesNotWaitForADaemonThatCannotBeKilled(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can start a process of another user")
-	}
-	setpriv := prereq.Tool(t, "setpriv")
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
 	script := leaveScript(`setsid setpriv --reuid 65534 sleep 300 >/dev/null 2>&1 & echo $! >daemon; disown
 until grep -q '^Uid:.65534' /proc/$!/status; do sleep 0.01; done; `+inOwnGroup, 0)
 	for _, killer := range []string{"guardian", "wrapper"} {
 		t.Run("the "+killer+" kills", func(t *testing.T) {
 			t.Parallel()
 			w := wrap(t, "echo $$ >leader; "+script, "-leftover", "leave", "-ttl", shortTTL, "-renewed", "renewed", "-grace", "1s", "-reserve", "1s")
-			w.cmd.Path, w.cmd.Args = setpriv, append([]string{setpriv, "--bounding-set", "-kill", self}, w.cmd.Args[1:]...)
+			w.dropCapability("kill")
 			step := w.startWork()
 			daemon := w.pidOf("daemon")
 			if killer == "wrapper" {

@@ -6,8 +6,7 @@ package supervise
 type process struct {
 	pid, parent, group int
 	state              byte
-	killed             bool   // a signal, or the exit of another of its threads, has ended it or is ending it; known only on Linux
-	endedBySignal      bool   // it is a zombie whose wait status shows a signal; known only on Linux, for a process that may be traced
+	killed             bool   // a signal has ended it, or is ending it; known only on Linux
 	ignored            uint64 // mask of ignored signals; the lowest bit is signal 1
 	start              uint64 // start time, which detects PID reuse
 }

@@ -19,7 +19,7 @@ func readProcess(pid int) (process, error) {
 	// The second field is the name in parentheses, which may itself contain parentheses and spaces.
 	end := bytes.LastIndexByte(b, ')')
 	fields := bytes.Fields(b[max(end+1, 0):])
-	const flags, startTime, pending, ignored, exitStatus = 6, 19, 28, 30, 49 // fields 9, 22, 31, 33 and 52 of the whole line
+	const flags, startTime, pending, ignored, waitStatus = 6, 19, 28, 30, 49 // fields 9, 22, 31, 33 and 52 of the whole line
 	if end < 0 || len(fields) <= ignored {
 		return process{}, fmt.Errorf("process %d: %q", pid, b)
 	}
@@ -35,11 +35,18 @@ func readProcess(pid int) (process, error) {
 	// SIGKILL is pending until the process is next scheduled, which then sets the flag.
 	const signaled = 0x400 // PF_SIGNALED in linux/sched.h
 	p.killed = flagBits&signaled != 0 || pendingBits&(1<<(unix.SIGKILL-1)) != 0
-	if p.dead() && len(fields) > exitStatus { // some sandboxes omit the field
-		status, err := strconv.Atoi(string(fields[exitStatus]))
-		p.endedBySignal = err == nil && unix.WaitStatus(status).Signaled()
+	// The main thread also gets the flag if another thread calls exit.
+	if p.killed && p.dead() && len(fields) > waitStatus && string(fields[waitStatus]) == "0" {
+		p.killed = isWaitStatusHidden(pid)
 	}
 	return p, errors.Join(errs[:]...)
+}
+
+// isWaitStatusHidden reports whether the kernel shows 0 in place of a zombie's wait status. It does so
+// unless this process may trace the zombie, which is also what reading the link requires.
+func isWaitStatusHidden(pid int) bool {
+	_, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/exe")
+	return errors.Is(err, os.ErrPermission)
 }
 
 // processes returns all visible processes.
