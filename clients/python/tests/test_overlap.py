@@ -95,6 +95,12 @@ class RenewalTest(VirtualTimeCase):
         self.assertFalse(self.renew())
         self.assertEqual((self.world.now, self.renewal.validity.problem.code), (4, "not_held"))
 
+    def test_release_that_overtakes_a_renewal_is_no_loss(self) -> None:
+        self.script((1, GONE))
+        self.renewal.is_releasing = lambda: self.world.now > 0
+        self.assertFalse(self.renew())
+        self.assertFalse(self.renewal.validity.why_lost())
+
     def test_response_ends_the_backoff(self) -> None:
         self.script((3.5, RENEWED), (0, replace(BUSY, headers={"retry-after": "2"})))
         self.assertTrue(self.renew())
