@@ -74,9 +74,9 @@ func (r *restorer) rejectRecord(raw []byte) error {
 	return badSnapshot("a record is not canonically encoded")
 }
 
-// restorePlain is the fast path for the commonest record, a lock with one holder and no session,
-// queue or other extras. It declines any other record, and any that may be invalid; the caller then
-// decodes that one with protobuf. Only a record that is out of order is an error here.
+// restorePlain is the fast path for the commonest record, a lock with one holder and no shared
+// session, queue or other extras. It declines any other record, and any that may be invalid; the
+// caller then decodes that one with protobuf. Only a record that is out of order is an error here.
 func (r *restorer) restorePlain(raw []byte) (taken bool, err error) {
 	if r.part == partHeader { // the header has yet to come
 		return false, nil
