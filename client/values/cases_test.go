@@ -88,8 +88,8 @@ func TestServers(t *testing.T) {
 	for _, c := range table(t, "addresses.json", &struct{}{}) {
 		got, err := Servers(c.Input)
 		check(t, c, got, err)
-		if err != nil && strings.Contains(err.Error(), "secret") {
-			t.Errorf("the message contains a password: %v", err)
+		if err != nil && strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("the message contains a secret: %v", err)
 		}
 		for _, server := range got { // parsing is idempotent
 			again, err := Servers(server)

@@ -21,9 +21,9 @@ const (
 // address and quotes around the list. On success there is at least one result. Each is normalized
 // to scheme://host[:port][/path], without the scheme's default port and without a trailing slash.
 func Servers(text string) ([]string, error) {
-	// The other errors quote an address, and a password may contain a comma.
-	if strings.Contains(text, "@") {
-		return nil, errors.New("a server address must not contain a user name or password; pass the API key separately")
+	// The other errors quote an address, so these go first. A secret may contain a comma.
+	if strings.ContainsAny(text, "@?") {
+		return nil, errors.New("a server address must not contain a user name, a password or a query; pass the API key separately")
 	}
 	var servers []string
 	for part := range strings.SplitSeq(Unquote(text), ",") {
@@ -64,8 +64,8 @@ func readServer(text string) (string, error) {
 	case scheme != "http" && scheme != "https":
 		return "", errors.New("the scheme must be http:// or https://")
 	}
-	if strings.ContainsAny(rest, `?#\`) {
-		return "", errors.New(`it must not contain ?, # or \`)
+	if strings.ContainsAny(rest, `#\`) {
+		return "", errors.New(`it must not contain # or \`)
 	}
 	authority, path, _ := strings.Cut(rest, "/")
 	host, port, err := splitPort(authority)

@@ -55,8 +55,7 @@ class TablesTest(unittest.TestCase):
             with self.assertRaises(ValueError) as caught:
                 read()
             self.assertNotRegex(str(caught.exception), "[\r\n]")
-            if "@" in case.get("input", ""):
-                self.assertNotIn("secret", str(caught.exception))
+            self.assertNotIn("hunter2", str(caught.exception))
 
     def test_addresses(self) -> None:
         for case in cases("addresses.json"):

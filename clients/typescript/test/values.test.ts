@@ -40,7 +40,7 @@ function checkCases(cases: readonly Case[], read: (c: Case) => unknown): void {
 	for (const c of cases) {
 		const about = JSON.stringify(c).slice(0, 300);
 		if (c.refused === undefined) assert.deepEqual(read(c), c.want, about);
-		else assert.throws(() => read(c), (error: Error) => !/[\r\n]/.test(error.message), about);
+		else assert.throws(() => read(c), (error: Error) => !/[\r\n]|hunter2/.test(error.message), about);
 	}
 }
 
@@ -56,7 +56,6 @@ describe("values", () => {
 		const { cases } = table("addresses");
 		checkCases(cases, ({ input = "" }) => addressesOf(input));
 		for (const { input = "", refused } of cases) if (refused === undefined) assert.deepEqual(addressesOf(addressesOf(input).join()), addressesOf(input));
-		for (const { input = "" } of cases) if (input.includes("@")) assert.throws(() => addressesOf(input), (error: Error) => !error.message.includes("secret"), input);
 		assert.throws(() => new Client([]), /No server address/);
 	});
 

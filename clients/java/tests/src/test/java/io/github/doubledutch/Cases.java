@@ -54,7 +54,7 @@ public final class Cases {
 			}
 			String reason = assertThrows(IllegalArgumentException.class, () -> read.apply(testCase)).getMessage();
 			assertFalse(reason.matches("(?s).*[\r\n].*"), reason);
-			assertFalse(testCase.text("input").contains("@") && reason.contains("secret"), reason);
+			assertFalse(reason.contains("hunter2"), reason);
 		}));
 	}
 }

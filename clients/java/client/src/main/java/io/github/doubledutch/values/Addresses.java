@@ -22,8 +22,9 @@ public final class Addresses {
 
 	/** Parses one address or a comma-separated list. */
 	public static List<Endpoint> read(String text) {
-		// The other errors quote an address, and a password may contain a comma.
-		check(!text.contains("@"), "a server address must not contain a user name or password; set the API key separately");
+		// The other errors quote an address, so these go first. A secret may contain a comma.
+		check(!text.contains("@") && !text.contains("?"),
+				"a server address must not contain a user name, a password or a query; set the API key separately");
 		List<Endpoint> found = Stream.of(Texts.unquote(text).split(",")).map(Texts::trim).filter(part -> !part.isEmpty())
 				.map(Addresses::parse).toList();
 		if (found.isEmpty()) throw new IllegalArgumentException("no server address was given; use one such as " + DEFAULT);
@@ -47,7 +48,7 @@ public final class Addresses {
 		String scheme = colon < 0 ? "http" : text.substring(0, colon).toLowerCase(Locale.ROOT);
 		String rest = colon < 0 ? text : text.substring(colon + 3);
 		check(scheme.equals("http") || scheme.equals("https"),"it must start with http:// or https://");
-		check(!rest.matches(".*[?#\\\\].*"),"it must not contain ?, # or \\");
+		check(!rest.matches(".*[#\\\\].*"),"it must not contain # or \\");
 		int slash = rest.indexOf('/') < 0 ? rest.length() : rest.indexOf('/');
 		String path = rest.substring(slash).replaceAll("/+$", "");
 		check(!path.matches(".*%(?![0-9A-Fa-f]{2}).*"),"its path has an invalid percent escape");
