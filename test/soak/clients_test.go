@@ -198,3 +198,14 @@ func takeShortLeases(c *cluster, leases int) error {
 	}
 	return err
 }
+
+// displaceCachedEntries commits more small entries than a node's log cache holds, which is 512. The
+// cache would otherwise keep the large entries of the burst, whose total size varies by megabytes.
+func displaceCachedEntries(n *node) error {
+	c := dial(n.redis)
+	for range 600 {
+		c.send(redisCommand("SET", newName(), "x", "NX", "PX", "1000"))
+		c.expect("+OK")
+	}
+	return c.hangUp()
+}

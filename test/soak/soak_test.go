@@ -36,6 +36,9 @@ func TestSoak(t *testing.T) {
 		if err := takeShortLeases(c, *burst); err != nil {
 			t.Fatal("the burst of leases:", err)
 		}
+		if err := displaceCachedEntries(c.anyNode()); err != nil {
+			t.Fatal("the leases after the burst:", err)
+		}
 		c.awaitRest(t)
 		u := c.usage(t)
 		t.Logf("round %d of %d, after %v: %v", round, *rounds, time.Since(started).Round(time.Second), u)
