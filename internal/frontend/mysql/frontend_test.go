@@ -190,14 +190,23 @@ func TestKillQueryBeforeWaitIsQueued(t *testing.T) {
 	h.expect("SELECT GET_LOCK('b', 3)", "1")
 }
 
-// After an error, a client may ask whether it got the lock anyway.
+// A grant that is left behind would be renewed with the connection's other locks. IS_USED_LOCK hides
+// such a grant from its own connection, so the test reads the lock table.
 func TestFailedGetLockLeavesNoGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFixture(t, "ann", utf8mb4)
+		expectFree := func(name string) {
+			t.Helper()
+			holders := 0
+			err := h.node.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) { holders = int(table.Summary(name).Holders) })
+			if err != nil || holders != 0 {
+				t.Errorf("%q has %d holders, error %v", name, holders, err)
+			}
+		}
 		h.expect("SELECT GET_LOCK('other', 0)", "1")
 		h.afterAcquire = func() error { return node.ErrUnknown }
 		h.expect("SELECT GET_LOCK('a', 0)", "error")
-		h.expect("SELECT IS_USED_LOCK('a')", "NULL")
+		expectFree("a")
 
 		// The grant arrives as the wait is interrupted.
 		held := &command.Acquire{Name: "b", Key: service.NewKey(), Ttl: int64(time.Second)}
@@ -206,7 +215,7 @@ func TestFailedGetLockLeavesNoGrant(t *testing.T) {
 		}
 		h.afterAcquire = func() error { return node.ErrStopping }
 		h.expect("SELECT GET_LOCK('b', 3)", "error")
-		h.expect("SELECT IS_USED_LOCK('b')", "NULL")
+		expectFree("b")
 		h.expect("SELECT IS_USED_LOCK('other') = CONNECTION_ID()", "1")
 	})
 }
