@@ -104,8 +104,10 @@ func (s *systemResult) measure(ctx context.Context, b *bench) error {
 		s.Idle = append(s.Idle, b.idle(ctx))
 	}
 	if s.jit {
-		if _, err := b.cycles(ctx, compared); err != nil {
-			return fmt.Errorf("warm-up: %w", err)
+		for range comparedJVMWarmUp {
+			if _, err := b.cycles(ctx, compared); err != nil {
+				return fmt.Errorf("warm-up: %w", err)
+			}
 		}
 	}
 	for _, n := range []int{1, compared} {
