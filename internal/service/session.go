@@ -126,8 +126,8 @@ func (s *Session) interruptAcquire() {
 	}
 }
 
-// withdraw releases the lock key of a failed acquire, and waits for that. The client can ask which
-// connection holds the lock, and must not find a lease of its own after it has got the error.
+// withdraw releases the lock key of a failed acquire, and waits for that. A grant that stayed would be
+// renewed with the session's other locks, although the client has got an error.
 func (s *Session) withdraw(a *command.Acquire) {
 	if s.conn.Disconnected() {
 		return // Close follows

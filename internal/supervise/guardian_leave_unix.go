@@ -67,7 +67,7 @@ func (g *guard) isStep(p process, all []process) bool {
 
 // noteCutShort records the sessions in which the command may leave a step behind: the guardian's
 // own, and those that a descendant leads now. A leader that has exited by itself has started a daemon,
-// even if its parent has not reaped it yet.
+// even if its parent has not reaped it yet. In doubt, such a zombie counts as killed; see readProcess.
 func (g *guard) noteCutShort() {
 	if g.config.Leftover != Leave {
 		return

@@ -198,7 +198,7 @@ func TestFailedGetLockLeavesNoGrant(t *testing.T) {
 		expectFree := func(name string) {
 			t.Helper()
 			holders := 0
-			err := h.node.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) { holders = int(table.Summary(name).Holders) })
+			err := h.node.Read(t.Context(), func(table *locktable.Table, _ locktable.Time) { holders = table.Summary(name).Holders })
 			if err != nil || holders != 0 {
 				t.Errorf("%q has %d holders, error %v", name, holders, err)
 			}
