@@ -47,8 +47,10 @@ relay() {
 }
 
 relay "$@"
+# A usage error quotes its argument, which may be a URL with a secret that the chat must not see.
 post "$(jq --null-input --arg text "${error:-The watcher exited with $status.}" '{
-	severity: "error", event: "new", title: "Monitoring has stopped", names: ["notify.sh"], text: $text,
+	severity: "error", event: "new", title: "Monitoring has stopped", names: ["notify.sh"],
+	text: ($text | gsub("\\S*://\\S*[@?]\\S*"; "(a URL)")),
 	advice: "Fix the cause, and restart the script. Until then, this message repeats every hour."}')"
 # Each restart would post the error again, so stay for an hour.
 while ((SECONDS < 3600)); do

@@ -33,6 +33,7 @@ func TestNotifierWhoseWatcherFails(t *testing.T) {
 		{name: "revoked access token", lifetimes: "29", message: "doubledutch: ", pauses: 6},
 		{name: "wrong flag", flag: "--<b>", message: "unknown flag --&lt;b&gt;", pauses: 6},
 		{name: "password in the address", flag: "--server=http://ops:sec,ret@127.0.0.1:1", message: "--server: a server address must not", pauses: 6},
+		{name: "password in a stray argument", flag: "http://ops:sec,ret@127.0.0.1:1", message: "unexpected argument (a URL)", pauses: 6},
 		// The restart loads an access token that has replaced the revoked one.
 		{name: "later failure", lifetimes: "30"},
 		{name: "later failure of a retry", lifetimes: "0 0 30", message: "doubledutch: ", pauses: 2},
