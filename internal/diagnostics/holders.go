@@ -144,7 +144,8 @@ func (a *analysis) reportLong(h *locktable.HolderInfo, usual usualLease) {
 
 // checkExpiry reports a lease that is about to expire.
 func (a *analysis) checkExpiry(h *locktable.HolderInfo) {
-	if left := h.Deadline.Sub(a.now); h.TTL >= minReportedTTL && left > 0 && left < h.TTL/4 {
+	length := h.Deadline.Sub(h.LastRenewal()) // the TTL, or less until the grant is delivered
+	if left := h.Deadline.Sub(a.now); length >= minReportedTTL && left > 0 && left < length/4 {
 		a.add(Expiring, 500+float64(min(a.numWaiting(), 99)),
 			fmt.Sprintf("the lease of %s expires in %s", Owner(h.Owner), FormatDuration(left)),
 			fmt.Sprintf("%s has not renewed its lease, which expires in %s.", Owner(h.Owner), FormatDuration(left)),

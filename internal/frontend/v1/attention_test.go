@@ -111,6 +111,31 @@ func TestUndeliveredGrantWasLastRenewedWhenItWasGranted(t *testing.T) {
 	})
 }
 
+// Every hand-off of a long lease passes through this state, so it must not look like a problem.
+func TestUndeliveredGrantIsAboutToExpireOnlyNearItsDeadline(t *testing.T) {
+	for _, ttl := range []string{"60", "61", "600", "86400"} {
+		t.Run("ttl="+ttl, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				srv := servertest.Start(t)
+				srv.Hold("a", 1, `"ttl":30`)
+				pollOnce(srv, "/v1/locks/a", 2, `"ttl":`+ttl)
+				srv.OK("DELETE", "/v1/locks/a", "", "Lock-Key", key(1))
+				handOff := time.Now()
+				for _, c := range []struct {
+					after time.Duration
+					want  float64
+				}{{0, 0}, {40 * time.Second, 0}, {50 * time.Second, 1}} {
+					time.Sleep(c.after - time.Since(handOff))
+					a := srv.OK("GET", "/v1/attention", "")
+					if counts, _ := a["counts"].(map[string]any); counts["expiring"] != c.want {
+						t.Errorf("%v after the hand-off: want %v about to expire, got %v", c.after, c.want, a["findings"])
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestHolderInASessionShowsTheLastRenewalOfTheSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
