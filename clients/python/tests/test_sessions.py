@@ -16,12 +16,17 @@ from .test_aio import run, until
 
 
 class Outage:
-    """A fake server that renews sessions, but fails acquires and releases while it is `down`."""
+    """A fake server that renews sessions, but fails acquires and releases while it is `down`.
+
+    Unlike the real one, it confirms a repeated release. On a slow machine, the first confirmation can
+    come too late for the client, which would then rightly retry for `LATE_ACQUIRE_WINDOW`.
+    """
 
     def __init__(self) -> None:
         self.down = False
         self.failure = DROP
         self.held: set[str] = set()
+        self.granted: set[str] = set()
         self.renewals = self.releases = 0
 
     def __call__(self, h: Received) -> Action:
@@ -31,11 +36,12 @@ class Outage:
             self.releases += 1
             if self.down:
                 return respond(503, {"code": "unavailable"})
-            if h.headers["lock-key"] not in self.held:
+            if h.headers["lock-key"] not in self.granted:
                 return respond(404, {"code": "not_held"})
-            self.held.remove(h.headers["lock-key"])
+            self.held.discard(h.headers["lock-key"])
         elif h.method == "POST" and not h.path.endswith("/renew"):
             self.held.add(h.body["key"])
+            self.granted.add(h.body["key"])
             if self.down:
                 return self.failure
         return lock_server(h)
@@ -43,6 +49,12 @@ class Outage:
     def await_renewals(self) -> None:
         before = self.renewals
         eventually("the session is renewed twice", lambda: self.renewals >= before + 2)
+
+    def is_quiet(self) -> bool:
+        """Returns whether two renewals pass without a release."""
+        before = self.releases
+        self.await_renewals()
+        return self.releases == before
 
 
 class OutageTest(FakeCase):
@@ -65,10 +77,7 @@ class OutageTest(FakeCase):
         eventually("the lock is granted", lambda: self.outage.held)
         self.outage.down = False
         eventually("the lock is released", lambda: not self.outage.held)
-        self.outage.await_renewals()
-        releases = self.outage.releases
-        self.outage.await_renewals()
-        self.assertEqual(self.outage.releases, releases, "a confirmed release is not retried")
+        eventually("a confirmed release is no longer retried", self.outage.is_quiet)
 
     def test_failed_acquire(self) -> None:
         dd = Client(self.url, **self.options)
