@@ -71,12 +71,12 @@ func (d *driver) stop() error {
 	return nil
 }
 
-// driverCycles measures a driver after a warm-up.
-func (b *bench) driverCycles(d *driver, warmUp time.Duration) (*cycleRun, error) {
+// driverCycles measures a driver after the short warm-up that precedes every measurement.
+func (b *bench) driverCycles(d *driver) (*cycleRun, error) {
 	var before counts
 	for cycles := int64(0); cycles < 2*compared; cycles += before.cycles { // until the workers have connected
 		var err error
-		if before, err = d.run(warmUp); err != nil {
+		if before, err = d.run(b.warmUp); err != nil {
 			return nil, err
 		}
 	}

@@ -21,7 +21,7 @@ func languages() []language {
 		{"Python with threads", "etcd3gw", "redis-py", scriptWarmUp, preparePython("cycles.py")},
 		{"Python with asyncio", "etcd3aio", "redis-py", scriptWarmUp, preparePython("cycles_asyncio.py")},
 		{"TypeScript", "etcd3", "redis-semaphore", nodeWarmUp, prepareTypeScript},
-		{"Java", "jetcd", "redisson", comparedJVMWarmUp, prepareJava},
+		{"Java", "jetcd", "redisson", jvmWarmUp, prepareJava},
 	}
 }
 
@@ -135,7 +135,7 @@ func (l language) measure(ctx context.Context, o *options, t targets) (_ *langua
 	for round := range o.rounds {
 		progress("%s: round %d", l.name, round+1)
 		for _, e := range all {
-			run, err := e.driverCycles(e.driver, e.warmUp)
+			run, err := e.driverCycles(e.driver)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", e.result.Library, err)
 			}

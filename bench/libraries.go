@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 )
 
 // The workloads that the page refers to outside their rows.
@@ -20,10 +19,8 @@ const (
 const (
 	scriptWarmUp = 1
 	nodeWarmUp   = 3
-	jvmWarmUp    = 10
-	// In a comparison, the library whose code is compiled last would lose. On two cores, compilation
-	// still takes a quarter of a JVM's CPU time after 45 seconds.
-	comparedJVMWarmUp = 30
+	// On two cores, compilation still takes a quarter of a JVM's CPU time after 45 seconds.
+	jvmWarmUp = 30
 )
 
 // librarySetup returns the production configuration with a workload for each way to use it.
@@ -34,7 +31,7 @@ func librarySetup(o *options) setup {
 		sharedGoClient(manyCallers),
 		driverWorkload(pythonName, o, scriptWarmUp, preparePython("cycles.py")),
 		driverWorkload(asyncioName, o, scriptWarmUp, preparePython("cycles_asyncio.py")),
-		driverWorkload("TypeScript, one client of a follower", o, scriptWarmUp, prepareTypeScript),
+		driverWorkload("TypeScript, one client of a follower", o, nodeWarmUp, prepareTypeScript),
 		driverWorkload(javaName, o, jvmWarmUp, prepareJava),
 		overAllNodes("Redis protocol, `SET NX PX`", connectRESP),
 		{"Redis protocol, `SET NX PX`, pipelined on one connection to the leader", pipelinedCycles},
@@ -74,8 +71,14 @@ func driverWorkload(name string, o *options, warmUp int, prepare prepareFunc) wo
 		if err != nil {
 			return nil, err
 		}
-		run, err := b.driverCycles(d, time.Duration(warmUp)*b.time)
-		return run, errors.Join(d.stop(), err)
+		defer func() { err = errors.Join(d.stop(), err) }()
+		for range warmUp {
+			if _, err := d.run(b.time); err != nil {
+				return nil, err
+			}
+			pause(ctx, b.time/2) // a JIT compiler falls behind while the workers keep all cores busy
+		}
+		return b.driverCycles(d)
 	}}
 }
 

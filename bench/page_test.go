@@ -44,7 +44,7 @@ func TestPageShowsMeasurements(t *testing.T) {
 		"| Cycles/s, relative to etcd at its leader | 4.00 (4.00–4.00) |",
 		"| Hand-offs/s, relative to etcd | 1.00 (1.00–1.00) |",
 		"| Cycles/s of one Go client with 512 goroutines, relative to 64 | 0.90 (0.90–0.90) |\n\n",
-		"After a warm-up of 30 s, the JVM started 0.00 (0.00–2.00) threads per 1,000 cycles.",
+		"After a warm-up of 90 s, the JVM started 0.00 (0.00–2.00) threads per 1,000 cycles.",
 		"| Nothing |  | - | - | - / - | - |",
 		"| Java, one client of a follower | 800 (700–900) | 320 (310–330) |",
 		"| Python, one client of a follower, threads | - | - |",

@@ -104,7 +104,7 @@ func (s *systemResult) measure(ctx context.Context, b *bench) error {
 		s.Idle = append(s.Idle, b.idle(ctx))
 	}
 	if s.jit {
-		for range comparedJVMWarmUp {
+		for range jvmWarmUp {
 			if _, err := b.cycles(ctx, compared); err != nil {
 				return fmt.Errorf("warm-up: %w", err)
 			}
