@@ -73,6 +73,17 @@ func (s *site) acquire(t *testing.T, name string) string {
 	return grant.Name
 }
 
+// waitForLock sends a request that waits until ctx ends. Like a client, it retries after a server
+// error, which an election or a late health check causes on a busy machine.
+func (s *site) waitForLock(ctx context.Context, method, path, body string) {
+	const backoff = 500 * time.Millisecond
+	for ; ctx.Err() == nil; time.Sleep(backoff) {
+		if status, _ := s.send(ctx, method, path, body); status < http.StatusInternalServerError {
+			return
+		}
+	}
+}
+
 func (s *site) testNames(t *testing.T) {
 	for _, name := range []string{"a/b", "a//b", "a/../b", "50% off?#;", "Zürich"} {
 		if got := s.acquire(t, name); got != name {
@@ -87,7 +98,7 @@ func (s *site) testDisconnect(t *testing.T) {
 	s.acquire(t, "prod")
 	ctx, disconnect := context.WithCancel(t.Context())
 	defer disconnect()
-	go s.send(ctx, "LOCK", "/terraform/prod?ttl=12h&wait=30m&auth="+apiKey, `{"ID": "5f0c2e0a-7a44-4d0b-9c55-0f6f6f1c2d3e"}`)
+	go s.waitForLock(ctx, "LOCK", "/terraform/prod?ttl=12h&wait=30m&auth="+apiKey, `{"ID": "5f0c2e0a-7a44-4d0b-9c55-0f6f6f1c2d3e"}`)
 	s.awaitQueue(t, "prod", 1)
 	disconnect()
 	s.awaitQueue(t, "prod", 0)
@@ -125,12 +136,13 @@ func (s *site) testHTTP2(t *testing.T) {
 
 // Each of these waiters occupies two of the proxy's connections.
 func (s *site) testManyWaiters(t *testing.T) {
-	const waiters, batch = 400, 50 // a batch is small enough for the proxy's connect timeout
+	// HAProxy allows a health check one second for its TLS handshake, which competes with a batch's.
+	const waiters, batch = 400, 10
 	s.acquire(t, "popular")
 	ctx, disconnect := context.WithCancel(t.Context())
 	defer disconnect()
 	for n := 1; n <= waiters; n++ {
-		go s.send(ctx, "POST", "/v1/locks/popular", `{"wait": 600}`)
+		go s.waitForLock(ctx, "POST", "/v1/locks/popular", `{"wait": 600}`)
 		if n%batch == 0 {
 			s.awaitQueue(t, "popular", n)
 		}
