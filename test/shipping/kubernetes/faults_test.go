@@ -34,6 +34,29 @@ func TestEmptyFounderDoesNotStartASecondCluster(t *testing.T) {
 	n.requireHolder(t, 0, "payroll", "alice")
 }
 
+func TestRecoveryFromSurvivor(t *testing.T) {
+	t.Parallel()
+	n := newNamespace(t)
+	n.createSecrets(t)
+	n.follow(t, "tls")
+	n.helm(t, "--set tls.secret=doubledutch-tls,storage.retention.whenDeleted=Delete")
+	n.awaitMembers(t, 3)
+	n.cli(t, 0, "acquire payroll --ttl 2h --owner alice")
+	n.awaitMembers(t, 3) // until the survivor has the grant
+	n.sh(t, `kubectl delete pvc data-doubledutch-1 data-doubledutch-2 --wait=false`)
+	n.deletePods(t, "doubledutch-1 doubledutch-2")
+	n.await(t, "false", `kubectl get pod doubledutch-0 -o jsonpath='{.status.containerStatuses[0].ready}'`)
+
+	n.follow(t, "back-up-survivor")
+	n.follow(t, "check-survivor")
+	n.follow(t, "uninstall")
+	n.follow(t, "restore")
+	n.follow(t, "send-backup")
+	n.follow(t, "finish-restore")
+	n.awaitMembers(t, 3)
+	n.requireHolder(t, 2, "payroll", "alice")
+}
+
 func TestTwoReplacedPodsJoin(t *testing.T) {
 	t.Parallel()
 	n := newNamespace(t)
