@@ -19,7 +19,7 @@ const (
 	serverPage    = "docs/operate/server.md"
 	tlsPage       = "docs/operate/tls.md"
 	upgradesPage  = "docs/operate/upgrades.md"
-	upgradingPage = "UPGRADING.md"
+	upgradingPage = "docs/operate/older-versions.md"
 )
 
 var (
