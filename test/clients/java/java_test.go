@@ -83,13 +83,22 @@ type report struct {
 	} `xml:"testcase"`
 }
 
-// TestJavaClient runs "mvn install" with the JUnit tests on the oldest JDK, runs the tests again on
-// one with virtual threads, and then runs applications that use the installed client.
+// TestJavaClient runs "mvn install" with the JUnit tests on the oldest JDK.
 func TestJavaClient(t *testing.T) {
 	t.Parallel()
+	newWorkspace(t).runJUnit(t, prereq.OldestJava(t), "install")
+}
+
+func TestJavaClientOnVirtualThreads(t *testing.T) {
+	newWorkspace(t).runJUnit(t, prereq.JavaWithVirtualThreads(t), "test")
+}
+
+// TestJavaApplications installs the client, and runs applications that depend on it.
+func TestJavaApplications(t *testing.T) {
 	w := newWorkspace(t)
-	w.runJUnit(t, prereq.OldestJava(t), "install")
-	t.Run("virtual threads", func(t *testing.T) { w.runJUnit(t, prereq.JavaWithVirtualThreads(t), "test") })
+	if output, err := w.maven(t, filepath.Join(w.clone(), "clients", "java"), "-DskipTests", "install"); err != nil {
+		t.Fatalf("mvn: %v\n%s", err, output)
+	}
 	t.Run("Spring Boot", func(t *testing.T) { testSpringBoot(t, w) })
 	t.Run("graceful shutdown", func(t *testing.T) { testGracefulShutdown(t, w) })
 }
