@@ -4,12 +4,13 @@ package compat
 
 import (
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
 func TestGoModulesHaveNoIncompatibleChanges(t *testing.T) {
-	apidiff := strings.TrimSpace(mustRun(t, current.root, "go", "tool", "-modfile=tools/go.mod", "-n", "apidiff"))
+	// "go tool" would ignore GOFLAGS, and compile the standard library again.
+	apidiff := filepath.Join(t.TempDir(), "apidiff")
+	mustRun(t, current.root, "go", "build", "-modfile=tools/go.mod", "-o", apidiff, "golang.org/x/exp/cmd/apidiff")
 	for _, module := range []string{"client", "client/ddtest"} {
 		t.Run(module, func(t *testing.T) {
 			export := func(tr tree) string {
