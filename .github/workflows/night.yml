@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # "packages" names tiers of tools/system-packages. Every job also gets those of the race tier.
+        # "packages" names tiers of tools/system-packages. Every job also gets those of race-full.
         include:
           - part: fuzz
           - part: search
@@ -27,7 +27,7 @@ jobs:
           - part: power-loss
           - part: simulate
           - part: torture
-          - {part: silent-failures, packages: clients, micromamba: true}
+          - {part: silent-failures, packages: clients-full, micromamba: true}
           - part: soak
           - {part: upgrade, packages: compat}
           - {part: mutants, packages: compat}
@@ -53,7 +53,7 @@ jobs:
         uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           init-shell: none
-      - run: tools/system-packages install race ${{ matrix.packages }}
+      - run: tools/system-packages install race-full ${{ matrix.packages }}
       - run: make night NIGHT_PARTS=${{ matrix.part }} ${{ matrix.variables }}
       - if: failure() && matrix.part == 'torture'
         uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2

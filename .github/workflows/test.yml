@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [modules, test, check, race, clients, compat, deploy, packages, platforms]
+        tier: [modules, test, race, check, long, clients, compat, check-full, race-full, long-full, clients-full, compat-full, mac, deploy, packages, platforms]
     # .ci/run installs Debian packages. Fault injection needs namespaces, mounts and ptrace.
     container:
       image: golang:1.26-bookworm
@@ -45,4 +45,3 @@ jobs:
         env:
           GOCACHE: /tmp/go-build-cache
           TIER: ${{ matrix.tier }}
-          CI_BASE: ${{ github.event.pull_request.base.sha }}

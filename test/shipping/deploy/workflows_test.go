@@ -104,7 +104,7 @@ func TestNightWorkflowRunsEveryPartOfMakeNight(t *testing.T) {
 	for _, entry := range job.Strategy.Matrix.Include {
 		parts = append(parts, entry.Part)
 		installed := strings.Fields(entry.Packages)
-		for _, needed := range regexp.MustCompile(`system-packages check (\w+)`).FindAllStringSubmatch(dryRun(t, "night", "NIGHT_PARTS="+entry.Part), -1) {
+		for _, needed := range regexp.MustCompile(`system-packages check ([\w-]+)`).FindAllStringSubmatch(dryRun(t, "night", "NIGHT_PARTS="+entry.Part), -1) {
 			if !slices.Contains(installed, needed[1]) {
 				t.Errorf("the job for %s does not install the packages of the %s tier", entry.Part, needed[1])
 			}

@@ -7,7 +7,7 @@ import (
 )
 
 // RealTime skips a test under -short because it sleeps or polls outside a synctest bubble, or takes
-// seconds. "make test-race" runs it.
+// seconds. "make test-long" or "make test-long-full" runs it.
 func RealTime(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

@@ -1,0 +1,95 @@
+//go:build linux && release
+
+package deploy
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// runCI runs a copy of .ci/run in which every command that does real work only records its call. The
+// call named by failing fails. It returns the calls, the output and the exit code.
+func runCI(t *testing.T, failing string, args ...string) (calls []string, output string, code int) {
+	t.Helper()
+	const stub = `#!/bin/sh
+call=$(echo "${0##*/}" "$@")
+echo "$call" >>"$CALLS"
+[ "$call" != "$FAILING" ]
+`
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		".ci/run": mustRead(t, root+"/.ci/run"), "tools/system-packages": stub, "tools/test-as-newcomer": stub,
+		"path/make": stub, "path/go": stub, "path/git": "#!/bin/sh\necho go.mod\n",
+		"test/shipping/deploy/workflows_test.go": `"github.com/rhysd/actionlint"`, "calls": "",
+	} {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		// A file that this process has written could still be open in a child that another test is starting.
+		write := exec.CommandContext(t.Context(), "sh", "-c", `cat >"$0" && chmod +x "$0"`, path)
+		write.Stdin = strings.NewReader(text)
+		if out, err := write.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, ".ci/run"), args...)
+	cmd.Env = []string{"PATH=" + dir + "/path:" + os.Getenv("PATH"), "CALLS=" + dir + "/calls", "FAILING=" + failing}
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return strings.Split(mustRead(t, filepath.Join(dir, "calls")), "\n"), string(out), cmd.ProcessState.ExitCode()
+}
+
+func TestGateContinuesAfterAFailedTierAndFailsAtTheEnd(t *testing.T) {
+	t.Parallel()
+	failedRow := regexp.MustCompile(`(?m)^(\S+) +FAILED `)
+	for failing, want := range map[string]string{
+		"":                        "",
+		"go mod download -C .":    "modules total",
+		"test-as-newcomer":        "test total",
+		"make --keep-going check": "check total", // in the background
+		"make test-long":          "long total",
+	} {
+		calls, output, code := runCI(t, failing)
+		var failed []string
+		for _, row := range failedRow.FindAllStringSubmatch(output, -1) {
+			failed = append(failed, row[1])
+		}
+		if strings.Join(failed, " ") != want || code != min(len(want), 1) || !slices.Contains(calls, "make test-compat") {
+			t.Errorf("if %q fails: got exit code %d and the calls %q, want the failed rows %q in\n%s", failing, code, calls, want, output)
+		}
+	}
+}
+
+func TestFullRunHasEveryTierOfTheMakefile(t *testing.T) {
+	t.Parallel()
+	calls, output, code := runCI(t, "", "full")
+	if code != 0 {
+		t.Fatalf("exit code %d:\n%s", code, output)
+	}
+	// test-all and test-release combine other tiers, and "make night" runs the other two.
+	elsewhere := []string{"test-all", "test-release", "test-hosts", "test-kubernetes"}
+	tiers := regexp.MustCompile(`(?m)^(test-[a-z-]+):.* ## `).FindAllStringSubmatch(mustRead(t, root+"/Makefile"), -1)
+	if len(tiers) <= len(elsewhere) {
+		t.Fatalf("found only the tiers %q", tiers)
+	}
+	for _, tier := range tiers {
+		if !slices.Contains(elsewhere, tier[1]) && !slices.Contains(calls, "make "+tier[1]) {
+			t.Errorf("the full run does not call make %s", tier[1])
+		}
+	}
+}
+
+func TestUnknownTierRunsNothing(t *testing.T) {
+	t.Parallel()
+	if calls, output, code := runCI(t, "", "race", "check+race"); code != 2 || calls[0] != "" {
+		t.Errorf("got exit code %d, the calls %q and the output %q, want 2 and no calls", code, calls, output)
+	}
+}
