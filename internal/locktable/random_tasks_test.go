@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand"
 	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -218,5 +219,22 @@ func level9TaskCommands(lastToken uint64) []*command.Command {
 		command.FromSettleTask(&command.SettleTask{Name: "job", Verdict: command.TaskVerdict_VERDICT_DONE, Owner: "ada", Token: lastToken + 6}),
 		command.FromCalendar(&command.Calendar{At: 1, Force: true}),
 		command.FromForgetTask(&command.ForgetTask{Name: "job"}),
+	}
+}
+
+// level10TaskCommands returns the cases of level 10 for the golden log. They leave no tasks behind.
+func level10TaskCommands(usedText uint64) []*command.Command {
+	settings := DefaultSettings()
+	settings.MaxTextBytes = usedText + uint64(len("job")+KeyLen) // the claim fills the limit
+	reserve := int(settings.GetMaxTextBytes() / 8)
+	finish := func(size int) *command.Command {
+		return command.FromFinishTask(&command.FinishTask{Name: "job", Key: pad("o1"), Text: strings.Repeat("r", size)})
+	}
+	return []*command.Command{
+		command.FromConfigure(&command.Configure{Settings: settings}),
+		command.FromClaimTask(&command.ClaimTask{Name: "job", Key: pad("o1"), Ttl: 1e9}),
+		finish(reserve + 1),
+		finish(reserve),
+		finish(reserve), // a retry, after a Keep of 0 has deleted the record
 	}
 }

@@ -229,6 +229,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	for _, c := range level9TaskCommands(r.table.Stats().LastToken) { // one per entry, because only the state shows their effects
 		put(0, []*command.Command{c})
 	}
+	put(0, level10TaskCommands(r.table.usedText()))
 	put(0, []*command.Command{command.FromConfigure(&command.Configure{Settings: smallSettings()})})
 	for _, e := range ties() {
 		put(e.now, e.cmds)
@@ -340,15 +341,16 @@ var lastOf = map[uint32]struct {
 	code Code
 	kind EventKind
 }{
-	1: {TooMuchText, EventSessionExpired},
-	2: {NoSuccessor, EventTaskForgotten},
-	3: {AccessChanged, EventTaskForgotten},
-	4: {TooFewSlots, EventLimitRemoved},
-	5: {Conflict, EventTaskOutdated},
-	6: {Conflict, EventTaskOutdated},
-	7: {Conflict, EventTaskOutdated},
-	8: {Conflict, EventTaskOutdated},
-	9: {Conflict, EventTaskOutdated},
+	1:  {TooMuchText, EventSessionExpired},
+	2:  {NoSuccessor, EventTaskForgotten},
+	3:  {AccessChanged, EventTaskForgotten},
+	4:  {TooFewSlots, EventLimitRemoved},
+	5:  {Conflict, EventTaskOutdated},
+	6:  {Conflict, EventTaskOutdated},
+	7:  {Conflict, EventTaskOutdated},
+	8:  {Conflict, EventTaskOutdated},
+	9:  {Conflict, EventTaskOutdated},
+	10: {Conflict, EventTaskOutdated},
 }
 
 // level5Fields are the fields that level 5 added to existing commands.

@@ -59,6 +59,24 @@ func TestTaskLifecycle(t *testing.T) {
 }
 
 // A waiter gets the result, or the claim if the first attempt fails.
+func TestRetriedReportSucceedsWithoutARecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		for i, c := range []struct{ report, opposite, want string }{
+			{"complete", "fail", `{"status":"done"}`},
+			{"fail", "complete", `{"status":"failed"}`},
+		} {
+			body := `{"key":"` + key(i+1) + `"}`
+			srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(i+1)+`","keep":0,"max_attempts":1}`)
+			for range 2 {
+				srv.Want(200, c.want, "POST", "/v1/tasks/t/"+c.report, body)
+				srv.Problem(404, apierr.CodeNoTask, "GET", "/v1/tasks/t", "")
+			}
+			srv.Problem(409, apierr.CodeNotClaimant, "POST", "/v1/tasks/t/"+c.opposite, body)
+		}
+	})
+}
+
 func TestTaskWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	previousRelease = "a9a9c227"
+	previousRelease = "0fb5083c"
 	// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
 	releaseWithoutMinMachines = "86c150c4"
 )
