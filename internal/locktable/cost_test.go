@@ -37,6 +37,22 @@ var workloads = []workload{
 		},
 	},
 	{
+		"expire the sessions of all waiters for a pool", defaultMaxWaiters,
+		func(tb testing.TB, t *Table, n int) {
+			run(tb, t, "acquire h set=a,b,c ttl=1h")
+			for i := range n {
+				run(tb, t, fmt.Sprintf("session open s%d ttl=1; acquire k%d set=a,b,c enough=1 session=s%d wait=-1", i, i, i))
+			}
+			run(tb, t, "acquire last set=a,b,c enough=1 ttl=9 wait=-1")
+		},
+		func(tb testing.TB, t *Table, _ int) {
+			t.Apply(Time(time.Second), nil)
+			if s := t.Stats(); s.Sessions != 0 || s.Waiters != 3 {
+				tb.Fatalf("got %+v, want only the last pool to wait", s)
+			}
+		},
+	},
+	{
 		"pass a tree with a session that holds other locks", defaultMaxKeys/2 - 10,
 		func(tb testing.TB, t *Table, n int) {
 			run(tb, t, "session open s ttl=1h")
