@@ -17,6 +17,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
@@ -238,33 +239,72 @@ func (p *localCluster) stall(i int, d time.Duration) {
 	_ = p.processes[i].Signal(syscall.SIGCONT)
 }
 
-// longestPause calls lose to make the leader fail, and returns the longest time between two grants,
-// in milliseconds, that a client of a follower sees during the following period.
+// longestPause calls lose to make the leader fail, and returns the longest time without a grant, in
+// milliseconds, that a client of a follower sees during the following period.
 func (p *localCluster) longestPause(leader int, within time.Duration, lose func()) float64 {
 	url := p.urls[(leader+1)%nodeCount]
+	acquire := func(attempt int) (release func(), err error) {
+		lock := fmt.Sprintf("/pause-%d", attempt)
+		key, err := get(url + "/getLock" + lock)
+		return func() { _, _ = get(url + "/releaseLock" + lock + "/" + key) }, err // may fail with the leader
+	}
 	longest, stop := make(chan time.Duration, 1), make(chan struct{})
-	go func() {
-		var most time.Duration
-		for last, i := time.Now(), 0; ; i++ {
-			select {
-			case <-stop:
-				longest <- most
-				return
-			default:
-			}
-			lock := fmt.Sprintf("/pause-%d", i)
-			if key, err := get(url + "/getLock" + lock); err == nil {
-				most, last = max(most, time.Since(last)), time.Now()
-				_, _ = get(url + "/releaseLock" + lock + "/" + key) // may fail with the leader
-			}
-		}
-	}()
+	go func() { longest <- longestGap(stop, acquire) }()
 	time.Sleep(200 * time.Millisecond) // let the client get some grants first
 	begin := time.Now()
 	lose()
 	time.Sleep(time.Until(begin.Add(within)))
 	close(stop)
 	return float64(<-longest) / float64(time.Millisecond)
+}
+
+// longestGap acquires and releases locks until stop is closed, and returns the longest time without
+// a grant. That includes the time since the last one, or a failover that never completed would have
+// the best figure.
+func longestGap(stop <-chan struct{}, acquire func(attempt int) (release func(), err error)) time.Duration {
+	var longest time.Duration
+	lastGrant := time.Now()
+	for attempt := 0; ; attempt++ {
+		select {
+		case <-stop:
+			return max(longest, time.Since(lastGrant))
+		default:
+		}
+		if release, err := acquire(attempt); err == nil {
+			longest, lastGrant = max(longest, time.Since(lastGrant)), time.Now()
+			release()
+		}
+	}
+}
+
+func TestLongestGapCountsAnOutageThatHasNotEnded(t *testing.T) {
+	const window, step = 3050 * time.Millisecond, 100 * time.Millisecond // 31 attempts
+	for _, c := range []struct {
+		name  string
+		fails func(attempt int) bool
+		want  time.Duration
+	}{
+		{"no outage", func(int) bool { return false }, step},
+		{"an outage that ends", func(i int) bool { return 2 <= i && i < 6 }, 5 * step},
+		{"an outage that does not end", func(i int) bool { return i >= 2 }, 29 * step},
+		{"a long outage, and a short one at the end", func(i int) bool { return i < 9 || i >= 29 }, 10 * step},
+		{"no grant at all", func(int) bool { return true }, 31 * step},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			stop := make(chan struct{})
+			time.AfterFunc(window, func() { close(stop) })
+			got := longestGap(stop, func(attempt int) (func(), error) {
+				time.Sleep(step)
+				if c.fails(attempt) {
+					return nil, errNotYet
+				}
+				return func() {}, nil
+			})
+			if got != c.want {
+				t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+			}
+		})
+	}
 }
 
 // cost runs a `doubledutch bench` workload and returns the CPU time of all nodes per operation, in
