@@ -101,9 +101,10 @@ func (g *guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft
 		if err == nil {
 			return checkResponder(id, resp.RPCHeader)
 		}
-		timedOut, r := time.Since(sent) > rpcTimeout/2, g.engine.Raft()
-		if !timedOut || time.Since(first) > maxElectionTimeout ||
-			r == nil || r.State() != raft.Candidate || r.CurrentTerm() != req.Term {
+		r := g.engine.Raft()
+		timedOut := time.Since(sent) > rpcTimeout/2
+		stillCandidate := r != nil && r.State() == raft.Candidate && r.CurrentTerm() == req.Term
+		if !timedOut || !stillCandidate || time.Since(first) > maxElectionTimeout {
 			return err
 		}
 	}

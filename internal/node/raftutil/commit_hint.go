@@ -25,7 +25,7 @@ func (e *Engine) HintCommit(h CommitHint) {
 	g := e.guard
 	for {
 		old := g.hint.Load()
-		if h.Term == 0 || old != nil && old.Index >= h.Index {
+		if h.Term == 0 || (old != nil && old.Index >= h.Index) {
 			return
 		}
 		if g.hint.CompareAndSwap(old, &h) {

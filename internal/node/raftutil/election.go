@@ -96,16 +96,19 @@ func (g *guard) becomeFollower(term uint64) {
 // elected by a minority. So a candidate accepts neither entries nor a snapshot.
 var errCandidate = errors.New("the node is a candidate in an election")
 
-// staysCandidate makes a candidate in term a follower, and reports whether that failed. A node that
-// becomes a candidate after this check has not received TimeoutNow, so Raft itself converts it.
-func (g *guard) staysCandidate(term uint64) bool {
+// endCandidacy makes a candidate in term a follower, and returns errCandidate if that fails. A node
+// that becomes a candidate afterwards has not received TimeoutNow, so Raft itself converts it.
+func (g *guard) endCandidacy(term uint64) error {
 	r := g.engine.Raft()
 	isCandidate := func() bool { return r.State() == raft.Candidate && r.CurrentTerm() == term }
 	if !isCandidate() {
-		return false
+		return nil
 	}
 	g.becomeFollower(term)
-	return isCandidate()
+	if isCandidate() {
+		return errCandidate
+	}
+	return nil
 }
 
 // followerOnly is the content of a snapshot. Its first read fails on a candidate, which aborts the

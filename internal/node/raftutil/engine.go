@@ -1,12 +1,33 @@
 // Package raftutil runs hashicorp/raft and contains all adapters and workarounds for that library.
 // The rest of the node reaches it only through [Engine] (docs/adr/0006).
 //
-// [Engine] starts Raft between three layers:
-//   - a transport wrapper that filters or rewrites the messages that v1.7.3 mishandles (guard.go),
-//     and that advances a follower's commit index for reads (commit_hint.go);
-//   - a log store that lets a leader write to its disk in parallel with its followers
-//     (parallel_log.go);
-//   - on a single server, a log store that the node appends to without Raft (single_node.go).
+// # The order of send, sync and apply
+//
+// In a cluster, an entry takes these steps:
+//
+//  1. [Engine.Apply] hands the entry to Raft on the leader, which appends it to its log. The write
+//     and the sync continue in the background (parallel_log.go).
+//  2. Meanwhile, Raft sends the entry to the followers (outgoing.go). Each follower syncs the entry
+//     before it acknowledges it.
+//  3. Raft commits the entry once a quorum has it. It counts the leader, whose sync may still be in
+//     progress.
+//  4. The leader's FSM therefore waits for that sync ([Engine.AwaitDurable]). Then it applies the
+//     entry, and Apply returns.
+//  5. The followers apply the entry when they learn that it is committed, from a later request or
+//     from a read (commit_hint.go). The leader announces no commit beyond its own last sync.
+//
+// No node therefore applies an entry before it is on the disks of a quorum. A single server sends
+// nothing: Apply itself writes, syncs and applies the entry (single_node.go).
+//
+// # The layers around Raft
+//
+// All messages pass through the guard, a transport wrapper that filters or rewrites those that
+// v1.7.3 mishandles (guard.go). Raft's log is a stack of wrappers, from Raft down to the disk:
+//
+//	Engine.cachedLog  keeps the latest entries in memory; only if the store is durable
+//	Engine.log        returns before the sync if a leader appends commands (parallelLog)
+//	Engine.single     lets the node append without Raft; only on a single server (singleNodeLog)
+//	Store.Log()       writes and syncs before it returns
 //
 // The package treats log entries and snapshots as opaque bytes.
 package raftutil
@@ -64,10 +85,10 @@ type Engine struct {
 	raft atomic.Pointer[raft.Raft] // nil until Start
 
 	// Set by Start, before raft.
-	guard  *guard
-	log    *parallelLog
-	recent raft.LogStore  // log, behind a cache of the latest entries if it is on disk
-	single *singleNodeLog // nil in a cluster
+	guard     *guard
+	cachedLog raft.LogStore // what Raft uses; the same as log unless the store is durable
+	log       *parallelLog
+	single    *singleNodeLog // nil in a cluster
 
 	addresses addressOverrides
 	followers followerLogs
@@ -83,7 +104,8 @@ type Engine struct {
 func New(o Options) *Engine {
 	o.TrailingLogs = cmp.Or(o.TrailingLogs, defaultTrailingLogs)
 	e := &Engine{opts: o, snapshots: NewMutex()}
-	e.backoff.StableStore, e.backoff.engine = monotonicTerm{o.Store.Stable(), o.Fatal}, e
+	e.backoff.StableStore = monotonicTerm{o.Store.Stable(), o.Fatal}
+	e.backoff.engine = e
 	return e
 }
 
@@ -92,39 +114,26 @@ func New(o Options) *Engine {
 func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transport, bootstrap *raft.Configuration) error {
 	store, clustered := e.opts.Store, newTransport != nil
 	config := e.config(clustered)
-	log, stable := store.Log(), e.backoff.StableStore
 	var transport raft.Transport
+	var stable raft.StableStore
 	if clustered {
-		transport, stable = newTransport(config.Logger), &e.backoff
+		transport = newTransport(config.Logger)
+		stable = &e.backoff
 	} else {
 		_, transport = raft.NewInmemTransport(raft.ServerAddress(config.LocalID))
-		e.single = &singleNodeLog{LogStore: log, fsm: fsm, fatal: e.opts.Fatal, storeErr: store.Err}
-		log = e.single
+		stable = e.backoff.StableStore // the only voter wins its election, and needs no backoff
 	}
-	e.log = newParallelLog(log, func() bool {
-		r := e.Raft()
-		return clustered && e.opts.Durable && r != nil && r.State() == raft.Leader
-	})
-	log = e.log
-	if err := dropSupersededLog(log, store.Snapshots()); err != nil {
-		return fmt.Errorf("remove the log that a snapshot has superseded: %w", err)
+	if err := e.stackLogs(fsm, clustered); err != nil {
+		return err
 	}
-	if e.opts.Durable {
-		cached, err := raft.NewLogCache(logCacheEntries, log)
-		if err != nil {
-			return fmt.Errorf("create log cache: %w", err)
-		}
-		log = cached
-	}
-	e.recent = log
 	if bootstrap != nil {
-		err := raft.BootstrapCluster(config, log, stable, store.Snapshots(), transport, *bootstrap)
+		err := raft.BootstrapCluster(config, e.cachedLog, stable, store.Snapshots(), transport, *bootstrap)
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 			return fmt.Errorf("bootstrap cluster: %w", err)
 		}
 	}
 	e.guard = newGuard(e, transport)
-	r, err := raft.NewRaft(config, fsm, log, stable, store.Snapshots(), e.guard)
+	r, err := raft.NewRaft(config, fsm, e.cachedLog, stable, store.Snapshots(), e.guard)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), e.guard.Close())
 	}
@@ -134,6 +143,33 @@ func (e *Engine) Start(fsm raft.FSM, newTransport func(hclog.Logger) raft.Transp
 	}
 	e.raft.Store(r)
 	e.guard.start()
+	return nil
+}
+
+// stackLogs builds the log wrappers that the package comment lists, from the disk up.
+func (e *Engine) stackLogs(fsm raft.FSM, clustered bool) error {
+	store := e.opts.Store
+	syncedLog := store.Log()
+	if !clustered {
+		e.single = &singleNodeLog{LogStore: store.Log(), fsm: fsm, fatal: e.opts.Fatal, storeErr: store.Err}
+		syncedLog = e.single
+	}
+	e.log = newParallelLog(syncedLog, func() bool {
+		r := e.Raft()
+		return clustered && e.opts.Durable && r != nil && r.State() == raft.Leader
+	})
+	if err := dropSupersededLog(e.log, store.Snapshots()); err != nil {
+		return fmt.Errorf("remove the log that a snapshot has superseded: %w", err)
+	}
+	if !e.opts.Durable {
+		e.cachedLog = e.log
+		return nil
+	}
+	cache, err := raft.NewLogCache(logCacheEntries, e.log)
+	if err != nil {
+		return fmt.Errorf("create log cache: %w", err)
+	}
+	e.cachedLog = cache
 	return nil
 }
 
@@ -232,7 +268,7 @@ func (e *Engine) ConfigurationCommitted() bool {
 func (e *Engine) LastCommittedCommand(applied func() uint64) uint64 {
 	for i := e.log.syncedUpTo(e.Raft().CommitIndex()); i > applied(); i-- {
 		var entry raft.Log
-		switch err := e.recent.GetLog(i, &entry); {
+		switch err := e.cachedLog.GetLog(i, &entry); {
 		case errors.Is(err, raft.ErrLogNotFound): // it is in a snapshot
 			return applied()
 		case err != nil, entry.Type == raft.LogCommand: // after an error, the process is exiting

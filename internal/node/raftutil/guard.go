@@ -13,7 +13,7 @@ import (
 // Raft paper (figures 2 and 13) where hashicorp/raft v1.7.3 does not. Each workaround is explained
 // at its function:
 //   - Heartbeats: heartbeat.go.
-//   - AppendEntries: capAtVerified, trimCommitted, phantomEntry and staysCandidate when receiving;
+//   - AppendEntries: capAtVerified, trimCommitted, phantomEntry and endCandidacy when receiving;
 //     checkTerm, checkResponder, awaitNewConfiguration and awaitRemovalCommitted when sending.
 //   - InstallSnapshot: isStale, followerOnly, and the snapshot lock in handle when receiving;
 //     checkTerm when sending.
@@ -123,19 +123,23 @@ func (g *guard) handle(rpc raft.RPC) raft.RPCResponse {
 	}
 	switch req := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
+		if g.isStale(req) { // acknowledge it without installing it
+			return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: req.Term, Success: true}}
+		}
 		// A snapshot must not be installed while this node takes its own. Raft would install the
 		// newer one, discard its log, and then record its own older one as the latest. It would
 		// lack the entries in between, although it has acknowledged them, and could vote for a node
 		// that never had them. So the request fails, and the leader retries.
-		stale := g.isStale(req)
-		if stale || !g.engine.snapshots.tryLock() {
-			return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: req.Term, Success: stale}}
+		if !g.engine.snapshots.tryLock() {
+			return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{Term: req.Term, Success: false}}
 		}
 		defer g.engine.snapshots.Unlock()
 		rpc.Reader = &followerOnly{Reader: rpc.Reader, raft: g.engine.Raft()}
 	case *raft.AppendEntriesRequest:
-		if len(req.Entries) > 0 && g.staysCandidate(req.Term) {
-			return raft.RPCResponse{Response: &raft.AppendEntriesResponse{}, Error: errCandidate}
+		if len(req.Entries) > 0 {
+			if err := g.endCandidacy(req.Term); err != nil {
+				return raft.RPCResponse{Response: &raft.AppendEntriesResponse{}, Error: err}
+			}
 		}
 		req = g.trimCommitted(capAtVerified(req))
 		rpc.Command = req

@@ -27,7 +27,8 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 		req.Entries = fitting
 	}
 	sent := g.engine.log.capCommitIndex(req)
-	if sent = g.holdBack(id, sent); sent == nil {
+	sent = g.holdBack(id, sent)
+	if sent == nil { // obsolete; see idle.go for why its response can be made up
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 		return nil
 	}
@@ -41,7 +42,8 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 		return err
 	}
 	acknowledged := g.engine.followers.acknowledged(id, req.Term)
-	if err = g.Transport.AppendEntries(id, to, sent, resp); err == nil {
+	err = g.Transport.AppendEntries(id, to, sent, resp)
+	if err == nil {
 		err = checkResponder(id, resp.RPCHeader)
 	}
 	if err == nil {
@@ -66,7 +68,8 @@ const (
 func fitRequest(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, entry := range entries {
-		if size += len(entry.Data); i >= entriesOfAnySize && size > maxLongRequestBytes {
+		size += len(entry.Data)
+		if i >= entriesOfAnySize && size > maxLongRequestBytes {
 			return entries[:i]
 		}
 	}

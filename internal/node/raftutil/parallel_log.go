@@ -92,7 +92,8 @@ func (l *parallelLog) write() {
 		l.mu.Unlock()
 		err := l.LogStore.StoreLogs(logs)
 		l.mu.Lock()
-		if l.err = err; err == nil {
+		l.err = err
+		if err == nil {
 			l.dropWritten(len(logs))
 		}
 		l.changed.Broadcast()
@@ -174,9 +175,12 @@ func (l *parallelLog) GetLog(index uint64, out *raft.Log) error {
 
 // has reports whether the entry at index is in the log. On an error it returns true.
 func (l *parallelLog) has(index uint64) bool {
-	first, err := l.FirstIndex()
-	last, err2 := l.LastIndex()
-	return err != nil || err2 != nil || first != 0 && first <= index && index <= last
+	first, errFirst := l.FirstIndex()
+	last, errLast := l.LastIndex()
+	if errFirst != nil || errLast != nil {
+		return true
+	}
+	return first != 0 && first <= index && index <= last
 }
 
 // pendingEntry returns the pending entry at index, or nil.

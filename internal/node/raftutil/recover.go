@@ -54,8 +54,11 @@ func dropSupersededLog(log raft.LogStore, snapshots raft.SnapshotStore) error {
 		return err
 	}
 	conflicts, err := conflictsWithSnapshot(log.GetLog, metas[0].Index, metas[0].Term)
-	if err != nil || !conflicts && metas[0].Index <= last {
+	if err != nil {
 		return err
+	}
+	if !conflicts && metas[0].Index <= last { // the log continues the snapshot
+		return nil
 	}
 	first, err := log.FirstIndex()
 	if err != nil {
@@ -71,7 +74,10 @@ func Replay(v *storage.View, index, term uint64, apply func(*Entry) error) (last
 	if err != nil {
 		return 0, 0, fmt.Errorf("read log entry %d: %w", index, err)
 	}
-	for last := v.LastIndex(); index < last && !superseded; {
+	if superseded {
+		return index, term, nil
+	}
+	for last := v.LastIndex(); index < last; {
 		var entry raft.Log
 		if err := v.GetLog(index+1, &entry); err != nil {
 			return 0, 0, fmt.Errorf("read log entry %d: %w", index+1, err)

@@ -77,8 +77,12 @@ func (e *Engine) SaveSnapshot(state raft.FSMSnapshot, index, term uint64) error 
 		return err
 	}
 	last, err := log.LastIndex()
-	if err != nil || last <= trailing || min(index, last-trailing) < first {
+	if err != nil || last <= trailing {
 		return err
 	}
-	return log.DeleteRange(first, min(index, last-trailing))
+	upTo := min(index, last-trailing) // keep the trailing entries, and those that the snapshot lacks
+	if upTo < first {
+		return nil
+	}
+	return log.DeleteRange(first, upTo)
 }
