@@ -248,7 +248,7 @@ func (w *watchdog) watch(stop <-chan struct{}) {
 		case <-stop:
 			return
 		case <-t.C:
-			if w.check() != nil {
+			if err := w.check(); err != nil {
 				return
 			}
 		}

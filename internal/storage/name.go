@@ -47,7 +47,7 @@ func CheckName(name string) error {
 }
 
 func validNameChar(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_'
+	return ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') || r == '-' || r == '_'
 }
 
 // validID reports whether id consists of 32 lower-case hex digits.

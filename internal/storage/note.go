@@ -58,7 +58,8 @@ func (s *Store) SetNote(n Note, text string) error {
 
 // RemoveNote durably removes a note, if it exists.
 func (s *Store) RemoveNote(n Note) error {
-	if _, existed := s.notes.LoadAndDelete(n); !existed || s.dir == "" || s.g.place.lost() != "" {
+	_, existed := s.notes.LoadAndDelete(n)
+	if !existed || s.dir == "" || s.g.place.lost() != "" {
 		return nil
 	}
 	return s.g.sequence("remove "+s.NotePath(n), func() error { return removeDurably(s.g, s.NotePath(n)) })

@@ -37,7 +37,11 @@ func openPool(dir string, size int64, want int) (*pool, error) {
 	}
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		if p.usable(path, e) && len(p.ready) < want {
+		number, isSpare := p.spareNumber(e)
+		if isSpare {
+			p.seq = max(p.seq, number)
+		}
+		if isSpare && allZero(path) && len(p.ready) < want {
 			p.ready = append(p.ready, path)
 		} else if err := os.RemoveAll(path); err != nil {
 			return nil, err
@@ -46,22 +50,18 @@ func openPool(dir string, size int64, want int) (*pool, error) {
 	return p, nil
 }
 
-// usable reports whether the file at path is a zero-filled spare segment of the right size.
-func (p *pool) usable(path string, e os.DirEntry) bool {
-	if !e.Type().IsRegular() || strings.HasSuffix(path, tmpSuffix) {
-		return false
+// spareNumber returns the number in the name of a spare segment. ok is false unless e has the name
+// and the size of one.
+func (p *pool) spareNumber(e os.DirEntry) (number int, ok bool) {
+	if !e.Type().IsRegular() || strings.HasSuffix(e.Name(), tmpSuffix) {
+		return 0, false
 	}
 	st, err := e.Info()
-	if err != nil {
-		return false
+	if err != nil || st.Size() != allocatedSize(p.size) {
+		return 0, false
 	}
-	if n := 0; st.Size() == allocatedSize(p.size) {
-		if _, err := fmt.Sscanf(e.Name(), "spare-%d", &n); err == nil {
-			p.seq = max(p.seq, n)
-			return allZero(path)
-		}
-	}
-	return false
+	_, err = fmt.Sscanf(e.Name(), "spare-%d", &number)
+	return number, err == nil
 }
 
 // missing returns how many more spare segments the pool needs.
@@ -146,7 +146,9 @@ func (p *pool) recycle(g *guard, dir string, names []string) error {
 // any.
 func (p *pool) dropUsed() (dropped bool) {
 	for used := pop(p, &p.used); used != ""; used = pop(p, &p.used) {
-		dropped = os.Remove(used) == nil || dropped
+		if err := os.Remove(used); err == nil {
+			dropped = true
+		}
 	}
 	return dropped
 }

@@ -118,7 +118,8 @@ func (s *snapshotStore) begin(tmp string) (*writebackFile, error) {
 func (s *snapshotStore) end(n int, err error) error {
 	if noSpace(err) {
 		s.g.untrack(n)
-		if !s.outOfSpace.Swap(true) {
+		alreadyLogged := s.outOfSpace.Swap(true)
+		if !alreadyLogged {
 			s.logger.Warn("not enough disk space for a snapshot", "error", err)
 		}
 		return err
@@ -214,7 +215,8 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 func (s *snapshotStore) addReaders(id string, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.readers[id] += n; s.readers[id] == 0 {
+	s.readers[id] += n
+	if s.readers[id] == 0 {
 		delete(s.readers, id)
 	}
 }

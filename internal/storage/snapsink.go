@@ -42,7 +42,8 @@ func (s *snapshotSink) Write(p []byte) (int, error) {
 
 // Close finishes the snapshot. If it returns nil, the snapshot is durable and listed.
 func (s *snapshotSink) Close() error {
-	if s.done.Swap(true) {
+	alreadyDone := s.done.Swap(true)
+	if alreadyDone {
 		return nil
 	}
 	writeErr := s.out.Flush()
@@ -92,7 +93,8 @@ func (s *snapshotSink) finish() error {
 
 // Cancel aborts the snapshot.
 func (s *snapshotSink) Cancel() error {
-	if s.done.Swap(true) {
+	alreadyDone := s.done.Swap(true)
+	if alreadyDone {
 		return nil
 	}
 	n, err := s.store.g.begin("cancel a snapshot")

@@ -6,6 +6,20 @@ import (
 	"sync/atomic"
 )
 
+// The free disk space decides whether the disk counts as full (see Store.Full), and whether the pool
+// may preallocate a spare segment. "segment" is the file size of a spare. The last column has the
+// defaults, with a MinFree of 32 MiB and a segment of 18.25 MiB.
+//
+//	Free space                   Effect                                              MiB
+//	below  MinFree               the disk becomes full                               32
+//	from   1.25 MinFree          the disk stops being full                           40
+//	from   1.25 segment          a disk that is not full gets a missing spare        22.8
+//	from   1.25 MinFree+segment  even a full disk gets a missing spare               58.25
+//	below  1.25 MinFree+segment  obsolete segments are deleted instead of recycled   58.25
+//
+// Between the first two thresholds the disk stays as it was, so that it does not flap. Whatever the
+// free space, it is also full for as long as a spare is missing and cannot be preallocated.
+
 // A spaceMonitor watches the free disk space and keeps the segment pool filled.
 type spaceMonitor struct {
 	dir     string
@@ -31,7 +45,8 @@ func newSpaceMonitor(o Options, p *pool, full *atomic.Bool) *spaceMonitor {
 
 // wrote counts a write and occasionally triggers a check. It does not block.
 func (s *spaceMonitor) wrote() {
-	if s.writes.Add(1)%spaceEveryWrites != 0 {
+	writes := s.writes.Add(1)
+	if writes%spaceEveryWrites != 0 {
 		return
 	}
 	select {
@@ -46,8 +61,11 @@ func (s *spaceMonitor) check(g *guard) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	free, ok := s.free()
-	if ok && free < s.enough()+s.segment && s.pool.dropUsed() {
-		free, ok = s.free()
+	if ok && free < s.plenty() {
+		dropped := s.pool.dropUsed()
+		if dropped {
+			free, ok = s.free()
+		}
 	}
 	if !ok {
 		return nil
@@ -56,7 +74,8 @@ func (s *spaceMonitor) check(g *guard) error {
 		if err := s.refill(g); err != nil {
 			return err
 		}
-		if free, ok = s.free(); !ok {
+		free, ok = s.free()
+		if !ok {
 			return nil
 		}
 	}
@@ -82,13 +101,16 @@ func (s *spaceMonitor) refill(g *guard) error {
 // leaves freed space alone until there is clearly enough.
 func (s *spaceMonitor) mayRefill(free int64) bool {
 	if s.full.Load() {
-		return free-s.segment >= s.enough()
+		return free >= s.plenty()
 	}
 	return free >= s.segment+s.segment/4
 }
 
 // enough returns the free space at which a full disk stops being considered full.
 func (s *spaceMonitor) enough() int64 { return s.minFree + s.minFree/4 }
+
+// plenty returns the free space at which enough is left after preallocating a segment.
+func (s *spaceMonitor) plenty() int64 { return s.enough() + s.segment }
 
 // updateFull sets full from the free space, with hysteresis.
 func (s *spaceMonitor) updateFull(free int64) {
@@ -102,7 +124,8 @@ func (s *spaceMonitor) updateFull(free int64) {
 
 // setFull sets full and logs any change.
 func (s *spaceMonitor) setFull(full bool, free int64) {
-	if s.full.Swap(full) == full {
+	wasFull := s.full.Swap(full)
+	if wasFull == full {
 		return
 	}
 	if full {

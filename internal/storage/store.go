@@ -74,7 +74,7 @@ func (s *Store) identity() identity {
 
 // Full reports whether the disk is nearly full. Callers should then reject operations that add
 // state. Releases and renewals can still be written, using the reserve.
-func (s *Store) Full() bool { return s.full.Load() || s.media != nil && s.media.Full() }
+func (s *Store) Full() bool { return s.full.Load() || (s.media != nil && s.media.Full()) }
 
 // Stalled returns how long the oldest write or sync in flight has been running, or 0.
 func (s *Store) Stalled() time.Duration {
