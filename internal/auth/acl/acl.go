@@ -107,8 +107,21 @@ func Display(texts []string) string {
 
 // covers reports whether the grant applies to name.
 func (g Grant) covers(name string) bool {
-	return g.Name == name || g.Prefix && strings.HasPrefix(name, g.Name)
+	if g.Prefix {
+		return strings.HasPrefix(name, g.Name)
+	}
+	return g.Name == name
 }
+
+// coversAll reports whether the grant applies to every name.
+func (g Grant) coversAll() bool { return g.Prefix && g.Name == "" }
+
+// implies reports whether the grant gives a permission on the names that it covers. Every
+// permission implies itself and Read.
+func (g Grant) implies(right Permission) bool { return g.Permission == right || right == Read }
+
+// isAdmin reports whether the grant gives all permissions on all names.
+func (g Grant) isAdmin() bool { return g.Permission == Admin }
 
 // Set is the list of grants of one caller.
 type Set []Grant
@@ -129,7 +142,7 @@ func ParseAll(texts []string) (Set, error) {
 // Allows reports whether the set grants the permission on name.
 func (s Set) Allows(right Permission, name string) bool {
 	for _, g := range s {
-		if g.Permission == Admin || (g.Permission == right || right == Read) && g.covers(name) {
+		if g.isAdmin() || (g.implies(right) && g.covers(name)) {
 			return true
 		}
 	}
@@ -139,7 +152,7 @@ func (s Set) Allows(right Permission, name string) bool {
 // Everywhere reports whether the set grants the permission on all names.
 func (s Set) Everywhere(right Permission) bool {
 	for _, g := range s {
-		if g.Permission == Admin || (g.Permission == right || right == Read) && g.Prefix && g.Name == "" {
+		if g.isAdmin() || (g.implies(right) && g.coversAll()) {
 			return true
 		}
 	}
@@ -168,13 +181,34 @@ func Known(texts []string) Set {
 
 // Somewhere reports whether the set grants the permission on at least one name.
 func (s Set) Somewhere(right Permission) bool {
-	return slices.ContainsFunc(s, func(g Grant) bool { return right == Read || g.Permission == Admin || g.Permission == right })
+	return slices.ContainsFunc(s, func(g Grant) bool { return g.isAdmin() || g.implies(right) })
 }
 
 // Span is a range of names: all that start with Prefix or, if Alone is set, only Prefix itself.
 type Span struct {
 	Prefix string
 	Alone  bool
+}
+
+// contains reports whether all names of other are in s.
+func (s Span) contains(other Span) bool {
+	if s.Alone {
+		return s == other
+	}
+	return strings.HasPrefix(other.Prefix, s.Prefix)
+}
+
+// compareSpans orders spans by name, and a prefix before the exact name that equals it.
+func compareSpans(a, b Span) int {
+	switch {
+	case a.Prefix != b.Prefix:
+		return strings.Compare(a.Prefix, b.Prefix)
+	case a.Alone == b.Alone:
+		return 0
+	case a.Alone:
+		return 1
+	}
+	return -1
 }
 
 // Spans returns the names under prefix that the set may read, as sorted, disjoint spans.
@@ -188,21 +222,16 @@ func (s Set) Spans(prefix string) []Span {
 		case g.Prefix && strings.HasPrefix(prefix, g.Name):
 			return []Span{{Prefix: prefix}}
 		case strings.HasPrefix(g.Name, prefix):
-			spans = append(spans, Span{g.Name, !g.Prefix})
+			spans = append(spans, Span{Prefix: g.Name, Alone: !g.Prefix})
 		}
 	}
-	slices.SortFunc(spans, func(a, b Span) int {
-		if a.Prefix == b.Prefix && a.Alone != b.Alone { // the prefix before the exact name
-			return map[bool]int{true: 1, false: -1}[a.Alone]
-		}
-		return strings.Compare(a.Prefix, b.Prefix)
-	})
-	apart := spans[:0]
+	// In this order, a span comes directly before those that it contains.
+	slices.SortFunc(spans, compareSpans)
+	disjoint := spans[:0]
 	for _, next := range spans {
-		if n := len(apart); n > 0 && (apart[n-1] == next || !apart[n-1].Alone && strings.HasPrefix(next.Prefix, apart[n-1].Prefix)) {
-			continue // contained in the previous span
+		if n := len(disjoint); n == 0 || !disjoint[n-1].contains(next) {
+			disjoint = append(disjoint, next)
 		}
-		apart = append(apart, next)
 	}
-	return apart
+	return disjoint
 }
