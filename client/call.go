@@ -100,25 +100,29 @@ func (k *call) tryInline(ctx context.Context, yieldAt instant) (done bool, res r
 		return false, result{}
 	}
 	r := k.request.outgoing(bearer)
-	l := to.conns.Idle(&r)
-	if l == nil {
+	conn := to.conns.Idle(&r)
+	if conn == nil {
 		return false, result{}
 	}
 	a := &k.first
 	a.to, a.sent, a.bearer = to, k.client.clock.now(), bearer
 	a.out.Store(true)
-	yieldAt = min(yieldAt, k.giveUpAt, a.sent.add(k.start(a)))
+	timeout := k.start(a)
+	yieldAt = min(yieldAt, k.giveUpAt, a.sent.add(timeout))
 	limit := time.Now().Add(yieldAt.sub(a.sent))
-	stop := l.CloseOn(ctx)
-	err := l.Send(&r)
+	stopWatching := conn.CloseOn(ctx)
+	err := conn.Send(&r)
 	if err == nil {
-		err = l.Await(limit)
+		err = conn.Await(limit)
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) && stop() {
-		k.open, k.slow = append(k.open, a), l
-		return false, result{}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		stillOpen := stopWatching() // false if the end of ctx has closed the connection
+		if stillOpen {
+			k.open, k.slow = append(k.open, a), conn
+			return false, result{}
+		}
 	}
-	got := a.result(l.Finish(&r, limit, err, stop))
+	got := a.result(conn.Finish(&r, limit, err, stopWatching))
 	if got.err != nil && ctx.Err() != nil {
 		k.maybeApplied = true
 		return true, k.ended(ctx)
@@ -135,14 +139,12 @@ func (k *call) run(ctx context.Context) result {
 	defer launch.Stop()
 	deadline := time.NewTimer(k.giveUpAt.sub(k.client.clock.now()))
 	defer deadline.Stop()
-	if l := k.slow; l != nil {
-		a, r := k.open[0], k.request.outgoing(k.open[0].bearer)
-		k.background(a, func(ctx context.Context) attemptResult {
-			return a.result(l.Finish(&r, time.Time{}, nil, l.CloseOn(ctx)))
-		})
-	}
-	var to *endpoint // nil while launch waits for the newest attempt to time out
-	if k.slow == nil {
+	// While to is set, the launch timer ends the backoff before an attempt at that endpoint. While it
+	// is nil, the timer is the timeout of the newest attempt.
+	var to *endpoint
+	if k.slow != nil {
+		k.resumeInline()
+	} else {
 		to = k.plan(launch)
 	}
 	for to != nil || len(k.open) > 0 {
@@ -156,7 +158,8 @@ func (k *call) run(ctx context.Context) result {
 			return k.giveUp()
 		case <-launch.C:
 			if to != nil {
-				launch.Reset(k.start(k.launch(to)))
+				a := k.launch(to)
+				launch.Reset(k.start(a))
 				to = nil
 				continue
 			}
@@ -179,6 +182,15 @@ func (k *call) run(ctx context.Context) result {
 		to = k.plan(launch)
 	}
 	return k.giveUp()
+}
+
+// resumeInline waits in the background for the response to the attempt that tryInline has left open.
+func (k *call) resumeInline() {
+	a, conn := k.open[0], k.slow
+	r := k.request.outgoing(a.bearer)
+	k.background(a, func(ctx context.Context) attemptResult {
+		return a.result(conn.Finish(&r, time.Time{}, nil, conn.CloseOn(ctx)))
+	})
 }
 
 // start records that a is the newest attempt, and returns how long it may take.
@@ -217,8 +229,11 @@ func (k *call) plan(launch *time.Timer) *endpoint {
 
 // receive handles the result of an attempt and reports whether it decides the call.
 func (k *call) receive(got attemptResult) (bool, result) {
-	if a := got.response; a != nil && k.accept != nil && !k.accept(a.body) {
-		got.response, got.err = nil, foreignSuccess(a.from.base, a.status, a.body)
+	if resp := got.response; resp != nil && k.accept != nil {
+		accepted := k.accept(resp.body)
+		if !accepted {
+			got.response, got.err = nil, foreignSuccess(resp.from.base, resp.status, resp.body)
+		}
 	}
 	a := got.of
 	if a.atFollower && k.request.isRetriableWrite() {
@@ -226,31 +241,43 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	}
 	if got.response != nil {
 		k.client.contacted.Store(true)
-		if !a.stalled || a.leaderDeadline != 0 { // the leader's timeout is too short to hold against it
+		// A late response does not restore an endpoint's health, unless it has only missed
+		// leaderTimeout, which is too short to hold against it.
+		if !a.stalled || a.leaderDeadline != 0 {
 			k.client.balancer.ok(a.to)
 		}
 		return true, result{response: got.response, maybeApplied: k.cancelRest()}
 	}
-	why := got.err
-	if why != nil {
-		if a.mayHaveArrived(why) { // a failure to connect says nothing about the open connections
-			k.client.replaceConnections(a.to, a.sent)
-		}
-		k.maybeApplied = k.maybeApplied || a.mayHaveArrived(why)
-	} else {
-		why = got.problem
-		k.maybeApplied = k.maybeApplied || got.problem.mayHaveApplied()
-		if w := k.request.waits; w != nil && w.wait != 0 && got.problem.Code == "unavailable" {
-			w.interrupted = true
-		}
+	why := k.noteFailure(got)
+	credentialChanged := k.reauth.shouldRetry(k.client, a, why)
+	if credentialChanged {
+		return false, result{}
 	}
+	endsCall := k.failed.add(a.to, k.client.config.explainCredentials(why))
 	switch {
-	case k.reauth.shouldRetry(k.client, a, why), !k.failed.add(a.to, k.client.config.explainCredentials(why)):
+	case !endsCall:
 		return false, result{}
 	case got.problem == nil:
 		return true, k.giveUp()
 	}
 	return true, result{problem: got.problem, maybeApplied: k.cancelRest()}
+}
+
+// noteFailure records whether a failed attempt may have taken effect, and returns why it has failed:
+// a transport error or the server's rejection.
+func (k *call) noteFailure(got attemptResult) error {
+	if a := got.of; got.err != nil {
+		if a.mayHaveArrived(got.err) { // a failure to connect says nothing about the open connections
+			k.client.replaceConnections(a.to, a.sent)
+		}
+		k.maybeApplied = k.maybeApplied || a.mayHaveArrived(got.err)
+		return got.err
+	}
+	k.maybeApplied = k.maybeApplied || got.problem.mayHaveApplied()
+	if w := k.request.waits; w != nil && w.wait != 0 && got.problem.Code == "unavailable" {
+		w.interrupted = true
+	}
+	return got.problem
 }
 
 // ended returns the result of a call whose context is done.
@@ -269,7 +296,9 @@ func (k *call) deadline() instant {
 		end = now.add(r.retryTimeout).add(r.serverWait)
 	}
 	if waitEnd, bounded := r.waits.endsAt(); bounded {
-		end = min(end, max(max(waitEnd, now).add(finalResponseWait), r.waits.began.add(k.client.config.tryTimeout)))
+		afterWait := max(waitEnd, now).add(finalResponseWait)
+		afterOneTry := r.waits.began.add(k.client.config.tryTimeout)
+		end = min(end, max(afterWait, afterOneTry))
 	}
 	return end
 }
@@ -285,7 +314,8 @@ func (k *call) attemptTimeout() time.Duration {
 	}
 	// Leave time for the endpoints that have not been tried yet.
 	left := k.giveUpAt.sub(k.client.clock.now()) - k.request.serverWait
-	return min(d, max(left/time.Duration(1+k.client.balancer.count(k.isUntried)), minTry))
+	share := left / time.Duration(1+k.client.balancer.count(k.isUntried))
+	return min(d, max(share, minTry))
 }
 
 // triesPerTimeout is the least number of attempts that fit into the retry timeout. That many can be
@@ -295,6 +325,7 @@ const triesPerTimeout = 3
 // maxCancelled is how many cancelled attempts are tracked. Older ones count as possibly applied.
 const maxCancelled = 16
 
+// An approaching deadline shortens attempts and the pauses between them, but not below these.
 const (
 	minTry   = 20 * time.Millisecond
 	minPause = 10 * time.Millisecond
@@ -329,6 +360,7 @@ func (k *call) next() (*endpoint, time.Duration) {
 	return to, pause
 }
 
+// stateOf tells the balancer what this call knows about e.
 func (k *call) stateOf(e *endpoint) endpointState {
 	_, bounded := k.request.waits.endsAt()
 	switch {
@@ -375,7 +407,8 @@ func (k *call) launch(to *endpoint) *attempt {
 	if k.request.isUrgent() || k.request.keepsFirstAttempt {
 		kept = 1
 	}
-	if most := max(triesPerTimeout, k.client.balancer.size()); len(k.open) >= kept+most {
+	maxOpen := kept + max(triesPerTimeout, k.client.balancer.size())
+	if len(k.open) >= maxOpen {
 		oldest := k.open[kept]
 		oldest.cancel()
 		k.drop(oldest)
@@ -439,8 +472,10 @@ func (k *call) timedOut(a *attempt) {
 	}
 }
 
+// newestOpen reports whether an attempt is in progress that has not timed out yet.
 func (k *call) newestOpen() bool { return len(k.open) > 0 && !k.open[len(k.open)-1].stalled }
 
+// drop removes a from the open attempts.
 func (k *call) drop(a *attempt) {
 	k.open = slices.DeleteFunc(k.open, func(b *attempt) bool { return a == b })
 }
@@ -449,12 +484,12 @@ func (k *call) drop(a *attempt) {
 func (k *call) cancelRest() bool {
 	for _, a := range slices.Concat(k.open, k.cancelled) {
 		a.cancel()
-		if !a.out.Load() {
+		if !a.out.Load() { // the request has not been sent yet
 			<-a.ended // returns quickly; until then, the request could still be sent
 		}
 	}
-	out := func(a *attempt) bool { return a.mayHaveArrived(nil) }
-	return k.maybeApplied || slices.ContainsFunc(k.open, out) || slices.ContainsFunc(k.cancelled, out)
+	mayHaveArrived := func(a *attempt) bool { return a.mayHaveArrived(nil) }
+	return k.maybeApplied || slices.ContainsFunc(k.open, mayHaveArrived) || slices.ContainsFunc(k.cancelled, mayHaveArrived)
 }
 
 // giveUp ends the call without a final response.
