@@ -32,6 +32,10 @@ type noResponseError struct {
 
 func (e *noResponseError) Error() string { return e.text }
 
+// FailedOnCertificate reports whether the TLS handshake has failed on the server's or the client's
+// certificate. The CLI asserts this method to decide whether waiting can help.
+func (e *noResponseError) FailedOnCertificate() bool { return e.untrusted || e.rejectedCertificate }
+
 // errTimeout is the cause when the client gives up on an attempt that took too long.
 var errTimeout = errors.New("timed out waiting for a response")
 

@@ -136,25 +136,39 @@ func outageCauses(err error) []string {
 
 // causes returns the distinct reasons why no server completed a request.
 func causes(err error) (all []string) {
-	if p, is := err.(*dd.Problem); is { //nolint:errorlint // this walks the tree itself
-		return []string{problemText(p)}
+	for _, cause := range rootCauses(err) {
+		var text string
+		if p, is := cause.(*dd.Problem); is {
+			text = problemText(p)
+		} else {
+			text = addFlagHints(cause.Error())
+		}
+		if !slices.Contains(all, text) {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// rootCauses returns the errors at the leaves of the tree that err wraps, without the sentinels that
+// only classify it. A server's rejection counts as a leaf.
+func rootCauses(err error) (all []error) {
+	// These assertions look at err alone, whereas errors.As would search the whole tree.
+	if _, is := err.(*dd.Problem); is {
+		return []error{err}
 	}
 	parts := []error{errors.Unwrap(err)}
-	if many, is := err.(interface{ Unwrap() []error }); is { //nolint:errorlint // the same
+	if many, is := err.(interface{ Unwrap() []error }); is {
 		parts = many.Unwrap()
 	}
 	for _, part := range parts {
 		switch part {
 		case nil:
-			return []string{addFlagHints(err.Error())}
+			return []error{err}
 		case dd.ErrUnavailable, dd.ErrUnknown, dd.ErrLost, context.DeadlineExceeded:
 			continue
 		}
-		for _, text := range causes(part) {
-			if !slices.Contains(all, text) {
-				all = append(all, text)
-			}
-		}
+		all = append(all, rootCauses(part)...)
 	}
 	return all
 }
@@ -165,19 +179,22 @@ func IsBareDeadline(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) && len(causes(err)) == 0
 }
 
-// Parts of the Go client's messages about a failed TLS handshake.
-const (
-	untrustedServer = "cannot verify the TLS certificate"
-	rejectedClient  = "rejected the client certificate"
-)
+// handshakeError is implemented by the Go client's error for a server that did not respond.
+type handshakeError interface{ FailedOnCertificate() bool }
 
 // IsCertificateError reports whether err means that the TLS handshake with every server has failed
 // on a certificate, which waiting does not fix.
 func IsCertificateError(err error) bool {
-	return errors.Is(err, dd.ErrUnavailable) && !slices.ContainsFunc(causes(err), func(cause string) bool {
-		return !strings.HasPrefix(cause, untrustedServer) && !strings.Contains(cause, rejectedClient)
-	})
+	for _, cause := range rootCauses(err) {
+		if e, is := cause.(handshakeError); !is || !e.FailedOnCertificate() {
+			return false
+		}
+	}
+	return errors.Is(err, dd.ErrUnavailable)
 }
+
+// untrustedServer starts the Go client's message about a certificate that failed verification.
+const untrustedServer = "cannot verify the TLS certificate"
 
 // hostMismatch matches the messages of x509.HostnameError, which trusting another CA does not fix.
 var hostMismatch = regexp.MustCompile(`x509: (certificate is valid for|certificate is not valid for any names|cannot validate certificate for)`)
