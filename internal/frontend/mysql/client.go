@@ -113,7 +113,8 @@ func (f *Frontend) Serve(svc *service.Service, conn *service.Conn) {
 	defer f.unregister(c)
 	loginTimer := time.AfterFunc(loginTimeout, conn.Abort)
 	err := c.login()
-	if loginTimer.Stop(); err != nil {
+	loginTimer.Stop()
+	if err != nil {
 		return
 	}
 	defer func() { c.session.Close() }() // a reset replaces the session

@@ -47,16 +47,19 @@ func (c *client) reserve(a *command.Acquire, first time.Time, notified bool) {
 	ttl := min(time.Duration(a.GetTtl()), reservationTTL)
 	switch margin := min(interval, maxQueueTime); {
 	case notified && (interval > 0 || f.isWatched(a.GetName(), false)):
-		c.startReservation(a.GetName(), ttl, first, 0, time.Now().Add(notifiedWait))
+		c.startReservation(a.GetName(), ttl, first, joinAtOnce, time.Now().Add(notifiedWait))
 	case interval > 0 && interval <= pollerMemory: // cover the time around the next expected poll
 		c.startReservation(a.GetName(), ttl, first, interval-margin, time.Now().Add(interval+margin+minQueueTime))
 	}
 }
 
+// joinAtOnce is the delay of a reservation whose client is already waiting.
+const joinAtOnce time.Duration = 0
+
 // startReservation starts a reservation that joins the queue after a delay, or extends the existing
 // one. It stays until it expires, and beyond that while a client of this node waits for the lock's
-// release. Its seniority counts from first.
-func (c *client) startReservation(lock string, ttl time.Duration, first time.Time, delay time.Duration, expires time.Time) {
+// release. Its seniority counts from waitingSince.
+func (c *client) startReservation(lock string, ttl time.Duration, waitingSince time.Time, delay time.Duration, expires time.Time) {
 	if c.svc.Level() < command.VersionTxn {
 		return
 	}
@@ -78,7 +81,7 @@ func (c *client) startReservation(lock string, ttl time.Duration, first time.Tim
 		for wait := remaining(); wait > 0; wait = remaining() {
 			a := &command.Acquire{
 				Name: id.lock, Key: service.NewKey(), Ttl: int64(ttl), Owner: owner, Metadata: reservationMetadata,
-				Wait: int64(min(wait, locktable.MaxPollingWait)), PolledFor: polledFor(first),
+				Wait: int64(min(wait, locktable.MaxPollingWait)), PolledFor: polledFor(waitingSince),
 			}
 			out, err := svc.Acquire(caller, a, waitPolicy)
 			if err == nil && out.Code == locktable.Granted {

@@ -11,11 +11,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
-// python-redis-lock and walrus wake the clients that wait for lock:NAME through a list, whose name
-// is one of these prefixes followed by NAME. The lists are local to a node. BLPOP therefore also
-// watches the lock itself, and returns when the lock becomes free on any node and through any
-// protocol. And a script cannot act on what a list contains (tx.command), so it changes the same
-// locks on whichever node it runs.
+// A signal list is a Redis list through which python-redis-lock and walrus wake their waiters. A
+// client that waits for the key lock:NAME blocks in BLPOP on the signal list of NAME, and the holder
+// pushes an element, the signal, when it releases the lock. These are the only lists that the server
+// implements.
+//
+// A signal list is not replicated: it exists only on the node that received the push, and only its
+// length is stored. That has two consequences:
+//
+//   - A waiter cannot rely on getting the signal. BLPOP therefore also watches the lock itself, and
+//     returns when the lock becomes free on any node and through any protocol.
+//   - A script must change the same locks on whichever node it runs, so it may not act on what a
+//     list contains. See localNumber.
+
+// The name of a signal list is one of these prefixes, followed by NAME.
 const signalPrefix, walrusSignalPrefix = "lock-signal:", "lock.event:"
 
 func isSignal(name string) bool {
@@ -67,13 +76,14 @@ func onSignal(command string, f func(t *tx, k *key, args []string) (any, error))
 	}
 }
 
-// localNumber is the reply to a script's command on a signal list. The script can return it, but not
-// use it.
+// localNumber is a number that a script has got from a signal list, such as its length. It differs
+// between nodes, so the script can return it to the client, but fails if it computes with it.
 type localNumber int64
 
 const localReason = "a signal list exists only on one node, so a script cannot act on its content"
 
-// hideLocalState converts the reply to a script's command that has used a signal list.
+// hideLocalState converts the reply to a script's command that has used a signal list, so that the
+// script cannot depend on the node: a number becomes a localNumber, and anything but OK an error.
 func hideLocalState(reply any) (any, error) {
 	if n, ok := reply.(int64); ok {
 		return localNumber(n), nil
@@ -85,17 +95,17 @@ func hideLocalState(reply any) (any, error) {
 }
 
 func lpush(t *tx, k *key, args []string) (any, error) {
-	n := k.length() + len(args) - 1
+	n := k.length() + len(args) - 1 // the arguments after the key are the new elements
 	return int64(n), t.put(args[0], k, value{list: true, text: strconv.Itoa(n), ttl: k.now.ttl})
 }
 
 func ltrim(t *tx, k *key, args []string) (any, error) {
 	from, to, err := parseRange(args[1], args[2], k.length())
-	switch n := to - max(0, from) + 1; {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case n > 0:
-		return status("OK"), t.put(args[0], k, value{list: true, text: strconv.FormatInt(n, 10), ttl: k.now.ttl})
+	}
+	if kept := to - max(0, from) + 1; kept > 0 {
+		return status("OK"), t.put(args[0], k, value{list: true, text: strconv.FormatInt(kept, 10), ttl: k.now.ttl})
 	}
 	return status("OK"), t.remove(args[0], k)
 }
@@ -121,63 +131,71 @@ func blpop(t *tx, args []string) (any, error) {
 	if !ok {
 		return nil, errorReply("ERR timeout is not a float or out of range")
 	}
-	if timeout == 0 {
+	if timeout == 0 { // no limit, in Redis
 		timeout = 24 * time.Hour
 	}
 	if err := t.c.requireForSignal(acl.Read, args[0]); err != nil {
 		return nil, err
 	}
-	if t.c.flush(); t.c.writeErr != nil {
+	t.c.flush() // the replies to earlier commands must not wait too
+	if t.c.writeErr != nil {
 		return nil, apierr.ErrGone
 	}
-	free, err := t.c.awaitFree(lock, timeout, func() bool { return t.c.frontend.signals.pop(args[0]) })
+	popSignal := func() bool { return t.c.frontend.signals.pop(args[0]) }
+	free, err := t.c.awaitFree(lock, timeout, popSignal)
 	if err != nil || !free {
 		return nullArray{}, err
 	}
 	return []any{args[0], "1"}, nil
 }
 
-// awaitFree returns true as soon as the lock is free or woken returns true, and false after the
-// timeout.
-func (c *client) awaitFree(lock string, timeout time.Duration, woken func() bool) (bool, error) {
-	ended := make(chan struct{}, 1)
-	defer c.frontend.watchReleases(c.svc, watch{name: lock, wake: func(string) {
+// awaitFree returns true as soon as the lock is free or popSignal has found a signal, and false after
+// the timeout. It does not acquire the lock: the client tries that next.
+func (c *client) awaitFree(lock string, timeout time.Duration, popSignal func() bool) (bool, error) {
+	released := make(chan struct{}, 1)
+	stopWatching := c.frontend.watchReleases(c.svc, watch{name: lock, wake: func(string) {
 		select {
-		case ended <- struct{}{}:
+		case released <- struct{}{}:
 		default:
 		}
-	}})()
+	}})
+	defer stopWatching()
 	ctx, end := c.conn.Wait()
 	defer end()
-	start, over := time.Now(), time.NewTimer(timeout)
-	defer over.Stop()
+	waitingSince, timedOut := time.Now(), time.NewTimer(timeout)
+	defer timedOut.Stop()
 	for {
-		if woken() {
+		signalled := popSignal()
+		if signalled {
 			return true, nil
 		}
-		var blocked time.Duration // by a lock delay or a subtree lock, whose end wakes no watch
-		var free, reserve bool
+		var free, contended bool
+		var blockedFor time.Duration // by a lock delay or a subtree lock, whose end is not a release
 		err := c.svc.ReadLock(c.conn, lock, func(t *locktable.Table, now locktable.Time) {
 			k := c.readKey(t, lock, now)
-			reserve = k.replaceable
-			if free = !k.before.exists; k.version.Blocked {
-				blocked = k.before.ttl
+			free, contended = !k.before.exists, k.replaceable
+			if k.version.Blocked {
+				blockedFor = k.before.ttl
 			}
 		})
 		if err != nil || free {
 			return true, err
 		}
-		if reserve { // a lock with a queue is never free
-			c.startReservation(lock, reservationTTL, start, 0, time.Now())
+		if contended {
+			// A lock with a queue passes from one waiter to the next and is never free, so a
+			// reservation queues for this client (reservations.go). It may expire at once, because it
+			// stays for as long as the lock is watched.
+			expires := time.Now()
+			c.startReservation(lock, reservationTTL, waitingSince, joinAtOnce, expires)
 		}
 		var unblocked <-chan time.Time
-		if blocked > 0 {
-			unblocked = time.After(blocked)
+		if blockedFor > 0 {
+			unblocked = time.After(blockedFor)
 		}
 		select {
-		case <-ended:
+		case <-released:
 		case <-unblocked:
-		case <-over.C:
+		case <-timedOut.C:
 			return false, nil
 		case <-ctx.Done():
 			return false, apierr.ErrGone

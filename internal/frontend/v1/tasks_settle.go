@@ -74,7 +74,8 @@ func (s *Frontend) settle(c *call, st *command.SettleTask, due bool) (out lockta
 		if err := s.nameRun(c, made, due); err != nil {
 			return out, err
 		}
-		if out, err = s.svc.Do(c, command.FromSettleTask(made)); err != nil || out.Code != locktable.SlotPassed {
+		out, err = s.svc.Do(c, command.FromSettleTask(made))
+		if err != nil || out.Code != locktable.SlotPassed { // otherwise the next period has begun meanwhile
 			break
 		}
 	}
@@ -82,8 +83,8 @@ func (s *Frontend) settle(c *call, st *command.SettleTask, due bool) (out lockta
 }
 
 // nameRun adds the period of a scheduled run to a verdict. That is the current period of the schedule
-// with which the task was last claimed. But unless due is set, the verdict "done" goes to a missed run
-// rather than cancel one that can still start.
+// with which the task was last claimed. The exception is the verdict "done" without due, which would
+// cancel a run that can still start: it goes to an earlier run if missedBefore finds one.
 func (s *Frontend) nameRun(c *call, st *command.SettleTask, due bool) error {
 	r, clock, err := s.readTask(c, st.GetName())
 	if err != nil {
@@ -115,34 +116,55 @@ func (s *Frontend) nameRun(c *call, st *command.SettleTask, due bool) error {
 	return nil
 }
 
-// missedBefore returns the run that an operator means while the run of the time present can still
-// start: the latest one without an attempt for which the task is overdue, which covers those before it.
-// If there is none, and the previous run has been settled without an attempt, it is that one, so that
-// sending the verdict twice cancels nothing.
-func missedBefore(r *task.Report, schedules *diagnostics.TaskClock, present int64) (run task.Run, found bool) {
-	runs := slices.DeleteFunc(schedules.Runs(r), func(run task.Run) bool { return run.IsManual() })
-	isOver := func(run task.Run) bool {
-		return run.SlotStart == present && run.Outcome != task.RunOpen && run.Outcome != task.RunRunning
+// missedBefore returns the earlier run that the verdict "done" settles in place of the current run,
+// which is the one scheduled at the time current. There are three cases:
+//
+//   - The current run is over, so the verdict cannot cancel it. There is no such earlier run.
+//   - The task is overdue. The operator means a run for which it is overdue.
+//   - The task is not overdue. If the previous run was settled by hand, this verdict is taken for a
+//     repetition, which must not cancel the current run.
+func missedBefore(r *task.Report, clock *diagnostics.TaskClock, current int64) (run task.Run, found bool) {
+	scheduled := slices.DeleteFunc(clock.Runs(r), func(run task.Run) bool { return run.IsManual() })
+	currentIsOver := slices.ContainsFunc(scheduled, func(run task.Run) bool {
+		return run.SlotStart == current && run.Outcome != task.RunOpen && run.Outcome != task.RunRunning
+	})
+	if currentIsOver {
+		return task.Run{}, false
 	}
-	if slices.ContainsFunc(runs, isOver) {
-		return run, false
+	earlier := slices.DeleteFunc(scheduled, func(run task.Run) bool { return run.SlotStart >= current })
+	if since, isOverdue := clock.Overdue(r); isOverdue {
+		return overdueRun(r, since, earlier, current)
 	}
-	earlier := slices.DeleteFunc(runs, func(run task.Run) bool { return run.SlotStart >= present })
-	o, overdue := schedules.Overdue(r)
-	if !overdue {
-		if len(earlier) == 0 {
-			return run, false
-		}
-		return earlier[0], earlier[0].Outcome == task.RunSucceeded && earlier[0].Attempts == 0
-	}
-	first := task.Run{SlotStart: o.Scheduled.UnixNano(), SlotEnd: o.End.UnixNano()}
-	i := slices.IndexFunc(earlier, func(run task.Run) bool { return run.Attempts == 0 && run.SlotStart > first.SlotStart })
-	if isHeldBack := r.Status == task.Running && r.SlotStart < present; i >= 0 && !isHeldBack {
-		return earlier[i], true
-	}
-	return first, first.SlotStart < present
+	return previousIfSettledByHand(earlier)
 }
 
+// overdueRun returns the run to settle for an overdue task. earlier has the runs before the current
+// one, newest first.
+//
+// That is the latest overdue run without an attempt, because its success covers those before it. It
+// is the first overdue run instead if there is no such run, or if the attempt of an earlier run is
+// still running and has held the others back. found is false if the task is overdue only for the
+// current run.
+func overdueRun(r *task.Report, since diagnostics.Overdue, earlier []task.Run, current int64) (run task.Run, found bool) {
+	first := task.Run{SlotStart: since.Scheduled.UnixNano(), SlotEnd: since.End.UnixNano()}
+	latest := slices.IndexFunc(earlier, func(run task.Run) bool { return run.Attempts == 0 && run.SlotStart > first.SlotStart })
+	earlierIsRunning := r.Status == task.Running && r.SlotStart < current
+	if latest >= 0 && !earlierIsRunning {
+		return earlier[latest], true
+	}
+	return first, first.SlotStart < current
+}
+
+// previousIfSettledByHand returns the first of the runs, if it has succeeded without an attempt.
+func previousIfSettledByHand(earlier []task.Run) (run task.Run, found bool) {
+	if len(earlier) == 0 {
+		return task.Run{}, false
+	}
+	previous := earlier[0]
+	return previous, previous.Outcome == task.RunSucceeded && previous.Attempts == 0
+}
+
+// settled has the status that the response reports for each verdict.
 var settled = map[command.TaskVerdict]string{
 	command.TaskVerdict_VERDICT_DONE: "done", command.TaskVerdict_VERDICT_FAILED: "failed", command.TaskVerdict_VERDICT_RETRY: "open",
 }
