@@ -30,6 +30,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLSession;
@@ -141,6 +142,7 @@ public final class HttpTransport implements Transport {
 		if (pools.remove(server, pool)) pool.release();
 	}
 
+	/** Sends one request and waits for its response, for at most {@code timeout} seconds. */
 	private Reply.Received exchange(ConnectionPool pool, Endpoint to, Request request, Body body, boolean retried, double timeout)
 			throws IOException, InterruptedException {
 		URI uri = uri(to, request.path());
@@ -178,24 +180,31 @@ public final class HttpTransport implements Transport {
 	}
 
 	/**
-	 * Like {@link #start}, but without a thread, because there may be thousands of long polls. While
-	 * the common pool is full, their responses still arrive, but a failed connection is noticed only
-	 * at the timeout.
+	 * Like {@link #start}, for a long poll: a request that the server holds open until the lock is
+	 * granted or the poll's time is up. There may be thousands of those, so this blocks no thread.
+	 *
+	 * <p>It uses {@link HttpClient#sendAsync}, whose future the JDK completes in the common pool
+	 * ({@code ForkJoinPool.commonPool()}). The application may have filled that pool, so {@code result}
+	 * is completed earlier, by the body handler, which runs in this transport's own threads. Only a
+	 * failed connection is reported through the JDK's future. While the common pool is full, such a
+	 * failure is therefore noticed only at the timeout.
 	 */
 	private static Future<?> startLongPoll(HttpClient http, HttpRequest request, BodyHandler<Reply.Received> handler,
 			CompletableFuture<Reply.Received> result) {
-		CompletableFuture<CompletableFuture<?>> started = new CompletableFuture<>();
-		CompletableFuture<HttpResponse<Boolean>> exchange = http.sendAsync(request, head -> BodySubscribers.mapping(handler.apply(head), response -> {
-			// On one or two cores, the JDK starts a new thread for each future that it completes. It
-			// skips a future that is already complete.
-			started.thenAccept(future -> future.complete(null));
+		// Hands the JDK's future to the body handler, which may run before sendAsync has returned it.
+		CompletableFuture<CompletableFuture<?>> exchangeOnceKnown = new CompletableFuture<>();
+		Function<Reply.Received, Boolean> deliver = response -> {
+			// On one or two cores, the JDK starts a new thread for each future that it completes, but
+			// skips a future that is already complete. So complete its future first, with null.
+			exchangeOnceKnown.thenAccept(future -> future.complete(null));
 			return result.complete(response);
-		}));
+		};
+		CompletableFuture<HttpResponse<Boolean>> exchange = http.sendAsync(request, head -> BodySubscribers.mapping(handler.apply(head), deliver));
 		exchange.whenComplete((response, error) -> {
 			if (error != null) result.completeExceptionally(error);
-			else if (response != null) completeWithoutBody(result, response);
+			else if (response != null) completeWithoutBody(result, response); // null comes from deliver
 		});
-		started.complete(exchange);
+		exchangeOnceKnown.complete(exchange);
 		return exchange;
 	}
 
