@@ -83,9 +83,9 @@ func TestRequestsAreValidHTTP(t *testing.T) {
 	k := newKeys()
 	key := string(k.appendKey(nil, 77))
 	v1 := newCodec(p, e, "a b/&", k)
-	seed := *p
-	seed.Interface = Seed
-	old := newCodec(&seed, e, "a b/&", k)
+	text := *p
+	text.Interface = Text
+	old := newCodec(&text, e, "a b/&", k)
 	given := []byte("0123456789abcdef0123456789abcdef")
 	for name, tt := range map[string]struct {
 		request           []byte
@@ -97,9 +97,9 @@ func TestRequestsAreValidHTTP(t *testing.T) {
 		"renew":        {v1.renew(nil, 5, 77), "POST", "/deep/v1/locks/a%20b%2F&5/renew", `{"key":"` + key + `"}`, ""},
 		"release":      {v1.release(nil, 5, 77, nil), "DELETE", "/deep/v1/locks/a%20b%2F&5", "", key},
 		"list":         {v1.list(nil), "GET", "/deep/v1/locks?limit=1&prefix=a+b%2F%26", "", ""},
-		"seed acquire": {old.acquire(nil, 5, 77, "-1"), "GET", "/deep/getLock/a%20b%2F&5/1.5?timeout=-1", "", ""},
-		"seed try":     {old.acquire(nil, 5, 77, ""), "GET", "/deep/getLock/a%20b%2F&5/1.5", "", ""},
-		"seed release": {old.release(nil, 5, 77, given), "GET", "/deep/releaseLock/a%20b%2F&5/" + string(given), "", ""},
+		"text acquire": {old.acquire(nil, 5, 77, "-1"), "GET", "/deep/getLock/a%20b%2F&5/1.5?timeout=-1", "", ""},
+		"text try":     {old.acquire(nil, 5, 77, ""), "GET", "/deep/getLock/a%20b%2F&5/1.5", "", ""},
+		"text release": {old.release(nil, 5, 77, given), "GET", "/deep/releaseLock/a%20b%2F&5/" + string(given), "", ""},
 	} {
 		in := bufio.NewReader(bytes.NewReader(tt.request))
 		r, err := http.ReadRequest(in)

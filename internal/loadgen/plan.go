@@ -15,11 +15,12 @@ const (
 	Wait    = "wait"    // keep many connections waiting for one lock
 )
 
-// The APIs that the load can use. Seed is the text API (/getLock). It supports only Pairs and
-// Handoff, without owner or metadata.
+// The APIs that the load can use. Text (/getLock) supports only Pairs and Handoff, without owner or
+// metadata. A report names the API as its plan does.
 const (
 	V1   = "v1"
-	Seed = "seed"
+	Text = "text"
+	Seed = "seed" // an older name of Text
 )
 
 // Plan describes the load to generate.
@@ -59,20 +60,22 @@ const (
 	minTTL         = time.Second
 )
 
+func (p *Plan) usesTextAPI() bool { return p.Interface == Text || p.Interface == Seed }
+
 // Check returns an error that describes the first invalid setting, if any.
 func (p *Plan) Check() error {
 	switch {
 	case p.Workload != Pairs && p.Workload != Handoff && p.Workload != Hold && p.Workload != Wait:
 		return fmt.Errorf("unknown workload %q: use pairs, handoff, hold or wait", p.Workload)
-	case p.Interface != V1 && p.Interface != Seed:
-		return fmt.Errorf("unknown interface %q: use v1 or seed", p.Interface)
-	case p.Interface == Seed && p.Workload != Pairs && p.Workload != Handoff:
-		return fmt.Errorf("the text API (--interface seed) cannot renew or list locks, so it cannot run %q: use --interface v1", p.Workload)
-	case p.Interface == Seed && p.Owner+p.Metadata > 0:
-		return errors.New("the text API (--interface seed) supports neither owner nor metadata: use --interface v1")
+	case p.Interface != V1 && !p.usesTextAPI():
+		return fmt.Errorf("unknown interface %q: use v1 or text", p.Interface)
+	case p.usesTextAPI() && p.Workload != Pairs && p.Workload != Handoff:
+		return fmt.Errorf("the text API (--interface %s) cannot renew or list locks, so it cannot run %q: use --interface v1", p.Interface, p.Workload)
+	case p.usesTextAPI() && p.Owner+p.Metadata > 0:
+		return fmt.Errorf("the text API (--interface %s) supports neither owner nor metadata: use --interface v1", p.Interface)
 	case p.Slots < 0:
 		return fmt.Errorf("--slots is %d, but must be positive", p.Slots)
-	case p.Slots > 0 && (p.Interface == Seed || p.Workload != Pairs):
+	case p.Slots > 0 && (p.usesTextAPI() || p.Workload != Pairs):
 		return errors.New("--slots requires the workload pairs and --interface v1")
 	case len(p.Endpoints) == 0:
 		return errors.New("no server address was given")

@@ -32,7 +32,7 @@ func (k keys) appendKey(b []byte, n uint64) []byte {
 // codec builds the requests of one API for one endpoint, and interprets the responses. It is safe
 // for concurrent use.
 type codec struct {
-	seed    bool
+	textAPI bool
 	name    string // the prefix of all lock names, escaped for a path
 	query   string // the same, escaped for a query
 	before  string // the path of an acquire, up to the lock name
@@ -44,9 +44,9 @@ type codec struct {
 
 // newCodec precomputes the parts that all requests share. name is the prefix of the lock names.
 func newCodec(p *Plan, e *Endpoint, name string, k keys) *codec {
-	d := &codec{seed: p.Interface == Seed, name: url.PathEscape(name), query: url.QueryEscape(name), keys: k, ttl: decimal(p.TTL)}
+	d := &codec{textAPI: p.usesTextAPI(), name: url.PathEscape(name), query: url.QueryEscape(name), keys: k, ttl: decimal(p.TTL)}
 	d.before, d.headers = e.path+"/v1/locks/", " HTTP/1.1\r\nHost: "+e.host+"\r\n"
-	if d.seed {
+	if d.textAPI {
 		d.before = e.path + "/getLock/"
 	}
 	if p.APIKey != "" {
@@ -75,8 +75,8 @@ func (d *codec) appendName(b []byte, n uint64) []byte {
 // acquire appends an acquire request. name and key are the numbers of the lock and the lock key.
 // wait is in seconds, or empty for no wait.
 func (d *codec) acquire(b []byte, name, key uint64, wait string) []byte {
-	if d.seed {
-		return d.seedAcquire(b, name, wait)
+	if d.textAPI {
+		return d.textAcquire(b, name, wait)
 	}
 	b = append(append(b, "POST "...), d.before...)
 	b = append(d.appendName(b, name), d.headers...)
@@ -93,7 +93,7 @@ func (d *codec) acquire(b []byte, name, key uint64, wait string) []byte {
 	return append(b, d.tail...)
 }
 
-func (d *codec) seedAcquire(b []byte, name uint64, wait string) []byte {
+func (d *codec) textAcquire(b []byte, name uint64, wait string) []byte {
 	b = append(append(b, "GET "...), d.before...)
 	b = append(d.appendName(b, name), '/')
 	b = append(b, d.ttl...)
@@ -114,7 +114,7 @@ func (d *codec) renew(b []byte, name, key uint64) []byte {
 // release appends a request that releases a lease or cancels a wait. The text API generates lock
 // keys on the server, so it uses given instead of key.
 func (d *codec) release(b []byte, name, key uint64, given []byte) []byte {
-	if d.seed {
+	if d.textAPI {
 		b = append(append(b, "GET "...), strings.TrimSuffix(d.before, "getLock/")...)
 		b = append(d.appendName(append(b, "releaseLock/"...), name), '/')
 		return append(append(append(b, given...), d.headers...), "\r\n"...)
@@ -143,9 +143,9 @@ func (d *codec) granted(resp *Response) (key []byte, code string) {
 	switch {
 	case resp.Status != 200:
 		return nil, resp.code()
-	case d.seed && len(resp.Body) != keyLength:
+	case d.textAPI && len(resp.Body) != keyLength:
 		return nil, "held"
-	case d.seed:
+	case d.textAPI:
 		return resp.Body, ""
 	}
 	return nil, ""
@@ -156,7 +156,7 @@ func (d *codec) done(resp *Response) (code string) {
 	switch {
 	case resp.Status != 200:
 		return resp.code()
-	case d.seed && string(resp.Body) != "released":
+	case d.textAPI && string(resp.Body) != "released":
 		return "not_held"
 	}
 	return ""

@@ -68,6 +68,15 @@ func TestBenchJSON(t *testing.T) {
 	}
 }
 
+func TestBenchReportsTheTextAPIUnderTheRequestedName(t *testing.T) {
+	t.Parallel()
+	r := startServer(t, doubledutch(t, "--volatile"))
+	for _, name := range []string{"text", "seed"} {
+		args := []string{"bench", "pairs", "--json", "--interface", name, "--warm-up", "0"}
+		r.client(append(args, benchFor...)...).check(exitcode.OK, `"interface": "`+name+`"`)
+	}
+}
+
 func TestBenchRejectsInvalidSettings(t *testing.T) {
 	t.Parallel()
 	a, b := startServer(t, doubledutch(t, "--volatile")), startServer(t, doubledutch(t, "--volatile", "--api-key", "open"))
@@ -85,6 +94,7 @@ func TestBenchRejectsInvalidSettings(t *testing.T) {
 		{[]string{"pairs", "--names", "2"}, exitcode.Usage, "needs a name of its own"},
 		{[]string{"hold", "--rate", "0.1"}, exitcode.Usage, "too seldom"},
 		{[]string{"wait", "--ttl", "1ms"}, exitcode.Usage, "at least 1s"},
+		{[]string{"handoff", "--interface", "text", "--owner-size", "3"}, exitcode.Usage, "neither owner nor metadata"},
 		{[]string{"handoff", "--interface", "seed", "--owner-size", "3"}, exitcode.Usage, "neither owner nor metadata"},
 		{[]string{"pairs", "--ca-cert", "/nowhere/ca"}, exitcode.Usage, "--ca-cert: open /nowhere/ca"},
 		{[]string{"pairs", "--server", a.url, "--server-pid", "999999999"}, exitcode.Usage, "cannot read the usage of process 999999999"},
