@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-const failureModesPage = "../../docs/concepts/failure-modes.md"
+const silentFailuresPage = "../../docs/reference/silent-failures.md"
 
 var (
 	publishTables = flag.Bool("torture.publish", false, "write the tables of silent failures to the manual")
@@ -90,11 +90,11 @@ func (r silentResults) publish(t *testing.T) {
 	if !*publishTables {
 		return
 	}
-	page := readFailureModes(t)
+	page := readSilentFailures(t)
 	for _, tb := range tables {
 		page = tb.inManual().ReplaceAllStringFunc(page, func(published string) string { return r.markdown(tb, published) })
 	}
-	if err := os.WriteFile(failureModesPage, []byte(page), 0o600); err != nil {
+	if err := os.WriteFile(silentFailuresPage, []byte(page), 0o600); err != nil {
 		t.Error(err)
 	}
 	for _, f := range silentFailures {
@@ -104,8 +104,8 @@ func (r silentResults) publish(t *testing.T) {
 	}
 }
 
-func readFailureModes(t *testing.T) string {
-	page, err := os.ReadFile(failureModesPage)
+func readSilentFailures(t *testing.T) string {
+	page, err := os.ReadFile(silentFailuresPage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func readFailureModes(t *testing.T) string {
 }
 
 func TestManualHasTheFatesThatAreTested(t *testing.T) {
-	page := readFailureModes(t)
+	page := readSilentFailures(t)
 	for _, tb := range tables {
 		got := measuredTime.ReplaceAllString(tb.inManual().FindString(page), "")
 		if want := (silentResults{}).markdown(tb, ""); got != want {
