@@ -18,6 +18,15 @@ func readProcess(pid int) (process, error) {
 	return fromKernel(k), nil
 }
 
+// processName returns the kernel's short name for a process, or "" if it is unknown.
+func processName(pid int) string {
+	k, err := unix.SysctlKinfoProc("kern.proc.pid", pid)
+	if err != nil {
+		return ""
+	}
+	return unix.ByteSliceToString(k.Proc.P_comm[:])
+}
+
 // processes returns all visible processes.
 func processes() ([]process, error) {
 	list, err := unix.SysctlKinfoProcSlice("kern.proc.all")

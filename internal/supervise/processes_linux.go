@@ -42,6 +42,12 @@ func readProcess(pid int) (process, error) {
 	return p, errors.Join(errs[:]...)
 }
 
+// processName returns the kernel's short name for a process, or "" if it is unknown.
+func processName(pid int) string {
+	name, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
+	return string(bytes.TrimSpace(name))
+}
+
 // isWaitStatusHidden reports whether the kernel shows 0 in place of a zombie's wait status. It does so
 // unless this process may trace the zombie, which is also what reading the link requires.
 func isWaitStatusHidden(pid int) bool {
