@@ -76,6 +76,8 @@ func TestWhichConnectionsAnOutageCloses(t *testing.T) {
 func TestWhichConnectionsTheEndOfACredentialCloses(t *testing.T) {
 	const certificate, oidcToken, rotated, revoked = "certificate", "OIDC token", "rotated", "revoked"
 	const idle, waiting, midRequest, loggedInAgain = "idle", "waiting", "in the middle of a request", "logged in again"
+	// These clients log in once more at the start, and are idle from then on.
+	const repeatsLogin, replacesLogin, replacesAccessToken = "repeats its login", "replaces its login", "replaces an access token"
 	table := []struct {
 		credential, state string
 		redis, mysql      string // what the client notices when its credential ends
@@ -87,6 +89,9 @@ func TestWhichConnectionsTheEndOfACredentialCloses(t *testing.T) {
 		{oidcToken, waiting, silence, notApplicable},
 		{oidcToken, midRequest, silence, notApplicable},
 		{oidcToken, loggedInAgain, silence, notApplicable},
+		{oidcToken, repeatsLogin, silence, notApplicable},
+		{oidcToken, replacesLogin, silence, notApplicable},
+		{oidcToken, replacesAccessToken, closed, notApplicable},
 		{rotated, idle, silence, silence},
 		{rotated, waiting, silence, silence},
 		{revoked, idle, silence, silence},
@@ -103,7 +108,17 @@ func TestWhichConnectionsTheEndOfACredentialCloses(t *testing.T) {
 		}
 		end := time.Now().Add(lifetime)
 		secrets := map[string]string{oidcToken: issuer.Sign(t, map[string]any{"sub": "job"}), rotated: rotated, revoked: revoked}
+		secondOIDCToken := issuer.Sign(t, map[string]any{"sub": "job", "jti": "second"})
 		observe := func(c *portClient, state, want string) {
+			switch state {
+			case repeatsLogin:
+				c.logIn(secrets[oidcToken])
+			case replacesLogin:
+				c.logIn(secondOIDCToken)
+			case replacesAccessToken:
+				c.logIn("other")
+				c.logIn(secondOIDCToken)
+			}
 			time.Sleep(time.Until(end) - 5*time.Second)
 			switch state {
 			case waiting:
