@@ -114,6 +114,21 @@ func TestJobThatStopsSucceedingIsOverdue(t *testing.T) {
 	})
 }
 
+func TestAdviceHelpsAJobThatOutlastsItsPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJob(t)
+		j.at("11-04 02:30").claim(nightly, "status=claimed")
+		j.at("11-05 03:00").wantOverdue("has been running attempt 1")
+		findings := parts(t, j.srv.OK("GET", "/v1/attention", ""), "findings")
+		if got := fmt.Sprint(findings); !strings.Contains(got, "set or raise --overdue-after.") {
+			t.Errorf("got the findings %s", got)
+		}
+		j.complete()
+		j.at("11-06 02:30").claim(nightly+`,"overdue_after":180000`, "status=claimed")
+		j.at("11-07 03:00").wantOverdue("")
+	})
+}
+
 func TestOverdueAfterCatchesAHungJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j, fields := newJob(t), nightly+`,"overdue_after":7200`
