@@ -12,8 +12,10 @@ receivers:
       - api_url_file: /etc/prometheus/chat-webhook-url
         send_resolved: true
         title: "{{ .Status }}: {{ .CommonLabels.alertname }}"
-        # Clients choose the names of tasks and locks, so escape the characters that form mentions and links.
+        # Clients choose the names of tasks and locks, so disarm the characters that form mentions, links and images,
+        # as notify.sh does. A bare URL stays a link.
         text: |-
-          {{ range .Alerts }}{{ .Annotations.summary | reReplaceAll "&" "&amp;" | reReplaceAll "<" "&lt;" | reReplaceAll ">" "&gt;" }}
+          {{ range .Alerts }}{{ .Annotations.summary | reReplaceAll "&" "&amp;" | reReplaceAll "<" "&lt;" | reReplaceAll ">" "&gt;"
+            | reReplaceAll `\B@` "@\u200b" | reReplaceAll `\]\(` "]\u200b(" }}
           {{ end }}{{ .CommonAnnotations.description }}
         fallback: "{{ .Status }}: {{ .CommonLabels.alertname }}"

@@ -9,12 +9,14 @@
 set -euo pipefail
 : "${WEBHOOK_URL:?set it to the incoming webhook of your chat}"
 
-# Clients choose names, errors and output, so disarm the characters that form mentions and links. A
-# zero-width space after "@" prevents a mention in Mattermost, and a code span prevents markup.
+# Clients choose names, errors and output, so disarm the characters that form mentions, links and
+# images. Zero-width spaces after "@" and inside "](" do that in Mattermost, and a code span prevents
+# markup in the output. A bare URL stays a link, but it shows where it leads.
 message='select(.severity == "error")
 	| (if .last_output then "\nLast output: `\(.last_output | gsub("`"; "\u0027"))`" else "" end) as $output
 	| "\(.event): \(.title): \(.names | join(", "))" + (if .event == "cleared" then "" else "\n\(.text)\($output)\n\(.advice)" end)
-	| {text: (gsub("&"; "&amp;") | gsub("<"; "&lt;") | gsub(">"; "&gt;") | gsub("(?<![[:alnum:]])@"; "@\u200b"))}'
+	| {text: (gsub("&"; "&amp;") | gsub("<"; "&lt;") | gsub(">"; "&gt;")
+		| gsub("(?<![[:alnum:]])@"; "@\u200b") | gsub("\\]\\("; "]\u200b("))}'
 
 # post CHANGE delivers a line of "findings --watch --json", if it needs action.
 post() {

@@ -139,6 +139,13 @@ func (s *site) breakJobs() {
 	s.doubledutch(1, "run", "--once", "<!channel>", "--max-attempts", "1", "--", "false")
 }
 
+// failWithMarkdown fails a task whose name would be a mention and an image in Mattermost. It returns
+// the name as the chat must receive it.
+func (s *site) failWithMarkdown() (disarmed string) {
+	s.doubledutch(1, "run", "--once", "@all![log](https://example.com/a.png)", "--max-attempts", "1", "--", "false")
+	return "@\u200ball![log]\u200b(https://example.com/a.png)"
+}
+
 func TestNotificationsWithAlertmanager(t *testing.T) {
 	t.Parallel()
 	prometheus, alertmanager := prereq.Tool(t, "prometheus"), prereq.Tool(t, "prometheus-alertmanager")
@@ -157,6 +164,7 @@ alerting: {alertmanagers: [{static_configs: [{targets: [%q]}]}]}
 	s.breakJobs()
 	s.expect("firing: DoubleDutchTaskOverdue", "The job nightly has not succeeded in time", "doubledutch task show")
 	s.expect("firing: DoubleDutchTaskFailed", "The task &lt;!channel&gt; has failed")
+	s.expect("firing: DoubleDutchTaskFailed", "The task "+s.failWithMarkdown()+" has failed")
 	s.doubledutch(0, "task", "forget", "nightly")
 	s.expect("resolved: DoubleDutchTaskOverdue", "nightly")
 }
@@ -171,6 +179,7 @@ func TestNotificationsWithoutPrometheus(t *testing.T) {
 	s.breakJobs()
 	s.expect("new: Task overdue: nightly\n")
 	s.expect("new: Task failed: &lt;!channel&gt;\n")
+	s.expect("new: Task failed: " + s.failWithMarkdown() + "\n")
 	s.doubledutch(1, "run", "--once", "backup", "--keep-output", "--", "sh", "-c", "echo started; echo '`@all` <!here> disk full'; false")
 	s.expect("new: Task attempt failed: backup\n", "Last output: `'@\u200ball' &lt;!here&gt; disk full`\n")
 	s.expect("ongoing: Task attempt failed: backup\n", "disk full")
