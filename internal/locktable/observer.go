@@ -138,7 +138,7 @@ func (t observer) SessionEnded(s *grant.Session) { t.spend(s.Key(), 0) }
 // Serve handles a task that has lost its claimant or a waiter.
 func (t observer) Serve(l *grant.Lock) { t.tasks.Serve(l) }
 
-// Fire handles the callerTimers of tasks and release requests.
+// Fire handles the timers of tasks and release requests.
 func (t observer) Fire(a grant.Timer) {
 	switch x := a.(type) {
 	case *task.Task:

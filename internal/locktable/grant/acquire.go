@@ -200,8 +200,11 @@ func (t *Table) newSet(ws []LockRequest, r *Request) *Claim {
 		if i == 0 {
 			c = t.newClaim(l, w.Mode, w.Take, r)
 			c.ensureExtra().set = s
-		} else if c = s.members[0].sibling(l, w.Mode, w.Take); c.session != nil {
-			c.session.link(c)
+		} else {
+			c = s.members[0].sibling(l, w.Mode, w.Take)
+			if c.session != nil {
+				c.session.link(c)
+			}
 		}
 		s.members = append(s.members, c)
 	}

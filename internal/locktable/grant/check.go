@@ -9,7 +9,7 @@ import (
 
 // Check verifies the table's invariants: no leases conflict, no eligible waiter is left waiting,
 // and all lists, counters, indexes and timers agree. The caller passes its task locks and armed
-// callerTimers. visit is called for each lock. Check takes time linear in the state.
+// timers. visit is called for each lock. Check takes time linear in the state.
 func (t *Table) Check(taskLocks []*Lock, callerTimers []Timer, visit func(l *Lock)) error {
 	c := checker{t: t, seqs: make([]uint64, 0, t.keys.n+t.sessions.Len()), inSession: make(map[*Claim]bool)}
 	t.locks.Scan(func(name string, l *Lock) bool {
@@ -208,8 +208,9 @@ func (c *checker) waiter(l *Lock, w *Claim) {
 	}
 	c.must(!l.isTask || w.next == nil || w.next.seq > w.seq, "the queue is out of order")
 	c.must(w.next == nil || !w.next.Rank().Before(w.Rank()), "the queue is not sorted by rank")
-	c.must(w.Rank() == Rank{} || c.t.ranked && !l.isTask && w.Rank().Seq > 0 && w.Rank().Seq <= c.t.lastSeq && w.Rank().Time <= c.t.now,
-		"a waiter has an invalid rank")
+	if rank := w.Rank(); rank != (Rank{}) {
+		c.must(c.t.ranked && !l.isTask && rank.Seq > 0 && rank.Seq <= c.t.lastSeq && rank.Time <= c.t.now, "a waiter has an invalid rank")
+	}
 	c.must(w.Rank() == w.Primary().Rank(), "a set has different ranks")
 	c.timerIf(w.Primary() == w, w)
 }
@@ -218,7 +219,9 @@ func (c *checker) claim(l *Lock, x *Claim) {
 	c.must(x.lock == l, "it has a claim of another lock")
 	c.must(c.t.keys.get(x.key) == x.Primary(), "it has a claim that is not in the key index")
 	c.must(l.slots == 0 || x.mode == Exclusive, "a shared permit")
-	c.must(x.Take() == 1 && x.Numbers() == "" || l.slots > 0 && (x.Take() <= l.slots || !x.Waiting() || l.paused), "a claim takes more permits than exist")
+	takesOneUnnumbered := x.Take() == 1 && x.Numbers() == ""
+	mayExceedSize := !x.Waiting() || l.paused // a limit can shrink under a lease, and a paused one has no size
+	c.must(takesOneUnnumbered || (l.slots > 0 && (x.Take() <= l.slots || mayExceedSize)), "a claim takes more permits than exist")
 	c.must(!x.Waiting() || x.Numbers() == "", "a waiter has permits")
 	if x.set() != nil {
 		c.inSets++
@@ -241,14 +244,14 @@ func (c *checker) set(x *Claim) {
 	if set == nil {
 		return
 	}
-	c.must(set.needed == 0 || x.Waiting() && set.needed > 0 && set.needed <= len(set.members), "a pool needs more locks than it has, or was not resolved by its grant")
+	c.must(set.needed == 0 || (x.Waiting() && set.needed > 0 && set.needed <= len(set.members)), "a pool needs more locks than it has, or was not resolved by its grant")
 	last := ""
 	for _, m := range set.members {
 		c.must(m.set() == set && m.key == x.key && m.session == x.session && m.token == x.token && m.seq == x.seq && m.since == x.since,
 			"the claims of a set differ")
 		c.must(m.lock.name > last, "a set is out of order")
 		last = m.lock.name
-		c.must(m == x || m.deadline == 0 && m.ttl == 0 && m.requestID == 0, "a set has two primary claims")
+		c.must(m == x || (m.deadline == 0 && m.ttl == 0 && m.requestID == 0), "a set has two primary claims")
 		c.must(c.t.Lock(last) == m.lock, "a set includes a deleted lock")
 		c.members++
 	}
@@ -269,13 +272,14 @@ func (c *checker) session(s *Session) {
 	for x := s.head; x != nil; x = x.extra.sessionNext {
 		n++
 		c.must(c.inSession[x] && x.session == s, "it has a claim that no lock has")
-		c.must(x.seq > last || x.seq == last && x.Primary() != x, "its claims are out of order")
+		c.must(x.seq > last || (x.seq == last && x.Primary() != x), "its claims are out of order")
 		last = x.seq
 		if x.Primary() == x {
 			keys++
 		}
 		if x.Queued() {
-			if waiting++; waiting == 1 {
+			waiting++
+			if waiting == 1 {
 				oldest = x
 			}
 		}

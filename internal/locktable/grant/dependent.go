@@ -15,7 +15,8 @@ func (t *Table) recountSession(s *Session) {
 	if s == nil || s.counted == s.holdsAndWaits() {
 		return
 	}
-	if s.counted = !s.counted; s.counted {
+	s.counted = s.holdsAndWaits() // it has changed, so the table's count changes with it
+	if s.counted {
 		t.holdAndWait++
 	} else {
 		t.holdAndWait--
@@ -38,10 +39,11 @@ func (c *Claim) dependent() bool {
 // addWaiter records that c, which is not on a task lock, has started to wait.
 func (t *Table) addWaiter(c *Claim) {
 	if s := c.session; s != nil {
-		switch s.waiting++; {
+		s.waiting++
+		switch {
 		case s.waiting == 1:
 			s.oldest = c
-		case s.waiting == 2 && s.oldest.set() == nil:
+		case s.waiting == 2 && s.oldest.set() == nil: // the first waiter has become dependent
 			s.oldest.lock.ensureExtra().dependent++
 		}
 		t.recountSession(s)
@@ -63,10 +65,13 @@ func (t *Table) removeWaiter(c *Claim) {
 	}
 	s.waiting--
 	if c == s.oldest {
-		for s.oldest = nil; s.waiting > 0 && s.oldest == nil; {
-			if c = c.extra.sessionNext; c.Queued() {
-				s.oldest = c
+		s.oldest = nil
+		if s.waiting > 0 {
+			next := c.extra.sessionNext
+			for !next.Queued() {
+				next = next.extra.sessionNext
 			}
+			s.oldest = next
 		}
 	}
 	if s.waiting == 1 && s.oldest.set() == nil {

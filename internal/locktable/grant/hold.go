@@ -67,11 +67,13 @@ func (t *Table) takePermits(c *Claim) {
 func (t *Table) countHolder(c *Claim) {
 	l := c.lock
 	counts := t.counts(l)
-	if counts.Holders++; l.holders.n == 1 {
+	counts.Holders++
+	if l.holders.n == 1 {
 		counts.Held++
 	}
 	for index := range t.indexesAbove(l) {
-		if index.leases[c.mode]++; l.holders.n == 1 {
+		index.leases[c.mode]++
+		if l.holders.n == 1 {
 			index.held[c.mode].Set(l.name, l)
 		}
 	}
@@ -82,11 +84,13 @@ func (t *Table) countHolder(c *Claim) {
 func (t *Table) uncountHolder(c *Claim) {
 	l := c.lock
 	counts := t.counts(l)
-	if counts.Holders--; l.holders.n == 0 {
+	counts.Holders--
+	if l.holders.n == 0 {
 		counts.Held--
 	}
 	for index := range t.indexesAbove(l) {
-		if index.leases[c.mode]--; l.holders.n == 0 {
+		index.leases[c.mode]--
+		if l.holders.n == 0 {
 			index.held[c.mode].Delete(l.name)
 		}
 	}

@@ -72,7 +72,8 @@ func (t *Table) eachFirstHeldUp(h *Claim, f func(*Claim)) {
 // requested after the sequence number seq, or nil.
 func (t *Table) firstWaiterAgainst(tree *Lock, m Mode, seq uint64) *Claim {
 	for w := range tree.waitersAgainst(m) {
-		if t.CountSteps(1); w.seq > seq {
+		t.CountSteps(1)
+		if w.seq > seq {
 			return w
 		}
 	}

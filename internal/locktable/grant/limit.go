@@ -20,9 +20,11 @@ func (t *Table) SetLimit(w LockRequest, paused, shrinkPools bool) *Lock {
 	t.setPaused(l, paused)
 	t.setPer(l, w.Per)
 	t.markPending(l)
-	for c, next := l.waiters.head, (*Claim)(nil); c != nil && !paused; c = next {
-		switch next = c.next; {
-		case c.Take() <= l.slots:
+	var next *Claim
+	for c := l.waiters.head; c != nil && !paused; c = next {
+		next = c.next // c may leave the queue
+		switch {
+		case c.Take() <= l.slots: // it still fits
 		case shrinkPools && c.Needed() > 0 && c.Needed() < c.SetSize():
 			t.dropFromPool(c)
 		default:

@@ -91,7 +91,8 @@ func (l *Lock) NewestToken(now Time) (token uint64) {
 	for range l.holders.n {
 		c = c.prev
 		if _, deadline := c.Lease(); deadline > now {
-			if token = max(token, c.token); !c.reentered {
+			token = max(token, c.token)
+			if !c.reentered { // no earlier lease has a higher fencing token
 				break
 			}
 		}
@@ -201,7 +202,8 @@ func (t *Table) endDelay(d *lockDelay) {
 	l := d.lock
 	t.observer.Changing(l)
 	t.timers.disarm(d)
-	if l.extra.delay = nil; l.rate() == nil {
+	l.extra.delay = nil
+	if l.rate() == nil {
 		l.extra.sponsor = ""
 	}
 	for index := range t.indexesAbove(l) {
@@ -270,7 +272,8 @@ func (q *List) remove(c *Claim) {
 	case c.prev == nil:
 		panic("grant: the claim has already ended")
 	case c == q.head:
-		if q.head = c.next; q.head != nil {
+		q.head = c.next
+		if q.head != nil {
 			q.head.prev = c.prev
 		}
 	case c.next == nil:

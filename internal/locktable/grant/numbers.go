@@ -182,7 +182,8 @@ func (f *freeList) release(first, last uint32) {
 		}
 	}
 	if last == f.last {
-		if f.last = first - 1; f.last == 0 {
+		f.last = first - 1
+		if f.last == 0 {
 			f.gaps = nil
 		}
 		return

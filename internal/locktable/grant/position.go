@@ -83,7 +83,8 @@ func (t *Table) shift(l *Lock, change func(g *gaps)) {
 		}
 		t.gaps[l] = g
 	}
-	if change(g); len(g.removed)+len(g.inserted) <= l.waiters.Len()/waitersPerGap+spareGaps {
+	change(g)
+	if len(g.removed)+len(g.inserted) <= l.waiters.Len()/waitersPerGap+spareGaps {
 		return
 	}
 	delete(t.gaps, l)

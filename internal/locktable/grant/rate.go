@@ -90,7 +90,8 @@ func (t *Table) adjust(r *rate, from Time, delta int64) {
 		t.uses++
 	}
 	r.lock.extra.permits.taken += uint64(delta)
-	if r.uses[i].Count += uint64(delta); r.uses[i].Count == 0 {
+	r.uses[i].Count += uint64(delta)
+	if r.uses[i].Count == 0 {
 		t.dropBuckets(r, i, i+1)
 	}
 	t.rearm(r)
@@ -113,13 +114,15 @@ func (t *Table) expireUses(r *rate, last Time) {
 // dropBuckets deletes r.uses[i:j], and frees the memory of a window that has become mostly empty.
 func (t *Table) dropBuckets(r *rate, i, j int) {
 	t.uses -= j - i
-	if r.uses = slices.Delete(r.uses, i, j); len(r.uses) <= cap(r.uses)/4 {
+	r.uses = slices.Delete(r.uses, i, j)
+	if len(r.uses) <= cap(r.uses)/4 {
 		r.uses = append([]Use(nil), r.uses...)
 	}
 }
 
 func (t *Table) rearm(r *rate) {
-	if t.timers.disarm(r); len(r.uses) > 0 {
+	t.timers.disarm(r)
+	if len(r.uses) > 0 {
 		t.timers.arm(r, t.now)
 	}
 }

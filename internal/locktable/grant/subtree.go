@@ -125,10 +125,13 @@ const (
 // coverage is the size of what new trees cover.
 type coverage struct{ locks, waiters int }
 
-// add adds l and reports whether the size is still within the limits.
-func (c *coverage) add(l *Lock) bool {
-	c.locks, c.waiters = c.locks+1, c.waiters+l.waiters.Len()
-	return c.locks <= MaxLocksBelow && c.waiters <= MaxWaitersBelow
+func (c *coverage) add(l *Lock) {
+	c.locks++
+	c.waiters += l.waiters.Len()
+}
+
+func (c *coverage) exceedsLimits() bool {
+	return c.locks > MaxLocksBelow || c.waiters > MaxWaitersBelow
 }
 
 // unindexed reports whether w would create a tree, and IndexTrees has not prepared it yet.
@@ -145,7 +148,8 @@ func (t *Table) IndexTrees(ws []LockRequest) bool {
 			continue
 		}
 		for l := range t.locksBelow(w.Name) {
-			if !size.add(l) {
+			size.add(l)
+			if size.exceedsLimits() {
 				return false
 			}
 		}

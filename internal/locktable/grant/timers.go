@@ -12,12 +12,12 @@ type Timer interface {
 	heapIndex() *int32
 }
 
-// HeapIndex is an alarm's position in the timer heap plus one, or 0 if it is not armed.
+// HeapIndex is a timer's position in the timer heap plus one, or 0 if it is not armed.
 type HeapIndex struct{ index int32 }
 
 func (s *HeapIndex) heapIndex() *int32 { return &s.index }
 
-// Armed reports whether the alarm is scheduled.
+// Armed reports whether the timer is scheduled.
 func (s *HeapIndex) Armed() bool { return s.index > 0 }
 
 // timers is the heap of all deadlines. A postponed deadline keeps its old position for up to half
@@ -34,7 +34,9 @@ type timer struct {
 // top, because after a restore a million equal ones would be re-sorted in one step.
 func (t *timers) arm(x Timer, now Time) {
 	if i := int(*x.heapIndex()); i > 0 {
-		if due, item := x.Due(), t.items.at(i-1); due < item.at || item.at-now <= due-item.at {
+		due, item := x.Due(), t.items.at(i-1)
+		isFarOff := item.at-now <= due-item.at // the old position is at most halfway to the new deadline
+		if due < item.at || isFarOff {
 			item.at = due
 			heap.Fix(&t.items, i-1)
 		}
@@ -67,7 +69,11 @@ func (t *timers) remove(i int) {
 // more than limit postponed deadlines.
 func (t *timers) next(limit int) (Time, bool) {
 	for range limit {
-		if t.items.n == 0 || t.isExact() {
+		if t.items.n == 0 {
+			break
+		}
+		wasPostponed := t.resortTop()
+		if !wasPostponed {
 			break
 		}
 	}
@@ -77,23 +83,24 @@ func (t *timers) next(limit int) (Time, bool) {
 	return t.items.at(0).at, true
 }
 
-// isExact reports whether the top of the heap has its current deadline. If not, it re-sorts that
-// item.
-func (t *timers) isExact() bool {
+// resortTop re-sorts the top of the heap if its deadline has been postponed, and reports whether it
+// has. If not, the top is the earliest deadline.
+func (t *timers) resortTop() (wasPostponed bool) {
 	top := t.items.at(0)
 	due := top.what.Due()
 	if due == top.at {
-		return true
+		return false
 	}
 	top.at = due
 	heap.Fix(&t.items, 0)
-	return false
+	return true
 }
 
-// pop removes and returns the earliest alarm if it is due by now, and otherwise returns nil.
+// pop removes and returns the earliest timer if it is due by now, and otherwise returns nil.
 func (t *timers) pop(now Time) Timer {
 	for t.items.n > 0 && t.items.at(0).at <= now {
-		if t.isExact() {
+		wasPostponed := t.resortTop()
+		if !wasPostponed {
 			what := t.items.at(0).what
 			t.remove(0)
 			return what

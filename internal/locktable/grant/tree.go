@@ -102,7 +102,8 @@ type Blocker struct {
 	Claim *Claim
 }
 
-// search reports the blockers of a probe to f. Its methods return false once f has.
+// search reports the blockers of a probe to f, which works like the yield function of an iterator.
+// Each method reports the blockers in one place, and returns false if f has ended the search.
 type search struct {
 	probe
 	t *Table
@@ -177,7 +178,8 @@ func (s *search) index() {
 func (s *search) scan() {
 	var size coverage
 	for l := range s.t.locksBelow(s.name) {
-		if !size.add(l) || !s.delay(l) || !s.holders(l) {
+		size.add(l)
+		if size.exceedsLimits() || !s.delay(l) || !s.holders(l) {
 			return
 		}
 		for c := l.waiters.head; c != nil && s.t.holdsBackTrees(l) && c.Rank().Before(s.rank); c = c.next {
@@ -190,8 +192,10 @@ func (s *search) scan() {
 
 // eachBlocker calls f for each blocker of p until f returns false, starting with those above it.
 func (t *Table) eachBlocker(p probe, f func(Blocker) bool) {
-	switch s := (search{p, t, f}); {
-	case !s.above():
+	s := search{p, t, f}
+	more := s.above()
+	switch {
+	case !more:
 	case p.below != nil:
 		s.index()
 	case p.unindexed:
