@@ -59,14 +59,18 @@ func (s *slogSink) Accept(_ string, hcLevel hclog.Level, msg string, args ...any
 			args[i] = fmt.Sprintf(f[0].(string), f[1:]...)
 		}
 	}
-	if level > slog.LevelDebug && s.isRepeated(msg, args) {
-		level = slog.LevelDebug
+	if level > slog.LevelDebug {
+		repeated := s.notePeerError(msg, args)
+		if repeated {
+			level = slog.LevelDebug
+		}
 	}
 	s.logger.Log(context.Background(), level, strings.TrimSpace(msg), args...)
 }
 
-// isRepeated reports whether the same error about the same peer was logged recently.
-func (s *slogSink) isRepeated(msg string, args []any) bool {
+// notePeerError reports whether the same error about the same peer was logged recently. If not, it
+// records that the error is logged now.
+func (s *slogSink) notePeerError(msg string, args []any) (repeated bool) {
 	if !peerErrors[msg] || len(args) < 2 {
 		return false
 	}
