@@ -53,7 +53,7 @@ type call struct {
 	client       *Client
 	request      *request
 	accept       func(body []byte) bool // reports whether a 2xx body is the expected one; may be nil
-	ctx          context.Context        //nolint:containedctx // bounds the lifetime of this value
+	ctx          context.Context        // bounds the lifetime of this value
 	results      chan attemptResult
 	open         []*attempt      // in progress, oldest first
 	cancelled    []*attempt      // cancelled to make room for newer attempts

@@ -23,10 +23,10 @@ type Client struct {
 	log      *slog.Logger
 
 	// ctx is cancelled at the end of Close. All background work runs under it.
-	ctx context.Context //nolint:containedctx // bounds the lifetime of this value
+	ctx context.Context // bounds the lifetime of this value
 	end context.CancelCauseFunc
 	// closing is cancelled at the start of Close. From then on, the client only sends releases.
-	closing context.Context //nolint:containedctx // bounds the lifetime of this value
+	closing context.Context // bounds the lifetime of this value
 	stop    context.CancelCauseFunc
 
 	// These count the application's calls, the background releases, and all attempts and renewals.

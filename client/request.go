@@ -134,7 +134,7 @@ type streamBody struct {
 	from  *endpoint
 	pause time.Duration   // the idle timeout
 	alive *time.Timer     // cancels the request when it fires
-	ctx   context.Context //nolint:containedctx // bounds the lifetime of this value
+	ctx   context.Context // bounds the lifetime of this value
 	end   context.CancelCauseFunc
 }
 

@@ -17,7 +17,7 @@ import (
 type validity struct {
 	client  *Client
 	what    fmt.Stringer    // names the lease in log messages
-	values  context.Context //nolint:containedctx // supplies the values of ctx
+	values  context.Context // supplies the values of ctx
 	maxHold time.Duration   // unless it is 0, validity ends this long after started
 	started instant
 	parent  *validity // of the session that the lease belongs to, or nil
@@ -31,7 +31,7 @@ type validity struct {
 
 	// The fields below are created on first use, because most leases never need them.
 	timer  *time.Timer             // fires at the deadline
-	ctx    context.Context         //nolint:containedctx // the result of context
+	ctx    context.Context         // the result of context
 	cancel context.CancelCauseFunc // cancels ctx
 	lost   chan struct{}
 }

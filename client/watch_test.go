@@ -42,7 +42,7 @@ func (s *script) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // silence is a body that blocks until its context is done.
-type silence struct{ ctx context.Context } //nolint:containedctx // bounds the lifetime of this value
+type silence struct{ ctx context.Context } // bounds the lifetime of this value
 
 func (s silence) Read([]byte) (int, error) {
 	<-s.ctx.Done()

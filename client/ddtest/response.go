@@ -35,7 +35,7 @@ func execute(next http.Handler, r *http.Request) *response {
 	a := &response{header: http.Header{}}
 	defer func() {
 		// ErrAbortHandler means that the client has disconnected. Other panics are for net/http.
-		if p := recover(); p != nil && p != http.ErrAbortHandler { //nolint:errorlint // compared as net/http does
+		if p := recover(); p != nil && p != http.ErrAbortHandler { // compared as net/http does
 			panic(p)
 		}
 	}()

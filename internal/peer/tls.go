@@ -59,7 +59,7 @@ func allowsName(roles []string, name string) bool {
 func (c *credentials) config(usage x509.ExtKeyUsage) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		InsecureSkipVerify:     true, //nolint:gosec // replaced by verify
+		InsecureSkipVerify:     true, // verify checks the certificate instead
 		ClientAuth:             tls.RequireAnyClientCert,
 		SessionTicketsDisabled: true,
 		NextProtos:             []string{"doubledutch-peer"},

@@ -26,7 +26,7 @@ func writeMarker(g *guard, path string, m marker) error {
 func readMarker(path string) (*marker, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil //nolint:nilnil // not an error
+		return nil, nil // a missing marker is not an error
 	}
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func readMarker(path string) (*marker, error) {
 	var m marker
 	_, err = fmt.Sscanf(body, "last %d\nsnapshot %d\n", &m.last, &m.snapshot)
 	if err != nil || sum != fmt.Sprintf("%08x\n", crc32.Checksum([]byte(body), castagnoli)) {
-		return nil, nil //nolint:nilnil,nilerr // like a missing marker
+		return nil, nil // a corrupt marker counts as missing
 	}
 	return &m, nil
 }

@@ -134,7 +134,7 @@ func TestTraceOfADisconnectedClient(t *testing.T) {
 	go func() {
 		req, err := http.NewRequestWithContext(ctx, "GET", srv.URL+"/getLock/a?timeout=60", nil)
 		if err == nil {
-			_, err = srv.Transport.RoundTrip(req) //nolint:bodyclose // there is none
+			_, err = srv.Transport.RoundTrip(req) // there is no body to close
 		}
 		left <- err
 	}()

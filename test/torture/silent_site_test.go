@@ -41,11 +41,11 @@ type site struct {
 	expiry  time.Time // of expiring credentials
 
 	// Each context ends when the function after it is called.
-	waitersTurn          context.Context //nolint:containedctx // an event
+	waitersTurn          context.Context // used as an event
 	giveWaitersTheirTurn func()
-	releasesDue          context.Context //nolint:containedctx // an event
+	releasesDue          context.Context // used as an event
 	startReleases        func()
-	workEnded            context.Context //nolint:containedctx // an event
+	workEnded            context.Context // used as an event
 	endWork              func()
 }
 

@@ -25,7 +25,7 @@ type pool struct {
 	tls           *poolTLS // nil for an http endpoint
 	dialer        dialer
 
-	ctx    context.Context //nolint:containedctx // bounds the dials, which outlive their requests
+	ctx    context.Context // bounds the dials, which outlive their requests
 	cancel context.CancelFunc
 	dials  sync.WaitGroup
 	// abandoned counts the dials in progress whose requests have ended.

@@ -11,5 +11,5 @@ const canProbe = true
 func probeIdle(fd uintptr) bool {
 	var b [1]byte
 	_, err := syscall.Read(int(fd), b[:])
-	return err == syscall.EAGAIN || err == syscall.EINTR //nolint:errorlint // an unwrapped errno
+	return err == syscall.EAGAIN || err == syscall.EINTR // an errno, which is never wrapped here
 }

@@ -102,7 +102,7 @@ func (b *BackupCmd) fromDir(c *cmdutil.Console, to io.Writer) (backup.Header, in
 
 // interruptible is a writer that fails once its context is cancelled.
 type interruptible struct {
-	ctx context.Context //nolint:containedctx // of the one call that writes
+	ctx context.Context // the context of the one call that writes
 	w   io.Writer
 }
 

@@ -30,7 +30,7 @@ Example:
 
 func (p *PingCmd) Run(c *cmdutil.Console) error {
 	if p.InsecureSkipVerify {
-		p.Transport = insecureTransport{&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // as asked
+		p.Transport = insecureTransport{&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // the user has asked to skip verification
 	}
 	return p.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
 		if _, err := server.Do(ctx, cmdutil.Request{Path: ReadyPath}); err != nil {

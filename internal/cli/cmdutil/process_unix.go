@@ -36,5 +36,5 @@ func RaiseFileLimit(log *slog.Logger) uint64 {
 			limit = raised
 		}
 	}
-	return uint64(limit.Cur) //nolint:unconvert // signed on some systems
+	return uint64(limit.Cur) // Cur is signed on some systems
 }

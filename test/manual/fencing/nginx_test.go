@@ -55,7 +55,7 @@ func startNginx(t *testing.T, dd, service string) *http.Client {
 	}
 	config := "daemon off;\nmaster_process off;\npid " + p.dir + "/pid;\nerror_log stderr;\nevents {}\nhttp {\naccess_log off;\n" + temp + server + "}\n"
 	file := filepath.Join(p.dir, "nginx.conf")
-	if err := os.WriteFile(file, []byte(config), 0o644); err != nil { //nolint:gosec // nginx runs as another user
+	if err := os.WriteFile(file, []byte(config), 0o644); err != nil { // readable by all, because nginx runs as another user
 		t.Fatal(err)
 	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {

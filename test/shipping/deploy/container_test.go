@@ -64,7 +64,7 @@ func (c *container) exec(t *testing.T, args ...string) (string, int) {
 	code := 0
 	if err != nil {
 		code = 1
-		if e, ok := err.(*exec.ExitError); ok { //nolint:errorlint // Output returns it as it is
+		if e, ok := err.(*exec.ExitError); ok { // Output does not wrap it
 			code = e.ExitCode()
 		}
 	}

@@ -39,7 +39,7 @@ func newFakeDNS(t *testing.T) *fakeDNS {
 // write overwrites a file in place, because the file is bind-mounted.
 func (n *fakeDNS) write(file, text string) {
 	n.t.Helper()
-	if err := os.WriteFile(filepath.Join(n.dir, file), []byte(text), 0o644); err != nil { //nolint:gosec // no secret
+	if err := os.WriteFile(filepath.Join(n.dir, file), []byte(text), 0o644); err != nil { // readable by all, because it has no secret
 		n.t.Fatal(err)
 	}
 }

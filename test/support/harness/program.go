@@ -10,5 +10,5 @@ import (
 func WriteProgram(path, text string) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	return os.WriteFile(path, []byte(text), 0o700) //nolint:gosec // the script must be executable
+	return os.WriteFile(path, []byte(text), 0o700) // the script must be executable
 }
