@@ -24,19 +24,19 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0 # the compat tier builds the previous release
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # The TypeScript client runs on Node.js 18, which Debian 12 has, but the test tools need 20.
       - if: matrix.tier != 'modules' && matrix.tier != 'test' && matrix.tier != 'race'
-        uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+        uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: 20
       # Only the build cache is kept, so that every run shows that the modules can be downloaded.
       - if: matrix.tier != 'modules'
-        uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: /tmp/go-build-cache
           key: go-build-${{ matrix.tier }}-${{ github.sha }}
