@@ -10,6 +10,8 @@ permissions:
 env:
   # A tag such as v1.0.0-rc.1 must not become the latest version anywhere.
   PRERELEASE: ${{ contains(github.ref_name, '-') }}
+  # A variable of the repository, because the build job runs outside the release environment.
+  IMAGE: ${{ vars.IMAGE }}
 
 jobs:
   build:
@@ -26,7 +28,7 @@ jobs:
         with:
           go-version-file: tools/release/go.mod
           cache: false
-      - run: make python-tools release VERSION="$GITHUB_REF_NAME"
+      - run: make python-tools release VERSION="$GITHUB_REF_NAME" IMAGE="$IMAGE"
       - id: provenance
         uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
         with:
@@ -99,7 +101,6 @@ jobs:
             skopeo copy --all "oci-archive:dist/doubledutch_${version}_image.tar" "docker://$IMAGE:$tag"
           done
         env:
-          IMAGE: ${{ vars.IMAGE }}
           IMAGE_USER: ${{ secrets.IMAGE_USER }}
           IMAGE_TOKEN: ${{ secrets.IMAGE_TOKEN }}
 

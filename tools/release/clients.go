@@ -16,7 +16,7 @@ import (
 )
 
 // sources writes the source archive of the last commit, and unpacks it into dir, from which the
-// chart and the client packages are built.
+// chart, the manifests and the client packages are built.
 func (r *release) sources() (dir string, err error) {
 	name := "doubledutch-" + r.version
 	content, err := r.command(nil, "git", "archive", "--prefix="+name+"/", "HEAD").Output()
@@ -31,21 +31,6 @@ func (r *release) sources() (dir string, err error) {
 			return err
 		})
 	}))
-}
-
-// chart packages the Helm chart.
-func (r *release) chart(sources string) error {
-	dir := filepath.Join(sources, "deploy", "helm")
-	if err := edit(filepath.Join(dir, "Chart.yaml"), `(?m)^version: .*`, "version: "+semver(r.version)+"\nappVersion: \""+r.version+`"`); err != nil {
-		return err
-	}
-	files, err := filesBelow(dir, "doubledutch")
-	if err != nil {
-		return err
-	}
-	return r.write("doubledutch-"+semver(r.version)+".tgz", func(w io.Writer) error {
-		return writeGzip(w, func(w io.Writer) error { return writeTar(w, files, r.date) })
-	})
 }
 
 // clients builds the client packages, each with its language's own tools.

@@ -1,8 +1,8 @@
 // Command release builds all release artifacts: archives for each platform, Debian and RPM
-// packages, a Homebrew formula, the container image, the Helm chart, the source archive, the client
-// packages, a software bill of materials (SBOM) and checksums.
+// packages, a Homebrew formula, the container image, the Helm chart, the Kubernetes manifests, the
+// source archive, the client packages, a software bill of materials (SBOM) and checksums.
 //
-// The build is reproducible: the same sources and version yield the same bytes.
+// The build is reproducible: the same sources, flags and tools yield the same bytes.
 package main
 
 import (
@@ -25,10 +25,11 @@ func main() {
 	log.SetFlags(0)
 	r := &release{}
 	flag.StringVar(&r.version, "version", "", "version, such as 1.2.3")
+	flag.StringVar(&r.imageName, "image", "doubledutch", "name under which the image will be published, without a tag; the chart and the manifests use it")
 	flag.StringVar(&r.root, "root", "../..", "repository root")
 	flag.StringVar(&r.out, "out", "dist", "output directory, relative to -root; it is emptied first")
 	platforms := flag.String("platforms", "linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64", "platforms to build for")
-	server := flag.Bool("server", false, "build only the server: omit the source archive, the chart and the client packages")
+	server := flag.Bool("server", false, "build only the server: omit the source archive, the chart, the manifests and the client packages")
 	flag.Parse()
 	if err := r.make(strings.Fields(*platforms), !*server); err != nil {
 		log.Fatal("release: ", err)
@@ -37,6 +38,7 @@ func main() {
 
 type release struct {
 	version, root, out string
+	imageName          string    // without a tag
 	date               time.Time // modification time of all files
 	work               string    // temporary directory
 	sums               map[string]string
@@ -46,6 +48,9 @@ func (r *release) make(platforms []string, all bool) (err error) {
 	r.version = strings.TrimPrefix(r.version, "v")
 	if r.version == "" {
 		return errors.New("no version: make release VERSION=1.2.3")
+	}
+	if err := checkImageName(r.imageName); err != nil {
+		return err
 	}
 	if r.root, err = filepath.Abs(r.root); err != nil {
 		return err
@@ -94,7 +99,7 @@ func (r *release) make(platforms []string, all bool) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(r.chart(sources), r.clients(sources)); err != nil {
+		if err := errors.Join(r.chart(sources), r.manifests(sources), r.clients(sources)); err != nil {
 			return err
 		}
 	}

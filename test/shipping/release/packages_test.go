@@ -71,7 +71,7 @@ func TestRelease(t *testing.T) {
 				t.Errorf("the checksums are\n%sand from another directory\n%s", sums, again)
 			}
 		}
-		for _, want := range []string{"_source.tar.gz", ".deb", ".rpm", "_sbom.cdx.json", "_image.tar", ".whl", "client-0.0.2.tgz", " doubledutch-0.0.2.tgz"} {
+		for _, want := range []string{"_source.tar.gz", ".deb", ".rpm", "_sbom.cdx.json", "_image.tar", ".whl", "client-0.0.2.tgz", " doubledutch-0.0.2.tgz", "_kubernetes.tar.gz"} {
 			if !strings.Contains(sums, want+"\n") {
 				t.Errorf("there is no %s in\n%s", want, sums)
 			}
