@@ -7,7 +7,7 @@ COPY client/go.mod client/
 RUN go mod download
 COPY . .
 ARG VERSION=0.0.0-dev
-RUN CGO_ENABLED=0 GOFLAGS=-buildvcs=false go build -trimpath \
+RUN CGO_ENABLED=0 GOFLAGS=-buildvcs=false go build -trimpath -gcflags=all=-dwarf=false \
         -ldflags "-s -w -X main.buildVersion=${VERSION}" -o /out/bin/doubledutch ./cmd/doubledutch \
     && sh tools/licenses.sh /out/licenses \
     && mkdir -p /out/volumes && mkdir -m 0700 /out/volumes/data

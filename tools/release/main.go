@@ -121,11 +121,15 @@ func (r *release) readDate() error {
 	return err
 }
 
+// goFlags replaces the caller's GOFLAGS. The compiler's flags are those of the Makefile and the
+// Dockerfile, so that all three share the build cache.
+const goFlags = "-buildvcs=false -trimpath -gcflags=all=-dwarf=false"
+
 // command prepares a command that runs in the repository root.
 func (r *release) command(env []string, name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = r.root
-	cmd.Env = append(append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off"), env...)
+	cmd.Env = append(append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+goFlags, "GOWORK=off"), env...)
 	cmd.Stderr = os.Stderr
 	return cmd
 }
@@ -139,7 +143,7 @@ func (r *release) build(system, arch string) (string, error) {
 	if _, err := os.Stat(file); err == nil { // already built to generate the manual pages
 		return file, nil
 	}
-	return file, r.command([]string{"GOOS=" + system, "GOARCH=" + arch}, "go", "build", "-trimpath", "-buildvcs=false",
+	return file, r.command([]string{"GOOS=" + system, "GOARCH=" + arch}, "go", "build",
 		"-ldflags", "-s -w -buildid= -X main.buildVersion="+r.version, "-o", file, "./cmd/doubledutch").Run()
 }
 
@@ -199,11 +203,4 @@ func (r *release) platform(system, arch, binary string) error {
 		return err
 	}
 	return r.packages(arch, files)
-}
-
-// tool runs a tool that is pinned in tools/release/go.mod.
-func (r *release) tool(env []string, args ...string) error {
-	cmd := r.command(env, "go", append([]string{"tool", "-modfile=tools/release/go.mod"}, args...)...)
-	cmd.Stdout = os.Stderr
-	return cmd.Run()
 }

@@ -49,12 +49,20 @@ func (r *release) packages(arch string, files []file) error {
 		return err
 	}
 	for _, kind := range []string{"deb", "rpm"} {
-		date := fmt.Sprint("SOURCE_DATE_EPOCH=", r.date.Unix())
-		if err := r.tool([]string{date}, "nfpm", "package", "-p", kind, "-f", file, "-t", r.out); err != nil {
+		if err := r.nfpm("package", "-p", kind, "-f", file, "-t", r.out); err != nil {
 			return err
 		}
 	}
 	return r.removeTildes()
+}
+
+// nfpm runs the version of nfpm that tools/release/go.mod pins. "go tool" would ignore goFlags, and
+// so compile the standard library again.
+func (r *release) nfpm(args ...string) error {
+	run := []string{"run", "-modfile=tools/release/go.mod", "github.com/goreleaser/nfpm/v2/cmd/nfpm"}
+	cmd := r.command([]string{fmt.Sprint("SOURCE_DATE_EPOCH=", r.date.Unix())}, "go", append(run, args...)...)
+	cmd.Stdout = os.Stderr
+	return cmd.Run()
 }
 
 // removeTildes renames the packages of a pre-release, whose version is written 1.0.0~rc.1. GitHub

@@ -73,7 +73,8 @@ func TestTaggedModulesCanBeInstalled(t *testing.T) {
 	userEnv := []string{
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
 		"GOPRIVATE=" + module, "GOPROXY=file://" + cache + "/cache/download," + proxy,
-		"GOMODCACHE=" + filepath.Join(dir, "cache"), "GOBIN=" + filepath.Join(dir, "bin"), "GOFLAGS=-modcacherw -trimpath", "CGO_ENABLED=0",
+		"GOMODCACHE=" + filepath.Join(dir, "cache"), "GOBIN=" + filepath.Join(dir, "bin"), "CGO_ENABLED=0",
+		"GOFLAGS=-modcacherw " + os.Getenv("GOFLAGS"), // the Makefile's flags, to reuse what it has compiled
 	}
 	shell(t, program, userEnv, "go install "+module+"/cmd/doubledutch@latest")
 	if out := shell(t, dir, nil, "bin/doubledutch version"); !strings.Contains(out, strings.TrimPrefix(version, "v")) {
