@@ -45,7 +45,8 @@ jobs:
         with:
           fetch-depth: 0 # several parts build the previous release
           persist-credentials: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # The clone belongs to the runner's user, and some tests run git with another home directory.
+      - run: git config --system --add safe.directory '*'
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: 20
@@ -60,3 +61,18 @@ jobs:
         with:
           name: torture
           path: /tmp/doubledutch-torture*
+
+  # Not a part of "make night", because it needs the Internet, and its result depends on the machine's Go.
+  vulncheck:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false
+      - run: make vulncheck

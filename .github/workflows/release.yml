@@ -15,7 +15,7 @@ env:
 
 jobs:
   build:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04 # not "latest", because its Python, npm and Maven build the client packages
     permissions:
       contents: read
       id-token: write # keyless signing with Sigstore
@@ -24,10 +24,18 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      # The newest patch release, for its security fixes. go.mod names only the oldest that works.
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version-file: tools/release/go.mod
+          go-version: "1.26"
+          check-latest: true
           cache: false
+      # The JARs and their documentation differ between JDKs.
+      - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
+        with:
+          distribution: temurin
+          java-version: 17
+      - run: make vulncheck
       - run: make python-tools release VERSION="$GITHUB_REF_NAME" IMAGE="$IMAGE"
       - id: provenance
         uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
@@ -76,7 +84,7 @@ jobs:
         with: {name: dist, path: dist}
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 24 # comes with npm 11, which trusted publishing requires
+          node-version: 24 # trusted publishing requires npm 11.5.1 or later
       # Without "./", npm reads the path as the name of a GitHub repository.
       - name: publish
         run: |

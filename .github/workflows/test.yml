@@ -18,6 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
+        # As ".ci/run list" prints them.
         tier: [modules, test, race, check, long, clients, compat, check-full, race-full, long-full, clients-full, compat-full, mac, deploy, packages, platforms]
     # .ci/run installs Debian packages. Fault injection needs namespaces, mounts and ptrace.
     container:
@@ -28,12 +29,26 @@ jobs:
         with:
           fetch-depth: 0 # the compat tier builds the previous release
           persist-credentials: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # The clone belongs to the runner's user, and some tests run git with another home directory.
+      - run: git config --system --add safe.directory '*'
       # The TypeScript client runs on Node.js 18, which Debian 12 has, but the test tools need 20.
-      - if: matrix.tier != 'modules' && matrix.tier != 'test' && matrix.tier != 'race'
+      - if: contains(fromJSON('["check", "clients", "compat", "clients-full", "compat-full", "deploy", "packages"]'), matrix.tier)
         uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: 20
+      # Virtual threads need a newer JDK than Debian's 17, which stays the default.
+      - if: matrix.tier == 'clients-full'
+        id: new-java
+        uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
+        with:
+          distribution: temurin
+          java-version: 21
+          set-default: false
+      # Without micromamba, the tests of OpenTofu and Traefik are skipped.
+      - if: matrix.tier == 'clients-full'
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          init-shell: none
       # Only the build cache is kept, so that every run shows that the modules can be downloaded.
       - if: matrix.tier != 'modules'
         uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
@@ -45,3 +60,19 @@ jobs:
         env:
           GOCACHE: /tmp/go-build-cache
           TIER: ${{ matrix.tier }}
+          NEW_JAVA_HOME: ${{ steps.new-java.outputs.path }}
+
+  # The mac tier only imitates macOS.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false
+      - run: make test

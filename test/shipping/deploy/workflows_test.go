@@ -118,3 +118,105 @@ func TestNightWorkflowRunsEveryPartOfMakeNight(t *testing.T) {
 		t.Errorf("the workflow has jobs for\n%v, but make night runs\n%v", parts, want)
 	}
 }
+
+// workflowJob is a job of a GitHub workflow.
+type workflowJob struct {
+	RunsOn    string `json:"runs-on"`
+	Container struct{ Image string }
+	Strategy  struct{ Matrix struct{ Tier []string } }
+	Steps     []workflowStep
+}
+
+type workflowStep struct {
+	ID, If, Uses, Run string
+	With              map[string]any
+	Env               map[string]string
+}
+
+func workflowJobs(t *testing.T, name string) map[string]workflowJob {
+	t.Helper()
+	var workflow struct{ Jobs map[string]workflowJob }
+	parseYAML(t, mustRead(t, root+"/.github/workflows/"+name+".yml"), &workflow)
+	return workflow.Jobs
+}
+
+// step returns the first step whose action or command begins with prefix.
+func (j workflowJob) step(t *testing.T, prefix string) workflowStep {
+	t.Helper()
+	i := slices.IndexFunc(j.Steps, func(s workflowStep) bool { return strings.HasPrefix(s.Uses+s.Run, prefix) })
+	if i < 0 {
+		t.Fatalf("the job has no step %q", prefix)
+	}
+	return j.Steps[i]
+}
+
+func TestTestWorkflowRunsEveryTier(t *testing.T) {
+	list, err := exec.Command(root+"/.ci/run", "list").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	jobs := workflowJobs(t, "test")
+	if got, want := jobs["tier"].Strategy.Matrix.Tier, strings.Fields(string(list)); !slices.Equal(got, want) {
+		t.Errorf("the workflow has jobs for\n%v, but .ci/run has\n%v", got, want)
+	}
+	if mac := jobs["macos"]; !strings.HasPrefix(mac.RunsOn, "macos-") || mac.step(t, "make").Run != "make test" {
+		t.Error(`no job runs "make test" on macOS`)
+	}
+}
+
+// Debian 12 has no JDK 21, and only Node.js 18, so tools/system-packages cannot install these.
+func TestTestWorkflowInstallsWhatDebianLacks(t *testing.T) {
+	job := workflowJobs(t, "test")["tier"]
+	java := job.step(t, "actions/setup-java@")
+	if !strings.Contains(java.If, "'clients-full'") || java.With["set-default"] != false ||
+		job.step(t, ".ci/run").Env["NEW_JAVA_HOME"] != "${{ steps."+java.ID+".outputs.path }}" {
+		t.Errorf("the clients-full tier gets no second JDK from %+v", java)
+	}
+
+	// With only the tools that it runs itself on its PATH, tools/system-packages names every program that a tier needs.
+	path := t.TempDir()
+	for _, tool := range []string{"bash", "sort", "xargs", "echo"} {
+		if err := os.Symlink(prereq.Tool(t, tool), filepath.Join(path, tool)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	condition := job.step(t, "actions/setup-node@").If
+	for _, tier := range job.Strategy.Matrix.Tier {
+		check := exec.Command(root+"/tools/system-packages", "check", tier)
+		check.Env = []string{"PATH=" + path}
+		missing, _ := check.CombinedOutput() // fails if a package is missing
+		needs, gets := strings.Contains(string(missing), " nodejs"), strings.Contains(condition, `"`+tier+`"`)
+		if needs != gets {
+			t.Errorf("the %s tier needs Node.js: %t, but its job installs it: %t\n%s", tier, needs, gets, missing)
+		}
+	}
+}
+
+// The go line of go.mod names the oldest patch release that works, which lacks later security fixes.
+func TestWorkflowsUseTheNewestPatchReleaseOfGo(t *testing.T) {
+	minor := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(mustRead(t, root+"/go.mod"))[1]
+	for _, workflow := range []string{"test", "night", "release"} {
+		for name, job := range workflowJobs(t, workflow) {
+			if image := job.Container.Image; image != "" && !strings.HasPrefix(image, "golang:"+minor+"-") {
+				t.Errorf("%s, job %s: got the image %s, want Go %s", workflow, name, image, minor)
+			}
+			for _, s := range job.Steps {
+				if strings.HasPrefix(s.Uses, "actions/setup-go@") && (s.With["go-version"] != minor || s.With["check-latest"] != true) {
+					t.Errorf("%s, job %s: got %v, want the latest Go %s", workflow, name, s.With, minor)
+				}
+			}
+		}
+	}
+}
+
+func TestReleaseIsCheckedAndBuiltWithPinnedTools(t *testing.T) {
+	workflowJobs(t, "night")["vulncheck"].step(t, "make vulncheck")
+	build := workflowJobs(t, "release")["build"]
+	build.step(t, "make vulncheck")
+	if version := build.step(t, "actions/setup-java@").With["java-version"]; version != 17.0 {
+		t.Errorf("the release is built with JDK %v, want 17", version)
+	}
+	if command := build.step(t, "make python-tools release").Run; !strings.Contains(command, `IMAGE="$IMAGE"`) {
+		t.Errorf("%q does not name the image for the chart", command)
+	}
+}
