@@ -152,7 +152,10 @@ type exampleLock struct {
 // lockState asks the server about the lock that the example calls name.
 func (e languageExample) lockState(t *testing.T, host, name string) (state exampleLock) {
 	t.Helper()
-	if e.mark == "symfony" {
+	switch e.mark {
+	case "laravel":
+		name = "laravel_database_laravel_cache:" + name
+	case "symfony":
 		name = fmt.Sprintf("%x", sha256.Sum256([]byte(name)))
 	}
 	ok, reply := send(t, http.MethodGet, "http://"+addressOf(host, "HTTP")+"/v1/locks/"+name, func(r *http.Request) {

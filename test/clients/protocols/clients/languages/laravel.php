@@ -1,7 +1,7 @@
 <?php
 
-// Boots Laravel's cache as an application does. The store's data connection is not configured, so
-// the example fails if a lock uses it.
+// Boots Laravel's cache with the default store and the prefixes of a new application. Neither that
+// store nor Redis's data connection is configured, so the example fails if a lock uses them.
 
 use Illuminate\Support\Facades\Cache;
 
@@ -20,9 +20,10 @@ $app = new Illuminate\Container\Container();
 $app['config'] = new Illuminate\Config\Repository([
     'database' => ['redis' => [
         'client' => 'phpredis',
+        'options' => ['cluster' => 'redis', 'prefix' => 'laravel_database_'],
         // EXAMPLE
     ]],
-    'cache' => ['default' => 'redis', 'stores' => ['redis' => [
+    'cache' => ['default' => 'file', 'prefix' => 'laravel_cache', 'stores' => ['redis' => [
         'driver' => 'redis',
         'connection' => 'cache',
         // EXAMPLE
