@@ -47,11 +47,11 @@ describe("install", needsServer, () => {
 	};
 
 	/** Creates a project that depends on the package, and acquires a lock from ESM and CommonJS. */
-	const install = async (name: string, spec: string): Promise<string> => {
+	const install = async (name: string, ...argv: string[]): Promise<string> => {
 		const project = join(home, name);
 		mkdirSync(project);
 		writeFileSync(join(project, "package.json"), '{ "private": true, "type": "module" }');
-		await run(project, "npm", "install", "--no-audit", "--no-fund", spec);
+		await run(project, "npm", "install", "--no-audit", "--no-fund", ...argv);
 		writeFileSync(join(project, "module.mjs"), `import { Client } from "@doubledutch-lock/client";\n${TAKE}`);
 		writeFileSync(join(project, "common.cjs"), `const { Client } = require("@doubledutch-lock/client");\n${TAKE}`);
 		for (const script of ["module.mjs", "common.cjs"]) assert.equal(await run(project, process.execPath, script), "done\n", script);
@@ -93,6 +93,8 @@ describe("install", needsServer, () => {
 		await run(repository, "git", "init", "--quiet", "--initial-branch=main");
 		await run(repository, "git", "add", ".");
 		await run(repository, "git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message=test");
-		await install("git", `git+file://${repository}`);
+		const flag = /npm install (--allow-git=\w+) github:/.exec(readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8"))?.[1];
+		assert.ok(flag, "the manual's command lacks the flag without which npm 12 rejects it");
+		await install("git", flag, `git+file://${repository}`);
 	});
 });
