@@ -25,6 +25,11 @@ func TestMain(m *testing.M) {
 		runExitingApp(how, os.Getenv("DDTEST_URL"))
 		return
 	}
+	for _, variable := range os.Environ() { // the settings for a developer's own server
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "DOUBLEDUTCH_") {
+			_ = os.Unsetenv(name)
+		}
+	}
 	os.Exit(buildAndRun(m))
 }
 

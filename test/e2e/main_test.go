@@ -28,6 +28,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(clockOffsetEnv) != "" {
 		os.Exit(runWithShiftedClock(os.Args[1:]))
 	}
+	prereq.ClearSettings()
 	prereq.ShortTests("TestREADMERequests", "TestEveryProtocolSharesTheLocks", "TestQueuePositionsSurviveKill", "TestSessionsSurviveKill",
 		"TestDataDirInUseIsRejected", "TestTLSVersions", "TestLockTableReadsNoClock", "TestNodeUsesMonotonicTimeOnly")
 	os.Exit(run(m))

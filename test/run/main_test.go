@@ -34,6 +34,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == workerArgument {
 		work(os.Args[2])
 	}
+	prereq.ClearSettings()
 	prereq.ShortTests("TestEnvironment", "TestCommandThatCannotStart", "TestReferenceNamesTheStepsThatOverlap")
 	if p := flag.Lookup("test.parallel"); p != nil {
 		if n, err := strconv.Atoi(p.Value.String()); err == nil && n < minParallel {
