@@ -29,7 +29,7 @@ func BenchmarkPropose(b *testing.B) {
 func benchmarkPairs(b *testing.B, durable bool, clients int) {
 	c := node.Config{Fatal: func(err error) { b.Error(err) }}
 	if durable {
-		c.Dir = b.TempDir()
+		c.Dir, c.Simulation = b.TempDir(), stockStorage
 	}
 	n, err := TryOpen(context.Background(), c)
 	if err != nil {

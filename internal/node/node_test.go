@@ -51,11 +51,11 @@ func TestRestartKeepsLeasesAndWaiters(t *testing.T) {
 }
 
 func TestRestartFromASnapshot(t *testing.T) {
-	dir := t.TempDir()
-	n := Open(t, dir)
+	c := node.Config{Dir: "data", Simulation: DirsInMemory()}
+	n := OpenConfig(t, c)
 	for i := range 3000 {
 		a := AcquireCmd(fmt.Sprint("lock", i), fmt.Sprint("k", i, "x"), 0)
-		a.Ttl = int64(time.Hour) // on a slow disk, 3,000 syncs can outlast the usual TTL
+		a.Ttl = int64(time.Hour) // on a slow machine, 3,000 acquires can outlast the usual TTL
 		MustAcquire(t, n, a, locktable.Granted)
 		if i == 2000 {
 			_ = n.Replicator.Snapshot()
@@ -65,7 +65,7 @@ func TestRestartFromASnapshot(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	n = Open(t, dir)
+	n = OpenConfig(t, c)
 	if n.Hash() != before {
 		t.Error("the state changed over the restart")
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
 	"github.com/doubledutch-lock/doubledutch/test/golden"
 )
 
@@ -41,7 +42,7 @@ func TestReleasedDataDirectories(t *testing.T) {
 		t.Run(fmt.Sprint("v", v), func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, dir, golden.Read(t, v, releasedDir))
-			n := Open(t, dir)
+			n := OpenConfig(t, node.Config{Dir: dir, Simulation: stockStorage})
 			if got, want := describe(t, n), string(golden.Read(t, v, releasedState)); got != want {
 				t.Errorf("got\n%s\nwant\n%s", got, want)
 			}
@@ -55,6 +56,9 @@ func TestReleasedDataDirectories(t *testing.T) {
 		})
 	}
 }
+
+// stockStorage opens a data directory as the server does, with log segments of the usual size.
+var stockStorage = &node.Simulation{Open: storage.Open}
 
 func longAcquire(name, key string) *command.Acquire {
 	a := AcquireCmd(name, key, 0)
@@ -96,7 +100,7 @@ func writeReleased(t *testing.T) {
 	dir := t.TempDir()
 	settings := locktable.DefaultSettings()
 	settings.WaiterGrace, settings.SpentRetention = int64(longLived), int64(longLived)
-	n, err := TryOpen(t.Context(), node.Config{Dir: dir, Settings: settings})
+	n, err := TryOpen(t.Context(), node.Config{Dir: dir, Settings: settings, Simulation: stockStorage})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -27,14 +26,14 @@ import (
 // leader.
 func TestMemberThatHasMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, dir := NewNetwork(), t.TempDir()
+		w, disks := NewNetwork(), DirsInMemory()
 		at := map[string]string{"n1": "addr1", "n2": "addr2", "n3": "addr3"}
 		nodes := map[string]*Node{}
 		start := func(name string, members map[string]string) *Node {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
 			n, err := TryOpen(ctx, node.Config{
-				Dir:     filepath.Join(dir, name),
+				Dir: name, Simulation: disks,
 				Cluster: &node.Cluster{Name: name, Members: maps.Clone(members), Listen: w.Listen(at[name])},
 				Fatal:   func(err error) { t.Errorf("%s: fatal: %v", name, err) },
 			})
@@ -92,7 +91,7 @@ func TestAllMembersHaveMoved(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, dir := NewNetwork(), t.TempDir()
+				w, disks := NewNetwork(), DirsInMemory()
 				startAll := func(members map[string]string) map[string]*Node {
 					var mu sync.Mutex // guards nodes
 					var wg sync.WaitGroup
@@ -102,7 +101,7 @@ func TestAllMembersHaveMoved(t *testing.T) {
 							ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 							defer cancel()
 							n, err := TryOpen(ctx, node.Config{
-								Dir:     filepath.Join(dir, name),
+								Dir: name, Simulation: disks,
 								Cluster: &node.Cluster{Name: name, Members: members, Listen: w.Listen(addr)},
 								Fatal:   func(err error) { t.Errorf("%s: fatal: %v", name, err) },
 							})
@@ -163,7 +162,7 @@ func TestAllMembersHaveMoved(t *testing.T) {
 // Two members have swapped addresses, and one of them then takes a detour through a spare address.
 func TestSwappedAddressesAreRecordedThroughASpareAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, dir := NewNetwork(), t.TempDir()
+		w, disks := NewNetwork(), DirsInMemory()
 		var nodes [3]*Node
 		restart := func(addrs [3]string, which ...int) {
 			members := map[string]string{"n1": addrs[0], "n2": addrs[1], "n3": addrs[2]}
@@ -179,8 +178,9 @@ func TestSwappedAddressesAreRecordedThroughASpareAddress(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
 					n, err := TryOpen(ctx, node.Config{
-						Dir: filepath.Join(dir, name), Cluster: &node.Cluster{Name: name, Members: members, Listen: w.Listen(addrs[i])},
-						Fatal: func(err error) { t.Errorf("%s: fatal: %v", name, err) },
+						Dir: name, Simulation: disks,
+						Cluster: &node.Cluster{Name: name, Members: members, Listen: w.Listen(addrs[i])},
+						Fatal:   func(err error) { t.Errorf("%s: fatal: %v", name, err) },
 					})
 					if err != nil {
 						t.Errorf("%s at %s: %v", name, addrs[i], err)
@@ -251,7 +251,7 @@ func TestAddressOfTheOnlyMemberIsNotReported(t *testing.T) {
 // because the third member reaches neither.
 func TestStatusAfterTwoMembersHaveSwappedAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, dir := NewNetwork(), t.TempDir()
+		w, disks := NewNetwork(), DirsInMemory()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		// Each node is sent when it has opened, or as nil if it never does.
@@ -260,7 +260,7 @@ func TestStatusAfterTwoMembersHaveSwappedAddresses(t *testing.T) {
 			for name, addr := range at {
 				go func() {
 					n, _ := TryOpen(ctx, node.Config{
-						Dir:     filepath.Join(dir, name),
+						Dir: name, Simulation: disks,
 						Cluster: &node.Cluster{Name: name, Members: members, Listen: w.Listen(addr)},
 						Fatal:   func(err error) { t.Errorf("%s: fatal: %v", name, err) },
 					})

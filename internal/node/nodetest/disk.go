@@ -92,9 +92,24 @@ func (m *media) Full() bool                    { return m.log.Full.Load() }
 // OpenStore opens a data directory without starting a node on it.
 func OpenStore(t *testing.T, dir string) *storage.Store {
 	t.Helper()
-	s, err := storage.Open(storage.Options{Dir: dir, Fatal: func(err error) { t.Error(err) }})
+	s, err := openWithSmallSegments(storage.Options{Dir: dir, Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
+}
+
+func openWithSmallSegments(o storage.Options) (*storage.Store, error) {
+	o.SegmentSize = 64 << 10
+	return storage.Open(o)
+}
+
+// DirsInMemory returns the hooks that replace each data directory with an in-memory disk. A node
+// that restarts with the same hooks and the same Config.Dir finds its data.
+func DirsInMemory() *node.Simulation {
+	var disks sync.Map // *storage.Memory by directory
+	return &node.Simulation{Open: func(o storage.Options) (*storage.Store, error) {
+		disk, _ := disks.LoadOrStore(o.Dir, storage.NewMemory())
+		return storage.OpenOn(o, disk.(*storage.Memory).Attach(func() bool { return false }))
+	}}
 }

@@ -4,6 +4,7 @@
 package nodetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -55,8 +56,13 @@ func (n *Node) Handle(t *testing.T, from cluster.Peer, req *command.PeerRequest)
 	return &resp
 }
 
-// TryOpen opens a node, which the caller must close.
+// TryOpen opens a node, which the caller must close. Unless the Simulation opens the storage, a data
+// directory gets small log segments, because preallocating the usual ones takes 50 syncs.
 func TryOpen(ctx context.Context, c node.Config) (*Node, error) {
+	if sim := *cmp.Or(c.Simulation, &node.Simulation{}); c.Dir != "" && sim.Open == nil {
+		sim.Open = openWithSmallSegments
+		c.Simulation = &sim
+	}
 	n, err := node.Open(ctx, c)
 	if err != nil {
 		return nil, err
