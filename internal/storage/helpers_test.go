@@ -17,10 +17,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// options returns the options for a small Store in dir, whose Fatal fails the test.
+// options returns the options for a small Store in dir, whose Fatal fails the test. Under -short
+// the Store does not sync, because a sync takes up to 20 ms on a Mac. The tests that depend on what
+// has been synced bring their own fileSystem.
 func options(t testing.TB, dir string) Options {
-	return Options{Dir: dir, SegmentSize: minSegmentSize, Fatal: func(err error) { t.Errorf("Fatal: %v", err) }}
+	o := Options{Dir: dir, SegmentSize: minSegmentSize, Fatal: func(err error) { t.Errorf("Fatal: %v", err) }}
+	if testing.Short() {
+		o.fs = unsynced{}
+	}
+	return o
 }
+
+// unsynced is a fileSystem for tests that lose no power, and so need not wait for the disk.
+type unsynced struct{ osFileSystem }
+
+func (unsynced) Sync(*os.File) error     { return nil }
+func (unsynced) SyncData(*os.File) error { return nil }
 
 func testGuard() *guard { return newQuietGuard(osFileSystem{}) }
 
@@ -269,11 +281,11 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// trials returns how many random cases to try: n, or a tenth of n under -short. Each case copies
+// trials returns how many random cases to try: n, or a twentieth of n under -short. Each case copies
 // and verifies a whole data directory.
 func trials(n int) int {
 	if testing.Short() {
-		return (n + 9) / 10
+		return (n + 19) / 20
 	}
 	return n
 }

@@ -310,7 +310,11 @@ func segmentWith(batch ...*raft.Log) ([]byte, segmentRecord) {
 // before the tear look like a commit frame. An entry header has such bytes at index 3<<24.
 func TestTornBatchThatResemblesACommit(t *testing.T) {
 	commits := bytes.Repeat([]byte{frameCommit, 0, 0, 0}, 200)
-	for size := range sectorSize {
+	step := 1
+	if testing.Short() {
+		step = 5 // still reaches every alignment
+	}
+	for size := 0; size < sectorSize; size += step {
 		data, info := segmentWith(
 			&raft.Log{Index: 3 << 24, Term: 1, Data: commits[:size]},
 			&raft.Log{Index: 3<<24 + 1, Term: 1, Data: commits[2:]})

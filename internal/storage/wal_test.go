@@ -16,12 +16,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// unsynced is a fileSystem for tests that do not crash, and so need not wait for the disk.
-type unsynced struct{ osFileSystem }
-
-func (unsynced) Sync(*os.File) error     { return nil }
-func (unsynced) SyncData(*os.File) error { return nil }
-
 // The Store behaves like the model under random changes, while other goroutines read the log. A
 // reader that failed the Store would fail the test through Fatal.
 func TestRandomChangesWithConcurrentReaders(t *testing.T) {
@@ -48,7 +42,11 @@ func TestRandomChangesWithConcurrentReaders(t *testing.T) {
 			}
 		})
 	}
-	for _, change := range randomChanges(1, 200)[1:] {
+	changes := 200
+	if testing.Short() {
+		changes = 60
+	}
+	for _, change := range randomChanges(1, changes)[1:] {
 		w.run(change)
 		log.Store(w.s.log)
 		must(t, w.acknowledged.compare(w.s))
