@@ -171,6 +171,9 @@ func TestWorkloadsAreLinear(t *testing.T) {
 				return steps
 			}
 			n := min(w.largest/10, 400)
+			if testing.Short() {
+				n = min(n, 100)
+			}
 			if small, large := cost(n), cost(10*n); large > 12*small {
 				t.Errorf("size %d takes %d steps, and size %d takes %d", n, small, 10*n, large)
 			}

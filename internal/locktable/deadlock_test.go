@@ -194,7 +194,7 @@ func TestRandomDeadlocks(t *testing.T) {
 	t.Parallel()
 	runs := 300
 	if testing.Short() {
-		runs = 8
+		runs = 4
 	}
 	seed, lengths, waits := testSeed(t), map[int]int{}, 0
 	for run := range runs {

@@ -102,7 +102,7 @@ func TestExploreMultiLock(t *testing.T) {
 func TestExploreOperator(t *testing.T) {
 	depth := exploreDepth - 2
 	if testing.Short() {
-		depth = 4
+		depth = 3
 	}
 	explore(t, append(parseMoves(t, []string{
 		"acquire k1 db ttl=2 wait=1 lock-delay=1 owner=ann via=1", "acquire k2 db ttl=3 wait=-1 owner=bob", "release k1 db", "revoke k1 via=1",

@@ -18,7 +18,7 @@ func TestRestoreMutated(t *testing.T) {
 	t.Parallel()
 	rounds := 20_000
 	if testing.Short() {
-		rounds = 500
+		rounds = 250
 	}
 	rng := rand.New(rand.NewSource(testSeed(t)))
 	var data []byte

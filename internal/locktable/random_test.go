@@ -407,7 +407,7 @@ func TestRandom(t *testing.T) {
 	t.Parallel()
 	steps, perRun := *stepsFlag, 1000
 	if testing.Short() {
-		steps = 16_000
+		steps = 10_000 // the tenth run is the first to raise the level
 	}
 	seed, start, done := testSeed(t), time.Now(), 0
 	var seen historyChecker

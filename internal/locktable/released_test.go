@@ -205,7 +205,7 @@ func completeLog(seed int64) (entries []*command.Entry, missing []string) {
 	put := func(now Time, cmds []*command.Command) {
 		e := command.NewEntry(1, int64(now), cmds)
 		m.Apply(now, cmds)
-		r.apply(e)
+		r.table.Apply(Time(e.GetTime()), e.GetCommands())
 		seen.note(e, r.table.outcomes, r.table.events)
 		entries = append(entries, e)
 	}
@@ -451,10 +451,10 @@ func (c coverage) missing() []string {
 func TestReleasedLogsCoverEverything(t *testing.T) {
 	for _, v := range golden.Versions(t) {
 		seen := newCoverage(v)
-		r := newReplayer()
+		table := New(DefaultSettings())
 		for _, e := range readEntries(t, golden.Read(t, v, releasedLog)) {
-			r.apply(e)
-			seen.note(e, r.table.outcomes, r.table.events)
+			outcomes, events := table.Apply(Time(e.GetTime()), e.GetCommands())
+			seen.note(e, outcomes, events)
 		}
 		for _, what := range seen.missing() {
 			t.Errorf("the log of version %d has no %s", v, what)

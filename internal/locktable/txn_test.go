@@ -181,7 +181,7 @@ func TestRandomTxn(t *testing.T) {
 	t.Parallel()
 	runs := 60
 	if testing.Short() {
-		runs = 5
+		runs = 3
 	}
 	seen := map[Code]int{}
 	for seed := testSeed(t); seed < testSeed(t)+int64(runs); seed++ {

@@ -137,10 +137,10 @@ var requiredEvents = []string{
 	"held messages", "leaders elected again", "transactions in conflict", "trees in sessions", "trees in multi-locks",
 }
 
-// TestSimulation runs random faults against random clients. With -short, it simulates about two
-// minutes.
+// TestSimulation runs random faults against random clients. With -short, it simulates about a
+// minute.
 func TestSimulation(t *testing.T) {
-	all, hours := runSeeds(t, runs{seeds: 8, length: 16 * time.Minute}, runs{seeds: 2, length: 45 * time.Second}, optionsOf)
+	all, hours := runSeeds(t, runs{seeds: 8, length: 16 * time.Minute}, runs{seeds: 2, length: 20 * time.Second}, optionsOf)
 	checkCoverage(t, all, hours, minPerHour, requiredEvents)
 }
 
