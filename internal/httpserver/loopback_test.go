@@ -1,4 +1,4 @@
-package v1
+package httpserver
 
 import (
 	"net/http"
@@ -10,7 +10,7 @@ func TestFromLoopback(t *testing.T) {
 		"127.0.0.1:5": true, "127.8.8.8:5": true, "[::1]:5": true, "[::ffff:127.0.0.1]:5": true,
 		"10.0.0.1:5": false, "192.168.1.1:5": false, "[2001:db8::1]:5": false, "[fe80::1%eth0]:5": false, "0.0.0.0:5": false, "": false, "@": false, "localhost:5": false,
 	} {
-		if got := fromLoopback(&http.Request{RemoteAddr: addr}); got != near {
+		if got := FromLoopback(&http.Request{RemoteAddr: addr}); got != near {
 			t.Errorf("%q: %v", addr, got)
 		}
 	}
