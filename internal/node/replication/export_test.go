@@ -13,6 +13,8 @@ const (
 	MinSnapshotEntries   = minSnapshotEntries
 )
 
+var SnapshotEntries = snapshotEntries
+
 func (r *Replicator) ConfirmLeadership(term uint64) error     { return r.confirmLeadership(term) }
 func (r *Replicator) ConfirmationLock() sync.Locker           { return r.confirmations.running }
 func (r *Replicator) ApplyDirect(batch []Proposal)            { r.applyDirect(batch, nil) }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
@@ -111,6 +112,25 @@ func TestSnapshotThresholds(t *testing.T) {
 	} {
 		if got := n.Replicator.NeedsSnapshot(c.bytes, c.entries); got != c.want {
 			t.Errorf("%d bytes, %d entries: %v", c.bytes, c.entries, got)
+		}
+	}
+}
+
+func TestLargerStateIsSnapshottedLessOften(t *testing.T) {
+	for _, c := range []struct {
+		state locktable.Stats
+		want  int64
+	}{
+		{locktable.Stats{}, 20_000},
+		{locktable.Stats{Holders: 300_000}, 95_000},
+		{locktable.Stats{Waiters: 300_000}, 95_000},
+		{locktable.Stats{Spent: 300_000}, 95_000},
+		{locktable.Stats{Tasks: 300_000}, 95_000},
+		{locktable.Stats{Sessions: 300_000}, 95_000},
+		{locktable.Stats{Tasks: 1_000_000, Sessions: 1_000_000}, 200_000},
+	} {
+		if got := replication.SnapshotEntries(c.state); got != c.want {
+			t.Errorf("%+v: got a snapshot every %d entries, want %d", c.state, got, c.want)
 		}
 	}
 }
