@@ -269,6 +269,29 @@ tests:
             exp_annotations:
               summary: 250 tasks of locks are overdue or have failed
               description: Only 100 of each kind get an alert of their own. "doubledutch task ls" lists them all, with --overdue or --failed.
+  - name: text nears its limit on two nodes until records are deleted, and a low --max-locks is reached
+    interval: 1m
+    input_series:
+      - {series: 'doubledutch_cluster_info{job="locks", instance="a", cluster_id="c1"}', values: '1x40'}
+      - {series: 'doubledutch_cluster_info{job="locks", instance="b", cluster_id="c1"}', values: '1x40'}
+      - {series: 'doubledutch_capacity_used{job="locks", instance="a", resource="text_bytes"}', values: '790x4 800x24 100x10'}
+      - {series: 'doubledutch_capacity_limit{job="locks", instance="a", resource="text_bytes"}', values: '1000x40'}
+      - {series: 'doubledutch_capacity_used{job="locks", instance="b", resource="text_bytes"}', values: '790x4 800x24 100x10'}
+      - {series: 'doubledutch_capacity_limit{job="locks", instance="b", resource="text_bytes"}', values: '1000x40'}
+      - {series: 'doubledutch_capacity_used{job="locks", instance="a", resource="tasks"}', values: '799x40'}
+      - {series: 'doubledutch_capacity_limit{job="locks", instance="a", resource="tasks"}', values: '1000x40'}
+      - {series: 'doubledutch_capacity_used{job="locks", instance="a", resource="locks"}', values: '10x40'}
+      - {series: 'doubledutch_capacity_limit{job="locks", instance="a", resource="locks"}', values: '10x40'}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: DoubleDutchNearLimit}
+      - eval_time: 21m
+        alertname: DoubleDutchNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: locks, cluster_id: c1, resource: text_bytes}
+            exp_annotations:
+              summary: locks uses 80% of its server limit on text_bytes
+              description: 'At the limit, the server rejects new work. Set "keep" for tasks whose names are not used again. List old records with "doubledutch task forget --prefix NAME --older-than DURATION --dry-run", and delete them with --yes instead of --dry-run.'
+      - {eval_time: 31m, alertname: DoubleDutchNearLimit}
   - name: the cluster's wall clock is a day ahead of one node, and close to another
     interval: 15s
     input_series:

@@ -1,0 +1,35 @@
+package diagnostics
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+func TestOnlyTextAndTasksAreReportedNearTheirLimits(t *testing.T) {
+	for name, c := range map[string]struct {
+		used map[locktable.Resource]uint64 // of 1,000
+		want string
+	}{
+		"just below":       {map[locktable.Resource]uint64{locktable.ResourceText: 799, locktable.ResourceTasks: 799}, ""},
+		"text":             {map[locktable.Resource]uint64{locktable.ResourceText: 800}, "80% of the limit on text"},
+		"tasks":            {map[locktable.Resource]uint64{locktable.ResourceTasks: 800}, "80% of the limit on task records"},
+		"both":             {map[locktable.Resource]uint64{locktable.ResourceText: 850, locktable.ResourceTasks: 990}, "99% of the limit on task records"},
+		"into the reserve": {map[locktable.Resource]uint64{locktable.ResourceText: 1100}, "110% of the limit on text"},
+		"the others":       {map[locktable.Resource]uint64{locktable.ResourceLocks: 1000, locktable.ResourceClaims: 1000, locktable.ResourceSessions: 1000}, ""},
+	} {
+		view := Cluster{Self: "n1", Members: []Member{{Name: "n1", Voter: true, Leader: true, Reachable: true}}}
+		for resource, used := range c.used {
+			view.Capacities = append(view.Capacities, locktable.Capacity{Resource: resource, Used: used, Limit: 1000})
+		}
+		switch found := view.Analyze(time.Now()); {
+		case c.want == "" && len(found) == 0:
+		case c.want == "" || len(found) != 1:
+			t.Errorf("%s: got %+v, want %q", name, found, c.want)
+		case found[0].Kind != NearServerLimit || !found[0].NeedsAction() || !strings.HasPrefix(found[0].Summary, c.want):
+			t.Errorf("%s: got %+v, want an error that starts with %q", name, found[0], c.want)
+		}
+	}
+}
