@@ -41,6 +41,32 @@ func BenchmarkTasks(b *testing.B) {
 	b.Run("RunOut/waiters=10000", func(b *testing.B) { benchTaskWaiters(b, true) })
 }
 
+// BenchmarkTaskMemory reports the bytes of live heap, and of a snapshot, per record of a small task
+// that is done. Its name has a UUID's length, and its owner that of a pod's name.
+func BenchmarkTaskMemory(b *testing.B) {
+	const n = 100_000
+	for b.Loop() {
+		before := heapBytes()
+		t := newTable(DefaultSettings())
+		for i := range n {
+			name, key := fmt.Sprintf("webhook/%036d", i), benchKey(i)
+			outs, _ := t.Apply(Time(i)*Time(time.Minute), []*command.Command{
+				command.FromClaimTask(&command.ClaimTask{Name: name, Key: key, Ttl: int64(time.Minute), Keep: -1, Owner: fmt.Sprint("web-7d9c6b5f4-x2x9k:", i%10)}),
+				command.FromFinishTask(&command.FinishTask{Name: name, Key: key, Text: "ok"}),
+			})
+			if outs[1].Code != Finished {
+				b.Fatal(showOutcome(outs[1]))
+			}
+		}
+		b.ReportMetric(float64(heapBytes()-before)/n, "heap-B/task")
+		snapshot, err := snapshotBytes(t, 1000)
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric(float64(len(snapshot))/n, "snapshot-B/task")
+	}
+}
+
 func benchTaskWaiters(b *testing.B, fail bool) {
 	const n = 10_000
 	for done := 0; done < b.N; done += n {
