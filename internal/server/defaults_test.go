@@ -40,7 +40,7 @@ func TestDeclaredDefaultsAreAccepted(t *testing.T) {
 		send := func(method, path string, query url.Values, body string) *servertest.Response {
 			names++
 			name := fmt.Sprintf("n%d", names)
-			path = strings.NewReplacer("{name}", name+"%2F", "{lifetime}", "30").Replace(path) // the slash is for subtree locks
+			path = strings.NewReplacer("{name}", name+"%2F", "{lifetime}", "30", "{profile}", "goroutine").Replace(path) // the slash is for subtree locks
 			return srv.Do(method, path+"?"+query.Encode(), strings.ReplaceAll(body, "@", name))
 		}
 		for path, item := range servertest.Document(t).Paths.Map() {
