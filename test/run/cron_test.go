@@ -15,6 +15,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // cronJob runs the crontab line of the guide, with other times and a script as its command.
@@ -23,10 +24,16 @@ type cronJob struct {
 	address, dir, line string
 }
 
-// newCronJob returns a job that was due five minutes ago. Its script runs in an empty directory.
+// newCronJob makes the test parallel, and returns its job.
 func newCronJob(t *testing.T, script string) *cronJob {
 	t.Helper()
 	t.Parallel()
+	return dueCronJob(t, script)
+}
+
+// dueCronJob returns a job that was due five minutes ago. Its script runs in an empty directory.
+func dueCronJob(t *testing.T, script string) *cronJob {
+	t.Helper()
 	_, address := serve(t, "127.0.0.1:0")
 	j := &cronJob{T: t, address: address, dir: t.TempDir(), line: guideLine(t)}
 	if err := os.WriteFile(filepath.Join(j.dir, "job"), []byte("echo started >>starts\n"+script), 0o600); err != nil {
@@ -82,6 +89,20 @@ func (j *cronJob) call(code, starts int) (mail string) {
 	return p.out.String() + p.stderr.String()
 }
 
+// callWithLimit runs the line with a time limit, and returns its exit code. It returns an error if the
+// script has not written the files within half of that time.
+func (j *cronJob) callWithLimit(limit time.Duration, files ...string) (code int, err error) {
+	j.Helper()
+	latest := time.Now().Add(limit / 2)
+	code = j.set("--max-runtime", limit.String()).start().code()
+	for _, file := range files {
+		if info, err := os.Stat(filepath.Join(j.dir, file)); err != nil || info.ModTime().After(latest) {
+			return code, fmt.Errorf("the script did not write %q in time", file)
+		}
+	}
+	return code, nil
+}
+
 // wantDone requires that the run has succeeded, and that another call does and prints nothing.
 func (j *cronJob) wantDone(starts int) {
 	j.Helper()
@@ -129,10 +150,15 @@ func TestCronJobThatLeavesADaemonRunsOnce(t *testing.T) {
 func TestResultStandsIfOnlyADaemonReachesTheTimeLimit(t *testing.T) {
 	for _, code := range []int{0, 3} {
 		t.Run(fmt.Sprint("exit ", code), func(t *testing.T) {
-			j := newCronJob(t, fmt.Sprint("setsid sleep 600 & echo $! >pid; exit ", code)).set("--leftover", "wait").set("--max-runtime", "5s")
-			if j.call(code, 1); syscall.Kill(j.daemon(), 0) == nil {
-				t.Error("the daemon has survived")
-			}
+			t.Parallel()
+			stall.Repeat(t, 3*time.Second, func(limit time.Duration) error {
+				j := dueCronJob(t, fmt.Sprint("setsid sh -c 'echo $$ >pid; exec sleep 600' & echo >exiting; exit ", code))
+				got, err := j.set("--leftover", "wait").callWithLimit(limit, "pid", "exiting")
+				if err == nil && (got != code || syscall.Kill(j.daemon(), 0) == nil) {
+					t.Errorf("got exit code %d, want %d and a daemon that has not survived", got, code)
+				}
+				return err
+			})
 		})
 	}
 }
@@ -153,8 +179,16 @@ func TestCronJobThatOverrunsFailsAndIsRetried(t *testing.T) {
 		"in a session, as with su": {"setsid sh -c 'sleep 600 &'", "wait"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			j := newCronJob(t, "[ -e again ] && exit; touch again; "+c.work).set("--leftover", c.leftover).set("--retry-delay", "1ms")
-			j.set("--max-runtime", "5s").call(exitcode.RunTimedOut, 1)
+			t.Parallel()
+			var j *cronJob
+			stall.Repeat(t, 3*time.Second, func(limit time.Duration) error {
+				j = dueCronJob(t, "[ -e again ] && exit; echo >again; "+c.work).set("--leftover", c.leftover).set("--retry-delay", "1ms")
+				got, err := j.callWithLimit(limit, "again")
+				if err == nil && got != exitcode.RunTimedOut {
+					t.Fatalf("got exit code %d, want %d", got, exitcode.RunTimedOut)
+				}
+				return err
+			})
 			j.set("--max-runtime", "1h").call(0, 2)
 			j.wantDone(2)
 		})

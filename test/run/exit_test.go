@@ -3,13 +3,14 @@
 package run
 
 import (
-	"context"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // countsTerms exits half a second after the first SIGTERM, and prints how many it has received.
@@ -23,50 +24,49 @@ echo "TERM came $n times"`
 func TestCommandReceivesOneSIGTERM(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
+	// The guardian has this long to notice that it has received the signal too.
+	const broadcastWait = 100 * time.Millisecond
 	for _, all := range []bool{true, false} {
-		p := runScript(t, address, "one", countsTerms)
-		eventually(t, "the command is ready", func() bool { return strings.Contains(p.out.String(), "ready\n") })
-		if all {
-			guardian := p.guardian()
-			_ = syscall.Kill(children(t, guardian)[0], syscall.SIGTERM)
-			_ = syscall.Kill(guardian, syscall.SIGTERM)
-		}
-		p.signal(syscall.SIGTERM)
-		p.ends(0, "TERM came 1 times")
+		stall.RepeatIfStalled(t, broadcastWait, func(time.Duration) error {
+			p := runScript(t, address, "one", countsTerms)
+			eventually(t, "the command is ready", func() bool { return strings.Contains(p.out.String(), "ready\n") })
+			if all {
+				guardian := p.guardian()
+				_ = syscall.Kill(children(t, guardian)[0], syscall.SIGTERM)
+				_ = syscall.Kill(guardian, syscall.SIGTERM)
+			}
+			p.signal(syscall.SIGTERM)
+			if p.ends(0, "TERM came "); all && strings.Contains(p.out.String(), "TERM came 2 times") {
+				return errors.New("run has forwarded a broadcast")
+			}
+			p.ends(0, "TERM came 1 times")
+			return nil
+		})
 	}
 }
 
+// After SIGKILL, the lease must expire instead, as it does in TestWrapperIsKilled.
 func TestLockIsFreedWhenRunExits(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
 	c := newClient(t, address)
-	// free reports whether the lock is free immediately. Otherwise it must become free within the
-	// given time.
-	free := func(within time.Duration) bool {
+	isFree := func(name string) bool {
 		t.Helper()
-		lease, err := c.TryLock(t.Context(), "x")
-		atOnce := err == nil
-		if !atOnce {
-			ctx, cancel := context.WithTimeout(t.Context(), within)
-			defer cancel()
-			if lease, err = c.Lock(ctx, "x"); err != nil {
-				t.Fatalf("not free within %v: %v", within, err)
-			}
+		info, err := c.Get(t.Context(), name)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if err := lease.Unlock(t.Context()); err != nil {
-			t.Error(err)
-		}
-		return atOnce
+		return !info.Held
 	}
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGKILL} {
-		p := runScript(t, address, "x --ttl 3s", "echo ready; exec sleep 60")
+		p := runScript(t, address, s.String()+" --ttl 1h --grace 500ms", "echo ready; exec sleep 300")
 		eventually(t, "the command is ready", func() bool { return strings.Contains(p.out.String(), "ready\n") })
 		p.signal(s)
 		if code := p.code(); code == 0 {
 			t.Errorf("got exit code 0 after %v", s)
 		}
-		if free(10*time.Second) != (s != syscall.SIGKILL) {
-			t.Errorf("after %v the lock is free: %v", s, s == syscall.SIGKILL)
+		if free := isFree(s.String()); free != (s != syscall.SIGKILL) {
+			t.Errorf("after %v the lock is free: %v", s, free)
 		}
 	}
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGKILL} {
@@ -88,7 +88,7 @@ func TestLockIsFreedWhenRunExits(t *testing.T) {
 		if err := held.Unlock(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if !free(time.Minute) {
+		if !isFree("x") {
 			t.Errorf("after %v, the lock was granted to the run that had left", s)
 		}
 	}

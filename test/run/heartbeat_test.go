@@ -51,7 +51,7 @@ func heartbeat(dir, name string) {
 		os.Exit(0)
 	}
 	file, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
+	if err != nil || unix.Flock(int(file.Fd()), unix.LOCK_EX) != nil {
 		os.Exit(1)
 	}
 	for {
@@ -92,23 +92,29 @@ func (f *heartbeats) lastBeats() map[string]time.Duration {
 	return last
 }
 
-// awaitBeats waits until all processes have written a heartbeat.
-func (f *heartbeats) awaitBeats() {
-	f.t.Helper()
-	eventually(f.t, "all processes write heartbeats", func() bool { return len(f.lastBeats()) == len(roles) })
-}
-
-// late waits for further heartbeats, and then lists the processes that were alive at or after
-// moment.
+// late lists the processes that were alive at or after moment. It first waits until each process has
+// exited or has written such a heartbeat.
 func (f *heartbeats) late(moment time.Duration) string {
-	time.Sleep(20 * beatEvery)
+	f.t.Helper()
 	var late []string
-	for name, last := range f.lastBeats() {
-		if last >= moment {
+	for _, name := range roles {
+		eventually(f.t, "the "+name+" has exited or is late", func() bool { return f.hasExited(name) || f.lastBeats()[name] >= moment })
+		if last := f.lastBeats()[name]; last >= moment {
 			late = append(late, fmt.Sprintf("the %s by %v", name, last-moment))
 		}
 	}
 	return strings.Join(late, ", ")
+}
+
+// hasExited reports whether a process that has written heartbeats no longer locks its file.
+func (f *heartbeats) hasExited(name string) bool {
+	f.t.Helper()
+	file, err := os.Open(filepath.Join(f.dir, name))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer func() { _ = file.Close() }()
+	return unix.Flock(int(file.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil
 }
 
 // gap returns the time between the last heartbeat and moment.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // This file starts a process in each way that scripts do, and ends the job in each way that jobs end.
@@ -186,7 +187,13 @@ func TestFateOfEachProcessAtEachEnding(t *testing.T) {
 				if c.row == "su" && os.Geteuid() != 0 {
 					t.Skip("only root can use su without a password")
 				}
-				c.start(t, address, starting).check()
+				stall.Repeat(t, ttl, func(limit time.Duration) error {
+					r, err := c.start(t, address, limit, starting)
+					if err != nil {
+						return err
+					}
+					return r.check()
+				})
 			})
 		})
 	}
@@ -226,6 +233,8 @@ func TestReferenceNamesTheStepsThatOverlap(t *testing.T) {
 type trial struct {
 	*testing.T
 	*cell
+	limit    time.Duration // the TTL or the time limit, if the ending needs a short one
+	watch    stall.Stopwatch
 	dir      string
 	proxy    *blackHole
 	worker   *worker
@@ -238,24 +247,20 @@ type trial struct {
 var trials atomic.Int32
 
 // start returns once the worker is working, and the second client wants the lock. On a busy machine, a
-// short time limit or TTL can end the job before that. It then starts over with longer ones.
-func (c *cell) start(t *testing.T, address string, starting chan struct{}) *trial {
+// short time limit or TTL can end the job before that, which is an error.
+func (c *cell) start(t *testing.T, address string, limit time.Duration, starting chan struct{}) (*trial, error) {
 	starting <- struct{}{}
 	defer func() { <-starting }()
-	for limit := ttl; ; limit *= 2 {
-		r := &trial{T: t, cell: c, dir: t.TempDir(), proxy: newBlackHole(t, address), worker: newWorker(t)}
-		lock := fmt.Sprint("job-", trials.Add(1))
-		r.writeScript()
-		r.startRun(lock, limit)
-		eventually(t, "the worker has started", func() bool { return r.run.IsGone() || r.isReady() })
-		if r.isReady() && !r.run.IsGone() {
-			r.granted = contender(t, address, lock)
-			return r
-		}
-		if code := r.run.code(); limit > hangTimeout || code != exitcode.RunLost && code != exitcode.RunTimedOut {
-			t.Fatalf("run exited with %d before the worker had started", code)
-		}
+	r := &trial{T: t, cell: c, limit: limit, watch: stall.Start(), dir: t.TempDir(), proxy: newBlackHole(t, address), worker: newWorker(t)}
+	lock := fmt.Sprint("job-", trials.Add(1))
+	r.writeScript()
+	r.startRun(lock)
+	eventually(t, "the worker has started", func() bool { return r.run.IsGone() || r.isReady() })
+	if r.run.IsGone() {
+		return nil, r.run.endedEarly()
 	}
+	r.granted = contender(t, address, lock)
+	return r, nil
 }
 
 func (r *trial) isReady() bool {
@@ -284,9 +289,8 @@ func (r *trial) writeScript() {
 	}
 }
 
-// startRun starts run as cron does, without a terminal. limit is the TTL or the time limit, if the
-// ending needs a short one.
-func (r *trial) startRun(lock string, limit time.Duration) {
+// startRun starts run as cron does, without a terminal.
+func (r *trial) startRun(lock string) {
 	job := &cronJob{T: r.T, line: "run nightly --"}
 	if r.isGuidesLine {
 		job.line = guideLine(r.T)
@@ -295,9 +299,9 @@ func (r *trial) startRun(lock string, limit time.Duration) {
 	flags, command := " --grace=500ms --ttl=1h", " -- dash job"
 	switch {
 	case r.expires:
-		flags = fmt.Sprint(" --grace=500ms --timeout=2s --ttl=", limit)
+		flags = " " + expiring(r.limit)
 	case r.timesOut:
-		flags += fmt.Sprint(" --max-runtime=", limit)
+		flags += fmt.Sprint(" --max-runtime=", r.limit)
 	case r.wrapped:
 		command = ` -- dash -c 'dash job || exit 1'`
 	}
@@ -328,8 +332,9 @@ func (r *trial) kill(pid int, sig syscall.Signal) {
 
 func (r *trial) killScript() { r.kill(r.pid("script"), syscall.SIGKILL) }
 
-// check ends the job, and compares what happens with the cell.
-func (r *trial) check() {
+// check ends the job, and compares what happens with the cell. It returns an error if a stall has
+// spoiled the trial.
+func (r *trial) check() error {
 	r.end(r)
 	switch r.fate {
 	case done:
@@ -340,8 +345,11 @@ func (r *trial) check() {
 		r.worker.finish()
 		r.awaitGrant()
 	case killed:
-		r.awaitGrant()
+		at := r.awaitGrant()
 		if alive, _ := r.worker.probe(); alive {
+			if err := spoiledOverlap(r.watch, r.limit, at); err != nil && r.expires {
+				return err
+			}
 			r.Fatal("the worker works on beside the next holder")
 		}
 	case left, overlap:
@@ -358,14 +366,17 @@ func (r *trial) check() {
 	if got := r.run.code(); got != r.code && r.code != anyCode {
 		r.Errorf("run exited with %d, want %d", got, r.code)
 	}
+	return nil
 }
 
-func (r *trial) awaitGrant() {
+// awaitGrant returns the time at which the second client has acquired the lock.
+func (r *trial) awaitGrant() (at time.Duration) {
 	select {
-	case <-r.granted:
+	case at = <-r.granted:
 	case <-time.After(2 * hangTimeout):
 		r.Fatal("the second client does not get the lock")
 	}
+	return at
 }
 
 func (r *trial) hasWarned() bool {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // command runs the binary against a server, and requires an exit code.
@@ -34,18 +35,25 @@ func TestMaxRuntimeEndsAllProcesses(t *testing.T) {
 	// The command exits with 0 on SIGTERM, and its detached child ignores the signal.
 	script := `trap "" TERM; setsid sleep 600 & echo $! >"$0"; trap "exit 0" TERM; wait`
 	for _, target := range [][]string{{"--once", "job"}, {"db", "--leftover=leave"}} {
-		file := t.TempDir() + "/pid"
-		args := append(append([]string{"run"}, target...), "--max-runtime", "2s", "--grace", "200ms", "--", "sh", "-c", script, file)
-		if _, stderr := command(t, address, exitcode.RunTimedOut, args...); !strings.Contains(stderr, "timed out after 2s") {
-			t.Errorf("%v printed %q", target, stderr)
-		}
-		text, _ := os.ReadFile(file)
-		if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err != nil || syscall.Kill(pid, 0) == nil {
-			t.Errorf("%v: the child %q did not start, or has survived", target, text)
-		}
-	}
-	if task, err := newClient(t, address).Task(t.Context(), "job"); err != nil || task.Error != "timed out after 2s" {
-		t.Errorf("got %+v, %v", task, err)
+		stall.Repeat(t, time.Second, func(limit time.Duration) error {
+			file, want := t.TempDir()+"/pid", fmt.Sprint("timed out after ", limit)
+			args := append(append([]string{"run"}, target...), "--max-runtime", limit.String(), "--grace", "200ms", "--", "sh", "-c", script, file)
+			if _, stderr := command(t, address, exitcode.RunTimedOut, args...); !strings.Contains(stderr, want) {
+				t.Errorf("%v printed %q", target, stderr)
+			}
+			text, _ := os.ReadFile(file)
+			pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+			if err != nil {
+				return fmt.Errorf("%v: the child did not start: %w", target, err)
+			}
+			if syscall.Kill(pid, 0) == nil {
+				t.Errorf("%v: the child has survived", target)
+			}
+			if task, err := newClient(t, address).Task(t.Context(), "job"); target[0] == "--once" && (err != nil || task.Error != want) {
+				t.Errorf("got %+v, %v", task, err)
+			}
+			return nil
+		})
 	}
 	command(t, address, 0, "run", "db", "--max-runtime", "1h", "--", "true")
 }

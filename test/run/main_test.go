@@ -4,7 +4,7 @@ package run
 
 import (
 	"context"
-	"flag"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -36,16 +36,9 @@ func TestMain(m *testing.M) {
 	}
 	prereq.ClearSettings()
 	prereq.ShortTests("TestEnvironment", "TestCommandThatCannotStart", "TestReferenceNamesTheStepsThatOverlap")
-	if p := flag.Lookup("test.parallel"); p != nil {
-		if n, err := strconv.Atoi(p.Value.String()); err == nil && n < minParallel {
-			_ = flag.Set("test.parallel", strconv.Itoa(minParallel))
-		}
-	}
+	prereq.Parallel(8)
 	os.Exit(run(m))
 }
-
-// minParallel is the minimum parallelism. Most tests spend their time waiting.
-const minParallel = 5
 
 func run(m *testing.M) int {
 	dir, err := os.MkdirTemp("", "doubledutch-run-test")
@@ -180,17 +173,6 @@ func newClient(t *testing.T, address string) *client.Client {
 	return c
 }
 
-// rival is a contender that has joined the queue.
-func rival(t *testing.T, address, name string) <-chan time.Duration {
-	t.Helper()
-	c, granted := newClient(t, address), contender(t, address, name)
-	eventually(t, "the second client is queued", func() bool {
-		info, err := c.Get(t.Context(), name)
-		return err == nil && info.QueueLength == 1
-	})
-	return granted
-}
-
 // contender requests a lock in the background, and sends the time at which it acquires it.
 func contender(t *testing.T, address, name string) <-chan time.Duration {
 	t.Helper()
@@ -203,7 +185,9 @@ func contender(t *testing.T, address, name string) <-chan time.Duration {
 		defer close(granted)
 		lease, err := c.Lock(ctx, name)
 		if err != nil {
-			t.Errorf("the second client: %v", err)
+			if !errors.Is(ctx.Err(), context.Canceled) { // the test has not ended
+				t.Errorf("the second client: %v", err)
+			}
 			return
 		}
 		granted <- monotonic()

@@ -4,14 +4,18 @@ package run
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // runScript starts "doubledutch run" with a Bash script.
@@ -123,13 +127,32 @@ func TestRunFlagsAndExitCodes(t *testing.T) {
 			t.Errorf("run is still in the queue: %+v, %v", info, err)
 		}
 	})
-	t.Run("broken", func(t *testing.T) {
-		up := filepath.Join(t.TempDir(), "up")
-		p := runScript(t, address, "--ttl=6s broken", "trap '' TERM; echo > "+up+"; while :; do sleep 0.05; done")
-		awaitFile(t, up)
-		start(t, nil, nil, "break", "broken", "--yes", "--reason", "fire", "--server", address).ends(0, "")
-		p.ends(123, "fire")
+}
+
+// revokeUnder starts run with flags, and then the command that revoke returns. The next renewal must
+// end run, with a message that contains want.
+func revokeUnder(t *testing.T, flags string, revoke func(address string) []string, want string) {
+	t.Helper()
+	stall.RepeatIfStalled(t, ttl, func(ttl time.Duration) error {
+		_, address := serve(t, "127.0.0.1:0")
+		p := runScript(t, address, fmt.Sprint(flags, " --ttl=", ttl), "trap '' TERM; echo ready; while :; do sleep 0.05; done")
+		eventually(t, "the command is ready", func() bool { return p.IsGone() || strings.Contains(p.out.String(), "ready\n") })
+		if p.IsGone() {
+			return p.endedEarly()
+		}
+		if revoker := start(t, nil, nil, append(revoke(address), "--server", address)...); revoker.code() != 0 {
+			return fmt.Errorf("cannot revoke the lease: %s", revoker.stderr)
+		}
+		if p.ends(exitcode.RunLost, ""); !strings.Contains(p.stderr.String(), want) {
+			return fmt.Errorf("run printed %q, want %q", p.stderr, want)
+		}
+		return nil
 	})
+}
+
+func TestBrokenLockEndsTheCommand(t *testing.T) {
+	t.Parallel()
+	revokeUnder(t, "db", func(string) []string { return []string{"break", "db", "--yes", "--reason", "fire"} }, "fire")
 }
 
 func TestEnvironment(t *testing.T) {
@@ -225,12 +248,9 @@ func TestLateRunIsSkippedSilently(t *testing.T) {
 // With both a task and a lock, losing either one terminates the command.
 func TestTaskAndLock(t *testing.T) {
 	t.Parallel()
-	_, address := serve(t, "127.0.0.1:0")
-	up := filepath.Join(t.TempDir(), "up")
-	p := runScript(t, address, "--ttl=6s both --once job", "trap '' TERM; echo > "+up+"; while :; do sleep 0.05; done")
-	awaitFile(t, up)
-	start(t, nil, nil, "task", "forget", "job", "--token", taskToken(t, address, "job"), "--server", address).ends(0, "")
-	p.ends(123, "job")
+	revokeUnder(t, "both --once job", func(address string) []string {
+		return []string{"task", "forget", "job", "--token", taskToken(t, address, "job")}
+	}, "job")
 }
 
 func TestUsage(t *testing.T) {

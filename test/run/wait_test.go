@@ -3,10 +3,14 @@
 package run
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // atTerminal starts the binary with standard error on a terminal, and returns that output.
@@ -52,7 +56,7 @@ func TestWaitAtATerminal(t *testing.T) {
 		{"ran", "run ran -- true", `waiting for "ran", position 1 of 1: held by somebody for `},
 		{"set", "run free,set -- true", `waiting for "set", position 1 of 1: held by somebody for `},
 		{"acquired", "acquire --wait 1h acquired", `waiting for "acquired", position 1 of 1: held by somebody for `},
-		{"elected", "elect --ttl 2s elected", `waiting for "elected", position 1 of 1: held by somebody for `},
+		{"elected", "elect --ttl 1h elected", `waiting for "elected", position 1 of 1: held by somebody for `},
 	} {
 		release := hold(t, address, tt.name)
 		p, screen := atTerminal(t, address, strings.Fields(tt.args)...)
@@ -74,15 +78,17 @@ func TestWaitAtATerminal(t *testing.T) {
 // An unreachable server is reported early and only once. A permanent error is not retried.
 func TestUnreachableServer(t *testing.T) {
 	t.Parallel()
-	p := runScript(t, closedAddress[0], "--timeout=3 x", "echo started")
-	eventually(t, "the unreachable server is reported", func() bool { return strings.Contains(p.stderr.String(), "is the server running?") })
-	if p.IsGone() {
-		t.Error("the unreachable server was reported only at exit")
-	}
-	p.ends(124, "no server could be reached")
-	if n := strings.Count(p.stderr.String(), "\n"); n != 2 {
-		t.Errorf("unexpected output %d lines:\n%s", n, p.stderr)
-	}
+	stall.RepeatIfStalled(t, 3*time.Second, func(timeout time.Duration) error {
+		p := runScript(t, closedAddress[0], fmt.Sprint("x --timeout=", timeout), "echo started")
+		eventually(t, "the unreachable server is reported", func() bool { return strings.Contains(p.stderr.String(), "is the server running?") })
+		if p.IsGone() {
+			return errors.New("the unreachable server was reported only at exit")
+		}
+		if p.ends(124, "no server could be reached"); strings.Count(p.stderr.String(), "\n") != 2 {
+			return fmt.Errorf("run printed %q, want two lines", p.stderr)
+		}
+		return nil
+	})
 	_, address := serve(t, "127.0.0.1:0")
 	start(t, nil, nil, "run", "--timeout", "1h", "--server", "https://"+address, "x", "--", "true").ends(124, "use --server http://"+address)
 }
@@ -102,7 +108,7 @@ func TestNestedRuns(t *testing.T) {
 		{"a", "run b -- " + program + " run a -- echo started", 1, itself},
 		{"-s a", "run a -- echo started", 1, itself},
 		{"--once a", "run --once a -- echo started", 1, itself},
-		{"a", "acquire --wait 1500ms a", 3, itself},
+		{"a", "acquire --wait 1h a", 3, itself},
 		{"-s a", "run -s a -- echo started", 0, "started"},
 		{"--slots 2 slots", "run --slots 2 slots -- echo started", 0, "started"},
 		{"--slots 3 --take 2 heavy", "run --slots 3 --take 2 heavy -- echo started", 1, itself},
