@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // stubborn is a script whose processes resist termination: they ignore SIGTERM, leave the process
@@ -25,14 +27,54 @@ setsid bash -c 'trap "" TERM; echo $$ > session; (setsid bash -c "trap \"\" TERM
 echo $$ > leader
 while :; do sleep 0.05; done`
 
-// shortTTL is the TTL of a lease that a test lets expire. It leaves the command time to start on a
-// busy machine.
-const shortTTL = "6s"
+// shortTTL is the first TTL of a lease that a test lets expire.
+const shortTTL = 6 * time.Second
+
+// startExpiring starts a wrapper under a short lease that is renewed until stopRenewing, and waits until
+// its script has written the files. If the lease ends before that, it starts over with a longer TTL.
+// prepare returns the wrapper, to which it must pass the flags.
+func startExpiring(t *testing.T, prepare func(flags ...string) *wrapped, files ...string) (w *wrapped) {
+	t.Helper()
+	stall.Repeat(t, shortTTL, func(ttl time.Duration) error {
+		w = prepare("-ttl", ttl.String(), "-renewed", "renewed")
+		touch(t, w.file("renewed"))
+		return w.start().awaitUnderLease(files...)
+	})
+	return w
+}
+
+// withScript returns an argument for startExpiring.
+func withScript(t *testing.T, text string, flags ...string) func(...string) *wrapped {
+	return func(lease ...string) *wrapped { return wrap(t, text, slices.Concat(flags, lease)...) }
+}
+
+// awaitUnderLease waits until the script has written the files, and fails if the wrapper is done first.
+func (w *wrapped) awaitUnderLease(files ...string) error {
+	w.t.Helper()
+	isDone := func() bool { return goneBy.MatchString(w.stderr.String()) }
+	for _, name := range files {
+		eventually(w.t, name+" exists", func() bool { _, err := os.Stat(w.file(name)); return err == nil || isDone() })
+	}
+	if isDone() {
+		return fmt.Errorf("the wrapper exited with %d during the setup", w.code())
+	}
+	return nil
+}
+
+func (w *wrapped) stopRenewing() {
+	w.t.Helper()
+	if err := os.Remove(w.file("renewed")); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// stubbornFiles are the files that the stubborn script writes.
+var stubbornFiles = []string{"leader", "member", "session", "orphan"}
 
 // pids returns the PIDs of the stubborn script's processes.
 func (w *wrapped) pids() map[string]int {
 	pids := map[string]int{}
-	for _, name := range []string{"leader", "member", "session", "orphan"} {
+	for _, name := range stubbornFiles {
 		pids[name] = number(w.t, w.await(name))
 	}
 	return pids
@@ -57,12 +99,9 @@ func touch(t *testing.T, path string) {
 
 func TestDeadlineKillsAllDescendants(t *testing.T) {
 	t.Parallel()
-	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed", "-grace", "300ms")
-	touch(t, w.file("renewed"))
-	pids := w.start().pids()
-	if err := os.Remove(w.file("renewed")); err != nil {
-		t.Fatal(err)
-	}
+	w := startExpiring(t, withScript(t, stubborn, "-grace", "300ms"), stubbornFiles...)
+	pids := w.pids()
+	w.stopRenewing()
 	if code := w.code(); code != 123 {
 		t.Errorf("unexpected exit code %d", code)
 	}
@@ -81,8 +120,13 @@ func TestTermComesBeforeKill(t *testing.T) {
 	if _, err := os.Stat(w.file("told")); err == nil || !strings.Contains(w.stderr.String(), "before the command could start") {
 		t.Error("the command was started")
 	}
-	w = wrap(t, toIdle+`trap 'cat <&$DOUBLEDUTCH_LOST_FD > told; cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > line; exit 0' TERM; echo > up; `+idle,
-		"-ttl", "62s", "-grace", "60s").start()
+	stall.Repeat(t, 2*time.Second, func(untilTerm time.Duration) error {
+		w = wrap(t, toIdle+`trap 'cat <&$DOUBLEDUTCH_LOST_FD > told; cat /dev/fd/$DOUBLEDUTCH_EXPIRES_FD > line; exit 0' TERM; echo > up; `+idle,
+			"-ttl", (time.Hour + untilTerm).String(), "-grace", "1h").start()
+		w.code()
+		_, err := os.Stat(w.file("up")) // the trap was set in time
+		return err
+	})
 	if code := w.code(); code != 123 || w.await("told") != "lost" {
 		t.Errorf("unexpected exit code %d", code)
 	}
@@ -132,16 +176,16 @@ func TestOnLostPolicies(t *testing.T) {
 		want   int
 	}{{"signal", false, 123}, {"signal", true, 123}, {"warn", false, 6}, {"warn", true, 6}, {"kill", true, 123}} {
 		t.Run(fmt.Sprint(tt.onLost, tt.lost), func(t *testing.T) {
-			if !tt.lost {
-			}
 			t.Parallel()
-			w := wrap(t, obeying, "-on-lost", tt.onLost, "-lost", "lost", "-ttl", shortTTL, "-renewed", "renewed")
-			touch(t, w.file("renewed"))
-			w.start().await("up")
+			prepare := withScript(t, obeying, "-on-lost", tt.onLost, "-lost", "lost")
+			var w *wrapped
 			if tt.lost {
+				w = prepare().start()
+				w.await("up")
 				touch(t, w.file("lost"))
-			} else if err := os.Remove(w.file("renewed")); err != nil {
-				t.Fatal(err)
+			} else {
+				w = startExpiring(t, prepare, "up")
+				w.stopRenewing()
 			}
 			if code := w.code(); code != tt.want {
 				t.Errorf("got exit code %d, want %d", code, tt.want)
@@ -213,9 +257,8 @@ func TestKeyFileRemovedBeforeWrapperReadsFinalReport(t *testing.T) {
 // The guardian enforces the deadline, and the wrapper learns of it when it continues.
 func TestStoppedWrapper(t *testing.T) {
 	t.Parallel()
-	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed")
-	touch(t, w.file("renewed"))
-	pids := w.start().pids()
+	w := startExpiring(t, withScript(t, stubborn), stubbornFiles...)
+	pids := w.pids()
 	_ = w.cmd.Process.Signal(unix.SIGSTOP)
 	eventually(t, "all processes have exited", func() bool {
 		for _, pid := range pids {
@@ -292,13 +335,10 @@ func TestSignalsReachLeftoverProcesses(t *testing.T) {
 // At the deadline, the wrapper kills the command's processes and the guardian.
 func TestStoppedGuardian(t *testing.T) {
 	t.Parallel()
-	w := wrap(t, stubborn, "-ttl", shortTTL, "-renewed", "renewed", "-reserve", "1s")
-	touch(t, w.file("renewed"))
-	pids := w.start().pids()
+	w := startExpiring(t, withScript(t, stubborn, "-reserve", "1s"), stubbornFiles...)
+	pids := w.pids()
 	_ = unix.Kill(w.guardian(pids["leader"]), unix.SIGSTOP)
-	if err := os.Remove(w.file("renewed")); err != nil {
-		t.Fatal(err)
-	}
+	w.stopRenewing()
 	if code := w.code(); code != 123 {
 		t.Errorf("unexpected exit code %d", code)
 	}
@@ -345,20 +385,25 @@ func TestWrapperKilledWhileGuardianIsStopped(t *testing.T) {
 	}
 }
 
-// A guardian that was stopped must read the newer deadlines before it checks the clock. The TTL is
-// long, so that a slow machine does not let the lease expire.
+// A guardian that was stopped must read the newer deadlines before it checks the clock.
 func TestResumedGuardianHonoursRenewals(t *testing.T) {
 	t.Parallel()
-	w := wrap(t, `echo $$ > leader; until [ -e enough ]; do sleep 0.02; done; exit 9`, "-ttl", "6s", "-renewed", "renewed", "-grace", "10ms")
-	touch(t, w.file("renewed"))
-	guardian := w.start().guardian(number(t, w.await("leader")))
-	_ = unix.Kill(guardian, unix.SIGSTOP)
-	time.Sleep(6200 * time.Millisecond) // until its last known deadline has certainly passed
-	_ = unix.Kill(guardian, unix.SIGCONT)
-	touch(t, w.file("enough"))
-	if code := w.code(); code != 9 {
-		t.Errorf("unexpected exit code %d", code)
-	}
+	stall.RepeatIfStalled(t, shortTTL, func(ttl time.Duration) error {
+		w := wrap(t, `echo $$ > leader; until [ -e enough ]; do sleep 0.02; done; exit 9`, "-ttl", ttl.String(), "-renewed", "renewed", "-grace", "10ms")
+		touch(t, w.file("renewed"))
+		if err := w.start().awaitUnderLease("leader"); err != nil {
+			return err
+		}
+		guardian := w.guardian(number(t, w.await("leader")))
+		_ = unix.Kill(guardian, unix.SIGSTOP)
+		time.Sleep(ttl + 200*time.Millisecond) // until its last known deadline has certainly passed
+		_ = unix.Kill(guardian, unix.SIGCONT)
+		touch(t, w.file("enough"))
+		if code := w.code(); code != 9 {
+			return fmt.Errorf("unexpected exit code %d", code)
+		}
+		return nil
+	})
 }
 
 // The processes fork and exit faster than they can be listed.

@@ -34,10 +34,9 @@ until [ -s work ]; do sleep 0.01; done; sleep $SEEN; echo >ready
 until [ -e end ]; do read -rt 0.02 -u $idle; done; exit %d`, code)
 }
 
-// startWork starts a leaveScript under a lease that is renewed, and returns the PID of its work.
+// startWork starts a leaveScript, and returns the PID of its work.
 func (w *wrapped) startWork() int {
 	w.t.Helper()
-	touch(w.t, w.file("renewed"))
 	w.start().await("ready")
 	return w.pidOf("work")
 }
@@ -239,19 +238,14 @@ func TestLeaveSparesADaemonFromTheDeadlineOnlyWithoutSIGKILL(t *testing.T) {
 	for policy, survives := range map[OnLost]bool{Kill: false, Signal: true} {
 		t.Run(string(policy), func(t *testing.T) {
 			t.Parallel()
-			w, pid := leave(t, "setsid "+work+" work &", 0, "-ttl", shortTTL, "-renewed", "renewed", "-grace", "1s", "-on-lost", string(policy))
+			script := leaveScript("setsid "+work+" work &", 0)
+			w := startExpiring(t, withScript(t, script, "-leftover", "leave", "-grace", "1s", "-on-lost", string(policy)), "ready")
+			pid := w.pidOf("work")
 			w.stopRenewing()
 			if code := w.code(); code != 123 || isRunning(pid) != survives {
 				t.Errorf("got exit code %d; the daemon is running: %v", code, isRunning(pid))
 			}
 		})
-	}
-}
-
-func (w *wrapped) stopRenewing() {
-	w.t.Helper()
-	if err := os.Remove(w.file("renewed")); err != nil {
-		w.t.Fatal(err)
 	}
 }
 
@@ -263,10 +257,12 @@ until grep -q '^Uid:.65534' /proc/$!/status; do sleep 0.01; done; `+inOwnGroup, 
 	for _, killer := range []string{"guardian", "wrapper"} {
 		t.Run("the "+killer+" kills", func(t *testing.T) {
 			t.Parallel()
-			w := wrap(t, "echo $$ >leader; "+script, "-leftover", "leave", "-ttl", shortTTL, "-renewed", "renewed", "-grace", "1s", "-reserve", "1s")
-			w.dropCapability("kill")
-			step := w.startWork()
-			daemon := w.pidOf("daemon")
+			w := startExpiring(t, func(lease ...string) *wrapped {
+				w := wrap(t, "echo $$ >leader; "+script, append(lease, "-leftover", "leave", "-grace", "1s", "-reserve", "1s")...)
+				w.dropCapability("kill")
+				return w
+			}, "ready")
+			step, daemon := w.pidOf("work"), w.pidOf("daemon")
 			if killer == "wrapper" {
 				_ = unix.Kill(w.guardian(w.pidOf("leader")), unix.SIGSTOP)
 			}

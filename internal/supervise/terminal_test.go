@@ -3,6 +3,7 @@
 package supervise
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // screen is the user's side of a pseudo-terminal.
@@ -326,13 +328,21 @@ func TestBackgroundJob(t *testing.T) {
 
 func TestStoppedJobLosesTheLease(t *testing.T) {
 	t.Parallel()
-	s, dir := underShell(t, `echo $$ > leader; read line; echo "<up>"; read line`, "-ttl "+shortTTL, "-renewed renewed", "-grace 500ms")
-	touch(t, dir+"/renewed")
-	s.typed("./w\n")
-	s.typed("first\n")
-	s.shows("<up>", 1)
-	s.typed("\x1a")
-	s.shows("Stopped", 1)
+	var s *screen
+	var dir string
+	stall.Repeat(t, shortTTL, func(ttl time.Duration) error {
+		s, dir = underShell(t, `echo $$ > leader; read line; echo "<up>"; read line`, "-ttl "+ttl.String(), "-renewed renewed", "-grace 500ms")
+		touch(t, dir+"/renewed")
+		for _, step := range []struct{ typed, shown string }{{"./w\nfirst\n", "<up>"}, {"\x1a", "Stopped"}} {
+			s.typed(step.typed)
+			isDone := func() bool { return goneBy.MatchString(s.shown.String()) }
+			eventually(t, step.shown+" is shown", func() bool { return isDone() || strings.Contains(s.shown.String(), step.shown) })
+			if isDone() {
+				return errors.New("the wrapper exited during the setup")
+			}
+		}
+		return nil
+	})
 	leader := s.pid(dir + "/leader")
 	eventually(t, "the command is terminated", func() bool { return !isRunning(leader) })
 	s.typed("fg; echo \"<code=$?>\"\n")
