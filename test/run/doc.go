@@ -4,7 +4,8 @@
 //
 // The command's processes write heartbeats from CLOCK_MONOTONIC, which all processes share, to
 // files. A second client waits for the lock and records when it is granted. Every heartbeat must be
-// older than that, however slow the machine is.
+// older than that. A trial is repeated only if measured stalls of the machine have taken the safety
+// margin, which no process can prevent.
 //
 // leftover_test.go has the exceptions: it starts a process in each way that scripts do, ends the job
 // in each way, and checks whether the process or the lock is gone first.
