@@ -89,7 +89,7 @@ func killAtSync(t *testing.T, n int, old fixture) syncHit {
 	hit := syncHit{n: n}
 	w := &workload{s: s}
 	if hit.starting = !s.comesUp(); !hit.starting {
-		w = drive(s, 20*time.Second)
+		w = drive(s)
 	}
 	if hit.killed = !w.over.Load(); hit.killed {
 		if code := s.exit(soon); code != -int(syscall.SIGKILL) {

@@ -7,27 +7,23 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 )
 
-// leavesWithin is how long a disconnected client may stay in the queue: the guaranteed second, plus
-// slack for a loaded machine.
-const leavesWithin = time.Second + 4*time.Second
+// The waits and leases in this file last an hour, so only the disconnect empties the queue. How soon it
+// does is checked in virtual time, in internal/httpserver/integration.
 
 func TestDisconnectLeavesTheQueue(t *testing.T) {
 	t.Parallel()
 	const name = canaryName + "HangUp"
 	s := start(t, options{})
-	holder := s.acquire(name, request{TTL: 600})
-	first := s.startWaiter(name, request{TTL: 600, Wait: 300})
+	holder := s.acquire(name, request{TTL: 3600})
+	first := s.startWaiter(name, request{TTL: 3600, Wait: 3600})
 	s.awaitQueue(name, 1, soon)
-	second := s.startWaiter(name, request{TTL: 600, Wait: 300})
+	second := s.startWaiter(name, request{TTL: 3600, Wait: 3600})
 	s.awaitQueue(name, 2, soon)
 
 	first.cancel() // closes its connection
-	gone := time.Now()
-	s.awaitQueue(name, 1, leavesWithin)
-	t.Logf("left the queue after %v", time.Since(gone))
+	s.awaitQueue(name, 1, soon)
 	s.release(name, holder.Key)
 	g := decode[grant](t, second.result(t, soon))
 	if g.Token != holder.Token+1 {
@@ -46,16 +42,16 @@ func TestHalfClosedWaiterGetsNoSuccess(t *testing.T) {
 	t.Parallel()
 	const name = canaryName + "HalfClosed"
 	s := start(t, options{})
-	s.acquire(name, request{TTL: 600})
+	s.acquire(name, request{TTL: 3600})
 	for name, raw := range map[string]string{
-		"text": "GET /getLock/" + name + "?timeout=60 HTTP/1.1\r\nHost: localhost\r\n\r\n",
-		"v1":   "POST " + lockPath(name) + " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 12\r\n\r\n{\"wait\": 60}",
+		"text": "GET /getLock/" + name + "?timeout=3600 HTTP/1.1\r\nHost: localhost\r\n\r\n",
+		"v1":   "POST " + lockPath(name) + " HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{\"wait\": 3600}",
 	} {
 		if response := s.sendRaw(raw); strings.HasPrefix(response, "HTTP/1.1 2") && !strings.HasSuffix(response, "\r\n\r\nfalse") {
 			t.Errorf("%s: %q", name, response)
 		}
 	}
-	s.awaitQueue(name, 0, leavesWithin)
+	s.awaitQueue(name, 0, soon)
 }
 
 // An unread request body does not prevent the server from noticing a disconnect.
@@ -63,16 +59,16 @@ func TestDisconnectWithUnreadBody(t *testing.T) {
 	t.Parallel()
 	const name = canaryName + "UselessBody"
 	s := start(t, options{})
-	s.acquire(name, request{TTL: 600})
+	s.acquire(name, request{TTL: 3600})
 	conn := s.dial()
-	if _, err := fmt.Fprintf(conn, "GET /getLock/%s?timeout=60 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 12\r\n\r\n{\"wait\": 60}", name); err != nil {
+	if _, err := fmt.Fprintf(conn, "GET /getLock/%s?timeout=3600 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 14\r\n\r\n{\"wait\": 3600}", name); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitQueue(name, 1, soon)
 	if err := conn.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s.awaitQueue(name, 0, leavesWithin)
+	s.awaitQueue(name, 0, soon)
 }
 
 func TestKilledClientLeavesTheQueue(t *testing.T) {
@@ -80,7 +76,7 @@ func TestKilledClientLeavesTheQueue(t *testing.T) {
 	needCurl(t)
 	const name = canaryName + "KilledClient"
 	s := start(t, options{})
-	holder := s.acquire(name, request{TTL: 600})
+	holder := s.acquire(name, request{TTL: 3600})
 	client := exec.Command("curl", "-sS", s.base+"/getLock/"+name+"?timeout=-1")
 	if err := client.Start(); err != nil {
 		t.Fatal(err)
@@ -90,7 +86,7 @@ func TestKilledClientLeavesTheQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = client.Wait()
-	s.awaitQueue(name, 0, leavesWithin)
+	s.awaitQueue(name, 0, soon)
 	s.release(name, holder.Key)
 	if s.show(name).Held {
 		t.Error("the killed client was granted")
@@ -101,17 +97,17 @@ func TestFiveHundredDisconnects(t *testing.T) {
 	t.Parallel()
 	const name, clients = canaryName + "Crowd", 500
 	s := start(t, options{})
-	holder := s.acquire(name, request{TTL: 600})
+	holder := s.acquire(name, request{TTL: 3600})
 	before := s.metric("go_goroutines")
 	var waiters []*waiter
 	for range clients {
-		waiters = append(waiters, s.startWaiter(name, request{TTL: 600, Wait: -1}))
+		waiters = append(waiters, s.startWaiter(name, request{TTL: 3600, Wait: -1}))
 	}
 	s.awaitQueue(name, clients, soon)
 	for _, p := range waiters {
 		p.cancel()
 	}
-	s.awaitQueue(name, 0, leavesWithin)
+	s.awaitQueue(name, 0, soon)
 	s.client.CloseIdleConnections()
 	eventually(t, soon, "the goroutines are gone", func() bool { return s.metric("go_goroutines") <= before+20 })
 	s.release(name, holder.Key)

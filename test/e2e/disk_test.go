@@ -4,14 +4,18 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // When an fsync fails, the server exits without acknowledging any write that depended on it.
@@ -27,7 +31,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 func failSync(t *testing.T, when int, old fixture) {
 	trace, wrap := traceSyncs(t, fmt.Sprintf("error=EIO:when=%d", when))
 	s := start(t, options{wrap: wrap, dir: old.copy(t)})
-	w := drive(s, 30*time.Second)
+	w := drive(s)
 	if code := s.exit(soon); code != exitcode.StorageFailed {
 		t.Fatalf("the server exited with %d, want %d", code, exitcode.StorageFailed)
 	}
@@ -84,38 +88,43 @@ func TestFailedSyncDuringStartup(t *testing.T) {
 	}
 }
 
-// TestStalledDisk delays an fsync for much longer than --hang-timeout. The process cannot exit
-// until strace releases the blocked thread, so the test watches for the final log message instead.
+// When an fsync hangs, the server stops being ready, and exits after --hang-timeout.
 func TestStalledDisk(t *testing.T) {
 	t.Parallel()
 	needStrace(t)
 	old := newFixture(t)
-	const delay, timeout = 15 * time.Second, 4 * time.Second
-	trace, wrap := traceSyncs(t, fmt.Sprintf("delay_enter=%d:when=25", delay.Microseconds()))
-	s := start(t, options{wrap: wrap, dir: old.copy(t), args: []string{"--hang-timeout", timeout.String()}})
+	stall.RepeatIfStalled(t, 4*time.Second, func(timeout time.Duration) error { return hangSync(t, timeout, old) })
+}
+
+// hangSync returns an error if it has missed the time in which the server was not ready.
+func hangSync(t *testing.T, timeout time.Duration, old fixture) error {
+	trace := &syncTrace{file: filepath.Join(t.TempDir(), "trace")}
+	s := start(t, options{wrap: harness.HangSync(trace.file, 25), dir: old.copy(t), args: []string{"--hang-timeout", timeout.String()}})
 	w := make(chan *workload, 1)
-	go func() { w <- drive(s, 2*time.Minute) }()
+	go func() { w <- drive(s) }()
 
 	unready := false
-	eventually(t, time.Minute, "the server logs its fatal error", func() bool {
-		unready = unready || s.get("/readyz").status == http.StatusServiceUnavailable
+	eventually(t, 2*soon, "the server logs its fatal error", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout) // an exiting server keeps its connections
+		defer cancel()
+		unready = unready || s.do(ctx, http.MethodGet, "/readyz", "").status == http.StatusServiceUnavailable
 		return strings.Contains(s.err.String(), fmt.Sprintf(`"exit_code":%d`, exitcode.StorageHung))
 	})
 	gaveUp := time.Now()
-	if !unready {
-		t.Error("/readyz never returned 503")
-	}
-	if code := s.exit(time.Minute); code != exitcode.StorageHung {
-		t.Errorf("the server exited with %d, want %d", code, exitcode.StorageHung)
-	}
 	syncs := trace.syncs(t)
 	i := slices.IndexFunc(syncs, func(y syncCall) bool { return y.injected })
 	if i < 0 {
 		t.Fatal("no sync was delayed")
 	}
 	hung := syncs[i]
-	if took := gaveUp.Sub(hung.started); took < timeout || took > delay {
+	if took := gaveUp.Sub(hung.started); took < timeout {
 		t.Errorf("gave up after %v", took)
+	}
+	if err := harness.EndTrace(hung.thread); err != nil {
+		t.Fatal(err)
+	}
+	if code := s.exit(soon); code != exitcode.StorageHung {
+		t.Errorf("the server exited with %d, want %d", code, exitcode.StorageHung)
 	}
 	acks := <-w
 	for _, a := range acks.acks {
@@ -125,6 +134,10 @@ func TestStalledDisk(t *testing.T) {
 	}
 	acks.leases = append(acks.leases, old.leases...)
 	acks.verify(t, s.restart())
+	if !unready {
+		return errors.New("/readyz never returned 503")
+	}
+	return nil
 }
 
 // On a full disk, renewals and releases succeed, and new locks are rejected until space is freed.

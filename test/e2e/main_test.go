@@ -3,19 +3,14 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
-
-// minParallel is the minimum test parallelism. These tests mostly wait, so it can exceed the CPUs.
-const minParallel = 5
 
 var (
 	// The server binary, without and (where available) with the race detector.
@@ -31,15 +26,11 @@ func TestMain(m *testing.M) {
 	prereq.ClearSettings()
 	prereq.ShortTests("TestREADMERequests", "TestEveryProtocolSharesTheLocks", "TestQueuePositionsSurviveKill", "TestSessionsSurviveKill",
 		"TestDataDirInUseIsRejected", "TestTLSVersions", "TestLockTableReadsNoClock", "TestNodeUsesMonotonicTimeOnly")
+	prereq.Parallel(5)
 	os.Exit(run(m))
 }
 
 func run(m *testing.M) int {
-	if p := flag.Lookup("test.parallel"); p != nil {
-		if n, err := strconv.Atoi(p.Value.String()); err == nil && n < minParallel {
-			_ = flag.Set("test.parallel", strconv.Itoa(minParallel))
-		}
-	}
 	var err error
 	if scratch, err = os.MkdirTemp("", "doubledutch-e2e"); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -62,14 +62,14 @@ assert requests.get(f"{server}/releaseLock/{name}/{key}").text == "false"
 
 start = time.monotonic()
 first = requests.get(f"{server}/getLock/{name}/0.5").text
-second = requests.get(f"{server}/getLock/{name}", params={"timeout": 20}).text
+second = requests.get(f"{server}/getLock/{name}", params={"timeout": 60}).text
 print(first)
 print(second)
 assert time.monotonic() - start >= 0.5
 assert len(first) == 32 and len(second) == 32 and first != second, (first, second)
 
 responses = []
-waiting = threading.Thread(target=lambda: responses.append(requests.get(f"{server}/getLock/{name}/9?timeout=30").text))
+waiting = threading.Thread(target=lambda: responses.append(requests.get(f"{server}/getLock/{name}/9?timeout=3600").text))
 waiting.start()
 while requests.get(f"{server}/v1/locks/{name}").json()["queue_length"] == 0:
     time.sleep(0.01)
@@ -92,7 +92,7 @@ import os, requests
 server, auth = os.environ["SERVER"], os.environ["API_KEY"]
 name = os.environ["NAME"] + "Classic"
 
-r = requests.get(f"{server}/getlock", params={"lockname": name, "timeout": 1, "lifetime": 60, "auth": auth})
+r = requests.get(f"{server}/getlock", params={"lockname": name, "timeout": 1, "lifetime": 3600, "auth": auth})
 got = r.json()
 token = got["sessiontoken"]
 print(token)
@@ -109,7 +109,7 @@ status = r.json()
 assert r.status_code == 200 and status["status"] == "ok", r.text
 assert [l["lockname"] for l in status["locks"]] == [name], status
 lock = status["locks"][0]
-assert 50 < lock["remaining"] <= 60 and lock["sessiontoken"] and token not in r.text, r.text
+assert 3000 < lock["remaining"] <= 3600 and lock["sessiontoken"] and token not in r.text, r.text
 
 for params, code in [({}, 400), ({"auth": "wrong"}, 401)]:
     r = requests.get(f"{server}/status", params=params)

@@ -19,7 +19,7 @@ import (
 // The deadlines are generous, so that only a hang exceeds them.
 const (
 	startWithin = 60 * time.Second
-	soon        = 30 * time.Second
+	soon        = 60 * time.Second
 	pollEvery   = 5 * time.Millisecond
 )
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // On shutdown, waiters get a 503, and they keep their queue positions when they reconnect.
@@ -74,7 +75,7 @@ func TestGracefulStopUnderLoad(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{raced: true})
 	worked := make(chan *workload, 1)
-	go func() { worked <- drive(s, time.Minute) }()
+	go func() { worked <- drive(s) }()
 	s.awaitRequests(400)
 	s.stop()
 	w := <-worked
@@ -122,7 +123,7 @@ func (s *server) awaitLog(text string) {
 // A request that is in flight at SIGTERM completes.
 func TestGracefulStopCompletesInFlightRequests(t *testing.T) {
 	t.Parallel()
-	s := start(t, options{raced: true})
+	s := start(t, options{raced: true, args: []string{"--shutdown-timeout", "1h"}})
 	conn := s.halfRequest()
 	s.signal(syscall.SIGTERM)
 	s.awaitLog(`"msg":"stopping"`)
@@ -152,7 +153,7 @@ func TestSecondSignalExitsImmediately(t *testing.T) {
 	s.signal(syscall.SIGTERM)
 	s.awaitLog(`"msg":"stopping"`)
 	s.signal(syscall.SIGINT)
-	if code := s.exit(5 * time.Second); code != exitcode.Interrupted {
+	if code := s.exit(soon); code != exitcode.Interrupted {
 		t.Errorf("the server exited with %d, want %d", code, exitcode.Interrupted)
 	}
 }
@@ -162,9 +163,13 @@ func TestShutdownTimeout(t *testing.T) {
 	s := start(t, options{args: []string{"--shutdown-timeout", "400ms"}})
 	g := s.acquire(canaryName, request{Key: newKey(), TTL: 600})
 	s.halfRequest()
+	watch := stall.Start()
 	s.signal(syscall.SIGTERM)
-	if code := s.exit(10 * time.Second); code != exitcode.OK && code != exitcode.Failure {
+	if code := s.exit(soon); code != exitcode.OK && code != exitcode.Failure {
 		t.Errorf("the server exited with %d", code)
+	}
+	if took := watch.Running(); took > 9*time.Second {
+		t.Errorf("the shutdown took %v, which is close to the default timeout", took)
 	}
 	s = s.restart()
 	if view := s.show(canaryName); !view.Held || view.Holders[0].Token != g.Token {

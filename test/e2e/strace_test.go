@@ -34,6 +34,7 @@ func traceSyncs(t *testing.T, inject string) (*syncTrace, []string) {
 
 // A syncCall is one fsync or fdatasync call in the trace.
 type syncCall struct {
+	thread   int
 	started  time.Time
 	took     time.Duration
 	injected bool
@@ -45,9 +46,9 @@ var (
 	resumed = regexp.MustCompile(`^(\d+) .*<\.\.\. f(?:data)?sync resumed>(.*)$`)
 )
 
-// tampered matches a call that strace injected into. A call that was delayed until the process
-// exited has no result.
-var tampered = regexp.MustCompile(`INJECTED|DELAYED|= \?|<unfinished`)
+// tampered matches a call that strace injected into. A call that is still delayed has no
+// result.
+var tampered = regexp.MustCompile(`INJECTED|DELAYED|= \?|<unfinished|^$`)
 
 // syncs parses the trace. It does not record the duration of interrupted calls.
 func (tr *syncTrace) syncs(t *testing.T) []syncCall {
@@ -70,7 +71,8 @@ func (tr *syncTrace) syncs(t *testing.T) []syncCall {
 		}
 		sec, _ := strconv.ParseInt(m[2], 10, 64)
 		usec, _ := strconv.ParseInt(m[3], 10, 64)
-		s := syncCall{started: time.Unix(sec, usec*1000), injected: tampered.MatchString(m[4])}
+		thread, _ := strconv.Atoi(m[1])
+		s := syncCall{thread: thread, started: time.Unix(sec, usec*1000), injected: tampered.MatchString(m[4])}
 		last[m[1]] = len(all)
 		if i := strings.LastIndex(m[4], "<0."); i >= 0 {
 			f, _ := strconv.ParseFloat(strings.TrimRight(m[4][i+1:], ">"), 64)

@@ -74,7 +74,7 @@ func TestTextAPIWithCurl(t *testing.T) {
 		{"/getLock/" + n + "?timeout=abc", 400, "SENTENCE"},
 		{"/getLock/%01", 400, "SENTENCE"},
 		{"/getLock/" + strings.Repeat("x", 513), 400, "SENTENCE"},
-		{"/getLock/" + n + "/2.5", 200, "KEY"}, // so none of the above acquired it
+		{"/getLock/" + n + "/3600.5", 200, "KEY"}, // so none of the above acquired it
 		{"/releaseLock/" + n + "/LAST", 200, "released"},
 		{"/getLock/a%2Fb%20" + n, 200, "KEY"},
 		{"/getLock/a%2fb%20" + n, 200, "false"},
@@ -130,12 +130,14 @@ func TestTextAPITimeoutAndTTL(t *testing.T) {
 	const n = "/getLock/" + canaryName + "Times"
 	const ttl = 700 * time.Millisecond
 
+	s.textGet(n + "Long/3600")
 	started := time.Now()
-	first := s.textGet(n + "/0.7")
-	if got := s.textGet(n + "?timeout=0.2"); got != "false" || time.Since(started) < 200*time.Millisecond {
+	if got := s.textGet(n + "Long?timeout=0.2"); got != "false" || time.Since(started) < 200*time.Millisecond {
 		t.Errorf("a timeout of 0.2 s gave %q after %v", got, time.Since(started))
 	}
-	second := s.textGet(n + "?timeout=20")
+	started = time.Now()
+	first := s.textGet(n + "/0.7")
+	second := s.textGet(n + "/3600?timeout=60")
 	if took := time.Since(started); took < ttl || !bodyMatches("KEY", second) || second == first {
 		t.Errorf("a waiter got %q after %v; the previous holder's TTL was %v", second, took, ttl)
 	}

@@ -7,38 +7,29 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-// TestExpiryReachesWaiters measures how soon a waiter is granted an expired lock. An early grant
-// fails the test. Lateness depends mostly on the machine, so it is only logged unless it is
-// extreme.
+// A waiter is granted an expired lock, and never early. That it is not late is checked in virtual time,
+// in internal/node/waiter.
 func TestExpiryReachesWaiters(t *testing.T) {
 	t.Parallel()
-	const samples, ttl, maxLateness = 20, 250 * time.Millisecond, 2 * time.Second
+	const samples, clients, ttl = 20, 5, 250 * time.Millisecond
 	s := start(t, options{})
-	var late []time.Duration
-	for i := range samples {
+	ctx, cancel := context.WithTimeout(t.Context(), soon)
+	defer cancel()
+	inParallel(clients, samples, func(i int) {
 		name := fmt.Sprintf("%sExpiry%d", canaryName, i)
-		hold := s.tryAcquire(context.Background(), name, request{TTL: ttl.Seconds()})
-		next := s.tryAcquire(context.Background(), name, request{TTL: 600, Wait: 60})
+		hold := s.tryAcquire(ctx, name, request{TTL: ttl.Seconds()})
+		next := s.tryAcquire(ctx, name, request{TTL: 600, Wait: 3600})
 		if !hold.ok() || !next.ok() {
-			t.Fatal(hold, next)
-		}
-		if d := next.received.Sub(hold.sent); d < ttl {
+			t.Error(hold, next)
+		} else if d := next.received.Sub(hold.sent); d < ttl {
 			t.Errorf("granted %v after the lock was requested with a ttl of %v", d, ttl)
 		}
-		late = append(late, next.received.Sub(hold.sent)-ttl) // includes the requests' latency
-	}
-	slices.Sort(late)
-	t.Logf("a waiter learned of an expiry at most this much after it was due: p50 %v, p95 %v, worst %v",
-		late[samples/2], late[samples*95/100], late[samples-1])
-	if worst := late[samples-1]; worst > maxLateness {
-		t.Errorf("a waiter learned of an expiry %v too late", worst)
-	}
+	})
 }
 
 // TestRenewalPreventsExpiry renews a short lease for several TTLs while another client waits.

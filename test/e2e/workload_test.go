@@ -58,10 +58,10 @@ type workload struct {
 	over     atomic.Bool
 }
 
-// drive runs the workload until the server is gone or limit has passed.
-func drive(s *server, limit time.Duration) *workload {
+// drive runs the workload until the server is gone, or until it is clear that no fault will come.
+func drive(s *server) *workload {
 	w := &workload{s: s, sessions: map[string]ackState{}}
-	stop := time.AfterFunc(limit, func() { w.over.Store(true) })
+	stop := time.AfterFunc(2*soon, func() { w.over.Store(true) })
 	defer stop.Stop()
 	var group sync.WaitGroup
 	for i := range 2 {

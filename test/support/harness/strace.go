@@ -3,9 +3,12 @@
 package harness
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
+	"syscall"
 )
 
 // CannotTrace returns the reason why strace cannot inject faults on this machine, or "" if it can.
@@ -30,4 +33,24 @@ func TraceSyncs(file, inject string) []string {
 		"strace", "-f", "-qq", "-ttt", "-T", "-o", file, "-e", "signal=none",
 		"-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:" + inject,
 	}
+}
+
+// HangSync returns a wrapper command under which a thread's nth fsync or fdatasync call blocks until
+// EndTrace. The wrapper becomes the traced process, which cannot exit before that.
+func HangSync(file string, n int) []string {
+	return append(TraceSyncs(file, fmt.Sprintf("delay_enter=3600s:when=%d", n)), "--daemonize")
+}
+
+// EndTrace kills the strace that traces a process or thread.
+func EndTrace(pid int) error {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return err
+	}
+	_, rest, _ := strings.Cut(string(status), "TracerPid:")
+	var tracer int
+	if _, err := fmt.Sscan(rest, &tracer); err != nil || tracer == 0 {
+		return fmt.Errorf("process %d is not traced", pid)
+	}
+	return syscall.Kill(tracer, syscall.SIGKILL)
 }
