@@ -14,7 +14,7 @@ import (
 // acquireAndBreak acquires a lock, breaks it, and returns its lock key.
 func (r *server) acquireAndBreak(name string) (key string) {
 	r.t.Helper()
-	key = strings.TrimSpace(r.client("acquire", name, "--owner", "worker").check(exitcode.OK, "").out)
+	key = strings.TrimSpace(r.client("acquire", name, "--ttl", "1h", "--owner", "worker").check(exitcode.OK, "").out)
 	r.client("break", name, "--yes", "--owner", "ops", "--reason", "gone").check(exitcode.OK, "broke")
 	return key
 }

@@ -107,7 +107,7 @@ func TestBenchRejectsInvalidSettings(t *testing.T) {
 func TestBenchFailsIfNoOperationSucceeds(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--max-locks", "1"))
-	r.client("acquire", "the-only-one").check(exitcode.OK, "token 1")
+	r.client("acquire", "the-only-one", "--ttl", "1h").check(exitcode.OK, "token 1")
 	r.client(append([]string{"bench", "pairs", "--warm-up", "0"}, benchFor...)...).check(exitcode.Failure, "too_many_locks")
 }
 

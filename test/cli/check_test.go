@@ -30,7 +30,7 @@ func TestClusterWaitsForMembers(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile", "--name", "n1", "--cluster-listen", "127.0.0.1:0"))
 	s.client("cluster", "wait", "--members", "1").check(exitcode.OK, "all members are up to date")
-	s.client("cluster", "wait", "--members", "3", "--within", "2s").check(exitcode.Unavailable, "the cluster has 1 of 3 members")
+	s.client("cluster", "wait", "--members", "3").checkAtTimeout("--within", exitcode.Unavailable, "the cluster has 1 of 3 members")
 }
 
 func TestServeCheck(t *testing.T) {

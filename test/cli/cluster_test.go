@@ -80,7 +80,7 @@ func TestClusterWaitsForVotes(t *testing.T) {
 		t.Errorf("got %d requests, want 2", len(requests))
 	}
 	url, _ = fakeServer(t, respondWith(200, jsonType, fmt.Sprintf(members, false)))
-	doubledutch(t, "cluster", "wait", "--within", "400ms", "--server", url).check(exitcode.Unavailable, "n2 is not a voter yet")
+	doubledutch(t, "cluster", "wait", "--server", url).checkAtTimeout("--within", exitcode.Unavailable, "n2 is not a voter yet")
 }
 
 func TestClusterChanges(t *testing.T) {
@@ -170,7 +170,7 @@ func TestClusterOfThree(t *testing.T) {
 	nodes[2].client("release", "db", key).check(exitcode.OK, "released")
 	nodes[1].client("cluster", "transfer").check(exitcode.OK, "transferred")
 	// This must succeed even though the cluster is idle.
-	nodes[1].client("cluster", "wait", "--within", "30s").check(exitcode.OK, "all members are up to date")
+	nodes[1].client("cluster", "wait", "--within", "1h").check(exitcode.OK, "all members are up to date")
 	if code := nodes[0].stop(syscall.SIGTERM); code != exitcode.OK {
 		t.Errorf("unexpected exit code %d after SIGTERM", code)
 	}

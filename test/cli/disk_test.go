@@ -6,9 +6,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
 )
 
@@ -36,6 +38,7 @@ func serveTampered(t *testing.T, inject string, args ...string) result {
 }
 
 func TestDiskFaultsAtStartup(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		inject string
 		code   int
@@ -47,15 +50,35 @@ func TestDiskFaultsAtStartup(t *testing.T) {
 		{"fdatasync,fsync:error=EROFS:when=4", exitcode.StorageFailed, "read-only file system"},
 		{"fdatasync,fsync:error=ENOSPC:when=4", exitcode.StorageFailed, "no space is left on the file system of"},
 		{"fallocate:error=ENOSPC:when=1", exitcode.StorageFailed, "free some space"},
-		{"fdatasync,fsync:delay_enter=3000000:when=4", exitcode.StorageHung, "disk has not responded"},
 	} {
 		t.Run(tt.inject, func(t *testing.T) {
 			t.Parallel()
-			r := serveTampered(t, tt.inject, "--hang-timeout", "1s")
+			r := serveTampered(t, tt.inject, "--hang-timeout", "1h")
 			if r.code != tt.code || !strings.Contains(r.stderr, tt.says) || r.out != "" {
 				t.Errorf("got exit code %d, want %d and %q; it printed\n%s%s", r.code, tt.code, tt.says, r.out, r.stderr)
 			}
 		})
+	}
+}
+
+func TestHungDiskAtStartup(t *testing.T) {
+	t.Parallel()
+	if reason := harness.CannotTrace(); reason != "" {
+		prereq.Missing(t, reason)
+	}
+	cmd := doubledutch(t, "serve", "--listen", "127.0.0.1:0", "--data-dir", filepath.Join(t.TempDir(), "data"), "--hang-timeout", "1s").command(t.Context())
+	cmd.Path, cmd.Args = prereq.Tool(t, "strace"), append(harness.HangSync(os.DevNull, 4), cmd.Args...)
+	var out, stderr harness.Output
+	cmd.Stdout, cmd.Stderr = &out, &stderr
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	endTrace := sync.OnceFunc(func() { _ = harness.EndTrace(cmd.Process.Pid) }) // it is gone if a real sync was as slow
+	defer endTrace()
+	waitFor(t, func() bool { return strings.Contains(stderr.String(), "disk has not responded") })
+	endTrace()
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitcode.StorageHung || out.String() != "" {
+		t.Errorf("got %v, want exit code %d; it printed\n%s%s", err, exitcode.StorageHung, &out, &stderr)
 	}
 }
 

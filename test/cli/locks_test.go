@@ -8,9 +8,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/locks"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 const (
@@ -83,14 +85,15 @@ func TestAcquireBodies(t *testing.T) {
 
 func TestAcquireSendsTheWaitTime(t *testing.T) {
 	url, requests := fakeServer(t, respondWith(409, problemType, held))
-	doubledutch(t, "acquire", "db", "--wait", "5s", "--server", url).check(exitcode.Held, "held")
+	doubledutch(t, "acquire", "db", "--wait", "1h", "--server", url).check(exitcode.Held, "held")
 	var body struct{ Wait float64 }
-	if err := json.Unmarshal([]byte((<-requests).body), &body); err != nil || body.Wait > 5 || body.Wait <= 0 {
+	if err := json.Unmarshal([]byte((<-requests).body), &body); err != nil || body.Wait > 3600 || body.Wait <= 3000 {
 		t.Errorf("asked to wait %v s, %v", body.Wait, err)
 	}
 }
 
 func TestRejectionMessagesAndExitCodes(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		status     int
 		kind, body string
@@ -118,7 +121,7 @@ func TestRejectionMessagesAndExitCodes(t *testing.T) {
 		t.Run(fmt.Sprint(tt.status, tt.want), func(t *testing.T) {
 			t.Parallel() // some cases retry until --timeout
 			url, _ := fakeServer(t, respondWith(tt.status, tt.kind, tt.body))
-			r := doubledutch(t, "acquire", "db", "--timeout", "3", "--server", url).check(tt.code, tt.want)
+			r := doubledutch(t, "acquire", "db", "--server", url).checkAtTimeout("--timeout", tt.code, tt.want)
 			if r.out != "" {
 				t.Errorf("a rejection printed %q on standard output", r.out)
 			}
@@ -217,7 +220,7 @@ func TestPing(t *testing.T) {
 		t.Errorf("ping asked for %s", req.uri)
 	}
 	url, _ = fakeServer(t, respondWith(200, "text/html", "<title>Back soon</title>"))
-	doubledutch(t, "ping", "--timeout", "0.2", "--server", url).check(exitcode.Unavailable, "Back soon")
+	doubledutch(t, "ping", "--server", url).checkAtTimeout("--timeout", exitcode.Unavailable, "Back soon")
 	url, _ = fakeServer(t, respondWith(503, "text/plain; charset=utf-8", "The server is not ready yet."))
 	doubledutch(t, "ping", "--server", url).check(exitcode.Unavailable, "doubledutch: The server is not ready yet.\n")
 }
@@ -258,20 +261,25 @@ func TestAcquireWithUnknownOutcomeIsRolledBack(t *testing.T) {
 		}
 	})
 	for _, args := range [][]string{{}, {"--key", aKey}} {
-		args = append([]string{"acquire", "db", "--timeout", "1", "--server", url}, args...)
-		doubledutch(t, args...).check(exitcode.Unavailable, "lost the connection to "+url)
-		asked, released := "", ""
-		for len(requests) > 0 {
-			req := <-requests
-			if req.method == http.MethodDelete {
-				released = req.header.Get("Lock-Key")
-			} else {
-				asked = string(keyInBody.FindSubmatch([]byte(req.body))[1])
+		stall.RepeatIfStalled(t, time.Second, func(timeout time.Duration) error {
+			r := doubledutch(t, append([]string{"acquire", "db", "--timeout", timeout.String(), "--server", url}, args...)...).check(exitcode.Unavailable, "")
+			asked, released := "", ""
+			for len(requests) > 0 {
+				req := <-requests
+				if req.method == http.MethodDelete {
+					released = req.header.Get("Lock-Key")
+				} else {
+					asked = string(keyInBody.FindSubmatch([]byte(req.body))[1])
+				}
 			}
-		}
-		if asked == aKey && released != "" || asked != aKey && released != asked {
-			t.Errorf("%v: it released %q", args, released)
-		}
+			if len(args) > 0 && released != "" {
+				t.Errorf("%v: it released the caller's key", args)
+			}
+			if !strings.Contains(r.stderr, "lost the connection to "+url) || len(args) == 0 && released != asked {
+				return fmt.Errorf("%v: it asked with %q, released %q and printed %q", args, asked, released, r.stderr)
+			}
+			return nil
+		})
 	}
 }
 

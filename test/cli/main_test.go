@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -24,6 +25,7 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // runMainVariable makes the test binary run the command line instead of the tests.
@@ -35,6 +37,7 @@ func TestMain(m *testing.M) {
 	}
 	prereq.ShortTests("TestVersion", "TestHelpListsTheExitCodes", "TestServeWithAPIKey",
 		"TestServeKeepsLocksOverRestarts", "TestTaskCommands", "TestBackupFiles", "TestClusterOfThree")
+	prereq.Parallel(4)
 	closedAddress = harness.ClosedAddresses(2)
 	os.Exit(m.Run())
 }
@@ -111,6 +114,21 @@ func (p *program) check(code int, contains string) result {
 	if r.code != code || !strings.Contains(r.out+r.stderr, contains) {
 		p.t.Errorf("%q: got exit code %d, want %d and output with %q; output:\n%s%s", p.args, r.code, code, contains, r.out, r.stderr)
 	}
+	return r
+}
+
+// checkAtTimeout is check for a command that tries until the timeout in flag is over, and must have got
+// a response by then.
+func (p *program) checkAtTimeout(flag string, code int, contains string) (r result) {
+	p.t.Helper()
+	args := slices.Clip(p.args)
+	stall.RepeatIfStalled(p.t, 500*time.Millisecond, func(timeout time.Duration) error {
+		p.args = append(args, flag, timeout.String())
+		if r = p.run(); r.code != code || !strings.Contains(r.out+r.stderr, contains) {
+			return fmt.Errorf("%q: got exit code %d, want %d and output with %q; output:\n%s%s", p.args, r.code, code, contains, r.out, r.stderr)
+		}
+		return nil
+	})
 	return r
 }
 

@@ -3,23 +3,30 @@ package cli_test
 import (
 	"bufio"
 	"bytes"
+	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 func TestTaskCommands(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
 	s.client("task", "show", "job").check(exitcode.Failure, `no record of the task "job"`)
-	r := s.client("task", "claim", "job", "--max-attempts", "2", "--owner", "one", "--ttl", "1m").check(exitcode.OK, `claimed "job": fencing token `)
+	r := s.client("task", "claim", "job", "--max-attempts", "2", "--owner", "one", "--ttl", "1h").check(exitcode.OK, `claimed "job": fencing token `)
 	key := strings.TrimSpace(r.out)
 	if len(key) != 32 {
 		t.Errorf("standard output is %q, want the key alone", r.out)
@@ -137,7 +144,7 @@ func TestElection(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, func() bool { return strings.HasPrefix(out.String(), "-\n") })
-	campaign := s.client("elect", "scheduler", "--owner", "one", "--value", "here", "--ttl", "5s").command(t.Context())
+	campaign := s.client("elect", "scheduler", "--owner", "one", "--value", "here", "--ttl", "1h").command(t.Context())
 	var token, stderr bytes.Buffer
 	campaign.Stdout, campaign.Stderr = &token, &stderr
 	if err := campaign.Start(); err != nil {
@@ -193,73 +200,123 @@ func TestElectionSurvivesARestart(t *testing.T) {
 	}
 }
 
+// campaign is a running "elect" for the election "e".
+type campaign struct {
+	cmd    *exec.Cmd
+	output *os.File // its standard output and standard error, after the fencing token
+}
+
+// elect starts a campaign, and waits until it has won. That fails if the machine is too slow for the TTL.
+func (r *server) elect(ttl time.Duration, flags ...string) (*campaign, error) {
+	r.t.Helper()
+	output, input, err := os.Pipe()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
+	c := &campaign{r.client(append([]string{"elect", "e", "--ttl", ttl.String()}, flags...)...).command(ctx), output}
+	c.cmd.Stdout, c.cmd.Stderr = input, input
+	if err := errors.Join(c.cmd.Start(), input.Close()); err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { cancel(); c.code(); _ = output.Close() })
+	if line := c.readLine(); line != "1\n" {
+		return nil, fmt.Errorf("elect printed %q, want the fencing token", line)
+	}
+	return c, nil
+}
+
+// readLine reads no more than one line.
+func (c *campaign) readLine() string {
+	line, _ := bufio.NewReader(iotest.OneByteReader(c.output)).ReadString('\n')
+	return line
+}
+
+// code waits for the campaign to exit.
+func (c *campaign) code() int {
+	_ = c.cmd.Wait()
+	return c.cmd.ProcessState.ExitCode()
+}
+
+// askLeader starts a server and a campaign, and asks the leader to resign. It learns of that with its
+// next renewal.
+func askLeader(t *testing.T, ttl time.Duration, onAsk string, before func(*campaign)) (*server, *campaign, error) {
+	t.Helper()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	c, err := s.elect(ttl, "--on-ask", onAsk)
+	if err != nil {
+		return nil, nil, err
+	}
+	before(c)
+	if r := s.client("ask", "e", "--reason", "failback").run(); r.code != exitcode.OK || !strings.Contains(r.out+r.stderr, "asked") {
+		return nil, nil, fmt.Errorf("cannot ask the leader: %+v", r)
+	}
+	return s, c, nil
+}
+
 func TestElectExitsWhenLeadershipIsLost(t *testing.T) {
 	t.Parallel()
-	s := startServer(t, doubledutch(t, "--volatile"))
-	campaign := s.client("elect", "scheduler", "--ttl", "0.3s").command(t.Context())
-	var out harness.Output
-	campaign.Stdout = &out
-	if err := campaign.Start(); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool { return strings.HasSuffix(out.String(), "\n") })
-	s.stop(os.Interrupt)
-	_ = campaign.Wait()
-	if code := campaign.ProcessState.ExitCode(); code != exitcode.NotHeld {
-		t.Errorf("unexpected exit code %d", code)
-	}
+	stall.Repeat(t, 300*time.Millisecond, func(ttl time.Duration) error {
+		s := startServer(t, doubledutch(t, "--volatile"))
+		c, err := s.elect(ttl)
+		if err != nil {
+			return err
+		}
+		s.stop(os.Interrupt)
+		if code := c.code(); code != exitcode.NotHeld {
+			t.Errorf("unexpected exit code %d", code)
+		}
+		return nil
+	})
 }
 
 func TestElectReactsToAsk(t *testing.T) {
 	t.Parallel()
-	s := startServer(t, doubledutch(t, "--volatile"))
-	for _, onAsk := range []string{"warn", "resign"} {
-		campaign := s.client("elect", onAsk, "--ttl", "9s", "--on-ask", onAsk).command(t.Context())
-		var out, stderr harness.Output
-		campaign.Stdout, campaign.Stderr = &out, &stderr
-		if err := campaign.Start(); err != nil {
-			t.Fatal(err)
-		}
-		waitFor(t, func() bool { return strings.HasSuffix(out.String(), "\n") })
-		s.client("ask", onAsk, "--reason", "failback").check(exitcode.OK, "asked")
-		waitFor(t, func() bool { return strings.Contains(stderr.String(), "failback") })
-		want, end := exitcode.NotHeld, "expired"
-		if onAsk == "warn" {
-			want, end = exitcode.OK, "released"
-			if err := campaign.Process.Signal(os.Interrupt); err != nil {
-				t.Fatal(err)
-			}
-		}
-		_ = campaign.Wait()
-		if code := campaign.ProcessState.ExitCode(); code != want {
-			t.Errorf("--on-ask %s: got exit code %d, want %d: %s", onAsk, code, want, stderr.String())
-		}
-		s.client("acquire", onAsk, "--wait", "1m").check(exitcode.OK, "acquired")
-		s.client("history", onAsk, "--json").check(exitcode.OK, `"end": "`+end+`"`)
+	for onAsk, want := range map[string]struct {
+		code int
+		end  string
+	}{"warn": {exitcode.OK, "released"}, "resign": {exitcode.NotHeld, "expired"}} {
+		t.Run(onAsk, func(t *testing.T) {
+			t.Parallel()
+			stall.RepeatIfStalled(t, 4*time.Second, func(ttl time.Duration) error {
+				s, c, err := askLeader(t, ttl, onAsk, func(*campaign) {})
+				if err != nil {
+					return err
+				}
+				if line := c.readLine(); !strings.Contains(line, "failback") {
+					return fmt.Errorf("elect printed %q, want the reason", line)
+				}
+				if onAsk == "warn" {
+					_ = c.cmd.Process.Signal(os.Interrupt)
+				}
+				if code := c.code(); code != want.code {
+					return fmt.Errorf("got exit code %d, want %d: %s", code, want.code, c.readLine())
+				}
+				s.client("acquire", "e", "--wait", "1h").check(exitcode.OK, "acquired")
+				history := s.client("history", "e", "--json").check(exitcode.OK, "").out
+				switch {
+				case strings.Contains(history, `"end": "`+want.end+`"`):
+				case onAsk == "warn": // the lease may have expired before the release
+					return fmt.Errorf("the lease was not released: %s", history)
+				default:
+					t.Errorf("the lease was not left to expire: %s", history)
+				}
+				return nil
+			})
+		})
 	}
 }
 
 // A script may read the fencing token with "elect 2>&1 | head -n 1".
 func TestElectOutlivesTheReaderOfItsOutput(t *testing.T) {
 	t.Parallel()
-	s := startServer(t, doubledutch(t, "--volatile"))
-	campaign := s.client("elect", "e", "--ttl", "9s", "--on-ask", "resign").command(t.Context())
-	output, err := campaign.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	campaign.Stderr = campaign.Stdout
-	if err := campaign.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := bufio.NewReader(output).ReadString('\n'); err != nil {
-		t.Fatal(err)
-	}
-	_ = output.Close()
-	s.client("ask", "e", "--reason", "failback").check(exitcode.OK, "asked")
-	if err := campaign.Wait(); campaign.ProcessState.ExitCode() != exitcode.NotHeld {
-		t.Errorf("got %v, want exit code %d", err, exitcode.NotHeld)
-	}
+	stall.Repeat(t, 4*time.Second, func(ttl time.Duration) error {
+		_, c, err := askLeader(t, ttl, "resign", func(c *campaign) { _ = c.output.Close() })
+		if err == nil && c.code() != exitcode.NotHeld {
+			t.Errorf("got %v, want exit code %d", c.cmd.ProcessState, exitcode.NotHeld)
+		}
+		return err
+	})
 }
 
 func TestWatch(t *testing.T) {
