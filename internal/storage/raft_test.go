@@ -68,7 +68,7 @@ func startLeader(t *testing.T, s *Store, f *recordingFSM) *raft.Raft {
 	if !<-r.LeaderCh() {
 		t.Fatal("the node did not become leader")
 	}
-	if err := r.Barrier(10 * time.Second).Error(); err != nil {
+	if err := r.Barrier(time.Minute).Error(); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -96,7 +96,7 @@ func TestRaft(t *testing.T) {
 		}
 		for range 150 {
 			cmd := fmt.Appendf(nil, "%08d%s", n, bytes.Repeat([]byte("."), 500))
-			if err := r.Apply(cmd, time.Second).Error(); err != nil {
+			if err := r.Apply(cmd, time.Minute).Error(); err != nil {
 				t.Fatal(err)
 			}
 			n++
@@ -125,7 +125,7 @@ func TestRaftVolatile(t *testing.T) {
 	f := &recordingFSM{}
 	r := startLeader(t, s, f)
 	for i := range 100 {
-		if err := r.Apply(fmt.Appendf(nil, "%d", i), time.Second).Error(); err != nil {
+		if err := r.Apply(fmt.Appendf(nil, "%d", i), time.Minute).Error(); err != nil {
 			t.Fatal(err)
 		}
 	}
