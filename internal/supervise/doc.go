@@ -33,6 +33,8 @@
 //   - Processes that a container engine, a service manager, cron or another host starts for the
 //     command are not descendants.
 //   - Processes with other privileges, for example under sudo, cannot be killed.
+//   - If /proc hides a process (hidepid), it is found only once its parent has died. Until then, only
+//     signals to the command's group reach it, and Leave does not know the session that it leads.
 //   - A process in an uninterruptible system call dies only when the call returns.
 //   - If the wrapper and the guardian are both stopped, or the whole system is, the command can run
 //     briefly after it resumes.
