@@ -3,6 +3,7 @@
 package run
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -11,23 +12,24 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // startBeforeTimeLimit returns a run that has reached the state which a test needs before its time
 // limit. start must start it with the given --max-runtime, and isReady must report that state. If the
 // machine is too slow for a limit, that job is left to time out, and another starts with a longer one.
-func startBeforeTimeLimit(t *testing.T, start func(limit time.Duration) *process, isReady func() bool) *process {
+func startBeforeTimeLimit(t *testing.T, start func(limit time.Duration) *process, isReady func() bool) (p *process) {
 	t.Helper()
-	for limit := time.Second; limit < hangTimeout; limit *= 2 {
+	stall.Repeat(t, 2*time.Second, func(limit time.Duration) error {
 		began := time.Now()
-		p := start(limit)
+		p = start(limit)
 		eventually(t, "the job is ready", func() bool { return isReady() || time.Since(began) >= limit })
-		if time.Since(began) < limit {
-			return p
+		if time.Since(began) >= limit {
+			return errors.New("the job was not ready before its time limit")
 		}
-	}
-	t.Fatal("the job never became ready")
-	return nil
+		return nil
+	})
+	return p
 }
 
 // The whole error is matched, so it has no room for a process's arguments, which may be secret, or for
