@@ -87,6 +87,11 @@ def of_runner(runner: object) -> list[Any]:
     return [resource for resource in _resources.copy() if resource._runner is runner]
 
 
+def is_exiting() -> bool:
+    """Returns whether the cleanup at exit has begun."""
+    return _exiting
+
+
 def block_if_exiting() -> None:
     """Blocks a daemon thread forever once the process is exiting. Called around each request."""
     if _exiting and threading.current_thread().daemon:

@@ -35,7 +35,7 @@ def before_handler(frames: list[FrameType]) -> list[FrameType]:
     return frames
 
 
-_WAITING = frozenset(("socket", "ssl", "threading"))
+_WAITING = frozenset(("socket", "ssl", "threading", "concurrent.futures._base"))
 """Standard library modules in which a thread can block on behalf of the client."""
 
 

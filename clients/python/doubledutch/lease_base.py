@@ -281,5 +281,8 @@ class HeldTask(Expiring):
         self.attempt: int = acquired.fields["attempt"]
         self.slot: dict[str, str] | None = acquired.fields.get("slot")
 
+    def _is_released(self) -> bool:
+        return self._ended or (self._renewal is not None and self._renewal.ended_during_report is not None)
+
     def _release_request(self) -> Request:
         return protocol.release(self.key)

@@ -170,8 +170,9 @@ class Transport:
                 is_sent = True
                 while not reader.complete:
                     reader.feed(pooled.receive(deadline))
-            except (OSError, WireError) as error:
-                if is_interruption(error):
+            except BaseException as error:
+                if not isinstance(error, (OSError, WireError)) or is_interruption(error):
+                    pooled.close()
                     raise
                 if not (is_sent and isinstance(error, (socket.timeout, TimeoutError))):
                     pooled.close()
