@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
-import { HeldError, LeaseLostError, RefusedError, TaskUnsettledError, UnavailableError, UnknownOutcomeError } from "../src/errors.js";
+import { HeldError, LeaseLostError, LeaseReleasedError, RefusedError, TaskUnsettledError, UnavailableError, UnknownOutcomeError } from "../src/errors.js";
 import { uptimeClock } from "../src/node/platform.js";
 import { suspendAwareClock, TransportError } from "../src/platform.js";
 import { type SimResponse, type Network, perfect, problem, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
@@ -177,6 +177,30 @@ describe("retries", () => {
 			const done = world.run(new SimClient(world.platform(network)).once("n", () => ++runs, options));
 			await (thrown ? assert.rejects(done, thrown) : done);
 			assert.deepEqual([runs, keys.size], [thrown ? 0 : 1, statuses.length]);
+		});
+	}
+});
+
+describe("work that outlives a failed task is aborted during a long report", () => {
+	for (const [what, renewal, reason, before] of [
+		["as released, by the renewal that finds the claim ended", problem(409, "not_claimant"), LeaseReleasedError, 11_000],
+		["as lost, at the deadline", problem(503, "unavailable"), LeaseLostError, 30_000],
+	] as const) {
+		it(what, async () => {
+			const world = new World();
+			const network: Network = (request) => {
+				const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
+				if (request.url.endsWith("/renew")) return Promise.resolve(replyOf(renewal));
+				if (request.url.endsWith("/fail")) return world.sleep(40_000).then(() => replyOf({ status: 200, body: { status: "open" } }));
+				return Promise.resolve(replyOf({ status: 200, body: { key, status: "claimed", ttl: 30, expires_in: 30 } }));
+			};
+			const aborts: { at: number; why: unknown }[] = [];
+			const task = new SimClient(world.platform(network), { tryTimeout: "1h", retryTimeout: "1h" }).once("t", (_, signal) => {
+				signal.addEventListener("abort", () => aborts.push({ at: world.now, why: signal.reason }));
+				throw new RangeError("one of several parallel steps has failed");
+			});
+			await assert.rejects(world.run(task), RangeError);
+			assert.ok(aborts[0]?.why instanceof reason && aborts[0].at < before, JSON.stringify(aborts));
 		});
 	}
 });
