@@ -63,6 +63,10 @@ def blocker(by: doubledutch.Blocker | None) -> Json | None:
     return None if by is None else {"name": by.name, "owner": by.owner, "queued": by.queued}
 
 
+class TaskError(Exception):
+    """The error of a task's function that is told to fail."""
+
+
 class Driver:
     """Each `op_` method handles one operation, and takes the request's fields as arguments."""
 
@@ -196,23 +200,37 @@ class Driver:
         head_starts = [waiter.head_start for waiter in state.queue]
         return {"held": state.held, "tree": state.tree, "head_starts": head_starts, "blocked_by": blocker(state.blocked_by)}
 
-    async def op_once(self, client: str, name: str, result: Any, hang: bool = False, **options: Any) -> Json:
-        reply: Json = {}
+    async def op_once(
+        self, client: str, name: str, result: Any = None, hang: bool = False, progress: str = "", fail: str = "", **options: Any
+    ) -> Json:
+        reply: Json = {"told_of_loss": False}
+
+        def end() -> Any:
+            reply["ran"] = True
+            if fail:
+                raise TaskError(fail)
+            return result
 
         def function() -> Any:
-            reply["ran"] = True
+            if progress:
+                doubledutch.current_claim().progress(progress)
             while hang:
                 doubledutch.current_claim().check()
                 time.sleep(0.1)
-            return result
+            return end()
 
         async def coroutine() -> Any:
+            if progress:
+                await aio.current_claim().progress(progress)
             if hang:
                 await asyncio.Event().wait()  # the loss of the claim cancels it
-            return function()
+            return end()
 
-        once = self._handles[client].once(name, **options)
-        done = await self._call(once.run, coroutine if self._is_async else function)
+        once = self._handles[client].once(name, on_lost=lambda _: reply.update(told_of_loss=True), **options)
+        try:
+            done = await self._call(once.run, coroutine if self._is_async else function)
+        except TaskError:
+            return {**reply, "failed": True}
         return {**reply, "result": done.result, "outdated_by": done.outdated_by}
 
 

@@ -30,6 +30,7 @@ const DURATIONS: Readonly<Record<string, string>> = {
 	max_hold: "maxHold",
 	wait: "wait",
 	every: "every",
+	keep: "keep",
 	start_within: "startWithin",
 	overdue_after: "overdueAfter",
 	lock_delay: "lockDelay",
@@ -46,6 +47,7 @@ function optionsOf(fields: Json): Json {
 		if (name === "wait" && value === -1) continue;
 		if (duration) options[duration] = `${String(value)}s`;
 		else if (name === "mode") options["shared"] = value === "shared";
+		else if (name === "max_attempts") options["maxAttempts"] = value;
 		else if (PLAIN.includes(name)) options[name] = value;
 		else throw new Unsupported(`unknown field ${name}`);
 	}
@@ -149,15 +151,24 @@ const OPERATIONS: Readonly<Record<string, (client: unknown, fields: Json) => unk
 		const { held, tree, queue, blockedBy } = await get(clients, client).get(name as string);
 		return { held, tree, blocked_by: blockedBy, head_starts: queue.map((waiter) => waiter.headStartMs / 1000) };
 	},
-	async once(client, { name, result, hang, ...fields }) {
-		const reply: Json = {};
+	async once(client, { name, result, hang, progress, fail, ...fields }) {
+		const reply: Json = { told_of_loss: false };
+		const failure = new Error(fail as string | undefined);
 		const work = async (claim: dd.Claim) => {
 			reply["ran"] = true;
+			claim.signal.addEventListener("abort", () => (reply["told_of_loss"] = claim.signal.reason instanceof dd.LeaseLostError));
+			if (progress) await claim.progress(progress as string);
+			if (fail) throw failure;
 			if (hang) await once(claim.signal, "abort").then(() => claim.check());
 			return result as string;
 		};
-		const done = await get(clients, client).once(name as string, work, optionsOf(fields));
-		return { ...reply, result: done.result, outdated_by: done.outdatedBy };
+		try {
+			const done = await get(clients, client).once(name as string, work, optionsOf(fields));
+			return { ...reply, result: done.result, outdated_by: done.outdatedBy };
+		} catch (error) {
+			if (error !== failure) throw error;
+			return { ...reply, failed: true };
+		}
 	},
 };
 

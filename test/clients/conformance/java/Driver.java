@@ -32,6 +32,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BiConsumer;
 
@@ -196,15 +197,29 @@ public final class Driver {
 		if (request.containsKey("start_within")) task.startWithin(duration(request.remove("start_within")));
 		if (request.containsKey("overdue_after")) task.overdueAfter(duration(request.remove("overdue_after")));
 		if (request.containsKey("max_hold")) task.maxHold(duration(request.remove("max_hold")));
+		if (request.containsKey("ttl")) task.ttl(duration(request.remove("ttl")));
+		if (request.containsKey("keep")) task.keep(duration(request.remove("keep")));
+		if (request.containsKey("max_attempts")) task.maxAttempts(integer(request.remove("max_attempts")));
 		Object result = request.remove("result");
+		Object progress = request.remove("progress");
+		Object failure = request.remove("fail");
 		boolean hangs = request.remove("hang") != null;
-		Done done = task.once(claim -> {
-			reply.put("ran", true);
-			for (; hangs; LockSupport.parkNanos(100_000_000)) claim.check();
-			return result;
-		});
-		reply.put("result", done.result());
-		done.outdatedBy().ifPresent(newer -> reply.put("outdated_by", newer));
+		AtomicBoolean isToldOfLoss = new AtomicBoolean();
+		try {
+			Done done = task.once(claim -> {
+				reply.put("ran", true);
+				claim.onLost(lost -> isToldOfLoss.set(true));
+				if (progress != null) claim.progress((String) progress);
+				for (; hangs; LockSupport.parkNanos(100_000_000)) claim.check();
+				if (failure != null) throw new IOException((String) failure);
+				return result;
+			});
+			reply.put("result", done.result());
+			done.outdatedBy().ifPresent(newer -> reply.put("outdated_by", newer));
+		} catch (IOException e) {
+			reply.put("failed", true);
+		}
+		reply.put("told_of_loss", isToldOfLoss.get());
 	}
 
 	private static void connect(Map<String, Object> request) throws IOException, GeneralSecurityException {

@@ -2,25 +2,30 @@
 
 - name: renewal while the shared pools are full
   application: true
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 10, lease: l}
+    - {op: acquire, lock: $b, ttl: 3600, lease: long}
     - {op: fill_pools}
     - {op: kill_connections, count: 0, kind: reset} # the renewal needs a name lookup
-    - {op: rival, name: $a, wait: 12, want: held}
+    - {op: pause, after: 12}
+    - {op: state, name: $a, want: {held: true}}
     - {op: check, lease: l}
-    - {op: release, lease: l}
-    - {op: state, name: $a, want: {held: false}, within: 0}
+    - {op: release, lease: long}
+    - {op: state, name: $b, want: {held: false}}
 
 - name: loss is reported while the shared pools are full
   application: true
+  client: {try_timeout: 3600, retry_timeout: 3600}
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 4, lease: l}
     - {op: fill_pools}
     - {op: fault, kind: silent}
-    - {op: await_loss, lease: l, within: 4}
+    - {op: await_loss, lease: l}
 
 - name: SIGTERM releases nothing while a child process works
   application: true
   steps:
-    - {op: terminate_during_work, name: $a, ttl: 600, want: other, says: [cannot read from the driver]}
+    - {op: terminate_during_work, name: $a, ttl: 3600, want: other, says: [cannot read from the driver]}
     - {op: rival, name: $a, wait: 5, want: held}

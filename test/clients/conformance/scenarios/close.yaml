@@ -3,7 +3,7 @@
 - name: never releases a lock
   forms: [lock, names, any]
   steps:
-    - {op: acquire, lock: $a, ttl: 600}
+    - {op: acquire, lock: $a, ttl: 3600}
     - {op: close}
     - {op: close}
     - {op: rival, name: $a, want: held}
@@ -31,18 +31,20 @@
   forms: [lock, names, any]
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, wait: -1, lease: waiter, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, wait: -1, lease: waiter, background: true}
     - {op: state, name: $a, want: {queue_length: 1}}
     - {op: close}
     - {op: await, lease: waiter, want: closed}
-    - {op: state, name: $a, want: {queue_length: 0}, within: 0}
+    - {op: state, name: $a, want: {queue_length: 0}}
 
 - name: holders keep renewing and later calls work
   close: reusable
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 5, lease: l}
     - {op: close}
-    - {op: acquire, lock: $a, wait: 6, want: held}
+    - {op: pause, after: 6}
+    - {op: inspect, name: $a, want: {held: true}}
     - {op: check, lease: l}
     - {op: release, lease: l}
     - {op: inspect, name: $a, want: {held: false}}

@@ -4,9 +4,10 @@
 - name: new secret after a 401
   routes: &all [http1, http2, http1-proxy, http2-proxy]
   env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
     - {op: fault, kind: hold, method: POST, times: 1}
-    - {op: acquire, lock: $a, ttl: 600, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, lease: l, background: true}
     - {op: fault_over}
     - {op: rotate}
     - {op: store_secret}
@@ -33,17 +34,18 @@
 
     - {op: release, lease: l}
     - {op: revoke}
-    - {op: acquire, lock: $a, wait: 60, want: rejected, within: 0}
-    - {op: acquire, lock: $a, wait: 60, want: rejected, within: 0}
+    - {op: acquire, lock: $a, wait: 3600, want: rejected}
+    - {op: acquire, lock: $a, wait: 3600, want: rejected}
     - {op: requests_after_401, at_most: 0}
 
 - name: renewed certificate after a 401
   routes: *all
   certificate: valid
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
     - {op: inspect, name: $a}
     - {op: fault, kind: hold, method: POST, times: 1}
-    - {op: acquire, lock: $a, ttl: 600, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, lease: l, background: true}
     - {op: fault_over}
     - {op: renew_certificate}
     - {op: reload_certificate}
@@ -53,23 +55,26 @@
     - {op: requests_after_401, at_most: 0}
 
     - {op: reject_certificates}
-    - {op: acquire, lock: $a, wait: 60, want: rejected|unavailable|unknown, says: [client certificate], within: 0}
+    - {op: acquire, lock: $a, wait: 3600, want: rejected|unavailable|unknown, says: [client certificate]}
 
 - name: expired certificate
   routes: *all
   certificate: expired
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
-    - {op: acquire, lock: $a, wait: -1, want: rejected|unavailable, says: [client certificate, expired], within: 0}
+    - {op: acquire, lock: $a, wait: -1, want: rejected|unavailable, says: [client certificate, expired]}
 
 - name: certificate for servers only
   routes: [http1, http2-proxy]
   certificate: server_only
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
-    - {op: acquire, lock: $a, wait: -1, want: rejected|unavailable, says: [client certificate], within: 0}
+    - {op: acquire, lock: $a, wait: -1, want: rejected|unavailable, says: [client certificate]}
 
 - name: holder leaves a silent connection
   routes: *all
   servers: [healthy]
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 9, wait: 60, lease: l}
     - {op: kill_connections, count: 4, kind: silent}
@@ -80,6 +85,7 @@
 - name: waiter leaves a silent connection
   routes: *all
   servers: [healthy]
+  timed: true
   steps:
     - {op: rival, name: $a}
     - {op: acquire, lock: $a, ttl: 6, wait: -1, lease: l, background: true}

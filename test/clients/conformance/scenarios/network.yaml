@@ -3,8 +3,9 @@
 - name: dead pooled connections
   each: [silent, reset]
   client: {try_timeout: 2, retry_timeout: 60}
+  timed: true
   steps:
-    - {op: acquire, lock: $a, ttl: 600, lease: l}
+    - {op: acquire, lock: $a, ttl: 3600, lease: l}
     - {op: kill_connections, count: 8, kind: "{each}"}
     - {op: inspect, name: $a, want: {held: true}}
     - {op: release, lease: l}
@@ -26,9 +27,10 @@
 
 - name: acquire whose responses are all lost is rolled back
   client: {try_timeout: 2}
+  timed: true
   steps:
     - {op: fault, kind: lose_response, method: POST}
-    - {op: acquire, lock: $a, ttl: 600, want: unknown}
+    - {op: acquire, lock: $a, ttl: 3600, want: unknown}
     - {op: state, name: $a, want: {held: false}}
 
 - name: one foreign response is retried
@@ -46,6 +48,7 @@
 - name: foreign 200 is not a grant
   servers: [page_200]
   client: {try_timeout: 2}
+  timed: true
   steps:
     - {op: acquire, lock: $a, want: unknown, says: ["200", Back soon]}
 
@@ -57,6 +60,7 @@
     - {op: inspect, name: $a, want: unavailable|unknown}
 
 - name: foreign 200 is not a renewal
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 4, lease: l}
     - {op: fault, kind: json_200}
@@ -66,17 +70,19 @@
 - name: proxy error page 502
   servers: [page_502]
   client: {try_timeout: 2}
+  timed: true
   steps:
     - {op: acquire, lock: $a, want: unknown, says: ["502", No healthy upstream]}
 
 - name: proxy error page 403
   servers: [page_403]
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
-    - {op: acquire, lock: $a, wait: 60, want: rejected, says: ["403", Blocked by policy], within: 0}
+    - {op: acquire, lock: $a, wait: 3600, want: rejected, says: ["403", Blocked by policy]}
 
 - name: release waits for a slow server
   steps:
-    - {op: acquire, lock: $a, ttl: 600, lease: l}
+    - {op: acquire, lock: $a, ttl: 3600, lease: l}
     - {op: fault, kind: slow, method: DELETE, delay: 2.5}
     - {op: release, lease: l}
     - {op: state, name: $a, want: {held: false}}

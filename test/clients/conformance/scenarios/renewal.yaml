@@ -5,6 +5,7 @@
 - name: slow responses
   idle: true
   client: {try_timeout: 1}
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 15, wait: 60, lease: l}
     - {op: fault, kind: slow_response, delay: 2}
@@ -15,6 +16,7 @@
   idle: true
   servers: [healthy, no_leader]
   client: {try_timeout: 1}
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 15, wait: 60, lease: l}
     - {op: fault, server: 1}
@@ -27,6 +29,7 @@
   idle: true
   servers: [healthy, no_leader]
   client: {try_timeout: 1}
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 15, wait: 60, lease: l}
     - {op: fault, server: 1, kind: slow_response, delay: 1.2}
@@ -39,6 +42,7 @@
 - name: validity counts from the attempt that succeeded
   idle: true
   client: {try_timeout: 1}
+  timed: true
   steps:
     - {op: acquire, lock: $a, ttl: 9, wait: 60, lease: l}
     - {op: fault, kind: slow_response, delay: 3.5, path: /renew, times: 1, then: silent}
@@ -48,13 +52,14 @@
 - name: slow session learns of a force-release
   idle: true
   client: {try_timeout: 1.5}
+  timed: true
   steps:
     - {op: open_session, session: s, ttl: 15}
     - {op: acquire, session: s, lock: $kept, wait: 60, lease: kept}
     - {op: acquire, session: s, lock: $a, wait: 60, lease: a}
     - {op: fault, kind: slow_response, delay: 4}
     - {op: break, name: $a}
-    - {op: await_loss, lease: a, within: 17}
+    - {op: await_loss, lease: a}
     - {op: check, lease: kept}
     - {op: fault}
     - {op: end_session, session: s}

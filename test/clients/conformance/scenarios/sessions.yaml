@@ -3,6 +3,7 @@
 
 - name: lock of a failed acquire is released after an outage
   client: {retry_timeout: 2}
+  timed: true
   steps:
     - {op: open_session, session: s, ttl: 15}
     - {op: acquire, session: s, lock: $kept, lease: kept}
@@ -17,6 +18,7 @@
 
 - name: wait that a stopping server has ended is released
   client: {retry_timeout: 2}
+  timed: true
   steps:
     - {op: open_session, session: s, ttl: 15}
     - {op: acquire, session: s, lock: $kept, lease: kept}
@@ -29,6 +31,7 @@
 
 - name: unconfirmed release is retried after an outage
   client: {retry_timeout: 2}
+  timed: true
   steps:
     - {op: open_session, session: s, ttl: 15}
     - {op: acquire, session: s, lock: $kept, lease: kept}
@@ -43,6 +46,7 @@
 
 - name: own key is not released after a failed acquire
   client: {retry_timeout: 2}
+  timed: true
   steps:
     - {op: open_session, session: s, ttl: 15}
     - {op: fault, kind: lose_grants}
@@ -56,6 +60,7 @@
 
 - name: own key of an unconfirmed release can acquire again
   client: {retry_timeout: 2}
+  timed: true
   steps:
     - {op: open_session, session: s, ttl: 15}
     - {op: acquire, session: s, lock: $a, lease: first, key: "{key}"}
@@ -72,6 +77,7 @@
 - name: acquire that arrives late is released
   idle: true
   client: {try_timeout: 2}
+  timed: true
   steps:
     - {op: open_session, session: s, ttl: 15}
     - {op: fault, kind: strand, method: POST, path: $a}

@@ -5,7 +5,7 @@
   each: [page_302, page_401, page_403, page_404, page_521]
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, ttl: 9, wait: -1, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, wait: -1, lease: l, background: true}
     - {op: responded, method: POST, status: 202}
     - {op: fault, kind: "{each}", method: POST, times: 3, disconnect: true}
     - {op: fault_over}
@@ -49,7 +49,7 @@
   steps:
     - {op: rival, name: $a}
     - {op: rival, name: $e}
-    - {op: acquire, lock: $a, ttl: 120, wait: -1, lease: waiter, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, wait: -1, lease: waiter, background: true}
     - {op: campaign, name: $e, lease: candidate, background: true}
     - {op: responded, method: POST, path: $a, status: 202}
     - {op: responded, method: POST, path: $e, status: 202}
@@ -63,17 +63,19 @@
 - name: explicit retry timeout bounds a waiter
   client: {retry_timeout: 5}
   servers: [healthy]
+  timed: true
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, ttl: 120, wait: -1, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, wait: -1, lease: l, background: true}
     - {op: responded, method: POST, status: 202}
     - {op: fault, kind: page_404, disconnect: true}
-    - {op: await, lease: l, want: unavailable|unknown, within: 12}
+    - {op: await, lease: l, want: unavailable|unknown}
 
 # The server works throughout, but no long poll ends for longer than the retry timeout.
 - name: interrupted polls are no outage
   client: {retry_timeout: 4}
   servers: [healthy]
+  timed: true
   steps:
     - {op: rival, name: $a}
     - {op: claim, name: $t, key: "{key}"}
@@ -92,6 +94,7 @@
 - name: time in the queue is not part of the retry timeout
   client: {retry_timeout: 4}
   servers: [healthy]
+  timed: true
   steps:
     - {op: rival, name: $a}
     - {op: fault, kind: slow, method: POST}
@@ -104,7 +107,7 @@
   servers: [healthy]
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, ttl: 60, wait: -1, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, wait: -1, lease: l, background: true}
     - {op: responded, method: POST, status: 202}
     - {op: fault, kind: silent, method: POST, times: 2}
     - {op: fault_over}
@@ -114,7 +117,7 @@
 - name: later call is a release
   each: [page_404, unauthorized]
   steps:
-    - {op: acquire, lock: $a, ttl: 600, lease: l}
+    - {op: acquire, lock: $a, ttl: 3600, lease: l}
     - {op: fault, kind: "{each}", method: DELETE, times: 2}
     - {op: release, lease: l}
     - {op: state, name: $a, want: {held: false}}
@@ -127,38 +130,42 @@
     - {op: task_state, name: $t, want: {status: done}}
 
 - name: later call is a new acquire
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
     - {op: inspect, name: $a}
     - {op: fault, kind: page_404, times: 2}
     - {op: acquire, lock: $a, wait: 60}
     - {op: fault, kind: unauthorized, method: POST}
-    - {op: acquire, lock: $b, wait: 60, want: rejected, within: 0}
+    - {op: acquire, lock: $b, wait: 3600, want: rejected}
 
 - name: first contact with another service
   each: [page_401, page_404]
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
     - {op: fault, kind: "{each}"}
-    - {op: acquire, lock: $a, wait: -1, want: rejected, says: ["40"], within: 0}
-    - {op: campaign, name: $e, lease: l, want: rejected, within: 0}
-    - {op: watch, name: $a, want: rejected, within: 0}
+    - {op: acquire, lock: $a, wait: -1, want: rejected, says: ["40"]}
+    - {op: campaign, name: $e, lease: l, want: rejected}
+    - {op: watch, name: $a, want: rejected}
 
 - name: first contact fails over from another service
   servers: [page_404, healthy]
+  timed: true
   steps:
     - {op: acquire, lock: $a, within: 0}
 
 - name: first contact with a wrong credential
   env: ["DOUBLEDUTCH_API_KEY=wrong-{api_key}"]
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
-    - {op: acquire, lock: $a, wait: -1, want: rejected, within: 0}
-    - {op: campaign, name: $e, lease: l, want: rejected, within: 0}
-    - {op: watch, name: $a, want: rejected, within: 0}
+    - {op: acquire, lock: $a, wait: -1, want: rejected}
+    - {op: campaign, name: $e, lease: l, want: rejected}
+    - {op: watch, name: $a, want: rejected}
 
 - name: wait survives a rotation
   env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, ttl: 60, wait: -1, lease: l, background: true}
+    - {op: acquire, lock: $a, ttl: 3600, wait: -1, lease: l, background: true}
     - {op: responded, method: POST, status: 202}
     - {op: rotate}
     - {op: responded, method: POST, status: 401}
@@ -168,14 +175,17 @@
 
 - name: revocation ends a wait after one TTL
   env: ["DOUBLEDUTCH_API_KEY_FILE={secret_file}"]
+  timed: true
+  client: {try_timeout: 3600, retry_timeout: 3600}
   steps:
     - {op: rival, name: $a}
     - {op: acquire, lock: $a, ttl: 2, wait: -1, lease: l, background: true}
     - {op: responded, method: POST, status: 202}
     - {op: revoke}
-    - {op: await, lease: l, want: rejected, within: 4}
+    - {op: await, lease: l, want: rejected}
 
 - name: wait that ends with an auth error releases its lock key
+  timed: true
   steps:
     - {op: rival, name: $a}
     - {op: acquire, lock: $a, ttl: 3, wait: -1, lease: l, background: true}
