@@ -64,6 +64,17 @@ func (s scenario) doubled() scenario {
 	return s
 }
 
+// warmUp makes a request with another client, which has no time limit. A new JVM needs seconds of CPU
+// time for its first one, which would count against the scenario's short limits without being a stall.
+func (r *run) warmUp(connect request) {
+	other, connect := *r, maps.Clone(connect)
+	other.name += "#warm-up"
+	connect["try_timeout"], connect["retry_timeout"] = 3600, 3600
+	for _, step := range []request{connect, {"op": "inspect", "name": "any-lock"}, {"op": "close"}} {
+		check(r.t, other.step("warm-up", step))
+	}
+}
+
 // measureStall keeps timing a wake-up of this process and a round trip to the driver and the server.
 // stop returns the longest of these times, including the one in progress.
 func (r *run) measureStall() (stop func() time.Duration) {
