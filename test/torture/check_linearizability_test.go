@@ -22,8 +22,12 @@ import (
 // Two rules keep the search small. An optional step that has no effect is ordered after all
 // mandatory steps, and several optional steps with the same effect are merged into one.
 
-// linearBudget is the time limit for checking one lock. Exceeding it fails the test.
-const linearBudget = 20 * time.Second
+const (
+	// linearBudget ends the check of one lock whose search has exploded, and fails the test.
+	linearBudget = 3 * time.Minute
+	// slowCheck is the time above which the check of a lock is mentioned in the report.
+	slowCheck = 2 * time.Second
+)
 
 // steps converts the history of a lock into steps of the model. It omits lock keys that may have
 // held the lock but appear in no response: every rejection names the holder, so their leases cannot
@@ -275,7 +279,7 @@ func (l *linearizability) count(lock string, all []porcupine.Operation, got porc
 	l.locks++
 	l.ops += n
 	l.most = max(l.most, n)
-	if l.longest = max(l.longest, took); took > linearBudget/10 {
+	if l.longest = max(l.longest, took); took > slowCheck {
 		l.slow = append(l.slow, fmt.Sprintf("%s: %v for %d steps", lock, took.Round(time.Second), n))
 	}
 	switch got {

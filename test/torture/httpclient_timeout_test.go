@@ -6,11 +6,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/memnet"
 )
 
 const timeoutStep = 50 * time.Millisecond
@@ -38,14 +40,21 @@ func withResponseTimeout(ctx context.Context, d time.Duration) (context.Context,
 // The timeout must produce the error that checkResponses looks for. Otherwise a hung node would go
 // unnoticed.
 func TestSilentNodeViolatesLiveness(t *testing.T) {
-	t.Parallel()
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
-	defer silent.Close()
-	h := newHistory()
-	c := newClients(&endpoints{urls: map[string]string{"n1": silent.URL}}, h)
-	c.http = silent.Client() // it has no dial timeout
-	o := c.do(t.Context(), &op{Node: "n1", Kind: read, Lock: "db"})
-	if wrong := checkHistory(h); len(wrong) != 1 || !strings.HasPrefix(wrong[0], "L1") {
-		t.Errorf("got violations %q for %v, want one of L1", wrong, o)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var network memnet.Network
+		listener, err := network.Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		silent := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })}
+		go func() { _ = silent.Serve(listener) }()
+		defer func() { _ = silent.Close() }()
+		h := newHistory()
+		c := newClients(&endpoints{urls: map[string]string{"n1": "http://" + listener.Addr().String()}}, h)
+		c.http = &http.Client{Transport: &http.Transport{DialContext: network.DialContext}}
+		o := c.do(t.Context(), &op{Node: "n1", Kind: read, Lock: "db"})
+		if wrong := checkHistory(h); len(wrong) != 1 || !strings.HasPrefix(wrong[0], "L1") {
+			t.Errorf("got violations %q for %v, want one of L1", wrong, o)
+		}
+	})
 }

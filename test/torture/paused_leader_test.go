@@ -3,32 +3,65 @@
 package torture
 
 import (
+	"fmt"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 // maxFailoverPause is longer than an election, but shorter than the timeout of a silent connection.
 const maxFailoverPause = 2 * time.Second
 
 // TestFailoverFromPausedLeader pauses the leader's process, whose connections stay open. Clients of
-// the other nodes must wait only for the election, not for a response from the old leader. The
-// machine may be slow, so one success in several attempts is enough.
+// the other nodes must wait only for the election, not for a response from the old leader. Elections
+// are random, and repeated split votes can take longer, so the limit applies to the median of five.
 func TestFailoverFromPausedLeader(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "doubledutch")
 	if err := harness.Build(program); err != nil {
 		t.Fatal(err)
 	}
 	p := newLocalCluster(t, program)
-	var waits []float64
-	for range 6 {
-		leader := p.leader()
-		waits = append(waits, p.longestPause(leader, 5*time.Second, func() { p.stall(leader, 4*time.Second) }))
-		if waits[len(waits)-1] < float64(maxFailoverPause.Milliseconds()) {
-			return
+	locks := 0
+	awaitGrant := func(node int) {
+		err := eventually(startTimeout, func() error {
+			locks++
+			_, err := get(fmt.Sprint(p.urls[node], "/getLock/pause-", locks))
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
 	}
-	t.Errorf("clients of the followers paused for %.0f ms, want less than %v at least once", waits, maxFailoverPause)
+	failOver := func() time.Duration {
+		leader := p.leader()
+		follower := (leader + 1) % nodeCount
+		awaitGrant(follower) // opens its connections to the leader
+		pid, err := p.processes[leader].Pid()
+		if err != nil {
+			t.Fatal(err)
+		}
+		halt(pid)
+		defer func() { _ = p.processes[leader].Signal(syscall.SIGCONT) }()
+		began := time.Now()
+		awaitGrant(follower)
+		return time.Since(began)
+	}
+	stall.RepeatIfStalled(t, maxFailoverPause, func(time.Duration) error { // the limit must not grow
+		var fast, slow []time.Duration
+		for len(fast) < 3 && len(slow) < 3 { // three on one side decide the median
+			if took := failOver(); took < maxFailoverPause {
+				fast = append(fast, took)
+			} else {
+				slow = append(slow, took)
+			}
+		}
+		if len(slow) == 3 {
+			return fmt.Errorf("a client of a follower waited for %v, want a median below %v", append(fast, slow...), maxFailoverPause)
+		}
+		return nil
+	})
 }

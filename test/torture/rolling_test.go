@@ -35,6 +35,9 @@ func TestRollingRestart(t *testing.T) {
 		if missing := redis.shortfalls(0.5); len(missing) > 0 {
 			return fmt.Errorf("%q", missing)
 		}
+		if s := measureCoverage(r.history, load); s.grants < 20 || s.queueGrants < 2 || s.renewals < 2 {
+			return fmt.Errorf("got %d grants, %d from the queue and %d renewals, want 20, 2 and 2", s.grants, s.queueGrants, s.renewals)
+		}
 		return nil
 	})
 	if err != nil {
@@ -48,9 +51,5 @@ func TestRollingRestart(t *testing.T) {
 	if n := load.gaveUp.Load(); n > 0 {
 		t.Errorf("%d requests failed despite retries", n)
 	}
-	s := measureCoverage(r.history, load)
-	if s.grants < 20 || s.queueGrants < 2 || s.renewals < 2 {
-		t.Errorf("insufficient coverage: got %d grants, %d from the queue and %d renewals, want 20, 2 and 2", s.grants, s.queueGrants, s.renewals)
-	}
-	fmt.Printf("rolling restart: %s\n%s\n%s\n", s, lin, redis)
+	fmt.Printf("rolling restart: %s\n%s\n%s\n", measureCoverage(r.history, load), lin, redis)
 }

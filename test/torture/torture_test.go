@@ -16,6 +16,7 @@ import (
 
 	member "github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 var (
@@ -182,17 +183,19 @@ func (r *testRun) coverage(load *workload, inj *injector) *coverage {
 	return s
 }
 
-// checkRecovery (L2) checks that every node grants locks soon after the last fault.
+// checkRecovery (L2) checks that every node grants locks soon after the last fault. Stalls of the
+// machine do not count.
 func (r *testRun) checkRecovery() {
 	r.history.note("", "all faults undone")
-	start := time.Now()
+	const within = 10 * time.Second
+	watch := stall.Start()
 	for _, n := range r.c.nodes {
 		if err := n.awaitReady(startTimeout); err != nil {
 			r.t.Errorf("L2: %v", err)
 			return
 		}
 		w := &worker{clients: r.clients, id: "recovery", rand: rand.New(rand.NewPCG(r.seed, uint64(n.index)))}
-		err := eventually(10*time.Second-min(time.Since(start), 9*time.Second), func() error {
+		grant := func() error {
 			h := w.newLease("recovery-"+n.name, time.Second, nil)
 			o := w.op(acquire, h)
 			o.Node, o.Wait = n.name, 2
@@ -202,12 +205,17 @@ func (r *testRun) checkRecovery() {
 			h.extend(o)
 			w.release(h)
 			return nil
-		})
+		}
+		limit := max(within, watch.Running()+time.Second) // each node gets at least a second
+		err := grant()
+		for ; err != nil && watch.Running() < limit; err = grant() {
+			time.Sleep(50 * time.Millisecond)
+		}
 		if err != nil {
-			r.t.Errorf("L2: %s granted no lock within 10 s of the last fault: %v", n.name, err)
+			r.t.Errorf("L2: %s granted no lock within %v of the last fault, plus stalls of %v: %v", n.name, within, watch.Stalled(), err)
 		}
 	}
-	fmt.Printf("recovered on all nodes %.2fs after the last fault\n", time.Since(start).Seconds())
+	fmt.Printf("recovered on all nodes %.2fs after the last fault, plus stalls of %.2fs\n", watch.Running().Seconds(), watch.Stalled().Seconds())
 }
 
 // checkConvergence (S14) checks that all nodes have the same state once all leases have expired.

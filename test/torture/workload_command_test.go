@@ -16,15 +16,17 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
 )
 
 const (
 	commandLocks   = 3
 	runsOfEachLock = 2
 	// With these flags, a command's deadline precedes the expiry of its lease by an eighth of the
-	// TTL, plus the client's safety margin, plus 1 %. That leaves a busy machine 1.4 seconds to
+	// TTL, plus the client's safety margin, plus 1 %. That leaves a busy machine killMargin to
 	// kill it.
 	commandFlags = "--ttl=8s --grace=500ms --timeout=10s --leftover=kill"
+	killMargin   = 1400 * time.Millisecond
 	// exitTimeout is so generous that only a hang exceeds it.
 	exitTimeout = 60 * time.Second
 )
@@ -45,6 +47,7 @@ type commands struct {
 	ctx         context.Context
 	end         context.CancelFunc
 	ending      sync.Once
+	watch       stall.Stopwatch
 
 	mu        sync.Mutex // guards the fields below
 	count     int        // runs started
@@ -75,7 +78,7 @@ type commandRun struct {
 func startCommands(r *testRun) *commands {
 	c := &commands{
 		testRun: r, dir: filepath.Join(r.dir, "heartbeats"), rand: &lockedRand{r: rand.New(rand.NewPCG(r.seed, 1<<40))},
-		codes: map[int]int{}, tally: map[string]*tally{},
+		codes: map[int]int{}, tally: map[string]*tally{}, watch: stall.Start(),
 	}
 	err := os.Mkdir(c.dir, 0o700)
 	if err == nil {
@@ -290,7 +293,9 @@ func (c *commands) check() {
 	all := slices.Concat(heartbeats, c.intervals)
 	wrong := checkIntervals(all)
 	for _, w := range wrong {
-		c.t.Error(w.describe(c.history, all, 12*time.Second))
+		at := time.Now().Add(w.second.begin - monotonic())
+		c.t.Errorf("%s\nin the %v before the second holder began, stalls took %v",
+			w.describe(c.history, all, 12*time.Second), killMargin, c.watch.StalledBetween(at.Add(-killMargin), at))
 	}
 	for _, w := range c.wrong {
 		c.t.Error(w)
