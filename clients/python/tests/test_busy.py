@@ -43,12 +43,14 @@ class BusyTest(ServerCase):
         steps: list[str] = []
 
         async def main() -> None:
-            async with aio.Client(self.server.url).lock(self.name, ttl=2) as lease:
+            dd, loop, blocked = aio.Client(self.server.url), asyncio.get_running_loop(), [0.0]
+            dd._settings.clock = loop.time = lambda: time.monotonic() + blocked[0]  # type: ignore[method-assign]
+            async with dd.lock(self.name, ttl=3600) as lease:
 
                 def block() -> None:
-                    time.sleep(lease.remaining() + 0.1)
+                    blocked[0] += lease.remaining() + 0.1
 
-                asyncio.get_running_loop().call_soon(block)
+                loop.call_soon(block)
                 await asyncio.sleep(0.01)
                 steps.append("continued without the lock")
 
@@ -120,11 +122,14 @@ class NoReleaseOnInterruptTest(ServerCase):
     def test_cancelled_block_is_no_longer_renewed(self) -> None:
         async def main() -> None:
             with self.assertRaises(asyncio.CancelledError):
-                async with aio.Client(self.server.url).lock(self.name, ttl=2, release_on_interrupt=False):
+                async with aio.Client(self.server.url).lock(self.name, ttl=3600, release_on_interrupt=False) as lease:
                     raise asyncio.CancelledError
+            body, headers = json.dumps({"key": lease.key, "ttl": 1}).encode(), {"Content-Type": "application/json"}
+            urllib.request.urlopen(urllib.request.Request(f"{self.server.url}/v1/locks/{self.name}/renew", body, headers)).close()
             await asyncio.to_thread(eventually, "the lease ends", lambda: not self.dd.show(self.name).held)
 
-        with self.dd.events(lock=self.name) as events:
+        # If the client still renewed the lease, it would do so often enough for the new TTL.
+        with mock.patch("doubledutch.renewing.RENEW_AFTER", 1e-5), self.dd.events(lock=self.name) as events:
             asyncio.run(main())
             self.assertEqual([next(events).kind, next(events).kind], ["granted", "expired"])
 

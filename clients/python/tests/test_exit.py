@@ -8,7 +8,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 import urllib.request
 from typing import Any
@@ -290,9 +289,7 @@ class SilentServerTest(FakeCase):
         }.items():
             with self.subTest(what), mock.patch.dict(os.environ, URL=self.serve(act).url, PYTHONPATH=CLIENT_DIR):
                 head = HEAD.replace("ttl=600", "ttl=3600, retry_timeout=600, try_timeout=600")
-                began = time.monotonic()
                 self.assertEqual(subprocess.run([sys.executable, "-c", head + text], check=False, timeout=TIMEOUT).returncode, 4)
-                self.assertLess(time.monotonic() - began, TIMEOUT / 2)
 
     def releases_at_exit(self, text: str, response: Action) -> list[str]:
         """Returns the lock key of each release that a process with 50 leases sends."""

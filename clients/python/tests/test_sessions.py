@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from typing import Any
 from unittest import mock
 
 from doubledutch import Client, Unavailable
 from doubledutch.aio import Client as AsyncClient
 
-from .common import FakeCase, eventually, fast_renewals
+from .common import TIMEOUT, FakeCase, eventually
 from .fake import DROP, Action, Received, lock_server, respond
 from .test_aio import run, until
+
+TTL = 3600
 
 
 class Outage:
@@ -28,10 +31,16 @@ class Outage:
         self.held: set[str] = set()
         self.granted: set[str] = set()
         self.renewals = self.releases = 0
+        self.skipped = 0.0
+
+    def clock(self) -> float:
+        """The client's clock, on which a failed acquire takes as long as a patient client retries."""
+        return time.monotonic() + self.skipped
 
     def __call__(self, h: Received) -> Action:
         if "/sessions" in h.path:
             self.renewals += h.path.endswith("/renew")
+            h.body.setdefault("ttl", TTL)  # for the response to a renewal
         elif h.method == "DELETE":
             self.releases += 1
             if self.down:
@@ -43,6 +52,7 @@ class Outage:
             self.held.add(h.body["key"])
             self.granted.add(h.body["key"])
             if self.down:
+                self.skipped += TIMEOUT
                 return self.failure
         return lock_server(h)
 
@@ -60,16 +70,20 @@ class Outage:
 class OutageTest(FakeCase):
     def setUp(self) -> None:
         self.outage = Outage()
-        self.options: dict[str, Any] = {"ttl": 20, "retry_timeout": 0.2}
         self.url = self.serve(self.outage).url
         patches = [mock.patch(f"doubledutch.{module}.CLEANUP_TIMEOUT", 0.2) for module in ("lease", "aio.lease", "releasing")]
-        for patch in (fast_renewals(), *patches):
+        for patch in (mock.patch("doubledutch.renewing.RENEW_AFTER", 0.2 / TTL), *patches):
             patch.start()
             self.addCleanup(patch.stop)
 
+    def connect(self, kind: Any) -> Any:
+        dd = kind(self.url, ttl=TTL, retry_timeout=0.2)
+        dd._settings.clock = self.outage.clock
+        return dd
+
     def patiently(self, dd: Any) -> Any:
-        """Lifts the short retry timeout, so that a slow machine cannot fail a test's preparation."""
-        return mock.patch.object(dd._settings, "retry_timeout", 60)
+        """Lifts the short retry timeout, for a request that must reach the server on a slow machine."""
+        return mock.patch.object(dd._settings, "retry_timeout", TIMEOUT)
 
     def recover(self) -> None:
         """Ends the outage after the client's immediate attempts, and checks the session's retries."""
@@ -80,12 +94,13 @@ class OutageTest(FakeCase):
         eventually("a confirmed release is no longer retried", self.outage.is_quiet)
 
     def test_failed_acquire(self) -> None:
-        dd = Client(self.url, **self.options)
+        dd = self.connect(Client)
         with self.patiently(dd):
             session = dd.session()
         with session:
             self.outage.down = True
-            self.assertRaises(Unavailable, session.lock, "a")
+            with self.patiently(dd):
+                self.assertRaises(Unavailable, session.lock, "a")
             self.recover()
 
     def test_acquire_that_a_stopping_server_rejects(self) -> None:
@@ -93,7 +108,7 @@ class OutageTest(FakeCase):
         self.test_failed_acquire()
 
     def test_unconfirmed_release_spares_a_later_lease(self) -> None:
-        dd = Client(self.url, **self.options)
+        dd = self.connect(Client)
         with self.patiently(dd):
             session = dd.session()
             lease = session.lock("a")
@@ -106,7 +121,7 @@ class OutageTest(FakeCase):
                 self.assertEqual(self.outage.held, {again.key})
 
     def test_deferred_release_waits_for_the_work_and_is_then_retried(self) -> None:
-        dd, finished = Client(self.url, **self.options), threading.Event()
+        dd, finished = self.connect(Client), threading.Event()
         self.addCleanup(finished.set)
         with self.patiently(dd):
             session = dd.session()
@@ -124,13 +139,13 @@ class OutageTest(FakeCase):
 
     def test_asyncio(self) -> None:
         async def main() -> None:
-            dd = AsyncClient(self.url, **self.options)
+            dd = self.connect(AsyncClient)
             with self.patiently(dd):
                 session = await dd.session()
                 lease = await session.lock("a")
             async with session:
                 self.outage.down = True
-                with self.assertRaises(Unavailable):
+                with self.patiently(dd), self.assertRaises(Unavailable):
                     await session.lock("b")
                 self.assertFalse(await lease.release())
                 await until("only the renewer is left", lambda: len(dd._runner._background) == 1)
