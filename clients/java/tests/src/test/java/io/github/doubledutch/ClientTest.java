@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.doubledutch.ddtest.Call;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -18,19 +17,23 @@ import org.junit.jupiter.api.Test;
 
 /** The public lock API, against a real server. */
 class ClientTest extends SharedServer {
-	private final DoubleDutch dd = connect();
+	private final SkippingClock clock = new SkippingClock();
+	private final DoubleDutch dd = builder().clock(clock).build();
 
 	@Test
 	void lockIsRenewedUntilReleased() throws Exception {
 		String name = "hold/ä b,c%+";
-		Lease lease = dd.request(name).ttl(Duration.ofSeconds(3)).metadata("run 17").lock();
-		for (int renewals = 0; renewals < 3; renewals++) server.next(Call.RENEW, name).delay(Duration.ZERO).await();
+		Lease lease = dd.request(name).ttl(SkippingClock.TTL).metadata("run 17").lock();
+		for (int renewals = 0; renewals < 3; renewals++) {
+			clock.skipToRenewal();
+			await("the lease is renewed", () -> lease.remaining().toMinutes() > 50);
+		}
 		lease.check();
 		assertTrue(dd.tryLock(name).isEmpty());
 		Holder holder = dd.show(name).holders().get(0);
 		assertEquals(List.of("worker-3", "run 17", lease.token()), List.of(holder.owner(), holder.metadata(), holder.token()));
 		assertTrue(dd.verify(name, lease.token()));
-		assertTrue(lease.remaining().toMillis() > 0 && lease.remaining().toSeconds() < 3);
+		assertTrue(lease.remaining().toMillis() > 0 && lease.remaining().toMinutes() < 60);
 		lease.close();
 		lease.close();
 		assertEquals(Duration.ZERO, lease.remaining());
@@ -79,11 +82,12 @@ class ClientTest extends SharedServer {
 
 	@Test
 	void expiredLeaseNotifiesListenersAndThrows() throws Exception {
-		Lease lease = dd.request("fragile").ttl(Duration.ofSeconds(3)).lock();
+		Lease lease = dd.request("fragile").ttl(SkippingClock.TTL).lock();
 		CompletableFuture<LeaseLostException> lost = new CompletableFuture<>();
 		lease.onLost(lost::complete);
 		server.expire("fragile");
 		Lease rival = server.take("fragile");
+		clock.skipToRenewal();
 		assertEquals("not_held", lost.join().problem().orElseThrow().code());
 		assertFalse(lease.isHeld());
 		assertThrows(LeaseLostException.class, lease::check);
@@ -108,9 +112,11 @@ class ClientTest extends SharedServer {
 
 	@Test
 	void unrenewedLeaseExpires() throws Exception {
-		Lease lease = dd.request("brief").ttl(Duration.ofSeconds(2)).withoutRenewal().lock();
-		lease.renew(Duration.ofMillis(500));
-		await("the lease expires", () -> !lease.isHeld());
+		Lease lease = dd.request("brief").ttl(SkippingClock.TTL).withoutRenewal().lock();
+		lease.renew(Duration.ofMinutes(10));
+		clock.skip(Duration.ofMinutes(10));
+		assertFalse(lease.isHeld());
+		server.expire("brief");
 		try (Lease next = dd.lock("brief")) {
 			assertThrows(LeaseLostException.class, () -> lease.renew(Duration.ofMinutes(1)));
 			assertTrue(next.isHeld());
@@ -130,13 +136,14 @@ class ClientTest extends SharedServer {
 
 	@Test
 	void holderReceivesAReleaseRequestAndHandsOver() throws Exception {
-		Lease lease = dd.request("stage").ttl(Duration.ofSeconds(3)).lock();
+		Lease lease = dd.request("stage").ttl(SkippingClock.TTL).lock();
 		CompletableFuture<Ask> asked = new CompletableFuture<>();
 		lease.onAsked(asked::complete);
 		assertEquals("no_successor", assertThrows(RefusedException.class, () -> lease.handOver("nobody")).code());
-		CompletableFuture<Lease> next = dd.request("stage").owner("next").lockAsync();
+		CompletableFuture<Lease> next = connect().request("stage").owner("next").lockAsync();
 		server.awaitWaiters("stage", 1);
 		RawHttp.post(server.url() + "/v1/locks/stage/ask", "{\"owner\": \"next\", \"reason\": \"it is urgent\"}");
+		clock.skipToRenewal();
 		assertEquals("it is urgent", asked.join().reason());
 		lease.handOver("next");
 		next.join().close();

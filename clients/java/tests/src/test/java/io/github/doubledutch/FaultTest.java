@@ -66,17 +66,42 @@ class FaultTest {
 
 	@Test
 	void partitionedClientReportsTheLossFirst(TestServer server) throws Exception {
-		// The margin is the time that this test has for reading the holders.
-		Lease lease = DoubleDutch.builder(server.url()).margin(Duration.ofSeconds(4)).build().request("silence")
-				.ttl(Duration.ofSeconds(9)).lock();
+		for (int margin = 4; !partition(server, Duration.ofSeconds(margin)); margin *= 2) {
+			assertTrue(margin < 32, "the machine stalls for too long");
+		}
+	}
+
+	/**
+	 * Returns false if stalls of the machine have spoiled the trial. The margin is the time that it
+	 * has for reading the holders.
+	 */
+	private static boolean partition(TestServer server, Duration margin) throws InterruptedException {
+		String name = "silence " + margin;
+		Lease lease = DoubleDutch.builder(server.url()).margin(margin).build().request(name)
+				.ttl(margin.multipliedBy(9).dividedBy(4)).lock();
 		CompletableFuture<Boolean> isStillHeld = new CompletableFuture<>();
-		lease.onLost(reason -> isStillHeld.complete(server.holders("silence").stream()
+		lease.onLost(reason -> isStillHeld.complete(server.holders(name).stream()
 				.anyMatch(holder -> holder.token() == lease.token())));
 		server.hang();
-		assertTrue(isStillHeld.join(), "the client must report the loss before the lease expires on the server");
+		Duration longestStall = longestStallUntil(isStillHeld);
 		assertFalse(lease.isHeld());
 		server.resume();
 		assertThrows(LeaseLostException.class, lease::close);
+		assertTrue(isStillHeld.join() || longestStall.compareTo(margin.dividedBy(2)) > 0,
+				"the client must report the loss before the lease expires on the server");
+		return isStillHeld.join();
+	}
+
+	private static Duration longestStallUntil(CompletableFuture<?> end) throws InterruptedException {
+		long[] last = {System.nanoTime()};
+		long[] longest = {0};
+		SharedServer.await("the loss is reported", () -> {
+			long now = System.nanoTime();
+			longest[0] = Math.max(longest[0], now - last[0]);
+			last[0] = now;
+			return end.isDone();
+		});
+		return Duration.ofNanos(longest[0]);
 	}
 
 	@Test

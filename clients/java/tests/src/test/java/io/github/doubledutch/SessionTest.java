@@ -12,7 +12,8 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 
 class SessionTest extends SharedServer {
-	private final DoubleDutch dd = connect();
+	private final SkippingClock clock = new SkippingClock();
+	private final DoubleDutch dd = builder().clock(clock).build();
 
 	@Test
 	void locksAreReentrantAndEndWithTheSession() {
@@ -48,12 +49,13 @@ class SessionTest extends SharedServer {
 
 	@Test
 	void brokenLockDoesNotEndTheSession() {
-		try (Session session = dd.session(Duration.ofSeconds(3))) {
+		try (Session session = dd.session(SkippingClock.TTL)) {
 			Lease broken = session.lock("broken");
 			Lease kept = session.lock("kept");
 			CompletableFuture<LeaseLostException> lost = new CompletableFuture<>();
 			broken.onLost(lost::complete);
 			server.breakHold("broken", "it hangs");
+			clock.skipToRenewal();
 			assertEquals("broken", lost.join().problem().orElseThrow().code());
 			assertTrue(kept.isHeld() && session.isHeld());
 			assertThrows(LeaseLostException.class, broken::close);
@@ -62,11 +64,12 @@ class SessionTest extends SharedServer {
 
 	@Test
 	void expiredSessionLosesAllItsLocks() {
-		Session session = dd.session(Duration.ofSeconds(3));
+		Session session = dd.session(SkippingClock.TTL);
 		CompletableFuture<LeaseLostException> lost = new CompletableFuture<>();
 		Lease lease = session.lock("together");
 		lease.onLost(lost::complete);
 		server.expire("together");
+		clock.skipToRenewal();
 		lost.join();
 		assertFalse(session.isHeld() || lease.isHeld());
 		assertThrows(LeaseLostException.class, () -> session.tryLock("another"));

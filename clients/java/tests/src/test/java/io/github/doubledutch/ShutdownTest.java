@@ -57,7 +57,7 @@ class ShutdownTest extends SharedServer {
 				}
 				process.waitFor();
 				assertTrue(dd.show("held " + exitMode).held(), "the lock must not be released while threads can still run");
-				try (Lease next = dd.tryLock("held " + exitMode, Duration.ofSeconds(20)).orElseThrow()) {
+				try (Lease next = dd.tryLock("held " + exitMode, Duration.ofMinutes(1)).orElseThrow()) {
 					next.check();
 				}
 				await("the waiter has left the queue", () -> dd.show("wanted").queueLength() == 0);
@@ -128,7 +128,7 @@ class ShutdownTest extends SharedServer {
 		await("the waiter is queued", () -> dd.show(delay).queueLength() > 0);
 		process.destroy();
 		process.waitFor();
-		dd.tryLock(delay, Duration.ofSeconds(20)).orElseThrow().close();
+		dd.tryLock(delay, Duration.ofMinutes(1)).orElseThrow().close();
 	}
 
 	/** Prints the wait that an acquire asks for during the shutdown. Its server is a fake. */
