@@ -258,16 +258,12 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 	it("and an unresponsive server does not block the exit", async () => {
 		const silent = await new Server().start().ready();
 		const script = `import { Client } from "./build/src/node.js";
-			await new Client(process.argv[1]).lock("lock");
+			await new Client(process.argv[1], { retryTimeout: "1h", tryTimeout: "1h" }).lock("lock", { ttl: "1h" });
 			process.kill(Number(process.argv[2]), "SIGSTOP");
-			const start = performance.now();
-			process.on("exit", () => console.log(performance.now() - start < 20_000 ? "in time" : "too late"));
-			process.exit();`;
-		const child = spawn(process.execPath, ["--input-type=module", "--eval", script, silent.url, String(silent.pid)]);
-		let output = "";
-		child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
-		await once(child, "close");
+			process.exit(4);`;
+		const child = spawn(process.execPath, ["--input-type=module", "--eval", script, silent.url, String(silent.pid)], { timeout: TIMEOUT, killSignal: "SIGKILL" });
+		const ended = await once(child, "exit");
 		silent.signal("SIGCONT");
-		assert.equal(output, "in time\n");
+		assert.deepEqual(ended, [4, null]);
 	});
 });

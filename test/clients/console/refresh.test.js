@@ -51,7 +51,8 @@ test("a refresh triggered by an event is followed by another one", async (t) => 
 		assert.ok(Date.now() < end, "the page does not show the lock");
 		await page.clock.runFor(100);
 	}
-	const again = page.waitForRequest("**/v1/findings", { timeout: 20_000 });
+	// The page's clock stops after this step, so no periodic refresh can follow.
+	const again = page.waitForRequest("**/v1/findings");
 	await page.clock.runFor(1100);
 	await again;
 });
