@@ -99,16 +99,18 @@ const PollingWeight = 3
 // The client takes that waiter's rank, so the rank must be late enough too. Otherwise pollers could
 // hand an early rank on to each other, and starve the waiters and trees that rank after it.
 func (t *Table) pollerPosition(c *Claim) *Claim {
-	if c.since == t.now {
+	if c.since == t.now { // the client has not been polling
 		return nil
 	}
-	w, since := c.lock.waiters.head, t.now-PollingWeight*(t.now-c.since)
+	since := t.now - PollingWeight*(t.now-c.since) // when the client counts as having arrived
+	w := c.lock.waiters.head
 	for range maxOvertaken {
 		if w == nil {
 			break
 		}
-		later := w.since.Add(-w.extra.HeadStart) > since && (t.version5 || Rank{since, math.MaxUint64}.Before(w.Rank()))
-		if later && w.set() == nil && w.Take() == 1 {
+		arrivedLater := w.since.Add(-w.extra.HeadStart) > since
+		ranksLater := t.version5 || Rank{since, math.MaxUint64}.Before(w.Rank())
+		if arrivedLater && ranksLater && w.set() == nil && w.Take() == 1 {
 			return w
 		}
 		w = w.next
@@ -218,12 +220,12 @@ func (t *Table) prepare(w LockRequest) *Lock {
 	switch {
 	case l == nil:
 		l = t.newLock(w)
-	case l.Fixed() || l.Tree() != w.Tree:
+	case l.Fixed() || l.Tree() != w.Tree: // the request cannot change the kind of the lock
 		if !l.Fits(w) {
 			panic("grant: the lock is of another kind")
 		}
 		t.observer.Changing(l)
-	case l.retained() || l.isTask:
+	case l.retained() || l.isTask: // it has only a lock delay or is an idle task lock, and takes the kind of w
 		t.observer.Changing(l)
 	default:
 		panic("grant: the lock was deleted")

@@ -27,8 +27,9 @@ func (l *Lock) heldOnlyBy(s *Session) bool {
 // blockedBelow counts the waiters below the tree l that its lock delay, its holders or its earlier
 // waiters block. A set counts once.
 func (l *Lock) blockedBelow() (n int) {
-	counted := map[*set]bool{}
+	counted := map[*set]bool{} // never has nil, the set of a single claim
 	for mode := Exclusive; mode <= Shared; mode++ {
+		// Find the first holder and the first waiter of l that conflict with this mode.
 		holder, waiter := l.holders.head, l.waiters.head
 		if mode == Shared && holder != nil && holder.mode == Shared {
 			holder = nil

@@ -233,7 +233,9 @@ func (c *Claim) Members() iter.Seq[*Claim] {
 	}
 }
 
-// keep shrinks s to the locks of got, a subsequence of its members. None of them may be queued.
+// keep shrinks s to the locks of got, a subsequence of its members. None of them may be queued. It
+// moves those locks into the first claims of s, so that the primary stays the same claim even if the
+// pool does not get its first lock.
 func (s *set) keep(got []*Claim) {
 	for i, m := range got {
 		to := s.members[i]

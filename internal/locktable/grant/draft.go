@@ -29,7 +29,7 @@ func (t *Table) DraftSet(ws []LockRequest, needed int, r *Request) *Claim {
 			c := t.draftByRank(w, r)
 			c.extra.set = set
 			set.members = append(set.members, c)
-		} else if needed > 0 {
+		} else if needed > 0 { // the pool can count on the omitted lock
 			set.needed--
 		}
 	}

@@ -17,7 +17,8 @@ func (t *Table) hold(c *Claim, token uint64) {
 	if waited := t.now.Sub(c.since); waited > 0 && primary {
 		c.ensureExtra().waited = waited
 	}
-	c.token, c.since, c.reentered = token, t.now, token < t.lastToken
+	c.token, c.since = token, t.now
+	c.reentered = token < t.lastToken // a new grant has the newest fencing token
 	if c.extra != nil {
 		c.extra.HeadStart = 0
 	}
@@ -27,11 +28,11 @@ func (t *Table) hold(c *Claim, token uint64) {
 	l.holders.push(c)
 	t.countHolder(c)
 	switch {
-	case !primary:
+	case !primary: // the primary claim has the timer of a set
 	case c.session == nil:
 		c.deadline = t.now.Add(t.firstTTL(c))
 		t.timers.arm(c, t.now)
-	default:
+	default: // the wait is over, and the lease expires with its session
 		t.timers.disarm(c)
 	}
 	t.observer.Granted(c)
@@ -51,8 +52,9 @@ func (l *Lock) mayHold(c *Claim, token uint64) bool {
 // limit or there are more than MaxNumbered.
 func (t *Table) takePermits(c *Claim) {
 	if r := c.lock.rate(); r != nil {
-		part := Time(max(1, r.per/bucketsPerWindow))
-		c.setTake(c.Take(), "", (t.now+part-1)/part*part)
+		width := Time(max(1, r.per/bucketsPerWindow))
+		bucket := (t.now + width - 1) / width * width // rounded up, so that no permit returns early
+		c.setTake(c.Take(), "", bucket)
 		t.adjust(r, c.From(), int64(c.Take()))
 		return
 	}

@@ -22,7 +22,7 @@ import (
 // InheritedHeadStart returns the head start that a request of s for ws needs to pass the waiters
 // that s holds up through a tree above one of ws, or 0. s must not be waiting for any lock.
 func (t *Table) InheritedHeadStart(s *Session, ws []LockRequest) time.Duration {
-	first := Never
+	first := Never // the earliest rank time of the waiters to pass
 	pass := func(w *Claim) {
 		if w != nil && w.Rank() != (Rank{}) {
 			first = min(first, w.Rank().Time)
@@ -33,12 +33,14 @@ func (t *Table) InheritedHeadStart(s *Session, ws []LockRequest) time.Duration {
 			if slices.ContainsFunc(ws, func(x LockRequest) bool { return x.Tree && !Covers(tree.name, x.Name) }) {
 				continue // only deeper trees; see above
 			}
+			// A lease on the tree holds up waiters above, on and below it.
 			if h := s.HoldOn(tree); h != nil {
 				t.eachFirstHeldUp(h, pass)
 				if w.Lock != nil && w.Lock.paused { // its waiters are not in the tree's index
 					pass(w.Lock.waiters.head)
 				}
 			}
+			// A lease below the tree holds up the later waiters for the tree.
 			for m := Exclusive; m <= Shared && tree.waiters.n > 0; m++ {
 				if oldest, ok := t.leasesBelow(s, tree.name)[m].Min(); ok {
 					pass(t.firstWaiterAgainst(tree, m, oldest.seq))
@@ -49,7 +51,7 @@ func (t *Table) InheritedHeadStart(s *Session, ws []LockRequest) time.Duration {
 	if first == Never {
 		return 0
 	}
-	return t.now.Sub(first) + 1
+	return t.now.Sub(first) + 1 // ranks one nanosecond before that waiter
 }
 
 // eachFirstHeldUp calls f with the first waiter that conflicts with h, a lease on a tree, in each
@@ -59,7 +61,7 @@ func (t *Table) eachFirstHeldUp(h *Claim, f func(*Claim)) {
 		f(t.firstWaiterAgainst(above, h.mode, 0))
 	}
 	f(t.firstWaiterAgainst(h.lock, h.mode, 0))
-	firstRanked := rankedWaiter{rank: Rank{Time: math.MinInt64, Seq: 1}}
+	firstRanked := rankedWaiter{rank: Rank{Time: math.MinInt64, Seq: 1}} // skips the waiters with the zero Rank
 	for m := Exclusive; m <= Shared && modesConflict(h.mode, m); m++ {
 		h.lock.subtree().waiting[m].Ascend(firstRanked, func(w rankedWaiter) bool {
 			f(w.claim)

@@ -11,6 +11,8 @@ func (t *Table) SetLimit(w LockRequest, paused, shrinkPools bool) *Lock {
 	switch {
 	case l == nil:
 		l = t.newLock(w)
+	// A tree cannot have a limit. A lock in use cannot stop being a read-write lock, or change between
+	// semaphore and rate limit.
 	case l.Tree(), l.InUse() && (l.slots == 0 || (l.Per() > 0) != (w.Per > 0)):
 		panic("grant: the lock is in use as another kind of lock")
 	default:

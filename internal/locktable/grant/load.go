@@ -79,6 +79,7 @@ type ClaimState struct {
 
 // Claim appends a single or primary claim to the holders or waiters of x. Its key must be unused.
 func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
+	// A snapshot omits awaitsDelivery. It matters only at the grant, and every request that waits sets it.
 	c := &Claim{
 		key: r.Key, lock: x, session: r.Session, token: s.Token, seq: s.Seq, since: s.Since, ttl: r.TTL, deadline: s.Deadline,
 		requestID: r.RequestID, mode: m, candidate: r.Candidate, awaitsDelivery: s.Token == 0,

@@ -49,7 +49,7 @@ func (t *Table) assignNumber(c *Claim) {
 		x.number = c.prev.extra.number + 1
 	default:
 		x.number = c.prev.extra.number
-		t.shift(c.lock, func(g *gaps) { g.inserted, g.removed = change(g.inserted, g.removed, x.number) })
+		t.shift(c.lock, func(g *gaps) { g.inserted, g.removed = addGap(g.inserted, g.removed, x.number) })
 	}
 }
 
@@ -63,7 +63,7 @@ func (t *Table) retireNumber(c *Claim) {
 	}
 	first, last := q.head.extra.number, q.head.prev.extra.number
 	if first <= n && n <= last {
-		t.shift(l, func(g *gaps) { g.removed, g.inserted = change(g.removed, g.inserted, n) })
+		t.shift(l, func(g *gaps) { g.removed, g.inserted = addGap(g.removed, g.inserted, n) })
 	}
 	if g := t.gaps[l]; g != nil {
 		g.removed, g.inserted = inRange(g.removed, first, last), inRange(g.inserted, first, last)
@@ -95,13 +95,14 @@ func (t *Table) shift(l *Lock, change func(g *gaps)) {
 	}
 }
 
-// change cancels n in from if it is there, and otherwise adds it to to.
-func change(to, from []uint64, n uint64) (newTo, newFrom []uint64) {
-	if i, found := slices.BinarySearch(from, n); found {
-		return to, slices.Delete(from, i, i+1)
+// addGap adds n to one list of gaps. An insertion and a removal at the same number cancel out, so if
+// the opposite list has n, it deletes n there instead.
+func addGap(list, opposite []uint64, n uint64) (newList, newOpposite []uint64) {
+	if i, found := slices.BinarySearch(opposite, n); found {
+		return list, slices.Delete(opposite, i, i+1)
 	}
-	i, _ := slices.BinarySearch(to, n)
-	return slices.Insert(to, i, n), from
+	i, _ := slices.BinarySearch(list, n)
+	return slices.Insert(list, i, n), opposite
 }
 
 // inRange returns the elements of ns in [first, last].

@@ -58,7 +58,7 @@ func (t *Table) firstAfter(l *Lock, rank Rank) (first *Claim) {
 	t.CountSteps(1)
 	l.rankIndex().Ascend(rankedWaiter{rank: rank}, func(w rankedWaiter) bool {
 		first = w.claim
-		return w.rank == rank
+		return w.rank == rank // go on past an equal rank; the tail ranks later, so there is a next entry
 	})
 	return first
 }

@@ -178,7 +178,7 @@ func (t *Table) RenewAll(l *Lock, grace Time) {
 	t.observer.Changing(l)
 	for c := l.holders.head; c != nil; c = c.next {
 		if c.session == nil && c.Primary() == c {
-			c.deadline = t.now.Add(c.ttl)
+			c.deadline = t.now.Add(c.ttl) // a later deadline need not be armed; see timers
 		}
 	}
 	for c := l.waiters.head; c != nil; c = c.next {

@@ -35,8 +35,9 @@ type timer struct {
 func (t *timers) arm(x Timer, now Time) {
 	if i := int(*x.heapIndex()); i > 0 {
 		due, item := x.Due(), t.items.at(i-1)
-		isFarOff := item.at-now <= due-item.at // the old position is at most halfway to the new deadline
-		if due < item.at || isFarOff {
+		// At least half of the time until the new deadline lies beyond the old position.
+		isOutdated := item.at-now <= due-item.at
+		if due < item.at || isOutdated {
 			item.at = due
 			heap.Fix(&t.items, i-1)
 		}

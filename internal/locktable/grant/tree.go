@@ -292,6 +292,8 @@ func (t *Table) wakeRelated(l *Lock, mode Mode, from Rank) {
 // wakeBelow wakes the waiters in one mode below tree, from the rank from up to the first claim on
 // tree that still blocks them. That claim does not block its own session.
 func (t *Table) wakeBelow(tree *Lock, mode Mode, from Rank) {
+	// gate is that claim: a conflicting holder, which blocks all these waiters, or else the first
+	// conflicting waiter, which blocks those that rank after it.
 	gate := tree.holders.head
 	if gate == nil || !modesConflict(gate.mode, mode) {
 		gate = t.firstWaiterAgainst(tree, mode, 0)
@@ -307,6 +309,7 @@ func (t *Table) wakeBelow(tree *Lock, mode Mode, from Rank) {
 	if gate == nil || gate.session == nil {
 		return
 	}
+	// The waiters of the gate's own session may be eligible, whatever their rank.
 	for c := gate.session.oldest; c != nil; c = c.extra.sessionNext {
 		if c.Queued() && Covers(tree.name, c.lock.name) {
 			t.wake(c)
