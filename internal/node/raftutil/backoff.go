@@ -102,7 +102,7 @@ func (g *guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft
 			return checkResponder(id, resp.RPCHeader)
 		}
 		r := g.engine.Raft()
-		timedOut := time.Since(sent) > rpcTimeout/2
+		timedOut := time.Since(sent) > rpcTimeout/2 // other failures, such as a refused connection, are quick
 		stillCandidate := r != nil && r.State() == raft.Candidate && r.CurrentTerm() == req.Term
 		if !timedOut || !stillCandidate || time.Since(first) > maxElectionTimeout {
 			return err

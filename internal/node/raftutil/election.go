@@ -162,7 +162,7 @@ func (g *guard) hideCandidate(request any) any {
 		clone.ID = nil // Raft skips the check
 		return &clone
 	case *raft.RequestPreVoteRequest:
-		clone := *req
+		clone := *req // a pre-vote is always checked, so it borrows the ID of any known voter
 		for _, s := range g.engine.ConfiguredServers() {
 			if s.Suffrage == raft.Voter {
 				clone.ID = []byte(s.ID)

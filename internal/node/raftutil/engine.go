@@ -25,7 +25,7 @@
 // v1.7.3 mishandles (guard.go). Raft's log is a stack of wrappers, from Raft down to the disk:
 //
 //	Engine.cachedLog  keeps the latest entries in memory; only if the store is durable
-//	Engine.log        returns before the sync if a leader appends commands (parallelLog)
+//	Engine.log        returns before the sync if a cluster's leader appends commands (parallelLog)
 //	Engine.single     lets the node append without Raft; only on a single server (singleNodeLog)
 //	Store.Log()       writes and syncs before it returns
 //
@@ -154,10 +154,11 @@ func (e *Engine) stackLogs(fsm raft.FSM, clustered bool) error {
 		e.single = &singleNodeLog{LogStore: store.Log(), fsm: fsm, fatal: e.opts.Fatal, storeErr: store.Err}
 		syncedLog = e.single
 	}
-	e.log = newParallelLog(syncedLog, func() bool {
+	mayWriteInBackground := func() bool {
 		r := e.Raft()
 		return clustered && e.opts.Durable && r != nil && r.State() == raft.Leader
-	})
+	}
+	e.log = newParallelLog(syncedLog, mayWriteInBackground)
 	if err := dropSupersededLog(e.log, store.Snapshots()); err != nil {
 		return fmt.Errorf("remove the log that a snapshot has superseded: %w", err)
 	}

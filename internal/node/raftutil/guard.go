@@ -31,8 +31,10 @@ import (
 //	Raft's snapshot loop    no          no    no            removes applied entries
 //	parallelLog.write       no          no    no            writes what the main loop has appended
 //	Shutdown                no          yes   no            no
-//	Apply, single server    no          no    no            appends, once the main loop must not
-//	SaveSnapshot, the same  no          no    no            removes applied entries
+//	Apply (*)               no          no    no            appends
+//	SaveSnapshot (*)        no          no    no            removes applied entries
+//
+// (*) Only on a single server, after TakeOverLog. The main loop no longer appends then.
 //
 // HasState and Start write before the other goroutines exist, and Shutdown only sets the final
 // role. Raft's replication goroutines, one for each follower and term, read the log and record

@@ -34,6 +34,6 @@ func (e *Engine) TransferLeadership(s Server) error {
 	// Raft may first wait for a request to s, which the guard must not hold back.
 	e.transfers.Add(1)
 	defer e.transfers.Add(-1)
-	e.log.appended.notify()
+	e.log.appended.notify() // nothing was appended, but this wakes the requests in holdBack
 	return Classify(e.Raft().LeadershipTransferToServer(s.ID, s.Address).Error())
 }

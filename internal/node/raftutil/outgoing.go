@@ -21,8 +21,9 @@ func (g *guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *ra
 	if err := g.checkTerm(req.Term); err != nil {
 		return err
 	}
-	// Raft learns from req what was sent. It reuses the request of a heartbeat, which must not be
-	// written while an earlier one may still be in flight.
+	// Shorten req itself and not a copy, because Raft reads it afterwards to learn what was sent. But
+	// assign only if it changes: Raft reuses the request of a heartbeat, and an earlier send may
+	// still be reading it.
 	if fitting := fitRequest(req.Entries); len(fitting) < len(req.Entries) {
 		req.Entries = fitting
 	}

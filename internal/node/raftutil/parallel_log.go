@@ -25,11 +25,14 @@ import (
 // covers single servers, which have no follower to overlap with.
 type parallelLog struct {
 	raft.LogStore
-	isLeader func() bool // called on Raft's main goroutine, the only one that changes the role
+	// isLeader reports whether this node leads a cluster and has a disk; otherwise no write is worth
+	// overlapping. It is called on Raft's main goroutine, the only one that changes the role.
+	isLeader func() bool
 
 	firstPending atomic.Uint64 // index of the first entry not yet on disk; 0 if none
-	// The index of a removed entry for which GetLog returns a placeholder with term 0, or 0. Raft
-	// then truncates its log there and accepts the leader's entries. See guard.phantomEntry.
+	// phantom is 0, or the index of an entry that Raft expects although it has been removed. GetLog
+	// returns a placeholder with term 0 for it, which Raft takes for a conflict: it truncates its log
+	// there and accepts the leader's entries. See guard.phantomEntry.
 	phantom  atomic.Uint64
 	appended signal // notified after each call to StoreLogs
 
