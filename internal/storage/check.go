@@ -40,7 +40,8 @@ func (s *Store) verify(meta *metaFile, snaps *snapshotStore) (*verifiedLog, erro
 	return log, nil
 }
 
-// checkContiguous checks that there is no gap between the newest snapshot and the log.
+// checkContiguous checks that there is no gap between the newest snapshot and the log. If the log ends
+// before the snapshot, it sets s.stale for dropStale.
 func (s *Store) checkContiguous(log *verifiedLog, snapshot uint64) error {
 	switch first, last := log.segments.bounds(); {
 	case last == 0:

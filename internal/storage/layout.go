@@ -54,8 +54,9 @@ func (l layout) create(g *guard) error {
 // usually means that a volume is not mounted.
 func (l layout) checkLinks() error {
 	for _, path := range []string{filepath.Clean(string(l)), l.log(), l.reserve(), l.snapshots()} {
-		target, notLink := os.Readlink(path)
-		if _, err := os.Stat(path); notLink == nil && errors.Is(err, os.ErrNotExist) {
+		target, err := os.Readlink(path)
+		isLink := err == nil
+		if _, err := os.Stat(path); isLink && errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("%s is a symbolic link to %s, which does not exist; mount its volume, or correct the link", path, target)
 		}
 	}

@@ -54,7 +54,8 @@ func (s *snapshotSink) Close() error {
 	if err != nil {
 		return errors.Join(err, s.file.Close())
 	}
-	if err = writeErr; err == nil {
+	err = writeErr
+	if err == nil {
 		err = s.finish()
 	}
 	if err != nil {

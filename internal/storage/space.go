@@ -10,12 +10,12 @@ import (
 // may preallocate a spare segment. "segment" is the file size of a spare. The last column has the
 // defaults, with a MinFree of 32 MiB and a segment of 18.25 MiB.
 //
-//	Free space                   Effect                                              MiB
-//	below  MinFree               the disk becomes full                               32
-//	from   1.25 MinFree          the disk stops being full                           40
-//	from   1.25 segment          a disk that is not full gets a missing spare        22.8
-//	from   1.25 MinFree+segment  even a full disk gets a missing spare               58.25
-//	below  1.25 MinFree+segment  obsolete segments are deleted instead of recycled   58.25
+//	Free space                    Effect                                              MiB
+//	<  MinFree                    the disk becomes full                               32
+//	>= 1.25*MinFree (enough)      the disk stops being full, if no spare is missing   40
+//	>= 1.25*segment               a disk that is not full gets a missing spare        22.8
+//	>= enough + segment (plenty)  even a full disk gets a missing spare               58.25
+//	<  plenty                     obsolete segments are deleted instead of recycled   58.25
 //
 // Between the first two thresholds the disk stays as it was, so that it does not flap. Whatever the
 // free space, it is also full for as long as a spare is missing and cannot be preallocated.

@@ -69,11 +69,12 @@ func (w *writebackFile) truncate() error {
 	if err != nil {
 		return err
 	}
-	for at := st.Size(); at > w.size; time.Sleep(time.Millisecond) {
+	for at := st.Size(); at > w.size; {
 		at = max(w.size, at-writebackStep)
 		if err := w.g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
 			return err
 		}
+		time.Sleep(time.Millisecond) // lets the syncs of the WAL through
 	}
 	return nil
 }
