@@ -237,7 +237,7 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	}
 	a := got.of
 	if a.atFollower && k.request.isRetriableWrite() {
-		defer k.client.sawFollower(a.to) // after a failure has postponed the search
+		defer k.client.sawFollower(a.to) // deferred, so that a failure recorded below can postpone the search for the leader
 	}
 	if got.response != nil {
 		k.client.contacted.Store(true)
@@ -420,8 +420,8 @@ func (k *call) launch(to *endpoint) *attempt {
 	a := k.client.newAttempt(to)
 	r := k.request.outgoing(a.bearer)
 	if k.metSilence && !k.client.traced {
-		// The busy HTTP/2 connections of the application's client cannot be replaced. This retry may
-		// get the silent one again, but it is the last request that does.
+		// The application has supplied the http.Client, whose busy HTTP/2 connections cannot be closed
+		// from here. This retry may get the silent connection again, but no later request will.
 		r.SingleUse = true
 	}
 	a.out.Store(!k.client.traced)
@@ -455,7 +455,8 @@ func (k *call) stall() {
 	k.client.balancer.stalled(newest.to)
 	k.client.log.Debug("doubledutch client: endpoint timed out; trying another", "endpoint", newest.to.base)
 	k.timedOut(newest)
-	// The last attempts before a deadline have too little time to show that an auth error is over.
+	// A server that is silent for long may have accepted the credential, so an earlier auth error no
+	// longer explains the call. The last attempts before a deadline are too short to suggest that.
 	if k.client.clock.now().sub(newest.sent) >= k.request.serverWait+finalResponseWait {
 		k.failed.authErrorStands = false
 	}

@@ -169,11 +169,11 @@ func (c *client) awaitFree(lock string, timeout time.Duration, popSignal func() 
 		if signalled {
 			return true, nil
 		}
-		var free, contended bool
+		var free, needsReservation bool
 		var blockedFor time.Duration // by a lock delay or a subtree lock, whose end is not a release
 		err := c.svc.ReadLock(c.conn, lock, func(t *locktable.Table, now locktable.Time) {
 			k := c.readKey(t, lock, now)
-			free, contended = !k.before.exists, k.replaceable
+			free, needsReservation = !k.before.exists, k.replaceable
 			if k.version.Blocked {
 				blockedFor = k.before.ttl
 			}
@@ -181,7 +181,7 @@ func (c *client) awaitFree(lock string, timeout time.Duration, popSignal func() 
 		if err != nil || free {
 			return true, err
 		}
-		if contended {
+		if needsReservation {
 			// A lock with a queue passes from one waiter to the next and is never free, so a
 			// reservation queues for this client (reservations.go). It may expire at once, because it
 			// stays for as long as the lock is watched.

@@ -186,8 +186,8 @@ public final class HttpTransport implements Transport {
 	 * <p>It uses {@link HttpClient#sendAsync}, whose future the JDK completes in the common pool
 	 * ({@code ForkJoinPool.commonPool()}). The application may have filled that pool, so {@code result}
 	 * is completed earlier, by the body handler, which runs in this transport's own threads. Only a
-	 * failed connection is reported through the JDK's future. While the common pool is full, such a
-	 * failure is therefore noticed only at the timeout.
+	 * failed connection and a proxy's 407 (see {@link #completeWithoutBody}) are reported through the
+	 * JDK's future. While the common pool is full, they are therefore noticed only at the timeout.
 	 */
 	private static Future<?> startLongPoll(HttpClient http, HttpRequest request, BodyHandler<Reply.Received> handler,
 			CompletableFuture<Reply.Received> result) {
