@@ -42,6 +42,10 @@ func (s *Store) verify(meta *metaFile, snaps *snapshotStore) (*verifiedLog, erro
 
 // checkContiguous checks that there is no gap between the newest snapshot and the log. If the log ends
 // before the snapshot, it sets s.stale for dropStale.
+//
+// A crash while a snapshot from the leader is installed explains such a log, but not a torn batch at
+// its end, because Raft appends nothing meanwhile. A torn batch suggests that the log has lost synced
+// entries, perhaps also some after the snapshot, so it is reported as corruption.
 func (s *Store) checkContiguous(log *verifiedLog, snapshot uint64) error {
 	switch first, last := log.segments.bounds(); {
 	case last == 0:

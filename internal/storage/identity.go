@@ -53,8 +53,8 @@ func parseIdentity(path, s string) (identity, error) {
 	if _, err := fmt.Sscanf(s, "doubledutch-data %d\n", &version); err != nil {
 		return i, corrupt(path, "it is not a DoubleDutch format file")
 	}
-	// A newer format may have another checksum, so the version is checked first. An implausibly high
-	// one is left to be reported as corruption.
+	// A newer format may have another checksum or none, so the version is checked first. From 1000 on,
+	// the checks below report it as corruption instead.
 	if version > formatVersion && version < 1000 {
 		return i, fmt.Errorf("%s: %w (format %d, but this version supports up to %d); run the newer version",
 			path, ErrNewer, version, formatVersion)

@@ -46,6 +46,7 @@ func (s *snapshotSink) Close() error {
 	if alreadyDone {
 		return nil
 	}
+	// A write error is handled after begin, because only end can report it to the guard.
 	writeErr := s.out.Flush()
 	if writeErr == nil {
 		writeErr = s.file.truncate()

@@ -10,8 +10,7 @@ import (
 const writebackStep = 1 << 20
 
 // A writebackFile writes a large file in place and has the kernel flush it incrementally. Otherwise
-// the final fsync would write the whole file at once and delay the WAL syncs that clients wait for
-// (by 43 to 82 ms for an 80 MB file in our measurements).
+// the final fsync would write the whole file at once and delay the WAL syncs that clients wait for.
 type writebackFile struct {
 	g *guard
 	f *os.File
@@ -74,7 +73,7 @@ func (w *writebackFile) truncate() error {
 		if err := w.g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
 			return err
 		}
-		time.Sleep(time.Millisecond) // lets the syncs of the WAL through
+		time.Sleep(time.Millisecond) // makes a stall of the WAL's syncs less likely, but does not prevent it
 	}
 	return nil
 }
