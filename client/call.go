@@ -237,7 +237,7 @@ func (k *call) receive(got attemptResult) (bool, result) {
 	}
 	a := got.of
 	if a.atFollower && k.request.isRetriableWrite() {
-		defer k.client.sawFollower(a.to) // deferred, so that a failure recorded below can postpone the search for the leader
+		defer k.client.sawFollower(a.to) // deferred, so that a failure of the preferred leader, recorded below, postpones the search for a new one
 	}
 	if got.response != nil {
 		k.client.contacted.Store(true)

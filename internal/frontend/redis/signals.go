@@ -183,8 +183,8 @@ func (c *client) awaitFree(lock string, timeout time.Duration, popSignal func() 
 		}
 		if needsReservation {
 			// A lock with a queue passes from one waiter to the next and is never free, so a
-			// reservation queues for this client (reservations.go). It may expire at once, because it
-			// stays for as long as the lock is watched.
+			// reservation queues for this client (reservations.go). It needs no lifetime of its own:
+			// it outlasts its expiry for as long as a client watches the lock, as this one does.
 			expires := time.Now()
 			c.startReservation(lock, reservationTTL, waitingSince, joinAtOnce, expires)
 		}

@@ -121,8 +121,9 @@ func (s *Frontend) nameRun(c *call, st *command.SettleTask, due bool) error {
 //
 //   - The current run is over, so the verdict cannot cancel it. found is false.
 //   - The task is overdue. The operator means a run for which it is overdue; see overdueRun.
-//   - The task is not overdue, so no run is missed. But if the previous run was settled by hand, the
-//     verdict is taken for a retry and goes to that run again, so that it does not cancel the current one.
+//   - The task is not overdue. If the previous run was settled by hand, the verdict is taken for a
+//     retry and goes to that run again, so that it does not cancel the current one. Otherwise found
+//     is false.
 func missedBefore(r *task.Report, clock *diagnostics.TaskClock, current int64) (run task.Run, found bool) {
 	scheduled := slices.DeleteFunc(clock.Runs(r), func(run task.Run) bool { return run.IsManual() })
 	currentIsOver := slices.ContainsFunc(scheduled, func(run task.Run) bool {

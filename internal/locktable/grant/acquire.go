@@ -33,7 +33,7 @@ func (t *Table) Free(w LockRequest, r *Request) bool {
 	return !t.blocked(t.probeFor(w, r))
 }
 
-// Grant grants a free lock to a new key.
+// Grant grants a lock to a new key. The lock must be free, unless MayPass allows the grant.
 func (t *Table) Grant(w LockRequest, r *Request) *Claim {
 	if !t.Free(w, r) && !t.MayPass(w, r) {
 		panic("grant: the lock is not free")
@@ -130,9 +130,10 @@ func (t *Table) countWaiter(c *Claim) {
 }
 
 // companion returns the waiter that c, which is not queued yet, goes directly behind, or nil: the
-// last one that is granted together with c, or else the session's first pool. A pool takes c along
-// only if it gets this lock. Directly behind the pool, c passes the same waiters whichever lock the
-// pool gets, so that deadlock detection need not know.
+// last one that is granted together with c, or else the session's first pool.
+//
+// If the pool gets this lock, c is granted with it. If not, c is left with the pool's position. Either
+// way c passes the same waiters, so deadlock detection need not know which lock the pool will get.
 func (t *Table) companion(c *Claim) (last *Claim) {
 	if c.session == nil || c.session.waiting == 0 || c.lock.slots > 0 || c.lock.isTask || c.set() != nil {
 		return nil

@@ -12,7 +12,7 @@ type Claim struct {
 	key        Key
 	lock       *Lock
 	session    *Session // nil for a private session, whose ID is the key
-	prev, next *Claim   // links in the lock's holders or waiters
+	prev, next *Claim   // links in the lock's holders or waiters; the head's prev is the tail
 	extra      *extra   // nil if all its fields are zero
 	token      uint64
 	seq        uint64
@@ -24,7 +24,8 @@ type Claim struct {
 	requestID uint64
 	timer     HeapIndex
 	mode      Mode
-	// reentered means that an earlier holder of the lock may have a higher fencing token.
+	// reentered means that an earlier holder of the lock may have a higher fencing token, so a
+	// search from the tail for the highest token cannot stop here.
 	reentered bool
 	// candidate is not one of the Options, because it fits into the padding here, and would move
 	// extra into the next size class.

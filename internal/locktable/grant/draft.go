@@ -44,7 +44,7 @@ func (t *Table) Overtakes(c *Claim) bool {
 			return true
 		}
 		for tree := range t.treesAbove(m.lock.name) {
-			if head := tree.waiters.head; head != nil && m.Rank().Before(head.prev.Rank()) {
+			if head := tree.waiters.head; head != nil && m.Rank().Before(head.prev.Rank()) { // head.prev is the tail
 				return true
 			}
 		}

@@ -3,9 +3,9 @@ package grant
 import "time"
 
 // LimitFirstDeadlines makes a private lease expire at most d after its grant, until it is renewed or
-// extended. This applies if its request has an ID, and has either waited or set AwaitsDelivery.
-// The client of such a request may have died before the grant, and should not block the lock for a
-// long TTL.
+// extended. This applies if its request has an ID, and sets AwaitsDelivery, which the caller does
+// for every acquire that is willing to wait. The client of such a request may have died before the
+// grant, and should not block the lock for a long TTL.
 func (t *Table) LimitFirstDeadlines(d time.Duration) { t.maxFirstTTL = d }
 
 // firstTTL returns the time from the grant of the private lease c to its first deadline.

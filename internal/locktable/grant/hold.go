@@ -134,8 +134,8 @@ func (t *Table) leave(c *Claim, h EndReason, spent bool) {
 		t.observer.Left(c, h)
 		return
 	}
-	if !spent {
-		t.Used(c, 0) // the grant was never delivered
+	if !spent { // only a grant that was never delivered leaves its key unspent
+		t.Used(c, 0) // a rate limit gets its permits back
 	}
 	l.holders.remove(c)
 	if l.slots > 0 && l.rate() == nil {

@@ -17,7 +17,8 @@ import (
 //
 //   - A lease below a tree counts only against waiters that were requested after it, so a lease
 //     that has passed a waiter does not let its session pass that waiter again.
-//   - A lease on a tree counts against all waiters, but yields leases only on deeper trees.
+//   - A lease on a tree counts against all waiters, but not for a request that includes a tree other
+//     than one below it. Each further tree is therefore deeper, and depth is bounded.
 
 // InheritedHeadStart returns the head start that a request of s for ws needs to pass the waiters
 // that s holds up through a tree above one of ws, or 0. s must not be waiting for any lock.
@@ -31,7 +32,7 @@ func (t *Table) InheritedHeadStart(s *Session, ws []LockRequest) time.Duration {
 	for _, w := range ws {
 		for tree := range t.treesAbove(w.Name) {
 			if slices.ContainsFunc(ws, func(x LockRequest) bool { return x.Tree && !Covers(tree.name, x.Name) }) {
-				continue // only deeper trees; see above
+				continue // ws includes a tree that is not below this one; see the second rule above
 			}
 			// A lease on the tree holds up waiters above, on and below it.
 			if h := s.HoldOn(tree); h != nil {

@@ -79,7 +79,8 @@ type ClaimState struct {
 
 // Claim appends a single or primary claim to the holders or waiters of x. Its key must be unused.
 func (l *Loader) Claim(x *Lock, m Mode, r *Request, s ClaimState) *Claim {
-	// A snapshot omits awaitsDelivery. It matters only at the grant, and every request that waits sets it.
+	// A snapshot omits awaitsDelivery. It matters only at the grant, and is set for every waiter that
+	// outlasts its command.
 	c := &Claim{
 		key: r.Key, lock: x, session: r.Session, token: s.Token, seq: s.Seq, since: s.Since, ttl: r.TTL, deadline: s.Deadline,
 		requestID: r.RequestID, mode: m, candidate: r.Candidate, awaitsDelivery: s.Token == 0,
@@ -126,7 +127,7 @@ func (l *Loader) add(c *Claim) {
 			p.free.reserve(first, last)
 		}
 	}
-	if first := c.lock.holders.head; first != nil {
+	if first := c.lock.holders.head; first != nil { // first.prev is the tail, which c follows
 		c.reentered = first.prev.reentered || first.prev.token > c.token
 	}
 	c.lock.holders.push(c)

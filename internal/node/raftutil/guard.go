@@ -55,7 +55,7 @@ type guard struct {
 	lastHeartbeat atomic.Pointer[time.Time] // when the guard last responded to one itself
 	ignored       atomic.Pointer[ignoredLeader]
 	// Incremented before and after Raft handles entries or a snapshot, so it is odd meanwhile.
-	receipts atomic.Uint64
+	receipts atomic.Uint64 // see Engine.Received
 	idle     idleFollowers
 	// The IDs of the servers whose last AppendEntries request has failed. See checkNotGone.
 	unreachable sync.Map

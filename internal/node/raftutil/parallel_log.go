@@ -21,8 +21,9 @@ import (
 //
 // The last rule covers the first entry of a term, which commits what earlier leaders left (section
 // 3.6.2), and membership changes, which must commit one at a time. It covers a leader that has
-// become a follower, because the new leader counts it only for entries of the new term. It also
-// covers single servers, which have no follower to overlap with.
+// become a follower with entries still pending: its acknowledgement can commit only an entry of the
+// new term, whose write waits for them. It also covers single servers, which have no follower to
+// overlap with.
 type parallelLog struct {
 	raft.LogStore
 	// isLeader reports whether this node leads a cluster and has a disk; otherwise no write is worth
