@@ -29,12 +29,14 @@
 - name: final for waiters
   close: final
   forms: [lock, names, any]
+  timed: true
   steps:
     - {op: rival, name: $a}
-    - {op: acquire, lock: $a, ttl: 3600, wait: -1, lease: waiter, background: true}
+    - {op: acquire, lock: $a, wait: -1, lease: waiter, background: true}
     - {op: state, name: $a, want: {queue_length: 1}}
     - {op: close}
     - {op: await, lease: waiter, want: closed}
+    - {op: responded, method: DELETE, status: 200} # the server would drop the waiter by itself after a few seconds
     - {op: state, name: $a, want: {queue_length: 0}}
 
 - name: holders keep renewing and later calls work
