@@ -60,7 +60,7 @@ class ThreadsTest(FakeCase):
                     errors.append(str(error))
             return DONE
 
-        with Client(self.serve_task(on_report), try_timeout=TIMEOUT) as dd:
+        with Client(self.serve_task(on_report), try_timeout=TIMEOUT, retry_timeout=TIMEOUT) as dd:
             self.assertTrue(dd.once("t").run(lambda: claims.append(current_claim())).mine)
         self.assertEqual(errors, ["the claim on the task 't' was released"] * 2)
         self.assertFalse(claims[0].lost)
@@ -91,6 +91,14 @@ print(dd.once("t").run(doubledutch.cleanup._on_exit).mine)
         )
         self.assertEqual((done.stdout, done.stderr), (b"True\n", b""))
 
+    def test_interruption_closes_the_connection_of_the_report(self) -> None:
+        connection = mock.Mock(**{"receive.side_effect": KeyboardInterrupt})
+        with Client(self.serve_task(lambda _: DONE)) as dd:
+            transport, request = dd._runner.transport, protocol.release("k")
+            with mock.patch.object(transport, "_take", return_value=connection):
+                self.assertRaises(KeyboardInterrupt, transport.begin, dd._settings.endpoints[0], request, TIMEOUT, 0)
+        connection.close.assert_called_once()
+
     def test_exception_that_is_injected_during_a_failure_report_propagates(self) -> None:
         caller, actions = threading.get_ident(), iter([DROP])
 
@@ -104,7 +112,7 @@ print(dd.once("t").run(doubledutch.cleanup._on_exit).mine)
             dd.close()  # without an idle connection, the caller waits for another thread
             raise ValueError("broken")
 
-        with Client(self.serve_task(on_report), try_timeout=TIMEOUT) as dd:
+        with Client(self.serve_task(on_report), try_timeout=TIMEOUT, retry_timeout=TIMEOUT) as dd:
             self.assertRaises(TimeoutError, dd.once("t").run, fail)
 
 
