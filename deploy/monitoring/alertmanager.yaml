@@ -16,6 +16,6 @@ receivers:
         # as notify.sh does. A bare URL stays a link.
         text: |-
           {{ range .Alerts }}{{ .Annotations.summary | reReplaceAll "&" "&amp;" | reReplaceAll "<" "&lt;" | reReplaceAll ">" "&gt;"
-            | reReplaceAll `\B@` "@\u200b" | reReplaceAll `\]\(` "]\u200b(" }}
+            | reReplaceAll `(\B|_)@` "${1}@\u200b" | reReplaceAll `\]\(` "]\u200b(" }}
           {{ end }}{{ .CommonAnnotations.description }}
         fallback: "{{ .Status }}: {{ .CommonLabels.alertname }}"

@@ -139,11 +139,11 @@ func (s *site) breakJobs() {
 	s.doubledutch(1, "run", "--once", "<!channel>", "--max-attempts", "1", "--", "false")
 }
 
-// failWithMarkdown fails a task whose name would be a mention and an image in Mattermost. It returns
+// failWithMarkdown fails a task whose name would be two mentions and an image in Mattermost. It returns
 // the name as the chat must receive it.
 func (s *site) failWithMarkdown() (disarmed string) {
-	s.doubledutch(1, "run", "--once", "@all![log](https://example.com/a.png)", "--max-attempts", "1", "--", "false")
-	return "@\u200ball![log]\u200b(https://example.com/a.png)"
+	s.doubledutch(1, "run", "--once", "@all _@here_ ![log](https://example.com/a.png)", "--max-attempts", "1", "--", "false")
+	return "@\u200ball _@\u200bhere_ ![log]\u200b(https://example.com/a.png)"
 }
 
 func TestNotificationsWithAlertmanager(t *testing.T) {
