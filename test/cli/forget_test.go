@@ -118,10 +118,10 @@ func TestForgetByPrefixNeedsAnAgeAndAConfirmation(t *testing.T) {
 	doubledutch(t, "task", "forget", "--prefix", "", "--older-than", "1d", "--yes").check(exitcode.Usage, "name")
 }
 
-func TestForgetIgnoresTheVariablesOfOtherCommands(t *testing.T) {
+func TestForgetIgnoresTheSettingsOfOtherCommands(t *testing.T) {
 	t.Parallel()
 	url, deletions := taskServer(t, []string{listedTask("app/42", 1, "")}, forgotten)
-	doubledutch(t, "task", "forget", "app/4", "--server", url).
+	doubledutch(t, "task", "forget", "app/4", "--config", tempFile(t, `{"yes":true}`), "--server", url).
 		withEnv("DOUBLEDUTCH_PREFIX=true", "DOUBLEDUTCH_OLDER_THAN=1s", "DOUBLEDUTCH_YES=true", "DOUBLEDUTCH_DRY_RUN=true").
 		check(exitcode.OK, `forgot "app/4"`)
 	if got := deletions(); !slices.Equal(got, []string{"/v1/tasks/app%2F4"}) {
