@@ -26,12 +26,13 @@ func expiring(ttl time.Duration) string {
 
 // spoiledOverlap returns an error if a stall explains why the command of an expiring run was alive at
 // the next grant, which was at the given monotonic time. SIGKILL is due at least half of run's reserve
-// and the client's safety margin before that grant, and the stalls must have taken half of this time.
+// and the client's safety margin before that grant, and the stalls must amount to half of this time.
 func spoiledOverlap(watch stall.Stopwatch, ttl, granted time.Duration) error {
 	margin := min(ttl/8, 2*time.Second)/2 + min(ttl/20, 500*time.Millisecond)
 	at := time.Now().Add(granted - monotonic())
-	if stalled := watch.StalledBetween(at.Add(-margin), at); stalled > margin/2 {
-		return fmt.Errorf("the command was alive at the next grant, after stalls took %v of the safety margin of %v", stalled, margin)
+	const scanTime = 10 * time.Millisecond // run needs about this much CPU time to find the processes in /proc
+	if stalled := max(watch.StalledBetween(at.Add(-margin), at), stall.OfWork(scanTime)); stalled > margin/2 {
+		return fmt.Errorf("the command was alive at the next grant, with stalls of %v and a safety margin of %v", stalled, margin)
 	}
 	return nil
 }
