@@ -1,3 +1,5 @@
+//go:build linux
+
 package cli_test
 
 import (
@@ -80,14 +82,4 @@ func TestHungDiskAtStartup(t *testing.T) {
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitcode.StorageHung || out.String() != "" {
 		t.Errorf("got %v, want exit code %d; it printed\n%s%s", err, exitcode.StorageHung, &out, &stderr)
 	}
-}
-
-func TestServeRejectsANewerDataDirectory(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	startServer(t, doubledutch(t, "--data-dir", dir)).stop(os.Interrupt)
-	if err := os.WriteFile(filepath.Join(dir, "format"), []byte("doubledutch-data 7\nsomething else\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	doubledutch(t, "serve", "--data-dir", dir, "--listen", "127.0.0.1:0").check(exitcode.StorageDamaged, "newer version")
 }
