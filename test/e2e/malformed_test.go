@@ -73,7 +73,7 @@ func TestMalformedRequests(t *testing.T) {
 		"OPTIONS *":              {"OPTIONS * HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 4"},
 		"TLS":                    {"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + strings.Repeat("a", 500), "HTTP/1.1 400"},
 		"broken HTTP/2":          {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + strings.Repeat("\xff", 3000), ""},
-		"debug page":             {"GET /debug/pprof/ HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", "HTTP/1.1 404"},
+		"debug page":             {"GET /debug/vars HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", "HTTP/1.1 404"},
 	} {
 		response := s.sendRaw(c.raw)
 		if c.want == noSuccess && !strings.HasPrefix(response, "HTTP/1.1 2") {

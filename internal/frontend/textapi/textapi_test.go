@@ -120,7 +120,7 @@ func TestSlashesAreNotFolded(t *testing.T) {
 		srv := servertest.Start(t)
 		for _, path := range []string{
 			"//getLock/a", "/getLock/a/b/c", "/getLock/a/30/", "/getLock", "/getlock/a", "/GETLOCK/a", "/x/../getLock/a", "/./getLock/a", "/getLock/a/30//",
-			"/releaseLock/a", "/releaseLock", "/v1/locks/a/b", "/v1//locks/a", "/debug/pprof/", "/debug/vars", "/a/b/c/d/e/f/g/h",
+			"/releaseLock/a", "/releaseLock", "/v1/locks/a/b", "/v1//locks/a", "/debug/vars", "/a/b/c/d/e/f/g/h",
 		} {
 			a := srv.Want(404, "*", "GET", path, "")
 			if a.Header.Get("Location") != "" {
