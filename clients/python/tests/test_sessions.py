@@ -71,7 +71,11 @@ class OutageTest(FakeCase):
     def setUp(self) -> None:
         self.outage = Outage()
         self.url = self.serve(self.outage).url
-        patches = [mock.patch(f"doubledutch.{module}.CLEANUP_TIMEOUT", 0.2) for module in ("lease", "aio.lease", "releasing")]
+        patches: list[Any] = [
+            mock.patch(f"doubledutch.{module}.CLEANUP_TIMEOUT", 0.2) for module in ("lease", "aio.lease", "releasing")
+        ]
+        # Deferred releases share a thread, which may be retrying at the closed server of an earlier test.
+        patches.append(mock.patch("doubledutch.deferred._queues", {}))
         for patch in (mock.patch("doubledutch.renewing.RENEW_AFTER", 0.2 / TTL), *patches):
             patch.start()
             self.addCleanup(patch.stop)
