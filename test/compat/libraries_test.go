@@ -27,7 +27,7 @@ const javaTests = "clients/java/tests/src/test/java/io/github/doubledutch/"
 var whiteBoxTests = []string{
 	"clients/typescript/test/exclusion.test.ts", "clients/typescript/test/faults.test.ts",
 	"clients/typescript/test/trust.test.ts", "clients/typescript/test/values.test.ts", "clients/typescript/test/world.ts",
-	javaTests + "BackgroundTest.java", javaTests + "PersistenceTest.java",
+	javaTests + "BackgroundTest.java", javaTests + "OpenAttemptsTest.java", javaTests + "RetryPolicyTest.java",
 	javaTests + "RenewalTest.java", javaTests + "RetryTest.java", javaTests + "values", javaTests + "wire",
 }
 
