@@ -3,12 +3,14 @@
 package deploy
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -19,6 +21,7 @@ func runCI(t *testing.T, failing string, args ...string) (calls []string, output
 	const stub = `#!/bin/sh
 call=$(echo "${0##*/}" "$@")
 echo "$call" >>"$CALLS"
+echo "$call: process group $(cut -d ' ' -f 5 /proc/self/stat)." >&2
 [ "$call" != "$FAILING" ]
 `
 	dir := t.TempDir()
@@ -64,6 +67,17 @@ func TestGateContinuesAfterAFailedTierAndFailsAtTheEnd(t *testing.T) {
 		}
 		if strings.Join(failed, " ") != want || code != min(len(want), 1) || !slices.Contains(calls, "make test-compat") {
 			t.Errorf("if %q fails: got exit code %d and the calls %q, want the failed rows %q in\n%s", failing, code, calls, want, output)
+		}
+	}
+}
+
+// In a background process group, sudo would be stopped when it asks for a password.
+func TestPackagesAreInstalledInTheForeground(t *testing.T) {
+	t.Parallel()
+	for _, tiers := range []string{"race", "modules race"} {
+		want := fmt.Sprintf("system-packages install %s: process group %d.", tiers, syscall.Getpgrp())
+		if _, output, _ := runCI(t, "", strings.Fields(tiers)...); !strings.Contains(output, want) {
+			t.Errorf("want %q in\n%s", want, output)
 		}
 	}
 }
