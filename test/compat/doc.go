@@ -5,6 +5,6 @@
 // checks that each of the two servers opens the data directories that the other has written, and that
 // a cluster keeps all its state through a rolling upgrade and a rollback.
 //
-// The tests are behind the build tag "compat". Run them with "make test-compat", and the rolling
-// upgrades with "make upgrade".
+// The tests are behind the build tag "compat". Run them with "make test-compat test-compat-full",
+// and the rolling upgrades with "make upgrade".
 package compat
