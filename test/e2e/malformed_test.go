@@ -4,9 +4,9 @@ package e2e
 
 import (
 	"bufio"
-	"crypto/rand"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
@@ -93,11 +93,12 @@ func TestRandomBytes(t *testing.T) {
 	t.Parallel()
 	s := start(t, options{raced: true})
 	var group sync.WaitGroup
-	for range 8 {
+	for seed := range byte(8) {
 		group.Go(func() {
+			random := rand.NewChaCha8([32]byte{seed})
 			for range 25 {
 				raw := make([]byte, 4096)
-				_, _ = rand.Read(raw)
+				_, _ = random.Read(raw) // never fails
 				conn, err := net.Dial("tcp", s.host())
 				if err != nil {
 					t.Error(err)
