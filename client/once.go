@@ -52,7 +52,9 @@ type Done struct {
 //   - [ErrFailed] if no attempts are left;
 //   - [ErrUnsettled], as described at [AtMostOnce];
 //   - [ErrLost] if the claim was lost, in which case another client may run the task as well. If do
-//     succeeds and the server still accepts its result, the task is done and there is no error.
+//     succeeds and the server still accepts its result, the task is done and there is no error. If
+//     the error is [ErrUnknown] too, the server may have accepted the result and, with a [Keep] of 0,
+//     deleted the record.
 func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Context, claim *Claim) (string, error), options ...TaskOption) (*Done, error) {
 	claim, done, err := c.claimOrSkip(ctx, name, newTaskOptions(options))
 	if claim != nil {

@@ -32,6 +32,8 @@ export interface Problem {
 	readonly reason: string;
 	/** The delay from the `Retry-After` header; 0 if there is none. */
 	readonly retryAfterMs: number;
+	/** For code `not_claimant`: whether the task has a record. @internal */
+	readonly hasTask?: boolean;
 }
 
 /** The longest `Retry-After` delay that a problem reports. */
@@ -70,6 +72,7 @@ export function problemOf(reply: WireReply, body: string): Problem {
 		by: m.text("by"),
 		reason: m.text("reason"),
 		retryAfterMs: /^\d{1,5}$/.test(retryAfter ?? "") ? Math.min(Number(retryAfter) * 1000, MAX_RETRY_AFTER) : 0,
+		hasTask: m.has("task"),
 	};
 }
 

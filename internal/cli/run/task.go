@@ -136,6 +136,9 @@ func (j *job) runOnce(ctx context.Context, name cmdutil.Name) error {
 		return j.acquireError(lockErr)
 	case end != nil:
 		return end
+	case errors.Is(err, dd.ErrLost) && errors.Is(err, dd.ErrUnknown):
+		return exitcode.With(exitcode.RunLost,
+			errors.New("the command succeeded, and its report may have taken effect, but a response was lost and --keep 0 leaves no record"))
 	case errors.Is(err, dd.ErrLost):
 		return exitcode.With(exitcode.RunLost, fmt.Errorf("the command succeeded, but the task claim had been lost, so the task may run again: %w", err))
 	case err != nil:

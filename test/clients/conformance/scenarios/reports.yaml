@@ -119,6 +119,34 @@
     - {op: await, lease: l, want: lost}
     - {op: complete, name: $t, key: "{key}"}
 
+# Below cluster version 10, the retry of a completion that has succeeded gets the same response.
+- name: rejected retry of a completion without a record has an unknown outcome
+  steps:
+    - {op: fault, kind: hold, path: /complete, times: 1}
+    - {op: once, name: $t, ttl: 3600, keep: 0, lease: l, background: true}
+    - {op: fault_over}
+    - {op: forget, name: $t}
+    - {op: fault, disconnect: true}
+    - {op: await, lease: l, want: unknown}
+
+- name: rejected first completion without a record is a loss
+  steps:
+    - {op: fault, kind: hold, path: /complete, times: 1}
+    - {op: once, name: $t, ttl: 3600, keep: 0, lease: l, background: true}
+    - {op: fault_over}
+    - {op: forget, name: $t}
+    - {op: resume}
+    - {op: await, lease: l, want: lost}
+
+- name: rejected retry of a completion that would have left a record is a loss
+  steps:
+    - {op: fault, kind: hold, path: /complete, times: 1}
+    - {op: once, name: $t, ttl: 3600, lease: l, background: true}
+    - {op: fault_over}
+    - {op: forget, name: $t}
+    - {op: fault, disconnect: true}
+    - {op: await, lease: l, want: lost}
+
 - name: retried failure of a lost claim leaves the rival running
   steps:
     - {op: fault, kind: hold, path: /fail, times: 1}
