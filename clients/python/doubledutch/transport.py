@@ -164,6 +164,7 @@ class Transport:
         """
         deadline = time.monotonic() + timeout
         pooled, reader, is_sent = self._take(endpoint), ResponseParser(), False
+        begun = None if pooled is None else reader
         if pooled is not None:
             try:
                 pooled.send(request.encode(endpoint), deadline)
@@ -178,14 +179,18 @@ class Transport:
                     pooled.close()
                     self.close_idle(endpoint)
                     pooled = None
-        rest = functools.partial(self._send, pooled, endpoint, request, deadline + overtime, overtime, begun=reader)
+        rest = functools.partial(self._send, pooled, endpoint, request, deadline + overtime, overtime, begun=begun)
         return rest() if pooled is not None and reader.complete else rest
 
     def _send(
         self, pooled: Connection | None, endpoint: Endpoint, request: Request, deadline: float, overtime: float,
         stream: bool = False, begun: ResponseParser | None = None,
     ) -> Reply:  # fmt: skip
-        """With `begun`, the request has been sent on `pooled`, and that parser has the response so far."""
+        """With `begun`, the request has been sent on `pooled`, and that parser has the response so far.
+
+        If that connection has failed since, `pooled` is None.
+        """
+        is_retry = pooled is not None or begun is not None
         if pooled is not None:
             reply = self._exchange(pooled, endpoint, request, deadline, begun=begun)
             if isinstance(reply, Response) or time.monotonic() >= deadline:
@@ -197,9 +202,9 @@ class Transport:
         except (OSError, ValueError) as error:
             if is_interruption(error):
                 raise
-            return describe_failure(endpoint, error, pooled is not None)
+            return describe_failure(endpoint, error, is_retry)
         reply = self._exchange(connection, endpoint, request, deadline, stream)
-        return replace(reply, retried=True) if pooled is not None and isinstance(reply, Response) else reply
+        return replace(reply, retried=True) if is_retry and isinstance(reply, Response) else reply
 
     def connect(self, endpoint: Endpoint, deadline: float, overtime: float = 0.0) -> Connection:
         """Opens a new connection. Raises OSError."""

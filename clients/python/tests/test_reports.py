@@ -9,7 +9,7 @@ import unittest
 from typing import Any, Callable
 from unittest import mock
 
-from doubledutch import Client, LeaseLost, current_claim, overlap, protocol, tasks
+from doubledutch import Client, LeaseLost, Unknown, current_claim, overlap, protocol, tasks
 from doubledutch.renewing import renew_until_lost
 
 from . import test_overlap
@@ -64,6 +64,20 @@ class ThreadsTest(FakeCase):
             self.assertTrue(dd.once("t").run(lambda: claims.append(current_claim())).mine)
         self.assertEqual(errors, ["the claim on the task 't' was released"] * 2)
         self.assertFalse(claims[0].lost)
+
+    def test_completion_that_is_resent_on_a_new_connection_counts_as_retried(self) -> None:
+        actions = iter([DROP, respond(409, {"code": "not_claimant", "status": 409})])
+        with Client(self.serve_task(lambda _: next(actions)), try_timeout=TIMEOUT) as dd:
+            self.assertRaises(Unknown, dd.once("t", keep=0).run, lambda: None)
+
+    def test_completion_may_have_taken_effect_if_the_server_then_refuses_connections(self) -> None:
+        with Client(self.serve_task(lambda _: DROP), try_timeout=TIMEOUT) as dd:
+
+            def work() -> None:
+                dd._settings.retry_timeout, dd._settings.retry_timeout_is_explicit = 1, True
+                dd._runner.transport.connect = mock.Mock(side_effect=ConnectionRefusedError)  # type: ignore[method-assign]
+
+            self.assertRaises(Unknown, dd.once("t").run, work)
 
     def test_later_attempts_stay_in_the_callers_trace(self) -> None:
         span = contextvars.ContextVar("span", default="none")
