@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/httpserver"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
@@ -87,7 +88,7 @@ func TestProfilesRejectInvalidInput(t *testing.T) {
 			srv.Problem(400, apierr.CodeInvalidField, "GET", profiles+target, "")
 		}
 		for _, target := range []string{"cmdline", "trace", "mutex"} {
-			srv.Problem(400, apierr.CodeInvalidRequest, "GET", profiles+target, "")
+			srv.Problem(404, httpserver.CodeNotFound, "GET", profiles+target, "")
 		}
 	})
 }
