@@ -159,6 +159,9 @@ func (*config) Validate(*kong.Application) error { return nil }
 // "reason" must not become the value that elect publishes.
 var metadataFlags = []string{"metadata", "reason", "value"}
 
+// ignoresSharedKeys reports whether only the object of its own command can set flag.
+func ignoresSharedKeys(flag *kong.Flag) bool { return flag.Tag.Get("shared") == "-" }
+
 // Resolve returns the file's value for flag, or nil if there is none or the environment overrides
 // it.
 func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (any, error) {
@@ -173,6 +176,9 @@ func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (a
 			if raw, ok := c.values[node][name]; ok {
 				return flagText(flag, raw)
 			}
+		}
+		if ignoresSharedKeys(flag) {
+			break
 		}
 	}
 	return nil, nil

@@ -182,7 +182,8 @@ func TestConfigFileSetsEveryFlag(t *testing.T) {
 						break
 					}
 				}
-				if !taken && !(i == 0 && slices.Contains(differ, flag.Name)) {
+				exempt := i == 0 && (slices.Contains(differ, flag.Name) || ignoresSharedKeys(flag))
+				if !taken && !exempt {
 					t.Errorf("%s --%s cannot be set by %s", strings.Join(path, " "), flag.Name, wrap(object("…")))
 				}
 			}

@@ -121,7 +121,8 @@ func TestForgetByPrefixNeedsAnAgeAndAConfirmation(t *testing.T) {
 func TestForgetIgnoresTheSettingsOfOtherCommands(t *testing.T) {
 	t.Parallel()
 	url, deletions := taskServer(t, []string{listedTask("app/42", 1, "")}, forgotten)
-	doubledutch(t, "task", "forget", "app/4", "--config", tempFile(t, `{"yes":true}`), "--server", url).
+	doubledutch(t, forgetOld("--config", tempFile(t, `{"yes":true}`), "--server", url)...).check(exitcode.Usage, "--prefix needs --dry-run")
+	doubledutch(t, "task", "forget", "app/4", "--config", tempFile(t, `{"yes":true,"dry-run":true}`), "--server", url).
 		withEnv("DOUBLEDUTCH_PREFIX=true", "DOUBLEDUTCH_OLDER_THAN=1s", "DOUBLEDUTCH_YES=true", "DOUBLEDUTCH_DRY_RUN=true").
 		check(exitcode.OK, `forgot "app/4"`)
 	if got := deletions(); !slices.Equal(got, []string{"/v1/tasks/app%2F4"}) {
