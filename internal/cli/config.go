@@ -159,7 +159,7 @@ func (*config) Validate(*kong.Application) error { return nil }
 // "reason" must not become the value that elect publishes.
 var metadataFlags = []string{"metadata", "reason", "value"}
 
-// ignoresSharedKeys reports whether only the object of its own command can set flag.
+// ignoresSharedKeys reports whether top-level keys do not apply to flag.
 func ignoresSharedKeys(flag *kong.Flag) bool { return flag.Tag.Get("shared") == "-" }
 
 // Resolve returns the file's value for flag, or nil if there is none or the environment overrides
@@ -169,6 +169,9 @@ func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (a
 		return nil, nil
 	}
 	for node := parent.Command; node != nil; node = node.Parent {
+		if node.Parent == nil && ignoresSharedKeys(flag) {
+			break
+		}
 		for _, name := range append([]string{flag.Name}, flag.Aliases...) {
 			if name != flag.Name && node != parent.Command && slices.Contains(metadataFlags, name) {
 				continue
@@ -176,9 +179,6 @@ func (c *config) Resolve(_ *kong.Context, parent *kong.Path, flag *kong.Flag) (a
 			if raw, ok := c.values[node][name]; ok {
 				return flagText(flag, raw)
 			}
-		}
-		if ignoresSharedKeys(flag) {
-			break
 		}
 	}
 	return nil, nil

@@ -118,6 +118,15 @@ func TestForgetByPrefixNeedsAnAgeAndAConfirmation(t *testing.T) {
 	doubledutch(t, "task", "forget", "--prefix", "", "--older-than", "1d", "--yes").check(exitcode.Usage, "name")
 }
 
+func TestForgetHonoursADryRunInTheObjectOfItsGroup(t *testing.T) {
+	t.Parallel()
+	url, deletions := taskServer(t, []string{listedTask("app/42", 1, "")}, forgotten)
+	doubledutch(t, forgetOld("--yes", "--config", tempFile(t, `{"task":{"dry-run":true}}`), "--server", url)...).check(exitcode.OK, "would forget 1")
+	if got := deletions(); got != nil {
+		t.Errorf("deleted %q", got)
+	}
+}
+
 func TestForgetIgnoresTheSettingsOfOtherCommands(t *testing.T) {
 	t.Parallel()
 	url, deletions := taskServer(t, []string{listedTask("app/42", 1, "")}, forgotten)
