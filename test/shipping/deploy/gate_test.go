@@ -28,6 +28,7 @@ echo "$call: process group $(cut -d ' ' -f 5 /proc/self/stat)." >&2
 	for name, text := range map[string]string{
 		".ci/run": mustRead(t, root+"/.ci/run"), "tools/system-packages": stub, "tools/test-as-newcomer": stub,
 		"path/make": stub, "path/go": stub, "path/git": "#!/bin/sh\necho go.mod\n",
+		"path/renice":                            "#!/bin/sh\nexit 1\n", // as for an ordinary user under nice
 		"test/shipping/deploy/workflows_test.go": `"github.com/rhysd/actionlint"`, "calls": "",
 	} {
 		path := filepath.Join(dir, name)
