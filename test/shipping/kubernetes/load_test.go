@@ -80,6 +80,17 @@ func (n *namespace) watchLoad(t *testing.T, operation func()) counters {
 	return c
 }
 
+// watchOutage is watchLoad for an operation that stops the whole cluster. If the outage lasts until the
+// clients give up, their lease and the grants to their queue positions expire one after another, so
+// grants can take several TTLs to resume.
+func (n *namespace) watchOutage(t *testing.T, operation func()) {
+	t.Helper()
+	n.watchLoad(t, func() {
+		operation()
+		n.await(t, "", `kubectl logs load --tail 1 | grep -v '"Grants":%d,'`, n.counters(t).Grants)
+	})
+}
+
 // unnoticed runs an operation as a subtest, which fails if a client notices it. Later operations
 // build on it, so a failure ends the whole test.
 func (n *namespace) unnoticed(t *testing.T, name string, operation func(t *testing.T)) {

@@ -52,14 +52,14 @@ func TestManual(t *testing.T) {
 		n.await(t, `"node":"doubledutch-0","action":"create_token","name":"audited"`, `kubectl logs doubledutch-0`)
 	})
 	step(t, "all pods deleted", func(t *testing.T) {
-		n.watchLoad(t, func() {
+		n.watchOutage(t, func() {
 			n.deletePods(t, "-l app.kubernetes.io/name=doubledutch")
 			n.awaitMembers(t, 3)
 		})
 		n.requireHolder(t, 1, "web/deploy", "alice")
 	})
 	n.unnoticed(t, "backup", func(t *testing.T) { n.follow(t, "backup") })
-	step(t, "restore", func(t *testing.T) { n.watchLoad(t, func() { n.restore(t) }) })
+	step(t, "restore", func(t *testing.T) { n.watchOutage(t, func() { n.restore(t) }) })
 	n.unnoticed(t, "restart after the restore", func(t *testing.T) {
 		n.sh(t, `kubectl delete pod doubledutch-0`)
 		n.awaitMembers(t, 3)
