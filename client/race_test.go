@@ -50,7 +50,7 @@ func TestLeaseIsInvalidOnceItsSessionIs(t *testing.T) {
 		c := b.client()
 		session, lease := c.newValidity(t.Context(), &Session{}, 0), c.newValidity(t.Context(), &Lease{names: []string{"x"}}, 0)
 		session.deadline = never
-		if !session.adopt(lease) || lease.check() != nil {
+		if session.adopt(lease) != nil || lease.check() != nil {
 			t.Fatal("the lease did not start")
 		}
 		session.err = ErrLost

@@ -33,6 +33,43 @@ func (b *fixture) lockInSession(ttl time.Duration) (*Session, *Lease) {
 	return s, b.lock(c, "x", InSession(s))
 }
 
+// A suspend stands for any reason why the timer that ends the session is late.
+func TestGrantAfterTheSessionsDeadlineIsReleased(t *testing.T) {
+	for name, test := range map[string]struct {
+		ttl, maxHold time.Duration
+		want         error
+	}{
+		"TTL":                  {time.Minute, 0, errNotRenewed},
+		"maximum holding time": {time.Hour, time.Minute, errMaxHold},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				var suspended atomic.Int64
+				c := b.client(func(c *config) error {
+					c.suspended = func() time.Duration { return time.Duration(suspended.Load()) }
+					return nil
+				})
+				b.net.set(func(_ string, req *http.Request) fault {
+					if isAboutSession(req) {
+						return fault{response: sessionResponse(test.ttl)}
+					}
+					return fault{seen: func(fakeResponse, time.Time) { suspended.Store(int64(time.Minute)) }}
+				})
+				s, err := c.Open(t.Context(), MaxHold(test.maxHold))
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, err = s.Lock(t.Context(), "x")
+				wantErr(t, err, ErrLost, test.want)
+				time.Sleep(releaseTimeout)
+				if b.server.holder("x") != 0 {
+					t.Error("the late grant left the lock held")
+				}
+			})
+		})
+	}
+}
+
 func TestSlowSessionSurvivesAndLearnsOfABrokenLock(t *testing.T) {
 	for _, ttl := range []time.Duration{3 * time.Second, 30 * time.Second, 5 * time.Minute} {
 		for _, percent := range []time.Duration{10, 25, 45} {

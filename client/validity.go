@@ -54,8 +54,11 @@ func (v *validity) start(deadline instant, onEnd func()) time.Duration {
 	return v.deadline.sub(v.started)
 }
 
-// adopt makes child valid for as long as v is. It returns false if v has ended.
-func (v *validity) adopt(child *validity) bool {
+// adopt makes child valid for as long as v is. If v is no longer valid, it returns why.
+func (v *validity) adopt(child *validity) error {
+	if err := v.check(); err != nil { // the deadline may have passed before its timer has fired
+		return err
+	}
 	child.parent = v
 	child.onEnd = func() {
 		v.mu.Lock()
@@ -65,13 +68,13 @@ func (v *validity) adopt(child *validity) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.err != nil {
-		return false
+		return v.err
 	}
 	if v.children == nil {
 		v.children = map[*validity]struct{}{}
 	}
 	v.children[child] = struct{}{}
-	return true
+	return nil
 }
 
 // check returns nil if v is valid right now, and otherwise why it has ended.
