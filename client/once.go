@@ -52,9 +52,9 @@ type Done struct {
 //   - [ErrFailed] if no attempts are left;
 //   - [ErrUnsettled], as described at [AtMostOnce];
 //   - [ErrLost] if the claim was lost, in which case another client may run the task as well. If do
-//     succeeds and the server still accepts its result, the task is done and there is no error. If
-//     the error is [ErrUnknown] too, the server may have accepted the result and, with a [Keep] of 0,
-//     deleted the record.
+//     succeeds and the server still accepts its result, the task is done and there is no error. If do
+//     succeeds and the error is [ErrUnknown] too, the server may have accepted the result and, with a
+//     [Keep] of 0, deleted the record.
 func (c *Client) Once(ctx context.Context, name string, do func(ctx context.Context, claim *Claim) (string, error), options ...TaskOption) (*Done, error) {
 	claim, done, err := c.claimOrSkip(ctx, name, newTaskOptions(options))
 	if claim != nil {
@@ -94,6 +94,13 @@ func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (
 	if why := claim.skipReason(ctx, bound); why != "" {
 		done, err = claim.skip(ctx, why)
 		return nil, done, err
+	}
+	if err := claim.validity.check(); err != nil { // the lookup may have outlasted the claim
+		claim.end()
+		if o.key == "" {
+			c.abandonTask(ctx, name, claim.body.Key)
+		}
+		return nil, nil, err
 	}
 	return claim, nil, nil
 }

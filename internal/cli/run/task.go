@@ -127,6 +127,8 @@ func (j *job) runOnce(ctx context.Context, name cmdutil.Name) error {
 	switch {
 	case j.claim == nil && errors.Is(context.Cause(ctx), errDeadlock):
 		return exitcode.With(int(j.cmd.ConflictExitCode), context.Cause(ctx))
+	case j.claim == nil && errors.Is(err, dd.ErrLost) && grantsClaim(response):
+		return exitcode.With(exitcode.RunLost, fmt.Errorf("the task claim was lost before the command could start: %w", err))
 	case j.claim == nil:
 		return j.notClaimed(done, err)
 	case isRestart(lockErr):
@@ -146,6 +148,12 @@ func (j *job) runOnce(ctx context.Context, name cmdutil.Name) error {
 			fmt.Errorf("the command succeeded, but no server could record that, so the task may run again: %w", err))
 	}
 	return nil
+}
+
+// grantsClaim reports whether the response to a claim request is a grant.
+func grantsClaim(response json.RawMessage) bool {
+	var task struct{ Status string }
+	return json.Unmarshal(response, &task) == nil && task.Status == "claimed"
 }
 
 // notClaimed returns the exit status of a job that did not get the claim.

@@ -135,8 +135,8 @@ public final class TaskRequest {
 	 * @throws TaskBusyException if the time set by {@link #waitAtMost} runs out
 	 * @throws TaskFailedException if no attempts are left
 	 * @throws TaskUnknownException if the task may run at most once and an earlier claim was lost
-	 * @throws LeaseLostException if the claim was lost during the work, so another client may
-	 *     repeat it
+	 * @throws LeaseLostException if the claim was lost before or during the work, so another client
+	 *     may run it
 	 * @throws ResultNotKeptException if the work succeeded but its result cannot be stored
 	 */
 	public <E extends Exception> Done once(Work<E> work) throws E {
