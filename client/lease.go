@@ -74,10 +74,7 @@ func (l *Lease) Context() context.Context { return l.validity.context() }
 // With returns a context that is cancelled when ctx is done or the lease ends. Call cancel when you
 // no longer need it.
 func (l *Lease) With(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
-	ctx, end := context.WithCancelCause(ctx)
-	life := l.validity.context()
-	stop := context.AfterFunc(life, func() { end(context.Cause(life)) })
-	return ctx, func() { stop(); end(nil) }
+	return l.validity.with(ctx)
 }
 
 // Deadline returns until when the lease is valid if no further renewal succeeds: the send time of

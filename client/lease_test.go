@@ -206,14 +206,10 @@ func TestLostBeforeTheServerCanGrantAgain(t *testing.T) {
 // A lease expires during a system suspend, even though no timer has fired.
 func TestLeaseExpiresDuringSuspend(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
-		var suspended atomic.Int64
-		c := b.client(func(c *config) error {
-			c.suspended = func() time.Duration { return time.Duration(suspended.Load()) }
-			return nil
-		})
+		c, suspend := b.suspendableClient()
 		l, other := b.lock(c, "x"), b.lock(c, "y")
 		synctest.Wait()
-		suspended.Store(int64(time.Minute))
+		suspend(time.Minute)
 		wantErr(t, l.Err(), ErrLost)
 		if !isDone(l.Context()) || l.Remaining() != 0 {
 			t.Error("the lease is still valid after the suspend")
@@ -223,6 +219,37 @@ func TestLeaseExpiresDuringSuspend(t *testing.T) {
 			t.Error("the context did not end within a second after the suspend")
 		}
 		_, _ = l.Unlock(t.Context()), other.Unlock(t.Context())
+	})
+}
+
+func TestContextOfAnExpiredLeaseIsDoneFromTheStart(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c, suspend := b.suspendableClient()
+		l := b.lock(c, "x")
+		suspend(time.Minute)
+		ctx, cancel := l.With(t.Context())
+		defer cancel()
+		wantErr(t, context.Cause(ctx), ErrLost)
+	})
+}
+
+func TestStartFailsIfItsResponseIsLate(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *fixture) {
+		c, suspend := b.suspendableClient()
+		key := NewKey()
+		b.net.set(func(_ string, req *http.Request) fault {
+			if strings.HasSuffix(req.URL.Path, "/renew") {
+				suspend(time.Minute)
+			}
+			return fault{response: &fakeResponse{200, map[string]any{
+				"status": "claimed", "key": key, "reserved": true, "token": 1, "ttl": 30, "expires_in": 30,
+			}}}
+		})
+		claim, _, err := c.Claim(t.Context(), "t", Key(key), Reserve())
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantErr(t, claim.Start(t.Context()), ErrLost)
 	})
 }
 
@@ -246,13 +273,9 @@ func TestSlowRenewalCountsFromItsRequest(t *testing.T) {
 
 func TestShortSuspendIsSurvived(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
-		var suspended atomic.Int64
-		c := b.client(func(c *config) error {
-			c.suspended = func() time.Duration { return time.Duration(suspended.Load()) }
-			return nil
-		})
+		c, suspend := b.suspendableClient()
 		l := b.lock(c, "x")
-		suspended.Store(int64(15 * time.Second))
+		suspend(15 * time.Second)
 		if d := l.Remaining(); d > 15*time.Second {
 			t.Errorf("got an unexpected remaining TTL of %v", d)
 		}

@@ -336,21 +336,17 @@ func (c *Client) claimed(ctx, callerCtx context.Context, name string, body claim
 // run calls do and reports its outcome to the server.
 func (c *Claim) run(ctx context.Context, do func(context.Context, *Claim) (string, error)) (*Done, error) {
 	defer c.end()
-	work, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	life := c.validity.context()
-	stop := context.AfterFunc(life, func() { cancel(context.Cause(life)) })
-	defer stop()
+	work, cancel := c.validity.with(ctx)
 	returned := false
 	defer func() {
 		if !returned { // do panicked or called runtime.Goexit, which continues after this
-			cancel(nil)
+			cancel()
 			_ = c.failed(ctx, errDidNotReturn)
 		}
 	}()
 	text, err := do(work, c)
 	returned = true
-	cancel(nil) // tell any goroutines of do to stop before another client can claim the task
+	cancel() // tell any goroutines of do to stop before another client can claim the task
 	if err != nil {
 		// After a loss, do usually returns the error of its context, which does not name the cause.
 		if lost := c.validity.check(); errors.Is(lost, ErrLost) && !errors.Is(err, ErrLost) {

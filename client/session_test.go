@@ -44,16 +44,12 @@ func TestGrantAfterTheSessionsDeadlineIsReleased(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *fixture) {
-				var suspended atomic.Int64
-				c := b.client(func(c *config) error {
-					c.suspended = func() time.Duration { return time.Duration(suspended.Load()) }
-					return nil
-				})
+				c, suspend := b.suspendableClient()
 				b.net.set(func(_ string, req *http.Request) fault {
 					if isAboutSession(req) {
 						return fault{response: sessionResponse(test.ttl)}
 					}
-					return fault{seen: func(fakeResponse, time.Time) { suspended.Store(int64(time.Minute)) }}
+					return fault{seen: func(fakeResponse, time.Time) { suspend(time.Minute) }}
 				})
 				s, err := c.Open(t.Context(), MaxHold(test.maxHold))
 				if err != nil {

@@ -220,6 +220,17 @@ func (v *validity) context() context.Context {
 	return v.ctx
 }
 
+// with returns a context that is cancelled when ctx is done or v ends.
+func (v *validity) with(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	if err := v.check(); err != nil { // AfterFunc would cancel only later, in another goroutine
+		cancel(err)
+	}
+	life := v.context()
+	stop := context.AfterFunc(life, func() { cancel(context.Cause(life)) })
+	return ctx, func() { stop(); cancel(nil) }
+}
+
 // loss returns a channel that is closed when v ends for any reason other than a release.
 func (v *validity) loss() <-chan struct{} {
 	v.mu.Lock()
