@@ -96,9 +96,9 @@ func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (
 		return nil, done, err
 	}
 	if err := claim.validity.check(); err != nil { // the lookup may have outlasted the claim
-		claim.end()
+		defer claim.end()
 		if o.key == "" {
-			c.abandonTask(ctx, name, claim.body.Key)
+			_ = claim.fail(ctx, abandonedClaim) // not in the background, because the caller may exit
 		}
 		return nil, nil, err
 	}
@@ -223,6 +223,9 @@ func (c *Client) claim(ctx context.Context, name string, o *taskOptions, waits *
 	}
 }
 
+// abandonedClaim is the error of an attempt whose work has not started.
+const abandonedClaim = "the client abandoned the claim before starting the task"
+
 // abandonRounds is how often abandonTask looks for a claim and a queue position. If the first round
 // finds neither, the claim request may have arrived only afterwards.
 const abandonRounds = 2
@@ -234,7 +237,7 @@ const abandonRounds = 2
 func (c *Client) abandonTask(callerCtx context.Context, name, key string) {
 	fail := &request{
 		method: http.MethodPost, path: taskPath(name) + "/fail",
-		body: toJSON(map[string]string{"key": key, "error": "the client abandoned the claim before starting the task"}),
+		body: toJSON(map[string]string{"key": key, "error": abandonedClaim}),
 	}
 	leaveQueue := &request{method: http.MethodDelete, path: "/v1/holds", header: map[string]string{"Lock-Key": key}}
 	responded := make(chan struct{})

@@ -14,31 +14,51 @@ import (
 // that request, and outlasts the claim.
 func TestRunDoesNotStartUnderALostClaim(t *testing.T) {
 	t.Parallel()
-	const ttl = 4 * time.Second
-	s := startServer(t, doubledutch(t, "--volatile"))
 	for _, onLost := range []string{"kill", "warn"} {
 		t.Run(onLost, func(t *testing.T) {
 			t.Parallel()
-			var claimed, down atomic.Bool
-			proxy := s.proxy(func(w http.ResponseWriter, r *http.Request) bool {
-				switch {
-				case r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, onLost):
-					claimed.Store(true)
-				case r.Method == http.MethodGet && claimed.Load():
-					down.Store(true)
-					time.Sleep(ttl)
-				case strings.HasSuffix(r.URL.Path, "/renew") && down.Load():
-					w.WriteHeader(http.StatusBadGateway)
-					return true
+			var got result
+			var reports int32
+			// If the grant is slow, a progress report starts the outage before the job has its claim.
+			for ttl := 4 * time.Second; ttl < time.Minute; ttl *= 2 {
+				if got, reports = runIntoOutage(t, ttl, onLost); got.code != exitcode.RunUnavailable {
+					break
 				}
-				return false
-			})
-			got := doubledutch(t, "run", "--server", proxy, "--once", onLost, "--every", "365d", "--start-within", "365d",
-				"--ttl", ttl.String(), "--on-lost", onLost, "--timeout", "1h", "--", "echo", "started").
-				check(exitcode.RunLost, "the task claim was lost before the command could start")
-			if got.out != "" {
-				t.Errorf("the command has run, and printed %q", got.out)
+			}
+			if got.code != exitcode.RunLost || got.out != "" || !strings.Contains(got.stderr, "lost before the command could start") {
+				t.Errorf("got exit code %d, want %d and no output from the command:\n%s%s", got.code, exitcode.RunLost, got.out, got.stderr)
+			}
+			// A server that was restarted still has the claim, and would block an at-most-once task.
+			if reports < 2 {
+				t.Errorf("run exited after %d failure reports, want it to retry the first", reports)
 			}
 		})
 	}
+}
+
+// runIntoOutage runs a job whose first read after its claim takes one TTL. From that read on, its
+// renewals fail, and so does its first failure report.
+func runIntoOutage(t *testing.T, ttl time.Duration, onLost string) (_ result, failureReports int32) {
+	var claimed, down atomic.Bool
+	var reports atomic.Int32
+	proxy := startServer(t, doubledutch(t, "--volatile")).proxy(func(w http.ResponseWriter, r *http.Request) (failed bool) {
+		switch {
+		case r.Method == http.MethodPost && r.URL.Path == "/v1/tasks/job":
+			claimed.Store(true)
+		case r.Method == http.MethodGet && claimed.Load():
+			down.Store(true)
+			time.Sleep(ttl)
+		case strings.HasSuffix(r.URL.Path, "/renew"):
+			failed = down.Load()
+		case strings.HasSuffix(r.URL.Path, "/fail"):
+			failed = reports.Add(1) == 1
+		}
+		if failed {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+		return failed
+	})
+	got := doubledutch(t, "run", "--server", proxy, "--once", "job", "--every", "365d", "--start-within", "365d",
+		"--ttl", ttl.String(), "--on-lost", onLost, "--timeout", "1h", "--", "echo", "started").run()
+	return got, reports.Load()
 }

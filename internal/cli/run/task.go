@@ -127,10 +127,8 @@ func (j *job) runOnce(ctx context.Context, name cmdutil.Name) error {
 	switch {
 	case j.claim == nil && errors.Is(context.Cause(ctx), errDeadlock):
 		return exitcode.With(int(j.cmd.ConflictExitCode), context.Cause(ctx))
-	case j.claim == nil && errors.Is(err, dd.ErrLost) && grantsClaim(response):
-		return exitcode.With(exitcode.RunLost, fmt.Errorf("the task claim was lost before the command could start: %w", err))
 	case j.claim == nil:
-		return j.notClaimed(done, err)
+		return j.notClaimed(response, done, err)
 	case isRestart(lockErr):
 		j.verbose(lockErr.Error())
 		return lockErr
@@ -157,13 +155,15 @@ func grantsClaim(response json.RawMessage) bool {
 }
 
 // notClaimed returns the exit status of a job that did not get the claim.
-func (j *job) notClaimed(done *dd.Done, err error) error {
+func (j *job) notClaimed(response json.RawMessage, done *dd.Done, err error) error {
 	switch {
 	case errors.Is(err, dd.ErrHeld) && j.lock != nil && j.remainingWait() != 0:
 		j.release()
 		return &restart{reason: "the task is busy, so waiting for it without the lock"}
 	case j.interrupted():
 		return cmdutil.ErrInterrupted
+	case errors.Is(err, dd.ErrLost) && grantsClaim(response):
+		return exitcode.With(exitcode.RunLost, fmt.Errorf("the task claim was lost before the command could start: %w", err))
 	case err != nil:
 		return j.acquireError(err)
 	case done.OutdatedBy > 0:

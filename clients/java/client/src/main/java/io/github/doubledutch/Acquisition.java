@@ -126,11 +126,6 @@ final class Acquisition implements ShutdownHook.Resource {
 		}
 	}
 
-	/** Cancels a delivered grant under which no work has started, unless the application chose its key. */
-	void abandon() {
-		if (!isUserKey) cancelInBackground();
-	}
-
 	/**
 	 * Shortens the wait at once, because the JVM may halt before the poll in progress ends. The
 	 * waiting thread gets any grant too, since the lock key is the same.
