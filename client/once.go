@@ -95,7 +95,7 @@ func (c *Client) claimOrSkip(ctx context.Context, name string, o *taskOptions) (
 		done, err = claim.skip(ctx, why)
 		return nil, done, err
 	}
-	if err := claim.validity.check(); err != nil { // the lookup may have outlasted the claim
+	if err := claim.validity.check(); err != nil { // the claim may have ended while skipReason waited for a server
 		defer claim.end()
 		if o.key == "" {
 			_ = claim.fail(ctx, abandonedClaim) // not in the background, because the caller may exit

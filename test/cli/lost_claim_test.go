@@ -19,7 +19,7 @@ func TestRunDoesNotStartUnderALostClaim(t *testing.T) {
 			t.Parallel()
 			var got result
 			var reports int32
-			// If the grant is slow, a progress report starts the outage before the job has its claim.
+			// If the grant is slow, run reads the status of its wait, which starts the outage too early.
 			for ttl := 4 * time.Second; ttl < time.Minute; ttl *= 2 {
 				if got, reports = runIntoOutage(t, ttl, onLost); got.code != exitcode.RunUnavailable {
 					break
@@ -47,7 +47,7 @@ func runIntoOutage(t *testing.T, ttl time.Duration, onLost string) (_ result, fa
 			claimed.Store(true)
 		case r.Method == http.MethodGet && claimed.Load():
 			down.Store(true)
-			time.Sleep(ttl)
+			time.Sleep(ttl) // the claim expires by the clock of another process
 		case strings.HasSuffix(r.URL.Path, "/renew"):
 			failed = down.Load()
 		case strings.HasSuffix(r.URL.Path, "/fail"):
