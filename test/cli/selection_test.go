@@ -1,0 +1,45 @@
+package cli_test
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+)
+
+// A setting that is meant for other commands must not hide rows, or change whom a break affects.
+func TestOnlyTheCommandLineSelects(t *testing.T) {
+	t.Parallel()
+	config := tempFile(t, `{"owner":"ann","only-token":7}`)
+	env := []string{"DOUBLEDUTCH_OWNER=ann", "DOUBLEDUTCH_ONLY_TOKEN=7", "DOUBLEDUTCH_RUNNING=1", "DOUBLEDUTCH_NEEDS_ACTION=1"}
+	server, requests := fakeServer(t, respondWith(200, jsonType, `{"locks":[],"tasks":[{"name":"a"}],"broken":1}`))
+	for line, want := range map[string]string{
+		"ls":                                    "",
+		"ls --owner web&1":                      "owner=web%261",
+		"task ls":                               "",
+		"task ls --running":                     "only=running",
+		"task ls --needs-action":                "only=needs_action",
+		"break db -y --reason x --token 3":      "owner=ann&reason=x&token=3",
+		"break db -y --reason x --only-token 3": "only_token=3&owner=ann&reason=x",
+	} {
+		doubledutch(t, append(strings.Fields(line), "--json", "--config", config, "--server", server)...).withEnv(env...).check(exitcode.OK, "")
+		_, raw, _ := strings.Cut((<-requests).uri, "?")
+		query, _ := url.ParseQuery(raw)
+		query.Del("limit")
+		if got := query.Encode(); got != want {
+			t.Errorf("%s sent %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestBreakWithAnInvalidOnlyTokenSendsNothing(t *testing.T) {
+	t.Parallel()
+	server, requests := breakable(t)
+	for _, flags := range []string{"--only-token=0", "--only-token=", "--only-token=null", "--only-token=3 --token=3"} {
+		doubledutch(t, strings.Fields("break db -y --reason x --server "+server+" "+flags)...).check(exitcode.Usage, "--only-token")
+	}
+	if len(requests) > 0 {
+		t.Errorf("got the request %+v", <-requests)
+	}
+}
