@@ -19,7 +19,7 @@ type Origin struct {
 	ServerVersion string
 }
 
-// backupHeader describes t. index may be that of the entry before the last one that t includes.
+// backupHeader describes t, whose last entry is at index.
 func backupHeader(t *locktable.Table, index uint64, o Origin) backup.Header {
 	s := t.Stats()
 	return backup.Header{
@@ -41,7 +41,8 @@ func (f *FSM) Backup(o Origin) (io.ReadCloser, error) {
 	b := &backupReader{}
 	var header backup.Header
 	f.View(func(t *locktable.Table) {
-		b.snapshot, header = &snapshot{fsm: f, state: t.Snapshot()}, backupHeader(t, f.AppliedIndex(), o)
+		b.snapshot, header = f.openSnapshot(), backupHeader(t, f.index, o)
+		b.snapshot.resumeChecksums = f.pauseChecksums()
 	})
 	var err error
 	if b.out, err = backup.NewWriter(&b.buf, header); err != nil {
