@@ -138,3 +138,15 @@ func TestForgetIgnoresTheSettingsOfOtherCommands(t *testing.T) {
 		t.Errorf("deleted %q", got)
 	}
 }
+
+func TestDryRunPrintsItsCutOffTime(t *testing.T) {
+	t.Parallel()
+	url, _ := taskServer(t, nil, forgotten)
+	earliest := time.Now().Add(-3 * time.Minute).Truncate(time.Second)
+	r := doubledutch(t, "task", "forget", "--prefix", "app/", "--older-than", "3m", "--dry-run", "--server", url).withEnv("TZ=UTC").run()
+	line, _, _ := strings.Cut(r.err, "\n")
+	cutOff, err := time.Parse("selecting done tasks that ended before "+time.DateTime, line)
+	if err != nil || cutOff.Before(earliest) || time.Since(cutOff) < 3*time.Minute || r.out != "" {
+		t.Errorf("got %+v, want a time three minutes ago (%v)", r, err)
+	}
+}

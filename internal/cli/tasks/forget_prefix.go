@@ -32,6 +32,9 @@ func (t *forgetCmd) forgetByPrefix(c *cmdutil.Console) error {
 		if cmdutil.IsTerminal(c.Err) && !cmdutil.IsTerminal(s.names) {
 			s.progress = c.Err
 		}
+		if t.DryRun { // users mistake "3m" for three months
+			_, _ = fmt.Fprintln(c.Err, "selecting done tasks that ended before", cmdutil.FormatTime(s.endedBefore))
+		}
 		err := s.run(ctx, string(t.Name))
 		switch {
 		case err != nil && t.DryRun:
