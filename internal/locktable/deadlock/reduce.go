@@ -15,7 +15,7 @@ type reduction struct {
 	gone     map[*grant.Session]bool
 	pending  []*lockState                    // locks whose queues must be examined
 	holders  []*process                      // processes that must be included
-	blockers map[*grant.Claim][]*grant.Claim // see treeBlockers
+	blockers map[*grant.Claim][]*grant.Claim // see addTreeBlockers
 	visits   int
 }
 

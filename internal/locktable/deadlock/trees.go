@@ -16,19 +16,20 @@ func (r *reduction) related(l *grant.Lock) bool {
 	return r.table.Related(l)
 }
 
-// treeBlockers returns the claims on related locks that may still block c. The first call for c
-// includes their processes.
-func (r *reduction) treeBlockers(c *grant.Claim) []*grant.Claim {
-	blockers, known := r.blockers[c]
-	if known {
-		return blockers
+// addTreeBlockers stores the claims on related locks that may block c in r.blockers, and adds their
+// processes to those that the reduction must include. It does so only once for each c.
+func (r *reduction) addTreeBlockers(c *grant.Claim) {
+	if _, known := r.blockers[c]; known {
+		return
 	}
+	var blockers []*grant.Claim
 	for b := range r.table.BlockingClaims(c) {
 		if r.visits++; r.over() {
 			break
 		}
 		if b.Waiting() || r.holder(b) != nil {
-			blockers, r.holders = append(blockers, b), append(r.holders, r.owner(b))
+			blockers = append(blockers, b)
+			r.holders = append(r.holders, r.owner(b))
 		}
 	}
 	for m := range r.draft.Members() {
@@ -40,10 +41,9 @@ func (r *reduction) treeBlockers(c *grant.Claim) []*grant.Claim {
 		r.blockers = make(map[*grant.Claim][]*grant.Claim)
 	}
 	r.blockers[c] = blockers
-	return blockers
 }
 
-// stillBlocks reports whether b, a result of treeBlockers, has yet to get out of the way.
+// stillBlocks reports whether b, a claim in r.blockers, has yet to get out of the way.
 func (r *reduction) stillBlocks(b *grant.Claim) bool {
 	p := r.owner(b)
 	return !p.ended && (b.Needed() == 0 || !p.granted[b])
@@ -55,7 +55,8 @@ func (r *reduction) unblocked(l *lockState, c *grant.Claim) bool {
 	if !l.related {
 		return true
 	}
-	blockers := r.treeBlockers(c)
+	r.addTreeBlockers(c)
+	blockers := r.blockers[c]
 	for len(blockers) > 0 && !r.stillBlocks(blockers[0]) {
 		blockers = blockers[1:]
 	}
@@ -72,7 +73,8 @@ func (r *reduction) forEachTreeBlocker(c *grant.Claim, f func(b *grant.Claim) bo
 	if !r.locks[c.Lock()].related {
 		return
 	}
-	blockers := r.treeBlockers(c)
+	r.addTreeBlockers(c)
+	blockers := r.blockers[c]
 	r.reduce(func() bool { return false })
 	for _, b := range blockers {
 		if !r.over() && r.stillBlocks(b) && !f(b) {
