@@ -144,7 +144,7 @@ func TestDryRunPrintsItsCutOffTime(t *testing.T) {
 	url, _ := taskServer(t, nil, forgotten)
 	earliest := time.Now().Add(-3 * time.Minute).Truncate(time.Second)
 	r := doubledutch(t, "task", "forget", "--prefix", "app/", "--older-than", "3m", "--dry-run", "--server", url).withEnv("TZ=UTC").run()
-	line, _, _ := strings.Cut(r.err, "\n")
+	line, _, _ := strings.Cut(r.stderr, "\n")
 	cutOff, err := time.Parse("selecting done tasks that ended before "+time.DateTime, line)
 	if err != nil || cutOff.Before(earliest) || time.Since(cutOff) < 3*time.Minute || r.out != "" {
 		t.Errorf("got %+v, want a time three minutes ago (%v)", r, err)
