@@ -12,6 +12,7 @@ type conn struct {
 	p        *Peer
 	outgoing bool
 	host     string // the remote IP address
+	dialled  string // the host:port of an outgoing connection; set before its handshake
 
 	// Set under p.mu when the handshake completes. Until then, remote is empty.
 	kind   Kind
