@@ -106,6 +106,36 @@ func TestResolverFollowsChangesOfAHost(t *testing.T) {
 	})
 }
 
+func TestDialUsesKnownAddressesUnlessTheNameIsGone(t *testing.T) {
+	failure := &net.DNSError{Err: "server misbehaving", IsTemporary: true}
+	gone := &net.DNSError{Err: "no such host", IsNotFound: true}
+	synctest.Test(t, func(t *testing.T) {
+		dns := &nameServer{}
+		network := tcp{resolver: newResolver(dns.lookupIP), beforeConnect: func() error { return errWouldDial }}
+		for _, step := range []struct {
+			what      string
+			lookupErr error
+			connects  bool
+		}{
+			{"no address is known yet", failure, false},
+			{"the lookup succeeds", nil, true},
+			{"the name server fails", failure, true},
+			{"it fails again", failure, true},
+			{"the name is deleted", gone, false},
+			{"a later failure does not revive its address", failure, false},
+		} {
+			dns.set("127.0.0.1", step.lookupErr, 0)
+			_, err := network.Dial(t.Context(), "n2.test:7334")
+			if errors.Is(err, errWouldDial) != step.connects {
+				t.Errorf("%s: got %v; want an attempt to connect: %v", step.what, err, step.connects)
+			}
+			if step.lookupErr != nil && !errors.Is(err, step.lookupErr) {
+				t.Errorf("%s: the error omits the failed lookup: %v", step.what, err)
+			}
+		}
+	})
+}
+
 func TestResolvedAddressIsCheckedBeforeConnecting(t *testing.T) {
 	dns := &nameServer{ip: "192.0.2.1"}
 	network := tcp{resolver: newResolver(dns.lookupIP), beforeConnect: func() error { return errWouldDial }}
