@@ -1,9 +1,11 @@
 // Starts servers and a browser for the console tests.
+import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import http from "node:http";
 import https from "node:https";
+import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -145,12 +147,13 @@ export async function closeBrowser() {
 
 /**
  * Opens a page in an isolated browser context. The test fails if the page logs an error or warning
- * that does not match options.expectedErrors.
+ * that does not match options.expectedErrors. With options.clock, the page's clock stands still at
+ * that time until the test advances it.
  * @param {import("node:test").TestContext} t
  * @param {string} url
- * @param {import("playwright-core").BrowserContextOptions & {expectedErrors?: RegExp}} [options]
+ * @param {import("playwright-core").BrowserContextOptions & {expectedErrors?: RegExp, clock?: number}} [options]
  */
-export async function open(t, url, { expectedErrors, ...options } = {}) {
+export async function open(t, url, { expectedErrors, clock, ...options } = {}) {
 	browser ??= chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium", args: ["--no-sandbox"] });
 	const context = await (await browser).newContext({ locale: "en-GB", ignoreHTTPSErrors: true, ...options });
 	context.setDefaultTimeout(timeout);
@@ -167,6 +170,52 @@ export async function open(t, url, { expectedErrors, ...options } = {}) {
 		console.error(text); // Node drops this error if the test has already failed
 		throw new Error(text);
 	});
+	if (clock !== undefined) {
+		await page.clock.install({ time: clock - timeout });
+		await page.clock.pauseAt(clock);
+		await page.addInitScript(countRequests);
+	}
 	await page.goto(url);
 	return page;
+}
+
+/** Runs in the page, and counts its requests. One is finished when the page has read the response. */
+function countRequests() {
+	const { fetch } = globalThis, requests = globalThis.requests = { started: 0, finished: 0 };
+	globalThis.fetch = async (...args) => {
+		requests.started++;
+		try {
+			const response = await fetch(...args), text = await response.text();
+			return Object.assign(response, { text: async () => text });
+		} finally {
+			requests.finished++;
+		}
+	};
+}
+
+/** Waits until a page with a fake clock has rendered all responses. @param {import("playwright-core").Page} page */
+export async function idle(page) {
+	for (const end = Date.now() + timeout; await page.evaluate("requests.finished < requests.started");) {
+		if (Date.now() > end) throw new Error("a request of the page has not finished");
+	}
+}
+
+/**
+ * Advances a page's fake clock by the usual pause, and waits for the refresh that follows.
+ * @param {import("playwright-core").Page} page
+ */
+export async function nextRefresh(page) {
+	await idle(page);
+	await page.clock.runFor(2000);
+	await idle(page);
+}
+
+/**
+ * Asserts that a page passes axe-core's checks, which need a running clock and the option bypassCSP.
+ * @param {import("playwright-core").Page} page @param {string} [message]
+ */
+export async function assertAccessible(page, message) {
+	if (!await page.evaluate("'axe' in globalThis")) await page.evaluate(await readFile(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8"));
+	const { violations } = await page.evaluate(() => globalThis.axe.run());
+	assert.deepEqual(violations.map((v) => `${v.id}: ${v.nodes.map((n) => n.html).join(" ")}`), [], message);
 }
