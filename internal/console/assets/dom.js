@@ -61,19 +61,24 @@ export function replace(parent, ...children) {
   if (pressed && parent.contains(pressed)) return;
   const active = document.activeElement;
   const focused = active && parent.contains(active) ? active.getAttribute("data-key") : null;
+  const index = withKey(parent, focused).findIndex((element) => element === active);
   parent.replaceChildren(...children.filter(isRendered).map((c) => (c instanceof Node ? c : String(c))));
-  focusByKey(parent, focused);
+  focusByKey(parent, focused, index);
+}
+
+/** @param {Element} parent @param {string | null} key */
+function withKey(parent, key) {
+  return key === null ? [] : [...parent.querySelectorAll("[data-key]")].filter((element) => element.getAttribute("data-key") === key);
 }
 
 /**
  * Focuses the element below parent that has this data-key, if there is one.
  * @param {Element} parent @param {string | null} key
+ * @param {number} [index] chooses among several such elements
  */
-export function focusByKey(parent, key) {
-  if (key === null) return;
-  for (const element of parent.querySelectorAll("[data-key]")) {
-    if (element instanceof HTMLElement && element.dataset.key === key) element.focus({ preventScroll: true });
-  }
+export function focusByKey(parent, key, index = 0) {
+  const matches = withKey(parent, key), element = matches[index] ?? matches.at(-1);
+  if (element instanceof HTMLElement) element.focus({ preventScroll: true });
 }
 
 /**
