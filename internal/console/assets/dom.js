@@ -1,4 +1,5 @@
 // DOM helpers. User-supplied strings are always inserted as text, never parsed as markup.
+import { holdBack } from "./selection.js";
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
 
@@ -51,7 +52,8 @@ for (const end of ["pointerup", "pointercancel", "contextmenu", "blur"]) addEven
 
 /**
  * Replaces the children of parent. Keyboard focus moves to the new element that has the same
- * data-key as the focused one, so that a refresh does not disrupt keyboard navigation.
+ * data-key as the focused one, so that a refresh does not disrupt keyboard navigation. Selected
+ * text delays the replacement.
  * @param {Element} parent
  * @param {...Child} children
  */
@@ -59,6 +61,7 @@ export function replace(parent, ...children) {
   // Replacing a link or button between the press and the release would lose the click. The next
   // refresh catches up.
   if (pressed && parent.contains(pressed)) return;
+  if (holdBack(parent, () => { replace(parent, ...children); })) return;
   const active = document.activeElement;
   const focused = active && parent.contains(active) ? active.getAttribute("data-key") : null;
   const index = withKey(parent, focused).findIndex((element) => element === active);

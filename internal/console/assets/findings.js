@@ -2,6 +2,7 @@
 import { request } from "./api.js";
 import { h, lockLink, replace, taskLink, visible } from "./dom.js";
 import { count, withLocalTimes } from "./format.js";
+import { isSelected } from "./selection.js";
 
 /** @typedef {import("./types.js").Finding} Finding */
 /** @typedef {import("./types.js").FindingRow} FindingRow */
@@ -53,6 +54,7 @@ export function findingTable(root) {
     const isOpen = expanded.has(row.id);
     const toggle = (/** @type {Event} */ e) => {
       if (e.target instanceof Element && e.target.closest("a")) return;
+      if (isSelected(root)) return; // dragging across the row also ends in a click
       if (!expanded.delete(row.id)) expanded.add(row.id);
       redraw();
     };

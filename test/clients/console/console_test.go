@@ -29,7 +29,7 @@ func TestConsole(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), external.Timeout)
 	defer cancel()
 	cmd := external.CommandWithBrowser(ctx, "node", "--test", "--test-reporter=./report.js", "--test-reporter-destination=stdout",
-		"refresh.test.js", "incident.test.js", "findings.test.js", "views.test.js", "tasks.test.js", "dialogs.test.js", "search.test.js")
+		"refresh.test.js", "incident.test.js", "findings.test.js", "views.test.js", "tasks.test.js", "dialogs.test.js", "search.test.js", "selection.test.js")
 	cmd.Env = append(document.Environment(), "DOUBLEDUTCH_PROGRAM="+program, "CHROMIUM="+chromium)
 	external.Run(t, cmd, 12)
 }
