@@ -125,6 +125,6 @@ export async function runTask(server, name, options, verb, report = {}) {
  * Waits until a lock has n waiters. This fixes the queue order, which concurrent requests do not.
  * @param {import("./harness.js").Server} server @param {string} name @param {number} n
  */
-async function waitForQueue(server, name, n) {
+export async function waitForQueue(server, name, n) {
 	while ((await server.request("GET", "/v1/locks/" + name)).queue_length !== n);
 }
