@@ -1,7 +1,7 @@
 // Diagnostic findings: the table of the front page, and the cards on the page of a lock or task.
-import { request } from "./api.js";
+import { request, secondsSince } from "./api.js";
 import { h, lockLink, replace, taskLink, visible } from "./dom.js";
-import { count, withLocalTimes } from "./format.js";
+import { count, duration, withLocalTimes } from "./format.js";
 import { isSelected } from "./selection.js";
 
 /** @typedef {import("./types.js").Finding} Finding */
@@ -9,9 +9,27 @@ import { isSelected } from "./selection.js";
 
 // More rows would push the lock search off a laptop's screen: rows of one line, and of two.
 const shownRows = 10, roomyRows = 7;
+const freshFor = 30; // seconds
 
 /** @param {AbortSignal} signal @returns {Promise<import("./types.js").Findings>} */
 export const loadFindings = (signal) => request("v1/findings", { signal });
+
+/**
+ * Returns a function that says in root what a report covers and, once it is no longer fresh, its age.
+ * A server with many locks caches its findings, and a silent one sends no new ones.
+ * @param {HTMLElement} root @param {AbortSignal} signal
+ */
+export function reportCaption(root, signal) {
+  let timer = 0;
+  /** @param {import("./types.js").Findings} report */
+  return function draw(report) {
+    const age = secondsSince(report.looked_at);
+    replace(root, `Checked ${count(report.locks, "lock")}`, age > freshFor && h("strong", { class: "warn" }, ` ${duration(age)} ago`),
+      report.age > 5 && ` (${Math.round(report.age)} s behind the cluster)`, ".");
+    clearTimeout(timer);
+    if (!signal.aborted) timer = setTimeout(draw, 1000, report);
+  };
+}
 
 /** @param {Finding} f */
 const details = (f) => [h("p", { class: "wrap" }, withLocalTimes(f.text)),

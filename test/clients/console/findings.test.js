@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { closeBrowser, cluster, open, serve } from "./harness.js";
+import { closeBrowser, cluster, nextRefresh, open, serve } from "./harness.js";
 import { leaderOf, runTask, stageBadDay } from "./incident.js";
 
 after(closeBrowser);
@@ -69,6 +69,24 @@ test("however many findings there are, the lock search is on a laptop's first sc
 	assert.deepEqual(await page.evaluate(hidden, ".finding, input"), []);
 	await page.getByRole("button", { name: "Show 5 more findings" }).click();
 	await rowsOf(page).getByRole("link", { name: "job-24" }).waitFor();
+});
+
+test("findings that are more than 30 seconds old show their age, by the server's clock", async (t) => {
+	const server = await serve(t);
+	const page = await open(t, server.url, { clock: Date.now() + 3600_000 });
+	const caption = page.getByText(/^Checked/);
+	assert.equal(await caption.innerText(), "Checked 0 locks.");
+
+	const report = await server.request("GET", "/v1/findings"), headers = { Date: "Wed, 01 Jan 2020 00:01:00 GMT" };
+	await page.route("**/v1/locks?*", (route) => route.fulfill({ headers, json: { locks: [] } }));
+	for (const [second, text] of [[15, "Checked 0 locks 45s ago."], [30, "Checked 0 locks."]]) {
+		await page.route("**/v1/findings", (route) => route.fulfill({ headers, json: { ...report, looked_at: `2020-01-01T00:00:${second}Z` } }));
+		await nextRefresh(page);
+		assert.equal(await caption.innerText(), text);
+	}
+	await page.route("**/v1/findings", () => {}); // no response
+	await page.clock.runFor(20_000);
+	assert.equal(await caption.innerText(), "Checked 0 locks 50s ago.");
 });
 
 test("a healthy, busy cluster has no findings", async (t) => {
