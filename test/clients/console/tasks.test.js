@@ -1,7 +1,7 @@
 // Tests the history, the filters and the buttons of the task views.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { closeBrowser, open, serve } from "./harness.js";
+import { closeBrowser, nextRefresh, open, serve } from "./harness.js";
 import { runTask } from "./incident.js";
 
 after(closeBrowser);
@@ -45,6 +45,20 @@ test("the task list shows recent runs and new jobs, and can be filtered", async 
 	await page.getByRole("button", { name: "Settle…" }).waitFor();
 	await page.getByLabel("Name starts with").fill("x");
 	await page.getByText("No task matches.").waitFor();
+});
+
+test("the task list can show only the tasks that run, or that need action", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "healthy", { every: year }, "complete");
+	await runTask(server, "failing", { every: year, overdue_after: 0.001 }, "fail");
+	await runTask(server, "given-up", { max_attempts: 1 }, "fail");
+	await server.request("POST", "/v1/tasks/migration", { ttl: 600 });
+	const page = await open(t, server.url + "/#/tasks", { clock: Date.now() });
+	for (const [label, names] of [["Running", ["migration"]], ["Needs action", ["failing", "given-up"]]]) {
+		await page.getByLabel("Show").selectOption({ label });
+		await nextRefresh(page);
+		assert.deepEqual(await page.locator("td:first-child").allInnerTexts(), names);
+	}
 });
 
 test("an overdue job comes first, even from a later page, and does not look done", async (t) => {
