@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { closeBrowser, open, serve } from "./harness.js";
+import { closeBrowser, nextRefresh, open, serve } from "./harness.js";
 import { stageIncident, stageStuckLocks } from "./incident.js";
 
 after(closeBrowser);
@@ -41,6 +41,32 @@ test("an incident can be diagnosed and resolved with only a mouse", async (t) =>
 	await page.getByRole("button", { name: "Force-release", exact: true }).click();
 	await page.getByText(/Revoked/).waitFor();
 	assert.equal((await waiting.at(-1)).http, 200);
+});
+
+test("one holder of a semaphore can be force-released without the others", async (t) => {
+	const server = await serve(t);
+	for (const owner of ["older", "dead", "gone", "newer"]) await server.acquire("gpu", { owner, slots: 4, ttl: 600 });
+	const holders = async () => (await server.request("GET", "/v1/locks/gpu")).holders;
+	const page = await open(t, server.url + "/#/lock/gpu", { clock: Date.now(), expectedErrors: /status of 4/ });
+	const dialog = page.getByRole("dialog");
+	await page.getByRole("button", { name: "Force-release dead" }).click();
+	assert.doesNotMatch(await dialog.innerText(), /\b(older|newer)/);
+	await dialog.getByRole("button", { name: "Force-release this holder" }).click();
+	await dialog.getByText("Revoked 1 lease.").waitFor();
+	await dialog.getByRole("button", { name: "Close" }).click();
+
+	// The holder leaves while the dialog is open.
+	await page.getByRole("button", { name: "Force-release gone" }).click();
+	await server.request("DELETE", "/v1/locks/gpu/holders?reason=test&only_token=" + (await holders())[1].token);
+	await dialog.getByRole("button", { name: "Force-release this holder" }).click();
+	await dialog.getByText("no holder with").waitFor();
+	await dialog.getByRole("button", { name: "Cancel" }).click();
+	assert.deepEqual((await holders()).map((x) => x.owner), ["older", "newer"]);
+
+	await nextRefresh(page);
+	await page.getByRole("button", { name: "Force-release all 2 leases…" }).click();
+	await dialog.getByRole("button", { name: "Force-release all 2 leases" }).click();
+	await dialog.getByText("Revoked 2 leases.").waitFor();
 });
 
 test("the first page tells a dead holder, a hung one and a subtree lock from a healthy leader", async (t) => {
