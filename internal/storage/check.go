@@ -30,6 +30,7 @@ func (s *Store) verify(meta *metaFile, snaps *snapshotStore) (*verifiedLog, erro
 	if err := s.checkContiguous(log, snapshot); err != nil {
 		return nil, err
 	}
+	log.stale = last != 0 && last < snapshot
 	for _, path := range log.ignored {
 		s.o.Logger.Warn("ignored corruption in a part of the WAL that is not needed; no data was lost", "file", path)
 	}
@@ -40,12 +41,11 @@ func (s *Store) verify(meta *metaFile, snaps *snapshotStore) (*verifiedLog, erro
 	return log, nil
 }
 
-// checkContiguous checks that there is no gap between the newest snapshot and the log. If the log ends
-// before the snapshot, it sets s.stale for dropStale.
+// checkContiguous checks that there is no gap between the newest snapshot and the log.
 //
-// A crash while a snapshot from the leader is installed explains such a log, but not a torn batch at
-// its end, because Raft appends nothing meanwhile. A torn batch suggests that the log has lost synced
-// entries, perhaps also some after the snapshot, so it is reported as corruption.
+// A crash while a snapshot from the leader is installed explains a log that ends before the snapshot,
+// but not a torn batch at its end, because Raft appends nothing meanwhile. A torn batch suggests that
+// the log has lost synced entries, perhaps also some after the snapshot, so it is reported as corruption.
 func (s *Store) checkContiguous(log *verifiedLog, snapshot uint64) error {
 	switch first, last := log.segments.bounds(); {
 	case last == 0:
@@ -54,8 +54,6 @@ func (s *Store) checkContiguous(log *verifiedLog, snapshot uint64) error {
 		return corrupt(string(s.dir), "the log starts at entry %d, but the newest snapshot ends at entry %d", first, snapshot)
 	case last < snapshot && log.tail.torn > 0:
 		return corrupt(string(s.dir), "the log ends at entry %d, before the newest snapshot at entry %d", last, snapshot)
-	case last < snapshot:
-		s.stale = true
 	}
 	return nil
 }
@@ -71,8 +69,8 @@ func (s *Store) dropCorrupt(log *verifiedLog) error {
 // dropStale empties a log that ends before the newest snapshot. A crash leaves such a log if it
 // happens after a snapshot from the leader was installed but before the old log was deleted. Raft
 // would append right after the snapshot, and the WAL does not allow gaps.
-func (s *Store) dropStale() error {
-	if !s.stale {
+func (s *Store) dropStale(log *verifiedLog) error {
+	if !log.stale {
 		return nil
 	}
 	first, err := s.log.FirstIndex()
