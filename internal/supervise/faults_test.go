@@ -117,7 +117,7 @@ func TestTermComesBeforeKill(t *testing.T) {
 		t.Errorf("unexpected exit code %d", code)
 	}
 	// Less than the grace period was left at the start.
-	if _, err := os.Stat(w.file("told")); err == nil || !strings.Contains(w.stderr.String(), "before the command could start") {
+	if _, err := os.Stat(w.file("told")); err == nil || !strings.Contains(w.stderr.String(), notStarted) {
 		t.Error("the command was started")
 	}
 	stall.Repeat(t, 2*time.Second, func(untilTerm time.Duration) error {
@@ -132,18 +132,6 @@ func TestTermComesBeforeKill(t *testing.T) {
 	}
 	if line := w.await("line"); !regexp.MustCompile(`^lost \d{10}\.\d{9}$`).MatchString(line) {
 		t.Errorf("got the deadline line %q", line)
-	}
-}
-
-// On a busy machine, the guardian may start too late. The user must learn why nothing ran.
-func TestCommandNotStartedIfLeaseIsAboutToExpire(t *testing.T) {
-	t.Parallel()
-	w := wrap(t, "echo > up", "-ttl", "1ms").start()
-	if code := w.code(); code != 123 || !strings.Contains(w.stderr.String(), "before the command could start") {
-		t.Errorf("unexpected exit code %d", code)
-	}
-	if _, err := os.Stat(w.file("up")); err == nil {
-		t.Error("the command was started")
 	}
 }
 

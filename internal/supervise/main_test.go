@@ -58,6 +58,9 @@ func exitInAnotherThread() {
 	select {}
 }
 
+// notStarted is what wrapMain prints if the lease has kept the command from starting.
+const notStarted = "the command was not started"
+
 // wrapMain runs a command under a lease that is renewed for as long as a file exists.
 func wrapMain(args []string) int {
 	flags := flag.NewFlagSet("wrap", flag.ExitOnError)
@@ -100,6 +103,9 @@ func wrapMain(args []string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 125
 	case out.Lost:
+		if !out.Started {
+			fmt.Fprintln(os.Stderr, notStarted)
+		}
 		return 123
 	}
 	signals.ReraiseInterrupt()

@@ -129,6 +129,16 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
+func TestCommandIsNotStartedUnderAnExpiredLease(t *testing.T) {
+	for _, onLost := range []OnLost{Kill, Signal, Warn} {
+		o := options(0, "exit")
+		o.OnLost = onLost
+		if out, err := Run(o, Listen()); err != nil || !out.Lost || out.Started {
+			t.Errorf("%s: %+v, %v", onLost, out, err)
+		}
+	}
+}
+
 // lostWhen is a lease that is lost when the channel is closed.
 type lostWhen chan struct{}
 
