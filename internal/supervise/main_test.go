@@ -43,7 +43,8 @@ func TestMain(m *testing.M) {
 	case "log-signals":
 		os.Exit(logSignals(os.Args[1]))
 	case "":
-		prereq.ShortTests("TestExitCodesMatchAShell", "TestStreamsArePassedThrough", "TestSleepIsSubtractedUntilTheSecondRenewal")
+		prereq.ShortTests("TestExitCodesMatchAShell", "TestStreamsArePassedThrough", "TestSleepIsSubtractedUntilTheSecondRenewal",
+			"TestShellLine", "TestBatchLine", "TestBatchLineRejectsWhatCannotBeQuoted")
 		prereq.Parallel(8)
 		os.Exit(m.Run())
 	}

@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -119,6 +120,14 @@ func TestExitCodeIsPassedThrough(t *testing.T) {
 	o.Argv = []string{"no-such-command"}
 	if out, err = Run(o, Listen()); err != nil || out.Code != notFound || out.Started {
 		t.Errorf("without a command: %+v, %v", out, err)
+	}
+}
+
+func TestEscapeArgMatchesGo(t *testing.T) {
+	for _, arg := range []string{"", "a", "a b", "a\tb", `a\`, `a b\\`, `"`, `a\\"b\c`, `"a b"\`, "é$1"} {
+		if got, want := escapeArg(arg), syscall.EscapeArg(arg); got != want {
+			t.Errorf("%#q: got %#q, want %#q", arg, got, want)
+		}
 	}
 }
 
