@@ -183,6 +183,42 @@ func TestLeftoverDoesNotOutliveTheLease(t *testing.T) {
 	}
 }
 
+func TestWhichSignalsStartTheGracePeriod(t *testing.T) {
+	const second = instant(time.Second)
+	for _, tt := range []struct {
+		sig     os.Signal
+		at      []instant // in seconds, like killAt
+		killAt  instant
+		notices int
+	}{
+		{os.Interrupt, []instant{1, 4, 7}, 0, 0},
+		{os.Interrupt, []instant{1, 4, 5, 6}, 15, 1},
+		{syscall.SIGTERM, []instant{1}, 11, 1},
+	} {
+		g := &guard{config: startConfig{Grace: 10 * time.Second}, print: &printer{lines: make(chan line, len(tt.at))}}
+		for _, at := range tt.at {
+			g.escalate(tt.sig, at*second)
+		}
+		if g.forceKillAt != tt.killAt*second || len(g.print.lines) != tt.notices {
+			t.Errorf("%v at %d: got a kill at %v and %d notices", tt.sig, tt.at, g.forceKillAt, len(g.print.lines))
+		}
+	}
+}
+
+func TestRepeatedCtrlCKillsACommandThatSurvivesCtrlBreak(t *testing.T) {
+	file, signals := newFile(t, "beat"), Listen()
+	go func() {
+		beats(t, file)
+		for range 3 { // one to spare, if the machine stalls between two
+			signals.c <- os.Interrupt
+		}
+	}()
+	out, err := Run(options(2*time.Minute, "beat", file), signals)
+	if err != nil || out.Code != killed || out.Lost {
+		t.Errorf("%+v, %v", out, err)
+	}
+}
+
 func TestLeftoverIsKilled(t *testing.T) {
 	file := newFile(t, "ends")
 	o := options(time.Hour, "parent", file)
