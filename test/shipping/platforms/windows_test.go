@@ -83,7 +83,7 @@ func writeFiles(t *testing.T, program, address string) {
 	}
 }
 
-// The Windows binary serves locks, runs a command under one and writes its files, and the supervise
+// The Windows binary serves locks, runs commands under them and writes its files, and the supervise
 // package passes its tests.
 func TestWindows(t *testing.T) {
 	setUpWine(t)
@@ -104,6 +104,7 @@ func TestWindows(t *testing.T) {
 	if got := run(t, "wine", program, "run", "db", "--server", address, "--", "cmd", "/c", "echo %DOUBLEDUTCH_TOKEN%"); strings.TrimSpace(got) != "2" {
 		t.Errorf("got fencing token %q", got)
 	}
+	t.Run("command lines", func(t *testing.T) { runCommandLines(t, program, address) })
 	t.Run("files", func(t *testing.T) { writeFiles(t, program, address) })
 	server.KillAll()
 	if text, err := os.ReadFile(audit); !strings.Contains(string(text), "backup") {
