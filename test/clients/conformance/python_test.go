@@ -15,6 +15,6 @@ func init() {
 		if variant == "asyncio" {
 			exempt["max_hold/failure of a hung task"] = "the cancelled function may have left work running in a pool"
 		}
-		register(driver{name: "python-" + variant, reusableAfterClose: true, actsAsApplication: true, start: start, exempt: exempt})
+		register(driver{name: "python-" + variant, reusableAfterClose: true, multiLocksByKey: true, actsAsApplication: true, start: start, exempt: exempt})
 	}
 }

@@ -1,0 +1,74 @@
+# Every request that an operation sends. A change here changes the operation's latency and the load on
+# the servers: /v1/holds, for example, costs a linearizable read, and a lock's own route does not.
+
+- name: lock with the default TTL
+  timed: true
+  steps:
+    - {op: acquire, lock: $a, wait: -1, lease: l}
+    - {op: release, lease: l}
+    - {op: requests, want: {sent: [POST /v1/locks/$a, DELETE /v1/locks/$a]}}
+
+- name: try
+  steps:
+    - {op: rival, name: $held}
+    - {op: acquire, lock: $held, want: held}
+    - {op: acquire, lock: $a, ttl: 3600, lease: l}
+    - {op: release, lease: l}
+    - {op: requests, want: {sent: [POST /v1/locks/$held, POST /v1/locks/$a, DELETE /v1/locks/$a]}}
+
+- name: session
+  steps:
+    - {op: open_session, session: s, ttl: 3600}
+    - {op: acquire, session: s, lock: $a, lease: l}
+    - {op: release, lease: l}
+    - {op: end_session, session: s}
+    - {op: requests, want: {sent: [POST /v1/sessions, POST /v1/locks/$a, DELETE /v1/locks/$a, DELETE /v1/sessions/ID]}}
+
+- name: once
+  steps:
+    - {op: once, name: $t, ttl: 3600, result: first, want: {ran: true}}
+    - {op: once, name: $t, ttl: 3600, result: second, want: {result: first}}
+    - {op: requests, want: {sent: [POST /v1/tasks/$t, POST /v1/tasks/$t/complete, POST /v1/tasks/$t]}}
+
+- name: renewal of a lock
+  idle: true
+  timed: true
+  steps:
+    - {op: acquire, lock: $a, ttl: 9, lease: l}
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: release, lease: l}
+    - {op: requests, want: {sent: [POST /v1/locks/$a, POST /v1/locks/$a/renew, DELETE /v1/locks/$a]}}
+
+- name: renewal of a session
+  idle: true
+  timed: true
+  steps:
+    - {op: open_session, session: s, ttl: 9}
+    - {op: acquire, session: s, lock: $a}
+    - {op: responded, method: GET, status: 200}
+    - {op: end_session, session: s}
+    - op: requests
+      want: {sent: [POST /v1/sessions, POST /v1/locks/$a, POST /v1/sessions/ID/renew, GET /v1/sessions/ID, DELETE /v1/sessions/ID]}
+
+- name: renewal by the first name
+  forms: [names, any]
+  multi_locks: by_name
+  idle: true
+  timed: true
+  steps:
+    - {op: acquire, lock: $a, ttl: 9, lease: l}
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: release, lease: l}
+    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/locks/$a/renew, DELETE /v1/locks/$a]}}
+
+# No path has a name, so these leases work behind a proxy that decodes %2F.
+- name: renewal by the lock key
+  forms: [names, any]
+  multi_locks: by_key
+  idle: true
+  timed: true
+  steps:
+    - {op: acquire, lock: $gpu/0, ttl: 9, lease: l}
+    - {op: responded, method: POST, path: /renew, status: 200}
+    - {op: release, lease: l}
+    - {op: requests, want: {sent: [POST /v1/locks, POST /v1/holds/renew, DELETE /v1/holds]}}
