@@ -219,6 +219,21 @@ describe("faults", () => {
 		await assert.rejects(world.run(dd.withLock("db", work, { signal: new AbortController().signal })), LeaseLostError);
 	});
 
+	it("withLock starts no work under a lease that expired during other work", async () => {
+		const world = new World();
+		const server = new SimServer(world);
+		const dd = new SimClient(world.platform(perfect(server)));
+		const started: string[] = [];
+		const blockUnder = (name: string) =>
+			dd.withLock(name, () => {
+				started.push(name);
+				world.suspend(30_000);
+			});
+		await world.run(Promise.all(["a", "b"].map((name) => assert.rejects(blockUnder(name), LeaseLostError))));
+		assert.deepEqual(started, ["a"]);
+		assert.equal(holder(server, "b"), undefined);
+	});
+
 	it("a timeout fails over with the same lock key", async () => {
 		const world = new World();
 		const server = new SimServer(world);
