@@ -38,6 +38,12 @@ Object.defineProperty(process, "pid", { value: 1 });
 process.kill = () => setImmediate(() => process.exit(99));
 `;
 
+/** Imitates Windows, which delivers SIGHUP when the console closes, but cannot send it. */
+const AS_WINDOWS = `
+Object.defineProperty(process, "platform", { value: "win32" });
+process.kill = () => { throw new Error("kill ENOSYS"); };
+`;
+
 interface Exit {
 	readonly end: string;
 	readonly script: string;
@@ -53,6 +59,7 @@ const EXITS: readonly Exit[] = [
 	{ end: "SIGTERM", script: "setInterval(() => {}, 1e6);", signal: "SIGTERM", want: "SIGTERM" },
 	{ end: "SIGTERM beside signal-exit", script: `${SIGNAL_EXIT}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: "SIGTERM" },
 	{ end: "SIGTERM to the first process of a container", script: `${AS_PID_1}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: 143 },
+	{ end: "a closed console on Windows", script: `${AS_WINDOWS}setInterval(() => {}, 1e6);`, signal: "SIGHUP", want: 129 },
 	{ end: "the exit event of a child process", script: '(await import("node:child_process")).spawn("true").on("exit", () => process.exit(5));', want: 5 },
 	{ end: "the exit event of a worker thread", script: 'new (await import("node:worker_threads")).Worker("", { eval: true, execArgv: [] }).on("exit", () => process.exit(6));', want: 6 },
 	{ end: "the application's own signal listener", script: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
