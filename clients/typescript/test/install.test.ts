@@ -24,7 +24,7 @@ dd.lock("installed")
 /** Returns the runnable examples of the manual, with their expected output. */
 function documented(): Map<string, { code: string; expected: string[] }> {
 	const page = readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8");
-	const blocks = Array.from(page.matchAll(/<!-- run -->\n```ts\n([^]*?)\n```/g), ([, code = ""]) => code);
+	const blocks = Array.from(page.matchAll(/<!-- run -->\n```[jt]s\n([^]*?)\n```/g), ([, code = ""]) => code);
 	assert.ok(blocks.length >= 3, "the manual has too few runnable examples");
 	const expectedOutput = (code: string) => Array.from(code.matchAll(/\/\/ → (.*?)(?: {2}\(.*)?$/gm), ([, text = ""]) => text);
 	return new Map(blocks.map((code, i) => [`block${i}`, { code, expected: expectedOutput(code) }]));
@@ -75,6 +75,9 @@ describe("install", needsServer, () => {
 		for (const [name, { code, expected }] of blocks) {
 			assert.deepEqual((await run(project, process.execPath, `out/${name}.js`)).trimEnd().split("\n"), expected, code);
 		}
+		// The first example must also run without a compiler.
+		cpSync(join(project, "block0.ts"), join(project, "lock.mjs"));
+		assert.deepEqual((await run(project, process.execPath, "lock.mjs")).trimEnd().split("\n"), blocks.get("block0")?.expected);
 	});
 
 	it("into esbuild bundles for Node", async () => {
