@@ -13,6 +13,15 @@ func (t *Table) storesRanges(take uint32) bool {
 	return t.level >= command.VersionPermitRanges && take > 2
 }
 
+// keepPermitEncoding must be called before the result of storesRanges changes. The open snapshots
+// then keep the encoding of the level in their headers.
+func (t *Table) keepPermitEncoding() {
+	t.grants.Locks("", func(_ string, l *grant.Lock) bool {
+		t.beforeChange(l)
+		return true
+	})
+}
+
 // putPermits writes the permits of a claim to its snapshot record.
 func (t *Table) putPermits(r *command.Claim, p Permits) {
 	if !t.storesRanges(p.Take) {
