@@ -208,9 +208,9 @@ func (m *model) retriedAcquire(c *mClaim, a *command.Acquire) Outcome {
 
 func (m *model) attach(c *mClaim, a *command.Acquire) {
 	c.inSession = m.session(c.session)
-	c.awaitsDelivery = a.GetWait() != 0 || a.GetAwaitDelivery() || m.onTask(c)
 	m.setRequestID(c, a.GetRequestId())
 	for _, x := range c.all() {
+		x.awaitsDelivery = a.GetWait() != 0 || a.GetAwaitDelivery() || m.onTask(c)
 		x.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
 		x.waitUntil = Never
 		if a.GetWait() >= 0 {

@@ -19,7 +19,7 @@ func (p *options) operatorCommand(verb string, word func(int) string) *command.C
 		})
 	case "break":
 		return command.FromBreak(&command.Break{
-			Name: word(0), UpToToken: p.number("token"), Owner: p.take("owner"), Reason: p.text("reason"),
+			Name: word(0), UpToToken: p.number("token"), OnlyToken: p.number("only-token"), Owner: p.take("owner"), Reason: p.text("reason"),
 		})
 	case "hand-over":
 		return command.FromHandOver(&command.HandOver{
