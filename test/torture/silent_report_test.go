@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-const silentFailuresPage = "../../docs/reference/silent-failures.md"
+const silentFailuresPage = "silent-failures.md"
 
 var (
-	publishTables = flag.Bool("torture.publish", false, "write the tables of silent failures to the manual")
+	publishTables = flag.Bool("torture.publish", false, "write the tables of silent failures to "+silentFailuresPage)
 
 	measuredTime = regexp.MustCompile(` \(\d+ s\)`)
 )
@@ -42,8 +42,8 @@ func (r silentResults) longest(row *tableRow, c column) (longest time.Duration, 
 
 func markdownRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
-// inManual matches the table on its page.
-func (t *fateTable) inManual() *regexp.Regexp {
+// onPage matches the table on its page.
+func (t *fateTable) onPage() *regexp.Regexp {
 	return regexp.MustCompile(`(?m)^\| ` + t.title + ` \| Connects to \|.*\n(\|.*\n)+`)
 }
 
@@ -85,21 +85,21 @@ func publishedCell(published string, row *tableRow, c column) string {
 	return ""
 }
 
-// publish writes the tables to the manual if -torture.publish is set.
+// publish writes the tables to their page if -torture.publish is set.
 func (r silentResults) publish(t *testing.T) {
 	if !*publishTables {
 		return
 	}
 	page := readSilentFailures(t)
 	for _, tb := range tables {
-		page = tb.inManual().ReplaceAllStringFunc(page, func(published string) string { return r.markdown(tb, published) })
+		page = tb.onPage().ReplaceAllStringFunc(page, func(published string) string { return r.markdown(tb, published) })
 	}
 	if err := os.WriteFile(silentFailuresPage, []byte(page), 0o600); err != nil {
 		t.Error(err)
 	}
 	for _, f := range silentFailures {
 		if r[f.name] == nil {
-			t.Logf("the manual keeps its times for %q, which has not passed with all ways", f.name)
+			t.Logf("the page keeps its times for %q, which has not passed with all ways", f.name)
 		}
 	}
 }
@@ -115,9 +115,9 @@ func readSilentFailures(t *testing.T) string {
 func TestManualHasTheFatesThatAreTested(t *testing.T) {
 	page := readSilentFailures(t)
 	for _, tb := range tables {
-		got := measuredTime.ReplaceAllString(tb.inManual().FindString(page), "")
+		got := measuredTime.ReplaceAllString(tb.onPage().FindString(page), "")
 		if want := (silentResults{}).markdown(tb, ""); got != want {
-			t.Errorf("run \"make silent-failures-report\"; without its times, the manual's table should be:\n%s", want)
+			t.Errorf("run \"make silent-failures-report\"; without its times, the page's table should be:\n%s", want)
 		}
 	}
 }
