@@ -61,8 +61,12 @@ func (d doubledutch) start(ctx context.Context, h *host) (*service, error) {
 	}
 	clientAddrs, peers := all[:d.nodes], all[d.nodes:2*d.nodes]
 	s := &service{version: fromSource, redis: all[2*d.nodes:]}
+	advertised, err := h.advertise(peers...)
+	if err != nil {
+		return nil, err
+	}
 	var members []string
-	for i, peer := range peers {
+	for i, peer := range advertised {
 		members = append(members, nodeName(i)+"="+peer)
 	}
 	scheme, certs := "http://", certificates("")
@@ -81,6 +85,9 @@ func (d doubledutch) start(ctx context.Context, h *host) (*service, error) {
 		}
 		if d.nodes > 1 {
 			args = append(args, "--name", nodeName(i), "--cluster-listen", peers[i], "--cluster", strings.Join(members, ","))
+		}
+		if h.isWAN() {
+			args = append(args, "--cluster-timing", "wan")
 		}
 		if d.secure {
 			args = append(args, "--api-key", s.apiKey, "--tls-cert", certs.cert(i), "--tls-key", certs.key(i),

@@ -82,8 +82,12 @@ func startEtcd(ctx context.Context, h *host, nodes int, secure bool) (*service, 
 		}
 		scheme = "https://"
 	}
+	advertised, err := h.advertise(peers...)
+	if err != nil {
+		return nil, err
+	}
 	var members []string
-	for i, peer := range peers {
+	for i, peer := range advertised {
 		members = append(members, nodeName(i)+"="+scheme+peer)
 	}
 	program := filepath.Join(h.shared, "etcd")
@@ -91,8 +95,11 @@ func startEtcd(ctx context.Context, h *host, nodes int, secure bool) (*service, 
 		clientURL, peer := scheme+clientAddrs[i], scheme+peers[i]
 		args := []string{
 			program, "--name", nodeName(i), "--data-dir", filepath.Join(h.dir, fmt.Sprint("data", i)),
-			"--listen-client-urls", clientURL, "--advertise-client-urls", clientURL, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+			"--listen-client-urls", clientURL, "--advertise-client-urls", clientURL, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", scheme + advertised[i],
 			"--initial-cluster", strings.Join(members, ","), "--log-level", "error",
+		}
+		if h.isWAN() { // the election timeout of --cluster-timing wan
+			args = append(args, "--heartbeat-interval", "200", "--election-timeout", "2400")
 		}
 		if secure {
 			args = append(args, "--cert-file", certs.cert(i), "--key-file", certs.key(i),

@@ -25,6 +25,9 @@ type host struct {
 	end    syscall.Signal // the signal for a graceful shutdown
 	procs  []*exec.Cmd
 	logs   []*os.File
+
+	roundTrip time.Duration  // the delay between the nodes of a cluster
+	proxies   []net.Listener // which add that delay
 }
 
 func newHost(shared string) (*host, error) {
@@ -130,6 +133,9 @@ func (h *host) stop() {
 		})
 	}
 	wg.Wait()
+	for _, l := range h.proxies {
+		_ = l.Close()
+	}
 	_ = os.RemoveAll(h.dir)
 }
 

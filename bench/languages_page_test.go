@@ -24,10 +24,15 @@ func TestLanguagesTableShowsWinsAndLosses(t *testing.T) {
 	}
 }
 
-// The committed page shows the committed results, and no table without them.
 func TestLanguagesSectionMatchesSavedResults(t *testing.T) {
-	r, section := &languageResults{}, ""
-	if err := readResults(&options{out: ".."}, languagesFile, r); err == nil {
+	checkSection(t, &languageResults{}, languagesFile, languageMarks, "-clients")
+}
+
+// checkSection checks that the committed page shows the committed results, and no table without them.
+func checkSection(t *testing.T, r interface{ summary() string }, file string, m marks, flag string) {
+	t.Helper()
+	section := ""
+	if err := readResults(&options{out: ".."}, file, r); err == nil {
 		section = r.summary()
 	} else if !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
@@ -36,7 +41,7 @@ func TestLanguagesSectionMatchesSavedResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want, err := languageMarks.replaceBetween(string(page), section); err != nil || want != string(page) {
-		t.Errorf("%s is outdated (error: %v); run: go run -C bench . -clients -render", pagePath, err)
+	if want, err := m.replaceBetween(string(page), section); err != nil || want != string(page) {
+		t.Errorf("%s is outdated (error: %v); run: go run -C bench . %s -render", pagePath, err, flag)
 	}
 }

@@ -15,17 +15,18 @@ import (
 
 // options holds the command-line flags.
 type options struct {
-	rounds  int
-	time    time.Duration
-	only    string
-	root    string
-	out     string
-	bin     string
-	render  bool
-	beside  string
-	scale   bool
-	clients bool
-	most    int
+	rounds   int
+	time     time.Duration
+	only     string
+	root     string
+	out      string
+	bin      string
+	render   bool
+	beside   string
+	scale    bool
+	clients  bool
+	distance bool
+	most     int
 }
 
 func main() {
@@ -40,6 +41,7 @@ func main() {
 	flag.StringVar(&o.beside, "beside", "", "only print server CPU per cycle relative to this other doubledutch `binary`")
 	flag.BoolVar(&o.scale, "scale", false, "measure one node with many locks, waiters and sessions")
 	flag.BoolVar(&o.clients, "clients", false, "compare the Python, TypeScript and Java clients with their languages' etcd and Redis libraries")
+	flag.BoolVar(&o.distance, "distance", false, "compare with etcd when the nodes are far apart")
 	flag.IntVar(&o.most, "most", 1_000_000, "with -scale, the largest size to measure")
 	flag.Parse()
 	if o.out == "" {
@@ -53,6 +55,8 @@ func main() {
 		mode = scale
 	case o.clients:
 		mode = compareLanguages
+	case o.distance:
+		mode = compareDistances
 	case o.beside != "":
 		mode = printBeside
 	}
