@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -20,12 +21,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/test/support/delay"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
 var (
 	compareRounds = flag.Int("torture.compare", 0, "number of rounds in which to measure failover time and CPU per cycle")
 	compareWith   = flag.String("torture.beside", "", "another doubledutch binary to measure in alternating rounds")
+	compareRTT    = flag.Duration("torture.rtt", 0, "with -torture.compare, the round trip between the nodes, which then use --cluster-timing wan")
+	compareTLS    = flag.Bool("torture.tls", false, "with -torture.compare, use TLS between the nodes")
 )
 
 // TestCompare is a benchmark: it prints the pauses that clients see when the leader fails, and the
@@ -54,32 +58,35 @@ func TestCompare(t *testing.T) {
 type contender struct {
 	name, program string
 	figures       map[string][]float64 // by table row
+	rows          []string             // in the order of their first figures
 }
 
 // The rows of the table.
 const (
-	rowKilled  = "leader killed, time to the next grant: median (max), ms"
-	rowStopped = "leader shut down, time to the next grant: median (max), ms"
-	rowPaused  = "leader paused for 8 s: longest wait, ms"
-	rowShort   = "leader changes in 10 stalls of 350 ms"
-	rowLong    = "leader changes in 10 stalls of 600 ms"
+	rowKilled  = "leader killed: longest time without a grant, ms"
+	rowStopped = "leader shut down: longest time without a grant, ms"
+	rowPaused  = "leader paused for %v: longest time without a grant, ms"
+	rowStalled = "leader changes in %d stalls of %v"
 	rowOne     = "CPU of all nodes per acquire/release cycle, one client at a follower, µs"
 	rowMany    = "CPU of all nodes per acquire/release cycle, 64 clients across all nodes, µs"
 	rowHandOff = "CPU of all nodes per hand-off among 32 clients, µs"
 )
 
-var rows = []string{rowKilled, rowStopped, rowPaused, rowShort, rowLong, rowOne, rowMany, rowHandOff}
-
-func (c *contender) note(row string, figure float64) { c.figures[row] = append(c.figures[row], figure) }
+func (c *contender) note(row string, figure float64) {
+	if c.figures[row] == nil {
+		c.rows = append(c.rows, row)
+	}
+	c.figures[row] = append(c.figures[row], figure)
+}
 
 func table(all []*contender) string {
 	var b strings.Builder
-	b.WriteString("\n| |")
+	b.WriteString("\n| median (lowest–highest) |")
 	for _, c := range all {
 		b.WriteString(" " + c.name + " |")
 	}
 	b.WriteString("\n|---|" + strings.Repeat("---|", len(all)) + "\n")
-	for _, row := range rows {
+	for _, row := range all[0].rows {
 		b.WriteString("| " + row + " |")
 		for _, c := range all {
 			f := slices.Sorted(slices.Values(c.figures[row]))
@@ -87,51 +94,84 @@ func table(all []*contender) string {
 				b.WriteString(" |")
 				continue
 			}
-			fmt.Fprintf(&b, " %.0f (%.0f) |", f[len(f)/2], f[len(f)-1])
+			fmt.Fprintf(&b, " %.0f (%.0f–%.0f) |", f[len(f)/2], f[0], f[len(f)-1])
 		}
 		b.WriteString("\n")
 	}
 	return b.String()
 }
 
-// localCluster is a three-node cluster on loopback, without proxies or TLS.
+// localCluster is a three-node cluster on loopback.
 type localCluster struct {
 	t         *testing.T
 	dir       string
 	argv      [][]string
 	processes []*harness.Process
 	urls      []string
+	outages   int // measured so far
+}
+
+// A failoverPlan says how often a round makes the leader fail, and for how long.
+type failoverPlan struct {
+	timing                      string // the value of --cluster-timing
+	kills, stops, hangs, stalls int
+	window                      time.Duration // how long the client is watched after a kill or a stop
+	hang                        time.Duration
+	stallLengths                []time.Duration
+}
+
+var (
+	lanPlan = failoverPlan{
+		timing: "lan", kills: 5, stops: 2, hangs: 1, stalls: 10, window: 3 * time.Second, hang: 8 * time.Second,
+		stallLengths: []time.Duration{350 * time.Millisecond, 600 * time.Millisecond},
+	}
+	wanPlan = failoverPlan{
+		timing: "wan", kills: 3, stops: 3, hangs: 3, stalls: 5, window: 6 * time.Second, hang: 10 * time.Second,
+		stallLengths: []time.Duration{1800 * time.Millisecond},
+	}
+)
+
+func chosenPlan() failoverPlan {
+	if *compareRTT > 0 {
+		return wanPlan
+	}
+	return lanPlan
 }
 
 // measure runs one round on a new cluster. bench is the binary that generates the load.
 func (c *contender) measure(t *testing.T, bench string) {
-	p := newLocalCluster(t, c.program)
+	p, plan := newLocalCluster(t, c.program), chosenPlan()
 	for _, f := range []struct {
 		row   string
 		times int
 		lose  func(leader int)
 	}{
-		{rowKilled, 5, func(leader int) { p.processes[leader].KillAll() }},
-		{rowStopped, 2, func(leader int) { _ = p.processes[leader].Signal(syscall.SIGTERM) }},
+		{rowKilled, plan.kills, func(leader int) { p.processes[leader].KillAll() }},
+		{rowStopped, plan.stops, func(leader int) { _ = p.processes[leader].Signal(syscall.SIGTERM) }},
 	} {
 		for range f.times {
 			leader := p.leader()
-			c.note(f.row, p.longestPause(leader, 3*time.Second, func() { f.lose(leader) }))
+			c.note(f.row, p.longestPause(leader, plan.window, func() { f.lose(leader) }))
 			if _, err := p.processes[leader].Exit(startTimeout); err != nil {
 				t.Fatal(err)
 			}
 			p.start(leader)
 		}
 	}
-	c.note(rowPaused, p.longestPause(p.leader(), 9*time.Second, func() { p.stall(p.leader(), 8*time.Second) }))
-	for row, d := range map[string]time.Duration{rowShort: 350 * time.Millisecond, rowLong: 600 * time.Millisecond} {
+	for range plan.hangs {
+		leader := p.leader()
+		c.note(fmt.Sprintf(rowPaused, plan.hang), p.longestPause(leader, plan.hang+time.Second, func() { p.stall(leader, plan.hang) }))
+	}
+	for _, d := range plan.stallLengths {
 		before := leaderChanges(p.dir)
-		for range 10 {
-			leader := p.leader()
-			p.stall(leader, d)
+		for range plan.stalls {
+			p.stall(p.leader(), d)
 			time.Sleep(time.Second) // enough for an election to finish
 		}
-		c.note(row, float64(leaderChanges(p.dir)-before))
+		c.note(fmt.Sprintf(rowStalled, plan.stalls, d), float64(leaderChanges(p.dir)-before))
+	}
+	if *compareRTT > 0 {
+		return // with so few operations per second, the CPU time would be that of an idle cluster
 	}
 	follower := p.urls[(p.leader()+1)%nodeCount]
 	c.note(rowOne, p.cost(bench, "pairs", "-c", "1", "--server", follower))
@@ -141,19 +181,27 @@ func (c *contender) measure(t *testing.T, bench string) {
 
 func newLocalCluster(t *testing.T, program string) *localCluster {
 	p := &localCluster{t: t, dir: t.TempDir(), processes: make([]*harness.Process, nodeCount)}
-	at := harness.FreeAddresses(2 * nodeCount)
-	peers, addresses := at[:nodeCount], at[nodeCount:]
+	at := harness.FreeAddresses(3 * nodeCount)
+	peers, addresses := at[:nodeCount], at[nodeCount:2*nodeCount]
+	advertised := peers
+	if *compareRTT > 0 {
+		advertised = at[2*nodeCount:]
+		p.startProxies(advertised, peers)
+	}
 	var members []string
 	for i := range nodeCount {
-		members = append(members, fmt.Sprintf("n%d=%s", i+1, peers[i]))
+		members = append(members, fmt.Sprintf("n%d=%s", i+1, advertised[i]))
 	}
 	for i := range nodeCount {
 		addr := addresses[i]
 		p.urls = append(p.urls, "http://"+addr)
 		p.argv = append(p.argv, []string{
 			program, "serve", "--name", fmt.Sprintf("n%d", i+1), "--listen", addr, "--cluster-listen", peers[i], "--cluster", strings.Join(members, ","),
-			"--data-dir", filepath.Join(p.dir, fmt.Sprintf("data%d", i+1)), "--log-format", "json", "--quiet",
+			"--data-dir", filepath.Join(p.dir, fmt.Sprintf("data%d", i+1)), "--log-format", "json", "--quiet", "--cluster-timing", chosenPlan().timing,
 		})
+	}
+	if *compareTLS {
+		p.useTLS(program)
 	}
 	t.Cleanup(func() {
 		for _, r := range p.processes {
@@ -169,6 +217,30 @@ func newLocalCluster(t *testing.T, program string) *localCluster {
 		p.await(i)
 	}
 	return p
+}
+
+// startProxies puts each peer port behind a delay, at its advertised address.
+func (p *localCluster) startProxies(advertised, peers []string) {
+	for i, addr := range advertised {
+		l, err := net.Listen("tcp", addr)
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		p.t.Cleanup(func() { _ = l.Close() })
+		go delay.Serve(l, peers[i], *compareRTT)
+	}
+}
+
+// useTLS creates certificates for the peer ports, and adds them to the command lines.
+func (p *localCluster) useTLS(program string) {
+	dir := filepath.Join(p.dir, "certs")
+	if _, err := run(program, "cluster", "certs", dir, "n1", "n2", "n3"); err != nil {
+		p.t.Fatal(err)
+	}
+	for i := range p.argv {
+		own := filepath.Join(dir, fmt.Sprint("n", i+1))
+		p.argv[i] = append(p.argv[i], "--cluster-cert", own+".pem", "--cluster-key", own+"-key.pem", "--cluster-ca", filepath.Join(dir, "ca.pem"))
+	}
 }
 
 func (p *localCluster) run(i int) {
@@ -243,14 +315,15 @@ func (p *localCluster) stall(i int, d time.Duration) {
 // milliseconds, that a client of a follower sees during the following period.
 func (p *localCluster) longestPause(leader int, within time.Duration, lose func()) float64 {
 	url := p.urls[(leader+1)%nodeCount]
+	p.outages++ // an earlier one may have left a lock held
 	acquire := func(attempt int) (release func(), err error) {
-		lock := fmt.Sprintf("/pause-%d", attempt)
+		lock := fmt.Sprintf("/pause-%d-%d", p.outages, attempt)
 		key, err := get(url + "/getLock" + lock)
 		return func() { _, _ = get(url + "/releaseLock" + lock + "/" + key) }, err // may fail with the leader
 	}
 	longest, stop := make(chan time.Duration, 1), make(chan struct{})
 	go func() { longest <- longestGap(stop, acquire) }()
-	time.Sleep(200 * time.Millisecond) // let the client get some grants first
+	time.Sleep(200*time.Millisecond + *compareRTT*10) // let the client get some grants first
 	begin := time.Now()
 	lose()
 	time.Sleep(time.Until(begin.Add(within)))
