@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"strings"
@@ -21,7 +22,7 @@ const (
 	indexLayout = "it is the layout of an index, whose content CheckInvariants verifies"
 	queueLayout = "it is the layout of a queue, whose content is in the snapshot"
 	onlyCache   = "it is a cache, which CheckInvariants recomputes"
-	onlyHint    = "it only saves a search, which the twin confirms by applying the next entry"
+	onlyHint    = "it only saves a search, as readAll and checkHints confirm"
 )
 
 // mayDiffer lists the fields that a restore need not reproduce. All others are compared, including
@@ -127,10 +128,22 @@ func (c *comparison) values(at place, live, restored reflect.Value) {
 
 func (c *comparison) structs(at place, live, restored reflect.Value) {
 	for _, f := range comparedFields(live.Type()) {
-		if at.field = f.name; !at.isLeftOver() {
-			c.values(at, exported(live.Field(f.index)), exported(restored.Field(f.index)))
+		a, b := live.Field(f.index), restored.Field(f.index)
+		if at.field = f.name; !at.isLeftOver() && !plainlyEqual(a, b) {
+			c.values(at, exported(a), exported(b))
 		}
 	}
+}
+
+// plainlyEqual recognizes most equal fields without the cost of exporting them.
+func plainlyEqual(a, b reflect.Value) bool {
+	switch kind := a.Kind(); {
+	case a.CanInt(), a.CanUint(), kind == reflect.Bool, kind == reflect.String, kind == reflect.Pointer:
+		return a.Equal(b)
+	case a.Type() == reflect.TypeFor[Key]():
+		return bytes.Equal(a.Bytes(), b.Bytes())
+	}
+	return false
 }
 
 func (c *comparison) maps(at place, live, restored reflect.Value) {

@@ -45,14 +45,14 @@ func (s *swarm) claimTask() *command.Command {
 	if s.uses("expiring records") {
 		a.Keep = s.ticks(4) - s.tick
 	}
-	if s.uses("no period") {
+	if s.uses("no period") && (s.oneIn(2) || s.uses("never a period")) {
 		current := max(2, s.table.tasks.Describe(a.Name).Revision)
 		a.Revision = maybe(s, "revisions", current-1+uint64(s.rng.Intn(4)))
 		return command.FromClaimTask(a)
 	}
 	a.SlotStart, a.SlotEnd = s.period()
 	a.AtLeast = maybe(s, "at least", s.ticks(8))
-	if s.uses("period without schedule") && !s.oneIn(8) {
+	if s.uses("older clients") && s.uses("period without schedule") && !s.oneIn(8) {
 		return command.FromClaimTask(a)
 	}
 	a.Schedule = s.schedule(a.SlotEnd - a.SlotStart)

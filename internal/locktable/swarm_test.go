@@ -50,16 +50,16 @@ func newSwarm(rng *rand.Rand, table *Table) *swarm {
 	s.setup = []*command.Command{
 		command.FromRaise(&command.Raise{Version: level}), s.configure(), command.FromCalendar(&command.Calendar{At: 3600 * s.tick}),
 	}
-	s.include(1, s.release)
-	s.include(0, s.configure, s.accessToken, s.retry, s.openSession, s.sessionCommand, s.keyCommand)
+	s.include(0, s.release, s.configure, s.accessToken, s.retry, s.openSession, s.sessionCommand, s.keyCommand)
 	subject := pick(rng, []string{"locks", "locks", "tasks", "tasks", "both"})
 	if subject != "tasks" {
 		s.include(8, s.acquire)
+		s.include(1, s.release)
 		s.include(0, s.limit, s.limit, s.txn, s.conditional, s.operator)
 	}
 	if subject != "locks" {
-		s.include(8, s.claimTask)
-		s.include(2, s.finishTask)
+		s.include(pick(rng, []int{3, 8}), s.claimTask)
+		s.include(pick(rng, []int{0, 2}), s.finishTask) // without it, waiters grow old
 		s.include(0, s.renewTask, s.settleTask, s.forgetTask, s.controlTask, s.calendar)
 	}
 	return s
@@ -138,7 +138,7 @@ func (s *swarm) nextTime() Time {
 	case s.oneIn(10) && s.uses("deadlines"):
 		deadline, _ := s.table.NextCheck()
 		return max(now, min(deadline, now+Time(20*s.tick))+jitter)
-	case s.oneIn(16), s.oneIn(5) && s.uses("fast clock"):
+	case s.oneIn(16), s.oneIn(3) && s.uses("fast clock"):
 		return now + Time(s.ticks(1+s.rng.Intn(6))/2)
 	}
 	return max(0, now+jitter)
@@ -239,7 +239,7 @@ func (s *swarm) session() string {
 // lease returns what a new claim needs: a session and perhaps a sequence number, or else a TTL.
 func (s *swarm) lease() (session string, request uint64, ttl int64) {
 	if session = maybe(s, "sessions", s.session()); session == "" {
-		return "", 0, s.ticks(8)
+		return "", 0, s.ticks(8) + maybe(s, "long leases", s.ticks(20))
 	}
 	if s.oneIn(30) {
 		session = s.key() // a private session, or none
@@ -273,7 +273,7 @@ func (s *swarm) configure() *command.Command {
 	x := DefaultSettings()
 	x.WaiterGrace, x.MaxLockDelay, x.SpentRetention = 10*s.tick, 10*s.tick, s.ticks(30)
 	x.HistoryRetention = maybe(s, "history retention", s.ticks(9))
-	if s.oneIn(4) && s.uses("default limits") {
+	if s.oneIn(16) && s.uses("default limits") {
 		return command.FromConfigure(&command.Configure{Settings: x})
 	}
 	// A small table is faster to compare.
