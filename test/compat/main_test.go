@@ -16,7 +16,7 @@ import (
 )
 
 // previousRelease is the git revision that the current tree must be compatible with.
-const previousRelease = "0fb5083c"
+const previousRelease = "d4e3845d"
 
 // A tree is a version of the repository with its server binary.
 type tree struct {

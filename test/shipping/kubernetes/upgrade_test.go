@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	previousRelease = "0fb5083c"
+	previousRelease = "d4e3845d"
 	// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
 	releaseWithoutMinMachines = "86c150c4"
 )
