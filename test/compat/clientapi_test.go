@@ -12,6 +12,7 @@ import (
 )
 
 func TestPythonClientKeepsItsPublicAPI(t *testing.T) {
+	t.Parallel()
 	python := prereq.Tool(t, "python3")
 	requireSuperset(t, 1300, func(t *testing.T, tr tree) surface {
 		return surfaceOfLines(mustRun(t, ".", python, "-B", "testdata/python_api.py",
@@ -20,6 +21,7 @@ func TestPythonClientKeepsItsPublicAPI(t *testing.T) {
 }
 
 func TestTypeScriptClientKeepsItsPublicAPI(t *testing.T) {
+	t.Parallel()
 	node := prereq.Tool(t, "node")
 	tools := filepath.Join(current.root, "clients/typescript")
 	if _, err := os.Stat(filepath.Join(tools, "node_modules/typescript")); err != nil {

@@ -16,6 +16,7 @@ import (
 var javaType = regexp.MustCompile(`^(?:\w+ )*(?:class|interface) ([\w.$]+)`)
 
 func TestJavaClientKeepsPublicTypesAndMembers(t *testing.T) {
+	t.Parallel()
 	prereq.Tool(t, "javac")
 	prereq.Tool(t, "javap")
 	requireSuperset(t, 265, javaSurface)

@@ -27,6 +27,7 @@ const exitNewerData = 12
 // That member is down before the first lease is written, so the other two can recover the leases
 // only from their own data directories.
 func TestClusterKeepsLeasesAcrossUpgradeAndRollback(t *testing.T) {
+	t.Parallel()
 	forEachHistory(t, func(t *testing.T, releases []tree, stop syscall.Signal) {
 		cluster := newCluster(t, 3)
 		nodes, oldNode := cluster[:2], cluster[2:]
