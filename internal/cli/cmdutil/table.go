@@ -14,26 +14,31 @@ import (
 	"golang.org/x/term"
 )
 
-// Table prints aligned columns, and remembers the first write error. On a terminal, it truncates or
-// wraps flexible columns to fit the width. Other output is never shortened, because a program may
-// read it.
+// Table prints aligned columns, and remembers the first write error. It never shortens a cell,
+// because names that share a prefix would look identical.
 type Table struct {
-	out      *bufio.Writer
-	tab      *tabwriter.Writer
-	rows     [][]string
-	flexible []int // columns that may be truncated or wrapped
-	width    int   // of the terminal; 0 if unlimited
-	err      error
+	out   *bufio.Writer
+	tab   *tabwriter.Writer
+	rows  [][]string
+	width int // at which the last column wraps; 0 if it does not
+	err   error
 
 	streaming bool  // FlushIfLarge has printed some rows
 	widest    []int // column widths so far, in characters, while streaming
 }
 
-// NewTable starts a table. flexible lists the columns that may be shortened, counting from 0; see
-// also LastColumn.
-func NewTable(w io.Writer, flexible ...int) *Table {
+// NewTable starts a table.
+func NewTable(w io.Writer) *Table {
 	out := bufio.NewWriter(w)
-	return &Table{out: out, tab: tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), flexible: flexible, width: terminalWidth(w)}
+	return &Table{out: out, tab: tabwriter.NewWriter(out, 0, 8, columnGap, ' ', 0)}
+}
+
+// NewWrappingTable starts a table whose last column is wrapped to fit a terminal. Other output keeps
+// each row on one line, because a program may read it.
+func NewWrappingTable(w io.Writer) *Table {
+	t := NewTable(w)
+	t.width = terminalWidth(w)
+	return t
 }
 
 // terminalWidth returns 0 if w is not a terminal.
@@ -60,7 +65,7 @@ func (t *Table) More(n int) {
 
 // Flush prints the pending rows. Later rows are aligned separately.
 func (t *Table) Flush() {
-	rows := fit(t.rows, t.flexible, t.width)
+	rows := fit(t.rows, t.width)
 	if t.streaming {
 		t.keepWidths(rows)
 	}
@@ -119,43 +124,30 @@ func (t *Table) Done() error {
 }
 
 const (
-	manyRows   = 1000
-	columnGap  = 2
-	minColumn  = 12 // flexible columns are not shortened below this
-	LastColumn = -1
+	manyRows  = 1000
+	columnGap = 2
+	minColumn = 12 // the narrowest column that is worth wrapping
 )
 
-// fit shortens the flexible columns until the rows fit in width, as far as possible.
-func fit(rows [][]string, flexible []int, width int) [][]string {
-	if width == 0 || len(rows) == 0 || len(flexible) == 0 {
+// fit wraps the last column into additional rows, if the other columns leave room for it in width.
+func fit(rows [][]string, width int) [][]string {
+	if width == 0 || len(rows) == 0 {
 		return rows
 	}
-	flexible = slices.Clone(flexible)
-	for i := range flexible {
-		if flexible[i] == LastColumn {
-			flexible[i] = len(rows[0]) - 1
-		}
+	last, room := len(rows[0])-1, width
+	for _, w := range columnWidths(rows)[:last] {
+		room -= w + columnGap
 	}
-	widths := columnWidths(rows)
-	excess := columnGap*(len(widths)-1) - width
-	for _, w := range widths {
-		excess += w
-	}
-	for ; excess > 0; excess-- {
-		widest := flexible[0]
-		for _, i := range flexible {
-			if widths[i] > widths[widest] {
-				widest = i
-			}
-		}
-		if widths[widest] <= minColumn {
-			break
-		}
-		widths[widest]--
+	if room < minColumn {
+		return rows
 	}
 	var fitting [][]string
 	for _, cells := range rows {
-		fitting = append(fitting, fitRow(cells, flexible, widths)...)
+		others := cells[:len(cells)-1]
+		for _, line := range wrap(cells[len(others)], room) {
+			fitting = append(fitting, append(slices.Clone(others), line))
+			others = make([]string, len(others))
+		}
 	}
 	return fitting
 }
@@ -168,38 +160,6 @@ func columnWidths(rows [][]string) []int {
 		}
 	}
 	return widths
-}
-
-// fitRow truncates the flexible cells of a row, and wraps the last one into additional rows.
-func fitRow(cells []string, flexible, widths []int) [][]string {
-	cells = slices.Clone(cells)
-	last := len(cells) - 1
-	rest := []string{cells[last]}
-	for _, i := range flexible {
-		switch {
-		case i < last:
-			cells[i] = truncate(cells[i], widths[i])
-		case i == last:
-			rest = wrap(cells[last], widths[last])
-		}
-	}
-	rows := [][]string{cells}
-	cells[last] = rest[0]
-	for _, text := range rest[1:] {
-		more := make([]string, len(cells))
-		more[last] = text
-		rows = append(rows, more)
-	}
-	return rows
-}
-
-// truncate shortens text to n characters.
-func truncate(text string, n int) string {
-	runes := []rune(text)
-	if len(runes) <= n {
-		return text
-	}
-	return string(runes[:n-1]) + "…"
 }
 
 // wrap breaks text into lines of at most n characters, at spaces where possible.

@@ -1,43 +1,18 @@
 package cmdutil
 
 import (
+	"reflect"
 	"strings"
 	"testing"
-	"unicode/utf8"
 )
 
-func TestTablesFitATerminal(t *testing.T) {
-	long := "payments/settlement/2026-12-18/europe-west/zurich"
-	rows := [][]string{
-		{"LOCK", "HOLDER", "MODE", "METADATA"},
-		{long, "deploy-pipeline@build-worker-17.example.org", "exclusive", "the nightly settlement of all payments of the day before; see the runbook"},
-		{"db", "-", "-", "-"},
-	}
-	fitting := fit(rows, []int{0, 1, LastColumn}, 80)
-	widths := columnWidths(fitting)
-	total := columnGap * (len(widths) - 1)
-	for _, w := range widths {
-		total += w
-	}
-	if total > 80 {
-		t.Errorf("got a width of %d, want at most 80:\n%q", total, fitting)
-	}
-	var text []string
-	for _, cells := range fitting {
-		text = append(text, cells[3])
-	}
-	if got := strings.Join(text, " "); got != "METADATA "+rows[1][3]+" -" {
-		t.Errorf("got the last column %q", got)
-	}
-	if name := fitting[1][0]; !strings.HasPrefix(long, strings.TrimSuffix(name, "…")) || utf8.RuneCountInString(name) < minColumn {
-		t.Errorf("got name %q, want a truncated prefix of %q", name, long)
-	}
-	if rows[1][0] != long {
-		t.Error("fit modified its input")
-	}
-	for _, same := range [][][]string{fit(rows, []int{0}, 0), fit(rows, nil, 80), fit(rows, []int{0, 1, LastColumn}, 1000)} {
-		if same[1][0] != long || len(same) != len(rows) {
-			t.Errorf("the table was shortened unnecessarily: %q", same)
+func TestOnlyTheLastColumnGivesWayToATerminal(t *testing.T) {
+	const name = "payments/settlement/zurich"
+	rows := [][]string{{"LOCK", "METADATA"}, {name, "the nightly settlement"}}
+	wrapped := [][]string{rows[0], {name, "the nightly"}, {"", "settlement"}}
+	for width, want := range map[int][][]string{0: rows, 20: rows, 39: rows, 40: wrapped, 49: wrapped, 50: rows} {
+		if got := fit(rows, width); !reflect.DeepEqual(got, want) {
+			t.Errorf("at a width of %d, got %q, want %q", width, got, want)
 		}
 	}
 }

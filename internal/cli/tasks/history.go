@@ -49,7 +49,7 @@ func (t *historyCmd) Run(c *cmdutil.Console) error {
 		Pauses []taskPause   `json:"pauses"`
 	}
 	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks") + "/history"}, &history, func() error {
-		tab := cmdutil.NewTable(c.Out, 3, cmdutil.LastColumn)
+		tab := cmdutil.NewWrappingTable(c.Out)
 		if len(history.Runs)+len(history.Pauses) == 0 {
 			tab.Line("The task has no past runs. Only tasks with a schedule or revisions have a history.")
 			return tab.Done()
