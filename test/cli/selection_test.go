@@ -43,3 +43,12 @@ func TestBreakWithAnInvalidOnlyTokenSendsNothing(t *testing.T) {
 		t.Errorf("got the request %+v", <-requests)
 	}
 }
+
+func TestLsByOwnerShowsThatOwnersFencingToken(t *testing.T) {
+	t.Parallel()
+	const locks = `{"locks":[{"name":"db","holder_count":2,"holders":[{"owner":"web-1","token":41},{"owner":"web-2","mode":"shared","token":42}]}]}`
+	server, _ := fakeServer(t, respondWith(200, jsonType, locks))
+	if out := doubledutch(t, "ls", "--owner", "WEB-2", "--server", server).check(exitcode.OK, "web-2 (+1)").out; !strings.Contains(out, " 42 ") {
+		t.Errorf("got\n%s", out)
+	}
+}
