@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -30,16 +31,19 @@ var commandSwitch = regexp.MustCompile(`(?i)^/[ckr]`)
 // then means what it means at a prompt. For other calls, it returns "".
 //
 // It adds no switch: /s would break a line that is only a path with spaces, and /d would skip AutoRun.
-func shellLine(argv []string) string {
+func shellLine(argv []string) (string, error) {
 	c := 1 + slices.IndexFunc(argv[1:], commandSwitch.MatchString)
 	if c != len(argv)-2 || !strings.EqualFold(argv[c], "/c") {
-		return ""
+		return "", nil
+	}
+	if strings.Contains(strings.TrimRight(argv[c+1], " \t\r\n"), "\n") {
+		return "", errors.New("the line for cmd.exe has a line break, after which nothing would run; join the commands with &&, or use a batch file")
 	}
 	var line string
 	for _, arg := range argv[:c+1] {
 		line += escapeArg(arg) + " "
 	}
-	return line + `"` + argv[c+1] + `"`
+	return line + `"` + argv[c+1] + `"`, nil
 }
 
 // batchLine returns the command line with which cmd.exe runs the batch file at path, or "" if Go's

@@ -20,8 +20,16 @@ func TestShellLine(t *testing.T) {
 		{[]string{"cmd", "/?"}, ""},
 		{[]string{"cmd"}, ""},
 	} {
-		if got := shellLine(tt.argv); got != tt.want {
-			t.Errorf("%q: got %#q, want %#q", tt.argv, got, tt.want)
+		if got, err := shellLine(tt.argv); got != tt.want || err != nil {
+			t.Errorf("%q: got %#q, %v, want %#q", tt.argv, got, err, tt.want)
+		}
+	}
+}
+
+func TestShellLineRejectsCommandsThatWouldNotRun(t *testing.T) {
+	for line, want := range map[string]bool{"cd jobs\r\njob": true, "\njob": true, "job\r\n": false} {
+		if _, err := shellLine([]string{"cmd", "/c", line}); (err != nil) != want {
+			t.Errorf("%q: got the error %v", line, err)
 		}
 	}
 }

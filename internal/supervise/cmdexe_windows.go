@@ -15,7 +15,8 @@ func commandLine(argv []string) (program, line string, err error) {
 	}
 	switch name := strings.ToLower(filepath.Base(program)); {
 	case name == "cmd.exe":
-		return program, shellLine(argv), nil
+		line, err = shellLine(argv)
+		return program, line, err
 	case strings.HasSuffix(name, ".bat"), strings.HasSuffix(name, ".cmd"):
 		return batchCommandLine(program, argv)
 	}
