@@ -16,17 +16,17 @@ function control({ name, options }, onChange) {
 /**
  * Creates a search, with the values in the URL.
  * @param {Filter[]} filters named after the API's query parameters
- * @param {() => void} onChange called when the user changes a filter or the page
+ * @param {(changed: "filter" | "page") => void} onChange
  */
 export function createSearch(filters, onChange) {
   /** The cursor of each page after the first, up to the current one. @type {string[]} */
   let cursors = history.state ?? [];
-  const fields = filters.map((filter) => ({ ...filter, input: control(filter, () => { go([]); }) }));
+  const fields = filters.map((filter) => ({ ...filter, input: control(filter, () => { go([], "filter"); }) }));
   const values = () => Object.fromEntries(fields.filter((f) => f.input.value).map((f) => [f.name, f.input.value]));
-  /** @param {string[]} to */
-  function go(to) {
+  /** @param {string[]} to @param {"filter" | "page"} changed */
+  function go(to, changed) {
     cursors = to;
-    onChange();
+    onChange(changed);
     saveSearch(values(), cursors);
   }
   return {
@@ -39,7 +39,7 @@ export function createSearch(filters, onChange) {
     },
     /** @param {number} found the length of the current page @param {string | undefined} next its cursor */
     buttons(found, next) {
-      const button = (/** @type {string} */ key, /** @type {string} */ label, /** @type {string[]} */ to) => h("button", { "data-key": key, onclick: () => { go(to); } }, label);
+      const button = (/** @type {string} */ key, /** @type {string} */ label, /** @type {string[]} */ to) => h("button", { "data-key": key, onclick: () => { go(to, "page"); } }, label);
       return [cursors.length > 0 && button("back", "Back", cursors.slice(0, -1)), next && button("more", found < pageSize ? "Continue search" : "Next page", [...cursors, next])];
     },
   };
