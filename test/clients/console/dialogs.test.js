@@ -1,7 +1,7 @@
 // Tests what happens to a dialog and to the keyboard focus when the page changes behind the dialog.
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { closeBrowser, open, serve } from "./harness.js";
+import { closeBrowser, nextRefresh, open, serve } from "./harness.js";
 import { runTask } from "./incident.js";
 
 after(closeBrowser);
@@ -20,15 +20,17 @@ async function focusAfterDialog(page) {
 test("closing a dialog returns the focus to its button, even if a refresh has replaced the button", async (t) => {
 	const server = await serve(t);
 	await runTask(server, "report", job, "fail");
-	const page = await open(t, server.url + "/#/task/report");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
 	await page.getByRole("button", { name: "Run now…" }).press("Enter");
 	await server.request("POST", "/v1/tasks/report/pause", {});
+	await nextRefresh(page);
 	await page.getByText("paused", { exact: true }).waitFor();
 	await page.keyboard.press("Escape");
 	assert.equal(await focusAfterDialog(page), "Run now…");
 
 	await page.getByRole("button", { name: "Resume…" }).press("Enter");
 	await page.getByRole("button", { name: "Resume", exact: true }).press("Enter");
+	await nextRefresh(page);
 	await page.getByText("paused", { exact: true }).waitFor({ state: "detached" });
 	await page.getByRole("button", { name: "Close" }).press("Enter");
 	assert.equal(await focusAfterDialog(page), "Pause…");
@@ -37,10 +39,11 @@ test("closing a dialog returns the focus to its button, even if a refresh has re
 test("closing a dialog whose button is gone moves the focus to the page's content", async (t) => {
 	const server = await serve(t);
 	await server.acquire("db", { ttl: 600 });
-	const page = await open(t, server.url + "/#/lock/db");
+	const page = await open(t, server.url + "/#/lock/db", { clock: Date.now() });
 	await page.getByText("Held", { exact: true }).waitFor();
 	await page.getByRole("button", { name: "Force-release…" }).press("Enter");
 	await page.getByLabel("Reason").press("Enter");
+	await nextRefresh(page);
 	await page.getByText("Free", { exact: true }).waitFor();
 	await page.getByRole("button", { name: "Close" }).press("Enter");
 	assert.equal(await focusAfterDialog(page), "main");

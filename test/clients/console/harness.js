@@ -201,12 +201,16 @@ export async function idle(page) {
 }
 
 /**
- * Advances a page's fake clock by the usual pause, and waits for the refresh that follows.
+ * Advances a page's fake clock to its next refresh, and waits for that to finish.
  * @param {import("playwright-core").Page} page
  */
 export async function nextRefresh(page) {
 	await idle(page);
-	await page.clock.runFor(2000);
+	const started = () => page.evaluate("requests.started"), before = await started();
+	for (let seconds = 0; await started() === before; seconds++) {
+		assert.ok(seconds < 6, "the page has stopped refreshing");
+		await page.clock.runFor(1000);
+	}
 	await idle(page);
 }
 

@@ -37,13 +37,15 @@ test("the task list shows recent runs and new jobs, and can be filtered", async 
 	await runTask(server, "deploy", { revision: 1 }, "complete");
 	await runTask(server, "deploy", { revision: 2, max_attempts: 1 }, "fail");
 	await server.request("POST", "/v1/tasks/late", { every: year, start_within: 0.001 });
-	const page = await open(t, server.url + "/#/tasks");
+	const page = await open(t, server.url + "/#/tasks", { clock: Date.now() });
 	await page.getByRole("img", { name: "1 of 2 runs succeeded. Latest: failed." }).waitFor();
 	await page.getByRole("row", { name: /^late waiting for its first run every 365d0h/ }).waitFor();
 	await page.getByLabel("Show").selectOption("failed");
+	await nextRefresh(page);
 	await page.getByRole("link", { name: "late" }).waitFor({ state: "detached" });
 	await page.getByRole("button", { name: "Settle…" }).waitFor();
 	await page.getByLabel("Name starts with").fill("x");
+	await nextRefresh(page);
 	await page.getByText("No task matches.").waitFor();
 });
 
@@ -108,7 +110,7 @@ test("a missed run can be marked as done by hand, and the history says who did i
 test("a job can be paused, run now and resumed, and its output stays text", async (t) => {
 	const server = await serve(t), job = { every: year, max_attempts: 1 };
 	await runTask(server, "report", job, "fail", { error: "exit code 1", output: "  copying\n<img src=x> disk full" });
-	const page = await open(t, server.url + "/#/task/report");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
 	assert.equal(await page.locator("dd pre").innerText(), "  copying\n<img src=x> disk full");
 	const act = async (label, fill) => {
 		await page.getByRole("button", { name: label + "…" }).click();
@@ -117,11 +119,14 @@ test("a job can be paused, run now and resumed, and its output stays text", asyn
 		await page.getByRole("button", { name: "Close" }).click();
 	};
 	await act("Pause", () => page.getByLabel("Reason").fill("<b>upgrade</b>"));
+	await nextRefresh(page);
 	await page.getByText("by console user until it is resumed: <b>upgrade</b>").waitFor();
 	await act("Run now");
 	await runTask(server, "report", job, "complete");
+	await nextRefresh(page);
 	await page.getByRole("table", { name: "Runs" }).getByRole("row", { name: /succeeded .* manual run, triggered by console user/ }).waitFor();
 	await act("Resume");
+	await nextRefresh(page);
 	await page.getByRole("table", { name: "Pauses" }).getByRole("row", { name: /console user <b>upgrade<.b> console user/ }).waitFor();
 	await page.getByText("paused", { exact: true }).waitFor({ state: "detached" });
 });
@@ -129,15 +134,17 @@ test("a job can be paused, run now and resumed, and its output stays text", asyn
 test("a job that awaits its retry says so, and offers that retry", async (t) => {
 	const server = await serve(t), job = { every: year, retry_delay: 3000 };
 	await runTask(server, "report", job, "fail");
-	const page = await open(t, server.url + "/#/task/report");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
 	await page.locator("dd").getByText("awaiting retry").waitFor();
 	await page.getByRole("button", { name: "Run now…" }).click();
 	await page.getByText("A retry is pending").waitFor();
 	await page.keyboard.press("Escape");
 	await settle(page, "retry");
 	await page.getByRole("button", { name: "Close" }).click();
+	await nextRefresh(page);
 	await page.getByText("at the next call").waitFor();
 	await runTask(server, "report", job, "complete");
+	await nextRefresh(page);
 	await page.getByRole("img", { name: "1 of 1 run succeeded" }).waitFor();
 });
 
@@ -146,9 +153,10 @@ test("an unknown run can be settled after a later success", async (t) => {
 	await runTask(server, "report", job, "fail", { unknown: true });
 	await server.request("POST", "/v1/tasks/report/trigger", {});
 	await runTask(server, "report", job, "complete");
-	const page = await open(t, server.url + "/#/task/report");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
 	await settle(page, "done");
 	await page.getByRole("button", { name: "Close" }).click();
+	await nextRefresh(page);
 	await page.getByRole("img", { name: "2 of 2 runs succeeded" }).waitFor();
 });
 
