@@ -56,3 +56,18 @@ test("a finding can be selected with the mouse, and a selection does not delay t
 	await nextRefresh(page);
 	assert.equal(await page.getByText("No task matches.").count(), 1);
 });
+
+test("a force-release spares a holder that the held-back table does not show", async (t) => {
+	const server = await serve(t);
+	const join = (owner) => server.acquire("gpu", { owner, slots: 4, ttl: 3600, metadata: "pid of " + owner });
+	await join("ada");
+	const page = await open(t, server.url + "/#/lock/gpu", { clock: Date.now() });
+	await page.getByRole("table", { name: "Holders" }).getByText("pid of ada").selectText();
+	await join("bob");
+	await nextRefresh(page);
+	await page.getByText("by 2 clients").waitFor();
+	await page.locator("[data-key=force-release]").click();
+	const affected = await page.getByRole("dialog").innerText();
+	assert.match(affected, /ada/);
+	assert.doesNotMatch(affected, /bob/);
+});
