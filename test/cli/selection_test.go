@@ -46,9 +46,12 @@ func TestBreakWithAnInvalidOnlyTokenSendsNothing(t *testing.T) {
 
 func TestLsByOwnerShowsThatOwnersFencingToken(t *testing.T) {
 	t.Parallel()
-	const locks = `{"locks":[{"name":"db","holder_count":2,"holders":[{"owner":"web-1","token":41},{"owner":"web-2","mode":"shared","token":42}]}]}`
+	const locks = `{"locks":[{"name":"db","holder_count":15,"holders":[{"owner":"web-10","token":41},{"owner":"web-1","token":42},{"owner":"ci@web-2","token":43}]}]}`
 	server, _ := fakeServer(t, respondWith(200, jsonType, locks))
-	if out := doubledutch(t, "ls", "--owner", "WEB-2", "--server", server).check(exitcode.OK, "web-2 (+1)").out; !strings.Contains(out, " 42 ") {
-		t.Errorf("got\n%s", out)
+	for owner, want := range map[string]string{"web-1": "web-1 (+14) - 42", "WEB-2": "ci@web-2 (+14) - 43", "web-15": "(15 holders) - -"} {
+		out := doubledutch(t, "ls", "--owner", owner, "--server", server).check(exitcode.OK, "db").out
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+			t.Errorf("--owner %s: want %q in\n%s", owner, want, out)
+		}
 	}
 }
