@@ -7,7 +7,7 @@ package locktable
 //   - The model (model*_test.go) is a naive second implementation that must give the same results.
 //     Its identifiers start with "m".
 //   - The history checker (checker*_test.go) sees only commands, outcomes and events, and checks
-//     the guarantees in docs/contribute/testing.md. Its identifiers start with "chk".
+//     the guarantees in docs/concepts/guarantees.md. Its identifiers start with "chk".
 //   - Random tests (TestRandom*) run the table, the model and the checker together, with snapshots.
 //     `make search` runs them for longer, and TestRapid shrinks failures. Runs with subtree locks
 //     use only the model.
