@@ -12,8 +12,8 @@ import (
 // isWAN reports whether the nodes are so far apart that they need longer election timeouts.
 func (h *host) isWAN() bool { return h.roundTrip > 5*time.Millisecond }
 
-// advertise returns the addresses at which the nodes reach the given peer ports: those of delaying
-// proxies, if the host has a round trip.
+// advertise returns the addresses at which the nodes reach the given peer ports. If the host has a
+// round trip, they belong to delaying proxies.
 func (h *host) advertise(peers ...string) (advertised []string, err error) {
 	if h.roundTrip == 0 {
 		return peers, nil

@@ -171,7 +171,7 @@ func (c *contender) measure(t *testing.T, bench string) {
 		c.note(fmt.Sprintf(rowStalled, plan.stalls, d), float64(leaderChanges(p.dir)-before))
 	}
 	if *compareRTT > 0 {
-		return // with so few operations per second, the CPU time would be that of an idle cluster
+		return // with so few operations per second, the CPU time would only measure an idle cluster
 	}
 	follower := p.urls[(p.leader()+1)%nodeCount]
 	c.note(rowOne, p.cost(bench, "pairs", "-c", "1", "--server", follower))
