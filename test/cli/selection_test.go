@@ -46,9 +46,15 @@ func TestBreakWithAnInvalidOnlyTokenSendsNothing(t *testing.T) {
 
 func TestLsByOwnerShowsThatOwnersFencingToken(t *testing.T) {
 	t.Parallel()
-	const locks = `{"locks":[{"name":"db","holder_count":15,"holders":[{"owner":"web-10","token":41},{"owner":"web-1","token":42},{"owner":"ci@web-2","token":43}]}]}`
+	const locks = `{"locks":[{"name":"db","holder_count":15,"holders":[{"owner":"web-10","token":41},{"owner":"web-1","token":42},
+		{"owner":"WEB-1","token":43},{"owner":"ci@web-20","token":44}]}]}`
 	server, _ := fakeServer(t, respondWith(200, jsonType, locks))
-	for owner, want := range map[string]string{"web-1": "web-1 (+14) - 42", "WEB-2": "ci@web-2 (+14) - 43", "web-15": "(15 holders) - -"} {
+	for owner, want := range map[string]string{
+		"web-1": "web-1 (+14) - 42",
+		"WEB-1": "WEB-1 (+14) - 43",
+		"WEB-2": "ci@web-20 (+14) - -", // web-2 may be waiting, or among the unlisted holders
+		"web-3": "web-10 (+14) - -",
+	} {
 		out := doubledutch(t, "ls", "--owner", owner, "--server", server).check(exitcode.OK, "db").out
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			t.Errorf("--owner %s: want %q in\n%s", owner, want, out)
