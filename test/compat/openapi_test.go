@@ -101,8 +101,14 @@ type api struct {
 	bounds         map[bound]float64
 }
 
+// loadedAPIs caches the results of loadAPI, which takes seconds. The tests that use it are not parallel.
+var loadedAPIs = map[tree]*api{}
+
 func loadAPI(t *testing.T, tr tree) *api {
 	t.Helper()
+	if a := loadedAPIs[tr]; a != nil {
+		return a
+	}
 	doc, err := openapi3.NewLoader().LoadFromFile(filepath.Join(tr.root, "api", "openapi.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -116,6 +122,7 @@ func loadAPI(t *testing.T, tr tree) *api {
 			a.addOperation(method+" "+path, op, item.Parameters)
 		}
 	}
+	loadedAPIs[tr] = a
 	return a
 }
 
