@@ -115,7 +115,7 @@ func (m machine) describe(p printer, version, date string) {
 }
 
 // headlineSystems are the rows of the README's table.
-var headlineSystems = []string{productionName, etcdName, etcdLeaderName, withoutTLSName}
+var headlineSystems = []string{productionName, etcdName, etcdLeaderName, singleServerName, durableRedisName}
 
 func (r *results) hasHeadline() bool {
 	return r.hasCycles(productionName) && r.hasCycles(etcdName)

@@ -21,7 +21,7 @@ func redisVolatile() *System {
 
 func redisDurable() *System {
 	return &System{
-		Name: "Redis, appendfsync always", Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; go-redis with bsm/redislock, polling every 10 ms",
+		Name: durableRedisName, Durable: "yes", Settings: "`--save '' --appendonly yes --appendfsync always`; go-redis with bsm/redislock, polling every 10 ms",
 		programs: []string{"redis-server"}, packages: []string{"redis-server"},
 		start: func(ctx context.Context, h *host) (*service, error) {
 			return startRedis(ctx, h, false, "--appendonly", "yes", "--appendfsync", "always")

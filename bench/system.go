@@ -60,6 +60,9 @@ const (
 	withoutTLSName = "DoubleDutch, three nodes without TLS"
 	etcdName       = "etcd, three nodes with TLS"
 	etcdLeaderName = "etcd, three nodes with TLS, at its leader"
+
+	singleServerName = "DoubleDutch, one node"
+	durableRedisName = "Redis, appendfsync always"
 )
 
 // production is the configuration that the production checklist recommends.
@@ -72,7 +75,7 @@ func systems() []*System {
 		production.system(productionName, ofAllNodes, connectGoClient),
 		doubledutch{nodes: 3}.system(withoutTLSName, ofAllNodes, connectGoClient),
 		etcdThree(), etcdAtLeader(),
-		doubledutch{nodes: 1}.system("DoubleDutch, one node", goClient, connectGoClient),
+		doubledutch{nodes: 1}.system(singleServerName, goClient, connectGoClient),
 		doubledutch{nodes: 1}.system("DoubleDutch as Redis, one node", "the same client as for Redis", connectRedislock),
 		etcdOne(), zookeeper(), redisDurable(),
 		doubledutch{nodes: 1, volatile: true}.system("DoubleDutch, in memory", goClient, connectGoClient),

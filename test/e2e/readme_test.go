@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// readmeRequest matches a curl command of the README, and captures its path and promised response.
-var readmeRequest = regexp.MustCompile(`(?m)curl .*?127\.0\.0\.1:7333(/[^\s")]+).*?(?:# → (\S+).*)?$`)
+// readmeRequest matches the README's requests to the text API, and captures the path and the
+// promised response.
+var readmeRequest = regexp.MustCompile(`(?m)curl .*?127\.0\.0\.1:7333(/(?:get|release)Lock/[^\s")]+).*?(?:# → (\S+).*)?$`)
 
 // The README's first requests get the responses that it shows. test/manual/readme runs them with curl itself.
 func TestREADMERequests(t *testing.T) {
