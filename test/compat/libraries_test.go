@@ -77,7 +77,7 @@ var librarySuites = []suite{
 // examples as applications whose authors have upgraded the client library.
 func TestPreviousSuitesPassWithCurrentLibraries(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "src")
-	if err := exportPrevious(root); err != nil {
+	if err := exportRelease(previousRelease, root); err != nil {
 		t.Fatal(err)
 	}
 	replaceLibraries(t, root)

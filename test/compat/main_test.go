@@ -16,10 +16,11 @@ import (
 )
 
 // previousRelease is the git revision that the current tree must be compatible with.
-const previousRelease = "d4e3845d"
+const previousRelease = "631bfcf4"
 
 // A tree is a version of the repository with its server binary.
 type tree struct {
+	name   string // a git revision, or "current"
 	root   string
 	binary string
 }
@@ -47,14 +48,12 @@ func prepare(dir string) error {
 	if err != nil {
 		return err
 	}
-	previous = tree{filepath.Join(dir, "src"), filepath.Join(dir, "previous", "doubledutch")}
-	current = tree{root, filepath.Join(dir, "current", "doubledutch")}
-	if err := exportPrevious(previous.root); err != nil {
+	current = tree{name: "current", root: root, binary: filepath.Join(dir, "current", "doubledutch")}
+
+	if previous, err = buildRelease(previousRelease, dir); err != nil {
 		return err
 	}
-	if _, err := run(previous.root, "go", "build", "-o", previous.binary, "./cmd/doubledutch"); err != nil {
-		return err
-	}
+
 	if err := os.Mkdir(filepath.Dir(current.binary), 0o700); err != nil {
 		return err
 	}
@@ -65,13 +64,28 @@ func prepare(dir string) error {
 	return os.Symlink(current.binary, current.binary+"-raced")
 }
 
-// exportPrevious writes the files of the previous release to the new directory dir, ready to build.
-func exportPrevious(dir string) error {
+// buildRelease exports a git revision into dir, and builds its server there.
+func buildRelease(revision, dir string) (tree, error) {
+	release := tree{
+		name:   revision,
+		root:   filepath.Join(dir, "src"),
+		binary: filepath.Join(dir, revision, "doubledutch"),
+	}
+	if err := exportRelease(revision, release.root); err != nil {
+		return tree{}, err
+	}
+
+	_, err := run(release.root, "go", "build", "-o", release.binary, "./cmd/doubledutch")
+	return release, err
+}
+
+// exportRelease writes the files of a git revision to the new directory dir, ready to build.
+func exportRelease(revision, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
 	archive := dir + ".tar"
-	if _, err := run(current.root, "git", "archive", "--output", archive, previousRelease); err != nil {
+	if _, err := run(current.root, "git", "archive", "--output", archive, revision); err != nil {
 		return fmt.Errorf("%w\nIn a shallow clone, run: git fetch --unshallow", err)
 	}
 	_, err := run(dir, "tar", "-xf", archive)

@@ -14,14 +14,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
+// version10Release is the last release that does not support cluster version 11.
+const version10Release = "d4e3845d"
+
 // Every node must follow the cluster version, whichever release it runs. The pool loses its first
 // lock before the raise, and one node restores it from a snapshot.
 func TestRollingUpgradeEnablesVersion11OnAllNodesAtOnce(t *testing.T) {
 	requireUpgradeFlag(t)
+	version10, err := buildRelease(version10Release, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	cluster := newFullCluster(t)
 	upgraded, last := cluster[:2], cluster[2:]
 	upgraded.start(t, current)
-	last.start(t, previous)
+	last.start(t, version10)
 	cluster.awaitReady(t)
 	cluster.awaitVersion(t, command.VersionBreakOne-1)
 	s := &inventory{t: t, via: cluster[0]}
@@ -96,7 +104,7 @@ func (n *node) requireBreakOneFails(t *testing.T, lock string, token uint64) {
 	t.Helper()
 	path := fmt.Sprintf("/v1/locks/%s/holders?reason=dead&only_token=%d", lock, token)
 	status, cause := http.StatusNotImplemented, "upgraded"
-	if n.running == previous {
+	if n.running != current {
 		status, cause = http.StatusBadRequest, "only_token"
 	}
 	(&inventory{t: t, via: n}).expect(status, request{method: http.MethodDelete, path: path})

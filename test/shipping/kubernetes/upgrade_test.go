@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	previousRelease = "d4e3845d"
+	previousRelease = "631bfcf4"
 	// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
 	releaseWithoutMinMachines = "86c150c4"
 )
