@@ -145,6 +145,35 @@ func TestWindowChecksEachCommand(t *testing.T) {
 	})
 }
 
+func TestScriptThatRenewsIsNotThrottled(t *testing.T) {
+	scripts := map[string]string{
+		"reads first": `local holder = redis.call('get', KEYS[1])
+			if not holder then redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2]) return 2 end
+			if holder ~= ARGV[1] then return 0 end
+			return redis.call('pexpire', KEYS[1], ARGV[2])`,
+		"sets first": `if redis.call('set', KEYS[1], ARGV[1], 'nx', 'px', ARGV[2]) then return 2 end
+			if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end
+			return redis.call('pexpire', KEYS[1], ARGV[2])`,
+	}
+	for name, renewOrTake := range scripts {
+		t.Run(name, func(t *testing.T) {
+			atEachLevel(t, func(_ *testing.T, s *testServer) {
+				c := s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*"}, MaxRequests: 1})
+				c.expect(":2", "EVAL", renewOrTake, "1", "held", "x", "1000") // uses up the quota
+
+				c.expect(":1", "EVAL", renewOrTake, "1", "held", "x", "60000")
+				c.expect(":60", "TTL", "held")
+
+				c.expect("-ERR Rate limit exceeded", "EVAL", renewOrTake, "1", "free", "x", "60000")
+				c.expect(":0", "EXISTS", "free")
+
+				renew := []string{"EVAL", renewOrTake, "1", "held", "x", "60000"}
+				c.expectPipeline(":1 :1 :0", renew, []string{"DELIFEQ", "held", "x"}, []string{"EXISTS", "held"})
+			})
+		})
+	}
+}
+
 func TestCommandsRunAfterClientHasClosed(t *testing.T) {
 	s := newServer(t)
 	c := s.connect()
