@@ -13,11 +13,13 @@ func calculate(op string, a, b value) (value, error) {
 	if err != nil || out.kind == null || !a.ambiguous && !b.ambiguous {
 		return out, err
 	}
+
 	for _, v := range []value{a, b, out} {
 		if f := v.real(); v.kind == decimal || f != math.Trunc(f) || math.Abs(f) >= 1e15 {
 			return v, errAmbiguous
 		}
 	}
+
 	out.ambiguous = true
 	return out, nil
 }
@@ -25,23 +27,30 @@ func calculate(op string, a, b value) (value, error) {
 // calculateExactly is calculate without the check for ambiguous operands. Integers and decimals use
 // arbitrary precision.
 func calculateExactly(op string, a, b value) (value, error) {
-	for _, v := range []value{a, b} {
-		if err := v.checkNumeric(); err != nil {
+	for _, operand := range []value{a, b} {
+		if err := operand.checkNumeric(); err != nil {
 			return value{}, err
 		}
 	}
+
 	x, xScale, xExact := a.exact()
 	y, yScale, yExact := b.exact()
 	if op == "%" && b.real() == 0 {
 		return value{}, nil
 	}
 	if !xExact || !yExact {
-		f := map[string]float64{"+": a.real() + b.real(), "-": a.real() - b.real(), "*": a.real() * b.real(), "%": math.Mod(a.real(), b.real())}[op]
+		f := map[string]float64{
+			"+": a.real() + b.real(),
+			"-": a.real() - b.real(),
+			"*": a.real() * b.real(),
+			"%": math.Mod(a.real(), b.real()),
+		}[op]
 		if math.IsInf(f, 0) || math.IsNaN(f) {
 			return value{}, outOfRange("DOUBLE", op)
 		}
 		return floatValue(f), nil
 	}
+
 	scale := xScale + yScale
 	if op != "*" {
 		scale = max(xScale, yScale)
@@ -58,6 +67,7 @@ func calculateExactly(op string, a, b value) (value, error) {
 	case "%":
 		n.Rem(x, y)
 	}
+
 	switch {
 	case a.kind == decimal || b.kind == decimal:
 		out, err := decimalValue(n, scale)
@@ -114,21 +124,23 @@ func compare(a, b value) (int, error) {
 	case a.kind >= text && b.kind >= text:
 		return compareTexts(a, b)
 	}
-	for _, v := range []value{a, b} {
-		if err := v.checkNumeric(); err != nil {
+
+	for _, operand := range []value{a, b} {
+		if err := operand.checkNumeric(); err != nil {
 			return 0, err
 		}
-		if v.ambiguous && v.kind.isInteger() {
+		if operand.ambiguous && operand.kind.isInteger() {
 			return 0, errAmbiguous
 		}
-		if math.Abs(v.real()) >= 1<<53 {
+		if math.Abs(operand.real()) >= 1<<53 {
 			return 0, unsupported("comparing numbers of 2^53 or more with non-integers")
 		}
 	}
-	switch p, q := a.real(), b.real(); {
-	case p < q:
+
+	switch aReal, bReal := a.real(), b.real(); {
+	case aReal < bReal:
 		return -1, nil
-	case p > q:
+	case aReal > bReal:
 		return 1, nil
 	}
 	return 0, nil
@@ -143,10 +155,12 @@ func compareTexts(a, b value) (int, error) {
 		}
 		return strings.Compare(a.s, b.s), nil
 	}
+
 	if a.s == b.s {
 		return 0, nil
 	}
-	if a.kind == date || b.kind == date || !printable(a.s) || !printable(b.s) || strings.TrimRight(a.s, " ") == strings.TrimRight(b.s, " ") {
+	if a.kind == date || b.kind == date || !printable(a.s) || !printable(b.s) ||
+		strings.TrimRight(a.s, " ") == strings.TrimRight(b.s, " ") {
 		return 0, unsupported("comparing dates, non-ASCII strings or strings that differ only in trailing spaces")
 	}
 	return strings.Compare(strings.ToLower(a.s), strings.ToLower(b.s)), nil
@@ -163,5 +177,7 @@ func printable(s string) bool {
 }
 
 func alphanumeric(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z') })
+	return !strings.ContainsFunc(s, func(r rune) bool {
+		return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
+	})
 }

@@ -8,53 +8,55 @@ import (
 )
 
 // cast parses the rest of CAST(x AS type), CONVERT(x, type) or CONVERT(x USING charset), after x.
-func (p *parser) cast(e expression) (expression, error) {
+func (p *parser) cast(operand expression) (expression, error) {
 	if p.word("USING") != "" {
-		to, err := p.textIn(-1)
+		convert, err := p.textIn(-1)
 		if err != nil {
-			return e, err
+			return operand, err
 		}
-		return strict(text, to, e), p.need(")")
+		return strict(text, convert, operand), p.need(")")
 	}
+
 	if p.word("AS") == "" && p.symbol(",") == "" {
-		return e, p.unexpected()
+		return operand, p.unexpected()
 	}
-	t := p.next()
+	typeName := p.next()
 	sizes, err := p.sizes()
 	if err != nil {
-		return e, err
+		return operand, err
 	}
-	var to func(v []value) (value, error)
+
+	var convert func(args []value) (value, error)
 	kind := text
-	switch name := strings.ToUpper(t.text); {
+	switch name := strings.ToUpper(typeName.text); {
 	case name == "SIGNED" || name == "UNSIGNED":
 		_ = p.word("INTEGER", "INT")
-		kind, to = integer, toInteger
+		kind, convert = integer, toInteger
 		if name == "UNSIGNED" {
-			kind, to = unsigned, toUnsigned
+			kind, convert = unsigned, toUnsigned
 		}
 	case name == "DECIMAL":
-		kind, to = decimal, toDecimal(sizes)
+		kind, convert = decimal, toDecimal(sizes)
 	case name == "DOUBLE":
-		kind, to = real, func(v []value) (value, error) {
-			if v[0].signAmbiguous() {
-				return v[0], errAmbiguous
+		kind, convert = real, func(args []value) (value, error) {
+			if args[0].signAmbiguous() {
+				return args[0], errAmbiguous
 			}
-			return floatValue(v[0].real()), v[0].checkNumeric()
+			return floatValue(args[0].real()), args[0].checkNumeric()
 		}
 	case name == "CHAR" || name == "NCHAR":
-		to = toText(append(sizes, -1)[0])
+		convert = toText(append(sizes, -1)[0])
 		if p.word("CHARSET") != "" || p.word("CHARACTER") != "" && p.word("SET") != "" {
-			if to, err = p.textIn(append(sizes, -1)[0]); err != nil {
-				return e, err
+			if convert, err = p.textIn(append(sizes, -1)[0]); err != nil {
+				return operand, err
 			}
 		}
 	case name == "BINARY" && len(sizes) == 0:
-		kind, to = octets, asBytes
+		kind, convert = octets, asBytes
 	default:
-		return e, unsupported("the type " + quote(t.text))
+		return operand, unsupported("the type " + quote(typeName.text))
 	}
-	return strict(kind, to, e), p.need(")")
+	return strict(kind, convert, operand), p.need(")")
 }
 
 // sizes parses the optional numbers in parentheses after a type name.
@@ -62,13 +64,14 @@ func (p *parser) sizes() (sizes []int, err error) {
 	if p.symbol("(") == "" {
 		return nil, nil
 	}
+
 	for {
-		t := p.next()
-		n, err := strconv.Atoi(t.text)
-		if err != nil || t.kind != numberToken {
-			return nil, syntax(p.s[t.start:])
+		tok := p.next()
+		size, err := strconv.Atoi(tok.text)
+		if err != nil || tok.kind != numberToken {
+			return nil, syntax(p.s[tok.start:])
 		}
-		sizes = append(sizes, n)
+		sizes = append(sizes, size)
 		if p.symbol(",") == "" {
 			return sizes, p.need(")")
 		}
@@ -76,15 +79,17 @@ func (p *parser) sizes() (sizes []int, err error) {
 }
 
 // textIn parses a character set name and returns the conversion to a string in that character set.
-func (p *parser) textIn(limit int) (func(v []value) (value, error), error) {
-	set := p.next().text
-	if charsetOf(set) != utf8Charset {
-		return nil, unsupported("strings in the character set " + quote(set))
+func (p *parser) textIn(limit int) (func(args []value) (value, error), error) {
+	charsetName := p.next().text
+	if charsetOf(charsetName) != utf8Charset {
+		return nil, unsupported("strings in the character set " + quote(charsetName))
 	}
-	return func(v []value) (value, error) {
-		out, err := toText(limit)(v)
-		if !strings.EqualFold(set, "utf8mb4") && strings.ContainsFunc(out.s, func(r rune) bool { return r > 0xffff }) {
-			return out, unsupported("characters such as 😀 in the character set " + quote(set) + " (use utf8mb4)")
+
+	return func(args []value) (value, error) {
+		out, err := toText(limit)(args)
+		if !strings.EqualFold(charsetName, "utf8mb4") &&
+			strings.ContainsFunc(out.s, func(r rune) bool { return r > 0xffff }) {
+			return out, unsupported("characters such as 😀 in the character set " + quote(charsetName) + " (use utf8mb4)")
 		}
 		return out, err
 	}, nil
@@ -93,11 +98,11 @@ func (p *parser) textIn(limit int) (func(v []value) (value, error), error) {
 // toText returns a conversion to a string of at most limit characters, or of any length if limit is
 // -1. The result is ambiguous, because MariaDB may or may not round it to an integer in arithmetic,
 // depending on the other operands.
-func toText(limit int) func(v []value) (value, error) {
-	return func(v []value) (value, error) {
-		s, err := v[0].characters()
-		if r := []rune(s); limit >= 0 && len(r) > limit {
-			s = string(r[:limit])
+func toText(limit int) func(args []value) (value, error) {
+	return func(args []value) (value, error) {
+		s, err := args[0].characters()
+		if runes := []rune(s); limit >= 0 && len(runes) > limit {
+			s = string(runes[:limit])
 		}
 		return value{kind: text, s: s, ambiguous: true}, err
 	}
@@ -108,6 +113,7 @@ func rounded(v value) (*big.Int, error) {
 	if err := v.checkNumeric(); err != nil {
 		return nil, err
 	}
+
 	n, scale, exact := v.exact()
 	switch {
 	case v.kind == text:
@@ -128,10 +134,12 @@ func firstDigits(s string) *big.Int {
 	if len(s)-len(digits) > 1 {
 		return new(big.Int)
 	}
+
 	end := strings.IndexFunc(digits, func(r rune) bool { return r < '0' || r > '9' })
 	if end < 0 {
 		end = len(digits)
 	}
+
 	n, _ := new(big.Int).SetString("0"+digits[:end], 10)
 	if strings.HasPrefix(s, "-") {
 		n.Neg(n)
@@ -151,8 +159,8 @@ func scaleDown(n *big.Int, digits int) *big.Int {
 	return new(big.Int).Quo(new(big.Int).Add(n, half), scaleUp(big.NewInt(1), digits))
 }
 
-func toInteger(v []value) (value, error) {
-	n, err := rounded(v[0])
+func toInteger(args []value) (value, error) {
+	n, err := rounded(args[0])
 	if err != nil {
 		return value{}, err
 	}
@@ -164,11 +172,11 @@ func toInteger(v []value) (value, error) {
 
 // toUnsigned implements CAST(x AS UNSIGNED). Like MySQL, it reinterprets the bits of a negative
 // integer.
-func toUnsigned(v []value) (value, error) {
-	if v[0].kind == integer {
-		return uintValue(uint64(v[0].i)), nil
+func toUnsigned(args []value) (value, error) {
+	if args[0].kind == integer {
+		return uintValue(uint64(args[0].i)), nil
 	}
-	n, err := rounded(v[0])
+	n, err := rounded(args[0])
 	if err != nil {
 		return value{}, err
 	}
@@ -179,7 +187,7 @@ func toUnsigned(v []value) (value, error) {
 }
 
 // toDecimal returns a conversion that rounds to a type such as DECIMAL(10, 2).
-func toDecimal(sizes []int) func(v []value) (value, error) {
+func toDecimal(sizes []int) func(args []value) (value, error) {
 	digits, scale := 10, 0
 	if len(sizes) > 0 {
 		digits = sizes[0]
@@ -187,19 +195,22 @@ func toDecimal(sizes []int) func(v []value) (value, error) {
 	if len(sizes) > 1 {
 		scale = sizes[1]
 	}
-	return func(v []value) (value, error) {
-		x := v[0]
-		if x.kind == text || x.kind == real { // parse the printed digits as an exact number
-			x, _, _ = parseNumber(strings.TrimPrefix(x.String(), "-"))
+
+	return func(args []value) (value, error) {
+		number := args[0]
+		if number.kind == text || number.kind == real { // parse the printed digits as an exact number
+			number, _, _ = parseNumber(strings.TrimPrefix(number.String(), "-"))
 		}
-		n, had, exact := x.exact()
-		if !exact || x.signAmbiguous() || len(sizes) > 2 || digits > maxDigits || scale > min(digits, maxScale) {
+		n, oldScale, exact := number.exact()
+		if !exact || number.signAmbiguous() ||
+			len(sizes) > 2 || digits > maxDigits || scale > min(digits, maxScale) {
 			return value{}, unsupported("casting this value to a DECIMAL of this size")
 		}
-		if x.kind != v[0].kind && strings.HasPrefix(v[0].String(), "-") {
+		if number.kind != args[0].kind && strings.HasPrefix(args[0].String(), "-") {
 			n.Neg(n)
 		}
-		n = scaleDown(n, had-scale)
+
+		n = scaleDown(n, oldScale-scale)
 		if len(new(big.Int).Abs(n).String()) > digits {
 			return value{}, outOfRange("DECIMAL", "CAST")
 		}

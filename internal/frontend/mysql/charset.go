@@ -29,9 +29,11 @@ func charsetOf(name string) charset {
 // charsetByCollationID returns the character set for the collation ID in a client's handshake.
 func charsetByCollationID(collation int) charset {
 	switch {
-	case collation == 33, collation == 45, collation == 46, collation == 76, collation == 83, collation >= 192 && collation <= 247, collation >= 255 && collation <= 323:
+	case collation == 33, collation == 45, collation == 46, collation == 76, collation == 83,
+		collation >= 192 && collation <= 247, collation >= 255 && collation <= 323:
 		return utf8Charset
-	case collation == 5, collation == 8, collation == 15, collation == 31, collation >= 47 && collation <= 49, collation == 94:
+	case collation == 5, collation == 8, collation == 15, collation == 31,
+		collation >= 47 && collation <= 49, collation == 94:
 		return latin1
 	}
 	return asciiOnly
@@ -48,21 +50,23 @@ func (c charset) decode(s string) (string, error) {
 	case c == utf8Charset && utf8.ValidString(s), isASCII(s):
 		return s, nil
 	case c != latin1:
-		why := "bytes that are not valid in the connection's character set, utf8mb4"
+		cause := "bytes that are not valid in the connection's character set, utf8mb4"
 		if c == asciiOnly {
-			why = "non-ASCII characters, which this server supports only in utf8mb4 and latin1"
+			cause = "non-ASCII characters, which this server supports only in utf8mb4 and latin1"
 		}
-		return "", newError(1300, "HY000", "The statement contains %s. Connect with the character set utf8mb4.", why)
+		return "", newError(1300, "HY000",
+			"The statement contains %s. Connect with the character set utf8mb4.", cause)
 	}
-	var b strings.Builder
+
+	var decoded strings.Builder
 	for i := range len(s) {
 		r := rune(s[i])
 		if r >= 0x80 && r < 0xa0 {
 			r = highLatin1[r-0x80]
 		}
-		b.WriteRune(r)
+		decoded.WriteRune(r)
 	}
-	return b.String(), nil
+	return decoded.String(), nil
 }
 
 // encode converts s to the client's character set, replacing unrepresentable characters with '?'.
@@ -70,11 +74,12 @@ func (c charset) encode(s string) string {
 	if c == utf8Charset || isASCII(s) {
 		return s
 	}
-	b := make([]byte, 0, len(s))
+
+	encoded := make([]byte, 0, len(s))
 	for _, r := range s {
-		b = append(b, c.encodeRune(r))
+		encoded = append(encoded, c.encodeRune(r))
 	}
-	return string(b)
+	return string(encoded)
 }
 
 func (c charset) encodeRune(r rune) byte {
@@ -103,12 +108,13 @@ func isASCII(s string) bool {
 	return true
 }
 
-var errTranscoded = newError(1235, "42000", "The hash, byte length and binary value of a non-ASCII string depend on the connection's character set. Connect with the character set utf8mb4.")
+var errTranscoded = newError(1235, "42000",
+	"The hash, byte length and binary value of a non-ASCII string depend on the connection's character set. Connect with the character set utf8mb4.")
 
 // decodeValue returns a string value for s, which the client sent in this character set.
 func (c charset) decodeValue(s string) (value, error) {
-	t, err := c.decode(s)
-	return value{kind: text, s: t, transcoded: c != utf8Charset && !isASCII(t)}, err
+	decoded, err := c.decode(s)
+	return value{kind: text, s: decoded, transcoded: c != utf8Charset && !isASCII(decoded)}, err
 }
 
 // bytes returns the bytes that MySQL would see for v. It fails if v was transcoded.

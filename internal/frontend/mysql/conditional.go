@@ -5,37 +5,40 @@ package mysql
 // of them is, and otherwise the numeric type that can represent them all.
 func oneOf(alternatives []expression, choose func(c *client) (value, error)) expression {
 	return expression{kind: commonKind(alternatives), eval: func(c *client) (value, error) {
-		v, err := choose(c)
-		if err != nil || v.kind == null || v.kind >= text {
-			return v, err
+		chosen, err := choose(c)
+		if err != nil || chosen.kind == null || chosen.kind >= text {
+			return chosen, err
 		}
-		alike, texts, unset, mixed := true, false, false, false
-		for _, e := range alternatives {
-			k := e.kind
-			if k == null && e.pure {
-				found, err := e.eval(c)
-				k = found.kind
-				unset = unset || found.ambiguous && (k == null || k.isInteger())
-				if err != nil || k == null {
+
+		compatible, anyText, anyAmbiguous, mixedKinds := true, false, false, false
+		for _, alternative := range alternatives {
+			otherKind := alternative.kind
+			if otherKind == null && alternative.pure {
+				found, err := alternative.eval(c)
+				otherKind = found.kind
+				anyAmbiguous = anyAmbiguous || found.ambiguous && (otherKind == null || otherKind.isInteger())
+				if err != nil || otherKind == null {
 					continue
 				}
 			}
-			texts = texts || k >= text
-			mixed = mixed || k != v.kind
-			alike = alike && (k >= text || k.isInteger() && v.kind.isInteger())
+			anyText = anyText || otherKind >= text
+			mixedKinds = mixedKinds || otherKind != chosen.kind
+			compatible = compatible && (otherKind >= text || otherKind.isInteger() && chosen.kind.isInteger())
 		}
+
 		switch {
-		case !alike && len(alternatives) > 1:
-			return v, unsupported("IF, CASE or COALESCE over numbers of different types")
-		case texts:
-			return textValue(v.String()), nil
-		case v.signAmbiguous(), v.ambiguous && v.kind == decimal:
-			return v, errAmbiguous
-		case mixed: // only DECIMAL covers both signed and unsigned integers
-			return value{kind: decimal, s: v.String()}, nil
+		case !compatible && len(alternatives) > 1:
+			return chosen, unsupported("IF, CASE or COALESCE over numbers of different types")
+		case anyText:
+			return textValue(chosen.String()), nil
+		case chosen.signAmbiguous(), chosen.ambiguous && chosen.kind == decimal:
+			return chosen, errAmbiguous
+		case mixedKinds: // only DECIMAL covers both signed and unsigned integers
+			return value{kind: decimal, s: chosen.String()}, nil
 		}
-		v.ambiguous = v.ambiguous || unset
-		return v, nil
+
+		chosen.ambiguous = chosen.ambiguous || anyAmbiguous
+		return chosen, nil
 	}}
 }
 
@@ -44,8 +47,8 @@ func (k kind) isInteger() bool { return k == integer || k == unsigned }
 
 // commonKind returns the kind that all the expressions share, or null.
 func commonKind(alternatives []expression) kind {
-	for _, e := range alternatives {
-		if e.kind != alternatives[0].kind {
+	for _, alternative := range alternatives {
+		if alternative.kind != alternatives[0].kind {
 			return null
 		}
 	}

@@ -12,7 +12,8 @@ import (
 // optimizer hint, which apply only to SELECT, or by MariaDB's max_statement_time.
 
 var (
-	errExecutionTime = newError(3024, "HY000", "Query execution was interrupted, maximum statement execution time exceeded")
+	errExecutionTime = newError(3024, "HY000",
+		"Query execution was interrupted, maximum statement execution time exceeded")
 	errStatementTime = newError(1969, "70100", "Query execution was interrupted (max_statement_time exceeded)")
 )
 
@@ -20,44 +21,50 @@ var hinted = regexp.MustCompile(`(?is)^\s*/\*\+.*?\bMAX_EXECUTION_TIME\s*\(\s*([
 
 // hint returns n from a /*+ MAX_EXECUTION_TIME(n) */ hint after the first keyword, or NULL.
 func (p *parser) hint(first token) (value, error) {
-	m := hinted.FindStringSubmatch(p.s[first.end:p.peek().start])
-	if m == nil {
+	match := hinted.FindStringSubmatch(p.s[first.end:p.peek().start])
+	if match == nil {
 		return value{}, nil
 	}
-	v, _, err := parseNumber(m[1])
-	return v, err
+	millis, _, err := parseNumber(match[1])
+	return millis, err
 }
 
 // deadlineOf returns the deadline of the statement that started at c.started, or the zero time.
-func (c *client) deadlineOf(st *statement) time.Time {
+func (c *client) deadlineOf(stmt *statement) time.Time {
 	timeLimit := time.Duration(c.systemValue("max_statement_time").real() * float64(time.Second))
-	if st.isSelect {
-		v := st.timeLimit
-		if v.kind == null {
-			v = c.systemValue("max_execution_time")
+	if stmt.isSelect {
+		millis := stmt.timeLimit
+		if millis.kind == null {
+			millis = c.systemValue("max_execution_time")
 		}
-		if d := time.Duration(v.real()) * time.Millisecond; d > 0 && (timeLimit == 0 || d < timeLimit) {
-			timeLimit = d
+		if selectLimit := time.Duration(millis.real()) * time.Millisecond; selectLimit > 0 && (timeLimit == 0 || selectLimit < timeLimit) {
+			timeLimit = selectLimit
 		}
 	}
+
 	if timeLimit == 0 {
 		return time.Time{}
 	}
 	return c.started.Add(timeLimit)
 }
 
-// withinDeadline calls f with wait, where negative means forever, shortened to the statement's
-// deadline. If it was shortened and timedOut reports that f used up the time, withinDeadline
+// withinDeadline calls block with wait, where negative means forever, shortened to the statement's
+// deadline. If it was shortened and timedOut reports that block used up the time, withinDeadline
 // returns the error for the exceeded time limit.
-func (c *client) withinDeadline(wait time.Duration, f func(wait time.Duration) error, timedOut func(error) bool) error {
+func (c *client) withinDeadline(
+	wait time.Duration,
+	block func(wait time.Duration) error,
+	timedOut func(error) bool,
+) error {
 	if c.deadline.IsZero() {
-		return f(wait)
+		return block(wait)
 	}
 	left := max(0, time.Until(c.deadline))
 	if wait >= 0 && wait <= left {
-		return f(wait)
+		return block(wait)
 	}
-	err := f(left)
+
+	err := block(left)
 	if !timedOut(err) {
 		return err
 	}
@@ -69,6 +76,6 @@ func (c *client) withinDeadline(wait time.Duration, f func(wait time.Duration) e
 
 // isHeld reports whether err means that the lock was not acquired in time.
 func isHeld(err error) bool {
-	r := (*apierr.Error)(nil)
-	return errors.As(err, &r) && r.Code == apierr.CodeHeld
+	apiErr := (*apierr.Error)(nil)
+	return errors.As(err, &apiErr) && apiErr.Code == apierr.CodeHeld
 }

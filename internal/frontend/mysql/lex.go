@@ -34,19 +34,21 @@ const (
 
 // lex splits a statement into tokens. It skips comments but, like MySQL, includes the content of
 // executable comments (/*! … */).
-func lex(s string, d dialect) ([]token, error) {
-	l := lexer{s: s, dialect: d}
+func lex(sql string, d dialect) ([]token, error) {
+	l := lexer{s: sql, dialect: d}
 	for {
 		l.skip()
-		t, err := l.next()
+		tok, err := l.next()
 		if err == nil && l.disputed != "" {
-			err = unsupported("executable comments that MySQL and MariaDB treat differently, such as " + quote(l.disputed))
+			err = unsupported("executable comments that MySQL and MariaDB treat differently, such as " +
+				quote(l.disputed))
 		}
 		if err != nil {
 			return nil, err
 		}
-		l.tokens = append(l.tokens, t)
-		if t.kind == endToken {
+
+		l.tokens = append(l.tokens, tok)
+		if tok.kind == endToken {
 			return l.tokens, nil
 		}
 	}
@@ -77,24 +79,25 @@ func (l *lexer) skip() {
 	for {
 		rest := strings.TrimLeftFunc(l.rest(), unicode.IsSpace)
 		l.at = len(l.s) - len(rest)
-		line := strings.HasPrefix(rest, "#") || strings.HasPrefix(rest, "--") && (len(rest) == 2 || rest[2] <= ' ')
-		comment := versioned.FindStringSubmatch(rest)
+
+		isLineComment := strings.HasPrefix(rest, "#") || strings.HasPrefix(rest, "--") && (len(rest) == 2 || rest[2] <= ' ')
+		executable := versioned.FindStringSubmatch(rest)
 		switch {
-		case comment != nil:
-			n, _ := strconv.Atoi(comment[2])
-			if (n >= 50700 || comment[1] != "") && !timeLimitOnly.MatchString(rest[len(comment[0]):]) {
+		case executable != nil:
+			minVersion, _ := strconv.Atoi(executable[2])
+			if (minVersion >= 50700 || executable[1] != "") && !timeLimitOnly.MatchString(rest[len(executable[0]):]) {
 				l.disputed = rest
 			}
-			if n > versionNumber || comment[1] != "" {
+			if minVersion > versionNumber || executable[1] != "" {
 				l.skipPast(rest, "*/")
 				continue
 			}
-			l.at, l.executed = l.at+len(comment[0]), true
+			l.at, l.executed = l.at+len(executable[0]), true
 		case l.executed && strings.HasPrefix(rest, "*/"):
 			l.at, l.executed = l.at+2, false
 		case strings.HasPrefix(rest, "/*"):
 			l.skipPast(rest, "*/")
-		case line:
+		case isLineComment:
 			l.skipPast(rest, "\n")
 		default:
 			return
@@ -116,52 +119,54 @@ func (l *lexer) skipPast(rest, end string) {
 var symbols = []string{"<=>", ":=", "<=", ">=", "<>", "!=", "||", "&&"}
 
 func (l *lexer) next() (token, error) {
-	t := token{start: l.at}
+	tok := token{start: l.at}
 	rest := l.rest()
 	if rest == "" {
-		t.end = l.at
-		return t, nil
+		tok.end = l.at
+		return tok, nil
 	}
+
 	var err error
 	switch c := rest[0]; {
 	case c == '`' || c == '"' && l.dialect.ansiQuotes:
-		t.kind, t.quoted = wordToken, true
-		t.text, err = l.quoted(c, true)
+		tok.kind, tok.quoted = wordToken, true
+		tok.text, err = l.quoted(c, true)
 	case c == '\'' || c == '"':
-		t.kind, t.stringKind = stringToken, text
-		t.text, err = l.quoted(c, false)
+		tok.kind, tok.stringKind = stringToken, text
+		tok.text, err = l.quoted(c, false)
 	case strings.HasPrefix(rest, "@@"):
 		l.at += 2
-		t.kind, t.text = systemToken, l.word(".")
+		tok.kind, tok.text = systemToken, l.word(".")
 	case c == '@':
 		l.at++
-		t.kind = variableToken
-		if q := l.rest(); q != "" && strings.ContainsRune("'\"`", rune(q[0])) {
-			t.text, err = l.quoted(q[0], q[0] == '`')
+		tok.kind = variableToken
+		if name := l.rest(); name != "" && strings.ContainsRune("'\"`", rune(name[0])) {
+			tok.text, err = l.quoted(name[0], name[0] == '`')
 		} else {
-			t.text = l.word(".")
+			tok.text = l.word(".")
 		}
 	case c == '?':
 		l.at++
-		t.kind = parameterToken
+		tok.kind = parameterToken
 	case c >= '0' && c <= '9' || c == '.' && len(rest) > 1 && rest[1] >= '0' && rest[1] <= '9':
-		t, err = l.intValue()
+		tok, err = l.intValue()
 	case letter(rest):
-		t.kind, t.text = wordToken, l.word("")
-		err = l.prefixedString(&t)
+		tok.kind, tok.text = wordToken, l.word("")
+		err = l.prefixedString(&tok)
 	default:
-		_, n := utf8.DecodeRuneInString(rest)
-		t.kind, t.text = symbolToken, rest[:n]
-		for _, s := range symbols {
-			if strings.HasPrefix(rest, s) {
-				t.text = s
+		_, size := utf8.DecodeRuneInString(rest)
+		tok.kind, tok.text = symbolToken, rest[:size]
+		for _, symbol := range symbols {
+			if strings.HasPrefix(rest, symbol) {
+				tok.text = symbol
 				break
 			}
 		}
-		l.at += len(t.text)
+		l.at += len(tok.text)
 	}
-	t.end = l.at
-	return t, err
+
+	tok.end = l.at
+	return tok, err
 }
 
 func letter(s string) bool {
@@ -171,45 +176,48 @@ func letter(s string) bool {
 
 // word reads letters, digits and any of the characters in more.
 func (l *lexer) word(more string) string {
-	from := l.at
+	start := l.at
 	for l.at < len(l.s) && (letter(l.rest()) || strings.IndexByte(more, l.s[l.at]) >= 0) {
-		_, n := utf8.DecodeRuneInString(l.rest())
-		l.at += n
+		_, size := utf8.DecodeRuneInString(l.rest())
+		l.at += size
 	}
-	return l.s[from:l.at]
+	return l.s[start:l.at]
 }
 
-// prefixedString turns the word t into a string token if it is the prefix of a string literal: a
+// prefixedString turns the word tok into a string token if it is the prefix of a string literal: a
 // character set introducer such as _utf8mb4, or N, X or B.
-func (l *lexer) prefixedString(t *token) (err error) {
-	word, from := strings.ToLower(t.text), l.at
-	if word[0] == '_' {
+func (l *lexer) prefixedString(tok *token) (err error) {
+	prefix, start := strings.ToLower(tok.text), l.at
+	if prefix[0] == '_' {
 		l.skip()
 	}
-	q := l.rest()
-	if q == "" || q[0] != '\'' && (q[0] != '"' || l.dialect.ansiQuotes) {
-		l.at = from
+
+	rest := l.rest()
+	if rest == "" || rest[0] != '\'' && (rest[0] != '"' || l.dialect.ansiQuotes) {
+		l.at = start
 		return nil
 	}
-	if word != "n" && word != "x" && word != "b" && word[0] != '_' {
-		l.at = from
+	if prefix != "n" && prefix != "x" && prefix != "b" && prefix[0] != '_' {
+		l.at = start
 		return nil // two tokens, as in SELECT'a'
 	}
-	t.kind, t.stringKind = stringToken, text
-	if t.text, err = l.quoted(q[0], false); err != nil {
+
+	tok.kind, tok.stringKind = stringToken, text
+	if tok.text, err = l.quoted(rest[0], false); err != nil {
 		return err
 	}
+
 	switch {
-	case word == "x" && len(t.text)%2 == 1:
-		return syntax(t.text)
-	case word == "x" || word == "b":
-		return t.digits(t.text, word)
-	case word == "_binary":
-		t.stringKind = octets
-	case word != "n" && charsetOf(word[1:]) != utf8Charset && !isASCII(t.text):
-		return unsupported("non-ASCII characters after " + word)
+	case prefix == "x" && len(tok.text)%2 == 1:
+		return syntax(tok.text)
+	case prefix == "x" || prefix == "b":
+		return tok.digits(tok.text, prefix)
+	case prefix == "_binary":
+		tok.stringKind = octets
+	case prefix != "n" && charsetOf(prefix[1:]) != utf8Charset && !isASCII(tok.text):
+		return unsupported("non-ASCII characters after " + prefix)
 	}
-	if word[0] == '_' && l.dialect.client != utf8Charset && !isASCII(t.text) {
+	if prefix[0] == '_' && l.dialect.client != utf8Charset && !isASCII(tok.text) {
 		return errTranscoded
 	}
 	return nil
@@ -226,59 +234,72 @@ func (t *token) digits(s, base string) error {
 		t.text = string(n.FillBytes(make([]byte, (len(s)+7)/8)))
 		return nil
 	}
-	b, err := hex.DecodeString(strings.Repeat("0", len(s)%2) + s)
+
+	decoded, err := hex.DecodeString(strings.Repeat("0", len(s)%2) + s)
 	if err != nil {
 		return syntax(s)
 	}
-	t.text = string(b)
+	t.text = string(decoded)
 	return nil
 }
 
 func (l *lexer) intValue() (token, error) {
-	t := token{kind: numberToken, start: l.at}
+	tok := token{kind: numberToken, start: l.at}
 	if rest := l.rest(); len(rest) > 2 && (rest[:2] == "0x" || rest[:2] == "0b") {
 		l.at += 2
 		word := l.word("")
 		if word == "" {
-			return t, syntax(rest)
+			return tok, syntax(rest)
 		}
-		return t, t.digits(word, rest[1:2])
+		return tok, tok.digits(word, rest[1:2])
 	}
-	t.text = l.word(".")
-	if last := t.text[len(t.text)-1]; (last == 'e' || last == 'E') && l.at < len(l.s) && (l.s[l.at] == '-' || l.s[l.at] == '+') {
+
+	tok.text = l.word(".")
+	if last := tok.text[len(tok.text)-1]; (last == 'e' || last == 'E') &&
+		l.at < len(l.s) && (l.s[l.at] == '-' || l.s[l.at] == '+') {
 		l.at++
 		l.word("")
-		t.text = l.s[t.start:l.at]
+		tok.text = l.s[tok.start:l.at]
 	}
-	return t, nil
+	return tok, nil
 }
 
-var escapes = map[byte]string{'0': "\x00", 'b': "\b", 'n': "\n", 'r': "\r", 't': "\t", 'Z': "\x1a", '%': `\%`, '_': `\_`}
+var escapes = map[byte]string{
+	'0': "\x00",
+	'b': "\b",
+	'n': "\n",
+	'r': "\r",
+	't': "\t",
+	'Z': "\x1a",
+	'%': `\%`,
+	'_': `\_`,
+}
 
 // quoted reads a string or a quoted identifier. A doubled quote stands for the quote character.
-func (l *lexer) quoted(quote byte, name bool) (string, error) {
-	from := l.at
+func (l *lexer) quoted(quote byte, isIdentifier bool) (string, error) {
+	start := l.at
 	l.at++
-	var b strings.Builder
+
+	var content strings.Builder
 	for l.at < len(l.s) {
 		c := l.s[l.at]
 		l.at++
 		switch {
-		case c == '\\' && !name && !l.dialect.plainBackslash && l.at < len(l.s):
-			e, known := escapes[l.s[l.at]]
+		case c == '\\' && !isIdentifier && !l.dialect.plainBackslash && l.at < len(l.s):
+			unescaped, known := escapes[l.s[l.at]]
 			if !known {
-				e = l.s[l.at : l.at+1]
+				unescaped = l.s[l.at : l.at+1]
 			}
-			b.WriteString(e)
+			content.WriteString(unescaped)
 			l.at++
 		case c != quote:
-			b.WriteByte(c)
+			content.WriteByte(c)
 		case l.at < len(l.s) && l.s[l.at] == quote:
-			b.WriteByte(quote)
+			content.WriteByte(quote)
 			l.at++
 		default:
-			return b.String(), nil
+			return content.String(), nil
 		}
 	}
-	return "", syntax(l.s[from:])
+	return "", syntax(l.s[start:])
 }

@@ -7,19 +7,21 @@ import (
 
 // readPacket reads one packet of at most limit bytes.
 func (c *client) readPacket(limit int) ([]byte, error) {
-	var head [4]byte
-	if _, err := io.ReadFull(c.reader, head[:]); err != nil {
+	var header [4]byte
+	if _, err := io.ReadFull(c.reader, header[:]); err != nil {
 		return nil, err
 	}
-	c.sequence = head[3] + 1
-	n := int(head[0]) | int(head[1])<<8 | int(head[2])<<16
-	if n > limit {
+	c.sequence = header[3] + 1
+
+	length := int(header[0]) | int(header[1])<<8 | int(header[2])<<16
+	if length > limit {
 		c.sendError(newError(1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes (%d).", limit))
 		return nil, c.flush()
 	}
-	b := make([]byte, n)
-	_, err := io.ReadFull(c.reader, b)
-	return b, err
+
+	payload := make([]byte, length)
+	_, err := io.ReadFull(c.reader, payload)
+	return payload, err
 }
 
 // packet buffers a packet until the next flush.
@@ -34,6 +36,7 @@ func (c *client) flush() error {
 	if len(c.out) == 0 {
 		return nil
 	}
+
 	_, err := c.conn.Write(c.out)
 	if c.out = c.out[:0]; cap(c.out) > 64<<10 {
 		c.out = nil
@@ -51,17 +54,17 @@ const (
 )
 
 func (c *client) status() uint16 {
-	var s uint16
+	var flags uint16
 	if c.autocommit {
-		s |= statusAutocommit
+		flags |= statusAutocommit
 	}
 	if c.transaction {
-		s |= statusTransaction
+		flags |= statusTransaction
 	}
 	if c.dialect.plainBackslash {
-		s |= statusBackslash
+		flags |= statusBackslash
 	}
-	return s
+	return flags
 }
 
 func (c *client) sendOK() {
@@ -77,9 +80,9 @@ func (c *client) sendEOF(status uint16) {
 	c.packet(b)
 }
 
-func (c *client) sendError(f *sqlError) {
-	b := binary.LittleEndian.AppendUint16([]byte{0xff}, f.number)
-	b = append(append(append(b, '#'), f.state...), c.results.encode(f.text)...)
+func (c *client) sendError(sqlErr *sqlError) {
+	b := binary.LittleEndian.AppendUint16([]byte{0xff}, sqlErr.number)
+	b = append(append(append(b, '#'), sqlErr.state...), c.results.encode(sqlErr.text)...)
 	c.packet(b)
 }
 
@@ -142,6 +145,7 @@ func (f *decoder) terminated() string {
 			return s
 		}
 	}
+
 	s := string(f.b)
 	f.b = nil
 	return s

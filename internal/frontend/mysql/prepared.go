@@ -18,38 +18,42 @@ type prepared struct {
 }
 
 // prepare handles COM_STMT_PREPARE.
-func (c *client) prepare(s string) error {
-	size := len(s)
-	for _, st := range c.prepared {
-		size += st.size
+func (c *client) prepare(sql string) error {
+	totalSize := len(sql)
+	for _, stmt := range c.prepared {
+		totalSize += stmt.size
 	}
-	if len(c.prepared) >= maxPrepared || size > maxPreparedAll {
-		return newError(1461, "42000", "Can't keep more than %d prepared statements on one connection, or more than %d MiB of their text.",
+	if len(c.prepared) >= maxPrepared || totalSize > maxPreparedAll {
+		return newError(1461, "42000",
+			"Can't keep more than %d prepared statements on one connection, or more than %d MiB of their text.",
 			maxPrepared, maxPreparedAll>>20)
 	}
-	st, err := parse(s, c.dialect)
+
+	stmt, err := parse(sql, c.dialect)
 	if err != nil {
 		return err
 	}
 	c.lastPrepared++
-	c.prepared[c.lastPrepared] = &prepared{statement: st, size: len(s)}
-	b := binary.LittleEndian.AppendUint32([]byte{0}, c.lastPrepared)
-	b = binary.LittleEndian.AppendUint16(b, uint16(len(st.columns)))
-	b = binary.LittleEndian.AppendUint16(b, uint16(st.parameters))
-	c.packet(append(b, 0, 0, 0))
-	if st.parameters > 0 {
-		for range st.parameters {
+	c.prepared[c.lastPrepared] = &prepared{statement: stmt, size: len(sql)}
+
+	header := binary.LittleEndian.AppendUint32([]byte{0}, c.lastPrepared)
+	header = binary.LittleEndian.AppendUint16(header, uint16(len(stmt.columns)))
+	header = binary.LittleEndian.AppendUint16(header, uint16(stmt.parameters))
+	c.packet(append(header, 0, 0, 0))
+
+	if stmt.parameters > 0 {
+		for range stmt.parameters {
 			c.sendColumn("?", text)
 		}
 		c.sendEOF(0)
 	}
-	if len(st.columns) > 0 {
-		for _, col := range st.columns {
-			k := col.kind
-			if k == null {
-				k = text
+	if len(stmt.columns) > 0 {
+		for _, col := range stmt.columns {
+			columnKind := col.kind
+			if columnKind == null {
+				columnKind = text
 			}
-			c.sendColumn(col.name, k)
+			c.sendColumn(col.name, columnKind)
 		}
 		c.sendEOF(0)
 	}
@@ -57,43 +61,47 @@ func (c *client) prepare(s string) error {
 }
 
 // execute handles COM_STMT_EXECUTE.
-func (c *client) execute(b []byte) error {
-	f := &decoder{b: b}
-	st := c.prepared[f.uint32()]
-	if st == nil {
+func (c *client) execute(payload []byte) error {
+	fields := &decoder{b: payload}
+	stmt := c.prepared[fields.uint32()]
+	if stmt == nil {
 		return newError(1243, "HY000", "Unknown prepared statement handler given to EXECUTE")
 	}
-	wantsCursor := f.byte()&1 == 1
-	f.take(4) // the iteration count, which is always 1
+
+	wantsCursor := fields.byte()&1 == 1
+	fields.take(4) // the iteration count, which is always 1
 	var err error
-	if c.parameters, err = st.read(f, c.dialect.client); err != nil {
+	if c.parameters, err = stmt.read(fields, c.dialect.client); err != nil {
 		return err
 	}
-	c.dropRows(st)
-	return c.run(st.statement, func(r *result) {
+
+	c.dropRows(stmt)
+	return c.run(stmt.statement, func(res *result) {
 		if !wantsCursor {
-			c.sendResult(r, true)
+			c.sendResult(res, true)
 			return
 		}
-		st.cursor, st.left, st.held = r, r.rows, r.size()
-		c.resultBytes += st.held
-		c.sendColumns(r, statusCursor)
+		stmt.cursor, stmt.left, stmt.held = res, res.rows, res.size()
+		c.resultBytes += stmt.held
+		c.sendColumns(res, statusCursor)
 	})
 }
 
 // fetch handles COM_STMT_FETCH. It sends up to limit rows from a cursor.
 func (c *client) fetch(id, limit uint32) error {
-	st := c.prepared[id]
-	if st == nil || st.cursor == nil {
+	stmt := c.prepared[id]
+	if stmt == nil || stmt.cursor == nil {
 		return newError(1421, "HY000", "The statement (%d) has no open cursor.", id)
 	}
-	status, n := uint16(statusLastRow), len(st.left)
-	if uint64(limit) <= uint64(n) {
-		status, n = statusCursor, int(limit)
+
+	status, numRows := uint16(statusLastRow), len(stmt.left)
+	if uint64(limit) <= uint64(numRows) {
+		status, numRows = statusCursor, int(limit)
 	}
-	c.sendRows(st.cursor, st.left[:n], true)
-	if st.left = st.left[n:]; len(st.left) == 0 {
-		c.dropRows(st)
+
+	c.sendRows(stmt.cursor, stmt.left[:numRows], true)
+	if stmt.left = stmt.left[numRows:]; len(stmt.left) == 0 {
+		c.dropRows(stmt)
 	}
 	c.sendEOF(status)
 	return nil
@@ -101,47 +109,51 @@ func (c *client) fetch(id, limit uint32) error {
 
 // closePrepared handles COM_STMT_CLOSE.
 func (c *client) closePrepared(id uint32) {
-	if st := c.prepared[id]; st != nil {
-		c.dropRows(st)
+	if stmt := c.prepared[id]; stmt != nil {
+		c.dropRows(stmt)
 		delete(c.prepared, id)
 	}
 }
 
 // dropRows leaves the statement's cursor, if it has one, at its end.
-func (c *client) dropRows(st *prepared) {
-	if st.cursor != nil {
-		c.resultBytes -= st.held
-		st.cursor, st.left, st.held = &result{}, nil, 0
+func (c *client) dropRows(stmt *prepared) {
+	if stmt.cursor != nil {
+		c.resultBytes -= stmt.held
+		stmt.cursor, stmt.left, stmt.held = &result{}, nil, 0
 	}
 }
 
 // read decodes the parameter values of an execution.
-func (st *prepared) read(f *decoder, from charset) ([]value, error) {
-	n := st.parameters
-	if n == 0 {
+func (st *prepared) read(fields *decoder, from charset) ([]value, error) {
+	count := st.parameters
+	if count == 0 {
 		return nil, nil
 	}
-	nulls := f.take(uint64(n+7) / 8)
-	if len(nulls) < (n+7)/8 {
+
+	nullBitmap := fields.take(uint64(count+7) / 8)
+	if len(nullBitmap) < (count+7)/8 {
 		return nil, errMalformed
 	}
-	if f.byte() == 1 {
-		st.types = append([]byte(nil), f.take(uint64(2*n))...)
+
+	// The flag says whether types follow. If not, those of the previous execution apply.
+	if fields.byte() == 1 {
+		st.types = append([]byte(nil), fields.take(uint64(2*count))...)
 	}
-	if f.short || len(st.types) < 2*n {
+	if fields.short || len(st.types) < 2*count {
 		return nil, errMalformed
 	}
-	v := make([]value, n)
-	for i := range v {
-		if nulls[i/8]>>(i%8)&1 == 1 {
+
+	values := make([]value, count)
+	for i := range values {
+		if nullBitmap[i/8]>>(i%8)&1 == 1 {
 			continue
 		}
 		var err error
-		if v[i], err = f.parameter(st.types[2*i], st.types[2*i+1]&0x80 != 0, from); err != nil {
+		if values[i], err = fields.parameter(st.types[2*i], st.types[2*i+1]&0x80 != 0, from); err != nil {
 			return nil, err
 		}
 	}
-	return v, nil
+	return values, nil
 }
 
 var errMalformed = newError(1835, "HY000", "Malformed communication packet.")
@@ -155,37 +167,38 @@ func (f *decoder) parameter(typ byte, isUnsigned bool, from charset) (v value, e
 		var wide [8]byte
 		copy(wide[:], f.take(uint64(size)))
 		shift := 64 - 8*size
-		u := binary.LittleEndian.Uint64(wide[:])
-		v = intValue(int64(u<<shift) >> shift)
+		raw := binary.LittleEndian.Uint64(wide[:])
+		v = intValue(int64(raw<<shift) >> shift) // extends the sign
 		if isUnsigned {
-			v = uintValue(u)
+			v = uintValue(raw)
 		}
-	case 4:
+	case 4: // FLOAT
 		single := math.Float32frombits(f.uint32())
 		v = floatValue(float64(single))
 		// MySQL and MariaDB widen a FLOAT, which can add digits that the application never wrote.
 		if v.String() != strconv.FormatFloat(float64(single), 'f', -1, 32) {
 			return v, unsupported("inexact FLOAT parameters")
 		}
-	case 5:
+	case 5: // DOUBLE
 		v = floatValue(math.Float64frombits(binary.LittleEndian.Uint64(f.take(8))))
 	case 0, typeNewDecimal:
-		s := string(f.take(f.length()))
-		digits, negative := strings.CutPrefix(s, "-")
+		number := string(f.take(f.length()))
+		digits, negative := strings.CutPrefix(number, "-")
 		var ok bool
 		if v, ok, err = parseNumber(digits); !ok {
-			return v, newError(1366, "HY000", "Incorrect decimal value: %s", quote(s))
+			return v, newError(1366, "HY000", "Incorrect decimal value: %s", quote(number))
 		}
 		if negative && err == nil {
 			v, err = negate(v)
 		}
-	case typeVarString, 15, 245, 254:
+	case typeVarString, 15, 245, 254: // also VARCHAR, JSON and CHAR
 		v, err = from.decodeValue(string(f.take(f.length())))
-	case 249, 250, 251, 252:
+	case 249, 250, 251, 252: // BLOB types
 		v = value{kind: octets, s: string(f.take(f.length()))}
 	default:
 		return v, unsupported("parameters of other types than numbers and strings")
 	}
+
 	if f.short {
 		return v, errMalformed
 	}

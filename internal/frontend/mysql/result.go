@@ -48,14 +48,15 @@ func (r *result) size() (n int) {
 	return n
 }
 
-func (c *client) sendColumn(name string, k kind) {
-	b := appendString(nil, "def")
+func (c *client) sendColumn(name string, columnKind kind) {
+	payload := appendString(nil, "def")
 	// schema, table, original table, name, original name
 	for _, s := range []string{"", "", "", name, ""} {
-		b = appendString(b, c.results.encode(s))
+		payload = appendString(payload, c.results.encode(s))
 	}
+
 	charset, length, typ, flags, decimals := uint16(binaryCharset), uint32(21), byte(typeLongLong), uint16(flagBinary), byte(0)
-	switch k {
+	switch columnKind {
 	case text, date:
 		charset, length, typ, flags, decimals = utf8mb4, maxText, typeVarString, 0, 31
 		if c.results == latin1 {
@@ -72,45 +73,47 @@ func (c *client) sendColumn(name string, k kind) {
 	case null:
 		length, typ = 0, typeNull
 	}
-	b = append(b, 12)
-	b = binary.LittleEndian.AppendUint16(b, charset)
-	b = binary.LittleEndian.AppendUint32(b, length)
-	b = append(b, typ)
-	b = binary.LittleEndian.AppendUint16(b, flags)
-	c.packet(append(b, decimals, 0, 0))
+
+	payload = append(payload, 12) // the length of the remaining fields
+	payload = binary.LittleEndian.AppendUint16(payload, charset)
+	payload = binary.LittleEndian.AppendUint32(payload, length)
+	payload = append(payload, typ)
+	payload = binary.LittleEndian.AppendUint16(payload, flags)
+	c.packet(append(payload, decimals, 0, 0))
 }
 
 // sendResult sends a result set in the text protocol, or in the binary protocol of prepared
 // statements.
-func (c *client) sendResult(r *result, binaryForm bool) {
-	c.sendColumns(r, 0)
-	c.sendRows(r, r.rows, binaryForm)
+func (c *client) sendResult(res *result, binaryForm bool) {
+	c.sendColumns(res, 0)
+	c.sendRows(res, res.rows, binaryForm)
 	c.sendEOF(0)
 }
 
-func (c *client) sendColumns(r *result, status uint16) {
-	c.packet(appendLength(nil, uint64(len(r.columns))))
-	for i, col := range r.columns {
-		c.sendColumn(col.name, r.kindOf(i))
+func (c *client) sendColumns(res *result, status uint16) {
+	c.packet(appendLength(nil, uint64(len(res.columns))))
+	for i, col := range res.columns {
+		c.sendColumn(col.name, res.kindOf(i))
 	}
 	c.sendEOF(status)
 }
 
-func (c *client) sendRows(r *result, rows [][]value, binaryForm bool) {
+func (c *client) sendRows(res *result, rows [][]value, binaryForm bool) {
 	for _, row := range rows {
 		if binaryForm {
-			c.packet(c.binaryRow(r, row))
+			c.packet(c.binaryRow(res, row))
 			continue
 		}
-		var b []byte
+
+		var payload []byte
 		for _, v := range row {
 			if v.kind == null {
-				b = append(b, 0xfb)
+				payload = append(payload, 0xfb)
 			} else {
-				b = appendString(b, c.encode(v))
+				payload = appendString(payload, c.encode(v))
 			}
 		}
-		c.packet(b)
+		c.packet(payload)
 	}
 }
 
@@ -122,19 +125,20 @@ func (c *client) encode(v value) string {
 	return c.results.encode(v.String())
 }
 
-func (c *client) binaryRow(r *result, row []value) []byte {
-	b := make([]byte, 1+(len(row)+9)/8)
+func (c *client) binaryRow(res *result, row []value) []byte {
+	// A row starts with a zero byte and a bitmap of its NULLs, whose first two bits are unused.
+	payload := make([]byte, 1+(len(row)+9)/8)
 	for i, v := range row {
 		switch {
 		case v.kind == null:
-			b[1+(i+2)/8] |= 1 << ((i + 2) % 8)
-		case r.kindOf(i) == integer || r.kindOf(i) == unsigned:
-			b = binary.LittleEndian.AppendUint64(b, uint64(v.i))
-		case r.kindOf(i) == real:
-			b = binary.LittleEndian.AppendUint64(b, math.Float64bits(v.real()))
+			payload[1+(i+2)/8] |= 1 << ((i + 2) % 8)
+		case res.kindOf(i) == integer || res.kindOf(i) == unsigned:
+			payload = binary.LittleEndian.AppendUint64(payload, uint64(v.i))
+		case res.kindOf(i) == real:
+			payload = binary.LittleEndian.AppendUint64(payload, math.Float64bits(v.real()))
 		default:
-			b = appendString(b, c.encode(v))
+			payload = appendString(payload, c.encode(v))
 		}
 	}
-	return b
+	return payload
 }

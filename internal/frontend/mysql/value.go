@@ -73,10 +73,12 @@ func formatReal(f float64) string {
 	if f == 0 {
 		return "0"
 	}
+
 	const minPlainExponent, maxPlainExponent = -15, 14
 	s := strconv.FormatFloat(f, 'e', -1, 64)
 	digits, power, _ := strings.Cut(s, "e")
 	exponent, _ := strconv.Atoi(power)
+
 	if exponent >= minPlainExponent && (exponent <= maxPlainExponent || f != math.Trunc(f)) {
 		return strconv.FormatFloat(f, 'f', -1, 64)
 	}
@@ -95,8 +97,8 @@ func (v value) real() float64 {
 	case real:
 		return v.f
 	}
-	if m := numericPrefix.FindStringSubmatch(v.s); m != nil {
-		f, _ := strconv.ParseFloat(m[1], 64)
+	if match := numericPrefix.FindStringSubmatch(v.s); match != nil {
+		f, _ := strconv.ParseFloat(match[1], 64)
 		return max(-math.MaxFloat64, min(f, math.MaxFloat64))
 	}
 	return 0
@@ -125,7 +127,8 @@ func (v value) checkNumeric() error {
 	return nil
 }
 
-var errAmbiguous = newError(1235, "42000", "Arithmetic on this user variable or CAST(… AS CHAR) might give different digits in MariaDB. Give the value an explicit type, such as CAST(… AS DECIMAL(20, 2)), and keep it below 2^63.")
+var errAmbiguous = newError(1235, "42000",
+	"Arithmetic on this user variable or CAST(… AS CHAR) might give different digits in MariaDB. Give the value an explicit type, such as CAST(… AS DECIMAL(20, 2)), and keep it below 2^63.")
 
 // toInt converts the value to an integer, for arguments such as lengths and positions.
 func (v value) toInt() int64 {
@@ -135,6 +138,7 @@ func (v value) toInt() int64 {
 	case unsigned:
 		return int64(min(uint64(v.i), math.MaxInt64))
 	}
+
 	f := v.real()
 	switch v.kind {
 	case decimal:
@@ -147,6 +151,7 @@ func (v value) toInt() int64 {
 		}
 		return -1
 	}
+
 	switch {
 	case f >= math.MaxInt64:
 		return math.MaxInt64
@@ -166,9 +171,9 @@ func (v value) exact() (n *big.Int, scale int, ok bool) {
 	case unsigned:
 		return new(big.Int).SetUint64(uint64(v.i)), 0, true
 	case decimal:
-		before, after, _ := strings.Cut(v.s, ".")
-		n, ok = new(big.Int).SetString(before+after, 10)
-		return n, len(after), ok
+		whole, fraction, _ := strings.Cut(v.s, ".")
+		n, ok = new(big.Int).SetString(whole+fraction, 10)
+		return n, len(fraction), ok
 	}
 	return nil, 0, false
 }
@@ -177,8 +182,11 @@ func (v value) exact() (n *big.Int, scale int, ok bool) {
 func decimalValue(n *big.Int, scale int) (value, error) {
 	digits := new(big.Int).Abs(n).String()
 	if len(digits) > maxDigits || scale > maxScale {
-		return value{}, newError(1690, "22003", "DECIMAL value is out of range: the limit is %d digits, of which %d may follow the decimal point.", maxDigits, maxScale)
+		return value{}, newError(1690, "22003",
+			"DECIMAL value is out of range: the limit is %d digits, of which %d may follow the decimal point.",
+			maxDigits, maxScale)
 	}
+
 	if missing := scale + 1 - len(digits); missing > 0 {
 		digits = strings.Repeat("0", missing) + digits
 	}
@@ -195,15 +203,16 @@ var literal = regexp.MustCompile(`^([0-9]*)(?:\.([0-9]*))?(?:[eE][+-]?[0-9]+)?$`
 
 // parseNumber parses an unsigned numeric literal.
 func parseNumber(s string) (v value, ok bool, err error) {
-	m := literal.FindStringSubmatch(s)
-	if m == nil || m[1]+m[2] == "" {
+	match := literal.FindStringSubmatch(s)
+	if match == nil || match[1]+match[2] == "" {
 		return v, false, nil
 	}
 	if strings.ContainsAny(s, "eE") {
 		f, err := strconv.ParseFloat(s, 64)
 		return floatValue(f), err == nil, nil
 	}
-	n, ok := new(big.Int).SetString(m[1]+m[2], 10)
+
+	n, ok := new(big.Int).SetString(match[1]+match[2], 10)
 	if !ok {
 		return v, false, nil
 	}
@@ -213,6 +222,6 @@ func parseNumber(s string) (v value, ok bool, err error) {
 	case !strings.Contains(s, ".") && n.IsUint64():
 		return uintValue(n.Uint64()), true, nil
 	}
-	v, err = decimalValue(n, len(m[2]))
+	v, err = decimalValue(n, len(match[2]))
 	return v, true, err
 }
