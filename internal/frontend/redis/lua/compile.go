@@ -22,6 +22,7 @@ func Compile(source string) (*Program, []ast.Stmt, error) {
 	if err != nil {
 		return nil, nil, errors.New(strings.TrimSpace(err.Error()))
 	}
+
 	c := &compiler{}
 	main := c.function(nil, true, chunk)
 	if c.err != nil {
@@ -66,6 +67,7 @@ func (p *prototype) call(s *State, inherited []*Value, args Args) []Value {
 	copy(f.cells, inherited)
 	f.bind(p.inherited, p.parameters, args)
 	f.varargs = args[min(len(args), p.parameters):]
+
 	p.body(f)
 	return f.results
 }
@@ -123,11 +125,12 @@ func (c *compiler) slotOf(name string) int {
 }
 
 func (c *compiler) function(parameters []string, variadic bool, body []ast.Stmt) *prototype {
-	outer, loops := c.current, c.loops
-	p := &prototype{inherited: len(c.scope), parameters: len(parameters), variadic: variadic}
-	c.current, c.loops = p, 0
+	outer, outerLoops := c.current, c.loops
+	proto := &prototype{inherited: len(c.scope), parameters: len(parameters), variadic: variadic}
+	c.current, c.loops = proto, 0
+
 	defer c.endScope(c.declare(parameters...))
-	p.body = c.block(body)
-	c.current, c.loops = outer, loops
-	return p
+	proto.body = c.block(body)
+	c.current, c.loops = outer, outerLoops
+	return proto
 }

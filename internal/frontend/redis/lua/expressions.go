@@ -14,12 +14,13 @@ type (
 
 func constant(v Value) expression { return func(*frame) Value { return v } }
 
-func (c *compiler) expression(e ast.Expr) expression {
+func (c *compiler) expression(expr ast.Expr) expression {
 	defer c.leave()
-	if !c.enter(e.Line()) {
+	if !c.enter(expr.Line()) {
 		return nil
 	}
-	switch e := e.(type) {
+
+	switch expr := expr.(type) {
 	case *ast.NilExpr:
 		return constant(nil)
 	case *ast.TrueExpr:
@@ -27,32 +28,32 @@ func (c *compiler) expression(e ast.Expr) expression {
 	case *ast.FalseExpr:
 		return constant(false)
 	case *ast.StringExpr:
-		return constant(e.Value)
+		return constant(expr.Value)
 	case *ast.NumberExpr:
-		n, ok := parseNumber(e.Value)
+		n, ok := parseNumber(expr.Value)
 		if !ok {
-			c.fail(e.Line(), "malformed number near '%.40s'", e.Value)
+			c.fail(expr.Line(), "malformed number near '%.40s'", expr.Value)
 		}
 		return constant(n)
 	case *ast.IdentExpr:
-		return c.variable(e)
+		return c.variable(expr)
 	case *ast.AttrGetExpr:
-		return c.binary(e, e.Object, e.Key, (*State).index)
+		return c.binary(expr, expr.Object, expr.Key, (*State).index)
 	case *ast.StringConcatOpExpr:
-		return c.binary(e, e.Lhs, e.Rhs, (*State).concat)
+		return c.binary(expr, expr.Lhs, expr.Rhs, (*State).concat)
 	case *ast.ArithmeticOpExpr:
-		op := arithmetics[e.Operator]
-		return c.binary(e, e.Lhs, e.Rhs, func(s *State, a, b Value) Value { return s.calculate(op, a, b) })
+		op := arithmetics[expr.Operator]
+		return c.binary(expr, expr.Lhs, expr.Rhs, func(s *State, a, b Value) Value { return s.calculate(op, a, b) })
 	case *ast.RelationalOpExpr:
-		return c.binary(e, e.Lhs, e.Rhs, comparisons[e.Operator])
+		return c.binary(expr, expr.Lhs, expr.Rhs, comparisons[expr.Operator])
 	case *ast.UnaryMinusOpExpr:
-		return c.unary(e.Expr, func(s *State, v Value) Value { return s.calculate(negation, v, v) })
+		return c.unary(expr.Expr, func(s *State, v Value) Value { return s.calculate(negation, v, v) })
 	case *ast.UnaryNotOpExpr:
-		return c.unary(e.Expr, func(_ *State, v Value) Value { return !isTrue(v) })
+		return c.unary(expr.Expr, func(_ *State, v Value) Value { return !isTrue(v) })
 	case *ast.UnaryLenOpExpr:
-		return c.unary(e.Expr, lengthOf)
+		return c.unary(expr.Expr, lengthOf)
 	case *ast.LogicalOpExpr:
-		left, right, decisive := c.expression(e.Lhs), c.expression(e.Rhs), e.Operator == "or"
+		left, right, decisive := c.expression(expr.Lhs), c.expression(expr.Rhs), expr.Operator == "or"
 		return func(f *frame) Value {
 			f.spend(1)
 			if v := left(f); isTrue(v) == decisive {
@@ -61,11 +62,12 @@ func (c *compiler) expression(e ast.Expr) expression {
 			return right(f)
 		}
 	case *ast.TableExpr:
-		return c.constructor(e)
+		return c.constructor(expr)
 	case *ast.FunctionExpr:
-		return c.closure(e.ParList.Names, e)
+		return c.closure(expr.ParList.Names, expr)
 	}
-	values := c.multiple(e)
+
+	values := c.multiple(expr)
 	return func(f *frame) Value { return Args(values(f)).At(1) }
 }
 
@@ -82,15 +84,15 @@ func lengthOf(s *State, v Value) Value {
 	if text, ok := v.(string); ok {
 		return float64(len(text))
 	}
-	t, ok := v.(*Table)
+	table, ok := v.(*Table)
 	if !ok {
 		s.Raisef("attempt to get length of a %s value", typeName(v))
 	}
-	return float64(s.length(t))
+	return float64(s.length(table))
 }
 
-func (c *compiler) unary(e ast.Expr, op func(*State, Value) Value) expression {
-	operand, line := c.expression(e), e.Line()
+func (c *compiler) unary(expr ast.Expr, op func(*State, Value) Value) expression {
+	operand, line := c.expression(expr), expr.Line()
 	return func(f *frame) Value {
 		v := operand(f)
 		f.at(line)
@@ -98,13 +100,14 @@ func (c *compiler) unary(e ast.Expr, op func(*State, Value) Value) expression {
 	}
 }
 
-func (c *compiler) binary(e, lhs, rhs ast.Expr, op func(s *State, a, b Value) Value) expression {
-	left, right, line := c.expression(lhs), c.expression(rhs), e.Line()
-	_, copies := e.(*ast.StringConcatOpExpr)
-	late := !copies && c.isReadLate(lhs)
+func (c *compiler) binary(expr, lhs, rhs ast.Expr, op func(s *State, a, b Value) Value) expression {
+	left, right, line := c.expression(lhs), c.expression(rhs), expr.Line()
+	_, copies := expr.(*ast.StringConcatOpExpr)
+	readLate := !copies && c.isReadLate(lhs)
+
 	return func(f *frame) Value {
 		a, b := left(f), right(f)
-		if late {
+		if readLate {
 			a = left(f)
 		}
 		f.at(line)
@@ -112,71 +115,75 @@ func (c *compiler) binary(e, lhs, rhs ast.Expr, op func(s *State, a, b Value) Va
 	}
 }
 
-// isReadLate reports whether e is a local variable of the current function. Redis reads such an
+// isReadLate reports whether expr is a local variable of the current function. Redis reads such an
 // operand only when it executes the operation, and so sees what the other operands have assigned.
-func (c *compiler) isReadLate(e ast.Expr) bool {
-	variable, ok := e.(*ast.IdentExpr)
+func (c *compiler) isReadLate(expr ast.Expr) bool {
+	variable, ok := expr.(*ast.IdentExpr)
 	return ok && c.slotOf(variable.Value) >= c.current.inherited
 }
 
-func (c *compiler) variable(e *ast.IdentExpr) expression {
-	if slot := c.slotOf(e.Value); slot >= 0 {
+func (c *compiler) variable(expr *ast.IdentExpr) expression {
+	if slot := c.slotOf(expr.Value); slot >= 0 {
 		return func(f *frame) Value { return *f.cells[slot] }
 	}
-	name, line := e.Value, e.Line()
+
+	name, line := expr.Value, expr.Line()
 	return func(f *frame) Value {
 		f.line = line
 		return f.global(name)
 	}
 }
 
-func (c *compiler) closure(parameters []string, e *ast.FunctionExpr) expression {
-	p := c.function(parameters, e.ParList.HasVargs, e.Stmts)
+func (c *compiler) closure(parameters []string, expr *ast.FunctionExpr) expression {
+	proto := c.function(parameters, expr.ParList.HasVargs, expr.Stmts)
 	return func(f *frame) Value {
-		f.Charge(fieldBytes + slotBytes*p.inherited)
-		inherited := slices.Clone(f.cells[:p.inherited])
-		return &Function{func(s *State, args Args) []Value { return p.call(s, inherited, args) }}
+		f.Charge(fieldBytes + slotBytes*proto.inherited)
+		inherited := slices.Clone(f.cells[:proto.inherited])
+		return &Function{func(s *State, args Args) []Value { return proto.call(s, inherited, args) }}
 	}
 }
 
 // constructor compiles {...}. As in Lua, a positional element overrides a field with its index.
-func (c *compiler) constructor(e *ast.TableExpr) expression {
-	keys, values, line := make([]expression, len(e.Fields)), make([]list, len(e.Fields)), e.Line()
-	late := make([]bool, len(e.Fields))
-	for i, field := range e.Fields {
+func (c *compiler) constructor(expr *ast.TableExpr) expression {
+	keys, values, line := make([]expression, len(expr.Fields)), make([]list, len(expr.Fields)), expr.Line()
+	readLate := make([]bool, len(expr.Fields))
+	for i, field := range expr.Fields {
 		if field.Key != nil {
-			keys[i], late[i] = c.expression(field.Key), c.isReadLate(field.Key)
+			keys[i], readLate[i] = c.expression(field.Key), c.isReadLate(field.Key)
 		}
-		values[i] = c.values([]ast.Expr{field.Value}, field.Key == nil && i == len(e.Fields)-1)
+		values[i] = c.values([]ast.Expr{field.Value}, field.Key == nil && i == len(expr.Fields)-1)
 	}
+
 	return func(f *frame) Value {
 		f.Charge(fieldBytes)
-		t := &Table{}
+		table := &Table{}
 		var elements []Value
 		for i, key := range keys {
 			if key == nil {
 				elements = append(elements, values[i](f)...)
 				continue
 			}
-			k, v := key(f), values[i](f)[0]
-			if late[i] {
-				k = key(f)
+
+			keyValue, value := key(f), values[i](f)[0]
+			if readLate[i] {
+				keyValue = key(f)
 			}
 			f.at(line)
-			f.rawSet(t, k, v)
+			f.rawSet(table, keyValue, value)
 		}
-		f.fill(t, elements)
-		return t
+
+		f.fill(table, elements)
+		return table
 	}
 }
 
-// isMultiple reports whether e is a call or "...", and not in parentheses.
-func isMultiple(e ast.Expr) bool {
-	switch e := e.(type) {
+// isMultiple reports whether expr is a call or "...", and not in parentheses.
+func isMultiple(expr ast.Expr) bool {
+	switch expr := expr.(type) {
 	case *ast.FuncCallExpr:
-		return !e.AdjustRet
+		return !expr.AdjustRet
 	case *ast.Comma3Expr:
-		return !e.AdjustRet
+		return !expr.AdjustRet
 	}
 	return false
 }
@@ -189,10 +196,12 @@ func (c *compiler) values(exprs []ast.Expr, expand bool) list {
 			return rest
 		}
 	}
+
 	singles := make([]expression, len(exprs))
-	for i, e := range exprs {
-		singles[i] = c.expression(e)
+	for i, expr := range exprs {
+		singles[i] = c.expression(expr)
 	}
+
 	return func(f *frame) []Value {
 		f.Charge(slotBytes * len(singles))
 		values := make([]Value, len(singles))
@@ -207,13 +216,14 @@ func (c *compiler) values(exprs []ast.Expr, expand bool) list {
 }
 
 // multiple compiles a call or "...".
-func (c *compiler) multiple(e ast.Expr) list {
+func (c *compiler) multiple(expr ast.Expr) list {
 	defer c.leave()
-	line := e.Line()
+	line := expr.Line()
 	if !c.enter(line) {
 		return nil
 	}
-	call, ok := e.(*ast.FuncCallExpr)
+
+	call, ok := expr.(*ast.FuncCallExpr)
 	if !ok {
 		if !c.current.variadic {
 			c.fail(line, "cannot use '...' outside a vararg function")
@@ -223,6 +233,7 @@ func (c *compiler) multiple(e ast.Expr) list {
 			return f.varargs
 		}
 	}
+
 	arguments := c.values(call.Args, true)
 	if call.Receiver == nil {
 		function := c.expression(call.Func)
@@ -232,6 +243,7 @@ func (c *compiler) multiple(e ast.Expr) list {
 			return f.call(callee, args...)
 		}
 	}
+
 	receiver, method := c.expression(call.Receiver), Value(call.Method)
 	return func(f *frame) []Value {
 		self := receiver(f)

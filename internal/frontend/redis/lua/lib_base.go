@@ -15,18 +15,34 @@ var baseLibrary, stringLibrary *Table
 func init() {
 	stringLibrary = NewLibrary("string", stringFunctions())
 	baseLibrary = NewLibrary("_G", map[string]Value{
-		"_VERSION": "Lua 5.1", "string": stringLibrary,
-		"table": NewLibrary("table", tableFunctions()), "math": NewLibrary("math", mathFunctions()),
+		"_VERSION": "Lua 5.1",
+		"string":   stringLibrary,
+		"table":    NewLibrary("table", tableFunctions()),
+		"math":     NewLibrary("math", mathFunctions()),
 
-		"assert": assert, "error": raise, "pcall": pcall, "xpcall": xpcall,
-		"ipairs": ipairs, "pairs": pairs, "next": next, "select": selectArgs, "unpack": unpack,
-		"getmetatable": getMetatable, "setmetatable": setMetatable, "tonumber": toNumber, "tostring": describe,
-		"type":     func(s *State, a Args) []Value { return []Value{typeName(s.valueArg(a, 1))} },
-		"rawequal": func(s *State, a Args) []Value { return []Value{s.rawEqual(a.At(1), s.valueArg(a, 2))} },
-		"rawget":   func(s *State, a Args) []Value { return []Value{s.rawGet(s.tableArg(a, 1), s.valueArg(a, 2))} },
-		"rawset": func(s *State, a Args) []Value {
-			s.rawSet(s.tableArg(a, 1), a.At(2), s.valueArg(a, 3))
-			return a[:1]
+		"assert":       assert,
+		"error":        raise,
+		"pcall":        pcall,
+		"xpcall":       xpcall,
+		"ipairs":       ipairs,
+		"pairs":        pairs,
+		"next":         next,
+		"select":       selectArgs,
+		"unpack":       unpack,
+		"getmetatable": getMetatable,
+		"setmetatable": setMetatable,
+		"tonumber":     toNumber,
+		"tostring":     describe,
+		"type":         func(s *State, args Args) []Value { return []Value{typeName(s.valueArg(args, 1))} },
+		"rawequal": func(s *State, args Args) []Value {
+			return []Value{s.rawEqual(args.At(1), s.valueArg(args, 2))}
+		},
+		"rawget": func(s *State, args Args) []Value {
+			return []Value{s.rawGet(s.tableArg(args, 1), s.valueArg(args, 2))}
+		},
+		"rawset": func(s *State, args Args) []Value {
+			s.rawSet(s.tableArg(args, 1), args.At(2), s.valueArg(args, 3))
+			return args[:1]
 		},
 	})
 }
@@ -39,6 +55,7 @@ func (s *State) global(name string) Value {
 	if v, ok := s.globals[name]; ok {
 		return v
 	}
+
 	v := baseLibrary.Get(name)
 	if v == nil && slices.Contains(missingGlobals, name) {
 		s.Abortf("%s is not supported: this is DoubleDutch, a lock server", name)
@@ -48,20 +65,20 @@ func (s *State) global(name string) Value {
 	return v
 }
 
-func assert(s *State, a Args) []Value {
-	if isTrue(s.valueArg(a, 1)) {
-		return a
+func assert(s *State, args Args) []Value {
+	if isTrue(s.valueArg(args, 1)) {
+		return args
 	}
-	if a.At(2) != nil {
-		s.Raisef("%s", s.StringArg(a, 2))
+	if args.At(2) != nil {
+		s.Raisef("%s", s.StringArg(args, 2))
 	}
 	s.Raisef("assertion failed!")
 	return nil
 }
 
 // raise implements error(value, level).
-func raise(s *State, a Args) []Value {
-	v, level := a.At(1), s.optionalInt(a, 2, 1)
+func raise(s *State, args Args) []Value {
+	v, level := args.At(1), s.optionalInt(args, 2, 1)
 	if text, ok := toString(v); ok && level > 0 && level <= len(s.callers) {
 		v = s.concat(position(s.callers[len(s.callers)-level]), text)
 	}
@@ -76,6 +93,7 @@ func (s *State) try(callee Value, args ...Value) (results []Value) {
 	if err == nil {
 		return append([]Value{true}, results...)
 	}
+
 	if err.fatal {
 		panic(err)
 	}
@@ -84,20 +102,20 @@ func (s *State) try(callee Value, args ...Value) (results []Value) {
 }
 
 // pcall differs from Lua's as in Redis: it returns the error of a command as a string.
-func pcall(s *State, a Args) []Value {
-	callee := s.valueArg(a, 1)
-	results := s.try(callee, a[1:]...)
-	if t, ok := Args(results).At(2).(*Table); ok && results[0] == false {
-		if text, ok := toString(t.Get("err")); ok {
+func pcall(s *State, args Args) []Value {
+	callee := s.valueArg(args, 1)
+	results := s.try(callee, args[1:]...)
+	if table, ok := Args(results).At(2).(*Table); ok && results[0] == false {
+		if text, ok := toString(table.Get("err")); ok {
 			results[1] = text
 		}
 	}
 	return results
 }
 
-func xpcall(s *State, a Args) []Value {
-	handler := s.valueArg(a, 2)
-	results := s.try(a.At(1))
+func xpcall(s *State, args Args) []Value {
+	handler := s.valueArg(args, 2)
+	results := s.try(args.At(1))
 	if results[0] == false {
 		handled := Args(s.try(handler, results[1]))
 		if results[1] = handled.At(2); handled.At(1) == false {
@@ -107,89 +125,93 @@ func xpcall(s *State, a Args) []Value {
 	return results
 }
 
-var nextElement = &Function{func(s *State, a Args) []Value {
-	i := Value(float64(s.intArg(a, 2) + 1))
-	if v := s.tableArg(a, 1).Get(i); v != nil {
+var nextElement = &Function{func(s *State, args Args) []Value {
+	i := Value(float64(s.intArg(args, 2) + 1))
+	if v := s.tableArg(args, 1).Get(i); v != nil {
 		return []Value{i, v}
 	}
 	return nil
 }}
 
-func ipairs(s *State, a Args) []Value { return []Value{nextElement, s.tableArg(a, 1), 0.0} }
+func ipairs(s *State, args Args) []Value { return []Value{nextElement, s.tableArg(args, 1), 0.0} }
 
-func pairs(s *State, a Args) []Value { return []Value{&Function{next}, s.tableArg(a, 1), nil} }
+func pairs(s *State, args Args) []Value { return []Value{&Function{next}, s.tableArg(args, 1), nil} }
 
-func next(s *State, a Args) []Value { return s.next(s.tableArg(a, 1), a.At(2)) }
+func next(s *State, args Args) []Value { return s.next(s.tableArg(args, 1), args.At(2)) }
 
-func selectArgs(s *State, a Args) []Value {
-	if text, ok := a.At(1).(string); ok && strings.HasPrefix(text, "#") {
-		return []Value{float64(len(a) - 1)}
+func selectArgs(s *State, args Args) []Value {
+	if text, ok := args.At(1).(string); ok && strings.HasPrefix(text, "#") {
+		return []Value{float64(len(args) - 1)}
 	}
-	i := s.intArg(a, 1)
+
+	i := s.intArg(args, 1)
 	if i < 0 {
-		i += len(a)
+		i += len(args)
 	}
 	if i < 1 {
 		s.Raisef("bad argument #1 to 'select' (index out of range)")
 	}
-	return a[min(i, len(a)):]
+	return args[min(i, len(args)):]
 }
 
-// span returns the arguments i and i+1, which default to the first and last index of t.
-func (s *State) span(t *Table, a Args, i int) (from, to int) {
-	if a.At(i+1) == nil {
-		return s.optionalInt(a, i, 1), s.length(t)
+// span returns the arguments i and i+1, which default to the first and last index of table.
+func (s *State) span(table *Table, args Args, i int) (from, to int) {
+	if args.At(i+1) == nil {
+		return s.optionalInt(args, i, 1), s.length(table)
 	}
-	return s.optionalInt(a, i, 1), s.intArg(a, i+1)
+	return s.optionalInt(args, i, 1), s.intArg(args, i+1)
 }
 
-func unpack(s *State, a Args) (values []Value) {
-	t := s.tableArg(a, 1)
-	from, to := s.span(t, a, 2)
+func unpack(s *State, args Args) (values []Value) {
+	table := s.tableArg(args, 1)
+	from, to := s.span(table, args, 2)
 	if int64(to)-int64(from) >= maxResults {
 		s.Raisef("too many results to unpack")
 	}
+
 	for i := from; i <= to; i++ {
-		values = append(values, t.Get(float64(i)))
+		values = append(values, table.Get(float64(i)))
 	}
 	return values
 }
 
-func getMetatable(s *State, a Args) []Value {
-	if _, ok := s.valueArg(a, 1).(string); ok {
+func getMetatable(s *State, args Args) []Value {
+	if _, ok := s.valueArg(args, 1).(string); ok {
 		s.Abortf("the metatable of strings is not supported: this is DoubleDutch, a lock server")
 	}
-	if substitute := metamethod(a[0], "__metatable"); substitute != nil {
+	if substitute := metamethod(args[0], "__metatable"); substitute != nil {
 		return []Value{substitute}
 	}
-	if t, ok := a[0].(*Table); ok && t.meta != nil {
-		return []Value{t.meta}
+	if table, ok := args[0].(*Table); ok && table.meta != nil {
+		return []Value{table.meta}
 	}
 	return []Value{nil}
 }
 
-func setMetatable(s *State, a Args) []Value {
-	t := s.tableArg(a, 1)
+func setMetatable(s *State, args Args) []Value {
+	table := s.tableArg(args, 1)
 	var meta *Table
-	if s.valueArg(a, 2) != nil {
-		meta = s.tableArg(a, 2)
+	if s.valueArg(args, 2) != nil {
+		meta = s.tableArg(args, 2)
 	}
-	if s.requireWritable(t); metamethod(t, "__metatable") != nil {
+
+	if s.requireWritable(table); metamethod(table, "__metatable") != nil {
 		s.Raisef("cannot change a protected metatable")
 	}
-	t.meta = meta
-	return a[:1]
+	table.meta = meta
+	return args[:1]
 }
 
-func toNumber(s *State, a Args) []Value {
-	base := s.optionalInt(a, 2, 10)
+func toNumber(s *State, args Args) []Value {
+	base := s.optionalInt(args, 2, 10)
 	if base != 10 {
-		return []Value{s.parseInteger(s.StringArg(a, 1), base)}
+		return []Value{s.parseInteger(s.StringArg(args, 1), base)}
 	}
-	if _, ok := s.valueArg(a, 1).(*Pending); ok {
-		return a[:1]
+
+	if _, ok := s.valueArg(args, 1).(*Pending); ok {
+		return args[:1]
 	}
-	if n, ok := s.toNumber(a[0]); ok {
+	if n, ok := s.toNumber(args[0]); ok {
 		return []Value{n}
 	}
 	return []Value{nil}
@@ -201,6 +223,7 @@ func (s *State) parseInteger(text string, base int) Value {
 		s.Raisef("bad argument #2 to 'tonumber' (base out of range)")
 	}
 	s.spend(len(text) / 8)
+
 	digits, negative := strings.CutPrefix(strings.ToLower(trimNumber(text)), "-")
 	if !negative {
 		digits = strings.TrimPrefix(digits, "+")
@@ -211,6 +234,7 @@ func (s *State) parseInteger(text string, base int) Value {
 	if digits == "" || strings.Trim(digits, "0123456789abcdefghijklmnopqrstuvwxyz"[:base]) != "" {
 		return nil
 	}
+
 	n, err := strconv.ParseUint(digits, base, 64)
 	if err != nil {
 		return float64(math.MaxUint64)
@@ -222,11 +246,12 @@ func (s *State) parseInteger(text string, base int) Value {
 }
 
 // describe implements tostring.
-func describe(s *State, a Args) []Value {
-	v := s.valueArg(a, 1)
+func describe(s *State, args Args) []Value {
+	v := s.valueArg(args, 1)
 	if handler := metamethod(v, "__tostring"); handler != nil {
 		return []Value{s.callForValue(handler, v)}
 	}
+
 	s.RequireKnown(v)
 	switch v := v.(type) {
 	case nil:
@@ -236,5 +261,5 @@ func describe(s *State, a Args) []Value {
 	case *Table, *Function:
 		return []Value{fmt.Sprintf("%s: %p", typeName(v), v)}
 	}
-	return []Value{s.StringArg(a, 1)}
+	return []Value{s.StringArg(args, 1)}
 }

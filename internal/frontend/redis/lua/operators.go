@@ -40,6 +40,7 @@ func formatNumber(n float64) string {
 	if math.Signbit(n) {
 		sign = "-"
 	}
+
 	switch {
 	case math.IsNaN(n):
 		return sign + "nan"
@@ -75,6 +76,7 @@ func parseNumber(text string) (n float64, ok bool) {
 	if text == "+nan" || text == "-nan" {
 		return math.Copysign(math.NaN(), float64(count(text[0] == '+'))-0.5), true
 	}
+
 	n, err := strconv.ParseFloat(text, 64)
 	return n, (err == nil || errors.Is(err, strconv.ErrRange)) && !strings.Contains(text, "_")
 }
@@ -90,8 +92,8 @@ func ToInteger(n float64) int64 {
 
 // metamethod returns the handler of an event, or nil. Only tables can have any.
 func metamethod(v Value, event string) Value {
-	if t, ok := v.(*Table); ok && t.meta != nil {
-		return t.meta.Get(event)
+	if table, ok := v.(*Table); ok && table.meta != nil {
+		return table.meta.Get(event)
 	}
 	return nil
 }
@@ -186,6 +188,7 @@ func (s *State) less(a, b Value, orEqual bool) bool {
 			return x < y || (orEqual && x == y)
 		}
 	}
+
 	s.RequireKnown(a, b)
 	if orEqual {
 		if result, ok := s.compareByMetamethod("__le", a, b); ok {
@@ -193,6 +196,7 @@ func (s *State) less(a, b Value, orEqual bool) bool {
 		}
 		a, b = b, a // a <= b is not (b < a)
 	}
+
 	result, ok := s.compareByMetamethod("__lt", a, b)
 	if !ok {
 		s.Raisef("attempt to compare %s with %s", typeName(a), typeName(b))
@@ -208,14 +212,15 @@ func (s *State) index(object, key Value) Value {
 	if _, ok := object.(string); ok {
 		object = stringLibrary
 	}
+
 	for range maxHandlers {
-		t := s.indexed(object)
-		v, handler := s.rawGet(t, key), metamethod(t, "__index")
+		table := s.indexed(object)
+		v, handler := s.rawGet(table, key), metamethod(table, "__index")
 		if v != nil || handler == nil {
 			return v
 		}
 		if _, ok := handler.(*Function); ok {
-			return s.callForValue(handler, t, key)
+			return s.callForValue(handler, table, key)
 		}
 		object = handler
 	}
@@ -226,14 +231,14 @@ func (s *State) index(object, key Value) Value {
 // setIndex executes object[key] = v.
 func (s *State) setIndex(object, key, v Value) {
 	for range maxHandlers {
-		t := s.indexed(object)
-		handler := metamethod(t, "__newindex")
-		if handler == nil || key == nil || s.rawGet(t, key) != nil {
-			s.rawSet(t, key, v)
+		table := s.indexed(object)
+		handler := metamethod(table, "__newindex")
+		if handler == nil || key == nil || s.rawGet(table, key) != nil {
+			s.rawSet(table, key, v)
 			return
 		}
 		if _, ok := handler.(*Function); ok {
-			s.call(handler, t, key, v)
+			s.call(handler, table, key, v)
 			return
 		}
 		object = handler
@@ -243,9 +248,9 @@ func (s *State) setIndex(object, key, v Value) {
 
 func (s *State) indexed(object Value) *Table {
 	s.spend(1)
-	t, ok := object.(*Table)
+	table, ok := object.(*Table)
 	if !ok {
 		s.Raisef("attempt to index a %s value", typeName(object))
 	}
-	return t
+	return table
 }

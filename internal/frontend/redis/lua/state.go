@@ -60,14 +60,15 @@ func (p *Program) Run(globals map[string]Value, host any) (Value, error) {
 func (s *State) protect(f func()) (err *Error) {
 	depth := len(s.callers)
 	defer func() {
-		if r := recover(); r != nil {
+		if recovered := recover(); recovered != nil {
 			var ok bool
-			if err, ok = r.(*Error); !ok {
-				panic(r)
+			if err, ok = recovered.(*Error); !ok {
+				panic(recovered)
 			}
 			s.callers = s.callers[:depth]
 		}
 	}()
+
 	f()
 	return nil
 }
@@ -118,29 +119,32 @@ func (s *State) reserve(bytes int) {
 // RequireKnown aborts if one of the values is a *Pending.
 func (s *State) RequireKnown(values ...Value) {
 	for _, v := range values {
-		if p, ok := v.(*Pending); ok {
-			s.Abortf("%s", p.Reason)
+		if pending, ok := v.(*Pending); ok {
+			s.Abortf("%s", pending.Reason)
 		}
 	}
 }
 
 // call calls a function, or a table with a __call metamethod.
 func (s *State) call(callee Value, args ...Value) []Value {
-	f, ok := callee.(*Function)
+	function, ok := callee.(*Function)
 	if !ok {
-		if f, ok = metamethod(callee, "__call").(*Function); !ok {
+		if function, ok = metamethod(callee, "__call").(*Function); !ok {
 			s.Raisef("attempt to call a %s value", typeName(callee))
 		}
 		args = append([]Value{callee}, args...)
 	}
+
 	if len(s.callers) >= maxCalls {
 		s.Abortf("script exceeded the limit of %d nested calls", maxCalls)
 	}
 	s.spend(1)
+
 	line := s.line
 	s.callers = append(s.callers, line)
-	results := f.Call(s, args)
+	results := function.Call(s, args)
 	s.line, s.callers = line, s.callers[:len(s.callers)-1]
+
 	s.Charge(slotBytes * (len(args) + len(results)))
 	return results
 }
@@ -210,9 +214,9 @@ func (s *State) optionalInt(args Args, i, otherwise int) int {
 }
 
 func (s *State) tableArg(args Args, i int) *Table {
-	t, ok := args.At(i).(*Table)
+	table, ok := args.At(i).(*Table)
 	if !ok {
 		s.badArgument(args, i, "table")
 	}
-	return t
+	return table
 }

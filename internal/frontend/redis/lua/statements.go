@@ -33,14 +33,15 @@ func (c *compiler) block(stmts []ast.Stmt) statement {
 
 func (c *compiler) sequence(stmts []ast.Stmt) statement {
 	compiled, lines := make([]statement, len(stmts)), make([]int, len(stmts))
-	for i, s := range stmts {
-		compiled[i], lines[i] = c.statement(s), s.Line()
+	for i, stmt := range stmts {
+		compiled[i], lines[i] = c.statement(stmt), stmt.Line()
 	}
+
 	return func(f *frame) flow {
 		for i, run := range compiled {
 			f.at(lines[i])
-			if fl := run(f); fl != proceed {
-				return fl
+			if outcome := run(f); outcome != proceed {
+				return outcome
 			}
 		}
 		return proceed
@@ -58,25 +59,29 @@ func (c *compiler) loopBody(stmts []ast.Stmt) statement {
 	}
 }
 
-func (c *compiler) statement(s ast.Stmt) statement {
+func (c *compiler) statement(stmt ast.Stmt) statement {
 	defer c.leave()
-	if !c.enter(s.Line()) {
+	if !c.enter(stmt.Line()) {
 		return nil
 	}
-	switch s := s.(type) {
+
+	switch stmt := stmt.(type) {
 	case *ast.LocalAssignStmt:
-		return c.local(s)
+		return c.local(stmt)
 	case *ast.AssignStmt:
-		return c.assignment(s.Lhs, c.values(s.Rhs, true))
+		return c.assignment(stmt.Lhs, c.values(stmt.Rhs, true))
 	case *ast.FuncDefStmt:
-		return c.definition(s)
+		return c.definition(stmt)
 	case *ast.FuncCallStmt:
-		call := c.multiple(s.Expr)
-		return func(f *frame) flow { call(f); return proceed }
+		call := c.multiple(stmt.Expr)
+		return func(f *frame) flow {
+			call(f)
+			return proceed
+		}
 	case *ast.DoBlockStmt:
-		return c.block(s.Stmts)
+		return c.block(stmt.Stmts)
 	case *ast.IfStmt:
-		condition, then, otherwise := c.expression(s.Condition), c.block(s.Then), c.block(s.Else)
+		condition, then, otherwise := c.expression(stmt.Condition), c.block(stmt.Then), c.block(stmt.Else)
 		return func(f *frame) flow {
 			if isTrue(condition(f)) {
 				return then(f)
@@ -84,51 +89,60 @@ func (c *compiler) statement(s ast.Stmt) statement {
 			return otherwise(f)
 		}
 	case *ast.WhileStmt:
-		return c.while(s)
+		return c.while(stmt)
 	case *ast.RepeatStmt:
-		return c.repeat(s)
+		return c.repeat(stmt)
 	case *ast.NumberForStmt:
-		return c.numericFor(s)
+		return c.numericFor(stmt)
 	case *ast.GenericForStmt:
-		return c.genericFor(s)
+		return c.genericFor(stmt)
 	case *ast.ReturnStmt:
-		values := c.values(s.Exprs, true)
-		return func(f *frame) flow { f.results = values(f); return returned }
+		values := c.values(stmt.Exprs, true)
+		return func(f *frame) flow {
+			f.results = values(f)
+			return returned
+		}
 	case *ast.BreakStmt:
 		if c.loops == 0 {
-			c.fail(s.Line(), "no loop to break")
+			c.fail(stmt.Line(), "no loop to break")
 		}
 		return func(*frame) flow { return broke }
 	}
-	c.fail(s.Line(), "Lua 5.1 has neither goto nor labels")
+
+	c.fail(stmt.Line(), "Lua 5.1 has neither goto nor labels")
 	return nil
 }
 
-func (c *compiler) local(s *ast.LocalAssignStmt) statement {
+func (c *compiler) local(stmt *ast.LocalAssignStmt) statement {
 	// The parser represents "local function f" like "local f = function", but records the last line
 	// only for the former, in which the function can refer to itself.
-	if s.LastLine() != 0 {
-		slot := c.declare(s.Names[0])
-		function := c.expression(s.Exprs[0])
+	if stmt.LastLine() != 0 {
+		slot := c.declare(stmt.Names[0])
+		function := c.expression(stmt.Exprs[0])
 		return func(f *frame) flow {
 			f.bind(slot, 1, nil)
 			*f.cells[slot] = function(f)
 			return proceed
 		}
 	}
-	values := c.values(s.Exprs, true)
-	slot, n := c.declare(s.Names...), len(s.Names)
-	return func(f *frame) flow { f.bind(slot, n, values(f)); return proceed }
+
+	values := c.values(stmt.Exprs, true)
+	slot, numNames := c.declare(stmt.Names...), len(stmt.Names)
+	return func(f *frame) flow {
+		f.bind(slot, numNames, values(f))
+		return proceed
+	}
 }
 
 // definition compiles "function name() ... end".
-func (c *compiler) definition(s *ast.FuncDefStmt) statement {
-	name, parameters := s.Name.Func, s.Func.ParList.Names
+func (c *compiler) definition(stmt *ast.FuncDefStmt) statement {
+	name, parameters := stmt.Name.Func, stmt.Func.ParList.Names
 	if name == nil {
-		name = &ast.AttrGetExpr{Object: s.Name.Receiver, Key: &ast.StringExpr{Value: s.Name.Method}}
+		name = &ast.AttrGetExpr{Object: stmt.Name.Receiver, Key: &ast.StringExpr{Value: stmt.Name.Method}}
 		parameters = append([]string{"self"}, parameters...)
 	}
-	function := c.closure(parameters, s.Func)
+
+	function := c.closure(parameters, stmt.Func)
 	return c.assignment([]ast.Expr{name}, func(f *frame) []Value { return []Value{function(f)} })
 }
 
@@ -143,8 +157,8 @@ type target struct {
 // assignment evaluates all expressions before it assigns anything, from right to left as Redis does.
 func (c *compiler) assignment(lhs []ast.Expr, rhs list) statement {
 	targets := make([]target, len(lhs))
-	for i, e := range lhs {
-		switch e := e.(type) {
+	for i, expr := range lhs {
+		switch expr := expr.(type) {
 		case *ast.AttrGetExpr:
 			// A variable that a later target assigns is copied first.
 			isLate := func(operand ast.Expr) bool {
@@ -153,96 +167,108 @@ func (c *compiler) assignment(lhs []ast.Expr, rhs list) statement {
 					return ok && variable.Value == operand.(*ast.IdentExpr).Value
 				})
 			}
-			targets[i] = target{object: c.expression(e.Object), key: c.expression(e.Key), lateObject: isLate(e.Object), lateKey: isLate(e.Key)}
+			targets[i] = target{
+				object:     c.expression(expr.Object),
+				key:        c.expression(expr.Key),
+				lateObject: isLate(expr.Object),
+				lateKey:    isLate(expr.Key),
+			}
 		case *ast.IdentExpr:
-			targets[i] = target{slot: c.slotOf(e.Value), name: e.Value}
+			targets[i] = target{slot: c.slotOf(expr.Value), name: expr.Value}
 		}
 	}
+
 	return func(f *frame) flow {
 		f.spend(len(targets) - 1)
 		operands := make([]Value, 0, 4) // the object and key of each target that has them
-		for _, t := range targets {
-			if t.object != nil {
-				operands = append(operands, t.object(f), t.key(f))
+		for _, dest := range targets {
+			if dest.object != nil {
+				operands = append(operands, dest.object(f), dest.key(f))
 			}
 		}
+
 		values := Args(rhs(f))
 		for i := len(targets); i > 0; i-- {
-			switch t, n := targets[i-1], len(operands); {
-			case t.object != nil:
-				if t.lateObject {
-					operands[n-2] = t.object(f)
+			switch dest, n := targets[i-1], len(operands); {
+			case dest.object != nil:
+				if dest.lateObject {
+					operands[n-2] = dest.object(f)
 				}
-				if t.lateKey {
-					operands[n-1] = t.key(f)
+				if dest.lateKey {
+					operands[n-1] = dest.key(f)
 				}
 				f.setIndex(operands[n-2], operands[n-1], values.At(i))
 				operands = operands[:n-2]
-			case t.slot >= 0:
-				*f.cells[t.slot] = values.At(i)
+			case dest.slot >= 0:
+				*f.cells[dest.slot] = values.At(i)
 			default:
-				f.globals[t.name] = values.At(i)
+				f.globals[dest.name] = values.At(i)
 			}
 		}
 		return proceed
 	}
 }
 
-func (c *compiler) while(s *ast.WhileStmt) statement {
+func (c *compiler) while(stmt *ast.WhileStmt) statement {
 	defer c.endScope(len(c.scope))
-	condition := c.expression(s.Condition)
-	body := c.loopBody(s.Stmts)
+	condition := c.expression(stmt.Condition)
+	body := c.loopBody(stmt.Stmts)
+
 	return func(f *frame) flow {
 		for isTrue(condition(f)) {
-			if fl := body(f); fl != proceed {
-				return fl.afterLoop()
+			if outcome := body(f); outcome != proceed {
+				return outcome.afterLoop()
 			}
 		}
 		return proceed
 	}
 }
 
-func (c *compiler) repeat(s *ast.RepeatStmt) statement {
+func (c *compiler) repeat(stmt *ast.RepeatStmt) statement {
 	defer c.endScope(len(c.scope))
-	body := c.loopBody(s.Stmts)
-	condition := c.expression(s.Condition) // it sees the body's variables
+	body := c.loopBody(stmt.Stmts)
+	condition := c.expression(stmt.Condition) // it sees the body's variables
+
 	return func(f *frame) flow {
 		for {
-			if fl := body(f); fl != proceed || isTrue(condition(f)) {
-				return fl.afterLoop()
+			if outcome := body(f); outcome != proceed || isTrue(condition(f)) {
+				return outcome.afterLoop()
 			}
 		}
 	}
 }
 
-func (c *compiler) numericFor(s *ast.NumberForStmt) statement {
-	step := s.Step
+func (c *compiler) numericFor(stmt *ast.NumberForStmt) statement {
+	step := stmt.Step
 	if step == nil {
 		step = &ast.NumberExpr{Value: "1"}
 	}
-	control := c.values([]ast.Expr{s.Init, s.Limit, step}, false)
-	slot := c.declare(s.Name)
+
+	control := c.values([]ast.Expr{stmt.Init, stmt.Limit, step}, false)
+	slot := c.declare(stmt.Name)
 	defer c.endScope(slot)
-	body := c.loopBody(s.Stmts)
+	body := c.loopBody(stmt.Stmts)
+
 	return func(f *frame) flow {
 		args := control(f)
 		i, limit, step := f.NumberArg(args, 1), f.NumberArg(args, 2), f.NumberArg(args, 3)
 		// Lua subtracts the step and adds it again, which can round.
 		for i = i - step + step; (step > 0 && i <= limit) || (step <= 0 && i >= limit); i += step {
 			f.cells[slot] = new(Value(i))
-			if fl := body(f); fl != proceed {
-				return fl.afterLoop()
+			if outcome := body(f); outcome != proceed {
+				return outcome.afterLoop()
 			}
 		}
 		return proceed
 	}
 }
 
-func (c *compiler) genericFor(s *ast.GenericForStmt) statement {
-	control, line := c.values(s.Exprs, true), s.Line()
-	slot, n := c.declare(s.Names...), len(s.Names)
+func (c *compiler) genericFor(stmt *ast.GenericForStmt) statement {
+	control, line := c.values(stmt.Exprs, true), stmt.Line()
+	slot, numNames := c.declare(stmt.Names...), len(stmt.Names)
 	defer c.endScope(slot)
-	body := c.loopBody(s.Stmts)
+	body := c.loopBody(stmt.Stmts)
+
 	return func(f *frame) flow {
 		args := Args(control(f))
 		for previous := args.At(3); ; {
@@ -251,9 +277,10 @@ func (c *compiler) genericFor(s *ast.GenericForStmt) statement {
 			if previous = values.At(1); previous == nil {
 				return proceed
 			}
-			f.bind(slot, n, values)
-			if fl := body(f); fl != proceed {
-				return fl.afterLoop()
+
+			f.bind(slot, numNames, values)
+			if outcome := body(f); outcome != proceed {
+				return outcome.afterLoop()
 			}
 		}
 	}

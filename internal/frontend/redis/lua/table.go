@@ -29,38 +29,38 @@ func NewList(values []Value) *Table { return &Table{array: values} }
 
 // NewTable returns a table of values, which may be nil, and charges the script for it.
 func (s *State) NewTable(values []Value) *Table {
-	t := &Table{}
-	s.fill(t, values)
-	return t
+	table := &Table{}
+	s.fill(table, values)
+	return table
 }
 
 // fill sets the keys from 1 on.
-func (s *State) fill(t *Table, values []Value) {
+func (s *State) fill(table *Table, values []Value) {
 	s.spend(1 + len(values))
 	for i, v := range values {
-		s.rawSet(t, float64(i+1), v)
+		s.rawSet(table, float64(i+1), v)
 	}
 }
 
 // NewRecord returns a table with one field.
 func NewRecord(name string, v Value) *Table {
-	t := &Table{}
-	t.put(name, v)
-	return t
+	table := &Table{}
+	table.put(name, v)
+	return table
 }
 
 // NewLibrary returns a read-only table. A member with the value nil exists in Redis but not here,
 // and using it aborts the script.
 func NewLibrary(name string, members map[string]Value) *Table {
-	t := &Table{library: name, places: make(map[Value]int)}
+	table := &Table{library: name, places: make(map[Value]int)}
 	for i, member := range slices.Sorted(maps.Keys(members)) {
 		v := members[member]
-		if f, ok := v.(func(*State, Args) []Value); ok {
-			v = &Function{f}
+		if function, ok := v.(func(*State, Args) []Value); ok {
+			v = &Function{function}
 		}
-		t.places[member], t.fields = i, append(t.fields, field{member, v})
+		table.places[member], table.fields = i, append(table.fields, field{member, v})
 	}
-	return t
+	return table
 }
 
 // arrayIndex returns key if it is a positive integer, and otherwise 0.
@@ -115,6 +115,7 @@ func (t *Table) putField(key, v Value) {
 		place = len(t.fields)
 		t.places[key], t.fields = place, append(t.fields, field{key: key})
 	}
+
 	if arrayIndex(key) > 0 {
 		t.sparse += count(v != nil) - count(t.fields[place].value != nil)
 	}
@@ -140,20 +141,20 @@ func (s *State) useKey(key Value) {
 }
 
 // rawGet is Get for a key that the script chose.
-func (s *State) rawGet(t *Table, key Value) Value {
+func (s *State) rawGet(table *Table, key Value) Value {
 	s.useKey(key)
-	v := t.Get(key)
-	if name, ok := key.(string); ok && v == nil && t.library != "" {
-		if _, listed := t.places[key]; listed {
-			s.Abortf("%s.%s is not supported: this is DoubleDutch, a lock server", t.library, name)
+	v := table.Get(key)
+	if name, ok := key.(string); ok && v == nil && table.library != "" {
+		if _, listed := table.places[key]; listed {
+			s.Abortf("%s.%s is not supported: this is DoubleDutch, a lock server", table.library, name)
 		}
 	}
 	return v
 }
 
 // rawSet sets a key without metamethods.
-func (s *State) rawSet(t *Table, key, v Value) {
-	s.requireWritable(t)
+func (s *State) rawSet(table *Table, key, v Value) {
+	s.requireWritable(table)
 	s.useKey(key)
 	switch key := key.(type) {
 	case nil:
@@ -163,44 +164,46 @@ func (s *State) rawSet(t *Table, key, v Value) {
 			s.Raisef("table index is NaN")
 		}
 	}
-	fields := len(t.fields)
-	t.put(key, v)
-	s.Charge(fieldBytes * (len(t.fields) - fields))
+
+	fieldsBefore := len(table.fields)
+	table.put(key, v)
+	s.Charge(fieldBytes * (len(table.fields) - fieldsBefore))
 }
 
-func (s *State) requireWritable(t *Table) {
-	if t.library != "" {
+func (s *State) requireWritable(table *Table) {
+	if table.library != "" {
 		s.Raisef("Attempt to modify a readonly table")
 	}
 }
 
 // length implements the operator # for a table.
-func (s *State) length(t *Table) int {
-	if t.holes > 0 || t.sparse > 0 {
+func (s *State) length(table *Table) int {
+	if table.holes > 0 || table.sparse > 0 {
 		s.Abortf("the length of a table with nil between its elements is undefined in Lua, and is not supported; use false instead of nil")
 	}
-	return len(t.array)
+	return len(table.array)
 }
 
 // next returns the key and value that follow key, or nil at the end of the table.
-func (s *State) next(t *Table, key Value) []Value {
+func (s *State) next(table *Table, key Value) []Value {
 	s.useKey(key)
 	i := arrayIndex(key) // counts through the array and then the fields
-	if place, ok := t.places[key]; ok {
-		i = len(t.array) + place + 1
+	if place, ok := table.places[key]; ok {
+		i = len(table.array) + place + 1
 	} else if i == 0 && key != nil {
 		s.Raisef("invalid key to 'next'")
 	} else {
-		i = min(i, len(t.array)) // the array shrinks if the traversal deletes its last element
+		i = min(i, len(table.array)) // the array shrinks if the traversal deletes its last element
 	}
-	for ; i < len(t.array)+len(t.fields); i++ {
+
+	for ; i < len(table.array)+len(table.fields); i++ {
 		s.spend(1)
-		if i >= len(t.array) {
-			if f := t.fields[i-len(t.array)]; f.value != nil {
-				return []Value{f.key, f.value}
+		if i >= len(table.array) {
+			if entry := table.fields[i-len(table.array)]; entry.value != nil {
+				return []Value{entry.key, entry.value}
 			}
-		} else if t.array[i] != nil {
-			return []Value{float64(i + 1), t.array[i]}
+		} else if table.array[i] != nil {
+			return []Value{float64(i + 1), table.array[i]}
 		}
 	}
 	return []Value{nil}
