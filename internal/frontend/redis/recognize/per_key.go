@@ -48,6 +48,7 @@ func (r ArgRef) From(argv []string, i int) (arg string, ok bool) {
 	if r.perKey {
 		index += i + 1
 	}
+
 	if index < 0 || index >= len(argv) {
 		return "", false
 	}
@@ -64,18 +65,20 @@ const (
 // PerKey returns what a script does to each key, or nil if it is not of that shape. The
 // script runs after its writes have been committed, so it must be unable to raise an error.
 func PerKey(chunk []ast.Stmt) *PerKeyScript {
-	a := &perKeyAnalysis{}
-	for len(chunk) > 0 && a.accumulator(chunk[0]) {
+	analysis := &perKeyAnalysis{}
+	for len(chunk) > 0 && analysis.accumulator(chunk[0]) {
 		chunk = chunk[1:]
 	}
-	if len(chunk) == 0 || !a.loop(chunk[0]) || a.writes != 1 {
+	if len(chunk) == 0 || !analysis.loop(chunk[0]) || analysis.writes != 1 {
 		return nil
 	}
-	a.index, a.key = "", ""
-	if !a.accumulates(chunk[1:], false) || (a.usesLength && a.leavesHoles) || a.size > maxPerKeySize {
+
+	// The statements after the loop cannot see its variables.
+	analysis.index, analysis.key = "", ""
+	if !analysis.accumulates(chunk[1:], false) || (analysis.usesLength && analysis.leavesHoles) || analysis.size > maxPerKeySize {
 		return nil
 	}
-	return &a.script
+	return &analysis.script
 }
 
 type perKeyAnalysis struct {
@@ -94,16 +97,17 @@ func (a *perKeyAnalysis) declare(name string) bool {
 }
 
 // accumulator accepts "local name = {}" and "local name = 0".
-func (a *perKeyAnalysis) accumulator(s ast.Stmt) bool {
-	l, ok := s.(*ast.LocalAssignStmt)
-	if !ok || len(l.Names) != 1 || len(l.Exprs) != 1 || !a.declare(l.Names[0]) {
+func (a *perKeyAnalysis) accumulator(stmt ast.Stmt) bool {
+	local, ok := stmt.(*ast.LocalAssignStmt)
+	if !ok || len(local.Names) != 1 || len(local.Exprs) != 1 || !a.declare(local.Names[0]) {
 		return false
 	}
-	switch table, ok := l.Exprs[0].(*ast.TableExpr); {
+
+	switch table, ok := local.Exprs[0].(*ast.TableExpr); {
 	case ok && len(table.Fields) == 0:
-		a.lists = append(a.lists, l.Names[0])
-	case isInt(l.Exprs[0], 0):
-		a.counters = append(a.counters, l.Names[0])
+		a.lists = append(a.lists, local.Names[0])
+	case isInt(local.Exprs[0], 0):
+		a.counters = append(a.counters, local.Names[0])
 	default:
 		return false
 	}
@@ -111,23 +115,25 @@ func (a *perKeyAnalysis) accumulator(s ast.Stmt) bool {
 }
 
 // loop accepts a loop over all keys whose body is one if statement.
-func (a *perKeyAnalysis) loop(s ast.Stmt) bool {
+func (a *perKeyAnalysis) loop(stmt ast.Stmt) bool {
 	var body []ast.Stmt
-	switch s := s.(type) {
+	switch stmt := stmt.(type) {
 	case *ast.NumberForStmt:
-		if !isInt(s.Init, 1) || !isKeyCount(s.Limit) || (s.Step != nil && !isInt(s.Step, 1)) || !a.declare(s.Name) {
+		if !isInt(stmt.Init, 1) || !isKeyCount(stmt.Limit) ||
+			(stmt.Step != nil && !isInt(stmt.Step, 1)) || !a.declare(stmt.Name) {
 			return false
 		}
-		a.index, body = s.Name, s.Stmts
+		a.index, body = stmt.Name, stmt.Stmts
 	case *ast.GenericForStmt:
-		if !iteratesKeys(s) || !a.declare(s.Names[0]) {
+		if !iteratesKeys(stmt) || !a.declare(stmt.Names[0]) {
 			return false
 		}
-		if a.index = s.Names[0]; !a.declare(s.Names[1]) {
+		if a.index = stmt.Names[0]; !a.declare(stmt.Names[1]) {
 			return false
 		}
-		a.key, body = s.Names[1], s.Stmts
+		a.key, body = stmt.Names[1], stmt.Stmts
 	}
+
 	if len(body) != 1 {
 		return false
 	}
@@ -136,11 +142,12 @@ func (a *perKeyAnalysis) loop(s ast.Stmt) bool {
 }
 
 // guard accepts the test whether a key has the client's value.
-func (a *perKeyAnalysis) guard(e ast.Expr) (ok bool) {
-	equal, ok := e.(*ast.RelationalOpExpr)
+func (a *perKeyAnalysis) guard(expr ast.Expr) (ok bool) {
+	equal, ok := expr.(*ast.RelationalOpExpr)
 	if !ok || equal.Operator != "==" {
 		return false
 	}
+
 	switch name, args := a.keyCommand(equal.Lhs); {
 	case name == "GET" && len(args) == 0:
 		a.script.Value, ok = a.argument(equal.Rhs)
@@ -154,14 +161,15 @@ func (a *perKeyAnalysis) guard(e ast.Expr) (ok bool) {
 }
 
 // write accepts the command that renews or deletes the key.
-func (a *perKeyAnalysis) write(e ast.Expr) (ok bool) {
-	switch name, args := a.keyCommand(e); {
+func (a *perKeyAnalysis) write(expr ast.Expr) (ok bool) {
+	switch name, args := a.keyCommand(expr); {
 	case (name == "DEL" || name == "UNLINK") && len(args) == 0:
 		ok = true
 	case expireUnits[name] != "" && len(args) == 1:
 		a.script.Unit = expireUnits[name]
 		a.script.TTL, ok = a.argument(args[0])
 	}
+
 	if ok {
 		a.writes++
 	}
@@ -169,11 +177,12 @@ func (a *perKeyAnalysis) write(e ast.Expr) (ok bool) {
 }
 
 // keyCommand returns the name and the remaining arguments of a command on the loop's key, or "".
-func (a *perKeyAnalysis) keyCommand(e ast.Expr) (name string, args []ast.Expr) {
-	call, ok := e.(*ast.FuncCallExpr)
+func (a *perKeyAnalysis) keyCommand(expr ast.Expr) (name string, args []ast.Expr) {
+	call, ok := expr.(*ast.FuncCallExpr)
 	if !ok || len(call.Args) < 2 || !(isMember(call.Func, "redis", "call") || isMember(call.Func, "redis", "pcall")) {
 		return "", nil
 	}
+
 	word, ok := call.Args[0].(*ast.StringExpr)
 	if !ok || !a.isKey(call.Args[1]) {
 		return "", nil
@@ -181,17 +190,18 @@ func (a *perKeyAnalysis) keyCommand(e ast.Expr) (name string, args []ast.Expr) {
 	return strings.ToUpper(word.Value), call.Args[2:]
 }
 
-func (a *perKeyAnalysis) isKey(e ast.Expr) bool {
-	element, ok := e.(*ast.AttrGetExpr)
-	return isIdent(e, a.key) || (ok && isIdent(element.Object, "KEYS") && isIdent(element.Key, a.index))
+func (a *perKeyAnalysis) isKey(expr ast.Expr) bool {
+	element, ok := expr.(*ast.AttrGetExpr)
+	return isIdent(expr, a.key) || (ok && isIdent(element.Object, "KEYS") && isIdent(element.Key, a.index))
 }
 
 // argument accepts ARGV[n], ARGV[i] and ARGV[i + n].
-func (a *perKeyAnalysis) argument(e ast.Expr) (ref ArgRef, ok bool) {
-	element, ok := e.(*ast.AttrGetExpr)
+func (a *perKeyAnalysis) argument(expr ast.Expr) (ref ArgRef, ok bool) {
+	element, ok := expr.(*ast.AttrGetExpr)
 	if !ok || !isIdent(element.Object, "ARGV") {
 		return ref, false
 	}
+
 	offset := element.Key
 	if isIdent(offset, a.index) {
 		return ArgRef{perKey: true}, true
@@ -206,43 +216,44 @@ func (a *perKeyAnalysis) argument(e ast.Expr) (ref ArgRef, ok bool) {
 // accumulates accepts statements that only build the reply. With mayWrite, they may contain the
 // write, in a place where it is always executed.
 func (a *perKeyAnalysis) accumulates(block []ast.Stmt, mayWrite bool) bool {
-	return !slices.ContainsFunc(block, func(s ast.Stmt) bool { return !a.statement(s, mayWrite) })
+	return !slices.ContainsFunc(block, func(stmt ast.Stmt) bool { return !a.statement(stmt, mayWrite) })
 }
 
-func (a *perKeyAnalysis) statement(s ast.Stmt, mayWrite bool) bool {
+func (a *perKeyAnalysis) statement(stmt ast.Stmt, mayWrite bool) bool {
 	a.size++
-	switch s := s.(type) {
+	switch stmt := stmt.(type) {
 	case *ast.FuncCallStmt:
-		if call, ok := s.Expr.(*ast.FuncCallExpr); ok && isMember(call.Func, "table", "insert") && len(call.Args) == 2 {
+		if call, ok := stmt.Expr.(*ast.FuncCallExpr); ok && isMember(call.Func, "table", "insert") && len(call.Args) == 2 {
 			a.usesLength = true
 			return isOneOf(call.Args[0], a.lists) && a.isScalar(call.Args[1], mayWrite)
 		}
-		return mayWrite && a.write(s.Expr)
+		return mayWrite && a.write(stmt.Expr)
 	case *ast.AssignStmt:
-		if len(s.Lhs) != 1 || len(s.Rhs) != 1 {
+		if len(stmt.Lhs) != 1 || len(stmt.Rhs) != 1 {
 			return false
 		}
-		if element, ok := s.Lhs[0].(*ast.AttrGetExpr); ok {
-			return a.isElement(element) && a.isScalar(s.Rhs[0], mayWrite)
+		if element, ok := stmt.Lhs[0].(*ast.AttrGetExpr); ok {
+			return a.isElement(element) && a.isScalar(stmt.Rhs[0], mayWrite)
 		}
-		return isOneOf(s.Lhs[0], a.counters) && a.isNumber(s.Rhs[0], mayWrite)
+		return isOneOf(stmt.Lhs[0], a.counters) && a.isNumber(stmt.Rhs[0], mayWrite)
 	case *ast.ReturnStmt:
-		return a.index == "" && len(s.Exprs) == 1 && (isOneOf(s.Exprs[0], a.lists) || a.isScalar(s.Exprs[0], false))
+		return a.index == "" && len(stmt.Exprs) == 1 && (isOneOf(stmt.Exprs[0], a.lists) || a.isScalar(stmt.Exprs[0], false))
 	}
 	return false
 }
 
 // isElement accepts list[i] and list[#list + 1].
-func (a *perKeyAnalysis) isElement(e *ast.AttrGetExpr) bool {
-	list, ok := e.Object.(*ast.IdentExpr)
+func (a *perKeyAnalysis) isElement(expr *ast.AttrGetExpr) bool {
+	list, ok := expr.Object.(*ast.IdentExpr)
 	if !ok || !isOneOf(list, a.lists) {
 		return false
 	}
-	if isIdent(e.Key, a.index) {
+	if isIdent(expr.Key, a.index) {
 		a.leavesHoles = true
 		return true
 	}
-	sum, ok := e.Key.(*ast.ArithmeticOpExpr)
+
+	sum, ok := expr.Key.(*ast.ArithmeticOpExpr)
 	if !ok || sum.Operator != "+" || !isInt(sum.Rhs, 1) {
 		return false
 	}
@@ -252,42 +263,42 @@ func (a *perKeyAnalysis) isElement(e *ast.AttrGetExpr) bool {
 }
 
 // isScalar accepts a constant, the loop's key, a number, or a comparison of numbers.
-func (a *perKeyAnalysis) isScalar(e ast.Expr, mayWrite bool) bool {
-	switch e := e.(type) {
+func (a *perKeyAnalysis) isScalar(expr ast.Expr, mayWrite bool) bool {
+	switch expr := expr.(type) {
 	case *ast.TrueExpr, *ast.FalseExpr:
 		return true
 	case *ast.StringExpr:
-		return len(e.Value) <= maxPerKeyString
+		return len(expr.Value) <= maxPerKeyString
 	case *ast.RelationalOpExpr:
-		return a.isNumber(e.Lhs, mayWrite) && a.isNumber(e.Rhs, mayWrite)
+		return a.isNumber(expr.Lhs, mayWrite) && a.isNumber(expr.Rhs, mayWrite)
 	}
-	return a.isKey(e) || a.isNumber(e, mayWrite)
+	return a.isKey(expr) || a.isNumber(expr, mayWrite)
 }
 
 // isNumber accepts arithmetic on constants, counters, lengths, the loop's index and the write.
-func (a *perKeyAnalysis) isNumber(e ast.Expr, mayWrite bool) bool {
+func (a *perKeyAnalysis) isNumber(expr ast.Expr, mayWrite bool) bool {
 	a.size++
-	switch e := e.(type) {
+	switch expr := expr.(type) {
 	case *ast.NumberExpr:
 		return true
 	case *ast.UnaryLenOpExpr:
-		a.usesLength = a.usesLength || !isKeyCount(e)
-		return isKeyCount(e) || isOneOf(e.Expr, a.lists)
+		a.usesLength = a.usesLength || !isKeyCount(expr)
+		return isKeyCount(expr) || isOneOf(expr.Expr, a.lists)
 	case *ast.ArithmeticOpExpr:
-		return a.isNumber(e.Lhs, mayWrite) && a.isNumber(e.Rhs, mayWrite)
+		return a.isNumber(expr.Lhs, mayWrite) && a.isNumber(expr.Rhs, mayWrite)
 	case *ast.FuncCallExpr:
-		return mayWrite && a.write(e)
+		return mayWrite && a.write(expr)
 	}
-	return isOneOf(e, a.counters) || isIdent(e, a.index)
+	return isOneOf(expr, a.counters) || isIdent(expr, a.index)
 }
 
-func isOneOf(e ast.Expr, variables []string) bool {
-	variable, ok := e.(*ast.IdentExpr)
+func isOneOf(expr ast.Expr, variables []string) bool {
+	variable, ok := expr.(*ast.IdentExpr)
 	return ok && slices.Contains(variables, variable.Value)
 }
 
-func isMember(e ast.Expr, table, name string) bool {
-	member, ok := e.(*ast.AttrGetExpr)
+func isMember(expr ast.Expr, table, name string) bool {
+	member, ok := expr.(*ast.AttrGetExpr)
 	if !ok || !isIdent(member.Object, table) {
 		return false
 	}
@@ -295,13 +306,13 @@ func isMember(e ast.Expr, table, name string) bool {
 	return ok && key.Value == name
 }
 
-func isKeyCount(e ast.Expr) bool {
-	length, ok := e.(*ast.UnaryLenOpExpr)
+func isKeyCount(expr ast.Expr) bool {
+	length, ok := expr.(*ast.UnaryLenOpExpr)
 	return ok && isIdent(length.Expr, "KEYS")
 }
 
-func intOf(e ast.Expr) (n int, ok bool) {
-	number, ok := e.(*ast.NumberExpr)
+func intOf(expr ast.Expr) (n int, ok bool) {
+	number, ok := expr.(*ast.NumberExpr)
 	if !ok {
 		return 0, false
 	}
@@ -309,7 +320,7 @@ func intOf(e ast.Expr) (n int, ok bool) {
 	return int(parsed), err == nil
 }
 
-func isInt(e ast.Expr, want int) bool {
-	n, ok := intOf(e)
+func isInt(expr ast.Expr, want int) bool {
+	n, ok := intOf(expr)
 	return ok && n == want
 }

@@ -56,24 +56,25 @@ type (
 
 // SingleKey returns what a script does, or nil if it is not recognised.
 func SingleKey(chunk []ast.Stmt) *SingleKeyScript {
-	s := &SingleKeyScript{NumArgs: 1}
+	script := &SingleKeyScript{NumArgs: 1}
 	var wrote [3]bool
 	for state := Absent; state <= Matching; state++ {
-		t := &trace{script: s, state: state, locals: make(map[string]any)}
-		result, _ := t.run(chunk)
+		execution := &trace{script: script, state: state, locals: make(map[string]any)}
+		result, _ := execution.run(chunk)
 		reply, ok := symbolicReply(result)
-		if t.failed || !ok {
+		if execution.failed || !ok {
 			return nil
 		}
-		s.Replies[state], wrote[state] = reply, t.wrote
+		script.Replies[state], wrote[state] = reply, execution.wrote
 	}
+
 	switch {
-	case wrote[Absent] != s.Acquire.IsSet(), wrote[Absent] && s.Release:
+	case wrote[Absent] != script.Acquire.IsSet(), wrote[Absent] && script.Release:
 		return nil
-	case !wrote[Matching] && (!wrote[Absent] || s.Replies[Different] != s.Replies[Matching]):
+	case !wrote[Matching] && (!wrote[Absent] || script.Replies[Different] != script.Replies[Matching]):
 		return nil // a plain acquire cannot tell these two states apart
 	}
-	return s
+	return script
 }
 
 // symbolicReply converts a script's result into a reply as Redis does, if it is a constant.
@@ -106,39 +107,40 @@ func (t *trace) giveUp() any {
 
 // run executes a block, and ends the scope of its local variables.
 func (t *trace) run(block []ast.Stmt) (result any, returned bool) {
-	for _, s := range block {
+	for _, stmt := range block {
 		if t.failed {
 			return nil, true
 		}
-		switch s := s.(type) {
+
+		switch stmt := stmt.(type) {
 		case *ast.LocalAssignStmt:
-			if len(s.Names) != 1 || len(s.Exprs) != 1 || !t.declare(s.Names[0], t.eval(s.Exprs[0])) {
+			if len(stmt.Names) != 1 || len(stmt.Exprs) != 1 || !t.declare(stmt.Names[0], t.eval(stmt.Exprs[0])) {
 				return t.giveUp(), true
 			}
-			defer delete(t.locals, s.Names[0])
+			defer delete(t.locals, stmt.Names[0])
 		case *ast.AssignStmt:
-			if !t.assign(s) {
+			if !t.assign(stmt) {
 				return t.giveUp(), true
 			}
 		case *ast.FuncCallStmt:
-			t.eval(s.Expr)
+			t.eval(stmt.Expr)
 		case *ast.IfStmt:
-			branch := s.Else
-			if isTruthy(t.eval(s.Condition)) {
-				branch = s.Then
+			branch := stmt.Else
+			if isTruthy(t.eval(stmt.Condition)) {
+				branch = stmt.Then
 			}
 			if result, returned = t.run(branch); returned {
 				return result, true
 			}
 		case *ast.GenericForStmt:
-			if result, returned = t.forKeys(s); returned {
+			if result, returned = t.forKeys(stmt); returned {
 				return result, true
 			}
 		case *ast.ReturnStmt:
-			if len(s.Exprs) != 1 {
+			if len(stmt.Exprs) != 1 {
 				return t.giveUp(), true
 			}
-			return t.eval(s.Exprs[0]), true
+			return t.eval(stmt.Exprs[0]), true
 		default:
 			return t.giveUp(), true
 		}
@@ -156,42 +158,43 @@ func (t *trace) declare(name string, v any) bool {
 	return true
 }
 
-func (t *trace) assign(s *ast.AssignStmt) bool {
-	if len(s.Lhs) != 1 || len(s.Rhs) != 1 {
+func (t *trace) assign(stmt *ast.AssignStmt) bool {
+	if len(stmt.Lhs) != 1 || len(stmt.Rhs) != 1 {
 		return false
 	}
-	name, ok := s.Lhs[0].(*ast.IdentExpr)
+	name, ok := stmt.Lhs[0].(*ast.IdentExpr)
 	if !ok {
 		return false
 	}
+
 	if _, ok = t.locals[name.Value]; ok {
-		t.locals[name.Value] = t.eval(s.Rhs[0])
+		t.locals[name.Value] = t.eval(stmt.Rhs[0])
 	}
 	return ok
 }
 
 // forKeys executes "for i, key in ipairs(KEYS)" for the only key.
-func (t *trace) forKeys(s *ast.GenericForStmt) (result any, returned bool) {
-	if !iteratesKeys(s) || !t.declare(s.Names[0], int64(1)) || !t.declare(s.Names[1], keyName{}) {
+func (t *trace) forKeys(stmt *ast.GenericForStmt) (result any, returned bool) {
+	if !iteratesKeys(stmt) || !t.declare(stmt.Names[0], int64(1)) || !t.declare(stmt.Names[1], keyName{}) {
 		return t.giveUp(), true
 	}
-	defer delete(t.locals, s.Names[0])
-	defer delete(t.locals, s.Names[1])
-	return t.run(s.Stmts)
+	defer delete(t.locals, stmt.Names[0])
+	defer delete(t.locals, stmt.Names[1])
+	return t.run(stmt.Stmts)
 }
 
-// iteratesKeys reports whether s is "for i, key in ipairs(KEYS)", with any names.
-func iteratesKeys(s *ast.GenericForStmt) bool {
-	if len(s.Exprs) != 1 || len(s.Names) != 2 {
+// iteratesKeys reports whether stmt is "for i, key in ipairs(KEYS)", with any names.
+func iteratesKeys(stmt *ast.GenericForStmt) bool {
+	if len(stmt.Exprs) != 1 || len(stmt.Names) != 2 {
 		return false
 	}
-	f, ok := s.Exprs[0].(*ast.FuncCallExpr)
-	return ok && !f.AdjustRet && len(f.Args) == 1 && isIdent(f.Func, "ipairs") && isIdent(f.Args[0], "KEYS")
+	call, ok := stmt.Exprs[0].(*ast.FuncCallExpr)
+	return ok && !call.AdjustRet && len(call.Args) == 1 && isIdent(call.Func, "ipairs") && isIdent(call.Args[0], "KEYS")
 }
 
-func isIdent(e ast.Expr, name string) bool {
-	i, ok := e.(*ast.IdentExpr)
-	return ok && i.Value == name
+func isIdent(expr ast.Expr, name string) bool {
+	ident, ok := expr.(*ast.IdentExpr)
+	return ok && ident.Value == name
 }
 
 func isTruthy(v any) bool { return v != nil && v != false }
@@ -204,8 +207,8 @@ func (t *trace) exactInt(n int64) any {
 	return n
 }
 
-func (t *trace) eval(e ast.Expr) any {
-	switch e := e.(type) {
+func (t *trace) eval(expr ast.Expr) any {
+	switch expr := expr.(type) {
 	case *ast.NilExpr:
 		return nil
 	case *ast.TrueExpr:
@@ -213,59 +216,59 @@ func (t *trace) eval(e ast.Expr) any {
 	case *ast.FalseExpr:
 		return false
 	case *ast.StringExpr:
-		return e.Value
+		return expr.Value
 	case *ast.NumberExpr:
-		if n, err := strconv.ParseInt(e.Value, 10, 64); err == nil {
+		if n, err := strconv.ParseInt(expr.Value, 10, 64); err == nil {
 			return t.exactInt(n)
 		}
 	case *ast.UnaryMinusOpExpr:
-		if n, ok := t.eval(e.Expr).(int64); ok {
+		if n, ok := t.eval(expr.Expr).(int64); ok {
 			return -n
 		}
 	case *ast.UnaryNotOpExpr:
-		return !isTruthy(t.eval(e.Expr))
+		return !isTruthy(t.eval(expr.Expr))
 	case *ast.UnaryLenOpExpr:
-		if isIdent(e.Expr, "KEYS") {
+		if isIdent(expr.Expr, "KEYS") {
 			return int64(1)
 		}
 	case *ast.IdentExpr:
-		if v, ok := t.locals[e.Value]; ok {
+		if v, ok := t.locals[expr.Value]; ok {
 			return v
 		}
 	case *ast.ArithmeticOpExpr:
-		a, ok := t.eval(e.Lhs).(int64)
-		b, ok2 := t.eval(e.Rhs).(int64)
-		if ok && ok2 && e.Operator == "+" {
-			return t.exactInt(a + b)
+		left, leftOK := t.eval(expr.Lhs).(int64)
+		right, rightOK := t.eval(expr.Rhs).(int64)
+		if leftOK && rightOK && expr.Operator == "+" {
+			return t.exactInt(left + right)
 		}
 	case *ast.LogicalOpExpr:
-		a := t.eval(e.Lhs)
-		if isTruthy(a) == (e.Operator == "or") {
-			return a
+		left := t.eval(expr.Lhs)
+		if isTruthy(left) == (expr.Operator == "or") {
+			return left
 		}
-		return t.eval(e.Rhs)
+		return t.eval(expr.Rhs)
 	case *ast.RelationalOpExpr:
-		a, b := t.eval(e.Lhs), t.eval(e.Rhs)
-		if (e.Operator == "==" || e.Operator == "~=") && isDecidable(a, b) && isDecidable(b, a) {
-			return (a == b) == (e.Operator == "==")
+		left, right := t.eval(expr.Lhs), t.eval(expr.Rhs)
+		if (expr.Operator == "==" || expr.Operator == "~=") && isDecidable(left, right) && isDecidable(right, left) {
+			return (left == right) == (expr.Operator == "==")
 		}
 	case *ast.AttrGetExpr:
-		return t.element(e)
+		return t.element(expr)
 	case *ast.FuncCallExpr:
-		return t.call(e)
+		return t.call(expr)
 	}
 	return t.giveUp()
 }
 
-// element evaluates KEYS[1] or ARGV[n].
-func (t *trace) element(e *ast.AttrGetExpr) any {
-	n, ok := t.eval(e.Key).(int64)
+// element evaluates KEYS[1] or ARGV[index].
+func (t *trace) element(expr *ast.AttrGetExpr) any {
+	index, ok := t.eval(expr.Key).(int64)
 	switch {
-	case ok && n == 1 && isIdent(e.Object, "KEYS"):
+	case ok && index == 1 && isIdent(expr.Object, "KEYS"):
 		return keyName{}
-	case ok && n > 0 && isIdent(e.Object, "ARGV"):
-		t.script.NumArgs = max(t.script.NumArgs, int(n))
-		return argument(n)
+	case ok && index > 0 && isIdent(expr.Object, "ARGV"):
+		t.script.NumArgs = max(t.script.NumArgs, int(index))
+		return argument(index)
 	}
 	return t.giveUp()
 }
@@ -297,16 +300,17 @@ func isString(v any) bool {
 var expireUnits = map[string]string{"EXPIRE": "EX", "PEXPIRE": "PX", "EXPIREAT": "EXAT", "PEXPIREAT": "PXAT"}
 
 // call evaluates redis.call or redis.pcall on the key.
-func (t *trace) call(e *ast.FuncCallExpr) any {
-	f, ok := e.Func.(*ast.AttrGetExpr)
-	if !ok || e.Receiver != nil || !isIdent(f.Object, "redis") || len(e.Args) < 2 {
+func (t *trace) call(expr *ast.FuncCallExpr) any {
+	member, ok := expr.Func.(*ast.AttrGetExpr)
+	if !ok || expr.Receiver != nil || !isIdent(member.Object, "redis") || len(expr.Args) < 2 {
 		return t.giveUp()
 	}
-	if name := t.eval(f.Key); name != "call" && name != "pcall" {
+	if name := t.eval(member.Key); name != "call" && name != "pcall" {
 		return t.giveUp()
 	}
-	args := make([]any, len(e.Args))
-	for i, arg := range e.Args {
+
+	args := make([]any, len(expr.Args))
+	for i, arg := range expr.Args {
 		args[i] = t.eval(arg)
 		if word, ok := args[i].(string); ok {
 			args[i] = strings.ToUpper(word)
@@ -316,6 +320,7 @@ func (t *trace) call(e *ast.FuncCallExpr) any {
 	if args[1] != (keyName{}) {
 		return t.giveUp()
 	}
+
 	switch args = args[2:]; {
 	case name == "GET" && len(args) == 0:
 		return [...]any{Absent: false, Different: otherValue{}, Matching: argument(1)}[t.state]
@@ -324,13 +329,13 @@ func (t *trace) call(e *ast.FuncCallExpr) any {
 	case t.wrote: // one write at most
 	case name == "SET":
 		return t.set(args)
-	case t.state != Matching:
+	case t.state != Matching: // the writes below are recognised only for a matching key
 	case (name == "DEL" || name == "UNLINK") && len(args) == 0:
 		t.wrote, t.state, t.script.Release = true, Absent, true
 		return int64(1)
 	case expireUnits[name] != "" && len(args) == 1:
-		if n, ok := args[0].(argument); ok {
-			t.wrote, t.script.Renew = true, TTLArg{int(n), expireUnits[name]}
+		if ttlIndex, ok := args[0].(argument); ok {
+			t.wrote, t.script.Renew = true, TTLArg{int(ttlIndex), expireUnits[name]}
 			return int64(1)
 		}
 	}
@@ -339,26 +344,28 @@ func (t *trace) call(e *ast.FuncCallExpr) any {
 
 // set evaluates SET with the value ARGV[1], a TTL from ARGV, and optionally NX.
 func (t *trace) set(args []any) any {
-	nx := len(args) == 4
+	hasNX := len(args) == 4
 	switch {
-	case nx && args[1] == "NX":
+	case hasNX && args[1] == "NX":
 		args = []any{args[0], args[2], args[3]}
-	case nx && args[3] != "NX", !nx && len(args) != 3:
+	case hasNX && args[3] != "NX", !hasNX && len(args) != 3:
 		return t.giveUp()
 	}
+
 	unit, _ := args[1].(string)
-	n, ok := args[2].(argument)
-	ttl := TTLArg{int(n), unit}
+	ttlIndex, ok := args[2].(argument)
+	ttl := TTLArg{int(ttlIndex), unit}
 	if args[0] != argument(1) || !ok || !slices.Contains([]string{"EX", "PX", "EXAT", "PXAT"}, unit) {
 		return t.giveUp()
 	}
+
 	switch {
 	case t.state == Absent:
 		t.wrote, t.state, t.script.Acquire = true, Matching, ttl
 		return OK{}
-	case nx && ttl == t.script.Acquire: // another TTL could be invalid, which raises an error
+	case hasNX && ttl == t.script.Acquire: // another TTL could be invalid, which raises an error
 		return false
-	case !nx && t.state == Matching:
+	case !hasNX && t.state == Matching:
 		t.wrote, t.script.Renew = true, ttl
 		return OK{}
 	}
