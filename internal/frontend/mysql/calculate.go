@@ -54,7 +54,8 @@ func calculateExactly(op string, a, b value) (value, error) {
 	scale := xScale + yScale
 	if op != "*" {
 		scale = max(xScale, yScale)
-		x, y = scaleUp(x, scale-xScale), scaleUp(y, scale-yScale)
+		x = scaleUp(x, scale-xScale)
+		y = scaleUp(y, scale-yScale)
 	}
 	n := new(big.Int)
 	switch op {
@@ -137,7 +138,9 @@ func compare(a, b value) (int, error) {
 		}
 	}
 
-	switch aReal, bReal := a.real(), b.real(); {
+	aReal := a.real()
+	bReal := b.real()
+	switch {
 	case aReal < bReal:
 		return -1, nil
 	case aReal > bReal:

@@ -31,14 +31,18 @@ func (p *parser) cast(operand expression) (expression, error) {
 	switch name := strings.ToUpper(typeName.text); {
 	case name == "SIGNED" || name == "UNSIGNED":
 		_ = p.word("INTEGER", "INT")
-		kind, convert = integer, toInteger
+		kind = integer
+		convert = toInteger
 		if name == "UNSIGNED" {
-			kind, convert = unsigned, toUnsigned
+			kind = unsigned
+			convert = toUnsigned
 		}
 	case name == "DECIMAL":
-		kind, convert = decimal, toDecimal(sizes)
+		kind = decimal
+		convert = toDecimal(sizes)
 	case name == "DOUBLE":
-		kind, convert = real, func(args []value) (value, error) {
+		kind = real
+		convert = func(args []value) (value, error) {
 			if args[0].signAmbiguous() {
 				return args[0], errAmbiguous
 			}
@@ -52,7 +56,8 @@ func (p *parser) cast(operand expression) (expression, error) {
 			}
 		}
 	case name == "BINARY" && len(sizes) == 0:
-		kind, convert = octets, asBytes
+		kind = octets
+		convert = asBytes
 	default:
 		return operand, unsupported("the type " + quote(typeName.text))
 	}
@@ -188,7 +193,8 @@ func toUnsigned(args []value) (value, error) {
 
 // toDecimal returns a conversion that rounds to a type such as DECIMAL(10, 2).
 func toDecimal(sizes []int) func(args []value) (value, error) {
-	digits, scale := 10, 0
+	digits := 10
+	scale := 0
 	if len(sizes) > 0 {
 		digits = sizes[0]
 	}
@@ -202,8 +208,8 @@ func toDecimal(sizes []int) func(args []value) (value, error) {
 			number, _, _ = parseNumber(strings.TrimPrefix(number.String(), "-"))
 		}
 		n, oldScale, exact := number.exact()
-		if !exact || number.signAmbiguous() ||
-			len(sizes) > 2 || digits > maxDigits || scale > min(digits, maxScale) {
+		invalidSize := len(sizes) > 2 || digits > maxDigits || scale > min(digits, maxScale)
+		if !exact || number.signAmbiguous() || invalidSize {
 			return value{}, unsupported("casting this value to a DECIMAL of this size")
 		}
 		if number.kind != args[0].kind && strings.HasPrefix(args[0].String(), "-") {

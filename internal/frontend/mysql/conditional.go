@@ -10,7 +10,10 @@ func oneOf(alternatives []expression, choose func(c *client) (value, error)) exp
 			return chosen, err
 		}
 
-		compatible, anyText, anyAmbiguous, mixedKinds := true, false, false, false
+		compatible := true
+		anyText := false
+		anyAmbiguous := false
+		mixedKinds := false
 		for _, alternative := range alternatives {
 			otherKind := alternative.kind
 			if otherKind == null && alternative.pure {

@@ -37,7 +37,8 @@ func (c *client) deadlineOf(stmt *statement) time.Time {
 		if millis.kind == null {
 			millis = c.systemValue("max_execution_time")
 		}
-		if selectLimit := time.Duration(millis.real()) * time.Millisecond; selectLimit > 0 && (timeLimit == 0 || selectLimit < timeLimit) {
+		selectLimit := time.Duration(millis.real()) * time.Millisecond
+		if selectLimit > 0 && (timeLimit == 0 || selectLimit < timeLimit) {
 			timeLimit = selectLimit
 		}
 	}

@@ -92,9 +92,11 @@ func (l *lexer) skip() {
 				l.skipPast(rest, "*/")
 				continue
 			}
-			l.at, l.executed = l.at+len(executable[0]), true
+			l.at += len(executable[0])
+			l.executed = true
 		case l.executed && strings.HasPrefix(rest, "*/"):
-			l.at, l.executed = l.at+2, false
+			l.at += 2
+			l.executed = false
 		case strings.HasPrefix(rest, "/*"):
 			l.skipPast(rest, "*/")
 		case isLineComment:
@@ -129,14 +131,17 @@ func (l *lexer) next() (token, error) {
 	var err error
 	switch c := rest[0]; {
 	case c == '`' || c == '"' && l.dialect.ansiQuotes:
-		tok.kind, tok.quoted = wordToken, true
+		tok.kind = wordToken
+		tok.quoted = true
 		tok.text, err = l.quoted(c, true)
 	case c == '\'' || c == '"':
-		tok.kind, tok.stringKind = stringToken, text
+		tok.kind = stringToken
+		tok.stringKind = text
 		tok.text, err = l.quoted(c, false)
 	case strings.HasPrefix(rest, "@@"):
 		l.at += 2
-		tok.kind, tok.text = systemToken, l.word(".")
+		tok.kind = systemToken
+		tok.text = l.word(".")
 	case c == '@':
 		l.at++
 		tok.kind = variableToken
@@ -151,11 +156,13 @@ func (l *lexer) next() (token, error) {
 	case c >= '0' && c <= '9' || c == '.' && len(rest) > 1 && rest[1] >= '0' && rest[1] <= '9':
 		tok, err = l.intValue()
 	case letter(rest):
-		tok.kind, tok.text = wordToken, l.word("")
+		tok.kind = wordToken
+		tok.text = l.word("")
 		err = l.prefixedString(&tok)
 	default:
 		_, size := utf8.DecodeRuneInString(rest)
-		tok.kind, tok.text = symbolToken, rest[:size]
+		tok.kind = symbolToken
+		tok.text = rest[:size]
 		for _, symbol := range symbols {
 			if strings.HasPrefix(rest, symbol) {
 				tok.text = symbol
@@ -187,7 +194,8 @@ func (l *lexer) word(more string) string {
 // prefixedString turns the word tok into a string token if it is the prefix of a string literal: a
 // character set introducer such as _utf8mb4, or N, X or B.
 func (l *lexer) prefixedString(tok *token) (err error) {
-	prefix, start := strings.ToLower(tok.text), l.at
+	prefix := strings.ToLower(tok.text)
+	start := l.at
 	if prefix[0] == '_' {
 		l.skip()
 	}
@@ -202,7 +210,8 @@ func (l *lexer) prefixedString(tok *token) (err error) {
 		return nil // two tokens, as in SELECT'a'
 	}
 
-	tok.kind, tok.stringKind = stringToken, text
+	tok.kind = stringToken
+	tok.stringKind = text
 	if tok.text, err = l.quoted(rest[0], false); err != nil {
 		return err
 	}
@@ -225,7 +234,8 @@ func (l *lexer) prefixedString(tok *token) (err error) {
 
 // digits decodes a hexadecimal (base "x") or bit (base "b") literal.
 func (t *token) digits(s, base string) error {
-	t.kind, t.stringKind = stringToken, octets
+	t.kind = stringToken
+	t.stringKind = octets
 	if base == "b" {
 		n, ok := new(big.Int).SetString("0"+s, 2)
 		if !ok || len(s) > maxText {
@@ -255,8 +265,9 @@ func (l *lexer) intValue() (token, error) {
 	}
 
 	tok.text = l.word(".")
-	if last := tok.text[len(tok.text)-1]; (last == 'e' || last == 'E') &&
-		l.at < len(l.s) && (l.s[l.at] == '-' || l.s[l.at] == '+') {
+	last := tok.text[len(tok.text)-1]
+	exponentFollows := last == 'e' || last == 'E'
+	if exponentFollows && l.at < len(l.s) && (l.s[l.at] == '-' || l.s[l.at] == '+') {
 		l.at++
 		l.word("")
 		tok.text = l.s[tok.start:l.at]

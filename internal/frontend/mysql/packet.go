@@ -38,7 +38,8 @@ func (c *client) flush() error {
 	}
 
 	_, err := c.conn.Write(c.out)
-	if c.out = c.out[:0]; cap(c.out) > 64<<10 {
+	c.out = c.out[:0]
+	if cap(c.out) > 64<<10 {
 		c.out = nil
 	}
 	return err

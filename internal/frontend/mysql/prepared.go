@@ -81,7 +81,9 @@ func (c *client) execute(payload []byte) error {
 			c.sendResult(res, true)
 			return
 		}
-		stmt.cursor, stmt.left, stmt.held = res, res.rows, res.size()
+		stmt.cursor = res
+		stmt.left = res.rows
+		stmt.held = res.size()
 		c.resultBytes += stmt.held
 		c.sendColumns(res, statusCursor)
 	})
@@ -94,13 +96,16 @@ func (c *client) fetch(id, limit uint32) error {
 		return newError(1421, "HY000", "The statement (%d) has no open cursor.", id)
 	}
 
-	status, numRows := uint16(statusLastRow), len(stmt.left)
+	status := uint16(statusLastRow)
+	numRows := len(stmt.left)
 	if uint64(limit) <= uint64(numRows) {
-		status, numRows = statusCursor, int(limit)
+		status = statusCursor
+		numRows = int(limit)
 	}
 
 	c.sendRows(stmt.cursor, stmt.left[:numRows], true)
-	if stmt.left = stmt.left[numRows:]; len(stmt.left) == 0 {
+	stmt.left = stmt.left[numRows:]
+	if len(stmt.left) == 0 {
 		c.dropRows(stmt)
 	}
 	c.sendEOF(status)
@@ -119,7 +124,9 @@ func (c *client) closePrepared(id uint32) {
 func (c *client) dropRows(stmt *prepared) {
 	if stmt.cursor != nil {
 		c.resultBytes -= stmt.held
-		stmt.cursor, stmt.left, stmt.held = &result{}, nil, 0
+		stmt.cursor = &result{}
+		stmt.left = nil
+		stmt.held = 0
 	}
 }
 

@@ -28,7 +28,8 @@ const (
 	latin1Swedish = 8
 	binaryCharset = 63
 
-	flagUnsigned, flagBinary = 0x20, 0x80
+	flagUnsigned = 0x20
+	flagBinary   = 0x80
 )
 
 func (r *result) kindOf(i int) kind {
@@ -55,23 +56,38 @@ func (c *client) sendColumn(name string, columnKind kind) {
 		payload = appendString(payload, c.results.encode(s))
 	}
 
-	charset, length, typ, flags, decimals := uint16(binaryCharset), uint32(21), byte(typeLongLong), uint16(flagBinary), byte(0)
+	charset := uint16(binaryCharset)
+	length := uint32(21)
+	typ := byte(typeLongLong)
+	flags := uint16(flagBinary)
+	decimals := byte(0)
 	switch columnKind {
 	case text, date:
-		charset, length, typ, flags, decimals = utf8mb4, maxText, typeVarString, 0, 31
+		charset = utf8mb4
+		length = maxText
+		typ = typeVarString
+		flags = 0
+		decimals = 31
 		if c.results == latin1 {
 			charset = latin1Swedish
 		}
 	case octets:
-		length, typ, decimals = maxText, typeVarString, 31
+		length = maxText
+		typ = typeVarString
+		decimals = 31
 	case unsigned:
 		flags |= flagUnsigned
 	case real:
-		length, typ, decimals = 22, typeDouble, 31
+		length = 22
+		typ = typeDouble
+		decimals = 31
 	case decimal:
-		length, typ, decimals = 40, typeNewDecimal, 10
+		length = 40
+		typ = typeNewDecimal
+		decimals = 10
 	case null:
-		length, typ = 0, typeNull
+		length = 0
+		typ = typeNull
 	}
 
 	payload = append(payload, 12) // the length of the remaining fields

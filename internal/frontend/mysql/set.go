@@ -50,7 +50,8 @@ func (p *parser) set() (*statement, error) {
 			return nil, err
 		}
 		for _, assign := range parsed {
-			assignments, expressions = append(assignments, assign), append(expressions, assign.to)
+			assignments = append(assignments, assign)
+			expressions = append(expressions, assign.to)
 		}
 		if p.symbol(",") == "" {
 			break
@@ -64,7 +65,8 @@ func (p *parser) set() (*statement, error) {
 		}
 
 		before := c.state
-		before.variables, before.system = maps.Clone(c.variables), maps.Clone(c.system)
+		before.variables = maps.Clone(c.variables)
+		before.system = maps.Clone(c.system)
 		for i, assign := range assignments {
 			if err := assign.set(c, values[i]); err != nil {
 				c.state = before
@@ -116,8 +118,9 @@ func (p *parser) setting() ([]assignment, error) {
 // settingValue parses an expression, or a bare word such as ON, which is taken as a string.
 func (p *parser) settingValue(name string) (expression, error) {
 	tok := p.peek()
-	if after := p.tokens[min(p.at+1, len(p.tokens)-1)]; tok.kind == wordToken &&
-		(after.kind == endToken || after.text == "," || after.text == ";" || after.text == "COLLATE") {
+	after := p.tokens[min(p.at+1, len(p.tokens)-1)]
+	standsAlone := after.kind == endToken || after.text == "," || after.text == ";" || after.text == "COLLATE"
+	if tok.kind == wordToken && standsAlone {
 		p.next()
 		switch strings.ToUpper(tok.text) {
 		case "DEFAULT":

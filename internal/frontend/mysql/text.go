@@ -68,7 +68,8 @@ func substring(args []value) (value, error) {
 	runes := []rune(s)
 	total := int64(len(runes))
 
-	from, length := args[1].toInt(), total
+	from := args[1].toInt()
+	length := total
 	if len(args) > 2 {
 		length = args[2].toInt()
 	}

@@ -69,7 +69,8 @@ func systemVariable(name string) (expression, error) {
 	name = strings.ToLower(name)
 	global := false
 	if scope, rest, ok := strings.Cut(name, "."); ok && (scope == "session" || scope == "global" || scope == "local") {
-		name, global = rest, scope == "global"
+		name = rest
+		global = scope == "global"
 	}
 
 	defaultValue, ok := systemVariables[name]
@@ -99,12 +100,15 @@ func (c *client) systemValue(name string) value {
 // like reports whether s matches a LIKE pattern. It backtracks only to the most recent %, so it
 // cannot take exponential time.
 func like(s, pattern string) bool {
-	patternAt, textAt := 0, 0
-	percent, matchEnd := -1, 0 // position of the most recent %, and the end of its match in s
+	patternAt := 0
+	textAt := 0
+	percent := -1 // position of the most recent %
+	matchEnd := 0 // the end of its match in s
 
 	for textAt < len(s) {
 		if patternAt < len(pattern) && pattern[patternAt] == '%' {
-			percent, matchEnd = patternAt, textAt
+			percent = patternAt
+			matchEnd = textAt
 			patternAt++
 			continue
 		}
@@ -118,7 +122,8 @@ func like(s, pattern string) bool {
 			return false
 		}
 		matchEnd++
-		patternAt, textAt = percent+1, matchEnd
+		patternAt = percent + 1
+		textAt = matchEnd
 	}
 	return strings.Trim(pattern[patternAt:], "%") == ""
 }
