@@ -94,7 +94,8 @@ func (c *compiler) fail(line int, format string, args ...any) {
 
 // enter descends into a node, unless it is nested too deeply. In either case, leave must follow.
 func (c *compiler) enter(line int) bool {
-	if c.nesting++; c.nesting > maxNesting {
+	c.nesting++
+	if c.nesting > maxNesting {
 		c.fail(line, "expressions and blocks are nested more than %d levels deep", maxNesting)
 	}
 	return c.err == nil
@@ -104,7 +105,8 @@ func (c *compiler) leave() { c.nesting-- }
 
 // declare brings variables into scope, and returns the slot of the first.
 func (c *compiler) declare(names ...string) int {
-	if c.scope = append(c.scope, names...); len(c.scope) > maxLocals {
+	c.scope = append(c.scope, names...)
+	if len(c.scope) > maxLocals {
 		c.fail(0, "more than %d local variables are in scope", maxLocals)
 	}
 	c.current.slots = max(c.current.slots, len(c.scope))
@@ -125,12 +127,15 @@ func (c *compiler) slotOf(name string) int {
 }
 
 func (c *compiler) function(parameters []string, variadic bool, body []ast.Stmt) *prototype {
-	outer, outerLoops := c.current, c.loops
+	outer := c.current
+	outerLoops := c.loops
 	proto := &prototype{inherited: len(c.scope), parameters: len(parameters), variadic: variadic}
-	c.current, c.loops = proto, 0
+	c.current = proto
+	c.loops = 0
 
 	defer c.endScope(c.declare(parameters...))
 	proto.body = c.block(body)
-	c.current, c.loops = outer, outerLoops
+	c.current = outer
+	c.loops = outerLoops
 	return proto
 }

@@ -53,7 +53,9 @@ func (c *compiler) expression(expr ast.Expr) expression {
 	case *ast.UnaryLenOpExpr:
 		return c.unary(expr.Expr, lengthOf)
 	case *ast.LogicalOpExpr:
-		left, right, decisive := c.expression(expr.Lhs), c.expression(expr.Rhs), expr.Operator == "or"
+		left := c.expression(expr.Lhs)
+		right := c.expression(expr.Rhs)
+		decisive := expr.Operator == "or"
 		return func(f *frame) Value {
 			f.spend(1)
 			if v := left(f); isTrue(v) == decisive {
@@ -92,7 +94,8 @@ func lengthOf(s *State, v Value) Value {
 }
 
 func (c *compiler) unary(expr ast.Expr, op func(*State, Value) Value) expression {
-	operand, line := c.expression(expr), expr.Line()
+	operand := c.expression(expr)
+	line := expr.Line()
 	return func(f *frame) Value {
 		v := operand(f)
 		f.at(line)
@@ -101,12 +104,15 @@ func (c *compiler) unary(expr ast.Expr, op func(*State, Value) Value) expression
 }
 
 func (c *compiler) binary(expr, lhs, rhs ast.Expr, op func(s *State, a, b Value) Value) expression {
-	left, right, line := c.expression(lhs), c.expression(rhs), expr.Line()
+	left := c.expression(lhs)
+	right := c.expression(rhs)
+	line := expr.Line()
 	_, copies := expr.(*ast.StringConcatOpExpr)
 	readLate := !copies && c.isReadLate(lhs)
 
 	return func(f *frame) Value {
-		a, b := left(f), right(f)
+		a := left(f)
+		b := right(f)
 		if readLate {
 			a = left(f)
 		}
@@ -127,7 +133,8 @@ func (c *compiler) variable(expr *ast.IdentExpr) expression {
 		return func(f *frame) Value { return *f.cells[slot] }
 	}
 
-	name, line := expr.Value, expr.Line()
+	name := expr.Value
+	line := expr.Line()
 	return func(f *frame) Value {
 		f.line = line
 		return f.global(name)
@@ -145,11 +152,14 @@ func (c *compiler) closure(parameters []string, expr *ast.FunctionExpr) expressi
 
 // constructor compiles {...}. As in Lua, a positional element overrides a field with its index.
 func (c *compiler) constructor(expr *ast.TableExpr) expression {
-	keys, values, line := make([]expression, len(expr.Fields)), make([]list, len(expr.Fields)), expr.Line()
+	keys := make([]expression, len(expr.Fields))
+	values := make([]list, len(expr.Fields))
+	line := expr.Line()
 	readLate := make([]bool, len(expr.Fields))
 	for i, field := range expr.Fields {
 		if field.Key != nil {
-			keys[i], readLate[i] = c.expression(field.Key), c.isReadLate(field.Key)
+			keys[i] = c.expression(field.Key)
+			readLate[i] = c.isReadLate(field.Key)
 		}
 		values[i] = c.values([]ast.Expr{field.Value}, field.Key == nil && i == len(expr.Fields)-1)
 	}
@@ -164,7 +174,8 @@ func (c *compiler) constructor(expr *ast.TableExpr) expression {
 				continue
 			}
 
-			keyValue, value := key(f), values[i](f)[0]
+			keyValue := key(f)
+			value := values[i](f)[0]
 			if readLate[i] {
 				keyValue = key(f)
 			}
@@ -192,7 +203,9 @@ func isMultiple(expr ast.Expr) bool {
 func (c *compiler) values(exprs []ast.Expr, expand bool) list {
 	var rest list
 	if last := len(exprs) - 1; expand && last >= 0 && isMultiple(exprs[last]) {
-		if rest, exprs = c.multiple(exprs[last]), exprs[:last]; last == 0 {
+		rest = c.multiple(exprs[last])
+		exprs = exprs[:last]
+		if last == 0 {
 			return rest
 		}
 	}
@@ -238,13 +251,15 @@ func (c *compiler) multiple(expr ast.Expr) list {
 	if call.Receiver == nil {
 		function := c.expression(call.Func)
 		return func(f *frame) []Value {
-			callee, args := function(f), arguments(f)
+			callee := function(f)
+			args := arguments(f)
 			f.line = line
 			return f.call(callee, args...)
 		}
 	}
 
-	receiver, method := c.expression(call.Receiver), Value(call.Method)
+	receiver := c.expression(call.Receiver)
+	method := Value(call.Method)
 	return func(f *frame) []Value {
 		self := receiver(f)
 		f.line = line

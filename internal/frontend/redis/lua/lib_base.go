@@ -78,7 +78,8 @@ func assert(s *State, args Args) []Value {
 
 // raise implements error(value, level).
 func raise(s *State, args Args) []Value {
-	v, level := args.At(1), s.optionalInt(args, 2, 1)
+	v := args.At(1)
+	level := s.optionalInt(args, 2, 1)
 	if text, ok := toString(v); ok && level > 0 && level <= len(s.callers) {
 		v = s.concat(position(s.callers[len(s.callers)-level]), text)
 	}
@@ -118,7 +119,8 @@ func xpcall(s *State, args Args) []Value {
 	results := s.try(args.At(1))
 	if results[0] == false {
 		handled := Args(s.try(handler, results[1]))
-		if results[1] = handled.At(2); handled.At(1) == false {
+		results[1] = handled.At(2)
+		if handled.At(1) == false {
 			results[1] = "error in error handling"
 		}
 	}
@@ -195,7 +197,8 @@ func setMetatable(s *State, args Args) []Value {
 		meta = s.tableArg(args, 2)
 	}
 
-	if s.requireWritable(table); metamethod(table, "__metatable") != nil {
+	s.requireWritable(table)
+	if metamethod(table, "__metatable") != nil {
 		s.Raisef("cannot change a protected metatable")
 	}
 	table.meta = meta

@@ -95,7 +95,8 @@ func random(s *State, args Args) []Value {
 		return []Value{fraction}
 	}
 
-	low, high := 1.0, float64(s.intArg(args, len(args)))
+	low := 1.0
+	high := float64(s.intArg(args, len(args)))
 	if len(args) > 1 {
 		low = float64(s.intArg(args, 1))
 	}

@@ -64,7 +64,8 @@ func absolute(text string, i int) int {
 }
 
 func substring(text string, from, to int) string {
-	from, to = max(1, absolute(text, from)), min(len(text), absolute(text, to))
+	from = max(1, absolute(text, from))
+	to = min(len(text), absolute(text, to))
 	if from > to {
 		return ""
 	}
@@ -74,7 +75,8 @@ func substring(text string, from, to int) string {
 func stringByte(s *State, args Args) (codes []Value) {
 	text := s.StringArg(args, 1)
 	from := absolute(text, s.optionalInt(args, 2, 1))
-	if text = substring(text, from, s.optionalInt(args, 3, from)); len(text) > maxResults {
+	text = substring(text, from, s.optionalInt(args, 3, from))
+	if len(text) > maxResults {
 		s.Raisef("string slice too long")
 	}
 
@@ -97,7 +99,8 @@ func stringChar(s *State, args Args) []Value {
 }
 
 func stringFind(s *State, args Args) []Value {
-	text, part := s.StringArg(args, 1), s.StringArg(args, 2)
+	text := s.StringArg(args, 1)
+	part := s.StringArg(args, 2)
 	from := max(0, min(absolute(text, s.optionalInt(args, 3, 1))-1, len(text)))
 	if !isTrue(args.At(4)) && strings.ContainsAny(part, "^$*+?.([%-") {
 		s.Abortf(noPatterns)
@@ -113,7 +116,8 @@ func stringFind(s *State, args Args) []Value {
 }
 
 func stringRep(s *State, args Args) []Value {
-	text, n := s.StringArg(args, 1), max(0, s.intArg(args, 2))
+	text := s.StringArg(args, 1)
+	n := max(0, s.intArg(args, 2))
 	s.reserve(int(min(int64(len(text))*int64(n), MaxString+1)))
 	return []Value{strings.Repeat(text, n)}
 }
@@ -176,7 +180,8 @@ func (s *State) formatArg(args Args, i int, flags, width, precision, verb string
 	case "c":
 		text = string([]byte{byte(s.intArg(args, i))})
 	case "s":
-		if text = s.StringArg(args, i); precision == "" && len(text) >= 100 {
+		text = s.StringArg(args, i)
+		if precision == "" && len(text) >= 100 {
 			return text // Lua bypasses printf, which would stop at a zero byte
 		}
 		if precision != "" {
@@ -192,7 +197,8 @@ func (s *State) formatArg(args Args, i int, flags, width, precision, verb string
 			return fmt.Sprintf("%"+flags+width+precision+verb, n)
 		}
 
-		if text = formatNumber(n); verb == "E" || verb == "G" {
+		text = formatNumber(n)
+		if verb == "E" || verb == "G" {
 			text = strings.ToUpper(text)
 		}
 		if !math.Signbit(n) {

@@ -22,7 +22,8 @@ func tableFunctions() map[string]Value {
 }
 
 func tableConcat(s *State, args Args) []Value {
-	table, separator := s.tableArg(args, 1), ""
+	table := s.tableArg(args, 1)
+	separator := ""
 	if args.At(2) != nil {
 		separator = s.StringArg(args, 2)
 	}
@@ -34,10 +35,12 @@ func tableConcat(s *State, args Args) []Value {
 		s.spend(1)
 		v := table.Get(float64(i))
 		text, ok := toString(v)
-		if s.RequireKnown(v); !ok {
+		s.RequireKnown(v)
+		if !ok {
 			s.Raisef("invalid value (%s) at index %d in table for 'concat'", typeName(v), i)
 		}
-		parts, size = append(parts, text), size+len(separator)+len(text)
+		parts = append(parts, text)
+		size += len(separator) + len(text)
 	}
 
 	s.reserve(max(0, size))
@@ -91,7 +94,8 @@ func tableSort(s *State, args Args) []Value {
 
 	sorted := slices.Clone(table.array[:s.length(table)]) // the comparison may change the table
 	sort.Slice(sorted, func(i, j int) bool {
-		if s.spend(1); args.At(2) == nil {
+		s.spend(1)
+		if args.At(2) == nil {
 			return s.less(sorted[i], sorted[j], false)
 		}
 		return isTrue(s.callForValue(args[1], sorted[i], sorted[j]))

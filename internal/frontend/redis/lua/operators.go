@@ -215,7 +215,8 @@ func (s *State) index(object, key Value) Value {
 
 	for range maxHandlers {
 		table := s.indexed(object)
-		v, handler := s.rawGet(table, key), metamethod(table, "__index")
+		v := s.rawGet(table, key)
+		handler := metamethod(table, "__index")
 		if v != nil || handler == nil {
 			return v
 		}

@@ -100,7 +100,8 @@ func position(line int) string {
 
 // spend deducts steps from the script's budget.
 func (s *State) spend(steps int) {
-	if s.steps -= steps; s.steps < 0 {
+	s.steps -= steps
+	if s.steps < 0 {
 		s.Abortf("script exceeded the limit of %d instructions", MaxSteps)
 	}
 }
@@ -143,7 +144,8 @@ func (s *State) call(callee Value, args ...Value) []Value {
 	line := s.line
 	s.callers = append(s.callers, line)
 	results := function.Call(s, args)
-	s.line, s.callers = line, s.callers[:len(s.callers)-1]
+	s.line = line
+	s.callers = s.callers[:len(s.callers)-1]
 
 	s.Charge(slotBytes * (len(args) + len(results)))
 	return results

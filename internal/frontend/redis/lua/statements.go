@@ -32,9 +32,11 @@ func (c *compiler) block(stmts []ast.Stmt) statement {
 }
 
 func (c *compiler) sequence(stmts []ast.Stmt) statement {
-	compiled, lines := make([]statement, len(stmts)), make([]int, len(stmts))
+	compiled := make([]statement, len(stmts))
+	lines := make([]int, len(stmts))
 	for i, stmt := range stmts {
-		compiled[i], lines[i] = c.statement(stmt), stmt.Line()
+		compiled[i] = c.statement(stmt)
+		lines[i] = stmt.Line()
 	}
 
 	return func(f *frame) flow {
@@ -81,7 +83,9 @@ func (c *compiler) statement(stmt ast.Stmt) statement {
 	case *ast.DoBlockStmt:
 		return c.block(stmt.Stmts)
 	case *ast.IfStmt:
-		condition, then, otherwise := c.expression(stmt.Condition), c.block(stmt.Then), c.block(stmt.Else)
+		condition := c.expression(stmt.Condition)
+		then := c.block(stmt.Then)
+		otherwise := c.block(stmt.Else)
 		return func(f *frame) flow {
 			if isTrue(condition(f)) {
 				return then(f)
@@ -127,7 +131,8 @@ func (c *compiler) local(stmt *ast.LocalAssignStmt) statement {
 	}
 
 	values := c.values(stmt.Exprs, true)
-	slot, numNames := c.declare(stmt.Names...), len(stmt.Names)
+	slot := c.declare(stmt.Names...)
+	numNames := len(stmt.Names)
 	return func(f *frame) flow {
 		f.bind(slot, numNames, values(f))
 		return proceed
@@ -136,7 +141,8 @@ func (c *compiler) local(stmt *ast.LocalAssignStmt) statement {
 
 // definition compiles "function name() ... end".
 func (c *compiler) definition(stmt *ast.FuncDefStmt) statement {
-	name, parameters := stmt.Name.Func, stmt.Func.ParList.Names
+	name := stmt.Name.Func
+	parameters := stmt.Func.ParList.Names
 	if name == nil {
 		name = &ast.AttrGetExpr{Object: stmt.Name.Receiver, Key: &ast.StringExpr{Value: stmt.Name.Method}}
 		parameters = append([]string{"self"}, parameters...)
@@ -189,7 +195,9 @@ func (c *compiler) assignment(lhs []ast.Expr, rhs list) statement {
 
 		values := Args(rhs(f))
 		for i := len(targets); i > 0; i-- {
-			switch dest, n := targets[i-1], len(operands); {
+			dest := targets[i-1]
+			n := len(operands)
+			switch {
 			case dest.object != nil:
 				if dest.lateObject {
 					operands[n-2] = dest.object(f)
@@ -251,7 +259,9 @@ func (c *compiler) numericFor(stmt *ast.NumberForStmt) statement {
 
 	return func(f *frame) flow {
 		args := control(f)
-		i, limit, step := f.NumberArg(args, 1), f.NumberArg(args, 2), f.NumberArg(args, 3)
+		i := f.NumberArg(args, 1)
+		limit := f.NumberArg(args, 2)
+		step := f.NumberArg(args, 3)
 		// Lua subtracts the step and adds it again, which can round.
 		for i = i - step + step; (step > 0 && i <= limit) || (step <= 0 && i >= limit); i += step {
 			f.cells[slot] = new(Value(i))
@@ -264,8 +274,10 @@ func (c *compiler) numericFor(stmt *ast.NumberForStmt) statement {
 }
 
 func (c *compiler) genericFor(stmt *ast.GenericForStmt) statement {
-	control, line := c.values(stmt.Exprs, true), stmt.Line()
-	slot, numNames := c.declare(stmt.Names...), len(stmt.Names)
+	control := c.values(stmt.Exprs, true)
+	line := stmt.Line()
+	slot := c.declare(stmt.Names...)
+	numNames := len(stmt.Names)
 	defer c.endScope(slot)
 	body := c.loopBody(stmt.Stmts)
 
@@ -274,7 +286,8 @@ func (c *compiler) genericFor(stmt *ast.GenericForStmt) statement {
 		for previous := args.At(3); ; {
 			f.line = line
 			values := Args(f.call(args.At(1), args.At(2), previous))
-			if previous = values.At(1); previous == nil {
+			previous = values.At(1)
+			if previous == nil {
 				return proceed
 			}
 

@@ -58,7 +58,8 @@ func NewLibrary(name string, members map[string]Value) *Table {
 		if function, ok := v.(func(*State, Args) []Value); ok {
 			v = &Function{function}
 		}
-		table.places[member], table.fields = i, append(table.fields, field{member, v})
+		table.places[member] = i
+		table.fields = append(table.fields, field{member, v})
 	}
 	return table
 }
@@ -89,11 +90,13 @@ func (t *Table) put(key, v Value) {
 		t.holes += count(v == nil) - count(t.array[i-1] == nil)
 		t.array[i-1] = v
 		for n := len(t.array); n > 0 && t.array[n-1] == nil; n-- {
-			t.array, t.holes = t.array[:n-1], t.holes-1
+			t.array = t.array[:n-1]
+			t.holes--
 		}
 	case i == len(t.array)+1 && v != nil:
 		for ; v != nil; v = t.Get(float64(len(t.array) + 1)) { // the following keys move too
-			if t.array = append(t.array, v); len(t.places) > 0 {
+			t.array = append(t.array, v)
+			if len(t.places) > 0 {
 				t.putField(float64(len(t.array)), nil)
 				delete(t.places, float64(len(t.array)))
 			}
@@ -113,7 +116,8 @@ func (t *Table) putField(key, v Value) {
 			t.places = make(map[Value]int)
 		}
 		place = len(t.fields)
-		t.places[key], t.fields = place, append(t.fields, field{key: key})
+		t.places[key] = place
+		t.fields = append(t.fields, field{key: key})
 	}
 
 	if arrayIndex(key) > 0 {
