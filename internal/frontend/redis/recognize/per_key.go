@@ -74,7 +74,8 @@ func PerKey(chunk []ast.Stmt) *PerKeyScript {
 	}
 
 	// The statements after the loop cannot see its variables.
-	analysis.index, analysis.key = "", ""
+	analysis.index = ""
+	analysis.key = ""
 	if !analysis.accumulates(chunk[1:], false) || (analysis.usesLength && analysis.leavesHoles) || analysis.size > maxPerKeySize {
 		return nil
 	}
@@ -119,19 +120,22 @@ func (a *perKeyAnalysis) loop(stmt ast.Stmt) bool {
 	var body []ast.Stmt
 	switch stmt := stmt.(type) {
 	case *ast.NumberForStmt:
-		if !isInt(stmt.Init, 1) || !isKeyCount(stmt.Limit) ||
-			(stmt.Step != nil && !isInt(stmt.Step, 1)) || !a.declare(stmt.Name) {
+		visitsAllKeys := isInt(stmt.Init, 1) && isKeyCount(stmt.Limit) && (stmt.Step == nil || isInt(stmt.Step, 1))
+		if !visitsAllKeys || !a.declare(stmt.Name) {
 			return false
 		}
-		a.index, body = stmt.Name, stmt.Stmts
+		a.index = stmt.Name
+		body = stmt.Stmts
 	case *ast.GenericForStmt:
 		if !iteratesKeys(stmt) || !a.declare(stmt.Names[0]) {
 			return false
 		}
-		if a.index = stmt.Names[0]; !a.declare(stmt.Names[1]) {
+		a.index = stmt.Names[0]
+		if !a.declare(stmt.Names[1]) {
 			return false
 		}
-		a.key, body = stmt.Names[1], stmt.Stmts
+		a.key = stmt.Names[1]
+		body = stmt.Stmts
 	}
 
 	if len(body) != 1 {
@@ -207,7 +211,8 @@ func (a *perKeyAnalysis) argument(expr ast.Expr) (ref ArgRef, ok bool) {
 		return ArgRef{perKey: true}, true
 	}
 	if sum, ok := offset.(*ast.ArithmeticOpExpr); ok && sum.Operator == "+" && isIdent(sum.Lhs, a.index) {
-		ref.perKey, offset = true, sum.Rhs
+		ref.perKey = true
+		offset = sum.Rhs
 	}
 	ref.offset, ok = intOf(offset)
 	return ref, ok

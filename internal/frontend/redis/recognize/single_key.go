@@ -65,7 +65,8 @@ func SingleKey(chunk []ast.Stmt) *SingleKeyScript {
 		if execution.failed || !ok {
 			return nil
 		}
-		script.Replies[state], wrote[state] = reply, execution.wrote
+		script.Replies[state] = reply
+		wrote[state] = execution.wrote
 	}
 
 	switch {
@@ -151,7 +152,9 @@ func (t *trace) run(block []ast.Stmt) (result any, returned bool) {
 // declare creates a local variable. It fails if that would shadow another variable or a global that
 // the analysis relies on.
 func (t *trace) declare(name string, v any) bool {
-	if _, shadows := t.locals[name]; shadows || name == "redis" || name == "KEYS" || name == "ARGV" || name == "ipairs" {
+	_, shadowsLocal := t.locals[name]
+	shadowsGlobal := name == "redis" || name == "KEYS" || name == "ARGV" || name == "ipairs"
+	if shadowsLocal || shadowsGlobal {
 		return false
 	}
 	t.locals[name] = v
@@ -248,7 +251,8 @@ func (t *trace) eval(expr ast.Expr) any {
 		}
 		return t.eval(expr.Rhs)
 	case *ast.RelationalOpExpr:
-		left, right := t.eval(expr.Lhs), t.eval(expr.Rhs)
+		left := t.eval(expr.Lhs)
+		right := t.eval(expr.Rhs)
 		if (expr.Operator == "==" || expr.Operator == "~=") && isDecidable(left, right) && isDecidable(right, left) {
 			return (left == right) == (expr.Operator == "==")
 		}
@@ -321,7 +325,8 @@ func (t *trace) call(expr *ast.FuncCallExpr) any {
 		return t.giveUp()
 	}
 
-	switch args = args[2:]; {
+	args = args[2:]
+	switch {
 	case name == "GET" && len(args) == 0:
 		return [...]any{Absent: false, Different: otherValue{}, Matching: argument(1)}[t.state]
 	case name == "EXISTS" && len(args) == 0:
@@ -331,11 +336,14 @@ func (t *trace) call(expr *ast.FuncCallExpr) any {
 		return t.set(args)
 	case t.state != Matching: // the writes below are recognised only for a matching key
 	case (name == "DEL" || name == "UNLINK") && len(args) == 0:
-		t.wrote, t.state, t.script.Release = true, Absent, true
+		t.wrote = true
+		t.state = Absent
+		t.script.Release = true
 		return int64(1)
 	case expireUnits[name] != "" && len(args) == 1:
 		if ttlIndex, ok := args[0].(argument); ok {
-			t.wrote, t.script.Renew = true, TTLArg{int(ttlIndex), expireUnits[name]}
+			t.wrote = true
+			t.script.Renew = TTLArg{int(ttlIndex), expireUnits[name]}
 			return int64(1)
 		}
 	}
@@ -361,12 +369,15 @@ func (t *trace) set(args []any) any {
 
 	switch {
 	case t.state == Absent:
-		t.wrote, t.state, t.script.Acquire = true, Matching, ttl
+		t.wrote = true
+		t.state = Matching
+		t.script.Acquire = ttl
 		return OK{}
 	case hasNX && ttl == t.script.Acquire: // another TTL could be invalid, which raises an error
 		return false
 	case !hasNX && t.state == Matching:
-		t.wrote, t.script.Renew = true, ttl
+		t.wrote = true
+		t.script.Renew = ttl
 		return OK{}
 	}
 	return t.giveUp()
