@@ -1,0 +1,117 @@
+package server_test
+
+import (
+	"context"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/server"
+	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
+)
+
+func withMaxTaskMemory(bytes uint64) servertest.Option {
+	return func(config *server.Config) { config.MaxTaskMemory = bytes }
+}
+
+// The memory limit belongs to the process, so this test must not run in parallel with others.
+func TestHeapNearTheMemoryLimitIsReportedButRejectsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, withMaxTaskMemory(10_000))
+		srv.AddToken("operator", "look:*")
+		srv.AddToken("team", "task:team-*")
+
+		runtime.GC()
+		live := srv.Metric("memory_live_bytes")
+		if live == 0 {
+			t.Fatal("the metrics report no live heap")
+		}
+		previous := debug.SetMemoryLimit(int64(live / 10))
+		defer debug.SetMemoryLimit(previous)
+
+		srv.OK("POST", "/v1/tasks/team-a", "", servertest.Bearer("team")...)
+		for caller, want := range map[string]bool{"operator": true, "team": false} {
+			body := srv.Want(200, "*", "GET", "/v1/findings", "", servertest.Bearer(caller)...).Body
+			if strings.Contains(body, `"kind":"near_memory_limit"`) != want {
+				t.Errorf("%s: got %s", caller, body)
+			}
+		}
+	})
+}
+
+func TestTaskMemoryLimitRejectsOnlyNewTasks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const oneRecord = 600 + 2 + locktable.KeyLen // with a name and an owner of one letter each
+		srv := servertest.Start(t, withMaxTaskMemory(oneRecord))
+		key := `"key":"` + servertest.Key(1) + `"`
+		claim := `{"owner":"o",` + key + `}`
+		srv.OK("POST", "/v1/tasks/a", claim)
+
+		for _, metric := range []string{"capacity_used", "capacity_limit"} {
+			if got := srv.Metric(metric, "task_memory_bytes"); got != oneRecord {
+				t.Errorf("%s is %v, want %d", metric, got, oneRecord)
+			}
+		}
+		if body := srv.Get("/v1/findings").Body; !strings.Contains(body, "100% of the limit on task memory") {
+			t.Errorf("the findings are %s", body)
+		}
+
+		srv.Problem(429, apierr.CodeTooManyTasks, "POST", "/v1/tasks/b", "")
+		srv.Problem(429, apierr.CodeTooManyTasks, "POST", "/v1/tasks/job", `{"every":3600}`)
+		if got := srv.Metric("refusals_total", "too_many_tasks"); got != 2 {
+			t.Errorf("%v rejections were counted, want 2", got)
+		}
+
+		srv.Acquire("lock")
+		srv.OK("POST", "/v1/tasks/a", claim)
+		srv.OK("POST", "/v1/tasks/a/complete", `{"result":"done",`+key+`}`)
+		srv.OK("DELETE", "/v1/tasks/a", "")
+		srv.OK("POST", "/v1/tasks/b", "")
+	})
+}
+
+// laggingBackend serves stale reads from a table of its own, and counts the linearizable reads.
+type laggingBackend struct {
+	server.Backend
+	stale *locktable.Table
+	reads atomic.Int32
+}
+
+func (b *laggingBackend) ReadStale(read func(*locktable.Table, uint64, time.Duration)) {
+	read(b.stale, 0, 0)
+}
+
+func (b *laggingBackend) Read(ctx context.Context, read func(*locktable.Table, locktable.Time)) error {
+	b.reads.Add(1)
+	return b.Backend.Read(ctx, read)
+}
+
+func TestOnlyAFullNodeConfirmsItsTaskMemoryWithARead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t, withMaxTaskMemory(1))
+		claim := `{"ttl":60,"key":"` + servertest.Key(1) + `"}`
+		srv.OK("POST", "/v1/tasks/a", claim)
+		follower := &laggingBackend{Backend: srv.Backend, stale: locktable.New(locktable.DefaultSettings())}
+		srv.UseBackend(follower)
+
+		srv.OK("POST", "/v1/tasks/a", claim)
+		if got := follower.reads.Load(); got != 0 {
+			t.Errorf("a claim below the limit took %d reads, want none", got)
+		}
+
+		// The follower is now full, and has still not applied the claim that the client retries.
+		fill := &command.Acquire{Name: "text", Key: servertest.Key(2), Ttl: int64(time.Minute)}
+		follower.stale.Apply(0, []*command.Command{command.FromAcquire(fill)})
+		srv.OK("POST", "/v1/tasks/a", claim)
+		if got := follower.reads.Load(); got != 1 {
+			t.Errorf("a claim at the limit took %d reads, want 1", got)
+		}
+	})
+}
