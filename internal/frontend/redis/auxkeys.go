@@ -41,11 +41,13 @@ func (n *auxKeys) read(name string) auxKey {
 func (n *auxKeys) pop(name string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	found := n.byName[name]
 	count, _ := strconv.Atoi(found.text)
 	if count < 1 || time.Until(found.until) <= 0 {
 		return false
 	}
+
 	if found.text = strconv.Itoa(count - 1); count == 1 {
 		delete(n.byName, name)
 	} else {
@@ -59,16 +61,19 @@ func (n *auxKeys) pop(name string) bool {
 func (n *auxKeys) write(name string, v value, version locktable.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if !v.exists && version == 0 {
 		delete(n.byName, name)
 		return
 	}
+
 	if len(n.byName) >= maxAuxKeys {
 		maps.DeleteFunc(n.byName, func(_ string, old auxKey) bool { return time.Until(old.until) <= 0 })
 		if len(n.byName) > maxAuxKeys/2 {
 			n.byName = nil
 		}
 	}
+
 	if n.byName == nil {
 		n.byName = make(map[string]auxKey)
 	}

@@ -19,9 +19,9 @@
 // A client can learn that it holds a lock by reading the key, so a lease with a client's value is
 // never revoked, even if its reply is lost. It ends as in Redis: by its TTL or by a command.
 //
-// Redisson's locks are hashes (hash.go), and its unlocks set markers (markers.go). Clients that wait for a message are notified when a lease
-// ends (pubsub.go, signals.go). Clients that poll are given a fair share of a lock that has a queue
-// (pollers.go, tx_poll.go).
+// Redisson's locks are hashes (hash.go), and its unlocks set markers (markers.go). Clients that
+// wait for a message are notified when a lease ends (pubsub.go, signals.go). Clients that poll are
+// given a fair share of a lock that has a queue (pollers.go, tx_poll.go).
 //
 // As in Redis, every client that may read a key can read its value, so a value proves nothing to
 // the server: the client's access token determines whose lease it is. A lock that is held through

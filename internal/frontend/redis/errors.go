@@ -36,7 +36,8 @@ var missingCommands = strings.Fields(`ASKING EXPIRETIME LASTSAVE LOLWUT MEMORY M
 // errUnknown starts as in Redis, because libraries probe for newer commands and fall back when they
 // see this prefix.
 func errUnknown(command string) error {
-	reply := errorReply("ERR unknown command '" + command[:min(len(command), 40)] + "': this is DoubleDutch, a lock server")
+	reply := errorReply("ERR unknown command '" + command[:min(len(command), 40)] +
+		"': this is DoubleDutch, a lock server")
 	if slices.Contains(missingCommands, command) {
 		return reply
 	}

@@ -5,26 +5,28 @@ import "strings"
 // matchGlob reports whether name matches a KEYS pattern, which supports *, ?, [abc], [^a-c] and
 // backslash escapes. As in Redis, it matches bytes rather than characters.
 func matchGlob(pattern, name string) bool {
-	p, n := 0, 0
-	star, after := -1, 0 // the position of the last star, and the end of its match in name
-	for n < len(name) {
-		if p < len(pattern) && pattern[p] == '*' {
-			star, after = p, n
-			p++
+	patternAt, nameAt := 0, 0
+	star, matchEnd := -1, 0 // the position of the last star, and the end of its match in name
+
+	for nameAt < len(name) {
+		if patternAt < len(pattern) && pattern[patternAt] == '*' {
+			star, matchEnd = patternAt, nameAt
+			patternAt++
 			continue
 		}
-		if size, ok := matchByte(pattern[p:], name[n]); ok {
-			p += size
-			n++
+		if size, ok := matchByte(pattern[patternAt:], name[nameAt]); ok {
+			patternAt += size
+			nameAt++
 			continue
 		}
+
 		if star < 0 {
 			return false
 		}
-		after++
-		p, n = star+1, after
+		matchEnd++
+		patternAt, nameAt = star+1, matchEnd
 	}
-	return strings.Trim(pattern[p:], "*") == ""
+	return strings.Trim(pattern[patternAt:], "*") == ""
 }
 
 // matchByte matches c against the first element of pattern, and returns the element's length.
@@ -44,12 +46,13 @@ func matchByte(pattern string, c byte) (size int, ok bool) {
 
 // matchClass is matchByte for a character class. An unterminated class extends to the end of the
 // pattern.
-func matchClass(pattern string, c byte) (size int, in bool) {
+func matchClass(pattern string, c byte) (size int, inClass bool) {
 	i := 1
-	not := strings.HasPrefix(pattern[i:], "^")
-	if not {
+	negated := strings.HasPrefix(pattern[i:], "^")
+	if negated {
 		i++
 	}
+
 	for ; i < len(pattern) && pattern[i] != ']'; i++ {
 		first, last := pattern[i], pattern[i]
 		switch {
@@ -60,9 +63,9 @@ func matchClass(pattern string, c byte) (size int, in bool) {
 			i += 2
 			first, last = min(first, pattern[i]), max(first, pattern[i])
 		}
-		in = in || first <= c && c <= last
+		inClass = inClass || first <= c && c <= last
 	}
-	return min(i+1, len(pattern)), in != not
+	return min(i+1, len(pattern)), inClass != negated
 }
 
 // literalPrefix returns the prefix that all names matching pattern share.

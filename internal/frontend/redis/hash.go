@@ -6,47 +6,49 @@ import "strconv"
 // is the reentrancy count. Every other lock appears as a hash without that field, so that the locks
 // of different libraries exclude each other.
 
-func hexists(t *tx, args []string) (any, error) {
-	n, err := hget(t, args)
-	if err != nil || n == nil {
+func hexists(tx *tx, args []string) (any, error) {
+	count, err := hget(tx, args)
+	if err != nil || count == nil {
 		return int64(0), err
 	}
 	return int64(1), nil
 }
 
-func hget(t *tx, args []string) (any, error) {
-	k, err := t.key(args[0])
-	if err != nil || !k.now.hash || k.foreign || k.now.text != args[1] {
+func hget(tx *tx, args []string) (any, error) {
+	key, err := tx.key(args[0])
+	if err != nil || !key.now.hash || key.foreign || key.now.text != args[1] {
 		return nil, err
 	}
-	return strconv.Itoa(k.now.count), nil
+	return strconv.Itoa(key.now.count), nil
 }
 
-func hincrby(t *tx, args []string) (any, error) {
-	n, err := parseInt(args[2])
+func hincrby(tx *tx, args []string) (any, error) {
+	delta, err := parseInt(args[2])
 	if err != nil {
 		return nil, err
 	}
-	k, err := t.key(args[0])
+	key, err := tx.key(args[0])
 	if err != nil {
 		return nil, err
 	}
-	v := k.now
+
+	updated := key.now
 	switch {
-	case !v.exists:
-		v = value{hash: true, text: args[1]}
-	case k.foreign:
+	case !updated.exists:
+		updated = value{hash: true, text: args[1]}
+	case key.foreign:
 		return nil, errForeign
-	case !v.hash:
+	case !updated.hash:
 		return nil, errWrongType
-	case v.text != args[1]:
+	case updated.text != args[1]:
 		return nil, errOneField
 	}
-	v.count += int(n)
-	renewed := k.renewed || !k.now.exists // HINCRBY keeps the TTL of an existing key
-	err = t.put(args[0], k, v)
-	k.renewed = renewed
-	return int64(v.count), err
+	updated.count += int(delta)
+
+	renewed := key.renewed || !key.now.exists // HINCRBY keeps the TTL of an existing key
+	err = tx.put(args[0], key, updated)
+	key.renewed = renewed
+	return int64(updated.count), err
 }
 
 var errOneField = errorReply("UNSUPPORTED a hash can have only one field, as in Redisson's RLock")

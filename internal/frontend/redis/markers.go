@@ -24,7 +24,8 @@ const markerPrefix = "redisson_unlock_latch:"
 var (
 	errMarkerAlone   = errorReply("UNSUPPORTED Redisson's unlock marker can be set only by a script or MULTI block that also changes a lock")
 	errMarkerDeleted = errorReply("UNSUPPORTED a script cannot delete Redisson's unlock marker; delete it with a separate command")
-	errMarkerTooLong = errorReply("ERR the value of Redisson's unlock marker exceeds the limit of " + strconv.Itoa(locktable.MaxMarkerValue) + " bytes")
+	errMarkerTooLong = errorReply("ERR the value of Redisson's unlock marker exceeds the limit of " +
+		strconv.Itoa(locktable.MaxMarkerValue) + " bytes")
 )
 
 func isMarker(name string) bool { return strings.HasPrefix(name, markerPrefix) }
@@ -37,17 +38,18 @@ func (c *client) markerID(name string) []byte {
 }
 
 func (c *client) readMarker(table *locktable.Table, name string, now locktable.Time) *key {
-	k := &key{markerID: c.markerID(name)}
-	replicated, local := table.Marker(locktable.MarkerID(k.markerID), now), c.frontend.markers.read(string(k.markerID))
-	k.version.Deadline = replicated.Deadline
+	marker := &key{markerID: c.markerID(name)}
+	replicated, local := table.Marker(locktable.MarkerID(marker.markerID), now), c.frontend.markers.read(string(marker.markerID))
+	marker.version.Deadline = replicated.Deadline
+
 	switch hidden := !local.exists && local.version == replicated.Deadline; {
 	case replicated.Deadline != 0 && !hidden:
-		k.before = value{exists: true, text: replicated.Value, ttl: replicated.Deadline.Sub(now)}
+		marker.before = value{exists: true, text: replicated.Value, ttl: replicated.Deadline.Sub(now)}
 	case local.version == 0:
-		k.before = local.value
+		marker.before = local.value
 	}
-	k.now = k.before
-	return k
+	marker.now = marker.before
+	return marker
 }
 
 // hideMarker implements a DEL of one marker, and returns 1 if this node has set it.
@@ -63,25 +65,27 @@ func (c *client) hideMarker(name string) int64 {
 
 // markers returns the conditions on the markers that the transaction has used, and their new values.
 func (t *tx) markers() (markers []*command.TxnMarker) {
-	for _, k := range t.keys {
-		if k.markerID == nil {
+	for _, key := range t.keys {
+		if key.markerID == nil {
 			continue
 		}
-		m := &command.TxnMarker{Id: k.markerID, Deadline: int64(k.version.Deadline)}
-		if k.written && k.now.exists {
-			m.Ttl, m.Value = int64(auxKeyTTL(k.now)), []byte(k.now.text)
+
+		marker := &command.TxnMarker{Id: key.markerID, Deadline: int64(key.version.Deadline)}
+		if key.written && key.now.exists {
+			marker.Ttl, marker.Value = int64(auxKeyTTL(key.now)), []byte(key.now.text)
 		}
-		markers = append(markers, m)
+		markers = append(markers, marker)
 	}
+
 	slices.SortFunc(markers, func(a, b *command.TxnMarker) int { return slices.Compare(a.GetId(), b.GetId()) })
 	return markers
 }
 
 // markersCommitted updates the versions of the markers that were set at the cluster time now.
 func (t *tx) markersCommitted(now locktable.Time) {
-	for _, k := range t.keys {
-		if k.markerID != nil && k.written && k.now.exists {
-			k.version.Deadline = now.Add(auxKeyTTL(k.now))
+	for _, key := range t.keys {
+		if key.markerID != nil && key.written && key.now.exists {
+			key.version.Deadline = now.Add(auxKeyTTL(key.now))
 		}
 	}
 }

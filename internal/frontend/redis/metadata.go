@@ -59,8 +59,8 @@ func quote(s string) string { return strconv.QuoteToASCII(s) }
 
 func unquote(s string) string {
 	if s != "" && s[0] == '"' {
-		if u, err := strconv.Unquote(s); err == nil {
-			return u
+		if unquoted, err := strconv.Unquote(s); err == nil {
+			return unquoted
 		}
 	}
 	return s

@@ -25,7 +25,8 @@ type queuedCommand struct {
 	args []string
 }
 
-var errMultiTooLong = errorReply(fmt.Sprintf("ERR transaction exceeds the limit of %d commands or %d KiB", maxQueued, maxRequest>>10))
+var errMultiTooLong = errorReply(fmt.Sprintf("ERR transaction exceeds the limit of %d commands or %d KiB",
+	maxQueued, maxRequest>>10))
 
 // queue saves a command for EXEC. If err is not nil, the command was rejected, and EXEC will fail.
 func (m *multiState) queue(cmd spec, args []string, err error) (any, error) {
@@ -33,6 +34,7 @@ func (m *multiState) queue(cmd spec, args []string, err error) (any, error) {
 	for _, arg := range args {
 		m.size += len(arg)
 	}
+
 	switch {
 	case err != nil:
 	case cmd.scope == standalone:
@@ -47,51 +49,54 @@ func (m *multiState) queue(cmd spec, args []string, err error) (any, error) {
 	return nil, err
 }
 
-func multi(t *tx, _ []string) (any, error) {
-	if t.c.multi.open {
+func multi(tx *tx, _ []string) (any, error) {
+	if tx.c.multi.open {
 		return nil, errorReply("ERR MULTI calls can not be nested")
 	}
-	t.c.multi.open = true
+	tx.c.multi.open = true
 	return status("OK"), nil
 }
 
-func discard(t *tx, _ []string) (any, error) {
-	if !t.c.multi.open {
+func discard(tx *tx, _ []string) (any, error) {
+	if !tx.c.multi.open {
 		return nil, errorReply("ERR DISCARD without MULTI")
 	}
-	t.c.multi = multiState{}
+	tx.c.multi = multiState{}
 	return status("OK"), nil
 }
 
 // exec implements EXEC. Its reply is null if a watched key has changed.
-func exec(t *tx, args []string) (any, error) {
-	m := &t.c.multi
-	if len(args) == 0 && !m.open {
+func exec(tx *tx, args []string) (any, error) {
+	state := &tx.c.multi
+	if len(args) == 0 && !state.open {
 		return nil, errorReply("ERR EXEC without MULTI")
 	}
-	m.executed = true
+	state.executed = true
 	switch {
 	case len(args) > 0:
 		return nil, errorReply("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
-	case m.aborted:
+	case state.aborted:
 		return nil, errorReply("EXECABORT Transaction discarded because of previous errors.")
 	}
-	for name := range m.watched {
-		t.declare(name)
+
+	for name := range state.watched {
+		tx.declare(name)
 	}
-	for _, q := range m.queued {
-		t.declare(q.args[:min(1, len(q.args))]...) // the first argument is usually a key
+	for _, queued := range state.queued {
+		tx.declare(queued.args[:min(1, len(queued.args))]...) // the first argument is usually a key
 	}
-	for name, unchanged := range m.watched {
-		k, err := t.key(name)
-		if err != nil || !k.version.Satisfies(unchanged) {
+
+	for name, unchanged := range state.watched {
+		key, err := tx.key(name)
+		if err != nil || !key.version.Satisfies(unchanged) {
 			return nullArray{}, err
 		}
-		k.watched = true
+		key.watched = true
 	}
-	replies := make([]any, len(m.queued))
-	for i, q := range m.queued {
-		reply, err := t.runAtomically(q.spec, q.args)
+
+	replies := make([]any, len(state.queued))
+	for i, queued := range state.queued {
+		reply, err := tx.runAtomically(queued.spec, queued.args)
 		if abortsMulti(err) {
 			return nil, err
 		} else if err != nil {
@@ -102,32 +107,34 @@ func exec(t *tx, args []string) (any, error) {
 	return replies, nil
 }
 
-func watchKeys(t *tx, args []string) (any, error) {
-	m := &t.c.multi
+func watchKeys(tx *tx, args []string) (any, error) {
+	state := &tx.c.multi
 	switch {
-	case m.open:
+	case state.open:
 		return nil, errorReply("ERR WATCH inside MULTI is not allowed")
-	case len(m.watched)+len(args) > maxKeys:
+	case len(state.watched)+len(args) > maxKeys:
 		return nil, errorReply("ERR a connection can watch at most " + strconv.Itoa(maxKeys) + " keys")
-	case m.watched == nil:
-		m.watched = make(map[string]*command.TxnLock)
+	case state.watched == nil:
+		state.watched = make(map[string]*command.TxnLock)
 	}
-	conditions, unstamped, err := t.c.readForWatch(args)
-	if err == nil && len(unstamped) > 0 && t.c.svc.Level() >= command.VersionTickets {
-		err = t.c.callCluster(func() error {
-			out, err := t.c.svc.DoTxn(t.c.conn, &command.Txn{Watch: unstamped}, nil)
-			return outcomeError(&out, err, locktable.Done)
+
+	conditions, unstamped, err := tx.c.readForWatch(args)
+	if err == nil && len(unstamped) > 0 && tx.c.svc.Level() >= command.VersionTickets {
+		err = tx.c.callCluster(func() error {
+			outcome, err := tx.c.svc.DoTxn(tx.c.conn, &command.Txn{Watch: unstamped}, nil)
+			return outcomeError(&outcome, err, locktable.Done)
 		})
 		if err == nil {
-			conditions, _, err = t.c.readForWatch(args)
+			conditions, _, err = tx.c.readForWatch(args)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	for _, condition := range conditions {
-		if m.watched[condition.GetName()] == nil {
-			m.watched[condition.GetName()] = condition
+		if state.watched[condition.GetName()] == nil {
+			state.watched[condition.GetName()] = condition
 		}
 	}
 	return status("OK"), nil
@@ -136,26 +143,27 @@ func watchKeys(t *tx, args []string) (any, error) {
 // readForWatch returns the conditions that the keys stay unchanged, and the keys without a stamp,
 // whose conditions miss some changes that have been undone.
 func (c *client) readForWatch(names []string) (conditions []*command.TxnLock, unstamped []string, err error) {
-	t := newTx(c)
-	t.declare(names...)
+	tx := newTx(c)
+	tx.declare(names...)
+
 	for _, name := range names {
 		if !isLockName(name) {
 			return nil, nil, errorReply("UNSUPPORTED only locks can be watched, and not the keys that a library keeps next to them")
 		}
-		k, err := t.key(name)
+		key, err := tx.key(name)
 		if err != nil {
 			return nil, nil, err
 		}
-		if conditions = append(conditions, k.version.Condition(name, true, true)); k.version.Stamp == 0 {
+		if conditions = append(conditions, key.version.Condition(name, true, true)); key.version.Stamp == 0 {
 			unstamped = append(unstamped, name)
 		}
 	}
 	return conditions, unstamped, nil
 }
 
-func unwatch(t *tx, _ []string) (any, error) {
-	if !t.c.multi.open {
-		t.c.multi.watched = nil
+func unwatch(tx *tx, _ []string) (any, error) {
+	if !tx.c.multi.open {
+		tx.c.multi.watched = nil
 	}
 	return status("OK"), nil
 }

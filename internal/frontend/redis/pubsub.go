@@ -32,89 +32,99 @@ const (
 
 // listen sends the topic's messages to the client until stop is called, omitting locks that the
 // client may not read.
-func (c *client) listen(t topic) (stop func(), err error) {
+func (c *client) listen(subscribed topic) (stop func(), err error) {
 	// The client may log in again while it is subscribed.
 	canRead := func(lock string) bool { return c.svc.Allows(c.conn.Caller(), acl.Read, lock) }
-	if registry, ok := strings.CutSuffix(t.name, springPattern); ok && t.pattern {
+
+	if registry, ok := strings.CutSuffix(subscribed.name, springPattern); ok && subscribed.pattern {
 		return c.frontend.watchReleases(c.svc, watch{name: registry + ":", prefix: true, wake: func(lock string) {
 			if canRead(lock) {
-				c.publish(message{t.name, registry + "-channel:" + lock, lock})
+				c.publish(message{subscribed.name, registry + "-channel:" + lock, lock})
 			}
 		}}), nil
 	}
-	lock, ok := strings.CutPrefix(t.name, redissonChannel)
-	if !ok || t.pattern {
+
+	lock, ok := strings.CutPrefix(subscribed.name, redissonChannel)
+	if !ok || subscribed.pattern {
 		// Redisson looks for the command's name in the error to find the caller that it must fail.
-		return nil, errorReply("ERR " + map[bool]string{false: "SUBSCRIBE", true: "PSUBSCRIBE"}[t.pattern] + " refused: this is DoubleDutch, a lock server. " +
+		return nil, errorReply("ERR " + map[bool]string{false: "SUBSCRIBE", true: "PSUBSCRIBE"}[subscribed.pattern] +
+			" refused: this is DoubleDutch, a lock server. " +
 			"It supports only the channels of Redisson's RLock and Spring Integration's RedisLockRegistry")
 	}
+
 	wake := func(lock string) {
 		if canRead(lock) {
-			c.publish(message{"", t.name, "0"})
+			c.publish(message{"", subscribed.name, "0"})
 		}
 	}
 	stop = c.frontend.watchReleases(c.svc, watch{name: lock, wake: wake})
 	if inner, ok := unbrace(lock); ok {
 		stopLiteral := stop
 		stopInner := c.frontend.watchReleases(c.svc, watch{name: inner, wake: wake})
-		stop = func() { stopLiteral(); stopInner() }
+		stop = func() {
+			stopLiteral()
+			stopInner()
+		}
 	}
 	return stop, nil
 }
 
 // publishCommand implements PUBLISH for the scripts that release a lock. It sends nothing: the
 // release itself notifies the subscribers of the supported channels, and others have none.
-func publishCommand(t *tx, _ []string) (any, error) {
-	if !t.scripted {
+func publishCommand(tx *tx, _ []string) (any, error) {
+	if !tx.scripted {
 		return nil, errDataCommand("PUBLISH")
 	}
 	return int64(0), nil
 }
 
 func subscription(pattern bool) spec {
-	word := map[bool]string{false: "subscribe", true: "psubscribe"}[pattern]
-	return spec{1, -1, func(t *tx, args []string) (any, error) {
-		c := t.c
+	replyKind := map[bool]string{false: "subscribe", true: "psubscribe"}[pattern]
+	return spec{1, -1, func(tx *tx, args []string) (any, error) {
+		c := tx.c
 		for _, name := range args {
-			t := topic{pattern, name}
-			if c.topics[t] == nil {
+			subscribed := topic{pattern, name}
+			if c.topics[subscribed] == nil {
 				if len(c.topics) >= maxChannels {
-					return nil, errorReply("ERR a connection can subscribe to at most " + strconv.Itoa(maxChannels) + " channels")
+					return nil, errorReply("ERR a connection can subscribe to at most " +
+						strconv.Itoa(maxChannels) + " channels")
 				}
-				stop, err := c.listen(t)
+				stop, err := c.listen(subscribed)
 				if err != nil {
 					c.subscribeRejected = true
 					return nil, err
 				}
-				c.topics[t] = stop
+				c.topics[subscribed] = stop
 			}
-			c.reply(push{word, name, int64(len(c.topics))})
+			c.reply(push{replyKind, name, int64(len(c.topics))})
 		}
 		return noReply, nil
 	}, standalone}
 }
 
 func unsubscription(pattern bool) spec {
-	word := map[bool]string{false: "unsubscribe", true: "punsubscribe"}[pattern]
-	return spec{0, -1, func(t *tx, args []string) (any, error) {
-		c := t.c
+	replyKind := map[bool]string{false: "unsubscribe", true: "punsubscribe"}[pattern]
+	return spec{0, -1, func(tx *tx, args []string) (any, error) {
+		c := tx.c
 		if len(args) == 0 {
-			for t := range c.topics {
-				if t.pattern == pattern {
-					args = append(args, t.name)
+			for subscribed := range c.topics {
+				if subscribed.pattern == pattern {
+					args = append(args, subscribed.name)
 				}
 			}
 		}
+
 		if len(args) == 0 {
-			c.reply(push{word, nil, int64(len(c.topics))})
+			c.reply(push{replyKind, nil, int64(len(c.topics))})
 		}
 		for _, name := range args {
 			c.unsubscribe(topic{pattern, name})
-			c.reply(push{word, name, int64(len(c.topics))})
+			c.reply(push{replyKind, name, int64(len(c.topics))})
 		}
+
 		if c.subscribeRejected && len(c.topics) == 0 {
 			// Redisson reports a rejected subscription only after 3 seconds, or when the connection
-			// closes
+			// closes.
 			return nil, io.EOF
 		}
 		return noReply, nil
@@ -122,28 +132,28 @@ func unsubscription(pattern bool) spec {
 }
 
 func (c *client) unsubscribeAll() {
-	for t := range c.topics {
-		c.unsubscribe(t)
+	for subscribed := range c.topics {
+		c.unsubscribe(subscribed)
 	}
 }
 
-func (c *client) unsubscribe(t topic) {
-	if stop := c.topics[t]; stop != nil {
+func (c *client) unsubscribe(subscribed topic) {
+	if stop := c.topics[subscribed]; stop != nil {
 		stop()
-		delete(c.topics, t)
+		delete(c.topics, subscribed)
 	}
 }
 
 // publish queues a message for the client without blocking. Duplicates of an unsent message are
 // dropped. As in Redis, a subscriber that falls too far behind is disconnected.
-func (c *client) publish(n message) {
+func (c *client) publish(msg message) {
 	c.messagesMu.Lock()
 	defer c.messagesMu.Unlock()
 	if c.messages == nil {
 		c.messages = make(map[message]struct{})
 		go c.writeMessages()
 	}
-	if c.messages[n] = struct{}{}; len(c.messages) > maxPendingMessages {
+	if c.messages[msg] = struct{}{}; len(c.messages) > maxPendingMessages {
 		c.conn.Abort()
 	}
 }
@@ -159,11 +169,12 @@ func (c *client) writeMessages() {
 			return
 		}
 		c.messagesMu.Unlock()
-		for n := range messages {
-			if n.pattern != "" {
-				c.write(push{"pmessage", n.pattern, n.channel, n.text})
+
+		for msg := range messages {
+			if msg.pattern != "" {
+				c.write(push{"pmessage", msg.pattern, msg.channel, msg.text})
 			} else {
-				c.write(push{"message", n.channel, n.text})
+				c.write(push{"message", msg.channel, msg.text})
 			}
 		}
 		_ = c.send()

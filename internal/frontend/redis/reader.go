@@ -53,12 +53,14 @@ func (r *reader) fill() error {
 		r.buf = make([]byte, size)
 	}
 	r.start, r.end = 0, copy(r.buf, unread)
+
 	n, err := r.src.Read(r.buf[r.end:])
 	r.end += n
 	r.filled = r.end == len(r.buf)
 	if r.smallReads++; r.end >= smallReadBuffer {
 		r.smallReads = 0
 	}
+
 	if n > 0 {
 		return nil // the next read returns the error again
 	}
@@ -75,12 +77,14 @@ func (r *reader) readCommand() ([]string, error) {
 	if line[0] != '*' {
 		return splitInline(line)
 	}
-	n, err := strconv.Atoi(line[1:])
-	if err != nil || n > protoMaxArgs {
+
+	numArgs, err := strconv.Atoi(line[1:])
+	if err != nil || numArgs > protoMaxArgs {
 		return nil, protocolError("invalid multibulk length")
 	}
-	args, budget := make([]string, 0, max(0, min(n, 16))), maxRequest
-	for range n {
+
+	args, budget := make([]string, 0, max(0, min(numArgs, 16))), maxRequest
+	for range numArgs {
 		size, err := r.readBulkLength()
 		if err != nil {
 			return nil, err
@@ -91,6 +95,7 @@ func (r *reader) readCommand() ([]string, error) {
 			}
 			continue
 		}
+
 		var arg strings.Builder
 		arg.Grow(size + 2)
 		if err := r.copyTo(&arg, size+2); err != nil {
@@ -98,6 +103,7 @@ func (r *reader) readCommand() ([]string, error) {
 		}
 		args = append(args, arg.String()[:size])
 	}
+
 	if budget < 0 {
 		return nil, errTooLong
 	}
@@ -120,6 +126,7 @@ func (r *reader) readBulkLength() (int, error) {
 	if line == "" || line[0] != '$' {
 		return 0, protocolError("expected '$'")
 	}
+
 	size, err := strconv.Atoi(line[1:])
 	if err != nil || size < 0 || size > protoMaxBulk {
 		return 0, protocolError("invalid bulk length")
@@ -129,12 +136,12 @@ func (r *reader) readBulkLength() (int, error) {
 
 func (r *reader) readLine() (string, error) {
 	for {
-		b := r.buffered()
-		if i := bytes.IndexByte(b[:min(len(b), maxInline)], '\n'); i >= 0 {
+		input := r.buffered()
+		if i := bytes.IndexByte(input[:min(len(input), maxInline)], '\n'); i >= 0 {
 			r.discard(i + 1)
-			return string(bytes.TrimRight(b[:i], "\r")), nil
+			return string(bytes.TrimRight(input[:i], "\r")), nil
 		}
-		if len(b) >= maxInline {
+		if len(input) >= maxInline {
 			return "", protocolError("too big inline request")
 		}
 		if err := r.fill(); err != nil {
@@ -146,11 +153,11 @@ func (r *reader) readLine() (string, error) {
 // copyTo consumes n bytes and writes them to w, which must not fail.
 func (r *reader) copyTo(w io.Writer, n int) error {
 	for {
-		b := r.buffered()
-		b = b[:min(len(b), n)]
-		_, _ = w.Write(b)
-		r.discard(len(b))
-		if n -= len(b); n == 0 {
+		chunk := r.buffered()
+		chunk = chunk[:min(len(chunk), n)]
+		_, _ = w.Write(chunk)
+		r.discard(len(chunk))
+		if n -= len(chunk); n == 0 {
 			return nil
 		}
 		if err := r.fill(); err != nil {
@@ -168,47 +175,50 @@ const (
 	unsupported = -1
 )
 
-// peekCommand parses the command at the start of b without copying it, and returns its arguments
-// and its length in bytes. Malformed and inline commands, and those with more than maxFastArgs
-// arguments, are unsupported: readCommand deals with them.
-func peekCommand(b []byte, buf *[maxFastArgs][]byte) (args [][]byte, size int) {
-	n, at := peekLength(b, 0, '*')
+// peekCommand parses the command at the start of input without copying it, and returns its
+// arguments and its length in bytes. Malformed and inline commands, and those with more than
+// maxFastArgs arguments, are unsupported: readCommand deals with them.
+func peekCommand(input []byte, buf *[maxFastArgs][]byte) (args [][]byte, size int) {
+	numArgs, at := peekLength(input, 0, '*')
 	if at <= 0 {
 		return nil, at
 	}
-	if n == 0 || n > maxFastArgs {
+	if numArgs == 0 || numArgs > maxFastArgs {
 		return nil, unsupported
 	}
-	for i := range n {
-		length, from := peekLength(b, at, '$')
+
+	for i := range numArgs {
+		length, from := peekLength(input, at, '$')
 		end := from + length
 		switch {
 		case from <= 0:
 			return nil, from
-		case end+2 > len(b):
+		case end+2 > len(input):
 			return nil, incomplete
 		}
-		buf[i], at = b[from:end], end+2
+		buf[i], at = input[from:end], end+2
 	}
-	return buf[:n], at
+	return buf[:numArgs], at
 }
 
-// peekLength parses a line such as "$12" at b[at:], with up to five digits. next is the position
-// after the line, or else incomplete or unsupported.
-func peekLength(b []byte, at int, kind byte) (n, next int) {
-	if at < len(b) && b[at] != kind {
+// peekLength parses a line such as "$12" at input[at:], with up to five digits. next is the
+// position after the line, or else incomplete or unsupported.
+func peekLength(input []byte, at int, kind byte) (n, next int) {
+	if at < len(input) && input[at] != kind {
 		return 0, unsupported
 	}
-	for i := at + 1; i+1 < len(b); i++ {
+
+	for i := at + 1; i+1 < len(input); i++ {
 		switch {
-		case b[i] == '\r' && b[i+1] == '\n' && i > at+1:
+		case input[i] == '\r' && input[i+1] == '\n' && i > at+1:
 			return n, i + 2
-		case b[i] < '0' || b[i] > '9' || i > at+5:
+		case input[i] < '0' || input[i] > '9' || i > at+5:
 			return 0, unsupported
 		}
-		n = 10*n + int(b[i]-'0')
+		n = 10*n + int(input[i]-'0')
 	}
-	if bytes.HasSuffix(b[at:], []byte("\n")) {
+
+	if bytes.HasSuffix(input[at:], []byte("\n")) {
 		return 0, unsupported // a complete line that lacks its carriage return
 	}
 	return 0, incomplete

@@ -28,14 +28,15 @@ func toErrorReply(err error) errorReply {
 	if reply, ok := errors.AsType[errorReply](err); ok {
 		return reply
 	}
-	e := apierr.From(err)
-	switch e.Code {
+
+	apiErr := apierr.From(err)
+	switch apiErr.Code {
 	case apierr.CodeUnauthorized:
-		return errorReply("NOAUTH Authentication required. " + e.Detail)
+		return errorReply("NOAUTH Authentication required. " + apiErr.Detail)
 	case apierr.CodeForbidden:
-		return errorReply("NOPERM " + e.Detail)
+		return errorReply("NOPERM " + apiErr.Detail)
 	case apierr.CodeUnavailable: // Redis says the same during startup, so libraries retry
-		return errorReply("LOADING " + e.Detail)
+		return errorReply("LOADING " + apiErr.Detail)
 	// The service explains the following in terms of lock keys and options that Redis does not have.
 	case apierr.CodeUnknown:
 		return "ERR the outcome is unknown: the command was not confirmed in time and may still take effect; read the key before you repeat it"
@@ -44,7 +45,7 @@ func toErrorReply(err error) errorReply {
 	case apierr.CodeModeMismatch:
 		return "LOCKED the key cannot be set now, because a limit, a lock delay or a subtree lock applies to it; see doubledutch show"
 	}
-	return errorReply("ERR " + e.Detail)
+	return errorReply("ERR " + apiErr.Detail)
 }
 
 // appendReply appends the encoding of a reply in the given protocol version, 2 or 3.

@@ -23,31 +23,34 @@ type program struct {
 }
 
 func compile(source string) (*program, error) {
-	p := &program{shebang: strings.HasPrefix(source, "#!")}
-	if p.shebang {
+	prog := &program{shebang: strings.HasPrefix(source, "#!")}
+	if prog.shebang {
 		line, _, found := strings.Cut(source, "\n")
 		if !found {
 			return nil, errorReply("ERR Invalid script shebang")
 		}
-		if err := p.readShebang(strings.Fields(line)); err != nil {
+		if err := prog.readShebang(strings.Fields(line)); err != nil {
 			return nil, err
 		}
 		source = source[len(line):]
 	}
+
 	code, chunk, err := lua.Compile(source)
 	if err != nil {
 		return nil, errorReply("ERR Error compiling script (new function): " + err.Error())
 	}
-	if p.code = code; !p.noWrites {
-		p.known, p.perKey = recognize.SingleKey(chunk), recognize.PerKey(chunk)
+
+	if prog.code = code; !prog.noWrites {
+		prog.known, prog.perKey = recognize.SingleKey(chunk), recognize.PerKey(chunk)
 	}
-	return p, nil
+	return prog, nil
 }
 
 func (p *program) readShebang(words []string) error {
 	if words[0] != "#!lua" {
 		return errorReply(fmt.Sprintf("ERR Unexpected engine in script shebang: %.40s", words[0]))
 	}
+
 	for _, option := range words[1:] {
 		flags, ok := strings.CutPrefix(option, "flags=")
 		if !ok {
@@ -57,7 +60,8 @@ func (p *program) readShebang(words []string) error {
 			switch flag {
 			case "no-writes":
 				p.noWrites = true
-			case "", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys": // for states that this server is never in
+			case "", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys":
+				// These are for states that this server is never in.
 			default:
 				return errorReply(fmt.Sprintf("ERR Unexpected flag in script shebang: %.40s", flag))
 			}
@@ -92,25 +96,27 @@ func (s *scripts) count() int {
 
 // load compiles and caches a script, unless it is cached already. A full cache is emptied.
 func (s *scripts) load(source string) (*program, error) {
-	if p := s.cached([]byte(source), false); p != nil {
-		return p, nil
+	if prog := s.cached([]byte(source), false); prog != nil {
+		return prog, nil
 	}
+
 	if len(source) > maxScript {
 		return nil, errorReply(fmt.Sprintf("ERR script has %d bytes, and the limit is %d", len(source), maxScript))
 	}
-	p, err := compile(source)
+	prog, err := compile(source)
 	if err != nil {
 		return nil, err
 	}
 	hash := hashOf(source)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byHash == nil || len(s.byHash) >= maxScripts || s.bytes+len(source) > maxScriptBytes {
 		s.byHash, s.bySource, s.bytes = make(map[string]*program), make(map[string]*program), 0
 	}
-	s.byHash[hash], s.bySource[source] = p, p
+	s.byHash[hash], s.bySource[source] = prog, prog
 	s.bytes += len(source)
-	return p, nil
+	return prog, nil
 }
 
 // cached returns a script by its lower-case hash or by its source, or nil.
@@ -133,8 +139,8 @@ func (s *scripts) flush() {
 	s.byHash, s.bySource = nil, nil
 }
 
-func scriptCommand(t *tx, args []string) (any, error) {
-	cache := &t.c.frontend.scripts
+func scriptCommand(tx *tx, args []string) (any, error) {
+	cache := &tx.c.frontend.scripts
 	switch strings.ToUpper(args[0]) {
 	case "LOAD":
 		if len(args) != 2 {
@@ -165,62 +171,67 @@ func scriptCommand(t *tx, args []string) (any, error) {
 }
 
 // eval returns the handler for EVAL or one of its variants.
-func eval(byHash, readOnly bool) func(t *tx, args []string) (any, error) {
-	return func(t *tx, args []string) (any, error) {
-		n, err := parseInt(args[1])
+func eval(byHash, readOnly bool) func(tx *tx, args []string) (any, error) {
+	return func(tx *tx, args []string) (any, error) {
+		numKeys, err := parseInt(args[1])
 		switch {
 		case err != nil:
 			return nil, err
-		case n < 0:
+		case numKeys < 0:
 			return nil, errorReply("ERR Number of keys can't be negative")
-		case n > int64(len(args)-2):
+		case numKeys > int64(len(args)-2):
 			return nil, errorReply("ERR Number of keys can't be greater than number of args")
-		case n > maxKeys:
+		case numKeys > maxKeys:
 			return nil, errTooManyKeys
 		}
-		var p *program
-		if cache := &t.c.frontend.scripts; !byHash {
-			p, err = cache.load(args[0])
-		} else if p = cache.find(args[0]); p == nil {
+
+		var prog *program
+		if cache := &tx.c.frontend.scripts; !byHash {
+			prog, err = cache.load(args[0])
+		} else if prog = cache.find(args[0]); prog == nil {
 			err = errorReply("NOSCRIPT No matching script. Please use EVAL.")
 		}
 		if err != nil {
 			return nil, err
 		}
-		if readOnly && p.shebang && !p.noWrites {
+
+		if readOnly && prog.shebang && !prog.noWrites {
 			return nil, errorReply("ERR Can not execute a script with write flag using *_ro command.")
 		}
-		return t.script(p, args[2:2+n], args[2+n:], readOnly || p.noWrites)
+		return tx.script(prog, args[2:2+numKeys], args[2+numKeys:], readOnly || prog.noWrites)
 	}
 }
 
-var errScriptTime = errorReply("ERR script exceeded the time limit of " + maxScriptTime.String() + ", and has changed nothing")
+var errScriptTime = errorReply("ERR script exceeded the time limit of " + maxScriptTime.String() +
+	", and has changed nothing")
 
 // hasScript reports whether a script is part of the transaction.
 func (t *tx) hasScript() bool { return !t.scriptStart.IsZero() }
 
 func (t *tx) isOutOfTime() bool { return t.hasScript() && time.Since(t.scriptStart) > maxScriptTime }
 
-// script runs p within the transaction.
-func (t *tx) script(p *program, keys, argv []string, readOnly bool) (any, error) {
+// script runs prog within the transaction.
+func (t *tx) script(prog *program, keys, argv []string, readOnly bool) (any, error) {
 	if t.isOutOfTime() {
 		return nil, errScriptTime
 	} else if !t.hasScript() {
 		t.scriptStart = time.Now()
 	}
-	if p.perKey != nil && !readOnly && !t.c.multi.open && !t.retried && t.trialOf == nil {
-		if matched, err := t.applyPerKey(p.perKey, keys, argv); err != errGeneralPath {
+
+	if prog.perKey != nil && !readOnly && !t.c.multi.open && !t.retried && t.trialOf == nil {
+		if matched, err := t.applyPerKey(prog.perKey, keys, argv); err != errGeneralPath {
 			if err != nil {
 				return nil, err
 			}
-			return (&scriptHost{command: matched.command}).run(p, keys, argv, &t.replyBudget)
+			return (&scriptHost{command: matched.command}).run(prog, keys, argv, &t.replyBudget)
 		}
 	}
+
 	t.declare(keys...)
 	t.scripted = true
 	defer func() { t.scripted = false }()
 	host := scriptHost{command: func(args []string) (any, error) { return t.command(args, readOnly) }}
-	return host.run(p, keys, argv, &t.replyBudget)
+	return host.run(prog, keys, argv, &t.replyBudget)
 }
 
 // command runs a command of a script.
@@ -228,21 +239,23 @@ func (t *tx) command(args []string, readOnly bool) (any, error) {
 	if len(args) == 0 {
 		return nil, standardError{"ERR Please specify at least one argument for this redis lib call"}
 	}
-	s, err := lookupCommand(strings.ToUpper(args[0]), args[1:])
+
+	cmd, err := lookupCommand(strings.ToUpper(args[0]), args[1:])
 	switch {
 	case t.isOutOfTime():
 		return nil, errScriptTime
-	case s.run == nil:
+	case cmd.run == nil:
 		return nil, err
 	case err != nil:
 		return nil, standardError{"ERR Wrong number of args calling Redis command from script"}
-	case s.scope == writing && readOnly:
+	case cmd.scope == writing && readOnly:
 		return nil, standardError{"ERR Write commands are not allowed from read-only scripts."}
-	case s.scope != anywhere && s.scope != writing:
+	case cmd.scope != anywhere && cmd.scope != writing:
 		return nil, errorReply("ERR This Redis command is not allowed from script")
 	}
+
 	t.usedSignal = false
-	reply, err := t.runAtomically(s, args[1:])
+	reply, err := t.runAtomically(cmd, args[1:])
 	if err == nil && t.usedSignal {
 		return hideLocalState(reply)
 	}

@@ -20,12 +20,13 @@ type scriptHost struct {
 
 // run interprets a script. An error that the script returns is a reply, and only one that it
 // raises is an error. The reply's size is deducted from budget.
-func (h *scriptHost) run(p *program, keys, argv []string, budget *int) (any, error) {
+func (h *scriptHost) run(prog *program, keys, argv []string, budget *int) (any, error) {
 	globals := map[string]lua.Value{"redis": redisLibrary, "KEYS": stringList(keys), "ARGV": stringList(argv)}
-	result, err := p.code.Run(globals, h)
+	result, err := prog.code.Run(globals, h)
 	if h.failure != nil {
 		return nil, h.failure
 	}
+
 	if raised, ok := err.(*lua.Error); ok {
 		if table, ok := raised.Value.(*lua.Table); ok {
 			if text, ok := table.Get("err").(string); ok {
@@ -46,19 +47,19 @@ func stringList(args []string) *lua.Table {
 }
 
 var redisLibrary = lua.NewLibrary("redis", map[string]lua.Value{
-	"call":  func(s *lua.State, a lua.Args) []lua.Value { return callCommand(s, a, true) },
-	"pcall": func(s *lua.State, a lua.Args) []lua.Value { return callCommand(s, a, false) },
-	"status_reply": func(s *lua.State, a lua.Args) []lua.Value {
-		return replyTable(s, a, "ok", func(text string) string { return text })
+	"call":  func(s *lua.State, args lua.Args) []lua.Value { return callCommand(s, args, true) },
+	"pcall": func(s *lua.State, args lua.Args) []lua.Value { return callCommand(s, args, false) },
+	"status_reply": func(s *lua.State, args lua.Args) []lua.Value {
+		return replyTable(s, args, "ok", func(text string) string { return text })
 	},
-	"error_reply": func(s *lua.State, a lua.Args) []lua.Value { return replyTable(s, a, "err", withErrorCode) },
-	"sha1hex": func(s *lua.State, a lua.Args) []lua.Value {
-		text := s.StringArg(a, 1)
+	"error_reply": func(s *lua.State, args lua.Args) []lua.Value { return replyTable(s, args, "err", withErrorCode) },
+	"sha1hex": func(s *lua.State, args lua.Args) []lua.Value {
+		text := s.StringArg(args, 1)
 		s.Charge(8 * len(text))
 		return []lua.Value{hashOf(text)}
 	},
-	"setresp": func(s *lua.State, a lua.Args) []lua.Value {
-		version := s.NumberArg(a, 1)
+	"setresp": func(s *lua.State, args lua.Args) []lua.Value {
+		version := s.NumberArg(args, 1)
 		if version != 2 && version != 3 {
 			s.Raisef("RESP version must be 2 or 3.")
 		}
@@ -71,18 +72,28 @@ var redisLibrary = lua.NewLibrary("redis", map[string]lua.Value{
 	"set_repl":           func(*lua.State, lua.Args) []lua.Value { return nil },
 	"log":                func(*lua.State, lua.Args) []lua.Value { return nil },
 
-	"acl_check_cmd": nil, "breakpoint": nil, "debug": nil,
+	"acl_check_cmd": nil,
+	"breakpoint":    nil,
+	"debug":         nil,
 
-	"LOG_DEBUG": 0.0, "LOG_VERBOSE": 1.0, "LOG_NOTICE": 2.0, "LOG_WARNING": 3.0,
-	"REPL_NONE": 0.0, "REPL_AOF": 1.0, "REPL_SLAVE": 2.0, "REPL_REPLICA": 2.0, "REPL_ALL": 3.0,
-	"REDIS_VERSION": redisVersion, "REDIS_VERSION_NUM": float64(redisVersionNumber),
+	"LOG_DEBUG":         0.0,
+	"LOG_VERBOSE":       1.0,
+	"LOG_NOTICE":        2.0,
+	"LOG_WARNING":       3.0,
+	"REPL_NONE":         0.0,
+	"REPL_AOF":          1.0,
+	"REPL_SLAVE":        2.0,
+	"REPL_REPLICA":      2.0,
+	"REPL_ALL":          3.0,
+	"REDIS_VERSION":     redisVersion,
+	"REDIS_VERSION_NUM": float64(redisVersionNumber),
 })
 
 // replyTable implements redis.status_reply and redis.error_reply.
-func replyTable(s *lua.State, a lua.Args, field string, format func(string) string) []lua.Value {
-	s.RequireKnown(a...)
-	text, ok := a.At(1).(string)
-	if !ok || len(a) != 1 {
+func replyTable(s *lua.State, args lua.Args, field string, format func(string) string) []lua.Value {
+	s.RequireKnown(args...)
+	text, ok := args.At(1).(string)
+	if !ok || len(args) != 1 {
 		return []lua.Value{lua.NewRecord("err", "ERR wrong number or type of arguments")}
 	}
 	s.Charge(commandBytes + len(text))
@@ -98,25 +109,27 @@ func withErrorCode(text string) string {
 
 // callCommand implements redis.call, which raises errors, and redis.pcall, which returns them.
 // An error that Redis would not have raised ends the script in either case.
-func callCommand(s *lua.State, a lua.Args, raise bool) []lua.Value {
-	s.RequireKnown(a...)
-	h := s.Host.(*scriptHost)
-	args, err := commandArgs(a)
+func callCommand(s *lua.State, luaArgs lua.Args, raise bool) []lua.Value {
+	s.RequireKnown(luaArgs...)
+	host := s.Host.(*scriptHost)
+
+	args, err := commandArgs(luaArgs)
 	var reply any
 	if err == nil {
 		for _, arg := range args {
 			s.Charge(len(arg))
 		}
-		reply, err = h.command(args)
+		reply, err = host.command(args)
 	}
 	if err == nil {
-		return []lua.Value{h.toLua(s, reply)}
+		return []lua.Value{host.toLua(s, reply)}
 	}
+
 	table := lua.NewRecord("err", string(toErrorReply(err)))
 	_, catchable := errors.AsType[standardError](err)
 	switch s.Charge(commandBytes); {
 	case !catchable:
-		h.failure = err
+		host.failure = err
 		s.Abort(table)
 	case raise:
 		s.Raise(table)
@@ -159,10 +172,14 @@ func (h *scriptHost) toLua(s *lua.State, reply any) lua.Value {
 		}
 		return s.NewTable(values)
 	case pendingToken:
-		return &lua.Pending{Reason: "a new fencing token is assigned when the script commits, so the script can only return it", Data: r}
+		return &lua.Pending{
+			Reason: "a new fencing token is assigned when the script commits, so the script can only return it",
+			Data:   r,
+		}
 	case localNumber:
 		return &lua.Pending{Reason: localReason, Data: int64(r)}
 	}
+
 	if h.resp3 {
 		return nil
 	}
@@ -181,6 +198,7 @@ func (h *scriptHost) fromLua(v lua.Value, depth int, budget *int) (any, error) {
 	if *budget -= len(text) + argOverhead; *budget < 0 {
 		return nil, errReplyTooLarge
 	}
+
 	switch v := v.(type) {
 	case string:
 		return v, nil
@@ -200,26 +218,29 @@ func (h *scriptHost) fromLua(v lua.Value, depth int, budget *int) (any, error) {
 	return nil, nil
 }
 
-func (h *scriptHost) fromTable(t *lua.Table, depth int, budget *int) (any, error) {
-	if text, ok := t.Get("err").(string); ok {
+func (h *scriptHost) fromTable(table *lua.Table, depth int, budget *int) (any, error) {
+	if text, ok := table.Get("err").(string); ok {
 		*budget -= len(text)
 		return errorReply(text), nil
 	}
-	if text, ok := t.Get("ok").(string); ok {
+	if text, ok := table.Get("ok").(string); ok {
 		*budget -= len(text)
 		return status(text), nil
 	}
+
 	for _, form := range []string{"double", "big_number", "verbatim_string", "map", "set"} {
-		if t.Get(form) != nil {
-			return nil, errorReply("UNSUPPORTED a script cannot return {" + form + "=...}: this is DoubleDutch, a lock server")
+		if table.Get(form) != nil {
+			return nil, errorReply("UNSUPPORTED a script cannot return {" + form +
+				"=...}: this is DoubleDutch, a lock server")
 		}
 	}
 	if depth > maxReplyDepth {
 		return nil, errReplyTooDeep
 	}
+
 	list := []any{}
-	for i := 1.0; t.Get(i) != nil; i++ {
-		element, err := h.fromLua(t.Get(i), depth+1, budget)
+	for i := 1.0; table.Get(i) != nil; i++ {
+		element, err := h.fromLua(table.Get(i), depth+1, budget)
 		if err != nil {
 			return nil, err
 		}

@@ -22,20 +22,22 @@ var errGeneralPath = errors.New("the script needs the general path")
 type matches map[string]string
 
 // applyPerKey makes the script's changes.
-func (t *tx) applyPerKey(s *recognize.PerKeyScript, keys, argv []string) (matches, error) {
+func (t *tx) applyPerKey(script *recognize.PerKeyScript, keys, argv []string) (matches, error) {
 	c := t.c
 	if c.svc.Level() < command.VersionTickets || len(keys) == 0 {
 		return nil, errGeneralPath
 	}
+
 	txn, values := &command.Txn{Owner: c.owner()}, make(matches, len(keys))
 	for i, name := range keys {
-		text, ok := s.Value.From(argv, i)
-		lock := &command.TxnLock{Name: name, IfMetadata: new(value{hash: s.Hash, text: text}.metadata()), Release: 1}
-		if s.Unit != "" {
-			ttl, _ := s.TTL.From(argv, i)
-			lock.Release, lock.RenewTtl = 0, int64(fastTTL(s.Unit, []byte(ttl)))
+		text, ok := script.Value.From(argv, i)
+		lock := &command.TxnLock{Name: name, IfMetadata: new(value{hash: script.Hash, text: text}.metadata()), Release: 1}
+		if script.Unit != "" {
+			ttl, _ := script.TTL.From(argv, i)
+			lock.Release, lock.RenewTtl = 0, int64(fastTTL(script.Unit, []byte(ttl)))
 			ok = ok && lock.RenewTtl > 0
 		}
+
 		if _, repeated := values[name]; !ok || repeated || !isLockName(name) || strings.HasPrefix(text, foreignValuePrefix) ||
 			!c.withinLimits(name, txn.Owner, lock.GetIfMetadata(), time.Duration(lock.RenewTtl)) {
 			return nil, errGeneralPath
@@ -43,19 +45,21 @@ func (t *tx) applyPerKey(s *recognize.PerKeyScript, keys, argv []string) (matche
 		txn.Locks, values[name] = append(txn.Locks, lock), text
 	}
 	slices.SortFunc(txn.Locks, func(a, b *command.TxnLock) int { return strings.Compare(a.GetName(), b.GetName()) })
-	var out locktable.Outcome
+
+	var outcome locktable.Outcome
 	err := c.callCluster(func() (err error) {
-		out, err = c.svc.DoTxn(c.conn, txn, nil)
+		outcome, err = c.svc.DoTxn(c.conn, txn, nil)
 		return err
 	})
 	switch {
 	case err != nil && apierr.From(err).Code != apierr.CodeForbidden:
 		return nil, err
-	case err != nil || out.Code != locktable.Done:
+	case err != nil || outcome.Code != locktable.Done:
 		return nil, errGeneralPath
 	}
+
 	matched := matches{}
-	for _, name := range out.MatchedLocks() {
+	for _, name := range outcome.MatchedLocks() {
 		matched[name] = values[name]
 	}
 	return matched, nil

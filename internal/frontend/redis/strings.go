@@ -16,29 +16,30 @@ func (v value) kind() status {
 	return "string"
 }
 
-func get(t *tx, args []string) (any, error) {
-	if lock, err := t.fencedLock(args[0]); err != nil {
+func get(tx *tx, args []string) (any, error) {
+	if lock, err := tx.fencedLock(args[0]); err != nil {
 		return nil, err
 	} else if lock != nil {
 		return lock.newestToken(), nil
 	}
-	k, err := t.key(args[0])
-	if err != nil || !k.now.exists {
+
+	key, err := tx.key(args[0])
+	if err != nil || !key.now.exists {
 		return nil, err
 	}
-	return k.displayValue(), nil
+	return key.displayValue(), nil
 }
 
-func mget(t *tx, args []string) (any, error) {
-	t.declare(args...)
+func mget(tx *tx, args []string) (any, error) {
+	tx.declare(args...)
 	values := make([]any, len(args))
 	for i, name := range args {
-		k, err := t.key(name)
+		key, err := tx.key(name)
 		if err != nil {
 			return nil, err
 		}
-		if k.now.exists && !k.now.hash {
-			values[i] = k.displayValue()
+		if key.now.exists && !key.now.hash {
+			values[i] = key.displayValue()
 		}
 	}
 	return values, nil
@@ -48,44 +49,45 @@ func mget(t *tx, args []string) (any, error) {
 // may be negative.
 func parseRange(first, last string, length int) (from, to int64, err error) {
 	from, err = parseInt(first)
-	to, err2 := parseInt(last)
+	to, lastErr := parseInt(last)
 	if from < 0 {
 		from += int64(length)
 	}
 	if to < 0 {
 		to += int64(length)
 	}
-	return from, min(to, int64(length)-1), cmp.Or(err, err2)
+	return from, min(to, int64(length)-1), cmp.Or(err, lastErr)
 }
 
-func getRange(t *tx, args []string) (any, error) {
-	k, err := t.key(args[0])
+func getRange(tx *tx, args []string) (any, error) {
+	key, err := tx.key(args[0])
 	if err != nil {
 		return nil, err
 	}
-	s := k.displayValue()
-	from, to, err := parseRange(args[1], args[2], len(s))
+
+	text := key.displayValue()
+	from, to, err := parseRange(args[1], args[2], len(text))
 	// Redis moves an end that lies before the string to its first byte, except in this case.
 	backwards := strings.HasPrefix(args[1], "-") && from > to
-	if from, to = max(0, from), max(0, to); err != nil || backwards || from > to || s == "" {
+	if from, to = max(0, from), max(0, to); err != nil || backwards || from > to || text == "" {
 		return "", err
 	}
-	return s[from : to+1], nil
+	return text[from : to+1], nil
 }
 
-func exists(t *tx, args []string) (any, error) {
-	t.declare(args...)
-	var n int64
+func exists(tx *tx, args []string) (any, error) {
+	tx.declare(args...)
+	var found int64
 	for _, name := range args {
-		k, err := t.key(name)
+		key, err := tx.key(name)
 		if err != nil {
 			return nil, err
 		}
-		if k.now.exists {
-			n++
+		if key.now.exists {
+			found++
 		}
 	}
-	return n, nil
+	return found, nil
 }
 
 // setOptions holds the options of SET.
@@ -98,9 +100,9 @@ type setOptions struct {
 
 func (o *setOptions) read(args []string) error {
 	for len(args) > 0 {
-		word := strings.ToUpper(args[0])
+		option := strings.ToUpper(args[0])
 		args = args[1:]
-		switch word {
+		switch option {
 		case "NX":
 			o.nx = true
 		case "XX":
@@ -115,12 +117,12 @@ func (o *setOptions) read(args []string) error {
 			}
 			o.equal, args = &args[0], args[1:]
 		case "EX", "PX", "EXAT", "PXAT":
-			if len(args) == 0 || (o.unit != "" && o.unit != word) {
+			if len(args) == 0 || (o.unit != "" && o.unit != option) {
 				return errSyntax
 			}
-			o.unit = word
+			o.unit = option
 			var err error
-			if o.ttl, err = parseTTL("set", word, args[0]); err != nil {
+			if o.ttl, err = parseTTL("set", option, args[0]); err != nil {
 				return err
 			}
 			args = args[1:]
@@ -128,76 +130,80 @@ func (o *setOptions) read(args []string) error {
 			return errSyntax
 		}
 	}
+
 	if (o.nx && (o.xx || o.equal != nil)) || (o.keep && o.ttl != 0) {
 		return errSyntax
 	}
 	return nil
 }
 
-func set(t *tx, args []string) (any, error) {
-	var o setOptions
-	if err := o.read(args[2:]); err != nil {
+func set(tx *tx, args []string) (any, error) {
+	var opts setOptions
+	if err := opts.read(args[2:]); err != nil {
 		return nil, err
 	}
-	k, err := t.key(args[0])
+	key, err := tx.key(args[0])
 	if err != nil {
 		return nil, err
 	}
+
 	var old any
-	if o.get && k.now.exists {
-		old = k.displayValue()
+	if opts.get && key.now.exists {
+		old = key.displayValue()
 	}
-	if (o.nx && k.now.exists) || (o.xx && !k.now.exists) || (o.equal != nil && !k.hasValue(*o.equal)) {
+	if (opts.nx && key.now.exists) || (opts.xx && !key.now.exists) || (opts.equal != nil && !key.hasValue(*opts.equal)) {
 		return old, nil
 	}
-	if o.keep {
-		o.ttl = k.ttl()
+
+	if opts.keep {
+		opts.ttl = key.ttl()
 	}
 	switch {
-	case o.get && k.now.hash:
+	case opts.get && key.now.hash:
 		err = errWrongType
-	case o.ttl < 0:
-		err = t.remove(args[0], k)
+	case opts.ttl < 0:
+		err = tx.remove(args[0], key)
 	default:
-		err = t.put(args[0], k, value{text: args[1], ttl: o.ttl})
+		err = tx.put(args[0], key, value{text: args[1], ttl: opts.ttl})
 	}
-	if err != nil || o.get {
+	if err != nil || opts.get {
 		return old, err
 	}
 	return status("OK"), nil
 }
 
-func getSet(t *tx, args []string) (any, error) { return set(t, []string{args[0], args[1], "GET"}) }
+func getSet(tx *tx, args []string) (any, error) { return set(tx, []string{args[0], args[1], "GET"}) }
 
 // setNX implements SETNX.
-func setNX(t *tx, args []string) (any, error) { return msetNX(t, args) }
+func setNX(tx *tx, args []string) (any, error) { return msetNX(tx, args) }
 
 // setEx returns the handler for SETEX or PSETEX.
-func setEx(name, unit string) func(t *tx, args []string) (any, error) {
-	return func(t *tx, args []string) (any, error) {
+func setEx(name, unit string) func(tx *tx, args []string) (any, error) {
+	return func(tx *tx, args []string) (any, error) {
 		ttl, err := parseTTL(name, unit, args[1])
 		if err != nil {
 			return nil, err
 		}
-		k, err := t.key(args[0])
+		key, err := tx.key(args[0])
 		if err != nil {
 			return nil, err
 		}
-		return status("OK"), t.put(args[0], k, value{text: args[2], ttl: ttl})
+		return status("OK"), tx.put(args[0], key, value{text: args[2], ttl: ttl})
 	}
 }
 
-func mset(t *tx, args []string) (any, error) {
+func mset(tx *tx, args []string) (any, error) {
 	if len(args)%2 != 0 {
 		return nil, errArity("mset")
 	}
-	t.declare(args...)
+
+	tx.declare(args...)
 	for i := 0; i < len(args); i += 2 {
-		k, err := t.key(args[i])
+		key, err := tx.key(args[i])
 		if err != nil {
 			return nil, err
 		}
-		if err := t.put(args[i], k, value{text: args[i+1]}); err != nil {
+		if err := tx.put(args[i], key, value{text: args[i+1]}); err != nil {
 			return nil, err
 		}
 	}
@@ -205,77 +211,81 @@ func mset(t *tx, args []string) (any, error) {
 }
 
 // msetNX implements MSETNX, which sets nothing if any of the keys exists.
-func msetNX(t *tx, args []string) (any, error) {
+func msetNX(tx *tx, args []string) (any, error) {
 	if len(args)%2 != 0 {
 		return nil, errArity("msetnx")
 	}
-	t.declare(args...)
+
+	tx.declare(args...)
 	for i := 0; i < len(args); i += 2 {
-		if k, err := t.key(args[i]); err != nil || k.now.exists {
+		if key, err := tx.key(args[i]); err != nil || key.now.exists {
 			return int64(0), err
 		}
 	}
-	_, err := mset(t, args)
+
+	_, err := mset(tx, args)
 	return int64(1), err
 }
 
-func del(t *tx, args []string) (any, error) {
-	if len(args) == 1 && isMarker(args[0]) && t.undo == nil {
-		return t.c.hideMarker(args[0]), nil
+func del(tx *tx, args []string) (any, error) {
+	if len(args) == 1 && isMarker(args[0]) && tx.undo == nil {
+		return tx.c.hideMarker(args[0]), nil
 	}
-	t.declare(args...)
-	var n int64
+
+	tx.declare(args...)
+	var deleted int64
 	for _, name := range args {
-		k, err := t.key(name)
+		key, err := tx.key(name)
 		if err != nil {
 			return nil, err
 		}
-		if k.now.exists {
-			n++
-			if err := t.remove(name, k); err != nil {
+		if key.now.exists {
+			deleted++
+			if err := tx.remove(name, key); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return n, nil
+	return deleted, nil
 }
 
-func getDel(t *tx, args []string) (any, error) {
-	k, err := t.key(args[0])
+func getDel(tx *tx, args []string) (any, error) {
+	key, err := tx.key(args[0])
 	switch {
-	case err != nil || !k.now.exists:
+	case err != nil || !key.now.exists:
 		return nil, err
-	case k.now.hash:
+	case key.now.hash:
 		return nil, errWrongType
 	}
-	old := k.displayValue()
-	return old, t.remove(args[0], k)
+	old := key.displayValue()
+	return old, tx.remove(args[0], key)
 }
 
-// deleteIf deletes the key if its value equals text or, if has is false, if it differs.
-func (t *tx) deleteIf(name, text string, has bool) (any, error) {
-	k, err := t.key(name)
-	if err != nil || !k.now.exists || k.hasValue(text) != has {
+// deleteIf deletes the key if its value equals text or, if ifEqual is false, if it differs.
+func (t *tx) deleteIf(name, text string, ifEqual bool) (any, error) {
+	key, err := t.key(name)
+	if err != nil || !key.now.exists || key.hasValue(text) != ifEqual {
 		return int64(0), err
 	}
-	if k.now.hash {
+	if key.now.hash {
 		return nil, errWrongType
 	}
-	return int64(1), t.remove(name, k)
+	return int64(1), t.remove(name, key)
 }
 
-func delEx(t *tx, args []string) (any, error) {
+func delEx(tx *tx, args []string) (any, error) {
 	if len(args) == 1 {
-		return del(t, args)
+		return del(tx, args)
 	}
 	if len(args) != 3 {
 		return nil, errSyntax
 	}
+
 	switch strings.ToUpper(args[1]) {
 	case "IFEQ":
-		return t.deleteIf(args[0], args[2], true)
+		return tx.deleteIf(args[0], args[2], true)
 	case "IFNE":
-		return t.deleteIf(args[0], args[2], false)
+		return tx.deleteIf(args[0], args[2], false)
 	}
 	return nil, errSyntax
 }

@@ -33,74 +33,79 @@ type trial struct {
 
 // wantedKeys returns the trial of a command that t has run, or nil if it is not polling.
 func (t *tx) wantedKeys(cmd spec, args []string) *trial {
-	taken := false
-	for _, k := range t.keys {
-		taken = taken || k.isTaken()
+	anyTaken := false
+	for _, key := range t.keys {
+		anyTaken = anyTaken || key.isTaken()
 	}
 	// A watched key would change while the client waits for it.
-	if !taken || len(t.c.multi.watched) > 0 {
+	if !anyTaken || len(t.c.multi.watched) > 0 {
 		return nil
 	}
-	r := &trial{tx: newTx(t.c)}
-	r.trialOf, r.scriptStart = t, t.scriptStart
+
+	tried := &trial{tx: newTx(t.c)}
+	tried.trialOf, tried.scriptStart = t, t.scriptStart
 	var err error
-	if r.reply, err = cmd.run(r.tx, args); err != nil {
+	if tried.reply, err = cmd.run(tried.tx, args); err != nil {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(r.keys)) {
-		if k := r.keys[name]; k.contended && k.now.exists {
-			r.wanted = append(r.wanted, name)
+
+	for _, name := range slices.Sorted(maps.Keys(tried.keys)) {
+		if key := tried.keys[name]; key.contended && key.now.exists {
+			tried.wanted = append(tried.wanted, name)
 		}
 	}
-	if len(r.wanted) == 0 {
+	if len(tried.wanted) == 0 {
 		return nil
 	}
-	return r
+	return tried
 }
 
 // pollKeys waits briefly for the keys that the trial has set. If it does not get all of them, it
 // commits t, whose reply is rejection.
-func (t *tx) pollKeys(cmd spec, args []string, r *trial, rejection any) (any, error) {
+func (t *tx) pollKeys(cmd spec, args []string, tried *trial, rejection any) (any, error) {
 	c := t.c
-	if name := r.wanted[0]; len(r.keys) == 1 && !r.keys[name].now.hash {
+	if name := tried.wanted[0]; len(tried.keys) == 1 && !tried.keys[name].now.hash {
 		// The grant is all that the command does, so it need not run again.
-		k := r.keys[name]
-		if a, err := t.newAcquire(name, k.now); err == nil {
-			if k.token, err = c.poll(a, true); err != nil {
+		key := tried.keys[name]
+		if acquire, err := t.newAcquire(name, key.now); err == nil {
+			if key.token, err = c.poll(acquire, true); err != nil {
 				return nil, err
-			} else if k.token != 0 {
-				return r.reply, nil
+			} else if key.token != 0 {
+				return tried.reply, nil
 			}
 		}
 		return t.finish(rejection, nil)
 	}
+
 	// Reserve the keys, which the command then finds absent. Reserving in the order of names lets one
 	// of several clients with overlapping keys get them all.
 	var reservations []*command.Acquire
 	defer func() {
-		for _, a := range reservations {
-			if k := t.keys[a.GetName()]; !t.committed || k == nil || !k.reserved || !k.now.exists {
-				c.svc.Revoke(c.conn, a)
+		for _, acquire := range reservations {
+			if key := t.keys[acquire.GetName()]; !t.committed || key == nil || !key.reserved || !key.now.exists {
+				c.svc.Revoke(c.conn, acquire)
 			}
 		}
 	}()
-	for _, name := range r.wanted {
-		a, err := t.newAcquire(name, r.keys[name].now)
-		if err != nil || !r.keys[name].replaceable {
+
+	for _, name := range tried.wanted {
+		acquire, err := t.newAcquire(name, tried.keys[name].now)
+		if err != nil || !tried.keys[name].replaceable {
 			return t.finish(rejection, nil)
 		}
-		if a = c.queueFor(a, reservationMetadata, true); a != nil {
-			reservations = append(reservations, a)
+		if acquire = c.queueFor(acquire, reservationMetadata, true); acquire != nil {
+			reservations = append(reservations, acquire)
 		} else if !c.isBusy() {
 			break // on a busy connection, each key gets a reservation that waits in the background
 		}
 	}
-	if len(reservations) < len(r.wanted) {
+	if len(reservations) < len(tried.wanted) {
 		return t.finish(rejection, nil)
 	}
+
 	precedence := t.precedence
 	*t = *newTx(c)
 	t.precedence, t.retried = precedence, true
-	t.declare(slices.Collect(maps.Keys(r.keys))...)
+	t.declare(slices.Collect(maps.Keys(tried.keys))...)
 	return t.finish(cmd.run(t, args))
 }

@@ -15,21 +15,24 @@ import (
 // Writes are buffered in the transaction. They check permissions and arguments immediately, so that
 // an error belongs to the command that caused it rather than to the commit.
 
-var errAuxKeyTooLong = errorReply("ERR the name and value of this key exceed the limit of " + strconv.Itoa(maxAuxKeyBytes) + " bytes")
+var errAuxKeyTooLong = errorReply("ERR the name and value of this key exceed the limit of " +
+	strconv.Itoa(maxAuxKeyBytes) + " bytes")
 
 // put sets a key.
-func (t *tx) put(name string, k *key, v value) error {
+func (t *tx) put(name string, key *key, v value) error {
 	v.exists = true
 	if v.ttl > forever {
 		v.ttl = 0
 	}
+
 	switch {
 	case strings.HasPrefix(name, tokenKeyPrefix):
 		return errorReply("UNSUPPORTED this key shows the fencing token of a lock, and cannot be set")
 	case isAuxKey(name) && v.hash:
 		return errDataCommand("HINCRBY")
 	case isSignal(name) && !v.list:
-		return errorReply("UNSUPPORTED keys that start with " + signalPrefix + " or " + walrusSignalPrefix + " are signal lists, and cannot be locks")
+		return errorReply("UNSUPPORTED keys that start with " + signalPrefix + " or " + walrusSignalPrefix +
+			" are signal lists, and cannot be locks")
 	case isMarker(name) && len(v.text) > locktable.MaxMarkerValue:
 		return errMarkerTooLong
 	case isAuxKey(name):
@@ -40,33 +43,35 @@ func (t *tx) put(name string, k *key, v value) error {
 			return err
 		}
 	default:
-		if err := t.checkWritable(name, k); err != nil {
+		if err := t.checkWritable(name, key); err != nil {
 			return err
 		}
 		if _, err := t.newAcquire(name, v); err != nil {
 			return err
 		}
 	}
-	t.saveUndo(name, k)
-	k.now, k.renewed, k.written = v, true, true
+
+	t.saveUndo(name, key)
+	key.now, key.renewed, key.written = v, true, true
 	return nil
 }
 
 // remove deletes a key.
-func (t *tx) remove(name string, k *key) error {
-	if isMarker(name) && t.scripted && k.before.exists {
+func (t *tx) remove(name string, key *key) error {
+	if isMarker(name) && t.scripted && key.before.exists {
 		return errMarkerDeleted
 	}
 	if err := t.c.checkSignalWritable(name); err != nil {
 		return err
 	}
 	if !isAuxKey(name) {
-		if err := t.checkWritable(name, k); err != nil {
+		if err := t.checkWritable(name, key); err != nil {
 			return err
 		}
 	}
-	t.saveUndo(name, k)
-	k.now, k.written = value{}, k.written || k.now.exists
+
+	t.saveUndo(name, key)
+	key.now, key.written = value{}, key.written || key.now.exists
 	return nil
 }
 
@@ -78,9 +83,10 @@ func (t *tx) runAtomically(cmd spec, args []string) (any, error) {
 	reply, err := cmd.run(t, args)
 	undo := t.undo
 	t.undo = outer
+
 	for name, old := range undo {
-		if k := t.keys[name]; err != nil {
-			k.now, k.renewed, k.written = old.now, old.renewed, old.written
+		if current := t.keys[name]; err != nil {
+			current.now, current.renewed, current.written = old.now, old.renewed, old.written
 		} else {
 			t.saveUndo(name, &old)
 		}
@@ -89,27 +95,27 @@ func (t *tx) runAtomically(cmd spec, args []string) (any, error) {
 }
 
 // saveUndo records the state of a key before the current command first changes it.
-func (t *tx) saveUndo(name string, k *key) {
+func (t *tx) saveUndo(name string, key *key) {
 	if _, saved := t.undo[name]; t.undo != nil && !saved {
-		t.undo[name] = *k
+		t.undo[name] = *key
 	}
 }
 
 // checkWritable returns an error unless the client may change the key. Knowing the value is not
 // enough, since anyone can read it: changing the lease of another identity requires the break
 // permission.
-func (t *tx) checkWritable(name string, k *key) error {
-	if k.foreign {
+func (t *tx) checkWritable(name string, key *key) error {
+	if key.foreign {
 		return errForeign
 	}
-	if event := t.auditEvent(name, k, service.ActionBreak, ""); event != nil {
+	if event := t.auditEvent(name, key, service.ActionBreak, ""); event != nil {
 		return t.c.svc.RequireAudited(t.c.conn, acl.Break, event)
 	}
 	return t.c.svc.Require(t.c.conn.Caller(), acl.Lock, name)
 }
 
 // heldByOther reports whether the key is held under another identity than the client's.
-func (t *tx) heldByOther(k *key) bool { return k.before.exists && k.holder != t.c.identity() }
+func (t *tx) heldByOther(key *key) bool { return key.before.exists && key.holder != t.c.identity() }
 
 // The reasons that the audit log and the lease history give for changing another identity's lease.
 const (
@@ -119,17 +125,17 @@ const (
 )
 
 // auditEvent returns the audit event for changing a key of another identity, and otherwise nil.
-func (t *tx) auditEvent(name string, k *key, action, reason string) *service.AuditEvent {
-	if !t.heldByOther(k) {
+func (t *tx) auditEvent(name string, key *key, action, reason string) *service.AuditEvent {
+	if !t.heldByOther(key) {
 		return nil
 	}
-	detail := "tokens up to " + strconv.FormatUint(k.token, 10)
+	detail := "tokens up to " + strconv.FormatUint(key.token, 10)
 	return &service.AuditEvent{Action: action, Name: name, Detail: detail, Owner: t.c.owner(), Reason: reason}
 }
 
 // renewalEvent is auditEvent for a renewal.
-func (t *tx) renewalEvent(name string, k *key, ttl time.Duration) *service.AuditEvent {
-	event := t.auditEvent(name, k, service.ActionRenew, reasonRenewed)
+func (t *tx) renewalEvent(name string, key *key, ttl time.Duration) *service.AuditEvent {
+	event := t.auditEvent(name, key, service.ActionRenew, reasonRenewed)
 	if event != nil {
 		event.Detail = "for " + service.SecondsText(ttl.Round(time.Millisecond)) + " seconds"
 	}
@@ -142,17 +148,26 @@ func (t *tx) newAcquire(name string, v value) (*command.Acquire, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &command.Acquire{Name: name, Key: service.NewKey(), Ttl: int64(ttl), Owner: t.c.owner(), Metadata: v.metadata()}
+
+	acquire := &command.Acquire{
+		Name:     name,
+		Key:      service.NewKey(),
+		Ttl:      int64(ttl),
+		Owner:    t.c.owner(),
+		Metadata: v.metadata(),
+	}
 	err = t.c.svc.Check(t.c.conn, func(settings *command.Settings) error {
-		if limit := int(settings.GetMaxMetadata()); len(a.Metadata) > limit {
-			return errorReply(fmt.Sprintf("ERR value is too long: it takes %d bytes of lock metadata, and the limit is %d", len(a.Metadata), limit))
+		if limit := int(settings.GetMaxMetadata()); len(acquire.Metadata) > limit {
+			return errorReply(fmt.Sprintf(
+				"ERR value is too long: it takes %d bytes of lock metadata, and the limit is %d",
+				len(acquire.Metadata), limit))
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return a, t.c.svc.CheckAcquire(t.c.conn, a)
+	return acquire, t.c.svc.CheckAcquire(t.c.conn, acquire)
 }
 
 // leaseTTL converts a key's TTL into that of its lease. A persistent key gets the longest TTL that
@@ -162,12 +177,15 @@ func (t *tx) leaseTTL(ttl time.Duration) (time.Duration, error) {
 	if err != nil || ttl == 0 {
 		return persistentTTL(limit), err
 	}
+
 	if ttl > limit {
 		// phpredis turns ERR into the return value false, which its callers take for a held lock.
 		t.c.frontend.ttlWarning.Do(func() {
-			t.c.frontend.log.Warn("rejected a Redis command whose TTL exceeds --max-ttl", "ttl", ttl.String(), "max_ttl", limit.String(), "from", t.c.conn.RemoteAddr().String())
+			t.c.frontend.log.Warn("rejected a Redis command whose TTL exceeds --max-ttl",
+				"ttl", ttl.String(), "max_ttl", limit.String(), "from", t.c.conn.RemoteAddr().String())
 		})
-		return 0, errorReply("ERR invalid expire time: " + service.SecondsText(ttl) + " seconds exceeds the server's limit of " +
+		return 0, errorReply("ERR invalid expire time: " + service.SecondsText(ttl) +
+			" seconds exceeds the server's limit of " +
 			service.SecondsText(limit) + " seconds (--max-ttl)")
 	}
 	return max(time.Millisecond, ttl.Truncate(time.Millisecond)), nil
