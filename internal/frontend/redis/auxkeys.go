@@ -31,7 +31,8 @@ func (n *auxKeys) read(name string) auxKey {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	found := n.byName[name]
-	if found.ttl = time.Until(found.until); found.ttl <= 0 {
+	found.ttl = time.Until(found.until)
+	if found.ttl <= 0 {
 		return auxKey{}
 	}
 	return found
@@ -48,7 +49,8 @@ func (n *auxKeys) pop(name string) bool {
 		return false
 	}
 
-	if found.text = strconv.Itoa(count - 1); count == 1 {
+	found.text = strconv.Itoa(count - 1)
+	if count == 1 {
 		delete(n.byName, name)
 	} else {
 		n.byName[name] = found

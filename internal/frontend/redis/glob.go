@@ -5,12 +5,15 @@ import "strings"
 // matchGlob reports whether name matches a KEYS pattern, which supports *, ?, [abc], [^a-c] and
 // backslash escapes. As in Redis, it matches bytes rather than characters.
 func matchGlob(pattern, name string) bool {
-	patternAt, nameAt := 0, 0
-	star, matchEnd := -1, 0 // the position of the last star, and the end of its match in name
+	patternAt := 0
+	nameAt := 0
+	star := -1    // the position of the last star
+	matchEnd := 0 // the end of its match in name
 
 	for nameAt < len(name) {
 		if patternAt < len(pattern) && pattern[patternAt] == '*' {
-			star, matchEnd = patternAt, nameAt
+			star = patternAt
+			matchEnd = nameAt
 			patternAt++
 			continue
 		}
@@ -24,7 +27,8 @@ func matchGlob(pattern, name string) bool {
 			return false
 		}
 		matchEnd++
-		patternAt, nameAt = star+1, matchEnd
+		patternAt = star + 1
+		nameAt = matchEnd
 	}
 	return strings.Trim(pattern[patternAt:], "*") == ""
 }
@@ -54,11 +58,13 @@ func matchClass(pattern string, c byte) (size int, inClass bool) {
 	}
 
 	for ; i < len(pattern) && pattern[i] != ']'; i++ {
-		first, last := pattern[i], pattern[i]
+		first := pattern[i]
+		last := pattern[i]
 		switch {
 		case first == '\\' && i+1 < len(pattern):
 			i++
-			first, last = pattern[i], pattern[i]
+			first = pattern[i]
+			last = pattern[i]
 		case i+2 < len(pattern) && pattern[i+1] == '-':
 			i += 2
 			first, last = min(first, pattern[i]), max(first, pattern[i])

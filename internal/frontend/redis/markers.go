@@ -39,7 +39,8 @@ func (c *client) markerID(name string) []byte {
 
 func (c *client) readMarker(table *locktable.Table, name string, now locktable.Time) *key {
 	marker := &key{markerID: c.markerID(name)}
-	replicated, local := table.Marker(locktable.MarkerID(marker.markerID), now), c.frontend.markers.read(string(marker.markerID))
+	replicated := table.Marker(locktable.MarkerID(marker.markerID), now)
+	local := c.frontend.markers.read(string(marker.markerID))
 	marker.version.Deadline = replicated.Deadline
 
 	switch hidden := !local.exists && local.version == replicated.Deadline; {
@@ -54,7 +55,8 @@ func (c *client) readMarker(table *locktable.Table, name string, now locktable.T
 
 // hideMarker implements a DEL of one marker, and returns 1 if this node has set it.
 func (c *client) hideMarker(name string) int64 {
-	id, markers := string(c.markerID(name)), &c.frontend.markers
+	id := string(c.markerID(name))
+	markers := &c.frontend.markers
 	local := markers.read(id)
 	if !local.exists {
 		return 0
@@ -72,7 +74,8 @@ func (t *tx) markers() (markers []*command.TxnMarker) {
 
 		marker := &command.TxnMarker{Id: key.markerID, Deadline: int64(key.version.Deadline)}
 		if key.written && key.now.exists {
-			marker.Ttl, marker.Value = int64(auxKeyTTL(key.now)), []byte(key.now.text)
+			marker.Ttl = int64(auxKeyTTL(key.now))
+			marker.Value = []byte(key.now.text)
 		}
 		markers = append(markers, marker)
 	}

@@ -9,7 +9,10 @@ import (
 
 // A key's value is stored in the metadata of its lease, after one of these prefixes. Metadata must
 // be printable text, so other values are quoted.
-const stringPrefix, hashPrefix = "redis value ", "redis holder "
+const (
+	stringPrefix = "redis value "
+	hashPrefix   = "redis holder "
+)
 
 // metadata returns the metadata that stores v.
 func (v value) metadata() string {
@@ -26,7 +29,8 @@ func (v value) metadata() string {
 // nameAndMetadata converts a key and its string value, usually with a single allocation.
 func nameAndMetadata(key, val []byte) (name, metadata string) {
 	both := string(key) + stringPrefix + string(val)
-	name, metadata = both[:len(key)], both[len(key):]
+	name = both[:len(key)]
+	metadata = both[len(key):]
 	if text := metadata[len(stringPrefix):]; !isPlainText(text) {
 		metadata = value{text: text}.metadata()
 	}

@@ -154,7 +154,8 @@ func (c *client) readForWatch(names []string) (conditions []*command.TxnLock, un
 		if err != nil {
 			return nil, nil, err
 		}
-		if conditions = append(conditions, key.version.Condition(name, true, true)); key.version.Stamp == 0 {
+		conditions = append(conditions, key.version.Condition(name, true, true))
+		if key.version.Stamp == 0 {
 			unstamped = append(unstamped, name)
 		}
 	}

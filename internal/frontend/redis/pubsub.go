@@ -153,7 +153,8 @@ func (c *client) publish(msg message) {
 		c.messages = make(map[message]struct{})
 		go c.writeMessages()
 	}
-	if c.messages[msg] = struct{}{}; len(c.messages) > maxPendingMessages {
+	c.messages[msg] = struct{}{}
+	if len(c.messages) > maxPendingMessages {
 		c.conn.Abort()
 	}
 }
@@ -163,7 +164,8 @@ func (c *client) writeMessages() {
 	for {
 		c.messagesMu.Lock()
 		messages := c.messages
-		if c.messages = make(map[message]struct{}); len(messages) == 0 {
+		c.messages = make(map[message]struct{})
+		if len(messages) == 0 {
 			c.messages = nil
 			c.messagesMu.Unlock()
 			return

@@ -38,7 +38,8 @@ func (r *reader) discard(n int) {
 
 // fill reads from the connection once. If the buffer is full of unread bytes, it doubles.
 func (r *reader) fill() error {
-	unread, size := r.buffered(), max(len(r.buf), smallReadBuffer)
+	unread := r.buffered()
+	size := max(len(r.buf), smallReadBuffer)
 	switch {
 	case r.filled && size < largeReadBuffer:
 		size = largeReadBuffer
@@ -52,12 +53,14 @@ func (r *reader) fill() error {
 	if size != len(r.buf) {
 		r.buf = make([]byte, size)
 	}
-	r.start, r.end = 0, copy(r.buf, unread)
+	r.start = 0
+	r.end = copy(r.buf, unread)
 
 	n, err := r.src.Read(r.buf[r.end:])
 	r.end += n
 	r.filled = r.end == len(r.buf)
-	if r.smallReads++; r.end >= smallReadBuffer {
+	r.smallReads++
+	if r.end >= smallReadBuffer {
 		r.smallReads = 0
 	}
 
@@ -83,13 +86,15 @@ func (r *reader) readCommand() ([]string, error) {
 		return nil, protocolError("invalid multibulk length")
 	}
 
-	args, budget := make([]string, 0, max(0, min(numArgs, 16))), maxRequest
+	args := make([]string, 0, max(0, min(numArgs, 16)))
+	budget := maxRequest
 	for range numArgs {
 		size, err := r.readBulkLength()
 		if err != nil {
 			return nil, err
 		}
-		if budget -= size + argOverhead; budget < 0 {
+		budget -= size + argOverhead
+		if budget < 0 {
 			if err := r.copyTo(io.Discard, size+2); err != nil {
 				return nil, err
 			}
@@ -157,7 +162,8 @@ func (r *reader) copyTo(w io.Writer, n int) error {
 		chunk = chunk[:min(len(chunk), n)]
 		_, _ = w.Write(chunk)
 		r.discard(len(chunk))
-		if n -= len(chunk); n == 0 {
+		n -= len(chunk)
+		if n == 0 {
 			return nil
 		}
 		if err := r.fill(); err != nil {
@@ -196,7 +202,8 @@ func peekCommand(input []byte, buf *[maxFastArgs][]byte) (args [][]byte, size in
 		case end+2 > len(input):
 			return nil, incomplete
 		}
-		buf[i], at = input[from:end], end+2
+		buf[i] = input[from:end]
+		at = end + 2
 	}
 	return buf[:numArgs], at
 }

@@ -40,8 +40,10 @@ func compile(source string) (*program, error) {
 		return nil, errorReply("ERR Error compiling script (new function): " + err.Error())
 	}
 
-	if prog.code = code; !prog.noWrites {
-		prog.known, prog.perKey = recognize.SingleKey(chunk), recognize.PerKey(chunk)
+	prog.code = code
+	if !prog.noWrites {
+		prog.known = recognize.SingleKey(chunk)
+		prog.perKey = recognize.PerKey(chunk)
 	}
 	return prog, nil
 }
@@ -112,9 +114,12 @@ func (s *scripts) load(source string) (*program, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byHash == nil || len(s.byHash) >= maxScripts || s.bytes+len(source) > maxScriptBytes {
-		s.byHash, s.bySource, s.bytes = make(map[string]*program), make(map[string]*program), 0
+		s.byHash = make(map[string]*program)
+		s.bySource = make(map[string]*program)
+		s.bytes = 0
 	}
-	s.byHash[hash], s.bySource[source] = prog, prog
+	s.byHash[hash] = prog
+	s.bySource[source] = prog
 	s.bytes += len(source)
 	return prog, nil
 }
@@ -136,7 +141,8 @@ func (s *scripts) find(hash string) *program { return s.cached([]byte(strings.To
 func (s *scripts) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.byHash, s.bySource = nil, nil
+	s.byHash = nil
+	s.bySource = nil
 }
 
 func scriptCommand(tx *tx, args []string) (any, error) {

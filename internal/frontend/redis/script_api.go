@@ -101,7 +101,8 @@ func replyTable(s *lua.State, args lua.Args, field string, format func(string) s
 }
 
 func withErrorCode(text string) string {
-	if text = strings.TrimPrefix(text, "-"); !strings.Contains(text, " ") {
+	text = strings.TrimPrefix(text, "-")
+	if !strings.Contains(text, " ") {
 		return "ERR " + text
 	}
 	return text
@@ -127,7 +128,8 @@ func callCommand(s *lua.State, luaArgs lua.Args, raise bool) []lua.Value {
 
 	table := lua.NewRecord("err", string(toErrorReply(err)))
 	_, catchable := errors.AsType[standardError](err)
-	switch s.Charge(commandBytes); {
+	s.Charge(commandBytes)
+	switch {
 	case !catchable:
 		host.failure = err
 		s.Abort(table)
@@ -144,7 +146,8 @@ func commandArgs(values lua.Args) ([]string, error) {
 		case string:
 			args[i] = v
 		case float64:
-			if args[i] = strconv.FormatFloat(v, 'g', -1, 64); math.Abs(v) >= 1 && math.Abs(v) < 1e17 {
+			args[i] = strconv.FormatFloat(v, 'g', -1, 64)
+			if math.Abs(v) >= 1 && math.Abs(v) < 1e17 {
 				args[i] = strconv.FormatFloat(v, 'f', -1, 64)
 			}
 		default:
@@ -195,7 +198,8 @@ var (
 // budget: tables that refer to each other can stand for an exponentially larger reply.
 func (h *scriptHost) fromLua(v lua.Value, depth int, budget *int) (any, error) {
 	text, _ := v.(string)
-	if *budget -= len(text) + argOverhead; *budget < 0 {
+	*budget -= len(text) + argOverhead
+	if *budget < 0 {
 		return nil, errReplyTooLarge
 	}
 

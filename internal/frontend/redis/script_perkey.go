@@ -28,21 +28,25 @@ func (t *tx) applyPerKey(script *recognize.PerKeyScript, keys, argv []string) (m
 		return nil, errGeneralPath
 	}
 
-	txn, values := &command.Txn{Owner: c.owner()}, make(matches, len(keys))
+	txn := &command.Txn{Owner: c.owner()}
+	values := make(matches, len(keys))
 	for i, name := range keys {
 		text, ok := script.Value.From(argv, i)
 		lock := &command.TxnLock{Name: name, IfMetadata: new(value{hash: script.Hash, text: text}.metadata()), Release: 1}
 		if script.Unit != "" {
 			ttl, _ := script.TTL.From(argv, i)
-			lock.Release, lock.RenewTtl = 0, int64(fastTTL(script.Unit, []byte(ttl)))
+			lock.Release = 0
+			lock.RenewTtl = int64(fastTTL(script.Unit, []byte(ttl)))
 			ok = ok && lock.RenewTtl > 0
 		}
 
-		if _, repeated := values[name]; !ok || repeated || !isLockName(name) || strings.HasPrefix(text, foreignValuePrefix) ||
+		_, repeated := values[name]
+		if !ok || repeated || !isLockName(name) || strings.HasPrefix(text, foreignValuePrefix) ||
 			!c.withinLimits(name, txn.Owner, lock.GetIfMetadata(), time.Duration(lock.RenewTtl)) {
 			return nil, errGeneralPath
 		}
-		txn.Locks, values[name] = append(txn.Locks, lock), text
+		txn.Locks = append(txn.Locks, lock)
+		values[name] = text
 	}
 	slices.SortFunc(txn.Locks, func(a, b *command.TxnLock) int { return strings.Compare(a.GetName(), b.GetName()) })
 

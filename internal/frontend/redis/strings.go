@@ -69,7 +69,9 @@ func getRange(tx *tx, args []string) (any, error) {
 	from, to, err := parseRange(args[1], args[2], len(text))
 	// Redis moves an end that lies before the string to its first byte, except in this case.
 	backwards := strings.HasPrefix(args[1], "-") && from > to
-	if from, to = max(0, from), max(0, to); err != nil || backwards || from > to || text == "" {
+	from = max(0, from)
+	to = max(0, to)
+	if err != nil || backwards || from > to || text == "" {
 		return "", err
 	}
 	return text[from : to+1], nil
@@ -115,7 +117,8 @@ func (o *setOptions) read(args []string) error {
 			if len(args) == 0 {
 				return errSyntax
 			}
-			o.equal, args = &args[0], args[1:]
+			o.equal = &args[0]
+			args = args[1:]
 		case "EX", "PX", "EXAT", "PXAT":
 			if len(args) == 0 || (o.unit != "" && o.unit != option) {
 				return errSyntax

@@ -20,7 +20,10 @@ func (k *key) forTrial() *key {
 		return &key{contended: true, replaceable: k.replaceable}
 	}
 	trial := *k
-	trial.now, trial.renewed, trial.written, trial.contended = k.before, false, false, false
+	trial.now = k.before
+	trial.renewed = false
+	trial.written = false
+	trial.contended = false
 	return &trial
 }
 
@@ -43,7 +46,8 @@ func (t *tx) wantedKeys(cmd spec, args []string) *trial {
 	}
 
 	tried := &trial{tx: newTx(t.c)}
-	tried.trialOf, tried.scriptStart = t, t.scriptStart
+	tried.trialOf = t
+	tried.scriptStart = t.scriptStart
 	var err error
 	if tried.reply, err = cmd.run(tried.tx, args); err != nil {
 		return nil
@@ -82,7 +86,9 @@ func (t *tx) pollKeys(cmd spec, args []string, tried *trial, rejection any) (any
 	var reservations []*command.Acquire
 	defer func() {
 		for _, acquire := range reservations {
-			if key := t.keys[acquire.GetName()]; !t.committed || key == nil || !key.reserved || !key.now.exists {
+			key := t.keys[acquire.GetName()]
+			claimed := t.committed && key != nil && key.reserved && key.now.exists
+			if !claimed {
 				c.svc.Revoke(c.conn, acquire)
 			}
 		}
@@ -93,7 +99,8 @@ func (t *tx) pollKeys(cmd spec, args []string, tried *trial, rejection any) (any
 		if err != nil || !tried.keys[name].replaceable {
 			return t.finish(rejection, nil)
 		}
-		if acquire = c.queueFor(acquire, reservationMetadata, true); acquire != nil {
+		acquire = c.queueFor(acquire, reservationMetadata, true)
+		if acquire != nil {
 			reservations = append(reservations, acquire)
 		} else if !c.isBusy() {
 			break // on a busy connection, each key gets a reservation that waits in the background
@@ -105,7 +112,8 @@ func (t *tx) pollKeys(cmd spec, args []string, tried *trial, rejection any) (any
 
 	precedence := t.precedence
 	*t = *newTx(c)
-	t.precedence, t.retried = precedence, true
+	t.precedence = precedence
+	t.retried = true
 	t.declare(slices.Collect(maps.Keys(tried.keys))...)
 	return t.finish(cmd.run(t, args))
 }

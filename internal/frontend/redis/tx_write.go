@@ -52,7 +52,9 @@ func (t *tx) put(name string, key *key, v value) error {
 	}
 
 	t.saveUndo(name, key)
-	key.now, key.renewed, key.written = v, true, true
+	key.now = v
+	key.renewed = true
+	key.written = true
 	return nil
 }
 
@@ -86,7 +88,9 @@ func (t *tx) runAtomically(cmd spec, args []string) (any, error) {
 
 	for name, old := range undo {
 		if current := t.keys[name]; err != nil {
-			current.now, current.renewed, current.written = old.now, old.renewed, old.written
+			current.now = old.now
+			current.renewed = old.renewed
+			current.written = old.written
 		} else {
 			t.saveUndo(name, &old)
 		}
