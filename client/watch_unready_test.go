@@ -1,0 +1,70 @@
+package client
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// probedScript is a script whose hosts also respond to /readyz.
+type probedScript struct {
+	script
+	readyz map[string]string // the body by host; other hosts never respond
+}
+
+func (s *probedScript) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.URL.Path != "/readyz" {
+		return s.script.RoundTrip(req)
+	}
+
+	body, responds := s.readyz[req.URL.Host]
+	if !responds {
+		<-req.Context().Done()
+		return nil, req.Context().Err()
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
+}
+
+func TestWatchLeavesAnUnreadyNodeOnlyForAReadyOne(t *testing.T) {
+	for name, test := range map[string]struct {
+		readyz map[string]string
+		want   []string // the host and Last-Event-ID of each connection
+	}{
+		"the last node is ready":      {map[string]string{"c": "ok\n"}, []string{"a ", "c 1"}},
+		"a proxy has a ready node":    {map[string]string{"a": "ok\n"}, []string{"a ", "a 1"}},
+		"a proxy serves its own page": {map[string]string{"b": "<html>"}, []string{"a "}},
+		"no node responds":            {nil, []string{"a "}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				nodes := &probedScript{readyz: test.readyz}
+				nodes.streams = []stream{
+					{text: event(1, "granted") + ": unready\n\n" + event(2, "released"), silent: true},
+					{text: event(2, "released"), silent: true},
+				}
+				c := b.client(WithHTTPClient(&http.Client{Transport: nodes}))
+				c.balancer.preferred = 0
+
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				var kinds []string
+				for event, err := range c.Watch(ctx) {
+					if err == nil && ctx.Err() == nil {
+						kinds = append(kinds, event.Kind)
+					}
+				}
+
+				if want := []string{EventBegan, "granted", "released"}; !slices.Equal(kinds, want) {
+					t.Errorf("got the events %q, want %q", kinds, want)
+				}
+				if !slices.Equal(nodes.asked, test.want) {
+					t.Errorf("got the connections %q, want %q", nodes.asked, test.want)
+				}
+			})
+		})
+	}
+}
