@@ -12,6 +12,7 @@ const (
 	CodeInvalidField   Code = "invalid_field"
 	CodeUnauthorized   Code = "unauthorized"
 	CodeForbidden      Code = "forbidden"
+
 	// The request conflicts with the current state of the lock.
 	CodeHeld         Code = "held"
 	CodeDeadlock     Code = "deadlock"
@@ -20,6 +21,7 @@ const (
 	CodeCancelled    Code = "cancelled"
 	CodeNoSuccessor  Code = "no_successor"
 	CodeRefused      Code = "refused"
+
 	// The lock key, session or task claim does not match the request.
 	CodeNotHeld         Code = "not_held"
 	CodeBroken          Code = "broken"
@@ -33,6 +35,7 @@ const (
 	CodeNotClaimant     Code = "not_claimant"
 	CodeTaskChanged     Code = "task_changed"
 	CodeSlotPassed      Code = "slot_passed"
+
 	// A server limit or a quota was reached.
 	CodeTooManyLocks    Code = "too_many_locks"
 	CodeTooManyWaiters  Code = "too_many_waiters"
@@ -43,6 +46,7 @@ const (
 	CodeTooManyTasks    Code = "too_many_tasks"
 	CodeShareUsed       Code = "share_used"
 	CodeTooFast         Code = "too_fast"
+
 	// The server cannot process the request.
 	CodeOverloaded      Code = "overloaded"
 	CodeInternal        Code = "internal"
