@@ -17,29 +17,31 @@ type Throttle struct {
 }
 
 // NewThrottle returns a Throttle with the given limits in lines per minute.
-func NewThrottle(each, all int) *Throttle { return &Throttle{each: each, all: all} }
+func NewThrottle(perCaller, total int) *Throttle { return &Throttle{each: perCaller, all: total} }
 
 // Allows reports whether a line about the caller may be written, and counts it.
-func (p *Throttle) Allows(who string, now time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if now.Sub(p.began) >= time.Minute || p.callers == nil {
-		p.began, p.written, p.callers = now, 0, make(map[string]int)
+func (t *Throttle) Allows(who string, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if now.Sub(t.began) >= time.Minute || t.callers == nil {
+		t.began, t.written, t.callers = now, 0, make(map[string]int)
 	}
-	if p.written >= p.all || p.callers[who] >= p.each {
-		p.leftOut++
+	if t.written >= t.all || t.callers[who] >= t.each {
+		t.leftOut++
 		return false
 	}
-	p.written++
-	p.callers[who]++
+
+	t.written++
+	t.callers[who]++
 	return true
 }
 
 // LeftOut returns the number of lines that were dropped since the previous call.
-func (p *Throttle) LeftOut() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	n := p.leftOut
-	p.leftOut = 0
+func (t *Throttle) LeftOut() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := t.leftOut
+	t.leftOut = 0
 	return n
 }
