@@ -44,15 +44,16 @@ type setupError struct{ error }
 func (e setupError) Unwrap() error { return e.error }
 
 // New returns an Issuers with the keys from the cache file. It makes no requests.
-func New(c Config) (*Issuers, error) {
-	s := &Issuers{config: c, known: make(map[string]*issuer)}
+func New(cfg Config) (*Issuers, error) {
+	s := &Issuers{config: cfg, known: make(map[string]*issuer)}
 	s.transport = s.newTransport
-	if c.CA != "" {
+	if cfg.CA != "" {
 		var err error
-		if s.extraCAs, err = values.NewCAReloader(c.CA, s.logReload); err != nil {
+		if s.extraCAs, err = values.NewCAReloader(cfg.CA, s.logReload); err != nil {
 			return nil, err
 		}
 	}
+
 	s.load()
 	return s, nil
 }
@@ -63,34 +64,35 @@ func New(c Config) (*Issuers, error) {
 // The error is ErrNoToken, wraps ErrUnreachable, or is a clause that completes a sentence about the
 // token ("it expired at …"). It may quote claims, but never the token itself.
 func (s *Issuers) Verify(token string, trusts func(issuer string) bool) (*Token, error) {
-	t, err := parseToken(token)
+	parsed, err := parseToken(token)
 	if err != nil {
 		return nil, err
 	}
-	if !trusts(t.Issuer) {
-		return nil, fmt.Errorf("its issuer is %s, which this server does not trust", quoted(t.Issuer))
+	if !trusts(parsed.Issuer) {
+		return nil, fmt.Errorf("its issuer is %s, which this server does not trust", quoted(parsed.Issuer))
 	}
+
 	// Check expiry before the signature. An old token's key may be gone, which must not cause a
 	// refresh.
-	if err := t.isValid(time.Now()); err != nil {
+	if err := parsed.isValid(time.Now()); err != nil {
 		return nil, err
 	}
-	if t.Signature, err = s.of(t.Issuer).check(t.signed); err != nil {
+	if parsed.Signature, err = s.of(parsed.Issuer).check(parsed.signed); err != nil {
 		return nil, err
 	}
-	return t, nil
+	return parsed, nil
 }
 
 // of returns the state of the issuer with the given URL, creating it if necessary.
 func (s *Issuers) of(url string) *issuer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := s.known[url]
-	if i == nil {
-		i = &issuer{all: s, url: url}
-		s.known[url] = i
+	state := s.known[url]
+	if state == nil {
+		state = &issuer{all: s, url: url}
+		s.known[url] = state
 	}
-	return i
+	return state
 }
 
 func (s *Issuers) logReload(err error) {
@@ -115,11 +117,14 @@ func (s *Issuers) newTransport() http.RoundTripper {
 		if roots, err = x509.SystemCertPool(); err != nil {
 			roots = x509.NewCertPool() // the system has no CA store
 		}
-		for _, c := range extra {
-			roots.AddCert(c)
+		for _, cert := range extra {
+			roots.AddCert(cert)
 		}
 	}
+
 	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
+		Proxy:             http.ProxyFromEnvironment,
+		DisableKeepAlives: true,
+		TLSClientConfig:   &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 	}
 }
