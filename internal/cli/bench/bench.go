@@ -83,11 +83,11 @@ Examples:
     doubledutch bench pairs --metadata-size 1000 --server-pid "$(pidof doubledutch)"`
 }
 
-func (b *pairsCmd) Run(c *cmdutil.Console) error {
+func (b *pairsCmd) Run(console *cmdutil.Console) error {
 	plan := b.plan(loadgen.Pairs)
 	plan.Names, plan.Slots, plan.Rate = b.Names, b.Slots, b.Rate
 	b.warm(&plan)
-	return b.measure(c, plan)
+	return b.measure(console, plan)
 }
 
 type handoffCmd struct {
@@ -105,10 +105,10 @@ Examples:
     doubledutch bench handoff --connections 1000 --duration 30s`
 }
 
-func (b *handoffCmd) Run(c *cmdutil.Console) error {
+func (b *handoffCmd) Run(console *cmdutil.Console) error {
 	plan := b.plan(loadgen.Handoff)
 	b.warm(&plan)
-	return b.measure(c, plan)
+	return b.measure(console, plan)
 }
 
 type holdCmd struct {
@@ -128,10 +128,10 @@ Examples:
     doubledutch bench hold --locks 10000 --rate 20000`
 }
 
-func (b *holdCmd) Run(c *cmdutil.Console) error {
+func (b *holdCmd) Run(console *cmdutil.Console) error {
 	plan := b.plan(loadgen.Hold)
 	plan.Locks, plan.Rate = b.Locks, b.Rate
-	return b.measure(c, plan)
+	return b.measure(console, plan)
 }
 
 type waitCmd struct {
@@ -149,4 +149,6 @@ Examples:
     doubledutch bench wait --connections 10000 --server-pid "$(pidof doubledutch)"`
 }
 
-func (b *waitCmd) Run(c *cmdutil.Console) error { return b.measure(c, b.plan(loadgen.Wait)) }
+func (b *waitCmd) Run(console *cmdutil.Console) error {
+	return b.measure(console, b.plan(loadgen.Wait))
+}

@@ -22,21 +22,24 @@ type progress struct {
 	out     io.Writer
 }
 
-func newProgress(c *cmdutil.Console) *progress {
-	return &progress{enabled: cmdutil.IsTerminal(c.Err), out: c.Err}
+func newProgress(console *cmdutil.Console) *progress {
+	return &progress{enabled: cmdutil.IsTerminal(console.Err), out: console.Err}
 }
 
 // show redraws the line.
-func (p *progress) show(m loadgen.Moment) {
-	text := m.Phase + " " + wholeSeconds(m.Elapsed)
-	if m.Planned > 0 {
-		text += " of " + wholeSeconds(m.Planned)
+func (p *progress) show(moment loadgen.Moment) {
+	text := moment.Phase + " " + wholeSeconds(moment.Elapsed)
+	if moment.Planned > 0 {
+		text += " of " + wholeSeconds(moment.Planned)
 	}
-	if m.WarmingUp {
+	if moment.WarmingUp {
 		text += ", warming up"
 	} else {
-		text += fmt.Sprintf("  %s/s  p50 %s  p99 %s  errors %s", grouped(m.Recent), formatLatency(m.Latency.P50), formatLatency(m.Latency.P99), grouped(float64(m.Errors)))
+		text += fmt.Sprintf("  %s/s  p50 %s  p99 %s  errors %s",
+			grouped(moment.Recent), formatLatency(moment.Latency.P50), formatLatency(moment.Latency.P99),
+			grouped(float64(moment.Errors)))
 	}
+
 	p.write("\r\x1b[K" + text)
 }
 
@@ -83,78 +86,96 @@ func grouped(n float64) string {
 }
 
 // printReport prints the results as tables.
-func printReport(w io.Writer, r *loadgen.Report) error {
-	t := cmdutil.NewTable(w)
-	t.Line(fmt.Sprintf("%s, %d connections to %s (%s)", r.Workload, r.Connections, strings.Join(r.Endpoints, ", "), underTest(r)))
-	t.Line("")
-	t.Row("", "COUNT", "PER SECOND", "P50", "P90", "P99", "P99.9", "MAX")
-	for i := range r.Phases {
-		p := &r.Phases[i]
-		if len(p.Latency) == 0 {
-			t.Row(p.Name, grouped(float64(p.Operations)), grouped(p.PerSecond))
+func printReport(w io.Writer, report *loadgen.Report) error {
+	table := cmdutil.NewTable(w)
+	table.Line(fmt.Sprintf("%s, %d connections to %s (%s)",
+		report.Workload, report.Connections, strings.Join(report.Endpoints, ", "), underTest(report)))
+	table.Line("")
+
+	table.Row("", "COUNT", "PER SECOND", "P50", "P90", "P99", "P99.9", "MAX")
+	for i := range report.Phases {
+		phase := &report.Phases[i]
+		if len(phase.Latency) == 0 {
+			table.Row(phase.Name, grouped(float64(phase.Operations)), grouped(phase.PerSecond))
 		}
-		for _, l := range p.Latency {
-			if l.Count == 0 {
-				t.Row(label(r, p, l.Of), "0")
+		for _, latency := range phase.Latency {
+			if latency.Count == 0 {
+				table.Row(label(report, phase, latency.Of), "0")
 				continue
 			}
-			t.Row(label(r, p, l.Of), grouped(float64(l.Count)), grouped(float64(l.Count)/p.Seconds),
-				formatLatency(l.P50), formatLatency(l.P90), formatLatency(l.P99), formatLatency(l.P999), formatLatency(l.Max))
+			table.Row(
+				label(report, phase, latency.Of),
+				grouped(float64(latency.Count)),
+				grouped(float64(latency.Count)/phase.Seconds),
+				formatLatency(latency.P50),
+				formatLatency(latency.P90),
+				formatLatency(latency.P99),
+				formatLatency(latency.P999),
+				formatLatency(latency.Max),
+			)
 		}
 	}
-	t.Flush()
-	for i := range r.Phases {
-		p := &r.Phases[i]
-		t.Line("")
-		if len(r.Phases) > 1 {
-			t.Line(p.Name + ":")
+	table.Flush()
+
+	for i := range report.Phases {
+		phase := &report.Phases[i]
+		table.Line("")
+		if len(report.Phases) > 1 {
+			table.Line(phase.Name + ":")
 		}
-		for _, row := range remarks(r, p) {
-			t.Row(row[0], row[1])
+		for _, row := range remarks(report, phase) {
+			table.Row(row[0], row[1])
 		}
-		t.Flush()
+		table.Flush()
 	}
-	if r.Left > 0 {
-		t.Line(fmt.Sprintf("\n%s locks could not be released; they expire within %s", grouped(float64(r.Left)), cmdutil.FormatSeconds(r.Settings.TTL)))
+
+	if report.Left > 0 {
+		table.Line(fmt.Sprintf("\n%s locks could not be released; they expire within %s",
+			grouped(float64(report.Left)), cmdutil.FormatSeconds(report.Settings.TTL)))
 	}
-	return t.Done()
+	return table.Done()
 }
 
 // label names a row. Several phases of a workload may measure the same operation.
-func label(r *loadgen.Report, p *loadgen.Phase, of string) string {
-	if len(r.Phases) == 1 || p.Name == of {
-		return of
+func label(report *loadgen.Report, phase *loadgen.Phase, operation string) string {
+	if len(report.Phases) == 1 || phase.Name == operation {
+		return operation
 	}
-	return p.Name + ": " + of
+	return phase.Name + ": " + operation
 }
 
 // underTest describes the server that was measured.
-func underTest(r *loadgen.Report) string {
-	text := "DoubleDutch " + cmdutil.Cell(r.Server.Version) + ", one node"
-	if r.Server.Nodes > 1 {
-		text = fmt.Sprintf("DoubleDutch %s, %d nodes", cmdutil.Cell(r.Server.Version), r.Server.Nodes)
+func underTest(report *loadgen.Report) string {
+	text := "DoubleDutch " + cmdutil.Cell(report.Server.Version) + ", one node"
+	if report.Server.Nodes > 1 {
+		text = fmt.Sprintf("DoubleDutch %s, %d nodes", cmdutil.Cell(report.Server.Version), report.Server.Nodes)
 	}
-	if r.Server.Volatile {
+	if report.Server.Volatile {
 		text += ", in memory"
 	}
-	return text + ", interface " + r.Interface
+	return text + ", interface " + report.Interface
 }
 
 // remarks returns the results of a phase other than its latencies.
-func remarks(r *loadgen.Report, p *loadgen.Phase) [][2]string {
-	rows := [][2]string{{"time", formatLatency(p.Seconds)}, {"errors", failures(p.Errors)}}
-	if p.MostServed > 0 && r.Connections > 1 {
-		rows = append(rows, [2]string{"fairness", fmt.Sprintf("%s operations on the busiest connection, %s on the least busy", grouped(float64(p.MostServed)), grouped(float64(p.LeastServed)))})
+func remarks(report *loadgen.Report, phase *loadgen.Phase) [][2]string {
+	rows := [][2]string{{"time", formatLatency(phase.Seconds)}, {"errors", failures(phase.Errors)}}
+	if phase.MostServed > 0 && report.Connections > 1 {
+		rows = append(rows, [2]string{"fairness", fmt.Sprintf(
+			"%s operations on the busiest connection, %s on the least busy",
+			grouped(float64(phase.MostServed)), grouped(float64(phase.LeastServed)))})
 	}
-	client := cost(p.ClientCPU, p)
-	if p.ClientCPU > 0.7*p.Seconds*float64(runtime.NumCPU()) {
+
+	client := cost(phase.ClientCPU, phase)
+	if phase.ClientCPU > 0.7*phase.Seconds*float64(runtime.NumCPU()) {
 		client += "; the load generator may be the bottleneck"
 	}
 	rows = append(rows, [2]string{"client CPU", client})
-	if p.ServerCPU != nil {
+
+	if phase.ServerCPU != nil {
 		rows = append(rows,
-			[2]string{"server CPU", cost(*p.ServerCPU, p)},
-			[2]string{"server memory", fmt.Sprintf("%s, from %s", megabytes(*p.ServerMemory), megabytes(*p.ServerMemoryBefore))})
+			[2]string{"server CPU", cost(*phase.ServerCPU, phase)},
+			[2]string{"server memory", fmt.Sprintf("%s, from %s",
+				megabytes(*phase.ServerMemory), megabytes(*phase.ServerMemoryBefore))})
 	}
 	return rows
 }
@@ -162,10 +183,10 @@ func remarks(r *loadgen.Report, p *loadgen.Phase) [][2]string {
 func megabytes(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
 
 // cost formats CPU time in total, in cores, and per operation.
-func cost(cpu float64, p *loadgen.Phase) string {
-	text := fmt.Sprintf("%s (%.2f cores)", formatLatency(cpu), cpu/p.Seconds)
-	if p.Operations > 0 && cpu > 0 && p.Name != "stay" { // in this phase, clients only wait
-		text += ", " + formatLatency(cpu/float64(p.Operations)) + " per operation"
+func cost(cpu float64, phase *loadgen.Phase) string {
+	text := fmt.Sprintf("%s (%.2f cores)", formatLatency(cpu), cpu/phase.Seconds)
+	if phase.Operations > 0 && cpu > 0 && phase.Name != "stay" { // in this phase, clients only wait
+		text += ", " + formatLatency(cpu/float64(phase.Operations)) + " per operation"
 	}
 	return text
 }

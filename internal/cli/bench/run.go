@@ -32,80 +32,92 @@ type cycleFlags struct {
 	Interface string           `enum:"v1,text,seed" default:"v1" help:"API to use: v1, or text for the text API with /getLock and /releaseLock (default ${default}). An older name of text is seed."`
 }
 
-func (b *cycleFlags) warm(p *loadgen.Plan) {
-	p.WarmUp, p.Interface = b.WarmUp.Value(), b.Interface
+func (b *cycleFlags) warm(plan *loadgen.Plan) {
+	plan.WarmUp, plan.Interface = b.WarmUp.Value(), b.Interface
 }
 
 // plan returns a plan with the settings that all workloads share.
 func (b *commonFlags) plan(workload string) loadgen.Plan {
 	return loadgen.Plan{
-		Workload: workload, Interface: loadgen.V1, Connections: b.Connections, Duration: b.Duration.Value(),
-		Timeout: b.Timeout.Value(), TTL: b.TTL.Value(), Prefix: string(b.Prefix), Owner: b.OwnerSize, Metadata: b.MetadataSize,
+		Workload:    workload,
+		Interface:   loadgen.V1,
+		Connections: b.Connections,
+		Duration:    b.Duration.Value(),
+		Timeout:     b.Timeout.Value(),
+		TTL:         b.TTL.Value(),
+		Prefix:      string(b.Prefix),
+		Owner:       b.OwnerSize,
+		Metadata:    b.MetadataSize,
 	}
 }
 
 // measure checks that the servers are ready, runs the plan and prints the report.
-func (b *commonFlags) measure(c *cmdutil.Console, plan loadgen.Plan) error {
+func (b *commonFlags) measure(console *cmdutil.Console, plan loadgen.Plan) error {
 	if err := b.addEndpoints(&plan); err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
 	if err := plan.Check(); err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
-	server, err := b.probeServers(c)
+
+	server, err := b.probeServers(console)
 	if err != nil {
 		return err
 	}
+
 	cmdutil.IgnoreSIGPIPE() // the locks must be released even if the output is closed
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	line := newProgress(c)
+	statusLine := newProgress(console)
 	context.AfterFunc(ctx, func() {
 		stop() // a second signal ends the process immediately
-		line.println("stopping and releasing the locks")
+		statusLine.println("stopping and releasing the locks")
 	})
-	options := loadgen.Options{Server: *server, PIDs: b.ServerPID}
-	if line.enabled {
-		options.Watch = line.show
+
+	opts := loadgen.Options{Server: *server, PIDs: b.ServerPID}
+	if statusLine.enabled {
+		opts.Watch = statusLine.show
 	}
-	report, err := loadgen.Run(ctx, plan, options)
-	line.clear()
+	report, err := loadgen.Run(ctx, plan, opts)
+	statusLine.clear()
 	if err != nil {
 		return exitcode.With(exitcode.Usage, err)
 	}
-	if err := b.printResult(c, report); err != nil {
+
+	if err := b.printResult(console, report); err != nil {
 		return err
 	}
 	return reportError(report)
 }
 
-func (b *commonFlags) printResult(c *cmdutil.Console, r *loadgen.Report) error {
+func (b *commonFlags) printResult(console *cmdutil.Console, report *loadgen.Report) error {
 	if b.JSON {
-		return cmdutil.PrintJSON(c.Out, r)
+		return cmdutil.PrintJSON(console.Out, report)
 	}
-	return printReport(c.Out, r)
+	return printReport(console.Out, report)
 }
 
 // reportError returns an error if the run was interrupted, or if no operation of a phase succeeded.
-func reportError(r *loadgen.Report) error {
-	if r.Interrupted {
+func reportError(report *loadgen.Report) error {
+	if report.Interrupted {
 		return exitcode.With(exitcode.Interrupted, errors.New("interrupted; the results are partial"))
 	}
-	for i := range r.Phases {
-		if p := &r.Phases[i]; p.Operations == 0 {
-			return fmt.Errorf("no operation of phase %q succeeded", p.Name)
+	for i := range report.Phases {
+		if phase := &report.Phases[i]; phase.Operations == 0 {
+			return fmt.Errorf("no operation of phase %q succeeded", phase.Name)
 		}
 	}
 	return nil
 }
 
 // addEndpoints adds the servers and their credentials to the plan.
-func (b *commonFlags) addEndpoints(p *loadgen.Plan) error {
+func (b *commonFlags) addEndpoints(plan *loadgen.Plan) error {
 	key, err := b.LoadAPIKey()
 	if err != nil {
 		return err
 	}
-	p.APIKey = key.Reveal()
+	plan.APIKey = key.Reveal()
+
 	trust, err := b.TLSConfig()
 	if err != nil {
 		return err
@@ -115,50 +127,57 @@ func (b *commonFlags) addEndpoints(p *loadgen.Plan) error {
 		return err
 	}
 	for _, server := range servers {
-		e, err := loadgen.NewEndpoint(server, trust)
+		endpoint, err := loadgen.NewEndpoint(server, trust)
 		if err != nil {
 			return err
 		}
-		p.Endpoints = append(p.Endpoints, e)
+		plan.Endpoints = append(plan.Endpoints, endpoint)
 	}
 	return nil
 }
 
 // probeServers checks that all servers are ready and belong to one cluster, and describes it.
-func (b *commonFlags) probeServers(c *cmdutil.Console) (*loadgen.Server, error) {
+func (b *commonFlags) probeServers(console *cmdutil.Console) (*loadgen.Server, error) {
 	var first *admin.ClusterResponse
 	servers, err := b.Servers()
 	if err != nil {
 		return nil, err
 	}
+
 	for _, server := range servers {
-		one := b.ClientFlags
-		one.Server = server
-		var a admin.ClusterResponse
-		err := one.Connect(c, func(ctx context.Context, s *cmdutil.Client) error { return probe(ctx, s, &a) })
+		flags := b.ClientFlags
+		flags.Server = server
+		var status admin.ClusterResponse
+		err := flags.Connect(console, func(ctx context.Context, client *cmdutil.Client) error {
+			return probe(ctx, client, &status)
+		})
 		if err != nil {
 			return nil, err
 		}
+
 		if first == nil {
-			first = &a
+			first = &status
 		}
-		if a.ID != first.ID {
-			return nil, exitcode.With(exitcode.Usage, fmt.Errorf("%s and %s belong to different clusters; list only nodes of one cluster in --server", server, servers[0]))
-		}
-	}
-	s := &loadgen.Server{Nodes: max(1, len(first.Members)), Volatile: first.Volatile}
-	for _, m := range first.Members {
-		if m.Name == first.Name {
-			s.Version = m.Version
+		if status.ID != first.ID {
+			return nil, exitcode.With(exitcode.Usage, fmt.Errorf(
+				"%s and %s belong to different clusters; list only nodes of one cluster in --server",
+				server, servers[0]))
 		}
 	}
-	return s, nil
+
+	description := &loadgen.Server{Nodes: max(1, len(first.Members)), Volatile: first.Volatile}
+	for _, member := range first.Members {
+		if member.Name == first.Name {
+			description.Version = member.Version
+		}
+	}
+	return description, nil
 }
 
 // probe checks that a server is ready, and reads its cluster status.
-func probe(ctx context.Context, s *cmdutil.Client, a *admin.ClusterResponse) error {
-	if _, err := s.Do(ctx, cmdutil.Request{Path: admin.ReadyPath}); err != nil {
+func probe(ctx context.Context, client *cmdutil.Client, status *admin.ClusterResponse) error {
+	if _, err := client.Do(ctx, cmdutil.Request{Path: admin.ReadyPath}); err != nil {
 		return err
 	}
-	return s.Get(ctx, "/v1/cluster", a)
+	return client.Get(ctx, "/v1/cluster", status)
 }
