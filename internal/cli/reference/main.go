@@ -43,7 +43,8 @@ func regenerate(page string) (string, error) {
 		before, rest, _ := strings.Cut(page, start)
 		_, after, found := strings.Cut(rest, end)
 		if !found {
-			return "", fmt.Errorf("%s lacks the line %q, or the line %q after it", pagePath, strings.TrimSpace(start), end)
+			return "", fmt.Errorf("%s lacks the line %q, or the line %q after it",
+				pagePath, strings.TrimSpace(start), end)
 		}
 		page = before + start + "\n" + strings.TrimSpace(text) + "\n\n" + end + after
 	}
@@ -52,8 +53,8 @@ func regenerate(page string) (string, error) {
 
 func exitCodes() string {
 	table := "| Code | Meaning |\n|---|---|\n"
-	for _, m := range exitcode.Meanings {
-		table += fmt.Sprintf("| %d | %s |\n", m.Code, inline(m.Text))
+	for _, meaning := range exitcode.Meanings {
+		table += fmt.Sprintf("| %d | %s |\n", meaning.Code, inline(meaning.Text))
 	}
 	return table
 }
@@ -64,8 +65,11 @@ func commands(app *kong.Node) string {
 	var connection []*kong.Flag
 	var index, sections strings.Builder
 	index.WriteString("| Command | Purpose |\n|---|---|\n")
+
 	for _, command := range app.Leaves(true) {
-		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", command.Path(), strings.ReplaceAll(command.Path(), " ", "-"), inline(command.Help))
+		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n",
+			command.Path(), strings.ReplaceAll(command.Path(), " ", "-"), inline(command.Help))
+
 		fmt.Fprintf(&sections, "### `%s`\n\n%s\n\n", command.Path(), inline(command.Help))
 		fmt.Fprintf(&sections, "```text\ndoubledutch %s\n```\n\n", command.Summary())
 		for _, arg := range command.Positional {
@@ -74,6 +78,7 @@ func commands(app *kong.Node) string {
 		if len(command.Positional) > 0 {
 			sections.WriteString("\n")
 		}
+
 		for _, group := range flagGroups(command) {
 			if connection == nil && groupKey(group[0]) == "connection" {
 				connection = group
@@ -82,12 +87,13 @@ func commands(app *kong.Node) string {
 				sections.WriteString("It has the [connection flags](#common-flags).\n\n")
 				continue
 			}
-			if g := group[0].Group; g != nil {
-				fmt.Fprintf(&sections, "#### %s\n\n", strings.TrimSuffix(g.Title, ":"))
+			if heading := group[0].Group; heading != nil {
+				fmt.Fprintf(&sections, "#### %s\n\n", strings.TrimSuffix(heading.Title, ":"))
 			}
 			sections.WriteString(flagTable(group))
 		}
 	}
+
 	return index.String() + "\n### Common flags\n\nEvery command has these flags:\n\n" + flagTable(app.Flags) +
 		"The commands that call a server have these connection flags:\n\n" + flagTable(connection) + sections.String()
 }
@@ -95,12 +101,13 @@ func commands(app *kong.Node) string {
 // flagGroups returns the flags of a command by group, with those that have no group first.
 func flagGroups(command *kong.Node) (groups [][]*kong.Flag) {
 	keys, byKey := []string{""}, map[string][]*kong.Flag{}
-	for _, f := range command.Flags {
-		if !slices.Contains(keys, groupKey(f)) {
-			keys = append(keys, groupKey(f))
+	for _, flag := range command.Flags {
+		if !slices.Contains(keys, groupKey(flag)) {
+			keys = append(keys, groupKey(flag))
 		}
-		byKey[groupKey(f)] = append(byKey[groupKey(f)], f)
+		byKey[groupKey(flag)] = append(byKey[groupKey(flag)], flag)
 	}
+
 	for _, key := range keys {
 		if len(byKey[key]) > 0 {
 			groups = append(groups, byKey[key])
@@ -109,25 +116,26 @@ func flagGroups(command *kong.Node) (groups [][]*kong.Flag) {
 	return groups
 }
 
-func groupKey(f *kong.Flag) string {
-	if f.Group == nil {
+func groupKey(flag *kong.Flag) string {
+	if flag.Group == nil {
 		return ""
 	}
-	return f.Group.Key
+	return flag.Group.Key
 }
 
 func flagTable(flags []*kong.Flag) string {
 	table := "| Flag and environment variable | Default | Description |\n|---|---|---|\n"
-	for _, f := range flags {
-		name := "--" + f.Name
-		if f.Short != 0 {
-			name = fmt.Sprintf("-%c, %s", f.Short, name)
+	for _, flag := range flags {
+		name := "--" + flag.Name
+		if flag.Short != 0 {
+			name = fmt.Sprintf("-%c, %s", flag.Short, name)
 		}
-		if !f.IsBool() {
-			name += "=" + cmp.Or(f.PlaceHolder, "VALUE")
+		if !flag.IsBool() {
+			name += "=" + cmp.Or(flag.PlaceHolder, "VALUE")
 		}
-		names := strings.ReplaceAll(strings.Join(append([]string{name}, f.Envs...), "`<br>`"), "|", `\|`)
-		value, help := splitDefault(f)
+
+		names := strings.ReplaceAll(strings.Join(append([]string{name}, flag.Envs...), "`<br>`"), "|", `\|`)
+		value, help := splitDefault(flag)
 		table += fmt.Sprintf("| `%s` | %s | %s |\n", names, inline(value), inline(help))
 	}
 	return table + "\n"
@@ -138,18 +146,18 @@ var defaultInHelp = regexp.MustCompile(` \((?:the server's )?default:? ([^()]+)\
 
 // splitDefault returns the default of a flag, and its help without that default. The help takes
 // precedence over the grammar, because it also describes the defaults that a command computes.
-func splitDefault(f *kong.Flag) (value, help string) {
-	switch m := defaultInHelp.FindStringSubmatch(f.Help); {
-	case m != nil:
-		return m[1], strings.Replace(f.Help, m[0], "", 1)
-	case f.Default != "":
-		return f.Default, f.Help
-	case f.Required:
-		return "required", f.Help
-	case f.IsBool():
-		return "off", f.Help
+func splitDefault(flag *kong.Flag) (value, help string) {
+	switch match := defaultInHelp.FindStringSubmatch(flag.Help); {
+	case match != nil:
+		return match[1], strings.Replace(flag.Help, match[0], "", 1)
+	case flag.Default != "":
+		return flag.Default, flag.Help
+	case flag.Required:
+		return "required", flag.Help
+	case flag.IsBool():
+		return "off", flag.Help
 	}
-	return "none", f.Help
+	return "none", flag.Help
 }
 
 var (
