@@ -2,24 +2,24 @@ package command
 
 // FromAcquire wraps a in a Command.
 func FromAcquire(a *Acquire) *Command {
-	var c struct { // one allocation instead of two, on the hot path
+	var parts struct { // one allocation instead of two, on the hot path
 		command Command
 		op      Command_Acquire
 	}
-	c.op.Acquire = a
-	c.command.Op = &c.op
-	return &c.command
+	parts.op.Acquire = a
+	parts.command.Op = &parts.op
+	return &parts.command
 }
 
 // FromRelease wraps r.
 func FromRelease(r *Release) *Command {
-	var c struct {
+	var parts struct {
 		command Command
 		op      Command_Release
 	}
-	c.op.Release = r
-	c.command.Op = &c.op
-	return &c.command
+	parts.op.Release = r
+	parts.command.Op = &parts.op
+	return &parts.command
 }
 
 // FromRenew wraps r.

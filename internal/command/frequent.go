@@ -24,13 +24,14 @@ const (
 	opAcquire, opRelease, opRenew = 1, 2, 3
 )
 
-// frequentOp returns the operation inside c and its field number, or nil if it is not a frequent
+// frequentOp returns the operation inside cmd and its field number, or nil if it is not a frequent
 // one.
-func frequentOp(c *Command) (protowire.Number, proto.Message) {
-	if c == nil || len(c.unknownFields) > 0 {
+func frequentOp(cmd *Command) (protowire.Number, proto.Message) {
+	if cmd == nil || len(cmd.unknownFields) > 0 {
 		return 0, nil
 	}
-	switch op := c.Op.(type) {
+
+	switch op := cmd.Op.(type) {
 	case *Command_Acquire:
 		return opAcquire, op.Acquire
 	case *Command_Release:
@@ -45,17 +46,17 @@ func frequentOp(c *Command) (protowire.Number, proto.Message) {
 func newFrequent(number protowire.Number) (*Command, proto.Message) {
 	switch number {
 	case opAcquire:
-		c, oneof, op := allocate[Command_Acquire, Acquire]()
-		c.Op, oneof.Acquire = oneof, op
-		return c, op
+		cmd, oneof, op := allocate[Command_Acquire, Acquire]()
+		cmd.Op, oneof.Acquire = oneof, op
+		return cmd, op
 	case opRelease:
-		c, oneof, op := allocate[Command_Release, Release]()
-		c.Op, oneof.Release = oneof, op
-		return c, op
+		cmd, oneof, op := allocate[Command_Release, Release]()
+		cmd.Op, oneof.Release = oneof, op
+		return cmd, op
 	case opRenew:
-		c, oneof, op := allocate[Command_Renew, Renew]()
-		c.Op, oneof.Renew = oneof, op
-		return c, op
+		cmd, oneof, op := allocate[Command_Renew, Renew]()
+		cmd.Op, oneof.Renew = oneof, op
+		return cmd, op
 	}
 	return nil, nil
 }
@@ -73,36 +74,42 @@ func allocate[Oneof, Op any]() (*Command, *Oneof, *Op) {
 // scratch holds buffers for encodings that are needed only briefly.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// Size returns the encoded size of c in bytes.
-func Size(c *Command) int {
-	if number, op := frequentOp(c); op != nil {
+// Size returns the encoded size of cmd in bytes.
+func Size(cmd *Command) int {
+	if number, op := frequentOp(cmd); op != nil {
 		return protowire.SizeTag(number) + protowire.SizeBytes(proto.Size(op))
 	}
-	return proto.Size(c)
+	return proto.Size(cmd)
 }
 
-// marshalEntry returns the same bytes as proto.Marshal, but omits unknown fields of e itself.
-func marshalEntry(e *Entry) (_ []byte, err error) {
+// marshalEntry returns the same bytes as proto.Marshal, but omits unknown fields of entry itself.
+func marshalEntry(entry *Entry) (_ []byte, err error) {
 	out, body := scratch.Get().(*[]byte), scratch.Get().(*[]byte)
 	defer scratch.Put(out)
 	defer scratch.Put(body)
-	b := appendVarint(appendVarint((*out)[:0], entryVersion, uint64(e.GetVersion())), entryTime, uint64(e.GetTime()))
-	for _, c := range e.GetCommands() {
-		number, op := frequentOp(c)
+
+	buf := appendVarint(
+		appendVarint((*out)[:0], entryVersion, uint64(entry.GetVersion())),
+		entryTime, uint64(entry.GetTime()))
+	for _, cmd := range entry.GetCommands() {
+		number, op := frequentOp(cmd)
 		if op == nil {
-			op = c
+			op = cmd
 		}
 		if *body, err = (proto.MarshalOptions{}).MarshalAppend((*body)[:0], op); err != nil {
 			return nil, err
 		}
-		b = protowire.AppendTag(b, entryCommands, protowire.BytesType)
+
+		buf = protowire.AppendTag(buf, entryCommands, protowire.BytesType)
+		// A frequent operation was encoded alone, so the Command around it is written here.
 		if number != 0 {
-			b = protowire.AppendVarint(b, uint64(protowire.SizeTag(number)+protowire.SizeBytes(len(*body))))
-			b = protowire.AppendTag(b, number, protowire.BytesType)
+			buf = protowire.AppendVarint(buf, uint64(protowire.SizeTag(number)+protowire.SizeBytes(len(*body))))
+			buf = protowire.AppendTag(buf, number, protowire.BytesType)
 		}
-		b = protowire.AppendBytes(b, *body)
+		buf = protowire.AppendBytes(buf, *body)
 	}
-	*out = appendVarint(b, entryTerm, e.GetTerm())
+
+	*out = appendVarint(buf, entryTerm, entry.GetTerm())
 	return bytes.Clone(*out), nil
 }
 
@@ -110,48 +117,54 @@ func marshalEntry(e *Entry) (_ []byte, err error) {
 // returns nil for anything else, and the general decoder then finds out what is wrong.
 func (s *Schema) decodeUsual(data []byte) *Entry {
 	in := plainReader{b: data}
-	e := &Entry{Version: uint32(in.varint(entryVersion)), Time: int64(in.varint(entryTime))}
+	entry := &Entry{Version: uint32(in.varint(entryVersion)), Time: int64(in.varint(entryTime))}
+
 	for raw := in.bytes(entryCommands); raw != nil; raw = in.bytes(entryCommands) {
-		c := s.decodeFrequent(raw, e.Version)
-		if c == nil {
-			if c = new(Command); proto.Unmarshal(raw, c) != nil || s.checkCommand(c, e.Version) != nil {
+		cmd := s.decodeFrequent(raw, entry.Version)
+		if cmd == nil {
+			if cmd = new(Command); proto.Unmarshal(raw, cmd) != nil || s.checkCommand(cmd, entry.Version) != nil {
 				return nil
 			}
 		}
-		if e.Commands = append(e.Commands, c); len(e.Commands) > MaxCommandsPerEntry {
+		if entry.Commands = append(entry.Commands, cmd); len(entry.Commands) > MaxCommandsPerEntry {
 			return nil
 		}
 	}
-	if e.Term = in.varint(entryTerm); len(in.b) > 0 || in.malformed || s.CheckVersion(e.Version) != nil {
+
+	if entry.Term = in.varint(entryTerm); len(in.b) > 0 || in.malformed ||
+		s.CheckVersion(entry.Version) != nil {
 		return nil
 	}
-	return e
+	return entry
 }
 
 // decodeFrequent returns nil unless raw is a valid, frequent command of at most the given version.
 func (s *Schema) decodeFrequent(raw []byte, version uint32) *Command {
-	number, kind, n := protowire.ConsumeTag(raw)
-	if n < 0 || kind != protowire.BytesType {
+	number, wireType, tagSize := protowire.ConsumeTag(raw)
+	if tagSize < 0 || wireType != protowire.BytesType {
 		return nil
 	}
-	body, m := protowire.ConsumeBytes(raw[n:])
-	if required, ok := s.versionOfEncoded(number, body); !ok || required > version || m < 0 || n+m != len(raw) {
+	body, bodySize := protowire.ConsumeBytes(raw[tagSize:])
+	if required, ok := s.versionOfEncoded(number, body); !ok || required > version ||
+		bodySize < 0 || tagSize+bodySize != len(raw) {
 		return nil
 	}
-	c, op := newFrequent(number)
+
+	cmd, op := newFrequent(number)
 	// A known field with the wrong wire type ends up among the unknown ones.
 	if (proto.UnmarshalOptions{Merge: true}).Unmarshal(body, op) != nil || len(op.ProtoReflect().GetUnknown()) > 0 {
 		return nil
 	}
-	return c
+	return cmd
 }
 
-// versionOfFrequent is like Of. ok is false if c needs the general path.
-func (s *Schema) versionOfFrequent(c *Command) (version uint32, ok bool) {
-	number, op := frequentOp(c)
+// versionOfFrequent is like Of. ok is false if cmd needs the general path.
+func (s *Schema) versionOfFrequent(cmd *Command) (version uint32, ok bool) {
+	number, op := frequentOp(cmd)
 	if op == nil {
 		return 0, false
 	}
+
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
 	var err error
@@ -167,13 +180,14 @@ func (s *Schema) versionOfEncoded(op protowire.Number, body []byte) (version uin
 	if op > opRenew {
 		return 0, false
 	}
+
 	since := s.frequent()[op]
 	for version = since[0]; len(body) > 0; {
-		number, _, n := protowire.ConsumeField(body)
-		if n < 0 || int(number) >= len(since) || since[number] == 0 {
+		number, _, size := protowire.ConsumeField(body)
+		if size < 0 || int(number) >= len(since) || since[number] == 0 {
 			return 0, false
 		}
-		version, body = max(version, since[number]), body[n:]
+		version, body = max(version, since[number]), body[size:]
 	}
 	return version, true
 }
@@ -188,12 +202,12 @@ func newFrequentVersions(since sinceFunc) *frequentVersions {
 		op := (&Command{}).ProtoReflect().Descriptor().Fields().ByNumber(number)
 		versions, fields := []uint32{max(1, since(op))}, op.Message().Fields()
 		for i := range fields.Len() {
-			f := fields.Get(i)
-			for len(versions) <= int(f.Number()) {
+			field := fields.Get(i)
+			for len(versions) <= int(field.Number()) {
 				versions = append(versions, 0)
 			}
-			if f.Message() == nil && (f.Enum() == nil || len(versionedValues(f.Enum(), since)) == 0) {
-				versions[f.Number()] = max(1, since(f))
+			if field.Message() == nil && (field.Enum() == nil || len(versionedValues(field.Enum(), since)) == 0) {
+				versions[field.Number()] = max(1, since(field))
 			}
 		}
 		all[number] = versions

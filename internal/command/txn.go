@@ -4,13 +4,13 @@ import "slices"
 
 // FromConditional wraps c.
 func FromConditional(c *Conditional) *Command {
-	var cmd struct { // one allocation, because every Redis unlock is such a command
+	var parts struct { // one allocation, because every Redis unlock is such a command
 		command Command
 		op      Command_Conditional
 	}
-	cmd.op.Conditional = c
-	cmd.command.Op = &cmd.op
-	return &cmd.command
+	parts.op.Conditional = c
+	parts.command.Op = &parts.op
+	return &parts.command
 }
 
 // FromTxn wraps x.
@@ -18,9 +18,9 @@ func FromTxn(x *Txn) *Command { return &Command{Op: &Command_Txn{Txn: x}} }
 
 // Acquires returns the acquires in x.
 func (x *Txn) Acquires() (acquires []*Acquire) {
-	for _, l := range x.GetLocks() {
-		if a := l.GetAcquire(); a != nil {
-			acquires = append(acquires, a)
+	for _, lock := range x.GetLocks() {
+		if acquire := lock.GetAcquire(); acquire != nil {
+			acquires = append(acquires, acquire)
 		}
 	}
 	return acquires
@@ -31,18 +31,18 @@ func (x *Txn) Acquires() (acquires []*Acquire) {
 // second copy of anything else would report a conflict with the first.
 func (x *Txn) Idempotent() bool {
 	onlyRenews := true
-	for _, l := range x.GetLocks() {
-		if l.GetAcquire() != nil {
+	for _, lock := range x.GetLocks() {
+		if lock.GetAcquire() != nil {
 			return true
 		}
-		onlyRenews = onlyRenews && l.OnlyRenews() && l.Deadline == nil
+		onlyRenews = onlyRenews && lock.OnlyRenews() && lock.Deadline == nil
 	}
 	return onlyRenews && !x.SetsMarker()
 }
 
 // SetsMarker reports whether x sets a marker.
 func (x *Txn) SetsMarker() bool {
-	return slices.ContainsFunc(x.GetMarkers(), func(m *TxnMarker) bool { return m.GetTtl() != 0 })
+	return slices.ContainsFunc(x.GetMarkers(), func(marker *TxnMarker) bool { return marker.GetTtl() != 0 })
 }
 
 // Changes reports whether l does more than state a condition.

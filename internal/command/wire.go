@@ -15,34 +15,38 @@ const PeerVersion = 1
 // that nodes understand each other during a rolling upgrade.
 const requestVersion = 1
 
-// EncodeRequest sets the version of r and serializes it.
-func EncodeRequest(r *PeerRequest) ([]byte, error) {
-	r.Version = requestVersion
-	out, err := proto.Marshal(r)
+// EncodeRequest sets the version of req and serializes it.
+func EncodeRequest(req *PeerRequest) ([]byte, error) {
+	req.Version = requestVersion
+	data, err := proto.Marshal(req)
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)
 	}
-	return out, nil
+	return data, nil
 }
 
 // DecodeRequest parses a request from another node. It rejects newer protocol versions.
 func DecodeRequest(data []byte) (*PeerRequest, error) {
-	r := &PeerRequest{}
-	if err := proto.Unmarshal(data, r); err != nil {
+	req := &PeerRequest{}
+	if err := proto.Unmarshal(data, req); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotUnderstood, err)
 	}
-	if r.GetVersion() < 1 || r.GetVersion() > PeerVersion {
-		return nil, fmt.Errorf("%w: the request uses peer protocol version %d, but this node supports only 1 to %d; upgrade this node", ErrNotUnderstood, r.GetVersion(), PeerVersion)
+	if req.GetVersion() < 1 || req.GetVersion() > PeerVersion {
+		return nil, fmt.Errorf(
+			"%w: the request uses peer protocol version %d, but this node supports only 1 to %d; upgrade this node",
+			ErrNotUnderstood, req.GetVersion(), PeerVersion)
 	}
-	if f := r.GetForward(); f != nil {
-		if len(f.GetCommands()) > MaxCommandsPerEntry {
-			return nil, fmt.Errorf("%w: the request forwards %d commands, but the limit is %d", ErrNotUnderstood, len(f.GetCommands()), MaxCommandsPerEntry)
+
+	if forward := req.GetForward(); forward != nil {
+		if len(forward.GetCommands()) > MaxCommandsPerEntry {
+			return nil, fmt.Errorf("%w: the request forwards %d commands, but the limit is %d",
+				ErrNotUnderstood, len(forward.GetCommands()), MaxCommandsPerEntry)
 		}
-		for _, c := range f.GetCommands() {
-			if err := checkKnown(c); err != nil {
+		for _, cmd := range forward.GetCommands() {
+			if err := checkKnown(cmd); err != nil {
 				return nil, fmt.Errorf("%w: a forwarded command %w", ErrNotUnderstood, err)
 			}
 		}
 	}
-	return r, nil
+	return req, nil
 }
