@@ -27,28 +27,35 @@ type Endpoint struct {
 // NewEndpoint parses a base URL such as http://127.0.0.1:7333. trust configures https; if it is
 // nil, the system's root certificates are used.
 func NewEndpoint(base string, trust *tls.Config) (*Endpoint, error) {
-	u, err := url.Parse(base)
+	parsed, err := url.Parse(base)
 	if err != nil {
 		return nil, err
 	}
-	e := &Endpoint{URL: base, addr: u.Host, host: u.Host, path: strings.TrimRight(u.EscapedPath(), "/")}
+
+	endpoint := &Endpoint{
+		URL:  base,
+		addr: parsed.Host,
+		host: parsed.Host,
+		path: strings.TrimRight(parsed.EscapedPath(), "/"),
+	}
 	port := "80"
-	switch u.Scheme {
+	switch parsed.Scheme {
 	case "http":
 	case "https":
 		port = "443"
-		e.tls = &tls.Config{MinVersion: tls.VersionTLS12}
+		endpoint.tls = &tls.Config{MinVersion: tls.VersionTLS12}
 		if trust != nil {
-			e.tls = trust.Clone()
+			endpoint.tls = trust.Clone()
 		}
-		e.tls.ServerName, e.tls.NextProtos = u.Hostname(), []string{"http/1.1"}
+		endpoint.tls.ServerName, endpoint.tls.NextProtos = parsed.Hostname(), []string{"http/1.1"}
 	default:
 		return nil, fmt.Errorf("server address %q must start with http:// or https://", base)
 	}
-	if u.Port() == "" {
-		e.addr = net.JoinHostPort(u.Hostname(), port)
+
+	if parsed.Port() == "" {
+		endpoint.addr = net.JoinHostPort(parsed.Hostname(), port)
 	}
-	return e, nil
+	return endpoint, nil
 }
 
 // Conn is a keep-alive HTTP/1.1 connection. It is not safe for concurrent use.
@@ -64,21 +71,23 @@ type Conn struct {
 // Dial connects to the endpoint. timeout limits the dial and every later Receive; a Receive may
 // take up to 1.5 times as long. When ctx is done, all operations on the connection fail.
 func (e *Endpoint) Dial(ctx context.Context, timeout time.Duration) (*Conn, error) {
-	d := net.Dialer{Timeout: timeout}
-	conn, err := d.DialContext(ctx, "tcp", e.addr)
+	dialer := net.Dialer{Timeout: timeout}
+	conn, err := dialer.DialContext(ctx, "tcp", e.addr)
 	if err != nil {
 		return nil, err
 	}
+
 	if e.tls != nil {
 		secure := tls.Client(conn, e.tls)
-		early, cancel := context.WithTimeout(ctx, timeout)
+		handshakeCtx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		if err := secure.HandshakeContext(early); err != nil {
+		if err := secure.HandshakeContext(handshakeCtx); err != nil {
 			_ = conn.Close()
 			return nil, err
 		}
 		conn = secure
 	}
+
 	c := &Conn{conn: conn, in: bufio.NewReaderSize(conn, readBuffer), timeout: timeout}
 	c.stopWatching = context.AfterFunc(ctx, c.abort)
 	return c, nil
@@ -126,6 +135,7 @@ func (c *Conn) setDeadline(forever bool) error {
 		c.limit = time.Time{}
 		return c.conn.SetReadDeadline(c.limit)
 	}
+
 	if now := time.Now(); c.limit.Sub(now) < c.timeout {
 		c.limit = now.Add(c.timeout + c.timeout/2)
 		return c.conn.SetReadDeadline(c.limit)
@@ -135,14 +145,14 @@ func (c *Conn) setDeadline(forever bool) error {
 
 // failure returns the name under which a report counts err.
 func failure(err error) string {
-	var op *net.OpError
-	var n net.Error
+	var opErr *net.OpError
+	var netErr net.Error
 	switch {
 	case errors.Is(err, errMalformed):
 		return "malformed_answer"
-	case errors.As(err, &op) && op.Op == "dial":
+	case errors.As(err, &opErr) && opErr.Op == "dial":
 		return "cannot_connect"
-	case errors.As(err, &n) && n.Timeout():
+	case errors.As(err, &netErr) && netErr.Timeout():
 		return "no_answer_in_time"
 	default:
 		return "connection_lost"

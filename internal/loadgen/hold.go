@@ -20,13 +20,18 @@ func (r *run) hold(ctx context.Context) {
 	// Each worker's leases, in order of their next renewal.
 	queues := make([][]held, r.plan.Connections)
 	take := &phase{name: "take", rec: newRecorder(r.plan.Connections, "acquire")}
-	r.do(ctx, take, r.loadWorkers(), func(ctx context.Context, w *worker) { queues[w.id] = w.acquireAll(ctx, take.rec) })
+	r.do(ctx, take, r.loadWorkers(), func(ctx context.Context, w *worker) {
+		queues[w.id] = w.acquireAll(ctx, take.rec)
+	})
 
 	r.spread(queues)
 	renew := &phase{name: "renew", duration: r.plan.Duration, rec: newRecorder(r.plan.Connections, "renew")}
 	if ctx.Err() == nil {
-		r.do(ctx, renew, r.loadWorkers(), func(ctx context.Context, w *worker) { queues[w.id] = w.keepRenewing(ctx, renew.rec, queues[w.id]) })
+		r.do(ctx, renew, r.loadWorkers(), func(ctx context.Context, w *worker) {
+			queues[w.id] = w.keepRenewing(ctx, renew.rec, queues[w.id])
+		})
 	}
+
 	release := &phase{name: "release", rec: newRecorder(r.plan.Connections, "release")}
 	r.do(context.WithoutCancel(ctx), release, r.loadWorkers(), func(ctx context.Context, w *worker) {
 		w.releaseAll(ctx, release.rec, queues[w.id])
@@ -41,17 +46,19 @@ func (w *worker) acquireAll(ctx context.Context, rec *recorder) []held {
 		for len(queue) > 0 && queue[0].due <= w.run.now() {
 			queue = w.renewFirst(ctx, rec, queue, nil, interval)
 		}
+
 		start := w.run.now()
-		c := claim{name: uint64(name), key: w.newKey()}
-		if code := w.acquire(c, ""); code != "" {
+		claim := claim{name: uint64(name), key: w.newKey()}
+		if code := w.acquire(claim, ""); code != "" {
 			failures++
 			w.failed(ctx, rec, code)
 			continue
 		}
+
 		end := w.run.now()
 		failures, w.backoff = 0, 0
 		rec.operation(w.id, end-start)
-		queue = append(queue, held{c, start + interval})
+		queue = append(queue, held{claim, start + interval})
 	}
 	return queue
 }
@@ -76,6 +83,7 @@ func (w *worker) keepRenewing(ctx context.Context, rec *recorder, queue []held) 
 		}
 		queue = w.renewFirst(ctx, rec, queue, &start, w.run.plan.interval())
 	}
+
 	if len(queue) == 0 {
 		<-ctx.Done()
 	}
@@ -85,9 +93,16 @@ func (w *worker) keepRenewing(ctx context.Context, rec *recorder, queue []held) 
 // renewFirst renews the first lease and moves it to the end of the queue, due again after every.
 // Unless begun is nil, it records an operation that started then. A lost lease is dropped; after
 // any other failure, the lease is retried at its next turn.
-func (w *worker) renewFirst(ctx context.Context, rec *recorder, queue []held, begun *time.Time, every time.Duration) []held {
+func (w *worker) renewFirst(
+	ctx context.Context,
+	rec *recorder,
+	queue []held,
+	begun *time.Time,
+	every time.Duration,
+) []held {
 	first := queue[0]
 	queue = queue[1:]
+
 	code := w.renew(first.claim)
 	switch {
 	case code == "not_held" || code == "broken":
@@ -101,6 +116,7 @@ func (w *worker) renewFirst(ctx context.Context, rec *recorder, queue []held, be
 			rec.operation(w.id, time.Since(*begun))
 		}
 	}
+
 	first.due += every
 	return append(queue, first)
 }
@@ -108,14 +124,15 @@ func (w *worker) renewFirst(ctx context.Context, rec *recorder, queue []held, be
 // releaseAll releases the leases. It gives up after maxFailures consecutive failures.
 func (w *worker) releaseAll(ctx context.Context, rec *recorder, queue []held) {
 	failures := 0
-	for i, h := range queue {
+	for i, lease := range queue {
 		start := w.run.now()
-		code := w.release(h.claim)
+		code := w.release(lease.claim)
 		if code == "" {
 			failures, w.backoff = 0, 0
 			rec.operation(w.id, w.run.now()-start)
 			continue
 		}
+
 		w.failed(ctx, rec, code)
 		if failures++; failures == maxFailures {
 			for _, rest := range queue[i+1:] {

@@ -38,7 +38,8 @@ type Plan struct {
 	TTL         time.Duration
 	Prefix      string // of all lock names; each run appends a random part
 	Names       int    // Pairs: the number of lock names, at least one per connection
-	// Pairs: the size of each semaphore, of which a cycle takes one permit; 0 for a mutex
+	// Slots applies to Pairs. It is the size of each semaphore, of which a cycle takes one permit,
+	// or 0 for a mutex.
 	Slots int
 	Locks int // Hold: the number of locks, at least one per connection
 	// Rate, if positive, is the total number of operations to start per second, regardless of
@@ -70,9 +71,12 @@ func (p *Plan) Check() error {
 	case p.Interface != V1 && !p.usesTextAPI():
 		return fmt.Errorf("unknown interface %q: use v1 or text", p.Interface)
 	case p.usesTextAPI() && p.Workload != Pairs && p.Workload != Handoff:
-		return fmt.Errorf("the text API (--interface %s) cannot renew or list locks, so it cannot run %q: use --interface v1", p.Interface, p.Workload)
+		return fmt.Errorf(
+			"the text API (--interface %s) cannot renew or list locks, so it cannot run %q: use --interface v1",
+			p.Interface, p.Workload)
 	case p.usesTextAPI() && p.Owner+p.Metadata > 0:
-		return fmt.Errorf("the text API (--interface %s) supports neither owner nor metadata: use --interface v1", p.Interface)
+		return fmt.Errorf("the text API (--interface %s) supports neither owner nor metadata: use --interface v1",
+			p.Interface)
 	case p.Slots < 0:
 		return fmt.Errorf("--slots is %d, but must be positive", p.Slots)
 	case p.Slots > 0 && (p.usesTextAPI() || p.Workload != Pairs):
@@ -82,7 +86,9 @@ func (p *Plan) Check() error {
 	case p.Connections < 1 || p.Connections > maxConnections:
 		return fmt.Errorf("the number of connections is %d, but must be from 1 to %d", p.Connections, maxConnections)
 	case p.Duration <= 0 || p.Timeout <= 0 || p.WarmUp < 0:
-		return fmt.Errorf("the duration (%s) and timeout (%s) must be positive, and the warm-up (%s) must not be negative", p.Duration, p.Timeout, p.WarmUp)
+		return fmt.Errorf(
+			"the duration (%s) and timeout (%s) must be positive, and the warm-up (%s) must not be negative",
+			p.Duration, p.Timeout, p.WarmUp)
 	case p.TTL < minTTL:
 		return fmt.Errorf("the TTL is %s, but must be at least %s", p.TTL, minTTL)
 	case p.Owner < 0 || p.Owner > maxOwner:
@@ -98,15 +104,20 @@ func (p *Plan) Check() error {
 func (p *Plan) checkNumbers() error {
 	switch {
 	case p.Workload == Pairs && (p.Names < p.Connections || p.Names > maxNames):
-		return fmt.Errorf("--names is %d, but must be from %d to %d: each connection needs a name of its own", p.Names, p.Connections, maxNames)
+		return fmt.Errorf("--names is %d, but must be from %d to %d: each connection needs a name of its own",
+			p.Names, p.Connections, maxNames)
 	case p.Workload == Hold && (p.Locks < p.Connections || p.Locks > maxNames):
-		return fmt.Errorf("--locks is %d, but must be from %d to %d: each connection needs a lock of its own", p.Locks, p.Connections, maxNames)
+		return fmt.Errorf("--locks is %d, but must be from %d to %d: each connection needs a lock of its own",
+			p.Locks, p.Connections, maxNames)
 	case p.Workload == Hold && p.interval() > p.TTL*2/3:
-		return fmt.Errorf("each lock would be renewed every %s, which is too seldom for a TTL of %s: raise --rate or --ttl", p.interval().Round(time.Millisecond), p.TTL)
+		return fmt.Errorf(
+			"each lock would be renewed every %s, which is too seldom for a TTL of %s: raise --rate or --ttl",
+			p.interval().Round(time.Millisecond), p.TTL)
 	case p.Rate < 0:
 		return fmt.Errorf("the rate is %g, but must be positive", p.Rate)
 	case p.Rate > 0 && p.Workload != Pairs && p.Workload != Hold:
-		return fmt.Errorf("the workload %q does not take a rate: it runs as fast as the server passes the lock on", p.Workload)
+		return fmt.Errorf("the workload %q does not take a rate: it runs as fast as the server passes the lock on",
+			p.Workload)
 	}
 	return nil
 }

@@ -38,12 +38,17 @@ type shard struct {
 // times the whole operation. Workers with an ID of workers or more are excluded from the fairness
 // figures.
 func newRecorder(workers int, series ...string) *recorder {
-	r := &recorder{series: series, shards: make([]shard, min(workers, maxShards)), served: make([]int64, workers)}
+	r := &recorder{
+		series: series,
+		shards: make([]shard, min(workers, maxShards)),
+		served: make([]int64, workers),
+	}
+
 	for i := range r.shards {
-		s := &r.shards[i]
-		s.errors = map[string]int64{}
+		shard := &r.shards[i]
+		shard.errors = map[string]int64{}
 		for range series {
-			s.times = append(s.times, newHistogram())
+			shard.times = append(shard.times, newHistogram())
 		}
 	}
 	return r
@@ -66,32 +71,34 @@ func (r *recorder) count(on bool) {
 // operation records a successful operation, with its latency in each series. A negative latency is
 // skipped.
 func (r *recorder) operation(worker int, took ...time.Duration) {
-	s := &r.shards[worker%len(r.shards)]
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.counts {
+	shard := &r.shards[worker%len(r.shards)]
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	if !shard.counts {
 		r.unmeasured.Add(1)
 		return
 	}
-	s.ops++
+
+	shard.ops++
 	if worker < len(r.served) {
 		r.served[worker]++
 	}
-	for i, d := range took {
-		if d >= 0 {
+
+	for i, latency := range took {
+		if latency >= 0 {
 			// cannot fail within the bounds
-			_ = s.times[i].RecordValue(min(max(int64(d), finest), longest))
+			_ = shard.times[i].RecordValue(min(max(int64(latency), finest), longest))
 		}
 	}
 }
 
 // failed records a failed operation.
 func (r *recorder) failed(worker int, code string) {
-	s := &r.shards[worker%len(r.shards)]
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.counts {
-		s.errors[code]++
+	shard := &r.shards[worker%len(r.shards)]
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	if shard.counts {
+		shard.errors[code]++
 	}
 }
 
@@ -101,17 +108,18 @@ func (r *recorder) sum() (ops int64, times []*hdrhistogram.Histogram, errors map
 	for range r.series {
 		times = append(times, newHistogram())
 	}
+
 	for i := range r.shards {
-		s := &r.shards[i]
-		s.mu.Lock()
-		ops += s.ops
-		for k, h := range s.times {
-			times[k].Merge(h)
+		shard := &r.shards[i]
+		shard.mu.Lock()
+		ops += shard.ops
+		for k, histogram := range shard.times {
+			times[k].Merge(histogram)
 		}
-		for code, n := range s.errors {
+		for code, n := range shard.errors {
 			errors[code] += n
 		}
-		s.mu.Unlock()
+		shard.mu.Unlock()
 	}
 	return ops, times, errors
 }
@@ -119,28 +127,28 @@ func (r *recorder) sum() (ops int64, times []*hdrhistogram.Histogram, errors map
 // total returns the number of operations and errors so far, including operations outside the
 // measured period.
 func (r *recorder) total() int64 {
-	n := r.unmeasured.Load()
+	total := r.unmeasured.Load()
 	for i := range r.shards {
-		s := &r.shards[i]
-		s.mu.Lock()
-		n += s.ops
-		for _, failures := range s.errors {
-			n += failures
+		shard := &r.shards[i]
+		shard.mu.Lock()
+		total += shard.ops
+		for _, failures := range shard.errors {
+			total += failures
 		}
-		s.mu.Unlock()
+		shard.mu.Unlock()
 	}
-	return n
+	return total
 }
 
 // extremes returns the highest and lowest number of operations that any worker has completed.
 func (r *recorder) extremes() (most, least int64) {
 	for i := range r.served {
-		s := &r.shards[i%len(r.shards)]
-		s.mu.Lock()
-		n := r.served[i]
-		s.mu.Unlock()
-		if most = max(most, n); i == 0 || n < least {
-			least = n
+		shard := &r.shards[i%len(r.shards)]
+		shard.mu.Lock()
+		served := r.served[i]
+		shard.mu.Unlock()
+		if most = max(most, served); i == 0 || served < least {
+			least = served
 		}
 	}
 	return most, least

@@ -74,14 +74,20 @@ type Latency struct {
 	Max   float64 `json:"max"`
 }
 
-func newLatency(of string, h *hdrhistogram.Histogram) Latency {
-	if h.TotalCount() == 0 {
-		return Latency{Of: of}
+func newLatency(operation string, histogram *hdrhistogram.Histogram) Latency {
+	if histogram.TotalCount() == 0 {
+		return Latency{Of: operation}
 	}
-	at := h.ValueAtPercentilesSlice([]float64{50, 90, 99, 99.9})
+
+	percentiles := histogram.ValueAtPercentilesSlice([]float64{50, 90, 99, 99.9})
 	return Latency{
-		Of: of, Count: h.TotalCount(),
-		P50: seconds(at[0]), P90: seconds(at[1]), P99: seconds(at[2]), P999: seconds(at[3]), Max: seconds(h.Max()),
+		Of:    operation,
+		Count: histogram.TotalCount(),
+		P50:   seconds(percentiles[0]),
+		P90:   seconds(percentiles[1]),
+		P99:   seconds(percentiles[2]),
+		P999:  seconds(percentiles[3]),
+		Max:   seconds(histogram.Max()),
 	}
 }
 
@@ -89,23 +95,35 @@ func newLatency(of string, h *hdrhistogram.Histogram) Latency {
 func seconds(ns int64) float64 { return float64(ns) / 1e9 }
 
 // newReport returns a report with the fields that are known before the run.
-func newReport(p *Plan, s Server) *Report {
-	r := &Report{Workload: p.Workload, Interface: p.Interface, Server: s, Connections: p.Connections, Settings: Settings{
-		WarmUp: p.WarmUp.Seconds(), Duration: p.Duration.Seconds(), TTL: p.TTL.Seconds(), Rate: p.Rate,
-		Owner: p.Owner, Metadata: p.Metadata,
-	}}
-	switch p.Workload {
+func newReport(plan *Plan, server Server) *Report {
+	report := &Report{
+		Workload:    plan.Workload,
+		Interface:   plan.Interface,
+		Server:      server,
+		Connections: plan.Connections,
+		Settings: Settings{
+			WarmUp:   plan.WarmUp.Seconds(),
+			Duration: plan.Duration.Seconds(),
+			TTL:      plan.TTL.Seconds(),
+			Rate:     plan.Rate,
+			Owner:    plan.Owner,
+			Metadata: plan.Metadata,
+		},
+	}
+
+	switch plan.Workload {
 	case Pairs:
-		r.Settings.Names = p.Names
+		report.Settings.Names = plan.Names
 	case Hold:
-		r.Settings.Locks = p.Locks
-		r.Settings.Rate = float64(p.Locks) / p.interval().Seconds()
+		report.Settings.Locks = plan.Locks
+		report.Settings.Rate = float64(plan.Locks) / plan.interval().Seconds()
 		fallthrough
 	case Wait:
-		r.Settings.WarmUp = 0
+		report.Settings.WarmUp = 0
 	}
-	for _, e := range p.Endpoints {
-		r.Endpoints = append(r.Endpoints, e.URL)
+
+	for _, endpoint := range plan.Endpoints {
+		report.Endpoints = append(report.Endpoints, endpoint.URL)
 	}
-	return r
+	return report
 }

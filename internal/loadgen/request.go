@@ -20,13 +20,13 @@ const keyDigits = 15
 func newKeys() keys { return keys{randomText(keyLength - keyDigits)} }
 
 // appendKey appends the lock key with number n. Only the low 60 bits of n are used.
-func (k keys) appendKey(b []byte, n uint64) []byte {
+func (k keys) appendKey(buf []byte, n uint64) []byte {
 	const digits = "0123456789abcdef"
-	b = append(b, k.prefix...)
+	buf = append(buf, k.prefix...)
 	for shift := 4 * (keyDigits - 1); shift >= 0; shift -= 4 {
-		b = append(b, digits[n>>shift&15])
+		buf = append(buf, digits[n>>shift&15])
 	}
-	return b
+	return buf
 }
 
 // codec builds the requests of one API for one endpoint, and interprets the responses. It is safe
@@ -43,120 +43,132 @@ type codec struct {
 }
 
 // newCodec precomputes the parts that all requests share. name is the prefix of the lock names.
-func newCodec(p *Plan, e *Endpoint, name string, k keys) *codec {
-	d := &codec{textAPI: p.usesTextAPI(), name: url.PathEscape(name), query: url.QueryEscape(name), keys: k, ttl: decimal(p.TTL)}
-	d.before, d.headers = e.path+"/v1/locks/", " HTTP/1.1\r\nHost: "+e.host+"\r\n"
-	if d.textAPI {
-		d.before = e.path + "/getLock/"
+func newCodec(plan *Plan, endpoint *Endpoint, name string, lockKeys keys) *codec {
+	c := &codec{
+		textAPI: plan.usesTextAPI(),
+		name:    url.PathEscape(name),
+		query:   url.QueryEscape(name),
+		keys:    lockKeys,
+		ttl:     decimal(plan.TTL),
 	}
-	if p.APIKey != "" {
-		d.headers += "Authorization: Bearer " + p.APIKey + "\r\n"
+
+	c.before, c.headers = endpoint.path+"/v1/locks/", " HTTP/1.1\r\nHost: "+endpoint.host+"\r\n"
+	if c.textAPI {
+		c.before = endpoint.path + "/getLock/"
 	}
-	if p.Owner > 0 {
-		d.tail += `,"owner":"` + strings.Repeat("o", p.Owner) + `"`
+	if plan.APIKey != "" {
+		c.headers += "Authorization: Bearer " + plan.APIKey + "\r\n"
 	}
-	if p.Metadata > 0 {
-		d.tail += `,"metadata":"` + strings.Repeat("m", p.Metadata) + `"`
+
+	if plan.Owner > 0 {
+		c.tail += `,"owner":"` + strings.Repeat("o", plan.Owner) + `"`
 	}
-	if p.Slots > 0 {
-		d.tail += `,"slots":` + strconv.Itoa(p.Slots)
+	if plan.Metadata > 0 {
+		c.tail += `,"metadata":"` + strings.Repeat("m", plan.Metadata) + `"`
 	}
-	d.tail += "}"
-	return d
+	if plan.Slots > 0 {
+		c.tail += `,"slots":` + strconv.Itoa(plan.Slots)
+	}
+	c.tail += "}"
+	return c
 }
 
 // decimal formats a duration in seconds.
 func decimal(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 
-func (d *codec) appendName(b []byte, n uint64) []byte {
-	return strconv.AppendUint(append(b, d.name...), n, 10)
+func (c *codec) appendName(buf []byte, n uint64) []byte {
+	return strconv.AppendUint(append(buf, c.name...), n, 10)
 }
 
 // acquire appends an acquire request. name and key are the numbers of the lock and the lock key.
 // wait is in seconds, or empty for no wait.
-func (d *codec) acquire(b []byte, name, key uint64, wait string) []byte {
-	if d.textAPI {
-		return d.textAcquire(b, name, wait)
+func (c *codec) acquire(buf []byte, name, key uint64, wait string) []byte {
+	if c.textAPI {
+		return c.textAcquire(buf, name, wait)
 	}
-	b = append(append(b, "POST "...), d.before...)
-	b = append(d.appendName(b, name), d.headers...)
-	size := len(`{"key":"","ttl":`) + keyLength + len(d.ttl) + len(d.tail)
+
+	buf = append(append(buf, "POST "...), c.before...)
+	buf = append(c.appendName(buf, name), c.headers...)
+
+	size := len(`{"key":"","ttl":`) + keyLength + len(c.ttl) + len(c.tail)
 	if wait != "" {
 		size += len(`,"wait":`) + len(wait)
 	}
-	b = appendLength(b, size)
-	b = append(d.keys.appendKey(append(b, `{"key":"`...), key), `","ttl":`...)
-	b = append(b, d.ttl...)
+	buf = appendLength(buf, size)
+
+	buf = append(c.keys.appendKey(append(buf, `{"key":"`...), key), `","ttl":`...)
+	buf = append(buf, c.ttl...)
 	if wait != "" {
-		b = append(append(b, `,"wait":`...), wait...)
+		buf = append(append(buf, `,"wait":`...), wait...)
 	}
-	return append(b, d.tail...)
+	return append(buf, c.tail...)
 }
 
-func (d *codec) textAcquire(b []byte, name uint64, wait string) []byte {
-	b = append(append(b, "GET "...), d.before...)
-	b = append(d.appendName(b, name), '/')
-	b = append(b, d.ttl...)
+func (c *codec) textAcquire(buf []byte, name uint64, wait string) []byte {
+	buf = append(append(buf, "GET "...), c.before...)
+	buf = append(c.appendName(buf, name), '/')
+	buf = append(buf, c.ttl...)
 	if wait != "" {
-		b = append(append(b, "?timeout="...), wait...)
+		buf = append(append(buf, "?timeout="...), wait...)
 	}
-	return append(append(b, d.headers...), "\r\n"...)
+	return append(append(buf, c.headers...), "\r\n"...)
 }
 
 // renew appends a renewal request.
-func (d *codec) renew(b []byte, name, key uint64) []byte {
-	b = append(append(b, "POST "...), d.before...)
-	b = append(append(d.appendName(b, name), "/renew"...), d.headers...)
-	b = appendLength(b, len(`{"key":""}`)+keyLength)
-	return append(d.keys.appendKey(append(b, `{"key":"`...), key), `"}`...)
+func (c *codec) renew(buf []byte, name, key uint64) []byte {
+	buf = append(append(buf, "POST "...), c.before...)
+	buf = append(append(c.appendName(buf, name), "/renew"...), c.headers...)
+	buf = appendLength(buf, len(`{"key":""}`)+keyLength)
+	return append(c.keys.appendKey(append(buf, `{"key":"`...), key), `"}`...)
 }
 
 // release appends a request that releases a lease or cancels a wait. The text API generates lock
 // keys on the server, so it uses given instead of key.
-func (d *codec) release(b []byte, name, key uint64, given []byte) []byte {
-	if d.textAPI {
-		b = append(append(b, "GET "...), strings.TrimSuffix(d.before, "getLock/")...)
-		b = append(d.appendName(append(b, "releaseLock/"...), name), '/')
-		return append(append(append(b, given...), d.headers...), "\r\n"...)
+func (c *codec) release(buf []byte, name, key uint64, given []byte) []byte {
+	if c.textAPI {
+		buf = append(append(buf, "GET "...), strings.TrimSuffix(c.before, "getLock/")...)
+		buf = append(c.appendName(append(buf, "releaseLock/"...), name), '/')
+		return append(append(append(buf, given...), c.headers...), "\r\n"...)
 	}
-	b = append(append(b, "DELETE "...), d.before...)
-	b = append(append(d.appendName(b, name), d.headers...), "Lock-Key: "...)
-	return append(d.keys.appendKey(b, key), "\r\n\r\n"...)
+
+	buf = append(append(buf, "DELETE "...), c.before...)
+	buf = append(append(c.appendName(buf, name), c.headers...), "Lock-Key: "...)
+	return append(c.keys.appendKey(buf, key), "\r\n\r\n"...)
 }
 
 // list appends a request that lists the first lock of this run, with its queue length.
-func (d *codec) list(b []byte) []byte {
-	b = append(append(b, "GET "...), strings.TrimSuffix(d.before, "/")...)
-	b = append(append(b, "?limit=1&prefix="...), d.query...)
-	return append(append(b, d.headers...), "\r\n"...)
+func (c *codec) list(buf []byte) []byte {
+	buf = append(append(buf, "GET "...), strings.TrimSuffix(c.before, "/")...)
+	buf = append(append(buf, "?limit=1&prefix="...), c.query...)
+	return append(append(buf, c.headers...), "\r\n"...)
 }
 
 // appendLength appends the last headers of a request with a JSON body of n bytes.
-func appendLength(b []byte, n int) []byte {
-	b = append(b, "Content-Type: application/json\r\nContent-Length: "...)
-	return append(strconv.AppendInt(b, int64(n), 10), "\r\n\r\n"...)
+func appendLength(buf []byte, n int) []byte {
+	buf = append(buf, "Content-Type: application/json\r\nContent-Length: "...)
+	return append(strconv.AppendInt(buf, int64(n), 10), "\r\n\r\n"...)
 }
 
 // granted returns an error code unless the response to an acquire is a grant. For the text API, it
 // also returns the lock key.
-func (d *codec) granted(resp *Response) (key []byte, code string) {
+func (c *codec) granted(resp *Response) (key []byte, code string) {
 	switch {
 	case resp.Status != 200:
 		return nil, resp.code()
-	case d.textAPI && len(resp.Body) != keyLength:
+	case c.textAPI && len(resp.Body) != keyLength:
 		return nil, "held"
-	case d.textAPI:
+	case c.textAPI:
 		return resp.Body, ""
 	}
 	return nil, ""
 }
 
 // done returns an error code unless the response to a release or renewal reports success.
-func (d *codec) done(resp *Response) (code string) {
+func (c *codec) done(resp *Response) (code string) {
 	switch {
 	case resp.Status != 200:
 		return resp.code()
-	case d.textAPI && string(resp.Body) != "released":
+	case c.textAPI && string(resp.Body) != "released":
 		return "not_held"
 	}
 	return ""

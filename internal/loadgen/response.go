@@ -40,6 +40,7 @@ func (c *Conn) readOne() (Response, error) {
 	if resp.Status, err = statusOf(line); err != nil {
 		return resp, err
 	}
+
 	length, chunked := -1, false
 	for {
 		if line, err = c.line(); err != nil {
@@ -48,22 +49,24 @@ func (c *Conn) readOne() (Response, error) {
 		if len(line) == 0 {
 			break
 		}
+
 		// Switch on the lower-case first letter, to skip most headers cheaply.
 		switch line[0] | 0x20 {
 		case 'c':
-			if v, ok := header(line, "content-length"); ok {
-				if length, err = strconv.Atoi(string(v)); err != nil || length < 0 || length > maxBody {
-					return resp, fmt.Errorf("%w: invalid Content-Length %q", errMalformed, v)
+			if value, ok := header(line, "content-length"); ok {
+				if length, err = strconv.Atoi(string(value)); err != nil || length < 0 || length > maxBody {
+					return resp, fmt.Errorf("%w: invalid Content-Length %q", errMalformed, value)
 				}
-			} else if v, ok := header(line, "connection"); ok {
-				resp.last = bytes.EqualFold(v, []byte("close"))
+			} else if value, ok := header(line, "connection"); ok {
+				resp.last = bytes.EqualFold(value, []byte("close"))
 			}
 		case 't':
-			if v, ok := header(line, "transfer-encoding"); ok {
-				chunked = bytes.EqualFold(v, []byte("chunked"))
+			if value, ok := header(line, "transfer-encoding"); ok {
+				chunked = bytes.EqualFold(value, []byte("chunked"))
 			}
 		}
 	}
+
 	resp.Body, err = c.readBody(resp.Status, length, chunked)
 	return resp, err
 }
@@ -86,12 +89,13 @@ func statusOf(line []byte) (int, error) {
 	if len(line) < 12 || string(line[:7]) != "HTTP/1." || line[8] != ' ' {
 		return 0, fmt.Errorf("%w: invalid status line %q", errMalformed, line)
 	}
+
 	status := 0
-	for _, d := range line[9:12] {
-		if d < '0' || d > '9' {
+	for _, digit := range line[9:12] {
+		if digit < '0' || digit > '9' {
 			return 0, fmt.Errorf("%w: invalid status line %q", errMalformed, line)
 		}
-		status = 10*status + int(d-'0')
+		status = 10*status + int(digit-'0')
 	}
 	return status, nil
 }
@@ -127,6 +131,7 @@ func (c *Conn) append(n int) error {
 		copy(grown, c.body)
 		c.body = grown
 	}
+
 	c.body = c.body[:at+n]
 	_, err := io.ReadFull(c.in, c.body[at:])
 	return err
@@ -139,21 +144,23 @@ func (c *Conn) readChunks() error {
 		if err != nil {
 			return err
 		}
-		size, _, _ := bytes.Cut(line, []byte(";"))
-		n, err := strconv.ParseUint(string(bytes.TrimSpace(size)), 16, 32)
-		if err != nil || int(n)+len(c.body) > maxBody {
-			return fmt.Errorf("%w: invalid chunk size %q", errMalformed, size)
+		sizeText, _, _ := bytes.Cut(line, []byte(";"))
+		size, err := strconv.ParseUint(string(bytes.TrimSpace(sizeText)), 16, 32)
+		if err != nil || int(size)+len(c.body) > maxBody {
+			return fmt.Errorf("%w: invalid chunk size %q", errMalformed, sizeText)
 		}
-		if n == 0 {
+		if size == 0 {
 			break
 		}
-		if err := c.append(int(n)); err != nil {
+
+		if err := c.append(int(size)); err != nil {
 			return err
 		}
 		if line, err = c.line(); err != nil || len(line) != 0 {
 			return errors.Join(err, errMalformed)
 		}
 	}
+
 	for {
 		if line, err := c.line(); err != nil || len(line) == 0 { // skip the trailers
 			return err

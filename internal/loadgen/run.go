@@ -33,14 +33,15 @@ type Moment struct {
 // cancels its waits, and returns the results so far; that takes as long as the server needs. An
 // error means that the plan or options are invalid. Failed requests are counted in the report
 // instead.
-func Run(ctx context.Context, plan Plan, o Options) (*Report, error) {
+func Run(ctx context.Context, plan Plan, opts Options) (*Report, error) {
 	if err := plan.Check(); err != nil {
 		return nil, err
 	}
-	if _, err := measureUsage(o.PIDs); err != nil {
+	if _, err := measureUsage(opts.PIDs); err != nil {
 		return nil, err
 	}
-	r := newRun(&plan, o)
+
+	r := newRun(&plan, opts)
 	defer r.disconnect()
 	switch plan.Workload {
 	case Pairs:
@@ -52,6 +53,7 @@ func Run(ctx context.Context, plan Plan, o Options) (*Report, error) {
 	case Wait:
 		r.wait(ctx)
 	}
+
 	r.report.Interrupted = ctx.Err() != nil
 	r.report.Left = r.cleanUp()
 	return r.report, nil
@@ -69,15 +71,17 @@ type run struct {
 	released atomic.Int64
 }
 
-func newRun(p *Plan, o Options) *run {
-	r := &run{plan: p, options: o, report: newReport(p, o.Server), start: time.Now()}
+func newRun(plan *Plan, opts Options) *run {
+	r := &run{plan: plan, options: opts, report: newReport(plan, opts.Server), start: time.Now()}
 	r.allowConnections()
-	name, k := p.Prefix+"-"+randomText(8)+"-", newKeys()
+
+	prefix, lockKeys := plan.Prefix+"-"+randomText(8)+"-", newKeys()
 	var codecs []*codec
-	for _, e := range p.Endpoints {
-		codecs = append(codecs, newCodec(p, e, name, k))
+	for _, endpoint := range plan.Endpoints {
+		codecs = append(codecs, newCodec(plan, endpoint, prefix, lockKeys))
 	}
-	for i := range p.Connections + 1 { // the extra worker holds the lock in Wait
+
+	for i := range plan.Connections + 1 { // the extra worker holds the lock in Wait
 		r.workers = append(r.workers, &worker{run: r, id: i, at: i % len(codecs), codecs: codecs})
 	}
 	return r
@@ -114,32 +118,34 @@ type phase struct {
 }
 
 // begin starts the measured period.
-func (r *run) begin(p *phase) {
+func (r *run) begin(phase *phase) {
 	// Run has checked the PIDs. If a process has exited since, measure omits its usage.
-	p.before, _ = measureUsage(r.options.PIDs)
-	p.rec.begin()
-	p.begun = time.Now()
+	phase.before, _ = measureUsage(r.options.PIDs)
+	phase.rec.begin()
+	phase.begun = time.Now()
 }
 
 // do runs work on each of the workers and measures the phase. work must return soon after its
 // context is done; otherwise all connections are closed. A phase without a duration also ends if it
 // stops making progress.
-func (r *run) do(ctx context.Context, p *phase, workers []*worker, work func(context.Context, *worker)) {
-	inner, stop := context.WithCancel(ctx)
+func (r *run) do(ctx context.Context, phase *phase, workers []*worker, work func(context.Context, *worker)) {
+	phaseCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	if p.warmUp == 0 {
-		r.begin(p) // before any work, so that all of it is counted
+	if phase.warmUp == 0 {
+		r.begin(phase) // before any work, so that all of it is counted
 	}
+
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	for _, w := range workers {
-		wg.Go(func() { work(inner, w) })
+		wg.Go(func() { work(phaseCtx, w) })
 	}
 	go func() {
 		wg.Wait()
 		close(done)
 	}()
-	r.measure(inner, p, done)
+
+	r.measure(phaseCtx, phase, done)
 	stop()
 	select {
 	case <-done:
@@ -148,35 +154,45 @@ func (r *run) do(ctx context.Context, p *phase, workers []*worker, work func(con
 		<-done
 		r.allowConnections()
 	}
-	r.report.Phases[len(r.report.Phases)-1].Outside = p.rec.unmeasured.Load()
+
+	r.report.Phases[len(r.report.Phases)-1].Outside = phase.rec.unmeasured.Load()
 }
 
 // measure waits for the warm-up and the measured period, and adds the phase to the report.
-func (r *run) measure(ctx context.Context, p *phase, done <-chan struct{}) {
-	w := newWatch(r, p)
-	if p.warmUp > 0 {
-		w.until(ctx, done, p.warmUp, true)
-		r.begin(p)
+func (r *run) measure(ctx context.Context, phase *phase, done <-chan struct{}) {
+	watcher := newWatch(r, phase)
+	if phase.warmUp > 0 {
+		watcher.until(ctx, done, phase.warmUp, true)
+		r.begin(phase)
 	}
-	w.until(ctx, done, p.duration, false)
-	p.rec.end()
-	took := time.Since(p.begun)
+
+	watcher.until(ctx, done, phase.duration, false)
+	phase.rec.end()
+	took := time.Since(phase.begun)
+
 	after, err := measureUsage(r.options.PIDs)
-	r.report.Phases = append(r.report.Phases, p.result(took, after, len(r.options.PIDs) > 0 && err == nil))
+	r.report.Phases = append(r.report.Phases, phase.result(took, after, len(r.options.PIDs) > 0 && err == nil))
 }
 
 // result returns the phase's part of the report.
-func (p *phase) result(took time.Duration, after usage, servers bool) Phase {
+func (p *phase) result(took time.Duration, after usage, hasServerUsage bool) Phase {
 	ops, times, errors := p.rec.sum()
 	result := Phase{
-		Name: p.name, Seconds: took.Seconds(), Operations: ops, PerSecond: float64(ops) / took.Seconds(),
-		Errors: errors, ClientCPU: (after.client - p.before.client).Seconds(), Latency: []Latency{},
+		Name:       p.name,
+		Seconds:    took.Seconds(),
+		Operations: ops,
+		PerSecond:  float64(ops) / took.Seconds(),
+		Errors:     errors,
+		ClientCPU:  (after.client - p.before.client).Seconds(),
+		Latency:    []Latency{},
 	}
-	for i, h := range times {
-		result.Latency = append(result.Latency, newLatency(p.rec.series[i], h))
+
+	for i, histogram := range times {
+		result.Latency = append(result.Latency, newLatency(p.rec.series[i], histogram))
 	}
 	result.MostServed, result.LeastServed = p.rec.extremes()
-	if servers {
+
+	if hasServerUsage {
 		cpu := (after.server - p.before.server).Seconds()
 		result.ServerCPU, result.ServerMemoryBefore, result.ServerMemory = &cpu, &p.before.memory, &after.memory
 	}
@@ -188,10 +204,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
+
+	timer := time.NewTimer(d)
+	defer timer.Stop()
 	select {
-	case <-t.C:
+	case <-timer.C:
 		return true
 	case <-ctx.Done():
 		return false

@@ -21,16 +21,16 @@ const tick = 10 * time.Millisecond
 
 // measureUsage returns the usage of this process and of the given server processes.
 func measureUsage(servers []int) (usage, error) {
-	u := usage{client: ownCPU()}
+	total := usage{client: ownCPU()}
 	for _, pid := range servers {
 		cpu, memory, err := processUsage(pid)
 		if err != nil {
-			return u, err
+			return total, err
 		}
-		u.server += cpu
-		u.memory += memory
+		total.server += cpu
+		total.memory += memory
 	}
-	return u, nil
+	return total, nil
 }
 
 // processUsage reads a process's CPU time and resident memory; see proc(5).
@@ -39,17 +39,19 @@ func processUsage(pid int) (cpu time.Duration, memory int64, err error) {
 	if err != nil {
 		return 0, 0, fmt.Errorf("cannot read the usage of process %d: %w", pid, err)
 	}
+
 	// Skip the command name, which is in parentheses and may contain any character.
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	const user, system, pages = 11, 12, 21
 	if len(fields) <= pages {
 		return 0, 0, fmt.Errorf("cannot parse /proc/%d/stat", pid)
 	}
-	var n [3]int64
+
+	var numbers [3]int64
 	for i, at := range []int{user, system, pages} {
-		var failed error
-		n[i], failed = strconv.ParseInt(fields[at], 10, 64)
-		err = errors.Join(err, failed)
+		var parseErr error
+		numbers[i], parseErr = strconv.ParseInt(fields[at], 10, 64)
+		err = errors.Join(err, parseErr)
 	}
-	return time.Duration(n[0]+n[1]) * tick, n[2] * int64(os.Getpagesize()), err
+	return time.Duration(numbers[0]+numbers[1]) * tick, numbers[2] * int64(os.Getpagesize()), err
 }

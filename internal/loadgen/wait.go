@@ -30,21 +30,25 @@ type waitRun struct {
 // wait queues all connections for one lock, keeps them waiting, and then passes the lock to each in
 // turn.
 func (r *run) wait(ctx context.Context) {
-	p := &waitRun{run: r, holder: r.workers[r.plan.Connections], dialing: make(chan struct{}, maxDials)}
-	p.hold = claim{key: p.holder.newKey()}
-	p.handoffs = newRecorder(r.plan.Connections, "handoff", "release")
+	load := &waitRun{run: r, holder: r.workers[r.plan.Connections], dialing: make(chan struct{}, maxDials)}
+	load.hold = claim{key: load.holder.newKey()}
+	load.handoffs = newRecorder(r.plan.Connections, "handoff", "release")
+
 	park := &phase{name: "park", rec: newRecorder(r.plan.Connections)}
-	p.rec.Store(park.rec)
-	r.do(ctx, park, []*worker{p.holder}, func(ctx context.Context, _ *worker) { p.park(ctx) })
+	load.rec.Store(park.rec)
+	r.do(ctx, park, []*worker{load.holder}, func(ctx context.Context, _ *worker) { load.park(ctx) })
 
 	stay := &phase{name: "stay", duration: r.plan.Duration, rec: newRecorder(r.plan.Connections, "renew")}
 	if ctx.Err() == nil {
-		p.rec.Store(stay.rec)
-		r.do(ctx, stay, []*worker{p.holder}, func(ctx context.Context, _ *worker) { p.stay(ctx, stay.rec) })
+		load.rec.Store(stay.rec)
+		r.do(ctx, stay, []*worker{load.holder}, func(ctx context.Context, _ *worker) { load.stay(ctx, stay.rec) })
 	}
-	drain := &phase{name: "drain", rec: p.handoffs}
-	p.rec.Store(drain.rec)
-	r.do(context.WithoutCancel(ctx), drain, []*worker{p.holder}, func(ctx context.Context, _ *worker) { p.drain(ctx, drain.rec) })
+
+	drain := &phase{name: "drain", rec: load.handoffs}
+	load.rec.Store(drain.rec)
+	r.do(context.WithoutCancel(ctx), drain, []*worker{load.holder}, func(ctx context.Context, _ *worker) {
+		load.drain(ctx, drain.rec)
+	})
 }
 
 // park acquires the lock, starts all waiters, and returns once they are all in the queue.
@@ -54,6 +58,7 @@ func (p *waitRun) park(ctx context.Context) {
 		p.holder.failed(ctx, rec, code)
 		return
 	}
+
 	renewed := p.run.now()
 	for _, w := range p.run.loadWorkers() {
 		if ctx.Err() != nil {
@@ -64,9 +69,10 @@ func (p *waitRun) park(ctx context.Context) {
 		p.waiters.Add(1)
 		p.waiting.Go(func() { p.waiter(ctx, w) })
 	}
+
 	for sleep(ctx, queuePollInterval) {
-		if n, ok := p.queue(); ok && n >= p.waiters.Load() {
-			for range n {
+		if queued, ok := p.queue(); ok && queued >= p.waiters.Load() {
+			for range queued {
 				rec.operation(p.holder.id) // their arrival times are unknown
 			}
 			return
@@ -78,12 +84,13 @@ func (p *waitRun) park(ctx context.Context) {
 // waiter waits for the lock and then passes it on.
 func (p *waitRun) waiter(ctx context.Context, w *worker) {
 	defer p.waiters.Add(-1)
-	c := claim{key: w.newKey()}
-	d, err := w.ready()
+
+	claim := claim{key: w.newKey()}
+	codec, err := w.ready()
 	if err == nil {
-		w.out = d.acquire(w.out[:0], c.name, c.key, waitForever)
+		w.out = codec.acquire(w.out[:0], claim.name, claim.key, waitForever)
 		if err = w.conn.Send(w.out); err != nil {
-			w.releaseLater(c)
+			w.releaseLater(claim)
 			err = w.failOver(err)
 		}
 	}
@@ -92,25 +99,27 @@ func (p *waitRun) waiter(ctx context.Context, w *worker) {
 		p.rec.Load().failed(w.id, failure(err))
 		return
 	}
+
 	resp, err := w.receive(true)
-	if code := w.granted(d, c, &resp, err); code != "" {
+	if code := w.granted(codec, claim, &resp, err); code != "" {
 		p.rec.Load().failed(w.id, code)
 		return
 	}
-	w.passOn(ctx, p.handoffs, c)
+	w.passOn(ctx, p.handoffs, claim)
 }
 
 // queue returns the length of the lock's queue.
 func (p *waitRun) queue() (int64, bool) {
-	d, err := p.holder.ready()
+	codec, err := p.holder.ready()
 	if err != nil {
 		return 0, false
 	}
-	p.holder.out = d.list(p.holder.out[:0])
+	p.holder.out = codec.list(p.holder.out[:0])
 	resp, err := p.holder.exchange(false)
 	if err != nil {
 		return 0, false
 	}
+
 	const field = `"queue_length":`
 	at := bytes.Index(resp.Body, []byte(field))
 	if at < 0 {
@@ -120,8 +129,8 @@ func (p *waitRun) queue() (int64, bool) {
 	if end := bytes.IndexAny(rest, ",}"); end >= 0 {
 		rest = rest[:end]
 	}
-	n, err := strconv.ParseInt(string(rest), 10, 64)
-	return n, err == nil
+	length, err := strconv.ParseInt(string(rest), 10, 64)
+	return length, err == nil
 }
 
 // renew renews the lease if a third of its TTL has passed since last, and returns the time of the

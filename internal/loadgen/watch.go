@@ -21,16 +21,17 @@ func newWatch(r *run, p *phase) *watch {
 	return &watch{run: r, phase: p, begun: now, last: now, moved: now}
 }
 
-// until returns after d, when done is closed, or when ctx is done. If d is 0, there is no time
-// limit, but it also returns if the phase stalls.
-func (w *watch) until(ctx context.Context, done <-chan struct{}, d time.Duration, warmingUp bool) {
+// until returns after the planned time, when done is closed, or when ctx is done. If planned is 0,
+// there is no time limit, but it also returns if the phase stalls.
+func (w *watch) until(ctx context.Context, done <-chan struct{}, planned time.Duration, warmingUp bool) {
 	w.begun = time.Now()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
 	var end <-chan time.Time
-	if d > 0 {
-		end = time.After(d)
+	if planned > 0 {
+		end = time.After(planned)
 	}
+
 	for {
 		select {
 		case <-end:
@@ -39,8 +40,9 @@ func (w *watch) until(ctx context.Context, done <-chan struct{}, d time.Duration
 			return
 		case <-ctx.Done():
 			return
-		case now := <-tick.C:
-			if w.sample(now, d, warmingUp); d == 0 && now.Sub(w.moved) > w.run.plan.TTL+w.run.plan.Timeout {
+		case now := <-ticker.C:
+			if w.sample(now, planned, warmingUp); planned == 0 &&
+				now.Sub(w.moved) > w.run.plan.TTL+w.run.plan.Timeout {
 				return
 			}
 		}
@@ -48,7 +50,7 @@ func (w *watch) until(ctx context.Context, done <-chan struct{}, d time.Duration
 }
 
 // sample notes any progress and calls Options.Watch.
-func (w *watch) sample(now time.Time, d time.Duration, warmingUp bool) {
+func (w *watch) sample(now time.Time, planned time.Duration, warmingUp bool) {
 	total := w.phase.rec.total()
 	if total != w.seen {
 		w.seen, w.moved = total, now
@@ -56,17 +58,23 @@ func (w *watch) sample(now time.Time, d time.Duration, warmingUp bool) {
 	if w.run.options.Watch == nil {
 		return
 	}
+
 	ops, times, errors := w.phase.rec.sum()
-	m := Moment{
-		Phase: w.phase.name, WarmingUp: warmingUp, Elapsed: now.Sub(w.begun), Planned: d, Operations: ops,
-		Recent: float64(ops-w.ops) / now.Sub(w.last).Seconds(),
+	moment := Moment{
+		Phase:      w.phase.name,
+		WarmingUp:  warmingUp,
+		Elapsed:    now.Sub(w.begun),
+		Planned:    planned,
+		Operations: ops,
+		Recent:     float64(ops-w.ops) / now.Sub(w.last).Seconds(),
 	}
 	if len(times) > 0 {
-		m.Latency = newLatency(w.phase.rec.series[0], times[0])
+		moment.Latency = newLatency(w.phase.rec.series[0], times[0])
 	}
 	for _, n := range errors {
-		m.Errors += n
+		moment.Errors += n
 	}
+
 	w.last, w.ops = now, ops
-	w.run.options.Watch(m)
+	w.run.options.Watch(moment)
 }

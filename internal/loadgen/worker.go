@@ -44,6 +44,7 @@ func (w *worker) ready() (*codec, error) {
 	if w.conn != nil && time.Since(w.used) > idle {
 		w.closeConn()
 	}
+
 	if w.conn == nil {
 		conn, err := w.run.plan.Endpoints[w.at].Dial(w.run.connScope.Load(), w.run.plan.Timeout)
 		if err != nil {
@@ -91,26 +92,28 @@ func (w *worker) failOver(err error) error {
 }
 
 // acquire acquires a lock. It returns an error code, or "" on success.
-func (w *worker) acquire(c claim, wait string) string {
-	d, err := w.ready()
+func (w *worker) acquire(claim claim, wait string) string {
+	codec, err := w.ready()
 	if err != nil {
 		return failure(err)
 	}
-	w.out = d.acquire(w.out[:0], c.name, c.key, wait)
+
+	w.out = codec.acquire(w.out[:0], claim.name, claim.key, wait)
 	resp, err := w.exchange(wait != "")
-	return w.granted(d, c, &resp, err)
+	return w.granted(codec, claim, &resp, err)
 }
 
 // granted interprets the result of an acquire request.
-func (w *worker) granted(d *codec, c claim, resp *Response, err error) string {
+func (w *worker) granted(codec *codec, claim claim, resp *Response, err error) string {
 	if err != nil {
-		w.releaseLater(c)
+		w.releaseLater(claim)
 		return failure(err)
 	}
-	given, code := d.granted(resp)
+
+	given, code := codec.granted(resp)
 	if code != "" {
 		if resp.Status >= 500 {
-			w.releaseLater(c)
+			w.releaseLater(claim)
 		}
 		return code
 	}
@@ -119,45 +122,48 @@ func (w *worker) granted(d *codec, c claim, resp *Response, err error) string {
 }
 
 // release releases a lease or cancels a wait. It returns an error code, or "" on success.
-func (w *worker) release(c claim) string {
-	d, err := w.ready()
+func (w *worker) release(claim claim) string {
+	codec, err := w.ready()
 	if err != nil {
-		w.releaseLater(c)
+		w.releaseLater(claim)
 		return failure(err)
 	}
-	w.out = d.release(w.out[:0], c.name, c.key, w.given[:])
+
+	w.out = codec.release(w.out[:0], claim.name, claim.key, w.given[:])
 	resp, err := w.exchange(false)
 	if err != nil {
-		w.releaseLater(c)
+		w.releaseLater(claim)
 		return failure(err)
 	}
-	code := d.done(&resp)
+
+	code := codec.done(&resp)
 	if resp.Status >= 429 {
-		w.releaseLater(c)
+		w.releaseLater(claim)
 	}
 	return code
 }
 
 // renew renews a lease. It returns an error code, or "" on success.
-func (w *worker) renew(c claim) string {
-	d, err := w.ready()
+func (w *worker) renew(claim claim) string {
+	codec, err := w.ready()
 	if err != nil {
 		return failure(err)
 	}
-	w.out = d.renew(w.out[:0], c.name, c.key)
+
+	w.out = codec.renew(w.out[:0], claim.name, claim.key)
 	resp, err := w.exchange(false)
 	if err != nil {
 		return failure(err)
 	}
-	return d.done(&resp)
+	return codec.done(&resp)
 }
 
 // releaseLater remembers a claim whose outcome is unknown, to release it once the server is
 // reachable. With the text API the lock key is unknown, but the server revokes a grant that it
 // could not deliver.
-func (w *worker) releaseLater(c claim) {
+func (w *worker) releaseLater(claim claim) {
 	if w.run.plan.Interface == V1 {
-		w.unreleased = append(w.unreleased, c)
+		w.unreleased = append(w.unreleased, claim)
 	}
 }
 
@@ -165,9 +171,9 @@ func (w *worker) releaseLater(c claim) {
 // unknown again.
 func (w *worker) releasePending() {
 	for len(w.unreleased) > 0 {
-		c := w.unreleased[len(w.unreleased)-1]
+		claim := w.unreleased[len(w.unreleased)-1]
 		w.unreleased = w.unreleased[:len(w.unreleased)-1]
-		if before := len(w.unreleased); w.release(c) != "" && len(w.unreleased) > before {
+		if before := len(w.unreleased); w.release(claim) != "" && len(w.unreleased) > before {
 			return // release has put it back
 		}
 	}
@@ -185,8 +191,9 @@ func (w *worker) failed(ctx context.Context, rec *recorder, code string) {
 // cleanUp makes a last attempt to release the remembered claims, and closes all connections. It
 // returns the number of claims that remain.
 func (r *run) cleanUp() (left int) {
-	limit := time.AfterFunc(r.plan.Timeout, r.disconnect)
-	defer limit.Stop()
+	timeout := time.AfterFunc(r.plan.Timeout, r.disconnect)
+	defer timeout.Stop()
+
 	for _, w := range r.workers {
 		for range r.plan.Endpoints {
 			w.releasePending()
