@@ -59,10 +59,11 @@ func (c *Config) EffectiveTiming() Timing {
 // name is checked when it is resolved for dialling.
 func CheckAddress(addr string) error {
 	host, port, err := net.SplitHostPort(addr)
-	n, portErr := strconv.ParseUint(port, 10, 16)
-	if err != nil || host == "" || portErr != nil || n == 0 || strings.ContainsAny(host, "/@?#% ") {
+	portNumber, portErr := strconv.ParseUint(port, 10, 16)
+	if err != nil || host == "" || portErr != nil || portNumber == 0 || strings.ContainsAny(host, "/@?#% ") {
 		return fmt.Errorf("%q is not a valid node address; use HOST:PORT, for example host1:7334", addr)
 	}
+
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if ip = ip.Unmap(); ip.IsUnspecified() || ip.IsLinkLocalUnicast() || ip.IsMulticast() {
 			return fmt.Errorf("%s is not a valid node address; use a unicast address that is not link-local", addr)

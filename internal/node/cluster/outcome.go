@@ -11,108 +11,240 @@ import (
 )
 
 // DecodeOutcome is the inverse of EncodeOutcome.
-func DecodeOutcome(w *command.WireOutcome) locktable.Outcome {
-	o := locktable.Outcome{
-		Code: locktable.Code(w.GetCode()), Mode: w.GetMode(), Slots: w.GetSlots(), Token: w.GetToken(),
-		TTL: time.Duration(w.GetTtl()), Deadline: locktable.Time(w.GetDeadline()), Waited: time.Duration(w.GetWaited()),
-		Position: int(w.GetPosition()), Released: int(w.GetReleased()), Detail: w.GetDetail(), Now: locktable.Time(w.GetNow()),
-		Expected: time.Duration(w.GetExpected()), Names: w.GetLocks(), HeadStart: time.Duration(w.GetHeadStart()),
-		Permits: locktable.Permits{Take: w.GetTake(), Per: time.Duration(w.GetPer()), Numbers: locktable.ToNumbers(w.GetPermits())},
+func DecodeOutcome(wire *command.WireOutcome) locktable.Outcome {
+	outcome := locktable.Outcome{
+		Code:      locktable.Code(wire.GetCode()),
+		Mode:      wire.GetMode(),
+		Slots:     wire.GetSlots(),
+		Token:     wire.GetToken(),
+		TTL:       time.Duration(wire.GetTtl()),
+		Deadline:  locktable.Time(wire.GetDeadline()),
+		Waited:    time.Duration(wire.GetWaited()),
+		Position:  int(wire.GetPosition()),
+		Released:  int(wire.GetReleased()),
+		Detail:    wire.GetDetail(),
+		Now:       locktable.Time(wire.GetNow()),
+		Expected:  time.Duration(wire.GetExpected()),
+		Names:     wire.GetLocks(),
+		HeadStart: time.Duration(wire.GetHeadStart()),
+		Permits: locktable.Permits{
+			Take:    wire.GetTake(),
+			Per:     time.Duration(wire.GetPer()),
+			Numbers: locktable.ToNumbers(wire.GetPermits()),
+		},
 	}
-	if h := w.GetHolder(); h != nil {
-		o.Holder = &locktable.Holder{
-			Owner: h.GetOwner(), Metadata: h.GetMetadata(), Mode: h.GetMode(), Token: h.GetToken(),
-			Since: locktable.Time(h.GetSince()), Deadline: locktable.Time(h.GetDeadline()),
-			Holders: int(h.GetHolders()), Waiters: int(h.GetWaiters()), Slots: h.GetSlots(), Per: time.Duration(h.GetPer()), Taken: h.GetTaken(),
-			Paused: h.GetPaused(),
+
+	if holder := wire.GetHolder(); holder != nil {
+		outcome.Holder = &locktable.Holder{
+			Owner:    holder.GetOwner(),
+			Metadata: holder.GetMetadata(),
+			Mode:     holder.GetMode(),
+			Token:    holder.GetToken(),
+			Since:    locktable.Time(holder.GetSince()),
+			Deadline: locktable.Time(holder.GetDeadline()),
+			Holders:  int(holder.GetHolders()),
+			Waiters:  int(holder.GetWaiters()),
+			Slots:    holder.GetSlots(),
+			Per:      time.Duration(holder.GetPer()),
+			Taken:    holder.GetTaken(),
+			Paused:   holder.GetPaused(),
 		}
 	}
-	if b := w.GetBlockedBy(); b != nil {
-		o.BlockedBy = &locktable.Blocker{Name: b.GetName(), Owner: b.GetOwner(), Token: b.GetToken(), Queued: b.GetQueued(), Deadline: locktable.Time(b.GetDeadline())}
-	}
-	if len(w.GetMembers()) > 0 {
-		o.Members = &locktable.Members{}
-		for _, m := range w.GetMembers() {
-			o.Members.Locks = append(o.Members.Locks, locktable.Member{Name: m.GetName(), Slots: m.GetSlots(), Per: time.Duration(m.GetPer()), Tree: m.GetTree()})
+
+	if blocker := wire.GetBlockedBy(); blocker != nil {
+		outcome.BlockedBy = &locktable.Blocker{
+			Name:     blocker.GetName(),
+			Owner:    blocker.GetOwner(),
+			Token:    blocker.GetToken(),
+			Queued:   blocker.GetQueued(),
+			Deadline: locktable.Time(blocker.GetDeadline()),
 		}
 	}
-	if a := w.GetAsk(); a != nil {
-		o.Ask = &locktable.AskInfo{
-			Owner: a.GetOwner(), Reason: a.GetReason(), At: locktable.Time(a.GetAt()), Until: locktable.Time(a.GetUntil()),
-		}
-	}
-	if c := w.GetCycle(); len(c) > 0 {
-		o.Cycle = &locktable.Chain{}
-		for _, x := range c {
-			o.Cycle.Waits = append(o.Cycle.Waits, locktable.Wait{
-				Owner: x.GetOwner(), Lock: x.GetWaitsFor(), HeldBy: x.GetHeldBy(), Token: x.GetToken(), Queued: x.GetQueued(), Via: x.GetVia(),
+
+	if len(wire.GetMembers()) > 0 {
+		outcome.Members = &locktable.Members{}
+		for _, member := range wire.GetMembers() {
+			outcome.Members.Locks = append(outcome.Members.Locks, locktable.Member{
+				Name:  member.GetName(),
+				Slots: member.GetSlots(),
+				Per:   time.Duration(member.GetPer()),
+				Tree:  member.GetTree(),
 			})
 		}
 	}
-	if t := w.GetTask(); t != nil {
-		o.Task = decodeTask(t)
+
+	if ask := wire.GetAsk(); ask != nil {
+		outcome.Ask = &locktable.AskInfo{
+			Owner:  ask.GetOwner(),
+			Reason: ask.GetReason(),
+			At:     locktable.Time(ask.GetAt()),
+			Until:  locktable.Time(ask.GetUntil()),
+		}
 	}
-	return o
+
+	if cycle := wire.GetCycle(); len(cycle) > 0 {
+		outcome.Cycle = &locktable.Chain{}
+		for _, wait := range cycle {
+			outcome.Cycle.Waits = append(outcome.Cycle.Waits, locktable.Wait{
+				Owner:  wait.GetOwner(),
+				Lock:   wait.GetWaitsFor(),
+				HeldBy: wait.GetHeldBy(),
+				Token:  wait.GetToken(),
+				Queued: wait.GetQueued(),
+				Via:    wait.GetVia(),
+			})
+		}
+	}
+
+	if task := wire.GetTask(); task != nil {
+		outcome.Task = decodeTask(task)
+	}
+	return outcome
 }
 
-func decodeTask(t *command.WireTask) *locktable.TaskInfo {
+func decodeTask(task *command.WireTask) *locktable.TaskInfo {
 	return &locktable.TaskInfo{
-		Name: t.GetName(), Status: locktable.TaskStatus(t.GetStatus()), Attempts: t.GetAttempts(), MaxAttempts: t.GetMaxAttempts(),
-		Token: t.GetToken(), AtMostOnce: t.GetAtMostOnce(), Owner: t.GetOwner(), Metadata: t.GetMetadata(), Text: t.GetText(),
-		Progress: t.GetProgress(), Since: locktable.Time(t.GetSince()), Deadline: locktable.Time(t.GetDeadline()),
-		TTL: time.Duration(t.GetTtl()), Ended: locktable.Time(t.GetEnded()), KeepUntil: locktable.Time(t.GetKeepUntil()),
-		ClaimableAt: locktable.Time(t.GetClaimableAt()), SlotStart: t.GetSlotStart(), SlotEnd: t.GetSlotEnd(),
-		Waiters: int(t.GetWaiters()), Revision: t.GetRevision(), NewSchedule: t.GetNewSchedule(), Reserved: t.GetReserved(),
-		Requested: t.GetRequested(), OtherSchedule: t.GetOtherSchedule(),
+		Name:          task.GetName(),
+		Status:        locktable.TaskStatus(task.GetStatus()),
+		Attempts:      task.GetAttempts(),
+		MaxAttempts:   task.GetMaxAttempts(),
+		Token:         task.GetToken(),
+		AtMostOnce:    task.GetAtMostOnce(),
+		Owner:         task.GetOwner(),
+		Metadata:      task.GetMetadata(),
+		Text:          task.GetText(),
+		Progress:      task.GetProgress(),
+		Since:         locktable.Time(task.GetSince()),
+		Deadline:      locktable.Time(task.GetDeadline()),
+		TTL:           time.Duration(task.GetTtl()),
+		Ended:         locktable.Time(task.GetEnded()),
+		KeepUntil:     locktable.Time(task.GetKeepUntil()),
+		ClaimableAt:   locktable.Time(task.GetClaimableAt()),
+		SlotStart:     task.GetSlotStart(),
+		SlotEnd:       task.GetSlotEnd(),
+		Waiters:       int(task.GetWaiters()),
+		Revision:      task.GetRevision(),
+		NewSchedule:   task.GetNewSchedule(),
+		Reserved:      task.GetReserved(),
+		Requested:     task.GetRequested(),
+		OtherSchedule: task.GetOtherSchedule(),
 	}
 }
 
 // EncodeOutcome returns the form in which an outcome is sent to another node.
-func EncodeOutcome(o *locktable.Outcome) *command.WireOutcome {
-	w := &command.WireOutcome{
-		Code: uint32(o.Code), Mode: o.Mode, Slots: o.Slots, Token: o.Token, Ttl: int64(o.TTL), Deadline: int64(o.Deadline),
-		Waited: int64(o.Waited), Position: int64(o.Position), Released: int64(o.Released), Detail: o.Detail, Now: int64(o.Now),
-		Expected: int64(o.Expected), Take: o.Permits.Take, Per: int64(o.Permits.Per), Permits: o.Permits.Numbers.List(), Locks: o.Names,
-		HeadStart: int64(o.HeadStart),
+func EncodeOutcome(outcome *locktable.Outcome) *command.WireOutcome {
+	wire := &command.WireOutcome{
+		Code:      uint32(outcome.Code),
+		Mode:      outcome.Mode,
+		Slots:     outcome.Slots,
+		Token:     outcome.Token,
+		Ttl:       int64(outcome.TTL),
+		Deadline:  int64(outcome.Deadline),
+		Waited:    int64(outcome.Waited),
+		Position:  int64(outcome.Position),
+		Released:  int64(outcome.Released),
+		Detail:    outcome.Detail,
+		Now:       int64(outcome.Now),
+		Expected:  int64(outcome.Expected),
+		Take:      outcome.Permits.Take,
+		Per:       int64(outcome.Permits.Per),
+		Permits:   outcome.Permits.Numbers.List(),
+		Locks:     outcome.Names,
+		HeadStart: int64(outcome.HeadStart),
 	}
-	if h := o.Holder; h != nil {
-		w.Holder = &command.WireHolder{
-			Owner: h.Owner, Metadata: h.Metadata, Mode: h.Mode, Token: h.Token, Since: int64(h.Since),
-			Deadline: int64(h.Deadline), Holders: int64(h.Holders), Waiters: int64(h.Waiters), Slots: h.Slots, Per: int64(h.Per), Taken: h.Taken,
-			Paused: h.Paused,
+
+	if holder := outcome.Holder; holder != nil {
+		wire.Holder = &command.WireHolder{
+			Owner:    holder.Owner,
+			Metadata: holder.Metadata,
+			Mode:     holder.Mode,
+			Token:    holder.Token,
+			Since:    int64(holder.Since),
+			Deadline: int64(holder.Deadline),
+			Holders:  int64(holder.Holders),
+			Waiters:  int64(holder.Waiters),
+			Slots:    holder.Slots,
+			Per:      int64(holder.Per),
+			Taken:    holder.Taken,
+			Paused:   holder.Paused,
 		}
 	}
-	if b := o.BlockedBy; b != nil {
-		w.BlockedBy = &command.WireBlocker{Name: b.Name, Owner: b.Owner, Token: b.Token, Queued: b.Queued, Deadline: int64(b.Deadline)}
-	}
-	if o.Members != nil {
-		for _, m := range o.Members.Locks {
-			w.Members = append(w.Members, &command.SetMember{Name: m.Name, Slots: m.Slots, Per: int64(m.Per), Tree: m.Tree})
+
+	if blocker := outcome.BlockedBy; blocker != nil {
+		wire.BlockedBy = &command.WireBlocker{
+			Name:     blocker.Name,
+			Owner:    blocker.Owner,
+			Token:    blocker.Token,
+			Queued:   blocker.Queued,
+			Deadline: int64(blocker.Deadline),
 		}
 	}
-	if a := o.Ask; a != nil {
-		w.Ask = &command.WireAsk{Owner: a.Owner, Reason: a.Reason, At: int64(a.At), Until: int64(a.Until)}
-	}
-	if o.Cycle != nil {
-		for _, x := range o.Cycle.Waits {
-			w.Cycle = append(w.Cycle, &command.WireWait{
-				Owner: x.Owner, WaitsFor: x.Lock, HeldBy: x.HeldBy, Token: x.Token, Queued: x.Queued, Via: x.Via,
+
+	if outcome.Members != nil {
+		for _, member := range outcome.Members.Locks {
+			wire.Members = append(wire.Members, &command.SetMember{
+				Name:  member.Name,
+				Slots: member.Slots,
+				Per:   int64(member.Per),
+				Tree:  member.Tree,
 			})
 		}
 	}
-	if o.Task != nil {
-		w.Task = encodeTask(o.Task)
+
+	if ask := outcome.Ask; ask != nil {
+		wire.Ask = &command.WireAsk{
+			Owner:  ask.Owner,
+			Reason: ask.Reason,
+			At:     int64(ask.At),
+			Until:  int64(ask.Until),
+		}
 	}
-	return w
+
+	if outcome.Cycle != nil {
+		for _, wait := range outcome.Cycle.Waits {
+			wire.Cycle = append(wire.Cycle, &command.WireWait{
+				Owner:    wait.Owner,
+				WaitsFor: wait.Lock,
+				HeldBy:   wait.HeldBy,
+				Token:    wait.Token,
+				Queued:   wait.Queued,
+				Via:      wait.Via,
+			})
+		}
+	}
+
+	if outcome.Task != nil {
+		wire.Task = encodeTask(outcome.Task)
+	}
+	return wire
 }
 
-func encodeTask(t *locktable.TaskInfo) *command.WireTask {
+func encodeTask(task *locktable.TaskInfo) *command.WireTask {
 	return &command.WireTask{
-		Name: t.Name, Status: uint32(t.Status), Attempts: t.Attempts, MaxAttempts: t.MaxAttempts, Token: t.Token,
-		AtMostOnce: t.AtMostOnce, Owner: t.Owner, Metadata: t.Metadata, Text: t.Text, Progress: t.Progress, Since: int64(t.Since),
-		Deadline: int64(t.Deadline), Ttl: int64(t.TTL), Ended: int64(t.Ended), KeepUntil: int64(t.KeepUntil),
-		ClaimableAt: int64(t.ClaimableAt), SlotStart: t.SlotStart, SlotEnd: t.SlotEnd, Waiters: int64(t.Waiters), Revision: t.Revision,
-		NewSchedule: t.NewSchedule, Reserved: t.Reserved, Requested: t.Requested, OtherSchedule: t.OtherSchedule,
+		Name:          task.Name,
+		Status:        uint32(task.Status),
+		Attempts:      task.Attempts,
+		MaxAttempts:   task.MaxAttempts,
+		Token:         task.Token,
+		AtMostOnce:    task.AtMostOnce,
+		Owner:         task.Owner,
+		Metadata:      task.Metadata,
+		Text:          task.Text,
+		Progress:      task.Progress,
+		Since:         int64(task.Since),
+		Deadline:      int64(task.Deadline),
+		Ttl:           int64(task.TTL),
+		Ended:         int64(task.Ended),
+		KeepUntil:     int64(task.KeepUntil),
+		ClaimableAt:   int64(task.ClaimableAt),
+		SlotStart:     task.SlotStart,
+		SlotEnd:       task.SlotEnd,
+		Waiters:       int64(task.Waiters),
+		Revision:      task.Revision,
+		NewSchedule:   task.NewSchedule,
+		Reserved:      task.Reserved,
+		Requested:     task.Requested,
+		OtherSchedule: task.OtherSchedule,
 	}
 }
 
@@ -139,13 +271,13 @@ func EncodeFailure(err error) *command.WireOutcome {
 	return &command.WireOutcome{Failure: command.WireOutcome_OUTCOME_UNKNOWN}
 }
 
-// DecodeFailure returns the error that w reports, or nil if w is an outcome.
-func DecodeFailure(w *command.WireOutcome) error {
-	if w.GetFailure() == command.WireOutcome_NONE {
+// DecodeFailure returns the error that wire reports, or nil if wire is an outcome.
+func DecodeFailure(wire *command.WireOutcome) error {
+	if wire.GetFailure() == command.WireOutcome_NONE {
 		return nil
 	}
-	if err, ok := failures[w.GetFailure()]; ok {
+	if err, ok := failures[wire.GetFailure()]; ok {
 		return fmt.Errorf("%w (at the leader)", err)
 	}
-	return fmt.Errorf("%w: the leader reported failure code %d", nodeerr.ErrUnknown, w.GetFailure())
+	return fmt.Errorf("%w: the leader reported failure code %d", nodeerr.ErrUnknown, wire.GetFailure())
 }

@@ -20,7 +20,8 @@ func (c *Cluster) AwaitLeaderIfPatient(ctx context.Context) {
 	if ctx.Value(patienceKey{}) == nil {
 		return
 	}
-	for left := LeaderWait; left > 0 && !c.MayWaitForLeader(0) && ctx.Err() == nil && !c.IsStopping(); left -= RetryInterval {
+	for left := LeaderWait; left > 0 && !c.MayWaitForLeader(0) &&
+		ctx.Err() == nil && !c.IsStopping(); left -= RetryInterval {
 		time.Sleep(RetryInterval)
 	}
 }

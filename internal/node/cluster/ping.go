@@ -43,7 +43,9 @@ func (c *Cluster) recordLostCall(call lostCall) {
 func (c *Cluster) PingLeader(ctx context.Context, addr string, term uint64) (*command.HelloResponse, error) {
 	if lost := c.lostCall.Load(); lost != nil && lost.term == term {
 		padding := &command.Message{Topic: paddingTopic, Body: make([]byte, lost.size)}
-		if _, err := c.Call(ctx, addr, &command.PeerRequest{Op: &command.PeerRequest_Message{Message: padding}}); err != nil {
+		if _, err := c.Call(ctx, addr, &command.PeerRequest{
+			Op: &command.PeerRequest_Message{Message: padding},
+		}); err != nil {
 			return nil, err
 		}
 		c.lostCall.CompareAndSwap(lost, nil)
