@@ -29,14 +29,14 @@ func endOf(index uint64) ID { return ID{Index: index, N: math.MaxUint32} }
 func (i ID) String() string { return fmt.Sprintf("%d-%d", i.Index, i.N) }
 
 // ParseID is the inverse of [ID.String].
-func ParseID(s string) (ID, error) {
-	a, b, ok := strings.Cut(s, "-")
-	index, err1 := strconv.ParseUint(a, 10, 64)
-	n, err2 := strconv.ParseUint(b, 10, 32)
-	if !ok || err1 != nil || err2 != nil {
+func ParseID(text string) (ID, error) {
+	indexText, positionText, ok := strings.Cut(text, "-")
+	index, indexErr := strconv.ParseUint(indexText, 10, 64)
+	position, positionErr := strconv.ParseUint(positionText, 10, 32)
+	if !ok || indexErr != nil || positionErr != nil {
 		return ID{}, errors.New("an event ID is two numbers separated by a hyphen, such as 42-1")
 	}
-	return ID{Index: index, N: uint32(n)}, nil
+	return ID{Index: index, N: uint32(position)}, nil
 }
 
 // After reports whether i comes after j.
@@ -94,18 +94,19 @@ func (j *Journal) Append(index uint64, now locktable.Time, wall int64, events []
 	}
 }
 
-func (j *Journal) add(e Event) {
-	j.textBytes += textLen(&e.Event)
+func (j *Journal) add(event Event) {
+	j.textBytes += textLen(&event.Event)
 	if len(j.ring) < maxEvents {
-		j.ring = append(j.ring, e)
+		j.ring = append(j.ring, event)
 	} else {
 		if j.evicted == 0 {
 			j.evictOldest()
 		}
 		j.evicted--
-		j.ring[j.head] = e
+		j.ring[j.head] = event
 		j.head = (j.head + 1) % maxEvents
 	}
+
 	for j.textBytes > maxTextBytes {
 		j.evictOldest()
 	}
@@ -117,16 +118,16 @@ func (j *Journal) at(i int) *Event { return &j.ring[(j.head+i)%len(j.ring)] }
 // evictOldest drops the content of the oldest event. Its ID stays, so that binary search still
 // works.
 func (j *Journal) evictOldest() {
-	e := j.at(j.evicted)
-	j.textBytes -= textLen(&e.Event)
-	j.horizon, e.Event = e.ID, locktable.Event{}
+	event := j.at(j.evicted)
+	j.textBytes -= textLen(&event.Event)
+	j.horizon, event.Event = event.ID, locktable.Event{}
 	j.evicted++
 }
 
-func textLen(e *locktable.Event) int {
-	n := len(e.Lock) + len(e.Owner) + len(e.Metadata) + len(e.By) + len(e.Reason)
-	if t := e.Task; t != nil {
-		n += len(t.Name) + len(t.Owner) + len(t.Metadata) + len(t.Text) + len(t.Progress)
+func textLen(event *locktable.Event) int {
+	n := len(event.Lock) + len(event.Owner) + len(event.Metadata) + len(event.By) + len(event.Reason)
+	if task := event.Task; task != nil {
+		n += len(task.Name) + len(task.Owner) + len(task.Metadata) + len(task.Text) + len(task.Progress)
 	}
 	return n
 }
@@ -141,21 +142,28 @@ func (j *Journal) End() ID {
 // read returns up to limit events that follow after and match both filters, and the ID from which
 // to continue. If there are none, it returns a subscription, which the caller must end with
 // unsubscribe. If the journal does not reach back to after, it returns ErrMissed.
-func (j *Journal) read(after ID, limit int, names NameFilter, want func(*locktable.Event) bool) (events []Event, next ID, sub *subscription, err error) {
+func (j *Journal) read(
+	after ID,
+	limit int,
+	names NameFilter,
+	want func(*locktable.Event) bool,
+) (events []Event, next ID, sub *subscription, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.horizon.After(after) {
 		return nil, j.horizon, nil, ErrMissed
 	}
+
 	next = after
 	first := sort.Search(len(j.ring), func(i int) bool { return j.at(i).ID.After(after) })
 	for i := first; i < len(j.ring) && len(events) < limit; i++ {
-		e := j.at(i)
-		next = e.ID
-		if names.matches(e.Lock) && want(&e.Event) {
-			events = append(events, *e)
+		event := j.at(i)
+		next = event.ID
+		if names.matches(event.Lock) && want(&event.Event) {
+			events = append(events, *event)
 		}
 	}
+
 	if len(events) == 0 {
 		sub = j.subscribers.join(names)
 	}
@@ -167,6 +175,7 @@ func (j *Journal) read(after ID, limit int, names NameFilter, want func(*locktab
 func (j *Journal) unsubscribe(sub *subscription, after ID) ID {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	next := sub.resumeAfter
 	if woken := j.subscribers.leave(sub); !woken {
 		next = endOf(j.lastIndex)

@@ -40,6 +40,7 @@ func (r *Reader) Next(ctx context.Context, limit int, timeout time.Duration) ([]
 		r.missed = false
 		return nil, ErrMissed
 	}
+
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	for {
@@ -48,6 +49,7 @@ func (r *Reader) Next(ctx context.Context, limit int, timeout time.Duration) ([]
 		if sub == nil {
 			return events, err
 		}
+
 		woken := false
 		select {
 		case <-sub.woken:
@@ -58,6 +60,7 @@ func (r *Reader) Next(ctx context.Context, limit int, timeout time.Duration) ([]
 		case <-r.stopping:
 			err = nodeerr.ErrStopping
 		}
+
 		r.position = r.journal.unsubscribe(sub, r.position)
 		if !woken {
 			return nil, err

@@ -41,6 +41,7 @@ func (s *subscribers) join(filter NameFilter) *subscription {
 			s.prefixLengths[len(filter.Name)]++
 		}
 	}
+
 	sub.readers++
 	return sub
 }
@@ -58,9 +59,9 @@ func (s *subscribers) leave(sub *subscription) (woken bool) {
 
 func (s *subscribers) remove(sub *subscription) {
 	delete(s.byFilter, sub.filter)
-	if n := len(sub.filter.Name); sub.filter.Prefix {
-		if s.prefixLengths[n]--; s.prefixLengths[n] == 0 {
-			delete(s.prefixLengths, n)
+	if length := len(sub.filter.Name); sub.filter.Prefix {
+		if s.prefixLengths[length]--; s.prefixLengths[length] == 0 {
+			delete(s.prefixLengths, length)
 		}
 	}
 }
@@ -69,9 +70,9 @@ func (s *subscribers) remove(sub *subscription) {
 func (s *subscribers) wakeFor(name string, id ID) {
 	before := ID{Index: id.Index, N: id.N - 1}
 	s.wake(NameFilter{Name: name}, before)
-	for n := range s.prefixLengths {
-		if n <= len(name) {
-			s.wake(NameFilter{Name: name[:n], Prefix: true}, before)
+	for length := range s.prefixLengths {
+		if length <= len(name) {
+			s.wake(NameFilter{Name: name[:length], Prefix: true}, before)
 		}
 	}
 }
