@@ -22,30 +22,34 @@ const (
 	abandonTimeout = time.Minute
 )
 
-// Abandon gives up q, whose response has not been started and will not be. Its waiter leaves the
+// Abandon gives up req, whose response has not been started and will not be. Its waiter leaves the
 // queue at once, or after a few seconds if policy says that the client comes back. Its lease is
 // revoked only if [Policy.MayRevoke]. Abandon has no effect if the client has meanwhile retried
 // through any node.
 //
 // Abandon does not block. If no leader accepts it in time, or this node stops first, the lease or
 // queue position lasts until its deadline.
-func (m *Manager) Abandon(q replication.Queued, policy Policy) {
+func (m *Manager) Abandon(req replication.Queued, policy Policy) {
 	switch {
-	case policy.MayRevoke(q):
-		m.proposeCleanup(command.RevokeOf(q.GetKey(), q.GetRequestId(), m.fsm.Level()))
+	case policy.MayRevoke(req):
+		m.proposeCleanup(command.RevokeOf(req.GetKey(), req.GetRequestId(), m.fsm.Level()))
 	case policy.MayResume():
 		grace := min(m.fsm.WaiterGrace(), disconnectGrace)
-		m.disconnected.add(q.GetKey(), departure{q.GetRequestId(), m.fsm.Now().Add(grace), time.Now().Add(grace)})
+		m.disconnected.add(req.GetKey(), departure{
+			req.GetRequestId(),
+			m.fsm.Now().Add(grace),
+			time.Now().Add(grace),
+		})
 	default:
-		m.removeWaiter(q.GetKey(), q.GetRequestId())
+		m.removeWaiter(req.GetKey(), req.GetRequestId())
 	}
 }
 
-// abandonIfUnknown gives up q if its outcome is unknown, unless its client will poll again. The
-// command follows q in the log.
-func (m *Manager) abandonIfUnknown(err error, q replication.Queued, policy *Policy) {
+// abandonIfUnknown gives up req if its outcome is unknown, unless its client will poll again. The
+// command follows req in the log.
+func (m *Manager) abandonIfUnknown(err error, req replication.Queued, policy *Policy) {
 	if errors.Is(err, nodeerr.ErrUnknown) && !policy.MayResume() {
-		m.Abandon(q, *policy)
+		m.Abandon(req, *policy)
 	}
 }
 
@@ -53,9 +57,10 @@ func (m *Manager) removeWaiter(key string, requestID uint64) {
 	m.proposeCleanup(command.FromAbandon(&command.Abandon{Key: key, RequestId: requestID}))
 }
 
-func (m *Manager) proposeCleanup(c *command.Command) {
-	if err := m.replicator.ProposeInBackground(c, abandonTimeout); err != nil {
-		m.opts.Logger.Warn("could not revoke an undelivered grant or queue position; it will expire at its deadline", "error", err)
+func (m *Manager) proposeCleanup(cmd *command.Command) {
+	if err := m.replicator.ProposeInBackground(cmd, abandonTimeout); err != nil {
+		m.opts.Logger.Warn("could not revoke an undelivered grant or queue position; it will expire at its deadline",
+			"error", err)
 	}
 }
 
@@ -82,12 +87,12 @@ type departure struct {
 	localDeadline   time.Time
 }
 
-// add records d, unless a later request with the same lock key has already departed.
-func (dw *disconnectedWaiters) add(key string, d departure) {
+// add records a departure, unless a later request with the same lock key has already departed.
+func (dw *disconnectedWaiters) add(key string, departed departure) {
 	dw.mu.Lock()
 	defer dw.mu.Unlock()
-	if d.requestID >= dw.byKey[key].requestID {
-		dw.byKey[key] = d
+	if departed.requestID >= dw.byKey[key].requestID {
+		dw.byKey[key] = departed
 	}
 }
 
@@ -95,10 +100,11 @@ func (dw *disconnectedWaiters) add(key string, d departure) {
 func (dw *disconnectedWaiters) takeDue(now locktable.Time) map[string]uint64 {
 	dw.mu.Lock()
 	defer dw.mu.Unlock()
+
 	localNow, due := time.Now(), make(map[string]uint64)
-	for key, d := range dw.byKey {
-		if d.clusterDeadline <= now && !localNow.Before(d.localDeadline) {
-			due[key] = d.requestID
+	for key, departed := range dw.byKey {
+		if departed.clusterDeadline <= now && !localNow.Before(departed.localDeadline) {
+			due[key] = departed.requestID
 			delete(dw.byKey, key)
 		}
 	}

@@ -18,57 +18,68 @@ import (
 
 var errLeaseEnded = errors.New("its lease has ended")
 
-// deliver commits that step if the grant in out needs it, and updates out. If it fails, the outcome
-// is unknown, and a retry tells the client what became of its lock key. err is the request's error so
-// far.
-func (m *Manager) deliver(ctx context.Context, q replication.Queued, policy *Policy, out *locktable.Outcome, err error) error {
-	if err != nil || out.Code != locktable.Granted {
+// deliver commits the delivery of the grant in outcome, if it needs one, and updates outcome. If
+// that fails, the error wraps ErrUnknown unless ctx is done, and a retry tells the client what
+// became of its lock key. err is the request's error so far.
+func (m *Manager) deliver(
+	ctx context.Context,
+	req replication.Queued,
+	policy *Policy,
+	outcome *locktable.Outcome,
+	err error,
+) error {
+	if err != nil || outcome.Code != locktable.Granted {
 		return err
 	}
-	c := m.deliveryOf(q, policy.ttl, out)
-	if c == nil || (policy.Client != nil && !policy.Client.MayReceiveGrant()) {
+	cmd := m.deliveryOf(req, policy.ttl, outcome)
+	if cmd == nil || (policy.Client != nil && !policy.Client.MayReceiveGrant()) {
 		return nil
 	}
-	delivered, err := m.replicator.Propose(ctx, c)
+
+	delivered, err := m.replicator.Propose(ctx, cmd)
 	if err == nil && delivered.Code != locktable.Done && delivered.Code != locktable.Renewed {
 		err = errLeaseEnded
 	}
-	if err != nil && ctx.Err() == nil { // the cause may promise that nothing has changed, but the grant was committed
+	// The cause may promise that nothing has changed, but the grant was committed.
+	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("%w: the grant could not be delivered: %s", nodeerr.ErrUnknown, err.Error())
 	}
 	if err != nil {
 		if !policy.MayResume() {
-			m.Abandon(q, *policy)
+			m.Abandon(req, *policy)
 		}
-		*out = locktable.Outcome{}
+		*outcome = locktable.Outcome{}
 		return err
 	}
-	out.TTL, out.Deadline = delivered.TTL, delivered.Deadline
+
+	outcome.TTL, outcome.Deadline = delivered.TTL, delivered.Deadline
 	if delivered.Code == locktable.Renewed { // the TTL counts from the renewal instead of the grant
-		out.Now = delivered.Now
+		outcome.Now = delivered.Now
 	}
 	return nil
 }
 
 // deliveryOf returns the command that must precede the response to a grant, or nil. ttl is the TTL
 // that the client asked for.
-func (m *Manager) deliveryOf(q replication.Queued, ttl time.Duration, out *locktable.Outcome) *command.Command {
-	claim, isTask := q.(*command.ClaimTask)
+func (m *Manager) deliveryOf(req replication.Queued, ttl time.Duration, outcome *locktable.Outcome) *command.Command {
+	claim, isTask := req.(*command.ClaimTask)
 	hasDelivery := m.fsm.Level() >= command.VersionDelivery
-	mayHaveWaited := q.GetWait() != 0 || out.Waited > 0
-	hasShortenedTTL := out.TTL == locktable.MaxFirstTTL && ttl > out.TTL && mayHaveWaited // see prepare
-	mayHaveFirstDeadline := out.TTL > locktable.MaxFirstTTL && out.Deadline.Sub(out.Now) <= locktable.MaxFirstTTL
+	mayHaveWaited := req.GetWait() != 0 || outcome.Waited > 0
+	hasShortenedTTL := outcome.TTL == locktable.MaxFirstTTL && ttl > outcome.TTL && mayHaveWaited // see prepare
+	mayHaveFirstDeadline := outcome.TTL > locktable.MaxFirstTTL &&
+		outcome.Deadline.Sub(outcome.Now) <= locktable.MaxFirstTTL
+
 	switch {
 	case isTask && (hasShortenedTTL || !hasDelivery):
-		return command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: q.GetKey(), Ttl: int64(ttl)})
+		return command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: req.GetKey(), Ttl: int64(ttl)})
 	case hasShortenedTTL:
-		renew := &command.Renew{Key: q.GetKey(), Ttl: int64(ttl)}
+		renew := &command.Renew{Key: req.GetKey(), Ttl: int64(ttl)}
 		if m.fsm.Level() >= command.VersionRenewRequestID {
-			renew.RequestId = q.GetRequestId()
+			renew.RequestId = req.GetRequestId()
 		}
 		return command.FromRenew(renew)
 	case hasDelivery && (isTask || mayHaveFirstDeadline):
-		return command.FromDeliver(&command.Deliver{Key: q.GetKey()})
+		return command.FromDeliver(&command.Deliver{Key: req.GetKey()})
 	}
 	return nil
 }

@@ -41,56 +41,61 @@ func (m *Manager) isSuperseded(w *waiter, result *locktable.Outcome) (stillQueue
 	if w.policy.Poll == 0 || result.Code != locktable.Cancelled {
 		return false
 	}
-	m.fsm.View(func(t *locktable.Table) { _, stillQueued = w.lookUp(t) })
+	m.fsm.View(func(table *locktable.Table) { _, stillQueued = w.lookUp(table) })
 	w.cancellation = result
 	return stillQueued
 }
 
-// endLongPoll sets out to the current queue position of w, or to its result if that has just
+// endLongPoll sets outcome to the current queue position of w, or to its result if that has just
 // arrived.
-func (m *Manager) endLongPoll(w *waiter, out *locktable.Outcome) {
+func (m *Manager) endLongPoll(w *waiter, outcome *locktable.Outcome) {
 	select {
 	case result := <-w.result:
 		if result != nil && !m.isSuperseded(w, result) {
-			*out = *result
+			*outcome = *result
 			return
 		}
 	default:
 	}
+
 	cancelled := false
-	*out = w.queuedOutcome
-	m.fsm.View(func(t *locktable.Table) {
-		out.Now = max(out.Now, t.Now())
-		if task := w.taskInfo(t); task != nil {
-			out.Task = task
+	*outcome = w.queuedOutcome
+	m.fsm.View(func(table *locktable.Table) {
+		outcome.Now = max(outcome.Now, table.Now())
+		if task := w.taskInfo(table); task != nil {
+			outcome.Task = task
 		}
-		info, known := w.lookUp(t)
+
+		info, known := w.lookUp(table)
 		cancelled = !known && w.cancellation != nil
 		if !known || info.Held {
 			return // this node has not applied the acquire yet, or another request got the grant
 		}
-		out.Position, out.Expected, out.Waited = info.Position, info.Expected, out.Now.Sub(info.Since)
-		out.BlockedBy = info.BlockedBy
-		out.Holder = &locktable.Holder{Waiters: longestQueue(t, &info)}
+
+		outcome.Position, outcome.Expected, outcome.Waited = info.Position, info.Expected, outcome.Now.Sub(info.Since)
+		outcome.BlockedBy = info.BlockedBy
+		outcome.Holder = &locktable.Holder{Waiters: longestQueue(table, &info)}
 	})
 	if cancelled {
-		*out = *w.cancellation
+		*outcome = *w.cancellation
 		return
 	}
-	if out.Holder == nil {
-		out.Holder = &locktable.Holder{Waiters: out.Position}
+
+	if outcome.Holder == nil {
+		outcome.Holder = &locktable.Holder{Waiters: outcome.Position}
 	}
-	out.Deadline = out.Now.Add(m.remainingGrace(w))
+	outcome.Deadline = outcome.Now.Add(m.remainingGrace(w))
 }
 
 // longestQueue returns the length of the longest queue in which a lock key waits.
-func longestQueue(t *locktable.Table, key *locktable.KeyInfo) (length int) {
+func longestQueue(table *locktable.Table, key *locktable.KeyInfo) (length int) {
 	names := key.Names
 	if len(names) == 0 {
 		names = []string{key.Lock}
 	}
+
 	for _, name := range names {
-		lock, _ := t.Lock(name, 0)
+		lock, _ := table.Lock(name, 0)
 		length = max(length, lock.NumWaiters)
 	}
 	return length

@@ -32,32 +32,33 @@ type remoteWaiters struct {
 // TrackForwarded remembers the commands from node that may wait. It must be called before they are
 // proposed.
 func (m *Manager) TrackForwarded(node string, cmds []*command.Command) {
-	r := &m.remote
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, c := range cmds {
-		if id := waitingRequestID(c); id != 0 && len(r.nodes) < maxRemoteWaiters {
-			r.nodes[id] = node
+	remote := &m.remote
+	remote.mu.Lock()
+	defer remote.mu.Unlock()
+	for _, cmd := range cmds {
+		if id := waitingRequestID(cmd); id != 0 && len(remote.nodes) < maxRemoteWaiters {
+			remote.nodes[id] = node
 		}
 	}
 }
 
 // UntrackFinished forgets the forwarded commands whose outcome is missing or is not Waiting.
 func (m *Manager) UntrackFinished(cmds []*command.Command, outcomes []*command.WireOutcome) {
-	r := &m.remote
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for i, c := range cmds {
-		if id := waitingRequestID(c); id != 0 && (i >= len(outcomes) || locktable.Code(outcomes[i].GetCode()) != locktable.Waiting) {
-			delete(r.nodes, id)
+	remote := &m.remote
+	remote.mu.Lock()
+	defer remote.mu.Unlock()
+	for i, cmd := range cmds {
+		if id := waitingRequestID(cmd); id != 0 &&
+			(i >= len(outcomes) || locktable.Code(outcomes[i].GetCode()) != locktable.Waiting) {
+			delete(remote.nodes, id)
 		}
 	}
 }
 
-// waitingRequestID returns the request ID of c if it may wait, and 0 otherwise.
-func waitingRequestID(c *command.Command) uint64 {
-	if q := replication.AsQueued(c); q != nil && q.GetWait() != 0 {
-		return q.GetRequestId()
+// waitingRequestID returns the request ID of cmd if it may wait, and 0 otherwise.
+func waitingRequestID(cmd *command.Command) uint64 {
+	if req := replication.AsQueued(cmd); req != nil && req.GetWait() != 0 {
+		return req.GetRequestId()
 	}
 	return 0
 }
@@ -78,19 +79,25 @@ func (r *remoteWaiters) collect(now locktable.Time, events []locktable.Event, st
 	if len(r.nodes) == 0 {
 		return
 	}
+
 	for i := range events {
-		e := &events[i]
-		if !e.Kind.EndsWait() {
+		event := &events[i]
+		if !event.Kind.EndsWait() {
 			continue
 		}
-		node, ok := r.nodes[e.RequestID]
+		node, ok := r.nodes[event.RequestID]
 		if !ok {
 			continue
 		}
-		delete(r.nodes, e.RequestID)
+		delete(r.nodes, event.RequestID)
+
 		result := locktable.WaitOutcome(now, events[i:])
 		unsent, pushing := r.outbox[node]
-		r.outbox[node] = append(unsent, &command.WaitResult{Key: e.Key.Reveal(), RequestId: e.RequestID, Outcome: cluster.EncodeOutcome(&result)})
+		r.outbox[node] = append(unsent, &command.WaitResult{
+			Key:       event.Key.Reveal(),
+			RequestId: event.RequestID,
+			Outcome:   cluster.EncodeOutcome(&result),
+		})
 		if !pushing {
 			startPush(node)
 		}
@@ -124,15 +131,19 @@ func (m *Manager) startPush(node string) {
 }
 
 func (m *Manager) push(node string, results []*command.WaitResult) {
-	s, ok := m.opts.Cluster.Member(node)
+	member, ok := m.opts.Cluster.Member(node)
 	if !ok {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), pushTimeout)
 	defer cancel()
-	req := &command.PeerRequest{Op: &command.PeerRequest_PushResults{PushResults: &command.PushResults{Results: results}}}
-	if _, err := m.opts.Cluster.Call(ctx, string(s.Address), req); err != nil {
-		m.opts.Logger.Debug("could not push wait results to a follower; it will read them from the log", "name", node, "error", err)
+	req := &command.PeerRequest{
+		Op: &command.PeerRequest_PushResults{PushResults: &command.PushResults{Results: results}},
+	}
+	if _, err := m.opts.Cluster.Call(ctx, string(member.Address), req); err != nil {
+		m.opts.Logger.Debug("could not push wait results to a follower; it will read them from the log",
+			"name", node, "error", err)
 	}
 }
 
