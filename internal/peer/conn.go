@@ -25,11 +25,13 @@ type conn struct {
 // closed.
 func (p *Peer) track(raw net.Conn, outgoing bool) *conn {
 	c := &conn{Conn: raw, raw: raw, p: p, outgoing: outgoing, host: hostOf(raw.RemoteAddr())}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil
 	}
+
 	if !outgoing {
 		if p.accepted >= maxConns || p.perHost[c.host] >= maxConnsPerHost ||
 			p.handshakes >= maxHandshakes || p.handshakesPerHost[c.host] >= maxHandshakesPerHost {
@@ -41,6 +43,7 @@ func (p *Peer) track(raw net.Conn, outgoing bool) *conn {
 		p.perHost[c.host]++
 		p.handshakesPerHost[c.host]++
 	}
+
 	p.conns[c] = struct{}{}
 	return c
 }
@@ -54,6 +57,7 @@ func (c *conn) establish(remote Identity, kind Kind) bool {
 	if _, open := p.conns[c]; !open {
 		return false
 	}
+
 	if !c.outgoing {
 		if p.perInstance[remote.Instance] >= maxConnsPerInstance {
 			p.stats.limited.Add(1)
@@ -63,6 +67,7 @@ func (c *conn) establish(remote Identity, kind Kind) bool {
 		p.handshakes--
 		decrement(p.handshakesPerHost, c.host)
 	}
+
 	c.remote, c.kind = remote, kind
 	return true
 }
@@ -81,12 +86,14 @@ func (c *conn) untrack() {
 			p.config.Ended(remote)
 		}
 	}()
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.conns, c)
 	if c.outgoing {
 		return
 	}
+
 	p.accepted--
 	decrement(p.perHost, c.host)
 	if c.remote.Name == "" {
@@ -97,10 +104,10 @@ func (c *conn) untrack() {
 	}
 }
 
-// decrement decrements m[key] and deletes the key at zero.
-func decrement(m map[string]int, key string) {
-	if m[key]--; m[key] <= 0 {
-		delete(m, key)
+// decrement decrements counts[key] and deletes the key at zero.
+func decrement(counts map[string]int, key string) {
+	if counts[key]--; counts[key] <= 0 {
+		delete(counts, key)
 	}
 }
 

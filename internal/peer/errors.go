@@ -30,8 +30,8 @@ var errRetired = errors.New("connection is closed")
 // errIdle is the reason for closing an unused connection.
 var errIdle = errors.New("connection was idle")
 
-func refused(format string, a ...any) error {
-	return fmt.Errorf("%w: %s", ErrRefused, sanitize(fmt.Sprintf(format, a...)))
+func refused(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrRefused, sanitize(fmt.Sprintf(format, args...)))
 }
 
 // unreachable returns an ErrUnreachable for addr that also wraps the cause.
@@ -45,33 +45,35 @@ func broken(addr string, why error) error {
 
 // cause returns an error that wraps both ctx.Err() and context.Cause(ctx).
 func cause(ctx context.Context) error {
-	if c := context.Cause(ctx); c != nil && !errors.Is(c, ctx.Err()) {
-		return fmt.Errorf("%w: %w", ctx.Err(), c)
+	if why := context.Cause(ctx); why != nil && !errors.Is(why, ctx.Err()) {
+		return fmt.Errorf("%w: %w", ctx.Err(), why)
 	}
 	return ctx.Err()
 }
 
 // sanitize makes text from a remote node safe for logs and terminals: one line of at most maxReason
 // bytes, without control characters.
-func sanitize(s string) string {
-	s = strings.Map(func(r rune) rune {
+func sanitize(text string) string {
+	text = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
 			return ' '
 		}
 		return r
-	}, strings.ToValidUTF8(s, " "))
-	for len(s) > maxReason {
+	}, strings.ToValidUTF8(text, " "))
+
+	for len(text) > maxReason {
 		cut := maxReason
-		for cut > 0 && s[cut]&0xC0 == 0x80 {
+		// Do not cut before a continuation byte of UTF-8.
+		for cut > 0 && text[cut]&0xC0 == 0x80 {
 			cut--
 		}
-		s = s[:cut]
+		text = text[:cut]
 	}
-	return s
+	return text
 }
 
 // isRemoteAlert reports whether err is a TLS alert sent by the other side.
 func isRemoteAlert(err error) bool {
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "remote error"
+	var opErr *net.OpError
+	return errors.As(err, &opErr) && opErr.Op == "remote error"
 }

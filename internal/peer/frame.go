@@ -30,28 +30,30 @@ type frame struct {
 
 var errFrame = errors.New("invalid frame")
 
-func putFrameHead(b *[frameHead]byte, f *frame) {
-	b[0] = f.kind
-	binary.BigEndian.PutUint64(b[1:], f.id)
-	binary.BigEndian.PutUint32(b[9:], uint32(len(f.payload)))
+func putFrameHead(head *[frameHead]byte, msg *frame) {
+	head[0] = msg.kind
+	binary.BigEndian.PutUint64(head[1:], msg.id)
+	binary.BigEndian.PutUint32(head[9:], uint32(len(msg.payload)))
 }
 
 // parseFrameHead validates the type and the size, before any memory is allocated for the payload.
-func parseFrameHead(b *[frameHead]byte) (f frame, size int, err error) {
-	f.kind, f.id = b[0], binary.BigEndian.Uint64(b[1:])
-	n := binary.BigEndian.Uint32(b[9:])
+func parseFrameHead(head *[frameHead]byte) (msg frame, size int, err error) {
+	msg.kind, msg.id = head[0], binary.BigEndian.Uint64(head[1:])
+	length := binary.BigEndian.Uint32(head[9:])
+
 	limit := uint32(0)
-	switch f.kind {
+	switch msg.kind {
 	case frameRequest, frameResponse:
 		limit = MaxPayload
 	case frameFailure:
 		limit = maxErrorText
 	case frameCancel, frameHeartbeat:
 	default:
-		return f, 0, fmt.Errorf("%w: kind %d", errFrame, f.kind)
+		return msg, 0, fmt.Errorf("%w: kind %d", errFrame, msg.kind)
 	}
-	if n > limit {
-		return f, 0, fmt.Errorf("%w: kind %d with %d bytes", errFrame, f.kind, n)
+
+	if length > limit {
+		return msg, 0, fmt.Errorf("%w: kind %d with %d bytes", errFrame, msg.kind, length)
 	}
-	return f, int(n), nil
+	return msg, int(length), nil
 }

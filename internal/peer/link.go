@@ -38,16 +38,20 @@ func (p *Peer) link(addr string) (*link, error) {
 	if p.closed {
 		return nil, unreachable(addr, net.ErrClosed)
 	}
+
 	l := p.links[addr]
 	if l != nil {
 		return l, nil
 	}
+
 	if len(p.links) >= maxLinks {
 		p.sweepLocked()
 	}
 	if len(p.links) >= maxLinks {
-		return nil, unreachable(addr, fmt.Errorf("already connected to %d other addresses, which is the limit", maxLinks))
+		return nil, unreachable(addr,
+			fmt.Errorf("already connected to %d other addresses, which is the limit", maxLinks))
 	}
+
 	l = &link{p: p, addr: addr}
 	p.links[addr] = l
 	return l, nil
@@ -56,10 +60,10 @@ func (p *Peer) link(addr string) (*link, error) {
 // sweepLocked removes links that have neither a live session nor a dial in progress. Callers that
 // still hold such a link may keep using it. The lock order is p.mu, then link.mu.
 func (p *Peer) sweepLocked() {
-	for addr, l := range p.links {
-		l.mu.Lock()
-		idle := l.attempt == nil && (l.session == nil || l.session.failed())
-		l.mu.Unlock()
+	for addr, link := range p.links {
+		link.mu.Lock()
+		idle := link.attempt == nil && (link.session == nil || link.session.failed())
+		link.mu.Unlock()
 		if idle {
 			delete(p.links, addr)
 		}
@@ -68,13 +72,14 @@ func (p *Peer) sweepLocked() {
 
 // connect returns a live session, dialing if necessary. The session may fail at any time.
 func (l *link) connect(ctx context.Context) (*session, error) {
-	a, s, err := l.lookup()
-	if a == nil {
-		return s, err
+	dialing, current, err := l.lookup()
+	if dialing == nil {
+		return current, err
 	}
+
 	select {
-	case <-a.done:
-		return a.session, a.err
+	case <-dialing.done:
+		return dialing.session, dialing.err
 	case <-ctx.Done():
 		return nil, unreachable(l.addr, cause(ctx))
 	}
@@ -85,28 +90,31 @@ func (l *link) lookup() (*attempt, *session, error) {
 	if l.p.config.Self().ClusterID == "" {
 		kind = Join
 	}
+
 	l.mu.Lock()
-	a, s, err := l.lookupLocked(kind)
-	started := a != nil && l.attempt == nil
+	dialing, current, err := l.lookupLocked(kind)
+	started := dialing != nil && l.attempt == nil
 	if started {
-		l.attempt = a
+		l.attempt = dialing
 	}
 	l.mu.Unlock()
+
 	// spawn takes p.mu, so it must be called without l.mu.
-	if started && !l.p.spawn(func() { l.dial(a, kind) }) {
-		l.finish(a, nil, unreachable(l.addr, net.ErrClosed))
+	if started && !l.p.spawn(func() { l.dial(dialing, kind) }) {
+		l.finish(dialing, nil, unreachable(l.addr, net.ErrClosed))
 	}
-	return a, s, err
+	return dialing, current, err
 }
 
 func (l *link) lookupLocked(kind Kind) (*attempt, *session, error) {
-	if s := l.session; s != nil && !s.failed() {
-		if s.kind == kind {
-			return nil, s, nil
+	if current := l.session; current != nil && !current.failed() {
+		if current.kind == kind {
+			return nil, current, nil
 		}
-		s.retire() // opened before this node joined its cluster
+		current.retire() // opened before this node joined its cluster
 		l.session = nil
 	}
+
 	if l.attempt != nil {
 		return l.attempt, nil, nil
 	}
@@ -116,24 +124,25 @@ func (l *link) lookupLocked(kind Kind) (*attempt, *session, error) {
 	return &attempt{done: make(chan struct{})}, nil, nil
 }
 
-func (l *link) dial(a *attempt, kind Kind) {
-	c, err := l.p.dialCounted(l.p.ctx, l.addr, kind)
+func (l *link) dial(dialing *attempt, kind Kind) {
+	conn, err := l.p.dialCounted(l.p.ctx, l.addr, kind)
 	if err != nil {
-		l.finish(a, nil, err)
+		l.finish(dialing, nil, err)
 		return
 	}
-	s := newSession(l.addr, c, kind)
-	if !l.p.spawn(s.write) || !l.p.spawn(s.read) {
-		s.end(net.ErrClosed)
-		l.finish(a, nil, unreachable(l.addr, net.ErrClosed))
+
+	session := newSession(l.addr, conn, kind)
+	if !l.p.spawn(session.write) || !l.p.spawn(session.read) {
+		session.end(net.ErrClosed)
+		l.finish(dialing, nil, unreachable(l.addr, net.ErrClosed))
 		return
 	}
-	l.finish(a, s, nil)
+	l.finish(dialing, session, nil)
 }
 
-func (l *link) finish(a *attempt, s *session, err error) {
+func (l *link) finish(dialing *attempt, session *session, err error) {
 	l.mu.Lock()
-	l.attempt, l.session, l.lastErr = nil, s, err
+	l.attempt, l.session, l.lastErr = nil, session, err
 	if err == nil {
 		l.failures = 0
 	} else {
@@ -141,25 +150,26 @@ func (l *link) finish(a *attempt, s *session, err error) {
 		l.retryAt = time.Now().Add(backoff(l.failures))
 	}
 	l.mu.Unlock()
-	a.session, a.err = s, err
-	close(a.done)
+
+	dialing.session, dialing.err = session, err
+	close(dialing.done)
 }
 
 // backoff returns the delay after the given number of consecutive failures, with ±12.5% jitter so
 // that nodes do not retry in lockstep.
 func backoff(failures int) time.Duration {
-	d := min(minBackoff<<min(failures-1, 10), maxBackoff)
-	return d - d/8 + rand.N(d/4)
+	delay := min(minBackoff<<min(failures-1, 10), maxBackoff)
+	return delay - delay/8 + rand.N(delay/4)
 }
 
 func (p *Peer) dialCounted(ctx context.Context, addr string, kind Kind) (*conn, error) {
-	c, err := p.dial(ctx, addr, kind)
+	conn, err := p.dial(ctx, addr, kind)
 	if err != nil {
 		p.stats.dialFailed.Add(1)
 	} else {
 		p.stats.dialled.Add(1)
 	}
-	return c, err
+	return conn, err
 }
 
 // Call sends request to the node at addr and returns the response, which the caller owns. request
@@ -172,20 +182,26 @@ func (p *Peer) dialCounted(ctx context.Context, addr string, kind Kind) (*conn, 
 // and ErrBroken if the request had been sent or ErrUnreachable if not.
 func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, error) {
 	if len(request) > MaxPayload {
-		return nil, unreachable(addr, fmt.Errorf("request of %d bytes exceeds the limit of %d", len(request), MaxPayload))
+		return nil, unreachable(addr,
+			fmt.Errorf("request of %d bytes exceeds the limit of %d", len(request), MaxPayload))
 	}
+
 	err := errRetired
+	// A session that has just ended has not queued the request, so trying another cannot send it
+	// twice.
 	for range 3 {
-		var l *link
-		if l, err = p.link(addr); err != nil {
+		var addrLink *link
+		if addrLink, err = p.link(addr); err != nil {
 			return nil, err
 		}
-		var s *session
-		if s, err = l.connect(ctx); err != nil {
+
+		var current *session
+		if current, err = addrLink.connect(ctx); err != nil {
 			return nil, err
 		}
+
 		var response []byte
-		if response, err = s.call(ctx, request); !errors.Is(err, errRetired) {
+		if response, err = current.call(ctx, request); !errors.Is(err, errRetired) {
 			p.count(ctx, err)
 			return response, err
 		}
@@ -196,17 +212,19 @@ func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 // CallForJoin is like Call, but uses a dedicated connection of kind Join, so it can reach a node
 // that has not joined a cluster yet.
 func (p *Peer) CallForJoin(ctx context.Context, addr string, request []byte) ([]byte, error) {
-	c, err := p.dialCounted(ctx, addr, Join)
+	conn, err := p.dialCounted(ctx, addr, Join)
 	if err != nil {
 		return nil, err
 	}
-	s := newSession(addr, c, Join)
-	if !p.spawn(s.write) || !p.spawn(s.read) {
-		s.end(net.ErrClosed)
+
+	session := newSession(addr, conn, Join)
+	if !p.spawn(session.write) || !p.spawn(session.read) {
+		session.end(net.ErrClosed)
 		return nil, unreachable(addr, net.ErrClosed)
 	}
-	defer s.retire()
-	response, err := s.call(ctx, request)
+	defer session.retire()
+
+	response, err := session.call(ctx, request)
 	p.count(ctx, err)
 	return response, err
 }

@@ -21,18 +21,20 @@ type waiter struct {
 
 func newSemaphore(calls, bytes int) *semaphore { return &semaphore{calls: calls, bytes: bytes} }
 
-// acquire blocks until there is capacity for one call of n bytes, or until ctx is done. n must not
-// exceed the total capacity.
-func (s *semaphore) acquire(ctx context.Context, n int) error {
+// acquire blocks until there is capacity for one call of size bytes, or until ctx is done. size
+// must not exceed the total capacity.
+func (s *semaphore) acquire(ctx context.Context, size int) error {
 	s.mu.Lock()
-	if len(s.waiting) == 0 && s.fitsLocked(n) {
-		s.takeLocked(n)
+	if len(s.waiting) == 0 && s.fitsLocked(size) {
+		s.takeLocked(size)
 		s.mu.Unlock()
 		return nil
 	}
-	w := &waiter{bytes: n, granted: make(chan struct{})}
+
+	w := &waiter{bytes: size, granted: make(chan struct{})}
 	s.waiting = append(s.waiting, w)
 	s.mu.Unlock()
+
 	select {
 	case <-w.granted:
 		return nil
@@ -42,20 +44,20 @@ func (s *semaphore) acquire(ctx context.Context, n int) error {
 	}
 }
 
-// release returns the capacity of one call of n bytes.
-func (s *semaphore) release(n int) {
+// release returns the capacity of one call of size bytes.
+func (s *semaphore) release(size int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls++
-	s.bytes += n
+	s.bytes += size
 	s.admitLocked()
 }
 
-func (s *semaphore) fitsLocked(n int) bool { return s.calls > 0 && s.bytes >= n }
+func (s *semaphore) fitsLocked(size int) bool { return s.calls > 0 && s.bytes >= size }
 
-func (s *semaphore) takeLocked(n int) {
+func (s *semaphore) takeLocked(size int) {
 	s.calls--
-	s.bytes -= n
+	s.bytes -= size
 }
 
 func (s *semaphore) admitLocked() {
@@ -79,6 +81,7 @@ func (s *semaphore) abandon(w *waiter) {
 			return
 		}
 	}
+
 	s.calls++
 	s.bytes += w.bytes
 	s.admitLocked()

@@ -33,15 +33,20 @@ type outcome struct {
 	err      error
 }
 
-func newSession(addr string, c *conn, kind Kind) *session {
-	if t, ok := c.raw.(*net.TCPConn); ok {
+func newSession(addr string, conn *conn, kind Kind) *session {
+	if tcpConn, ok := conn.raw.(*net.TCPConn); ok {
 		// Discard unsent data on close. After the session fails, its calls may be retried on a new
 		// connection, and the original requests must not arrive after the retries.
-		_ = t.SetLinger(0)
+		_ = tcpConn.SetLinger(0)
 	}
+
 	s := &session{
-		wire: newWire(c), addr: addr, kind: kind, inFlight: newSemaphore(connCalls, connBytes),
-		calls: map[uint64]*call{}, used: time.Now(),
+		wire:     newWire(conn),
+		addr:     addr,
+		kind:     kind,
+		inFlight: newSemaphore(connCalls, connBytes),
+		calls:    map[uint64]*call{},
+		used:     time.Now(),
 	}
 	s.onTake = s.takeLocked
 	s.onHeartbeat = s.endIdle
@@ -64,63 +69,68 @@ func (s *session) call(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, unreachable(s.addr, err)
 	}
 	defer s.inFlight.release(len(request))
-	c, id := s.begin(request)
-	if c == nil {
+
+	pending, id := s.begin(request)
+	if pending == nil {
 		return nil, errRetired
 	}
-	var o outcome
+
+	var result outcome
 	select {
-	case o = <-c.outcome:
+	case result = <-pending.outcome:
 	case <-ctx.Done():
 		if !s.abandon(id) {
-			o = <-c.outcome // the outcome has just arrived
+			result = <-pending.outcome // the outcome has just arrived
 			break
 		}
-		if c.sent {
+		if pending.sent {
 			return nil, broken(s.addr, cause(ctx))
 		}
 		return nil, unreachable(s.addr, cause(ctx))
 	}
-	s.reuse(c)
-	return o.response, o.err
+
+	s.reuse(pending)
+	return result.response, result.err
 }
 
 // begin queues the request. It returns nil if the session has ended.
-func (s *session) begin(request []byte) (c *call, id uint64) {
+func (s *session) begin(request []byte) (pending *call, id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.retired || s.err != nil {
 		return nil, 0
 	}
+
 	if n := len(s.spare); n > 0 {
-		c, s.spare = s.spare[n-1], s.spare[:n-1]
+		pending, s.spare = s.spare[n-1], s.spare[:n-1]
 	} else {
-		c = &call{outcome: make(chan outcome, 1)}
+		pending = &call{outcome: make(chan outcome, 1)}
 	}
+
 	s.lastID++
-	s.calls[s.lastID] = c
+	s.calls[s.lastID] = pending
 	s.used = time.Now()
-	s.sendLocked(frame{kind: frameRequest, id: s.lastID, payload: request, call: c})
-	return c, s.lastID
+	s.sendLocked(frame{kind: frameRequest, id: s.lastID, payload: request, call: pending})
+	return pending, s.lastID
 }
 
-func (s *session) reuse(c *call) {
+func (s *session) reuse(pending *call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	*c = call{outcome: c.outcome}
-	s.spare = append(s.spare, c)
+	*pending = call{outcome: pending.outcome}
+	s.spare = append(s.spare, pending)
 }
 
 // takeLocked is called when the writer takes a frame, and reports whether to write it. From then
 // on, the request may be delivered.
-func (s *session) takeLocked(f *frame) bool {
-	if f.call == nil {
+func (s *session) takeLocked(msg *frame) bool {
+	if msg.call == nil {
 		return true
 	}
-	if f.call.dropped {
+	if msg.call.dropped {
 		return false
 	}
-	f.call.sent = true
+	msg.call.sent = true
 	return true
 }
 
@@ -129,15 +139,16 @@ func (s *session) takeLocked(f *frame) bool {
 func (s *session) abandon(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.calls[id]
-	if c == nil {
+	pending := s.calls[id]
+	if pending == nil {
 		return false
 	}
+
 	delete(s.calls, id)
-	if c.sent {
+	if pending.sent {
 		s.sendLocked(frame{kind: frameCancel, id: id})
 	} else {
-		c.dropped = true
+		pending.dropped = true
 	}
 	return true
 }
@@ -145,8 +156,8 @@ func (s *session) abandon(id uint64) bool {
 // read dispatches responses to their callers until the session ends.
 func (s *session) read() {
 	for {
-		f, size, err := s.readHead()
-		if err == nil && f.kind != frameResponse && f.kind != frameFailure {
+		msg, size, err := s.readHead()
+		if err == nil && msg.kind != frameResponse && msg.kind != frameFailure {
 			err = errFrame
 		}
 		var payload []byte
@@ -157,22 +168,23 @@ func (s *session) read() {
 			s.end(err)
 			return
 		}
-		o := outcome{response: payload}
-		if f.kind == frameFailure {
-			o = outcome{err: &RemoteError{Text: sanitize(string(payload))}}
+
+		result := outcome{response: payload}
+		if msg.kind == frameFailure {
+			result = outcome{err: &RemoteError{Text: sanitize(string(payload))}}
 		}
-		s.deliver(f.id, o)
+		s.deliver(msg.id, result)
 	}
 }
 
 // deliver passes an outcome to call id, unless that call was abandoned.
-func (s *session) deliver(id uint64, o outcome) {
+func (s *session) deliver(id uint64, result outcome) {
 	s.mu.Lock()
-	c := s.calls[id]
+	pending := s.calls[id]
 	delete(s.calls, id)
 	s.mu.Unlock()
-	if c != nil {
-		c.outcome <- o
+	if pending != nil {
+		pending.outcome <- result
 	}
 }
 
@@ -181,14 +193,15 @@ func (s *session) deliver(id uint64, o outcome) {
 func (s *session) end(err error) {
 	s.fail(err)
 	err = s.failure() // report the first error
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, c := range s.calls {
+	for id, pending := range s.calls {
 		delete(s.calls, id)
-		if c.sent {
-			c.outcome <- outcome{err: broken(s.addr, err)}
+		if pending.sent {
+			pending.outcome <- outcome{err: broken(s.addr, err)}
 		} else {
-			c.outcome <- outcome{err: unreachable(s.addr, err)}
+			pending.outcome <- outcome{err: unreachable(s.addr, err)}
 		}
 	}
 }
@@ -209,6 +222,7 @@ func (s *session) endIdle() {
 	}
 	idle := len(s.calls) == 0 && (s.retired || time.Since(s.used) > idleTimeout)
 	s.mu.Unlock()
+
 	if idle {
 		s.fail(errIdle)
 	}

@@ -29,11 +29,19 @@ func (p *Peer) Stats() Stats {
 	p.mu.Lock()
 	open := len(p.conns)
 	p.mu.Unlock()
-	c := &p.stats
+
+	counts := &p.stats
 	return Stats{
-		Open: open, Accepted: c.accepted.Load(), Refused: c.refused.Load(), Unauthenticated: c.unauthenticated.Load(),
-		Limited: c.limited.Load(), Dialled: c.dialled.Load(), DialFailed: c.dialFailed.Load(),
-		Sent: c.sent.Load(), Broken: c.broken.Load(), Handled: c.handled.Load(),
+		Open:            open,
+		Accepted:        counts.accepted.Load(),
+		Refused:         counts.refused.Load(),
+		Unauthenticated: counts.unauthenticated.Load(),
+		Limited:         counts.limited.Load(),
+		Dialled:         counts.dialled.Load(),
+		DialFailed:      counts.dialFailed.Load(),
+		Sent:            counts.sent.Load(),
+		Broken:          counts.broken.Load(),
+		Handled:         counts.handled.Load(),
 	}
 }
 
@@ -49,11 +57,12 @@ type logLimiter struct {
 func (s *logLimiter) allow() (suppressed int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := time.Now()
-	if !s.last.IsZero() && t.Sub(s.last) < logEvery {
+
+	now := time.Now()
+	if !s.last.IsZero() && now.Sub(s.last) < logEvery {
 		s.suppressed++
 		return 0, false
 	}
-	suppressed, s.suppressed, s.last = s.suppressed, 0, t
+	suppressed, s.suppressed, s.last = s.suppressed, 0, now
 	return suppressed, true
 }

@@ -23,7 +23,8 @@ func wrongNodeHelp(cert *x509.Certificate) string {
 	if len(names) == 0 {
 		return roleHelp
 	}
-	return fmt.Sprintf("it belongs to node %.200s; give each node its own certificate, or correct --name", strings.Join(names, ", "))
+	return fmt.Sprintf("it belongs to node %.200s; give each node its own certificate, or correct --name",
+		strings.Join(names, ", "))
 }
 
 // anyName stands for a role that is valid for every node name.
@@ -32,11 +33,11 @@ const anyName = ""
 // roleNames returns the node names that the certificate is valid for.
 func roleNames(cert *x509.Certificate) []string {
 	var names []string
-	for _, u := range cert.URIs {
-		switch name, found := strings.CutPrefix(u.String(), RolePrefix+":"); {
+	for _, uri := range cert.URIs {
+		switch name, found := strings.CutPrefix(uri.String(), RolePrefix+":"); {
 		case found && name != "":
 			names = append(names, name)
-		case u.String() == RolePrefix:
+		case uri.String() == RolePrefix:
 			names = append(names, anyName)
 		}
 	}
@@ -69,27 +70,34 @@ func (c *credentials) config(usage x509.ExtKeyUsage) *tls.Config {
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return c.pair.Current(), nil
 		},
-		VerifyConnection: func(s tls.ConnectionState) error { return c.verify(s, usage) },
+		VerifyConnection: func(state tls.ConnectionState) error { return c.verify(state, usage) },
 	}
 }
 
 func (c *credentials) acceptorConfig() *tls.Config { return c.config(x509.ExtKeyUsageClientAuth) }
 func (c *credentials) dialerConfig() *tls.Config   { return c.config(x509.ExtKeyUsageServerAuth) }
 
-func (c *credentials) verify(s tls.ConnectionState, usage x509.ExtKeyUsage) error {
-	if len(s.PeerCertificates) == 0 {
+func (c *credentials) verify(state tls.ConnectionState, usage x509.ExtKeyUsage) error {
+	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate was presented")
 	}
+
 	roots := c.roots.Current().Pool
 	intermediates := x509.NewCertPool()
-	for _, cert := range s.PeerCertificates[1:] {
+	for _, cert := range state.PeerCertificates[1:] {
 		intermediates.AddCert(cert)
 	}
-	leaf := s.PeerCertificates[0]
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}})
+
+	leaf := state.PeerCertificates[0]
+	_, err := leaf.Verify(x509.VerifyOptions{
+		Roots:         roots,
+		Intermediates: intermediates,
+		KeyUsages:     []x509.ExtKeyUsage{usage},
+	})
 	if err != nil {
 		return err
 	}
+
 	if len(roleNames(leaf)) == 0 {
 		return fmt.Errorf("the certificate of %q has no node role: %s", leaf.Subject.CommonName, roleHelp)
 	}

@@ -24,7 +24,7 @@ type credentials struct {
 const tlsFlags = "--cluster-cert, --cluster-key, --cluster-ca"
 
 // newCredentials loads the files of the named node. name is empty if it is not known.
-func newCredentials(f TLSFiles, name string, log *slog.Logger) (*credentials, error) {
+func newCredentials(files TLSFiles, name string, log *slog.Logger) (*credentials, error) {
 	report := func(err error) {
 		if err != nil {
 			log.Error("failed to reload the cluster certificates; keeping the previous ones", "error", err)
@@ -32,17 +32,19 @@ func newCredentials(f TLSFiles, name string, log *slog.Logger) (*credentials, er
 		}
 		log.Info("reloaded the cluster certificates")
 	}
-	pair, err := values.NewReloader(f.loadKeyPair, report, f.Cert, f.Key)
+
+	pair, err := values.NewReloader(files.loadKeyPair, report, files.Cert, files.Key)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", tlsFlags, err)
 	}
-	roots, err := values.NewCAReloader(f.CA, report)
+	roots, err := values.NewCAReloader(files.CA, report)
 	if err != nil {
 		return nil, fmt.Errorf("%s: load CA: %w", tlsFlags, err)
 	}
-	c := &credentials{pair, roots}
-	pair.AcceptIf(func(current, next *tls.Certificate) error { return c.checkReplacement(current, next, name) })
-	return c, nil
+
+	creds := &credentials{pair, roots}
+	pair.AcceptIf(func(current, next *tls.Certificate) error { return creds.checkReplacement(current, next, name) })
+	return creds, nil
 }
 
 // Certificates returns the certificate and the CAs that a new connection would get. Without TLS,

@@ -29,27 +29,30 @@ type wire struct {
 	err   error // why the wire failed
 }
 
-func newWire(c *conn) *wire {
-	reader := &deadlineReader{c: c}
+func newWire(conn *conn) *wire {
+	reader := &deadlineReader{c: conn}
 	return &wire{
-		c: c, in: bufio.NewReaderSize(reader, bufferSize), reader: reader,
-		wake: make(chan struct{}, 1), done: make(chan struct{}),
+		c:      conn,
+		in:     bufio.NewReaderSize(reader, bufferSize),
+		reader: reader,
+		wake:   make(chan struct{}, 1),
+		done:   make(chan struct{}),
 	}
 }
 
 // send queues a frame. It returns false if the wire has failed.
-func (w *wire) send(f frame) bool {
+func (w *wire) send(msg frame) bool {
 	w.mu.Lock()
-	ok := w.sendLocked(f)
+	ok := w.sendLocked(msg)
 	w.mu.Unlock()
 	return ok
 }
 
-func (w *wire) sendLocked(f frame) bool {
+func (w *wire) sendLocked(msg frame) bool {
 	if w.err != nil {
 		return false
 	}
-	w.queue = append(w.queue, f)
+	w.queue = append(w.queue, msg)
 	select {
 	case w.wake <- struct{}{}:
 	default:
@@ -66,6 +69,7 @@ func (w *wire) fail(err error) {
 		close(w.done)
 	}
 	w.mu.Unlock()
+
 	if first {
 		w.c.abort()
 	}
@@ -84,6 +88,7 @@ func (w *wire) write() {
 	ticks := time.NewTicker(heartbeatInterval)
 	defer ticks.Stop()
 	defer w.drop()
+
 	for {
 		batch := w.take()
 		if len(batch) > 0 {
@@ -93,6 +98,7 @@ func (w *wire) write() {
 			}
 			continue
 		}
+
 		if err := out.Flush(); err != nil {
 			w.fail(err)
 			return
@@ -116,13 +122,15 @@ func (w *wire) take() []frame {
 	if w.err != nil {
 		return nil // the writer will see that done is closed
 	}
+
 	w.queue, w.spare = w.spare[:0], batch
 	if w.onTake == nil {
 		return batch
 	}
+
 	for i := range batch {
-		if f := &batch[i]; !w.onTake(f) {
-			f.kind = 0
+		if msg := &batch[i]; !w.onTake(msg) {
+			msg.kind = 0 // writeAll skips it
 		}
 	}
 	return batch
@@ -131,14 +139,14 @@ func (w *wire) take() []frame {
 func (w *wire) writeAll(out *bufio.Writer, batch []frame) error {
 	var err error
 	for i := range batch {
-		f := &batch[i]
-		if err == nil && f.kind != 0 {
-			err = w.writeFrame(out, f)
+		msg := &batch[i]
+		if err == nil && msg.kind != 0 {
+			err = w.writeFrame(out, msg)
 		}
 		if w.onWritten != nil {
-			w.onWritten(f)
+			w.onWritten(msg)
 		}
-		*f = frame{}
+		*msg = frame{}
 	}
 	return err
 }
@@ -149,6 +157,7 @@ func (w *wire) drop() {
 	rest := w.queue
 	w.queue = nil
 	w.mu.Unlock()
+
 	for i := range rest {
 		if w.onWritten != nil {
 			w.onWritten(&rest[i])
@@ -156,25 +165,25 @@ func (w *wire) drop() {
 	}
 }
 
-func (w *wire) writeFrame(out *bufio.Writer, f *frame) error {
-	putFrameHead(&w.headOut, f)
+func (w *wire) writeFrame(out *bufio.Writer, msg *frame) error {
+	putFrameHead(&w.headOut, msg)
 	if _, err := out.Write(w.headOut[:]); err != nil {
 		return err
 	}
-	_, err := out.Write(f.payload)
+	_, err := out.Write(msg.payload)
 	return err
 }
 
 // readHead reads the next frame header, skipping heartbeats. It waits for as long as heartbeats
 // keep arriving.
-func (w *wire) readHead() (f frame, size int, err error) {
+func (w *wire) readHead() (msg frame, size int, err error) {
 	for {
 		w.reader.until = time.Time{}
 		if _, err = io.ReadFull(w.in, w.headIn[:]); err != nil {
-			return f, 0, err
+			return msg, 0, err
 		}
-		if f, size, err = parseFrameHead(&w.headIn); err != nil || f.kind != frameHeartbeat {
-			return f, size, err
+		if msg, size, err = parseFrameHead(&w.headIn); err != nil || msg.kind != frameHeartbeat {
+			return msg, size, err
 		}
 	}
 }
@@ -185,9 +194,9 @@ func (w *wire) readPayload(size int) ([]byte, error) {
 		return nil, nil
 	}
 	w.reader.until = time.Now().Add(frameTimeout)
-	b := make([]byte, size)
-	_, err := io.ReadFull(w.in, b)
-	return b, err
+	payload := make([]byte, size)
+	_, err := io.ReadFull(w.in, payload)
+	return payload, err
 }
 
 // A deadlineReader limits each read to silenceTimeout, and all reads to the deadline until, if that
@@ -212,16 +221,16 @@ func (r *deadlineReader) Read(b []byte) (int, error) {
 type deadlineWriter struct{ c *conn }
 
 func (w deadlineWriter) Write(b []byte) (int, error) {
-	done := 0
-	for done < len(b) {
+	written := 0
+	for written < len(b) {
 		if err := w.c.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
-			return done, err
+			return written, err
 		}
-		n, err := w.c.Write(b[done:min(done+writeChunk, len(b))])
-		done += n
+		n, err := w.c.Write(b[written:min(written+writeChunk, len(b))])
+		written += n
 		if err != nil {
-			return done, err
+			return written, err
 		}
 	}
-	return done, nil
+	return written, nil
 }
