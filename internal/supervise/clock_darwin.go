@@ -11,7 +11,9 @@ func now() instant { return readClock(unix.CLOCK_MONOTONIC) } // keeps running d
 
 // uncountedSuspend returns the total time that the system has been suspended, which the lease's
 // clock does not count.
-func uncountedSuspend() time.Duration { return time.Duration(now() - readClock(unix.CLOCK_UPTIME_RAW)) }
+func uncountedSuspend() time.Duration {
+	return time.Duration(now() - readClock(unix.CLOCK_UPTIME_RAW))
+}
 
 func readClock(clock int32) instant {
 	var t unix.Timespec

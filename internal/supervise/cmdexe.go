@@ -32,18 +32,20 @@ var commandSwitch = regexp.MustCompile(`(?i)^/[ckr]`)
 //
 // It adds no switch: /s would break a line that is only a path with spaces, and /d would skip AutoRun.
 func shellLine(argv []string) (string, error) {
-	c := 1 + slices.IndexFunc(argv[1:], commandSwitch.MatchString)
-	if c != len(argv)-2 || !strings.EqualFold(argv[c], "/c") {
+	switchAt := 1 + slices.IndexFunc(argv[1:], commandSwitch.MatchString)
+	if switchAt != len(argv)-2 || !strings.EqualFold(argv[switchAt], "/c") {
 		return "", nil
 	}
-	if strings.Contains(strings.TrimRight(argv[c+1], " \t\r\n"), "\n") {
-		return "", errors.New("the line for cmd.exe has a line break, after which nothing would run; join the commands with &&, or use a batch file")
+	if strings.Contains(strings.TrimRight(argv[switchAt+1], " \t\r\n"), "\n") {
+		return "", errors.New(
+			"the line for cmd.exe has a line break, after which nothing would run; join the commands with &&, or use a batch file")
 	}
+
 	var line string
-	for _, arg := range argv[:c+1] {
+	for _, arg := range argv[:switchAt+1] {
 		line += escapeArg(arg) + " "
 	}
-	return line + `"` + argv[c+1] + `"`, nil
+	return line + `"` + argv[switchAt+1] + `"`, nil
 }
 
 // batchLine returns the command line with which cmd.exe runs the batch file at path, or "" if Go's
@@ -52,23 +54,29 @@ func shellLine(argv []string) (string, error) {
 func batchLine(path string, argv []string) (string, error) {
 	needsQuotes := strings.ContainsAny(argv[0], " "+metacharacters)
 	line := `"` + path + `"`
+
 	for i, arg := range argv[1:] {
 		text := escapeArg(arg)
 		switch {
 		case strings.Contains(arg, "\n"):
-			return "", fmt.Errorf("argument %d of the batch file %s has a line break, at which cmd.exe would cut it off; "+
-				"pass the text in a file", i+1, argv[0])
+			return "", fmt.Errorf(
+				"argument %d of the batch file %s has a line break, at which cmd.exe would cut it off; "+
+					"pass the text in a file",
+				i+1, argv[0])
 		case !operator.MatchString(arg) && strings.ContainsAny(arg, metacharacters):
 			if !strings.Contains(text, `"`) {
 				text, needsQuotes = quote(text), true
 			}
 			if exposesMetacharacter(line, text) {
-				return "", fmt.Errorf("argument %d of the batch file %s would have one of %s outside quotes, where cmd.exe interprets it; "+
-					"pass the text in a file, or use -c for shell syntax", i+1, argv[0], metacharacters)
+				return "", fmt.Errorf(
+					"argument %d of the batch file %s would have one of %s outside quotes, where cmd.exe interprets it; "+
+						"pass the text in a file, or use -c for shell syntax",
+					i+1, argv[0], metacharacters)
 			}
 		}
 		line += " " + text
 	}
+
 	if !needsQuotes {
 		return "", nil
 	}

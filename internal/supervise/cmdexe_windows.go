@@ -13,6 +13,7 @@ func commandLine(argv []string) (program, line string, err error) {
 	if program, err = find(argv[0]); err != nil {
 		return "", "", err
 	}
+
 	switch name := strings.ToLower(filepath.Base(program)); {
 	case name == "cmd.exe":
 		line, err = shellLine(argv)
@@ -32,6 +33,7 @@ func batchCommandLine(file string, argv []string) (program, line string, err err
 	if line, err = batchLine(path, argv); line == "" {
 		return file, "", err
 	}
+
 	system, err := windows.GetSystemDirectory()
 	return filepath.Join(system, "cmd.exe"), line, err
 }

@@ -38,21 +38,23 @@ func candidateDirs(name string) []string {
 
 // createFiles creates files in the first of dirs that is writable, or else in memory. If that fails
 // too, it prints a warning and returns an empty set, because few commands need the files.
-func createFiles(files []File, dirs []string, p *printer) *fileSet {
+func createFiles(files []File, dirs []string, messages *printer) *fileSet {
 	if len(files) == 0 {
 		return &fileSet{}
 	}
+
 	var errs []error
 	for _, dir := range append(dirs, "") {
-		s := &fileSet{}
-		err := s.create(files, dir)
+		set := &fileSet{}
+		err := set.create(files, dir)
 		if err == nil {
-			return s
+			return set
 		}
-		s.remove()
+		set.remove()
 		errs = append(errs, err)
 	}
-	p.println("cannot create the lock key file, so the command runs without it: " + errors.Join(errs...).Error())
+
+	messages.println("cannot create the lock key file, so the command runs without it: " + errors.Join(errs...).Error())
 	return &fileSet{}
 }
 
@@ -64,18 +66,20 @@ func (s *fileSet) create(files []File, dir string) (err error) {
 		}
 		s.dir = dir
 	}
-	for _, f := range files {
-		path := filepath.Join(dir, f.Name)
+
+	for _, file := range files {
+		path := filepath.Join(dir, file.Name)
 		if dir == "" {
-			path, err = s.createInMemory(f.Content)
+			path, err = s.createInMemory(file.Content)
 		} else {
-			err = os.WriteFile(path, []byte(f.Content), 0o600)
+			err = os.WriteFile(path, []byte(file.Content), 0o600)
 		}
 		if err != nil {
 			return err
 		}
-		s.env = append(s.env, f.Variable+"="+path)
-		if f.Collect {
+
+		s.env = append(s.env, file.Variable+"="+path)
+		if file.Collect {
 			s.collect = path
 		}
 	}
@@ -88,12 +92,13 @@ func (s *fileSet) collected() []byte {
 	if info, err := os.Stat(s.collect); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	f, err := os.Open(s.collect)
+
+	file, err := os.Open(s.collect)
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = f.Close() }()
-	data, _ := io.ReadAll(io.LimitReader(f, MaxCollected+1))
+	defer func() { _ = file.Close() }()
+	data, _ := io.ReadAll(io.LimitReader(file, MaxCollected+1))
 	return data
 }
 
@@ -101,7 +106,7 @@ func (s *fileSet) remove() {
 	if s.dir != "" {
 		_ = os.RemoveAll(s.dir)
 	}
-	for _, f := range s.open {
-		_ = f.Close()
+	for _, file := range s.open {
+		_ = file.Close()
 	}
 }

@@ -14,10 +14,11 @@ func (s *fileSet) createInMemory(content string) (path string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("memfd_create: %w", err)
 	}
-	f := os.NewFile(uintptr(fd), "key")
-	s.open = append(s.open, f)
-	if _, err := f.WriteString(content); err != nil {
+	file := os.NewFile(uintptr(fd), "key")
+	s.open = append(s.open, file)
+
+	if _, err := file.WriteString(content); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), f.Chmod(0o600)
+	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), file.Chmod(0o600)
 }

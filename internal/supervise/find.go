@@ -35,7 +35,7 @@ func find(command string) (string, error) {
 type silentError struct{ error }
 
 func (silentError) Error() string   { return "" }
-func (h silentError) Unwrap() error { return h.error }
+func (e silentError) Unwrap() error { return e.error }
 
 // codeOf returns the shell's exit code for an error from finding or executing a command.
 func codeOf(err error) int {

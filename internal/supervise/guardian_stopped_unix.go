@@ -43,16 +43,20 @@ func (g *guard) resumeStopped(t instant) {
 		g.scan = stoppedProcs{}
 		return
 	}
+
 	var stopped []process
-	for _, p := range g.group() {
-		if p.state != 'T' {
+	for _, proc := range g.group() {
+		if proc.state != 'T' {
 			continue
 		}
-		stopped = append(stopped, p)
-		if slices.ContainsFunc(g.scan.stopped, func(s process) bool { return s.pid == p.pid && s.start == p.start }) {
-			_ = signalProcess(p, unix.SIGCONT)
+		stopped = append(stopped, proc)
+		if slices.ContainsFunc(g.scan.stopped, func(earlier process) bool {
+			return earlier.pid == proc.pid && earlier.start == proc.start
+		}) {
+			_ = signalProcess(proc, unix.SIGCONT)
 		}
 	}
+
 	pause := 2 * g.scan.pause
 	g.scan = stoppedProcs{at: t.add(pause), pause: pause, stopped: stopped}
 }

@@ -18,46 +18,48 @@ type leaseStatus struct {
 	readers []int    // the command's descriptors, until it has started
 }
 
-func newLeaseStatus(killAt instant) (n *leaseStatus, err error) {
-	n = &leaseStatus{}
+func newLeaseStatus(killAt instant) (status *leaseStatus, err error) {
+	status = &leaseStatus{}
 	defer func() {
 		if err != nil {
-			n.close()
+			status.close()
 		}
 	}()
+
 	file, reader, err := sharedFile()
-	n.expires = file
+	status.expires = file
 	if err != nil {
-		return n, err
+		return status, err
 	}
-	n.readers = append(n.readers, reader)
-	if err := n.write("held", killAt); err != nil {
-		return n, err
+	status.readers = append(status.readers, reader)
+	if err := status.write("held", killAt); err != nil {
+		return status, err
 	}
+
 	var pipe [2]int
 	if err := unix.Pipe(pipe[:]); err != nil {
-		return n, fmt.Errorf("pipe: %w", err)
+		return status, fmt.Errorf("pipe: %w", err)
 	}
 	unix.CloseOnExec(pipe[0])
 	unix.CloseOnExec(pipe[1])
-	n.readers = append(n.readers, pipe[0])
-	n.lost = os.NewFile(uintptr(pipe[1]), "lost")
-	return n, nil
+	status.readers = append(status.readers, pipe[0])
+	status.lost = os.NewFile(uintptr(pipe[1]), "lost")
+	return status, nil
 }
 
 // variables returns the environment variables with the numbers of the descriptors.
-func (n *leaseStatus) variables() []string {
+func (s *leaseStatus) variables() []string {
 	return []string{
-		fmt.Sprintf("%s=%d", ExpiresVariable, n.readers[0]),
-		fmt.Sprintf("%s=%d", LostVariable, n.readers[1]),
+		fmt.Sprintf("%s=%d", ExpiresVariable, s.readers[0]),
+		fmt.Sprintf("%s=%d", LostVariable, s.readers[1]),
 	}
 }
 
 // makeInheritable lets the next child inherit the command's descriptors under their current
 // numbers, which cannot clash with other inherited ones.
-func (n *leaseStatus) makeInheritable() error {
+func (s *leaseStatus) makeInheritable() error {
 	var errs []error
-	for _, fd := range n.readers {
+	for _, fd := range s.readers {
 		_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0)
 		errs = append(errs, err)
 	}
@@ -65,38 +67,38 @@ func (n *leaseStatus) makeInheritable() error {
 }
 
 // closeReaders closes this process's copies of the command's descriptors.
-func (n *leaseStatus) closeReaders() {
-	for _, fd := range n.readers {
+func (s *leaseStatus) closeReaders() {
+	for _, fd := range s.readers {
 		_ = unix.Close(fd)
 	}
-	n.readers = nil
+	s.readers = nil
 }
 
-func (n *leaseStatus) write(state string, killAt instant) error {
-	_, err := n.expires.WriteAt([]byte(state+" "+killAt.String()+"\n"), 0)
+func (s *leaseStatus) write(state string, killAt instant) error {
+	_, err := s.expires.WriteAt([]byte(state+" "+killAt.String()+"\n"), 0)
 	return err
 }
 
 // setDeadline publishes a new deadline.
-func (n *leaseStatus) setDeadline(killAt instant) { _ = n.write("held", killAt) }
+func (s *leaseStatus) setDeadline(killAt instant) { _ = s.write("held", killAt) }
 
 // setLost tells the command that the lease is lost.
-func (n *leaseStatus) setLost(killAt instant) {
-	if n.lost == nil {
+func (s *leaseStatus) setLost(killAt instant) {
+	if s.lost == nil {
 		return
 	}
-	_ = n.write("lost", killAt)
-	_, _ = n.lost.WriteString("lost\n") // cannot block; fails if there is no reader
-	_ = n.lost.Close()
-	n.lost = nil
+	_ = s.write("lost", killAt)
+	_, _ = s.lost.WriteString("lost\n") // cannot block; fails if there is no reader
+	_ = s.lost.Close()
+	s.lost = nil
 }
 
-func (n *leaseStatus) close() {
-	n.closeReaders()
-	if n.lost != nil {
-		_ = n.lost.Close()
+func (s *leaseStatus) close() {
+	s.closeReaders()
+	if s.lost != nil {
+		_ = s.lost.Close()
 	}
-	if n.expires != nil {
-		_ = n.expires.Close()
+	if s.expires != nil {
+		_ = s.expires.Close()
 	}
 }

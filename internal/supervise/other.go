@@ -27,4 +27,4 @@ func Supported() bool { return false }
 func Check([]string) (code int, err error) { return 0, ErrUnsupported }
 
 // Guardian returns false on this system.
-func Guardian() (code int, is bool) { return 0, false }
+func Guardian() (code int, isGuardian bool) { return 0, false }

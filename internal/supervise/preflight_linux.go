@@ -14,14 +14,17 @@ import (
 func preflightExec(path string, argv []string) error {
 	runtime.LockOSThread() // the thread is the tracer
 	defer runtime.UnlockOSThread()
-	p, err := execute(path, argv, &os.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Ptrace: true}})
+
+	proc, err := execute(path, argv, &os.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Ptrace: true}})
 	switch {
-	case errors.Is(err, unix.EPERM), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EAGAIN), errors.Is(err, unix.ENOMEM):
+	case errors.Is(err, unix.EPERM), errors.Is(err, unix.ENOSYS),
+		errors.Is(err, unix.EAGAIN), errors.Is(err, unix.ENOMEM):
 		return nil // ptrace is not allowed, or no process can be created
 	case err != nil:
 		return err
 	}
-	_ = p.Kill()
-	_, _ = p.Wait()
+
+	_ = proc.Kill()
+	_, _ = proc.Wait()
 	return nil
 }

@@ -24,12 +24,12 @@ func newPrinter(print func(string)) *printer {
 	p := &printer{make(chan line, 16), make(chan struct{})}
 	go func() {
 		defer close(p.done)
-		for l := range p.lines {
-			if l.printed != nil {
-				close(l.printed)
+		for next := range p.lines {
+			if next.printed != nil {
+				close(next.printed)
 				continue
 			}
-			WithoutSIGTTOU(func() { print(l.text) })
+			WithoutSIGTTOU(func() { print(next.text) })
 		}
 	}()
 	return p
@@ -50,6 +50,7 @@ func (p *printer) flush() {
 	default:
 		return
 	}
+
 	select {
 	case <-printed:
 	case <-time.After(flushTimeout):

@@ -12,7 +12,15 @@ import (
 )
 
 // forwarded lists the signals that are forwarded to the command's process group.
-var forwarded = []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT, unix.SIGUSR1, unix.SIGUSR2, unix.SIGWINCH}
+var forwarded = []os.Signal{
+	unix.SIGINT,
+	unix.SIGTERM,
+	unix.SIGHUP,
+	unix.SIGQUIT,
+	unix.SIGUSR1,
+	unix.SIGUSR2,
+	unix.SIGWINCH,
+}
 
 // Signals catches signals on behalf of the command. Signals that this process was started ignoring,
 // as under nohup, stay ignored here and in the command.
@@ -34,9 +42,9 @@ func Listen() *Signals {
 // notIgnored returns the signals that this process does not ignore.
 func notIgnored(signals []os.Signal) []os.Signal {
 	var caught []os.Signal
-	for _, s := range signals {
-		if !signal.Ignored(s) {
-			caught = append(caught, s)
+	for _, sig := range signals {
+		if !signal.Ignored(sig) {
+			caught = append(caught, sig)
 		}
 	}
 	return caught
@@ -52,6 +60,7 @@ func (s *Signals) ReraiseInterrupt() {
 	if !s.interrupted || signal.Ignored(unix.SIGINT) || !isForeground() {
 		return
 	}
+
 	signal.Reset(unix.SIGINT)
 	pid := os.Getpid()
 	if s.alone {
@@ -61,10 +70,10 @@ func (s *Signals) ReraiseInterrupt() {
 	time.Sleep(time.Second) // another thread may receive the signal
 }
 
-// Until calls f at the first termination signal, for the time before the command starts. SIGTSTP
-// stops the process if a shell can continue it, and other signals are dropped. stop reports whether
-// f was called. After stop, signals are queued for Run.
-func (s *Signals) Until(f func()) (stop func() (called bool)) {
+// Until calls onSignal at the first termination signal, for the time before the command starts.
+// SIGTSTP stops the process if a shell can continue it, and other signals are dropped. stop reports
+// whether onSignal was called. After stop, signals are queued for Run.
+func (s *Signals) Until(onSignal func()) (stop func() (called bool)) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	called := false
 	go func() {
@@ -76,18 +85,19 @@ func (s *Signals) Until(f func()) (stop func() (called bool)) {
 			case sig := <-s.c:
 				switch sig {
 				case unix.SIGTSTP:
-					t := openTerminal()
-					if !t.lacksJobControl() {
+					tty := openTerminal()
+					if !tty.lacksJobControl() {
 						stopSelf()
 					}
-					t.close()
+					tty.close()
 				case unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT:
 					called, s.interrupted = true, sig == unix.SIGINT
-					f()
+					onSignal()
 				}
 			}
 		}
 	}()
+
 	return sync.OnceValue(func() bool {
 		close(done)
 		<-ended

@@ -28,20 +28,20 @@ func newSocketPair() (wrapper, guardian controlSocket, err error) {
 }
 
 // send sends a message without blocking. It fails if the peer is gone or the socket buffer is full.
-func (w controlSocket) send(message any) error {
-	b, err := json.Marshal(message)
+func (s controlSocket) send(message any) error {
+	data, err := json.Marshal(message)
 	if err != nil {
 		return err
 	}
-	return unix.Send(int(w), b, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
+	return unix.Send(int(s), data, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 }
 
 // receive reads one message. It returns io.EOF after the peer's last message, and unix.EAGAIN if
 // flags has unix.MSG_DONTWAIT and no message is pending.
-func (w controlSocket) receive(message any, flags int) error {
+func (s controlSocket) receive(message any, flags int) error {
 	var buf [maxMessage]byte
 	for {
-		n, _, err := unix.Recvfrom(int(w), buf[:], flags)
+		n, _, err := unix.Recvfrom(int(s), buf[:], flags)
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case errors.Is(err, unix.ECONNRESET):
@@ -57,4 +57,4 @@ func (w controlSocket) receive(message any, flags int) error {
 	}
 }
 
-func (w controlSocket) close() { _ = unix.Close(int(w)) }
+func (s controlSocket) close() { _ = unix.Close(int(s)) }

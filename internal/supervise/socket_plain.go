@@ -25,6 +25,7 @@ func newSocketPair() (wrapper, guardian controlSocket, err error) {
 	if err != nil {
 		return -1, -1, fmt.Errorf("socketpair: %w", err)
 	}
+
 	for _, fd := range fds {
 		unix.CloseOnExec(fd)
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, 16*maxMessage)
@@ -33,16 +34,17 @@ func newSocketPair() (wrapper, guardian controlSocket, err error) {
 }
 
 // send sends a message without blocking. It fails if the peer is gone or the socket buffer is full.
-func (w controlSocket) send(message any) error {
-	b, err := json.Marshal(message)
+func (s controlSocket) send(message any) error {
+	data, err := json.Marshal(message)
 	if err != nil {
 		return err
 	}
-	b = append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...)
-	n, err := unix.SendmsgN(int(w), b, nil, nil, unix.MSG_DONTWAIT)
-	if err == nil && n < len(b) {
+	data = append(binary.BigEndian.AppendUint16(nil, uint16(len(data))), data...)
+
+	n, err := unix.SendmsgN(int(s), data, nil, nil, unix.MSG_DONTWAIT)
+	if err == nil && n < len(data) {
 		// The stream is corrupt; the guardian terminates the command at EOF.
-		_ = unix.Shutdown(int(w), unix.SHUT_RDWR)
+		_ = unix.Shutdown(int(s), unix.SHUT_RDWR)
 		return io.ErrShortWrite
 	}
 	return err
@@ -50,24 +52,25 @@ func (w controlSocket) send(message any) error {
 
 // receive reads one message. It returns io.EOF after the peer's last message, and unix.EAGAIN if
 // flags has unix.MSG_DONTWAIT and no message is pending.
-func (w controlSocket) receive(message any, flags int) error {
+func (s controlSocket) receive(message any, flags int) error {
 	var size [2]byte
-	if err := w.read(size[:1], flags); err != nil {
+	if err := s.read(size[:1], flags); err != nil {
 		return err
 	}
-	if err := w.read(size[1:], 0); err != nil { // the rest was sent in the same write
+	if err := s.read(size[1:], 0); err != nil { // the rest was sent in the same write
 		return err
 	}
-	b := make([]byte, binary.BigEndian.Uint16(size[:]))
-	if err := w.read(b, 0); err != nil {
+
+	data := make([]byte, binary.BigEndian.Uint16(size[:]))
+	if err := s.read(data, 0); err != nil {
 		return err
 	}
-	return json.Unmarshal(b, message)
+	return json.Unmarshal(data, message)
 }
 
-func (w controlSocket) read(b []byte, flags int) error {
-	for len(b) > 0 {
-		n, _, err := unix.Recvfrom(int(w), b, flags)
+func (s controlSocket) read(data []byte, flags int) error {
+	for len(data) > 0 {
+		n, _, err := unix.Recvfrom(int(s), data, flags)
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case errors.Is(err, unix.ECONNRESET):
@@ -78,10 +81,10 @@ func (w controlSocket) read(b []byte, flags int) error {
 		case n == 0:
 			return io.EOF
 		default:
-			b = b[n:]
+			data = data[n:]
 		}
 	}
 	return nil
 }
 
-func (w controlSocket) close() { _ = unix.Close(int(w)) }
+func (s controlSocket) close() { _ = unix.Close(int(s)) }

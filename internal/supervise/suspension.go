@@ -17,16 +17,17 @@ type suspension struct {
 // that end may be too late. The first renewal after a sleep may answer a request from before it, so
 // only the second one clears the uncertainty.
 func (s *suspension) update(slept, ends time.Duration) (uncertainty time.Duration) {
-	const same = time.Millisecond // tolerance for reading two clocks
-	if ends > s.ends+same {
+	const tolerance = time.Millisecond // for reading two clocks
+	if ends > s.ends+tolerance {
 		s.ends = ends
 		if s.renewals--; s.renewals <= 0 {
 			s.renewals, s.uncertainty = 0, 0
 		}
 	}
-	if more := slept - s.slept; more > same {
+
+	if newSleep := slept - s.slept; newSleep > tolerance {
 		s.slept = slept
-		s.uncertainty += more
+		s.uncertainty += newSleep
 		s.renewals = 2
 	}
 	return s.uncertainty

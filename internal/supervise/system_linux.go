@@ -56,13 +56,15 @@ func stopSelf() {
 func WithoutSIGTTOU(f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	var block, before unix.Sigset_t
-	const word = bits.UintSize
-	block.Val[(uint(unix.SIGTTOU)-1)/word] |= 1 << ((uint(unix.SIGTTOU) - 1) % word)
+	const wordBits = bits.UintSize
+	block.Val[(uint(unix.SIGTTOU)-1)/wordBits] |= 1 << ((uint(unix.SIGTTOU) - 1) % wordBits)
 	if unix.PthreadSigmask(unix.SIG_BLOCK, &block, &before) != nil {
 		return // f could stop this process
 	}
 	defer func() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) }()
+
 	f()
 }
 
@@ -98,22 +100,24 @@ func newWaker() (*waker, error) {
 }
 
 // wake signals that a child has changed state.
-func (b *waker) wake() { _, _ = unix.Write(b.children, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
+func (w *waker) wake() { _, _ = unix.Write(w.children, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
 
 // await blocks until the time at, the timeout, a call to wake, or input on socket. Zero for at, and
 // negative values for the others, disable them.
-func (b *waker) await(at instant, timeout time.Duration, socket controlSocket) error {
-	if err := setTimer(b.timer, at); err != nil {
+func (w *waker) await(at instant, timeout time.Duration, socket controlSocket) error {
+	if err := setTimer(w.timer, at); err != nil {
 		return err
 	}
-	fds := []unix.PollFd{{Fd: int32(b.timer), Events: unix.POLLIN}, {Fd: int32(b.children), Events: unix.POLLIN}}
+
+	fds := []unix.PollFd{{Fd: int32(w.timer), Events: unix.POLLIN}, {Fd: int32(w.children), Events: unix.POLLIN}}
 	if socket >= 0 {
 		fds = append(fds, unix.PollFd{Fd: int32(socket), Events: unix.POLLIN})
 	}
 	_, err := unix.Poll(fds, int(timeout/time.Millisecond))
+
 	var buf [8]byte
-	_, _ = unix.Read(b.children, buf[:])
-	_, _ = unix.Read(b.timer, buf[:])
+	_, _ = unix.Read(w.children, buf[:])
+	_, _ = unix.Read(w.timer, buf[:])
 	if errors.Is(err, unix.EINTR) {
 		err = nil
 	}

@@ -63,6 +63,7 @@ func newWaker() (*waker, error) {
 	if err := unix.Pipe(pipe[:]); err != nil {
 		return nil, fmt.Errorf("pipe: %w", err)
 	}
+
 	for _, fd := range pipe {
 		unix.CloseOnExec(fd)
 		if err := unix.SetNonblock(fd, true); err != nil {
@@ -73,24 +74,26 @@ func newWaker() (*waker, error) {
 }
 
 // wake signals that a child has changed state.
-func (b *waker) wake() { _, _ = unix.Write(b.writer, []byte{1}) }
+func (w *waker) wake() { _, _ = unix.Write(w.writer, []byte{1}) }
 
 // await blocks until the time at, the timeout, a call to wake, or input on socket. Zero for at, and
 // negative values for the others, disable them. It may return early.
-func (b *waker) await(at instant, timeout time.Duration, socket controlSocket) error {
+func (w *waker) await(at instant, timeout time.Duration, socket controlSocket) error {
 	if timeout < 0 || timeout > scanInterval {
 		timeout = scanInterval
 	}
 	if at != 0 {
 		timeout = min(timeout, max(0, time.Duration(at-now())+time.Millisecond))
 	}
-	fds := []unix.PollFd{{Fd: int32(b.reader), Events: unix.POLLIN}}
+
+	fds := []unix.PollFd{{Fd: int32(w.reader), Events: unix.POLLIN}}
 	if socket >= 0 {
 		fds = append(fds, unix.PollFd{Fd: int32(socket), Events: unix.POLLIN})
 	}
 	_, err := unix.Poll(fds, int(timeout/time.Millisecond))
+
 	var buf [64]byte
-	_, _ = unix.Read(b.reader, buf[:])
+	_, _ = unix.Read(w.reader, buf[:])
 	if errors.Is(err, unix.EINTR) {
 		err = nil
 	}
@@ -105,8 +108,9 @@ type alarm struct {
 }
 
 func newAlarm() (*alarm, error) {
-	c := make(chan struct{}, 1)
-	a := &alarm{C: c, done: make(chan struct{})}
+	fired := make(chan struct{}, 1)
+	a := &alarm{C: fired, done: make(chan struct{})}
+
 	go func() {
 		for {
 			select {
@@ -114,9 +118,10 @@ func newAlarm() (*alarm, error) {
 			case <-a.done:
 				return
 			}
+
 			if at := a.at.Load(); at != 0 && int64(now()) >= at && a.at.CompareAndSwap(at, 0) {
 				select {
-				case c <- struct{}{}:
+				case fired <- struct{}{}:
 				default: // one is already pending
 				}
 			}

@@ -38,9 +38,9 @@ func (t *terminal) setForeground(from, to int) bool {
 	if t == nil || from == 0 || t.foreground() != from {
 		return false
 	}
-	given := false
-	WithoutSIGTTOU(func() { given = unix.IoctlSetPointerInt(int(t.file.Fd()), unix.TIOCSPGRP, to) == nil })
-	return given
+	moved := false
+	WithoutSIGTTOU(func() { moved = unix.IoctlSetPointerInt(int(t.file.Fd()), unix.TIOCSPGRP, to) == nil })
+	return moved
 }
 
 // lacksJobControl reports whether this process is in the foreground with no shell to continue it
@@ -52,14 +52,15 @@ func (t *terminal) lacksJobControl() bool {
 	if err != nil || t.foreground() != group {
 		return false
 	}
+
 	all, err := processes()
-	for _, p := range all {
-		if p.group != group {
+	for _, proc := range all {
+		if proc.group != group {
 			continue
 		}
-		above, err1 := unix.Getpgid(p.parent)
-		theirs, err2 := unix.Getsid(p.parent)
-		if err1 == nil && err2 == nil && above != group && theirs == session {
+		parentGroup, groupErr := unix.Getpgid(proc.parent)
+		parentSession, sessionErr := unix.Getsid(proc.parent)
+		if groupErr == nil && sessionErr == nil && parentGroup != group && parentSession == session {
 			return false
 		}
 	}
@@ -69,9 +70,9 @@ func (t *terminal) lacksJobControl() bool {
 // isForeground reports whether this process is in the foreground and has a standard stream on a
 // terminal.
 func isForeground() bool {
-	t := openTerminal()
-	defer t.close()
-	return t.foreground() == unix.Getpgrp() && (term.IsTerminal(0) || term.IsTerminal(1) || term.IsTerminal(2))
+	tty := openTerminal()
+	defer tty.close()
+	return tty.foreground() == unix.Getpgrp() && (term.IsTerminal(0) || term.IsTerminal(1) || term.IsTerminal(2))
 }
 
 func (t *terminal) close() {
@@ -86,9 +87,10 @@ func isAlone() bool {
 	if err != nil {
 		return false
 	}
+
 	self, group := os.Getpid(), unix.Getpgrp()
-	for _, p := range all {
-		if p.group == group && p.pid != self {
+	for _, proc := range all {
+		if proc.group == group && proc.pid != self {
 			return false
 		}
 	}

@@ -43,11 +43,13 @@ func newAlarm() (*alarm, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := make(chan struct{}, 1)
-	a := &alarm{C: c, file: os.NewFile(uintptr(fd), "alarm")}
+
+	fired := make(chan struct{}, 1)
+	a := &alarm{C: fired, file: os.NewFile(uintptr(fd), "alarm")}
 	if a.conn, err = a.file.SyscallConn(); err != nil {
 		return nil, err
 	}
+
 	go func() {
 		var expirations [8]byte
 		for {
@@ -55,7 +57,7 @@ func newAlarm() (*alarm, error) {
 				return // closed
 			}
 			select {
-			case c <- struct{}{}:
+			case fired <- struct{}{}:
 			default: // one is already pending
 			}
 		}
@@ -64,9 +66,9 @@ func newAlarm() (*alarm, error) {
 }
 
 func (a *alarm) set(at instant) error {
-	var failed error
-	err := a.conn.Control(func(fd uintptr) { failed = setTimer(int(fd), at) })
-	return errors.Join(err, failed)
+	var setErr error
+	err := a.conn.Control(func(fd uintptr) { setErr = setTimer(int(fd), at) })
+	return errors.Join(err, setErr)
 }
 
 func (a *alarm) close() { _ = a.file.Close() }
