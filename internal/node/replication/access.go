@@ -8,15 +8,18 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
 )
 
 // Each node authorizes requests with its own copy of the access tokens, and a follower's copy lags
-// behind. Two rules make a change, such as a revocation, effective everywhere once it is confirmed,
-// at no cost to ordinary commands:
+// behind. These rules make a change, such as a revocation, effective everywhere once it is
+// confirmed, at no cost to ordinary commands:
 //  1. A change is confirmed to the operator only when all reachable nodes have applied it.
 //  2. A node that was unreachable may return with old access tokens. Forwarded commands therefore
 //     carry the version that authorized them, and the leader rejects versions older than the last
 //     confirmed change.
+//  3. Such a node may be elected, and then forwards nothing. A leader therefore also rejects its own
+//     commands if their version is older than the one with which its term started.
 
 // AccessTopic is the topic of the messages that HandleAccessChange expects. A message consists of
 // two varints: the version of the access tokens, and the log index to wait for. An index of 0
@@ -90,6 +93,14 @@ func (r *Replicator) awaitAccess(ctx context.Context, index uint64) bool {
 // that need no permissions, and from nodes that do not send it.
 func (r *Replicator) isAccessOutdated(version uint64) bool {
 	return version != 0 && version < r.confirmedAccess.Load()
+}
+
+// dropOutdatedAccess fails the requests that were authorized with access tokens older than version,
+// and returns the others.
+func dropOutdatedAccess(batch []*request, version uint64) []*request {
+	return finishIf(batch, nodeerr.ErrUnavailable, func(req *request) bool {
+		return req.accessVersion != 0 && req.accessVersion < version
+	})
 }
 
 // oldestAccess returns the oldest version of the access tokens that authorized a request in batch.

@@ -117,3 +117,82 @@ func TestLeaderRejectsOutdatedAuthorization(t *testing.T) {
 		MustAcquire(t, f, AcquireCmd("db", "c", 0), locktable.Granted)
 	})
 }
+
+// A follower has stored a revocation without applying it, authorizes a command, and is then elected.
+// No other node sees that command before it is in the log.
+func TestNewLeaderRejectsItsOwnOutdatedAuthorization(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var stalled [3]atomic.Bool
+		resume := make(chan struct{})
+		var sims []*node.Simulation
+		for i := range stalled {
+			sims = append(sims, &node.Simulation{BeforeApply: func() {
+				if stalled[i].Load() {
+					<-resume
+				}
+			}})
+		}
+		c := OpenCluster(t, sims...)
+		_, leader := c.Leader()
+		follower := c.Followers()[0]
+		addAccessToken(t, leader, "bob")
+
+		for i := range stalled {
+			stalled[i].Store(c.Nodes[fmt.Sprint("n", i+1)] == follower)
+		}
+		revokeAccessToken(t, leader, "bob")
+		if len(follower.AccessTokens().All) != 1 {
+			t.Error("the follower has applied the revocation")
+		}
+
+		c.Isolate(leader.Addr(), true)
+		beforeElection := StartAcquire(t.Context(), follower, AcquireCmd("db", "a", 0), node.Policy{})
+		follower.Engine.StartElection(follower.Raft().CurrentTerm())
+		time.Sleep(500 * time.Millisecond)
+		if !follower.Engine.IsLeader() {
+			t.Error("the follower was not elected")
+		}
+		afterElection := StartAcquire(t.Context(), follower, AcquireCmd("db", "b", 0), node.Policy{})
+		close(resume)
+
+		for _, results := range []<-chan Result{beforeElection, afterElection} {
+			if got := Receive(t, results); !errors.Is(got.Err, node.ErrUnavailable) {
+				t.Errorf("got code %d and error %v, want ErrUnavailable", got.Out.Code, got.Err)
+			}
+		}
+		MustAcquire(t, follower, AcquireCmd("db", "c", 0), locktable.Granted)
+	})
+}
+
+// A patient command waits for a leader before it is queued, and its node catches up meanwhile.
+func TestWaitForALeaderDoesNotRefreshAuthorization(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		followers := c.Followers()
+		follower, successor := followers[0], followers[1]
+		addAccessToken(t, leader, "bob")
+
+		c.Isolate(follower.Addr(), true)
+		revokeAccessToken(t, leader, "bob")
+		time.Sleep(10 * time.Second)
+
+		results := StartAcquire(node.WithPatience(t.Context()), follower, AcquireCmd("db", "a", 0), node.Policy{})
+		AssertPending(t, results)
+		c.Isolate(follower.Addr(), false)
+		// A new leader sends the missing entries at once, whereas the old one is backing off.
+		successor.Engine.StartElection(successor.Raft().CurrentTerm())
+
+		if got := Receive(t, results); !errors.Is(got.Err, node.ErrUnavailable) {
+			t.Errorf("got code %d and error %v, want ErrUnavailable", got.Out.Code, got.Err)
+		}
+		MustAcquire(t, leader, AcquireCmd("db", "b", 0), locktable.Granted)
+	})
+}
+
+// revokeAccessToken removes an access token through n, and returns when the change is confirmed.
+func revokeAccessToken(t *testing.T, n *Node, name string) {
+	t.Helper()
+	MustPropose(t, n, command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: name}), locktable.Done)
+	n.SyncAccessTokens(t.Context())
+}
