@@ -15,7 +15,7 @@ func (s *Frontend) markSeen(c *call, key string, info *locktable.KeyInfo) error 
 	if !info.Held || info.RequestID == 0 || !matters {
 		return nil
 	}
-	out, err := s.svc.Do(c, command.FromRenew(&command.Renew{Key: key, ConfirmOnly: true}))
+	out, err := s.svc.DoOnKey(c, info, command.FromRenew(&command.Renew{Key: key, ConfirmOnly: true}))
 	if err == nil && out.Token != info.Token {
 		return apierr.New(apierr.CodeUnavailable, "The lease ended while it was being read. Retry the request.")
 	}
