@@ -18,6 +18,9 @@ const (
 	segmentSuffix = ".wal"
 )
 
+// RestoreMarker is the name of the file that a data directory has until [Bootstrap] has finished.
+const RestoreMarker = "restoring"
+
 func (l layout) path(name string) string { return filepath.Join(string(l), name) }
 
 func (l layout) lock() string          { return l.path("LOCK") }
@@ -27,7 +30,7 @@ func (l layout) log() string           { return l.path("log") }
 func (l layout) meta() string          { return filepath.Join(l.log(), "meta") }
 func (l layout) reserve() string       { return l.path("reserve") }
 func (l layout) snapshots() string     { return l.path("snapshots") }
-func (l layout) restoreMarker() string { return l.path("restoring") } // exists during Bootstrap
+func (l layout) restoreMarker() string { return l.path(RestoreMarker) }
 
 // ownEntries lists the entries that a first start may create before it writes the format file.
 var ownEntries = []string{"LOCK", "format.tmp", "log", "reserve", "snapshots"}
@@ -99,7 +102,7 @@ func (l layout) fresh() (bool, error) {
 			case l.marker():
 				return false, l.noFormat()
 			case l.restoreMarker(), l.restoreMarker() + tmpSuffix:
-				return false, fmt.Errorf("%w in %s; empty the directory and restore again", ErrRestoreInterrupted, l)
+				return false, fmt.Errorf("%w in %s; run the restore again", ErrRestoreInterrupted, l)
 			}
 			return false, fmt.Errorf("%s is not a data directory: it has no format file, but contains %q; "+
 				"choose an empty directory or one that does not exist", l, e.Name())

@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,7 @@ func runProgram(t *testing.T, wrap []string, args ...string) (code int, text str
 
 // An interrupted restore leaves an empty directory, a directory that the server refuses to open, or
 // a complete restore. A server never starts with partial state, in which held locks would be free.
+// Unless the restore had finished, it can be repeated.
 func TestKillAtEachSyncOfARestore(t *testing.T) {
 	t.Parallel()
 	needStrace(t)
@@ -44,7 +46,14 @@ func TestKillAtEachSyncOfARestore(t *testing.T) {
 		t.Fatalf("%d %s", code, text)
 	}
 	s.kill()
-	const missed, nothing, rejected, everything = "not hit", "nothing", "rejected", "everything"
+
+	const (
+		missed     = "not hit"
+		nothing    = "nothing"
+		rejected   = "rejected"
+		unverified = "unverified"
+		everything = "everything"
+	)
 	seen := map[string]int{}
 	// strace counts fsyncs per thread, so which ones are hit depends on scheduling. Killing at exit
 	// always covers the complete restore.
@@ -63,31 +72,39 @@ func TestKillAtEachSyncOfARestore(t *testing.T) {
 		if code != -int(syscall.SIGKILL) {
 			t.Fatalf("N=%d: ended with %d: %s", n, code, text)
 		}
-		// A second restore reveals the directory's state.
+
+		has := func(name string) bool {
+			_, err := os.Stat(filepath.Join(dir, name))
+			return err == nil
+		}
 		what := nothing
-		switch code, text := runProgram(t, nil, "restore", file, "--data-dir", dir); {
-		case code == 1 && strings.Contains(text, "a restore was interrupted"):
-			what = rejected
-		case code == 1 && strings.Contains(text, "holds data already"):
+		switch {
+		case has("restoring") && has("format"):
+			what = unverified
+		case has("format"):
 			what = everything
-		case code != 0:
-			t.Errorf("N=%d: restoring again ended with %d: %s", n, code, text)
-			continue
+		case has("restoring"):
+			what = rejected
+			if launch(t, options{dir: dir}).comesUp() {
+				t.Fatalf("N=%d: a server started on half a restore", n)
+			}
 		}
 		seen[what]++
-		after := launch(t, options{dir: dir})
-		switch up := after.comesUp(); {
-		case what == rejected && up:
-			t.Errorf("N=%d: a server started on half a restore", n)
-		case what == rejected:
-		case !up:
-			t.Errorf("N=%d: no server starts on %s", n, what)
-		default:
-			if again := after.acquire(canaryName+"restored", request{Key: key, TTL: 3600}).Token; again != token {
-				t.Errorf("N=%d: the lease has fencing token %d, want %d", n, again, token)
-			}
-			after.kill()
+
+		code, text = runProgram(t, nil, "restore", file, "--data-dir", dir)
+		asExpected := code == 0
+		if what == everything {
+			asExpected = code == 1 && strings.Contains(text, "holds data already")
 		}
+		if !asExpected {
+			t.Fatalf("N=%d (%s): restoring again ended with %d: %s", n, what, code, text)
+		}
+
+		after := start(t, options{dir: dir})
+		if again := after.acquire(canaryName+"restored", request{Key: key, TTL: 3600}).Token; again != token {
+			t.Errorf("N=%d: the lease has fencing token %d, want %d", n, again, token)
+		}
+		after.kill()
 	}
 	t.Logf("directory states after the kills: %v", seen)
 	if seen[rejected] < 4 {

@@ -7,23 +7,30 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
+
+	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
 // keepOwner lets root write to the data directory of another user. The returned function transfers
 // all files created in the meantime to the owner of dir or, if dir does not exist yet, of its
-// nearest ancestor.
-func keepOwner(dir string) (chown func() error) {
-	nothing := func() error { return nil }
+// nearest ancestor. If the restore has succeeded, that includes what an interrupted one had created.
+func keepOwner(dir string) (chown func(restored bool) error) {
+	nothing := func(bool) error { return nil }
 	uid, gid, err := ownerOf(dir)
 	if os.Geteuid() != 0 || err != nil || uid == 0 {
 		return nothing
 	}
+
 	before := map[string]bool{}
 	_ = walkRootOwned(dir, func(_ *os.Root, name string) error { before[name] = true; return nil })
-	return func() error {
+
+	return func(restored bool) error {
+		repeated := restored && before[storage.RestoreMarker]
 		return walkRootOwned(dir, func(r *os.Root, name string) error {
-			if before[name] {
+			isLeftover := repeated && !strings.Contains(name, "lost+found")
+			if before[name] && !isLeftover {
 				return nil
 			}
 			return r.Lchown(name, uid, gid)
