@@ -1,0 +1,73 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// fakeCgroup returns a wrapper command that shows its process a cgroup with this memory.max. It
+// creates no cgroup: in a private mount namespace, ordinary files take the place of /proc.
+func fakeCgroup(t *testing.T, memoryMax string) []string {
+	t.Helper()
+	dir := t.TempDir()
+	err := os.CopyFS(dir, fstest.MapFS{
+		"self/cgroup":           {Data: []byte("0::/app\n")},
+		"self/mountinfo":        {Data: []byte("30 20 0:26 / /proc/cgroup rw - cgroup2 cgroup2 rw\n")},
+		"cgroup/app/memory.max": {Data: fmt.Appendln(nil, memoryMax)},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	wrap := []string{"unshare", "--map-root-user", "--mount", "--fork", "--kill-child", "sh", "-c", `mount --bind "$0" /proc && exec "$@"`, dir}
+	if out, err := exec.Command(wrap[0], append(wrap[1:], "true")...).CombinedOutput(); err != nil {
+		t.Skipf("SKIP: no mount namespaces here: %v: %s", err, out)
+	}
+	return wrap
+}
+
+func TestServerTakesMemoryLimitFromCgroup(t *testing.T) {
+	t.Parallel()
+	const unlimited = math.MaxInt64
+	for _, test := range []struct {
+		memoryMax, goMemLimit string
+		want                  float64
+	}{
+		{"1000000000", "", 880_000_000},
+		{"1000000000", "2GiB", 2 << 30},
+		{"1000000000", "off", unlimited},
+		{"max", "", unlimited},
+		{"nonsense", "", unlimited},
+	} {
+		s := start(t, options{volatile: true, wrap: fakeCgroup(t, test.memoryMax), env: []string{"GOMEMLIMIT=" + test.goMemLimit}})
+		if got := s.metric("go_gc_gomemlimit_bytes"); got != test.want {
+			t.Errorf("%+v: the limit is %v", test, got)
+		}
+		s.kill()
+	}
+}
+
+func TestRestoreTakesMemoryLimitFromCgroup(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "backup")
+	if code, text := runProgram(t, nil, "backup", file, "--server", start(t, options{}).base); code != 0 {
+		t.Fatalf("%d %s", code, text)
+	}
+
+	// With GOGC=off, only a memory limit starts the collector, which then reports its goal.
+	for memoryMax, wantCollection := range map[string]bool{"1000000": true, "nonsense": false} {
+		wrap := append(fakeCgroup(t, memoryMax), "env", "GOMEMLIMIT=", "GOGC=off", "GODEBUG=gctrace=1,gcstoptheworld=1")
+		code, text := runProgram(t, wrap, "restore", "--check", file)
+		if code != 0 || strings.Contains(text, "MB goal") != wantCollection {
+			t.Errorf("with a memory.max of %s, the restore ended with %d: %s", memoryMax, code, text)
+		}
+	}
+}
