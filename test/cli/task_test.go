@@ -56,14 +56,15 @@ func TestTaskCommands(t *testing.T) {
 	s.client("task", "settle", "once", "retry", "--token", strconv.Itoa(int(token))).check(exitcode.OK, `settled "once": it is open now`)
 	s.client("task", "claim", "slot", "--every", "1h", "--at-least", "1m").check(exitcode.OK, "claimed")
 	s.client("task", "claim", "slot", "--cron", "x").check(exitcode.Failure, "cron")
-	s.client("task", "claim", "new", "--cron", "0 0 1 1 *").check(exitcode.TaskDone, "not run: the run of ")
+	cron := lateCron()
+	s.client("task", "claim", "new", "--cron", cron).check(exitcode.TaskDone, "not run: the run of ")
 	for range 2 {
-		if r = s.client("run", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, ""); r.out+r.stderr != "" {
+		if r = s.client("run", "--cron", cron, "backup-job", "--", "false").check(exitcode.OK, ""); r.out+r.stderr != "" {
 			t.Errorf("a skipped run printed %q, which cron would send by mail", r.out+r.stderr)
 		}
 	}
-	s.client("task", "ls", "yearly-job").check(exitcode.OK, "yearly-job  awaiting first run")
-	s.client("run", "--verbose", "--cron", "0 0 1 1 *", "yearly-job", "--", "false").check(exitcode.OK, "not run: the run of ")
+	s.client("task", "ls", "backup-job").check(exitcode.OK, "backup-job  awaiting first run")
+	s.client("run", "--verbose", "--cron", cron, "backup-job", "--", "false").check(exitcode.OK, "not run: the run of ")
 	s.client("task", "claim", "yearly", "--cron", "0 0 1 1 *", "--start-within", "366d").check(exitcode.OK, "claimed")
 	s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms").check(exitcode.TaskDone, "not run: the run of ")
 	for _, field := range []string{`"schedule": {`, `"since": "`} {
@@ -345,4 +346,22 @@ func TestWatch(t *testing.T) {
 		t.Errorf("watching locks printed %s", locks.String())
 	}
 	s.client("watch", "--prefix").check(exitcode.Usage, "--prefix needs a name")
+}
+
+// lateCron returns a daily schedule that was due six to seven hours ago.
+func lateCron() string {
+	return fmt.Sprintf("0 %d * * *", time.Now().UTC().Add(-6*time.Hour).Hour())
+}
+
+func TestSkippedTaskHasTheFieldsOfAnAttempt(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+
+	claim := s.client("task", "claim", "new", "--cron", lateCron(), "--max-attempts", "3", "--at-most-once", "--json")
+	for _, field := range []string{`"token": 0`, `"attempt": 0`, `"outcome": "skipped"`, `"max_attempts": 3`, `"at_most_once": true`} {
+		claim.check(exitcode.TaskDone, field)
+	}
+
+	s.client("task", "show", "new", "--json").check(exitcode.OK, `"token": 0`)
+	s.client("task", "ls", "--json").check(exitcode.OK, `"token": 0`)
 }
