@@ -60,11 +60,20 @@ func ReportProgress(c *cmdutil.Console, verbose bool, poll func(ctx context.Cont
 		cancel()
 		<-done
 		if reportedUnreachable && (errors.Is(err, dd.ErrUnavailable) || errors.Is(err, dd.ErrUnknown)) {
-			text := fmt.Sprintf("gave up after %s: no server could be reached", cmdutil.FormatSeconds(time.Since(start).Seconds()))
-			return exitcode.With(exitcode.Unavailable, cmdutil.Reword(err, text+cmdutil.UnknownOutcomeNote(err)))
+			text := fmt.Sprintf("gave up after %s: %s", cmdutil.FormatSeconds(time.Since(start).Seconds()), reasonForGivingUp(err))
+			return exitcode.With(exitcode.Unavailable, cmdutil.Reword(err, text))
 		}
 		return cmdutil.Explain(err)
 	}
+}
+
+// reasonForGivingUp describes the error of a request that was retried in vain. It gives the response
+// if there was one, such as an exhausted quota. Network errors have already been printed in full.
+func reasonForGivingUp(err error) string {
+	if _, responded := errors.AsType[*dd.Problem](err); responded {
+		return cmdutil.Message(err)
+	}
+	return "no server could be reached" + cmdutil.UnknownOutcomeNote(err)
 }
 
 func pollOnce(ctx context.Context, poll func(ctx context.Context) WaitStatus) WaitStatus {
