@@ -48,7 +48,7 @@ func TestQuorumIsNotReportedLostWhileThereIsALeader(t *testing.T) {
 	}
 }
 
-func TestRemovalIsAdvisedOnlyWithAQuorum(t *testing.T) {
+func TestRestartAndRemovalAreAdvisedOnlyWithAQuorum(t *testing.T) {
 	up, leader, down := Member{Voter: true, Reachable: true}, Member{Voter: true, Reachable: true, Leader: true}, Member{Voter: true}
 	for name, c := range map[string]struct {
 		members   []Member
@@ -72,8 +72,14 @@ func TestRemovalIsAdvisedOnlyWithAQuorum(t *testing.T) {
 				t.Errorf("%s: %s advises %q", name, kind, advice[kind])
 			}
 		}
-		if strings.Contains(advice[NodeUnreachable], "backup --data-dir") == c.hasQuorum {
-			t.Errorf("%s: the advice is %q", name, advice[NodeUnreachable])
+		for phrase, want := range map[string]bool{
+			"Restart the node":      c.hasQuorum,
+			"before you restart it": !c.hasQuorum,
+			"backup --data-dir":     !c.hasQuorum,
+		} {
+			if strings.Contains(advice[NodeUnreachable], phrase) != want {
+				t.Errorf("%s: the advice is %q; want %q in it: %v", name, advice[NodeUnreachable], phrase, want)
+			}
 		}
 	}
 }
