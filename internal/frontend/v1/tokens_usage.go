@@ -1,0 +1,31 @@
+package v1
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+)
+
+// readUsageQuery reports whether the query asks for the usage of access tokens. That is not the
+// default, because a listing is also a file for "token apply", which rejects fields it does not know.
+func readUsageQuery(c *call) (withUsage bool, err error) {
+	err = readQuery(c, params{"usage": asChoice(&withUsage, "true", "false")})
+	return withUsage, err
+}
+
+// appendUsage appends the field "usage" of an access token. This node's table is current enough,
+// because the caller has just read the access token from it with a linearizable read.
+func (s *Frontend) appendUsage(b []byte, token *command.AccessToken) []byte {
+	var quotas []locktable.Capacity
+	s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) { quotas = table.Quotas(token) })
+
+	b = append(b, `,"usage":{`...)
+	separator := ""
+	for _, quota := range quotas {
+		b = appendString(b, separator, string(quota.Resource))
+		b = appendNumber(b, ":", quota.Used)
+		separator = ","
+	}
+	return append(b, '}')
+}
