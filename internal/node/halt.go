@@ -31,6 +31,7 @@ func (n *Node) haltOnConflict() {
 	if err == nil {
 		return
 	}
+
 	n.halted.Store(true)
 	n.open.Store(false)
 	n.config.Logger.Error("stopped serving because this node has bootstrapped a second cluster", "error", err)

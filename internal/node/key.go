@@ -20,6 +20,7 @@ var keySource = sync.Pool{New: func() any { return bufio.NewReaderSize(rand.Read
 func NewKey() string {
 	src := keySource.Get().(*bufio.Reader)
 	defer keySource.Put(src)
+
 	var key [locktable.KeyLen]byte
 	for i := 0; i < len(key); {
 		// crypto/rand's reader never returns an error.
