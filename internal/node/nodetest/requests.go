@@ -26,27 +26,33 @@ func TryLockCmd(name string) *command.Command { return command.FromAcquire(Acqui
 
 // ClaimCmd returns a task claim with a TTL of 20 s.
 func ClaimCmd(task, key string, wait time.Duration) *command.ClaimTask {
-	return &command.ClaimTask{Name: task, Key: Key(key), Ttl: int64(20 * time.Second), Wait: int64(wait), Keep: int64(time.Hour)}
+	return &command.ClaimTask{
+		Name: task,
+		Key:  Key(key),
+		Ttl:  int64(20 * time.Second),
+		Wait: int64(wait),
+		Keep: int64(time.Hour),
+	}
 }
 
 // MustAcquire fails the test unless the outcome of an acquire or a task claim has the wanted code.
-func MustAcquire(t *testing.T, n *Node, q node.Queued, want locktable.Code) locktable.Outcome {
+func MustAcquire(t *testing.T, n *Node, cmd node.Queued, want locktable.Code) locktable.Outcome {
 	t.Helper()
-	o, err := n.Acquire(t.Context(), q, node.Policy{})
-	if err != nil || o.Code != want {
-		t.Fatalf("acquire: got code %d, error %v; want code %d", o.Code, err, want)
+	outcome, err := n.Acquire(t.Context(), cmd, node.Policy{})
+	if err != nil || outcome.Code != want {
+		t.Fatalf("acquire: got code %d, error %v; want code %d", outcome.Code, err, want)
 	}
-	return o
+	return outcome
 }
 
-// MustPropose fails the test unless the outcome of c has the wanted code.
-func MustPropose(t *testing.T, n *Node, c *command.Command, want locktable.Code) locktable.Outcome {
+// MustPropose fails the test unless the outcome of cmd has the wanted code.
+func MustPropose(t *testing.T, n *Node, cmd *command.Command, want locktable.Code) locktable.Outcome {
 	t.Helper()
-	o, err := n.Propose(t.Context(), c)
-	if err != nil || o.Code != want {
-		t.Fatalf("%v: got code %d, error %v; want code %d", c, o.Code, err, want)
+	outcome, err := n.Propose(t.Context(), cmd)
+	if err != nil || outcome.Code != want {
+		t.Fatalf("%v: got code %d, error %v; want code %d", cmd, outcome.Code, err, want)
 	}
-	return o
+	return outcome
 }
 
 // MustRelease releases a lock.
@@ -58,7 +64,8 @@ func MustRelease(t *testing.T, n *Node, name, key string) {
 // MustFinish finishes a task with the given result.
 func MustFinish(t *testing.T, n *Node, task, key, result string) {
 	t.Helper()
-	MustPropose(t, n, command.FromFinishTask(&command.FinishTask{Name: task, Key: Key(key), Text: result}), locktable.Finished)
+	MustPropose(t, n, command.FromFinishTask(&command.FinishTask{Name: task, Key: Key(key), Text: result}),
+		locktable.Finished)
 }
 
 // QueueLen returns the number of waiters for a lock, by a linearizable read.
@@ -81,11 +88,11 @@ type Result struct {
 }
 
 // StartAcquire runs an acquire in a new goroutine, and returns once that is blocked or finished.
-func StartAcquire(ctx context.Context, n *Node, q node.Queued, p node.Policy) <-chan Result {
+func StartAcquire(ctx context.Context, n *Node, cmd node.Queued, policy node.Policy) <-chan Result {
 	results := make(chan Result, 1)
 	go func() {
-		o, err := n.Acquire(ctx, q, p)
-		results <- Result{o, err}
+		outcome, err := n.Acquire(ctx, cmd, policy)
+		results <- Result{outcome, err}
 	}()
 	synctest.Wait()
 	return results
@@ -101,22 +108,23 @@ func AssertPending(t *testing.T, results <-chan Result) {
 	t.Helper()
 	synctest.Wait()
 	select {
-	case r := <-results:
-		t.Errorf("got code %d, fencing token %d, error %v; want the request to keep waiting", r.Out.Code, r.Out.Token, r.Err)
+	case result := <-results:
+		t.Errorf("got code %d, fencing token %d, error %v; want the request to keep waiting",
+			result.Out.Code, result.Out.Token, result.Err)
 	default:
 	}
 }
 
-// Receive returns the next value from c, or fails the test after two minutes. A node's timers keep
-// a bubble alive, so synctest would never report the deadlock.
-func Receive[T any](t *testing.T, c <-chan T) (v T) {
+// Receive returns the next value from values, or fails the test after two minutes. A node's timers
+// keep a bubble alive, so synctest would never report the deadlock.
+func Receive[T any](t *testing.T, values <-chan T) (value T) {
 	t.Helper()
 	select {
-	case v = <-c:
+	case value = <-values:
 	case <-time.After(2 * time.Minute):
 		t.Fatal("received nothing within two minutes")
 	}
-	return v
+	return value
 }
 
 // AssertRefused fails the test unless err is a *node.RefusedError that contains want.
