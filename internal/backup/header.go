@@ -55,6 +55,7 @@ func (h *Header) encode() ([]byte, error) {
 	if err := h.check(); err != nil {
 		return nil, err
 	}
+
 	line, err := json.Marshal(h)
 	if err != nil {
 		return nil, err
@@ -68,17 +69,18 @@ func (h *Header) encode() ([]byte, error) {
 // parseHeader parses the header line. It accepts only the canonical encoding, and so rejects
 // unknown fields.
 func parseHeader(line []byte) (Header, error) {
-	var h Header
-	if err := json.Unmarshal(line, &h); err != nil {
-		return h, corruptf("cannot parse the header: %v", err)
+	var header Header
+	if err := json.Unmarshal(line, &header); err != nil {
+		return header, corruptf("cannot parse the header: %v", err)
 	}
-	if err := h.check(); err != nil {
-		return h, corruptf("invalid header: %v", err)
+
+	if err := header.check(); err != nil {
+		return header, corruptf("invalid header: %v", err)
 	}
-	if again, err := json.Marshal(&h); err != nil || !bytes.Equal(again, line) {
-		return h, corruptf("the header has unknown fields or is not canonically encoded")
+	if canonical, err := json.Marshal(&header); err != nil || !bytes.Equal(canonical, line) {
+		return header, corruptf("the header has unknown fields or is not canonically encoded")
 	}
-	return h, nil
+	return header, nil
 }
 
 func (h *Header) check() error {

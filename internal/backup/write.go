@@ -16,13 +16,13 @@ type Writer struct {
 }
 
 // NewWriter writes the header to w, and returns a Writer for the state.
-func NewWriter(w io.Writer, h Header) (*Writer, error) {
-	b := &Writer{out: w, sum: sha256.New()}
-	lines, err := h.encode()
+func NewWriter(w io.Writer, header Header) (*Writer, error) {
+	writer := &Writer{out: w, sum: sha256.New()}
+	lines, err := header.encode()
 	if err != nil {
 		return nil, err
 	}
-	return b, b.put(lines)
+	return writer, writer.put(lines)
 }
 
 // put writes p and adds it to the checksum and the size.
@@ -55,6 +55,7 @@ func (w *Writer) Write(p []byte) (n int, err error) {
 // Close writes the trailer, without which the backup is invalid. It does not close the underlying
 // writer.
 func (w *Writer) Close() error {
+	// A zero length ends the chunks.
 	if err := w.put(make([]byte, 4)); err != nil {
 		return err
 	}
