@@ -18,18 +18,21 @@ func (s *Store) verify(meta *metaFile, snaps *snapshotStore) (*verifiedLog, erro
 	if err != nil {
 		return nil, err
 	}
+
 	first, last := log.segments.bounds()
 	if err := snaps.requireReplaceable(snapshot, first, last); err != nil {
 		return nil, err
 	}
 	clean := mark != nil
 	if clean && (last != mark.last || seen != mark.snapshot) {
-		return nil, corrupt(string(s.dir), "at the last shutdown the log ended at entry %d and the newest snapshot at entry %d, "+
-			"but they now end at %d and %d", mark.last, mark.snapshot, last, seen)
+		return nil, corrupt(string(s.dir),
+			"at the last shutdown the log ended at entry %d and the newest snapshot at entry %d, "+
+				"but they now end at %d and %d", mark.last, mark.snapshot, last, seen)
 	}
 	if err := s.checkContiguous(log, snapshot); err != nil {
 		return nil, err
 	}
+
 	log.stale = last != 0 && last < snapshot
 	for _, path := range log.ignored {
 		s.o.Logger.Warn("ignored corruption in a part of the WAL that is not needed; no data was lost", "file", path)
@@ -51,9 +54,11 @@ func (s *Store) checkContiguous(log *verifiedLog, snapshot uint64) error {
 	case last == 0:
 		return nil
 	case first > snapshot+1:
-		return corrupt(string(s.dir), "the log starts at entry %d, but the newest snapshot ends at entry %d", first, snapshot)
+		return corrupt(string(s.dir), "the log starts at entry %d, but the newest snapshot ends at entry %d",
+			first, snapshot)
 	case last < snapshot && log.tail.torn > 0:
-		return corrupt(string(s.dir), "the log ends at entry %d, before the newest snapshot at entry %d", last, snapshot)
+		return corrupt(string(s.dir), "the log ends at entry %d, before the newest snapshot at entry %d",
+			last, snapshot)
 	}
 	return nil
 }
@@ -73,6 +78,7 @@ func (s *Store) dropStale(log *verifiedLog) error {
 	if !log.stale {
 		return nil
 	}
+
 	first, err := s.log.FirstIndex()
 	if err != nil {
 		return err
@@ -81,6 +87,8 @@ func (s *Store) dropStale(log *verifiedLog) error {
 	if err != nil {
 		return err
 	}
-	s.o.Logger.Warn("discarded the WAL because it ends before the newest snapshot", "first_index", first, "last_index", last)
+
+	s.o.Logger.Warn("discarded the WAL because it ends before the newest snapshot",
+		"first_index", first, "last_index", last)
 	return s.log.DeleteRange(first, last)
 }

@@ -53,11 +53,11 @@ func makeDir(path string) error {
 
 // syncDir fsyncs a directory, which makes its entries durable.
 func syncDir(g *guard, path string) error {
-	d, err := os.Open(path)
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(g.sync("sync "+path, d), d.Close())
+	return errors.Join(g.sync("sync "+path, dir), dir.Close())
 }
 
 // overwrite durably writes data at offset off of f, into blocks that are already allocated.
@@ -90,6 +90,7 @@ func writeFileAtomic(g *guard, path string, data []byte) error {
 	if err := writeFile(g, tmp, data); err != nil {
 		return err
 	}
+
 	if err := g.rename(tmp, path); err != nil {
 		return err
 	}
@@ -122,32 +123,36 @@ func restrictPermissions(root string) error {
 	if err != nil {
 		return err
 	}
-	return filepath.WalkDir(root, func(path string, e os.DirEntry, err error) error {
+
+	return filepath.WalkDir(root, func(path string, entry os.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if path != root && e.Name() == lostFound {
+		if path != root && entry.Name() == lostFound {
 			return filepath.SkipDir
 		}
-		if e.Type()&os.ModeSymlink != 0 {
-			if filepath.Dir(path) == root && slices.Contains(ownEntries, e.Name()) {
+		if entry.Type()&os.ModeSymlink != 0 {
+			if filepath.Dir(path) == root && slices.Contains(ownEntries, entry.Name()) {
 				return restrictPermissions(path)
 			}
 			return nil
 		}
-		info, err := e.Info()
+
+		info, err := entry.Info()
 		if err != nil {
 			return err
 		}
 		mode := os.FileMode(fileMode)
-		if e.IsDir() {
+		if entry.IsDir() {
 			mode = dirMode
 		}
 		if info.Mode().Perm()&^mode == 0 {
 			return nil
 		}
+
 		if err := os.Chmod(path, mode); err != nil {
-			return fmt.Errorf("%s is accessible to other users, and its permissions cannot be restricted: %w", path, err)
+			return fmt.Errorf("%s is accessible to other users, and its permissions cannot be restricted: %w",
+				path, err)
 		}
 		return nil
 	})

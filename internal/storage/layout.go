@@ -40,6 +40,7 @@ func (l layout) create(g *guard) error {
 	if ok, err := exists(string(l)); ok || err != nil {
 		return err
 	}
+
 	dir := filepath.Clean(string(l))
 	parent := filepath.Dir(dir)
 	if parent != dir {
@@ -47,6 +48,7 @@ func (l layout) create(g *guard) error {
 			return err
 		}
 	}
+
 	if err := makeDir(dir); err != nil {
 		return err
 	}
@@ -60,7 +62,8 @@ func (l layout) checkLinks() error {
 		target, err := os.Readlink(path)
 		isLink := err == nil
 		if _, err := os.Stat(path); isLink && errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("%s is a symbolic link to %s, which does not exist; mount its volume, or correct the link", path, target)
+			return fmt.Errorf("%s is a symbolic link to %s, which does not exist; mount its volume, or correct the link",
+				path, target)
 		}
 	}
 	return nil
@@ -82,32 +85,34 @@ func (l layout) requireData() error {
 // before writing the format file. It returns an error if there is no format file but the directory
 // contains something that a first start cannot have created.
 func (l layout) fresh() (bool, error) {
-	st, err := os.Stat(string(l))
+	info, err := os.Stat(string(l))
 	if err != nil {
 		return false, err
 	}
-	if !st.IsDir() {
+	if !info.IsDir() {
 		return false, fmt.Errorf("%s is not a directory", l)
 	}
 	if ok, err := exists(l.format()); ok || err != nil {
 		return false, err
 	}
+
 	entries, err := readDir(string(l))
 	if err != nil {
 		return false, err
 	}
-	for _, e := range entries {
-		if !slices.Contains(ownEntries, e.Name()) {
-			switch l.path(e.Name()) {
+	for _, entry := range entries {
+		if !slices.Contains(ownEntries, entry.Name()) {
+			switch l.path(entry.Name()) {
 			case l.marker():
 				return false, l.noFormat()
 			case l.restoreMarker(), l.restoreMarker() + tmpSuffix:
 				return false, fmt.Errorf("%w in %s; run the restore again", ErrRestoreInterrupted, l)
 			}
 			return false, fmt.Errorf("%s is not a data directory: it has no format file, but contains %q; "+
-				"choose an empty directory or one that does not exist", l, e.Name())
+				"choose an empty directory or one that does not exist", l, entry.Name())
 		}
 	}
+
 	if used, err := l.hasData(); used || err != nil {
 		return false, errors.Join(l.noFormat(), err)
 	}
@@ -124,8 +129,9 @@ func (l layout) hasData() (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		for _, e := range entries {
-			if dir == l.snapshots() || strings.HasSuffix(e.Name(), segmentSuffix) {
+
+		for _, entry := range entries {
+			if dir == l.snapshots() || strings.HasSuffix(entry.Name(), segmentSuffix) {
 				return true, nil
 			}
 		}
@@ -167,7 +173,8 @@ func (l layout) requireSameMount() error {
 	const none = "none" + tmpSuffix
 	err := os.Rename(filepath.Join(l.reserve(), none), filepath.Join(l.log(), none))
 	if errors.Is(err, syscall.EXDEV) {
-		return fmt.Errorf("%s and %s are on different file systems; put them on the same one, because WAL segments are moved between them", l.reserve(), l.log())
+		return fmt.Errorf("%s and %s are on different file systems; put them on the same one, because WAL segments are moved between them",
+			l.reserve(), l.log())
 	}
 	return nil
 }

@@ -21,24 +21,24 @@ type dirLock struct {
 
 // lockDir locks the data directory exclusively.
 func lockDir(dir layout) (*dirLock, error) {
-	l := new(dirLock)
-	err := l.acquire(dir, lockFile, os.O_CREATE|os.O_RDWR)
+	lock := new(dirLock)
+	err := lock.acquire(dir, lockFile, os.O_CREATE|os.O_RDWR)
 	if err == nil {
-		err = writePID(l.file)
+		err = writePID(lock.file)
 	}
 	if err != nil {
-		return nil, errors.Join(err, l.Close())
+		return nil, errors.Join(err, lock.Close())
 	}
-	return l, nil
+	return lock, nil
 }
 
 // lockDirShared takes a shared lock on the data directory, and changes nothing in it.
 func lockDirShared(dir layout) (*dirLock, error) {
-	l := new(dirLock)
-	if err := l.acquire(dir, lockFileShared, os.O_RDONLY); err != nil {
-		return nil, errors.Join(err, l.Close())
+	lock := new(dirLock)
+	if err := lock.acquire(dir, lockFileShared, os.O_RDONLY); err != nil {
+		return nil, errors.Join(err, lock.Close())
 	}
-	return l, nil
+	return lock, nil
 }
 
 // acquire calls lock for the directories and for the lock file, which it opens with flag.
@@ -48,6 +48,7 @@ func (l *dirLock) acquire(dir layout, lock func(*os.File) error, flag int) error
 			return err
 		}
 	}
+
 	f, err := os.OpenFile(dir.lock(), flag, fileMode)
 	if errors.Is(err, os.ErrNotExist) && flag&os.O_CREATE == 0 {
 		return nil
@@ -61,16 +62,17 @@ func (l *dirLock) acquire(dir layout, lock func(*os.File) error, flag int) error
 
 // addDir locks the directory at path, unless it is a subdirectory that does not exist yet.
 func (l *dirLock) addDir(dir layout, path string, lock func(*os.File) error) error {
-	d, err := os.Open(path)
+	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) && path != string(dir) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	l.dirs = append(l.dirs, d)
+	l.dirs = append(l.dirs, f)
+
 	// Other errors mean that this file system can lock only files.
-	if err := lock(d); errors.Is(err, syscall.EWOULDBLOCK) {
+	if err := lock(f); errors.Is(err, syscall.EWOULDBLOCK) {
 		return inUse(dir, path, err)
 	}
 	return nil
@@ -81,8 +83,8 @@ func (l *dirLock) Close() (err error) {
 	if l.file != nil {
 		err = l.file.Close()
 	}
-	for _, d := range l.dirs {
-		err = errors.Join(err, d.Close())
+	for _, f := range l.dirs {
+		err = errors.Join(err, f.Close())
 	}
 	return err
 }
@@ -90,7 +92,8 @@ func (l *dirLock) Close() (err error) {
 // inUse converts the error for a contended lock on path into ErrLocked.
 func inUse(dir layout, path string, err error) error {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return fmt.Errorf("%w: %s%s; stop that process, or use another directory", ErrLocked, path, lockHolder(dir.lock()))
+		return fmt.Errorf("%w: %s%s; stop that process, or use another directory",
+			ErrLocked, path, lockHolder(dir.lock()))
 	}
 	return err
 }
@@ -104,6 +107,7 @@ func writePID(f *os.File) error {
 	if err := f.Truncate(0); err != nil {
 		return err
 	}
+
 	_, err := f.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
 	if errors.Is(err, syscall.ENOSPC) {
 		return nil
@@ -114,11 +118,12 @@ func writePID(f *os.File) error {
 // lockHolder returns " (process N)" for the holder of the lock file at path, or "" if it is unknown.
 // Read-only openers do not write their PID, so the file may name a server that has exited.
 func lockHolder(path string) string {
-	b, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return ""
 	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
+
+	pid, err := strconv.Atoi(strings.TrimSpace(string(data)))
 	if err != nil || pid <= 0 || !processExists(pid) {
 		return ""
 	}

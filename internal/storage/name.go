@@ -72,6 +72,7 @@ func (s *Store) SetCluster(id string) error {
 	if !validID(id) {
 		return fmt.Errorf("invalid cluster ID %q: want 32 lower-case hexadecimal digits", id)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if id == s.id.cluster {
@@ -80,6 +81,7 @@ func (s *Store) SetCluster(id string) error {
 	if err := s.requireEmpty(); err != nil {
 		return fmt.Errorf("join cluster %s: %w", id, err)
 	}
+
 	changed := s.id
 	changed.cluster = id
 	if err := s.rewriteFormat(changed); err != nil {
@@ -113,9 +115,10 @@ func (s *Store) rewriteFormat(id identity) error {
 	if s.dir == "" {
 		return s.g.err()
 	}
-	n, err := s.g.begin("write the format file")
+
+	handle, err := s.g.begin("write the format file")
 	if err != nil {
 		return err
 	}
-	return s.g.end(n, writeFileAtomic(s.g, s.dir.format(), id.encode()))
+	return s.g.end(handle, writeFileAtomic(s.g, s.dir.format(), id.encode()))
 }

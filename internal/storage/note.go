@@ -19,48 +19,50 @@ const (
 
 // readNotes loads the notes in the directory.
 func (s *Store) readNotes() error {
-	for _, n := range []Note{Provisional, Conflict} {
-		text, err := os.ReadFile(s.NotePath(n))
+	for _, note := range []Note{Provisional, Conflict} {
+		text, err := os.ReadFile(s.NotePath(note))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		s.notes.Store(n, strings.TrimSpace(string(text)))
+		s.notes.Store(note, strings.TrimSpace(string(text)))
 	}
 	return nil
 }
 
 // Note returns the text of a note, and whether it exists. It does not block.
-func (s *Store) Note(n Note) (text string, ok bool) {
-	v, ok := s.notes.Load(n)
-	text, _ = v.(string)
+func (s *Store) Note(note Note) (text string, ok bool) {
+	value, ok := s.notes.Load(note)
+	text, _ = value.(string)
 	return text, ok
 }
 
 // NotePath returns the path of a note's file, or "" if the Store has no directory.
-func (s *Store) NotePath(n Note) string {
+func (s *Store) NotePath(note Note) string {
 	if s.dir == "" {
 		return ""
 	}
-	return s.dir.path(string(n))
+	return s.dir.path(string(note))
 }
 
 // SetNote durably creates or replaces a note.
-func (s *Store) SetNote(n Note, text string) error {
-	s.notes.Store(n, text)
+func (s *Store) SetNote(note Note, text string) error {
+	s.notes.Store(note, text)
 	if s.dir == "" || s.g.place.lost() != "" {
 		return nil
 	}
-	return s.g.sequence("write "+s.NotePath(n), func() error { return writeFileAtomic(s.g, s.NotePath(n), []byte(text+"\n")) })
+	return s.g.sequence("write "+s.NotePath(note), func() error {
+		return writeFileAtomic(s.g, s.NotePath(note), []byte(text+"\n"))
+	})
 }
 
 // RemoveNote durably removes a note, if it exists.
-func (s *Store) RemoveNote(n Note) error {
-	_, existed := s.notes.LoadAndDelete(n)
+func (s *Store) RemoveNote(note Note) error {
+	_, existed := s.notes.LoadAndDelete(note)
 	if !existed || s.dir == "" || s.g.place.lost() != "" {
 		return nil
 	}
-	return s.g.sequence("remove "+s.NotePath(n), func() error { return removeDurably(s.g, s.NotePath(n)) })
+	return s.g.sequence("remove "+s.NotePath(note), func() error { return removeDurably(s.g, s.NotePath(note)) })
 }

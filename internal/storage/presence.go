@@ -27,7 +27,8 @@ func (s *Store) checkPresence() {
 	path := s.findLost()
 	switch was := s.LostPath(); {
 	case path != "" && was == "":
-		s.o.Logger.Error("the data directory or a file in it was removed; move it back, or take a backup before the server stops", "path", path)
+		s.o.Logger.Error("the data directory or a file in it was removed; move it back, or take a backup before the server stops",
+			"path", path)
 	case path == "" && was != "":
 		s.o.Logger.Info("the data directory is complete again", "dir", string(s.dir))
 	}
@@ -41,14 +42,17 @@ func (s *Store) findLost() string {
 	if isMissing(s.dir.format()) {
 		return s.dir.format()
 	}
+
 	// Files are retired only after they have left these lists, so each loss is checked twice.
 	for _, seg := range s.wal.current() {
 		if path := s.wal.path(seg); isReplaced(path, seg.file) && s.wal.current().has(seg.ID) {
 			return path
 		}
 	}
+
 	if id := s.snapshotDir.newestID(); id != "" {
-		if path := filepath.Join(s.dir.snapshots(), id); isMissing(filepath.Join(path, stateFile)) && s.snapshotDir.newestID() == id {
+		if path := filepath.Join(s.dir.snapshots(), id); isMissing(filepath.Join(path, stateFile)) &&
+			s.snapshotDir.newestID() == id {
 			return path
 		}
 	}

@@ -8,12 +8,17 @@ import (
 
 // openWAL opens a log that verifyLog has accepted, and completes whatever a crash interrupted. When
 // it returns, every entry that the log shows is durable. The caller must have synced the directory.
-func openWAL(found *verifiedLog, meta *metaFile, pool *pool, o Options, g *guard) (*wal, error) {
+func openWAL(found *verifiedLog, meta *metaFile, pool *pool, opts Options, g *guard) (*wal, error) {
 	w := &wal{
-		dir: found.dir, segmentSize: o.SegmentSize, meta: meta, pool: pool, g: g,
-		nextID: meta.segments().NextSegmentID, segments: found.segments,
+		dir:         found.dir,
+		segmentSize: opts.SegmentSize,
+		meta:        meta,
+		pool:        pool,
+		g:           g,
+		nextID:      meta.segments().NextSegmentID,
+		segments:    found.segments,
 	}
-	if err := w.recover(found, o.Logger); err != nil {
+	if err := w.recover(found, opts.Logger); err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
 	return w, nil
@@ -26,19 +31,21 @@ func (w *wal) recover(found *verifiedLog, logger *slog.Logger) error {
 	if err := w.pool.recycle(w.g, w.dir, found.unlisted); err != nil {
 		return err
 	}
+
 	if len(w.segments) == 0 {
 		return w.setSegments(segmentChain{w.newSegment(1)})
 	}
 	for i := range w.segments {
-		s := &w.segments[i]
-		if !s.sealed() && found.tail.noFile {
-			return w.createFile(s)
+		seg := &w.segments[i]
+		if !seg.sealed() && found.tail.noFile {
+			return w.createFile(seg)
 		}
 		var err error
-		if s.file, err = os.OpenFile(w.path(*s), os.O_RDWR, fileMode); err != nil {
+		if seg.file, err = os.OpenFile(w.path(*seg), os.O_RDWR, fileMode); err != nil {
 			return err
 		}
 	}
+
 	if err := w.repairTail(found.tail, logger); err != nil {
 		return err
 	}
@@ -48,30 +55,35 @@ func (w *wal) recover(found *verifiedLog, logger *slog.Logger) error {
 			return err
 		}
 	}
+
+	// A crash may have come between writing the index frame and sealing the segment.
 	return w.rotateIfFull()
 }
 
 // repairTail makes the last segment durable as the log shows it: valid batches followed by zeros.
 func (w *wal) repairTail(found tailState, logger *slog.Logger) error {
-	s := w.segments.tail()
+	seg := w.segments.tail()
 	if found.lostZeros > 0 {
-		size := allocatedSize(int64(s.SizeLimit))
-		if err := allocate(w.g, s.file, size-found.lostZeros, size); err != nil {
+		size := allocatedSize(int64(seg.SizeLimit))
+		if err := allocate(w.g, seg.file, size-found.lostZeros, size); err != nil {
 			return err
 		}
-		logger.Warn("last WAL segment was truncated; restored its preallocated space, no entries lost", "file", s.file.Name(), "bytes", found.lostZeros)
+		logger.Warn("last WAL segment was truncated; restored its preallocated space, no entries lost",
+			"file", seg.file.Name(), "bytes", found.lostZeros)
 	}
+
 	// The last batch may exist only in the page cache. It is written again and not just synced,
 	// because Linux marks pages as clean even if their sync has failed. A torn batch is overwritten
 	// with zeros, so that the next start does not find its remains behind newer batches.
 	tail := append(found.lastBatch, make([]byte, found.torn)...)
-	if err := overwrite(w.g, "write "+s.file.Name(), s.file, tail, int64(s.end-len(found.lastBatch))); err != nil {
+	if err := overwrite(w.g, "write "+seg.file.Name(), seg.file, tail, int64(seg.end-len(found.lastBatch))); err != nil {
 		return err
 	}
+
 	if found.torn > 0 && !found.unused {
 		_, last := w.segments.bounds()
 		logger.Warn("dropped a torn batch from the end of the WAL; that is normal after a crash, but a disk that has lost synced writes looks the same",
-			"file", s.file.Name(), "bytes", found.torn, "entries_seen", found.tornEntries, "last_index", last)
+			"file", seg.file.Name(), "bytes", found.torn, "entries_seen", found.tornEntries, "last_index", last)
 	}
 	return nil
 }

@@ -36,10 +36,15 @@ type spaceMonitor struct {
 	refillFailed bool       // the last refill failed, which has been logged
 }
 
-func newSpaceMonitor(o Options, p *pool, full *atomic.Bool) *spaceMonitor {
+func newSpaceMonitor(opts Options, spares *pool, full *atomic.Bool) *spaceMonitor {
 	return &spaceMonitor{
-		dir: o.Dir, minFree: o.MinFree, segment: allocatedSize(p.size), pool: p,
-		logger: o.Logger, full: full, wake: make(chan struct{}, 1),
+		dir:     opts.Dir,
+		minFree: opts.MinFree,
+		segment: allocatedSize(spares.size),
+		pool:    spares,
+		logger:  opts.Logger,
+		full:    full,
+		wake:    make(chan struct{}, 1),
 	}
 }
 
@@ -60,6 +65,7 @@ func (s *spaceMonitor) wrote() {
 func (s *spaceMonitor) check(g *guard) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	free, ok := s.free()
 	if ok && free < s.plenty() {
 		dropped := s.pool.dropUsed()
@@ -70,6 +76,7 @@ func (s *spaceMonitor) check(g *guard) error {
 	if !ok {
 		return nil
 	}
+
 	for s.pool.missing() > 0 && s.mayRefill(free) {
 		if err := s.refill(g); err != nil {
 			return err
@@ -79,6 +86,7 @@ func (s *spaceMonitor) check(g *guard) error {
 			return nil
 		}
 	}
+
 	s.updateFull(free)
 	return nil
 }
@@ -128,8 +136,10 @@ func (s *spaceMonitor) setFull(full bool, free int64) {
 	if wasFull == full {
 		return
 	}
+
 	if full {
-		s.logger.Error("disk is nearly full; rejecting requests that need more space", "dir", s.dir, "free", free, "needed", s.minFree)
+		s.logger.Error("disk is nearly full; rejecting requests that need more space",
+			"dir", s.dir, "free", free, "needed", s.minFree)
 		return
 	}
 	s.logger.Info("disk space is available again", "dir", s.dir, "free", free)

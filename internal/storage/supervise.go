@@ -6,34 +6,37 @@ import (
 )
 
 // supervise runs open under a watchdog and logs its progress if it is slow. If one write or sync
-// exceeds o.HangTimeout, supervise returns an error that wraps ErrHung, and closes the Store if
+// exceeds opts.HangTimeout, supervise returns an error that wraps ErrHung, and closes the Store if
 // open returns one later.
-func supervise(o Options, g *guard, open func() (*Store, error)) (*Store, error) {
+func supervise(opts Options, g *guard, open func() (*Store, error)) (*Store, error) {
 	if err := checkPlatform(); err != nil {
 		return nil, err
 	}
+
 	type result struct {
 		s   *Store
 		err error
 	}
 	opened := make(chan result, 1)
 	go func() {
-		s, err := open()
-		opened <- result{s, err}
+		store, err := open()
+		opened <- result{store, err}
 	}()
-	watchdog := g.watchdog(o.HangTimeout)
-	t := time.NewTicker(min(watchdog.interval(), slowStartAfter/4))
-	defer t.Stop()
-	report := newStartReport(o.Logger)
+
+	watchdog := g.watchdog(opts.HangTimeout)
+	ticker := time.NewTicker(min(watchdog.interval(), slowStartAfter/4))
+	defer ticker.Stop()
+	report := newStartReport(opts.Logger)
+
 	for {
 		select {
-		case r := <-opened:
-			return r.s, r.err
-		case <-t.C:
+		case res := <-opened:
+			return res.s, res.err
+		case <-ticker.C:
 			if err := watchdog.check(); err != nil {
 				go func() {
-					if r := <-opened; r.s != nil {
-						_ = r.s.Close()
+					if res := <-opened; res.s != nil {
+						_ = res.s.Close()
 					}
 				}()
 				return nil, err
@@ -50,9 +53,9 @@ type startReport struct {
 	next   time.Time
 }
 
-func newStartReport(l *slog.Logger) *startReport {
+func newStartReport(logger *slog.Logger) *startReport {
 	now := time.Now()
-	return &startReport{logger: l, began: now, next: now.Add(slowStartAfter)}
+	return &startReport{logger: logger, began: now, next: now.Add(slowStartAfter)}
 }
 
 // logIfDue logs the current operation if a report is due.
@@ -62,6 +65,7 @@ func (r *startReport) logIfDue(g *guard) {
 		return
 	}
 	r.next = now.Add(startReportEvery)
+
 	op, age := g.oldest(now)
 	if op == "" {
 		op, age = "verify existing data", now.Sub(r.began)

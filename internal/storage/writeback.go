@@ -41,6 +41,7 @@ func (w *writebackFile) Write(p []byte) (n int, err error) {
 		return err
 	})
 	w.size += int64(n)
+
 	for w.size-w.submitted >= writebackStep {
 		w.flush(w.submitted, false)
 		w.submitted += writebackStep
@@ -64,13 +65,14 @@ func (w *writebackFile) flush(off int64, wait bool) {
 // truncate discards the old contents that follow the last byte written. It frees them in small
 // steps, so that no single system call takes long.
 func (w *writebackFile) truncate() error {
-	st, err := w.f.Stat()
+	info, err := w.f.Stat()
 	if err != nil {
 		return err
 	}
-	for at := st.Size(); at > w.size; {
-		at = max(w.size, at-writebackStep)
-		if err := w.g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(at) }); err != nil {
+
+	for size := info.Size(); size > w.size; {
+		size = max(w.size, size-writebackStep)
+		if err := w.g.step("truncate "+w.f.Name(), func() error { return w.f.Truncate(size) }); err != nil {
 			return err
 		}
 		time.Sleep(time.Millisecond) // makes a stall of the WAL's syncs less likely, but does not prevent it
