@@ -37,45 +37,47 @@ const (
 
 var errMalformedEntries = errors.New("malformed AppendEntries message")
 
-func appendBytes(b, field []byte) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
+func appendBytes(buf, field []byte) []byte {
+	return append(binary.AppendUvarint(buf, uint64(len(field))), field...)
 }
 
-func appendNumbers(b []byte, numbers ...uint64) []byte {
+func appendNumbers(buf []byte, numbers ...uint64) []byte {
 	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
+		buf = binary.AppendUvarint(buf, n)
 	}
-	return b
+	return buf
 }
 
-func appendRequest(b []byte, r *raft.AppendEntriesRequest) []byte {
-	b = appendNumbers(b, uint64(r.ProtocolVersion))
-	b = appendBytes(appendBytes(b, r.ID), r.Addr)
-	b = appendNumbers(b, r.Term, r.PrevLogEntry, r.PrevLogTerm, r.LeaderCommitIndex, uint64(len(r.Entries)))
-	for _, e := range r.Entries {
-		at := int64(0)
-		if !e.AppendedAt.IsZero() {
-			at = e.AppendedAt.UnixNano()
+func appendRequest(buf []byte, req *raft.AppendEntriesRequest) []byte {
+	buf = appendNumbers(buf, uint64(req.ProtocolVersion))
+	buf = appendBytes(appendBytes(buf, req.ID), req.Addr)
+	buf = appendNumbers(buf, req.Term, req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex, uint64(len(req.Entries)))
+
+	for _, entry := range req.Entries {
+		appendedAt := int64(0)
+		if !entry.AppendedAt.IsZero() {
+			appendedAt = entry.AppendedAt.UnixNano()
 		}
-		b = appendNumbers(b, e.Index, e.Term, uint64(e.Type), uint64(at))
-		b = appendBytes(appendBytes(b, e.Data), e.Extensions)
+		buf = appendNumbers(buf, entry.Index, entry.Term, uint64(entry.Type), uint64(appendedAt))
+		buf = appendBytes(appendBytes(buf, entry.Data), entry.Extensions)
 	}
-	return b
+	return buf
 }
 
-func appendResponse(b []byte, r *raft.AppendEntriesResponse, failure error) []byte {
+func appendResponse(buf []byte, resp *raft.AppendEntriesResponse, failure error) []byte {
 	flags, message := uint64(0), ""
-	if r.Success {
+	if resp.Success {
 		flags |= flagSuccess
 	}
-	if r.NoRetryBackoff {
+	if resp.NoRetryBackoff {
 		flags |= flagNoBackoff
 	}
 	if failure != nil {
 		message = failure.Error()
 	}
-	b = appendNumbers(b, uint64(r.ProtocolVersion), r.Term, r.LastLog, flags)
-	return appendBytes(b, []byte(message[:min(len(message), maxLabelLen)]))
+
+	buf = appendNumbers(buf, uint64(resp.ProtocolVersion), resp.Term, resp.LastLog, flags)
+	return appendBytes(buf, []byte(message[:min(len(message), maxLabelLen)]))
 }
 
 // decoder reads the wire format. After the first error it returns zero values.
@@ -100,9 +102,10 @@ func (r *decoder) field(maxLen uint64) []byte {
 	if r.err != nil || n == 0 {
 		return nil
 	}
-	b := make([]byte, n)
-	_, r.err = io.ReadFull(r.in, b)
-	return b
+
+	buf := make([]byte, n)
+	_, r.err = io.ReadFull(r.in, buf)
+	return buf
 }
 
 func (r *decoder) request() (*raft.AppendEntriesRequest, error) {
@@ -110,6 +113,7 @@ func (r *decoder) request() (*raft.AppendEntriesRequest, error) {
 	req.ProtocolVersion = raft.ProtocolVersion(r.number())
 	req.ID, req.Addr = r.field(maxLabelLen), r.field(maxLabelLen)
 	req.Term, req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = r.number(), r.number(), r.number(), r.number()
+
 	n := r.number()
 	if r.err == nil && n > maxEntries {
 		r.err = fmt.Errorf("%w: %d entries, limit is %d", errMalformedEntries, n, maxEntries)
@@ -117,6 +121,7 @@ func (r *decoder) request() (*raft.AppendEntriesRequest, error) {
 	if r.err != nil || n == 0 {
 		return req, r.err
 	}
+
 	logs := make([]raft.Log, n)
 	req.Entries = make([]*raft.Log, n)
 	for i := range logs {
@@ -126,12 +131,12 @@ func (r *decoder) request() (*raft.AppendEntriesRequest, error) {
 	return req, r.err
 }
 
-func (r *decoder) entry(e *raft.Log) {
-	e.Index, e.Term, e.Type = r.number(), r.number(), raft.LogType(r.number())
-	if at := r.number(); at != 0 {
-		e.AppendedAt = time.Unix(0, int64(at))
+func (r *decoder) entry(entry *raft.Log) {
+	entry.Index, entry.Term, entry.Type = r.number(), r.number(), raft.LogType(r.number())
+	if appendedAt := r.number(); appendedAt != 0 {
+		entry.AppendedAt = time.Unix(0, int64(appendedAt))
 	}
-	e.Data, e.Extensions = r.field(maxDataLen), r.field(maxDataLen)
+	entry.Data, entry.Extensions = r.field(maxDataLen), r.field(maxDataLen)
 }
 
 // response decodes into resp. It returns the follower's error as a *peer.RemoteError.
@@ -140,6 +145,7 @@ func (r *decoder) response(resp *raft.AppendEntriesResponse) error {
 	resp.Term, resp.LastLog = r.number(), r.number()
 	flags := r.number()
 	resp.Success, resp.NoRetryBackoff = flags&flagSuccess != 0, flags&flagNoBackoff != 0
+
 	failure := r.field(maxLabelLen)
 	if r.err == nil && len(failure) > 0 {
 		return &peer.RemoteError{Text: string(failure)}

@@ -57,6 +57,8 @@ func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) *raft
 	if !ok || follower.term != req.Term || follower.index != req.PrevLogEntry {
 		return req
 	}
+
+	// Subscribe before looking at the log, so that no append in between is missed.
 	appended := g.engine.log.appended.next()
 	if last, err := g.engine.log.LastIndex(); err == nil && last > req.PrevLogEntry {
 		return g.withNewConfiguration(req)
@@ -64,6 +66,7 @@ func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) *raft
 	if g.engine.transfers.Load() > 0 {
 		return req
 	}
+
 	timer := time.NewTimer(idleInterval)
 	defer timer.Stop()
 	select {
@@ -74,6 +77,7 @@ func (g *guard) holdBack(id raft.ServerID, req *raft.AppendEntriesRequest) *raft
 	case <-follower.lost:
 	case <-timer.C:
 	}
+
 	if !g.engine.LeadsIn(req.Term) {
 		return nil // a message from a leader that has stepped down would delay the next election
 	}
@@ -88,6 +92,7 @@ func (g *guard) withNewConfiguration(req *raft.AppendEntriesRequest) *raft.Appen
 	if g.engine.log.GetLog(req.PrevLogEntry+1, &entry) != nil || !isConfiguration(&entry) || entry.Term != req.Term {
 		return nil
 	}
+
 	extended := *req
 	extended.Entries = []*raft.Log{&entry}
 	return &extended

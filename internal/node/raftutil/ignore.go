@@ -35,6 +35,7 @@ func (g *guard) currentlyIgnored() *ignoredLeader {
 	if ignored == nil {
 		return nil
 	}
+
 	r := g.engine.Raft()
 	term := r.CurrentTerm() // read first, because Raft forgets its leader before it raises its term
 	leader, _ := r.LeaderWithID()
@@ -51,6 +52,7 @@ func (g *guard) ignores(request any) bool {
 	if ignored == nil {
 		return false
 	}
+
 	switch req := request.(type) {
 	case *raft.AppendEntriesRequest:
 		return req.Term == ignored.term

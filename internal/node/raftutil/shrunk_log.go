@@ -36,22 +36,29 @@ func (f *followerLogs) acknowledged(id raft.ServerID, term uint64) uint64 {
 
 // checkFollowerLog examines a follower's response to req. acknowledged must have been read before
 // req was sent, because responses can overtake each other.
-func (e *Engine) checkFollowerLog(id raft.ServerID, acknowledged uint64, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	f := &e.followers
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if resp.Term != req.Term || req.Term < f.term {
+func (e *Engine) checkFollowerLog(
+	id raft.ServerID,
+	acknowledged uint64,
+	req *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse,
+) {
+	followers := &e.followers
+	followers.mu.Lock()
+	defer followers.mu.Unlock()
+
+	if resp.Term != req.Term || req.Term < followers.term {
 		return
 	}
-	if req.Term > f.term {
-		f.term, f.last = req.Term, map[raft.ServerID]uint64{}
+	if req.Term > followers.term {
+		followers.term, followers.last = req.Term, map[raft.ServerID]uint64{}
 	}
+
 	switch {
 	case resp.Success && len(req.Entries) > 0:
-		f.last[id] = max(f.last[id], req.Entries[len(req.Entries)-1].Index)
+		followers.last[id] = max(followers.last[id], req.Entries[len(req.Entries)-1].Index)
 	case !resp.Success && resp.LastLog < acknowledged:
-		delete(f.last, id)
-		f.shrunk, f.shrunkAt = id, time.Now()
+		delete(followers.last, id)
+		followers.shrunk, followers.shrunkAt = id, time.Now()
 		e.opts.Logger.Error("a follower has lost log entries that it had acknowledged",
 			"name", NodeName(id), "acknowledged_index", acknowledged, "last_index", resp.LastLog)
 	}
@@ -59,11 +66,11 @@ func (e *Engine) checkFollowerLog(id raft.ServerID, acknowledged uint64, req *ra
 
 // ShrunkFollower returns the name of a node whose log this node has recently seen shrink, or "".
 func (e *Engine) ShrunkFollower() string {
-	f := &e.followers
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if time.Since(f.shrunkAt) > shrunkLogMemory {
+	followers := &e.followers
+	followers.mu.Lock()
+	defer followers.mu.Unlock()
+	if time.Since(followers.shrunkAt) > shrunkLogMemory {
 		return ""
 	}
-	return NodeName(f.shrunk)
+	return NodeName(followers.shrunk)
 }

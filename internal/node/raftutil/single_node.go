@@ -71,6 +71,7 @@ func (e *Engine) SaveSnapshot(state raft.FSMSnapshot, index, term uint64) error 
 	if err := state.Persist(sink); err != nil {
 		return err
 	}
+
 	log, trailing := e.opts.Store.Log(), e.opts.TrailingLogs
 	first, err := log.FirstIndex()
 	if err != nil {
@@ -80,6 +81,7 @@ func (e *Engine) SaveSnapshot(state raft.FSMSnapshot, index, term uint64) error 
 	if err != nil || last <= trailing {
 		return err
 	}
+
 	upTo := min(index, last-trailing) // keep the trailing entries, and those that the snapshot lacks
 	if upTo < first {
 		return nil
