@@ -19,13 +19,22 @@ type Origin struct {
 	ServerVersion string
 }
 
-// backupHeader describes t, whose last entry is at index.
-func backupHeader(t *locktable.Table, index uint64, o Origin) backup.Header {
-	s := t.Stats()
+// backupHeader describes table, whose last entry is at index.
+func backupHeader(table *locktable.Table, index uint64, origin Origin) backup.Header {
+	stats := table.Stats()
 	return backup.Header{
-		ClusterID: o.ClusterID, Node: o.Node, Server: o.ServerVersion, Made: backup.MadeAt(time.Now()),
-		Index: max(1, index), Time: int64(t.Now()), Epoch: locktable.EpochOf(s.LastToken), LastToken: s.LastToken,
-		Locks: s.Locks, Holds: s.Holders, Waiters: s.Waiters, Sessions: s.Sessions,
+		ClusterID: origin.ClusterID,
+		Node:      origin.Node,
+		Server:    origin.ServerVersion,
+		Made:      backup.MadeAt(time.Now()),
+		Index:     max(1, index),
+		Time:      int64(table.Now()),
+		Epoch:     locktable.EpochOf(stats.LastToken),
+		LastToken: stats.LastToken,
+		Locks:     stats.Locks,
+		Holds:     stats.Holders,
+		Waiters:   stats.Waiters,
+		Sessions:  stats.Sessions,
 	}
 }
 
@@ -34,21 +43,23 @@ func backupHeader(t *locktable.Table, index uint64, o Origin) backup.Header {
 // The backup is produced as it is read, so a slow reader blocks nothing. The caller must close it,
 // because until then the table keeps the old version of everything that changes. Only one backup
 // can be open at a time; a second one fails with ErrOverloaded.
-func (f *FSM) Backup(o Origin) (io.ReadCloser, error) {
+func (f *FSM) Backup(origin Origin) (io.ReadCloser, error) {
 	if f.backingUp.Swap(true) {
 		return nil, fmt.Errorf("%w: another backup is in progress", nodeerr.ErrOverloaded)
 	}
-	b := &backupReader{}
+
+	reader := &backupReader{}
 	var header backup.Header
-	f.View(func(t *locktable.Table) {
-		b.snapshot, header = f.openSnapshot(), backupHeader(t, f.index, o)
-		b.snapshot.resumeChecksums = f.pauseChecksums()
+	f.View(func(table *locktable.Table) {
+		reader.snapshot, header = f.openSnapshot(), backupHeader(table, f.index, origin)
+		reader.snapshot.resumeChecksums = f.pauseChecksums()
 	})
+
 	var err error
-	if b.out, err = backup.NewWriter(&b.buf, header); err != nil {
-		return nil, errors.Join(err, b.Close())
+	if reader.out, err = backup.NewWriter(&reader.buf, header); err != nil {
+		return nil, errors.Join(err, reader.Close())
 	}
-	return b, nil
+	return reader, nil
 }
 
 // backupReader is not safe for concurrent use.

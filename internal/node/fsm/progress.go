@@ -25,18 +25,20 @@ func (f *FSM) AwaitApplied(ctx context.Context, index uint64) error {
 	if f.AppliedIndex() >= index {
 		return nil
 	}
-	p, reached := &f.progress, make(chan struct{})
-	p.mu.Lock()
-	if p.waiting == nil {
-		p.waiting = make(map[chan struct{}]uint64)
+
+	progress, reached := &f.progress, make(chan struct{})
+	progress.mu.Lock()
+	if progress.waiting == nil {
+		progress.waiting = make(map[chan struct{}]uint64)
 	}
-	p.waiting[reached] = index
-	p.mu.Unlock()
+	progress.waiting[reached] = index
+	progress.mu.Unlock()
 	defer func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.waiting, reached)
+		progress.mu.Lock()
+		defer progress.mu.Unlock()
+		delete(progress.waiting, reached)
 	}()
+
 	if f.AppliedIndex() >= index { // it may have been applied before the channel was registered
 		return nil
 	}
@@ -52,6 +54,7 @@ func (f *FSM) AwaitApplied(ctx context.Context, index uint64) error {
 func (f *FSM) advance(index uint64) {
 	f.applied.Store(index)
 	f.appliedAt.Store(int64(time.Since(f.created)))
+
 	f.progress.mu.Lock()
 	defer f.progress.mu.Unlock()
 	for reached, awaited := range f.progress.waiting {
