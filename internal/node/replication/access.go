@@ -34,13 +34,15 @@ const accessTimeout = time.Second
 // leader enforces the change.
 func (r *Replicator) SyncAccessTokens(ctx context.Context) {
 	var version uint64
-	err := r.Read(ctx, func(t *locktable.Table, _ locktable.Time) { version = t.AccessTokens().Seen() })
+	err := r.Read(ctx, func(table *locktable.Table, _ locktable.Time) { version = table.AccessTokens().Seen() })
 	if err != nil || r.cluster.IsSingleServer() {
 		return
 	}
+
 	index := r.fsm.AppliedIndex()
 	r.broadcastAccess(ctx, version, index)
 	r.awaitAccess(ctx, index)
+
 	// Enforcing the version any earlier would reject requests that were in flight during the
 	// change.
 	r.confirmedAccess.raise(version)
@@ -51,12 +53,14 @@ func (r *Replicator) SyncAccessTokens(ctx context.Context) {
 func (r *Replicator) broadcastAccess(ctx context.Context, version, index uint64) {
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
+
 	msg := &command.Message{Topic: AccessTopic, Body: binary.AppendUvarint(binary.AppendUvarint(nil, version), index)}
 	var calls sync.WaitGroup
-	for _, s := range r.engine.Servers() {
-		if s.ID != r.cluster.ID() {
+	for _, server := range r.engine.Servers() {
+		if server.ID != r.cluster.ID() {
 			calls.Go(func() {
-				_, _ = r.cluster.Call(ctx, string(s.Address), &command.PeerRequest{Op: &command.PeerRequest_Message{Message: msg}})
+				_, _ = r.cluster.Call(ctx, string(server.Address),
+					&command.PeerRequest{Op: &command.PeerRequest_Message{Message: msg}})
 			})
 		}
 	}
@@ -73,11 +77,13 @@ func (r *Replicator) HandleAccessChange(message []byte) bool {
 	if n <= 0 {
 		return false
 	}
+
 	if index == 0 {
 		// This matters only on the leader, which has applied the change.
 		r.confirmedAccess.raise(min(version, r.fsm.AccessTokens().Seen()))
 		return true
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), accessTimeout)
 	defer cancel()
 	return r.awaitAccess(ctx, index)

@@ -66,6 +66,7 @@ func (s *stallDetector) hasBatchInFlight() bool {
 func (s *stallDetector) check() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	// Time in the queue counts too. Otherwise a series of batches that each fail just in time would
 	// keep later requests waiting forever.
 	oldest, now := cmp.Or(s.oldest, s.queue.oldest()), s.queue.now()
@@ -73,6 +74,7 @@ func (s *stallDetector) check() {
 		s.runningSince = now
 	}
 	s.lastCheck = now
+
 	stalled := oldest != 0 && now-max(oldest, s.runningSince) > cluster.RequestTimeout
 	s.stalled.Store(stalled)
 	if stalled {
