@@ -25,10 +25,11 @@ func (m *Manager) awaitAdoption(ctx context.Context) error {
 		"name", m.opts.Store.Name(), "address", string(m.cluster.Address()))
 	m.awaitingAdd.Store(true)
 	defer m.awaitingAdd.Store(false)
+
 	select {
-	case a := <-m.adoptions:
-		err := m.opts.Store.SetCluster(a.clusterID)
-		a.stored <- err
+	case offer := <-m.adoptions:
+		err := m.opts.Store.SetCluster(offer.clusterID)
+		offer.stored <- err
 		return err
 	case <-ctx.Done():
 		return fmt.Errorf("no cluster has added this node: %w", ctx.Err())
@@ -47,20 +48,22 @@ func (m *Manager) HandleAdopt(ctx context.Context, from cluster.Peer, req *comma
 	case from.ClusterID == "" || from.ClusterID != req.GetClusterId():
 		return nodeerr.Refusef("only a member of a cluster can add a node to it")
 	}
-	a := adoption{clusterID: req.GetClusterId(), stored: make(chan error, 1)}
+
+	offer := adoption{clusterID: req.GetClusterId(), stored: make(chan error, 1)}
 	select {
-	case m.adoptions <- a:
+	case m.adoptions <- offer:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := <-a.stored; err != nil {
+	if err := <-offer.stored; err != nil {
 		return nodeerr.Refusef("%v", err)
 	}
 	return nil
 }
 
 func notWaiting(name string) error {
-	return nodeerr.Refusef("node %s is not waiting to be added; start it with an empty data directory and --join wait", name)
+	return nodeerr.Refusef("node %s is not waiting to be added; start it with an empty data directory and --join wait",
+		name)
 }
 
 // add adds the node that waits at addr. It is called on the leader. If it returns nil, the node is
@@ -69,24 +72,28 @@ func (m *Manager) add(name, addr string) error {
 	if err := storage.CheckName(name); err != nil {
 		return nodeerr.Refusef("%v", err)
 	}
+
 	resp, err := m.cluster.CallOutsider(addr, cluster.HelloRequest())
 	if err != nil {
-		return nodeerr.Refusef("no node responds at %s (%v); start it with --name %s and --join wait, then add it", addr, err, name)
+		return nodeerr.Refusef("no node responds at %s (%v); start it with --name %s and --join wait, then add it",
+			addr, err, name)
 	}
-	g := resp.GetHello()
+	status := resp.GetHello()
 	switch {
-	case g.GetName() != name:
-		return wrongNode(addr, g, name)
-	case !g.GetWaiting() && m.cluster.HasMember(serverID(g)):
+	case status.GetName() != name:
+		return wrongNode(addr, status, name)
+	case !status.GetWaiting() && m.cluster.HasMember(serverID(status)):
 		return nil // already added
-	case !g.GetWaiting():
+	case !status.GetWaiting():
 		return notWaiting(name)
 	}
-	member := &command.Member{Name: name, Instance: g.GetInstance(), Address: addr}
-	if err := m.addMember(member, g.GetLogVersion()); err != nil {
+
+	member := &command.Member{Name: name, Instance: status.GetInstance(), Address: addr}
+	if err := m.addMember(member, status.GetLogVersion()); err != nil {
 		return err
 	}
 	m.logger.Info("node added to the cluster", "name", name, "address", addr)
+
 	if err := m.adopt(member); err != nil {
 		m.logger.Warn("could not notify the added node; retrying", "name", name, "error", err)
 	}
@@ -96,6 +103,7 @@ func (m *Manager) add(name, addr string) error {
 // adopt sends the cluster ID to a node that has been added.
 func (m *Manager) adopt(member *command.Member) error {
 	req := &command.Adopt{ClusterId: m.opts.Store.ClusterID(), Name: member.GetName(), Instance: member.GetInstance()}
-	_, err := m.cluster.CallOutsider(member.GetAddress(), &command.PeerRequest{Op: &command.PeerRequest_Adopt{Adopt: req}})
+	_, err := m.cluster.CallOutsider(member.GetAddress(),
+		&command.PeerRequest{Op: &command.PeerRequest_Adopt{Adopt: req}})
 	return err
 }

@@ -29,6 +29,7 @@ func (m *Manager) Enter(ctx context.Context) (*raftutil.Configuration, error) {
 	if caller, ok := m.opts.Store.Note(storage.Conflict); ok && m.cluster.IsSingleServer() {
 		return nil, m.conflictError(caller, false)
 	}
+
 	config, err := m.enter(ctx)
 	if err != nil {
 		return nil, err
@@ -38,19 +39,20 @@ func (m *Manager) Enter(ctx context.Context) (*raftutil.Configuration, error) {
 		m.guard.alone.Store(err == nil && len(config.Servers) == 1)
 		return config, err
 	}
+
 	// An earlier start with other flags may have left these notes.
 	return config, errors.Join(m.opts.Store.RemoveNote(storage.Conflict), m.opts.Store.RemoveNote(storage.Provisional))
 }
 
 func (m *Manager) enter(ctx context.Context) (*raftutil.Configuration, error) {
-	switch c := m.opts.Config; {
-	case c == nil:
-	case c.Join != "":
-		return nil, m.join(ctx, c.Join)
-	case c.Await:
+	switch cfg := m.opts.Config; {
+	case cfg == nil:
+	case cfg.Join != "":
+		return nil, m.join(ctx, cfg.Join)
+	case cfg.Await:
 		return nil, m.awaitAdoption(ctx)
-	case len(c.Members) > 0:
-		return m.bootstrap(ctx, c.Members)
+	case len(cfg.Members) > 0:
+		return m.bootstrap(ctx, cfg.Members)
 	}
 	return &raftutil.Configuration{Servers: []raftutil.Server{{ID: m.cluster.ID(), Address: m.cluster.Address()}}}, nil
 }
@@ -67,6 +69,7 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 		return nil, fmt.Errorf("node %s is not among the members of the new cluster (%s); check --name and --cluster",
 			self, strings.Join(names, ", "))
 	}
+
 	logTicker := time.NewTicker(bootstrapLogInterval)
 	defer logTicker.Stop()
 	for {
@@ -74,29 +77,35 @@ func (m *Manager) bootstrap(ctx context.Context, addrs map[string]string) (*raft
 		var missing, causes []string
 		var clusterID string
 		for _, name := range names {
-			g, err := m.probeFounder(ctx, name, addrs[name])
+			status, err := m.probeFounder(ctx, name, addrs[name])
 			switch {
 			case err != nil:
 				missing, causes = append(missing, name), append(causes, name+": "+causeOf(err).Error())
-			case g.GetName() != name:
-				return nil, wrongNode(addrs[name], g, name)
-			case g.GetMember() && !m.listsSelf(g):
-				return nil, notAFounder(self, addrs[name], g)
-			case g.GetMember():
-				clusterID = g.GetClusterId()
+			case status.GetName() != name:
+				return nil, wrongNode(addrs[name], status, name)
+			case status.GetMember() && !m.listsSelf(status):
+				return nil, notAFounder(self, addrs[name], status)
+			case status.GetMember():
+				clusterID = status.GetClusterId()
 			default:
-				config.Servers = append(config.Servers, raftutil.Server{ID: serverID(g), Address: raftutil.Address(addrs[name])})
+				config.Servers = append(config.Servers, raftutil.Server{
+					ID:      serverID(status),
+					Address: raftutil.Address(addrs[name]),
+				})
 			}
 		}
+
 		if clusterID != "" {
 			return nil, m.opts.Store.SetCluster(clusterID)
 		}
 		if names[0] == self && len(missing) == 0 {
 			return &config, nil
 		}
+
 		select {
 		case <-logTicker.C:
-			m.logger.Warn("waiting for the other members of the new cluster", "missing", missing, "error", strings.Join(causes, "; "))
+			m.logger.Warn("waiting for the other members of the new cluster",
+				"missing", missing, "error", strings.Join(causes, "; "))
 		case <-ctx.Done():
 			return nil, fmt.Errorf("cluster bootstrap is still waiting for %v: %w", missing, ctx.Err())
 		case <-m.opts.Stop:
@@ -117,13 +126,15 @@ func (m *Manager) probeFounder(ctx context.Context, name, addr string) (*command
 }
 
 // notAFounder explains why the node self, whose data directory is empty, cannot bootstrap the
-// running cluster that the node at addr has described in g.
-func notAFounder(self, addr string, g *command.HelloResponse) error {
-	if slices.ContainsFunc(g.GetMembers(), func(member *command.Member) bool { return member.GetName() == self }) {
+// running cluster that the node at addr has described in status.
+func notAFounder(self, addr string, status *command.HelloResponse) error {
+	if slices.ContainsFunc(status.GetMembers(), func(member *command.Member) bool { return member.GetName() == self }) {
 		return fmt.Errorf("node %s is a member of a running cluster, but has lost its data; pass its original directory with --data-dir or, "+
-			"if that is gone, remove it from the cluster (doubledutch cluster remove %s) and start it with --join %s instead of --cluster", self, self, addr)
+			"if that is gone, remove it from the cluster (doubledutch cluster remove %s) and start it with --join %s instead of --cluster",
+			self, self, addr)
 	}
-	return fmt.Errorf("the cluster is already running, and node %s is not a member; start it with --join %s instead of --cluster", self, addr)
+	return fmt.Errorf("the cluster is already running, and node %s is not a member; start it with --join %s instead of --cluster",
+		self, addr)
 }
 
 // causeOf strips the classification from the error of a call to another node. To a client, every
@@ -143,8 +154,8 @@ func causeOf(err error) error {
 	}
 }
 
-func wrongNode(addr string, g *command.HelloResponse, want string) error {
-	return nodeerr.Refusef("the node at %s is named %s, not %s", addr, g.GetName(), want)
+func wrongNode(addr string, status *command.HelloResponse, want string) error {
+	return nodeerr.Refusef("the node at %s is named %s, not %s", addr, status.GetName(), want)
 }
 
 // join asks a running cluster, through its member at addr, to add this node. It retries until it
@@ -159,8 +170,10 @@ func (m *Manager) join(ctx context.Context, addr string) error {
 		if refused, ok := errors.AsType[*nodeerr.RefusedError](err); ok {
 			return fmt.Errorf("the cluster rejected this node: %w", refused)
 		}
+
 		if time.Since(logged) >= bootstrapLogInterval {
-			m.logger.Warn("could not join the cluster; retrying", "through", addr, "error", causeOf(err), "advice", joinAdvice(err))
+			m.logger.Warn("could not join the cluster; retrying",
+				"through", addr, "error", causeOf(err), "advice", joinAdvice(err))
 			logged = time.Now()
 		}
 		select {
@@ -189,21 +202,25 @@ func joinAdvice(err error) string {
 func (m *Manager) requestJoin(ctx context.Context, addr string) (clusterID string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	g, err := m.cluster.Hello(ctx, addr)
+
+	status, err := m.cluster.Hello(ctx, addr)
 	if err != nil {
 		return "", err
 	}
-	i := slices.IndexFunc(g.GetMembers(), func(member *command.Member) bool { return string(serverID(member)) == g.GetLeader() })
+	i := slices.IndexFunc(status.GetMembers(), func(member *command.Member) bool {
+		return string(serverID(member)) == status.GetLeader()
+	})
 	if i < 0 {
-		return "", fmt.Errorf("node %s has no leader", g.GetName())
+		return "", fmt.Errorf("node %s has no leader", status.GetName())
 	}
+
 	self := m.cluster.Self()
 	join := &command.Join{
 		Member:     &command.Member{Name: self.Name, Instance: self.Instance, Address: string(m.cluster.Address())},
 		LogVersion: m.opts.Schema.Version(),
 	}
-	req := &command.PeerRequest{Term: g.GetTerm(), Op: &command.PeerRequest_Join{Join: join}}
-	resp, err := m.cluster.Call(ctx, g.GetMembers()[i].GetAddress(), req)
+	req := &command.PeerRequest{Term: status.GetTerm(), Op: &command.PeerRequest_Join{Join: join}}
+	resp, err := m.cluster.Call(ctx, status.GetMembers()[i].GetAddress(), req)
 	return resp.GetJoin().GetClusterId(), err
 }
 
@@ -214,6 +231,7 @@ func (m *Manager) HandleJoin(from cluster.Peer, join *command.Join) (clusterID s
 	if err := m.addMember(member, join.GetLogVersion()); err != nil {
 		return "", err
 	}
-	m.logger.Info("node joined the cluster", "name", member.GetName(), "address", member.GetAddress(), "asked_by", from.Name)
+	m.logger.Info("node joined the cluster",
+		"name", member.GetName(), "address", member.GetAddress(), "asked_by", from.Name)
 	return m.opts.Store.ClusterID(), nil
 }

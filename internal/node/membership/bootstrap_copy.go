@@ -27,6 +27,7 @@ func (m *Manager) CheckRecordedAddress() error {
 	if i < 0 {
 		return nil
 	}
+
 	recorded := servers[i].Address
 	// A single server has no peer port, so its log has the server ID in place of an address.
 	if hadNoPeerPort := recorded == raftutil.Address(m.cluster.ID()); hadNoPeerPort || recorded == m.cluster.Address() {
@@ -43,10 +44,12 @@ func (m *Manager) checkNotACopyOf(addr raftutil.Address) error {
 	// unrelated, empty one, a member's connection would make it conclude that it once belonged to this
 	// cluster, so that it refuses to bootstrap (see bootstrap_guard.go).
 	resp, err := m.cluster.CallOutsider(string(addr), cluster.HelloRequest())
-	g := resp.GetHello()
-	if isCopy := err == nil && serverID(g) == m.cluster.ID() && g.GetIncarnation() != m.incarnation; !isCopy {
+	status := resp.GetHello()
+	if isCopy := err == nil && serverID(status) == m.cluster.ID() &&
+		status.GetIncarnation() != m.incarnation; !isCopy {
 		return nil
 	}
+
 	return fmt.Errorf("the data directory is a copy of the directory of node %s, which is running at %s; "+
 		"to add a node, start it with an empty data directory, its own --name and --join %s; "+
 		"to move the node, stop it first and then copy its directory again", m.opts.Store.Name(), addr, addr)

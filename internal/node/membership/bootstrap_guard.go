@@ -88,9 +88,11 @@ func (m *Manager) CheckPeer(other cluster.Peer) error {
 	if !m.guard.alone.Load() || other.ServerID() == m.cluster.ID() {
 		return nil
 	}
+
 	m.guard.lostMember.Store(&other.Name)
 	m.guard.wake()
-	return fmt.Errorf("the data directory of node %s is from before its cluster grew; see the server log of that node", m.opts.Store.Name())
+	return fmt.Errorf("the data directory of node %s is from before its cluster grew; see the server log of that node",
+		m.opts.Store.Name())
 }
 
 // foreignCaller returns the name of a node of another cluster that has called recently, or "".
@@ -106,14 +108,15 @@ func (m *Manager) foreignCaller() string {
 // founders returns the names of the nodes with which this node would bootstrap a cluster if none of
 // them had a log. It returns nil if this node would join a cluster, or wait for another founder.
 func (m *Manager) founders() []string {
-	c, self := m.opts.Config, m.opts.Store.Name()
-	if c == nil || c.Join != "" || c.Await {
+	cfg, self := m.opts.Config, m.opts.Store.Name()
+	if cfg == nil || cfg.Join != "" || cfg.Await {
 		return nil
 	}
-	if len(c.Members) == 0 {
+
+	if len(cfg.Members) == 0 {
 		return []string{self}
 	}
-	if names := slices.Sorted(maps.Keys(c.Members)); names[0] == self {
+	if names := slices.Sorted(maps.Keys(cfg.Members)); names[0] == self {
 		return names
 	}
 	return nil
@@ -129,7 +132,9 @@ func (m *Manager) listenForCluster(ctx context.Context) error {
 	if caller, ok := m.opts.Store.Note(storage.Conflict); ok {
 		return m.conflictError(caller, false)
 	}
-	m.logger.Info("the data directory is empty; waiting for an existing cluster to call before bootstrapping a new one", "for", m.listenTime())
+
+	m.logger.Info("the data directory is empty; waiting for an existing cluster to call before bootstrapping a new one",
+		"for", m.listenTime())
 	m.guard.listening.Store(true)
 	defer m.guard.listening.Store(false)
 	select {
@@ -153,6 +158,7 @@ func (m *Manager) Resume() error {
 	if _, provisional := m.opts.Store.Note(storage.Provisional); !provisional || m.cluster.IsSingleServer() {
 		return nil
 	}
+
 	alone, err := m.engine.HasAlwaysBeenAlone()
 	m.guard.alone.Store(alone)
 	return err
@@ -170,6 +176,7 @@ func (m *Manager) conflictError(note string, bootstrapped bool) error {
 	if path := m.opts.Store.NotePath(storage.Conflict); path != "" {
 		reset = "delete " + path + " and " + reset
 	}
+
 	caller, rolledBack := strings.CutSuffix(note, rolledBackSuffix)
 	if rolledBack {
 		return fmt.Errorf("node %s no longer serves, because its data directory is an old copy: it is from before node %s joined the cluster; "+
@@ -178,9 +185,12 @@ func (m *Manager) conflictError(note string, bootstrapped bool) error {
 			"or, to discard everything since the copy was made, stop all other nodes; then %s",
 			name, caller, caller, name, caller, reset)
 	}
-	problem, prepare, keep := "has an empty data directory and will not bootstrap a second cluster", "", "bootstrap anyway"
+
+	problem, prepare, keep :=
+		"has an empty data directory and will not bootstrap a second cluster", "", "bootstrap anyway"
 	if bootstrapped {
-		problem, prepare, keep = "has bootstrapped a second cluster and no longer serves", ", move this data directory aside,", "keep this node's data"
+		problem, prepare, keep =
+			"has bootstrapped a second cluster and no longer serves", ", move this data directory aside,", "keep this node's data"
 	}
 	return fmt.Errorf("node %s %s: node %s of another cluster has a member at this address; "+
 		"if that member's data directory still exists, mount it or pass it with --data-dir; "+
@@ -195,6 +205,7 @@ func (m *Manager) WatchBootstrap() error {
 	if m.cluster.IsSingleServer() {
 		return nil
 	}
+
 	ticker := time.NewTicker(monitorInterval)
 	defer ticker.Stop()
 	logged := &command.Hazards{}
@@ -202,6 +213,7 @@ func (m *Manager) WatchBootstrap() error {
 		if len(m.votersExcept("")) >= establishedVoters {
 			_ = m.opts.Store.RemoveNote(storage.Provisional) // the store reports its own failures
 		}
+
 		_, provisional := m.opts.Store.Note(storage.Provisional)
 		if caller := m.foreignCaller(); caller != "" && provisional {
 			return m.recordConflict(caller, true)
@@ -209,10 +221,12 @@ func (m *Manager) WatchBootstrap() error {
 		if caller := m.guard.lostMember.Load(); caller != nil {
 			return m.recordConflict(*caller+rolledBackSuffix, true)
 		}
+
 		m.guard.joinIgnored.Store(m.isJoinIgnored())
 		current := m.hazards()
 		m.logNewHazards(logged, current)
 		logged = current
+
 		select {
 		case <-ticker.C:
 		case <-m.guard.called:
@@ -235,12 +249,16 @@ func (m *Manager) isJoinIgnored() bool {
 
 // hazards returns the problems that this node reports about itself.
 func (m *Manager) hazards() *command.Hazards {
-	h := &command.Hazards{ForeignCaller: m.foreignCaller(), LostPath: m.opts.Store.LostPath(), ShrunkFollower: m.engine.ShrunkFollower()}
-	if m.guard.joinIgnored.Load() {
-		h.IgnoredJoin = m.opts.Config.Join
+	hazards := &command.Hazards{
+		ForeignCaller:  m.foreignCaller(),
+		LostPath:       m.opts.Store.LostPath(),
+		ShrunkFollower: m.engine.ShrunkFollower(),
 	}
-	h.MissingFlags = m.missingFlags()
-	return h
+	if m.guard.joinIgnored.Load() {
+		hazards.IgnoredJoin = m.opts.Config.Join
+	}
+	hazards.MissingFlags = m.missingFlags()
+	return hazards
 }
 
 // missingFlags returns the flags that this node needs if the founders could bootstrap a second
@@ -255,9 +273,10 @@ func (m *Manager) missingFlags() string {
 			return "" // a bootstrap would wait for this founder in vain
 		}
 	}
-	for _, s := range m.engine.Servers() {
-		if !slices.Contains(founders, raftutil.NodeName(s.ID)) {
-			return fmt.Sprintf("--join %s --cluster-advertise %s", s.Address, m.cluster.Address())
+
+	for _, server := range m.engine.Servers() {
+		if !slices.Contains(founders, raftutil.NodeName(server.ID)) {
+			return fmt.Sprintf("--join %s --cluster-advertise %s", server.Address, m.cluster.Address())
 		}
 	}
 	return ""
@@ -269,7 +288,8 @@ func (m *Manager) logNewHazards(before, now *command.Hazards) {
 			"flags", now.GetMissingFlags())
 	}
 	if before.GetForeignCaller() == "" && now.GetForeignCaller() != "" {
-		m.logger.Error("another cluster has a member at this node's address; stop the nodes of the obsolete cluster", "caller", now.GetForeignCaller())
+		m.logger.Error("another cluster has a member at this node's address; stop the nodes of the obsolete cluster",
+			"caller", now.GetForeignCaller())
 	}
 	if before.GetIgnoredJoin() == "" && now.GetIgnoredJoin() != "" {
 		m.logger.Error("this node is a cluster of its own and ignores --join", "join", now.GetIgnoredJoin(), "advice",

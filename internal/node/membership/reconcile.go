@@ -22,6 +22,7 @@ func (m *Manager) Reconcile() {
 	if m.cluster.IsSingleServer() {
 		return
 	}
+
 	streaks := make(map[raftutil.ID]int) // consecutive checks in which a non-voter had caught up
 	m.cluster.Every(reconcileInterval, func() {
 		m.checkDisk()
@@ -39,63 +40,66 @@ func (m *Manager) Reconcile() {
 // started as a single server, and any overrides. Raft rejects an address that a member still has.
 func (m *Manager) recordAddresses() {
 	servers := m.engine.ConfiguredServers()
-	for _, s := range servers {
-		actual := m.engine.AddressOf(s)
-		if s.ID == m.cluster.ID() {
+	for _, server := range servers {
+		actual := m.engine.AddressOf(server)
+		if server.ID == m.cluster.ID() {
 			actual = m.cluster.Address()
 		}
 		inUse := slices.ContainsFunc(servers, func(other raftutil.Server) bool { return other.Address == actual })
-		if inUse || s.Suffrage != raftutil.Voter {
+		if inUse || server.Suffrage != raftutil.Voter {
 			continue
 		}
-		if err := m.updateVoter(s, actual); err != nil {
+
+		if err := m.updateVoter(server, actual); err != nil {
 			m.logger.Warn("could not record a node's new address; retrying",
-				"name", raftutil.NodeName(s.ID), "address", actual, "error", err)
+				"name", raftutil.NodeName(server.ID), "address", actual, "error", err)
 		}
 	}
 }
 
 func (m *Manager) promoteCaughtUp(streaks map[raftutil.ID]int) {
-	for _, s := range m.engine.ConfiguredServers() {
-		if s.Suffrage != raftutil.Nonvoter || !m.checkNonVoter(s) {
-			delete(streaks, s.ID)
+	for _, server := range m.engine.ConfiguredServers() {
+		if server.Suffrage != raftutil.Nonvoter || !m.checkNonVoter(server) {
+			delete(streaks, server.ID)
 			continue
 		}
-		if streaks[s.ID]++; streaks[s.ID] < 2 {
+		if streaks[server.ID]++; streaks[server.ID] < 2 {
 			continue
 		}
-		if err := m.updateVoter(s, s.Address); err != nil {
-			m.logger.Warn("could not promote a node to voter; retrying", "name", raftutil.NodeName(s.ID), "error", err)
+
+		if err := m.updateVoter(server, server.Address); err != nil {
+			m.logger.Warn("could not promote a node to voter; retrying",
+				"name", raftutil.NodeName(server.ID), "error", err)
 			continue
 		}
-		m.logger.Info("node promoted to voter", "name", raftutil.NodeName(s.ID))
+		m.logger.Info("node promoted to voter", "name", raftutil.NodeName(server.ID))
 	}
 }
 
 var errMemberChanged = errors.New("the member was changed or removed concurrently")
 
-// updateVoter makes s a voter at addr, provided that s is still in the configuration unchanged.
-// Otherwise a member that an operator has just removed would be added again.
-func (m *Manager) updateVoter(s raftutil.Server, addr raftutil.Address) error {
+// updateVoter makes server a voter at addr, provided that server is still in the configuration
+// unchanged. Otherwise a member that an operator has just removed would be added again.
+func (m *Manager) updateVoter(server raftutil.Server, addr raftutil.Address) error {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	if !slices.Contains(m.engine.ConfiguredServers(), s) {
+	if !slices.Contains(m.engine.ConfiguredServers(), server) {
 		return errMemberChanged
 	}
-	return m.addVoter(s.ID, addr)
+	return m.addVoter(server.ID, addr)
 }
 
-// checkNonVoter reports whether s has caught up. If s does not respond as a member, it is adopted
-// again: it may have missed its adoption, or restarted before it received any log.
-func (m *Manager) checkNonVoter(s raftutil.Server) (caughtUp bool) {
-	g, err := m.probeMember(context.Background(), s, reconcileInterval)
-	if err != nil && m.adopt(toMember(s)) == nil {
-		m.logger.Info("notified the added node", "name", raftutil.NodeName(s.ID))
+// checkNonVoter reports whether server has caught up. If server does not respond as a member, it is
+// adopted again: it may have missed its adoption, or restarted before it received any log.
+func (m *Manager) checkNonVoter(server raftutil.Server) (caughtUp bool) {
+	status, err := m.probeMember(context.Background(), server, reconcileInterval)
+	if err != nil && m.adopt(toMember(server)) == nil {
+		m.logger.Info("notified the added node", "name", raftutil.NodeName(server.ID))
 	}
-	return err == nil && m.isCaughtUp(g)
+	return err == nil && m.isCaughtUp(status)
 }
 
-// isCaughtUp reports whether the sender of g has applied nearly as much as this node.
-func (m *Manager) isCaughtUp(g *command.HelloResponse) bool {
-	return g.GetAppliedIndex() > 0 && g.GetAppliedIndex()+maxPromotionLag >= m.opts.FSM.AppliedIndex()
+// isCaughtUp reports whether the sender of status has applied nearly as much as this node.
+func (m *Manager) isCaughtUp(status *command.HelloResponse) bool {
+	return status.GetAppliedIndex() > 0 && status.GetAppliedIndex()+maxPromotionLag >= m.opts.FSM.AppliedIndex()
 }
