@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -164,5 +166,22 @@ func TestTracingIsOff(t *testing.T) {
 		if tracer, err := tracing.New(t.Context(), "test", slog.New(slog.DiscardHandler)); tracer != nil || err != nil {
 			t.Errorf("%v: %v, %v", env, tracer, err)
 		}
+	}
+}
+
+func TestExporterThatCannotBeSetUpIsAWarning(t *testing.T) {
+	url, _ := collect(t)
+	certificate := filepath.Join(t.TempDir(), "ca.pem")
+	servertest.WriteCertificate(t, certificate, certificate+".key", "collector", time.Now())
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", url) // plain HTTP, which contradicts the certificate
+	t.Setenv("OTEL_EXPORTER_OTLP_CERTIFICATE", certificate)
+
+	var log strings.Builder
+	tracer, err := tracing.New(t.Context(), "test", slog.New(slog.NewTextHandler(&log, nil)))
+	if tracer != nil || err != nil {
+		t.Errorf("got %v and %v, want neither a tracer nor an error", tracer, err)
+	}
+	if !strings.Contains(log.String(), `level=WARN msg="tracing is disabled`) {
+		t.Errorf("the log has no warning: %s", &log)
 	}
 }

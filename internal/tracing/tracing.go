@@ -36,10 +36,11 @@ type Tracer struct {
 // because some platforms set these variables for every process.
 func New(ctx context.Context, version string, log *slog.Logger) (*Tracer, error) {
 	variable, endpoint := setting("ENDPOINT")
-	if endpoint == "" || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none" {
+	isTurnedOff := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || strings.EqualFold(os.Getenv("OTEL_TRACES_EXPORTER"), "none")
+	if endpoint == "" || isTurnedOff {
 		return nil, nil
 	}
-	if name, p := setting("PROTOCOL"); p != "" && p != "http/protobuf" {
+	if name, p := setting("PROTOCOL"); p != "" && !strings.EqualFold(p, "http/protobuf") {
 		log.Warn("tracing is disabled: the server supports only http/protobuf; use that protocol, usually on the collector's port 4318", "variable", name, "protocol", p)
 		return nil, nil
 	}
@@ -56,7 +57,8 @@ func New(ctx context.Context, version string, log *slog.Logger) (*Tracer, error)
 	}))
 	exporter, err := otlptracehttp.New(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("traces: %w", err)
+		log.Warn("tracing is disabled: cannot set up the exporter; check the OTEL_EXPORTER_OTLP_* variables", "error", err)
+		return nil, nil
 	}
 	res, err := resource.New(ctx, resource.WithAttributes(attribute.String("service.name", "doubledutch"), attribute.String("service.version", version)), resource.WithFromEnv())
 	if err != nil && !errors.Is(err, resource.ErrPartialResource) {

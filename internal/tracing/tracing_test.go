@@ -25,6 +25,8 @@ func TestVariables(t *testing.T) {
 		{"ENDPOINT=me:secret@127.0.0.1:1", false, "OTEL_EXPORTER_OTLP_ENDPOINT"},
 		{"ENDPOINT=" + at + " SDK_DISABLED=TRUE", false, ""},
 		{"ENDPOINT=" + at + " SDK_DISABLED=false", true, ""},
+		{"ENDPOINT=" + at + " TRACES_EXPORTER=NONE", false, ""},
+		{"ENDPOINT=" + at + " TRACES_EXPORTER=OTLP PROTOCOL=HTTP/Protobuf", true, ""},
 		{"ENDPOINT=" + at + " PROTOCOL=grpc", false, "OTEL_EXPORTER_OTLP_PROTOCOL"},
 		{"ENDPOINT=" + at + " PROTOCOL=grpc TRACES_PROTOCOL=http/protobuf", true, ""},
 		{"ENDPOINT=" + at + " PROTOCOL=http/protobuf TRACES_PROTOCOL=grpc", false, "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"},
@@ -32,7 +34,7 @@ func TestVariables(t *testing.T) {
 		t.Run(c.variables, func(t *testing.T) {
 			for v := range strings.FieldsSeq(c.variables) {
 				name, value, _ := strings.Cut(v, "=")
-				if name != "SDK_DISABLED" {
+				if name != "SDK_DISABLED" && name != "TRACES_EXPORTER" {
 					name = "EXPORTER_OTLP_" + name
 				}
 				t.Setenv("OTEL_"+name, value)
