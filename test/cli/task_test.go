@@ -342,6 +342,16 @@ func TestWatch(t *testing.T) {
 		s.rest("POST", "/v1/tasks/t"+strconv.Itoa(n), `{"owner":"me"}`)
 		return strings.Contains(locks.String(), `granted  db`) && strings.Contains(tasks.String(), `"event":"task_claimed","data":{"name":"t`)
 	})
+
+	// Events arrive in order, so the first two would be printed before the third.
+	s.rest("POST", "/v1/tasks/daily", `{"owner":"me"}`)
+	s.rest("POST", "/v1/locks/unrelated", `{"owner":"me"}`)
+	s.rest("POST", "/v1/locks/done", `{"owner":"me"}`)
+	waitFor(t, func() bool { return strings.Contains(locks.String(), "granted  done") })
+	if strings.Contains(locks.String(), "unrelated") {
+		t.Errorf("watching the prefix d printed %s", locks.String())
+	}
+
 	if strings.Contains(locks.String(), "task_") || !strings.Contains(locks.String(), `owner="me"`) {
 		t.Errorf("watching locks printed %s", locks.String())
 	}
