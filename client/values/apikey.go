@@ -30,6 +30,7 @@ func ReadAPIKey(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	key, err := APIKey(text)
 	switch {
 	case err != nil:

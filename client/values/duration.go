@@ -10,8 +10,9 @@ import (
 
 // units maps the accepted unit names to their lengths.
 var units = map[string]time.Duration{
-	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond, "ms": time.Millisecond,
-	"s": time.Second, "sec": time.Second, "second": time.Second, "seconds": time.Second,
+	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
+	"ms": time.Millisecond,
+	"s":  time.Second, "sec": time.Second, "second": time.Second, "seconds": time.Second,
 	"m": time.Minute, "min": time.Minute, "minute": time.Minute, "minutes": time.Minute,
 	"h": time.Hour, "hour": time.Hour, "hours": time.Hour,
 	"d": day, "day": day, "days": day,
@@ -29,29 +30,34 @@ var (
 // Duration parses a non-negative duration such as 30s, 1.5h, 1h30m, 2d or 1w. A bare number means
 // seconds.
 func Duration(text string) (time.Duration, error) {
-	wrong := fmt.Errorf("%.100q is not a duration; use a value such as 30s, 5m or 2d, or a number of seconds", text)
+	errInvalid := fmt.Errorf("%.100q is not a duration; use a value such as 30s, 5m or 2d, or a number of seconds",
+		text)
 	trimmed := Unquote(text)
-	sum, err := strconv.ParseFloat(trimmed, 64)
-	sum *= float64(time.Second)
+
+	nanos, err := strconv.ParseFloat(trimmed, 64)
+	nanos *= float64(time.Second)
 	if err != nil {
 		if d, err := time.ParseDuration(trimmed); err == nil && d >= 0 {
 			return d, nil
 		}
+
+		// time.ParseDuration knows no days, weeks, spaces or spelled-out units.
 		if !duration.MatchString(trimmed) {
-			return 0, wrong
+			return 0, errInvalid
 		}
-		sum = 0
+		nanos = 0
 		for _, part := range durationPart.FindAllStringSubmatch(trimmed, -1) {
 			number, err := strconv.ParseFloat(part[1], 64)
 			unit, known := units[part[2]]
 			if err != nil || !known {
-				return 0, wrong
+				return 0, errInvalid
 			}
-			sum += number * float64(unit)
+			nanos += number * float64(unit)
 		}
 	}
-	if !(sum >= 0 && sum < math.MaxInt64) { // also catches NaN
-		return 0, wrong
+
+	if !(nanos >= 0 && nanos < math.MaxInt64) { // also catches NaN
+		return 0, errInvalid
 	}
-	return time.Duration(sum), nil
+	return time.Duration(nanos), nil
 }

@@ -23,9 +23,11 @@ func CheckName(name string) error {
 	case len(name) > MaxName:
 		return fmt.Errorf("the name %.40q… is longer than %d bytes", name, MaxName)
 	case !utf8.ValidString(name):
-		return fmt.Errorf("the name %q is not valid UTF-8; check the encoding of the terminal or file that it came from", name)
+		return fmt.Errorf("the name %q is not valid UTF-8; check the encoding of the terminal or file that it came from",
+			name)
 	case strings.HasPrefix(name, bom):
-		return fmt.Errorf("the name %q starts with a byte-order mark; remove the mark from the file that the name came from", name)
+		return fmt.Errorf("the name %q starts with a byte-order mark; remove the mark from the file that the name came from",
+			name)
 	case strings.ContainsFunc(name, unicode.IsControl):
 		return fmt.Errorf("the name %q contains a control character, such as a newline", name)
 	}

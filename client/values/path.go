@@ -19,6 +19,7 @@ func Path(text string) (string, error) {
 	if _, err := os.Lstat(text); err == nil || text == "" {
 		return text, nil
 	}
+
 	path, home := Unquote(text), ""
 	if path == "~" || strings.HasPrefix(path, "~/") || strings.HasPrefix(path, "~"+string(filepath.Separator)) {
 		var err error
@@ -27,21 +28,24 @@ func Path(text string) (string, error) {
 		}
 		path = path[1:]
 	}
+
 	missing := ""
-	path = home + pathVariable.ReplaceAllStringFunc(path, func(v string) string {
-		value := os.Getenv(strings.Trim(v, "${}"))
+	path = home + pathVariable.ReplaceAllStringFunc(path, func(variable string) string {
+		value := os.Getenv(strings.Trim(variable, "${}"))
 		if value == "" {
-			missing = v
+			missing = variable
 		}
 		return value
 	})
+
 	switch {
 	case missing != "":
 		return "", fmt.Errorf("%q: the environment variable %s is not set", text, missing)
 	case path == "":
 		return "", errors.New("the path is empty")
 	case strings.HasPrefix(path, "~"):
-		return "", fmt.Errorf("%q: ~user is not expanded; use the full path, or ./%s for a file with this name", text, path)
+		return "", fmt.Errorf("%q: ~user is not expanded; use the full path, or ./%s for a file with this name",
+			text, path)
 	}
 	return path, nil
 }

@@ -10,15 +10,16 @@ import (
 // NewKeyPairReloader returns a [Reloader] of a certificate and its private key, which applies
 // [CheckReplacement].
 func NewKeyPairReloader(certPath, keyPath string, report func(error)) (*Reloader[*tls.Certificate], error) {
-	r, err := NewReloader(func() (*tls.Certificate, error) {
+	reloader, err := NewReloader(func() (*tls.Certificate, error) {
 		pair, err := ReadKeyPair(certPath, keyPath)
 		return &pair, err
 	}, report, certPath, keyPath)
 	if err != nil {
 		return nil, err
 	}
-	r.AcceptIf(CheckReplacement)
-	return r, nil
+
+	reloader.AcceptIf(CheckReplacement)
+	return reloader, nil
 }
 
 // CAs are the CA certificates of one file. They must not be modified.
@@ -37,6 +38,7 @@ func readCAs(path string) (CAs, error) {
 	if err != nil {
 		return CAs{}, err
 	}
+
 	cas := CAs{Certificates: certificates, Pool: x509.NewCertPool()}
 	for _, certificate := range certificates {
 		cas.Pool.AddCert(certificate)
@@ -54,12 +56,13 @@ func CheckReplacement(current, next *tls.Certificate) error {
 	return checkValidity(next.Leaf, now)
 }
 
-func checkValidity(c *x509.Certificate, now time.Time) error {
+func checkValidity(certificate *x509.Certificate, now time.Time) error {
 	switch {
-	case now.After(c.NotAfter):
-		return fmt.Errorf("the new certificate expired at %s", c.NotAfter.UTC().Format(time.RFC3339))
-	case now.Before(c.NotBefore):
-		return fmt.Errorf("the new certificate is not valid before %s", c.NotBefore.UTC().Format(time.RFC3339))
+	case now.After(certificate.NotAfter):
+		return fmt.Errorf("the new certificate expired at %s", certificate.NotAfter.UTC().Format(time.RFC3339))
+	case now.Before(certificate.NotBefore):
+		return fmt.Errorf("the new certificate is not valid before %s",
+			certificate.NotBefore.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

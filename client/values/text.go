@@ -57,9 +57,11 @@ func Text(data []byte) (string, error) {
 	if order != nil {
 		return fromUTF16(data, order)
 	}
+
 	data = bytes.TrimPrefix(data, []byte(bom))
-	if at := invalidUTF8(data); at >= 0 {
-		return "", fmt.Errorf("line %d is not UTF-8; save the file as UTF-8", 1+bytes.Count(data[:at], []byte("\n")))
+	if offset := invalidUTF8(data); offset >= 0 {
+		return "", fmt.Errorf("line %d is not UTF-8; save the file as UTF-8",
+			1+bytes.Count(data[:offset], []byte("\n")))
 	}
 	if bytes.IndexByte(data, 0) >= 0 {
 		return "", errors.New("the file is not text: it contains NUL bytes")
@@ -69,12 +71,12 @@ func Text(data []byte) (string, error) {
 
 // invalidUTF8 returns the offset of the first invalid UTF-8 sequence, or -1.
 func invalidUTF8(data []byte) int {
-	for at := 0; at < len(data); {
-		r, size := utf8.DecodeRune(data[at:])
+	for offset := 0; offset < len(data); {
+		r, size := utf8.DecodeRune(data[offset:])
 		if r == utf8.RuneError && size <= 1 {
-			return at
+			return offset
 		}
-		at += size
+		offset += size
 	}
 	return -1
 }
@@ -84,10 +86,12 @@ func fromUTF16(data []byte, order binary.ByteOrder) (string, error) {
 	if len(data)%2 != 0 {
 		return "", errCorrupt
 	}
+
 	units := make([]uint16, len(data)/2)
 	for i := range units {
 		units[i] = order.Uint16(data[2*i:])
 	}
+
 	text := string(utf16.Decode(units))
 	if strings.ContainsRune(text, utf8.RuneError) || strings.ContainsRune(text, 0) {
 		return "", errCorrupt
@@ -104,6 +108,7 @@ func readAs[T any](path string, parse func(data []byte) (T, error)) (T, error) {
 	if err != nil {
 		return *new(T), err
 	}
+
 	parsed, err := parse(data)
 	if err != nil {
 		return *new(T), fmt.Errorf("%s: %w", path, err)
@@ -112,12 +117,13 @@ func readAs[T any](path string, parse func(data []byte) (T, error)) (T, error) {
 }
 
 func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
+	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }()
-	data, err := io.ReadAll(io.LimitReader(f, MaxFile+1))
+	defer func() { _ = file.Close() }()
+
+	data, err := io.ReadAll(io.LimitReader(file, MaxFile+1))
 	if err == nil && len(data) > MaxFile {
 		err = fmt.Errorf("%s is larger than %d MiB", path, MaxFile>>20)
 	}
