@@ -113,12 +113,14 @@ func (f Fence) Tx(ctx context.Context, db DB, resource string, token uint64, wri
 		return fmt.Errorf("fence: begin: %w", err)
 	}
 	defer func() { _ = tx.Rollback() }() // has no effect after the commit
+
 	if err := f.Take(ctx, tx, resource, token); err != nil {
 		return err
 	}
 	if err := write(tx); err != nil {
 		return err
 	}
+
 	if err := tx.Commit(); err != nil {
 		return fmt.Errorf("fence: commit: %w", err)
 	}
@@ -140,10 +142,12 @@ func (f Fence) Take(ctx context.Context, tx *sql.Tx, resource string, token uint
 	if token == 0 || token > maxToken {
 		return fmt.Errorf("fence %q: %d is not a valid fencing token", resource, token)
 	}
+
 	args := f.dialect.args(f.dialect.key(resource), int64(token))
 	if _, err := tx.ExecContext(ctx, fmt.Sprintf(f.dialect.raise, f.table), args...); err != nil {
 		return fmt.Errorf("fence %q: %w", resource, err)
 	}
+
 	newest, err := f.newest(ctx, tx, resource)
 	if err != nil {
 		return fmt.Errorf("fence %q: %w", resource, err)
