@@ -26,22 +26,24 @@ type jump struct {
 func (c *clock) elapsed(start time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	d := time.Since(start)
-	for _, j := range c.jumps {
-		if j.at.After(start) {
-			d += j.by
+
+	elapsed := time.Since(start)
+	for _, jump := range c.jumps {
+		if jump.at.After(start) {
+			elapsed += jump.by
 		}
 	}
-	return d
+	return elapsed
 }
 
 // wall returns the wall-clock time, including jumps.
 func (c *clock) wall() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	now := time.Now()
-	for _, j := range c.jumps {
-		now = now.Add(j.by)
+	for _, jump := range c.jumps {
+		now = now.Add(jump.by)
 	}
 	return now
 }
@@ -50,6 +52,7 @@ func (c *clock) jump(by time.Duration) {
 	// A leader elected before the jump must count it, and one elected afterwards must not, so the
 	// two times must differ even in virtual time.
 	time.Sleep(time.Nanosecond)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.jumps = append(c.jumps, jump{time.Now(), by})
@@ -65,12 +68,15 @@ func (s *Server) Advance(d time.Duration) {
 	if d < 0 {
 		s.t.Fatalf("ddtest: Advance requires a non-negative duration, got %v", d)
 	}
+
 	target := s.now().Add(d)
 	s.clock.jump(d)
+
 	s.poll("advance", func(ctx context.Context, n *node.Node) error {
 		if err := s.touch(ctx, n); err != nil {
 			return err
 		}
+
 		now := s.now()
 		if now < target {
 			s.clock.jump(target.Sub(now)) // a leader elected during the jump has not counted it
@@ -88,7 +94,7 @@ func (s *Server) now() (now locktable.Time) {
 }
 
 // read performs a linearizable read of the lock table.
-func (s *Server) read(what string, f func(t *locktable.Table, now locktable.Time)) {
+func (s *Server) read(what string, f func(table *locktable.Table, now locktable.Time)) {
 	s.t.Helper()
 	s.poll(what, func(ctx context.Context, n *node.Node) error { return n.Read(ctx, f) })
 }

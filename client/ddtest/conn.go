@@ -32,21 +32,21 @@ type port struct {
 }
 
 func newPort(s *Server, ln net.Listener, url string) *port {
-	d := &port{s: s, url: url, ln: ln}
+	p := &port{s: s, url: url, ln: ln}
 	if ln != nil {
-		s.working.Go(d.accept)
+		s.working.Go(p.accept)
 	}
-	return d
+	return p
 }
 
 // accept hands incoming connections to the process until the port is closed.
-func (d *port) accept() {
+func (p *port) accept() {
 	for {
-		conn, err := d.ln.Accept()
+		conn, err := p.ln.Accept()
 		if err != nil {
 			return
 		}
-		if err := d.enter(conn); err != nil {
+		if err := p.enter(conn); err != nil {
 			_ = conn.(*net.TCPConn).SetLinger(0) // send a reset, as if nothing were listening
 			_ = conn.Close()
 		}
@@ -54,38 +54,39 @@ func (d *port) accept() {
 }
 
 // enter hands a connection to the running process.
-func (d *port) enter(conn net.Conn) error {
-	d.mu.Lock()
-	l := d.serving
-	d.mu.Unlock()
-	if l == nil {
+func (p *port) enter(conn net.Conn) error {
+	p.mu.Lock()
+	serving := p.serving
+	p.mu.Unlock()
+	if serving == nil {
 		return syscall.ECONNREFUSED
 	}
+
 	select {
-	case l.conns <- &gatedConn{Conn: conn, s: d.s, closed: make(chan struct{})}:
+	case serving.conns <- &gatedConn{Conn: conn, s: p.s, closed: make(chan struct{})}:
 		return nil
-	case <-l.closed:
+	case <-serving.closed:
 		return syscall.ECONNREFUSED
 	}
 }
 
-func (d *port) open() net.Listener {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.serving = &listener{port: d, conns: make(chan net.Conn), closed: make(chan struct{})}
-	return d.serving
+func (p *port) open() net.Listener {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.serving = &listener{port: p, conns: make(chan net.Conn), closed: make(chan struct{})}
+	return p.serving
 }
 
 // shut refuses new connections from now on.
-func (d *port) shut() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.serving = nil
+func (p *port) shut() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.serving = nil
 }
 
-func (d *port) close() {
-	if d.ln != nil {
-		_ = d.ln.Close()
+func (p *port) close() {
+	if p.ln != nil {
+		_ = p.ln.Close()
 	}
 }
 
@@ -99,8 +100,8 @@ type listener struct {
 
 func (l *listener) Accept() (net.Conn, error) {
 	select {
-	case c := <-l.conns:
-		return c, nil
+	case conn := <-l.conns:
+		return conn, nil
 	case <-l.closed:
 		return nil, net.ErrClosed
 	}
@@ -120,11 +121,11 @@ func (a portAddr) String() string { return strings.TrimPrefix(string(a), "http:/
 
 // newHTTPClient returns a client that can reach all nodes.
 func (s *Server) newHTTPClient() *http.Client {
-	t := &http.Transport{MaxIdleConnsPerHost: 100}
+	transport := &http.Transport{MaxIdleConnsPerHost: 100}
 	if s.config.inMemory {
-		t.DialContext = s.dialMemory
+		transport.DialContext = s.dialMemory
 	}
-	return &http.Client{Transport: t}
+	return &http.Client{Transport: transport}
 }
 
 // dialMemory connects to an in-memory node by its host name.
@@ -133,14 +134,16 @@ func (s *Server) dialMemory(_ context.Context, _, addr string) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range s.machines {
-		if host == m.name+memoryDomain {
-			near, far := net.Pipe()
-			if err := m.port.enter(far); err != nil {
+
+	for _, machine := range s.machines {
+		if host == machine.name+memoryDomain {
+			clientEnd, serverEnd := net.Pipe()
+			if err := machine.port.enter(serverEnd); err != nil {
 				return nil, &net.OpError{Op: "dial", Net: "memory", Addr: portAddr(addr), Err: err}
 			}
-			return near, nil
+			return clientEnd, nil
 		}
 	}
-	return nil, fmt.Errorf("ddtest: there is no server at %s; this client reaches only the endpoints of its own server", addr)
+	return nil, fmt.Errorf("ddtest: there is no server at %s; this client reaches only the endpoints of its own server",
+		addr)
 }

@@ -38,8 +38,8 @@ func (s *Server) Revive(i int) {
 // within 15 seconds.
 func (s *Server) Restart() {
 	s.t.Helper()
-	for _, m := range s.machines {
-		m.kill()
+	for _, machine := range s.machines {
+		machine.kill()
 	}
 	s.bootAll()
 }
@@ -48,10 +48,11 @@ func (s *Server) Restart() {
 // within 30 seconds.
 func (s *Server) Leader() int {
 	s.t.Helper()
+
 	leader := -1
 	s.poll("find the leader", func(context.Context, *node.Node) error {
-		for i, m := range s.machines {
-			if n := m.running(); n != nil && n.Leads() {
+		for i, machine := range s.machines {
+			if n := machine.running(); n != nil && n.Leads() {
 				leader = i
 				return nil
 			}
@@ -69,11 +70,12 @@ func (s *Server) FailOver() {
 	if len(s.machines) < 3 {
 		s.t.Fatalf("ddtest: FailOver requires at least three nodes: ddtest.Start(t, ddtest.Nodes(3))")
 	}
-	old := s.Leader()
-	s.Kill(old)
-	s.Leader()
+
+	oldLeader := s.Leader()
+	s.Kill(oldLeader)
+	s.Leader() // waits for the election
 	s.read("fail over", func(*locktable.Table, locktable.Time) {})
-	s.Revive(old)
+	s.Revive(oldLeader)
 }
 
 // HandOver transfers the leadership to another node without breaking connections, as in a graceful
@@ -83,9 +85,10 @@ func (s *Server) HandOver() {
 	if len(s.machines) < 3 {
 		s.t.Fatalf("ddtest: HandOver requires at least three nodes: ddtest.Start(t, ddtest.Nodes(3))")
 	}
-	old := s.Leader()
+
+	oldLeader := s.Leader()
 	s.poll("hand over", func(_ context.Context, n *node.Node) error {
-		if s.Leader() != old {
+		if s.Leader() != oldLeader {
 			return nil
 		}
 		if err := n.Transfer(""); err != nil {

@@ -38,6 +38,7 @@ func (g *gate) pass(closed <-chan struct{}) error {
 		if opened == nil {
 			return nil
 		}
+
 		select {
 		case <-opened:
 		case <-closed:
@@ -71,8 +72,8 @@ const flushTimeout = 10 * time.Second
 
 func (c *gatedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if gone := c.s.gate.pass(c.closed); gone != nil {
-		return 0, gone
+	if closedErr := c.s.gate.pass(c.closed); closedErr != nil {
+		return 0, closedErr
 	}
 	return n, err // unwrapped, because net/http inspects the error
 }
@@ -84,6 +85,7 @@ func (c *gatedConn) Write(b []byte) (int, error) {
 		return c.Conn.Write(b)
 	}
 	defer c.mu.Unlock()
+
 	c.held = append(c.held, b...)
 	if !c.sending {
 		c.sending = true
@@ -95,22 +97,25 @@ func (c *gatedConn) Write(b []byte) (int, error) {
 // send waits for the gate to open and flushes the buffered writes.
 func (c *gatedConn) send() {
 	_ = c.s.gate.pass(nil)
+
 	for {
 		c.mu.Lock()
-		b := c.held
+		buffered := c.held
 		c.held = nil
-		if len(b) == 0 {
+		if len(buffered) == 0 {
 			c.sending = false
 			c.mu.Unlock()
 			break
 		}
 		c.mu.Unlock()
+
 		// the server's own deadline may have passed
 		_ = c.Conn.SetWriteDeadline(time.Now().Add(flushTimeout))
-		if _, err := c.Conn.Write(b); err != nil {
+		if _, err := c.Conn.Write(buffered); err != nil {
 			_ = c.Conn.Close()
 		}
 	}
+
 	select {
 	case <-c.closed:
 		_ = c.Conn.Close()
@@ -121,6 +126,7 @@ func (c *gatedConn) send() {
 
 func (c *gatedConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.sending {

@@ -18,48 +18,50 @@ type keyIndex struct {
 func lockID(name string) string { return "lock/" + name }
 func taskID(name string) string { return "task/" + name }
 
-func (b *keyIndex) note(events []locktable.Event) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (k *keyIndex) note(events []locktable.Event) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
 	for i := range events {
-		e := &events[i]
-		switch e.Kind {
+		event := &events[i]
+		switch event.Kind {
 		case locktable.EventGranted:
-			b.beginLocked(lockID(e.Lock), e)
+			k.beginLocked(lockID(event.Lock), event)
 		case locktable.EventTaskClaimed:
-			b.beginLocked(taskID(e.Lock), e)
+			k.beginLocked(taskID(event.Lock), event)
 		case locktable.EventReleased, locktable.EventExpired, locktable.EventBroken, locktable.EventHandedOver:
-			b.endLocked(lockID(e.Lock), e)
+			k.endLocked(lockID(event.Lock), event)
 		case locktable.EventTaskDone, locktable.EventTaskFailed, locktable.EventTaskLost, locktable.EventTaskTakenBack,
 			locktable.EventTaskForgotten:
-			b.endLocked(taskID(e.Lock), e)
+			k.endLocked(taskID(event.Lock), event)
 		}
 	}
 }
 
-func (b *keyIndex) beginLocked(id string, e *locktable.Event) {
-	if b.tokens[id] == nil {
-		b.tokens[id] = map[string]uint64{}
+func (k *keyIndex) beginLocked(id string, event *locktable.Event) {
+	if k.tokens[id] == nil {
+		k.tokens[id] = map[string]uint64{}
 	}
-	b.tokens[id][e.Key.Reveal()] = e.Token
+	k.tokens[id][event.Key.Reveal()] = event.Token
 }
 
 // endLocked removes a lease, unless its key has been granted a newer one since.
-func (b *keyIndex) endLocked(id string, e *locktable.Event) {
-	if key := e.Key.Reveal(); b.tokens[id][key] <= e.Token {
-		delete(b.tokens[id], key)
+func (k *keyIndex) endLocked(id string, event *locktable.Event) {
+	if key := event.Key.Reveal(); k.tokens[id][key] <= event.Token {
+		delete(k.tokens[id], key)
 	}
-	if len(b.tokens[id]) == 0 {
-		delete(b.tokens, id)
+	if len(k.tokens[id]) == 0 {
+		delete(k.tokens, id)
 	}
 }
 
 // keys returns the lock keys of the holders of id whose fencing tokens are at most upTo.
-func (b *keyIndex) keys(id string, upTo uint64) []string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (k *keyIndex) keys(id string, upTo uint64) []string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
 	var keys []string
-	for key, token := range b.tokens[id] {
+	for key, token := range k.tokens[id] {
 		if token <= upTo {
 			keys = append(keys, key)
 		}

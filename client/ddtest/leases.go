@@ -28,23 +28,30 @@ type Holder struct {
 // Holders returns the current holders of the lock, oldest first.
 func (s *Server) Holders(name string) []Holder {
 	s.t.Helper()
-	var all []Holder
-	s.read("inspect lock "+name, func(t *locktable.Table, now locktable.Time) {
-		all = nil
-		l, _ := t.Lock(name, math.MaxInt)
-		for _, h := range l.Holders {
-			all = append(all, Holder{h.Token, h.Owner, h.Metadata, h.Mode == locktable.Shared, max(h.Deadline.Sub(now), 0)})
+
+	var holders []Holder
+	s.read("inspect lock "+name, func(table *locktable.Table, now locktable.Time) {
+		holders = nil
+		lock, _ := table.Lock(name, math.MaxInt)
+		for _, holder := range lock.Holders {
+			holders = append(holders, Holder{
+				holder.Token,
+				holder.Owner,
+				holder.Metadata,
+				holder.Mode == locktable.Shared,
+				max(holder.Deadline.Sub(now), 0),
+			})
 		}
 	})
-	return all
+	return holders
 }
 
 // Waiters returns the number of clients waiting for the lock.
 func (s *Server) Waiters(name string) (n int) {
 	s.t.Helper()
-	s.read("inspect lock "+name, func(t *locktable.Table, _ locktable.Time) {
-		l, _ := t.Lock(name, 0)
-		n = l.NumWaiters
+	s.read("inspect lock "+name, func(table *locktable.Table, _ locktable.Time) {
+		lock, _ := table.Lock(name, 0)
+		n = lock.NumWaiters
 	})
 	return n
 }
@@ -53,14 +60,14 @@ func (s *Server) Waiters(name string) (n int) {
 // seconds.
 func (s *Server) AwaitWaiters(name string, n int) {
 	s.t.Helper()
-	s.poll(fmt.Sprintf("%d waiters of %s", n, name), func(ctx context.Context, m *node.Node) error {
-		there := 0
-		err := m.Read(ctx, func(t *locktable.Table, _ locktable.Time) {
-			l, _ := t.Lock(name, 0)
-			there = l.NumWaiters
+	s.poll(fmt.Sprintf("%d waiters of %s", n, name), func(ctx context.Context, member *node.Node) error {
+		waiters := 0
+		err := member.Read(ctx, func(table *locktable.Table, _ locktable.Time) {
+			lock, _ := table.Lock(name, 0)
+			waiters = lock.NumWaiters
 		})
-		if err == nil && there < n {
-			err = fmt.Errorf("the lock has %d waiters", there)
+		if err == nil && waiters < n {
+			err = fmt.Errorf("the lock has %d waiters", waiters)
 		}
 		return err
 	})
@@ -72,9 +79,9 @@ func (s *Server) AwaitWaiters(name string, n int) {
 // Expire fails the test if the lock is not held.
 func (s *Server) Expire(name string) {
 	s.t.Helper()
-	s.expire("lock "+name, lockID(name), func(t *locktable.Table) []uint64 {
-		l, _ := t.Lock(name, math.MaxInt)
-		return tokensOf(l.Holders)
+	s.expire("lock "+name, lockID(name), func(table *locktable.Table) []uint64 {
+		lock, _ := table.Lock(name, math.MaxInt)
+		return tokensOf(lock.Holders)
 	}, func(key string) *command.Command {
 		return command.FromRenew(&command.Renew{Name: name, Key: key, Ttl: int64(locktable.MinTTL)})
 	})
@@ -83,25 +90,31 @@ func (s *Server) Expire(name string) {
 // ExpireTask immediately expires the claim on a task, like [Server.Expire].
 func (s *Server) ExpireTask(name string) {
 	s.t.Helper()
-	s.expire("task "+name, taskID(name), func(t *locktable.Table) []uint64 {
-		i, _ := t.Task(name)
-		if i.Status != locktable.TaskRunning {
+	s.expire("task "+name, taskID(name), func(table *locktable.Table) []uint64 {
+		task, _ := table.Task(name)
+		if task.Status != locktable.TaskRunning {
 			return nil
 		}
-		return []uint64{i.Token}
+		return []uint64{task.Token}
 	}, func(key string) *command.Command {
 		return command.FromRenewTask(&command.RenewTask{Name: name, Key: key, Ttl: int64(locktable.MinTTL)})
 	})
 }
 
 // expire renews the current leases with the minimum TTL, repeatedly until they have expired.
-func (s *Server) expire(what, id string, holders func(*locktable.Table) []uint64, shorten func(key string) *command.Command) {
+func (s *Server) expire(
+	what, id string,
+	holders func(*locktable.Table) []uint64,
+	shorten func(key string) *command.Command,
+) {
 	s.t.Helper()
+
 	var tokens []uint64
-	s.read("expire the "+what, func(t *locktable.Table, _ locktable.Time) { tokens = holders(t) })
+	s.read("expire the "+what, func(table *locktable.Table, _ locktable.Time) { tokens = holders(table) })
 	if len(tokens) == 0 {
 		s.t.Fatalf("ddtest: expire the %s: it is not held", what)
 	}
+
 	newest := slices.Max(tokens)
 	s.poll("expire the "+what, func(ctx context.Context, n *node.Node) error {
 		for _, key := range s.keyIndex.keys(id, newest) {
@@ -109,12 +122,14 @@ func (s *Server) expire(what, id string, holders func(*locktable.Table) []uint64
 				return err
 			}
 		}
+
 		time.Sleep(2 * locktable.MinTTL) // let the new TTL pass
 		if err := s.touch(ctx, n); err != nil {
 			return err
 		}
+
 		var left []uint64
-		err := n.Read(ctx, func(t *locktable.Table, _ locktable.Time) { left = holders(t) })
+		err := n.Read(ctx, func(table *locktable.Table, _ locktable.Time) { left = holders(table) })
 		if err == nil && slices.ContainsFunc(left, func(token uint64) bool { return token <= newest }) {
 			err = errors.New("its holder keeps renewing it")
 		}
@@ -134,7 +149,12 @@ func tokensOf(holders []locktable.HolderInfo) (tokens []uint64) {
 func (s *Server) Break(name, reason string) {
 	s.t.Helper()
 	s.poll("break "+name, func(ctx context.Context, n *node.Node) error {
-		_, err := n.Propose(ctx, command.FromBreak(&command.Break{Name: name, UpToToken: math.MaxInt64, Owner: "ddtest", Reason: reason}))
+		_, err := n.Propose(ctx, command.FromBreak(&command.Break{
+			Name:      name,
+			UpToToken: math.MaxInt64,
+			Owner:     "ddtest",
+			Reason:    reason,
+		}))
 		return err
 	})
 }
@@ -152,19 +172,25 @@ type Rival struct {
 // cluster time. Take fails the test if the lock is held; call Expire or Break first.
 func (s *Server) Take(name string) *Rival {
 	s.t.Helper()
-	r := &Rival{s: s, name: name, key: newKey()}
-	var out locktable.Outcome
+
+	rival := &Rival{s: s, name: name, key: newKey()}
+	var outcome locktable.Outcome
 	s.poll("take "+name, func(ctx context.Context, n *node.Node) (err error) {
-		out, err = n.Acquire(ctx, &command.Acquire{
-			Name: name, Key: r.key, Ttl: int64(24 * time.Hour), Owner: "rival", Metadata: "taken by ddtest",
+		outcome, err = n.Acquire(ctx, &command.Acquire{
+			Name:     name,
+			Key:      rival.key,
+			Ttl:      int64(24 * time.Hour),
+			Owner:    "rival",
+			Metadata: "taken by ddtest",
 		}, node.Policy{})
 		return err
 	})
-	if out.Code != locktable.Granted {
+	if outcome.Code != locktable.Granted {
 		s.t.Fatalf("ddtest: take %s: the lock is held; call Expire or Break first", name)
 	}
-	r.Token = out.Token
-	return r
+
+	rival.Token = outcome.Token
+	return rival
 }
 
 // Release releases the rival's lock. It does nothing if the rival no longer holds it.

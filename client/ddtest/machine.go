@@ -40,6 +40,7 @@ func newMachine(s *Server, i int) (*machine, error) {
 		m.port = newPort(s, nil, "http://"+m.name+memoryDomain)
 		return m, nil
 	}
+
 	ln, err := listenLoopback()
 	if err != nil {
 		return nil, err
@@ -62,14 +63,21 @@ func (m *machine) running() *node.Node {
 func (m *machine) boot() error {
 	ctx, cancel := context.WithTimeout(context.Background(), clusterTimeout)
 	defer cancel()
-	l := &process{dead: new(atomic.Bool)}
+
+	proc := &process{dead: new(atomic.Bool)}
 	metrics := server.NewMetrics()
 	var err error
-	l.node, err = node.Open(ctx, node.Config{
-		Dir: "in memory", Logger: m.s.log, Version: version, Observer: &observer{metrics, &m.s.keyIndex}, Cluster: m.cluster(),
-		Fatal: func(err error) { m.failed(l, err) },
+	proc.node, err = node.Open(ctx, node.Config{
+		Dir:      "in memory",
+		Logger:   m.s.log,
+		Version:  version,
+		Observer: &observer{metrics, &m.s.keyIndex},
+		Cluster:  m.cluster(),
+		Fatal:    func(err error) { m.failed(proc, err) },
 		Simulation: &node.Simulation{
-			Open:    func(o storage.Options) (*storage.Store, error) { return storage.OpenOn(o, m.disk.Attach(l.dead.Load)) },
+			Open: func(opts storage.Options) (*storage.Store, error) {
+				return storage.OpenOn(opts, m.disk.Attach(proc.dead.Load))
+			},
 			Elapsed: m.s.clock.elapsed,
 			Wall:    m.s.clock.wall,
 		},
@@ -77,14 +85,21 @@ func (m *machine) boot() error {
 	if err != nil {
 		return err
 	}
+
 	api, err := server.New(server.Config{
-		Backend: l.node, APIKey: m.s.config.apiKey, Version: version, Listen: "127.0.0.1:0", Logger: m.s.log, Metrics: metrics,
+		Backend:      proc.node,
+		APIKey:       m.s.config.apiKey,
+		Version:      version,
+		Listen:       "127.0.0.1:0",
+		Logger:       m.s.log,
+		Metrics:      metrics,
 		AllowedHosts: []string{m.name + memoryDomain},
 	})
 	if err != nil {
-		return errors.Join(err, l.node.Close())
+		return errors.Join(err, proc.node.Close())
 	}
-	m.serve(l, api.Handler())
+
+	m.serve(proc, api.Handler())
 	return nil
 }
 
@@ -96,38 +111,44 @@ func (m *machine) cluster() *node.Cluster {
 	if m.s.config.nodes == 1 {
 		return nil
 	}
+
 	members := map[string]string{}
-	for _, o := range m.s.machines {
-		members[o.name] = o.addr
+	for _, other := range m.s.machines {
+		members[other.name] = other.addr
 	}
 	return &node.Cluster{Name: m.name, Members: members, Listen: m.s.network.listen(m.addr)}
 }
 
 // serve starts the HTTP server of a process.
-func (m *machine) serve(l *process, next http.Handler) {
-	var p http.Protocols
-	p.SetHTTP1(true)
-	p.SetUnencryptedHTTP2(true)
+func (m *machine) serve(proc *process, next http.Handler) {
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	protocols.SetUnencryptedHTTP2(true)
+
 	// This context is cancelled when the process ends, so that no request outlives it.
 	ctx, cancel := context.WithCancel(context.Background())
-	l.http = &http.Server{
-		Handler: m.s.faults.wrap(ctx, m.s, next), Protocols: &p, ReadHeaderTimeout: time.Minute,
-		ErrorLog: discardLog(),
+	proc.http = &http.Server{
+		Handler:           m.s.faults.wrap(ctx, m.s, next),
+		Protocols:         &protocols,
+		ReadHeaderTimeout: time.Minute,
+		ErrorLog:          discardLog(),
 	}
+
 	ln := m.port.open()
 	m.mu.Lock()
-	m.process = l
+	m.process = proc
 	m.mu.Unlock()
+
 	m.s.working.Go(func() {
 		defer cancel()
-		_ = l.http.Serve(ln)
+		_ = proc.http.Serve(ln)
 	})
 }
 
-// failed is called on a fatal error of l. Such errors are expected after the process has been
+// failed is called on a fatal error of proc. Such errors are expected after the process has been
 // killed.
-func (m *machine) failed(l *process, err error) {
-	if !l.dead.Load() {
+func (m *machine) failed(proc *process, err error) {
+	if !proc.dead.Load() {
 		m.s.t.Errorf("ddtest: node %s has failed: %v", m.name, err)
 	}
 }
@@ -136,17 +157,18 @@ func (m *machine) failed(l *process, err error) {
 // or a client.
 func (m *machine) kill() {
 	m.mu.Lock()
-	l := m.process
+	proc := m.process
 	m.process = nil
 	m.mu.Unlock()
-	if l == nil {
+	if proc == nil {
 		return
 	}
-	l.dead.Store(true)
+
+	proc.dead.Store(true)
 	m.s.network.unplug(m.addr)
 	m.port.shut()
-	_ = l.http.Close()
-	m.s.working.Go(func() { _ = l.node.Close() })
+	_ = proc.http.Close()
+	m.s.working.Go(func() { _ = proc.node.Close() })
 }
 
 // observer passes applied events to both the key index and the metrics.
@@ -155,7 +177,7 @@ type observer struct {
 	keyIndex *keyIndex
 }
 
-func (o *observer) Applied(cmds []*command.Command, out []locktable.Outcome, events []locktable.Event) {
+func (o *observer) Applied(cmds []*command.Command, outcomes []locktable.Outcome, events []locktable.Event) {
 	o.keyIndex.note(events)
-	o.Metrics.Applied(cmds, out, events)
+	o.Metrics.Applied(cmds, outcomes, events)
 }

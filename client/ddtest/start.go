@@ -50,41 +50,45 @@ type config struct {
 // Nodes starts a cluster of n nodes, each with its own endpoint. A three-node cluster tolerates the
 // loss of one node. Starting or failing over takes a second or two, which is virtual time in a
 // synctest bubble.
-func Nodes(n int) Option { return func(c *config) { c.nodes = n } }
+func Nodes(n int) Option { return func(cfg *config) { cfg.nodes = n } }
 
 // InMemory makes the server reachable only through [Server.HTTPClient], over in-memory connections.
 // It is required inside a testing/synctest bubble, where a goroutine that is blocked on a socket
 // would stop virtual time.
-func InMemory() Option { return func(c *config) { c.inMemory = true } }
+func InMemory() Option { return func(cfg *config) { cfg.inMemory = true } }
 
 // APIKey makes the server require an API key, like --api-key.
-func APIKey(key string) Option { return func(c *config) { c.apiKey = key } }
+func APIKey(key string) Option { return func(cfg *config) { cfg.apiKey = key } }
 
 // Verbose writes the nodes' logs to the test log.
-func Verbose() Option { return func(c *config) { c.verbose = true } }
+func Verbose() Option { return func(cfg *config) { cfg.verbose = true } }
 
 // Start starts a server that runs until the end of the test, and returns when it is serving. If the
 // server does not start, Start fails the test.
 func Start(t testing.TB, options ...Option) *Server {
 	t.Helper()
-	c := config{nodes: 1}
-	for _, o := range options {
-		o(&c)
+
+	cfg := config{nodes: 1}
+	for _, option := range options {
+		option(&cfg)
 	}
-	if c.nodes < 1 || c.nodes > 9 {
-		t.Fatalf("ddtest: a cluster must have 1 to 9 nodes, got %d", c.nodes)
+
+	if cfg.nodes < 1 || cfg.nodes > 9 {
+		t.Fatalf("ddtest: a cluster must have 1 to 9 nodes, got %d", cfg.nodes)
 	}
-	if !c.inMemory && inBubble() {
+	if !cfg.inMemory && inBubble() {
 		t.Fatal("ddtest: inside a testing/synctest bubble the server must be started with ddtest.InMemory()")
 	}
-	s := &Server{t: t, config: c, log: slog.New(slog.DiscardHandler), network: newNetwork()}
+
+	s := &Server{t: t, config: cfg, log: slog.New(slog.DiscardHandler), network: newNetwork()}
 	var log *testLog
-	if c.verbose {
+	if cfg.verbose {
 		log = &testLog{t: t}
 		s.log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	s.keyIndex.tokens = map[string]map[string]uint64{}
 	s.faults.ended = make(chan struct{})
+
 	t.Cleanup(func() {
 		s.close()
 		if log != nil {
@@ -102,12 +106,13 @@ func inBubble() bool { return time.Now().Year() < 2020 }
 func (s *Server) open() {
 	s.t.Helper()
 	for i := range s.config.nodes {
-		m, err := newMachine(s, i)
+		machine, err := newMachine(s, i)
 		if err != nil {
 			s.t.Fatalf("ddtest: %v", err)
 		}
-		s.machines = append(s.machines, m)
+		s.machines = append(s.machines, machine)
 	}
+
 	s.client = s.newHTTPClient()
 	s.bootAll()
 }
@@ -115,14 +120,16 @@ func (s *Server) open() {
 // bootAll starts all nodes that are not running.
 func (s *Server) bootAll() {
 	s.t.Helper()
+
 	errs := make([]error, len(s.machines))
 	var starting sync.WaitGroup
-	for i, m := range s.machines {
-		if m.running() == nil {
-			starting.Go(func() { errs[i] = m.boot() })
+	for i, machine := range s.machines {
+		if machine.running() == nil {
+			starting.Go(func() { errs[i] = machine.boot() })
 		}
 	}
 	starting.Wait()
+
 	for i, err := range errs {
 		if err != nil {
 			s.t.Fatalf("ddtest: node %d did not start: %v", i, err)
@@ -136,13 +143,15 @@ func (s *Server) close() {
 	if s.client != nil {
 		s.client.CloseIdleConnections()
 	}
-	for _, m := range s.machines {
-		m.kill()
+
+	for _, machine := range s.machines {
+		machine.kill()
 	}
-	for _, m := range s.machines {
-		m.port.close()
+	for _, machine := range s.machines {
+		machine.port.close()
 	}
 	s.gate.open()
+
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
@@ -165,8 +174,8 @@ func (s *Server) URL() string { return s.machines[0].port.url }
 // Endpoints returns the addresses of all nodes. They do not change when a node restarts.
 func (s *Server) Endpoints() []string {
 	var urls []string
-	for _, m := range s.machines {
-		urls = append(urls, m.port.url)
+	for _, machine := range s.machines {
+		urls = append(urls, machine.port.url)
 	}
 	return urls
 }
@@ -178,8 +187,8 @@ func (s *Server) HTTPClient() *http.Client { return s.client }
 // member returns the leader if there is one, or else any running node, or nil.
 func (s *Server) member() *node.Node {
 	var running *node.Node
-	for _, m := range s.machines {
-		if n := m.running(); n != nil {
+	for _, machine := range s.machines {
+		if n := machine.running(); n != nil {
 			if running = n; n.Leads() {
 				return n
 			}
@@ -196,6 +205,7 @@ func (s *Server) poll(what string, done func(ctx context.Context, n *node.Node) 
 	defer cancel()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		err := errNoNode
 		if n := s.member(); n != nil {
@@ -204,6 +214,7 @@ func (s *Server) poll(what string, done func(ctx context.Context, n *node.Node) 
 		if err == nil {
 			return
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
