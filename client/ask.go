@@ -35,16 +35,19 @@ func (b *askBuffer) deliver(asked *askJSON) {
 	if asked == nil {
 		return
 	}
-	a, newest := asked.ask(), b.channel()
+
+	ask, newest := asked.ask(), b.channel()
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if a.Since.Equal(b.last.Since) && a.Owner == b.last.Owner && a.Reason == b.last.Reason {
+	if ask.Since.Equal(b.last.Since) && ask.Owner == b.last.Owner && ask.Reason == b.last.Reason {
 		return
 	}
-	b.last = a
+	b.last = ask
+
 	select {
 	case <-newest: // drop an unread request in favour of the newer one
 	default:
 	}
-	newest <- a
+	newest <- ask
 }

@@ -18,13 +18,15 @@ const (
 // is refreshed at least once a second regardless.
 func suspended() time.Duration {
 	now := time.Now()
+	// Round(0) strips the monotonic reading, so the first difference is that of the wall clock.
 	ahead := now.Round(0).Sub(started.Round(0)) - now.Sub(started)
 	if last := lastReading.Load(); last != nil && now.Sub(last.at) < time.Second && (ahead-last.ahead).Abs() < time.Millisecond {
 		return last.suspended
 	}
-	r := &reading{at: now, ahead: ahead, suspended: readSuspended()}
-	lastReading.Store(r)
-	return r.suspended
+
+	fresh := &reading{at: now, ahead: ahead, suspended: readSuspended()}
+	lastReading.Store(fresh)
+	return fresh.suspended
 }
 
 // reading is a cached result of readSuspended.
@@ -48,6 +50,7 @@ func readSuspended() time.Duration {
 	if !ok {
 		return 0
 	}
+
 	// Read the monotonic clock second. A pause between the readings then makes the difference too
 	// small rather than too large, so no request appears to have been sent later than it was.
 	monotonic, ok := readClock(clockMonotonic)

@@ -27,12 +27,12 @@ type Leader struct {
 // and guarantees are those of [Client.Lock]. Once it is queued, a candidate outlasts any outage,
 // unless [WithRetryTimeout] was used.
 func (c *Client) Campaign(ctx context.Context, name, value string, options ...LockOption) (*Leadership, error) {
-	o := append([]LockOption{TTL(DefaultTermTTL), Candidate()}, options...)
-	l, err := c.Lock(ctx, name, append(o, Metadata(value))...)
+	withDefaults := append([]LockOption{TTL(DefaultTermTTL), Candidate()}, options...)
+	lease, err := c.Lock(ctx, name, append(withDefaults, Metadata(value))...)
 	if err != nil {
 		return nil, err
 	}
-	return &Leadership{l}, nil
+	return &Leadership{lease}, nil
 }
 
 // Candidate marks an acquire as a campaign, as [Client.Campaign] does. The console then lists the
@@ -59,8 +59,8 @@ func (l *LockInfo) leader() *Leader {
 	if len(l.Holders) == 0 {
 		return nil
 	}
-	h := &l.Holders[0]
-	return &Leader{Owner: h.Owner, Value: h.Metadata, Token: h.Token, Since: h.Since}
+	holder := &l.Holders[0]
+	return &Leader{Owner: holder.Owner, Value: holder.Metadata, Token: holder.Token, Since: holder.Since}
 }
 
 // Observe yields the current leader and then each new one, until ctx is done. A nil leader means
@@ -70,6 +70,7 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[*Leader, er
 	return func(yield func(*Leader, error) bool) {
 		var last *Leader
 		first := true
+
 		// The stream starts before the first read, so no change can be missed in between.
 		for event, err := range c.Watch(ctx, OfLock(name)) {
 			if err != nil {
@@ -80,19 +81,22 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[*Leader, er
 			case "queued", "cancelled", "timed_out", "asked":
 				continue // these events do not change the leader
 			}
-			r := &request{method: http.MethodGet, path: lockPath(name)}
-			c.persist(r, watchTTL)
+
+			req := &request{method: http.MethodGet, path: lockPath(name)}
+			c.persist(req, watchTTL)
 			var info LockInfo
-			if err := c.read(ctx, r, "held", &info); err != nil {
+			if err := c.read(ctx, req, "held", &info); err != nil {
 				yield(nil, wrap("get lock "+quoteNames([]string{name}), err))
 				return
 			}
-			now := info.leader()
-			if !first && sameTerm(last, now) {
+
+			current := info.leader()
+			if !first && sameTerm(last, current) {
 				continue
 			}
-			first, last = false, now
-			if !yield(now, nil) {
+
+			first, last = false, current
+			if !yield(current, nil) {
 				return
 			}
 		}

@@ -104,21 +104,24 @@ func TakeFor(n, slots int, names ...string) LockOption {
 }
 
 func forEach(names []string, options ...LockOption) LockOption {
-	return lockOption(func(o *lockOptions) {
+	return lockOption(func(opts *lockOptions) {
 		var own lockOptions
 		for _, option := range options {
 			option.applyLock(&own)
 		}
+
+		// Whatever is left without the lockKind is an option that applies only to a whole request.
 		kind := own.body.lockKind
 		own.body.lockKind = lockKind{}
 		if !reflect.ValueOf(own).IsZero() {
-			o.err = reject("For(%s) accepts only Shared, Tree, Slots, Take and Per", quoteNames(names))
+			opts.err = reject("For(%s) accepts only Shared, Tree, Slots, Take and Per", quoteNames(names))
 		}
-		if o.perLock == nil {
-			o.perLock = map[string]lockKind{}
+
+		if opts.perLock == nil {
+			opts.perLock = map[string]lockKind{}
 		}
 		for _, name := range names {
-			o.perLock[name] = kind
+			opts.perLock[name] = kind
 		}
 	})
 }
@@ -178,11 +181,13 @@ func (o *lockOptions) check(names []string) error {
 	case count != nil && (*count < 1 || *count > len(names)):
 		return reject("count must be between 1 and the pool size of %d, got %d", len(names), *count)
 	}
+
 	for name := range o.perLock {
 		if !slices.Contains(names, name) {
 			return reject("there are options for lock %.80q, which is not part of the request", name)
 		}
 	}
+
 	for _, name := range names {
 		if err := checkName(name); err != nil {
 			return err

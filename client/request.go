@@ -34,74 +34,79 @@ type Request struct {
 // to the next endpoint if one does not respond, is temporarily unavailable, or returns something
 // other than a DoubleDutch response. A request other than GET is sent again only if the previous
 // attempt certainly had no effect; otherwise the error is [ErrUnknown].
-func (c *Client) Call(ctx context.Context, r Request) ([]byte, error) {
+func (c *Client) Call(ctx context.Context, req Request) ([]byte, error) {
 	ctx, end, err := c.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	request, err := r.build()
+
+	built, err := req.build()
 	if err != nil {
 		return nil, err
 	}
-	request.retryTimeout = c.config.retryTimeout
-	if r.Persistent && request.method == http.MethodGet {
-		request.once = false
-		c.persist(request, watchTTL)
+	built.retryTimeout = c.config.retryTimeout
+	if req.Persistent && built.method == http.MethodGet {
+		built.once = false
+		c.persist(built, watchTTL)
 	}
-	res := c.do(ctx, request, checkForRoute(request.method, request.path))
+
+	res := c.do(ctx, built, checkForRoute(built.method, built.path))
 	if res.response == nil {
-		res.maybeApplied = res.maybeApplied && request.method != http.MethodGet
+		res.maybeApplied = res.maybeApplied && built.method != http.MethodGet
 		return nil, fmt.Errorf("doubledutch: %w", res.asError())
 	}
 	return res.response.body, nil
 }
 
 func (r *Request) build() (*request, error) {
-	b := &request{method: r.Method, path: r.Path, once: true}
-	if b.method == "" {
-		b.method = http.MethodGet
+	built := &request{method: r.Method, path: r.Path, once: true}
+	if built.method == "" {
+		built.method = http.MethodGet
 	}
 	if r.Key != "" {
-		b.header = map[string]string{"Lock-Key": r.Key}
+		built.header = map[string]string{"Lock-Key": r.Key}
 	}
+
 	var err error
 	if r.Body != nil {
-		if b.body, err = json.Marshal(r.Body); err != nil {
+		if built.body, err = json.Marshal(r.Body); err != nil {
 			err = fmt.Errorf("doubledutch: %w", err)
 		}
 	}
-	return b, err
+	return built, err
 }
 
 // Stream is like [Client.Call] for a GET with a long response, such as a backup. The caller must
 // read and close the body. There is no overall time limit, but reading fails if no data arrives
 // within the retry timeout, if ctx is done, or if the client is closed.
-func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
-	request, err := r.build()
+func (c *Client) Stream(ctx context.Context, req Request) (io.ReadCloser, error) {
+	built, err := req.build()
 	switch {
 	case err != nil:
 		return nil, err
-	case request.method != http.MethodGet:
-		return nil, fmt.Errorf("doubledutch: %w", reject("Stream supports only GET, got %s", request.method))
+	case built.method != http.MethodGet:
+		return nil, fmt.Errorf("doubledutch: %w", reject("Stream supports only GET, got %s", built.method))
 	}
+
 	ctx, end := c.bound(ctx)
-	s, err := c.openAny(ctx, request)
+	stream, err := c.openAny(ctx, built)
 	if err != nil {
 		end()
 		return nil, fmt.Errorf("doubledutch: %w", err)
 	}
-	context.AfterFunc(s.ctx, end)
-	return s, nil
+	context.AfterFunc(stream.ctx, end)
+	return stream, nil
 }
 
 // openAny tries each endpoint in turn until one starts a response.
-func (c *Client) openAny(ctx context.Context, r *request) (*streamBody, error) {
-	pause := c.config.retryTimeout
-	if pause < 0 {
-		pause = math.MaxInt64
+func (c *Client) openAny(ctx context.Context, req *request) (*streamBody, error) {
+	idleTimeout := c.config.retryTimeout
+	if idleTimeout < 0 {
+		idleTimeout = math.MaxInt64
 	}
-	var all endpointErrors
+
+	var errs endpointErrors
 	asked := map[*endpoint]bool{}
 	for range c.balancer.size() {
 		to, _ := c.balancer.pick(func(e *endpoint) endpointState {
@@ -111,21 +116,23 @@ func (c *Client) openAny(ctx context.Context, r *request) (*streamBody, error) {
 			return untried
 		})
 		asked[to] = true
-		s, err := c.open(ctx, r, to, pause)
-		var p *Problem
+
+		stream, err := c.open(ctx, req, to, idleTimeout)
+		var problem *Problem
 		switch {
 		case err == nil:
-			s.pause = pause
-			return s, nil
+			stream.pause = idleTimeout
+			return stream, nil
 		case ctx.Err() != nil:
 			return nil, contextError(ctx)
-		case errors.As(err, &p) && classify(p) != temporary:
-			return nil, p
+		case errors.As(err, &problem) && classify(problem) != temporary:
+			return nil, problem
 		}
+
 		c.balancer.failed(to, 0)
-		all = append(all, err)
+		errs = append(errs, err)
 	}
-	return nil, both(ErrUnavailable, all)
+	return nil, both(ErrUnavailable, errs)
 }
 
 // streamBody is a response body with an idle timeout.
@@ -138,44 +145,47 @@ type streamBody struct {
 	end   context.CancelCauseFunc
 }
 
-// open sends r to one endpoint. The response must start within the given time. The caller must then
-// set the idle timeout.
-func (c *Client) open(ctx context.Context, r *request, to *endpoint, within time.Duration) (*streamBody, error) {
+// open sends req to one endpoint. The response must start within the given time. The caller must
+// then set the idle timeout.
+func (c *Client) open(ctx context.Context, req *request, to *endpoint, within time.Duration) (*streamBody, error) {
 	var reauth reauthenticator
 	for {
-		a := c.newAttempt(to)
-		if s, err := c.openOnce(ctx, r, a, within); !reauth.shouldRetry(c, a, err) {
-			return s, c.config.explainCredentials(err)
+		attempt := c.newAttempt(to)
+		if stream, err := c.openOnce(ctx, req, attempt, within); !reauth.shouldRetry(c, attempt, err) {
+			return stream, c.config.explainCredentials(err)
 		}
 	}
 }
 
-func (c *Client) openOnce(ctx context.Context, r *request, a *attempt, within time.Duration) (*streamBody, error) {
-	to := a.to
-	s := &streamBody{from: to}
-	s.ctx, s.end = context.WithCancelCause(ctx)
-	s.alive = time.AfterFunc(within, func() { s.end(errTimeout) })
-	resp, err := to.conns.Open(s.ctx, new(r.outgoing(a.bearer)))
+func (c *Client) openOnce(ctx context.Context, req *request, attempt *attempt, within time.Duration) (*streamBody, error) {
+	to := attempt.to
+	stream := &streamBody{from: to}
+	stream.ctx, stream.end = context.WithCancelCause(ctx)
+	stream.alive = time.AfterFunc(within, func() { stream.end(errTimeout) })
+
+	resp, err := to.conns.Open(stream.ctx, new(req.outgoing(attempt.bearer)))
 	if err != nil {
 		if ctx.Err() == nil {
-			c.replaceConnections(to, a.sent)
+			c.replaceConnections(to, attempt.sent)
 		}
-		err = s.explain(err)
-		s.end(nil)
+		err = stream.explain(err)
+		stream.end(nil)
 		return nil, err
 	}
-	s.ReadCloser = resp.Body
+	stream.ReadCloser = resp.Body
+
 	success := resp.StatusCode/100 == 2
-	if success && isExpectedStream(r, resp.Header) {
-		s.alive.Stop()
+	if success && isExpectedStream(req, resp.Header) {
+		stream.alive.Stop()
 		c.contacted.Store(true)
 		c.balancer.ok(to)
-		return s, nil
+		return stream, nil
 	}
-	defer func() { _ = s.Close() }()
+
+	defer func() { _ = stream.Close() }()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, transport.MaxResponse))
 	if err != nil {
-		return nil, s.explain(err)
+		return nil, stream.explain(err)
 	}
 	if success {
 		return nil, foreignSuccess(to.base, resp.StatusCode, body)
@@ -187,6 +197,7 @@ func (c *Client) openOnce(ctx context.Context, r *request, a *attempt, within ti
 func (s *streamBody) Read(p []byte) (int, error) {
 	s.alive.Reset(s.pause)
 	defer s.alive.Stop()
+
 	n, err := s.ReadCloser.Read(p)
 	switch {
 	case err == nil, errors.Is(err, io.EOF):

@@ -24,37 +24,40 @@ func (l *Lease) Used(n int, name ...string) {
 	if err == nil && (n < 0 || n > maxUsed) {
 		err = reject("usage of %q must be between 0 and %d, got %d", lock, maxUsed, n)
 	}
+
 	l.usage.mu.Lock()
 	defer l.usage.mu.Unlock()
 	if err != nil {
 		l.usage.err = err
 		return
 	}
+
 	l.usage.reports = slices.DeleteFunc(l.usage.reports, func(r usageReport) bool { return r.name == lock })
 	l.usage.reports = append(l.usage.reports, usageReport{lock, n})
 }
 
-// usageTarget returns the lock that a usage report is about. name is the argument of Used.
-func (l *Lease) usageTarget(name []string) (string, error) {
-	if len(name) == 0 {
-		name = l.names
-		if len(name) > 1 {
-			name = l.namesWhere(func(g *grantedLock) bool { return g.Take > 1 && !g.isSemaphore() })
+// usageTarget returns the lock that a usage report is about. names is the argument of Used.
+func (l *Lease) usageTarget(names []string) (string, error) {
+	if len(names) == 0 {
+		names = l.names
+		if len(names) > 1 {
+			names = l.namesWhere(func(lock *grantedLock) bool { return lock.Take > 1 && !lock.isSemaphore() })
 		}
-		if len(name) == 0 {
-			name = l.namesWhere(func(g *grantedLock) bool { return g.Per > 0 })
+		if len(names) == 0 {
+			names = l.namesWhere(func(lock *grantedLock) bool { return lock.Per > 0 })
 		}
 	}
-	if len(name) != 1 {
+	if len(names) != 1 {
 		return "", reject("the usage report is ambiguous: pass Used exactly one of the names %s", quoteNames(l.names))
 	}
-	switch i := slices.Index(l.names, name[0]); {
+
+	switch i := slices.Index(l.names, names[0]); {
 	case i < 0:
-		return "", reject("cannot report usage of %.80q, which is not part of the lease", name[0])
+		return "", reject("cannot report usage of %.80q, which is not part of the lease", names[0])
 	case l.locks[i].isSemaphore():
-		return "", reject("cannot report usage of %q, which is a semaphore and not a rate limit", name[0])
+		return "", reject("cannot report usage of %q, which is a semaphore and not a rate limit", names[0])
 	}
-	return name[0], nil
+	return names[0], nil
 }
 
 func (l *Lease) namesWhere(match func(*grantedLock) bool) (names []string) {
@@ -79,14 +82,15 @@ type usageReport struct {
 }
 
 // addTo adds the reports to a release. The first one uses the form that all server versions accept.
-func (u *usage) addTo(r *request) {
+func (u *usage) addTo(req *request) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	for i, report := range u.reports {
-		if n := strconv.Itoa(report.n); i == 0 {
-			r.path, r.query = lockPath(report.name), "used="+n
+		if used := strconv.Itoa(report.n); i == 0 {
+			req.path, req.query = lockPath(report.name), "used="+used
 		} else {
-			r.query += "&usage=" + n + ":" + url.QueryEscape(report.name)
+			req.query += "&usage=" + used + ":" + url.QueryEscape(report.name)
 		}
 	}
 }

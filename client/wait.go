@@ -14,13 +14,19 @@ type waitState struct {
 	n     int // number of completed polls
 	// atLeader means that the wait starts with an extra poll that is short enough for the leader.
 	atLeader bool
-	// interrupted means that a poll got the problem "unavailable". A server that stops responds like
-	// that, and keeps the queue position.
+	// interrupted means that a poll got the problem "unavailable". A server that stops responds
+	// like that, and keeps the queue position.
 	interrupted bool
 }
 
 func (c *Client) newWait(ttl, wait time.Duration) waitState {
-	return waitState{clock: c.clock, ttl: ttl, wait: wait, began: c.clock.now(), atLeader: c.balancer.leader.Load() != nil}
+	return waitState{
+		clock:    c.clock,
+		ttl:      ttl,
+		wait:     wait,
+		began:    c.clock.now(),
+		atLeader: c.balancer.leader.Load() != nil,
+	}
 }
 
 // isQueued reports whether the server has accepted the waiter.
@@ -48,6 +54,7 @@ func (w *waitState) left() time.Duration {
 	if w.wait < 0 {
 		return -time.Second
 	}
+
 	left := w.wait - w.clock.now().sub(w.began)
 	if left < time.Millisecond {
 		return 0
@@ -102,6 +109,7 @@ func (r *request) withRetryPoll() *request {
 	if r.serverWait <= retryPoll || json.Unmarshal(r.body, &fields) != nil {
 		return r
 	}
+
 	fields["poll"] = toJSON(inSeconds(retryPoll))
 	retry := *r
 	retry.body, retry.serverWait = toJSON(fields), retryPoll

@@ -35,17 +35,18 @@ type Holder struct {
 }
 
 // UnmarshalJSON decodes a holder from the HTTP API.
-func (h *Holder) UnmarshalJSON(b []byte) error {
+func (h *Holder) UnmarshalJSON(data []byte) error {
 	type plain Holder
 	*h = Holder{}
-	w := struct {
+	wire := struct {
 		*plain
 		HeldFor   seconds `json:"held_for"`
 		TTL       seconds
 		ExpiresIn seconds `json:"expires_in"`
 	}{plain: (*plain)(h)}
-	err := json.Unmarshal(b, &w)
-	h.HeldFor, h.TTL, h.ExpiresIn = w.HeldFor.duration(), w.TTL.duration(), w.ExpiresIn.duration()
+
+	err := json.Unmarshal(data, &wire)
+	h.HeldFor, h.TTL, h.ExpiresIn = wire.HeldFor.duration(), wire.TTL.duration(), wire.ExpiresIn.duration()
 	return err
 }
 
@@ -121,7 +122,13 @@ type askJSON struct {
 }
 
 func (a *askJSON) ask() Ask {
-	return Ask{Owner: a.Owner, Reason: a.Reason, Since: a.Since, Within: a.Within.duration(), DueIn: a.DueIn.duration()}
+	return Ask{
+		Owner:  a.Owner,
+		Reason: a.Reason,
+		Since:  a.Since,
+		Within: a.Within.duration(),
+		DueIn:  a.DueIn.duration(),
+	}
 }
 
 func lockPath(name string) string { return "/v1/locks/" + url.PathEscape(name) }
