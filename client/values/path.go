@@ -20,7 +20,8 @@ func Path(text string) (string, error) {
 		return text, nil
 	}
 
-	path, home := Unquote(text), ""
+	path := Unquote(text)
+	home := ""
 	if path == "~" || strings.HasPrefix(path, "~/") || strings.HasPrefix(path, "~"+string(filepath.Separator)) {
 		var err error
 		if home, err = os.UserHomeDir(); err != nil {

@@ -46,9 +46,11 @@ func Text(data []byte) (string, error) {
 	case bytes.HasPrefix(data, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(data, []byte{0, 0, 0xfe, 0xff}):
 		return "", errors.New("the file is UTF-32; save it as UTF-8")
 	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		data, order = data[2:], binary.LittleEndian
+		data = data[2:]
+		order = binary.LittleEndian
 	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		data, order = data[2:], binary.BigEndian
+		data = data[2:]
+		order = binary.BigEndian
 	case len(data) >= 2 && data[0] != 0 && data[1] == 0:
 		order = binary.LittleEndian // no byte-order mark, but UTF-8 text never contains a NUL byte
 	case len(data) >= 2 && data[0] == 0 && data[1] != 0:
