@@ -189,7 +189,8 @@ func (s *Server) member() *node.Node {
 	var running *node.Node
 	for _, machine := range s.machines {
 		if n := machine.running(); n != nil {
-			if running = n; n.Leads() {
+			running = n
+			if n.Leads() {
 				return n
 			}
 		}
