@@ -36,11 +36,13 @@ func (b *askBuffer) deliver(asked *askJSON) {
 		return
 	}
 
-	ask, newest := asked.ask(), b.channel()
+	ask := asked.ask()
+	newest := b.channel()
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if ask.Since.Equal(b.last.Since) && ask.Owner == b.last.Owner && ask.Reason == b.last.Reason {
+	alreadyDelivered := ask.Since.Equal(b.last.Since) && ask.Owner == b.last.Owner && ask.Reason == b.last.Reason
+	if alreadyDelivered {
 		return
 	}
 	b.last = ask

@@ -20,7 +20,8 @@ func suspended() time.Duration {
 	now := time.Now()
 	// Round(0) strips the monotonic reading, so the first difference is that of the wall clock.
 	ahead := now.Round(0).Sub(started.Round(0)) - now.Sub(started)
-	if last := lastReading.Load(); last != nil && now.Sub(last.at) < time.Second && (ahead-last.ahead).Abs() < time.Millisecond {
+	last := lastReading.Load()
+	if last != nil && now.Sub(last.at) < time.Second && (ahead-last.ahead).Abs() < time.Millisecond {
 		return last.suspended
 	}
 

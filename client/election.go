@@ -95,7 +95,8 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[*Leader, er
 				continue
 			}
 
-			first, last = false, current
+			first = false
+			last = current
 			if !yield(current, nil) {
 				return
 			}

@@ -25,7 +25,8 @@ func (g *group) add() {
 func (g *group) done() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.n--; g.n == 0 {
+	g.n--
+	if g.n == 0 {
 		g.idle.Broadcast()
 	}
 }

@@ -20,7 +20,9 @@ func NewKey() string {
 			if int(b) >= 256-256%len(keyAlphabet) {
 				continue
 			}
-			if key = append(key, keyAlphabet[int(b)%len(keyAlphabet)]); len(key) == keyLength {
+
+			key = append(key, keyAlphabet[int(b)%len(keyAlphabet)])
+			if len(key) == keyLength {
 				return string(key)
 			}
 		}

@@ -151,7 +151,8 @@ func (c *Client) open(ctx context.Context, req *request, to *endpoint, within ti
 	var reauth reauthenticator
 	for {
 		attempt := c.newAttempt(to)
-		if stream, err := c.openOnce(ctx, req, attempt, within); !reauth.shouldRetry(c, attempt, err) {
+		stream, err := c.openOnce(ctx, req, attempt, within)
+		if !reauth.shouldRetry(c, attempt, err) {
 			return stream, c.config.explainCredentials(err)
 		}
 	}

@@ -87,8 +87,10 @@ func (u *usage) addTo(req *request) {
 	defer u.mu.Unlock()
 
 	for i, report := range u.reports {
-		if used := strconv.Itoa(report.n); i == 0 {
-			req.path, req.query = lockPath(report.name), "used="+used
+		used := strconv.Itoa(report.n)
+		if i == 0 {
+			req.path = lockPath(report.name)
+			req.query = "used=" + used
 		} else {
 			req.query += "&usage=" + used + ":" + url.QueryEscape(report.name)
 		}
@@ -99,6 +101,7 @@ func (u *usage) addTo(req *request) {
 func (u *usage) drain() (reported bool, invalid error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	reported, u.reports = len(u.reports) > 0, nil
+	reported = len(u.reports) > 0
+	u.reports = nil
 	return reported, u.err
 }

@@ -112,6 +112,7 @@ func (r *request) withRetryPoll() *request {
 
 	fields["poll"] = toJSON(inSeconds(retryPoll))
 	retry := *r
-	retry.body, retry.serverWait = toJSON(fields), retryPoll
+	retry.body = toJSON(fields)
+	retry.serverWait = retryPoll
 	return &retry
 }

@@ -46,7 +46,9 @@ func (h *Holder) UnmarshalJSON(data []byte) error {
 	}{plain: (*plain)(h)}
 
 	err := json.Unmarshal(data, &wire)
-	h.HeldFor, h.TTL, h.ExpiresIn = wire.HeldFor.duration(), wire.TTL.duration(), wire.ExpiresIn.duration()
+	h.HeldFor = wire.HeldFor.duration()
+	h.TTL = wire.TTL.duration()
+	h.ExpiresIn = wire.ExpiresIn.duration()
 	return err
 }
 
