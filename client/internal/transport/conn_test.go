@@ -28,12 +28,12 @@ func FuzzReadSimple(f *testing.F) {
 		f.Add([]byte(response))
 	}
 	f.Fuzz(func(t *testing.T, response []byte) {
-		l := &Conn{in: bufio.NewReader(bytes.NewReader(response))}
-		_, _ = l.in.Peek(1)
+		l := &Conn{reader: bufio.NewReader(bytes.NewReader(response))}
+		_, _ = l.reader.Peek(1)
 		simple := l.readSimple()
 		status, body := simple.Status, simple.Body
 		if status == 0 {
-			if whole, _ := io.ReadAll(l.in); !bytes.Equal(whole, response) {
+			if whole, _ := io.ReadAll(l.reader); !bytes.Equal(whole, response) {
 				t.Fatalf("readSimple failed but consumed %q", response[:len(response)-len(whole)])
 			}
 			return
@@ -47,7 +47,7 @@ func FuzzReadSimple(f *testing.F) {
 		if err != nil || status != resp.StatusCode || !bytes.Equal(body, want) || resp.Close {
 			t.Fatalf("%d %q, net/http reads %d %q, close %v, %v", status, body, resp.StatusCode, want, resp.Close, err)
 		}
-		rest, _ := io.ReadAll(l.in)
+		rest, _ := io.ReadAll(l.reader)
 		if wantRest, _ := io.ReadAll(in); !bytes.Equal(rest, wantRest) {
 			t.Fatalf("got %q unread, but net/http leaves %q", rest, wantRest)
 		}
