@@ -23,8 +23,8 @@ var units = map[string]time.Duration{
 const day = 24 * time.Hour
 
 var (
-	duration     = regexp.MustCompile(`^(?:[0-9]*\.?[0-9]+ *[a-zµμ]+ *)+$`)
-	durationPart = regexp.MustCompile(`([0-9]*\.?[0-9]+) *([a-zµμ]+)`)
+	durationPattern = regexp.MustCompile(`^(?:[0-9]*\.?[0-9]+ *[a-zµμ]+ *)+$`)
+	durationPart    = regexp.MustCompile(`([0-9]*\.?[0-9]+) *([a-zµμ]+)`)
 )
 
 // Duration parses a non-negative duration such as 30s, 1.5h, 1h30m, 2d or 1w. A bare number means
@@ -42,7 +42,7 @@ func Duration(text string) (time.Duration, error) {
 		}
 
 		// time.ParseDuration knows no days, weeks, spaces or spelled-out units.
-		if !duration.MatchString(trimmed) {
+		if !durationPattern.MatchString(trimmed) {
 			return 0, errInvalid
 		}
 		nanos = 0

@@ -61,7 +61,7 @@ func Text(data []byte) (string, error) {
 	}
 
 	data = bytes.TrimPrefix(data, []byte(bom))
-	if offset := invalidUTF8(data); offset >= 0 {
+	if offset := indexInvalidUTF8(data); offset >= 0 {
 		return "", fmt.Errorf("line %d is not UTF-8; save the file as UTF-8",
 			1+bytes.Count(data[:offset], []byte("\n")))
 	}
@@ -71,8 +71,8 @@ func Text(data []byte) (string, error) {
 	return string(data), nil
 }
 
-// invalidUTF8 returns the offset of the first invalid UTF-8 sequence, or -1.
-func invalidUTF8(data []byte) int {
+// indexInvalidUTF8 returns the offset of the first invalid UTF-8 sequence, or -1.
+func indexInvalidUTF8(data []byte) int {
 	for offset := 0; offset < len(data); {
 		r, size := utf8.DecodeRune(data[offset:])
 		if r == utf8.RuneError && size <= 1 {
