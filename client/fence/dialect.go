@@ -17,8 +17,8 @@ type dialect struct {
 func asText(resource string) any  { return resource }
 func asBytes(resource string) any { return []byte(resource) }
 
-func once(key any, token int64) []any  { return []any{key, token} }
-func twice(key any, token int64) []any { return []any{key, token, token} }
+func tokenOnce(key any, token int64) []any  { return []any{key, token} }
+func tokenTwice(key any, token int64) []any { return []any{key, token, token} }
 
 // PostgreSQL locks the row even if the WHERE clause prevents the update, and that clause sees
 // concurrent commits. An equal token is written again: under REPEATABLE READ, only a new row
@@ -29,7 +29,7 @@ var postgres = dialect{
 		ON CONFLICT (resource) DO UPDATE SET token = EXCLUDED.token WHERE f.token <= EXCLUDED.token`,
 	read: `SELECT token FROM %s WHERE resource = $1 FOR UPDATE`,
 	key:  asText,
-	args: once,
+	args: tokenOnce,
 }
 
 // MySQL and MariaDB ignore case and trailing spaces when they compare text, so names are stored as
@@ -41,7 +41,7 @@ var mysql = dialect{
 		ON DUPLICATE KEY UPDATE token = GREATEST(token, ?)`,
 	read: `SELECT token FROM %s WHERE resource = ? FOR UPDATE`,
 	key:  asBytes,
-	args: twice,
+	args: tokenTwice,
 }
 
 // In SQLite, the first write locks the whole database until the transaction ends.
@@ -51,5 +51,5 @@ var sqlite = dialect{
 		ON CONFLICT (resource) DO UPDATE SET token = max(token, excluded.token)`,
 	read: `SELECT token FROM %s WHERE resource = ?`,
 	key:  asText,
-	args: once,
+	args: tokenOnce,
 }
