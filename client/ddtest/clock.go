@@ -73,7 +73,7 @@ func (s *Server) Advance(d time.Duration) {
 	s.clock.jump(d)
 
 	s.poll("advance", func(ctx context.Context, n *node.Node) error {
-		if err := s.touch(ctx, n); err != nil {
+		if err := s.commitNoOp(ctx, n); err != nil {
 			return err
 		}
 
@@ -99,8 +99,8 @@ func (s *Server) read(what string, f func(table *locktable.Table, now locktable.
 	s.poll(what, func(ctx context.Context, n *node.Node) error { return n.Read(ctx, f) })
 }
 
-// touch commits a no-op, which advances the lock table's clock and expires whatever is due.
-func (s *Server) touch(ctx context.Context, n *node.Node) error {
+// commitNoOp commits a no-op, which advances the lock table's clock and expires whatever is due.
+func (s *Server) commitNoOp(ctx context.Context, n *node.Node) error {
 	_, err := n.Propose(ctx, command.FromAbandon(&command.Abandon{Key: newKey()}))
 	return err
 }

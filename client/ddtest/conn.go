@@ -23,16 +23,16 @@ func discardLog() *log.Logger { return log.New(io.Discard, "", 0) }
 // port is the address at which clients reach a machine. It outlives the machine's processes, so
 // that the address survives a restart. While no process runs, it refuses connections.
 type port struct {
-	s   *Server
-	url string
-	ln  net.Listener // nil for an in-memory server
+	server *Server
+	url    string
+	ln     net.Listener // nil for an in-memory server
 
 	mu      sync.Mutex // guards serving
 	serving *listener  // nil while no process is running
 }
 
 func newPort(s *Server, ln net.Listener, url string) *port {
-	p := &port{s: s, url: url, ln: ln}
+	p := &port{server: s, url: url, ln: ln}
 	if ln != nil {
 		s.working.Go(p.accept)
 	}
@@ -46,15 +46,15 @@ func (p *port) accept() {
 		if err != nil {
 			return
 		}
-		if err := p.enter(conn); err != nil {
+		if err := p.deliver(conn); err != nil {
 			_ = conn.(*net.TCPConn).SetLinger(0) // send a reset, as if nothing were listening
 			_ = conn.Close()
 		}
 	}
 }
 
-// enter hands a connection to the running process.
-func (p *port) enter(conn net.Conn) error {
+// deliver hands a connection to the running process.
+func (p *port) deliver(conn net.Conn) error {
 	p.mu.Lock()
 	serving := p.serving
 	p.mu.Unlock()
@@ -63,7 +63,7 @@ func (p *port) enter(conn net.Conn) error {
 	}
 
 	select {
-	case serving.conns <- &gatedConn{Conn: conn, s: p.s, closed: make(chan struct{})}:
+	case serving.conns <- &gatedConn{Conn: conn, server: p.server, closed: make(chan struct{})}:
 		return nil
 	case <-serving.closed:
 		return syscall.ECONNREFUSED
@@ -138,7 +138,7 @@ func (s *Server) dialMemory(_ context.Context, _, addr string) (net.Conn, error)
 	for _, machine := range s.machines {
 		if host == machine.name+memoryDomain {
 			clientEnd, serverEnd := net.Pipe()
-			if err := machine.port.enter(serverEnd); err != nil {
+			if err := machine.port.deliver(serverEnd); err != nil {
 				return nil, &net.OpError{Op: "dial", Net: "memory", Addr: portAddr(addr), Err: err}
 			}
 			return clientEnd, nil

@@ -25,7 +25,7 @@ func (s *Server) Kill(i int) { s.machines[i].kill() }
 // a quorum, a majority of the nodes; without one, Revive fails the test.
 func (s *Server) Revive(i int) {
 	s.t.Helper()
-	if s.machines[i].running() != nil {
+	if s.machines[i].runningNode() != nil {
 		return
 	}
 	if err := s.machines[i].boot(); err != nil {
@@ -52,7 +52,7 @@ func (s *Server) Leader() int {
 	leader := -1
 	s.poll("find the leader", func(context.Context, *node.Node) error {
 		for i, machine := range s.machines {
-			if n := machine.running(); n != nil && n.Leads() {
+			if n := machine.runningNode(); n != nil && n.Leads() {
 				leader = i
 				return nil
 			}

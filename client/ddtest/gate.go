@@ -58,13 +58,13 @@ func (g *gate) isOpen() bool {
 // kernel would buffer them, and they are sent when the gate opens.
 type gatedConn struct {
 	net.Conn
-	s      *Server
+	server *Server
 	once   sync.Once
 	closed chan struct{}
 
-	mu      sync.Mutex // guards the fields below
-	held    []byte     // written but not yet sent
-	sending bool       // send is running; it also closes the connection if Close was called
+	mu       sync.Mutex // guards the fields below
+	buffered []byte     // written but not yet sent
+	sending  bool       // send is running; it also closes the connection if Close was called
 }
 
 // flushTimeout is how long a client that does not read can delay the close of a connection.
@@ -72,7 +72,7 @@ const flushTimeout = 10 * time.Second
 
 func (c *gatedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if closedErr := c.s.gate.pass(c.closed); closedErr != nil {
+	if closedErr := c.server.gate.pass(c.closed); closedErr != nil {
 		return 0, closedErr
 	}
 	return n, err // unwrapped, because net/http inspects the error
@@ -80,28 +80,28 @@ func (c *gatedConn) Read(b []byte) (int, error) {
 
 func (c *gatedConn) Write(b []byte) (int, error) {
 	c.mu.Lock()
-	if !c.sending && c.s.gate.isOpen() {
+	if !c.sending && c.server.gate.isOpen() {
 		c.mu.Unlock()
 		return c.Conn.Write(b)
 	}
 	defer c.mu.Unlock()
 
-	c.held = append(c.held, b...)
+	c.buffered = append(c.buffered, b...)
 	if !c.sending {
 		c.sending = true
-		c.s.working.Go(c.send)
+		c.server.working.Go(c.send)
 	}
 	return len(b), nil
 }
 
 // send waits for the gate to open and flushes the buffered writes.
 func (c *gatedConn) send() {
-	_ = c.s.gate.pass(nil)
+	_ = c.server.gate.pass(nil)
 
 	for {
 		c.mu.Lock()
-		buffered := c.held
-		c.held = nil
+		buffered := c.buffered
+		c.buffered = nil
 		if len(buffered) == 0 {
 			c.sending = false
 			c.mu.Unlock()

@@ -124,7 +124,7 @@ func (s *Server) expire(
 		}
 
 		time.Sleep(2 * locktable.MinTTL) // let the new TTL pass
-		if err := s.touch(ctx, n); err != nil {
+		if err := s.commitNoOp(ctx, n); err != nil {
 			return err
 		}
 
@@ -164,7 +164,7 @@ type Rival struct {
 	// Token is the rival's fencing token.
 	Token uint64
 
-	s         *Server
+	server    *Server
 	name, key string
 }
 
@@ -173,7 +173,7 @@ type Rival struct {
 func (s *Server) Take(name string) *Rival {
 	s.t.Helper()
 
-	rival := &Rival{s: s, name: name, key: newKey()}
+	rival := &Rival{server: s, name: name, key: newKey()}
 	var outcome locktable.Outcome
 	s.poll("take "+name, func(ctx context.Context, n *node.Node) (err error) {
 		outcome, err = n.Acquire(ctx, &command.Acquire{
@@ -195,8 +195,8 @@ func (s *Server) Take(name string) *Rival {
 
 // Release releases the rival's lock. It does nothing if the rival no longer holds it.
 func (r *Rival) Release() {
-	r.s.t.Helper()
-	r.s.poll("release "+r.name, func(ctx context.Context, n *node.Node) error {
+	r.server.t.Helper()
+	r.server.poll("release "+r.name, func(ctx context.Context, n *node.Node) error {
 		_, err := n.Propose(ctx, command.FromRelease(&command.Release{Name: r.name, Key: r.key}))
 		return err
 	})

@@ -18,7 +18,7 @@ import (
 
 // machine hosts the successive processes of one node. Its disk survives restarts.
 type machine struct {
-	s          *Server
+	server     *Server
 	name, addr string
 	disk       *storage.Memory
 	port       *port
@@ -35,7 +35,7 @@ type process struct {
 }
 
 func newMachine(s *Server, i int) (*machine, error) {
-	m := &machine{s: s, name: fmt.Sprintf("n%d", i+1), addr: fmt.Sprintf("node-%d", i+1), disk: storage.NewMemory()}
+	m := &machine{server: s, name: fmt.Sprintf("n%d", i+1), addr: fmt.Sprintf("node-%d", i+1), disk: storage.NewMemory()}
 	if s.config.inMemory {
 		m.port = newPort(s, nil, "http://"+m.name+memoryDomain)
 		return m, nil
@@ -49,8 +49,8 @@ func newMachine(s *Server, i int) (*machine, error) {
 	return m, nil
 }
 
-// running returns the node if it is running, or nil.
-func (m *machine) running() *node.Node {
+// runningNode returns the node if it is running, or nil.
+func (m *machine) runningNode() *node.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.process == nil {
@@ -69,17 +69,17 @@ func (m *machine) boot() error {
 	var err error
 	proc.node, err = node.Open(ctx, node.Config{
 		Dir:      "in memory",
-		Logger:   m.s.log,
+		Logger:   m.server.log,
 		Version:  version,
-		Observer: &observer{metrics, &m.s.keyIndex},
+		Observer: &observer{metrics, &m.server.keyIndex},
 		Cluster:  m.cluster(),
-		Fatal:    func(err error) { m.failed(proc, err) },
+		Fatal:    func(err error) { m.onFatal(proc, err) },
 		Simulation: &node.Simulation{
 			Open: func(opts storage.Options) (*storage.Store, error) {
 				return storage.OpenOn(opts, m.disk.Attach(proc.dead.Load))
 			},
-			Elapsed: m.s.clock.elapsed,
-			Wall:    m.s.clock.wall,
+			Elapsed: m.server.clock.elapsed,
+			Wall:    m.server.clock.wall,
 		},
 	})
 	if err != nil {
@@ -88,10 +88,10 @@ func (m *machine) boot() error {
 
 	api, err := server.New(server.Config{
 		Backend:      proc.node,
-		APIKey:       m.s.config.apiKey,
+		APIKey:       m.server.config.apiKey,
 		Version:      version,
 		Listen:       "127.0.0.1:0",
-		Logger:       m.s.log,
+		Logger:       m.server.log,
 		Metrics:      metrics,
 		AllowedHosts: []string{m.name + memoryDomain},
 	})
@@ -108,15 +108,15 @@ const version = "ddtest"
 
 // cluster returns the node's cluster configuration, or nil for a single node.
 func (m *machine) cluster() *node.Cluster {
-	if m.s.config.nodes == 1 {
+	if m.server.config.nodes == 1 {
 		return nil
 	}
 
 	members := map[string]string{}
-	for _, other := range m.s.machines {
+	for _, other := range m.server.machines {
 		members[other.name] = other.addr
 	}
-	return &node.Cluster{Name: m.name, Members: members, Listen: m.s.network.listen(m.addr)}
+	return &node.Cluster{Name: m.name, Members: members, Listen: m.server.network.listen(m.addr)}
 }
 
 // serve starts the HTTP server of a process.
@@ -128,7 +128,7 @@ func (m *machine) serve(proc *process, next http.Handler) {
 	// This context is cancelled when the process ends, so that no request outlives it.
 	ctx, cancel := context.WithCancel(context.Background())
 	proc.http = &http.Server{
-		Handler:           m.s.faults.wrap(ctx, m.s, next),
+		Handler:           m.server.faults.wrap(ctx, m.server, next),
 		Protocols:         &protocols,
 		ReadHeaderTimeout: time.Minute,
 		ErrorLog:          discardLog(),
@@ -139,17 +139,17 @@ func (m *machine) serve(proc *process, next http.Handler) {
 	m.process = proc
 	m.mu.Unlock()
 
-	m.s.working.Go(func() {
+	m.server.working.Go(func() {
 		defer cancel()
 		_ = proc.http.Serve(ln)
 	})
 }
 
-// failed is called on a fatal error of proc. Such errors are expected after the process has been
+// onFatal is called on a fatal error of proc. Such errors are expected after the process has been
 // killed.
-func (m *machine) failed(proc *process, err error) {
+func (m *machine) onFatal(proc *process, err error) {
 	if !proc.dead.Load() {
-		m.s.t.Errorf("ddtest: node %s has failed: %v", m.name, err)
+		m.server.t.Errorf("ddtest: node %s has failed: %v", m.name, err)
 	}
 }
 
@@ -165,10 +165,10 @@ func (m *machine) kill() {
 	}
 
 	proc.dead.Store(true)
-	m.s.network.unplug(m.addr)
+	m.server.network.unplug(m.addr)
 	m.port.shut()
 	_ = proc.http.Close()
-	m.s.working.Go(func() { _ = proc.node.Close() })
+	m.server.working.Go(func() { _ = proc.node.Close() })
 }
 
 // observer passes applied events to both the key index and the metrics.

@@ -55,8 +55,8 @@ func (r *response) send(w http.ResponseWriter) {
 	_, _ = w.Write(r.body.Bytes())
 }
 
-// problem writes an error response in the server's format.
-func problem(w http.ResponseWriter, status int, code string) {
+// writeProblem writes an error response in the server's format.
+func writeProblem(w http.ResponseWriter, status int, code string) {
 	body, _ := json.Marshal(map[string]any{
 		"type":   "about:blank",
 		"title":  http.StatusText(status),

@@ -124,7 +124,7 @@ func (s *Server) bootAll() {
 	errs := make([]error, len(s.machines))
 	var starting sync.WaitGroup
 	for i, machine := range s.machines {
-		if machine.running() == nil {
+		if machine.runningNode() == nil {
 			starting.Go(func() { errs[i] = machine.boot() })
 		}
 	}
@@ -158,8 +158,8 @@ func (s *Server) close() {
 	s.working.Wait()
 }
 
-// begin registers a request in s.working. It returns false if the server is closed.
-func (s *Server) begin() bool {
+// beginRequest registers a request in s.working. It returns false if the server is closed.
+func (s *Server) beginRequest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
@@ -184,11 +184,11 @@ func (s *Server) Endpoints() []string {
 // The client is shared and must not be modified. It has no timeout.
 func (s *Server) HTTPClient() *http.Client { return s.client }
 
-// member returns the leader if there is one, or else any running node, or nil.
-func (s *Server) member() *node.Node {
+// pickNode returns the leader if there is one, or else any running node, or nil.
+func (s *Server) pickNode() *node.Node {
 	var running *node.Node
 	for _, machine := range s.machines {
-		if n := machine.running(); n != nil {
+		if n := machine.runningNode(); n != nil {
 			running = n
 			if n.Leads() {
 				return n
@@ -209,7 +209,7 @@ func (s *Server) poll(what string, done func(ctx context.Context, n *node.Node) 
 
 	for {
 		err := errNoNode
-		if n := s.member(); n != nil {
+		if n := s.pickNode(); n != nil {
 			err = done(ctx, n)
 		}
 		if err == nil {
