@@ -27,7 +27,7 @@ func TestTransportDoesNotRetrySequencedRequests(t *testing.T) {
 	}
 	defer func() { _ = c.Close() }()
 	r := &request{method: http.MethodDelete, path: "/v1/locks/a"}
-	new(Session).number(r)
+	new(Session).addSequence(r)
 	first, err := c.balancer.endpoints[0].conns.Open(t.Context(), new(r.outgoing("")))
 	if err != nil {
 		t.Fatal(err)

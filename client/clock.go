@@ -24,16 +24,16 @@ type clock struct {
 	start time.Time
 	// suspended returns the total time that the machine has been suspended since boot, if known.
 	suspended func() time.Duration
-	// before is the value of suspended at the start.
-	before time.Duration
+	// suspendedAtStart is the value of suspended at the start.
+	suspendedAtStart time.Duration
 }
 
 func newClock(suspended func() time.Duration) *clock {
-	return &clock{start: time.Now(), suspended: suspended, before: suspended()}
+	return &clock{start: time.Now(), suspended: suspended, suspendedAtStart: suspended()}
 }
 
 // now adds the suspended time, because Go's monotonic clock stops while a Linux machine is
 // suspended.
 func (c *clock) now() instant {
-	return instant(time.Since(c.start) + c.suspended() - c.before)
+	return instant(time.Since(c.start) + c.suspended() - c.suspendedAtStart)
 }

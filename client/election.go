@@ -83,9 +83,9 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[*Leader, er
 			}
 
 			req := &request{method: http.MethodGet, path: lockPath(name)}
-			c.persist(req, watchTTL)
+			c.markEstablished(req, watchTTL)
 			var info LockInfo
-			if err := c.read(ctx, req, "held", &info); err != nil {
+			if err := c.sendQuery(ctx, req, "held", &info); err != nil {
 				yield(nil, wrap("get lock "+quoteNames([]string{name}), err))
 				return
 			}

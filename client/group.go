@@ -5,9 +5,9 @@ import "sync"
 // group counts goroutines or operations in progress. Unlike with sync.WaitGroup, add may be called
 // at any time, even concurrently with wait.
 type group struct {
-	mu   sync.Mutex // guards n
-	n    int
-	idle sync.Cond
+	mu    sync.Mutex // guards count
+	count int
+	idle  sync.Cond
 }
 
 func newGroup() *group {
@@ -18,15 +18,15 @@ func newGroup() *group {
 
 func (g *group) add() {
 	g.mu.Lock()
-	g.n++
+	g.count++
 	g.mu.Unlock()
 }
 
 func (g *group) done() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.n--
-	if g.n == 0 {
+	g.count--
+	if g.count == 0 {
 		g.idle.Broadcast()
 	}
 }
@@ -43,7 +43,7 @@ func (g *group) spawn(f func()) {
 func (g *group) wait() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for g.n > 0 {
+	for g.count > 0 {
 		g.idle.Wait()
 	}
 }

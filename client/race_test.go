@@ -31,7 +31,7 @@ func (l lateConnection) RoundTrip(req *http.Request) (*http.Response, error) {
 func TestRequestSentDuringCancellationIsRolledBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		c := b.client(WithHTTPClient(&http.Client{Transport: lateConnection{b.net}}))
-		c.traced = true
+		c.hasOwnTransport = true
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		_, err := c.TryLock(ctx, "x", TTL(time.Hour))

@@ -49,7 +49,7 @@ func TestRenewalAttemptsGetShorterTowardsTheDeadline(t *testing.T) {
 			got = append(got, time.Since(start).Seconds())
 			return fault{blackHole: true}
 		})
-		c.renewal(t.Context(), "/v1/locks/x/renew", keyBody{}, c.clock.now().add(20*time.Second), nil)
+		c.sendRenewal(t.Context(), "/v1/locks/x/renew", keyBody{}, c.clock.now().add(20*time.Second), nil)
 		b.net.set(nil)
 		if want := []float64{0, 3, 6, 9, 11.75, 13.8125}; !slices.Equal(got[:min(len(got), len(want))], want) {
 			t.Errorf("the attempts started after %v s, want the first ones after %v s", got, want)

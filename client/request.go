@@ -35,7 +35,7 @@ type Request struct {
 // other than a DoubleDutch response. A request other than GET is sent again only if the previous
 // attempt certainly had no effect; otherwise the error is [ErrUnknown].
 func (c *Client) Call(ctx context.Context, req Request) ([]byte, error) {
-	ctx, end, err := c.begin(ctx)
+	ctx, end, err := c.beginOperation(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -47,8 +47,8 @@ func (c *Client) Call(ctx context.Context, req Request) ([]byte, error) {
 	}
 	built.retryTimeout = c.config.retryTimeout
 	if req.Persistent && built.method == http.MethodGet {
-		built.once = false
-		c.persist(built, watchTTL)
+		built.oncePerEndpoint = false
+		c.markEstablished(built, watchTTL)
 	}
 
 	res := c.do(ctx, built, checkForRoute(built.method, built.path))
@@ -60,7 +60,7 @@ func (c *Client) Call(ctx context.Context, req Request) ([]byte, error) {
 }
 
 func (r *Request) build() (*request, error) {
-	built := &request{method: r.Method, path: r.Path, once: true}
+	built := &request{method: r.Method, path: r.Path, oncePerEndpoint: true}
 	if built.method == "" {
 		built.method = http.MethodGet
 	}
@@ -89,8 +89,8 @@ func (c *Client) Stream(ctx context.Context, req Request) (io.ReadCloser, error)
 		return nil, fmt.Errorf("doubledutch: %w", reject("Stream supports only GET, got %s", built.method))
 	}
 
-	ctx, end := c.bound(ctx)
-	stream, err := c.openAny(ctx, built)
+	ctx, end := c.untilClosing(ctx)
+	stream, err := c.openStreamAnywhere(ctx, built)
 	if err != nil {
 		end()
 		return nil, fmt.Errorf("doubledutch: %w", err)
@@ -99,8 +99,8 @@ func (c *Client) Stream(ctx context.Context, req Request) (io.ReadCloser, error)
 	return stream, nil
 }
 
-// openAny tries each endpoint in turn until one starts a response.
-func (c *Client) openAny(ctx context.Context, req *request) (*streamBody, error) {
+// openStreamAnywhere tries each endpoint in turn until one starts a response.
+func (c *Client) openStreamAnywhere(ctx context.Context, req *request) (*streamBody, error) {
 	idleTimeout := c.config.retryTimeout
 	if idleTimeout < 0 {
 		idleTimeout = math.MaxInt64
@@ -117,11 +117,11 @@ func (c *Client) openAny(ctx context.Context, req *request) (*streamBody, error)
 		})
 		asked[to] = true
 
-		stream, err := c.open(ctx, req, to, idleTimeout)
+		stream, err := c.openStream(ctx, req, to, idleTimeout)
 		var problem *Problem
 		switch {
 		case err == nil:
-			stream.pause = idleTimeout
+			stream.idleTimeout = idleTimeout
 			return stream, nil
 		case ctx.Err() != nil:
 			return nil, contextError(ctx)
@@ -129,7 +129,7 @@ func (c *Client) openAny(ctx context.Context, req *request) (*streamBody, error)
 			return nil, problem
 		}
 
-		c.balancer.failed(to, 0)
+		c.balancer.noteFailure(to, 0)
 		errs = append(errs, err)
 	}
 	return nil, both(ErrUnavailable, errs)
@@ -138,31 +138,36 @@ func (c *Client) openAny(ctx context.Context, req *request) (*streamBody, error)
 // streamBody is a response body with an idle timeout.
 type streamBody struct {
 	io.ReadCloser
-	from  *endpoint
-	pause time.Duration   // the idle timeout
-	alive *time.Timer     // cancels the request when it fires
-	ctx   context.Context // bounds the lifetime of this value
-	end   context.CancelCauseFunc
+	from        *endpoint
+	idleTimeout time.Duration
+	idleTimer   *time.Timer     // cancels the request when it fires
+	ctx         context.Context // bounds the lifetime of this value
+	cancel      context.CancelCauseFunc
 }
 
-// open sends req to one endpoint. The response must start within the given time. The caller must
-// then set the idle timeout.
-func (c *Client) open(ctx context.Context, req *request, to *endpoint, within time.Duration) (*streamBody, error) {
+// openStream sends req to one endpoint. The response must start within the given time. The caller
+// must then set the idle timeout.
+func (c *Client) openStream(ctx context.Context, req *request, to *endpoint, within time.Duration) (*streamBody, error) {
 	var reauth reauthenticator
 	for {
 		attempt := c.newAttempt(to)
-		stream, err := c.openOnce(ctx, req, attempt, within)
+		stream, err := c.openStreamOnce(ctx, req, attempt, within)
 		if !reauth.shouldRetry(c, attempt, err) {
 			return stream, c.config.explainCredentials(err)
 		}
 	}
 }
 
-func (c *Client) openOnce(ctx context.Context, req *request, attempt *attempt, within time.Duration) (*streamBody, error) {
+func (c *Client) openStreamOnce(
+	ctx context.Context,
+	req *request,
+	attempt *attempt,
+	within time.Duration,
+) (*streamBody, error) {
 	to := attempt.to
 	stream := &streamBody{from: to}
-	stream.ctx, stream.end = context.WithCancelCause(ctx)
-	stream.alive = time.AfterFunc(within, func() { stream.end(errTimeout) })
+	stream.ctx, stream.cancel = context.WithCancelCause(ctx)
+	stream.idleTimer = time.AfterFunc(within, func() { stream.cancel(errTimeout) })
 
 	resp, err := to.conns.Open(stream.ctx, new(req.outgoing(attempt.bearer)))
 	if err != nil {
@@ -170,16 +175,16 @@ func (c *Client) openOnce(ctx context.Context, req *request, attempt *attempt, w
 			c.replaceConnections(to, attempt.sent)
 		}
 		err = stream.explain(err)
-		stream.end(nil)
+		stream.cancel(nil)
 		return nil, err
 	}
 	stream.ReadCloser = resp.Body
 
 	success := resp.StatusCode/100 == 2
 	if success && isExpectedStream(req, resp.Header) {
-		stream.alive.Stop()
+		stream.idleTimer.Stop()
 		c.contacted.Store(true)
-		c.balancer.ok(to)
+		c.balancer.noteResponse(to)
 		return stream, nil
 	}
 
@@ -196,8 +201,8 @@ func (c *Client) openOnce(ctx context.Context, req *request, attempt *attempt, w
 
 // Read fails if no data arrives within the idle timeout. Time between calls does not count.
 func (s *streamBody) Read(p []byte) (int, error) {
-	s.alive.Reset(s.pause)
-	defer s.alive.Stop()
+	s.idleTimer.Reset(s.idleTimeout)
+	defer s.idleTimer.Stop()
 
 	n, err := s.ReadCloser.Read(p)
 	switch {
@@ -214,12 +219,12 @@ func (s *streamBody) explain(err error) error {
 	if cause := context.Cause(s.ctx); cause != nil {
 		err = cause
 	}
-	return explain(s.from.base, err)
+	return explainNoResponse(s.from.base, err)
 }
 
 // Close cancels the request.
 func (s *streamBody) Close() error {
-	s.alive.Stop()
-	s.end(nil)
+	s.idleTimer.Stop()
+	s.cancel(nil)
 	return s.ReadCloser.Close()
 }

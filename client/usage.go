@@ -78,7 +78,7 @@ type usage struct {
 
 type usageReport struct {
 	name string
-	n    int
+	used int
 }
 
 // addTo adds the reports to a release. The first one uses the form that all server versions accept.
@@ -87,7 +87,7 @@ func (u *usage) addTo(req *request) {
 	defer u.mu.Unlock()
 
 	for i, report := range u.reports {
-		used := strconv.Itoa(report.n)
+		used := strconv.Itoa(report.used)
 		if i == 0 {
 			req.path = lockPath(report.name)
 			req.query = "used=" + used

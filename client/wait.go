@@ -7,11 +7,11 @@ import (
 
 // waitState tracks a wait in a queue, which the client spends in a series of long polls.
 type waitState struct {
-	clock *clock
-	ttl   time.Duration // of the lease being waited for
-	wait  time.Duration // negative for no limit
-	began instant
-	n     int // number of completed polls
+	clock   *clock
+	ttl     time.Duration // of the lease being waited for
+	timeout time.Duration // negative for no limit
+	began   instant
+	polls   int // number of completed polls
 	// atLeader means that the wait starts with an extra poll that is short enough for the leader.
 	atLeader bool
 	// interrupted means that a poll got the problem "unavailable". A server that stops responds
@@ -23,14 +23,14 @@ func (c *Client) newWait(ttl, wait time.Duration) waitState {
 	return waitState{
 		clock:    c.clock,
 		ttl:      ttl,
-		wait:     wait,
+		timeout:  wait,
 		began:    c.clock.now(),
 		atLeader: c.balancer.leader.Load() != nil,
 	}
 }
 
 // isQueued reports whether the server has accepted the waiter.
-func (w *waitState) isQueued() bool { return w.n > 0 }
+func (w *waitState) isQueued() bool { return w.polls > 0 }
 
 // Polls are short relative to the TTL, so that a lease granted at the end of a poll still has most
 // of its TTL left. The first polls are shorter still, to detect an unresponsive endpoint early.
@@ -51,11 +51,11 @@ const maxWait = 300 * 24 * time.Hour
 // left returns the remaining wait: -1 s if it is unlimited, and 0 once it is over. A request with a
 // wait of 0 gives up the queue position, unless the lock has been granted meanwhile.
 func (w *waitState) left() time.Duration {
-	if w.wait < 0 {
+	if w.timeout < 0 {
 		return -time.Second
 	}
 
-	left := w.wait - w.clock.now().sub(w.began)
+	left := w.timeout - w.clock.now().sub(w.began)
 	if left < time.Millisecond {
 		return 0
 	}
@@ -67,10 +67,10 @@ const finalResponseWait = time.Second
 
 // endsAt returns when the wait ends. bounded is false if it is unlimited.
 func (w *waitState) endsAt() (at instant, bounded bool) {
-	if w == nil || w.wait < 0 {
+	if w == nil || w.timeout < 0 {
 		return never, false
 	}
-	return w.began.add(w.wait), true
+	return w.began.add(w.timeout), true
 }
 
 // next returns the remaining wait and the length of the next poll. Both are 0 if the wait is over.
@@ -82,17 +82,17 @@ func (w *waitState) next() (left, poll time.Duration) {
 	case left > maxWait:
 		left = -time.Second // unlimited as far as this poll is concerned
 	}
-	return left, min(w.ttl/3, w.poll())
+	return left, min(w.ttl/3, w.pollLength())
 }
 
-func (w *waitState) poll() time.Duration {
+func (w *waitState) pollLength() time.Duration {
 	switch {
 	case !w.atLeader:
-		return backoff(w.n, minPoll, maxPoll)
-	case w.n == 0:
+		return backoff(w.polls, minPoll, maxPoll)
+	case w.polls == 0:
 		return leaderPoll
 	}
-	return backoff(w.n-1, minPoll, maxPoll)
+	return backoff(w.polls-1, minPoll, maxPoll)
 }
 
 // serverWait returns how long the server may hold a poll.

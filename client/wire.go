@@ -76,8 +76,8 @@ type WaitStep struct {
 	Via string `json:"via,omitempty"`
 }
 
-// granted is the response to an acquire, a renewal or the opening of a session.
-type granted struct {
+// grantResponse is the response to an acquire, a renewal or the opening of a session.
+type grantResponse struct {
 	Key       string   `json:"key"`
 	Token     uint64   `json:"token"`
 	TTL       seconds  `json:"ttl"`
@@ -96,9 +96,9 @@ type granted struct {
 	BlockedBy    *Blocker `json:"blocked_by"`
 }
 
-// read decodes a response into g, discarding what an earlier attempt left there.
-func (g *granted) read(body []byte) error {
-	*g = granted{}
+// decode parses a response into g, discarding what an earlier attempt left there.
+func (g *grantResponse) decode(body []byte) error {
+	*g = grantResponse{}
 	return json.Unmarshal(body, g)
 }
 
