@@ -111,7 +111,7 @@ func startMonitoredCluster(t *testing.T) *monitoredCluster {
 	members := fmt.Sprintf("n1=%s,n2=%s,n3=%s", free[0], free[1], free[2])
 	for i, name := range []string{"n1", "n2", "n3"} {
 		c.addresses[name] = free[3+i]
-		c.nodes[name] = c.background(program, "serve", "--name", name, "--data-dir", filepath.Join(c.dir, name),
+		c.nodes[name] = c.background("env", "GOMEMLIMIT=1GiB", program, "serve", "--name", name, "--data-dir", filepath.Join(c.dir, name),
 			"--listen", free[3+i], "--cluster-listen", free[i], "--cluster", members, "--cluster-timing", "wan")
 	}
 	c.writeTargets()
@@ -209,7 +209,12 @@ func TestDashboardFollowsFailures(t *testing.T) {
 	c.address = c.addresses[first]
 	c.doubledutch(0, "acquire", "db", "--ttl", "1h")
 	c.await("Locks held", "held 1", withValue)
-	c.await("Memory", `n1 \S+, n2 \S+, n3 \S+`, withValue)
+	for _, title := range []string{"Memory", "CPU", "Leader changes"} {
+		c.await(title, `n1 \S+, n2 \S+, n3 \S+`, withValue)
+	}
+	c.await("Follower lag", "n1 0, n2 0, n3 0", withValue)
+	c.await("Use of the memory limit", `n1 0\.\d+, n2 0\.\d+, n3 0\.\d+`, withValue)
+	c.await("Use of server limits", `.*doubledutch: locks 5e-07.*`, withValue) // one of 2,000,000
 	for i := range c.dashboard.Panels {
 		if _, err := c.evaluate(&c.dashboard.Panels[i]); err != nil {
 			t.Error(err)
@@ -229,6 +234,7 @@ func TestDashboardFollowsFailures(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.await("Leader", "no leader red", withColor)
+	c.await("Follower lag", `n\d \(no leader\) 0`, withValue)
 	c.await("Ready", `(n\d( unreachable)? red(, )?){4}`, withColor)
 
 	for _, n := range c.nodes {
