@@ -15,12 +15,12 @@
   steps:
     - {op: fault, kind: forbidden, method: GET}
     - {op: once, name: $t, cron: "{late cron}", want: {ran: null}}
-    - {op: task_state, name: $t, want: {status: done, skipped: true, attempt: 0}}
+    - {op: task_state, name: $t, want: {status: done, skipped: true, token: null}}
 
 - name: late new job is skipped without a grant
   steps:
     - {op: once, name: $t, cron: "{late cron}", result: a, want: {ran: null}}
-    - {op: task_state, name: $t, want: {status: done, skipped: true, attempt: 0}}
+    - {op: task_state, name: $t, want: {status: done, skipped: true, token: null}}
 
 - name: late job with keep runs
   steps:
@@ -50,4 +50,4 @@
   steps:
     - {op: fault, kind: forbidden, method: GET}
     - {op: once, name: $t, cron: "{late cron}", start_within: 3600, result: a, want: {ran: null}}
-    - {op: task_state, name: $t, want: {status: done, skipped: true, attempt: 0}}
+    - {op: task_state, name: $t, want: {status: done, skipped: true, token: null}}
