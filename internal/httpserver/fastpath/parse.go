@@ -52,30 +52,33 @@ type line struct {
 
 // parse parses the start of b. If that is a complete simple request, n is its length. The request
 // is valid until the next call, and its body aliases b.
-func (p *parser) parse(b []byte) (n int, v verdict) {
-	method, rest, v := cutMethod(b)
-	if v != simple {
-		return 0, v
+func (p *parser) parse(b []byte) (n int, kind verdict) {
+	method, rest, kind := cutMethod(b)
+	if kind != simple {
+		return 0, kind
 	}
 	end := bytes.Index(rest, headEnd)
 	if end < 0 {
 		return 0, unfinished(rest)
 	}
+
 	target, lines, ok := cutTarget(rest[:end+len(crlf)])
 	if !ok || !p.setTarget(target) {
 		return 0, other
 	}
-	f := &p.headers[method]
-	if !f.read(lines) {
-		f.lines = f.lines[:0] // the cache now mixes lines of two requests
+
+	header := &p.headers[method]
+	if !header.read(lines) {
+		header.lines = header.lines[:0] // the cache now mixes lines of two requests
 		return 0, other
 	}
+
 	rest = rest[end+len(headEnd):]
-	if f.length > len(rest) {
+	if header.length > len(rest) {
 		return 0, partial
 	}
-	p.cachedHeader, p.bodyBytes = f, rest[:f.length]
-	return len(b) - len(rest) + f.length, simple
+	p.cachedHeader, p.bodyBytes = header, rest[:header.length]
+	return len(b) - len(rest) + header.length, simple
 }
 
 var (
@@ -85,12 +88,12 @@ var (
 )
 
 // cutMethod removes the method and the following space from b.
-func cutMethod(b []byte) (method int, rest []byte, v verdict) {
-	for i, m := range methods {
+func cutMethod(b []byte) (method int, rest []byte, kind verdict) {
+	for i, name := range methods {
 		switch {
-		case len(b) > len(m) && b[len(m)] == ' ' && string(b[:len(m)]) == m:
-			return i, b[len(m)+1:], simple
-		case len(b) <= len(m) && string(b) == m[:len(b)]:
+		case len(b) > len(name) && b[len(name)] == ' ' && string(b[:len(name)]) == name:
+			return i, b[len(name)+1:], simple
+		case len(b) <= len(name) && string(b) == name[:len(b)]:
 			return 0, nil, partial
 		}
 	}
@@ -116,6 +119,7 @@ func cutTarget(head []byte) (target, lines []byte, ok bool) {
 	if !ok || len(target) == 0 || target[0] != '/' {
 		return nil, nil, false
 	}
+
 	path, query, hasQuery := bytes.Cut(target, []byte("?"))
 	return target, lines, all(path, isTargetChar) && (!hasQuery || (len(query) > 0 && all(query, isTargetChar)))
 }
@@ -128,9 +132,10 @@ func (p *parser) setTarget(target []byte) bool {
 		p.url = url.URL{Path: path, RawQuery: query}
 		return true
 	}
-	u, err := url.ParseRequestURI(p.target)
+
+	parsed, err := url.ParseRequestURI(p.target)
 	if err == nil {
-		p.url = *u
+		p.url = *parsed
 	}
 	return err == nil
 }
@@ -148,16 +153,18 @@ func (f *cachedHeader) read(lines []byte) bool {
 		if n < len(f.lines) && bytes.Equal(f.lines[n].raw, raw) {
 			continue
 		}
+
 		same = false
 		if n == len(f.lines) {
 			f.lines = append(f.lines, line{})
 		}
-		name := f.lines[n].name
+		oldName := f.lines[n].name
 		if !f.lines[n].read(raw) {
 			return false
 		}
-		renamed = renamed || f.lines[n].name != name
+		renamed = renamed || f.lines[n].name != oldName
 	}
+
 	switch {
 	case n < len(f.lines) || renamed:
 		f.lines = f.lines[:n]
@@ -175,6 +182,7 @@ func (l *line) read(raw []byte) bool {
 	if !ok || len(name) == 0 || !all(name, isTokenChar) || !all(value, isValueChar) {
 		return false
 	}
+
 	text := string(bytes.Trim(value, " "))
 	if l.value == nil {
 		l.value = make([]string, 1)
@@ -183,6 +191,7 @@ func (l *line) read(raw []byte) bool {
 		l.name = textproto.CanonicalMIMEHeaderKey(string(name))
 	}
 	l.raw, l.value[0] = append(l.raw[:0], raw...), text
+
 	switch l.name {
 	case "Connection":
 		return text == "keep-alive"
@@ -198,12 +207,13 @@ func (f *cachedHeader) rebuild() bool {
 		f.header = make(http.Header)
 	}
 	clear(f.header)
+
 	for i := range f.lines {
-		l := &f.lines[i]
-		if _, twice := f.header[l.name]; twice {
+		line := &f.lines[i]
+		if _, twice := f.header[line.name]; twice {
 			return false
 		}
-		f.header[l.name] = l.value
+		f.header[line.name] = line.value
 	}
 	delete(f.header, "Host")
 	return f.parseHostAndLength()
@@ -213,11 +223,11 @@ func (f *cachedHeader) rebuild() bool {
 func (f *cachedHeader) parseHostAndLength() bool {
 	f.host, f.length = "", 0
 	for i := range f.lines {
-		switch l := &f.lines[i]; l.name {
+		switch line := &f.lines[i]; line.name {
 		case "Host":
-			f.host = l.value[0]
+			f.host = line.value[0]
 		case "Content-Length":
-			if f.length = decimal(l.value[0]); f.length < 0 {
+			if f.length = decimal(line.value[0]); f.length < 0 {
 				return false
 			}
 		}
@@ -230,6 +240,7 @@ func decimal(s string) int {
 	if s == "" || len(s) > 4 {
 		return -1
 	}
+
 	n := 0
 	for _, c := range []byte(s) {
 		if c < '0' || c > '9' {
@@ -240,9 +251,9 @@ func decimal(s string) int {
 	return n
 }
 
-func all(b []byte, is [256]bool) bool {
+func all(b []byte, allowed [256]bool) bool {
 	for _, c := range b {
-		if !is[c] {
+		if !allowed[c] {
 			return false
 		}
 	}
