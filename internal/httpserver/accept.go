@@ -18,12 +18,12 @@ type loggingListener struct {
 
 // Accept implements net.Listener.
 func (l *loggingListener) Accept() (net.Conn, error) {
-	nc, err := l.Listener.Accept()
+	conn, err := l.Listener.Accept()
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		now := time.Now().Unix()
 		if last := l.lastLogged.Load(); now-last >= logInterval && l.lastLogged.CompareAndSwap(last, now) {
 			l.log.Warn("failed to accept connection", "door", "http", "error", err)
 		}
 	}
-	return nc, err
+	return conn, err
 }

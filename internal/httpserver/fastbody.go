@@ -20,6 +20,7 @@ func readFast[T any](b []byte, into *T, fields []Field[T]) bool {
 			return false
 		}
 		seen |= 1 << i
+
 		value, rest, ok := cutValue(rest, ':')
 		if !ok || len(rest) == 0 || fields[i].Read(into, value) != nil {
 			return false
@@ -33,13 +34,14 @@ func readFast[T any](b []byte, into *T, fields []Field[T]) bool {
 
 // cutValue expects the byte before and an optional space, and cuts the string or number that
 // follows.
-func cutValue(b []byte, before byte) (v jsontext.Value, rest []byte, ok bool) {
+func cutValue(b []byte, before byte) (value jsontext.Value, rest []byte, ok bool) {
 	if len(b) < 2 || b[0] != before {
 		return nil, nil, false
 	}
 	if b = b[1:]; b[0] == ' ' {
 		b = b[1:]
 	}
+
 	n := stringLen(b)
 	if n == 0 {
 		n = numberLen(b)
@@ -69,17 +71,19 @@ func numberLen(b []byte) int {
 	if len(b) > 0 && b[0] == '-' {
 		n = 1
 	}
+
 	whole := countDigits(b[n:])
 	if whole == 0 || whole > 1 && b[n] == '0' {
 		return 0
 	}
 	n += whole
+
 	if n < len(b) && b[n] == '.' {
-		part := countDigits(b[n+1:])
-		if part == 0 {
+		fraction := countDigits(b[n+1:])
+		if fraction == 0 {
 			return 0
 		}
-		n += 1 + part
+		n += 1 + fraction
 	}
 	return n
 }

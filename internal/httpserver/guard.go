@@ -81,9 +81,9 @@ type guard struct {
 	goodHost atomic.Pointer[string] // caches an allowed Host; nearly all requests use the same
 }
 
-func newGuard(s Site) *guard {
-	g := &guard{rule: s.rule(), loopback: s.Loopback}
-	for _, name := range s.Names { // tolerate URLs and surrounding spaces
+func newGuard(site Site) *guard {
+	g := &guard{rule: site.rule(), loopback: site.Loopback}
+	for _, name := range site.Names { // tolerate URLs and surrounding spaces
 		_, host, isURL := strings.Cut(name, "://")
 		if !isURL {
 			host = name
@@ -94,26 +94,35 @@ func newGuard(s Site) *guard {
 }
 
 // check rejects requests from foreign web pages.
-func (g *guard) check(c *Call) error {
-	if c.route.Auth == AuthNone {
+func (g *guard) check(call *Call) error {
+	if call.route.Auth == AuthNone {
 		return nil
 	}
-	hasFetchSite := c.R.Header.Get("Sec-Fetch-Site") != ""
+
+	hasFetchSite := call.R.Header.Get("Sec-Fetch-Site") != ""
 	// Request forgery, where the browser reports the origin.
-	if !c.route.Linkable && (hasFetchSite || c.R.TLS != nil) && g.isCrossOrigin(c.R) {
-		return apierr.New(CodeCrossSite, "Cross-origin request rejected: it came from a web page on another site, subdomain or port.")
+	if !call.route.Linkable && (hasFetchSite || call.R.TLS != nil) && g.isCrossOrigin(call.R) {
+		return apierr.New(CodeCrossSite,
+			"Cross-origin request rejected: it came from a web page on another site, subdomain or port.")
 	}
+
 	if g.rule == anyHost {
 		return nil
 	}
-	mayBeFromPage := !c.route.Linkable && mayBeScript(c.R.Header)
+
+	mayBeFromPage := !call.route.Linkable && mayBeScript(call.R.Header)
 	// DNS rebinding.
-	if (mayBeFromPage || g.rule == checkEveryHost) && !g.hostAllowed(c.R.Host) {
-		return apierr.New(CodeWrongHost, "The host name "+QuoteTruncated(c.R.Host)+" is not allowed. Start the server with that name in --allowed-host, or with an API key.")
+	if (mayBeFromPage || g.rule == checkEveryHost) && !g.hostAllowed(call.R.Host) {
+		return apierr.New(CodeWrongHost,
+			"The host name "+QuoteTruncated(call.R.Host)+
+				" is not allowed. Start the server with that name in --allowed-host, or with an API key.")
 	}
+
 	// Request forgery without Sec-Fetch-Site. A page cannot set User-Agent in a cross-site request.
-	if mayBeFromPage && !hasFetchSite && c.route.mutates(c.R.Method) && isBrowser(c.R.Header) && !g.fromOwnPage(c.R) {
-		return apierr.New(CodeCrossSite, "Request rejected: it came from a browser that did not show that the page belongs to this server. Use a tool such as curl, or start the server with an API key.")
+	if mayBeFromPage && !hasFetchSite && call.route.mutates(call.R.Method) &&
+		isBrowser(call.R.Header) && !g.fromOwnPage(call.R) {
+		return apierr.New(CodeCrossSite,
+			"Request rejected: it came from a browser that did not show that the page belongs to this server. Use a tool such as curl, or start the server with an API key.")
 	}
 	return nil
 }
@@ -127,20 +136,20 @@ func (g *guard) isCrossOrigin(r *http.Request) bool {
 // mayBeScript reports whether a page's script could have sent these headers to its own site. The
 // only applications that match are those that send Accept-Language like a browser, such as
 // URLSession on macOS.
-func mayBeScript(h http.Header) bool {
-	if len(h["Accept-Language"]) == 0 {
+func mayBeScript(header http.Header) bool {
+	if len(header["Accept-Language"]) == 0 {
 		return false
 	}
-	if len(h["Sec-Fetch-Mode"]) > 0 && len(h["Sec-Fetch-Site"]) == 0 {
+	if len(header["Sec-Fetch-Mode"]) > 0 && len(header["Sec-Fetch-Site"]) == 0 {
 		return false // Node.js; browsers send both or none
 	}
-	encoding := h["Accept-Encoding"]
+	encoding := header["Accept-Encoding"]
 	return len(encoding) == 0 || encoding[0] != "gzip,br" // Deno; browsers use a space, and br only with TLS
 }
 
 // isBrowser reports whether the User-Agent is a browser's, as it always is in a cross-site request.
-func isBrowser(h http.Header) bool {
-	agent := h["User-Agent"]
+func isBrowser(header http.Header) bool {
+	agent := header["User-Agent"]
 	return len(agent) > 0 && strings.HasPrefix(agent[0], "Mozilla/5.0 (")
 }
 
@@ -154,10 +163,12 @@ func (g *guard) fromOwnPage(r *http.Request) bool {
 	if len(from) == 0 {
 		return false
 	}
+
 	page, err := url.Parse(from[0])
 	if err != nil || page.Host == "" {
 		return false
 	}
+
 	host, own := canonicalHost(page.Host), canonicalHost(r.Host)
 	if host == own {
 		return portOf(page.Host) == portOf(r.Host)
@@ -182,10 +193,12 @@ func (g *guard) hostAllowed(hostport string) bool {
 	if good := g.goodHost.Load(); good != nil && *good == hostport {
 		return true
 	}
+
 	host := canonicalHost(hostport)
 	if !netutil.IsLoopback(host) && !slices.Contains(g.names, host) && (g.loopback || !isPrivateName(host)) {
 		return false
 	}
+
 	good := hostport // a copy, so that hostport does not escape on every call
 	g.goodHost.CompareAndSwap(nil, &good)
 	return true
@@ -201,7 +214,7 @@ func isPrivateName(host string) bool {
 	if !strings.Contains(host, ".") {
 		return true // includes IPv6 addresses
 	}
-	if slices.ContainsFunc(privateDomains, func(d string) bool { return strings.HasSuffix(host, d) }) {
+	if slices.ContainsFunc(privateDomains, func(domain string) bool { return strings.HasSuffix(host, domain) }) {
 		return true
 	}
 	_, err := netip.ParseAddr(host)
@@ -214,8 +227,8 @@ func canonicalHost(hostport string) string {
 }
 
 func hostOnly(hostport string) string {
-	if h, _, err := net.SplitHostPort(hostport); err == nil {
-		return h
+	if host, _, err := net.SplitHostPort(hostport); err == nil {
+		return host
 	}
 	return strings.TrimSuffix(strings.TrimPrefix(hostport, "["), "]")
 }

@@ -23,11 +23,11 @@ type routeStats struct {
 var classNames = [6]string{"none", "1xx", "2xx", "3xx", "4xx", "5xx"}
 
 func (m *Metrics) route(name string) *routeStats {
-	st := &routeStats{seconds: m.Seconds.WithLabelValues(name)}
+	stats := &routeStats{seconds: m.Seconds.WithLabelValues(name)}
 	for i, class := range classNames {
-		st.classes[i] = m.Requests.WithLabelValues(name, class)
+		stats.classes[i] = m.Requests.WithLabelValues(name, class)
 	}
-	return st
+	return stats
 }
 
 func (st *routeStats) observe(status int, took time.Duration) {
