@@ -19,11 +19,11 @@ type firstReadListener struct {
 
 // Accept implements net.Listener.
 func (l *firstReadListener) Accept() (net.Conn, error) {
-	nc, err := l.Listener.Accept()
+	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err // not wrapped, because net/http inspects its type
 	}
-	return &firstReadConn{nc, l.see}, nil
+	return &firstReadConn{conn, l.see}, nil
 }
 
 // firstReadConn must be read by one goroutine at a time.

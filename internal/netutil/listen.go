@@ -19,15 +19,21 @@ const (
 // Listen listens on hostport. If the host is a loopback name such as localhost, Listen fails unless
 // it resolves to a loopback address.
 func Listen(hostport string) (net.Listener, error) {
-	lc := net.ListenConfig{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: SilentAfter, Interval: ProbeTimeout / 2, Count: 2}}
-	ln, err := lc.Listen(context.Background(), "tcp", hostport)
+	cfg := net.ListenConfig{KeepAliveConfig: net.KeepAliveConfig{
+		Enable:   true,
+		Idle:     SilentAfter,
+		Interval: ProbeTimeout / 2,
+		Count:    2,
+	}}
+	ln, err := cfg.Listen(context.Background(), "tcp", hostport)
 	if err != nil {
 		return nil, fmt.Errorf("listen: %w", err)
 	}
+
 	host, _, _ := net.SplitHostPort(hostport)
-	if a, ok := ln.Addr().(*net.TCPAddr); ok && IsLoopback(host) && !a.IP.IsLoopback() {
+	if addr, ok := ln.Addr().(*net.TCPAddr); ok && IsLoopback(host) && !addr.IP.IsLoopback() {
 		_ = ln.Close()
-		return nil, fmt.Errorf("refusing to listen: %s should be a loopback address, but resolves to %s", hostport, a)
+		return nil, fmt.Errorf("refusing to listen: %s should be a loopback address, but resolves to %s", hostport, addr)
 	}
 	return ln, nil
 }

@@ -22,13 +22,16 @@ type lossListener struct{ net.Listener }
 
 // Accept implements net.Listener.
 func (l lossListener) Accept() (net.Conn, error) {
-	nc, err := l.Listener.Accept()
-	if c, ok := nc.(*net.TCPConn); ok {
+	conn, err := l.Listener.Accept()
+	if tcp, ok := conn.(*net.TCPConn); ok {
 		// These fail only if the connection is broken already, which its first read reports.
-		_ = c.SetKeepAliveConfig(net.KeepAliveConfig{
-			Enable: true, Idle: lossProbeAfter, Interval: lossProbeInterval, Count: int((lossTimeout - lossProbeAfter) / lossProbeInterval),
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{
+			Enable:   true,
+			Idle:     lossProbeAfter,
+			Interval: lossProbeInterval,
+			Count:    int((lossTimeout - lossProbeAfter) / lossProbeInterval),
 		})
-		setUserTimeout(c, lossTimeout)
+		setUserTimeout(tcp, lossTimeout)
 	}
-	return nc, err
+	return conn, err
 }

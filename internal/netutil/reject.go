@@ -72,9 +72,11 @@ func (l *limitedListener) sendRejection(conn net.Conn, from netip.Prefix, perIPE
 		_ = conn.Close()
 		return
 	}
+
 	go func() {
 		defer l.limiter.rejections.end(from)
 		defer conn.Close()
+
 		_ = conn.SetDeadline(time.Now().Add(rejectTimeout))
 		l.reject(conn, perIPExceeded)
 		if half, ok := conn.(interface{ CloseWrite() error }); ok {

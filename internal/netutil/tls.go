@@ -12,8 +12,8 @@ import (
 // does on a socket. A [tls.Conn] returns one record at a time, so a server would not see that a
 // client has pipelined requests in separate records. Where [SeesHangups] is false, Read returns
 // only the records that crypto/tls has buffered. The result must be read by one goroutine at a time.
-func TLSServer(nc net.Conn, config *tls.Config) net.Conn {
-	transport := &tlsTransport{Conn: nc, raw: Raw(nc)}
+func TLSServer(conn net.Conn, config *tls.Config) net.Conn {
+	transport := &tlsTransport{Conn: conn, raw: Raw(conn)}
 	return &drainingConn{Conn: tls.Server(transport, config), transport: transport}
 }
 
@@ -36,6 +36,7 @@ func (c *drainingConn) Read(b []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
+
 	c.transport.nonblocking = true
 	for err == nil && n < len(b) {
 		var more int
@@ -43,6 +44,7 @@ func (c *drainingConn) Read(b []byte) (int, error) {
 		n += more
 	}
 	c.transport.nonblocking = false
+
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.err = err
 	}

@@ -37,32 +37,36 @@ func Watch(raw syscall.RawConn, gone func()) uint64 { return WatchInput(raw, gon
 // WatchInput is like [Watch], and also calls input once, when the socket has data to read. input
 // may be nil. Neither function may block.
 func WatchInput(raw syscall.RawConn, gone, input func()) uint64 {
-	if s, ok := raw.(EmulatedSocket); ok {
-		s.Watch(gone, input)
+	if emulated, ok := raw.(EmulatedSocket); ok {
+		emulated.Watch(gone, input)
 		return 1
 	}
+
 	hangups.start.Do(hangups.open)
-	name := hangups.enter(callbacks{gone, input})
+	id := hangups.enter(callbacks{gone, input})
+
 	events := uint32(unix.EPOLLRDHUP | unix.EPOLLONESHOT)
 	if input != nil { // edge-triggered, because the watch continues and the data may stay unread
 		events = unix.EPOLLRDHUP | unix.EPOLLIN | unix.EPOLLET
 	}
 	if raw == nil || hangups.fd < 0 || control(raw, func(fd int) error {
-		e := unix.EpollEvent{Events: events, Fd: int32(name), Pad: int32(name >> 32)}
-		return unix.EpollCtl(hangups.fd, unix.EPOLL_CTL_ADD, fd, &e)
+		// Fd and Pad carry the two halves of the watch's ID, which run puts together again.
+		event := unix.EpollEvent{Events: events, Fd: int32(id), Pad: int32(id >> 32)}
+		return unix.EpollCtl(hangups.fd, unix.EPOLL_CTL_ADD, fd, &event)
 	}) != nil {
 		gone()
 	}
-	return name
+	return id
 }
 
 // Forget cancels a watch. A call of its callback may still be in progress.
-func Forget(raw syscall.RawConn, name uint64) {
-	if s, ok := raw.(EmulatedSocket); ok {
-		s.Watch(nil, nil)
+func Forget(raw syscall.RawConn, id uint64) {
+	if emulated, ok := raw.(EmulatedSocket); ok {
+		emulated.Watch(nil, nil)
 		return
 	}
-	hangups.leave(name)
+
+	hangups.leave(id)
 	if raw != nil && hangups.fd >= 0 {
 		// This fails harmlessly if the connection is closed, which has removed it from the
 		// instance.
@@ -82,6 +86,7 @@ func (w *watcher) open() {
 	if w.fd = fd; err != nil {
 		return
 	}
+
 	// os.NewFile registers a non-blocking descriptor with the runtime's poller.
 	_ = unix.SetNonblock(fd, true)
 	raw, err := os.NewFile(uintptr(fd), "hang-ups").SyscallConn()
@@ -93,32 +98,32 @@ func (w *watcher) open() {
 	go w.run(raw)
 }
 
-func (w *watcher) enter(c callbacks) uint64 {
+func (w *watcher) enter(watch callbacks) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.newest++
-	w.watched[w.newest] = c
+	w.watched[w.newest] = watch
 	return w.newest
 }
 
 // leave removes a watch and returns its callback, or nil if it was already removed.
-func (w *watcher) leave(name uint64) (gone func()) {
+func (w *watcher) leave(id uint64) (gone func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	gone = w.watched[name].gone
-	delete(w.watched, name)
+	gone = w.watched[id].gone
+	delete(w.watched, id)
 	return gone
 }
 
 // takeInput returns the input callback of a watch the first time, and nil after that.
-func (w *watcher) takeInput(name uint64) (input func()) {
+func (w *watcher) takeInput(id uint64) (input func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c, ok := w.watched[name]
+	watch, ok := w.watched[id]
 	if ok {
-		w.watched[name] = callbacks{gone: c.gone}
+		w.watched[id] = callbacks{gone: watch.gone}
 	}
-	return c.input
+	return watch.input
 }
 
 func (w *watcher) run(raw syscall.RawConn) {
@@ -132,12 +137,13 @@ func (w *watcher) run(raw syscall.RawConn) {
 		if err != nil { // the runtime cannot poll it, so block a thread
 			n, _ = unix.EpollWait(w.fd, events[:], -1)
 		}
-		for _, e := range events[:max(n, 0)] {
+
+		for _, event := range events[:max(n, 0)] {
 			take := w.leave
-			if e.Events == unix.EPOLLIN { // and no hangup or error
+			if event.Events == unix.EPOLLIN { // and no hangup or error
 				take = w.takeInput
 			}
-			if callback := take(uint64(uint32(e.Fd)) | uint64(uint32(e.Pad))<<32); callback != nil {
+			if callback := take(uint64(uint32(event.Fd)) | uint64(uint32(event.Pad))<<32); callback != nil {
 				callback()
 			}
 		}
