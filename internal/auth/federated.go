@@ -23,28 +23,31 @@ import (
 const DefaultAudience = "doubledutch"
 
 // SetIssuers sets the verifier for OIDC tokens. It must be called before the first request.
-func (a *Authenticator) SetIssuers(s *oidc.Issuers) { a.issuers = s }
+func (a *Authenticator) SetIssuers(issuers *oidc.Issuers) { a.issuers = issuers }
 
 // identifyByIssuer authenticates an OIDC token. It returns errUnknownSecret if the secret is not a
 // JWT.
-func (a *Authenticator) identifyByIssuer(idx *principalIndex, secret string) (Caller, error) {
+func (a *Authenticator) identifyByIssuer(index *principalIndex, secret string) (Caller, error) {
 	if a.issuers == nil {
 		return Caller{}, errUnknownSecret
 	}
-	t, err := a.issuers.Verify(secret, func(issuer string) bool { return idx.byIssuer[issuer] != nil })
+
+	token, err := a.issuers.Verify(secret, func(issuer string) bool { return index.byIssuer[issuer] != nil })
 	if err == nil {
-		var p *principal
-		if p, err = matchPrincipal(idx.byIssuer[t.Issuer], t); err == nil {
-			v := newVerifiedToken(p, t)
-			idx.verified.add(strings.Clone(secret), v)
-			return Caller{credential: &v.credential}, nil
+		var matched *principal
+		if matched, err = matchPrincipal(index.byIssuer[token.Issuer], token); err == nil {
+			verified := newVerifiedToken(matched, token)
+			index.verified.add(strings.Clone(secret), verified)
+			return Caller{credential: &verified.credential}, nil
 		}
 	}
+
 	switch {
 	case errors.Is(err, oidc.ErrNoToken):
 		return Caller{}, errUnknownSecret
 	case errors.Is(err, oidc.ErrUnreachable):
-		return Caller{}, apierr.New(apierr.CodeUnavailable, "The server cannot verify the OIDC token right now: "+err.Error()+". Retry shortly.")
+		return Caller{}, apierr.New(apierr.CodeUnavailable,
+			"The server cannot verify the OIDC token right now: "+err.Error()+". Retry shortly.")
 	}
 	return Caller{}, apierr.New(apierr.CodeUnauthorized, "The OIDC token was rejected: "+err.Error()+".")
 }
@@ -61,36 +64,42 @@ type verifiedToken struct {
 	expires time.Time
 }
 
-func newVerifiedToken(p *principal, t *oidc.Token) *verifiedToken {
+func newVerifiedToken(matched *principal, token *oidc.Token) *verifiedToken {
 	until := time.Now().Add(inFlightGrace)
-	if t.Expires.After(until) {
-		until = t.Expires
+	if token.Expires.After(until) {
+		until = token.Expires
 	}
-	return &verifiedToken{credential{principal: p, subject: printable(t.Subject), until: until, Signature: t.Signature}, t.Expires}
+	return &verifiedToken{
+		credential{principal: matched, subject: printable(token.Subject), until: until, Signature: token.Signature},
+		token.Expires,
+	}
 }
 
 // matchPrincipal returns the first principal that accepts the OIDC token. If none does, the error
 // lists the mismatches of the closest principals only. For example, a job on the wrong branch is
 // told about its branch, and not that other access tokens are for other repositories.
-func matchPrincipal(principals []*principal, t *oidc.Token) (*principal, error) {
+func matchPrincipal(principals []*principal, token *oidc.Token) (*principal, error) {
 	var missed []string
 	closest := []int{-1}
-	for _, p := range principals {
-		if p.expired(time.Time{}) {
+	for _, candidate := range principals {
+		if candidate.expired(time.Time{}) {
 			continue
 		}
-		wrong, claims, audience := mismatches(p, t)
+		wrong, claims, audience := mismatches(candidate, token)
 		if len(wrong) == 0 {
-			return p, nil
+			return candidate, nil
 		}
-		near := []int{claims + audience, -len(wrong), claims} // most matches, then fewest mismatches; a JWT claim outranks the audience
-		if slices.Compare(near, closest) > 0 {
-			closest, missed = near, nil
+
+		// Most matches, then fewest mismatches; a JWT claim outranks the audience.
+		closeness := []int{claims + audience, -len(wrong), claims}
+		if slices.Compare(closeness, closest) > 0 {
+			closest, missed = closeness, nil
 		}
-		if slices.Equal(near, closest) {
+		if slices.Equal(closeness, closest) {
 			missed = append(missed, wrong...)
 		}
 	}
+
 	slices.Sort(missed)
 	switch missed = slices.Compact(missed); len(missed) {
 	case 0:
@@ -106,51 +115,56 @@ func matchPrincipal(principals []*principal, t *oidc.Token) (*principal, error) 
 
 // mismatches compares the OIDC token with what the principal requires. It returns the differences,
 // and how many JWT claims and audiences (0 or 1) match.
-func mismatches(p *principal, t *oidc.Token) (wrong []string, claims, audience int) {
-	wanted := cmp.Or(p.token.GetAudience(), DefaultAudience)
-	if t.Matches("aud", []string{wanted}) {
+func mismatches(candidate *principal, token *oidc.Token) (wrong []string, claims, audience int) {
+	wanted := cmp.Or(candidate.token.GetAudience(), DefaultAudience)
+	if token.Matches("aud", []string{wanted}) {
 		audience++
 	} else {
-		wrong = append(wrong, fmt.Sprintf("its audience is %s, not %q", t.Claim("aud"), wanted))
+		wrong = append(wrong, fmt.Sprintf("its audience is %s, not %q", token.Claim("aud"), wanted))
 	}
-	for _, c := range p.token.GetClaims() {
-		if t.Matches(c.GetName(), c.GetValues()) {
+
+	for _, claim := range candidate.token.GetClaims() {
+		if token.Matches(claim.GetName(), claim.GetValues()) {
 			claims++
 		} else {
-			wrong = append(wrong, "its claim "+c.GetName()+" is "+t.Claim(c.GetName()))
+			wrong = append(wrong, "its claim "+claim.GetName()+" is "+token.Claim(claim.GetName()))
 		}
 	}
 	return wrong, claims, audience
 }
 
 // IdentifyByCertificate authenticates a client certificate that TLS has already verified.
-func (a *Authenticator) IdentifyByCertificate(c *x509.Certificate) (Caller, error) {
-	idx := a.currentIndex()
-	if idx == nil {
+func (a *Authenticator) IdentifyByCertificate(cert *x509.Certificate) (Caller, error) {
+	index := a.currentIndex()
+	if index == nil {
 		return Caller{}, errNotReady
 	}
-	if !time.Now().Before(c.NotAfter) { // it was valid when the connection was opened
-		return Caller{}, errCertificateExpired(c.NotAfter)
+	if !time.Now().Before(cert.NotAfter) { // it was valid when the connection was opened
+		return Caller{}, errCertificateExpired(cert.NotAfter)
 	}
-	names := slices.Concat(c.DNSNames, c.EmailAddresses)
-	for _, u := range c.URIs {
-		names = append(names, u.String())
+
+	names := slices.Concat(cert.DNSNames, cert.EmailAddresses)
+	for _, uri := range cert.URIs {
+		names = append(names, uri.String())
 	}
-	if c.Subject.CommonName != "" {
-		names = append(names, c.Subject.CommonName)
+	if cert.Subject.CommonName != "" {
+		names = append(names, cert.Subject.CommonName)
 	}
+
 	var first *principal
 	for _, name := range names {
-		for _, p := range idx.byCertName[name] {
-			if !p.expired(c.NotAfter) && (first == nil || p.token.GetName() < first.token.GetName()) {
-				first = p
+		for _, candidate := range index.byCertName[name] {
+			if !candidate.expired(cert.NotAfter) && (first == nil || candidate.token.GetName() < first.token.GetName()) {
+				first = candidate
 			}
 		}
 	}
 	if first == nil {
-		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf("No access token matches the client certificate, whose names are %.200q. Create one for one of these names.", names))
+		return Caller{}, apierr.New(apierr.CodeUnauthorized, fmt.Sprintf(
+			"No access token matches the client certificate, whose names are %.200q. Create one for one of these names.",
+			names))
 	}
-	return Caller{credential: &credential{principal: first, until: c.NotAfter}}, nil
+	return Caller{credential: &credential{principal: first, until: cert.NotAfter}}, nil
 }
 
 // printable replaces control characters and invalid UTF-8, which an identity must not contain.
@@ -168,11 +182,11 @@ func (idx *principalIndex) cached(secret string) (Caller, bool) {
 	if idx == nil || len(idx.byIssuer) == 0 {
 		return Caller{}, false
 	}
-	v := idx.verified.get(secret)
-	if v == nil || v.principal.expired(v.expires) || !v.KeyIsCurrent() {
+	verified := idx.verified.get(secret)
+	if verified == nil || verified.principal.expired(verified.expires) || !verified.KeyIsCurrent() {
 		return Caller{}, false
 	}
-	return Caller{credential: &v.credential}, true
+	return Caller{credential: &verified.credential}, true
 }
 
 // tokenCache holds recently verified OIDC tokens in two generations. It is keyed by the token
@@ -188,24 +202,25 @@ const maxCached = 5000
 
 func (c *tokenCache) get(token string) *verifiedToken {
 	c.mu.RLock()
-	v, isNew := c.new[token]
+	verified, isNew := c.new[token]
 	if !isNew {
-		v = c.old[token]
+		verified = c.old[token]
 	}
 	c.mu.RUnlock()
-	if v != nil && !isNew {
-		c.add(strings.Clone(token), v)
+
+	if verified != nil && !isNew {
+		c.add(strings.Clone(token), verified)
 	}
-	return v
+	return verified
 }
 
 // add caches a token. When the new generation is full it becomes the old one, which evicts the
 // tokens that were not used since the previous rotation.
-func (c *tokenCache) add(token string, v *verifiedToken) {
+func (c *tokenCache) add(token string, verified *verifiedToken) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.new == nil || len(c.new) >= maxCached {
 		c.new, c.old = make(map[string]*verifiedToken), c.new
 	}
-	c.new[token] = v
+	c.new[token] = verified
 }
