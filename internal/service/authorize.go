@@ -12,10 +12,11 @@ import (
 // creates state: authorize then also throttles the caller, and prefixes the owner with the caller's
 // verified identity.
 func (s *Service) authorize(caller auth.Caller, owner *string, required func() (acl.Permission, []string)) error {
-	set, err := s.Permissions(caller)
+	permissions, err := s.Permissions(caller)
 	if err != nil {
 		return err
 	}
+
 	if owner != nil { // renewals and releases are never throttled
 		if err := s.Throttle(caller); err != nil {
 			return err
@@ -28,20 +29,22 @@ func (s *Service) authorize(caller auth.Caller, owner *string, required func() (
 			*owner = stamped
 		}
 	}
-	return auth.Check(set, required)
+
+	return auth.Check(permissions, required)
 }
 
 // requiredFor returns the permission that a command requires, and on which names. Without names,
 // the permission on any name is enough, because the lock key or session ID proves ownership.
 // Commands that are not listed require admin.
-func requiredFor(c *command.Command) (acl.Permission, []string) {
+func requiredFor(cmd *command.Command) (acl.Permission, []string) {
 	one := func(name string) []string {
 		if name == "" {
 			return nil
 		}
 		return []string{name}
 	}
-	switch op := c.GetOp().(type) {
+
+	switch op := cmd.GetOp().(type) {
 	case *command.Command_Acquire:
 		return requiredToAcquire(op.Acquire)
 	case *command.Command_Release:
@@ -83,24 +86,25 @@ func requiredFor(c *command.Command) (acl.Permission, []string) {
 }
 
 // requiredToAcquire is requiredFor for a command that may wait in a queue.
-func requiredToAcquire(a Queued) (acl.Permission, []string) {
-	if t, ok := a.(*command.ClaimTask); ok {
-		return acl.Task, []string{t.GetName()}
+func requiredToAcquire(cmd Queued) (acl.Permission, []string) {
+	if claim, ok := cmd.(*command.ClaimTask); ok {
+		return acl.Task, []string{claim.GetName()}
 	}
-	l := a.(*command.Acquire)
-	if len(l.GetSet()) == 0 {
-		return acl.Lock, []string{target(l.GetName(), l.GetTree())}
+
+	acquire := cmd.(*command.Acquire)
+	if len(acquire.GetSet()) == 0 {
+		return acl.Lock, []string{target(acquire.GetName(), acquire.GetTree())}
 	}
-	names := make([]string, len(l.GetSet()))
-	for i, m := range l.GetSet() {
-		names[i] = target(m.GetName(), m.GetTree())
+	names := make([]string, len(acquire.GetSet()))
+	for i, lock := range acquire.GetSet() {
+		names[i] = target(lock.GetName(), lock.GetTree())
 	}
 	return acl.Lock, names
 }
 
 // ownerIn returns the owner field of a command, or nil if it has none.
-func ownerIn(c *command.Command) *string {
-	switch op := c.GetOp().(type) {
+func ownerIn(cmd *command.Command) *string {
+	switch op := cmd.GetOp().(type) {
 	case *command.Command_Acquire:
 		return &op.Acquire.Owner
 	case *command.Command_OpenSession:

@@ -15,6 +15,7 @@ import (
 func (s *Service) WatchReleases(notify func(name string)) (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	events, err := s.backend.Events(ctx, nil, isRelease) // subscribe before returning, so no release is missed
+
 	go func() {
 		for {
 			if err == nil {
@@ -32,8 +33,10 @@ func (s *Service) WatchReleases(notify func(name string)) (stop func()) {
 	return stop
 }
 
-func isRelease(e *locktable.Event) bool {
-	return e.Kind == locktable.EventReleased || e.Kind == locktable.EventExpired || e.Kind == locktable.EventBroken
+func isRelease(event *locktable.Event) bool {
+	return event.Kind == locktable.EventReleased ||
+		event.Kind == locktable.EventExpired ||
+		event.Kind == locktable.EventBroken
 }
 
 // forwardReleases runs until ctx ends or the server shuts down.

@@ -9,32 +9,33 @@ import (
 // ParseSeconds parses decimal seconds with an optional fraction, such as "30" or "0.25", rounding
 // up to the nanosecond. It rejects signs, exponents, "inf", hexadecimal, the empty string and
 // values above MaxSeconds.
-func ParseSeconds(s string) (time.Duration, bool) {
-	whole, frac, dot := strings.Cut(s, ".")
-	if !Digits(whole) || dot && !Digits(frac) {
+func ParseSeconds(text string) (time.Duration, bool) {
+	whole, fraction, hasDot := strings.Cut(text, ".")
+	if !Digits(whole) || hasDot && !Digits(fraction) {
 		return 0, false
 	}
+
 	whole = strings.TrimLeft(whole, "0")
 	if len(whole) > 10 {
 		return 0, false
 	}
-	n, _ := strconv.ParseInt("0"+whole, 10, 64)
-	if n > MaxSeconds {
+	seconds, _ := strconv.ParseInt("0"+whole, 10, 64)
+	if seconds > MaxSeconds {
 		return 0, false
 	}
-	return time.Duration(n)*time.Second + nanos(frac), true
+	return time.Duration(seconds)*time.Second + nanos(fraction), true
 }
 
 // nanos parses the digits after the decimal point, rounding up after the ninth.
-func nanos(frac string) time.Duration {
+func nanos(fraction string) time.Duration {
 	var d time.Duration
 	for i := range 9 {
 		d *= 10
-		if i < len(frac) {
-			d += time.Duration(frac[i] - '0')
+		if i < len(fraction) {
+			d += time.Duration(fraction[i] - '0')
 		}
 	}
-	if len(frac) > 9 && strings.Trim(frac[9:], "0") != "" {
+	if len(fraction) > 9 && strings.Trim(fraction[9:], "0") != "" {
 		d++
 	}
 	return d
@@ -52,13 +53,13 @@ func Digits(s string) bool {
 
 // ParseWait is like ParseSeconds, but also accepts a negative value, which means no timeout and is
 // returned as -1.
-func ParseWait(s string) (time.Duration, bool) {
-	rest, negative := strings.CutPrefix(s, "-")
-	d, ok := ParseSeconds(rest)
-	if ok && negative && d > 0 {
+func ParseWait(text string) (time.Duration, bool) {
+	rest, negative := strings.CutPrefix(text, "-")
+	wait, ok := ParseSeconds(rest)
+	if ok && negative && wait > 0 {
 		return -1, true
 	}
-	return AtLeastMinTTL(d), ok
+	return AtLeastMinTTL(wait), ok
 }
 
 // AtLeastMinTTL rounds a positive duration up to at least MinTTL.
@@ -79,6 +80,7 @@ func AppendSeconds(b []byte, d time.Duration) []byte {
 	if rest == 0 {
 		return b
 	}
+
 	b = append(b, '.')
 	for unit := time.Second / 10; rest > 0; unit /= 10 {
 		b = append(b, '0'+byte(rest/unit))
