@@ -31,13 +31,13 @@ type Audited struct {
 
 func StartAudited(t *testing.T, change ...func(*server.Config)) *Audited {
 	t.Helper()
-	a := &Audited{path: filepath.Join(t.TempDir(), "audit")}
-	a.Server = Start(t, append([]func(*server.Config){func(c *server.Config) {
-		c.APIKey, c.AuditLog = CanaryAPIKey, a.path
+	audited := &Audited{path: filepath.Join(t.TempDir(), "audit")}
+	audited.Server = Start(t, append([]func(*server.Config){func(cfg *server.Config) {
+		cfg.APIKey, cfg.AuditLog = CanaryAPIKey, audited.path
 	}}, change...)...)
-	a.PutToken(NewToken("ops", OpsSecret, "lock:*", "break:*"))
-	a.PutToken(NewToken("web", WebSecret, "lock:web/*", "break:web/*"))
-	return a
+	audited.PutToken(NewToken("ops", OpsSecret, "lock:*", "break:*"))
+	audited.PutToken(NewToken("web", WebSecret, "lock:web/*", "break:web/*"))
+	return audited
 }
 
 // Lines returns the audit log, and checks that it contains no secrets.
@@ -47,20 +47,24 @@ func (a *Audited) Lines() (lines []audit.Line) {
 	if err != nil {
 		a.T.Fatal(err)
 	}
+
 	for line := range strings.Lines(string(text)) {
-		var l audit.Line
-		if err := json.Unmarshal([]byte(line), &l); err != nil {
+		var entry audit.Line
+		if err := json.Unmarshal([]byte(line), &entry); err != nil {
 			a.T.Errorf("%v in %q", err, line)
 		}
-		if at, err := time.Parse(time.RFC3339, l.Time); err != nil || time.Since(at) > Timeout || !strings.HasSuffix(l.Time, "Z") {
-			a.T.Errorf("the time is %q", l.Time)
+		if at, err := time.Parse(time.RFC3339, entry.Time); err != nil ||
+			time.Since(at) > Timeout || !strings.HasSuffix(entry.Time, "Z") {
+			a.T.Errorf("the time is %q", entry.Time)
 		}
-		lines = append(lines, l)
+		lines = append(lines, entry)
 	}
+
 	for _, secret := range []string{CanaryAPIKey, OpsSecret, WebSecret, "canary-value"} {
-		k := auth.HashKey(secret)
-		for _, hash := range [][]byte{k.SHA256[:], k.SHA1Twice[:]} {
-			if strings.Contains(string(text), hex.EncodeToString(hash)) || strings.Contains(string(text), base64.StdEncoding.EncodeToString(hash)) {
+		hashes := auth.HashKey(secret)
+		for _, hash := range [][]byte{hashes.SHA256[:], hashes.SHA1Twice[:]} {
+			if strings.Contains(string(text), hex.EncodeToString(hash)) ||
+				strings.Contains(string(text), base64.StdEncoding.EncodeToString(hash)) {
 				a.T.Errorf("the hash of %s is in the audit log", secret)
 			}
 		}
@@ -81,11 +85,13 @@ func (a *Audited) WantLastLine(want audit.Line) {
 	if len(lines) == 0 {
 		a.T.Fatalf("nothing was written, want %+v", want)
 	}
+
 	got := lines[len(lines)-1]
 	host, _, err := net.SplitHostPort(got.Remote)
 	if err != nil || host != "127.0.0.1" || got.Node != a.Backend.Status().Name || got.Node == "" {
 		a.T.Errorf("the client is %q, the node %q", got.Remote, got.Node)
 	}
+
 	got.Time, got.Remote, got.Node = "", "", ""
 	if got != want {
 		a.T.Errorf("the line is\n%+v, want\n%+v", got, want)

@@ -27,9 +27,14 @@ func WriteCertificate(t *testing.T, certFile, keyFile, name string, modified tim
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		SerialNumber: big.NewInt(1),
+		Subject:      pkix.Name{CommonName: name},
+		NotBefore:    time.Now().Add(-time.Hour),
+		NotAfter:     time.Now().Add(time.Hour),
+		DNSNames:     []string{"localhost"},
+		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1)},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
 	if err != nil {
@@ -39,6 +44,7 @@ func WriteCertificate(t *testing.T, certFile, keyFile, name string, modified tim
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	WriteFile(t, certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), modified)
 	WriteFile(t, keyFile, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}), modified)
 }
@@ -58,7 +64,7 @@ func StartTLS(t *testing.T, change ...func(*server.Config)) (s *Server, cert, ke
 	dir := t.TempDir()
 	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	WriteCertificate(t, cert, key, "first", time.Unix(1000, 0))
-	s = Start(t, append(change, func(c *server.Config) { c.TLSCert, c.TLSKey = cert, key })...)
+	s = Start(t, append(change, func(cfg *server.Config) { cfg.TLSCert, cfg.TLSKey = cert, key })...)
 	s.URL = "https://" + s.Addr
 	return s, cert, key
 }
@@ -70,14 +76,18 @@ func (s *Server) DialTLS(config *tls.Config) (*tls.Conn, error) {
 		config = config.Clone()
 		config.ServerName = "127.0.0.1"
 	}
-	c := tls.Client(s.Dial(), config)
-	return c, c.Handshake()
+	conn := tls.Client(s.Dial(), config)
+	return conn, conn.Handshake()
 }
 
 // UseTLS makes the client use TLS without verifying the server, over HTTP/2 if h2 is set.
 func (s *Server) UseTLS(h2 bool) {
-	var p http.Protocols
-	p.SetHTTP1(!h2)
-	p.SetHTTP2(h2)
-	s.Transport = &http.Transport{Protocols: &p, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DialContext: s.DialContext}
+	var protocols http.Protocols
+	protocols.SetHTTP1(!h2)
+	protocols.SetHTTP2(h2)
+	s.Transport = &http.Transport{
+		Protocols:       &protocols,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+		DialContext:     s.DialContext,
+	}
 }
