@@ -18,17 +18,21 @@ import (
 func (s *Server) audited(frontends []httpserver.Frontend) []httpserver.Frontend {
 	for _, frontend := range frontends {
 		for i := range frontend.Routes {
-			rt := &frontend.Routes[i]
-			if rt.AuditAction == "" {
+			route := &frontend.Routes[i]
+			if route.AuditAction == "" {
 				continue
 			}
-			action, perm, handle := rt.AuditAction, cmp.Or(rt.Requires, acl.Admin), rt.Handle
-			rt.Requires = httpserver.CheckedByHandler
-			rt.Handle = func(c *call) error {
-				if err := s.svc.RequireAudited(c, perm, &service.AuditEvent{Action: action, Name: c.Params[0]}); err != nil {
+
+			action, perm, handle := route.AuditAction, cmp.Or(route.Requires, acl.Admin), route.Handle
+			route.Requires = httpserver.CheckedByHandler
+			route.Handle = func(call *call) error {
+				if err := s.svc.RequireAudited(call, perm, &service.AuditEvent{
+					Action: action,
+					Name:   call.Params[0],
+				}); err != nil {
 					return err
 				}
-				return handle(c)
+				return handle(call)
 			}
 		}
 	}
@@ -53,7 +57,11 @@ type auditor struct {
 
 // openAudit sets up the auditor and opens the --audit-log file.
 func (s *Server) openAudit() (err error) {
-	s.audit = &auditor{server: s, rejected: audit.NewThrottle(rejectedPerCaller, rejectedTotal), logged: audit.NewThrottle(loggedAll, loggedAll)}
+	s.audit = &auditor{
+		server:   s,
+		rejected: audit.NewThrottle(rejectedPerCaller, rejectedTotal),
+		logged:   audit.NewThrottle(loggedAll, loggedAll),
+	}
 	if s.config.AuditLog == "" {
 		return nil
 	}
@@ -81,27 +89,37 @@ func (a *auditor) Ready() error {
 }
 
 // Write implements service.Audit.
-func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) error {
+func (a *auditor) Write(client service.Client, event *service.AuditEvent, err error) error {
 	now := time.Now()
-	l := audit.Line{
-		Time: audit.Stamp(now), Node: a.server.backend.Status().Name, Action: o.Action, Name: o.Name, Detail: o.Detail,
-		Who: a.server.svc.Principal(c.Caller()), Owner: o.Owner, Reason: o.Reason, Outcome: audit.Done, Holds: o.Holds,
+	line := audit.Line{
+		Time:    audit.Stamp(now),
+		Node:    a.server.backend.Status().Name,
+		Action:  event.Action,
+		Name:    event.Name,
+		Detail:  event.Detail,
+		Who:     a.server.svc.Principal(client.Caller()),
+		Owner:   event.Owner,
+		Reason:  event.Reason,
+		Outcome: audit.Done,
+		Holds:   event.Holds,
 	}
-	l.Protocol, l.Remote = a.server.origin(c)
+	line.Protocol, line.Remote = a.server.origin(client)
 	switch {
 	case apierr.Indeterminate(err):
-		l.Outcome = audit.Unknown
+		line.Outcome = audit.Unknown
 	case err != nil:
-		l.Outcome, l.Code = audit.Refused, string(apierr.From(err).Code)
+		line.Outcome, line.Code = audit.Refused, string(apierr.From(err).Code)
 	}
-	if err == nil || l.Outcome == audit.Unknown {
-		a.log(&l, now)
+
+	if err == nil || line.Outcome == audit.Unknown {
+		a.log(&line, now)
 	}
-	if a.file == nil || l.Outcome == audit.Refused && !a.rejected.Allows(l.Who, now) {
+
+	if a.file == nil || line.Outcome == audit.Refused && !a.rejected.Allows(line.Who, now) {
 		return nil
 	}
-	l.LeftOut = a.rejected.LeftOut()
-	if err := a.file.Write(l.JSON()); err != nil {
+	line.LeftOut = a.rejected.LeftOut()
+	if err := a.file.Write(line.JSON()); err != nil {
 		a.server.log.Error("cannot write the audit log; rejecting administrative operations", "error", err)
 		return err
 	}
@@ -110,19 +128,23 @@ func (a *auditor) Write(c service.Client, o *service.AuditEvent, err error) erro
 
 // log writes an operation to the server log. These are the only lines there that contain lock
 // names; they are needed for accountability.
-func (a *auditor) log(l *audit.Line, now time.Time) {
+func (a *auditor) log(line *audit.Line, now time.Time) {
 	if !a.logged.Allows("", now) {
 		return
 	}
+
 	log := a.server.log
 	about := []any{
-		"outcome", l.Outcome, "action", l.Action, "name", l.Name, "detail", l.Detail, "holds", l.Holds, "owner", l.Owner, "reason", l.Reason,
-		"principal", l.Who, "protocol", l.Protocol, "remote", l.Remote,
+		"outcome", line.Outcome, "action", line.Action, "name", line.Name, "detail", line.Detail,
+		"holds", line.Holds, "owner", line.Owner, "reason", line.Reason,
+		"principal", line.Who, "protocol", line.Protocol, "remote", line.Remote,
 	}
-	switch l.Action {
+
+	switch line.Action {
 	case service.ActionHandOver:
 		log.Info("lock handed over", about...)
-	case service.ActionCreateToken, service.ActionChangeToken, service.ActionRotateToken, service.ActionPutToken, service.ActionRemoveToken:
+	case service.ActionCreateToken, service.ActionChangeToken, service.ActionRotateToken,
+		service.ActionPutToken, service.ActionRemoveToken:
 		log.Info("access token changed", about...)
 	case service.ActionKill:
 		log.Info("connection killed", about...)
@@ -130,7 +152,8 @@ func (a *auditor) log(l *audit.Line, now time.Time) {
 		log.Warn("cluster wall clock set", about...)
 	case service.ActionTakeBackup:
 		log.Info("backup requested", about...)
-	case service.ActionAddMember, service.ActionPromoteMember, service.ActionRemoveMember, service.ActionTransferLeadership:
+	case service.ActionAddMember, service.ActionPromoteMember, service.ActionRemoveMember,
+		service.ActionTransferLeadership:
 		log.Info("cluster membership or leadership change requested", about...)
 	case service.ActionBreak:
 		log.Warn("lock force-released", about...)
@@ -140,27 +163,27 @@ func (a *auditor) log(l *audit.Line, now time.Time) {
 }
 
 // origin returns the protocol and the remote address of a client.
-func (s *Server) origin(c service.Client) (protocol, remote string) {
-	switch c := c.(type) {
+func (s *Server) origin(client service.Client) (protocol, remote string) {
+	switch client := client.(type) {
 	case *call:
-		if strings.HasPrefix(c.R.URL.Path, "/terraform/") {
-			return "terraform", c.R.RemoteAddr
+		if strings.HasPrefix(client.R.URL.Path, "/terraform/") {
+			return "terraform", client.R.RemoteAddr
 		}
-		return "http", c.R.RemoteAddr
+		return "http", client.R.RemoteAddr
 	case *service.Conn:
-		for _, p := range s.ports {
-			if p.has(c) {
-				return p.Name, c.RemoteAddr().String()
+		for _, port := range s.ports {
+			if port.has(client) {
+				return port.Name, client.RemoteAddr().String()
 			}
 		}
 	}
 	return "", ""
 }
 
-// has reports whether c is a connection of this port.
-func (p *openPort) has(c *service.Conn) bool {
+// has reports whether conn is a connection of this port.
+func (p *openPort) has(conn *service.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, ok := p.conns[c]
+	_, ok := p.conns[conn]
 	return ok
 }

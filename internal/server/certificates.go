@@ -34,7 +34,8 @@ func newCertMonitor(s *Server) *certMonitor {
 		server: s,
 		expiry: desc("certificate_expiry_timestamp_seconds",
 			"Unix time at which a TLS certificate or CA in use expires; the earliest, if its file contains several.", "use"),
-		validity: desc("certificate_validity_seconds", "Length of the validity period of a TLS certificate or CA in use; of the first to expire, if its file contains several.", "use"),
+		validity: desc("certificate_validity_seconds",
+			"Length of the validity period of a TLS certificate or CA in use; of the first to expire, if its file contains several.", "use"),
 	}
 }
 
@@ -42,20 +43,25 @@ func (m *certMonitor) current() (all []expiry) {
 	add := func(use, path string, certs []*x509.Certificate) {
 		if len(certs) > 0 {
 			first := slices.MinFunc(certs, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-			all = append(all, expiry{diagnostics.Certificate{Use: use, NotAfter: first.NotAfter, Validity: first.NotAfter.Sub(first.NotBefore)}, path})
+			all = append(all, expiry{diagnostics.Certificate{
+				Use:      use,
+				NotAfter: first.NotAfter,
+				Validity: first.NotAfter.Sub(first.NotBefore),
+			}, path})
 		}
 	}
-	s, c := m.server, &m.server.config
-	if s.cert != nil {
-		pair, cas := s.cert.InUse()
-		add("server", c.TLSCert, chainOf(pair))
-		add("client_ca", c.TLSClientCA, cas)
+
+	server, cfg := m.server, &m.server.config
+	if server.cert != nil {
+		pair, cas := server.cert.InUse()
+		add("server", cfg.TLSCert, chainOf(pair))
+		add("client_ca", cfg.TLSClientCA, cas)
 	}
-	add("issuer_ca", c.IssuerCA, s.issuers.ExtraCAs())
-	if c.PeerCertificates != nil {
-		pair, cas := c.PeerCertificates()
-		add("peer", c.PeerCert, chainOf(pair))
-		add("peer_ca", c.PeerCA, cas)
+	add("issuer_ca", cfg.IssuerCA, server.issuers.ExtraCAs())
+	if cfg.PeerCertificates != nil {
+		pair, cas := cfg.PeerCertificates()
+		add("peer", cfg.PeerCert, chainOf(pair))
+		add("peer_ca", cfg.PeerCA, cas)
 	}
 	return all
 }
@@ -66,8 +72,8 @@ func chainOf(pair *tls.Certificate) (chain []*x509.Certificate) {
 		return nil
 	}
 	for _, der := range pair.Certificate {
-		if c, err := x509.ParseCertificate(der); err == nil { // only the leaf has to be valid to load
-			chain = append(chain, c)
+		if cert, err := x509.ParseCertificate(der); err == nil { // only the leaf has to be valid to load
+			chain = append(chain, cert)
 		}
 	}
 	return chain
@@ -75,20 +81,20 @@ func chainOf(pair *tls.Certificate) (chain []*x509.Certificate) {
 
 // expiries returns the certificates for the table of findings.
 func (m *certMonitor) expiries() (all []diagnostics.Certificate) {
-	for _, f := range m.current() {
-		all = append(all, f.Certificate)
+	for _, cert := range m.current() {
+		all = append(all, cert.Certificate)
 	}
 	return all
 }
 
 // warn logs each certificate that has expired or is about to.
 func (m *certMonitor) warn(log *slog.Logger) {
-	for _, f := range m.current() {
-		attrs := []any{"use", f.Use, "file", f.path, "not_after", f.NotAfter.UTC().Format(time.RFC3339)}
+	for _, cert := range m.current() {
+		attrs := []any{"use", cert.Use, "file", cert.path, "not_after", cert.NotAfter.UTC().Format(time.RFC3339)}
 		switch now := time.Now(); {
-		case !now.Before(f.NotAfter):
+		case !now.Before(cert.NotAfter):
 			log.Error("TLS certificate has expired", attrs...)
-		case f.ExpiresSoon(now):
+		case cert.ExpiresSoon(now):
 			log.Warn("TLS certificate expires soon", attrs...)
 		}
 	}
@@ -102,8 +108,8 @@ func (m *certMonitor) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m *certMonitor) Collect(ch chan<- prometheus.Metric) {
-	for _, f := range m.current() {
-		send(ch, m.expiry, float64(f.NotAfter.Unix()), f.Use)
-		send(ch, m.validity, f.Validity.Seconds(), f.Use)
+	for _, cert := range m.current() {
+		send(ch, m.expiry, float64(cert.NotAfter.Unix()), cert.Use)
+		send(ch, m.validity, cert.Validity.Seconds(), cert.Use)
 	}
 }

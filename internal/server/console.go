@@ -14,16 +14,17 @@ import (
 var consolePolicy = []string{console.Policy}
 
 // consoleFile handles GET /console/{file}.
-func (s *Server) consoleFile(c *call) error { return s.consolePage(c, c.Params[0]) }
+func (s *Server) consoleFile(call *call) error { return s.consolePage(call, call.Params[0]) }
 
-func (s *Server) consolePage(c *call, name string) error {
-	f := console.Find(name)
-	if f == nil {
+func (s *Server) consolePage(call *call, name string) error {
+	file := console.Find(name)
+	if file == nil {
 		return apierr.New(httpserver.CodeNotFound, "The console has no such file.")
 	}
-	h := c.W.Header()
-	h["Content-Security-Policy"] = consolePolicy
-	h["X-Frame-Options"] = []string{"DENY"}
-	h["Referrer-Policy"] = []string{"no-referrer"}
-	return c.Respond(http.StatusOK, []string{f.Type}, f.Body)
+
+	header := call.W.Header()
+	header["Content-Security-Policy"] = consolePolicy
+	header["X-Frame-Options"] = []string{"DENY"}
+	header["Referrer-Policy"] = []string{"no-referrer"}
+	return call.Respond(http.StatusOK, []string{file.Type}, file.Body)
 }

@@ -8,6 +8,6 @@
 //   - Names are taken from the path as it was sent, without cleaning or redirects.
 //   - A request is authenticated before its body is read.
 //   - A request that gets a 4xx response has acquired nothing.
-//   - A grant whose response cannot be written is revoked.
+//   - A grant is final once its response has started; see package service.
 //   - Lock keys, session IDs, API keys, paths, queries and bodies never appear in logs or metrics.
 package server

@@ -29,16 +29,19 @@ func (s *Server) logWrongProtocol(ln net.Listener, port string, lateTLS bool) ne
 		switch {
 		case bytes.HasPrefix(first, proxyV1Prefix), bytes.HasPrefix(first, proxyV2Prefix):
 			proxy.Do(func() {
-				s.log.Warn("received a PROXY protocol header, which is not supported; turn it off in the load balancer", "door", port, "from", from.String())
+				s.log.Warn("received a PROXY protocol header, which is not supported; turn it off in the load balancer",
+					"door", port, "from", from.String())
 			})
 		case lateTLS: // the first bytes of such a protocol say nothing about TLS
 		case s.cert != nil && first[0] != tlsPrefix[0]:
 			mismatch.Do(func() {
-				s.log.Warn("client sent plain text to a TLS port; enable TLS in the client", "door", port, "from", from.String())
+				s.log.Warn("client sent plain text to a TLS port; enable TLS in the client",
+					"door", port, "from", from.String())
 			})
 		case s.cert == nil && bytes.HasPrefix(first, tlsPrefix):
 			mismatch.Do(func() {
-				s.log.Warn("client started TLS on a port without it; set --tls-cert, or disable TLS in the client", "door", port, "from", from.String())
+				s.log.Warn("client started TLS on a port without it; set --tls-cert, or disable TLS in the client",
+					"door", port, "from", from.String())
 			})
 		}
 	})
