@@ -10,24 +10,25 @@ import (
 )
 
 // setCalendar handles POST /v1/cluster/calendar.
-func (s *Frontend) setCalendar(c *call) error {
-	err := s.svc.RunAudited(c, acl.Admin, &service.AuditEvent{Action: service.ActionSetCalendar}, func() error {
-		out, err := s.backend.SetCalendar(c.Context(), true)
+func (s *Frontend) setCalendar(call *call) error {
+	err := s.svc.RunAudited(call, acl.Admin, &service.AuditEvent{Action: service.ActionSetCalendar}, func() error {
+		outcome, err := s.backend.SetCalendar(call.Context(), true)
 		switch {
 		case err != nil:
-			return service.BackendError(c.Context(), err)
-		case out.Code != locktable.Done:
-			return apierr.FromOutcome(&out)
+			return service.BackendError(call.Context(), err)
+		case outcome.Code != locktable.Done:
+			return apierr.FromOutcome(&outcome)
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	at, _, _, err := s.readCalendar(c)
+
+	at, _, _, err := s.readCalendar(call)
 	if err != nil {
 		return err
 	}
-	c.Buf = append(appendTime(c.Buf[:0], `{"calendar":`, at), '}')
-	return c.JSON(http.StatusOK)
+	call.Buf = append(appendTime(call.Buf[:0], `{"calendar":`, at), '}')
+	return call.JSON(http.StatusOK)
 }

@@ -36,7 +36,8 @@ func (s *streamCounts) add(tokenName string) error {
 			"This node has reached its maximum of %d event streams. Retry later, or on another node.", maxEventStreams))
 	case s.total >= sharedEventStreams && own >= ownEventStreams:
 		return apierr.New(httpserver.CodeTooManyStreams, fmt.Sprintf(
-			"This node has %d event streams, and %d of them are yours. Close unused streams, or retry on another node.", s.total, own))
+			"This node has %d event streams, and %d of them are yours. Close unused streams, or retry on another node.",
+			s.total, own))
 	}
 
 	if s.byToken == nil {

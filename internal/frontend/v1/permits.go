@@ -10,14 +10,14 @@ import (
 
 // appendPermits appends the number of permits if it exceeds one, and their numbers if they have
 // any.
-func appendPermits(b []byte, p locktable.Permits) []byte {
-	if p.Take > 1 {
-		b = appendNumber(b, `,"take":`, p.Take)
+func appendPermits(b []byte, permits locktable.Permits) []byte {
+	if permits.Take > 1 {
+		b = appendNumber(b, `,"take":`, permits.Take)
 	}
-	if p.Numbers == "" {
+	if permits.Numbers == "" {
 		return b
 	}
-	return appendNumbers(b, p.Numbers)
+	return appendNumbers(b, permits.Numbers)
 }
 
 // appendSlots appends the size of a semaphore, and the window if it is a rate limit.
@@ -46,20 +46,20 @@ func permitsByName(set []*command.SetMember, all locktable.SetNumbers) map[strin
 	if len(each) != len(set) {
 		return nil // no lock has numbered permits
 	}
-	out := make(map[string]locktable.Numbers)
-	for i, m := range locktable.ByName(set) {
-		out[m.GetName()] = each[i]
+	byName := make(map[string]locktable.Numbers)
+	for i, lock := range locktable.ByName(set) {
+		byName[lock.GetName()] = each[i]
 	}
-	return out
+	return byName
 }
 
 // slotsIn returns the size of a granted semaphore: the operator's limit, or else the requested
 // size.
-func slotsIn(a *command.Acquire, out *locktable.Outcome) uint32 {
-	if out.Slots > 0 {
-		return out.Slots
+func slotsIn(cmd *command.Acquire, outcome *locktable.Outcome) uint32 {
+	if outcome.Slots > 0 {
+		return outcome.Slots
 	}
-	return a.GetSlots()
+	return cmd.GetSlots()
 }
 
 // appendUsage appends the size and the current usage of a semaphore or rate limit, and nothing for

@@ -19,21 +19,24 @@ type params map[string]func(value string) error
 const otherParams = "*"
 
 // readQuery reads the query of a request, and rejects repeated parameters.
-func readQuery(c *call, known params) error {
-	q, err := c.Query()
-	for name, values := range q {
+func readQuery(call *call, known params) error {
+	query, err := call.Query()
+	for name, values := range query {
 		read, ok := known[name]
 		if !ok {
 			read, ok = known[otherParams]
 		}
 		switch {
 		case !ok:
-			return apierr.InvalidField(httpserver.Truncate(name), "Unknown parameter "+httpserver.QuoteTruncated(name)+".")
+			return apierr.InvalidField(httpserver.Truncate(name),
+				"Unknown parameter "+httpserver.QuoteTruncated(name)+".")
 		case read == nil:
 			continue
 		case len(values) > 1:
-			return apierr.InvalidField(httpserver.Truncate(name), "The parameter "+httpserver.QuoteTruncated(name)+" appears more than once.")
+			return apierr.InvalidField(httpserver.Truncate(name),
+				"The parameter "+httpserver.QuoteTruncated(name)+" appears more than once.")
 		}
+
 		if err := read(values[0]); err != nil {
 			return apierr.InvalidField(name, fmt.Sprintf("The parameter %q %v.", name, err))
 		}

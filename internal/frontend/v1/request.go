@@ -55,8 +55,8 @@ const (
 )
 
 // headerValue returns the single value of a header, or "" if it is absent.
-func headerValue(c *call, name string) (string, error) {
-	values := c.R.Header[name]
+func headerValue(call *call, name string) (string, error) {
+	values := call.R.Header[name]
 	switch len(values) {
 	case 0:
 		return "", nil
@@ -67,20 +67,20 @@ func headerValue(c *call, name string) (string, error) {
 }
 
 // headerSecret returns the lock key or session ID in a header, or "" if it is absent.
-func headerSecret(c *call, name string) (string, error) {
-	v, err := headerValue(c, name)
-	if err != nil || v == "" {
+func headerSecret(call *call, name string) (string, error) {
+	value, err := headerValue(call, name)
+	if err != nil || value == "" {
 		return "", err
 	}
-	if _, ok := locktable.ParseKey(v); !ok {
+	if _, ok := locktable.ParseKey(value); !ok {
 		return "", apierr.InvalidField(name, "The header "+strconv.Quote(name)+" "+errKey.Error()+".")
 	}
-	return v, nil
+	return value, nil
 }
 
 // lockKey returns the value of the required Lock-Key header.
-func lockKey(c *call) (string, error) {
-	key, err := headerSecret(c, headerKey)
+func lockKey(call *call) (string, error) {
+	key, err := headerSecret(call, headerKey)
 	if err == nil && key == "" {
 		err = apierr.InvalidField(headerKey, `The header "Lock-Key" is required: it is the lock key from the acquire.`)
 	}
@@ -88,39 +88,43 @@ func lockKey(c *call) (string, error) {
 }
 
 // isCampaign reports whether an acquire is marked as a campaign in a leader election.
-func isCampaign(c *call) (bool, error) {
-	v, err := headerValue(c, headerElection)
-	if err == nil && v != "" && v != "true" && v != "false" {
+func isCampaign(call *call) (bool, error) {
+	value, err := headerValue(call, headerElection)
+	if err == nil && value != "" && value != "true" && value != "false" {
 		err = apierr.InvalidField(headerElection, `The header "Lock-Election" must be true or false.`)
 	}
-	return v == "true", err
+	return value == "true", err
 }
 
 // sequenceNumber returns the request's per-session sequence number, or 0 if it has none.
-func sequenceNumber(c *call, session string) (uint64, error) {
-	v, err := headerValue(c, headerRequest)
-	if err != nil || v == "" {
+func sequenceNumber(call *call, session string) (uint64, error) {
+	value, err := headerValue(call, headerRequest)
+	if err != nil || value == "" {
 		return 0, err
 	}
 	if session == "" {
-		return 0, apierr.InvalidField(headerRequest, `The header "Idempotency-Key" is a per-session sequence number, and this request has no session. Omit it: retries with the same lock key are already idempotent.`)
+		return 0, apierr.InvalidField(headerRequest,
+			`The header "Idempotency-Key" is a per-session sequence number, and this request has no session. Omit it: retries with the same lock key are already idempotent.`)
 	}
-	n, err := strconv.ParseUint(v, 10, 64)
-	if err != nil || n == 0 || !service.Digits(v) {
-		return 0, apierr.InvalidField(headerRequest, `The header "Idempotency-Key" must be a sequence number (1, 2, 3, …), not an opaque string.`)
+
+	sequence, err := strconv.ParseUint(value, 10, 64)
+	if err != nil || sequence == 0 || !service.Digits(value) {
+		return 0, apierr.InvalidField(headerRequest,
+			`The header "Idempotency-Key" must be a sequence number (1, 2, 3, …), not an opaque string.`)
 	}
-	return n, nil
+	return sequence, nil
 }
 
 // sequenceNumberWithKey is like sequenceNumber for a request whose lock key the server could
 // generate.
-func sequenceNumberWithKey(c *call, session, key string) (uint64, error) {
-	n, err := sequenceNumber(c, session)
-	if err == nil && n != 0 && key == "" {
+func sequenceNumberWithKey(call *call, session, key string) (uint64, error) {
+	sequence, err := sequenceNumber(call, session)
+	if err == nil && sequence != 0 && key == "" {
 		return 0, errNumberWithoutKey
 	}
-	return n, err
+	return sequence, err
 }
 
 // A server-generated lock key would differ on each retry.
-var errNumberWithoutKey = apierr.InvalidField("key", `The field "key" is required with "Idempotency-Key". Generate a lock key, and send the same one on each retry.`)
+var errNumberWithoutKey = apierr.InvalidField("key",
+	`The field "key" is required with "Idempotency-Key". Generate a lock key, and send the same one on each retry.`)

@@ -27,13 +27,13 @@ import (
 const headerSkipIfNew = "Task-Skip-If-New"
 
 // wantsSkipIfNew reports whether the client has asked for the skip, and the claim's options allow it.
-func wantsSkipIfNew(c *call, claim *command.ClaimTask) bool {
-	if c.R.Header.Get(headerSkipIfNew) != "true" || claim.GetSchedule().GetCron() == "" {
+func wantsSkipIfNew(call *call, claim *command.ClaimTask) bool {
+	if call.R.Header.Get(headerSkipIfNew) != "true" || claim.GetSchedule().GetCron() == "" {
 		return false
 	}
 
 	// The header counts even if its deadline is too long to be stored.
-	hasOwnDeadline := claim.GetSchedule().GetStartWithin() > 0 || c.R.Header.Get(headerStartWithin) != ""
+	hasOwnDeadline := claim.GetSchedule().GetStartWithin() > 0 || call.R.Header.Get(headerStartWithin) != ""
 	recordExpires := claim.GetKeep() >= 0
 	return !hasOwnDeadline && !recordExpires
 }
@@ -41,7 +41,7 @@ func wantsSkipIfNew(c *call, claim *command.ClaimTask) bool {
 // skipIfNew skips the claim's run if the job is new and the run is too late. The lateness must come
 // from a linearizable read, which has brought this node's table up to date. After an error, the
 // claim must not be submitted, because it could be granted.
-func (s *Frontend) skipIfNew(c *call, claim *command.ClaimTask, lateness time.Duration) error {
+func (s *Frontend) skipIfNew(call *call, claim *command.ClaimTask, lateness time.Duration) error {
 	if lateness <= task.FirstRunDeadline {
 		return nil
 	}
@@ -56,12 +56,12 @@ func (s *Frontend) skipIfNew(c *call, claim *command.ClaimTask, lateness time.Du
 	skip.Wait = 0
 	skip.CannotStart = "the job is new"
 
-	out, err := s.svc.Acquire(c, skip, service.Policy{NewKey: true})
+	outcome, err := s.svc.Acquire(call, skip, service.Policy{NewKey: true})
 	if err != nil {
 		return err
 	}
-	if out.Code != locktable.NotClaimable && out.Code != locktable.SlotPassed {
-		return apierr.FromOutcome(&out)
+	if outcome.Code != locktable.NotClaimable && outcome.Code != locktable.SlotPassed {
+		return apierr.FromOutcome(&outcome)
 	}
 	return nil
 }

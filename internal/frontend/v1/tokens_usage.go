@@ -9,8 +9,8 @@ import (
 
 // readUsageQuery reports whether the query asks for the usage of access tokens. That is not the
 // default, because a listing is also a file for "token apply", which rejects fields it does not know.
-func readUsageQuery(c *call) (withUsage bool, err error) {
-	err = readQuery(c, params{"usage": asChoice(&withUsage, "true", "false")})
+func readUsageQuery(call *call) (withUsage bool, err error) {
+	err = readQuery(call, params{"usage": asChoice(&withUsage, "true", "false")})
 	return withUsage, err
 }
 

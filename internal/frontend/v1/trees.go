@@ -12,31 +12,32 @@ func appendTree(b []byte, tree bool) []byte {
 
 // appendBlocker appends the lease, waiter or lock delay on another lock that blocks a request, if
 // there is one. The blocker must have passed through HideBlocker.
-func appendBlocker(b []byte, by *locktable.Blocker, now locktable.Time) []byte {
-	if by == nil {
+func appendBlocker(b []byte, blocker *locktable.Blocker, now locktable.Time) []byte {
+	if blocker == nil {
 		return b
 	}
-	if by.Name == "" {
+	if blocker.Name == "" {
 		return append(b, `,"blocked_by":{}`...)
 	}
-	b = appendOwner(append(b, `,"blocked_by":{`...), by.Owner, "")
-	b = appendString(b, `"name":`, by.Name)
+
+	b = appendOwner(append(b, `,"blocked_by":{`...), blocker.Owner, "")
+	b = appendString(b, `"name":`, blocker.Name)
 	switch {
-	case by.Queued:
+	case blocker.Queued:
 		b = append(b, `,"queued":true`...)
-	case by.Token > 0:
-		b = appendNumber(b, `,"token":`, by.Token)
+	case blocker.Token > 0:
+		b = appendNumber(b, `,"token":`, blocker.Token)
 	default:
-		b = appendMillis(b, `,"blocked_for":`, max(0, by.Deadline.Sub(now)))
+		b = appendMillis(b, `,"blocked_for":`, max(0, blocker.Deadline.Sub(now)))
 	}
 	return append(b, '}')
 }
 
 // hideBlockers applies HideBlocker to a lock and its waiters.
-func (s *Frontend) hideBlockers(c *call, l *locktable.LockInfo) {
-	l.BlockedBy = s.svc.HideBlocker(c.Caller(), l.BlockedBy)
-	for i := range l.Waiters {
-		w := &l.Waiters[i]
-		w.BlockedBy = s.svc.HideBlocker(c.Caller(), w.BlockedBy)
+func (s *Frontend) hideBlockers(call *call, lock *locktable.LockInfo) {
+	lock.BlockedBy = s.svc.HideBlocker(call.Caller(), lock.BlockedBy)
+	for i := range lock.Waiters {
+		waiter := &lock.Waiters[i]
+		waiter.BlockedBy = s.svc.HideBlocker(call.Caller(), waiter.BlockedBy)
 	}
 }

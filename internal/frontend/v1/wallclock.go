@@ -15,38 +15,38 @@ type wallClock struct {
 }
 
 // wallClockOf returns a clock that can convert times no earlier than from.
-func wallClockOf(t *locktable.Table, now, from locktable.Time) wallClock {
-	return wallClock{now: now, wall: time.Now(), calendar: t.CalendarSince(from)}
+func wallClockOf(table *locktable.Table, now, from locktable.Time) wallClock {
+	return wallClock{now: now, wall: time.Now(), calendar: table.CalendarSince(from)}
 }
 
 // wallClockSince is like wallClockOf for callers that are not reading the table.
 func (s *Frontend) wallClockSince(now, from locktable.Time) (clock wallClock) {
-	s.backend.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) { clock = wallClockOf(t, now, from) })
+	s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) { clock = wallClockOf(table, now, from) })
 	return clock
 }
 
 // at converts a cluster time.
-func (d *wallClock) at(t locktable.Time) time.Time {
-	if wall, ok := d.calendar.At(t); ok {
+func (d *wallClock) at(clusterTime locktable.Time) time.Time {
+	if wall, ok := d.calendar.At(clusterTime); ok {
 		return time.Unix(0, wall).UTC()
 	}
-	return d.wall.Add(-d.now.Sub(t)).UTC()
+	return d.wall.Add(-d.now.Sub(clusterTime)).UTC()
 }
 
 const timeFormat = "2006-01-02T15:04:05.000Z"
 
 // appendWallTime appends a cluster time as a timestamp.
-func appendWallTime(b []byte, before string, t locktable.Time, clock *wallClock) []byte {
-	return appendTime(b, before, clock.at(t))
+func appendWallTime(b []byte, before string, clusterTime locktable.Time, clock *wallClock) []byte {
+	return appendTime(b, before, clock.at(clusterTime))
 }
 
 // oldest returns the earliest time in the description of a lock.
-func oldest(l *locktable.LockInfo, now locktable.Time) locktable.Time {
-	for i := range l.Holders {
-		now = min(now, l.Holders[i].Since)
+func oldest(lock *locktable.LockInfo, now locktable.Time) locktable.Time {
+	for i := range lock.Holders {
+		now = min(now, lock.Holders[i].Since)
 	}
-	for i := range l.Waiters {
-		now = min(now, l.Waiters[i].Since)
+	for i := range lock.Waiters {
+		now = min(now, lock.Waiters[i].Since)
 	}
 	return now
 }
