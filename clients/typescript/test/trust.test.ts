@@ -59,7 +59,8 @@ describe("with real servers", needsServer, () => {
 
 	it("a new cron task waits for its next scheduled time", async () => {
 		const dd = (await new Server().start().ready()).client();
-		const yearly = { cron: "0 0 1 1 *" }; // long past, unless the year has just started
+		const monthHalfAYearAgo = ((new Date().getUTCMonth() + 6) % 12) + 1;
+		const yearly = { cron: `0 0 1 ${String(monthHalfAYearAgo)} *` };
 		for (const who of ["the caller that skips the run", "a later caller"]) {
 			const { isLeftOut, mine, result } = await dd.once("report", () => assert.fail("the function ran"), yearly);
 			assert.deepEqual([isLeftOut, mine, result], [true, false, undefined], who);

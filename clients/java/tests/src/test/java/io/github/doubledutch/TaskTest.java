@@ -10,6 +10,7 @@ import io.github.doubledutch.ddtest.Call;
 import io.github.doubledutch.ddtest.Fault;
 import java.io.IOException;
 import java.time.Duration;
+import java.time.LocalDate;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.util.List;
@@ -109,10 +110,10 @@ class TaskTest extends SharedServer {
 		TaskRequest hourly = dd.task("hourly").every(Duration.ofHours(1));
 		assertTrue(hourly.once(claim -> claim.slot().toString()).mine());
 		assertFalse(hourly.once(() -> {}).mine());
-		// The last scheduled time is long past, except in the first 15 minutes of a year.
-		Done missed = dd.task("yearly").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).once(claim -> "never");
+		String halfAYearAgo = "0 0 1 " + LocalDate.now().minusMonths(6).getMonthValue() + " *";
+		Done missed = dd.task("yearly").cron(halfAYearAgo, ZoneId.of("Europe/Zurich")).once(claim -> "never");
 		assertTrue(!missed.mine() && missed.leftOut().startsWith("not run: "), missed.toString());
-		Done forgotten = dd.task("forgotten").cron("0 0 1 1 *", ZoneId.of("Europe/Zurich")).keep(Duration.ofSeconds(1))
+		Done forgotten = dd.task("forgotten").cron(halfAYearAgo, ZoneId.of("Europe/Zurich")).keep(Duration.ofSeconds(1))
 				.once(claim -> "ran");
 		assertTrue(forgotten.mine());
 		assertThrows(IllegalArgumentException.class, () -> dd.task("x").startWithin(Duration.ZERO).once(() -> {}));
