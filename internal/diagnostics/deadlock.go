@@ -39,28 +39,30 @@ type wait struct {
 }
 
 // Add records a lock, given its findings.
-func (g *WaitGraph) Add(l *locktable.LockInfo, found []Finding, table Table, now locktable.Time) {
+func (g *WaitGraph) Add(lock *locktable.LockInfo, found []Finding, table Table, now locktable.Time) {
 	// Any holder of a semaphore may make room, so no single one blocks its waiters.
-	stuck := HasLongHold(found) && (l.Slots == 0 || l.NumHolders == 1)
-	waiters := l.Waiters
+	stuck := HasLongHold(found) && (lock.Slots == 0 || lock.NumHolders == 1)
+	waiters := lock.Waiters
 	if stuck {
-		g.addHolders(l, now)
-		if l.NumWaiters > len(waiters) {
-			more, _ := table.Lock(l.Name, maxCycleWaiters)
+		g.addHolders(lock, now)
+		if lock.NumWaiters > len(waiters) {
+			more, _ := table.Lock(lock.Name, maxCycleWaiters)
 			waiters = more.Waiters
 		}
 	}
+
 	for i := range waiters {
-		w := &waiters[i]
-		isPool := w.Needed > 0 // which may get another lock instead
-		if w.Owner == "" || isPool || now.Sub(w.Since) <= shortDelay {
+		waiter := &waiters[i]
+		isPool := waiter.Needed > 0 // which may get another lock instead
+		if waiter.Owner == "" || isPool || now.Sub(waiter.Since) <= shortDelay {
 			continue
 		}
+
 		if stuck {
-			g.addWait(w.Owner, wait{l.Name, l.Name, w.Since})
+			g.addWait(waiter.Owner, wait{lock.Name, lock.Name, waiter.Since})
 		}
-		if by := w.BlockedBy; by != nil && by.Token != 0 {
-			g.addWait(w.Owner, wait{l.Name, by.Name, w.Since})
+		if blocker := waiter.BlockedBy; blocker != nil && blocker.Token != 0 {
+			g.addWait(waiter.Owner, wait{lock.Name, blocker.Name, waiter.Since})
 		}
 	}
 }
@@ -70,18 +72,19 @@ func HasLongHold(found []Finding) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool { return f.Kind == LongHold })
 }
 
-func (g *WaitGraph) addHolders(l *locktable.LockInfo, now locktable.Time) {
+func (g *WaitGraph) addHolders(lock *locktable.LockInfo, now locktable.Time) {
 	if g.holders == nil {
 		g.holders, g.heldSince = map[string][]string{}, map[string]locktable.Time{}
 	}
-	for i := range l.Holders {
-		h := &l.Holders[i]
-		if now.Sub(h.Since) <= shortDelay {
+
+	for i := range lock.Holders {
+		holder := &lock.Holders[i]
+		if now.Sub(holder.Since) <= shortDelay {
 			continue
 		}
-		g.holders[l.Name] = append(g.holders[l.Name], h.Owner)
-		if since, seen := g.heldSince[h.Owner]; !seen || h.Since < since {
-			g.heldSince[h.Owner] = h.Since
+		g.holders[lock.Name] = append(g.holders[lock.Name], holder.Owner)
+		if since, seen := g.heldSince[holder.Owner]; !seen || holder.Since < since {
+			g.heldSince[holder.Owner] = holder.Since
 		}
 	}
 }
@@ -98,18 +101,20 @@ func (g *WaitGraph) addWait(owner string, w wait) {
 
 // edges returns the steps from an owner to the other owners that it waits for.
 func (g *WaitGraph) edges(owner string) (steps []locktable.Wait) {
-	for _, w := range g.waits[owner] {
-		if w.since < g.heldSince[owner] {
+	for _, request := range g.waits[owner] {
+		if request.since < g.heldSince[owner] {
 			continue // a nested request follows the outer lease
 		}
-		for _, holder := range g.holders[w.blocker] {
+
+		for _, holder := range g.holders[request.blocker] {
 			// An owner that waits for itself is usually the next run of a slow job on the same host.
 			if holder == owner {
 				continue
 			}
-			step := locktable.Wait{Owner: owner, Lock: w.lock, HeldBy: holder}
-			if w.blocker != w.lock {
-				step.Via = w.blocker
+
+			step := locktable.Wait{Owner: owner, Lock: request.lock, HeldBy: holder}
+			if request.blocker != request.lock {
+				step.Via = request.blocker
 			}
 			steps = append(steps, step)
 		}
@@ -123,12 +128,14 @@ func (g *WaitGraph) Deadlocks() (found []Finding) {
 	const finished = -1
 	depth := map[string]int{} // of each owner on the current path
 	var path []locktable.Wait
+
 	// visit returns the depth at which the search resumes after a cycle, or finished.
 	var visit func(owner string) int
 	visit = func(owner string) int {
 		here := len(path)
 		depth[owner] = here
 		defer func() { path, depth[owner] = path[:here], finished }()
+
 		for _, step := range g.edges(owner) {
 			path = append(path[:here], step)
 			start, seen := depth[step.HeldBy]
@@ -143,39 +150,49 @@ func (g *WaitGraph) Deadlocks() (found []Finding) {
 		}
 		return finished
 	}
+
 	for _, owner := range g.waiters {
 		if _, seen := depth[owner]; !seen {
 			visit(owner)
 		}
 	}
+
 	slices.SortStableFunc(found, byImportance)
 	return slices.CompactFunc(found, func(a, b Finding) bool { return a.Lock == b.Lock }) // a shared lock
 }
 
 // deadlockOf describes a cycle. The finding is named after the first of its held locks in name order.
 func deadlockOf(cycle []locktable.Wait) Finding {
-	f := Finding{Kind: ProbableDeadlock, Weight: 1000, Advice: deadlockAdvice, Figures: []Figure{{"clients", float64(len(cycle))}}}
-	for _, w := range cycle {
-		f.Others = append(f.Others, w.Lock)
-		held := w.Lock
-		if w.Via != "" {
-			f.Others, held = append(f.Others, w.Via), w.Via
+	finding := Finding{
+		Kind:    ProbableDeadlock,
+		Weight:  1000,
+		Advice:  deadlockAdvice,
+		Figures: []Figure{{"clients", float64(len(cycle))}},
+	}
+	for _, step := range cycle {
+		finding.Others = append(finding.Others, step.Lock)
+		held := step.Lock
+		if step.Via != "" {
+			finding.Others, held = append(finding.Others, step.Via), step.Via
 		}
-		f.cycle = append(f.cycle, held)
+		finding.cycle = append(finding.cycle, held)
 	}
-	slices.Sort(f.cycle)
-	f.cycle = slices.Compact(f.cycle)
-	f.Lock = f.cycle[0]
-	f.Summary = fmt.Sprintf("%s and %s wait for each other", Owner(cycle[0].Owner), Owner(cycle[1].Owner))
+
+	slices.Sort(finding.cycle)
+	finding.cycle = slices.Compact(finding.cycle)
+	finding.Lock = finding.cycle[0]
+
+	finding.Summary = fmt.Sprintf("%s and %s wait for each other", Owner(cycle[0].Owner), Owner(cycle[1].Owner))
 	if len(cycle) > 2 {
-		f.Summary = fmt.Sprintf("%s and %d other clients wait for each other", Owner(cycle[0].Owner), len(cycle)-1)
+		finding.Summary = fmt.Sprintf("%s and %d other clients wait for each other", Owner(cycle[0].Owner), len(cycle)-1)
 	}
-	f.Text = "The owners of these leases wait for each other: " + Chain(cycle[:min(len(cycle), maxCycleSteps)])
+
+	finding.Text = "The owners of these leases wait for each other: " + Chain(cycle[:min(len(cycle), maxCycleSteps)])
 	if len(cycle) > maxCycleSteps {
-		f.Text += "; and so on"
+		finding.Text += "; and so on"
 	}
-	f.Text += "."
-	return f
+	finding.Text += "."
+	return finding
 }
 
 // ByLock indexes probable deadlocks by each of the locks that are held in them.
