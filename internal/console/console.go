@@ -26,7 +26,10 @@ type File struct {
 }
 
 var types = map[string]string{
-	".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
+	".html": "text/html; charset=utf-8",
+	".css":  "text/css; charset=utf-8",
+	".js":   "text/javascript; charset=utf-8",
+	".svg":  "image/svg+xml",
 }
 
 var files = load()
@@ -36,13 +39,14 @@ func load() map[string]*File {
 	if err != nil {
 		panic(err) // cannot happen: the files are embedded
 	}
+
 	found := make(map[string]*File, len(entries))
-	for _, e := range entries {
-		body, err := assets.ReadFile("assets/" + e.Name())
+	for _, entry := range entries {
+		body, err := assets.ReadFile("assets/" + entry.Name())
 		if err != nil {
 			panic(err)
 		}
-		found[e.Name()] = &File{Body: body, Type: types[path.Ext(e.Name())]}
+		found[entry.Name()] = &File{Body: body, Type: types[path.Ext(entry.Name())]}
 	}
 	return found
 }
