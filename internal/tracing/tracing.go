@@ -36,37 +36,48 @@ type Tracer struct {
 // because some platforms set these variables for every process.
 func New(ctx context.Context, version string, log *slog.Logger) (*Tracer, error) {
 	variable, endpoint := setting("ENDPOINT")
-	isTurnedOff := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || strings.EqualFold(os.Getenv("OTEL_TRACES_EXPORTER"), "none")
+	isTurnedOff := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") ||
+		strings.EqualFold(os.Getenv("OTEL_TRACES_EXPORTER"), "none")
 	if endpoint == "" || isTurnedOff {
 		return nil, nil
 	}
-	if name, p := setting("PROTOCOL"); p != "" && !strings.EqualFold(p, "http/protobuf") {
-		log.Warn("tracing is disabled: the server supports only http/protobuf; use that protocol, usually on the collector's port 4318", "variable", name, "protocol", p)
+
+	if name, protocol := setting("PROTOCOL"); protocol != "" && !strings.EqualFold(protocol, "http/protobuf") {
+		log.Warn("tracing is disabled: the server supports only http/protobuf; use that protocol, usually on the collector's port 4318",
+			"variable", name, "protocol", protocol)
 		return nil, nil
 	}
-	to, err := url.Parse(endpoint)
-	if err != nil || to.Host == "" { // "localhost:4318" parses as a URL with the scheme "localhost"
+	collector, err := url.Parse(endpoint)
+	if err != nil || collector.Host == "" { // "localhost:4318" parses as a URL with the scheme "localhost"
 		log.Warn("tracing is disabled: the endpoint is not a URL such as http://collector:4318", "variable", variable)
 		return nil, nil
 	}
+
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
-		if about := (*url.Error)(nil); errors.As(err, &about) {
-			err = about.Err // the URL may contain credentials
+		if urlErr := (*url.Error)(nil); errors.As(err, &urlErr) {
+			err = urlErr.Err // the URL may contain credentials
 		}
 		log.Warn("failed to export traces", "error", err)
 	}))
+
 	exporter, err := otlptracehttp.New(ctx)
 	if err != nil {
 		log.Warn("tracing is disabled: cannot set up the exporter; check the OTEL_EXPORTER_OTLP_* variables", "error", err)
 		return nil, nil
 	}
-	res, err := resource.New(ctx, resource.WithAttributes(attribute.String("service.name", "doubledutch"), attribute.String("service.version", version)), resource.WithFromEnv())
+
+	res, err := resource.New(
+		ctx,
+		resource.WithAttributes(attribute.String("service.name", "doubledutch"), attribute.String("service.version", version)),
+		resource.WithFromEnv(),
+	)
 	if err != nil && !errors.Is(err, resource.ErrPartialResource) {
 		return nil, fmt.Errorf("traces: %w", err)
 	}
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(res))
-	to.RawQuery = "" // some collectors take an API key there
-	log.Info("sending traces", "endpoint", to.Redacted())
+
+	collector.RawQuery = "" // some collectors take an API key there
+	log.Info("sending traces", "endpoint", collector.Redacted())
 	return &Tracer{provider, provider.Tracer("github.com/doubledutch-lock/doubledutch")}, nil
 }
 
@@ -95,6 +106,7 @@ func (t *Tracer) Request(r *http.Request, route string) (*http.Request, func(sta
 	ctx := propagation.TraceContext{}.Extract(r.Context(), propagation.HeaderCarrier(r.Header))
 	ctx, span := t.tracer.Start(ctx, r.Method+" "+route, trace.WithSpanKind(trace.SpanKindServer),
 		trace.WithAttributes(attribute.String("http.request.method", r.Method), attribute.String("http.route", route)))
+
 	return r.WithContext(ctx), func(status int) {
 		if status != 0 {
 			span.SetAttributes(attribute.Int("http.response.status_code", status))
@@ -111,9 +123,10 @@ func (t *Tracer) Change(ctx context.Context, kind string) (context.Context, func
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ctx, func(error) {}
 	}
+
 	ctx, span := t.tracer.Start(ctx, "log entry", trace.WithAttributes(attribute.String("doubledutch.command", kind)))
 	return ctx, func(err error) {
-		// cancellation means that the client left
+		// Cancellation means that the client left.
 		if err != nil && !errors.Is(err, context.Canceled) {
 			span.SetStatus(codes.Error, "")
 		}
