@@ -52,6 +52,7 @@ func Lines(err error) []string {
 	if len(each) < 2 || !found {
 		return []string{text}
 	}
+
 	lines := []string{before + "no server is available" + after}
 	for _, cause := range each {
 		lines = append(lines, "  "+cause)
@@ -60,13 +61,13 @@ func Lines(err error) []string {
 }
 
 func exitCode(err error) int {
-	var p *dd.Problem
+	var problem *dd.Problem
 	switch {
 	case errors.Is(err, context.Canceled):
 		return exitcode.Interrupted
 	// A proxy's page that was retried until the time ran out is an outage, whatever its status.
-	case errors.As(err, &p) && (p.Code != "" || errors.Is(p, dd.ErrRefused)):
-		return problemExitCode(p)
+	case errors.As(err, &problem) && (problem.Code != "" || errors.Is(problem, dd.ErrRefused)):
+		return problemExitCode(problem)
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown), errors.Is(err, context.DeadlineExceeded):
 		return exitcode.Unavailable
 	case errors.Is(err, dd.ErrRefused): // rejected by the client before it was sent
@@ -75,15 +76,16 @@ func exitCode(err error) int {
 	return exitcode.Failure
 }
 
-func problemExitCode(p *dd.Problem) int {
-	switch p.Code {
+func problemExitCode(problem *dd.Problem) int {
+	switch problem.Code {
 	case "held", "cancelled", "deadlock":
 		return exitcode.Held
 	case "not_held", "not_claimant", "broken":
 		return exitcode.NotHeld
 	}
-	switch p.Status {
-	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusInsufficientStorage:
+	switch problem.Status {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
+		http.StatusGatewayTimeout, http.StatusInsufficientStorage:
 		return exitcode.Unavailable
 	}
 	return exitcode.Failure
@@ -91,17 +93,18 @@ func problemExitCode(p *dd.Problem) int {
 
 // Message describes an error of the Go client without the text of its sentinel errors.
 func Message(err error) string {
-	var p *dd.Problem
+	var problem *dd.Problem
 	switch {
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case errors.Is(err, dd.ErrUnavailable), errors.Is(err, dd.ErrUnknown), errors.Is(err, context.DeadlineExceeded):
 		return cmp.Or(strings.Join(outageCauses(err), "; "), "no response in time") + UnknownOutcomeNote(err)
-	case errors.As(err, &p):
-		return problemText(p)
+	case errors.As(err, &problem):
+		return problemText(problem)
 	}
+
 	text := TrimProgramName(err)
-	if _, why, is := strings.Cut(text, dd.ErrRefused.Error()+": "); is {
+	if _, why, ok := strings.Cut(text, dd.ErrRefused.Error()+": "); ok {
 		return why
 	}
 	// For a task, the rest of the message is specific enough.
@@ -138,8 +141,8 @@ func outageCauses(err error) []string {
 func causes(err error) (all []string) {
 	for _, cause := range rootCauses(err) {
 		var text string
-		if p, is := cause.(*dd.Problem); is {
-			text = problemText(p)
+		if problem, ok := cause.(*dd.Problem); ok {
+			text = problemText(problem)
 		} else {
 			text = addFlagHints(cause.Error())
 		}
@@ -154,11 +157,12 @@ func causes(err error) (all []string) {
 // only classify it. A server's rejection counts as a leaf.
 func rootCauses(err error) (all []error) {
 	// These assertions look at err alone, whereas errors.As would search the whole tree.
-	if _, is := err.(*dd.Problem); is {
+	if _, ok := err.(*dd.Problem); ok {
 		return []error{err}
 	}
+
 	parts := []error{errors.Unwrap(err)}
-	if many, is := err.(interface{ Unwrap() []error }); is {
+	if many, ok := err.(interface{ Unwrap() []error }); ok {
 		parts = many.Unwrap()
 	}
 	for _, part := range parts {
@@ -186,7 +190,7 @@ type handshakeError interface{ FailedOnCertificate() bool }
 // on a certificate, which waiting does not fix.
 func IsCertificateError(err error) bool {
 	for _, cause := range rootCauses(err) {
-		if e, is := cause.(handshakeError); !is || !e.FailedOnCertificate() {
+		if e, ok := cause.(handshakeError); !ok || !e.FailedOnCertificate() {
 			return false
 		}
 	}
@@ -215,59 +219,61 @@ func addFlagHints(text string) string {
 }
 
 // problemText describes a server's rejection.
-func problemText(p *dd.Problem) string {
-	text := cmp.Or(p.Detail, p.Title, p.Code)
+func problemText(problem *dd.Problem) string {
+	text := cmp.Or(problem.Detail, problem.Title, problem.Code)
 	switch {
-	case limitReached(p): // the holders are not the cause, and their release would not help
-		if p.ExpectedWait > 0 {
-			text += " Expected wait: " + FormatSeconds(p.ExpectedWait.Seconds()) + "."
+	case limitReached(problem): // the holders are not the cause, and their release would not help
+		if problem.ExpectedWait > 0 {
+			text += " Expected wait: " + FormatSeconds(problem.ExpectedWait.Seconds()) + "."
 		}
-	case p.BlockedBy != nil: // the server's text names the cause, which need not be a holder
-	case p.Holder != nil || p.BlockedFor > 0:
-		return heldText(p)
-	case len(p.Cycle) > 0:
-		return deadlockText(p.Cycle)
-	case p.Code == "forbidden":
+	case problem.BlockedBy != nil: // the server's text names the cause, which need not be a holder
+	case problem.Holder != nil || problem.BlockedFor > 0:
+		return heldText(problem)
+	case len(problem.Cycle) > 0:
+		return deadlockText(problem.Cycle)
+	case problem.Code == "forbidden":
 		return strings.TrimSuffix(text, ".") + "; \"doubledutch token show\" lists your permissions"
-	case p.Code == "":
+	case problem.Code == "":
 		return addFlagHints(text)
 	}
 	return text
 }
 
-// limitReached reports whether p rejects an acquire because of a rate limit or a limit of 0.
-func limitReached(p *dd.Problem) bool {
+// limitReached reports whether problem rejects an acquire because of a rate limit or a limit of 0.
+func limitReached(problem *dd.Problem) bool {
 	var lock struct {
 		Slots *int
 		Per   float64
 	}
-	return p.Code == "held" && json.Unmarshal(p.Document, &lock) == nil && (lock.Per > 0 || lock.Slots != nil && *lock.Slots == 0)
+	return problem.Code == "held" && json.Unmarshal(problem.Document, &lock) == nil &&
+		(lock.Per > 0 || lock.Slots != nil && *lock.Slots == 0)
 }
 
 // heldText explains why a lock is not available.
-func heldText(p *dd.Problem) string {
-	text := fmt.Sprintf("the lock is blocked by a lock delay for another %s", FormatSeconds(p.BlockedFor.Seconds()))
-	if p.Holder != nil {
+func heldText(problem *dd.Problem) string {
+	text := fmt.Sprintf("the lock is blocked by a lock delay for another %s", FormatSeconds(problem.BlockedFor.Seconds()))
+	if problem.Holder != nil {
 		text = "the lock is held"
-		if p.Name != "" {
-			text = fmt.Sprintf("%q is held", p.Name)
+		if problem.Name != "" {
+			text = fmt.Sprintf("%q is held", problem.Name)
 		}
-		if by := (&Caller{Owner: p.Holder.Owner, Identity: p.Holder.Identity}).Label(); by != "" {
+		if by := (&Caller{Owner: problem.Holder.Owner, Identity: problem.Holder.Identity}).Label(); by != "" {
 			text += " by " + by
 		}
-		if p.HolderCount > 1 {
-			text += fmt.Sprintf(" and %d more", p.HolderCount-1)
+		if problem.HolderCount > 1 {
+			text += fmt.Sprintf(" and %d more", problem.HolderCount-1)
 		}
-		if p.Holder.Metadata != "" {
-			text += fmt.Sprintf(" (%s)", p.Holder.Metadata)
+		if problem.Holder.Metadata != "" {
+			text += fmt.Sprintf(" (%s)", problem.Holder.Metadata)
 		}
-		text += "; the lease expires in " + FormatSeconds(p.Holder.ExpiresIn.Seconds()) + " unless renewed"
+		text += "; the lease expires in " + FormatSeconds(problem.Holder.ExpiresIn.Seconds()) + " unless renewed"
 	}
-	if p.QueueLength > 0 {
-		text += fmt.Sprintf("; waiting: %d", p.QueueLength)
+
+	if problem.QueueLength > 0 {
+		text += fmt.Sprintf("; waiting: %d", problem.QueueLength)
 	}
-	if p.ExpectedWait > 0 {
-		text += "; expected wait: " + FormatSeconds(p.ExpectedWait.Seconds())
+	if problem.ExpectedWait > 0 {
+		text += "; expected wait: " + FormatSeconds(problem.ExpectedWait.Seconds())
 	}
 	return text
 }
@@ -275,15 +281,15 @@ func heldText(p *dd.Problem) string {
 // deadlockText describes a deadlock cycle.
 func deadlockText(cycle []dd.WaitStep) string {
 	text := "the request would cause a deadlock"
-	for _, w := range cycle {
+	for _, step := range cycle {
 		how := "held by"
-		if w.Queued {
+		if step.Queued {
 			how = "behind"
 		}
-		if w.Via != "" {
-			how = "blocked on " + Cell(w.Via) + " by"
+		if step.Via != "" {
+			how = "blocked on " + Cell(step.Via) + " by"
 		}
-		text += fmt.Sprintf("; %s waits for %s, %s %s", Cell(w.Owner), Cell(w.WaitsFor), how, Cell(w.HeldBy))
+		text += fmt.Sprintf("; %s waits for %s, %s %s", Cell(step.Owner), Cell(step.WaitsFor), how, Cell(step.HeldBy))
 	}
 	return text
 }

@@ -55,6 +55,7 @@ func ParseLockKey(text string) (string, error) {
 	if key == "" || IsLockKey(key) {
 		return key, nil
 	}
+
 	code := exitcode.Failure // as for a key that the server rejects
 	if strings.ContainsFunc(key, notInHeader) {
 		code = exitcode.Usage
@@ -65,13 +66,14 @@ func ParseLockKey(text string) (string, error) {
 // ReadLockKey reads a lock key from the first line of the named file, or of in if name is "-".
 func ReadLockKey(name string, in io.Reader) (string, error) {
 	if name != "-" {
-		f, err := os.Open(name)
+		file, err := os.Open(name)
 		if err != nil {
 			return "", err
 		}
-		defer func() { _ = f.Close() }()
-		in = f
+		defer func() { _ = file.Close() }()
+		in = file
 	}
+
 	// Do not wait for EOF: the key may be typed.
 	line, err := bufio.NewReader(io.LimitReader(in, 4096)).ReadBytes('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -80,6 +82,7 @@ func ReadLockKey(name string, in io.Reader) (string, error) {
 	if len(line)%2 != 0 && bytes.IndexByte(line, 0) >= 0 {
 		line = append(line, 0) // ReadBytes has split a UTF-16 line ending
 	}
+
 	text, err := values.Text(line)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
@@ -100,9 +103,11 @@ func LockKeyArgument(arg Secret, in io.Reader) (string, error) {
 		}
 		return key, nil
 	}
+
 	key, err := ParseLockKey(arg.Reveal())
 	if err == nil && key == "" {
-		err = exitcode.With(exitcode.Usage, errors.New("no lock key; pass it as an argument, in DOUBLEDUTCH_KEY, or on standard input with -"))
+		err = exitcode.With(exitcode.Usage,
+			errors.New("no lock key; pass it as an argument, in DOUBLEDUTCH_KEY, or on standard input with -"))
 	}
 	return key, err
 }

@@ -13,19 +13,21 @@ import (
 // NewLogger returns the server's logger. The format "auto" selects text on a terminal and JSON
 // elsewhere.
 func NewLogger(w io.Writer, level, format string) *slog.Logger {
-	var l slog.Level
-	_ = l.UnmarshalText([]byte(level)) // validated by the flag
-	options := &slog.HandlerOptions{Level: l, ReplaceAttr: readableDuration}
+	var minLevel slog.Level
+	_ = minLevel.UnmarshalText([]byte(level)) // validated by the flag
+	options := &slog.HandlerOptions{Level: minLevel, ReplaceAttr: readableDuration}
+
 	inJSON := format == "json" || format == "auto" && !IsTerminal(w)
-	to := func(w io.Writer) *slog.Logger {
+	loggerTo := func(w io.Writer) *slog.Logger {
 		if inJSON {
 			return slog.New(slog.NewJSONHandler(w, options))
 		}
 		return slog.New(slog.NewTextHandler(w, options))
 	}
-	return to(newLogWriter(w, func(lines int64) []byte {
+
+	return loggerTo(newLogWriter(w, func(lines int64) []byte {
 		var b bytes.Buffer
-		log := to(&b)
+		log := loggerTo(&b)
 		log.Warn("dropped log lines because stderr was blocked", "lines", lines)
 		return b.Bytes()
 	}))

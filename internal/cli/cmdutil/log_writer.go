@@ -38,6 +38,7 @@ func newLogWriter(w io.Writer, lost func(lines int64) []byte) *logWriter {
 			if len(l.lines) > 0 {
 				continue
 			}
+
 			l.blocked.Store(false)
 			if n := l.dropped.Swap(0); n > 0 {
 				_, _ = w.Write(lost(n))
@@ -56,6 +57,7 @@ func (l *logWriter) Write(p []byte) (int, error) {
 		l.dropped.Add(1)
 		return len(p), nil
 	}
+
 	if l.blocked.Load() {
 		return len(p), nil
 	}

@@ -8,12 +8,14 @@ func NearMiss(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a
 	}
-	start := 0
-	for start < len(a) && a[start] == b[start] {
-		start++
+
+	common := 0
+	for common < len(a) && a[common] == b[common] {
+		common++
 	}
+
 	if len(a) == len(b) {
-		return start == len(a) || a[start+1:] == b[start+1:]
+		return common == len(a) || a[common+1:] == b[common+1:]
 	}
-	return a[start:] == b[start+1:]
+	return a[common:] == b[common+1:]
 }

@@ -37,6 +37,7 @@ func decodeInteger(ctx *kong.DecodeContext, target reflect.Value) error {
 	if err != nil {
 		return err
 	}
+
 	limit := uint64(math.MaxUint64) >> (64 - target.Type().Bits())
 	if target.CanInt() {
 		limit /= 2
@@ -52,6 +53,7 @@ func decodeFloat(ctx *kong.DecodeContext, target reflect.Value) error {
 	if err != nil {
 		return err
 	}
+
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil || n < 0 || strings.Trim(text, "0123456789.eE+-") != "" {
 		return fmt.Errorf("%.40q is not a decimal number such as 100 or 0.5", text)

@@ -55,9 +55,9 @@ func OwnerName(owner string) string {
 // PrintJSON prints v indented, with a newline.
 func PrintJSON(w io.Writer, v any) error {
 	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(v); err != nil {
 		return err
 	}
 	return PrintRawJSON(w, b.Bytes())

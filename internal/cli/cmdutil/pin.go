@@ -12,18 +12,26 @@ import (
 // whatever its names and its CA. The file is reloaded when it changes.
 func pinCertificate(config *tls.Config, path string) error {
 	// An invalid file keeps the previous certificate, as it does in the server.
-	pinned, err := values.NewReloader(func() ([]*x509.Certificate, error) { return values.ReadCertificates(path) }, func(error) {}, path)
+	pinned, err := values.NewReloader(
+		func() ([]*x509.Certificate, error) { return values.ReadCertificates(path) },
+		func(error) {},
+		path,
+	)
 	if err != nil {
 		return err
 	}
+
 	// This turns off only the verification of the chain and the name. The handshake still proves
 	// that the server has the certificate's private key.
 	config.InsecureSkipVerify = true
-	config.VerifyConnection = func(s tls.ConnectionState) error {
-		if s.PeerCertificates[0].Equal(pinned.Check()[0]) {
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		if state.PeerCertificates[0].Equal(pinned.Check()[0]) {
 			return nil
 		}
-		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: fmt.Errorf("%s %s", notPinned, path)}
+		return &tls.CertificateVerificationError{
+			UnverifiedCertificates: state.PeerCertificates,
+			Err:                    fmt.Errorf("%s %s", notPinned, path),
+		}
 	}
 	return nil
 }

@@ -43,6 +43,7 @@ func PrintableOnTerminal(w io.Writer, text string) string {
 	if !IsTerminal(w) {
 		return text
 	}
+
 	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(text), "\n")
 	for i, line := range lines {
 		lines[i] = Printable(line)
@@ -54,6 +55,7 @@ func PrintableOnTerminal(w io.Writer, text string) string {
 func PrintableJSON(text string) string {
 	// Outside strings, JSON has neither "#" nor any unprintable character but white space.
 	text = inlineCommand.ReplaceAllString(text, `$1\u005b`)
+
 	var b strings.Builder
 	for _, r := range text {
 		if r < '\x7f' || isPrintable(r) {

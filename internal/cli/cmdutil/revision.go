@@ -17,9 +17,11 @@ func decodeRevision(ctx *kong.DecodeContext, target reflect.Value) error {
 	if err != nil {
 		return err
 	}
+
 	n, err := ParseNumber(text, maxRevision)
 	if err != nil || n == 0 {
-		return fmt.Errorf("%.40q is not a whole number from 1 to %d; use a number that grows with each build, not a commit hash", text, maxRevision)
+		return fmt.Errorf("%.40q is not a whole number from 1 to %d; use a number that grows with each build, not a commit hash",
+			text, maxRevision)
 	}
 	target.Set(reflect.ValueOf(&n))
 	return nil

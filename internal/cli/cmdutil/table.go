@@ -69,12 +69,14 @@ func (t *Table) Flush() {
 	if t.streaming {
 		t.keepWidths(rows)
 	}
+
 	for _, cells := range rows {
 		if _, err := io.WriteString(t.tab, strings.Join(cells, "\t")+"\n"); err != nil && t.err == nil {
 			t.err = err
 		}
 	}
 	t.rows = nil
+
 	if err := errors.Join(t.tab.Flush(), t.out.Flush()); err != nil && t.err == nil {
 		t.err = err
 	}
@@ -99,6 +101,7 @@ func (t *Table) keepWidths(rows [][]string) {
 			t.widest[i] = max(t.widest[i], utf8.RuneCountInString(cell))
 		}
 	}
+
 	if len(rows) == 0 {
 		return
 	}
@@ -134,6 +137,7 @@ func fit(rows [][]string, width int) [][]string {
 	if width == 0 || len(rows) == 0 {
 		return rows
 	}
+
 	last, room := len(rows[0])-1, width
 	for _, w := range columnWidths(rows)[:last] {
 		room -= w + columnGap
@@ -141,6 +145,7 @@ func fit(rows [][]string, width int) [][]string {
 	if room < minColumn {
 		return rows
 	}
+
 	var fitting [][]string
 	for _, cells := range rows {
 		others := cells[:len(cells)-1]
@@ -155,8 +160,8 @@ func fit(rows [][]string, width int) [][]string {
 func columnWidths(rows [][]string) []int {
 	widths := make([]int, len(rows[0]))
 	for _, cells := range rows {
-		for i, c := range cells {
-			widths[i] = max(widths[i], utf8.RuneCountInString(c))
+		for i, cell := range cells {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
 	}
 	return widths
@@ -169,6 +174,7 @@ func wrap(text string, n int) []string {
 		if len(runes) <= n {
 			return append(lines, string(runes))
 		}
+
 		end := n
 		for i := n; i > n/3; i-- {
 			if runes[i] == ' ' {
