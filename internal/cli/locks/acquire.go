@@ -47,34 +47,40 @@ One lock key renews and releases all locks that were acquired together, under an
 
 // AfterApply resolves the flags for the mode, and validates the request.
 func (a *AcquireCmd) AfterApply(ctx *kong.Context) error {
-	s := cmdutil.NewSources(ctx)
-	if err := s.PickOne("mode", "shared", "exclusive"); err != nil {
+	sources := cmdutil.NewSources(ctx)
+	if err := sources.PickOne("mode", "shared", "exclusive"); err != nil {
 		return err
 	}
 	a.Shared = a.Shared || a.Mode == "shared"
-	if err := a.Resolve(a.Name, s); err != nil || a.HasLock() {
+	if err := a.Resolve(a.Name, sources); err != nil || a.HasLock() {
 		return err
 	}
 	return errors.New(`expected "<name>" or --any`)
 }
 
-func (a *AcquireCmd) Run(c *cmdutil.Console) error {
+func (a *AcquireCmd) Run(console *cmdutil.Console) error {
 	key, err := cmdutil.ParseLockKey(a.Key.Reveal())
 	if err != nil {
 		return err
 	}
+
 	cmdutil.IgnoreSIGPIPE() // so that the lock can be released if the key cannot be printed
-	return a.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+	return a.Connect(console, func(ctx context.Context, server *cmdutil.Client) error {
 		var response json.RawMessage
 		options := []dd.LockOption{
-			dd.TTL(a.TTL.Value()), dd.Key(key), dd.InSessionOf(a.Session.Reveal()), dd.Metadata(a.Metadata), dd.Answer(&response),
+			dd.TTL(a.TTL.Value()),
+			dd.Key(key),
+			dd.InSessionOf(a.Session.Reveal()),
+			dd.Metadata(a.Metadata),
+			dd.Answer(&response),
 		}
-		request := &Request{Options: &a.Options, Console: c, Server: server, Timeout: a.Wait.Value()}
-		lease, err := request.Acquire(ctx, options...)
+		req := &Request{Options: &a.Options, Console: console, Server: server, Timeout: a.Wait.Value()}
+		lease, err := req.Acquire(ctx, options...)
 		if err != nil {
 			return err
 		}
-		if err := a.printResult(c, lease, response); err != nil {
+
+		if err := a.printResult(console, lease, response); err != nil {
 			return a.rollBack(ctx, lease, err)
 		}
 		return nil
@@ -83,22 +89,24 @@ func (a *AcquireCmd) Run(c *cmdutil.Console) error {
 
 // printResult prints the lock key on standard output and a summary on standard error, or the whole
 // grant as JSON.
-func (a *AcquireCmd) printResult(c *cmdutil.Console, lease *dd.Lease, response json.RawMessage) error {
-	var g struct {
+func (a *AcquireCmd) printResult(console *cmdutil.Console, lease *dd.Lease, response json.RawMessage) error {
+	var grant struct {
 		Key       string  `json:"key"`
 		Token     uint64  `json:"token"`
 		ExpiresIn float64 `json:"expires_in"`
 		Waited    float64 `json:"waited"`
 	}
-	return a.Print(c, response, &g, func() error {
-		if _, err := fmt.Fprintln(c.Out, g.Key); err != nil {
+	return a.Print(console, response, &grant, func() error {
+		if _, err := fmt.Fprintln(console.Out, grant.Key); err != nil {
 			return fmt.Errorf("cannot print the lock key: %w", err)
 		}
-		text := fmt.Sprintf("acquired %q: fencing token %d, expires in %s", JoinNames(lease), g.Token, cmdutil.FormatSeconds(g.ExpiresIn))
-		if g.Waited > 0 {
-			text += ", waited " + cmdutil.FormatSeconds(g.Waited)
+
+		text := fmt.Sprintf("acquired %q: fencing token %d, expires in %s",
+			JoinNames(lease), grant.Token, cmdutil.FormatSeconds(grant.ExpiresIn))
+		if grant.Waited > 0 {
+			text += ", waited " + cmdutil.FormatSeconds(grant.Waited)
 		}
-		_, _ = fmt.Fprintln(c.Err, text) // the key has been printed, so the command has succeeded
+		_, _ = fmt.Fprintln(console.Err, text) // the key has been printed, so the command has succeeded
 		return nil
 	})
 }
@@ -110,7 +118,8 @@ func (a *AcquireCmd) rollBack(ctx context.Context, lease *dd.Lease, err error) e
 		return err
 	}
 	if failed := lease.Unlock(ctx); failed != nil {
-		return fmt.Errorf("%w; releasing the lock also failed, so it stays held until it expires: %s", err, cmdutil.Message(failed))
+		return fmt.Errorf("%w; releasing the lock also failed, so it stays held until it expires: %s",
+			err, cmdutil.Message(failed))
 	}
 	return fmt.Errorf("%w; the lock has been released", err)
 }

@@ -47,61 +47,68 @@ func estimate(seconds *float64) string {
 	return "~" + cmdutil.FormatSeconds(*seconds)
 }
 
-// remarks returns the lines that follow the tables of "show". mine is true if the caller has passed
+// remarks returns the lines that follow the tables of "show". hasKey is true if the caller has passed
 // a lock key.
-func (e *lockDetails) remarks(mine bool) []string {
-	var out []string
-	for _, a := range e.Attention {
-		out = append(out, "Attention: "+a.Text+" "+a.Advice)
+func (e *lockDetails) remarks(hasKey bool) []string {
+	var lines []string
+	for _, finding := range e.Attention {
+		lines = append(lines, "Attention: "+finding.Text+" "+finding.Advice)
 	}
 	if e.Expected != nil {
-		out = append(out, fmt.Sprintf("Expected wait for a new client, based on past leases: %s.", cmdutil.FormatSeconds(*e.Expected)))
+		lines = append(lines, fmt.Sprintf("Expected wait for a new client, based on past leases: %s.",
+			cmdutil.FormatSeconds(*e.Expected)))
 	}
-	if a := e.Asked; a != nil {
-		out = append(out, a.summary())
+	if asked := e.Asked; asked != nil {
+		lines = append(lines, asked.summary())
 	}
+
 	for i := range e.WaitsFor {
-		out = append(out, waitStepText(&e.WaitsFor[i]))
+		lines = append(lines, waitStepText(&e.WaitsFor[i]))
 	}
 	switch {
 	case e.InCircle:
-		out = append(out, "This is a deadlock: one of these clients has to give up.")
+		lines = append(lines, "This is a deadlock: one of these clients has to give up.")
 	case e.WaitsMore:
-		out = append(out, "... (the chain continues)")
+		lines = append(lines, "... (the chain continues)")
 	}
-	if mine {
-		out = append(out, e.ownStatus())
+
+	if hasKey {
+		lines = append(lines, e.ownStatus())
 	}
-	return out
+	return lines
 }
 
 func (a *releaseRequest) summary() string {
-	return fmt.Sprintf("%s asked at %s for the lock to be released within %s (%s left): %s", cmdutil.OwnerName(a.Label()), cmdutil.FormatTime(a.Since), cmdutil.FormatSeconds(a.Within), cmdutil.FormatSeconds(a.DueIn), a.Reason)
+	return fmt.Sprintf("%s asked at %s for the lock to be released within %s (%s left): %s",
+		cmdutil.OwnerName(a.Label()), cmdutil.FormatTime(a.Since),
+		cmdutil.FormatSeconds(a.Within), cmdutil.FormatSeconds(a.DueIn), a.Reason)
 }
 
-func waitStepText(w *dd.WaitStep) string {
-	text := fmt.Sprintf("%s waits for %q", cmdutil.OwnerName(w.Owner), w.WaitsFor)
+func waitStepText(step *dd.WaitStep) string {
+	text := fmt.Sprintf("%s waits for %q", cmdutil.OwnerName(step.Owner), step.WaitsFor)
 	switch {
-	case w.WaitsFor == "":
+	case step.WaitsFor == "":
 		return "a client waits for a lock that you have no permission to read"
-	case w.Via != "":
-		return fmt.Sprintf("%s, blocked on %q by %s", text, w.Via, cmdutil.OwnerName(w.HeldBy))
-	case w.Queued:
-		return text + ", behind " + cmdutil.OwnerName(w.HeldBy) + " in the queue"
-	case w.Token == 0:
+	case step.Via != "":
+		return fmt.Sprintf("%s, blocked on %q by %s", text, step.Via, cmdutil.OwnerName(step.HeldBy))
+	case step.Queued:
+		return text + ", behind " + cmdutil.OwnerName(step.HeldBy) + " in the queue"
+	case step.Token == 0:
 		return text + ", which has no holder yet"
 	}
-	return fmt.Sprintf("%s, held by %s (fencing token %d)", text, cmdutil.OwnerName(w.HeldBy), w.Token)
+	return fmt.Sprintf("%s, held by %s (fencing token %d)", text, cmdutil.OwnerName(step.HeldBy), step.Token)
 }
 
 // ownStatus describes the caller's own lease or queue position.
 func (e *lockDetails) ownStatus() string {
 	switch {
 	case e.Hold != nil:
-		return fmt.Sprintf("You hold it (fencing token %d) since %s; the lease expires in %s unless renewed.", e.Hold.Token, cmdutil.FormatTime(e.Hold.Since), cmdutil.FormatSeconds(e.Hold.ExpiresIn))
+		return fmt.Sprintf("You hold it (fencing token %d) since %s; the lease expires in %s unless renewed.",
+			e.Hold.Token, cmdutil.FormatTime(e.Hold.Since), cmdutil.FormatSeconds(e.Hold.ExpiresIn))
 	case e.Place == nil:
 		return "Your lock key neither holds this lock nor waits for it."
 	}
+
 	text := fmt.Sprintf("Your queue position is %d", e.Place.Position)
 	if e.Place.Expected != nil {
 		text += ", with an expected wait of " + cmdutil.FormatSeconds(*e.Place.Expected)

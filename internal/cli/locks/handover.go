@@ -27,14 +27,21 @@ Examples:
     DOUBLEDUTCH_KEY=$KEY doubledutch handover backups --to worker-8`
 }
 
-func (h *HandoverCmd) Run(c *cmdutil.Console) error {
-	key, err := h.LoadLockKey(c.In)
+func (h *HandoverCmd) Run(console *cmdutil.Console) error {
+	key, err := h.LoadLockKey(console.In)
 	if err != nil {
 		return err
 	}
 	if key == "" {
 		return exitcode.With(exitcode.Usage, errors.New("no lock key; pass it with --key-file or in DOUBLEDUTCH_KEY"))
 	}
-	r := cmdutil.Request{Method: "POST", Path: h.Name.Path("locks") + "/handover", Body: map[string]any{"key": key, "to": h.To}}
-	return h.Report(c, r, &struct{}{}, func() string { return fmt.Sprintf("handed %q over to %s", h.Name, cmdutil.Printable(h.To)) })
+
+	req := cmdutil.Request{
+		Method: "POST",
+		Path:   h.Name.Path("locks") + "/handover",
+		Body:   map[string]any{"key": key, "to": h.To},
+	}
+	return h.Report(console, req, &struct{}{}, func() string {
+		return fmt.Sprintf("handed %q over to %s", h.Name, cmdutil.Printable(h.To))
+	})
 }

@@ -40,17 +40,23 @@ func (r *Request) outerItems(ctx context.Context, keys []string) (items []outerI
 			if queues == nil {
 				continue
 			}
-			l := r.outerLock(ctx, name, key)
-			if l == nil {
+			lock := r.outerLock(ctx, name, key)
+			if lock == nil {
 				continue
 			}
-			weight, _ := l.ownWeight()
+
+			weight, _ := lock.ownWeight()
 			permits[name] += weight
 			slices.Sort(queues)
 			for _, queue := range slices.Compact(queues) {
-				if l.Tree || !covers(name, queue) {
+				if lock.Tree || !covers(name, queue) {
 					items = append(items, outerItem{
-						name: name, tree: l.Tree, shared: l.heldShared(), permits: permits[name], queue: queue, onlyTree: !r.includes(queue),
+						name:     name,
+						tree:     lock.Tree,
+						shared:   lock.heldShared(),
+						permits:  permits[name],
+						queue:    queue,
+						onlyTree: !r.includes(queue),
 					})
 				}
 			}
@@ -80,6 +86,7 @@ func (r *Request) overlaps(outer string) (names []string) {
 	if r.Options.IsPool() {
 		return nil
 	}
+
 	for _, name := range r.Options.names {
 		switch {
 		case name == outer, r.Options.isTree(name) && covers(name, outer):
@@ -105,18 +112,19 @@ func (r *Request) includes(name string) bool {
 
 // firstHeldUp returns the first waiter in the item's queue that waits for the item, or nil.
 func (r *Request) firstHeldUp(ctx context.Context, item outerItem) *waiterResponse {
-	l, err := getLock(ctx, r.Server, item.queue, "")
-	if err != nil || (item.onlyTree && !l.Tree) { // after an error, the next poll checks again
+	lock, err := getLock(ctx, r.Server, item.queue, "")
+	if err != nil || (item.onlyTree && !lock.Tree) { // after an error, the next poll checks again
 		return nil
 	}
-	conflicts := func(w waiterResponse) bool { return !item.shared || w.Mode != "shared" }
-	if item.queue == item.name && l.hasPermits() {
-		conflicts = func(w waiterResponse) bool {
-			return l.Per == 0 && !l.paused() && uint64(max(1, w.Take))+item.permits > uint64(l.Slots)
+
+	conflicts := func(waiter waiterResponse) bool { return !item.shared || waiter.Mode != "shared" }
+	if item.queue == item.name && lock.hasPermits() {
+		conflicts = func(waiter waiterResponse) bool {
+			return lock.Per == 0 && !lock.paused() && uint64(max(1, waiter.Take))+item.permits > uint64(lock.Slots)
 		}
 	}
-	if i := slices.IndexFunc(l.Queue, conflicts); i >= 0 {
-		return &l.Queue[i]
+	if i := slices.IndexFunc(lock.Queue, conflicts); i >= 0 {
+		return &lock.Queue[i]
 	}
 	return nil
 }
@@ -133,25 +141,29 @@ func (r *Request) sendNested(ctx context.Context, keys []string, options []dd.Lo
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	headStart := max(r.headStartPast(ctx, items), r.Options.HeadStart.Value())
 	arrivals := make(chan time.Time, 1) // OnPlace must not block, so a goroutine does the checks
 	go func() { cancel(r.checkWhileQueued(ctx, keys, items, arrivals)) }()
+
 	send := func(headStart time.Duration) (*dd.Lease, error) {
 		arrival := time.Now().Add(-headStart)
-		return r.send(ctx, append(slices.Clone(options), dd.HeadStart(headStart), dd.OnPlace(func(p dd.Place) {
-			r.position.Store(&p)
+		return r.send(ctx, append(slices.Clone(options), dd.HeadStart(headStart), dd.OnPlace(func(place dd.Place) {
+			r.position.Store(&place)
 			select {
 			case arrivals <- arrival:
 			default:
 			}
 		})))
 	}
+
 	lease, err := send(headStart)
 	if headStart > r.Options.HeadStart.Value() && mayRejectHeadStart(err) {
 		lease, err = send(r.Options.HeadStart.Value())
 	}
+
 	if cause := context.Cause(ctx); err != nil && (errors.Is(cause, dd.ErrDeadlock) || errors.Is(cause, dd.ErrHeld)) {
 		return nil, cause
 	}
@@ -170,7 +182,12 @@ func (r *Request) checkOuterRuns(ctx context.Context, keys []string) ([]outerIte
 
 // checkWhileQueued returns an error as soon as r turns out to wait for an enclosing run, and nil when
 // ctx is done. After each poll, arrivals delivers when r counts as having arrived.
-func (r *Request) checkWhileQueued(ctx context.Context, keys []string, items []outerItem, arrivals <-chan time.Time) (err error) {
+func (r *Request) checkWhileQueued(
+	ctx context.Context,
+	keys []string,
+	items []outerItem,
+	arrivals <-chan time.Time,
+) (err error) {
 	for err == nil {
 		select {
 		case <-ctx.Done():
@@ -190,26 +207,26 @@ func (r *Request) checkWhileQueued(ctx context.Context, keys []string, items []o
 // mayRejectHeadStart reports whether err is how a server rejects a head start that is too long,
 // either for the access token or for any client.
 func mayRejectHeadStart(err error) bool {
-	var p *dd.Problem
-	return errors.As(err, &p) && (p.Code == "forbidden" || p.Code == "invalid_request")
+	var problem *dd.Problem
+	return errors.As(err, &problem) && (problem.Code == "forbidden" || problem.Code == "invalid_request")
 }
 
 // headStartPast returns the head start that passes the waiters that items hold up, or 0.
-func (r *Request) headStartPast(ctx context.Context, items []outerItem) (d time.Duration) {
+func (r *Request) headStartPast(ctx context.Context, items []outerItem) (headStart time.Duration) {
 	for _, item := range items {
-		if w := r.firstHeldUp(ctx, item); w != nil {
-			d = max(d, w.priority()+headStartMargin)
+		if waiter := r.firstHeldUp(ctx, item); waiter != nil {
+			headStart = max(headStart, waiter.priority()+headStartMargin)
 		}
 	}
-	return d
+	return headStart
 }
 
 // checkBlockers returns an error if r is queued behind a waiter that one of items holds up.
-func (r *Request) checkBlockers(ctx context.Context, items []outerItem, p *dd.Place, arrival time.Time) error {
+func (r *Request) checkBlockers(ctx context.Context, items []outerItem, place *dd.Place, arrival time.Time) error {
 	for _, item := range items {
-		if b := r.blocker(ctx, item, p, arrival); b != nil {
+		if blockedBy := r.blocker(ctx, item, place, arrival); blockedBy != nil {
 			text := fmt.Sprintf("the request would cause a deadlock: it is blocked by %s, which waits for %q, held by the run that started this command; "+
-				"acquire both locks with one run", blockerText(b), item.name)
+				"acquire both locks with one run", blockerText(blockedBy), item.name)
 			return &dd.Problem{Status: http.StatusConflict, Code: "deadlock", Detail: text} // as for a session
 		}
 	}
@@ -217,24 +234,27 @@ func (r *Request) checkBlockers(ctx context.Context, items []outerItem, p *dd.Pl
 }
 
 // blocker returns the waiter that the item holds up if it blocks r, and otherwise nil.
-func (r *Request) blocker(ctx context.Context, item outerItem, p *dd.Place, arrival time.Time) *dd.Blocker {
+func (r *Request) blocker(ctx context.Context, item outerItem, place *dd.Place, arrival time.Time) *dd.Blocker {
 	names := r.Options.names
-	switch b := p.BlockedBy; {
-	case b != nil && b.Queued && b.Name == item.queue:
+	switch blockedBy := place.BlockedBy; {
+	case blockedBy != nil && blockedBy.Queued && blockedBy.Name == item.queue:
 		// A shared request is blocked only by an exclusive waiter, and an exclusive request by the
 		// first waiter.
-		w := r.firstHeldUp(ctx, item)
-		if w != nil && (w.Position == 1 || !slices.ContainsFunc(names, func(name string) bool { return !r.Options.isShared(name) })) {
-			return b
+		waiter := r.firstHeldUp(ctx, item)
+		if waiter != nil && (waiter.Position == 1 ||
+			!slices.ContainsFunc(names, func(name string) bool { return !r.Options.isShared(name) })) {
+			return blockedBy
 		}
 	// A request for a tree cannot read all the queues below it beforehand.
-	case b != nil && b.Queued && item.tree && covers(item.name, b.Name) && !r.Options.IsPool():
-		return b
-	case p.Position > 1 && !r.Options.IsPool() && slices.Contains(names, item.queue):
+	case blockedBy != nil && blockedBy.Queued && item.tree &&
+		covers(item.name, blockedBy.Name) && !r.Options.IsPool():
+		return blockedBy
+	case place.Position > 1 && !r.Options.IsPool() && slices.Contains(names, item.queue):
 		// The position of a multi-lock request is its worst one, which may be in another queue.
-		w := r.firstHeldUp(ctx, item)
-		if w != nil && w.Position < p.Position && (len(names) == 1 || w.priority() > time.Since(arrival)) {
-			return &dd.Blocker{Name: item.queue, Queued: true, Owner: w.Owner, Identity: w.Identity}
+		waiter := r.firstHeldUp(ctx, item)
+		if waiter != nil && waiter.Position < place.Position &&
+			(len(names) == 1 || waiter.priority() > time.Since(arrival)) {
+			return &dd.Blocker{Name: item.queue, Queued: true, Owner: waiter.Owner, Identity: waiter.Identity}
 		}
 	}
 	return nil

@@ -64,6 +64,7 @@ func (p *perLock[T, P]) add(text string) error {
 		value, rest, more = strings.Cut(value, ",")
 		pairs = append(pairs, name+"="+value)
 	}
+
 	if p.byName == nil {
 		p.byName = map[string]T{}
 	}
@@ -72,6 +73,7 @@ func (p *perLock[T, P]) add(text string) error {
 		if at < 0 && len(pairs) > 1 || at == 0 {
 			return fmt.Errorf("%.100q has a value without a lock name; write NAME=VALUE,NAME=VALUE", text)
 		}
+
 		var value T
 		if err := P(&value).UnmarshalText([]byte(values.Trim(pair[at+1:]))); err != nil {
 			return err

@@ -38,29 +38,39 @@ const (
 // changes. It prints only to a terminal, unless verbose is set, which also repeats the status. An
 // unreachable server is always reported once. stop takes the error that ended the wait, and returns
 // it ready for printing.
-func ReportProgress(c *cmdutil.Console, verbose bool, poll func(ctx context.Context) WaitStatus) (stop func(error) error) {
+func ReportProgress(
+	console *cmdutil.Console,
+	verbose bool,
+	poll func(ctx context.Context) WaitStatus,
+) (stop func(error) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	start, visible, reportedUnreachable := time.Now(), verbose || cmdutil.IsTerminal(c.Err), false
+	start, visible, reportedUnreachable := time.Now(), verbose || cmdutil.IsTerminal(console.Err), false
+
 	go func() {
 		defer close(done)
-		last, printed := "", start
+		lastFingerprint, printedAt := "", start
 		for wait := firstReportDelay; cmdutil.Sleep(ctx, wait) == nil; wait = min(max(2*wait, minPollInterval), maxPollInterval) {
-			now := pollOnce(ctx, poll)
-			due := now.Fingerprint != last || (verbose && time.Since(printed) >= repeatInterval)
-			wanted := visible || (now.unreachable && !reportedUnreachable)
-			if ctx.Err() != nil || now.Text == "" || !due || !wanted {
+			status := pollOnce(ctx, poll)
+			due := status.Fingerprint != lastFingerprint || (verbose && time.Since(printedAt) >= repeatInterval)
+			wanted := visible || (status.unreachable && !reportedUnreachable)
+			if ctx.Err() != nil || status.Text == "" || !due || !wanted {
 				continue
 			}
-			last, printed, reportedUnreachable = now.Fingerprint, time.Now(), reportedUnreachable || now.unreachable
-			c.PrintMessage(append([]string{now.Text}, now.details...))
+
+			lastFingerprint, printedAt, reportedUnreachable = status.Fingerprint, time.Now(),
+				reportedUnreachable || status.unreachable
+			console.PrintMessage(append([]string{status.Text}, status.details...))
 		}
 	}()
+
 	return func(err error) error {
 		cancel()
 		<-done
+
 		if reportedUnreachable && (errors.Is(err, dd.ErrUnavailable) || errors.Is(err, dd.ErrUnknown)) {
-			text := fmt.Sprintf("gave up after %s: %s", cmdutil.FormatSeconds(time.Since(start).Seconds()), reasonForGivingUp(err))
+			text := fmt.Sprintf("gave up after %s: %s",
+				cmdutil.FormatSeconds(time.Since(start).Seconds()), reasonForGivingUp(err))
 			return exitcode.With(exitcode.Unavailable, cmdutil.Reword(err, text))
 		}
 		return cmdutil.Explain(err)
@@ -89,5 +99,10 @@ func UnreachableStatus(err error) WaitStatus {
 		return WaitStatus{}
 	}
 	lines := cmdutil.Lines(err)
-	return WaitStatus{Text: lines[0] + " (still trying)", details: lines[1:], Fingerprint: "unreachable", unreachable: true}
+	return WaitStatus{
+		Text:        lines[0] + " (still trying)",
+		details:     lines[1:],
+		Fingerprint: "unreachable",
+		unreachable: true,
+	}
 }

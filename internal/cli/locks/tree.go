@@ -27,26 +27,26 @@ func errWildcardTree(name string) error {
 	return errors.New(text)
 }
 
-// blockerName returns the name of a blocker's lock, or "" if b is nil.
-func blockerName(b *dd.Blocker) string {
-	if b == nil {
+// blockerName returns the name of a blocker's lock, or "" if blocker is nil.
+func blockerName(blocker *dd.Blocker) string {
+	if blocker == nil {
 		return ""
 	}
-	return cmp.Or(b.Name, "(hidden)")
+	return cmp.Or(blocker.Name, "(hidden)")
 }
 
 // blockerText describes a blocker, to follow "blocked by".
-func blockerText(b *dd.Blocker) string {
-	owner := cmdutil.OwnerName((&cmdutil.Caller{Owner: b.Owner, Identity: b.Identity}).Label())
+func blockerText(blocker *dd.Blocker) string {
+	owner := cmdutil.OwnerName((&cmdutil.Caller{Owner: blocker.Owner, Identity: blocker.Identity}).Label())
 	switch {
-	case b.Name == "":
+	case blocker.Name == "":
 		return "a lock that you have no permission to read"
-	case b.Queued:
-		return fmt.Sprintf("%q (requested earlier by %s)", b.Name, owner)
-	case b.Token == 0:
-		return fmt.Sprintf("a lock delay on %q", b.Name)
+	case blocker.Queued:
+		return fmt.Sprintf("%q (requested earlier by %s)", blocker.Name, owner)
+	case blocker.Token == 0:
+		return fmt.Sprintf("a lock delay on %q", blocker.Name)
 	}
-	return fmt.Sprintf("%q (held by %s)", b.Name, owner)
+	return fmt.Sprintf("%q (held by %s)", blocker.Name, owner)
 }
 
 // notHeldError explains that l has no holder, and names the lock to act on instead if there is one.
@@ -63,14 +63,15 @@ func (r *Request) relatedConflict(ctx context.Context, name string, keys []strin
 	if !strings.Contains(name, "/") {
 		return ""
 	}
+
 	for _, key := range keys {
 		for _, other := range r.locksOfKey(ctx, key) {
 			above, below := covers(other, name), r.Options.isTree(name) && covers(name, other)
 			if !above && !below {
 				continue
 			}
-			l := r.outerLock(ctx, other, key)
-			if l != nil && (below || l.Tree) && !(r.Options.isShared(name) && l.heldShared()) {
+			lock := r.outerLock(ctx, other, key)
+			if lock != nil && (below || lock.Tree) && !(r.Options.isShared(name) && lock.heldShared()) {
 				return other
 			}
 		}
@@ -90,6 +91,7 @@ func (r *Request) locksOfKey(ctx context.Context, key string) []string {
 	if !r.readOuter(ctx, "/v1/holds", key, &holds) || len(holds.Locks) == 0 {
 		return nil
 	}
+
 	if lease := holds.Locks[0]; len(lease.Names) > 0 {
 		return lease.Names
 	}

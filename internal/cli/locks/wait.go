@@ -35,6 +35,7 @@ func (r *Request) Acquire(ctx context.Context, more ...dd.LockOption) (*dd.Lease
 		lease, err := r.send(ctx, options)
 		return lease, cmdutil.Explain(err)
 	}
+
 	stop := ReportProgress(r.Console, r.Verbose, r.status)
 	if keys := outerKeys(); keys != nil {
 		lease, err := r.sendNested(ctx, keys, options)
@@ -78,15 +79,15 @@ func (r *Request) blockedByOuterRun(ctx context.Context, keys []string) string {
 func (r *Request) conflicts(ctx context.Context, name string, keys []string) bool {
 	permits := uint64(max(1, r.Options.Take.get(name)))
 	for _, key := range keys {
-		switch l := r.outerLock(ctx, name, key); {
-		case l == nil:
-		case l.Per > 0 || l.paused(): // time or an operator ends this wait, not a release
-		case l.Slots > 0:
-			weight, _ := l.ownWeight()
-			if permits += weight; permits > uint64(l.Slots) {
+		switch lock := r.outerLock(ctx, name, key); {
+		case lock == nil:
+		case lock.Per > 0 || lock.paused(): // time or an operator ends this wait, not a release
+		case lock.Slots > 0:
+			weight, _ := lock.ownWeight()
+			if permits += weight; permits > uint64(lock.Slots) {
 				return true
 			}
-		case !r.Options.isShared(name) || !l.heldShared():
+		case !r.Options.isShared(name) || !lock.heldShared():
 			return true
 		}
 	}
@@ -100,20 +101,22 @@ func (l *lockResponse) heldShared() bool { return len(l.Holders) > 0 && l.Holder
 func (r *Request) status(ctx context.Context) WaitStatus {
 	var status WaitStatus
 	for _, name := range r.Options.names {
-		l, err := getLock(ctx, r.Server, name, "")
+		lock, err := getLock(ctx, r.Server, name, "")
 		if err != nil {
 			return UnreachableStatus(err)
 		}
+
 		subject := fmt.Sprintf("%q", name)
 		if r.Options.IsPool() {
 			subject = fmt.Sprintf("%d of %d locks, such as %q", r.Options.needed(), len(r.Options.names), name)
 		}
 		position := r.position.Load()
 		if position != nil && (len(r.Options.names) == 1 || position.BlockedBy == nil) {
-			l.BlockedBy = position.BlockedBy // the lock's own blocker may be queued behind this request
+			lock.BlockedBy = position.BlockedBy // the lock's own blocker may be queued behind this request
 		}
-		status = l.waitStatus(subject, position)
-		if l.BlockedBy != nil || !l.available(uint64(max(1, r.Options.Take.get(name)))) {
+
+		status = lock.waitStatus(subject, position)
+		if lock.BlockedBy != nil || !lock.available(uint64(max(1, r.Options.Take.get(name)))) {
 			break
 		}
 	}
@@ -139,6 +142,7 @@ func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus
 		text += fmt.Sprintf(", position %d of %d", position.Position, l.QueueLength)
 		expected = cmp.Or(position.ExpectedWait.Seconds(), expected)
 	}
+
 	fingerprint := text
 	switch {
 	case l.paused():
@@ -152,12 +156,12 @@ func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus
 		fingerprint += "rate"
 	case len(l.Holders) > 0:
 		h := &l.Holders[0]
-		holder := cmdutil.OwnerName(h.Label())
+		who := cmdutil.OwnerName(h.Label())
 		if l.HolderCount > 1 {
-			holder += fmt.Sprintf(" and %d more", l.HolderCount-1)
+			who += fmt.Sprintf(" and %d more", l.HolderCount-1)
 		}
-		fingerprint += holder + fmt.Sprint(h.Token)
-		text += fmt.Sprintf(": held by %s for %s", holder, cmdutil.FormatSeconds(h.HeldFor))
+		fingerprint += who + fmt.Sprint(h.Token)
+		text += fmt.Sprintf(": held by %s for %s", who, cmdutil.FormatSeconds(h.HeldFor))
 		if h.Metadata != "" {
 			text += " (" + h.Metadata + ")"
 		}
@@ -165,6 +169,7 @@ func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus
 		text += ": blocked by a lock delay for another " + cmdutil.FormatSeconds(l.BlockedFor)
 		fingerprint += "blocked"
 	}
+
 	if expected >= 1 {
 		text += "; expected wait " + cmdutil.FormatSeconds(expected)
 	}
@@ -172,4 +177,4 @@ func (l *lockResponse) waitStatus(subject string, position *dd.Place) WaitStatus
 }
 
 // JoinNames returns the names of the lease's locks, separated by commas.
-func JoinNames(l *dd.Lease) string { return strings.Join(l.Names(), ",") }
+func JoinNames(lease *dd.Lease) string { return strings.Join(lease.Names(), ",") }
