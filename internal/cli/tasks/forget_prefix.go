@@ -22,19 +22,27 @@ const (
 )
 
 // forgetByPrefix runs "task forget --prefix".
-func (t *forgetCmd) forgetByPrefix(c *cmdutil.Console) error {
-	return t.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
-		s := sweep{server: server, endedBefore: time.Now().Add(-t.OlderThan.Value()), dryRun: t.DryRun, names: io.Discard, progress: io.Discard}
-		summary := c.Out
+func (t *forgetCmd) forgetByPrefix(console *cmdutil.Console) error {
+	return t.Connect(console, func(ctx context.Context, server *cmdutil.Client) error {
+		s := sweep{
+			server:      server,
+			endedBefore: time.Now().Add(-t.OlderThan.Value()),
+			dryRun:      t.DryRun,
+			names:       io.Discard,
+			progress:    io.Discard,
+		}
+		summary := console.Out
 		if t.DryRun && !t.JSON {
-			s.names, summary = c.Out, c.Err
+			s.names, summary = console.Out, console.Err
 		}
-		if cmdutil.IsTerminal(c.Err) && !cmdutil.IsTerminal(s.names) {
-			s.progress = c.Err
+		if cmdutil.IsTerminal(console.Err) && !cmdutil.IsTerminal(s.names) {
+			s.progress = console.Err
 		}
+
 		if t.DryRun { // users mistake "3m" for three months
-			_, _ = fmt.Fprintln(c.Err, "selecting done tasks that ended before", cmdutil.FormatTime(s.endedBefore))
+			_, _ = fmt.Fprintln(console.Err, "selecting done tasks that ended before", cmdutil.FormatTime(s.endedBefore))
 		}
+
 		err := s.run(ctx, string(t.Name))
 		switch {
 		case err != nil && t.DryRun:
@@ -42,7 +50,7 @@ func (t *forgetCmd) forgetByPrefix(c *cmdutil.Console) error {
 		case err != nil:
 			return fmt.Errorf("%s, and then stopped: %w", s.summary(), err)
 		case t.JSON:
-			return cmdutil.PrintJSON(c.Out, map[string]any{"count": s.count, "examined": s.examined, "dry_run": t.DryRun})
+			return cmdutil.PrintJSON(console.Out, map[string]any{"count": s.count, "examined": s.examined, "dry_run": t.DryRun})
 		}
 		_, err = fmt.Fprintln(summary, s.summary())
 		return err
@@ -97,6 +105,7 @@ func (s *sweep) forget(ctx context.Context, task *taskResponse) error {
 		_, err := fmt.Fprintln(s.names, cmdutil.Cell(task.Name))
 		return err
 	}
+
 	s.batch = append(s.batch, forgetRequest(cmdutil.Name(task.Name), task.Token))
 	if len(s.batch) < forgetBatch {
 		return nil
@@ -108,16 +117,17 @@ func (s *sweep) forget(ctx context.Context, task *taskResponse) error {
 func (s *sweep) flush(ctx context.Context) (failure error) {
 	errs := make([]error, len(s.batch))
 	var requests sync.WaitGroup
-	for i, request := range s.batch {
-		requests.Go(func() { _, errs[i] = s.server.Do(ctx, request) })
+	for i, req := range s.batch {
+		requests.Go(func() { _, errs[i] = s.server.Do(ctx, req) })
 	}
 	requests.Wait()
 	s.batch = s.batch[:0]
+
 	for _, err := range errs {
-		switch p, rejected := errors.AsType[*dd.Problem](err); {
+		switch problem, rejected := errors.AsType[*dd.Problem](err); {
 		case err == nil:
 			s.count++
-		case rejected && (p.Code == "no_task" || p.Code == "task_changed"):
+		case rejected && (problem.Code == "no_task" || problem.Code == "task_changed"):
 		default:
 			failure = err
 		}

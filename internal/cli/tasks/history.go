@@ -43,29 +43,30 @@ type runResponse struct {
 	TriggeredBy  string    `json:"triggered_by"`
 }
 
-func (t *historyCmd) Run(c *cmdutil.Console) error {
+func (t *historyCmd) Run(console *cmdutil.Console) error {
 	var history struct {
 		Runs   []runResponse `json:"runs"`
 		Pauses []taskPause   `json:"pauses"`
 	}
-	return t.Show(c, cmdutil.Request{Path: t.Name.Path("tasks") + "/history"}, &history, func() error {
-		tab := cmdutil.NewWrappingTable(c.Out)
+	return t.Show(console, cmdutil.Request{Path: t.Name.Path("tasks") + "/history"}, &history, func() error {
+		table := cmdutil.NewWrappingTable(console.Out)
 		if len(history.Runs)+len(history.Pauses) == 0 {
-			tab.Line("The task has no past runs. Only tasks with a schedule or revisions have a history.")
-			return tab.Done()
+			table.Line("The task has no past runs. Only tasks with a schedule or revisions have a history.")
+			return table.Done()
 		}
-		tab.Row("RUN", "OUTCOME", "ATTEMPTS", "OWNER", "STARTED", "DURATION", "RESULT")
+
+		table.Row("RUN", "OUTCOME", "ATTEMPTS", "OWNER", "STARTED", "DURATION", "RESULT")
 		for runs, pauses := history.Runs, history.Pauses; len(runs)+len(pauses) > 0; {
 			if len(pauses) > 0 && (len(runs) == 0 || pauses[0].Since.After(runs[0].Scheduled)) {
-				p := &pauses[0]
-				tab.Row(timeText(p.Since), "paused", "-", cmdutil.Cell(p.By), "-", "-", cmdutil.Cell(p.details()))
+				pause := &pauses[0]
+				table.Row(timeText(pause.Since), "paused", "-", cmdutil.Cell(pause.By), "-", "-", cmdutil.Cell(pause.details()))
 				pauses = pauses[1:]
 			} else {
-				tab.Row(runs[0].cells()...)
+				table.Row(runs[0].cells()...)
 				runs = runs[1:]
 			}
 		}
-		return tab.Done()
+		return table.Done()
 	})
 }
 
@@ -80,6 +81,7 @@ func (r *runResponse) cells() []string {
 	if r.Attempts > 0 || r.Duration > 0 {
 		duration = cmdutil.FormatSeconds(r.Duration)
 	}
+
 	cells := []string{run, r.Outcome, strconv.Itoa(r.Attempts), r.Label(), started, duration, r.details()}
 	for i := range cells {
 		cells[i] = cmdutil.Cell(cells[i])
@@ -99,6 +101,7 @@ func (r *runResponse) details() string {
 	if r.CannotStart != "" {
 		parts = append(parts, "could not start: "+r.CannotStart)
 	}
+
 	parts = append(parts, cmp.Or(r.Result, r.Error))
 	if r.SettledBy != "" {
 		parts = append(parts, "settled by "+r.SettledBy)
@@ -109,5 +112,6 @@ func (r *runResponse) details() string {
 	if r.Token != 0 && !r.Scheduled.IsZero() && r.Outcome != "succeeded" && r.Outcome != "running" {
 		parts = append(parts, fmt.Sprint("fencing token ", r.Token))
 	}
+
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
 }

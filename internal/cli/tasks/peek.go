@@ -24,71 +24,74 @@ const (
 	maxEarlyClaim = 2 * time.Second
 )
 
-func peekTask(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) (a taskResponse, ok bool) {
+func peekTask(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) (task taskResponse, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
-	err := server.Get(ctx, name.Path("tasks"), &a)
-	return a, err == nil
+	err := server.Get(ctx, name.Path("tasks"), &task)
+	return task, err == nil
 }
 
 // LooksIdle reports whether a claim with these flags would probably find nothing to do. That
 // includes a scheduled task that is running, unless the caller waits.
 func (t *Flags) LooksIdle(ctx context.Context, server *cmdutil.Client, name cmdutil.Name, waits bool) bool {
-	a, ok := peekTask(ctx, server, name)
+	task, ok := peekTask(ctx, server, name)
 	switch {
 	case !ok:
 		return false
-	case a.Status == "running" && a.Paused == nil:
-		return t.Scheduled() && !waits && !a.Reserved
-	case a.Requested && a.Status != "running":
+	case task.Status == "running" && task.Paused == nil:
+		return t.Scheduled() && !waits && !task.Reserved
+	case task.Requested && task.Status != "running":
 		return false
-	case a.Paused != nil:
+	case task.Paused != nil:
 		return true
 	case !t.Scheduled():
-		return a.Status != "open"
-	case a.Slot == nil || a.ClaimableIn == nil:
+		return task.Status != "open"
+	case task.Slot == nil || task.ClaimableIn == nil:
 		return false
-	case a.Schedule != nil && (a.Schedule.Every != t.Every.Seconds() || a.Schedule.Cron != strings.Join(strings.Fields(string(t.Cron)), " ")):
+	case task.Schedule != nil && (task.Schedule.Every != t.Every.Seconds() ||
+		task.Schedule.Cron != strings.Join(strings.Fields(string(t.Cron)), " ")):
 		return false // the state is that of another schedule
 	}
-	return *a.ClaimableIn > min(maxEarlyClaim, a.Slot.End.Sub(a.Slot.Start)/8).Seconds()
+	return *task.ClaimableIn > min(maxEarlyClaim, task.Slot.End.Sub(task.Slot.Start)/8).Seconds()
 }
 
 // Waiters returns the highest revision that waits for a task, and whether a waiter would start
 // its work at once. Both are zero if they are not known.
 func Waiters(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) (newestRevision uint64, ready bool) {
-	a, _ := peekTask(ctx, server, name)
-	return slices.Max(append(a.WaitingRevisions, 0)), a.ReadyWaiters > 0
+	task, _ := peekTask(ctx, server, name)
+	return slices.Max(append(task.WaitingRevisions, 0)), task.ReadyWaiters > 0
 }
 
 // Status describes a task that another client is running.
 func Status(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) locks.WaitStatus {
-	var a taskResponse
-	if err := server.Get(ctx, name.Path("tasks"), &a); err != nil {
+	var task taskResponse
+	if err := server.Get(ctx, name.Path("tasks"), &task); err != nil {
 		return locks.UnreachableStatus(err)
 	}
-	if a.Status != "running" && a.Status != "open" {
+	if task.Status != "running" && task.Status != "open" {
 		return locks.WaitStatus{}
 	}
+
 	return locks.WaitStatus{
-		Text:        fmt.Sprintf("waiting for the task %q: %s", name, strings.TrimPrefix(a.summary(), "the task is ")),
-		Fingerprint: fmt.Sprint(a.Status, a.Token, a.Progress),
+		Text:        fmt.Sprintf("waiting for the task %q: %s", name, strings.TrimPrefix(task.summary(), "the task is ")),
+		Fingerprint: fmt.Sprint(task.Status, task.Token, task.Progress),
 	}
 }
 
 // IsOuter reports whether the run that encloses this process holds the claim on the task.
 func IsOuter(ctx context.Context, server *cmdutil.Client, name cmdutil.Name) bool {
-	var a taskResponse
-	return string(name) == os.Getenv("DOUBLEDUTCH_TASK") && server.Get(ctx, name.Path("tasks"), &a) == nil && a.Status == "running" &&
-		strconv.FormatUint(a.Token, 10) == strings.TrimSpace(os.Getenv("DOUBLEDUTCH_TASK_TOKEN"))
+	var task taskResponse
+	return string(name) == os.Getenv("DOUBLEDUTCH_TASK") &&
+		server.Get(ctx, name.Path("tasks"), &task) == nil && task.Status == "running" &&
+		strconv.FormatUint(task.Token, 10) == strings.TrimSpace(os.Getenv("DOUBLEDUTCH_TASK_TOKEN"))
 }
 
 // OuterLockBlockingClaimant returns a lock of the enclosing run for which the claimant of the task
 // waits, or "". A claimant with a lower revision than the given one is ignored, because it yields.
-func OuterLockBlockingClaimant(ctx context.Context, server *cmdutil.Client, task cmdutil.Name, revision uint64) string {
-	a, _ := peekTask(ctx, server, task)
-	if !a.Reserved || a.Revision < revision {
+func OuterLockBlockingClaimant(ctx context.Context, server *cmdutil.Client, name cmdutil.Name, revision uint64) string {
+	state, _ := peekTask(ctx, server, name)
+	if !state.Reserved || state.Revision < revision {
 		return ""
 	}
-	return locks.OuterLockAwaitedBy(ctx, server, a.Caller, a.Metadata)
+	return locks.OuterLockAwaitedBy(ctx, server, state.Caller, state.Metadata)
 }
