@@ -38,6 +38,7 @@ var controlSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|\x1b[ -/]+[0-~
 func (t *tail) text() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	lines := strings.Split(strings.TrimRight(controlSequence.ReplaceAllString(string(t.end), ""), " \t\r\n"), "\n")
 	lines = lines[max(0, len(lines)-maxOutputLines):]
 	for i, line := range lines {
@@ -45,6 +46,7 @@ func (t *tail) text() string {
 		line = strings.TrimRight(line, "\r")
 		lines[i] = strings.Map(withoutControl, line[strings.LastIndexByte(line, '\r')+1:])
 	}
+
 	text := strings.Join(lines, "\n")
 	start := max(0, len(text)-maxOutputBytes)
 	for start < len(text) && !utf8.RuneStart(text[start]) {
