@@ -66,38 +66,42 @@ type backupReport struct {
 	backup.Header
 }
 
-func (b *BackupCmd) Run(c *cmdutil.Console) error {
-	cmdutil.SecureProcess(cmdutil.NewLogger(c.Err, "warn", "auto")) // the backup contains lock keys
-	t, err := newOutputFile(c, b.File, b.Force)
+func (b *BackupCmd) Run(console *cmdutil.Console) error {
+	cmdutil.SecureProcess(cmdutil.NewLogger(console.Err, "warn", "auto")) // the backup contains lock keys
+	output, err := newOutputFile(console, b.File, b.Force)
 	if err != nil {
 		return err
 	}
-	defer t.discard()
-	r := backupReport{File: b.File}
+	defer output.discard()
+
+	report := backupReport{File: b.File}
 	if b.DataDir != "" {
-		r.Header, r.Bytes, err = b.fromDir(c, t)
+		report.Header, report.Bytes, err = b.fromDir(console, output)
 	} else {
-		r.Header, r.Bytes, err = b.fromServer(c, t)
+		report.Header, report.Bytes, err = b.fromServer(console, output)
 	}
 	if err != nil {
 		return err
 	}
-	if err := t.commit(); err != nil {
+
+	if err := output.commit(); err != nil {
 		return err
 	}
-	return b.printResult(t.messages, &r)
+	return b.printResult(output.messages, &report)
 }
 
 // fromDir backs up the data directory of a stopped server. A signal aborts it at the next write.
-func (b *BackupCmd) fromDir(c *cmdutil.Console, to io.Writer) (backup.Header, int64, error) {
+func (b *BackupCmd) fromDir(console *cmdutil.Console, to io.Writer) (backup.Header, int64, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	i, err := node.ReadDir(b.DataDir, cmdutil.NewLogger(c.Err, "warn", "auto"), cmdutil.Version())
+
+	image, err := node.ReadDir(b.DataDir, cmdutil.NewLogger(console.Err, "warn", "auto"), cmdutil.Version())
 	if err != nil {
-		return backup.Header{}, 0, exitcode.With(cmdutil.StorageExitCode(err), fmt.Errorf("back up %s: %w", b.DataDir, err))
+		return backup.Header{}, 0, exitcode.With(cmdutil.StorageExitCode(err),
+			fmt.Errorf("back up %s: %w", b.DataDir, err))
 	}
-	n, err := i.WriteTo(&interruptible{ctx, to})
-	return i.Header(), n, err
+	n, err := image.WriteTo(&interruptible{ctx, to})
+	return image.Header(), n, err
 }
 
 // interruptible is a writer that fails once its context is cancelled.
@@ -114,45 +118,50 @@ func (i *interruptible) Write(p []byte) (int, error) {
 }
 
 // fromServer downloads a backup and verifies it on the way.
-func (b *BackupCmd) fromServer(c *cmdutil.Console, to io.Writer) (h backup.Header, size int64, err error) {
-	err = b.Connect(c, func(ctx context.Context, server *cmdutil.Client) error {
+func (b *BackupCmd) fromServer(console *cmdutil.Console, to io.Writer) (header backup.Header, size int64, err error) {
+	err = b.Connect(console, func(ctx context.Context, server *cmdutil.Client) error {
 		body, err := server.Stream(ctx, cmdutil.Request{Path: "/v1/cluster/backup"})
 		if err != nil {
 			return cmdutil.Explain(err)
 		}
 		defer func() { _ = body.Close() }()
+
 		var n uint64
-		h, n, err = backup.Verify(io.TeeReader(body, to))
+		header, n, err = backup.Verify(io.TeeReader(body, to))
 		size = int64(n)
 		switch {
 		case ctx.Err() != nil:
 			return cmdutil.ErrInterrupted
 		case errors.Is(err, backup.ErrDamaged), errors.Is(err, dd.ErrUnavailable):
-			return exitcode.With(exitcode.Unavailable, fmt.Errorf("the backup from %s is incomplete and was discarded: %w", b.Server, err))
+			return exitcode.With(exitcode.Unavailable,
+				fmt.Errorf("the backup from %s is incomplete and was discarded: %w", b.Server, err))
 		}
 		return err
 	})
-	return h, size, err
+	return header, size, err
 }
 
-func (b *BackupCmd) printResult(w io.Writer, r *backupReport) error {
+func (b *BackupCmd) printResult(w io.Writer, report *backupReport) error {
 	if b.JSON {
-		return cmdutil.PrintJSON(w, r)
+		return cmdutil.PrintJSON(w, report)
 	}
-	_, err := fmt.Fprintf(w, "backed up %s: %d bytes, %s\n", contents(&r.Header), r.Bytes, origin(&r.Header))
+	_, err := fmt.Fprintf(w, "backed up %s: %d bytes, %s\n",
+		contents(&report.Header), report.Bytes, origin(&report.Header))
 	return err
 }
 
 // contents summarizes the state in a backup.
-func contents(h *backup.Header) string {
-	return fmt.Sprintf("%d locks (%d leases, %d waiting), %d sessions", h.Locks, h.Holds, h.Waiters, h.Sessions)
+func contents(header *backup.Header) string {
+	return fmt.Sprintf("%d locks (%d leases, %d waiting), %d sessions",
+		header.Locks, header.Holds, header.Waiters, header.Sessions)
 }
 
 // origin describes where and when a backup was taken.
-func origin(h *backup.Header) string {
-	entry := fmt.Sprintf("log entry %d", h.Index)
-	if h.Term > 0 {
-		entry = fmt.Sprintf("log entry %d of term %d", h.Index, h.Term)
+func origin(header *backup.Header) string {
+	entry := fmt.Sprintf("log entry %d", header.Index)
+	if header.Term > 0 {
+		entry = fmt.Sprintf("log entry %d of term %d", header.Index, header.Term)
 	}
-	return fmt.Sprintf("%s, fencing token epoch %d, cluster %s, by %s at %s", entry, h.Epoch, h.ClusterID, cmdutil.Cell(h.Node), h.Made)
+	return fmt.Sprintf("%s, fencing token epoch %d, cluster %s, by %s at %s",
+		entry, header.Epoch, header.ClusterID, cmdutil.Cell(header.Node), header.Made)
 }

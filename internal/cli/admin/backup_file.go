@@ -24,24 +24,26 @@ type outputFile struct {
 
 // newOutputFile starts writing to path, or to standard output if path is "-". It fails if the file
 // exists, unless force is set.
-func newOutputFile(c *cmdutil.Console, path string, force bool) (*outputFile, error) {
+func newOutputFile(console *cmdutil.Console, path string, force bool) (*outputFile, error) {
 	if path == "-" {
-		if cmdutil.IsTerminal(c.Out) {
+		if cmdutil.IsTerminal(console.Out) {
 			return nil, errors.New("a backup is binary and contains lock keys, so it is not written to a terminal; redirect standard output or name a file")
 		}
-		return &outputFile{Writer: c.Out, messages: c.Err}, nil
+		return &outputFile{Writer: console.Out, messages: console.Err}, nil
 	}
-	t := &outputFile{path: path, force: force, messages: c.Out}
-	if err := t.mayReplace(); err != nil {
+
+	output := &outputFile{path: path, force: force, messages: console.Out}
+	if err := output.mayReplace(); err != nil {
 		return nil, err
 	}
+
 	var err error
 	// The temporary file (mode 0600) is in the same directory, so that it can be renamed.
-	if t.file, err = os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp"); err != nil {
+	if output.file, err = os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp"); err != nil {
 		return nil, err
 	}
-	t.Writer = t.file
-	return t, nil
+	output.Writer = output.file
+	return output, nil
 }
 
 // mayReplace returns an error if something that must not be overwritten exists at the path.
@@ -65,10 +67,12 @@ func (t *outputFile) commit() error {
 	if t.file == nil {
 		return nil
 	}
+
 	// Windows cannot rename an open file.
 	if err := errors.Join(t.file.Sync(), t.file.Close()); err != nil {
 		return err
 	}
+
 	if err := t.mayReplace(); err != nil { // the file may have been created in the meantime
 		return err
 	}

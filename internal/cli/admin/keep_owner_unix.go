@@ -28,12 +28,12 @@ func keepOwner(dir string) (chown func(restored bool) error) {
 
 	return func(restored bool) error {
 		repeated := restored && before[storage.RestoreMarker]
-		return walkRootOwned(dir, func(r *os.Root, name string) error {
+		return walkRootOwned(dir, func(root *os.Root, name string) error {
 			isLeftover := repeated && !strings.Contains(name, "lost+found")
 			if before[name] && !isLeftover {
 				return nil
 			}
-			return r.Lchown(name, uid, gid)
+			return root.Lchown(name, uid, gid)
 		})
 	}
 }
@@ -44,6 +44,7 @@ func ownerOf(dir string) (uid, gid int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
+
 	info, err := os.Stat(dir)
 	for ; errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir); info, err = os.Stat(dir) {
 		dir = filepath.Dir(dir)
@@ -51,33 +52,35 @@ func ownerOf(dir string) (uid, gid int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	if s, ok := info.Sys().(*syscall.Stat_t); ok {
-		return int(s.Uid), int(s.Gid), nil
+
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		return int(stat.Uid), int(stat.Gid), nil
 	}
 	return 0, 0, errors.ErrUnsupported
 }
 
-// walkRootOwned calls f for dir and each file below it that belongs to root. It does not follow
+// walkRootOwned calls visit for dir and each file below it that belongs to root. It does not follow
 // symbolic links out of dir.
-func walkRootOwned(dir string, f func(r *os.Root, name string) error) error {
-	r, err := os.OpenRoot(dir)
+func walkRootOwned(dir string, visit func(root *os.Root, name string) error) error {
+	root, err := os.OpenRoot(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { _ = r.Close() }()
-	return fs.WalkDir(r.FS(), ".", func(name string, _ fs.DirEntry, err error) error {
+	defer func() { _ = root.Close() }()
+
+	return fs.WalkDir(root.FS(), ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		info, err := r.Lstat(name)
+		info, err := root.Lstat(name)
 		if err != nil {
 			return err
 		}
-		if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 {
-			return f(r, name)
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Uid == 0 {
+			return visit(root, name)
 		}
 		return nil
 	})
