@@ -37,9 +37,10 @@ func withoutCancel(err error) error {
 	if !ok {
 		return withoutCancel(errors.Unwrap(err))
 	}
+
 	var rest []error
-	for _, e := range joined.Unwrap() {
-		rest = append(rest, withoutCancel(e))
+	for _, part := range joined.Unwrap() {
+		rest = append(rest, withoutCancel(part))
 	}
 	return errors.Join(rest...)
 }

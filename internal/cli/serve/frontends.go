@@ -21,12 +21,21 @@ func (f *frontendFlags) ports(nd *node.Node, log *slog.Logger) []server.Port {
 	var ports []server.Port
 	if f.MySQLListen != "" {
 		ports = append(ports, server.Port{
-			Name: "mysql", Listen: f.MySQLListen, LateTLS: true, HasSessions: true,
-			TooManyClients: []byte(mysql.TooManyClients), Serve: mysql.New(nd).Serve,
+			Name:           "mysql",
+			Listen:         f.MySQLListen,
+			LateTLS:        true,
+			HasSessions:    true,
+			TooManyClients: []byte(mysql.TooManyClients),
+			Serve:          mysql.New(nd).Serve,
 		})
 	}
 	if f.RedisListen != "" {
-		ports = append(ports, server.Port{Name: "redis", Listen: f.RedisListen, TooManyClients: []byte(redis.TooManyClients), Serve: redis.New(log).Serve})
+		ports = append(ports, server.Port{
+			Name:           "redis",
+			Listen:         f.RedisListen,
+			TooManyClients: []byte(redis.TooManyClients),
+			Serve:          redis.New(log).Serve,
+		})
 	}
 	return ports
 }

@@ -34,17 +34,17 @@ func untilSignal(log *slog.Logger) (ctx context.Context, stop context.CancelFunc
 // duplicate.
 func handleSignals(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, stop func()) {
 	var first os.Signal
-	var at time.Time
-	for s := range signals {
+	var firstAt time.Time
+	for received := range signals {
 		switch {
 		case ctx.Err() == nil:
-			first, at = s, time.Now()
-			log.Info("stopping", "signal", s.String())
+			first, firstAt = received, time.Now()
+			log.Info("stopping", "signal", received.String())
 			stop()
-		case s == first && time.Since(at) < duplicateSignalWindow:
-			log.Debug("ignoring a duplicate signal", "signal", s.String())
+		case received == first && time.Since(firstAt) < duplicateSignalWindow:
+			log.Debug("ignoring a duplicate signal", "signal", received.String())
 		default:
-			log.Warn("received a second signal; stopping immediately", "signal", s.String())
+			log.Warn("received a second signal; stopping immediately", "signal", received.String())
 			return
 		}
 	}
@@ -68,6 +68,7 @@ func feedWatchdog(alive func()) {
 	if pid := os.Getenv("WATCHDOG_PID"); err != nil || micros <= 0 || pid != "" && pid != strconv.Itoa(os.Getpid()) {
 		return
 	}
+
 	for range time.Tick(time.Duration(micros) * time.Microsecond / 3) {
 		alive()
 		_ = notifyManager("WATCHDOG=1") // if it is lost, systemd restarts the server
@@ -81,6 +82,7 @@ func notifyManager(state string) error {
 	if socket == "" {
 		return nil
 	}
+
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
 		return err

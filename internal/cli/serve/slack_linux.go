@@ -26,6 +26,7 @@ func RaiseTimerSlack(isServer func(args []string) bool, args []string) {
 	if slack() != defaultSlack || !isServer(args) { // this also ends the recursion after the re-exec
 		return
 	}
+
 	program, err := os.Executable()
 	if err != nil {
 		return
@@ -33,6 +34,7 @@ func RaiseTimerSlack(isServer func(args []string) bool, args []string) {
 	if setSlack(serverSlack) != nil || slack() != serverSlack {
 		return
 	}
+
 	_ = syscall.Exec(program, os.Args, os.Environ()) // returns only if it fails
 	_ = setSlack(defaultSlack)
 }
