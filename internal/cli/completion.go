@@ -22,12 +22,12 @@ func (*completionCmd) Help() string {
     doubledutch completion fish > ~/.config/fish/completions/doubledutch.fish`
 }
 
-func (s *completionCmd) Run(c *cmdutil.Console) error {
+func (s *completionCmd) Run(console *cmdutil.Console) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(c.Out, strings.ReplaceAll(completionScripts[s.Shell], "SELF", cmdutil.ShellQuote(self)))
+	_, err = fmt.Fprint(console.Out, strings.ReplaceAll(completionScripts[s.Shell], "SELF", cmdutil.ShellQuote(self)))
 	return err
 }
 

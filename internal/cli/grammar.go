@@ -61,9 +61,9 @@ type grammar struct {
 
 // commandField returns the field of grammar for the named command.
 func commandField(name string) (reflect.StructField, bool) {
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[grammar]()) {
-		if _, is := f.Tag.Lookup("cmd"); is && name == cmp.Or(f.Tag.Get("name"), strings.ToLower(f.Name)) {
-			return f, true
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[grammar]()) {
+		if _, ok := field.Tag.Lookup("cmd"); ok && name == cmp.Or(field.Tag.Get("name"), strings.ToLower(field.Name)) {
+			return field, true
 		}
 	}
 	return reflect.StructField{}, false
@@ -76,27 +76,30 @@ func grammarFor(args []string) any {
 	if len(args) == 0 {
 		return &grammar{} // this includes shell completion
 	}
+
 	command, found := commandField(args[0])
-	aboutAll := func(arg string) bool {
+	argNeedsAll := func(arg string) bool {
 		return arg == "-h" || strings.HasPrefix(arg, "--help") || strings.HasPrefix(arg, "--config")
 	}
-	ofAll := func(variable string) bool {
+	variableNeedsAll := func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
-		return name == cmdutil.EnvPrefix+"_CONFIG" || args[0] == "serve" && strings.HasPrefix(name, cmdutil.EnvPrefix+"_")
+		return name == cmdutil.EnvPrefix+"_CONFIG" ||
+			args[0] == "serve" && strings.HasPrefix(name, cmdutil.EnvPrefix+"_")
 	}
-	if !found || slices.ContainsFunc(args, aboutAll) || slices.ContainsFunc(os.Environ(), ofAll) {
+	if !found || slices.ContainsFunc(args, argNeedsAll) || slices.ContainsFunc(os.Environ(), variableNeedsAll) {
 		return &grammar{}
 	}
+
 	config, _ := reflect.TypeFor[grammar]().FieldByName("Config")
 	return reflect.New(reflect.StructOf([]reflect.StructField{config, command})).Interface()
 }
 
-// newParser returns a parser that fills g, which is a *grammar or a result of grammarFor.
-func newParser(g any, c *cmdutil.Console) *kong.Kong {
-	return kong.Must(g, slices.Concat(
+// newParser returns a parser that fills target, which is a *grammar or a result of grammarFor.
+func newParser(target any, console *cmdutil.Console) *kong.Kong {
+	return kong.Must(target, slices.Concat(
 		cmdutil.ParserOptions(),
 		helpOptions(),
-		[]kong.Option{kong.Name("doubledutch"), kong.Writers(c.Out, c.Err), serve.Vars()},
+		[]kong.Option{kong.Name("doubledutch"), kong.Writers(console.Out, console.Err), serve.Vars()},
 	)...)
 }
 

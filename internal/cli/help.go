@@ -70,25 +70,34 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 // exitCodeTables has the commands with too many exit codes to explain in a sentence.
 var exitCodeTables = map[string][]int{
 	"run": {
-		exitcode.Usage, exitcode.RunTimedOut, exitcode.RunTaskFailed, exitcode.RunLost, exitcode.RunUnavailable, exitcode.RunFailed,
+		exitcode.Usage, exitcode.RunTimedOut, exitcode.RunTaskFailed, exitcode.RunLost,
+		exitcode.RunUnavailable, exitcode.RunFailed,
 		exitcode.RunNotExecutable, exitcode.RunNotFound, exitcode.Interrupted,
 	},
-	"serve":   {exitcode.Usage, exitcode.StorageFailed, exitcode.StorageHung, exitcode.StorageDamaged, exitcode.DataDirInUse, exitcode.Removed},
+	"serve": {
+		exitcode.Usage,
+		exitcode.StorageFailed,
+		exitcode.StorageHung,
+		exitcode.StorageDamaged,
+		exitcode.DataDirInUse,
+		exitcode.Removed,
+	},
 	"backup":  {exitcode.Unavailable, exitcode.StorageFailed, exitcode.StorageDamaged, exitcode.DataDirInUse},
 	"restore": {exitcode.StorageFailed, exitcode.StorageDamaged, exitcode.DataDirInUse},
 }
 
 // addExitCodes appends exitCodeTables to the help of their commands.
-func addExitCodes(k *kong.Kong) error {
-	for _, command := range k.Model.Children {
+func addExitCodes(parser *kong.Kong) error {
+	for _, command := range parser.Model.Children {
 		codes, ok := exitCodeTables[command.Name]
 		if !ok {
 			continue
 		}
+
 		command.Detail += "\n\nExit codes:\n"
-		for _, m := range exitcode.Meanings {
-			if slices.Contains(codes, m.Code) {
-				command.Detail += exitCodeLine(m.Code, withoutCommandNames(m.Text))
+		for _, meaning := range exitcode.Meanings {
+			if slices.Contains(codes, meaning.Code) {
+				command.Detail += exitCodeLine(meaning.Code, withoutCommandNames(meaning.Text))
 			}
 		}
 	}
@@ -108,8 +117,8 @@ func exitCodeLine(code int, meaning string) string { return fmt.Sprintf("\n  %3d
 // allExitCodes returns the table of all exit codes.
 func allExitCodes() string {
 	var b strings.Builder
-	for _, m := range exitcode.Meanings {
-		b.WriteString(exitCodeLine(m.Code, m.Text))
+	for _, meaning := range exitcode.Meanings {
+		b.WriteString(exitCodeLine(meaning.Code, meaning.Text))
 	}
 	return strings.TrimPrefix(b.String(), "\n")
 }
@@ -119,7 +128,7 @@ type exitCodesCmd struct{}
 
 func (*exitCodesCmd) Help() string { return "Exit codes:\n\n" + allExitCodes() }
 
-func (*exitCodesCmd) Run(c *cmdutil.Console) error {
-	_, err := fmt.Fprintln(c.Out, allExitCodes())
+func (*exitCodesCmd) Run(console *cmdutil.Console) error {
+	_, err := fmt.Fprintln(console.Out, allExitCodes())
 	return err
 }

@@ -16,12 +16,14 @@ func flagFormHint(root *kong.Node, args []string) string {
 	if end := slices.Index(args, "--"); end >= 0 {
 		args = args[:end]
 	}
+
 	command, commandAt := root, -1
 	for i, arg := range args {
 		if child := cmdutil.FindCommand(command, arg); child != nil && child != command {
 			command, commandAt = child, i
 		}
 	}
+
 	for i, arg := range args {
 		name, _, _ := strings.Cut(arg, "=")
 		flag := longFlag(command, strings.TrimLeft(name, "-"))
@@ -38,17 +40,17 @@ func flagFormHint(root *kong.Node, args []string) string {
 
 // longFlag returns the command's own flag with the given name or alias, or nil.
 func longFlag(command *kong.Node, name string) *kong.Flag {
-	for _, f := range command.Flags {
-		if len(name) > 1 && (f.Name == name || slices.Contains(f.Aliases, name)) {
-			return f
+	for _, flag := range command.Flags {
+		if len(name) > 1 && (flag.Name == name || slices.Contains(flag.Aliases, name)) {
+			return flag
 		}
 	}
 	return nil
 }
 
-func flagUsage(f *kong.Flag) string {
-	if f.IsBool() {
-		return "--" + f.Name
+func flagUsage(flag *kong.Flag) string {
+	if flag.IsBool() {
+		return "--" + flag.Name
 	}
-	return "--" + f.Name + " " + f.FormatPlaceHolder()
+	return "--" + flag.Name + " " + flag.FormatPlaceHolder()
 }

@@ -28,8 +28,12 @@ func hideLockKeys(args []string, err error) error {
 // a lock key, if the lock key seems to be in the place of the name.
 func withKeyOrderHint(command *kong.Node, err error) error {
 	args := command.Positional
-	if len(args) < 2 || args[1].Name != "key" || !cmdutil.IsLockKey(args[0].Target.String()) || cmdutil.IsLockKey(args[1].Target.String()) {
+	if len(args) < 2 || args[1].Name != "key" ||
+		!cmdutil.IsLockKey(args[0].Target.String()) || cmdutil.IsLockKey(args[1].Target.String()) {
 		return err
 	}
-	return &hintedError{err, fmt.Sprintf("The name comes first, and the lock key second: %s NAME KEY", command.FullPath())}
+	return &hintedError{
+		err,
+		fmt.Sprintf("The name comes first, and the lock key second: %s NAME KEY", command.FullPath()),
+	}
 }

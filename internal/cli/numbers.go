@@ -19,14 +19,17 @@ var (
 // explainNumberError rewords a parse error that a negative number caused. It returns other errors
 // unchanged.
 func explainNumberError(err error) error {
-	if m := negativeValue.FindStringSubmatch(err.Error()); m != nil {
-		return cmdutil.Reword(err, fmt.Sprintf("%s must not be negative, but is %s", m[1], m[2]))
+	if match := negativeValue.FindStringSubmatch(err.Error()); match != nil {
+		return cmdutil.Reword(err, fmt.Sprintf("%s must not be negative, but is %s", match[1], match[2]))
 	}
-	var parse *kong.ParseError
-	if !negativeArgument.MatchString(err.Error()) || !errors.As(err, &parse) || parse.Context == nil || parse.Context.Selected() == nil {
+
+	var parseErr *kong.ParseError
+	if !negativeArgument.MatchString(err.Error()) || !errors.As(err, &parseErr) ||
+		parseErr.Context == nil || parseErr.Context.Selected() == nil {
 		return err
 	}
-	for _, arg := range parse.Context.Selected().Positional {
+
+	for _, arg := range parseErr.Context.Selected().Positional {
 		if arg.Name == "slots" || arg.Name == "token" {
 			return cmdutil.Reword(err, "<"+arg.Name+"> must not be negative")
 		}

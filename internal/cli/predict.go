@@ -29,22 +29,26 @@ func predictors() []kongplete.Option {
 
 // predictNames lists names from the server that the command line, the environment or the
 // configuration file selects.
-func predictNames(what string) complete.PredictFunc {
-	return func(a complete.Args) []string {
-		var g grammar
-		if _, err := newParser(&g, &cmdutil.Console{Out: io.Discard, Err: io.Discard}).Parse(append([]string{"ls"}, serverArgs(a.Completed)...)); err != nil {
+func predictNames(collection string) complete.PredictFunc {
+	return func(args complete.Args) []string {
+		var parsed grammar
+		if _, err := newParser(&parsed, &cmdutil.Console{Out: io.Discard, Err: io.Discard}).Parse(
+			append([]string{"ls"}, serverArgs(args.Completed)...)); err != nil {
 			return nil
 		}
-		g.Ls.Timeout = cmdutil.Duration(predictTimeout)
-		server, err := g.Ls.Open()
+
+		parsed.Ls.Timeout = cmdutil.Duration(predictTimeout)
+		server, err := parsed.Ls.Open()
 		if err != nil {
 			return nil
 		}
-		q := url.Values{"prefix": {a.Last}, "limit": {predictLimit}}
+
+		query := url.Values{"prefix": {args.Last}, "limit": {predictLimit}}
 		var page struct{ Locks, Tasks []struct{ Name string } }
-		if server.Get(context.Background(), "/v1/"+what+"?"+q.Encode(), &page) != nil {
+		if server.Get(context.Background(), "/v1/"+collection+"?"+query.Encode(), &page) != nil {
 			return nil
 		}
+
 		var names []string
 		for _, found := range append(page.Locks, page.Tasks...) {
 			// Omit names that would need quoting.
@@ -60,11 +64,11 @@ func predictNames(what string) complete.PredictFunc {
 func serverArgs(args []string) []string {
 	var kept []string
 	for i, arg := range args {
-		name, _, whole := strings.Cut(arg, "=")
+		name, _, hasValue := strings.Cut(arg, "=")
 		switch name {
 		case "--server", "--ca-cert", "--api-key", "--api-key-file", "--config":
 			kept = append(kept, arg)
-			if !whole && i+1 < len(args) {
+			if !hasValue && i+1 < len(args) {
 				kept = append(kept, args[i+1])
 			}
 		}

@@ -12,12 +12,17 @@ type versionCmd struct {
 	JSON bool `name:"json" help:"Print the version as JSON."`
 }
 
-func (v *versionCmd) Run(c *cmdutil.Console) error {
+func (v *versionCmd) Run(console *cmdutil.Console) error {
 	platform := runtime.GOOS + "/" + runtime.GOARCH
 	if v.JSON {
-		return cmdutil.PrintJSON(c.Out, map[string]string{"version": cmdutil.Version(), "go": runtime.Version(), "platform": platform, "revision": revision()})
+		return cmdutil.PrintJSON(console.Out, map[string]string{
+			"version":  cmdutil.Version(),
+			"go":       runtime.Version(),
+			"platform": platform,
+			"revision": revision(),
+		})
 	}
-	_, err := fmt.Fprintf(c.Out, "doubledutch %s (%s, %s)\n", cmdutil.Version(), runtime.Version(), platform)
+	_, err := fmt.Fprintf(console.Out, "doubledutch %s (%s, %s)\n", cmdutil.Version(), runtime.Version(), platform)
 	return err
 }
 
@@ -27,9 +32,9 @@ func revision() string {
 	if !ok {
 		return ""
 	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			return s.Value
+	for _, setting := range info.Settings {
+		if setting.Key == "vcs.revision" {
+			return setting.Value
 		}
 	}
 	return ""
