@@ -1,27 +1,29 @@
 package grant
 
-// Blocking returns the number of waiters for other locks that l blocks: those below l if it is a
-// tree, and those for the trees above l if it is held. It only informs observers, and takes time
-// linear in the number of waiters below l.
-func (t *Table) Blocking(l *Lock) (n int) {
-	if h := l.holders.head; h != nil {
-		for tree := range t.treesAbove(l.name) {
+// Blocking returns the number of waiters for other locks that lock blocks: those below lock if it
+// is a tree, and those for the trees above lock if it is held. It only informs observers, and takes
+// time linear in the number of waiters below lock.
+func (t *Table) Blocking(lock *Lock) (n int) {
+	if holder := lock.holders.head; holder != nil {
+		for tree := range t.treesAbove(lock.name) {
 			// The rest of the queue waits behind its head.
-			if w := tree.waiters.head; w != nil && (w.mode == Exclusive || h.mode == Exclusive) && !l.heldOnlyBy(w.session) {
+			if waiter := tree.waiters.head; waiter != nil && (waiter.mode == Exclusive || holder.mode == Exclusive) &&
+				!lock.heldOnlyBy(waiter.session) {
 				n += tree.waiters.Len()
 			}
 		}
 	}
-	if l.Tree() {
-		n += l.blockedBelow()
+
+	if lock.Tree() {
+		n += lock.blockedBelow()
 	}
 	return n
 }
 
-// heldOnlyBy reports whether the shared session s, which may be nil, is the only holder of l.
-func (l *Lock) heldOnlyBy(s *Session) bool {
-	h := l.holders.head
-	return s != nil && h.session == s && (h.mode == Exclusive || l.holders.n == 1)
+// heldOnlyBy reports whether the shared session, which may be nil, is the only holder of l.
+func (l *Lock) heldOnlyBy(session *Session) bool {
+	holder := l.holders.head
+	return session != nil && holder.session == session && (holder.mode == Exclusive || l.holders.n == 1)
 }
 
 // blockedBelow counts the waiters below the tree l that its lock delay, its holders or its earlier
@@ -37,14 +39,16 @@ func (l *Lock) blockedBelow() (n int) {
 		for mode == Shared && waiter != nil && waiter.mode == Shared {
 			waiter = waiter.next
 		}
-		l.subtree().waiting[mode].Scan(func(w rankedWaiter) bool {
-			c := w.claim
-			byHolder := holder != nil && !l.heldOnlyBy(c.session)
-			byWaiter := waiter != nil && waiter.Rank().Before(w.rank) && (c.session == nil || c.session != waiter.session)
-			if s := c.set(); (byHolder || byWaiter || l.activeDelay() != nil) && !counted[s] {
+
+		l.subtree().waiting[mode].Scan(func(entry rankedWaiter) bool {
+			below := entry.claim
+			byHolder := holder != nil && !l.heldOnlyBy(below.session)
+			byWaiter := waiter != nil && waiter.Rank().Before(entry.rank) &&
+				(below.session == nil || below.session != waiter.session)
+			if group := below.set(); (byHolder || byWaiter || l.activeDelay() != nil) && !counted[group] {
 				n++
-				if s != nil {
-					counted[s] = true
+				if group != nil {
+					counted[group] = true
 				}
 			}
 			return true

@@ -10,13 +10,14 @@ func (t *Table) HoldAndWait() bool { return t.holdAndWait > 0 }
 
 func (s *Session) holdsAndWaits() bool { return s.waiting > 0 && s.keys > 1 }
 
-// recountSession must be called when s, which may be nil, has gained or lost a key or a waiter.
-func (t *Table) recountSession(s *Session) {
-	if s == nil || s.counted == s.holdsAndWaits() {
+// recountSession must be called when session, which may be nil, has gained or lost a key or a
+// waiter.
+func (t *Table) recountSession(session *Session) {
+	if session == nil || session.counted == session.holdsAndWaits() {
 		return
 	}
-	s.counted = s.holdsAndWaits() // it has changed, so the table's count changes with it
-	if s.counted {
+	session.counted = session.holdsAndWaits() // it has changed, so the table's count changes with it
+	if session.counted {
 		t.holdAndWait++
 	} else {
 		t.holdAndWait--
@@ -36,48 +37,52 @@ func (c *Claim) dependent() bool {
 	return !c.lock.isTask && (c.set() != nil || (c.session != nil && c.session.waiting > 1))
 }
 
-// addWaiter records that c, which is not on a task lock, has started to wait.
-func (t *Table) addWaiter(c *Claim) {
-	if s := c.session; s != nil {
-		s.waiting++
+// addWaiter records that waiter, which is not on a task lock, has started to wait.
+func (t *Table) addWaiter(waiter *Claim) {
+	if session := waiter.session; session != nil {
+		session.waiting++
 		switch {
-		case s.waiting == 1:
-			s.oldest = c
-		case s.waiting == 2 && s.oldest.set() == nil: // the first waiter has become dependent
-			s.oldest.lock.ensureExtra().dependent++
+		case session.waiting == 1:
+			session.oldest = waiter
+		case session.waiting == 2 && session.oldest.set() == nil: // the first waiter has become dependent
+			session.oldest.lock.ensureExtra().dependent++
 		}
-		t.recountSession(s)
+		t.recountSession(session)
 	}
-	if c.dependent() {
-		c.lock.ensureExtra().dependent++
+
+	if waiter.dependent() {
+		waiter.lock.ensureExtra().dependent++
 	}
 }
 
 // removeWaiter is the inverse of addWaiter. The search for the session's next oldest waiter passes
 // each claim only once in the life of the session.
-func (t *Table) removeWaiter(c *Claim) {
-	if c.dependent() {
-		c.lock.extra.dependent--
+func (t *Table) removeWaiter(waiter *Claim) {
+	if waiter.dependent() {
+		waiter.lock.extra.dependent--
 	}
-	s := c.session
-	if s == nil {
+
+	session := waiter.session
+	if session == nil {
 		return
 	}
-	s.waiting--
-	if c == s.oldest {
-		s.oldest = nil
-		if s.waiting > 0 {
-			next := c.extra.sessionNext
+
+	session.waiting--
+	if waiter == session.oldest {
+		session.oldest = nil
+		if session.waiting > 0 {
+			next := waiter.extra.sessionNext
 			for !next.Queued() {
 				next = next.extra.sessionNext
 			}
-			s.oldest = next
+			session.oldest = next
 		}
 	}
-	if s.waiting == 1 && s.oldest.set() == nil {
-		s.oldest.lock.extra.dependent--
+
+	if session.waiting == 1 && session.oldest.set() == nil {
+		session.oldest.lock.extra.dependent--
 	}
-	t.recountSession(s)
+	t.recountSession(session)
 }
 
 // OldestWaiter returns the session's oldest waiter for an ordinary lock, or nil.

@@ -2,33 +2,39 @@ package grant
 
 // Draft returns the waiter that Queue would create, for deadlock detection. It is not in the table
 // or in any queue. Its Next is the first waiter that it would pass.
-func (t *Table) Draft(w LockRequest, r *Request) *Claim {
-	c := t.draftByRank(w, r)
-	if other := t.companion(c); other != nil && !t.version5 {
-		c.extra.rank, c.next = other.Rank(), other.next
+func (t *Table) Draft(want LockRequest, req *Request) *Claim {
+	draft := t.draftByRank(want, req)
+	if companion := t.companion(draft); companion != nil && !t.version5 {
+		draft.extra.rank, draft.next = companion.Rank(), companion.next
 	}
-	return c
+	return draft
 }
 
-func (t *Table) draftByRank(w LockRequest, r *Request) *Claim {
-	if w.Lock == nil {
-		w.Lock = &Lock{name: w.Name, slots: w.Slots, extra: &lockExtra{below: w.below}}
+func (t *Table) draftByRank(want LockRequest, req *Request) *Claim {
+	if want.Lock == nil {
+		want.Lock = &Lock{name: want.Name, slots: want.Slots, extra: &lockExtra{below: want.below}}
 	}
-	c := &Claim{lock: w.Lock, session: r.Session, mode: w.Mode, extra: &extra{Attrs: r.Attrs, rank: t.arrivalRank(r.HeadStart)}}
-	c.setTake(w.Take, "", 0)
-	c.next = t.firstAfter(c.lock, c.Rank())
-	return c
+
+	draft := &Claim{
+		lock:    want.Lock,
+		session: req.Session,
+		mode:    want.Mode,
+		extra:   &extra{Attrs: req.Attrs, rank: t.arrivalRank(req.HeadStart)},
+	}
+	draft.setTake(want.Take, "", 0)
+	draft.next = t.firstAfter(draft.lock, draft.Rank())
+	return draft
 }
 
 // DraftSet is like Draft for a set or pool that has to wait. It omits the locks that are unknown
 // and unrelated to trees, because they cannot block anything.
-func (t *Table) DraftSet(ws []LockRequest, needed int, r *Request) *Claim {
+func (t *Table) DraftSet(locks []LockRequest, needed int, req *Request) *Claim {
 	set := &set{needed: needed}
-	for _, w := range ws {
-		if w.Lock != nil || w.Tree || t.Covered(w.Name) {
-			c := t.draftByRank(w, r)
-			c.extra.set = set
-			set.members = append(set.members, c)
+	for _, want := range locks {
+		if want.Lock != nil || want.Tree || t.Covered(want.Name) {
+			draft := t.draftByRank(want, req)
+			draft.extra.set = set
+			set.members = append(set.members, draft)
 		} else if needed > 0 { // the pool can count on the omitted lock
 			set.needed--
 		}
@@ -36,20 +42,23 @@ func (t *Table) DraftSet(ws []LockRequest, needed int, r *Request) *Claim {
 	return set.members[0]
 }
 
-// Overtakes reports whether the draft c ranks before a waiter for one of its locks, or for a
+// Overtakes reports whether the draft ranks before a waiter for one of its locks, or for a
 // related lock.
-func (t *Table) Overtakes(c *Claim) bool {
-	for m := range c.Members() {
-		if m.next != nil {
+func (t *Table) Overtakes(draft *Claim) bool {
+	for member := range draft.Members() {
+		if member.next != nil {
 			return true
 		}
-		for tree := range t.treesAbove(m.lock.name) {
-			if head := tree.waiters.head; head != nil && m.Rank().Before(head.prev.Rank()) { // head.prev is the tail
+
+		for tree := range t.treesAbove(member.lock.name) {
+			// head.prev is the tail.
+			if head := tree.waiters.head; head != nil && member.Rank().Before(head.prev.Rank()) {
 				return true
 			}
 		}
-		for mode := Exclusive; mode <= Shared && m.lock.Tree(); mode++ {
-			if last, ok := m.lock.subtree().waiting[mode].Max(); ok && m.Rank().Before(last.rank) {
+
+		for mode := Exclusive; mode <= Shared && member.lock.Tree(); mode++ {
+			if last, ok := member.lock.subtree().waiting[mode].Max(); ok && member.Rank().Before(last.rank) {
 				return true
 			}
 		}

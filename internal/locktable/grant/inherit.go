@@ -20,64 +20,72 @@ import (
 //   - A lease on a tree counts against all waiters, but not for a request that includes a tree other
 //     than one below it. Each further tree is therefore deeper, and depth is bounded.
 
-// InheritedHeadStart returns the head start that a request of s for ws needs to pass the waiters
-// that s holds up through a tree above one of ws, or 0. s must not be waiting for any lock.
-func (t *Table) InheritedHeadStart(s *Session, ws []LockRequest) time.Duration {
-	first := Never // the earliest rank time of the waiters to pass
-	pass := func(w *Claim) {
-		if w != nil && w.Rank() != (Rank{}) {
-			first = min(first, w.Rank().Time)
+// InheritedHeadStart returns the head start that a request of session for locks needs to pass the
+// waiters that session holds up through a tree above one of locks, or 0. session must not be
+// waiting for any lock.
+func (t *Table) InheritedHeadStart(session *Session, locks []LockRequest) time.Duration {
+	earliest := Never // the earliest rank time of the waiters to pass
+	pass := func(waiter *Claim) {
+		if waiter != nil && waiter.Rank() != (Rank{}) {
+			earliest = min(earliest, waiter.Rank().Time)
 		}
 	}
-	for _, w := range ws {
-		for tree := range t.treesAbove(w.Name) {
-			if slices.ContainsFunc(ws, func(x LockRequest) bool { return x.Tree && !Covers(tree.name, x.Name) }) {
-				continue // ws includes a tree that is not below this one; see the second rule above
+
+	for _, want := range locks {
+		for tree := range t.treesAbove(want.Name) {
+			if slices.ContainsFunc(locks, func(other LockRequest) bool {
+				return other.Tree && !Covers(tree.name, other.Name)
+			}) {
+				continue // the request includes a tree that is not below this one; see the second rule above
 			}
+
 			// A lease on the tree holds up waiters above, on and below it.
-			if h := s.HoldOn(tree); h != nil {
-				t.eachFirstHeldUp(h, pass)
-				if w.Lock != nil && w.Lock.paused { // its waiters are not in the tree's index
-					pass(w.Lock.waiters.head)
+			if hold := session.HoldOn(tree); hold != nil {
+				t.eachFirstHeldUp(hold, pass)
+				if want.Lock != nil && want.Lock.paused { // its waiters are not in the tree's index
+					pass(want.Lock.waiters.head)
 				}
 			}
+
 			// A lease below the tree holds up the later waiters for the tree.
-			for m := Exclusive; m <= Shared && tree.waiters.n > 0; m++ {
-				if oldest, ok := t.leasesBelow(s, tree.name)[m].Min(); ok {
-					pass(t.firstWaiterAgainst(tree, m, oldest.seq))
+			for mode := Exclusive; mode <= Shared && tree.waiters.n > 0; mode++ {
+				if oldest, ok := t.leasesBelow(session, tree.name)[mode].Min(); ok {
+					pass(t.firstWaiterAgainst(tree, mode, oldest.seq))
 				}
 			}
 		}
 	}
-	if first == Never {
+
+	if earliest == Never {
 		return 0
 	}
-	return t.now.Sub(first) + 1 // ranks one nanosecond before that waiter
+	return t.now.Sub(earliest) + 1 // ranks one nanosecond before that waiter
 }
 
-// eachFirstHeldUp calls f with the first waiter that conflicts with h, a lease on a tree, in each
-// of the queues above, on and below the tree. It passes nil if a queue has none.
-func (t *Table) eachFirstHeldUp(h *Claim, f func(*Claim)) {
-	for above := range t.treesAbove(h.lock.name) {
-		f(t.firstWaiterAgainst(above, h.mode, 0))
+// eachFirstHeldUp calls visit with the first waiter that conflicts with hold, a lease on a tree, in
+// each of the queues above, on and below the tree. It passes nil if a queue has none.
+func (t *Table) eachFirstHeldUp(hold *Claim, visit func(*Claim)) {
+	for above := range t.treesAbove(hold.lock.name) {
+		visit(t.firstWaiterAgainst(above, hold.mode, 0))
 	}
-	f(t.firstWaiterAgainst(h.lock, h.mode, 0))
+	visit(t.firstWaiterAgainst(hold.lock, hold.mode, 0))
+
 	firstRanked := rankedWaiter{rank: Rank{Time: math.MinInt64, Seq: 1}} // skips the waiters with the zero Rank
-	for m := Exclusive; m <= Shared && modesConflict(h.mode, m); m++ {
-		h.lock.subtree().waiting[m].Ascend(firstRanked, func(w rankedWaiter) bool {
-			f(w.claim)
+	for mode := Exclusive; mode <= Shared && modesConflict(hold.mode, mode); mode++ {
+		hold.lock.subtree().waiting[mode].Ascend(firstRanked, func(entry rankedWaiter) bool {
+			visit(entry.claim)
 			return false
 		})
 	}
 }
 
-// firstWaiterAgainst returns the first waiter for tree that conflicts with the mode m and was
+// firstWaiterAgainst returns the first waiter for tree that conflicts with the mode and was
 // requested after the sequence number seq, or nil.
-func (t *Table) firstWaiterAgainst(tree *Lock, m Mode, seq uint64) *Claim {
-	for w := range tree.waitersAgainst(m) {
+func (t *Table) firstWaiterAgainst(tree *Lock, mode Mode, seq uint64) *Claim {
+	for waiter := range tree.waitersAgainst(mode) {
 		t.CountSteps(1)
-		if w.seq > seq {
-			return w
+		if waiter.seq > seq {
+			return waiter
 		}
 	}
 	return nil

@@ -20,94 +20,104 @@ const (
 	waitersPerGap = 8
 )
 
-// Position returns the position of the waiter c, starting at 1 and capped at limit. It walks only
-// over waiters that share the number of c, and over at most limit of them.
-func (t *Table) Position(c *Claim, limit int) int {
-	q, n := &c.lock.waiters, 1
-	for p := c; p != q.head && p.prev.extra.number == c.extra.number && n < limit; p = p.prev {
-		n++
+// Position returns the position of the waiter, starting at 1 and capped at limit. It walks
+// only over waiters that share the number of waiter, and over at most limit of them.
+func (t *Table) Position(waiter *Claim, limit int) int {
+	queue, position := &waiter.lock.waiters, 1
+	for at := waiter; at != queue.head && at.prev.extra.number == waiter.extra.number &&
+		position < limit; at = at.prev {
+		position++
 	}
-	n += int(c.extra.number - q.head.extra.number)
-	if g := t.gaps[c.lock]; g != nil {
-		removed, _ := slices.BinarySearch(g.removed, c.extra.number)
-		inserted, _ := slices.BinarySearch(g.inserted, c.extra.number)
-		n += inserted - removed
+
+	position += int(waiter.extra.number - queue.head.extra.number)
+	if queueGaps := t.gaps[waiter.lock]; queueGaps != nil {
+		removed, _ := slices.BinarySearch(queueGaps.removed, waiter.extra.number)
+		inserted, _ := slices.BinarySearch(queueGaps.inserted, waiter.extra.number)
+		position += inserted - removed
 	}
-	return min(n, limit)
+	return min(position, limit)
 }
 
 // assignNumber numbers a newly queued waiter. One in the middle shares the number of its
 // predecessor.
-func (t *Table) assignNumber(c *Claim) {
-	x := c.ensureExtra()
-	switch q := &c.lock.waiters; {
-	case q.n == 1:
-		x.number = firstNumber
-	case c == q.head:
-		x.number = c.next.extra.number - 1
-	case c.next == nil:
-		x.number = c.prev.extra.number + 1
+func (t *Table) assignNumber(waiter *Claim) {
+	fields := waiter.ensureExtra()
+	switch queue := &waiter.lock.waiters; {
+	case queue.n == 1:
+		fields.number = firstNumber
+	case waiter == queue.head:
+		fields.number = waiter.next.extra.number - 1
+	case waiter.next == nil:
+		fields.number = waiter.prev.extra.number + 1
 	default:
-		x.number = c.prev.extra.number
-		t.shift(c.lock, func(g *gaps) { g.inserted, g.removed = addGap(g.inserted, g.removed, x.number) })
+		fields.number = waiter.prev.extra.number
+		t.shift(waiter.lock, func(queueGaps *gaps) {
+			queueGaps.inserted, queueGaps.removed = addGap(queueGaps.inserted, queueGaps.removed, fields.number)
+		})
 	}
 }
 
-// retireNumber records that c has left its queue.
-func (t *Table) retireNumber(c *Claim) {
-	l, n := c.lock, c.extra.number
-	q := &l.waiters
-	if q.head == nil {
-		delete(t.gaps, l)
+// retireNumber records that waiter has left its queue.
+func (t *Table) retireNumber(waiter *Claim) {
+	lock, number := waiter.lock, waiter.extra.number
+	queue := &lock.waiters
+	if queue.head == nil {
+		delete(t.gaps, lock)
 		return
 	}
-	first, last := q.head.extra.number, q.head.prev.extra.number
-	if first <= n && n <= last {
-		t.shift(l, func(g *gaps) { g.removed, g.inserted = addGap(g.removed, g.inserted, n) })
+
+	first, last := queue.head.extra.number, queue.head.prev.extra.number
+	if first <= number && number <= last {
+		t.shift(lock, func(queueGaps *gaps) {
+			queueGaps.removed, queueGaps.inserted = addGap(queueGaps.removed, queueGaps.inserted, number)
+		})
 	}
-	if g := t.gaps[l]; g != nil {
-		g.removed, g.inserted = inRange(g.removed, first, last), inRange(g.inserted, first, last)
-		if len(g.removed)+len(g.inserted) == 0 {
-			delete(t.gaps, l)
+
+	if queueGaps := t.gaps[lock]; queueGaps != nil {
+		queueGaps.removed, queueGaps.inserted = inRange(queueGaps.removed, first, last), inRange(queueGaps.inserted, first, last)
+		if len(queueGaps.removed)+len(queueGaps.inserted) == 0 {
+			delete(t.gaps, lock)
 		}
 	}
 }
 
-// shift updates the gaps of l, and renumbers the queue if there are too many.
-func (t *Table) shift(l *Lock, change func(g *gaps)) {
-	g := t.gaps[l]
-	if g == nil {
-		g = new(gaps)
+// shift updates the gaps of lock, and renumbers the queue if there are too many.
+func (t *Table) shift(lock *Lock, change func(queueGaps *gaps)) {
+	queueGaps := t.gaps[lock]
+	if queueGaps == nil {
+		queueGaps = new(gaps)
 		if t.gaps == nil {
 			t.gaps = make(map[*Lock]*gaps)
 		}
-		t.gaps[l] = g
+		t.gaps[lock] = queueGaps
 	}
-	change(g)
-	if len(g.removed)+len(g.inserted) <= l.waiters.Len()/waitersPerGap+spareGaps {
+
+	change(queueGaps)
+	if len(queueGaps.removed)+len(queueGaps.inserted) <= lock.waiters.Len()/waitersPerGap+spareGaps {
 		return
 	}
-	delete(t.gaps, l)
-	n := uint64(firstNumber)
-	for c := l.waiters.head; c != nil; c = c.next {
-		n++
-		c.extra.number = n
+
+	delete(t.gaps, lock)
+	number := uint64(firstNumber)
+	for waiter := lock.waiters.head; waiter != nil; waiter = waiter.next {
+		number++
+		waiter.extra.number = number
 	}
 }
 
-// addGap adds n to one list of gaps. An insertion and a removal at the same number cancel out, so if
-// the opposite list has n, it deletes n there instead.
-func addGap(list, opposite []uint64, n uint64) (newList, newOpposite []uint64) {
-	if i, found := slices.BinarySearch(opposite, n); found {
+// addGap adds number to one list of gaps. An insertion and a removal at the same number cancel out,
+// so if the opposite list has number, it deletes number there instead.
+func addGap(list, opposite []uint64, number uint64) (newList, newOpposite []uint64) {
+	if i, found := slices.BinarySearch(opposite, number); found {
 		return list, slices.Delete(opposite, i, i+1)
 	}
-	i, _ := slices.BinarySearch(list, n)
-	return slices.Insert(list, i, n), opposite
+	i, _ := slices.BinarySearch(list, number)
+	return slices.Insert(list, i, number), opposite
 }
 
-// inRange returns the elements of ns in [first, last].
-func inRange(ns []uint64, first, last uint64) []uint64 {
-	low, _ := slices.BinarySearch(ns, first)
-	high, _ := slices.BinarySearch(ns, last+1)
-	return ns[low:high]
+// inRange returns the elements of numbers in [first, last].
+func inRange(numbers []uint64, first, last uint64) []uint64 {
+	low, _ := slices.BinarySearch(numbers, first)
+	high, _ := slices.BinarySearch(numbers, last+1)
+	return numbers[low:high]
 }

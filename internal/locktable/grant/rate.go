@@ -45,9 +45,9 @@ func (l *Lock) Per() time.Duration {
 }
 
 // Rate returns the window of l, its buckets and its sequence number, which changes on a reset.
-func (l *Lock) Rate() (per time.Duration, uses []Use, seq uint64) {
-	if r := l.rate(); r != nil {
-		return r.per, r.uses, r.seq
+func (l *Lock) Rate() (per time.Duration, buckets []Use, seq uint64) {
+	if window := l.rate(); window != nil {
+		return window.per, window.uses, window.seq
 	}
 	return 0, nil, 0
 }
@@ -59,115 +59,123 @@ func (l *Lock) rate() *rate {
 	return l.extra.rate
 }
 
-// Rates calls f for each rate limit in name order, starting at from, until f returns false.
-func (t *Table) Rates(from string, f func(name string, l *Lock) bool) { t.rates.Ascend(from, f) }
+// Rates calls visit for each rate limit in name order, starting at from, until visit returns false.
+func (t *Table) Rates(from string, visit func(name string, lock *Lock) bool) {
+	t.rates.Ascend(from, visit)
+}
 
-// setPer sets the window of l; 0 removes it. Permits that are in use move to the new window.
-func (t *Table) setPer(l *Lock, per time.Duration) {
-	switch r := l.rate(); {
-	case r == nil && per > 0:
-		t.newRate(l, per, t.NextSeq())
-	case r != nil && per == 0:
-		t.expireUses(r, Never)
-		l.extra.rate = nil
-		t.rates.Delete(l.name)
-	case r != nil && per != r.per:
-		r.per = per
-		t.expireUses(r, t.now.Add(-per))
+// setPer sets the window of lock; 0 removes it. Permits that are in use move to the new window.
+func (t *Table) setPer(lock *Lock, per time.Duration) {
+	switch window := lock.rate(); {
+	case window == nil && per > 0:
+		t.newRate(lock, per, t.NextSeq())
+	case window != nil && per == 0:
+		t.expireUses(window, Never)
+		lock.extra.rate = nil
+		t.rates.Delete(lock.name)
+	case window != nil && per != window.per:
+		window.per = per
+		t.expireUses(window, t.now.Add(-per))
 	}
 }
 
-func (t *Table) newRate(l *Lock, per time.Duration, seq uint64) {
-	l.ensureExtra().rate = &rate{lock: l, per: per, seq: seq}
-	t.rates.Set(l.name, l)
+func (t *Table) newRate(lock *Lock, per time.Duration, seq uint64) {
+	lock.ensureExtra().rate = &rate{lock: lock, per: per, seq: seq}
+	t.rates.Set(lock.name, lock)
 }
 
 // adjust adds delta permits to the bucket from.
-func (t *Table) adjust(r *rate, from Time, delta int64) {
-	i, known := r.find(from)
+func (t *Table) adjust(window *rate, from Time, delta int64) {
+	i, known := window.find(from)
 	if !known {
-		r.uses = slices.Insert(r.uses, i, Use{From: from})
+		window.uses = slices.Insert(window.uses, i, Use{From: from})
 		t.uses++
 	}
-	r.lock.extra.permits.taken += uint64(delta)
-	r.uses[i].Count += uint64(delta)
-	if r.uses[i].Count == 0 {
-		t.dropBuckets(r, i, i+1)
+
+	window.lock.extra.permits.taken += uint64(delta)
+	window.uses[i].Count += uint64(delta)
+	if window.uses[i].Count == 0 {
+		t.dropBuckets(window, i, i+1)
 	}
-	t.rearm(r)
+	t.rearm(window)
 }
 
 func (r *rate) find(from Time) (int, bool) {
-	return slices.BinarySearchFunc(r.uses, from, func(u Use, from Time) int { return cmp.Compare(u.From, from) })
+	return slices.BinarySearchFunc(r.uses, from, func(bucket Use, from Time) int {
+		return cmp.Compare(bucket.From, from)
+	})
 }
 
 // expireUses returns the permits of all buckets up to last.
-func (t *Table) expireUses(r *rate, last Time) {
-	n := 0
-	for ; n < len(r.uses) && r.uses[n].From <= last; n++ {
-		r.lock.extra.permits.taken -= r.uses[n].Count
+func (t *Table) expireUses(window *rate, last Time) {
+	expired := 0
+	for ; expired < len(window.uses) && window.uses[expired].From <= last; expired++ {
+		window.lock.extra.permits.taken -= window.uses[expired].Count
 	}
-	t.dropBuckets(r, 0, n)
-	t.rearm(r)
+	t.dropBuckets(window, 0, expired)
+	t.rearm(window)
 }
 
-// dropBuckets deletes r.uses[i:j], and frees the memory of a window that has become mostly empty.
-func (t *Table) dropBuckets(r *rate, i, j int) {
+// dropBuckets deletes window.uses[i:j], and frees the memory of a window that has become mostly
+// empty.
+func (t *Table) dropBuckets(window *rate, i, j int) {
 	t.uses -= j - i
-	r.uses = slices.Delete(r.uses, i, j)
-	if len(r.uses) <= cap(r.uses)/4 {
-		r.uses = append([]Use(nil), r.uses...)
+	window.uses = slices.Delete(window.uses, i, j)
+	if len(window.uses) <= cap(window.uses)/4 {
+		window.uses = append([]Use(nil), window.uses...)
 	}
 }
 
-func (t *Table) rearm(r *rate) {
-	t.timers.disarm(r)
-	if len(r.uses) > 0 {
-		t.timers.arm(r, t.now)
+func (t *Table) rearm(window *rate) {
+	t.timers.disarm(window)
+	if len(window.uses) > 0 {
+		t.timers.arm(window, t.now)
 	}
 }
 
-// Used replaces the permits that the lease c took from a rate limit with the actual count. The
-// caller must end c next, which serves the queue.
-func (t *Table) Used(c *Claim, count uint32) {
-	if !c.Waiting() {
-		t.correct(c.lock, c.From(), int64(count)-int64(c.Take()))
+// Used replaces the permits that the lease took from a rate limit with the actual count. The
+// caller must end hold next, which serves the queue.
+func (t *Table) Used(hold *Claim, count uint32) {
+	if !hold.Waiting() {
+		t.correct(hold.lock, hold.From(), int64(count)-int64(hold.Take()))
 	}
 }
 
-// CorrectUsage adds delta permits to a bucket of l, for a lease that has already ended. It reports
-// whether the bucket is still in the window. The caller must call ServePending.
-func (t *Table) CorrectUsage(l *Lock, from Time, delta int64) bool {
-	t.markPending(l)
-	return t.correct(l, from, delta)
+// CorrectUsage adds delta permits to a bucket of lock, for a lease that has already ended. It
+// reports whether the bucket is still in the window. The caller must call ServePending.
+func (t *Table) CorrectUsage(lock *Lock, from Time, delta int64) bool {
+	t.markPending(lock)
+	return t.correct(lock, from, delta)
 }
 
-func (t *Table) correct(l *Lock, from Time, delta int64) bool {
-	r := l.rate()
-	if r == nil {
+func (t *Table) correct(lock *Lock, from Time, delta int64) bool {
+	window := lock.rate()
+	if window == nil {
 		return false
 	}
-	i, known := r.find(from)
+
+	i, known := window.find(from)
 	if known {
-		t.observer.Changing(l)
-		t.adjust(r, from, max(delta, -int64(r.uses[i].Count)))
+		t.observer.Changing(lock)
+		t.adjust(window, from, max(delta, -int64(window.uses[i].Count)))
 	}
 	return known
 }
 
-// Reset empties the window of l, if it has one, and with delay also ends its lock delay. Current
+// Reset empties the window of lock, if it has one, and with alsoDelay ends its lock delay. Current
 // leases can no longer correct their usage. The caller must call ServePending.
-func (t *Table) Reset(l *Lock, delay bool) {
-	t.observer.Changing(l)
-	if r := l.rate(); r != nil {
-		t.expireUses(r, Never)
-		r.seq = t.NextSeq()
-		for c := l.holders.head; c != nil; c = c.next {
-			c.setTake(c.Take(), "", noBucket)
+func (t *Table) Reset(lock *Lock, alsoDelay bool) {
+	t.observer.Changing(lock)
+	if window := lock.rate(); window != nil {
+		t.expireUses(window, Never)
+		window.seq = t.NextSeq()
+		for hold := lock.holders.head; hold != nil; hold = hold.next {
+			hold.setTake(hold.Take(), "", noBucket)
 		}
 	}
-	if d := l.activeDelay(); d != nil && delay {
-		t.endDelay(d)
+
+	if active := lock.activeDelay(); active != nil && alsoDelay {
+		t.endDelay(active)
 	}
-	t.markPending(l)
+	t.markPending(lock)
 }

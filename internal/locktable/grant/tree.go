@@ -51,8 +51,8 @@ func (t *Table) treesAbove(name string) iter.Seq[*Lock] {
 	}
 }
 
-// TreesAbove yields the trees that cover l, shortest name first.
-func (t *Table) TreesAbove(l *Lock) iter.Seq[*Lock] { return t.treesAbove(l.name) }
+// TreesAbove yields the trees that cover lock, shortest name first.
+func (t *Table) TreesAbove(lock *Lock) iter.Seq[*Lock] { return t.treesAbove(lock.name) }
 
 // Covered reports whether a tree covers the lock name.
 func (t *Table) Covered(name string) bool {
@@ -62,8 +62,10 @@ func (t *Table) Covered(name string) bool {
 	return false
 }
 
-// Related reports whether l is a tree or is covered by one.
-func (t *Table) Related(l *Lock) bool { return l.Tree() || (!l.isTask && t.Covered(l.name)) }
+// Related reports whether lock is a tree or is covered by one.
+func (t *Table) Related(lock *Lock) bool {
+	return lock.Tree() || (!lock.isTask && t.Covered(lock.name))
+}
 
 // probe is an existing or prospective claim, as far as it matters to related locks.
 type probe struct {
@@ -77,22 +79,35 @@ type probe struct {
 	ignoreLeasesBelow bool
 }
 
-func probeOf(c *Claim, rank Rank) probe {
-	return probe{name: c.lock.name, below: c.lock.subtree(), mode: c.mode, session: c.session, rank: rank}
+func probeOf(claim *Claim, rank Rank) probe {
+	return probe{
+		name:    claim.lock.name,
+		below:   claim.lock.subtree(),
+		mode:    claim.mode,
+		session: claim.session,
+		rank:    rank,
+	}
 }
 
-func (t *Table) probeFor(w LockRequest, r *Request) probe {
-	p := probe{name: w.Name, below: w.below, unindexed: w.unindexed(), mode: w.Mode, session: r.Session, rank: t.arrivalRank(r.HeadStart)}
-	if w.Lock != nil {
-		p.below = w.Lock.subtree()
+func (t *Table) probeFor(want LockRequest, req *Request) probe {
+	subject := probe{
+		name:      want.Name,
+		below:     want.below,
+		unindexed: want.unindexed(),
+		mode:      want.Mode,
+		session:   req.Session,
+		rank:      t.arrivalRank(req.HeadStart),
 	}
-	return p
+	if want.Lock != nil {
+		subject.below = want.Lock.subtree()
+	}
+	return subject
 }
 
 func modesConflict(a, b Mode) bool { return a == Exclusive || b == Exclusive }
 
-func (p *probe) conflicts(c *Claim) bool {
-	return modesConflict(p.mode, c.mode) && (p.session == nil || p.session != c.session)
+func (p *probe) conflicts(claim *Claim) bool {
+	return modesConflict(p.mode, claim.mode) && (p.session == nil || p.session != claim.session)
 }
 
 // Blocker is a claim on a related lock that blocks a request, or that lock's delay if Claim is nil.
@@ -110,18 +125,18 @@ type search struct {
 	f func(Blocker) bool
 }
 
-func (s *search) delay(l *Lock) bool {
-	return l.activeDelay() == nil || s.ignoreDelays || s.f(Blocker{Lock: l})
+func (s *search) delay(lock *Lock) bool {
+	return lock.activeDelay() == nil || s.ignoreDelays || s.f(Blocker{Lock: lock})
 }
 
-func (s *search) claim(c *Claim) bool {
+func (s *search) claim(claim *Claim) bool {
 	s.t.CountSteps(1)
-	return !s.conflicts(c) || s.f(Blocker{c.lock, c})
+	return !s.conflicts(claim) || s.f(Blocker{claim.lock, claim})
 }
 
-func (s *search) holders(l *Lock) bool {
-	for c := l.holders.head; c != nil && modesConflict(s.mode, c.mode); c = c.next {
-		if !s.claim(c) {
+func (s *search) holders(lock *Lock) bool {
+	for claim := lock.holders.head; claim != nil && modesConflict(s.mode, claim.mode); claim = claim.next {
+		if !s.claim(claim) {
 			return false
 		}
 	}
@@ -134,11 +149,12 @@ func (s *search) above() bool {
 		if !s.delay(tree) || !s.holders(tree) {
 			return false
 		}
-		for c := range tree.waitersAgainst(s.mode) {
-			if !c.Rank().Before(s.rank) {
+
+		for waiter := range tree.waitersAgainst(s.mode) {
+			if !waiter.Rank().Before(s.rank) {
 				break
 			}
-			if !s.claim(c) {
+			if !s.claim(waiter) {
 				return false
 			}
 		}
@@ -151,23 +167,25 @@ func (s *search) above() bool {
 func (s *search) index() {
 	more := true
 	if !s.ignoreDelays {
-		s.below.delayed.Scan(func(_ string, l *Lock) bool {
-			more = s.delay(l)
+		s.below.delayed.Scan(func(_ string, lock *Lock) bool {
+			more = s.delay(lock)
 			return more
 		})
 	}
-	for m := Exclusive; more && m <= Shared && modesConflict(s.mode, m) && !s.ignoreLeasesBelow; m++ {
-		s.below.held[m].Scan(func(_ string, l *Lock) bool {
-			more = s.holders(l)
+
+	for mode := Exclusive; more && mode <= Shared && modesConflict(s.mode, mode) && !s.ignoreLeasesBelow; mode++ {
+		s.below.held[mode].Scan(func(_ string, lock *Lock) bool {
+			more = s.holders(lock)
 			return more
 		})
 	}
-	for m := Exclusive; more && m <= Shared && modesConflict(s.mode, m); m++ {
-		s.below.waiting[m].Scan(func(w rankedWaiter) bool {
-			if !w.rank.Before(s.rank) {
+
+	for mode := Exclusive; more && mode <= Shared && modesConflict(s.mode, mode); mode++ {
+		s.below.waiting[mode].Scan(func(entry rankedWaiter) bool {
+			if !entry.rank.Before(s.rank) {
 				return false
 			}
-			more = s.claim(w.claim)
+			more = s.claim(entry.claim)
 			return more
 		})
 	}
@@ -177,39 +195,42 @@ func (s *search) index() {
 // first blocker does not pay for an index. It gives up where IndexTrees would reject the request.
 func (s *search) scan() {
 	var size coverage
-	for l := range s.t.locksBelow(s.name) {
-		size.add(l)
-		if size.exceedsLimits() || !s.delay(l) || !s.holders(l) {
+	for lock := range s.t.locksBelow(s.name) {
+		size.add(lock)
+		if size.exceedsLimits() || !s.delay(lock) || !s.holders(lock) {
 			return
 		}
-		for c := l.waiters.head; c != nil && s.t.holdsBackTrees(l) && c.Rank().Before(s.rank); c = c.next {
-			if !s.claim(c) {
+
+		for w := lock.waiters.head; w != nil && s.t.holdsBackTrees(lock) && w.Rank().Before(s.rank); w = w.next {
+			if !s.claim(w) {
 				return
 			}
 		}
 	}
 }
 
-// eachBlocker calls f for each blocker of p until f returns false, starting with those above it.
-func (t *Table) eachBlocker(p probe, f func(Blocker) bool) {
-	s := search{p, t, f}
+// eachBlocker calls yield for each blocker of subject until yield returns false, starting with
+// those above it.
+func (t *Table) eachBlocker(subject probe, yield func(Blocker) bool) {
+	s := search{subject, t, yield}
 	more := s.above()
 	switch {
 	case !more:
-	case p.below != nil:
+	case subject.below != nil:
 		s.index()
-	case p.unindexed:
+	case subject.unindexed:
 		s.scan()
 	}
 }
 
-func (t *Table) firstBlocker(p probe) Blocker {
-	if len(t.trees) == 0 && p.below == nil && !p.unindexed {
+func (t *Table) firstBlocker(subject probe) Blocker {
+	if len(t.trees) == 0 && subject.below == nil && !subject.unindexed {
 		return Blocker{}
 	}
+
 	var first Blocker
-	t.eachBlocker(p, func(b Blocker) bool {
-		first = b
+	t.eachBlocker(subject, func(blocker Blocker) bool {
+		first = blocker
 		return false
 	})
 	return first
@@ -218,73 +239,77 @@ func (t *Table) firstBlocker(p probe) Blocker {
 // fewLeases is the number of leases below a tree that it is cheaper to visit than to count.
 const fewLeases = 4
 
-// blocked reports whether p has a blocker. It runs for the first waiter of a tree whenever a claim
-// below the tree ends, so it counts the leases of the waiter's own session instead of walking past
-// them each time.
-func (t *Table) blocked(p probe) bool {
-	if p.below != nil && p.session != nil && p.below.leases[Exclusive]+p.below.leases[Shared] > fewLeases {
-		own := t.leasesBelow(p.session, p.name)
-		for m := Exclusive; m <= Shared && modesConflict(p.mode, m); m++ {
-			if p.below.leases[m] > own[m].Len() {
+// blocked reports whether subject has a blocker. It runs for the first waiter of a tree whenever a
+// claim below the tree ends, so it counts the leases of the waiter's own session instead of walking
+// past them each time.
+func (t *Table) blocked(subject probe) bool {
+	if subject.below != nil && subject.session != nil &&
+		subject.below.leases[Exclusive]+subject.below.leases[Shared] > fewLeases {
+		own := t.leasesBelow(subject.session, subject.name)
+		for mode := Exclusive; mode <= Shared && modesConflict(subject.mode, mode); mode++ {
+			if subject.below.leases[mode] > own[mode].Len() {
 				return true
 			}
 		}
-		p.ignoreLeasesBelow = true
+		subject.ignoreLeasesBelow = true
 	}
-	return t.firstBlocker(p).Lock != nil
+	return t.firstBlocker(subject).Lock != nil
 }
 
-// BlockerOf returns the first blocker of the waiter c, which may have just left its queue.
-func (t *Table) BlockerOf(c *Claim) Blocker {
-	if c.lock.isTask {
+// BlockerOf returns the first blocker of the waiter, which may have just left its queue.
+func (t *Table) BlockerOf(waiter *Claim) Blocker {
+	if waiter.lock.isTask {
 		return Blocker{}
 	}
-	return t.firstBlocker(probeOf(c, c.Rank()))
+	return t.firstBlocker(probeOf(waiter, waiter.Rank()))
 }
 
 // BlockerFor returns the first blocker of a new request.
-func (t *Table) BlockerFor(w LockRequest, r *Request) Blocker {
-	return t.firstBlocker(t.probeFor(w, r))
+func (t *Table) BlockerFor(want LockRequest, req *Request) Blocker {
+	return t.firstBlocker(t.probeFor(want, req))
 }
 
-// BlockingClaims yields the leases and waiters on related locks that block the waiter or draft c.
-func (t *Table) BlockingClaims(c *Claim) iter.Seq[*Claim] {
-	p := probeOf(c, c.Rank())
-	p.ignoreDelays = true
-	return func(yield func(*Claim) bool) { t.eachBlocker(p, func(b Blocker) bool { return yield(b.Claim) }) }
+// BlockingClaims yields the leases and waiters on related locks that block a waiter or draft.
+func (t *Table) BlockingClaims(waiter *Claim) iter.Seq[*Claim] {
+	subject := probeOf(waiter, waiter.Rank())
+	subject.ignoreDelays = true
+	return func(yield func(*Claim) bool) {
+		t.eachBlocker(subject, func(blocker Blocker) bool { return yield(blocker.Claim) })
+	}
 }
 
-// Blocks reports whether the waiter b blocks the waiter c through a tree.
-func (t *Table) Blocks(b, c *Claim) bool {
-	p := probeOf(c, c.Rank())
-	above := b.lock.Tree() && Covers(b.lock.name, c.lock.name)
-	below := c.lock.Tree() && Covers(c.lock.name, b.lock.name) && t.holdsBackTrees(b.lock)
-	return (above || below) && p.conflicts(b) && b.Rank().Before(p.rank)
+// Blocks reports whether blocker, which is waiting too, blocks waiter through a tree.
+func (t *Table) Blocks(blocker, waiter *Claim) bool {
+	subject := probeOf(waiter, waiter.Rank())
+	above := blocker.lock.Tree() && Covers(blocker.lock.name, waiter.lock.name)
+	below := waiter.lock.Tree() && Covers(waiter.lock.name, blocker.lock.name) && t.holdsBackTrees(blocker.lock)
+	return (above || below) && subject.conflicts(blocker) && blocker.Rank().Before(subject.rank)
 }
 
-// conflictingLease returns a lease on a related lock that conflicts with c, or nil.
-func (t *Table) conflictingLease(c *Claim) *Claim {
-	if len(t.trees) == 0 || c.lock.isTask {
+// conflictingLease returns a lease on a related lock that conflicts with claim, or nil.
+func (t *Table) conflictingLease(claim *Claim) *Claim {
+	if len(t.trees) == 0 || claim.lock.isTask {
 		return nil
 	}
-	p := probeOf(c, Rank{})
-	p.ignoreDelays = true
-	return t.firstBlocker(p).Claim
+	subject := probeOf(claim, Rank{})
+	subject.ignoreDelays = true
+	return t.firstBlocker(subject).Claim
 }
 
-// wakeRelated wakes the waiters on locks related to l that may have been blocked by a claim on l
-// that has ended. from is the rank of a waiter, and the zero Rank for a lease or delay.
-func (t *Table) wakeRelated(l *Lock, mode Mode, from Rank) {
-	if len(t.trees) == 0 || l.isTask || l.activeDelay() != nil {
+// wakeRelated wakes the waiters on locks related to lock that may have been blocked by a claim on
+// lock that has ended. from is the rank of a waiter, and the zero Rank for a lease or delay.
+func (t *Table) wakeRelated(lock *Lock, mode Mode, from Rank) {
+	if len(t.trees) == 0 || lock.isTask || lock.activeDelay() != nil {
 		return
 	}
-	for tree := range t.treesAbove(l.name) {
+
+	for tree := range t.treesAbove(lock.name) {
 		t.wake(tree.waiters.head)
 	}
-	if l.Tree() {
-		t.wakeBelow(l, Exclusive, from)
+	if lock.Tree() {
+		t.wakeBelow(lock, Exclusive, from)
 		if mode == Exclusive {
-			t.wakeBelow(l, Shared, from)
+			t.wakeBelow(lock, Shared, from)
 		}
 	}
 }
@@ -292,35 +317,37 @@ func (t *Table) wakeRelated(l *Lock, mode Mode, from Rank) {
 // wakeBelow wakes the waiters in one mode below tree, from the rank from up to the first claim on
 // tree that still blocks them. That claim does not block its own session.
 func (t *Table) wakeBelow(tree *Lock, mode Mode, from Rank) {
-	// gate is that claim: a conflicting holder, which blocks all these waiters, or else the first
-	// conflicting waiter, which blocks those that rank after it.
-	gate := tree.holders.head
-	if gate == nil || !modesConflict(gate.mode, mode) {
-		gate = t.firstWaiterAgainst(tree, mode, 0)
-		tree.subtree().waiting[mode].Ascend(rankedWaiter{rank: from}, func(w rankedWaiter) bool {
-			if gate != nil && gate.Rank().Before(w.rank) {
+	// barrier is that claim: a conflicting holder, which blocks all these waiters, or else the
+	// first conflicting waiter, which blocks those that rank after it.
+	barrier := tree.holders.head
+	if barrier == nil || !modesConflict(barrier.mode, mode) {
+		barrier = t.firstWaiterAgainst(tree, mode, 0)
+		tree.subtree().waiting[mode].Ascend(rankedWaiter{rank: from}, func(entry rankedWaiter) bool {
+			if barrier != nil && barrier.Rank().Before(entry.rank) {
 				return false
 			}
 			t.CountSteps(1)
-			t.wake(w.claim)
+			t.wake(entry.claim)
 			return true
 		})
 	}
-	if gate == nil || gate.session == nil {
+
+	if barrier == nil || barrier.session == nil {
 		return
 	}
-	// The waiters of the gate's own session may be eligible, whatever their rank.
-	for c := gate.session.oldest; c != nil; c = c.extra.sessionNext {
-		if c.Queued() && Covers(tree.name, c.lock.name) {
-			t.wake(c)
+
+	// The waiters of the barrier's own session may be eligible, whatever their rank.
+	for claim := barrier.session.oldest; claim != nil; claim = claim.extra.sessionNext {
+		if claim.Queued() && Covers(tree.name, claim.lock.name) {
+			t.wake(claim)
 		}
 	}
 }
 
-// wake makes c a candidate for grantWoken if it is the head of its queue. c may be nil.
-func (t *Table) wake(c *Claim) {
-	if c != nil && c == c.lock.waiters.head {
-		t.woken.Set(rankedWaiterOf(c))
+// wake makes waiter a candidate for grantWoken if it is the head of its queue. waiter may be nil.
+func (t *Table) wake(waiter *Claim) {
+	if waiter != nil && waiter == waiter.lock.waiters.head {
+		t.woken.Set(rankedWaiterOf(waiter))
 	}
 }
 
@@ -328,12 +355,12 @@ func (t *Table) wake(c *Claim) {
 // one. It does not skip expired sessions; when they end, their queues are served anyway.
 func (t *Table) grantWoken() bool {
 	for t.woken.Len() > 0 {
-		w, _ := t.woken.PopMin()
-		c := w.claim
-		isHead := func(m *Claim) bool { return m == m.lock.waiters.head }
-		if isHead(c) && c.alive(t.now) && t.eligibleIf(c, isHead) {
-			t.markAllPending(c)
-			t.grantWaiter(c)
+		entry, _ := t.woken.PopMin()
+		waiter := entry.claim
+		isHead := func(member *Claim) bool { return member == member.lock.waiters.head }
+		if isHead(waiter) && waiter.alive(t.now) && t.eligibleIf(waiter, isHead) {
+			t.markAllPending(waiter)
+			t.grantWaiter(waiter)
 			return true
 		}
 	}

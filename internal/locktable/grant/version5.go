@@ -10,6 +10,7 @@ func (t *Table) LeaveVersion5() {
 	if !t.version5 {
 		return
 	}
+
 	t.version5 = false
 	for name, tree := range t.trees { // woken waiters are served by rank, whatever this order
 		tree.extra.below = t.indexBelow(name)
@@ -18,24 +19,26 @@ func (t *Table) LeaveVersion5() {
 	t.ServePending()
 }
 
-// MayPass reports whether version 5 grants the single lock w to r ahead of all waiters. That needs
-// a session that waits for nothing, and either holds a covering tree in a sufficient mode, or holds
-// a lock that the first waiter for a covering tree is waiting for.
-func (t *Table) MayPass(w LockRequest, r *Request) bool {
-	s := r.Session
-	if !t.version5 || s == nil || s.waiting > 0 || (w.Lock != nil && !w.Lock.Grantable(w.Mode, w.Take)) {
+// MayPass reports whether version 5 grants the single lock want to req ahead of all waiters. That
+// needs a session that waits for nothing, and either holds a covering tree in a sufficient mode, or
+// holds a lock that the first waiter for a covering tree is waiting for.
+func (t *Table) MayPass(want LockRequest, req *Request) bool {
+	session := req.Session
+	if !t.version5 || session == nil || session.waiting > 0 ||
+		(want.Lock != nil && !want.Lock.Grantable(want.Mode, want.Take)) {
 		return false
 	}
-	p := t.probeFor(w, r)
-	p.rank = Rank{}
-	for tree := range t.treesAbove(w.Name) {
-		if h := s.HoldOn(tree); h != nil && (h.mode == Exclusive || w.Mode == Shared) {
-			return !t.blocked(p)
+
+	subject := t.probeFor(want, req)
+	subject.rank = Rank{}
+	for tree := range t.treesAbove(want.Name) {
+		if hold := session.HoldOn(tree); hold != nil && (hold.mode == Exclusive || want.Mode == Shared) {
+			return !t.blocked(subject)
 		}
 		if first := tree.waiters.head; first != nil {
-			own := t.leasesBelow(s, tree.name)
+			own := t.leasesBelow(session, tree.name)
 			if own[Exclusive].Len() > 0 || (own[Shared].Len() > 0 && first.mode == Exclusive) {
-				return !t.blocked(p)
+				return !t.blocked(subject)
 			}
 		}
 	}
