@@ -11,7 +11,8 @@ type reduction struct {
 	locks     map[*grant.Lock]*lockState
 	sessions  map[*grant.Session]*process
 	private   map[*grant.Claim]*process // by primary claim
-	// ended when their only waiter was granted, without becoming processes
+	// gone has the sessions that ended when their only waiter was granted, without becoming
+	// processes.
 	gone     map[*grant.Session]bool
 	pending  []*lockState                    // locks whose queues must be examined
 	holders  []*process                      // processes that must be included
@@ -56,6 +57,7 @@ type lockState struct {
 	searched [2]search
 }
 
+// search is how far the cycle search has walked the holders and the queue of one lock.
 type search struct {
 	begun   bool
 	take    uint32 // the smallest request that was searched for
@@ -68,154 +70,161 @@ type search struct {
 func (r *reduction) reduce(done func() bool) {
 	for !done() && !r.over() {
 		if n := len(r.holders); n > 0 {
-			p := r.holders[n-1]
+			proc := r.holders[n-1]
 			r.holders = r.holders[:n-1]
-			r.include(p)
+			r.include(proc)
 			continue
 		}
+
 		n := len(r.pending)
 		if n == 0 {
 			return
 		}
-		l := r.pending[n-1]
+		state := r.pending[n-1]
 		r.pending = r.pending[:n-1]
-		l.pending = false
-		r.grantWaiters(l)
+		state.pending = false
+		r.grantWaiters(state)
 	}
 }
 
-func (r *reduction) markPending(l *lockState) {
-	if !l.pending {
-		l.pending = true
-		r.pending = append(r.pending, l)
+func (r *reduction) markPending(state *lockState) {
+	if !state.pending {
+		state.pending = true
+		r.pending = append(r.pending, state)
 	}
 }
 
-// ofSession returns the process of s, creating it if necessary. A new process waits for all waiters
-// of the session, so a session with several must get its process before the first one is granted.
-func (r *reduction) ofSession(s *grant.Session) *process {
-	p := r.sessions[s]
-	if p == nil {
-		p = &process{session: s, waitsFor: s.NumWaiting()}
-		r.sessions[s] = p
+// ofSession returns the process of session, creating it if necessary. A new process waits for all
+// waiters of the session, so a session with several must get its process before the first one is
+// granted.
+func (r *reduction) ofSession(session *grant.Session) *process {
+	proc := r.sessions[session]
+	if proc == nil {
+		proc = &process{session: session, waitsFor: session.NumWaiting()}
+		r.sessions[session] = proc
 	}
-	return p
+	return proc
 }
 
-// ofPrivate returns the process of the private primary claim c.
-func (r *reduction) ofPrivate(c *grant.Claim) *process {
-	p := r.private[c]
-	if p == nil {
-		p = &process{private: c}
-		if c.Waiting() {
-			p.waitsFor = numLocks(c)
+// ofPrivate returns the process of the private primary claim.
+func (r *reduction) ofPrivate(primary *grant.Claim) *process {
+	proc := r.private[primary]
+	if proc == nil {
+		proc = &process{private: primary}
+		if primary.Waiting() {
+			proc.waitsFor = numLocks(primary)
 		}
-		r.private[c] = p
+		r.private[primary] = proc
 	}
-	return p
+	return proc
 }
 
-// owner returns the process of c.
-func (r *reduction) owner(c *grant.Claim) *process {
-	if c.Session() != nil {
-		return r.ofSession(c.Session())
+// owner returns the process of claim.
+func (r *reduction) owner(claim *grant.Claim) *process {
+	if claim.Session() != nil {
+		return r.ofSession(claim.Session())
 	}
-	return r.ofPrivate(c.Primary())
+	return r.ofPrivate(claim.Primary())
 }
 
-// waiters calls f for each waiter of p, oldest first.
-func (p *process) waiters(f func(*grant.Claim)) {
+// waiters calls visit for each waiter of p, oldest first.
+func (p *process) waiters(visit func(*grant.Claim)) {
 	switch {
 	case p.private != nil:
-		for c := range p.private.Members() {
-			f(c)
+		for claim := range p.private.Members() {
+			visit(claim)
 		}
 	default:
-		for c := p.session.First(); c != nil; c = c.NextInSession() {
-			if c.Queued() {
-				f(c)
+		for claim := p.session.First(); claim != nil; claim = claim.NextInSession() {
+			if claim.Queued() {
+				visit(claim)
 			}
 		}
 	}
+
 	if p.draft != nil {
-		for c := range p.draft.Members() {
-			f(c)
+		for claim := range p.draft.Members() {
+			visit(claim)
 		}
 	}
 }
 
-// include adds p to the reduction, with the locks that it waits for and their holders.
-func (r *reduction) include(p *process) {
-	if p.included {
+// include adds proc to the reduction, with the locks that it waits for and their holders.
+func (r *reduction) include(proc *process) {
+	if proc.included {
 		return
 	}
-	p.included = true
-	if p.session != nil {
-		r.visits += p.session.Len()
+	proc.included = true
+	if proc.session != nil {
+		r.visits += proc.session.Len()
 	}
-	p.waiters(func(c *grant.Claim) {
+
+	proc.waiters(func(waiter *grant.Claim) {
 		if r.over() {
 			return
 		}
-		l := r.includeLock(c.Lock())
-		l.wanted++
-		r.markPending(l)
+		state := r.includeLock(waiter.Lock())
+		state.wanted++
+		r.markPending(state)
 	})
 }
 
-// includeLock returns the state of l, creating it if necessary.
-func (r *reduction) includeLock(l *grant.Lock) *lockState {
-	x := r.locks[l]
-	if x != nil {
-		return x
+// includeLock returns the state of lock, creating it if necessary.
+func (r *reduction) includeLock(lock *grant.Lock) *lockState {
+	state := r.locks[lock]
+	if state != nil {
+		return state
 	}
-	x = &lockState{lock: l, head: l.Waiters().First(), related: r.related(l)}
-	r.locks[l] = x
-	if h := l.Holders().First(); h != nil {
-		x.mode = h.Mode()
+
+	state = &lockState{lock: lock, head: lock.Waiters().First(), related: r.related(lock)}
+	r.locks[lock] = state
+	if hold := lock.Holders().First(); hold != nil {
+		state.mode = hold.Mode()
 	}
-	for h := l.Holders().First(); h != nil && l.Holders().Linked() > 0 && !r.over(); h = h.Next() {
+
+	for hold := lock.Holders().First(); hold != nil && lock.Holders().Linked() > 0 && !r.over(); hold = hold.Next() {
 		r.visits++
-		if p := r.holder(h); p != nil {
-			x.holders++
-			x.taken += uint64(h.Take())
-			r.holders = append(r.holders, p)
+		if proc := r.holder(hold); proc != nil {
+			state.holders++
+			state.taken += uint64(hold.Take())
+			r.holders = append(r.holders, proc)
 		}
 	}
-	return x
+	return state
 }
 
-// holder returns the process of the lease h, or nil if it waits for nothing or has ended.
-func (r *reduction) holder(h *grant.Claim) *process {
-	if h.Session() == nil || h.Session().NumWaiting() == 0 && h.Session() != r.draft.Session() {
+// holder returns the process of the lease, or nil if it waits for nothing or has ended.
+func (r *reduction) holder(hold *grant.Claim) *process {
+	if hold.Session() == nil || (hold.Session().NumWaiting() == 0 && hold.Session() != r.draft.Session()) {
 		return nil
 	}
-	if r.gone[h.Session()] {
+	if r.gone[hold.Session()] {
 		return nil
 	}
-	if p := r.ofSession(h.Session()); !p.ended {
-		return p
+	if proc := r.ofSession(hold.Session()); !proc.ended {
+		return proc
 	}
 	return nil
 }
 
-// grantWaiters grants l to the eligible waiters at the head of its queue.
-func (r *reduction) grantWaiters(l *lockState) {
-	for l.wanted > 0 {
+// grantWaiters grants a lock to the eligible waiters at the head of its queue.
+func (r *reduction) grantWaiters(state *lockState) {
+	for state.wanted > 0 {
 		if r.visits++; r.over() {
 			return
 		}
-		l.skipPlain()
-		c := l.first()
+
+		state.skipPlain()
+		waiter := state.first()
 		switch {
-		case c == nil:
+		case waiter == nil:
 			return
-		case r.passed(c):
-			l.pass(c)
-		case !r.eligible(l, c):
+		case r.passed(waiter):
+			state.pass(waiter)
+		case !r.eligible(state, waiter):
 			return
 		default:
-			r.grant(l, c)
+			r.grant(state, waiter)
 		}
 	}
 }
@@ -223,7 +232,8 @@ func (r *reduction) grantWaiters(l *lockState) {
 // skipPlain skips a queue that consists of private single-lock claims, each of which ends as soon
 // as it is granted.
 func (l *lockState) skipPlain() {
-	if !l.related && l.lock.Waiters().Linked() == 0 && (l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
+	if !l.related && l.lock.Waiters().Linked() == 0 &&
+		(l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
 		if l.head = nil; l.draft != nil {
 			l.head = l.draft.Next()
 		}
@@ -238,44 +248,46 @@ func (l *lockState) first() *grant.Claim {
 	return l.head
 }
 
-func (l *lockState) pass(c *grant.Claim) {
-	if c == l.draft {
+func (l *lockState) pass(waiter *grant.Claim) {
+	if waiter == l.draft {
 		l.draft = nil
 	} else {
-		l.head = c.Next()
+		l.head = waiter.Next()
 	}
 }
 
-// passed reports whether c was already granted, with another waiter of its session or pool.
-func (r *reduction) passed(c *grant.Claim) bool {
-	p := r.existing(c)
-	return p != nil && p.granted[c]
+// passed reports whether waiter was already granted, with another waiter of its session or pool.
+func (r *reduction) passed(waiter *grant.Claim) bool {
+	proc := r.existing(waiter)
+	return proc != nil && proc.granted[waiter]
 }
 
-// eligible reports whether c, the head of the queue of l, can be granted. It includes the other
-// locks of a set.
-func (r *reduction) eligible(l *lockState, c *grant.Claim) bool {
-	if c.Needed() == 0 && !l.compatible(c) {
+// eligible reports whether waiter, the head of the lock's queue, can be granted. It includes the
+// other locks of a set.
+func (r *reduction) eligible(state *lockState, waiter *grant.Claim) bool {
+	if waiter.Needed() == 0 && !state.compatible(waiter) {
 		return false
 	}
-	if c.SetSize() == 0 {
-		return r.unblocked(l, c)
+	if waiter.SetSize() == 0 {
+		return r.unblocked(state, waiter)
 	}
-	spare := 0
-	if c.Needed() > 0 {
-		spare = c.SetSize() - c.Needed()
+
+	spare := 0 // how many of its locks may be unavailable
+	if waiter.Needed() > 0 {
+		spare = waiter.SetSize() - waiter.Needed()
 	}
-	r.visits += c.SetSize()
-	r.include(r.owner(c))
+	r.visits += waiter.SetSize()
+	r.include(r.owner(waiter))
 	if r.over() {
 		return false
 	}
-	for m := range c.Members() {
-		x := r.locks[m.Lock()]
-		for f := x.first(); f != m && f != nil && r.passed(f); f = x.first() {
-			x.pass(f)
+
+	for member := range waiter.Members() {
+		other := r.locks[member.Lock()]
+		for first := other.first(); first != member && first != nil && r.passed(first); first = other.first() {
+			other.pass(first)
 		}
-		if x.first() != m || !x.compatible(m) || !r.unblocked(x, m) {
+		if other.first() != member || !other.compatible(member) || !r.unblocked(other, member) {
 			if spare--; spare < 0 {
 				return false
 			}
@@ -284,111 +296,119 @@ func (r *reduction) eligible(l *lockState, c *grant.Claim) bool {
 	return true
 }
 
-// compatible reports whether c fits beside the remaining holders. A rate limit always fits, because
-// its permits return over time.
-func (l *lockState) compatible(c *grant.Claim) bool {
+// compatible reports whether claim fits beside the remaining holders. A rate limit always fits,
+// because its permits return over time.
+func (l *lockState) compatible(claim *grant.Claim) bool {
 	switch {
 	case l.holders == 0 || l.lock.Per() > 0:
 		return true
 	case l.lock.Slots() > 0:
-		return l.taken+uint64(c.Take()) <= uint64(l.lock.Slots())
+		return l.taken+uint64(claim.Take()) <= uint64(l.lock.Slots())
 	}
-	return c.Mode() == grant.Shared && l.mode == grant.Shared
+	return claim.Mode() == grant.Shared && l.mode == grant.Shared
 }
 
-// grant grants c on all its locks. A process that has nothing more to wait for ends.
-func (r *reduction) grant(l *lockState, c *grant.Claim) {
-	independent := c.SetSize() == 0 && !l.related // its grant matters to no other lock
-	if independent && c.Session() != nil && c.Session().NumWaiting() == 1 && c.Session() != r.draft.Session() && r.sessions[c.Session()] == nil {
-		if c.Session().Len() > 1 {
-			r.gone[c.Session()] = true
+// grant grants waiter on all its locks. A process that has nothing more to wait for ends.
+func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
+	independent := waiter.SetSize() == 0 && !state.related // its grant matters to no other lock
+	if independent && waiter.Session() != nil && waiter.Session().NumWaiting() == 1 &&
+		waiter.Session() != r.draft.Session() && r.sessions[waiter.Session()] == nil {
+		if waiter.Session().Len() > 1 {
+			r.gone[waiter.Session()] = true
 		}
-		l.pass(c)
+		state.pass(waiter)
 		return
 	}
-	if independent && c.Session() == nil && c != r.draft {
-		l.pass(c) // it involves no other lock and ends at once
+	if independent && waiter.Session() == nil && waiter != r.draft {
+		state.pass(waiter) // it involves no other lock and ends at once
 		return
 	}
-	p := r.owner(c)
-	r.include(p)
+
+	proc := r.owner(waiter)
+	r.include(proc)
 	if r.over() {
 		return
 	}
-	for m := range c.Members() {
-		x := r.locks[m.Lock()]
-		if x.first() == m {
-			x.pass(m)
+
+	for member := range waiter.Members() {
+		other := r.locks[member.Lock()]
+		if other.first() == member {
+			other.pass(member)
 		}
-		r.take(p, x, m)
-		r.markPending(x)
+		r.take(proc, other, member)
+		r.markPending(other)
 	}
-	for m := range c.Members() {
-		r.grantSameSession(p, r.locks[m.Lock()], m)
+	for member := range waiter.Members() {
+		r.grantSameSession(proc, r.locks[member.Lock()], member)
 	}
-	if p.waitsFor == 0 {
-		r.end(p)
+
+	if proc.waitsFor == 0 {
+		r.end(proc)
 	}
-	for _, x := range p.blocks {
-		r.markPending(x)
+	for _, other := range proc.blocks {
+		r.markPending(other)
 	}
-	p.blocks = nil
+	proc.blocks = nil
 }
 
-// take makes c a holder of l. A pool is assumed to hold none of its locks, because which ones it
-// will get is unknown.
-func (r *reduction) take(p *process, l *lockState, c *grant.Claim) {
-	if p.granted == nil {
-		p.granted = make(map[*grant.Claim]bool)
+// take makes claim a holder of the lock. A pool is assumed to hold none of its locks, because which
+// ones it will get is unknown.
+func (r *reduction) take(proc *process, state *lockState, claim *grant.Claim) {
+	if proc.granted == nil {
+		proc.granted = make(map[*grant.Claim]bool)
 	}
-	p.granted[c] = true
-	p.waitsFor--
-	l.wanted--
-	if c.Needed() > 0 {
+	proc.granted[claim] = true
+	proc.waitsFor--
+	state.wanted--
+	if claim.Needed() > 0 {
 		return
 	}
-	l.holders++
-	l.taken += uint64(c.Take())
-	l.mode = c.Mode()
+
+	state.holders++
+	state.taken += uint64(claim.Take())
+	state.mode = claim.Mode()
 }
 
 // grantSameSession grants the session's other waiters for the lock in the same mode.
-func (r *reduction) grantSameSession(p *process, l *lockState, c *grant.Claim) {
-	if p.session == nil || l.lock.Slots() > 0 || c.Needed() > 0 {
+func (r *reduction) grantSameSession(proc *process, state *lockState, claim *grant.Claim) {
+	if proc.session == nil || state.lock.Slots() > 0 || claim.Needed() > 0 {
 		return
 	}
-	waiters := p.session.WaitersOn(l.lock)
-	r.visits += min(p.session.Len(), l.lock.Waiters().Len())
-	if p.draft != nil && p.draft.Lock() == l.lock {
-		waiters = append(waiters, p.draft)
+
+	waiters := proc.session.WaitersOn(state.lock)
+	r.visits += min(proc.session.Len(), state.lock.Waiters().Len())
+	if proc.draft != nil && proc.draft.Lock() == state.lock {
+		waiters = append(waiters, proc.draft)
 	}
-	for _, w := range waiters {
-		if w.Mode() == c.Mode() && w.SetSize() == 0 && !p.granted[w] {
-			r.take(p, l, w)
+
+	for _, waiter := range waiters {
+		if waiter.Mode() == claim.Mode() && waiter.SetSize() == 0 && !proc.granted[waiter] {
+			r.take(proc, state, waiter)
 		}
 	}
 }
 
-// end releases everything that p holds on the included locks.
-func (r *reduction) end(p *process) {
-	p.ended = true
-	release := func(c *grant.Claim) {
-		if l := r.locks[c.Lock()]; l != nil && c.Needed() == 0 {
-			l.holders--
-			l.taken -= uint64(c.Take())
-			r.markPending(l)
+// end releases everything that proc holds on the included locks.
+func (r *reduction) end(proc *process) {
+	proc.ended = true
+	release := func(claim *grant.Claim) {
+		if state := r.locks[claim.Lock()]; state != nil && claim.Needed() == 0 {
+			state.holders--
+			state.taken -= uint64(claim.Take())
+			r.markPending(state)
 		}
 	}
+
 	switch {
-	case p == r.requester: // the check is complete
-	case p.private != nil:
-		for c := range p.private.Members() {
-			release(c)
+	case proc == r.requester: // the check is complete
+	case proc.private != nil:
+		for claim := range proc.private.Members() {
+			release(claim)
 		}
 	default:
-		for c := p.session.First(); c != nil; c = c.NextInSession() {
+		for claim := proc.session.First(); claim != nil; claim = claim.NextInSession() {
 			r.visits++
-			release(c)
+			release(claim)
 		}
 	}
 }

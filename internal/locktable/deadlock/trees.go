@@ -6,78 +6,82 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // obviously, and an earlier waiter because it will be granted first. Only a pool stops blocking
 // when it is granted, because it is assumed to keep none of its locks.
 
-// related reports whether l is a tree or is covered by one, including the trees of the draft.
-func (r *reduction) related(l *grant.Lock) bool {
-	for m := range r.draft.Members() {
-		if m.Lock().Tree() && grant.Covers(m.Lock().Name(), l.Name()) {
+// related reports whether lock is a tree or is covered by one, including the trees of the draft.
+func (r *reduction) related(lock *grant.Lock) bool {
+	for member := range r.draft.Members() {
+		if member.Lock().Tree() && grant.Covers(member.Lock().Name(), lock.Name()) {
 			return true
 		}
 	}
-	return r.table.Related(l)
+	return r.table.Related(lock)
 }
 
-// addTreeBlockers stores the claims on related locks that may block c in r.blockers, and adds their
-// processes to those that the reduction must include. It does so only once for each c.
-func (r *reduction) addTreeBlockers(c *grant.Claim) {
-	if _, known := r.blockers[c]; known {
+// addTreeBlockers stores the claims on related locks that may block waiter in r.blockers, and adds
+// their processes to those that the reduction must include. It does so only once for each waiter.
+func (r *reduction) addTreeBlockers(waiter *grant.Claim) {
+	if _, known := r.blockers[waiter]; known {
 		return
 	}
+
 	var blockers []*grant.Claim
-	for b := range r.table.BlockingClaims(c) {
+	for blocker := range r.table.BlockingClaims(waiter) {
 		if r.visits++; r.over() {
 			break
 		}
-		if b.Waiting() || r.holder(b) != nil {
-			blockers = append(blockers, b)
-			r.holders = append(r.holders, r.owner(b))
+		if blocker.Waiting() || r.holder(blocker) != nil {
+			blockers = append(blockers, blocker)
+			r.holders = append(r.holders, r.owner(blocker))
 		}
 	}
-	for m := range r.draft.Members() {
-		if r.table.Blocks(m, c) {
-			blockers = append(blockers, m)
+	for member := range r.draft.Members() {
+		if r.table.Blocks(member, waiter) {
+			blockers = append(blockers, member)
 		}
 	}
+
 	if r.blockers == nil {
 		r.blockers = make(map[*grant.Claim][]*grant.Claim)
 	}
-	r.blockers[c] = blockers
+	r.blockers[waiter] = blockers
 }
 
-// stillBlocks reports whether b, a claim in r.blockers, has yet to get out of the way.
-func (r *reduction) stillBlocks(b *grant.Claim) bool {
-	p := r.owner(b)
-	return !p.ended && (b.Needed() == 0 || !p.granted[b])
+// stillBlocks reports whether blocker, a claim in r.blockers, has yet to get out of the way.
+func (r *reduction) stillBlocks(blocker *grant.Claim) bool {
+	proc := r.owner(blocker)
+	return !proc.ended && (blocker.Needed() == 0 || !proc.granted[blocker])
 }
 
-// unblocked reports whether no related lock blocks c, a waiter for l. If one does, l is examined
-// again when the blocking process advances.
-func (r *reduction) unblocked(l *lockState, c *grant.Claim) bool {
-	if !l.related {
+// unblocked reports whether no related lock blocks waiter. If one does, the waiter's queue is
+// examined again when the blocking process advances.
+func (r *reduction) unblocked(state *lockState, waiter *grant.Claim) bool {
+	if !state.related {
 		return true
 	}
-	r.addTreeBlockers(c)
-	blockers := r.blockers[c]
+
+	r.addTreeBlockers(waiter)
+	blockers := r.blockers[waiter]
 	for len(blockers) > 0 && !r.stillBlocks(blockers[0]) {
 		blockers = blockers[1:]
 	}
-	if r.blockers[c] = blockers; len(blockers) > 0 {
-		p := r.owner(blockers[0])
-		p.blocks = append(p.blocks, l)
+	if r.blockers[waiter] = blockers; len(blockers) > 0 {
+		proc := r.owner(blockers[0])
+		proc.blocks = append(proc.blocks, state)
 	}
 	return len(blockers) == 0
 }
 
-// forEachTreeBlocker calls f for each claim on a related lock that blocks c after the reduction,
-// until f returns false.
-func (r *reduction) forEachTreeBlocker(c *grant.Claim, f func(b *grant.Claim) bool) {
-	if !r.locks[c.Lock()].related {
+// forEachTreeBlocker calls yield for each claim on a related lock that blocks waiter after the
+// reduction, until yield returns false.
+func (r *reduction) forEachTreeBlocker(waiter *grant.Claim, yield func(blocker *grant.Claim) bool) {
+	if !r.locks[waiter.Lock()].related {
 		return
 	}
-	r.addTreeBlockers(c)
-	blockers := r.blockers[c]
+
+	r.addTreeBlockers(waiter)
+	blockers := r.blockers[waiter]
 	r.reduce(func() bool { return false })
-	for _, b := range blockers {
-		if !r.over() && r.stillBlocks(b) && !f(b) {
+	for _, blocker := range blockers {
+		if !r.over() && r.stillBlocks(blocker) && !yield(blocker) {
 			return
 		}
 	}
