@@ -35,8 +35,8 @@ type Chunk []*past
 func (s *Snapshot) Next() Chunk {
 	var chunk Chunk
 	for len(s.list) > 0 && len(chunk) < chunkLen {
-		if p := s.list[0]; p.dropped == 0 || p.dropped > s.drops {
-			chunk = append(chunk, p)
+		if entry := s.list[0]; entry.dropped == 0 || entry.dropped > s.drops {
+			chunk = append(chunk, entry)
 		}
 		s.list = s.list[1:]
 	}
@@ -45,23 +45,31 @@ func (s *Snapshot) Next() Chunk {
 
 // Record converts c for a snapshot. The log may change concurrently.
 func (c Chunk) Record() *command.HistoryRecord {
-	r := &command.HistoryRecord{Holds: make([]*command.PastHold, 0, len(c))}
-	for _, p := range c {
-		r.Holds = append(r.Holds, p.record())
+	record := &command.HistoryRecord{Holds: make([]*command.PastHold, 0, len(c))}
+	for _, entry := range c {
+		record.Holds = append(record.Holds, entry.record())
 	}
-	return r
+	return record
 }
 
 func (p *past) record() *command.PastHold {
-	r := &command.PastHold{
-		Name: p.Name, Token: p.Token, Mode: command.Mode(p.Mode), Slots: p.Slots, Owner: p.Owner, Since: int64(p.Since), Ended: int64(p.Ended),
-		Waited: int64(p.Waited), How: uint32(p.How), Per: int64(p.Permits.Per),
+	record := &command.PastHold{
+		Name:   p.Name,
+		Token:  p.Token,
+		Mode:   command.Mode(p.Mode),
+		Slots:  p.Slots,
+		Owner:  p.Owner,
+		Since:  int64(p.Since),
+		Ended:  int64(p.Ended),
+		Waited: int64(p.Waited),
+		How:    uint32(p.How),
+		Per:    int64(p.Permits.Per),
 	}
-	r.Take, r.Permits = p.Permits.Record()
+	record.Take, record.Permits = p.Permits.Record()
 	if p.Cause != nil {
-		r.By, r.Reason = p.Cause.By, p.Cause.Reason
+		record.By, record.Reason = p.Cause.By, p.Cause.Reason
 	}
-	return r
+	return record
 }
 
 // Restore adds the leases of a snapshot record.
@@ -69,23 +77,33 @@ func (h *Log) Restore(record *command.HistoryRecord) error {
 	if n := len(record.GetHolds()); n == 0 || n > chunkLen || h.n%chunkLen != 0 {
 		return errors.New("a history record has the wrong size")
 	}
+
 	var cause *grant.Cause // shared by leases that were broken together
-	for _, r := range record.GetHolds() {
-		if r.GetMode() != command.Mode_EXCLUSIVE && r.GetMode() != command.Mode_SHARED {
+	for _, hold := range record.GetHolds() {
+		if hold.GetMode() != command.Mode_EXCLUSIVE && hold.GetMode() != command.Mode_SHARED {
 			return errors.New("a past lease has an unknown mode")
 		}
-		permits, err := grant.RestorePermits(r.GetSlots(), r.GetTake(), r.GetPermits())
+		permits, err := grant.RestorePermits(hold.GetSlots(), hold.GetTake(), hold.GetPermits())
 		if err != nil {
 			return err
 		}
-		permits.Per = time.Duration(r.GetPer())
+		permits.Per = time.Duration(hold.GetPer())
+
 		lease := Lease{
-			Name: r.GetName(), Owner: r.GetOwner(), Token: r.GetToken(), Since: grant.Time(r.GetSince()), Ended: grant.Time(r.GetEnded()),
-			Waited: time.Duration(r.GetWaited()), Permits: permits, Slots: r.GetSlots(), Mode: grant.Mode(r.GetMode()), How: uint8(r.GetHow()),
+			Name:    hold.GetName(),
+			Owner:   hold.GetOwner(),
+			Token:   hold.GetToken(),
+			Since:   grant.Time(hold.GetSince()),
+			Ended:   grant.Time(hold.GetEnded()),
+			Waited:  time.Duration(hold.GetWaited()),
+			Permits: permits,
+			Slots:   hold.GetSlots(),
+			Mode:    grant.Mode(hold.GetMode()),
+			How:     uint8(hold.GetHow()),
 		}
-		if r.GetBy() != "" || r.GetReason() != "" {
-			if cause == nil || cause.By != r.GetBy() || cause.Reason != r.GetReason() {
-				cause = &grant.Cause{By: r.GetBy(), Reason: r.GetReason()}
+		if hold.GetBy() != "" || hold.GetReason() != "" {
+			if cause == nil || cause.By != hold.GetBy() || cause.Reason != hold.GetReason() {
+				cause = &grant.Cause{By: hold.GetBy(), Reason: hold.GetReason()}
 			}
 			lease.Cause = cause
 		}
