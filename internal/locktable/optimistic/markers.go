@@ -24,8 +24,8 @@ type Marker struct {
 	Deadline grant.Time
 }
 
-// Markers holds markers in the order in which they were set. One that has expired or been overwritten
-// keeps its place until all older ones are gone. The zero value is empty.
+// Markers holds markers in the order in which they were set. One that has expired or been
+// overwritten keeps its place until all older ones are gone. The zero value is empty.
 type Markers struct {
 	queue  []Marker            // its elements never change, so a snapshot can share them
 	first  uint64              // the sequence number of queue[0]
@@ -40,18 +40,18 @@ func (s *Markers) Get(id MarkerID, now grant.Time) Marker {
 	return Marker{}
 }
 
-// Set adds m, which overwrites any marker with its ID.
-func (s *Markers) Set(m Marker) {
+// Set adds marker, which overwrites any marker with its ID.
+func (s *Markers) Set(marker Marker) {
 	if s.newest == nil {
 		s.newest = make(map[MarkerID]uint64)
 	}
-	s.newest[m.ID] = s.first + uint64(len(s.queue))
-	s.queue = append(s.queue, m)
+	s.newest[marker.ID] = s.first + uint64(len(s.queue))
+	s.queue = append(s.queue, marker)
 }
 
-// Prune drops the oldest marker for as long as it has expired or there are more than most.
-func (s *Markers) Prune(now grant.Time, most int) {
-	for len(s.queue) > 0 && (len(s.queue) > most || s.queue[0].Deadline <= now) {
+// Prune drops the oldest marker for as long as it has expired or there are more than limit.
+func (s *Markers) Prune(now grant.Time, limit int) {
+	for len(s.queue) > 0 && (len(s.queue) > limit || s.queue[0].Deadline <= now) {
 		if id := s.queue[0].ID; s.newest[id] == s.first {
 			delete(s.newest, id)
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// TicketTTL is how long a ticket lasts once no earlier ticket blocks it. It bounds the delay that
-	// a failed node causes, and must cover a few reads and commits.
+	// TicketTTL is how long a ticket lasts once no earlier ticket blocks it. It bounds the delay
+	// that a failed node causes, and must cover a few reads and commits.
 	TicketTTL = 2 * time.Second
 
 	// A transaction gets no ticket beyond these limits.
@@ -24,12 +24,12 @@ const (
 )
 
 // Tickets is a FIFO queue of the transactions that have conflicted. A ticket blocks every later
-// transaction that would change the holders of one of its locks. The first ticket for a lock is never
-// blocked.
+// transaction that would change the holders of one of its locks. The first ticket for a lock is
+// never blocked.
 //
-// A ticket does not block renewals, because the lease could expire meanwhile. Only extensions of the
-// same lease take turns, since they would otherwise starve each other. The ticket of an extension
-// therefore lasts for at most half of the time that the lease has left.
+// A ticket does not block renewals, because the lease could expire meanwhile. Only extensions of
+// the same lease take turns, since they would otherwise starve each other. The ticket of an
+// extension therefore lasts for at most half of the time that the lease has left.
 //
 // A Tickets is immutable, and nil is the empty queue.
 type Tickets struct{ list []*command.Ticket }
@@ -51,17 +51,17 @@ func (q *Tickets) Records() []*command.Ticket {
 
 // RestoreTickets is the inverse of Records.
 func RestoreTickets(list []*command.Ticket) (*Tickets, error) {
-	for _, t := range list {
-		if t.GetId() == 0 || !slices.IsSorted(t.GetLocks()) || !slices.IsSorted(t.GetExtends()) {
+	for _, ticket := range list {
+		if ticket.GetId() == 0 || !slices.IsSorted(ticket.GetLocks()) || !slices.IsSorted(ticket.GetExtends()) {
 			return nil, errors.New("a ticket is malformed")
 		}
 	}
 	return ticketsOf(list), nil
 }
 
-// isExtension reports whether l is a renewal that depends on the lease's deadline, and so conflicts
-// with any other renewal.
-func isExtension(l *command.TxnLock) bool { return l.GetRenewTtl() != 0 && l.Deadline != nil }
+// isExtension reports whether item is a renewal that depends on the lease's deadline, and so
+// conflicts with any other renewal.
+func isExtension(item *command.TxnLock) bool { return item.GetRenewTtl() != 0 && item.Deadline != nil }
 
 func contains(sorted []string, name string) bool {
 	_, found := slices.BinarySearch(sorted, name)
@@ -70,20 +70,22 @@ func contains(sorted []string, name string) bool {
 
 // Blocks reports whether any ticket blocks a change to the holders of the named lock.
 func (q *Tickets) Blocks(name string) bool {
-	return slices.ContainsFunc(q.Records(), func(t *command.Ticket) bool { return contains(t.GetLocks(), name) })
+	return slices.ContainsFunc(q.Records(), func(ticket *command.Ticket) bool {
+		return contains(ticket.GetLocks(), name)
+	})
 }
 
-// Ahead returns how many tickets block x. Only those before its own can.
-func (q *Tickets) Ahead(x *command.Txn) (n int) {
-	for _, t := range q.Records() {
-		if t.GetId() == x.GetTicket() {
+// Ahead returns how many tickets block txn. Only those before its own can.
+func (q *Tickets) Ahead(txn *command.Txn) (n int) {
+	for _, ticket := range q.Records() {
+		if ticket.GetId() == txn.GetTicket() {
 			break
 		}
-		if slices.ContainsFunc(x.GetLocks(), func(l *command.TxnLock) bool {
-			if l.OnlyRenews() {
-				return isExtension(l) && contains(t.GetExtends(), l.GetName())
+		if slices.ContainsFunc(txn.GetLocks(), func(item *command.TxnLock) bool {
+			if item.OnlyRenews() {
+				return isExtension(item) && contains(ticket.GetExtends(), item.GetName())
 			}
-			return contains(t.GetLocks(), l.GetName())
+			return contains(ticket.GetLocks(), item.GetName())
 		}) {
 			n++
 		}
@@ -91,18 +93,19 @@ func (q *Tickets) Ahead(x *command.Txn) (n int) {
 	return n
 }
 
-// With returns the queue after x has conflicted. Its ticket keeps its place, or joins at the end.
+// With returns the queue after txn has conflicted. Its ticket keeps its place, or joins at the end.
 // blocked says that the cause was an earlier ticket, which restarts the TTL.
-func (q *Tickets) With(x *command.Txn, now grant.Time, blocked bool) *Tickets {
-	ticket := &command.Ticket{Id: x.GetTicket(), Deadline: int64(now.Add(TicketTTL))}
-	for _, l := range x.GetLocks() {
-		if ticket.Locks = append(ticket.Locks, l.GetName()); isExtension(l) {
-			ticket.Extends = append(ticket.Extends, l.GetName())
-			ticket.Deadline = min(ticket.GetDeadline(), int64(now)/2+l.GetDeadline()/2)
+func (q *Tickets) With(txn *command.Txn, now grant.Time, blocked bool) *Tickets {
+	ticket := &command.Ticket{Id: txn.GetTicket(), Deadline: int64(now.Add(TicketTTL))}
+	for _, item := range txn.GetLocks() {
+		if ticket.Locks = append(ticket.Locks, item.GetName()); isExtension(item) {
+			ticket.Extends = append(ticket.Extends, item.GetName())
+			ticket.Deadline = min(ticket.GetDeadline(), int64(now)/2+item.GetDeadline()/2)
 		}
 	}
+
 	list := slices.Clone(q.Records())
-	if i := slices.IndexFunc(list, func(t *command.Ticket) bool { return t.GetId() == x.GetTicket() }); i < 0 {
+	if i := slices.IndexFunc(list, func(other *command.Ticket) bool { return other.GetId() == txn.GetTicket() }); i < 0 {
 		list = append(list, ticket)
 	} else {
 		if !blocked {
@@ -110,9 +113,10 @@ func (q *Tickets) With(x *command.Txn, now grant.Time, blocked bool) *Tickets {
 		}
 		list[i] = ticket
 	}
+
 	locks := 0
-	for _, t := range list {
-		locks += len(t.GetLocks())
+	for _, other := range list {
+		locks += len(other.GetLocks())
 	}
 	if len(list) > maxTickets || locks > maxTicketLocks {
 		return q
@@ -122,12 +126,12 @@ func (q *Tickets) With(x *command.Txn, now grant.Time, blocked bool) *Tickets {
 
 // Without returns the queue without the ticket that has the given ID.
 func (q *Tickets) Without(id uint64) *Tickets {
-	return q.without(func(t *command.Ticket) bool { return t.GetId() == id })
+	return q.without(func(ticket *command.Ticket) bool { return ticket.GetId() == id })
 }
 
 // At returns the queue without the tickets that have expired by now.
 func (q *Tickets) At(now grant.Time) *Tickets {
-	return q.without(func(t *command.Ticket) bool { return grant.Time(t.GetDeadline()) <= now })
+	return q.without(func(ticket *command.Ticket) bool { return grant.Time(ticket.GetDeadline()) <= now })
 }
 
 func (q *Tickets) without(ends func(*command.Ticket) bool) *Tickets {
