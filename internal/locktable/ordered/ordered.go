@@ -1,9 +1,9 @@
 // Package ordered provides the lock table's sorted maps and sets. They are tidwall/btree's B-trees,
 // hidden behind interfaces. None is safe for concurrent modification.
 //
-// The interfaces save compile time. The compiler instantiates every method of a generic type in each
-// package that can reach the type through a struct field, even an unexported one. With B-trees in
-// the table's fields, that would be a third of the time that it takes to compile the tests. The
+// The interfaces save compile time. The compiler instantiates every method of a generic type in
+// each package that can reach the type through a struct field, even an unexported one. With B-trees
+// in the table's fields, that would be a third of the time that it takes to compile the tests. The
 // constructors must not be inlined, for the same reason.
 //
 // Iteration passes batches of entries through the interfaces by value. A callback that was passed
@@ -31,11 +31,11 @@ func (b *batch[T]) add(item T) bool {
 	return b.n < batchSize
 }
 
-// each calls f for the items that belong to this batch alone. It reports whether the iteration
+// each calls yield for the items that belong to this batch alone. It reports whether the iteration
 // continues with the next batch.
-func (b *batch[T]) each(f func(T) bool) bool {
+func (b *batch[T]) each(yield func(T) bool) bool {
 	for _, item := range b.items[:min(b.n, batchSize-1)] {
-		if !f(item) {
+		if !yield(item) {
 			return false
 		}
 	}
@@ -74,17 +74,17 @@ func NewMap[K cmp.Ordered, V any]() *Map[K, V] {
 	return &Map[K, V]{btreeMap[K, V]{new(btree.Map[K, V])}}
 }
 
-// Scan calls f for each entry in order, until f returns false.
-func (m *Map[K, V]) Scan(f func(K, V) bool) {
+// Scan calls yield for each entry in order, until yield returns false.
+func (m *Map[K, V]) Scan(yield func(K, V) bool) {
 	if first, _, ok := m.GetAt(0); ok {
-		m.Ascend(first, f)
+		m.Ascend(first, yield)
 	}
 }
 
 // Ascend is like Scan, but skips the keys that are less than from.
-func (m *Map[K, V]) Ascend(from K, f func(K, V) bool) {
+func (m *Map[K, V]) Ascend(from K, yield func(K, V) bool) {
 	b := m.batchFrom(from)
-	for b.each(func(e entry[K, V]) bool { return f(e.key, e.value) }) {
+	for b.each(func(e entry[K, V]) bool { return yield(e.key, e.value) }) {
 		b = m.batchFrom(b.items[batchSize-1].key)
 	}
 }
@@ -123,17 +123,17 @@ func NewSet[T any](less func(a, b T) bool) *Set[T] {
 	return &Set[T]{btreeSet[T]{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}}
 }
 
-// Scan calls f for each item in order, until f returns false.
-func (s *Set[T]) Scan(f func(T) bool) {
+// Scan calls yield for each item in order, until yield returns false.
+func (s *Set[T]) Scan(yield func(T) bool) {
 	if first, ok := s.Min(); ok {
-		s.Ascend(first, f)
+		s.Ascend(first, yield)
 	}
 }
 
 // Ascend is like Scan, but skips the items that are less than from.
-func (s *Set[T]) Ascend(from T, f func(T) bool) {
+func (s *Set[T]) Ascend(from T, yield func(T) bool) {
 	b := s.batchFrom(from)
-	for b.each(f) {
+	for b.each(yield) {
 		b = s.batchFrom(b.items[batchSize-1])
 	}
 }
