@@ -17,27 +17,27 @@ type brokenKey struct {
 	*grant.Cause
 }
 
-// AddCause records why the lease of k was broken. The caller must spend k too.
-func (s *Keys) AddCause(k grant.Key, at grant.Time, o *grant.Cause) {
-	b := &s.broken
-	if b.index == nil {
-		b.index = make(map[grant.Key]*grant.Cause)
+// AddCause records why the lease of key was broken. The caller must spend key too.
+func (s *Keys) AddCause(key grant.Key, at grant.Time, cause *grant.Cause) {
+	broken := &s.broken
+	if broken.index == nil {
+		broken.index = make(map[grant.Key]*grant.Cause)
 	}
-	b.index[k] = o
-	b.list = append(b.list, brokenKey{k, at, o})
-	b.text += o.TextBytes()
+	broken.index[key] = cause
+	broken.list = append(broken.list, brokenKey{key, at, cause})
+	broken.text += cause.TextBytes()
 }
 
-// forget drops the reason for k, which is the oldest spent key.
-func (b *brokenKeys) forget(k grant.Key) {
-	if len(b.list) > 0 && b.list[0].key == k {
+// forget drops the reason for key, which is the oldest spent key.
+func (b *brokenKeys) forget(key grant.Key) {
+	if len(b.list) > 0 && b.list[0].key == key {
 		b.drop()
 	}
 }
 
-// PruneCauses drops the oldest causes until they take at most text bytes.
-func (s *Keys) PruneCauses(text uint64) {
-	for s.broken.text > text {
+// PruneCauses drops the oldest causes until they take at most maxText bytes.
+func (s *Keys) PruneCauses(maxText uint64) {
+	for s.broken.text > maxText {
 		s.broken.drop()
 	}
 }
@@ -51,8 +51,8 @@ func (b *brokenKeys) drop() {
 	}
 }
 
-// Cause returns why the lease of k was broken, or nil.
-func (s *Keys) Cause(k grant.Key) *grant.Cause { return s.broken.index[k] }
+// Cause returns why the lease of key was broken, or nil.
+func (s *Keys) Cause(key grant.Key) *grant.Cause { return s.broken.index[key] }
 
 // Causes returns the number of keys that have a cause.
 func (s *Keys) Causes() int { return len(s.broken.list) }

@@ -27,17 +27,17 @@ type slot struct {
 
 const minSlots = 16
 
-func (x *index) hash(k *grant.Key) uint32 { return uint32(maphash.Bytes(x.seed, k[:])) | 1<<31 }
+func (x *index) hash(key *grant.Key) uint32 { return uint32(maphash.Bytes(x.seed, key[:])) | 1<<31 }
 
 func (x *index) mask() uint32 { return uint32(len(x.slots) - 1) }
 
-// candidates iterates over the sequence numbers of the keys that have the same hash as k.
-func (x *index) candidates(k *grant.Key) iter.Seq[uint32] {
+// candidates iterates over the sequence numbers of the keys that have the same hash as key.
+func (x *index) candidates(key *grant.Key) iter.Seq[uint32] {
 	return func(yield func(uint32) bool) {
 		if x.n == 0 {
 			return
 		}
-		hash, mask := x.hash(k), x.mask()
+		hash, mask := x.hash(key), x.mask()
 		for i := hash & mask; x.slots[i].hash != 0; i = (i + 1) & mask {
 			if x.slots[i].hash == hash && !yield(x.slots[i].seq) {
 				return
@@ -46,32 +46,34 @@ func (x *index) candidates(k *grant.Key) iter.Seq[uint32] {
 	}
 }
 
-func (x *index) add(k *grant.Key, seq uint32) {
+func (x *index) add(key *grant.Key, seq uint32) {
 	if x.slots == nil {
 		x.seed = maphash.MakeSeed()
 	}
-	// The slack lets a full queue of 2^k keys add one before it drops one, without doubling.
+
+	// The slack lets a full queue of 2^key keys add one before it drops one, without doubling.
 	if x.n++; x.n > len(x.slots)/2+len(x.slots)/8 {
 		x.resize(max(minSlots, 2*len(x.slots)))
 	}
-	x.insert(slot{x.hash(k), seq})
+	x.insert(slot{x.hash(key), seq})
 }
 
-func (x *index) insert(s slot) {
-	i := s.hash & x.mask()
+func (x *index) insert(item slot) {
+	i := item.hash & x.mask()
 	for x.slots[i].hash != 0 {
 		i = (i + 1) & x.mask()
 	}
-	x.slots[i] = s
+	x.slots[i] = item
 }
 
 // remove removes a key, which must have been added with seq.
-func (x *index) remove(k *grant.Key, seq uint32) {
-	want, mask := slot{x.hash(k), seq}, x.mask()
+func (x *index) remove(key *grant.Key, seq uint32) {
+	want, mask := slot{x.hash(key), seq}, x.mask()
 	gap := want.hash & mask
 	for x.slots[gap] != want {
 		gap = (gap + 1) & mask
 	}
+
 	// Move later slots back into the gap, unless that would put them before their home position.
 	for i := (gap + 1) & mask; x.slots[i].hash != 0; i = (i + 1) & mask {
 		if (i-x.slots[i].hash)&mask >= (i-gap)&mask {
@@ -79,6 +81,7 @@ func (x *index) remove(k *grant.Key, seq uint32) {
 		}
 	}
 	x.slots[gap] = slot{}
+
 	if x.n--; x.n < len(x.slots)/8 && len(x.slots) > minSlots {
 		x.resize(len(x.slots) / 2)
 	}
@@ -87,9 +90,9 @@ func (x *index) remove(k *grant.Key, seq uint32) {
 func (x *index) resize(size int) {
 	old := x.slots
 	x.slots = make([]slot, size)
-	for _, s := range old {
-		if s.hash != 0 {
-			x.insert(s)
+	for _, item := range old {
+		if item.hash != 0 {
+			x.insert(item)
 		}
 	}
 }

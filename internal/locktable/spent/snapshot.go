@@ -24,11 +24,15 @@ func (s *Snapshot) NextKeys() (n int, build func() *command.SpentRecord) {
 	n = min(recordLen, s.keys.n-from)
 	s.written += n
 	return n, func() *command.SpentRecord {
-		r := &command.SpentRecord{Keys: make([]*command.Spent, 0, n)}
-		for i, k := range s.keys.slice(from, n) {
-			r.Keys = append(r.Keys, &command.Spent{Key: k.key.Reveal(), At: int64(k.at), Mark: uint32(*s.keys.markAt(from + i))})
+		record := &command.SpentRecord{Keys: make([]*command.Spent, 0, n)}
+		for i, item := range s.keys.slice(from, n) {
+			record.Keys = append(record.Keys, &command.Spent{
+				Key:  item.key.Reveal(),
+				At:   int64(item.at),
+				Mark: uint32(*s.keys.markAt(from + i)),
+			})
 		}
-		return r
+		return record
 	}
 }
 
@@ -38,36 +42,38 @@ func (s *Snapshot) NextBroken() *command.BrokenRecord {
 	if len(list) == 0 {
 		return nil
 	}
-	b := list[0]
+	broken := list[0]
 	s.keys.broken.list = list[1:]
-	return &command.BrokenRecord{Key: b.key.Reveal(), At: int64(b.at), By: b.By, Reason: b.Reason}
+	return &command.BrokenRecord{Key: broken.key.Reveal(), At: int64(broken.at), By: broken.By, Reason: broken.Reason}
 }
 
 // RestoreKeys adds the keys of a snapshot record.
-func (s *Keys) RestoreKeys(r *command.SpentRecord) error {
-	if n := len(r.GetKeys()); n == 0 || n > recordLen || s.n%recordLen != 0 {
+func (s *Keys) RestoreKeys(record *command.SpentRecord) error {
+	if n := len(record.GetKeys()); n == 0 || n > recordLen || s.n%recordLen != 0 {
 		return errors.New("a record of spent keys has the wrong size")
 	}
-	for _, k := range r.GetKeys() {
-		key, ok := grant.ParseKey(k.GetKey())
-		if !ok || s.Has(key) || k.GetMark() > math.MaxUint16 {
+
+	for _, item := range record.GetKeys() {
+		key, ok := grant.ParseKey(item.GetKey())
+		if !ok || s.Has(key) || item.GetMark() > math.MaxUint16 {
 			return errors.New("a spent key is malformed or duplicated")
 		}
-		s.Add(key, grant.Time(k.GetAt()), Mark(k.GetMark()))
+		s.Add(key, grant.Time(item.GetAt()), Mark(item.GetMark()))
 	}
 	return nil
 }
 
 // RestoreBroken adds the cause in a snapshot record.
-func (s *Keys) RestoreBroken(r *command.BrokenRecord) error {
-	key, ok := grant.ParseKey(r.GetKey())
+func (s *Keys) RestoreBroken(record *command.BrokenRecord) error {
+	key, ok := grant.ParseKey(record.GetKey())
 	if !ok || s.Cause(key) != nil {
 		return errors.New("a broken key is malformed or duplicated")
 	}
-	cause := &grant.Cause{By: r.GetBy(), Reason: r.GetReason()}
+
+	cause := &grant.Cause{By: record.GetBy(), Reason: record.GetReason()}
 	if n := s.Causes(); n > 0 && *s.broken.list[n-1].Cause == *cause {
 		cause = s.broken.list[n-1].Cause // leases that were broken together share one
 	}
-	s.AddCause(key, grant.Time(r.GetAt()), cause)
+	s.AddCause(key, grant.Time(record.GetAt()), cause)
 	return nil
 }

@@ -42,21 +42,21 @@ type entry struct {
 // Len returns the number of keys.
 func (s *Keys) Len() int { return s.n }
 
-// Has reports whether k is remembered as spent.
-func (s *Keys) Has(k grant.Key) bool { return s.find(k) >= 0 }
+// Has reports whether key is remembered as spent.
+func (s *Keys) Has(key grant.Key) bool { return s.find(key) >= 0 }
 
-// MarkOf returns the mark of k, or 0 if it is not spent.
-func (s *Keys) MarkOf(k grant.Key) Mark {
-	if i := s.find(k); i >= 0 {
+// MarkOf returns the mark of key, or 0 if it is not spent.
+func (s *Keys) MarkOf(key grant.Key) Mark {
+	if i := s.find(key); i >= 0 {
 		return *s.markAt(i)
 	}
 	return 0
 }
 
-// find returns the number of keys that are older than k, or -1 if k is not spent.
-func (s *Keys) find(k grant.Key) int {
-	for seq := range s.index.candidates(&k) {
-		if i := int(seq - s.first); s.at(i).key == k {
+// find returns the number of keys that are older than key, or -1 if key is not spent.
+func (s *Keys) find(key grant.Key) int {
+	for seq := range s.index.candidates(&key) {
+		if i := int(seq - s.first); s.at(i).key == key {
 			return i
 		}
 	}
@@ -74,19 +74,19 @@ func (s *Keys) markAt(i int) *Mark {
 	return &s.chunks[i/chunkLen].marks[i%chunkLen]
 }
 
-// Add spends k, which must not be spent yet.
-func (s *Keys) Add(k grant.Key, at grant.Time, mark Mark) {
-	s.index.add(&k, s.first+uint32(s.n))
+// Add spends key, which must not be spent yet.
+func (s *Keys) Add(key grant.Key, at grant.Time, mark Mark) {
+	s.index.add(&key, s.first+uint32(s.n))
 	if s.head+s.n == len(s.chunks)*chunkLen {
 		s.chunks = append(s.chunks, new(chunk))
 	}
-	*s.at(s.n), *s.markAt(s.n) = entry{key: k, at: at}, mark
+	*s.at(s.n), *s.markAt(s.n) = entry{key: key, at: at}, mark
 	s.n++
 }
 
-// Prune drops keys older than retention, and the oldest ones beyond most.
-func (s *Keys) Prune(now grant.Time, retention time.Duration, most int) {
-	for s.n > 0 && (s.n > most || s.at(0).at.Add(retention) <= now) {
+// Prune drops keys older than retention, and the oldest ones beyond limit.
+func (s *Keys) Prune(now grant.Time, retention time.Duration, limit int) {
+	for s.n > 0 && (s.n > limit || s.at(0).at.Add(retention) <= now) {
 		s.index.remove(&s.at(0).key, s.first)
 		s.broken.forget(s.at(0).key)
 		s.n--
@@ -96,6 +96,7 @@ func (s *Keys) Prune(now grant.Time, retention time.Duration, most int) {
 			s.chunks, s.head = s.chunks[1:], 0
 		}
 	}
+
 	if s.n == 0 {
 		*s = Keys{}
 	}
@@ -103,17 +104,17 @@ func (s *Keys) Prune(now grant.Time, retention time.Duration, most int) {
 
 // clone returns a view of the current keys, without the index, that later calls do not change.
 func (s *Keys) clone() Keys {
-	c := *s
-	c.index, c.broken.index = index{}, nil
-	c.chunks = append([]*chunk(nil), s.chunks...)
-	return c
+	view := *s
+	view.index, view.broken.index = index{}, nil
+	view.chunks = append([]*chunk(nil), s.chunks...)
+	return view
 }
 
-// slice returns up to most keys, starting with the ith oldest.
-func (s *Keys) slice(i, most int) []entry {
-	var out []entry
-	for ; i < s.n && len(out) < most; i++ {
-		out = append(out, *s.at(i))
+// slice returns up to limit keys, starting with the ith oldest.
+func (s *Keys) slice(i, limit int) []entry {
+	var entries []entry
+	for ; i < s.n && len(entries) < limit; i++ {
+		entries = append(entries, *s.at(i))
 	}
-	return out
+	return entries
 }
