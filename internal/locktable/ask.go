@@ -18,106 +18,127 @@ type releaseRequest struct {
 }
 
 // Due implements grant.Timer.
-func (a *releaseRequest) Due() Time { return a.until }
+func (r *releaseRequest) Due() Time { return r.until }
 
 // TieBreak implements grant.Timer. The order in which requests expire does not matter.
-func (a *releaseRequest) TieBreak() uint64 { return 0 }
+func (r *releaseRequest) TieBreak() uint64 { return 0 }
 
-func (a *releaseRequest) textBytes() uint64 { return uint64(len(a.owner) + len(a.reason)) }
+func (r *releaseRequest) textBytes() uint64 { return uint64(len(r.owner) + len(r.reason)) }
 
 // ask records a release request and emits its event.
-func (t *Table) ask(c *command.Ask) Outcome {
-	if err := CheckAsk(t.settings, c); err != nil {
+func (t *Table) ask(cmd *command.Ask) Outcome {
+	if err := CheckAsk(t.settings, cmd); err != nil {
 		return invalid(err)
 	}
-	l := t.grants.Lock(c.GetName())
-	if l == nil || l.Holders().Len() == 0 {
+
+	lock := t.grants.Lock(cmd.GetName())
+	if lock == nil || lock.Holders().Len() == 0 {
 		return Outcome{Code: NotHeld}
 	}
-	old := t.asks[l]
-	if old != nil && old.says(c) {
-		return Outcome{Code: Done, Holder: t.describeLock(l)}
+
+	old := t.asks[lock]
+	if old != nil && old.says(cmd) {
+		return Outcome{Code: Done, Holder: t.describeLock(lock)}
 	}
-	if o := t.checkTextSpace(len(c.GetOwner()) + len(c.GetReason())); o != nil {
-		return *o
+	if rejection := t.checkTextSpace(len(cmd.GetOwner()) + len(cmd.GetReason())); rejection != nil {
+		return *rejection
 	}
-	t.beforeChange(l)
-	t.dropAsk(l)
-	a := &releaseRequest{
-		lock: l, owner: strings.Clone(c.GetOwner()), reason: strings.Clone(c.GetReason()),
-		at: t.Now(), until: t.Now().Add(time.Duration(c.GetWithin())),
+
+	t.beforeChange(lock)
+	t.dropAsk(lock)
+	ask := &releaseRequest{
+		lock:   lock,
+		owner:  strings.Clone(cmd.GetOwner()),
+		reason: strings.Clone(cmd.GetReason()),
+		at:     t.Now(),
+		until:  t.Now().Add(time.Duration(cmd.GetWithin())),
 	}
-	t.putAsk(a)
-	h := l.Holders().First()
+	t.putAsk(ask)
+
+	holder := lock.Holders().First()
 	t.emit(Event{
-		Kind: EventAsked, Lock: l.Name(), Mode: Mode(h.Mode()), Slots: l.Slots(), Token: h.Token(), Deadline: a.until, By: a.owner, Reason: a.reason,
+		Kind:     EventAsked,
+		Lock:     lock.Name(),
+		Mode:     Mode(holder.Mode()),
+		Slots:    lock.Slots(),
+		Token:    holder.Token(),
+		Deadline: ask.until,
+		By:       ask.owner,
+		Reason:   ask.reason,
 	})
-	return Outcome{Code: Done, Holder: t.describeLock(l)}
+	return Outcome{Code: Done, Holder: t.describeLock(lock)}
 }
 
-// says reports whether c is a retry of a.
-func (a *releaseRequest) says(c *command.Ask) bool {
-	return a.owner == c.GetOwner() && a.reason == c.GetReason() && a.until.Sub(a.at) == time.Duration(c.GetWithin())
+// says reports whether cmd is a retry of r.
+func (r *releaseRequest) says(cmd *command.Ask) bool {
+	return r.owner == cmd.GetOwner() && r.reason == cmd.GetReason() && r.until.Sub(r.at) == time.Duration(cmd.GetWithin())
 }
 
-func (t *Table) putAsk(a *releaseRequest) {
+func (t *Table) putAsk(ask *releaseRequest) {
 	if t.asks == nil {
 		t.asks = make(map[*grant.Lock]*releaseRequest)
 	}
-	t.asks[a.lock] = a
-	t.text += a.textBytes()
-	t.grants.Arm(a)
+	t.asks[ask.lock] = ask
+	t.text += ask.textBytes()
+	t.grants.Arm(ask)
 }
 
-// dropAsk removes the release request of l, if any. The caller must have called beforeChange.
-func (t *Table) dropAsk(l *grant.Lock) {
-	if a := t.asks[l]; a != nil {
-		t.grants.Disarm(a)
-		t.text -= a.textBytes()
-		delete(t.asks, l)
+// dropAsk removes the release request of lock, if any. The caller must have called beforeChange.
+func (t *Table) dropAsk(lock *grant.Lock) {
+	if ask := t.asks[lock]; ask != nil {
+		t.grants.Disarm(ask)
+		t.text -= ask.textBytes()
+		delete(t.asks, lock)
 	}
 }
 
-// askOf returns the release request of l, or nil.
-func (t *Table) askOf(l *grant.Lock) *AskInfo {
-	a := t.asks[l]
-	if a == nil {
+// askOf returns the release request of lock, or nil.
+func (t *Table) askOf(lock *grant.Lock) *AskInfo {
+	ask := t.asks[lock]
+	if ask == nil {
 		return nil
 	}
-	return &AskInfo{Owner: a.owner, Reason: a.reason, At: a.at, Until: a.until}
+	return &AskInfo{Owner: ask.owner, Reason: ask.reason, At: ask.at, Until: ask.until}
 }
 
-// askOfHold returns the release request of the first lock of c that has one, or nil.
-func (t *Table) askOfHold(c *grant.Claim) *AskInfo {
+// askOfHold returns the release request of the first lock of hold that has one, or nil.
+func (t *Table) askOfHold(hold *grant.Claim) *AskInfo {
 	if len(t.asks) == 0 {
 		return nil
 	}
-	for m := range c.Members() {
-		if a := t.askOf(m.Lock()); a != nil {
-			return a
+	for member := range hold.Members() {
+		if ask := t.askOf(member.Lock()); ask != nil {
+			return ask
 		}
 	}
 	return nil
 }
 
 // CheckAsk validates an Ask.
-func CheckAsk(s *command.Settings, a *command.Ask) error {
-	if err := CheckName(s, a.GetName()); err != nil {
+func CheckAsk(settings *command.Settings, cmd *command.Ask) error {
+	if err := CheckName(settings, cmd.GetName()); err != nil {
 		return err
 	}
-	if err := checkDuration("the time to release the lock", time.Duration(a.GetWithin()), MinTTL, s.GetMaxWait()); err != nil {
+	if err := checkDuration("the time to release the lock", time.Duration(cmd.GetWithin()), MinTTL, settings.GetMaxWait()); err != nil {
 		return err
 	}
-	return checkReason(s, a.GetOwner(), a.GetReason())
+	return checkReason(settings, cmd.GetOwner(), cmd.GetReason())
 }
 
-func (r *restorer) restoreAsk(l *grant.Lock, x *command.AskRecord) error {
-	if x == nil {
+func (r *restorer) restoreAsk(lock *grant.Lock, record *command.AskRecord) error {
+	if record == nil {
 		return nil
 	}
-	if x.GetAt() < 0 || x.GetUntil() < x.GetAt() {
+	if record.GetAt() < 0 || record.GetUntil() < record.GetAt() {
 		return badSnapshot("a release request has an invalid time")
 	}
-	r.table.putAsk(&releaseRequest{lock: l, owner: x.GetOwner(), reason: x.GetReason(), at: Time(x.GetAt()), until: Time(x.GetUntil())})
+
+	r.table.putAsk(&releaseRequest{
+		lock:   lock,
+		owner:  record.GetOwner(),
+		reason: record.GetReason(),
+		at:     Time(record.GetAt()),
+		until:  Time(record.GetUntil()),
+	})
 	return nil
 }

@@ -13,14 +13,16 @@ import (
 
 // CheckName validates a lock name: 1 to Settings.MaxName bytes of UTF-8 without control characters,
 // and neither "." nor "..".
-func CheckName(s *command.Settings, name string) error { return checkName(s, "the lock's name", name) }
+func CheckName(settings *command.Settings, name string) error {
+	return checkName(settings, "the lock's name", name)
+}
 
-func checkName(s *command.Settings, what, name string) error {
+func checkName(settings *command.Settings, what, name string) error {
 	switch {
 	case name == "":
 		return errors.New(what + " is empty")
-	case len(name) > int(s.GetMaxName()):
-		return errors.New(what + " is longer than " + strconv.Itoa(int(s.GetMaxName())) + " bytes")
+	case len(name) > int(settings.GetMaxName()):
+		return errors.New(what + " is longer than " + strconv.Itoa(int(settings.GetMaxName())) + " bytes")
 	case name == "." || name == "..":
 		return errors.New(what + ` must not be "." or ".."`)
 	}
@@ -29,20 +31,20 @@ func checkName(s *command.Settings, what, name string) error {
 
 // checkText rejects invalid UTF-8 and control characters. With lines, it allows tabs and line
 // breaks.
-func checkText(what, s string, lines bool) error {
-	for i := 0; i < len(s); i++ {
-		if c := s[i]; c < ' ' || c >= 0x7f {
-			return checkUnicode(what, s, lines)
+func checkText(what, text string, lines bool) error {
+	for i := 0; i < len(text); i++ {
+		if c := text[i]; c < ' ' || c >= 0x7f {
+			return checkUnicode(what, text, lines)
 		}
 	}
 	return nil
 }
 
-func checkUnicode(what, s string, lines bool) error {
-	if !utf8.ValidString(s) {
+func checkUnicode(what, text string, lines bool) error {
+	if !utf8.ValidString(text) {
 		return errors.New(what + " is not valid UTF-8")
 	}
-	for _, r := range s {
+	for _, r := range text {
 		if lines && (r == '\n' || r == '\t' || r == '\r') {
 			continue
 		}
@@ -54,8 +56,8 @@ func checkUnicode(what, s string, lines bool) error {
 }
 
 // CheckTTL validates a TTL.
-func CheckTTL(s *command.Settings, ttl time.Duration) error {
-	return checkDuration("the ttl", ttl, MinTTL, s.GetMaxTtl())
+func CheckTTL(settings *command.Settings, ttl time.Duration) error {
+	return checkDuration("the ttl", ttl, MinTTL, settings.GetMaxTtl())
 }
 
 func checkDuration(what string, d, least time.Duration, most int64) error {
@@ -68,17 +70,19 @@ func checkDuration(what string, d, least time.Duration, most int64) error {
 func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 
 // checkOwner validates the owner and metadata with which a client describes itself.
-func checkOwner(s *command.Settings, owner, metadata string) error {
+func checkOwner(settings *command.Settings, owner, metadata string) error {
 	owner, err := checkIdentity(owner)
 	if err != nil {
 		return err
 	}
-	if len(owner) > int(s.GetMaxOwner()) {
-		return errors.New("the owner is longer than " + strconv.Itoa(int(s.GetMaxOwner())) + " bytes")
+
+	if len(owner) > int(settings.GetMaxOwner()) {
+		return errors.New("the owner is longer than " + strconv.Itoa(int(settings.GetMaxOwner())) + " bytes")
 	}
-	if len(metadata) > int(s.GetMaxMetadata()) {
-		return errors.New("the metadata is longer than " + strconv.Itoa(int(s.GetMaxMetadata())) + " bytes")
+	if len(metadata) > int(settings.GetMaxMetadata()) {
+		return errors.New("the metadata is longer than " + strconv.Itoa(int(settings.GetMaxMetadata())) + " bytes")
 	}
+
 	if err := checkText("the owner", owner, false); err != nil {
 		return err
 	}
@@ -87,40 +91,43 @@ func checkOwner(s *command.Settings, owner, metadata string) error {
 
 // CheckAcquire validates an Acquire. Frontends call it to reject a request before proposing it.
 // Apply calls it again, because the settings may have changed in between.
-func CheckAcquire(s *command.Settings, a *command.Acquire) error {
-	if err := checkLocks(s, a); err != nil {
+func CheckAcquire(settings *command.Settings, cmd *command.Acquire) error {
+	if err := checkLocks(settings, cmd); err != nil {
 		return err
 	}
-	if _, ok := ParseKey(a.GetKey()); !ok {
+	if _, ok := ParseKey(cmd.GetKey()); !ok {
 		return errKey
 	}
-	if err := checkLease(s, a); err != nil {
+	if err := checkLease(settings, cmd); err != nil {
 		return err
 	}
-	if a.GetWait() > 0 && a.GetWait() > s.GetMaxWait() {
-		return errors.New("the wait must be at most " + seconds(time.Duration(s.GetMaxWait())) + " seconds")
+
+	if cmd.GetWait() > 0 && cmd.GetWait() > settings.GetMaxWait() {
+		return errors.New("the wait must be at most " + seconds(time.Duration(settings.GetMaxWait())) + " seconds")
 	}
-	if err := checkPolling(s, a); err != nil {
+	if err := checkPolling(settings, cmd); err != nil {
 		return err
 	}
-	if err := checkOptions(s, optionsOf(a)); err != nil {
+
+	if err := checkOptions(settings, optionsOf(cmd)); err != nil {
 		return err
 	}
-	return checkOwner(s, a.GetOwner(), a.GetMetadata())
+	return checkOwner(settings, cmd.GetOwner(), cmd.GetMetadata())
 }
 
 // checkPolling restricts the acquires of polling clients, because they can overtake waiters.
-func checkPolling(s *command.Settings, a *command.Acquire) error {
-	alone := a.GetSession() == "" && len(a.GetSet()) == 0 && a.GetMode() == Exclusive && a.GetTake() <= 1
+func checkPolling(settings *command.Settings, cmd *command.Acquire) error {
+	isPlain := cmd.GetSession() == "" && len(cmd.GetSet()) == 0 && cmd.GetMode() == Exclusive && cmd.GetTake() <= 1
 	switch {
-	case a.GetPolledFor() == 0:
+	case cmd.GetPolledFor() == 0:
 		return nil
-	case a.GetHeadStart() != 0 || a.GetTree():
+	case cmd.GetHeadStart() != 0 || cmd.GetTree():
 		return errors.New("a polling client cannot have a head start or lock a subtree")
-	case !alone || a.GetWait() <= 0 || a.GetWait() > int64(MaxPollingWait):
-		return errors.New("a polling client must request one exclusive lock without a session, and wait at most " + seconds(MaxPollingWait) + " seconds")
+	case !isPlain || cmd.GetWait() <= 0 || cmd.GetWait() > int64(MaxPollingWait):
+		return errors.New("a polling client must request one exclusive lock without a session, and wait at most " +
+			seconds(MaxPollingWait) + " seconds")
 	}
-	return checkDuration("the polling time", time.Duration(a.GetPolledFor()), 0, s.GetMaxWait())
+	return checkDuration("the polling time", time.Duration(cmd.GetPolledFor()), 0, settings.GetMaxWait())
 }
 
 var (
@@ -128,22 +135,23 @@ var (
 	errSession = errors.New("the session id must be 32 characters of 0-9, A-Z, a-z")
 )
 
-// checkLease checks that a has either a TTL or a session, and a sequence number only with a
+// checkLease checks that cmd has either a TTL or a session, and a sequence number only with a
 // session.
-func checkLease(s *command.Settings, a *command.Acquire) error {
-	if a.GetSession() == "" {
-		if a.GetRequest() != 0 {
+func checkLease(settings *command.Settings, cmd *command.Acquire) error {
+	if cmd.GetSession() == "" {
+		if cmd.GetRequest() != 0 {
 			return errRequest
 		}
-		return CheckTTL(s, time.Duration(a.GetTtl()))
+		return CheckTTL(settings, time.Duration(cmd.GetTtl()))
 	}
-	if _, ok := ParseKey(a.GetSession()); !ok {
+
+	if _, ok := ParseKey(cmd.GetSession()); !ok {
 		return errSession
 	}
-	if a.GetSession() == a.GetKey() {
+	if cmd.GetSession() == cmd.GetKey() {
 		return errors.New("the key must differ from the session id")
 	}
-	if a.GetTtl() != 0 {
+	if cmd.GetTtl() != 0 {
 		return errors.New("a lock in a session uses the session's ttl; omit ttl")
 	}
 	return nil
@@ -152,59 +160,61 @@ func checkLease(s *command.Settings, a *command.Acquire) error {
 var errRequest = errors.New("a sequence number requires a session")
 
 // checkLocks validates the lock or set that an acquire names.
-func checkLocks(s *command.Settings, a *command.Acquire) error {
-	if len(a.GetSet()) > 0 {
-		return checkSet(s, a)
+func checkLocks(settings *command.Settings, cmd *command.Acquire) error {
+	if len(cmd.GetSet()) > 0 {
+		return checkSet(settings, cmd)
 	}
-	if a.GetNeeded() > 0 {
+	if cmd.GetNeeded() > 0 {
 		return errors.New("count requires a pool of locks")
 	}
-	if err := CheckName(s, a.GetName()); err != nil {
+	if err := CheckName(settings, cmd.GetName()); err != nil {
 		return err
 	}
-	return checkKind(s, a)
+	return checkKind(settings, cmd)
 }
 
-func checkKind(s *command.Settings, w lockSpec) error {
-	if err := checkTree(w); err != nil {
+func checkKind(settings *command.Settings, spec lockSpec) error {
+	if err := checkTree(spec); err != nil {
 		return err
 	}
-	mode, slots, most := w.GetMode(), w.GetSlots(), s.GetMaxSlots()
-	if w.GetPer() != 0 {
-		most = MaxRate
+
+	mode, slots, maxSlots := spec.GetMode(), spec.GetSlots(), settings.GetMaxSlots()
+	if spec.GetPer() != 0 {
+		maxSlots = MaxRate
 	}
 	switch {
 	case mode != Exclusive && mode != Shared:
 		return errors.New("the mode must be exclusive or shared")
 	case slots > 0 && mode == Shared:
 		return errors.New("a semaphore cannot be acquired in shared mode; omit slots or mode")
-	case slots > most:
-		return fmt.Errorf("the slots must be at most %d, not %d", most, slots)
+	case slots > maxSlots:
+		return fmt.Errorf("the slots must be at most %d, not %d", maxSlots, slots)
 	}
-	if err := checkPer(slots, time.Duration(w.GetPer())); err != nil {
+
+	if err := checkPer(slots, time.Duration(spec.GetPer())); err != nil {
 		return err
 	}
-	return checkTake(slots, w.GetTake())
+	return checkTake(slots, spec.GetTake())
 }
 
 // CheckOpenSession validates an OpenSession.
-func CheckOpenSession(s *command.Settings, o *command.OpenSession) error {
-	if _, ok := ParseKey(o.GetId()); !ok {
+func CheckOpenSession(settings *command.Settings, cmd *command.OpenSession) error {
+	if _, ok := ParseKey(cmd.GetId()); !ok {
 		return errSession
 	}
-	if err := CheckTTL(s, time.Duration(o.GetTtl())); err != nil {
+	if err := CheckTTL(settings, time.Duration(cmd.GetTtl())); err != nil {
 		return err
 	}
-	return checkOwner(s, o.GetOwner(), o.GetMetadata())
+	return checkOwner(settings, cmd.GetOwner(), cmd.GetMetadata())
 }
 
 // checkRenewal validates the optional TTL and sequence number of a renewal.
-func checkRenewal(s *command.Settings, ttl int64, session string, request uint64) error {
+func checkRenewal(settings *command.Settings, ttl int64, session string, request uint64) error {
 	if request != 0 && session == "" {
 		return errRequest
 	}
 	if ttl == 0 {
 		return nil
 	}
-	return CheckTTL(s, time.Duration(ttl))
+	return CheckTTL(settings, time.Duration(ttl))
 }

@@ -15,70 +15,72 @@ const MaxFirstTTL = time.Minute
 
 // claimOfRequest returns the claim of key if it still belongs to the given request, or nil.
 func (t *Table) claimOfRequest(key string, requestID uint64) *grant.Claim {
-	if c := t.claimOf("", key); c != nil && requestID != 0 && c.RequestID() == requestID {
-		return c
+	if claim := t.claimOf("", key); claim != nil && requestID != 0 && claim.RequestID() == requestID {
+		return claim
 	}
 	return nil
 }
 
-func (t *Table) abandon(a *command.Abandon) Outcome {
-	if c := t.claimOfRequest(a.GetKey(), a.GetRequestId()); c != nil && (c.Waiting() || t.level < command.VersionFinalGrants) {
-		t.rollBack(c)
+func (t *Table) abandon(cmd *command.Abandon) Outcome {
+	if claim := t.claimOfRequest(cmd.GetKey(), cmd.GetRequestId()); claim != nil && (claim.Waiting() || t.level < command.VersionFinalGrants) {
+		t.rollBack(claim)
 	}
 	return Outcome{Code: Done}
 }
 
-func (t *Table) revoke(r *command.Revoke) Outcome {
-	if c := t.claimOfRequest(r.GetKey(), r.GetRequestId()); c != nil && (c.Waiting() || c.Session() == nil) {
-		t.rollBack(c)
+func (t *Table) revoke(cmd *command.Revoke) Outcome {
+	if claim := t.claimOfRequest(cmd.GetKey(), cmd.GetRequestId()); claim != nil && (claim.Waiting() || claim.Session() == nil) {
+		t.rollBack(claim)
 	}
 	return Outcome{Code: Done}
 }
 
-// rollBack removes c without spending its key, so that the client can retry with it.
-func (t *Table) rollBack(c *grant.Claim) {
-	if c.Waiting() {
-		t.grants.Remove(c, grant.Cancelled, false)
+// rollBack removes claim without spending its key, so that the client can retry with it.
+func (t *Table) rollBack(claim *grant.Claim) {
+	if claim.Waiting() {
+		t.grants.Remove(claim, grant.Cancelled, false)
 	} else {
-		t.grants.Remove(c, grant.Released, false)
+		t.grants.Remove(claim, grant.Released, false)
 	}
 }
 
-func (t *Table) deliver(d *command.Deliver) Outcome {
-	c := t.claimOf("", d.GetKey())
-	if c == nil || c.Waiting() {
+func (t *Table) deliver(cmd *command.Deliver) Outcome {
+	hold := t.claimOf("", cmd.GetKey())
+	if hold == nil || hold.Waiting() {
 		return Outcome{Code: NotHeld}
 	}
-	t.grants.Extend(c)
-	if c.Lock().IsTask() {
-		t.delivered(c, 0)
-		if x := t.tasks.Of(c.Lock()); !x.Reserved() {
-			t.tasks.Confirm(x)
+
+	t.grants.Extend(hold)
+	if hold.Lock().IsTask() {
+		t.delivered(hold, 0)
+		if record := t.tasks.Of(hold.Lock()); !record.Reserved() {
+			t.tasks.Confirm(record)
 		}
 	}
-	o := Outcome{Code: Done, Token: c.Token(), Task: t.tasks.InfoOf(c)}
-	o.TTL, o.Deadline = c.Lease()
-	return o
+
+	outcome := Outcome{Code: Done, Token: hold.Token(), Task: t.tasks.InfoOf(hold)}
+	outcome.TTL, outcome.Deadline = hold.Lease()
+	return outcome
 }
 
-// isUndelivered reports whether c, which may be nil, is a task claim that has not been sent to its
-// client, and whose client has given no sign of life since.
-func (t *Table) isUndelivered(c *grant.Claim) bool {
-	if t.level < command.VersionDelivery || c == nil || c.RequestID() == 0 {
+// isUndelivered reports whether claim, which may be nil, is a task claim that has not been sent to
+// its client, and whose client has given no sign of life since.
+func (t *Table) isUndelivered(claim *grant.Claim) bool {
+	if t.level < command.VersionDelivery || claim == nil || claim.RequestID() == 0 {
 		return false
 	}
 	// A client that has renewed its session since the grant may have found the claim in it.
-	s := c.Session()
-	return s == nil || s.Deadline() <= c.Since().Add(s.TTL())
+	session := claim.Session()
+	return session == nil || session.Deadline() <= claim.Since().Add(session.TTL())
 }
 
 // enableDelivery switches to command.VersionDelivery. The nodes have sent the running task claims
 // without a Deliver, so those count as delivered.
 func (t *Table) enableDelivery() {
 	t.grants.LimitFirstDeadlines(MaxFirstTTL)
-	for _, x := range t.tasks.All() {
-		if c := x.Claimant(); c != nil {
-			t.delivered(c, 0)
+	for _, record := range t.tasks.All() {
+		if claimant := record.Claimant(); claimant != nil {
+			t.delivered(claimant, 0)
 		}
 	}
 }

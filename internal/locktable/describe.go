@@ -10,115 +10,131 @@ import (
 
 // This file builds the descriptions of locks and waiters in outcomes.
 
-// held returns the outcome Held for w. The lock may be free by now.
-func (t *Table) held(w grant.LockRequest, r *grant.Request) Outcome {
-	o := Outcome{Code: Held, Holder: &Holder{}, BlockedBy: optionalBlocker(t.grants.BlockerFor(w, r))}
-	if w.Lock != nil {
-		o.Holder, o.Expected = t.describeLock(w.Lock), t.expected(w.Name, w.Take)
+// held returns the outcome Held for want. The lock may be free by now.
+func (t *Table) held(want grant.LockRequest, req *grant.Request) Outcome {
+	outcome := Outcome{Code: Held, Holder: &Holder{}, BlockedBy: optionalBlocker(t.grants.BlockerFor(want, req))}
+	if want.Lock != nil {
+		outcome.Holder, outcome.Expected = t.describeLock(want.Lock), t.expected(want.Name, want.Take)
 	}
-	return o
+	return outcome
 }
 
 // heldSet returns the outcome Held for the first lock that blocks a set, or else for its first
 // lock. For a pool it prefers the lock with the shortest expected wait.
-func (t *Table) heldSet(r *grant.Request, ws []grant.LockRequest, needed int) Outcome {
+func (t *Table) heldSet(req *grant.Request, locks []grant.LockRequest, needed int) Outcome {
 	if needed > 0 {
-		slices.SortStableFunc(ws, func(a, b grant.LockRequest) int {
+		slices.SortStableFunc(locks, func(a, b grant.LockRequest) int {
 			return cmp.Compare(t.expected(a.Name, a.Take), t.expected(b.Name, b.Take))
 		})
 	}
-	w := ws[max(0, slices.IndexFunc(ws, func(w grant.LockRequest) bool {
-		return !t.grants.Free(w, r) || w.Lock != nil && r.Session != nil && needed == 0 && claimOn(r.Session, w.Lock) != nil
+
+	want := locks[max(0, slices.IndexFunc(locks, func(want grant.LockRequest) bool {
+		return !t.grants.Free(want, req) || want.Lock != nil && req.Session != nil && needed == 0 && claimOn(req.Session, want.Lock) != nil
 	}))]
-	o := t.held(w, r)
+
+	outcome := t.held(want, req)
 	if t.level >= command.VersionRejectionDetails {
-		o.Names = w.Name
+		outcome.Names = want.Name
 	}
-	return o
+	return outcome
 }
 
 // heldNow returns the outcome Held for a retry, describing the lock as it is now.
-func (t *Table) heldNow(a *command.Acquire) Outcome {
-	r, ws := &grant.Request{Session: t.grants.Session(a.GetSession())}, t.lockRequests(a)
-	if len(ws) == 0 {
-		ws = append(ws, t.lockRequest(a))
+func (t *Table) heldNow(cmd *command.Acquire) Outcome {
+	req, locks := &grant.Request{Session: t.grants.Session(cmd.GetSession())}, t.lockRequests(cmd)
+	if len(locks) == 0 {
+		locks = append(locks, t.lockRequest(cmd))
 	}
 	if t.level < command.VersionLateTreeIndex {
-		t.grants.IndexTrees(ws) // level 5 names the first blocker in the order of the index
+		t.grants.IndexTrees(locks) // level 5 names the first blocker in the order of the index
 	}
-	if len(a.GetSet()) == 0 {
-		return t.held(ws[0], r)
+
+	if len(cmd.GetSet()) == 0 {
+		return t.held(locks[0], req)
 	}
-	return t.heldSet(r, ws, int(a.GetNeeded()))
+	return t.heldSet(req, locks, int(cmd.GetNeeded()))
 }
 
-// describeLock describes l to a rejected client.
-func (t *Table) describeLock(l *grant.Lock) *Holder {
-	h := &Holder{Holders: l.Holders().Len(), Waiters: l.Waiters().Len()}
-	if l.Fixed() {
-		h.Slots, h.Taken, h.Per, h.Paused = l.Slots(), l.Taken(), l.Per(), l.Paused()
+// describeLock describes lock to a rejected client.
+func (t *Table) describeLock(lock *grant.Lock) *Holder {
+	info := &Holder{Holders: lock.Holders().Len(), Waiters: lock.Waiters().Len()}
+	if lock.Fixed() {
+		info.Slots, info.Taken, info.Per, info.Paused = lock.Slots(), lock.Taken(), lock.Per(), lock.Paused()
 	}
-	if c := l.Holders().First(); c != nil {
-		h.Owner, h.Metadata = t.displayOwner(c), c.Metadata()
-		h.Mode, h.Token, h.Since = Mode(c.Mode()), c.Token(), c.Since()
-		_, h.Deadline = c.Lease()
-		return h
+
+	if holder := lock.Holders().First(); holder != nil {
+		info.Owner, info.Metadata = t.displayOwner(holder), holder.Metadata()
+		info.Mode, info.Token, info.Since = Mode(holder.Mode()), holder.Token(), holder.Since()
+		_, info.Deadline = holder.Lease()
+		return info
 	}
-	h.Deadline = l.BlockedUntil()
-	return h
+	info.Deadline = lock.BlockedUntil()
+	return info
 }
 
-// waitingOutcome returns the outcome for the waiter c.
-func (t *Table) waitingOutcome(c *grant.Claim, position int) Outcome {
-	o := Outcome{Code: Waiting, Task: t.tasks.InfoOf(c), Position: position, Expected: t.expectedForWaiter(c, position)}
-	o.HeadStart, o.BlockedBy = c.Options().HeadStart, blockerOfWaiter(t.grants, c)
-	o.Mode, o.Slots = modeAndSlots(c)
-	return o
+// waitingOutcome returns the outcome for the waiter.
+func (t *Table) waitingOutcome(waiter *grant.Claim, position int) Outcome {
+	outcome := Outcome{
+		Code:     Waiting,
+		Task:     t.tasks.InfoOf(waiter),
+		Position: position,
+		Expected: t.expectedForWaiter(waiter, position),
+	}
+	outcome.HeadStart, outcome.BlockedBy = waiter.Options().HeadStart, blockerOfWaiter(t.grants, waiter)
+	outcome.Mode, outcome.Slots = modeAndSlots(waiter)
+	return outcome
 }
 
-// grantedOutcome returns the outcome for the lease c.
-func (t *Table) grantedOutcome(c *grant.Claim) Outcome {
-	o := Outcome{Code: Granted, Task: t.tasks.InfoOf(c), Permits: permitsInOutcome(c), Members: membersOf(c), Token: c.Token(), Waited: c.Waited()}
-	o.TTL, o.Deadline = c.Lease()
-	o.Mode, o.Slots = modeAndSlots(c)
-	return o
+// grantedOutcome returns the outcome for the lease.
+func (t *Table) grantedOutcome(hold *grant.Claim) Outcome {
+	outcome := Outcome{
+		Code:    Granted,
+		Task:    t.tasks.InfoOf(hold),
+		Permits: permitsInOutcome(hold),
+		Members: membersOf(hold),
+		Token:   hold.Token(),
+		Waited:  hold.Waited(),
+	}
+	outcome.TTL, outcome.Deadline = hold.Lease()
+	outcome.Mode, outcome.Slots = modeAndSlots(hold)
+	return outcome
 }
 
 // modeAndSlots returns the mode and size for an outcome. Both are zero for a set.
-func modeAndSlots(c *grant.Claim) (Mode, uint32) {
-	if c.SetSize() > 0 {
+func modeAndSlots(claim *grant.Claim) (Mode, uint32) {
+	if claim.SetSize() > 0 {
 		return 0, 0
 	}
-	return Mode(c.Mode()), c.Lock().Slots()
+	return Mode(claim.Mode()), claim.Lock().Slots()
 }
 
 // CountedPositions is the largest queue position that is reported. It also stands for all later
 // positions.
 const CountedPositions = 1000
 
-// position returns the queue position of c, from 1 to CountedPositions. For a set, it is the worst
-// position among the locks that the set needs.
-func (t *Table) position(c *grant.Claim) int {
-	if c.SetSize() == 0 {
-		return t.place(c)
+// position returns the queue position of waiter, from 1 to CountedPositions. For a set, it is the
+// worst position among the locks that the set needs.
+func (t *Table) position(waiter *grant.Claim) int {
+	if waiter.SetSize() == 0 {
+		return t.place(waiter)
 	}
-	return worstNeeded(c, t.place)
+	return worstNeeded(waiter, t.place)
 }
 
-func (t *Table) place(c *grant.Claim) int { return t.grants.Position(c, CountedPositions) }
+func (t *Table) place(waiter *grant.Claim) int { return t.grants.Position(waiter, CountedPositions) }
 
-// ownerName returns the owner of c, falling back to the owner of its session.
-func ownerName(c *grant.Claim) string {
-	if c.Session() == nil {
-		return c.Owner()
+// ownerName returns the owner of claim, falling back to the owner of its session.
+func ownerName(claim *grant.Claim) string {
+	if claim.Session() == nil {
+		return claim.Owner()
 	}
-	return effectiveOwner(c.Owner(), c.Session().Attrs().Owner)
+	return effectiveOwner(claim.Owner(), claim.Session().Attrs().Owner)
 }
 
-// displayOwner returns the owner of c for listings and events. Level 1 ignores the session.
-func (t *Table) displayOwner(c *grant.Claim) string {
+// displayOwner returns the owner of claim for listings and events. Level 1 ignores the session.
+func (t *Table) displayOwner(claim *grant.Claim) string {
 	if t.level < command.VersionSessionOwner {
-		return c.Owner()
+		return claim.Owner()
 	}
-	return ownerName(c)
+	return ownerName(claim)
 }

@@ -12,85 +12,89 @@ import (
 // opHandOver identifies HandOver in stored replies; see requests.go.
 const opHandOver uint32 = 16
 
-func (t *Table) handOver(h *command.HandOver) Outcome {
-	if err := CheckHandOver(t.settings, h); err != nil {
+func (t *Table) handOver(cmd *command.HandOver) Outcome {
+	if err := CheckHandOver(t.settings, cmd); err != nil {
 		return invalid(err)
 	}
-	c := t.claimOf(h.GetName(), h.GetKey())
-	q := request{number: h.GetRequest(), op: opHandOver, key: h.GetKey()}
-	return t.inSession(h.GetSession(), q, c, func() Outcome {
-		if c == nil || c.Waiting() || c.Lock().IsTask() {
-			return t.notHeld(h.GetKey())
+
+	claim := t.claimOf(cmd.GetName(), cmd.GetKey())
+	call := request{number: cmd.GetRequest(), op: opHandOver, key: cmd.GetKey()}
+	return t.inSession(cmd.GetSession(), call, claim, func() Outcome {
+		if claim == nil || claim.Waiting() || claim.Lock().IsTask() {
+			return t.notHeld(cmd.GetKey())
 		}
-		return t.handOverTo(c, h.GetTo())
+		return t.handOverTo(claim, cmd.GetTo())
 	})
 }
 
-// handOverTo ends the lease c in favour of the first waiter with the given owner. It walks the
+// handOverTo ends the lease in favour of the first waiter with the given owner. It walks the
 // queue.
-func (t *Table) handOverTo(c *grant.Claim, to string) Outcome {
-	l := c.Lock()
-	w := l.Waiters().First()
-	for ; w != nil; w = w.Next() {
-		if _, owner := SplitOwner(ownerName(w)); owner == to {
+func (t *Table) handOverTo(hold *grant.Claim, to string) Outcome {
+	lock := hold.Lock()
+	waiter := lock.Waiters().First()
+	for ; waiter != nil; waiter = waiter.Next() {
+		if _, owner := SplitOwner(ownerName(waiter)); owner == to {
 			break
 		}
 	}
-	if why := t.cannotHandOver(c, w, to); why != "" {
-		return *t.reject(NoSuccessor, l.Name(), "cannot hand over %q: %s", l.Name(), why)
+	if why := t.cannotHandOver(hold, waiter, to); why != "" {
+		return *t.reject(NoSuccessor, lock.Name(), "cannot hand over %q: %s", lock.Name(), why)
 	}
+
 	t.cause = &grant.Cause{By: strings.Clone(to)}
-	t.grants.HandOver(c, w)
+	t.grants.HandOver(hold, waiter)
 	t.cause = nil
 	return Outcome{Code: Released, Released: 1}
 }
 
-// cannotHandOver explains why the lease c cannot pass to w, the first waiter with the owner to, or
-// returns "". w may be nil.
-func (t *Table) cannotHandOver(c, w *grant.Claim, to string) string {
-	switch l := c.Lock(); {
-	case c.SetSize() > 0:
+// cannotHandOver explains why the lease cannot pass to waiter, the first waiter with the owner
+// to, or returns "". waiter may be nil.
+func (t *Table) cannotHandOver(hold, waiter *grant.Claim, to string) string {
+	switch lock := hold.Lock(); {
+	case hold.SetSize() > 0:
 		return "the key holds it as part of a multi-lock"
-	case t.grants.Related(l):
+	case t.grants.Related(lock):
 		return "it is a subtree lock or lies below one"
-	case l.Per() > 0:
+	case lock.Per() > 0:
 		return "it is a rate limit"
-	case l.Paused():
+	case lock.Paused():
 		return "its limit is 0"
-	case l.Holders().Len() != 1:
+	case lock.Holders().Len() != 1:
 		return "it has other holders"
-	case l.BlockedUntil() != 0:
+	case lock.BlockedUntil() != 0:
 		return "a lock delay is in effect"
-	case w == nil:
+	case waiter == nil:
 		return fmt.Sprintf("no waiter has the owner %q", to)
-	case !waitsHereOnly(w):
+	case !waitsHereOnly(waiter):
 		return fmt.Sprintf("%q is also waiting for other locks", to)
 	}
 	return ""
 }
 
-// waitsHereOnly reports whether the session of w has nothing else to wait for once w is granted.
-func waitsHereOnly(w *grant.Claim) bool {
-	s, l := w.Session(), w.Lock()
-	if w.SetSize() > 0 || s == nil || s.NumWaiting() == 1 {
-		return w.SetSize() == 0
+// waitsHereOnly reports whether the session of waiter has nothing else to wait for once waiter is
+// granted.
+func waitsHereOnly(waiter *grant.Claim) bool {
+	session, lock := waiter.Session(), waiter.Lock()
+	if waiter.SetSize() > 0 || session == nil || session.NumWaiting() == 1 {
+		return waiter.SetSize() == 0
 	}
+
 	together := 0
-	for _, c := range s.WaitersOn(l) {
-		if c.Mode() == w.Mode() && l.Slots() == 0 && c.SetSize() == 0 {
+	for _, other := range session.WaitersOn(lock) {
+		if other.Mode() == waiter.Mode() && lock.Slots() == 0 && other.SetSize() == 0 {
 			together++
 		}
 	}
-	return together == s.NumWaiting()
+	return together == session.NumWaiting()
 }
 
 // CheckHandOver validates a HandOver.
-func CheckHandOver(s *command.Settings, h *command.HandOver) error {
-	if h.GetRequest() != 0 && h.GetSession() == "" {
+func CheckHandOver(settings *command.Settings, cmd *command.HandOver) error {
+	if cmd.GetRequest() != 0 && cmd.GetSession() == "" {
 		return errRequest
 	}
-	if h.GetTo() == "" {
+	if cmd.GetTo() == "" {
 		return errors.New("the successor is missing")
 	}
-	return checkOwner(s, h.GetTo(), "")
+	return checkOwner(settings, cmd.GetTo(), "")
 }

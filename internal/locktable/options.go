@@ -21,19 +21,19 @@ type optionsMessage interface {
 }
 
 // optionsOf reads the options from a command or a snapshot record.
-func optionsOf(m optionsMessage) Options {
-	return Options{LockDelay: time.Duration(m.GetLockDelay()), HeadStart: time.Duration(m.GetHeadStart())}
+func optionsOf(message optionsMessage) Options {
+	return Options{LockDelay: time.Duration(message.GetLockDelay()), HeadStart: time.Duration(message.GetHeadStart())}
 }
 
-// putOptions writes o to a snapshot record.
-func putOptions(r *command.Claim, o Options) {
-	r.LockDelay, r.HeadStart = int64(o.LockDelay), int64(o.HeadStart)
+// putOptions writes opts to a snapshot record.
+func putOptions(record *command.Claim, opts Options) {
+	record.LockDelay, record.HeadStart = int64(opts.LockDelay), int64(opts.HeadStart)
 }
 
 // checkOptions validates the options of an acquire.
-func checkOptions(s *command.Settings, o Options) error {
+func checkOptions(settings *command.Settings, opts Options) error {
 	return cmp.Or(
-		checkDuration("the lock delay", o.LockDelay, 0, s.GetMaxLockDelay()),
-		checkDuration("the head start", o.HeadStart, 0, int64(MaxHeadStart)),
+		checkDuration("the lock delay", opts.LockDelay, 0, settings.GetMaxLockDelay()),
+		checkDuration("the head start", opts.HeadStart, 0, int64(MaxHeadStart)),
 	)
 }

@@ -23,23 +23,23 @@ type arrival struct {
 
 // rank decides which waiters the request may pass, by setting its head start. This is the only
 // exception to the order of arrival, for every kind of request and whether it waits or not.
-func (x *arrival) rank(g *grant.Table, level uint32) {
-	switch s := x.Session; {
-	case s == nil:
-	case s.NumWaiting() > 0:
-		x.HeadStart = 0 // an immediate grant to a waiting session could close a cycle
+func (a *arrival) rank(grants *grant.Table, level uint32) {
+	switch session := a.Session; {
+	case session == nil:
+	case session.NumWaiting() > 0:
+		a.HeadStart = 0 // an immediate grant to a waiting session could close a cycle
 	case level >= command.VersionInheritedHeadStarts:
-		x.inherited = g.InheritedHeadStart(s, x.locks)
-		x.HeadStart = max(x.HeadStart, x.inherited)
+		a.inherited = grants.InheritedHeadStart(session, a.locks)
+		a.HeadStart = max(a.HeadStart, a.inherited)
 	}
 }
 
 // draft returns the waiter that the request would become.
-func (x *arrival) draft(g *grant.Table) *grant.Claim {
-	if x.set {
-		return g.DraftSet(x.locks, x.needed, x.Request)
+func (a *arrival) draft(grants *grant.Table) *grant.Claim {
+	if a.set {
+		return grants.DraftSet(a.locks, a.needed, a.Request)
 	}
-	return g.Draft(x.locks[0], x.Request)
+	return grants.Draft(a.locks[0], a.Request)
 }
 
 // cycle returns the cycle that queueing the request would close, or nil.
@@ -47,50 +47,60 @@ func (x *arrival) draft(g *grant.Table) *grant.Claim {
 // Overtaking can close a cycle even if the requester holds nothing: by waiting for several permits
 // at the head of a queue, it can block a waiter that one of the holders needs. Such a request loses
 // the head start that it asked for, then the one that it inherited, and is handled like any other.
-func (x *arrival) cycle(g *grant.Table, level uint32) *Chain {
-	own := firstOwnClaim(x.Session, x.locks)
-	if own != nil && x.set && x.needed == 0 { // a pool may have enough other locks
-		return &Chain{Waits: []Wait{waitFor(g.Draft(grant.LockRequest{Lock: own.Lock()}, x.Request), own)}}
+func (a *arrival) cycle(grants *grant.Table, level uint32) *Chain {
+	own := firstOwnClaim(a.Session, a.locks)
+	// Sets are not reentrant, so the session would wait for itself.
+	if own != nil && a.set && a.needed == 0 { // a pool may have enough other locks
+		return &Chain{Waits: []Wait{waitFor(grants.Draft(grant.LockRequest{Lock: own.Lock()}, a.Request), own)}}
 	}
-	awaited := own != nil || deadlock.Possible(g, x.Session)
-	if level < command.VersionDeadlockDetection || (!awaited && x.HeadStart == 0) {
+
+	// Without a head start, a cycle needs a client that waits for this session.
+	mayBeAwaited := own != nil || deadlock.Possible(grants, a.Session)
+	if level < command.VersionDeadlockDetection || (!mayBeAwaited && a.HeadStart == 0) {
 		return nil
 	}
-	c := x.draft(g)
+
+	draft := a.draft(grants)
 	// Older levels must search nevertheless, because a search that gives up drops the head start.
-	if level >= command.VersionInheritedHeadStarts && ((!awaited && !g.HoldAndWait()) || deadlock.Independent(g, c)) {
+	if level >= command.VersionInheritedHeadStarts &&
+		((!mayBeAwaited && !grants.HoldAndWait()) || deadlock.Independent(grants, draft)) {
 		return nil
 	}
-	for ; x.HeadStart > 0 && overtakes(g, c, level); c = x.draft(g) {
+
+	for ; a.HeadStart > 0 && overtakes(grants, draft, level); draft = a.draft(grants) {
 		// Without its inherited head start the request would wait for its own session, so it keeps
 		// that head start when in doubt.
-		if amongPlainWaiters(g, c) || deadlock.Completes(g, c, x.HeadStart == x.inherited) {
+		if amongPlainWaiters(grants, draft) || deadlock.Completes(grants, draft, a.HeadStart == a.inherited) {
 			return nil
 		}
-		if x.HeadStart > x.inherited {
-			x.HeadStart = x.inherited
+		if a.HeadStart > a.inherited {
+			a.HeadStart = a.inherited
 		} else {
-			x.HeadStart = 0
+			a.HeadStart = 0
 		}
 	}
-	if !awaited {
+
+	if !mayBeAwaited {
 		return nil
 	}
-	return chainOf(deadlock.Cycle(g, c))
+	return chainOf(deadlock.Cycle(grants, draft))
 }
 
-// overtakes reports whether the draft c passes a waiter. Level 5 assumes so on and below a tree.
-func overtakes(g *grant.Table, c *grant.Claim, level uint32) bool {
-	for m := range c.Members() {
-		if level < command.VersionInheritedHeadStarts && g.Related(m.Lock()) {
+// overtakes reports whether the draft passes a waiter. Level 5 assumes so on and below a
+// tree.
+func overtakes(grants *grant.Table, draft *grant.Claim, level uint32) bool {
+	for member := range draft.Members() {
+		if level < command.VersionInheritedHeadStarts && grants.Related(member.Lock()) {
 			return true
 		}
 	}
-	return g.Overtakes(c)
+	return grants.Overtakes(draft)
 }
 
-// amongPlainWaiters reports whether the draft c and all the waiters that it could pass have nothing
-// but this one lock to wait for or to release, so that their order matters to no other client.
-func amongPlainWaiters(g *grant.Table, c *grant.Claim) bool {
-	return c.Session() == nil && c.SetSize() == 0 && c.Lock().Waiters().Linked() == 0 && !g.Related(c.Lock())
+// amongPlainWaiters reports whether the draft and all the waiters that it could pass have
+// nothing but this one lock to wait for or to release, so that their order matters to no other
+// client.
+func amongPlainWaiters(grants *grant.Table, draft *grant.Claim) bool {
+	return draft.Session() == nil && draft.SetSize() == 0 &&
+		draft.Lock().Waiters().Linked() == 0 && !grants.Related(draft.Lock())
 }

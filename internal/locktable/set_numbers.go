@@ -9,8 +9,8 @@ import (
 // SetNumbers are the permit numbers of each lock of a set, in name order. The zero value means that
 // no lock has any.
 //
-// An outcome has one list of numbers, in memory and between nodes, so the lists are packed into one:
-// each is preceded by its length.
+// An outcome has one list of numbers, in memory and between nodes, so the lists are packed into
+// one: each is preceded by its length.
 type SetNumbers struct{ packed Numbers }
 
 // NewSetNumbers packs one list of numbers for each lock.
@@ -27,7 +27,7 @@ func NewSetNumbers(byLock ...Numbers) SetNumbers {
 }
 
 // SetNumbersOf returns the numbers in the Permits of a set.
-func SetNumbersOf(p Permits) SetNumbers { return SetNumbers{p.Numbers} }
+func SetNumbersOf(permits Permits) SetNumbers { return SetNumbers{permits.Numbers} }
 
 // asPermits is the inverse of SetNumbersOf.
 func (s SetNumbers) asPermits() Permits { return Permits{Numbers: s.packed} }

@@ -82,50 +82,52 @@ func DefaultSettings() *command.Settings {
 	}
 }
 
-// CheckSettings validates s. Every field of version 1 must be set, because settings are replaced as
-// a whole.
-func CheckSettings(s *command.Settings) error {
-	if s == nil {
+// CheckSettings validates settings. Every field of version 1 must be set, because settings are
+// replaced as a whole.
+func CheckSettings(settings *command.Settings) error {
+	if settings == nil {
 		return errors.New("settings are missing")
 	}
-	for _, d := range []struct {
+
+	for _, setting := range []struct {
 		name  string
 		value int64
 	}{
-		{"max_ttl", s.GetMaxTtl()},
-		{"max_wait", s.GetMaxWait()},
-		{"max_lock_delay", s.GetMaxLockDelay()},
-		{"waiter_grace", s.GetWaiterGrace()},
-		{"spent_retention", s.GetSpentRetention()},
+		{"max_ttl", settings.GetMaxTtl()},
+		{"max_wait", settings.GetMaxWait()},
+		{"max_lock_delay", settings.GetMaxLockDelay()},
+		{"waiter_grace", settings.GetWaiterGrace()},
+		{"spent_retention", settings.GetSpentRetention()},
 	} {
-		if d.value < int64(MinTTL) || d.value > int64(maxDuration) {
-			return fmt.Errorf("setting %s must be between %v and %v", d.name, MinTTL, maxDuration)
+		if setting.value < int64(MinTTL) || setting.value > int64(maxDuration) {
+			return fmt.Errorf("setting %s must be between %v and %v", setting.name, MinTTL, maxDuration)
 		}
 	}
-	for _, n := range []struct {
+
+	for _, setting := range []struct {
 		name  string
 		value uint64
 		most  uint64
 	}{
-		{"max_spent", uint64(s.GetMaxSpent()), 1 << 26},
-		{"max_locks", uint64(s.GetMaxLocks()), 1 << 30},
-		{"max_waiters_per_lock", uint64(s.GetMaxWaitersPerLock()), 1 << 16},
-		{"max_sessions", uint64(s.GetMaxSessions()), 1 << 30},
-		{"max_keys_per_session", uint64(s.GetMaxKeysPerSession()), 1 << 24},
-		{"max_replies_per_session", uint64(s.GetMaxRepliesPerSession()), 1 << 12},
-		{"max_name", uint64(s.GetMaxName()), maxStringLimit},
-		{"max_owner", uint64(s.GetMaxOwner()), maxStringLimit},
-		{"max_metadata", uint64(s.GetMaxMetadata()), maxStringLimit},
-		{"max_slots", uint64(s.GetMaxSlots()), 1 << 30},
-		{"max_holders_per_lock", uint64(s.GetMaxHoldersPerLock()), 1 << 16},
-		{"max_claims", uint64(s.GetMaxClaims()), 1 << 30},
-		{"max_text_bytes", s.GetMaxTextBytes(), maxTextBytes},
+		{"max_spent", uint64(settings.GetMaxSpent()), 1 << 26},
+		{"max_locks", uint64(settings.GetMaxLocks()), 1 << 30},
+		{"max_waiters_per_lock", uint64(settings.GetMaxWaitersPerLock()), 1 << 16},
+		{"max_sessions", uint64(settings.GetMaxSessions()), 1 << 30},
+		{"max_keys_per_session", uint64(settings.GetMaxKeysPerSession()), 1 << 24},
+		{"max_replies_per_session", uint64(settings.GetMaxRepliesPerSession()), 1 << 12},
+		{"max_name", uint64(settings.GetMaxName()), maxStringLimit},
+		{"max_owner", uint64(settings.GetMaxOwner()), maxStringLimit},
+		{"max_metadata", uint64(settings.GetMaxMetadata()), maxStringLimit},
+		{"max_slots", uint64(settings.GetMaxSlots()), 1 << 30},
+		{"max_holders_per_lock", uint64(settings.GetMaxHoldersPerLock()), 1 << 16},
+		{"max_claims", uint64(settings.GetMaxClaims()), 1 << 30},
+		{"max_text_bytes", settings.GetMaxTextBytes(), maxTextBytes},
 	} {
-		if n.value < 1 || n.value > n.most {
-			return fmt.Errorf("setting %s must be between 1 and %d", n.name, n.most)
+		if setting.value < 1 || setting.value > setting.most {
+			return fmt.Errorf("setting %s must be between 1 and %d", setting.name, setting.most)
 		}
 	}
-	return checkOptionalSettings(s)
+	return checkOptionalSettings(settings)
 }
 
 // SameSettings reports whether a and b are equal after applying defaults.
@@ -143,27 +145,33 @@ const (
 )
 
 // MaxSet returns the maximum number of locks in one acquire.
-func MaxSet(s *command.Settings) int { return orDefault(s.GetMaxSet(), defaultMaxSet) }
+func MaxSet(settings *command.Settings) int { return orDefault(settings.GetMaxSet(), defaultMaxSet) }
 
 // MaxTasks returns the maximum number of task records.
-func MaxTasks(s *command.Settings) int { return orDefault(s.GetMaxTasks(), defaultMaxTasks) }
+func MaxTasks(settings *command.Settings) int {
+	return orDefault(settings.GetMaxTasks(), defaultMaxTasks)
+}
 
 // MaxResult returns the maximum size in bytes of a task's result, error or progress, and of a
 // reason.
-func MaxResult(s *command.Settings) int { return orDefault(s.GetMaxResult(), defaultMaxResult) }
+func MaxResult(settings *command.Settings) int {
+	return orDefault(settings.GetMaxResult(), defaultMaxResult)
+}
 
 // MaxHistory returns the total number of past leases that are retained.
-func MaxHistory(s *command.Settings) int { return orDefault(s.GetMaxHistory(), defaultMaxHistory) }
+func MaxHistory(settings *command.Settings) int {
+	return orDefault(settings.GetMaxHistory(), defaultMaxHistory)
+}
 
 // MaxHistoryPerLock returns the number of past leases that are retained per lock.
-func MaxHistoryPerLock(s *command.Settings) int {
-	return orDefault(s.GetMaxHistoryPerLock(), defaultMaxHistoryPerLock)
+func MaxHistoryPerLock(settings *command.Settings) int {
+	return orDefault(settings.GetMaxHistoryPerLock(), defaultMaxHistoryPerLock)
 }
 
 // HistoryRetention returns how long past leases are retained.
-func HistoryRetention(s *command.Settings) time.Duration {
-	if d := s.GetHistoryRetention(); d != 0 {
-		return time.Duration(d)
+func HistoryRetention(settings *command.Settings) time.Duration {
+	if retention := settings.GetHistoryRetention(); retention != 0 {
+		return time.Duration(retention)
 	}
 	return defaultHistoryRetention
 }
@@ -177,38 +185,42 @@ func orDefault(n uint32, standard int) int {
 
 // historyTextLimit returns the bytes available for the strings of past leases and, separately, for
 // the reasons of broken keys. Neither counts against MaxTextBytes, so they never cause a rejection.
-func historyTextLimit(s *command.Settings) uint64 { return s.GetMaxTextBytes() / 8 }
+func historyTextLimit(settings *command.Settings) uint64 { return settings.GetMaxTextBytes() / 8 }
 
-// withDefaults returns a copy of s with the defaults of version 2 filled in.
-func withDefaults(s *command.Settings) *command.Settings {
-	if s == nil {
+// withDefaults returns a copy of settings with the defaults of version 2 filled in.
+func withDefaults(settings *command.Settings) *command.Settings {
+	if settings == nil {
 		return nil
 	}
-	c := proto.CloneOf(s)
-	c.MaxSet, c.MaxTasks, c.MaxResult = uint32(MaxSet(s)), uint32(MaxTasks(s)), uint32(MaxResult(s))
-	c.MaxHistory, c.MaxHistoryPerLock = uint32(MaxHistory(s)), uint32(MaxHistoryPerLock(s))
-	c.HistoryRetention = int64(HistoryRetention(s))
-	return c
+
+	filled := proto.CloneOf(settings)
+	filled.MaxSet, filled.MaxTasks, filled.MaxResult = uint32(MaxSet(settings)), uint32(MaxTasks(settings)), uint32(MaxResult(settings))
+	filled.MaxHistory, filled.MaxHistoryPerLock = uint32(MaxHistory(settings)), uint32(MaxHistoryPerLock(settings))
+	filled.HistoryRetention = int64(HistoryRetention(settings))
+	return filled
 }
 
 // checkOptionalSettings validates the fields of version 2, which may be 0.
-func checkOptionalSettings(s *command.Settings) error {
-	for _, n := range []struct {
+func checkOptionalSettings(settings *command.Settings) error {
+	for _, setting := range []struct {
 		name        string
 		value, most uint32
 	}{
-		{"max_set", s.GetMaxSet(), maxMaxSet},
-		{"max_tasks", s.GetMaxTasks(), 1 << 30},
-		{"max_result", s.GetMaxResult(), maxStringLimit},
-		{"max_history", s.GetMaxHistory(), 1 << 26},
-		{"max_history_per_lock", s.GetMaxHistoryPerLock(), 1 << 16},
+		{"max_set", settings.GetMaxSet(), maxMaxSet},
+		{"max_tasks", settings.GetMaxTasks(), 1 << 30},
+		{"max_result", settings.GetMaxResult(), maxStringLimit},
+		{"max_history", settings.GetMaxHistory(), 1 << 26},
+		{"max_history_per_lock", settings.GetMaxHistoryPerLock(), 1 << 16},
 	} {
-		if n.value > n.most {
-			return fmt.Errorf("setting %s must be between 1 and %d, or 0 for the default", n.name, n.most)
+		if setting.value > setting.most {
+			return fmt.Errorf("setting %s must be between 1 and %d, or 0 for the default", setting.name, setting.most)
 		}
 	}
-	if d := s.GetHistoryRetention(); d != 0 && (d < int64(MinTTL) || d > int64(maxDuration)) {
-		return fmt.Errorf("setting history_retention must be between %v and %v, or 0 for the default", MinTTL, maxDuration)
+
+	if retention := settings.GetHistoryRetention(); retention != 0 &&
+		(retention < int64(MinTTL) || retention > int64(maxDuration)) {
+		return fmt.Errorf("setting history_retention must be between %v and %v, or 0 for the default",
+			MinTTL, maxDuration)
 	}
 	return nil
 }

@@ -16,41 +16,45 @@ func (t *Table) storesRanges(take uint32) bool {
 // keepPermitEncoding must be called before the result of storesRanges changes. The open snapshots
 // then keep the encoding of the level in their headers.
 func (t *Table) keepPermitEncoding() {
-	t.grants.Locks("", func(_ string, l *grant.Lock) bool {
-		t.beforeChange(l)
+	t.grants.Locks("", func(_ string, lock *grant.Lock) bool {
+		t.beforeChange(lock)
 		return true
 	})
 }
 
 // putPermits writes the permits of a claim to its snapshot record.
-func (t *Table) putPermits(r *command.Claim, p Permits) {
-	if !t.storesRanges(p.Take) {
-		r.Take, r.Permits = p.Record()
+func (t *Table) putPermits(record *command.Claim, permits Permits) {
+	if !t.storesRanges(permits.Take) {
+		record.Take, record.Permits = permits.Record()
 		return
 	}
-	r.Take = p.Take
-	for first, last := range p.Numbers.Ranges() {
-		r.PermitRanges = append(r.PermitRanges, first, last)
+	record.Take = permits.Take
+	for first, last := range permits.Numbers.Ranges() {
+		record.PermitRanges = append(record.PermitRanges, first, last)
 	}
 }
 
-// claimPermits is the inverse of putPermits, for a claim on l.
-func (t *Table) claimPermits(l *grant.Lock, x *command.Claim) (Permits, error) {
-	p, err := grant.RestorePermits(l.Slots(), x.GetTake(), x.GetPermits())
+// claimPermits is the inverse of putPermits, for a claim on lock.
+func (t *Table) claimPermits(lock *grant.Lock, record *command.Claim) (Permits, error) {
+	permits, err := grant.RestorePermits(lock.Slots(), record.GetTake(), record.GetPermits())
 	if err != nil {
-		return p, badSnapshot("%w", err)
+		return permits, badSnapshot("%w", err)
 	}
+
 	var parts []Numbers
-	for ranges := x.GetPermitRanges(); len(ranges) >= 2 && ranges[0] <= ranges[1]; ranges = ranges[2:] {
+	for ranges := record.GetPermitRanges(); len(ranges) >= 2 && ranges[0] <= ranges[1]; ranges = ranges[2:] {
 		parts = append(parts, grant.Range(ranges[0], ranges[1]))
 	}
-	if t.storesRanges(p.Take) {
-		p.Numbers = grant.Concat(parts...)
+	if t.storesRanges(permits.Take) {
+		permits.Numbers = grant.Concat(parts...)
 	}
-	var again command.Claim
-	t.putPermits(&again, p)
-	if p.Numbers.Len() > MaxNumbered || !slices.Equal(again.GetPermits(), x.GetPermits()) || !slices.Equal(again.GetPermitRanges(), x.GetPermitRanges()) {
-		return p, badSnapshot("the permits of a claim are not canonically encoded")
+
+	var canonical command.Claim
+	t.putPermits(&canonical, permits)
+	if permits.Numbers.Len() > MaxNumbered ||
+		!slices.Equal(canonical.GetPermits(), record.GetPermits()) ||
+		!slices.Equal(canonical.GetPermitRanges(), record.GetPermitRanges()) {
+		return permits, badSnapshot("the permits of a claim are not canonically encoded")
 	}
-	return p, nil
+	return permits, nil
 }

@@ -6,24 +6,26 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
-// settingsLevel returns the lowest format version that can represent s.
-func settingsLevel(s *command.Settings) uint32 {
-	return command.Current.Of(command.FromConfigure(&command.Configure{Settings: s}))
+// settingsLevel returns the lowest format version that can represent settings.
+func settingsLevel(settings *command.Settings) uint32 {
+	return command.Current.Of(command.FromConfigure(&command.Configure{Settings: settings}))
 }
 
-func (s *Snapshot) collectTasks(most int) {
-	s.tasks.Ascend(s.cursor, func(name string, x *task.Task) bool {
+func (s *Snapshot) collectTasks(limit int) {
+	s.tasks.Ascend(s.cursor, func(name string, stored *task.Task) bool {
 		if name == s.cursor {
 			return true
 		}
-		if len(s.collected) >= most {
+		if len(s.collected) >= limit {
 			return false
 		}
-		image := s.taskImages[x.Lock()]
+
+		image := s.taskImages[stored.Lock()]
 		if image == nil {
-			image = s.table.taskRecord(x)
+			image = s.table.taskRecord(stored)
 		}
-		delete(s.taskImages, x.Lock())
+		delete(s.taskImages, stored.Lock())
+
 		s.collect(&command.Record{Kind: &command.Record_Task{Task: image}})
 		s.cursor = name
 		s.trailer.Tasks++
@@ -31,45 +33,47 @@ func (s *Snapshot) collectTasks(most int) {
 	})
 }
 
-// keepTask saves the image of the task of l if it has not been written yet.
-func (s *Snapshot) keepTask(l *grant.Lock) {
-	if s.part > partTasks || (s.part == partTasks && s.cursor != "" && l.Name() <= s.cursor) {
+// keepTask saves the image of the task of lock if it has not been written yet.
+func (s *Snapshot) keepTask(lock *grant.Lock) {
+	if s.part > partTasks || (s.part == partTasks && s.cursor != "" && lock.Name() <= s.cursor) {
 		return
 	}
-	if x := s.table.tasks.Of(l); x != nil && s.taskImages[l] == nil && existedAtStart(s.tasks, x.Name(), x) {
-		s.taskImages[l] = s.table.taskRecord(x)
+	if stored := s.table.tasks.Of(lock); stored != nil && s.taskImages[lock] == nil && existedAtStart(s.tasks, stored.Name(), stored) {
+		s.taskImages[lock] = s.table.taskRecord(stored)
 	}
 }
 
-func (t *Table) taskRecord(x *task.Task) *command.TaskRecord {
-	r := x.Record()
-	if c := x.Claimant(); c != nil {
-		r.Claimant = t.claimRecord(c)
+func (t *Table) taskRecord(stored *task.Task) *command.TaskRecord {
+	record := stored.Record()
+	if claimant := stored.Claimant(); claimant != nil {
+		record.Claimant = t.claimRecord(claimant)
 	}
-	for c := x.Lock().Waiters().First(); c != nil; c = c.Next() {
-		w := t.claimRecord(c)
-		w.Terms = task.CallOf(c).Record()
-		r.Waiters = append(r.Waiters, w)
+	for waiter := stored.Lock().Waiters().First(); waiter != nil; waiter = waiter.Next() {
+		waiterRecord := t.claimRecord(waiter)
+		waiterRecord.Terms = task.CallOf(waiter).Record()
+		record.Waiters = append(record.Waiters, waiterRecord)
 	}
-	return r
+	return record
 }
 
 func (r *restorer) restoreTask(record *command.TaskRecord) error {
-	x, err := r.table.tasks.Restore(record)
+	stored, err := r.table.tasks.Restore(record)
 	if err != nil {
 		return asBad(err)
 	}
 	r.count.Tasks++
+
 	owner := record.GetOwner()
 	if record.GetClaimant() != nil {
-		if err := r.restoreClaim(x.Lock(), record.GetClaimant(), false); err != nil {
+		if err := r.restoreClaim(stored.Lock(), record.GetClaimant(), false); err != nil {
 			return err
 		}
-		owner = ownerName(x.Claimant())
+		owner = ownerName(stored.Claimant())
 	}
 	r.table.addUsage(owner, quotaUsage{tasks: 1})
-	for _, w := range record.GetWaiters() {
-		if err := r.restoreClaim(x.Lock(), w, true); err != nil {
+
+	for _, waiter := range record.GetWaiters() {
+		if err := r.restoreClaim(stored.Lock(), waiter, true); err != nil {
 			return err
 		}
 	}

@@ -12,8 +12,8 @@ import (
 //
 // A subtree lock such as "a/" conflicts with the locks that it covers, such as "a/b". A request for
 // either can therefore be blocked by something on the other: a lease, an earlier waiter or a lock
-// delay. That is its blocker. Package grant finds it as a grant.Blocker, which points into the table,
-// and this file copies it into a Blocker for the response.
+// delay. That is its blocker. Package grant finds it as a grant.Blocker, which points into the
+// table, and this file copies it into a Blocker for the response.
 
 // Limits of subtree locks, which bound the work of one command.
 const (
@@ -29,17 +29,19 @@ const (
 // Covers reports whether a subtree lock with the name tree covers the lock name.
 func Covers(tree, name string) bool { return grant.Covers(tree, name) }
 
-// checkTree validates a request for a subtree lock, if w is one.
-func checkTree(w lockSpec) error {
-	if !w.GetTree() {
+// checkTree validates a request for a subtree lock, if spec is one.
+func checkTree(spec lockSpec) error {
+	if !spec.GetTree() {
 		return nil
 	}
-	switch name := w.GetName(); {
+
+	switch name := spec.GetName(); {
 	case !strings.HasSuffix(name, "/"):
 		return notATreeName(name)
 	case strings.Count(name, "/") > MaxTreeDepth:
-		return fmt.Errorf("the name of a subtree lock may have %d slashes, and this one has %d", MaxTreeDepth, strings.Count(name, "/"))
-	case w.GetSlots() != 0 || w.GetTake() > 1 || w.GetPer() != 0:
+		return fmt.Errorf("the name of a subtree lock may have %d slashes, and this one has %d",
+			MaxTreeDepth, strings.Count(name, "/"))
+	case spec.GetSlots() != 0 || spec.GetTake() > 1 || spec.GetPer() != 0:
 		return errors.New("a subtree lock is a read-write lock and cannot have slots, take or per")
 	}
 	return nil
@@ -65,32 +67,34 @@ func notATreeName(name string) error {
 var errTreeTooLarge = fmt.Errorf("the requested subtree covers more than %d locks or %d waiters; lock a smaller subtree",
 	MaxLocksBelow, MaxWaitersBelow)
 
-// describeBlocker copies b, which must not be zero, out of the table.
-func describeBlocker(b grant.Blocker) Blocker {
-	c := b.Claim
-	if c == nil { // a lock delay
-		return Blocker{Name: b.Lock.Name(), Deadline: b.Lock.BlockedUntil()}
+// describeBlocker copies blocker, which must not be zero, out of the table.
+func describeBlocker(blocker grant.Blocker) Blocker {
+	claim := blocker.Claim
+	if claim == nil { // a lock delay
+		return Blocker{Name: blocker.Lock.Name(), Deadline: blocker.Lock.BlockedUntil()}
 	}
-	d := Blocker{Name: b.Lock.Name(), Owner: ownerName(c), Token: c.Token(), Queued: c.Waiting()}
-	if !d.Queued {
-		_, d.Deadline = c.Lease()
+
+	info := Blocker{Name: blocker.Lock.Name(), Owner: ownerName(claim), Token: claim.Token(), Queued: claim.Waiting()}
+	if !info.Queued {
+		_, info.Deadline = claim.Lease()
 	}
-	return d
+	return info
 }
 
-// optionalBlocker is like describeBlocker, but returns nil if b is zero, which means that nothing blocks.
-func optionalBlocker(b grant.Blocker) *Blocker {
-	if b.Lock == nil {
+// optionalBlocker is like describeBlocker, but returns nil if blocker is zero, which means that
+// nothing blocks.
+func optionalBlocker(blocker grant.Blocker) *Blocker {
+	if blocker.Lock == nil {
 		return nil
 	}
-	return new(describeBlocker(b))
+	return new(describeBlocker(blocker))
 }
 
-// blockerOfWaiter returns the blocker of the first blocked lock of the waiter c, or nil.
-func blockerOfWaiter(g *grant.Table, c *grant.Claim) *Blocker {
-	for m := range c.Members() {
-		if b := g.BlockerOf(m); b.Lock != nil {
-			return optionalBlocker(b)
+// blockerOfWaiter returns the blocker of the first blocked lock of the waiter, or nil.
+func blockerOfWaiter(grants *grant.Table, waiter *grant.Claim) *Blocker {
+	for member := range waiter.Members() {
+		if blocker := grants.BlockerOf(member); blocker.Lock != nil {
+			return optionalBlocker(blocker)
 		}
 	}
 	return nil
@@ -102,6 +106,6 @@ func (t *Table) BlockedBy(name string) *Blocker {
 	return optionalBlocker(t.blockerOfNewcomer(name, t.grants.Lock(name)))
 }
 
-func (t *Table) blockerOfNewcomer(name string, l *grant.Lock) grant.Blocker {
-	return t.grants.BlockerFor(grant.LockRequest{Name: name, Lock: l}, &grant.Request{})
+func (t *Table) blockerOfNewcomer(name string, lock *grant.Lock) grant.Blocker {
+	return t.grants.BlockerFor(grant.LockRequest{Name: name, Lock: lock}, &grant.Request{})
 }

@@ -35,10 +35,12 @@ import (
 // tokens, followed by the renewals and finally the releases. A waiter is therefore never granted a
 // lock in the middle of the acquires. A shared session ends when the Txn leaves it without keys.
 //
-// A Txn with a ticket keeps it in the queue after a Conflict, and removes it after any other outcome.
+// A Txn with a ticket keeps it in the queue after a Conflict, and removes it after any other
+// outcome.
 
 const (
-	// MaxTxnLocks is the most locks and markers that a Txn may list. It bounds the size of the log entry.
+	// MaxTxnLocks is the most locks and markers that a Txn may list. It bounds the size of the log
+	// entry.
 	MaxTxnLocks = 4096
 )
 
@@ -64,210 +66,235 @@ func (t *Table) Tickets() *Tickets { return t.tickets }
 
 // Version returns the version of a lock at now, which may be later than the table's clock: a lease
 // that has expired by then does not count.
-func (t *Table) Version(name string, now Time) (v LockVersion) {
-	v.LastEnded = t.past.LastToken(name)
-	v.Stamp = t.stamps.Of(name)
-	switch s := t.Summary(name); {
-	case s.Holders == 0:
-		v.Blocked = s.BlockedUntil > now || s.BlockedBy.Queued || s.BlockedBy.Deadline > now
-	case s.Deadline > now:
-		v.Token, v.Holders, v.Deadline = s.Token, uint32(s.Holders), s.Deadline
+func (t *Table) Version(name string, now Time) (version LockVersion) {
+	version.LastEnded = t.past.LastToken(name)
+	version.Stamp = t.stamps.Of(name)
+	switch summary := t.Summary(name); {
+	case summary.Holders == 0:
+		version.Blocked = summary.BlockedUntil > now || summary.BlockedBy.Queued || summary.BlockedBy.Deadline > now
+	case summary.Deadline > now:
+		version.Token, version.Holders, version.Deadline = summary.Token, uint32(summary.Holders), summary.Deadline
 	}
-	return v
+	return version
 }
 
 // Condition returns the condition that a lock has the same holders as in v. With deadline, it must
 // not have been renewed either. With history, no lease may have come and gone in between, which is
 // certain only for a lock with a stamp.
 func (v LockVersion) Condition(name string, deadline, history bool) *command.TxnLock {
-	l := &command.TxnLock{Name: name, Token: v.Token, Holders: v.Holders, Blocked: v.Blocked}
+	item := &command.TxnLock{Name: name, Token: v.Token, Holders: v.Holders, Blocked: v.Blocked}
 	if deadline {
-		l.Deadline = new(int64(v.Deadline))
+		item.Deadline = new(int64(v.Deadline))
 	}
 	if history && v.Stamp != 0 {
-		l.Stamp = new(v.Stamp)
+		item.Stamp = new(v.Stamp)
 	} else if history {
-		l.LastEnded = new(v.LastEnded)
+		item.LastEnded = new(v.LastEnded)
 	}
-	return l
+	return item
 }
 
-// Satisfies reports whether v meets the condition of l.
-func (v LockVersion) Satisfies(l *command.TxnLock) bool {
-	return v.Token == l.GetToken() && v.Holders == l.GetHolders() && v.Blocked == l.GetBlocked() &&
-		(l.Deadline == nil || v.Deadline == Time(l.GetDeadline())) &&
-		(l.LastEnded == nil || v.LastEnded == l.GetLastEnded()) &&
-		(l.Stamp == nil || v.Stamp == l.GetStamp())
+// Satisfies reports whether v meets the condition of item.
+func (v LockVersion) Satisfies(item *command.TxnLock) bool {
+	return v.Token == item.GetToken() && v.Holders == item.GetHolders() && v.Blocked == item.GetBlocked() &&
+		(item.Deadline == nil || v.Deadline == Time(item.GetDeadline())) &&
+		(item.LastEnded == nil || v.LastEnded == item.GetLastEnded()) &&
+		(item.Stamp == nil || v.Stamp == item.GetStamp())
 }
 
-// startsLease reports whether l acquires a lease with a new fencing token.
-func startsLease(l *command.TxnLock) bool {
-	return l.GetAcquire() != nil && (l.GetHolders() == 0 || l.GetRelease() > 0)
+// startsLease reports whether item acquires a lease with a new fencing token.
+func startsLease(item *command.TxnLock) bool {
+	return item.GetAcquire() != nil && (item.GetHolders() == 0 || item.GetRelease() > 0)
 }
 
-// txnAcquire returns the acquire of l, with only the fields that a Txn supports.
-func txnAcquire(x *command.Txn, l *command.TxnLock) *command.Acquire {
-	a := l.GetAcquire()
+// txnAcquire returns the acquire of item, with only the fields that a Txn supports.
+func txnAcquire(txn *command.Txn, item *command.TxnLock) *command.Acquire {
+	acquire := item.GetAcquire()
 	return &command.Acquire{
-		Name: l.GetName(), Key: a.GetKey(), Ttl: a.GetTtl(), Owner: x.GetOwner(), Metadata: a.GetMetadata(), RequestId: a.GetRequestId(),
+		Name:      item.GetName(),
+		Key:       acquire.GetKey(),
+		Ttl:       acquire.GetTtl(),
+		Owner:     txn.GetOwner(),
+		Metadata:  acquire.GetMetadata(),
+		RequestId: acquire.GetRequestId(),
 	}
 }
 
-// checkTxn returns the first rule that x breaks, or nil.
-func (t *Table) checkTxn(x *command.Txn) error {
-	if n := len(x.GetLocks()) + len(x.GetWatch()) + len(x.GetMarkers()); n > MaxTxnLocks {
+// checkTxn returns the first rule that txn breaks, or nil.
+func (t *Table) checkTxn(txn *command.Txn) error {
+	if n := len(txn.GetLocks()) + len(txn.GetWatch()) + len(txn.GetMarkers()); n > MaxTxnLocks {
 		return fmt.Errorf("the transaction lists %d locks, and the limit is %d", n, MaxTxnLocks)
 	}
-	for _, name := range x.GetWatch() {
+	for _, name := range txn.GetWatch() {
 		if err := CheckName(t.settings, name); err != nil {
 			return err
 		}
 	}
+
 	var secrets []string // new keys and session IDs
-	for i, l := range x.GetLocks() {
-		if i > 0 && l.GetName() <= x.GetLocks()[i-1].GetName() {
+	for i, item := range txn.GetLocks() {
+		if i > 0 && item.GetName() <= txn.GetLocks()[i-1].GetName() {
 			return errors.New("the locks of a transaction must be distinct and sorted by name")
 		}
-		if err := t.checkTxnLock(x, l); err != nil {
+		if err := t.checkTxnLock(txn, item); err != nil {
 			return err
 		}
-		if a := l.GetAcquire(); a != nil {
-			if secrets = append(secrets, a.GetKey()); a.GetSession() != "" && startsLease(l) {
-				secrets = append(secrets, a.GetSession())
+		if acquire := item.GetAcquire(); acquire != nil {
+			if secrets = append(secrets, acquire.GetKey()); acquire.GetSession() != "" && startsLease(item) {
+				secrets = append(secrets, acquire.GetSession())
 			}
 		}
 	}
+
 	if slices.Sort(secrets); len(secrets) != len(slices.Compact(secrets)) {
 		return errors.New("the transaction uses a lock key or session ID twice")
 	}
-	return checkMarkers(x)
+	return checkMarkers(txn)
 }
 
-func (t *Table) checkTxnLock(x *command.Txn, l *command.TxnLock) error {
-	s := t.settings
-	if x.GetTicket() != 0 { // the ticket stores the name
-		if err := CheckName(s, l.GetName()); err != nil {
+func (t *Table) checkTxnLock(txn *command.Txn, item *command.TxnLock) error {
+	settings := t.settings
+	if txn.GetTicket() != 0 { // the ticket stores the name
+		if err := CheckName(settings, item.GetName()); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(checkRenewal(s, l.GetRenewTtl(), "", 0), checkReason(s, x.GetOwner(), l.GetForceReason())); err != nil {
+	if err := errors.Join(
+		checkRenewal(settings, item.GetRenewTtl(), "", 0),
+		checkReason(settings, txn.GetOwner(), item.GetForceReason()),
+	); err != nil {
 		return err
 	}
-	a := l.GetAcquire()
+
+	acquire := item.GetAcquire()
 	switch {
-	case l.IfMetadata != nil:
-		if a != nil || l.GetForceReason() != "" || (l.GetRenewTtl() != 0) == (l.GetRelease() > 0) {
+	case item.IfMetadata != nil:
+		if acquire != nil || item.GetForceReason() != "" || (item.GetRenewTtl() != 0) == (item.GetRelease() > 0) {
 			return errors.New("a lock that is matched by its metadata must be either renewed or released")
 		}
 		return nil
-	case l.GetRelease() > l.GetHolders(), l.GetRenewTtl() != 0 && l.GetRelease() == l.GetHolders():
+	case item.GetRelease() > item.GetHolders(), item.GetRenewTtl() != 0 && item.GetRelease() == item.GetHolders():
 		return errors.New("the transaction releases or renews a lease that it does not expect")
-	case a == nil:
+	case acquire == nil:
 		return nil
-	case l.GetRelease() > 0 && (l.GetHolders() > 1 || (a.GetSession() != "" && t.level < command.VersionTickets)):
+	case item.GetRelease() > 0 &&
+		(item.GetHolders() > 1 || (acquire.GetSession() != "" && t.level < command.VersionTickets)):
 		return errors.New("a transaction can replace only a single lease, and not by one in a session")
 	}
-	if _, ok := ParseKey(a.GetSession()); !ok && (a.GetSession() != "" || !startsLease(l)) {
+
+	if _, ok := ParseKey(acquire.GetSession()); !ok && (acquire.GetSession() != "" || !startsLease(item)) {
 		return errSession
 	}
-	return CheckAcquire(s, txnAcquire(x, l))
+	return CheckAcquire(settings, txnAcquire(txn, item))
 }
 
-func (t *Table) txn(x *command.Txn) Outcome {
-	o := t.attemptTxn(x)
-	if x.GetTicket() != 0 && o.Code == Conflict {
-		t.tickets = t.tickets.With(x, t.Now(), o.Position > 0)
+func (t *Table) txn(txn *command.Txn) Outcome {
+	outcome := t.attemptTxn(txn)
+	if txn.GetTicket() != 0 && outcome.Code == Conflict {
+		t.tickets = t.tickets.With(txn, t.Now(), outcome.Position > 0)
 	} else {
-		t.tickets = t.tickets.Without(x.GetTicket())
+		t.tickets = t.tickets.Without(txn.GetTicket())
 	}
-	return o
+	return outcome
 }
 
-func (t *Table) attemptTxn(x *command.Txn) Outcome {
-	if err := t.checkTxn(x); err != nil {
+func (t *Table) attemptTxn(txn *command.Txn) Outcome {
+	if err := t.checkTxn(txn); err != nil {
 		return invalid(err)
 	}
-	if o, retry := t.retriedTxn(x); retry {
-		return o
+	if outcome, retry := t.retriedTxn(txn); retry {
+		return outcome
 	}
-	x, matched, ok := t.matchMetadata(x)
+
+	txn, matched, ok := t.matchMetadata(txn)
 	if !ok {
 		return Outcome{Code: Conflict}
 	}
-	if ahead := t.tickets.Ahead(x); ahead > 0 {
+	if ahead := t.tickets.Ahead(txn); ahead > 0 {
 		return Outcome{Code: Conflict, Position: ahead}
 	}
-	for _, l := range x.GetLocks() {
-		if !t.Version(l.GetName(), t.Now()).Satisfies(l) {
+	for _, item := range txn.GetLocks() {
+		if !t.Version(item.GetName(), t.Now()).Satisfies(item) {
 			return Outcome{Code: Conflict}
 		}
 	}
-	if t.markersChanged(x) {
+	if t.markersChanged(txn) {
 		return Outcome{Code: Conflict}
 	}
+
 	var usage txnUsage
-	for _, l := range x.GetLocks() {
-		if o, rejected := t.admitTxnLock(x, l, &usage); rejected {
-			return o
+	for _, item := range txn.GetLocks() {
+		if outcome, rejected := t.admitTxnLock(txn, item, &usage); rejected {
+			return outcome
 		}
 	}
-	if o := t.checkTxnCapacity(x.GetOwner(), usage); o != nil {
-		return *o
+	if rejection := t.checkTxnCapacity(txn.GetOwner(), usage); rejection != nil {
+		return *rejection
 	}
-	o := t.applyTxn(x)
-	o.Names = JoinNames(matched)
-	return o
+
+	outcome := t.applyTxn(txn)
+	outcome.Names = JoinNames(matched)
+	return outcome
 }
 
-// matchMetadata returns a copy of x in which no lock has IfMetadata, and the names of those that
+// matchMetadata returns a copy of txn in which no lock has IfMetadata, and the names of those that
 // matched. ok is false if a matching lease belongs to another identity.
-func (t *Table) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []string, ok bool) {
-	if !slices.ContainsFunc(x.GetLocks(), func(l *command.TxnLock) bool { return l.IfMetadata != nil }) {
-		return x, nil, true
+func (t *Table) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched []string, ok bool) {
+	if !slices.ContainsFunc(txn.GetLocks(), func(item *command.TxnLock) bool { return item.IfMetadata != nil }) {
+		return txn, nil, true
 	}
-	resolved = &command.Txn{Owner: x.GetOwner(), Ticket: x.GetTicket(), Watch: x.GetWatch(), Markers: x.GetMarkers()}
-	for _, l := range x.GetLocks() {
-		if l.IfMetadata == nil {
-			resolved.Locks = append(resolved.Locks, l)
+
+	resolved = &command.Txn{
+		Owner:   txn.GetOwner(),
+		Ticket:  txn.GetTicket(),
+		Watch:   txn.GetWatch(),
+		Markers: txn.GetMarkers(),
+	}
+	for _, item := range txn.GetLocks() {
+		if item.IfMetadata == nil {
+			resolved.Locks = append(resolved.Locks, item)
 			continue
 		}
-		s := t.Summary(l.GetName())
-		if s.Holders == 0 || s.Metadata != l.GetIfMetadata() {
+
+		summary := t.Summary(item.GetName())
+		if summary.Holders == 0 || summary.Metadata != item.GetIfMetadata() {
 			continue
 		}
-		if identityOf(s.Owner) != identityOf(x.GetOwner()) || s.Set > 0 {
+		if identityOf(summary.Owner) != identityOf(txn.GetOwner()) || summary.Set > 0 {
 			return nil, nil, false
 		}
-		change := t.Version(l.GetName(), t.Now()).Condition(l.GetName(), false, false)
-		if change.RenewTtl = l.GetRenewTtl(); l.GetRelease() > 0 {
-			change.Release = uint32(t.HoldCount(l.GetName()))
+
+		change := t.Version(item.GetName(), t.Now()).Condition(item.GetName(), false, false)
+		if change.RenewTtl = item.GetRenewTtl(); item.GetRelease() > 0 {
+			change.Release = uint32(t.HoldCount(item.GetName()))
 		}
-		resolved.Locks, matched = append(resolved.Locks, change), append(matched, l.GetName())
+		resolved.Locks, matched = append(resolved.Locks, change), append(matched, item.GetName())
 	}
 	return resolved, matched, true
 }
 
-// retriedTxn returns the outcome of x if it has been applied before.
-func (t *Table) retriedTxn(x *command.Txn) (o Outcome, retry bool) {
-	i := slices.IndexFunc(x.GetLocks(), startsLease)
+// retriedTxn returns the outcome of txn if it has been applied before.
+func (t *Table) retriedTxn(txn *command.Txn) (outcome Outcome, retry bool) {
+	i := slices.IndexFunc(txn.GetLocks(), startsLease)
 	if i < 0 {
-		i = slices.IndexFunc(x.GetLocks(), func(l *command.TxnLock) bool { return l.GetAcquire() != nil })
+		i = slices.IndexFunc(txn.GetLocks(), func(item *command.TxnLock) bool { return item.GetAcquire() != nil })
 	}
 	if i < 0 {
-		return o, false
+		return outcome, false
 	}
-	l := x.GetLocks()[i]
-	key, _ := ParseKey(l.GetAcquire().GetKey())
-	switch c := t.grants.Find(key); {
-	case c == nil:
+
+	item := txn.GetLocks()[i]
+	key, _ := ParseKey(item.GetAcquire().GetKey())
+	switch claim := t.grants.Find(key); {
+	case claim == nil:
 		return Outcome{Code: KeySpent}, t.spent.Has(key)
-	case c.Waiting() || c.SetSize() > 0 || c.Lock().IsTask() || c.Lock().Name() != l.GetName():
+	case claim.Waiting() || claim.SetSize() > 0 || claim.Lock().IsTask() || claim.Lock().Name() != item.GetName():
 		return Outcome{Code: KeyInUse}, true
-	case startsLease(l):
-		o.Token = c.Token()
+	case startsLease(item):
+		outcome.Token = claim.Token()
 	}
-	o.Code = Done
-	return o, true
+	outcome.Code = Done
+	return outcome, true
 }
 
 // txnUsage is what the acquires of a Txn add to the table.
@@ -276,86 +303,95 @@ type txnUsage struct {
 	quota                         []grant.LockRequest // the acquires that count against the quota
 }
 
-// admitTxnLock rejects a change that is impossible, and otherwise adds it to u.
-func (t *Table) admitTxnLock(x *command.Txn, l *command.TxnLock, u *txnUsage) (o Outcome, rejected bool) {
+// admitTxnLock rejects a change that is impossible, and otherwise adds it to usage.
+func (t *Table) admitTxnLock(
+	txn *command.Txn,
+	item *command.TxnLock,
+	usage *txnUsage,
+) (outcome Outcome, rejected bool) {
 	var holder *grant.Claim
-	if l.GetHolders() > 0 {
-		holder = t.grants.Lock(l.GetName()).Holders().First()
-		changes := l.GetAcquire() != nil || l.GetRenewTtl() != 0 || l.GetRelease() > 0
-		if changes && l.GetForceReason() == "" && identityOf(ownerName(holder)) != identityOf(x.GetOwner()) {
+	if item.GetHolders() > 0 {
+		holder = t.grants.Lock(item.GetName()).Holders().First()
+		changes := item.GetAcquire() != nil || item.GetRenewTtl() != 0 || item.GetRelease() > 0
+		if changes && item.GetForceReason() == "" &&
+			identityOf(ownerName(holder)) != identityOf(txn.GetOwner()) {
 			return invalid(errors.New("the transaction changes the lease of another identity without force")), true
 		}
 	}
-	if l.GetAcquire() == nil {
-		return o, false
+	if item.GetAcquire() == nil {
+		return outcome, false
 	}
-	a, session := txnAcquire(x, l), l.GetAcquire().GetSession()
-	if !t.isUnused(a.GetKey()) || session != "" && startsLease(l) && !t.isUnused(session) {
+
+	acquire, sessionID := txnAcquire(txn, item), item.GetAcquire().GetSession()
+	if !t.isUnused(acquire.GetKey()) || (sessionID != "" && startsLease(item) && !t.isUnused(sessionID)) {
 		return Outcome{Code: KeyInUse}, true
 	}
-	w := t.lockRequest(a)
-	if o := t.checkFit(w); o != nil {
-		return *o, true
+	want := t.lockRequest(acquire)
+	if rejection := t.checkFit(want); rejection != nil {
+		return *rejection, true
 	}
-	u.claims++
-	u.quota = append(u.quota, w)
-	u.text += len(a.GetOwner()) + len(a.GetMetadata())
-	if session != "" && startsLease(l) {
-		u.sessions++
-		u.text += len(sessionOwner(x))
+
+	usage.claims++
+	usage.quota = append(usage.quota, want)
+	usage.text += len(acquire.GetOwner()) + len(acquire.GetMetadata())
+	if sessionID != "" && startsLease(item) {
+		usage.sessions++
+		usage.text += len(sessionOwner(txn))
 	}
-	switch lock := w.Lock; {
-	case holder == nil && !t.grants.Free(w, &grant.Request{}):
-		return t.held(w, &grant.Request{}), true
+
+	switch lock := want.Lock; {
+	case holder == nil && !t.grants.Free(want, &grant.Request{}):
+		return t.held(want, &grant.Request{}), true
 	case holder == nil:
 		if lock == nil {
-			u.locks++
-			u.text += len(a.GetName())
+			usage.locks++
+			usage.text += len(acquire.GetName())
 		}
 	case Mode(holder.Mode()) != Exclusive:
 		return Outcome{Code: ModeMismatch}, true
-	case startsLease(l): // a replacement
-		if !t.Replaceable(l.GetName()) {
+	case startsLease(item): // a replacement
+		if !t.Replaceable(item.GetName()) {
 			return Outcome{Code: ModeMismatch}, true
 		}
-		u.claims--
-		u.text -= int(textBytes(holder))
-		if accessTokenOf(holder.Owner()) == accessTokenOf(a.GetOwner()) {
-			u.quota = u.quota[:len(u.quota)-1]
+		usage.claims--
+		usage.text -= int(textBytes(holder))
+		if accessTokenOf(holder.Owner()) == accessTokenOf(acquire.GetOwner()) {
+			usage.quota = usage.quota[:len(usage.quota)-1]
 		}
-	case sharedID(holder) != session || lock.Slots() > 0:
+		// The remaining cases concern a reentrant acquire.
+	case sharedID(holder) != sessionID || lock.Slots() > 0:
 		return Outcome{Code: ModeMismatch}, true
 	case lock.Holders().Len() >= int(t.settings.GetMaxHoldersPerLock()):
 		return Outcome{Code: TooManyHolders}, true
-	case holder.Session().Len()+countInSession(x, session) > int(t.settings.GetMaxKeysPerSession()):
+	case holder.Session().Len()+countInSession(txn, sessionID) > int(t.settings.GetMaxKeysPerSession()):
 		return Outcome{Code: TooManyKeys}, true
 	}
-	return o, false
+	return outcome, false
 }
 
 // Replaceable reports whether a lock is held, and a Txn could replace its lease if it is exclusive.
 func (t *Table) Replaceable(name string) bool {
-	l := t.grants.Lock(name)
-	return l != nil && l.Holders().Len() > 0 && l.Holders().First().SetSize() == 0 &&
-		l.Per() == 0 && l.BlockedUntil() == 0 && !l.Paused() && !t.grants.Related(l)
+	lock := t.grants.Lock(name)
+	return lock != nil && lock.Holders().Len() > 0 && lock.Holders().First().SetSize() == 0 &&
+		lock.Per() == 0 && lock.BlockedUntil() == 0 && !lock.Paused() && !t.grants.Related(lock)
 }
 
-// HoldCount returns how often the first holder of a lock has acquired it reentrantly. A semaphore can
-// have further holders, which have other fencing tokens.
+// HoldCount returns how often the first holder of a lock has acquired it reentrantly. A semaphore
+// can have further holders, which have other fencing tokens.
 func (t *Table) HoldCount(name string) (n int) {
-	if l := t.grants.Lock(name); l != nil {
-		first := l.Holders().First()
-		for c := first; c != nil && c.Token() == first.Token(); c = c.Next() {
+	if lock := t.grants.Lock(name); lock != nil {
+		first := lock.Holders().First()
+		for holder := first; holder != nil && holder.Token() == first.Token(); holder = holder.Next() {
 			n++
 		}
 	}
 	return n
 }
 
-// countInSession returns how many acquires of x belong to a session.
-func countInSession(x *command.Txn, session string) (n int) {
-	for _, l := range x.GetLocks() {
-		if l.GetAcquire().GetSession() == session {
+// countInSession returns how many acquires of txn belong to a session.
+func countInSession(txn *command.Txn, sessionID string) (n int) {
+	for _, item := range txn.GetLocks() {
+		if item.GetAcquire().GetSession() == sessionID {
 			n++
 		}
 	}
@@ -373,106 +409,130 @@ func identityOf(owner string) string {
 	return identity
 }
 
-// sessionOwner returns the owner of the sessions that x opens. It consists of the identity alone,
+// sessionOwner returns the owner of the sessions that txn opens. It consists of the identity alone,
 // which makes them count against the access token's quota; the leases carry the owner's name.
-func sessionOwner(x *command.Txn) string { return Verified(identityOf(x.GetOwner()), "") }
+func sessionOwner(txn *command.Txn) string { return Verified(identityOf(txn.GetOwner()), "") }
 
-func (t *Table) checkTxnCapacity(owner string, u txnUsage) *Outcome {
-	if o := cmp.Or(t.checkNewLocks(u.locks), t.checkNewSessions(u.sessions), t.checkNewClaims(u.claims)); o != nil {
-		return o
+func (t *Table) checkTxnCapacity(owner string, usage txnUsage) *Outcome {
+	if rejection := cmp.Or(
+		t.checkNewLocks(usage.locks),
+		t.checkNewSessions(usage.sessions),
+		t.checkNewClaims(usage.claims),
+	); rejection != nil {
+		return rejection
 	}
-	quota := cmp.Or(t.checkQuota(&grant.Request{Attrs: grant.Attrs{Owner: owner}}, u.quota, false), t.checkSessionQuota(owner, u.sessions))
-	if u.text <= 0 {
-		return quota
+
+	quotaRejection := cmp.Or(
+		t.checkQuota(&grant.Request{Attrs: grant.Attrs{Owner: owner}}, usage.quota, false),
+		t.checkSessionQuota(owner, usage.sessions),
+	)
+	if usage.text <= 0 {
+		return quotaRejection
 	}
-	return cmp.Or(t.checkTextSpace(u.text), quota)
+	return cmp.Or(t.checkTextSpace(usage.text), quotaRejection)
 }
 
 // applyTxn applies a Txn that has passed all checks.
-func (t *Table) applyTxn(x *command.Txn) Outcome {
+func (t *Table) applyTxn(txn *command.Txn) Outcome {
 	// Find the affected leases first: once a lock has changed, its first holder may be another.
-	affected := make([][]*grant.Claim, len(x.GetLocks()))
-	for i, l := range x.GetLocks() {
-		if l.GetHolders() == 0 {
+	affected := make([][]*grant.Claim, len(txn.GetLocks()))
+	for i, item := range txn.GetLocks() {
+		if item.GetHolders() == 0 {
 			continue
 		}
-		c := t.grants.Lock(l.GetName()).Holders().First()
-		for range max(1, l.GetRelease()) {
-			affected[i], c = append(affected[i], c), c.Next()
+		hold := t.grants.Lock(item.GetName()).Holders().First()
+		for range max(1, item.GetRelease()) {
+			affected[i], hold = append(affected[i], hold), hold.Next()
 		}
 	}
-	o := Outcome{Code: Done}
-	for i, l := range x.GetLocks() {
-		if l.GetAcquire() == nil {
+
+	outcome := Outcome{Code: Done}
+	for i, item := range txn.GetLocks() {
+		if item.GetAcquire() == nil {
 			continue
 		}
-		if c := t.acquireInTxn(x, l, affected[i]); o.Token == 0 && startsLease(l) {
-			o.Token = c.Token()
+		if hold := t.acquireInTxn(txn, item, affected[i]); outcome.Token == 0 && startsLease(item) {
+			outcome.Token = hold.Token()
 		}
 	}
-	for i, l := range x.GetLocks() {
-		if l.GetRenewTtl() != 0 {
-			t.renewHold(affected[i][0].Primary(), time.Duration(l.GetRenewTtl()))
+
+	for i, item := range txn.GetLocks() {
+		if item.GetRenewTtl() != 0 {
+			t.renewHold(affected[i][0].Primary(), time.Duration(item.GetRenewTtl()))
 		}
 	}
-	for i, l := range x.GetLocks() {
-		if l.GetRelease() > 0 {
-			t.releaseInTxn(x, l, affected[i])
+
+	for i, item := range txn.GetLocks() {
+		if item.GetRelease() > 0 {
+			t.releaseInTxn(txn, item, affected[i])
 		}
-		if l.GetTouch() {
-			t.stamps.Touch(l.GetName())
+		if item.GetTouch() {
+			t.stamps.Touch(item.GetName())
 		}
 	}
-	for _, name := range x.GetWatch() {
+
+	for _, name := range txn.GetWatch() {
 		t.stamps.Watch(strings.Clone(name))
 	}
-	t.setMarkers(x)
-	return o
+	t.setMarkers(txn)
+	return outcome
 }
 
-func (t *Table) acquireInTxn(x *command.Txn, l *command.TxnLock, holders []*grant.Claim) *grant.Claim {
-	a, session := txnAcquire(x, l), l.GetAcquire().GetSession()
-	r := grant.Request{Key: Key([]byte(a.GetKey())), TTL: time.Duration(a.GetTtl()), RequestID: a.GetRequestId()}
-	r.Attrs.Owner, r.Attrs.Metadata = a.GetOwner(), a.GetMetadata()
-	if session != "" {
-		if r.Session = t.grants.Session(session); r.Session == nil {
-			r.Session = t.grants.OpenSession(Key([]byte(session)), r.TTL, grant.Attrs{Owner: sessionOwner(x), UserData: &sessionState{opened: t.Now()}})
-			t.countSession(r.Session, 1)
-		}
-		r.TTL = 0
+func (t *Table) acquireInTxn(txn *command.Txn, item *command.TxnLock, holders []*grant.Claim) *grant.Claim {
+	acquire, sessionID := txnAcquire(txn, item), item.GetAcquire().GetSession()
+	req := grant.Request{
+		Key:       Key([]byte(acquire.GetKey())),
+		TTL:       time.Duration(acquire.GetTtl()),
+		RequestID: acquire.GetRequestId(),
 	}
+	req.Attrs.Owner, req.Attrs.Metadata = acquire.GetOwner(), acquire.GetMetadata()
+	if sessionID != "" {
+		if req.Session = t.grants.Session(sessionID); req.Session == nil {
+			req.Session = t.grants.OpenSession(Key([]byte(sessionID)), req.TTL, grant.Attrs{
+				Owner:    sessionOwner(txn),
+				UserData: &sessionState{opened: t.Now()},
+			})
+			t.countSession(req.Session, 1)
+		}
+		req.TTL = 0
+	}
+
 	switch {
 	case len(holders) == 0:
-		return t.track(t.grants.Grant(t.lockRequest(a), &r))
-	case !startsLease(l):
-		return t.track(t.grants.Reenter(holders[0], &r))
+		return t.track(t.grants.Grant(t.lockRequest(acquire), &req))
+	case !startsLease(item):
+		return t.track(t.grants.Reenter(holders[0], &req))
 	}
-	c := t.track(t.grants.Queue(t.lockRequest(a), &r, t.waitDeadlines(-1), false))
-	_, successor := SplitOwner(a.GetOwner())
+
+	// A replacement joins the queue and is handed the lock, so that no waiter gets it in between.
+	replacement := t.track(t.grants.Queue(t.lockRequest(acquire), &req, t.waitDeadlines(-1), false))
+	_, successor := SplitOwner(acquire.GetOwner())
 	t.cause = &grant.Cause{By: strings.Clone(successor)}
-	t.grants.HandOver(holders[0], c)
+	t.grants.HandOver(holders[0], replacement)
 	t.cause = nil
-	return c
+	return replacement
 }
 
 // releaseInTxn ends those of the leases that have not ended yet, by replacement or as part of a
 // multi-lock, and then their sessions if these are empty.
-func (t *Table) releaseInTxn(x *command.Txn, l *command.TxnLock, leases []*grant.Claim) {
+func (t *Table) releaseInTxn(txn *command.Txn, item *command.TxnLock, holds []*grant.Claim) {
 	var live []*grant.Claim
-	for _, c := range leases {
-		if t.grants.Find(c.Key()) != nil {
-			live = append(live, c.Primary())
+	for _, hold := range holds {
+		if t.grants.Find(hold.Key()) != nil {
+			live = append(live, hold.Primary())
 		}
 	}
+
 	reason := grant.Released
-	if l.GetForceReason() != "" {
-		reason, t.cause = grant.Broken, &grant.Cause{By: strings.Clone(x.GetOwner()), Reason: strings.Clone(l.GetForceReason())}
+	if item.GetForceReason() != "" {
+		reason, t.cause = grant.Broken, &grant.Cause{By: strings.Clone(txn.GetOwner()), Reason: strings.Clone(item.GetForceReason())}
 	}
 	t.grants.RemoveAll(live, reason)
 	t.cause = nil
-	for _, c := range leases {
-		if s := c.Session(); s != nil && s.Len() == 0 && t.grants.Session(s.ID()) == s {
-			t.grants.EndSession(s, grant.Released)
+
+	for _, hold := range holds {
+		if session := hold.Session(); session != nil && session.Len() == 0 && t.grants.Session(session.ID()) == session {
+			t.grants.EndSession(session, grant.Released)
 		}
 	}
 }

@@ -15,37 +15,47 @@ func (k EventKind) EndsWait() bool {
 // WaitOutcome returns the outcome of a blocked request whose wait ended with events[0]. For a set,
 // the events for its other locks follow. Any further events are ignored.
 func WaitOutcome(now Time, events []Event) Outcome {
-	e := &events[0]
+	event := &events[0]
 	n := 1
-	for n < min(e.Set, len(events)) && events[n].Key == e.Key {
+	for n < min(event.Set, len(events)) && events[n].Key == event.Key {
 		n++
 	}
 	events = events[:n]
-	if e.Kind == EventTimedOut { // describe a lock that the request was waiting for
-		e = &events[max(0, slices.IndexFunc(events, func(e Event) bool { return !e.Available }))]
+	if event.Kind == EventTimedOut { // describe a lock that the request was waiting for
+		event = &events[max(0, slices.IndexFunc(events, func(event Event) bool { return !event.Available }))]
 	}
-	o := Outcome{Mode: e.Mode, Slots: e.Slots, Permits: e.Permits, Waited: e.Waited, Names: e.Lock, Now: now, Task: e.Task}
-	switch e.Kind {
+
+	outcome := Outcome{
+		Mode:    event.Mode,
+		Slots:   event.Slots,
+		Permits: event.Permits,
+		Waited:  event.Waited,
+		Names:   event.Lock,
+		Now:     now,
+		Task:    event.Task,
+	}
+	switch event.Kind {
 	case EventTaskWaitEnded:
-		o.Code = NotClaimable
+		outcome.Code = NotClaimable
 	case EventTaskOutdated:
-		o.Code = Outdated
+		outcome.Code = Outdated
 	case EventGranted, EventTaskClaimed:
-		o.Code, o.Token, o.TTL, o.Deadline = Granted, e.Token, e.TTL, e.Deadline
-		if e.Set > 0 {
-			o.describeGrantedSet(events)
+		outcome.Code, outcome.Token, outcome.TTL, outcome.Deadline = Granted, event.Token, event.TTL, event.Deadline
+		if event.Set > 0 {
+			outcome.describeGrantedSet(events)
 		}
 	case EventTimedOut:
-		o.Code, o.Holder, o.Expected, o.BlockedBy = Held, e.Holder, e.Expected, e.BlockedBy
+		outcome.Code, outcome.Holder, outcome.Expected, outcome.BlockedBy = Held, event.Holder, event.Expected, event.BlockedBy
 	default:
-		o.Code = Cancelled
+		outcome.Code = Cancelled
+		// An event has a reason if a lowered limit has evicted the waiter.
 		for i := range events {
-			if e := &events[i]; e.Reason != "" {
-				o.Code, o.Slots, o.Names, o.Detail = TooFewSlots, e.Slots, e.Lock, e.Reason
+			if event := &events[i]; event.Reason != "" {
+				outcome.Code, outcome.Slots, outcome.Names, outcome.Detail = TooFewSlots, event.Slots, event.Lock, event.Reason
 			}
 		}
 	}
-	return o
+	return outcome
 }
 
 // describeGrantedSet fills in the locks and permits of a set from its EventGranted events.
@@ -54,13 +64,14 @@ func (o *Outcome) describeGrantedSet(events []Event) {
 	var names []string
 	var members []Member
 	for i := range events {
-		e := &events[i]
-		numbers, names = append(numbers, e.Permits.Numbers), append(names, e.Lock)
-		members = append(members, Member{Name: e.Lock, Slots: e.Slots, Per: e.Permits.Per, Tree: e.Tree})
-		if e.Slots > 0 || e.Tree {
+		event := &events[i]
+		numbers, names = append(numbers, event.Permits.Numbers), append(names, event.Lock)
+		members = append(members, Member{Name: event.Lock, Slots: event.Slots, Per: event.Permits.Per, Tree: event.Tree})
+		if event.Slots > 0 || event.Tree {
 			o.Members = &Members{}
 		}
 	}
+
 	o.Permits, o.Names = NewSetNumbers(numbers...).asPermits(), JoinNames(names)
 	if o.Members != nil {
 		o.Members.Locks = members
