@@ -37,7 +37,7 @@ func (t *Table) ask(cmd *command.Ask) Outcome {
 	}
 
 	old := t.asks[lock]
-	if old != nil && old.says(cmd) {
+	if old != nil && old.isRepeatedBy(cmd) {
 		return Outcome{Code: Done, Holder: t.describeLock(lock)}
 	}
 	if rejection := t.checkTextSpace(len(cmd.GetOwner()) + len(cmd.GetReason())); rejection != nil {
@@ -60,7 +60,7 @@ func (t *Table) ask(cmd *command.Ask) Outcome {
 		Kind:     EventAsked,
 		Lock:     lock.Name(),
 		Mode:     Mode(holder.Mode()),
-		Slots:    lock.Slots(),
+		Slots:    lock.Size(),
 		Token:    holder.Token(),
 		Deadline: ask.until,
 		By:       ask.owner,
@@ -69,8 +69,8 @@ func (t *Table) ask(cmd *command.Ask) Outcome {
 	return Outcome{Code: Done, Holder: t.describeLock(lock)}
 }
 
-// says reports whether cmd is a retry of r.
-func (r *releaseRequest) says(cmd *command.Ask) bool {
+// isRepeatedBy reports whether cmd is a retry of r.
+func (r *releaseRequest) isRepeatedBy(cmd *command.Ask) bool {
 	return r.owner == cmd.GetOwner() && r.reason == cmd.GetReason() && r.until.Sub(r.at) == time.Duration(cmd.GetWithin())
 }
 
@@ -79,7 +79,7 @@ func (t *Table) putAsk(ask *releaseRequest) {
 		t.asks = make(map[*grant.Lock]*releaseRequest)
 	}
 	t.asks[ask.lock] = ask
-	t.text += ask.textBytes()
+	t.textBytes += ask.textBytes()
 	t.grants.Arm(ask)
 }
 
@@ -87,7 +87,7 @@ func (t *Table) putAsk(ask *releaseRequest) {
 func (t *Table) dropAsk(lock *grant.Lock) {
 	if ask := t.asks[lock]; ask != nil {
 		t.grants.Disarm(ask)
-		t.text -= ask.textBytes()
+		t.textBytes -= ask.textBytes()
 		delete(t.asks, lock)
 	}
 }

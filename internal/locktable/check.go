@@ -96,9 +96,9 @@ func CheckAcquire(settings *command.Settings, cmd *command.Acquire) error {
 		return err
 	}
 	if _, ok := ParseKey(cmd.GetKey()); !ok {
-		return errKey
+		return errMalformedKey
 	}
-	if err := checkLease(settings, cmd); err != nil {
+	if err := checkTTLOrSession(settings, cmd); err != nil {
 		return err
 	}
 
@@ -131,22 +131,22 @@ func checkPolling(settings *command.Settings, cmd *command.Acquire) error {
 }
 
 var (
-	errKey     = errors.New("the key must be 32 characters of 0-9, A-Z, a-z")
-	errSession = errors.New("the session id must be 32 characters of 0-9, A-Z, a-z")
+	errMalformedKey     = errors.New("the key must be 32 characters of 0-9, A-Z, a-z")
+	errMalformedSession = errors.New("the session id must be 32 characters of 0-9, A-Z, a-z")
 )
 
-// checkLease checks that cmd has either a TTL or a session, and a sequence number only with a
-// session.
-func checkLease(settings *command.Settings, cmd *command.Acquire) error {
+// checkTTLOrSession checks that cmd has either a TTL or a session, and a sequence number only with
+// a session.
+func checkTTLOrSession(settings *command.Settings, cmd *command.Acquire) error {
 	if cmd.GetSession() == "" {
 		if cmd.GetRequest() != 0 {
-			return errRequest
+			return errSequenceWithoutSession
 		}
 		return CheckTTL(settings, time.Duration(cmd.GetTtl()))
 	}
 
 	if _, ok := ParseKey(cmd.GetSession()); !ok {
-		return errSession
+		return errMalformedSession
 	}
 	if cmd.GetSession() == cmd.GetKey() {
 		return errors.New("the key must differ from the session id")
@@ -157,7 +157,7 @@ func checkLease(settings *command.Settings, cmd *command.Acquire) error {
 	return nil
 }
 
-var errRequest = errors.New("a sequence number requires a session")
+var errSequenceWithoutSession = errors.New("a sequence number requires a session")
 
 // checkLocks validates the lock or set that an acquire names.
 func checkLocks(settings *command.Settings, cmd *command.Acquire) error {
@@ -200,7 +200,7 @@ func checkKind(settings *command.Settings, spec lockSpec) error {
 // CheckOpenSession validates an OpenSession.
 func CheckOpenSession(settings *command.Settings, cmd *command.OpenSession) error {
 	if _, ok := ParseKey(cmd.GetId()); !ok {
-		return errSession
+		return errMalformedSession
 	}
 	if err := CheckTTL(settings, time.Duration(cmd.GetTtl())); err != nil {
 		return err
@@ -211,7 +211,7 @@ func CheckOpenSession(settings *command.Settings, cmd *command.OpenSession) erro
 // checkRenewal validates the optional TTL and sequence number of a renewal.
 func checkRenewal(settings *command.Settings, ttl int64, session string, request uint64) error {
 	if request != 0 && session == "" {
-		return errRequest
+		return errSequenceWithoutSession
 	}
 	if ttl == 0 {
 		return nil

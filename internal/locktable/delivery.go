@@ -50,16 +50,16 @@ func (t *Table) deliver(cmd *command.Deliver) Outcome {
 		return Outcome{Code: NotHeld}
 	}
 
-	t.grants.Extend(hold)
+	t.grants.ExtendToFullTTL(hold)
 	if hold.Lock().IsTask() {
-		t.delivered(hold, 0)
+		t.markDelivered(hold, 0)
 		if record := t.tasks.Of(hold.Lock()); !record.Reserved() {
 			t.tasks.Confirm(record)
 		}
 	}
 
 	outcome := Outcome{Code: Done, Token: hold.Token(), Task: t.tasks.InfoOf(hold)}
-	outcome.TTL, outcome.Deadline = hold.Lease()
+	outcome.TTL, outcome.Deadline = hold.TTLAndDeadline()
 	return outcome
 }
 
@@ -80,7 +80,7 @@ func (t *Table) enableDelivery() {
 	t.grants.LimitFirstDeadlines(MaxFirstTTL)
 	for _, record := range t.tasks.All() {
 		if claimant := record.Claimant(); claimant != nil {
-			t.delivered(claimant, 0)
+			t.markDelivered(claimant, 0)
 		}
 	}
 }

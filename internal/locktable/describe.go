@@ -10,37 +10,37 @@ import (
 
 // This file builds the descriptions of locks and waiters in outcomes.
 
-// held returns the outcome Held for want. The lock may be free by now.
-func (t *Table) held(want grant.LockRequest, req *grant.Request) Outcome {
+// heldOutcome returns the outcome Held for want. The lock may be free by now.
+func (t *Table) heldOutcome(want grant.LockRequest, req *grant.Request) Outcome {
 	outcome := Outcome{Code: Held, Holder: &Holder{}, BlockedBy: optionalBlocker(t.grants.BlockerFor(want, req))}
 	if want.Lock != nil {
-		outcome.Holder, outcome.Expected = t.describeLock(want.Lock), t.expected(want.Name, want.Take)
+		outcome.Holder, outcome.Expected = t.describeLock(want.Lock), t.expectedForNewcomer(want.Name, want.Take)
 	}
 	return outcome
 }
 
-// heldSet returns the outcome Held for the first lock that blocks a set, or else for its first
-// lock. For a pool it prefers the lock with the shortest expected wait.
-func (t *Table) heldSet(req *grant.Request, locks []grant.LockRequest, needed int) Outcome {
+// heldOutcomeOfSet returns the outcome Held for the first lock that blocks a set, or else for its
+// first lock. For a pool it prefers the lock with the shortest expected wait.
+func (t *Table) heldOutcomeOfSet(req *grant.Request, locks []grant.LockRequest, needed int) Outcome {
 	if needed > 0 {
 		slices.SortStableFunc(locks, func(a, b grant.LockRequest) int {
-			return cmp.Compare(t.expected(a.Name, a.Take), t.expected(b.Name, b.Take))
+			return cmp.Compare(t.expectedForNewcomer(a.Name, a.Take), t.expectedForNewcomer(b.Name, b.Take))
 		})
 	}
 
 	want := locks[max(0, slices.IndexFunc(locks, func(want grant.LockRequest) bool {
-		return !t.grants.Free(want, req) || want.Lock != nil && req.Session != nil && needed == 0 && claimOn(req.Session, want.Lock) != nil
+		return !t.grants.IsFree(want, req) || want.Lock != nil && req.Session != nil && needed == 0 && claimOn(req.Session, want.Lock) != nil
 	}))]
 
-	outcome := t.held(want, req)
+	outcome := t.heldOutcome(want, req)
 	if t.level >= command.VersionRejectionDetails {
 		outcome.Names = want.Name
 	}
 	return outcome
 }
 
-// heldNow returns the outcome Held for a retry, describing the lock as it is now.
-func (t *Table) heldNow(cmd *command.Acquire) Outcome {
+// heldOutcomeOfRetry returns the outcome Held for a retry, describing the lock as it is now.
+func (t *Table) heldOutcomeOfRetry(cmd *command.Acquire) Outcome {
 	req, locks := &grant.Request{Session: t.grants.Session(cmd.GetSession())}, t.lockRequests(cmd)
 	if len(locks) == 0 {
 		locks = append(locks, t.lockRequest(cmd))
@@ -50,25 +50,25 @@ func (t *Table) heldNow(cmd *command.Acquire) Outcome {
 	}
 
 	if len(cmd.GetSet()) == 0 {
-		return t.held(locks[0], req)
+		return t.heldOutcome(locks[0], req)
 	}
-	return t.heldSet(req, locks, int(cmd.GetNeeded()))
+	return t.heldOutcomeOfSet(req, locks, int(cmd.GetNeeded()))
 }
 
 // describeLock describes lock to a rejected client.
 func (t *Table) describeLock(lock *grant.Lock) *Holder {
 	info := &Holder{Holders: lock.Holders().Len(), Waiters: lock.Waiters().Len()}
-	if lock.Fixed() {
-		info.Slots, info.Taken, info.Per, info.Paused = lock.Slots(), lock.Taken(), lock.Per(), lock.Paused()
+	if lock.HasFixedKind() {
+		info.Slots, info.Taken, info.Per, info.Paused = lock.Size(), lock.Taken(), lock.Per(), lock.Paused()
 	}
 
 	if holder := lock.Holders().First(); holder != nil {
 		info.Owner, info.Metadata = t.displayOwner(holder), holder.Metadata()
 		info.Mode, info.Token, info.Since = Mode(holder.Mode()), holder.Token(), holder.Since()
-		_, info.Deadline = holder.Lease()
+		_, info.Deadline = holder.TTLAndDeadline()
 		return info
 	}
-	info.Deadline = lock.BlockedUntil()
+	info.Deadline = lock.DelayedUntil()
 	return info
 }
 
@@ -95,7 +95,7 @@ func (t *Table) grantedOutcome(hold *grant.Claim) Outcome {
 		Token:   hold.Token(),
 		Waited:  hold.Waited(),
 	}
-	outcome.TTL, outcome.Deadline = hold.Lease()
+	outcome.TTL, outcome.Deadline = hold.TTLAndDeadline()
 	outcome.Mode, outcome.Slots = modeAndSlots(hold)
 	return outcome
 }
@@ -105,7 +105,7 @@ func modeAndSlots(claim *grant.Claim) (Mode, uint32) {
 	if claim.SetSize() > 0 {
 		return 0, 0
 	}
-	return Mode(claim.Mode()), claim.Lock().Slots()
+	return Mode(claim.Mode()), claim.Lock().Size()
 }
 
 // CountedPositions is the largest queue position that is reported. It also stands for all later
@@ -116,12 +116,14 @@ const CountedPositions = 1000
 // worst position among the locks that the set needs.
 func (t *Table) position(waiter *grant.Claim) int {
 	if waiter.SetSize() == 0 {
-		return t.place(waiter)
+		return t.positionInQueue(waiter)
 	}
-	return worstNeeded(waiter, t.place)
+	return worstOfNeededLocks(waiter, t.positionInQueue)
 }
 
-func (t *Table) place(waiter *grant.Claim) int { return t.grants.Position(waiter, CountedPositions) }
+func (t *Table) positionInQueue(waiter *grant.Claim) int {
+	return t.grants.Position(waiter, CountedPositions)
+}
 
 // ownerName returns the owner of claim, falling back to the owner of its session.
 func ownerName(claim *grant.Claim) string {

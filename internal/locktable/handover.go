@@ -18,7 +18,7 @@ func (t *Table) handOver(cmd *command.HandOver) Outcome {
 	}
 
 	claim := t.claimOf(cmd.GetName(), cmd.GetKey())
-	call := request{number: cmd.GetRequest(), op: opHandOver, key: cmd.GetKey()}
+	call := sessionCall{number: cmd.GetRequest(), op: opHandOver, key: cmd.GetKey()}
 	return t.inSession(cmd.GetSession(), call, claim, func() Outcome {
 		if claim == nil || claim.Waiting() || claim.Lock().IsTask() {
 			return t.notHeld(cmd.GetKey())
@@ -61,7 +61,7 @@ func (t *Table) cannotHandOver(hold, waiter *grant.Claim, to string) string {
 		return "its limit is 0"
 	case lock.Holders().Len() != 1:
 		return "it has other holders"
-	case lock.BlockedUntil() != 0:
+	case lock.DelayedUntil() != 0:
 		return "a lock delay is in effect"
 	case waiter == nil:
 		return fmt.Sprintf("no waiter has the owner %q", to)
@@ -81,7 +81,7 @@ func waitsHereOnly(waiter *grant.Claim) bool {
 
 	together := 0
 	for _, other := range session.WaitersOn(lock) {
-		if other.Mode() == waiter.Mode() && lock.Slots() == 0 && other.SetSize() == 0 {
+		if other.Mode() == waiter.Mode() && lock.Size() == 0 && other.SetSize() == 0 {
 			together++
 		}
 	}
@@ -91,7 +91,7 @@ func waitsHereOnly(waiter *grant.Claim) bool {
 // CheckHandOver validates a HandOver.
 func CheckHandOver(settings *command.Settings, cmd *command.HandOver) error {
 	if cmd.GetRequest() != 0 && cmd.GetSession() == "" {
-		return errRequest
+		return errSequenceWithoutSession
 	}
 	if cmd.GetTo() == "" {
 		return errors.New("the successor is missing")

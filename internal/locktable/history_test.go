@@ -121,7 +121,7 @@ func TestClockReadingsAreBounded(t *testing.T) {
 			t.Fatalf("the wall clock shows %d instead of %d", got, wall)
 		}
 	}
-	if n := table.calendar.Len(); n != wallclock.MaxReadings {
+	if n := table.wallClock.Len(); n != wallclock.MaxReadings {
 		t.Errorf("%d readings are remembered", n)
 	}
 	if err := table.CheckInvariants(); err != nil {

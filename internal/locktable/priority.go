@@ -15,15 +15,16 @@ const MaxHeadStart = 10 * 366 * day
 type arrival struct {
 	*grant.Request
 	locks  []grant.LockRequest // in name order
-	set    bool                // the locks were named as a set or pool
+	isSet  bool                // the locks were named as a set or pool
 	needed int                 // how many locks a pool needs; otherwise 0
 
 	inherited time.Duration // the part of the head start that the request did not ask for
 }
 
-// rank decides which waiters the request may pass, by setting its head start. This is the only
-// exception to the order of arrival, for every kind of request and whether it waits or not.
-func (a *arrival) rank(grants *grant.Table, level uint32) {
+// decideHeadStart decides which waiters the request may pass, by setting its head start. This is
+// the only exception to the order of arrival, for every kind of request and whether it waits or
+// not.
+func (a *arrival) decideHeadStart(grants *grant.Table, level uint32) {
 	switch session := a.Session; {
 	case session == nil:
 	case session.NumWaiting() > 0:
@@ -36,21 +37,21 @@ func (a *arrival) rank(grants *grant.Table, level uint32) {
 
 // draft returns the waiter that the request would become.
 func (a *arrival) draft(grants *grant.Table) *grant.Claim {
-	if a.set {
+	if a.isSet {
 		return grants.DraftSet(a.locks, a.needed, a.Request)
 	}
 	return grants.Draft(a.locks[0], a.Request)
 }
 
-// cycle returns the cycle that queueing the request would close, or nil.
+// checkDeadlock returns the cycle that queueing the request would close, or nil.
 //
 // Overtaking can close a cycle even if the requester holds nothing: by waiting for several permits
 // at the head of a queue, it can block a waiter that one of the holders needs. Such a request loses
 // the head start that it asked for, then the one that it inherited, and is handled like any other.
-func (a *arrival) cycle(grants *grant.Table, level uint32) *Chain {
+func (a *arrival) checkDeadlock(grants *grant.Table, level uint32) *Chain {
 	own := firstOwnClaim(a.Session, a.locks)
 	// Sets are not reentrant, so the session would wait for itself.
-	if own != nil && a.set && a.needed == 0 { // a pool may have enough other locks
+	if own != nil && a.isSet && a.needed == 0 { // a pool may have enough other locks
 		return &Chain{Waits: []Wait{waitFor(grants.Draft(grant.LockRequest{Lock: own.Lock()}, a.Request), own)}}
 	}
 
@@ -102,5 +103,5 @@ func overtakes(grants *grant.Table, draft *grant.Claim, level uint32) bool {
 // client.
 func amongPlainWaiters(grants *grant.Table, draft *grant.Claim) bool {
 	return draft.Session() == nil && draft.SetSize() == 0 &&
-		draft.Lock().Waiters().Linked() == 0 && !grants.Related(draft.Lock())
+		draft.Lock().Waiters().NumComplex() == 0 && !grants.Related(draft.Lock())
 }

@@ -29,7 +29,7 @@ func TestLargeSnapshotEncodingIsStable(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprintf("%x", sha256.Sum256(data)); got != want {
-			t.Errorf("version %d: %d spent keys and %d history records are written as %s", version, table.spent.Len(), table.past.Len(), got)
+			t.Errorf("version %d: %d spent keys and %d history records are written as %s", version, table.spent.Len(), table.pastLeases.Len(), got)
 		}
 		if _, err := snapshotRestore(table); err != nil {
 			t.Error(err)

@@ -33,13 +33,13 @@ var mayDiffer = map[string]string{
 	"locktable.Table.events":    notState,
 	"history.Log.readers":       notState,
 
-	"grant.Table.keys":      indexLayout,
-	"grant.extra.sameHash":  indexLayout,
-	"grant.Table.timers":    indexLayout,
-	"grant.HeapIndex.index": indexLayout,
-	"grant.Table.gaps":      indexLayout,
-	"grant.extra.number":    indexLayout,
-	"spent.Keys.index":      indexLayout,
+	"grant.Table.keys":        indexLayout,
+	"grant.extra.sameHash":    indexLayout,
+	"grant.Table.timers":      indexLayout,
+	"grant.HeapIndex.index":   indexLayout,
+	"grant.Table.gaps":        indexLayout,
+	"grant.extra.queueNumber": indexLayout,
+	"spent.Keys.index":        indexLayout,
 
 	"spent.Keys.chunks":         queueLayout,
 	"spent.Keys.head":           queueLayout,
@@ -54,9 +54,9 @@ var mayDiffer = map[string]string{
 	"grant.Table.holdings":  onlyCache,
 	"grant.lockExtra.ranks": onlyCache,
 
-	"grant.Claim.reentered":  onlyHint,
-	"task.Task.passedOver":   onlyHint,
-	"task.Task.mayHaveNewer": onlyHint,
+	"grant.Claim.reentered":   onlyHint,
+	"task.Task.queueExamined": onlyHint,
+	"task.Task.mayHaveNewer":  onlyHint,
 }
 
 // place says where a value is.
@@ -68,7 +68,7 @@ type place struct {
 // isLeftOver reports whether the field is one that only a waiter reads, and its claim is a lease.
 func (p place) isLeftOver() bool {
 	switch p.field {
-	case "grant.Claim.awaitsDelivery", "grant.extra.until", "grant.extra.rank":
+	case "grant.Claim.awaitsDelivery", "grant.extra.waitUntil", "grant.extra.rank":
 		return !p.claim.Waiting()
 	case "grant.Claim.deadline": // a lease in a session has the session's deadline
 		return !p.claim.Waiting() && p.claim.Session() != nil

@@ -36,7 +36,7 @@ func (t *Table) putPermits(record *command.Claim, permits Permits) {
 
 // claimPermits is the inverse of putPermits, for a claim on lock.
 func (t *Table) claimPermits(lock *grant.Lock, record *command.Claim) (Permits, error) {
-	permits, err := grant.RestorePermits(lock.Slots(), record.GetTake(), record.GetPermits())
+	permits, err := grant.RestorePermits(lock.Size(), record.GetTake(), record.GetPermits())
 	if err != nil {
 		return permits, badSnapshot("%w", err)
 	}

@@ -59,7 +59,7 @@ func (t *Table) taskRecord(stored *task.Task) *command.TaskRecord {
 func (r *restorer) restoreTask(record *command.TaskRecord) error {
 	stored, err := r.table.tasks.Restore(record)
 	if err != nil {
-		return asBad(err)
+		return asBadSnapshot(err)
 	}
 	r.count.Tasks++
 

@@ -71,12 +71,12 @@ var errTreeTooLarge = fmt.Errorf("the requested subtree covers more than %d lock
 func describeBlocker(blocker grant.Blocker) Blocker {
 	claim := blocker.Claim
 	if claim == nil { // a lock delay
-		return Blocker{Name: blocker.Lock.Name(), Deadline: blocker.Lock.BlockedUntil()}
+		return Blocker{Name: blocker.Lock.Name(), Deadline: blocker.Lock.DelayedUntil()}
 	}
 
 	info := Blocker{Name: blocker.Lock.Name(), Owner: ownerName(claim), Token: claim.Token(), Queued: claim.Waiting()}
 	if !info.Queued {
-		_, info.Deadline = claim.Lease()
+		_, info.Deadline = claim.TTLAndDeadline()
 	}
 	return info
 }

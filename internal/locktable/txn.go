@@ -67,7 +67,7 @@ func (t *Table) Tickets() *Tickets { return t.tickets }
 // Version returns the version of a lock at now, which may be later than the table's clock: a lease
 // that has expired by then does not count.
 func (t *Table) Version(name string, now Time) (version LockVersion) {
-	version.LastEnded = t.past.LastToken(name)
+	version.LastEnded = t.pastLeases.LastToken(name)
 	version.Stamp = t.stamps.Of(name)
 	switch summary := t.Summary(name); {
 	case summary.Holders == 0:
@@ -183,7 +183,7 @@ func (t *Table) checkTxnLock(txn *command.Txn, item *command.TxnLock) error {
 	}
 
 	if _, ok := ParseKey(acquire.GetSession()); !ok && (acquire.GetSession() != "" || !startsLease(item)) {
-		return errSession
+		return errMalformedSession
 	}
 	return CheckAcquire(settings, txnAcquire(txn, item))
 }
@@ -299,8 +299,8 @@ func (t *Table) retriedTxn(txn *command.Txn) (outcome Outcome, retry bool) {
 
 // txnUsage is what the acquires of a Txn add to the table.
 type txnUsage struct {
-	locks, sessions, claims, text int
-	quota                         []grant.LockRequest // the acquires that count against the quota
+	locks, sessions, claims, textBytes int
+	quota                              []grant.LockRequest // the acquires that count against the quota
 }
 
 // admitTxnLock rejects a change that is impossible, and otherwise adds it to usage.
@@ -333,19 +333,19 @@ func (t *Table) admitTxnLock(
 
 	usage.claims++
 	usage.quota = append(usage.quota, want)
-	usage.text += len(acquire.GetOwner()) + len(acquire.GetMetadata())
+	usage.textBytes += len(acquire.GetOwner()) + len(acquire.GetMetadata())
 	if sessionID != "" && startsLease(item) {
 		usage.sessions++
-		usage.text += len(sessionOwner(txn))
+		usage.textBytes += len(sessionOwner(txn))
 	}
 
 	switch lock := want.Lock; {
-	case holder == nil && !t.grants.Free(want, &grant.Request{}):
-		return t.held(want, &grant.Request{}), true
+	case holder == nil && !t.grants.IsFree(want, &grant.Request{}):
+		return t.heldOutcome(want, &grant.Request{}), true
 	case holder == nil:
 		if lock == nil {
 			usage.locks++
-			usage.text += len(acquire.GetName())
+			usage.textBytes += len(acquire.GetName())
 		}
 	case Mode(holder.Mode()) != Exclusive:
 		return Outcome{Code: ModeMismatch}, true
@@ -354,12 +354,12 @@ func (t *Table) admitTxnLock(
 			return Outcome{Code: ModeMismatch}, true
 		}
 		usage.claims--
-		usage.text -= int(textBytes(holder))
+		usage.textBytes -= int(bytesOfClaim(holder))
 		if accessTokenOf(holder.Owner()) == accessTokenOf(acquire.GetOwner()) {
 			usage.quota = usage.quota[:len(usage.quota)-1]
 		}
 		// The remaining cases concern a reentrant acquire.
-	case sharedID(holder) != sessionID || lock.Slots() > 0:
+	case sharedSessionID(holder) != sessionID || lock.Size() > 0:
 		return Outcome{Code: ModeMismatch}, true
 	case lock.Holders().Len() >= int(t.settings.GetMaxHoldersPerLock()):
 		return Outcome{Code: TooManyHolders}, true
@@ -373,7 +373,7 @@ func (t *Table) admitTxnLock(
 func (t *Table) Replaceable(name string) bool {
 	lock := t.grants.Lock(name)
 	return lock != nil && lock.Holders().Len() > 0 && lock.Holders().First().SetSize() == 0 &&
-		lock.Per() == 0 && lock.BlockedUntil() == 0 && !lock.Paused() && !t.grants.Related(lock)
+		lock.Per() == 0 && lock.DelayedUntil() == 0 && !lock.Paused() && !t.grants.Related(lock)
 }
 
 // HoldCount returns how often the first holder of a lock has acquired it reentrantly. A semaphore
@@ -426,10 +426,10 @@ func (t *Table) checkTxnCapacity(owner string, usage txnUsage) *Outcome {
 		t.checkQuota(&grant.Request{Attrs: grant.Attrs{Owner: owner}}, usage.quota, false),
 		t.checkSessionQuota(owner, usage.sessions),
 	)
-	if usage.text <= 0 {
+	if usage.textBytes <= 0 {
 		return quotaRejection
 	}
-	return cmp.Or(t.checkTextSpace(usage.text), quotaRejection)
+	return cmp.Or(t.checkTextSpace(usage.textBytes), quotaRejection)
 }
 
 // applyTxn applies a Txn that has passed all checks.

@@ -13,15 +13,15 @@ type reduction struct {
 	private   map[*grant.Claim]*process // by primary claim
 	// gone has the sessions that ended when their only waiter was granted, without becoming
 	// processes.
-	gone     map[*grant.Session]bool
-	pending  []*lockState                    // locks whose queues must be examined
-	holders  []*process                      // processes that must be included
-	blockers map[*grant.Claim][]*grant.Claim // see addTreeBlockers
-	visits   int
+	gone      map[*grant.Session]bool
+	pending   []*lockState                    // locks whose queues must be examined
+	toInclude []*process                      // processes that must be included
+	blockers  map[*grant.Claim][]*grant.Claim // see addTreeBlockers
+	visits    int
 }
 
-// over reports whether the reduction has exceeded MaxVisits and may be incomplete.
-func (r *reduction) over() bool { return r.visits > MaxVisits }
+// gaveUp reports whether the reduction has exceeded MaxVisits and may be incomplete.
+func (r *reduction) gaveUp() bool { return r.visits > MaxVisits }
 
 // process is a shared session or a private claim that waits, and that holds or will hold an
 // included lock.
@@ -68,10 +68,10 @@ type search struct {
 
 // reduce ends processes and grants their locks until done returns true or nothing changes.
 func (r *reduction) reduce(done func() bool) {
-	for !done() && !r.over() {
-		if n := len(r.holders); n > 0 {
-			proc := r.holders[n-1]
-			r.holders = r.holders[:n-1]
+	for !done() && !r.gaveUp() {
+		if n := len(r.toInclude); n > 0 {
+			proc := r.toInclude[n-1]
+			r.toInclude = r.toInclude[:n-1]
 			r.include(proc)
 			continue
 		}
@@ -94,10 +94,10 @@ func (r *reduction) markPending(state *lockState) {
 	}
 }
 
-// ofSession returns the process of session, creating it if necessary. A new process waits for all
-// waiters of the session, so a session with several must get its process before the first one is
-// granted.
-func (r *reduction) ofSession(session *grant.Session) *process {
+// sessionProcess returns the process of session, creating it if necessary. A new process waits for
+// all waiters of the session, so a session with several must get its process before the first one
+// is granted.
+func (r *reduction) sessionProcess(session *grant.Session) *process {
 	proc := r.sessions[session]
 	if proc == nil {
 		proc = &process{session: session, waitsFor: session.NumWaiting()}
@@ -106,8 +106,8 @@ func (r *reduction) ofSession(session *grant.Session) *process {
 	return proc
 }
 
-// ofPrivate returns the process of the private primary claim.
-func (r *reduction) ofPrivate(primary *grant.Claim) *process {
+// privateProcess returns the process of the private primary claim.
+func (r *reduction) privateProcess(primary *grant.Claim) *process {
 	proc := r.private[primary]
 	if proc == nil {
 		proc = &process{private: primary}
@@ -119,16 +119,16 @@ func (r *reduction) ofPrivate(primary *grant.Claim) *process {
 	return proc
 }
 
-// owner returns the process of claim.
-func (r *reduction) owner(claim *grant.Claim) *process {
+// processOf returns the process of claim.
+func (r *reduction) processOf(claim *grant.Claim) *process {
 	if claim.Session() != nil {
-		return r.ofSession(claim.Session())
+		return r.sessionProcess(claim.Session())
 	}
-	return r.ofPrivate(claim.Primary())
+	return r.privateProcess(claim.Primary())
 }
 
-// waiters calls visit for each waiter of p, oldest first.
-func (p *process) waiters(visit func(*grant.Claim)) {
+// forEachWaiter calls visit for each waiter of p, oldest first.
+func (p *process) forEachWaiter(visit func(*grant.Claim)) {
 	switch {
 	case p.private != nil:
 		for claim := range p.private.Members() {
@@ -136,7 +136,7 @@ func (p *process) waiters(visit func(*grant.Claim)) {
 		}
 	default:
 		for claim := p.session.First(); claim != nil; claim = claim.NextInSession() {
-			if claim.Queued() {
+			if claim.WaitsForLock() {
 				visit(claim)
 			}
 		}
@@ -159,8 +159,8 @@ func (r *reduction) include(proc *process) {
 		r.visits += proc.session.Len()
 	}
 
-	proc.waiters(func(waiter *grant.Claim) {
-		if r.over() {
+	proc.forEachWaiter(func(waiter *grant.Claim) {
+		if r.gaveUp() {
 			return
 		}
 		state := r.includeLock(waiter.Lock())
@@ -182,26 +182,26 @@ func (r *reduction) includeLock(lock *grant.Lock) *lockState {
 		state.mode = hold.Mode()
 	}
 
-	for hold := lock.Holders().First(); hold != nil && lock.Holders().Linked() > 0 && !r.over(); hold = hold.Next() {
+	for hold := lock.Holders().First(); hold != nil && lock.Holders().NumComplex() > 0 && !r.gaveUp(); hold = hold.Next() {
 		r.visits++
-		if proc := r.holder(hold); proc != nil {
+		if proc := r.waitingProcessOf(hold); proc != nil {
 			state.holders++
 			state.taken += uint64(hold.Take())
-			r.holders = append(r.holders, proc)
+			r.toInclude = append(r.toInclude, proc)
 		}
 	}
 	return state
 }
 
-// holder returns the process of the lease, or nil if it waits for nothing or has ended.
-func (r *reduction) holder(hold *grant.Claim) *process {
+// waitingProcessOf returns the process of the lease, or nil if it waits for nothing or has ended.
+func (r *reduction) waitingProcessOf(hold *grant.Claim) *process {
 	if hold.Session() == nil || (hold.Session().NumWaiting() == 0 && hold.Session() != r.draft.Session()) {
 		return nil
 	}
 	if r.gone[hold.Session()] {
 		return nil
 	}
-	if proc := r.ofSession(hold.Session()); !proc.ended {
+	if proc := r.sessionProcess(hold.Session()); !proc.ended {
 		return proc
 	}
 	return nil
@@ -210,7 +210,7 @@ func (r *reduction) holder(hold *grant.Claim) *process {
 // grantWaiters grants a lock to the eligible waiters at the head of its queue.
 func (r *reduction) grantWaiters(state *lockState) {
 	for state.wanted > 0 {
-		if r.visits++; r.over() {
+		if r.visits++; r.gaveUp() {
 			return
 		}
 
@@ -219,8 +219,8 @@ func (r *reduction) grantWaiters(state *lockState) {
 		switch {
 		case waiter == nil:
 			return
-		case r.passed(waiter):
-			state.pass(waiter)
+		case r.alreadyGranted(waiter):
+			state.dequeue(waiter)
 		case !r.eligible(state, waiter):
 			return
 		default:
@@ -232,8 +232,8 @@ func (r *reduction) grantWaiters(state *lockState) {
 // skipPlain skips a queue that consists of private single-lock claims, each of which ends as soon
 // as it is granted.
 func (l *lockState) skipPlain() {
-	if !l.related && l.lock.Waiters().Linked() == 0 &&
-		(l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Slots())) {
+	if !l.related && l.lock.Waiters().NumComplex() == 0 &&
+		(l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Size())) {
 		if l.head = nil; l.draft != nil {
 			l.head = l.draft.Next()
 		}
@@ -248,7 +248,7 @@ func (l *lockState) first() *grant.Claim {
 	return l.head
 }
 
-func (l *lockState) pass(waiter *grant.Claim) {
+func (l *lockState) dequeue(waiter *grant.Claim) {
 	if waiter == l.draft {
 		l.draft = nil
 	} else {
@@ -256,9 +256,10 @@ func (l *lockState) pass(waiter *grant.Claim) {
 	}
 }
 
-// passed reports whether waiter was already granted, with another waiter of its session or pool.
-func (r *reduction) passed(waiter *grant.Claim) bool {
-	proc := r.existing(waiter)
+// alreadyGranted reports whether waiter was already granted, with another waiter of its session or
+// pool.
+func (r *reduction) alreadyGranted(waiter *grant.Claim) bool {
+	proc := r.existingProcess(waiter)
 	return proc != nil && proc.granted[waiter]
 }
 
@@ -277,15 +278,15 @@ func (r *reduction) eligible(state *lockState, waiter *grant.Claim) bool {
 		spare = waiter.SetSize() - waiter.Needed()
 	}
 	r.visits += waiter.SetSize()
-	r.include(r.owner(waiter))
-	if r.over() {
+	r.include(r.processOf(waiter))
+	if r.gaveUp() {
 		return false
 	}
 
 	for member := range waiter.Members() {
 		other := r.locks[member.Lock()]
-		for first := other.first(); first != member && first != nil && r.passed(first); first = other.first() {
-			other.pass(first)
+		for first := other.first(); first != member && first != nil && r.alreadyGranted(first); first = other.first() {
+			other.dequeue(first)
 		}
 		if other.first() != member || !other.compatible(member) || !r.unblocked(other, member) {
 			if spare--; spare < 0 {
@@ -302,8 +303,8 @@ func (l *lockState) compatible(claim *grant.Claim) bool {
 	switch {
 	case l.holders == 0 || l.lock.Per() > 0:
 		return true
-	case l.lock.Slots() > 0:
-		return l.taken+uint64(claim.Take()) <= uint64(l.lock.Slots())
+	case l.lock.Size() > 0:
+		return l.taken+uint64(claim.Take()) <= uint64(l.lock.Size())
 	}
 	return claim.Mode() == grant.Shared && l.mode == grant.Shared
 }
@@ -316,24 +317,24 @@ func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
 		if waiter.Session().Len() > 1 {
 			r.gone[waiter.Session()] = true
 		}
-		state.pass(waiter)
+		state.dequeue(waiter)
 		return
 	}
 	if independent && waiter.Session() == nil && waiter != r.draft {
-		state.pass(waiter) // it involves no other lock and ends at once
+		state.dequeue(waiter) // it involves no other lock and ends at once
 		return
 	}
 
-	proc := r.owner(waiter)
+	proc := r.processOf(waiter)
 	r.include(proc)
-	if r.over() {
+	if r.gaveUp() {
 		return
 	}
 
 	for member := range waiter.Members() {
 		other := r.locks[member.Lock()]
 		if other.first() == member {
-			other.pass(member)
+			other.dequeue(member)
 		}
 		r.take(proc, other, member)
 		r.markPending(other)
@@ -371,7 +372,7 @@ func (r *reduction) take(proc *process, state *lockState, claim *grant.Claim) {
 
 // grantSameSession grants the session's other waiters for the lock in the same mode.
 func (r *reduction) grantSameSession(proc *process, state *lockState, claim *grant.Claim) {
-	if proc.session == nil || state.lock.Slots() > 0 || claim.Needed() > 0 {
+	if proc.session == nil || state.lock.Size() > 0 || claim.Needed() > 0 {
 		return
 	}
 

@@ -9,7 +9,7 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // related reports whether lock is a tree or is covered by one, including the trees of the draft.
 func (r *reduction) related(lock *grant.Lock) bool {
 	for member := range r.draft.Members() {
-		if member.Lock().Tree() && grant.Covers(member.Lock().Name(), lock.Name()) {
+		if member.Lock().IsTree() && grant.Covers(member.Lock().Name(), lock.Name()) {
 			return true
 		}
 	}
@@ -25,12 +25,12 @@ func (r *reduction) addTreeBlockers(waiter *grant.Claim) {
 
 	var blockers []*grant.Claim
 	for blocker := range r.table.BlockingClaims(waiter) {
-		if r.visits++; r.over() {
+		if r.visits++; r.gaveUp() {
 			break
 		}
-		if blocker.Waiting() || r.holder(blocker) != nil {
+		if blocker.Waiting() || r.waitingProcessOf(blocker) != nil {
 			blockers = append(blockers, blocker)
-			r.holders = append(r.holders, r.owner(blocker))
+			r.toInclude = append(r.toInclude, r.processOf(blocker))
 		}
 	}
 	for member := range r.draft.Members() {
@@ -47,7 +47,7 @@ func (r *reduction) addTreeBlockers(waiter *grant.Claim) {
 
 // stillBlocks reports whether blocker, a claim in r.blockers, has yet to get out of the way.
 func (r *reduction) stillBlocks(blocker *grant.Claim) bool {
-	proc := r.owner(blocker)
+	proc := r.processOf(blocker)
 	return !proc.ended && (blocker.Needed() == 0 || !proc.granted[blocker])
 }
 
@@ -64,7 +64,7 @@ func (r *reduction) unblocked(state *lockState, waiter *grant.Claim) bool {
 		blockers = blockers[1:]
 	}
 	if r.blockers[waiter] = blockers; len(blockers) > 0 {
-		proc := r.owner(blockers[0])
+		proc := r.processOf(blockers[0])
 		proc.blocks = append(proc.blocks, state)
 	}
 	return len(blockers) == 0
@@ -81,7 +81,7 @@ func (r *reduction) forEachTreeBlocker(waiter *grant.Claim, yield func(blocker *
 	blockers := r.blockers[waiter]
 	r.reduce(func() bool { return false })
 	for _, blocker := range blockers {
-		if !r.over() && r.stillBlocks(blocker) && !yield(blocker) {
+		if !r.gaveUp() && r.stillBlocks(blocker) && !yield(blocker) {
 			return
 		}
 	}

@@ -1,9 +1,9 @@
 package grant
 
-// Blocking returns the number of waiters for other locks that lock blocks: those below lock if it
-// is a tree, and those for the trees above lock if it is held. It only informs observers, and takes
-// time linear in the number of waiters below lock.
-func (t *Table) Blocking(lock *Lock) (n int) {
+// NumBlockedBy returns the number of waiters for other locks that lock blocks: those below lock if
+// it is a tree, and those for the trees above lock if it is held. It only informs observers, and
+// takes time linear in the number of waiters below lock.
+func (t *Table) NumBlockedBy(lock *Lock) (n int) {
 	if holder := lock.holders.head; holder != nil {
 		for tree := range t.treesAbove(lock.name) {
 			// The rest of the queue waits behind its head.
@@ -14,7 +14,7 @@ func (t *Table) Blocking(lock *Lock) (n int) {
 		}
 	}
 
-	if lock.Tree() {
+	if lock.IsTree() {
 		n += lock.blockedBelow()
 	}
 	return n

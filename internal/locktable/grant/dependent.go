@@ -8,7 +8,7 @@ package grant
 // that wait for nothing.
 func (t *Table) HoldAndWait() bool { return t.holdAndWait > 0 }
 
-func (s *Session) holdsAndWaits() bool { return s.waiting > 0 && s.keys > 1 }
+func (s *Session) holdsAndWaits() bool { return s.numWaiting > 0 && s.numKeys > 1 }
 
 // recountSession must be called when session, which may be nil, has gained or lost a key or a
 // waiter.
@@ -34,18 +34,18 @@ func (l *Lock) DependentWaiters() int {
 }
 
 func (c *Claim) dependent() bool {
-	return !c.lock.isTask && (c.set() != nil || (c.session != nil && c.session.waiting > 1))
+	return !c.lock.isTask && (c.set() != nil || (c.session != nil && c.session.numWaiting > 1))
 }
 
-// addWaiter records that waiter, which is not on a task lock, has started to wait.
-func (t *Table) addWaiter(waiter *Claim) {
+// countDependent records that waiter, which is not on a task lock, has started to wait.
+func (t *Table) countDependent(waiter *Claim) {
 	if session := waiter.session; session != nil {
-		session.waiting++
+		session.numWaiting++
 		switch {
-		case session.waiting == 1:
-			session.oldest = waiter
-		case session.waiting == 2 && session.oldest.set() == nil: // the first waiter has become dependent
-			session.oldest.lock.ensureExtra().dependent++
+		case session.numWaiting == 1:
+			session.oldestWaiter = waiter
+		case session.numWaiting == 2 && session.oldestWaiter.set() == nil: // the first waiter has become dependent
+			session.oldestWaiter.lock.ensureExtra().dependent++
 		}
 		t.recountSession(session)
 	}
@@ -55,9 +55,9 @@ func (t *Table) addWaiter(waiter *Claim) {
 	}
 }
 
-// removeWaiter is the inverse of addWaiter. The search for the session's next oldest waiter passes
-// each claim only once in the life of the session.
-func (t *Table) removeWaiter(waiter *Claim) {
+// uncountDependent is the inverse of countDependent. The search for the session's next oldest
+// waiter passes each claim only once in the life of the session.
+func (t *Table) uncountDependent(waiter *Claim) {
 	if waiter.dependent() {
 		waiter.lock.extra.dependent--
 	}
@@ -67,23 +67,23 @@ func (t *Table) removeWaiter(waiter *Claim) {
 		return
 	}
 
-	session.waiting--
-	if waiter == session.oldest {
-		session.oldest = nil
-		if session.waiting > 0 {
+	session.numWaiting--
+	if waiter == session.oldestWaiter {
+		session.oldestWaiter = nil
+		if session.numWaiting > 0 {
 			next := waiter.extra.sessionNext
-			for !next.Queued() {
+			for !next.WaitsForLock() {
 				next = next.extra.sessionNext
 			}
-			session.oldest = next
+			session.oldestWaiter = next
 		}
 	}
 
-	if session.waiting == 1 && session.oldest.set() == nil {
-		session.oldest.lock.extra.dependent--
+	if session.numWaiting == 1 && session.oldestWaiter.set() == nil {
+		session.oldestWaiter.lock.extra.dependent--
 	}
 	t.recountSession(session)
 }
 
 // OldestWaiter returns the session's oldest waiter for an ordinary lock, or nil.
-func (s *Session) OldestWaiter() *Claim { return s.oldest }
+func (s *Session) OldestWaiter() *Claim { return s.oldestWaiter }

@@ -12,7 +12,7 @@ func (t *Table) Draft(want LockRequest, req *Request) *Claim {
 
 func (t *Table) draftByRank(want LockRequest, req *Request) *Claim {
 	if want.Lock == nil {
-		want.Lock = &Lock{name: want.Name, slots: want.Slots, extra: &lockExtra{below: want.below}}
+		want.Lock = &Lock{name: want.Name, size: want.Size, extra: &lockExtra{below: want.below}}
 	}
 
 	draft := &Claim{
@@ -21,7 +21,7 @@ func (t *Table) draftByRank(want LockRequest, req *Request) *Claim {
 		mode:    want.Mode,
 		extra:   &extra{Attrs: req.Attrs, rank: t.arrivalRank(req.HeadStart)},
 	}
-	draft.setTake(want.Take, "", 0)
+	draft.setPermits(want.Take, "", 0)
 	draft.next = t.firstAfter(draft.lock, draft.Rank())
 	return draft
 }
@@ -57,7 +57,7 @@ func (t *Table) Overtakes(draft *Claim) bool {
 			}
 		}
 
-		for mode := Exclusive; mode <= Shared && member.lock.Tree(); mode++ {
+		for mode := Exclusive; mode <= Shared && member.lock.IsTree(); mode++ {
 			if last, ok := member.lock.subtree().waiting[mode].Max(); ok && member.Rank().Before(last.rank) {
 				return true
 			}

@@ -74,7 +74,7 @@ func TestNoSecondHolder(t *testing.T) {
 			table.Grant(LockRequest{Name: "db"}, request("c", 10))
 		},
 		"queueing for a permit of it": func(table *Table, held, _ *Claim) {
-			table.Queue(LockRequest{Lock: held.Lock(), Slots: 2}, request("c", 10), WaitDeadlines{Until: Never, Grace: Never}, false)
+			table.Queue(LockRequest{Lock: held.Lock(), Size: 2}, request("c", 10), WaitDeadlines{Until: Never, Grace: Never}, false)
 		},
 		"using a lock that is forgotten": func(table *Table, _, _ *Claim) {
 			old := table.Grant(LockRequest{Name: "other"}, request("c", 10))

@@ -73,7 +73,7 @@ func BenchmarkPermit(b *testing.B) {
 				if slots == 3 {
 					name += strconv.Itoa(i / 2)
 				}
-				return table.Grant(LockRequest{Name: name, Slots: slots, Take: 1, Lock: table.Lock(name)}, &Request{Key: key, TTL: 1e18})
+				return table.Grant(LockRequest{Name: name, Size: slots, Take: 1, Lock: table.Lock(name)}, &Request{Key: key, TTL: 1e18})
 			}
 			held := make([]*Claim, 100_000)
 			for i := range held {
@@ -112,10 +112,10 @@ func TestNumbersCutAndConcat(t *testing.T) {
 
 func TestIdleRateLimitFreesItsBuckets(t *testing.T) {
 	table := New(new(silent))
-	l := table.SetLimit(LockRequest{Name: "api", Slots: 1e6, Per: 1000}, false, true)
+	l := table.SetLimit(LockRequest{Name: "api", Size: 1e6, Per: 1000}, false, true)
 	for i := range 999 {
 		table.Advance(Time(i))
-		table.Remove(table.Grant(LockRequest{Lock: l, Slots: 1e6, Per: 1000, Take: 1}, request("a", 10)), Released, true)
+		table.Remove(table.Grant(LockRequest{Lock: l, Size: 1e6, Per: 1000, Take: 1}, request("a", 10)), Released, true)
 	}
 	for now := Time(1000); now < 2000; now++ {
 		table.Advance(now)

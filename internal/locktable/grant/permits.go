@@ -42,15 +42,15 @@ func RestorePermits(lockSize, storedTake uint32, numbers []uint32) (Permits, err
 	return Permits{Take: max(1, storedTake), Numbers: ToNumbers(numbers)}, nil
 }
 
-// permitBytes is the maximum size of a permit number in a snapshot.
-const permitBytes = 5
+// bytesPerNumber is the maximum size of a permit number in a snapshot.
+const bytesPerNumber = 5
 
-// PermitText returns how many bytes a claim for take permits adds to the table's stored text, which
-// a server limit bounds. Each permit number after the first counts. A waiter has no numbers yet,
-// but counts the same, because a grant from the queue cannot be rejected.
-func PermitText(take uint32) int {
+// PermitBytes returns how many bytes a claim for take permits adds to the table's stored text,
+// which a server limit bounds. Each permit number after the first counts. A waiter has no numbers
+// yet, but counts the same, because a grant from the queue cannot be rejected.
+func PermitBytes(take uint32) int {
 	if take > MaxNumbered {
 		return 0 // such a lease gets no numbers
 	}
-	return int(max(1, take)-1) * permitBytes
+	return int(max(1, take)-1) * bytesPerNumber
 }

@@ -24,51 +24,51 @@ const (
 // only over waiters that share the number of waiter, and over at most limit of them.
 func (t *Table) Position(waiter *Claim, limit int) int {
 	queue, position := &waiter.lock.waiters, 1
-	for at := waiter; at != queue.head && at.prev.extra.number == waiter.extra.number &&
+	for at := waiter; at != queue.head && at.prev.extra.queueNumber == waiter.extra.queueNumber &&
 		position < limit; at = at.prev {
 		position++
 	}
 
-	position += int(waiter.extra.number - queue.head.extra.number)
+	position += int(waiter.extra.queueNumber - queue.head.extra.queueNumber)
 	if queueGaps := t.gaps[waiter.lock]; queueGaps != nil {
-		removed, _ := slices.BinarySearch(queueGaps.removed, waiter.extra.number)
-		inserted, _ := slices.BinarySearch(queueGaps.inserted, waiter.extra.number)
+		removed, _ := slices.BinarySearch(queueGaps.removed, waiter.extra.queueNumber)
+		inserted, _ := slices.BinarySearch(queueGaps.inserted, waiter.extra.queueNumber)
 		position += inserted - removed
 	}
 	return min(position, limit)
 }
 
-// assignNumber numbers a newly queued waiter. One in the middle shares the number of its
+// assignQueueNumber numbers a newly queued waiter. One in the middle shares the number of its
 // predecessor.
-func (t *Table) assignNumber(waiter *Claim) {
+func (t *Table) assignQueueNumber(waiter *Claim) {
 	fields := waiter.ensureExtra()
 	switch queue := &waiter.lock.waiters; {
 	case queue.n == 1:
-		fields.number = firstNumber
+		fields.queueNumber = firstNumber
 	case waiter == queue.head:
-		fields.number = waiter.next.extra.number - 1
+		fields.queueNumber = waiter.next.extra.queueNumber - 1
 	case waiter.next == nil:
-		fields.number = waiter.prev.extra.number + 1
+		fields.queueNumber = waiter.prev.extra.queueNumber + 1
 	default:
-		fields.number = waiter.prev.extra.number
-		t.shift(waiter.lock, func(queueGaps *gaps) {
-			queueGaps.inserted, queueGaps.removed = addGap(queueGaps.inserted, queueGaps.removed, fields.number)
+		fields.queueNumber = waiter.prev.extra.queueNumber
+		t.updateGaps(waiter.lock, func(queueGaps *gaps) {
+			queueGaps.inserted, queueGaps.removed = addGap(queueGaps.inserted, queueGaps.removed, fields.queueNumber)
 		})
 	}
 }
 
-// retireNumber records that waiter has left its queue.
-func (t *Table) retireNumber(waiter *Claim) {
-	lock, number := waiter.lock, waiter.extra.number
+// retireQueueNumber records that waiter has left its queue.
+func (t *Table) retireQueueNumber(waiter *Claim) {
+	lock, number := waiter.lock, waiter.extra.queueNumber
 	queue := &lock.waiters
 	if queue.head == nil {
 		delete(t.gaps, lock)
 		return
 	}
 
-	first, last := queue.head.extra.number, queue.head.prev.extra.number
+	first, last := queue.head.extra.queueNumber, queue.head.prev.extra.queueNumber
 	if first <= number && number <= last {
-		t.shift(lock, func(queueGaps *gaps) {
+		t.updateGaps(lock, func(queueGaps *gaps) {
 			queueGaps.removed, queueGaps.inserted = addGap(queueGaps.removed, queueGaps.inserted, number)
 		})
 	}
@@ -81,8 +81,8 @@ func (t *Table) retireNumber(waiter *Claim) {
 	}
 }
 
-// shift updates the gaps of lock, and renumbers the queue if there are too many.
-func (t *Table) shift(lock *Lock, change func(queueGaps *gaps)) {
+// updateGaps updates the gaps of lock, and renumbers the queue if there are too many.
+func (t *Table) updateGaps(lock *Lock, change func(queueGaps *gaps)) {
 	queueGaps := t.gaps[lock]
 	if queueGaps == nil {
 		queueGaps = new(gaps)
@@ -101,7 +101,7 @@ func (t *Table) shift(lock *Lock, change func(queueGaps *gaps)) {
 	number := uint64(firstNumber)
 	for waiter := lock.waiters.head; waiter != nil; waiter = waiter.next {
 		number++
-		waiter.extra.number = number
+		waiter.extra.queueNumber = number
 	}
 }
 

@@ -26,8 +26,8 @@ const MaxTreeDepth = 32
 // Covers reports whether a tree with the name tree covers the lock name.
 func Covers(tree, name string) bool { return len(name) > len(tree) && strings.HasPrefix(name, tree) }
 
-// Tree reports whether l is a subtree lock. That never changes while l exists.
-func (l *Lock) Tree() bool { return l.subtree() != nil }
+// IsTree reports whether l is a subtree lock. That never changes while l exists.
+func (l *Lock) IsTree() bool { return l.subtree() != nil }
 
 func (l *Lock) subtree() *subtree {
 	if l.extra == nil {
@@ -64,7 +64,7 @@ func (t *Table) Covered(name string) bool {
 
 // Related reports whether lock is a tree or is covered by one.
 func (t *Table) Related(lock *Lock) bool {
-	return lock.Tree() || (!lock.isTask && t.Covered(lock.name))
+	return lock.IsTree() || (!lock.isTask && t.Covered(lock.name))
 }
 
 // probe is an existing or prospective claim, as far as it matters to related locks.
@@ -117,24 +117,24 @@ type Blocker struct {
 	Claim *Claim
 }
 
-// search reports the blockers of a probe to f, which works like the yield function of an iterator.
-// Each method reports the blockers in one place, and returns false if f has ended the search.
-type search struct {
+// blockerSearch reports the blockers of a probe to yield, as an iterator does.
+// Each method reports the blockers in one place, and returns false if yield has ended the search.
+type blockerSearch struct {
 	probe
-	t *Table
-	f func(Blocker) bool
+	table *Table
+	yield func(Blocker) bool
 }
 
-func (s *search) delay(lock *Lock) bool {
-	return lock.activeDelay() == nil || s.ignoreDelays || s.f(Blocker{Lock: lock})
+func (s *blockerSearch) delay(lock *Lock) bool {
+	return lock.activeDelay() == nil || s.ignoreDelays || s.yield(Blocker{Lock: lock})
 }
 
-func (s *search) claim(claim *Claim) bool {
-	s.t.CountSteps(1)
-	return !s.conflicts(claim) || s.f(Blocker{claim.lock, claim})
+func (s *blockerSearch) claim(claim *Claim) bool {
+	s.table.CountSteps(1)
+	return !s.conflicts(claim) || s.yield(Blocker{claim.lock, claim})
 }
 
-func (s *search) holders(lock *Lock) bool {
+func (s *blockerSearch) holders(lock *Lock) bool {
 	for claim := lock.holders.head; claim != nil && modesConflict(s.mode, claim.mode); claim = claim.next {
 		if !s.claim(claim) {
 			return false
@@ -144,8 +144,8 @@ func (s *search) holders(lock *Lock) bool {
 }
 
 // above searches the covering trees, shortest name first.
-func (s *search) above() bool {
-	for tree := range s.t.treesAbove(s.name) {
+func (s *blockerSearch) above() bool {
+	for tree := range s.table.treesAbove(s.name) {
 		if !s.delay(tree) || !s.holders(tree) {
 			return false
 		}
@@ -164,7 +164,7 @@ func (s *search) above() bool {
 
 // index searches the index of a tree: delays and leases by name, and then waiters by rank.
 // Exclusive claims come before shared ones.
-func (s *search) index() {
+func (s *blockerSearch) index() {
 	more := true
 	if !s.ignoreDelays {
 		s.below.delayed.Scan(func(_ string, lock *Lock) bool {
@@ -193,15 +193,15 @@ func (s *search) index() {
 
 // scan searches the locks below a new tree in name order, so that a request that is rejected at its
 // first blocker does not pay for an index. It gives up where IndexTrees would reject the request.
-func (s *search) scan() {
+func (s *blockerSearch) scan() {
 	var size coverage
-	for lock := range s.t.locksBelow(s.name) {
+	for lock := range s.table.locksBelow(s.name) {
 		size.add(lock)
 		if size.exceedsLimits() || !s.delay(lock) || !s.holders(lock) {
 			return
 		}
 
-		for w := lock.waiters.head; w != nil && s.t.holdsBackTrees(lock) && w.Rank().Before(s.rank); w = w.next {
+		for w := lock.waiters.head; w != nil && s.table.holdsBackTrees(lock) && w.Rank().Before(s.rank); w = w.next {
 			if !s.claim(w) {
 				return
 			}
@@ -212,7 +212,7 @@ func (s *search) scan() {
 // eachBlocker calls yield for each blocker of subject until yield returns false, starting with
 // those above it.
 func (t *Table) eachBlocker(subject probe, yield func(Blocker) bool) {
-	s := search{subject, t, yield}
+	s := blockerSearch{subject, t, yield}
 	more := s.above()
 	switch {
 	case !more:
@@ -281,8 +281,8 @@ func (t *Table) BlockingClaims(waiter *Claim) iter.Seq[*Claim] {
 // Blocks reports whether blocker, which is waiting too, blocks waiter through a tree.
 func (t *Table) Blocks(blocker, waiter *Claim) bool {
 	subject := probeOf(waiter, waiter.Rank())
-	above := blocker.lock.Tree() && Covers(blocker.lock.name, waiter.lock.name)
-	below := waiter.lock.Tree() && Covers(waiter.lock.name, blocker.lock.name) && t.holdsBackTrees(blocker.lock)
+	above := blocker.lock.IsTree() && Covers(blocker.lock.name, waiter.lock.name)
+	below := waiter.lock.IsTree() && Covers(waiter.lock.name, blocker.lock.name) && t.holdsBackTrees(blocker.lock)
 	return (above || below) && subject.conflicts(blocker) && blocker.Rank().Before(subject.rank)
 }
 
@@ -306,7 +306,7 @@ func (t *Table) wakeRelated(lock *Lock, mode Mode, from Rank) {
 	for tree := range t.treesAbove(lock.name) {
 		t.wake(tree.waiters.head)
 	}
-	if lock.Tree() {
+	if lock.IsTree() {
 		t.wakeBelow(lock, Exclusive, from)
 		if mode == Exclusive {
 			t.wakeBelow(lock, Shared, from)
@@ -337,8 +337,8 @@ func (t *Table) wakeBelow(tree *Lock, mode Mode, from Rank) {
 	}
 
 	// The waiters of the barrier's own session may be eligible, whatever their rank.
-	for claim := barrier.session.oldest; claim != nil; claim = claim.extra.sessionNext {
-		if claim.Queued() && Covers(tree.name, claim.lock.name) {
+	for claim := barrier.session.oldestWaiter; claim != nil; claim = claim.extra.sessionNext {
+		if claim.WaitsForLock() && Covers(tree.name, claim.lock.name) {
 			t.wake(claim)
 		}
 	}

@@ -24,7 +24,7 @@ func (t *Table) LeaveVersion5() {
 // holds a lock that the first waiter for a covering tree is waiting for.
 func (t *Table) MayPass(want LockRequest, req *Request) bool {
 	session := req.Session
-	if !t.version5 || session == nil || session.waiting > 0 ||
+	if !t.version5 || session == nil || session.numWaiting > 0 ||
 		(want.Lock != nil && !want.Lock.Grantable(want.Mode, want.Take)) {
 		return false
 	}

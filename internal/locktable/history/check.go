@@ -27,7 +27,7 @@ func (h *Log) Check(now grant.Time, lastToken uint64, retention time.Duration, l
 		case entry.Since < 0 || entry.Since > entry.Ended || entry.Ended > now ||
 			entry.Ended < lastEnded || entry.Waited < 0:
 			return fmt.Errorf("%q: a past lease at an invalid time", entry.Name)
-		case entry.Slots > 0 && entry.Mode != grant.Exclusive:
+		case entry.Size > 0 && entry.Mode != grant.Exclusive:
 			return fmt.Errorf("%q: a past lease of a shared permit", entry.Name)
 		case entry.lock == nil || entry.lock != h.byLock[entry.Name]:
 			return fmt.Errorf("%q: its past leases are not in the index", entry.Name)
@@ -49,8 +49,8 @@ func (h *Log) Check(now grant.Time, lastToken uint64, retention time.Duration, l
 	}
 
 	switch {
-	case n != h.n || text != h.text:
-		return fmt.Errorf("%d past leases with %d bytes of text, counted as %d with %d", n, text, h.n, h.text)
+	case n != h.n || text != h.textBytes:
+		return fmt.Errorf("%d past leases with %d bytes of text, counted as %d with %d", n, text, h.n, h.textBytes)
 	case n > limit || text > maxText:
 		return fmt.Errorf("%d past leases with %d bytes of text are too many", n, text)
 	case n > 0 && h.list[0].Ended.Add(retention) <= now:

@@ -16,7 +16,7 @@ const chunkLen = 1024
 // Snapshot is a point-in-time view of a Log. Calls of Next must be serialised with changes to the
 // log.
 type Snapshot struct {
-	list  []*past
+	list  []*logEntry
 	drops uint64 // Log.drops at the start
 }
 
@@ -28,7 +28,7 @@ func (h *Log) Snapshot() Snapshot { return Snapshot{h.list, h.drops} }
 func (h *Log) SetReaders(n int) { h.readers = n }
 
 // Chunk is the content of one snapshot record.
-type Chunk []*past
+type Chunk []*logEntry
 
 // Next returns the next chunk, which is empty if no leases are left. A past lease is immutable, so
 // only its dropped mark has to be read now.
@@ -52,12 +52,12 @@ func (c Chunk) Record() *command.HistoryRecord {
 	return record
 }
 
-func (p *past) record() *command.PastHold {
+func (p *logEntry) record() *command.PastHold {
 	record := &command.PastHold{
 		Name:   p.Name,
 		Token:  p.Token,
 		Mode:   command.Mode(p.Mode),
-		Slots:  p.Slots,
+		Slots:  p.Size,
 		Owner:  p.Owner,
 		Since:  int64(p.Since),
 		Ended:  int64(p.Ended),
@@ -97,7 +97,7 @@ func (h *Log) Restore(record *command.HistoryRecord) error {
 			Ended:   grant.Time(hold.GetEnded()),
 			Waited:  time.Duration(hold.GetWaited()),
 			Permits: permits,
-			Slots:   hold.GetSlots(),
+			Size:    hold.GetSlots(),
 			Mode:    grant.Mode(hold.GetMode()),
 			How:     uint8(hold.GetHow()),
 		}

@@ -54,5 +54,5 @@ func (b *brokenKeys) drop() {
 // Cause returns why the lease of key was broken, or nil.
 func (s *Keys) Cause(key grant.Key) *grant.Cause { return s.broken.index[key] }
 
-// Causes returns the number of keys that have a cause.
-func (s *Keys) Causes() int { return len(s.broken.list) }
+// NumCauses returns the number of keys that have a cause.
+func (s *Keys) NumCauses() int { return len(s.broken.list) }

@@ -71,7 +71,7 @@ func (s *Keys) RestoreBroken(record *command.BrokenRecord) error {
 	}
 
 	cause := &grant.Cause{By: record.GetBy(), Reason: record.GetReason()}
-	if n := s.Causes(); n > 0 && *s.broken.list[n-1].Cause == *cause {
+	if n := s.NumCauses(); n > 0 && *s.broken.list[n-1].Cause == *cause {
 		cause = s.broken.list[n-1].Cause // leases that were broken together share one
 	}
 	s.AddCause(key, grant.Time(record.GetAt()), cause)
