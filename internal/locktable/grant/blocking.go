@@ -32,7 +32,8 @@ func (l *Lock) blockedBelow() (n int) {
 	counted := map[*set]bool{} // never has nil, the set of a single claim
 	for mode := Exclusive; mode <= Shared; mode++ {
 		// Find the first holder and the first waiter of l that conflict with this mode.
-		holder, waiter := l.holders.head, l.waiters.head
+		holder := l.holders.head
+		waiter := l.waiters.head
 		if mode == Shared && holder != nil && holder.mode == Shared {
 			holder = nil
 		}
@@ -45,7 +46,8 @@ func (l *Lock) blockedBelow() (n int) {
 			byHolder := holder != nil && !l.heldOnlyBy(below.session)
 			byWaiter := waiter != nil && waiter.Rank().Before(entry.rank) &&
 				(below.session == nil || below.session != waiter.session)
-			if group := below.set(); (byHolder || byWaiter || l.activeDelay() != nil) && !counted[group] {
+			isBlocked := byHolder || byWaiter || l.activeDelay() != nil
+			if group := below.set(); isBlocked && !counted[group] {
 				n++
 				if group != nil {
 					counted[group] = true

@@ -5,7 +5,8 @@ package grant
 func (t *Table) Draft(want LockRequest, req *Request) *Claim {
 	draft := t.draftByRank(want, req)
 	if companion := t.companion(draft); companion != nil && !t.version5 {
-		draft.extra.rank, draft.next = companion.Rank(), companion.next
+		draft.extra.rank = companion.Rank()
+		draft.next = companion.next
 	}
 	return draft
 }

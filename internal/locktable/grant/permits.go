@@ -52,5 +52,6 @@ func PermitBytes(take uint32) int {
 	if take > MaxNumbered {
 		return 0 // such a lease gets no numbers
 	}
-	return int(max(1, take)-1) * bytesPerNumber
+	numbersAfterFirst := int(max(1, take) - 1) // take is 0 for a read-write lock
+	return numbersAfterFirst * bytesPerNumber
 }

@@ -23,7 +23,8 @@ const (
 // Position returns the position of the waiter, starting at 1 and capped at limit. It walks
 // only over waiters that share the number of waiter, and over at most limit of them.
 func (t *Table) Position(waiter *Claim, limit int) int {
-	queue, position := &waiter.lock.waiters, 1
+	queue := &waiter.lock.waiters
+	position := 1
 	for at := waiter; at != queue.head && at.prev.extra.queueNumber == waiter.extra.queueNumber &&
 		position < limit; at = at.prev {
 		position++
@@ -59,14 +60,16 @@ func (t *Table) assignQueueNumber(waiter *Claim) {
 
 // retireQueueNumber records that waiter has left its queue.
 func (t *Table) retireQueueNumber(waiter *Claim) {
-	lock, number := waiter.lock, waiter.extra.queueNumber
+	lock := waiter.lock
+	number := waiter.extra.queueNumber
 	queue := &lock.waiters
 	if queue.head == nil {
 		delete(t.gaps, lock)
 		return
 	}
 
-	first, last := queue.head.extra.queueNumber, queue.head.prev.extra.queueNumber
+	first := queue.head.extra.queueNumber
+	last := queue.head.prev.extra.queueNumber
 	if first <= number && number <= last {
 		t.updateGaps(lock, func(queueGaps *gaps) {
 			queueGaps.removed, queueGaps.inserted = addGap(queueGaps.removed, queueGaps.inserted, number)
@@ -74,7 +77,8 @@ func (t *Table) retireQueueNumber(waiter *Claim) {
 	}
 
 	if queueGaps := t.gaps[lock]; queueGaps != nil {
-		queueGaps.removed, queueGaps.inserted = inRange(queueGaps.removed, first, last), inRange(queueGaps.inserted, first, last)
+		queueGaps.removed = inRange(queueGaps.removed, first, last)
+		queueGaps.inserted = inRange(queueGaps.inserted, first, last)
 		if len(queueGaps.removed)+len(queueGaps.inserted) == 0 {
 			delete(t.gaps, lock)
 		}
