@@ -210,7 +210,8 @@ func (r *reduction) waitingProcessOf(hold *grant.Claim) *process {
 // grantWaiters grants a lock to the eligible waiters at the head of its queue.
 func (r *reduction) grantWaiters(state *lockState) {
 	for state.wanted > 0 {
-		if r.visits++; r.gaveUp() {
+		r.visits++
+		if r.gaveUp() {
 			return
 		}
 
@@ -234,7 +235,8 @@ func (r *reduction) grantWaiters(state *lockState) {
 func (l *lockState) skipPlain() {
 	if !l.related && l.lock.Waiters().NumComplex() == 0 &&
 		(l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Size())) {
-		if l.head = nil; l.draft != nil {
+		l.head = nil
+		if l.draft != nil {
 			l.head = l.draft.Next()
 		}
 	}
@@ -289,7 +291,8 @@ func (r *reduction) eligible(state *lockState, waiter *grant.Claim) bool {
 			other.dequeue(first)
 		}
 		if other.first() != member || !other.compatible(member) || !r.unblocked(other, member) {
-			if spare--; spare < 0 {
+			spare--
+			if spare < 0 {
 				return false
 			}
 		}

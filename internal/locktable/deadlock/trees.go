@@ -25,7 +25,8 @@ func (r *reduction) addTreeBlockers(waiter *grant.Claim) {
 
 	var blockers []*grant.Claim
 	for blocker := range r.table.BlockingClaims(waiter) {
-		if r.visits++; r.gaveUp() {
+		r.visits++
+		if r.gaveUp() {
 			break
 		}
 		if blocker.Waiting() || r.waitingProcessOf(blocker) != nil {
@@ -63,7 +64,8 @@ func (r *reduction) unblocked(state *lockState, waiter *grant.Claim) bool {
 	for len(blockers) > 0 && !r.stillBlocks(blockers[0]) {
 		blockers = blockers[1:]
 	}
-	if r.blockers[waiter] = blockers; len(blockers) > 0 {
+	r.blockers[waiter] = blockers
+	if len(blockers) > 0 {
 		proc := r.processOf(blockers[0])
 		proc.blocks = append(proc.blocks, state)
 	}
