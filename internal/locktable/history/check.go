@@ -14,7 +14,9 @@ func (h *Log) Check(now grant.Time, lastToken uint64, retention time.Duration, l
 		return errors.New("the oldest past lease was dropped")
 	}
 
-	n, text, lastEnded := 0, uint64(0), grant.Time(0)
+	n := 0
+	text := uint64(0)
+	lastEnded := grant.Time(0)
 	recomputed := make(map[*lockHistory]*lockHistory, len(h.byLock))
 	for _, entry := range h.list {
 		if entry.dropped != 0 {
@@ -38,8 +40,12 @@ func (h *Log) Check(now grant.Time, lastToken uint64, retention time.Duration, l
 			return fmt.Errorf("%q: its past leases are not linked", entry.Name)
 		}
 
-		n, text, lastEnded = n+1, text+entry.textBytes(), entry.Ended
-		perLock.newest, perLock.n, perLock.micros = entry, perLock.n+1, perLock.micros+entry.micros()
+		n = n + 1
+		text = text + entry.textBytes()
+		lastEnded = entry.Ended
+		perLock.newest = entry
+		perLock.n = perLock.n + 1
+		perLock.micros = perLock.micros + entry.micros()
 	}
 
 	for indexed, perLock := range recomputed {

@@ -67,7 +67,8 @@ func (p *logEntry) record() *command.PastHold {
 	}
 	record.Take, record.Permits = p.Permits.Record()
 	if p.Cause != nil {
-		record.By, record.Reason = p.Cause.By, p.Cause.Reason
+		record.By = p.Cause.By
+		record.Reason = p.Cause.Reason
 	}
 	return record
 }
