@@ -55,7 +55,8 @@ func (s *Markers) Prune(now grant.Time, limit int) {
 		if id := s.queue[0].ID; s.newest[id] == s.first {
 			delete(s.newest, id)
 		}
-		s.queue, s.first = s.queue[1:], s.first+1
+		s.queue = s.queue[1:]
+		s.first = s.first + 1
 	}
 	if len(s.queue) == 0 {
 		*s = Markers{} // frees the memory of a burst

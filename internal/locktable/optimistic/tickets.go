@@ -98,14 +98,16 @@ func (q *Tickets) Ahead(txn *command.Txn) (n int) {
 func (q *Tickets) With(txn *command.Txn, now grant.Time, blocked bool) *Tickets {
 	ticket := &command.Ticket{Id: txn.GetTicket(), Deadline: int64(now.Add(TicketTTL))}
 	for _, item := range txn.GetLocks() {
-		if ticket.Locks = append(ticket.Locks, item.GetName()); isExtension(item) {
+		ticket.Locks = append(ticket.Locks, item.GetName())
+		if isExtension(item) {
 			ticket.Extends = append(ticket.Extends, item.GetName())
 			ticket.Deadline = min(ticket.GetDeadline(), int64(now)/2+item.GetDeadline()/2)
 		}
 	}
 
 	list := slices.Clone(q.Records())
-	if i := slices.IndexFunc(list, func(other *command.Ticket) bool { return other.GetId() == txn.GetTicket() }); i < 0 {
+	i := slices.IndexFunc(list, func(other *command.Ticket) bool { return other.GetId() == txn.GetTicket() })
+	if i < 0 {
 		list = append(list, ticket)
 	} else {
 		if !blocked {
