@@ -46,7 +46,8 @@ func (b *brokenKeys) drop() {
 	first := b.list[0]
 	delete(b.index, first.key)
 	b.text -= first.TextBytes()
-	if b.list = b.list[1:]; len(b.list) == 0 {
+	b.list = b.list[1:]
+	if len(b.list) == 0 {
 		*b = brokenKeys{}
 	}
 }

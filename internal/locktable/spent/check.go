@@ -9,7 +9,8 @@ import (
 // their causes take at most maxText bytes.
 func (s *Keys) Check(maxText uint64) error {
 	broken := &s.broken
-	text, i := uint64(0), 0
+	text := uint64(0)
+	i := 0
 	for _, item := range broken.list {
 		text += item.TextBytes()
 		for i < s.n && *s.at(i) != (entry{item.key, item.at}) {

@@ -37,7 +37,8 @@ func (x *index) candidates(key *grant.Key) iter.Seq[uint32] {
 		if x.n == 0 {
 			return
 		}
-		hash, mask := x.hash(key), x.mask()
+		hash := x.hash(key)
+		mask := x.mask()
 		for i := hash & mask; x.slots[i].hash != 0; i = (i + 1) & mask {
 			if x.slots[i].hash == hash && !yield(x.slots[i].seq) {
 				return
@@ -52,7 +53,8 @@ func (x *index) add(key *grant.Key, seq uint32) {
 	}
 
 	// The slack lets a full queue of 2^key keys add one before it drops one, without doubling.
-	if x.n++; x.n > len(x.slots)/2+len(x.slots)/8 {
+	x.n++
+	if x.n > len(x.slots)/2+len(x.slots)/8 {
 		x.resize(max(minSlots, 2*len(x.slots)))
 	}
 	x.insert(slot{x.hash(key), seq})
@@ -68,7 +70,8 @@ func (x *index) insert(item slot) {
 
 // remove removes a key, which must have been added with seq.
 func (x *index) remove(key *grant.Key, seq uint32) {
-	want, mask := slot{x.hash(key), seq}, x.mask()
+	want := slot{x.hash(key), seq}
+	mask := x.mask()
 	gap := want.hash & mask
 	for x.slots[gap] != want {
 		gap = (gap + 1) & mask
@@ -77,12 +80,14 @@ func (x *index) remove(key *grant.Key, seq uint32) {
 	// Move later slots back into the gap, unless that would put them before their home position.
 	for i := (gap + 1) & mask; x.slots[i].hash != 0; i = (i + 1) & mask {
 		if (i-x.slots[i].hash)&mask >= (i-gap)&mask {
-			x.slots[gap], gap = x.slots[i], i
+			x.slots[gap] = x.slots[i]
+			gap = i
 		}
 	}
 	x.slots[gap] = slot{}
 
-	if x.n--; x.n < len(x.slots)/8 && len(x.slots) > minSlots {
+	x.n--
+	if x.n < len(x.slots)/8 && len(x.slots) > minSlots {
 		x.resize(len(x.slots) / 2)
 	}
 }

@@ -80,7 +80,8 @@ func (s *Keys) Add(key grant.Key, at grant.Time, mark Mark) {
 	if s.head+s.n == len(s.chunks)*chunkLen {
 		s.chunks = append(s.chunks, new(chunk))
 	}
-	*s.at(s.n), *s.markAt(s.n) = entry{key: key, at: at}, mark
+	*s.at(s.n) = entry{key: key, at: at}
+	*s.markAt(s.n) = mark
 	s.n++
 }
 
@@ -91,9 +92,11 @@ func (s *Keys) Prune(now grant.Time, retention time.Duration, limit int) {
 		s.broken.forget(s.at(0).key)
 		s.n--
 		s.first++
-		if s.head++; s.head == chunkLen {
+		s.head++
+		if s.head == chunkLen {
 			s.chunks[0] = nil
-			s.chunks, s.head = s.chunks[1:], 0
+			s.chunks = s.chunks[1:]
+			s.head = 0
 		}
 	}
 
@@ -105,7 +108,8 @@ func (s *Keys) Prune(now grant.Time, retention time.Duration, limit int) {
 // clone returns a view of the current keys, without the index, that later calls do not change.
 func (s *Keys) clone() Keys {
 	view := *s
-	view.index, view.broken.index = index{}, nil
+	view.index = index{}
+	view.broken.index = nil
 	view.chunks = append([]*chunk(nil), s.chunks...)
 	return view
 }
