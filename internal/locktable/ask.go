@@ -119,7 +119,8 @@ func CheckAsk(settings *command.Settings, cmd *command.Ask) error {
 	if err := CheckName(settings, cmd.GetName()); err != nil {
 		return err
 	}
-	if err := checkDuration("the time to release the lock", time.Duration(cmd.GetWithin()), MinTTL, settings.GetMaxWait()); err != nil {
+	within := time.Duration(cmd.GetWithin())
+	if err := checkDuration("the time to release the lock", within, MinTTL, settings.GetMaxWait()); err != nil {
 		return err
 	}
 	return checkReason(settings, cmd.GetOwner(), cmd.GetReason())

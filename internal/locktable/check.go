@@ -178,7 +178,9 @@ func checkKind(settings *command.Settings, spec lockSpec) error {
 		return err
 	}
 
-	mode, slots, maxSlots := spec.GetMode(), spec.GetSlots(), settings.GetMaxSlots()
+	mode := spec.GetMode()
+	slots := spec.GetSlots()
+	maxSlots := settings.GetMaxSlots()
 	if spec.GetPer() != 0 {
 		maxSlots = MaxRate
 	}

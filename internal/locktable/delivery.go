@@ -22,14 +22,16 @@ func (t *Table) claimOfRequest(key string, requestID uint64) *grant.Claim {
 }
 
 func (t *Table) abandon(cmd *command.Abandon) Outcome {
-	if claim := t.claimOfRequest(cmd.GetKey(), cmd.GetRequestId()); claim != nil && (claim.Waiting() || t.level < command.VersionFinalGrants) {
+	claim := t.claimOfRequest(cmd.GetKey(), cmd.GetRequestId())
+	if claim != nil && (claim.Waiting() || t.level < command.VersionFinalGrants) {
 		t.rollBack(claim)
 	}
 	return Outcome{Code: Done}
 }
 
 func (t *Table) revoke(cmd *command.Revoke) Outcome {
-	if claim := t.claimOfRequest(cmd.GetKey(), cmd.GetRequestId()); claim != nil && (claim.Waiting() || claim.Session() == nil) {
+	claim := t.claimOfRequest(cmd.GetKey(), cmd.GetRequestId())
+	if claim != nil && (claim.Waiting() || claim.Session() == nil) {
 		t.rollBack(claim)
 	}
 	return Outcome{Code: Done}

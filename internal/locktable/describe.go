@@ -14,7 +14,8 @@ import (
 func (t *Table) heldOutcome(want grant.LockRequest, req *grant.Request) Outcome {
 	outcome := Outcome{Code: Held, Holder: &Holder{}, BlockedBy: optionalBlocker(t.grants.BlockerFor(want, req))}
 	if want.Lock != nil {
-		outcome.Holder, outcome.Expected = t.describeLock(want.Lock), t.expectedForNewcomer(want.Name, want.Take)
+		outcome.Holder = t.describeLock(want.Lock)
+		outcome.Expected = t.expectedForNewcomer(want.Name, want.Take)
 	}
 	return outcome
 }
@@ -28,9 +29,14 @@ func (t *Table) heldOutcomeOfSet(req *grant.Request, locks []grant.LockRequest, 
 		})
 	}
 
-	want := locks[max(0, slices.IndexFunc(locks, func(want grant.LockRequest) bool {
-		return !t.grants.IsFree(want, req) || want.Lock != nil && req.Session != nil && needed == 0 && claimOn(req.Session, want.Lock) != nil
-	}))]
+	blocks := func(want grant.LockRequest) bool {
+		if !t.grants.IsFree(want, req) {
+			return true
+		}
+		// Sets are not reentrant, so the session's own claim blocks even a lock that has room.
+		return want.Lock != nil && req.Session != nil && needed == 0 && claimOn(req.Session, want.Lock) != nil
+	}
+	want := locks[max(0, slices.IndexFunc(locks, blocks))]
 
 	outcome := t.heldOutcome(want, req)
 	if t.level >= command.VersionRejectionDetails {
@@ -41,7 +47,8 @@ func (t *Table) heldOutcomeOfSet(req *grant.Request, locks []grant.LockRequest, 
 
 // heldOutcomeOfRetry returns the outcome Held for a retry, describing the lock as it is now.
 func (t *Table) heldOutcomeOfRetry(cmd *command.Acquire) Outcome {
-	req, locks := &grant.Request{Session: t.grants.Session(cmd.GetSession())}, t.lockRequests(cmd)
+	req := &grant.Request{Session: t.grants.Session(cmd.GetSession())}
+	locks := t.lockRequests(cmd)
 	if len(locks) == 0 {
 		locks = append(locks, t.lockRequest(cmd))
 	}
@@ -59,12 +66,18 @@ func (t *Table) heldOutcomeOfRetry(cmd *command.Acquire) Outcome {
 func (t *Table) describeLock(lock *grant.Lock) *Holder {
 	info := &Holder{Holders: lock.Holders().Len(), Waiters: lock.Waiters().Len()}
 	if lock.HasFixedKind() {
-		info.Slots, info.Taken, info.Per, info.Paused = lock.Size(), lock.Taken(), lock.Per(), lock.Paused()
+		info.Slots = lock.Size()
+		info.Taken = lock.Taken()
+		info.Per = lock.Per()
+		info.Paused = lock.Paused()
 	}
 
 	if holder := lock.Holders().First(); holder != nil {
-		info.Owner, info.Metadata = t.displayOwner(holder), holder.Metadata()
-		info.Mode, info.Token, info.Since = Mode(holder.Mode()), holder.Token(), holder.Since()
+		info.Owner = t.displayOwner(holder)
+		info.Metadata = holder.Metadata()
+		info.Mode = Mode(holder.Mode())
+		info.Token = holder.Token()
+		info.Since = holder.Since()
 		_, info.Deadline = holder.TTLAndDeadline()
 		return info
 	}
@@ -80,7 +93,8 @@ func (t *Table) waitingOutcome(waiter *grant.Claim, position int) Outcome {
 		Position: position,
 		Expected: t.expectedForWaiter(waiter, position),
 	}
-	outcome.HeadStart, outcome.BlockedBy = waiter.Options().HeadStart, blockerOfWaiter(t.grants, waiter)
+	outcome.HeadStart = waiter.Options().HeadStart
+	outcome.BlockedBy = blockerOfWaiter(t.grants, waiter)
 	outcome.Mode, outcome.Slots = modeAndSlots(waiter)
 	return outcome
 }

@@ -74,7 +74,8 @@ func (t *Table) cannotHandOver(hold, waiter *grant.Claim, to string) string {
 // waitsHereOnly reports whether the session of waiter has nothing else to wait for once waiter is
 // granted.
 func waitsHereOnly(waiter *grant.Claim) bool {
-	session, lock := waiter.Session(), waiter.Lock()
+	session := waiter.Session()
+	lock := waiter.Lock()
 	if waiter.SetSize() > 0 || session == nil || session.NumWaiting() == 1 {
 		return waiter.SetSize() == 0
 	}

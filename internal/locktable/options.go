@@ -27,7 +27,8 @@ func optionsOf(message optionsMessage) Options {
 
 // putOptions writes opts to a snapshot record.
 func putOptions(record *command.Claim, opts Options) {
-	record.LockDelay, record.HeadStart = int64(opts.LockDelay), int64(opts.HeadStart)
+	record.LockDelay = int64(opts.LockDelay)
+	record.HeadStart = int64(opts.HeadStart)
 }
 
 // checkOptions validates the options of an acquire.

@@ -194,8 +194,11 @@ func withDefaults(settings *command.Settings) *command.Settings {
 	}
 
 	filled := proto.CloneOf(settings)
-	filled.MaxSet, filled.MaxTasks, filled.MaxResult = uint32(MaxSet(settings)), uint32(MaxTasks(settings)), uint32(MaxResult(settings))
-	filled.MaxHistory, filled.MaxHistoryPerLock = uint32(MaxHistory(settings)), uint32(MaxHistoryPerLock(settings))
+	filled.MaxSet = uint32(MaxSet(settings))
+	filled.MaxTasks = uint32(MaxTasks(settings))
+	filled.MaxResult = uint32(MaxResult(settings))
+	filled.MaxHistory = uint32(MaxHistory(settings))
+	filled.MaxHistoryPerLock = uint32(MaxHistoryPerLock(settings))
 	filled.HistoryRetention = int64(HistoryRetention(settings))
 	return filled
 }

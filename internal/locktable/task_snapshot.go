@@ -38,7 +38,8 @@ func (s *Snapshot) keepTask(lock *grant.Lock) {
 	if s.part > partTasks || (s.part == partTasks && s.cursor != "" && lock.Name() <= s.cursor) {
 		return
 	}
-	if stored := s.table.tasks.Of(lock); stored != nil && s.taskImages[lock] == nil && existedAtStart(s.tasks, stored.Name(), stored) {
+	stored := s.table.tasks.Of(lock)
+	if stored != nil && s.taskImages[lock] == nil && existedAtStart(s.tasks, stored.Name(), stored) {
 		s.taskImages[lock] = s.table.taskRecord(stored)
 	}
 }

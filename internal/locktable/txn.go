@@ -73,7 +73,9 @@ func (t *Table) Version(name string, now Time) (version LockVersion) {
 	case summary.Holders == 0:
 		version.Blocked = summary.BlockedUntil > now || summary.BlockedBy.Queued || summary.BlockedBy.Deadline > now
 	case summary.Deadline > now:
-		version.Token, version.Holders, version.Deadline = summary.Token, uint32(summary.Holders), summary.Deadline
+		version.Token = summary.Token
+		version.Holders = uint32(summary.Holders)
+		version.Deadline = summary.Deadline
 	}
 	return version
 }
@@ -140,13 +142,15 @@ func (t *Table) checkTxn(txn *command.Txn) error {
 			return err
 		}
 		if acquire := item.GetAcquire(); acquire != nil {
-			if secrets = append(secrets, acquire.GetKey()); acquire.GetSession() != "" && startsLease(item) {
+			secrets = append(secrets, acquire.GetKey())
+			if acquire.GetSession() != "" && startsLease(item) {
 				secrets = append(secrets, acquire.GetSession())
 			}
 		}
 	}
 
-	if slices.Sort(secrets); len(secrets) != len(slices.Compact(secrets)) {
+	slices.Sort(secrets)
+	if len(secrets) != len(slices.Compact(secrets)) {
 		return errors.New("the transaction uses a lock key or session ID twice")
 	}
 	return checkMarkers(txn)
@@ -265,10 +269,12 @@ func (t *Table) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched 
 		}
 
 		change := t.Version(item.GetName(), t.Now()).Condition(item.GetName(), false, false)
-		if change.RenewTtl = item.GetRenewTtl(); item.GetRelease() > 0 {
+		change.RenewTtl = item.GetRenewTtl()
+		if item.GetRelease() > 0 {
 			change.Release = uint32(t.HoldCount(item.GetName()))
 		}
-		resolved.Locks, matched = append(resolved.Locks, change), append(matched, item.GetName())
+		resolved.Locks = append(resolved.Locks, change)
+		matched = append(matched, item.GetName())
 	}
 	return resolved, matched, true
 }
@@ -322,7 +328,8 @@ func (t *Table) admitTxnLock(
 		return outcome, false
 	}
 
-	acquire, sessionID := txnAcquire(txn, item), item.GetAcquire().GetSession()
+	acquire := txnAcquire(txn, item)
+	sessionID := item.GetAcquire().GetSession()
 	if !t.isUnused(acquire.GetKey()) || (sessionID != "" && startsLease(item) && !t.isUnused(sessionID)) {
 		return Outcome{Code: KeyInUse}, true
 	}
@@ -414,11 +421,12 @@ func identityOf(owner string) string {
 func sessionOwner(txn *command.Txn) string { return Verified(identityOf(txn.GetOwner()), "") }
 
 func (t *Table) checkTxnCapacity(owner string, usage txnUsage) *Outcome {
-	if rejection := cmp.Or(
+	rejection := cmp.Or(
 		t.checkNewLocks(usage.locks),
 		t.checkNewSessions(usage.sessions),
 		t.checkNewClaims(usage.claims),
-	); rejection != nil {
+	)
+	if rejection != nil {
 		return rejection
 	}
 
@@ -442,7 +450,8 @@ func (t *Table) applyTxn(txn *command.Txn) Outcome {
 		}
 		hold := t.grants.Lock(item.GetName()).Holders().First()
 		for range max(1, item.GetRelease()) {
-			affected[i], hold = append(affected[i], hold), hold.Next()
+			affected[i] = append(affected[i], hold)
+			hold = hold.Next()
 		}
 	}
 
@@ -479,15 +488,18 @@ func (t *Table) applyTxn(txn *command.Txn) Outcome {
 }
 
 func (t *Table) acquireInTxn(txn *command.Txn, item *command.TxnLock, holders []*grant.Claim) *grant.Claim {
-	acquire, sessionID := txnAcquire(txn, item), item.GetAcquire().GetSession()
+	acquire := txnAcquire(txn, item)
+	sessionID := item.GetAcquire().GetSession()
 	req := grant.Request{
 		Key:       Key([]byte(acquire.GetKey())),
 		TTL:       time.Duration(acquire.GetTtl()),
 		RequestID: acquire.GetRequestId(),
 	}
-	req.Attrs.Owner, req.Attrs.Metadata = acquire.GetOwner(), acquire.GetMetadata()
+	req.Attrs.Owner = acquire.GetOwner()
+	req.Attrs.Metadata = acquire.GetMetadata()
 	if sessionID != "" {
-		if req.Session = t.grants.Session(sessionID); req.Session == nil {
+		req.Session = t.grants.Session(sessionID)
+		if req.Session == nil {
 			req.Session = t.grants.OpenSession(Key([]byte(sessionID)), req.TTL, grant.Attrs{
 				Owner:    sessionOwner(txn),
 				UserData: &sessionState{opened: t.Now()},
@@ -525,7 +537,8 @@ func (t *Table) releaseInTxn(txn *command.Txn, item *command.TxnLock, holds []*g
 
 	reason := grant.Released
 	if item.GetForceReason() != "" {
-		reason, t.cause = grant.Broken, &grant.Cause{By: strings.Clone(txn.GetOwner()), Reason: strings.Clone(item.GetForceReason())}
+		reason = grant.Broken
+		t.cause = &grant.Cause{By: strings.Clone(txn.GetOwner()), Reason: strings.Clone(item.GetForceReason())}
 	}
 	t.grants.RemoveAll(live, reason)
 	t.cause = nil

@@ -40,18 +40,27 @@ func WaitOutcome(now Time, events []Event) Outcome {
 	case EventTaskOutdated:
 		outcome.Code = Outdated
 	case EventGranted, EventTaskClaimed:
-		outcome.Code, outcome.Token, outcome.TTL, outcome.Deadline = Granted, event.Token, event.TTL, event.Deadline
+		outcome.Code = Granted
+		outcome.Token = event.Token
+		outcome.TTL = event.TTL
+		outcome.Deadline = event.Deadline
 		if event.Set > 0 {
 			outcome.describeGrantedSet(events)
 		}
 	case EventTimedOut:
-		outcome.Code, outcome.Holder, outcome.Expected, outcome.BlockedBy = Held, event.Holder, event.Expected, event.BlockedBy
+		outcome.Code = Held
+		outcome.Holder = event.Holder
+		outcome.Expected = event.Expected
+		outcome.BlockedBy = event.BlockedBy
 	default:
 		outcome.Code = Cancelled
 		// An event has a reason if a lowered limit has evicted the waiter.
 		for i := range events {
 			if event := &events[i]; event.Reason != "" {
-				outcome.Code, outcome.Slots, outcome.Names, outcome.Detail = TooFewSlots, event.Slots, event.Lock, event.Reason
+				outcome.Code = TooFewSlots
+				outcome.Slots = event.Slots
+				outcome.Names = event.Lock
+				outcome.Detail = event.Reason
 			}
 		}
 	}
@@ -65,14 +74,16 @@ func (o *Outcome) describeGrantedSet(events []Event) {
 	var members []Member
 	for i := range events {
 		event := &events[i]
-		numbers, names = append(numbers, event.Permits.Numbers), append(names, event.Lock)
+		numbers = append(numbers, event.Permits.Numbers)
+		names = append(names, event.Lock)
 		members = append(members, Member{Name: event.Lock, Slots: event.Slots, Per: event.Permits.Per, Tree: event.Tree})
 		if event.Slots > 0 || event.Tree {
 			o.Members = &Members{}
 		}
 	}
 
-	o.Permits, o.Names = NewSetNumbers(numbers...).asPermits(), JoinNames(names)
+	o.Permits = NewSetNumbers(numbers...).asPermits()
+	o.Names = JoinNames(names)
 	if o.Members != nil {
 		o.Members.Locks = members
 	}
