@@ -83,7 +83,8 @@ func (t *Table) putAsk(ask *releaseRequest) {
 	t.grants.Arm(ask)
 }
 
-// dropAsk removes the release request of lock, if any. The caller must have called beforeChange.
+// dropAsk removes the release request of the lock, if any. The caller must have called
+// beforeChange.
 func (t *Table) dropAsk(lock *grant.Lock) {
 	if ask := t.asks[lock]; ask != nil {
 		t.grants.Disarm(ask)
@@ -92,7 +93,7 @@ func (t *Table) dropAsk(lock *grant.Lock) {
 	}
 }
 
-// askOf returns the release request of lock, or nil.
+// askOf returns the release request of the lock, or nil.
 func (t *Table) askOf(lock *grant.Lock) *AskInfo {
 	ask := t.asks[lock]
 	if ask == nil {

@@ -37,7 +37,7 @@ func (t *Table) revoke(cmd *command.Revoke) Outcome {
 	return Outcome{Code: Done}
 }
 
-// rollBack removes claim without spending its key, so that the client can retry with it.
+// rollBack removes the claim without spending its key, so that the client can retry with it.
 func (t *Table) rollBack(claim *grant.Claim) {
 	if claim.Waiting() {
 		t.grants.Remove(claim, grant.Cancelled, false)
@@ -65,8 +65,8 @@ func (t *Table) deliver(cmd *command.Deliver) Outcome {
 	return outcome
 }
 
-// isUndelivered reports whether claim, which may be nil, is a task claim that has not been sent to
-// its client, and whose client has given no sign of life since.
+// isUndelivered reports whether the claim, which may be nil, is a task claim that has not been sent
+// to its client, and whose client has given no sign of life since.
 func (t *Table) isUndelivered(claim *grant.Claim) bool {
 	if t.level < command.VersionDelivery || claim == nil || claim.RequestID() == 0 {
 		return false

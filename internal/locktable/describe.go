@@ -62,7 +62,7 @@ func (t *Table) heldOutcomeOfRetry(cmd *command.Acquire) Outcome {
 	return t.heldOutcomeOfSet(req, locks, int(cmd.GetNeeded()))
 }
 
-// describeLock describes lock to a rejected client.
+// describeLock describes the lock to a rejected client.
 func (t *Table) describeLock(lock *grant.Lock) *Holder {
 	info := &Holder{Holders: lock.Holders().Len(), Waiters: lock.Waiters().Len()}
 	if lock.HasFixedKind() {
@@ -126,8 +126,8 @@ func modeAndSlots(claim *grant.Claim) (Mode, uint32) {
 // positions.
 const CountedPositions = 1000
 
-// position returns the queue position of waiter, from 1 to CountedPositions. For a set, it is the
-// worst position among the locks that the set needs.
+// position returns the queue position of the waiter, from 1 to CountedPositions. For a set, it is
+// the worst position among the locks that the set needs.
 func (t *Table) position(waiter *grant.Claim) int {
 	if waiter.SetSize() == 0 {
 		return t.positionInQueue(waiter)
@@ -139,7 +139,7 @@ func (t *Table) positionInQueue(waiter *grant.Claim) int {
 	return t.grants.Position(waiter, CountedPositions)
 }
 
-// ownerName returns the owner of claim, falling back to the owner of its session.
+// ownerName returns the owner of the claim, falling back to the owner of its session.
 func ownerName(claim *grant.Claim) string {
 	if claim.Session() == nil {
 		return claim.Owner()
@@ -147,7 +147,7 @@ func ownerName(claim *grant.Claim) string {
 	return effectiveOwner(claim.Owner(), claim.Session().Attrs().Owner)
 }
 
-// displayOwner returns the owner of claim for listings and events. Level 1 ignores the session.
+// displayOwner returns the owner of the claim for listings and events. Level 1 ignores the session.
 func (t *Table) displayOwner(claim *grant.Claim) string {
 	if t.level < command.VersionSessionOwner {
 		return claim.Owner()

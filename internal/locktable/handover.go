@@ -47,7 +47,7 @@ func (t *Table) handOverTo(hold *grant.Claim, to string) Outcome {
 	return Outcome{Code: Released, Released: 1}
 }
 
-// cannotHandOver explains why the lease cannot pass to waiter, the first waiter with the owner
+// cannotHandOver explains why the lease cannot pass to the waiter, the first waiter with the owner
 // to, or returns "". waiter may be nil.
 func (t *Table) cannotHandOver(hold, waiter *grant.Claim, to string) string {
 	switch lock := hold.Lock(); {
@@ -71,8 +71,8 @@ func (t *Table) cannotHandOver(hold, waiter *grant.Claim, to string) string {
 	return ""
 }
 
-// waitsHereOnly reports whether the session of waiter has nothing else to wait for once waiter is
-// granted.
+// waitsHereOnly reports whether the session of the waiter has nothing else to wait for once the
+// waiter is granted.
 func waitsHereOnly(waiter *grant.Claim) bool {
 	session := waiter.Session()
 	lock := waiter.Lock()

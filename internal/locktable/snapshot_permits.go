@@ -34,7 +34,7 @@ func (t *Table) putPermits(record *command.Claim, permits Permits) {
 	}
 }
 
-// claimPermits is the inverse of putPermits, for a claim on lock.
+// claimPermits is the inverse of putPermits, for a claim on the lock.
 func (t *Table) claimPermits(lock *grant.Lock, record *command.Claim) (Permits, error) {
 	permits, err := grant.RestorePermits(lock.Size(), record.GetTake(), record.GetPermits())
 	if err != nil {

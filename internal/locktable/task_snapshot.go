@@ -33,7 +33,7 @@ func (s *Snapshot) collectTasks(limit int) {
 	})
 }
 
-// keepTask saves the image of the task of lock if it has not been written yet.
+// keepTask saves the image of the task of the lock if it has not been written yet.
 func (s *Snapshot) keepTask(lock *grant.Lock) {
 	if s.part > partTasks || (s.part == partTasks && s.cursor != "" && lock.Name() <= s.cursor) {
 		return

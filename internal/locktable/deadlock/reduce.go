@@ -94,9 +94,9 @@ func (r *reduction) markPending(state *lockState) {
 	}
 }
 
-// sessionProcess returns the process of session, creating it if necessary. A new process waits for
-// all waiters of the session, so a session with several must get its process before the first one
-// is granted.
+// sessionProcess returns the process of the session, creating it if necessary. A new process waits
+// for all waiters of the session, so a session with several must get its process before the first
+// one is granted.
 func (r *reduction) sessionProcess(session *grant.Session) *process {
 	proc := r.sessions[session]
 	if proc == nil {
@@ -119,7 +119,7 @@ func (r *reduction) privateProcess(primary *grant.Claim) *process {
 	return proc
 }
 
-// processOf returns the process of claim.
+// processOf returns the process of the claim.
 func (r *reduction) processOf(claim *grant.Claim) *process {
 	if claim.Session() != nil {
 		return r.sessionProcess(claim.Session())
@@ -169,7 +169,7 @@ func (r *reduction) include(proc *process) {
 	})
 }
 
-// includeLock returns the state of lock, creating it if necessary.
+// includeLock returns the state of the lock, creating it if necessary.
 func (r *reduction) includeLock(lock *grant.Lock) *lockState {
 	state := r.locks[lock]
 	if state != nil {
@@ -258,15 +258,15 @@ func (l *lockState) dequeue(waiter *grant.Claim) {
 	}
 }
 
-// alreadyGranted reports whether waiter was already granted, with another waiter of its session or
-// pool.
+// alreadyGranted reports whether the waiter was already granted, with another waiter of its session
+// or pool.
 func (r *reduction) alreadyGranted(waiter *grant.Claim) bool {
 	proc := r.existingProcess(waiter)
 	return proc != nil && proc.granted[waiter]
 }
 
-// eligible reports whether waiter, the head of the lock's queue, can be granted. It includes the
-// other locks of a set.
+// eligible reports whether the waiter, the head of the lock's queue, can be granted. It includes
+// the other locks of a set.
 func (r *reduction) eligible(state *lockState, waiter *grant.Claim) bool {
 	if waiter.Needed() == 0 && !state.compatible(waiter) {
 		return false
@@ -300,7 +300,7 @@ func (r *reduction) eligible(state *lockState, waiter *grant.Claim) bool {
 	return true
 }
 
-// compatible reports whether claim fits beside the remaining holders. A rate limit always fits,
+// compatible reports whether the claim fits beside the remaining holders. A rate limit always fits,
 // because its permits return over time.
 func (l *lockState) compatible(claim *grant.Claim) bool {
 	switch {
@@ -312,7 +312,7 @@ func (l *lockState) compatible(claim *grant.Claim) bool {
 	return claim.Mode() == grant.Shared && l.mode == grant.Shared
 }
 
-// grant grants waiter on all its locks. A process that has nothing more to wait for ends.
+// grant grants the waiter on all its locks. A process that has nothing more to wait for ends.
 func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
 	independent := waiter.SetSize() == 0 && !state.related // its grant matters to no other lock
 	if independent && waiter.Session() != nil && waiter.Session().NumWaiting() == 1 &&
@@ -355,8 +355,8 @@ func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
 	proc.blocks = nil
 }
 
-// take makes claim a holder of the lock. A pool is assumed to hold none of its locks, because which
-// ones it will get is unknown.
+// take makes the claim a holder of the lock. A pool is assumed to hold none of its locks, because
+// which ones it will get is unknown.
 func (r *reduction) take(proc *process, state *lockState, claim *grant.Claim) {
 	if proc.granted == nil {
 		proc.granted = make(map[*grant.Claim]bool)

@@ -6,7 +6,8 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // obviously, and an earlier waiter because it will be granted first. Only a pool stops blocking
 // when it is granted, because it is assumed to keep none of its locks.
 
-// related reports whether lock is a tree or is covered by one, including the trees of the draft.
+// related reports whether the lock is a tree or is covered by one, including the trees of the
+// draft.
 func (r *reduction) related(lock *grant.Lock) bool {
 	for member := range r.draft.Members() {
 		if member.Lock().IsTree() && grant.Covers(member.Lock().Name(), lock.Name()) {
@@ -16,8 +17,9 @@ func (r *reduction) related(lock *grant.Lock) bool {
 	return r.table.Related(lock)
 }
 
-// addTreeBlockers stores the claims on related locks that may block waiter in r.blockers, and adds
-// their processes to those that the reduction must include. It does so only once for each waiter.
+// addTreeBlockers stores the claims on related locks that may block the waiter in r.blockers, and
+// adds their processes to those that the reduction must include. It does so only once for each the
+// waiter.
 func (r *reduction) addTreeBlockers(waiter *grant.Claim) {
 	if _, known := r.blockers[waiter]; known {
 		return
@@ -72,7 +74,7 @@ func (r *reduction) unblocked(state *lockState, waiter *grant.Claim) bool {
 	return len(blockers) == 0
 }
 
-// forEachTreeBlocker calls yield for each claim on a related lock that blocks waiter after the
+// forEachTreeBlocker calls yield for each claim on a related lock that blocks the waiter after the
 // reduction, until yield returns false.
 func (r *reduction) forEachTreeBlocker(waiter *grant.Claim, yield func(blocker *grant.Claim) bool) {
 	if !r.locks[waiter.Lock()].related {

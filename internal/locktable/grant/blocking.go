@@ -1,8 +1,8 @@
 package grant
 
-// NumBlockedBy returns the number of waiters for other locks that lock blocks: those below lock if
-// it is a tree, and those for the trees above lock if it is held. It only informs observers, and
-// takes time linear in the number of waiters below lock.
+// NumBlockedBy returns the number of waiters for other locks that the lock blocks: those below the
+// lock if it is a tree, and those for the trees above the lock if it is held. It only informs
+// observers, and takes time linear in the number of waiters below the lock.
 func (t *Table) NumBlockedBy(lock *Lock) (n int) {
 	if holder := lock.holders.head; holder != nil {
 		for tree := range t.treesAbove(lock.name) {

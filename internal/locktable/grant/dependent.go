@@ -10,7 +10,7 @@ func (t *Table) HoldAndWait() bool { return t.holdAndWait > 0 }
 
 func (s *Session) holdsAndWaits() bool { return s.numWaiting > 0 && s.numKeys > 1 }
 
-// recountSession must be called when session, which may be nil, has gained or lost a key or a
+// recountSession must be called when the session, which may be nil, has gained or lost a key or a
 // waiter.
 func (t *Table) recountSession(session *Session) {
 	if session == nil || session.counted == session.holdsAndWaits() {
@@ -37,7 +37,7 @@ func (c *Claim) dependent() bool {
 	return !c.lock.isTask && (c.set() != nil || (c.session != nil && c.session.numWaiting > 1))
 }
 
-// countDependent records that waiter, which is not on a task lock, has started to wait.
+// countDependent records that the waiter, which is not on a task lock, has started to wait.
 func (t *Table) countDependent(waiter *Claim) {
 	if session := waiter.session; session != nil {
 		session.numWaiting++

@@ -20,9 +20,9 @@ import (
 //   - A lease on a tree counts against all waiters, but not for a request that includes a tree other
 //     than one below it. Each further tree is therefore deeper, and depth is bounded.
 
-// InheritedHeadStart returns the head start that a request of session for locks needs to pass the
-// waiters that session holds up through a tree above one of locks, or 0. session must not be
-// waiting for any lock.
+// InheritedHeadStart returns the head start that a request of the session for locks needs to pass
+// the waiters that the session holds up through a tree above one of the locks, or 0. The session
+// must not be waiting for any lock.
 func (t *Table) InheritedHeadStart(session *Session, locks []LockRequest) time.Duration {
 	earliest := Never // the earliest rank time of the waiters to pass
 	pass := func(waiter *Claim) {

@@ -21,7 +21,7 @@ const (
 )
 
 // Position returns the position of the waiter, starting at 1 and capped at limit. It walks
-// only over waiters that share the number of waiter, and over at most limit of them.
+// only over waiters that share the number of the waiter, and over at most limit of them.
 func (t *Table) Position(waiter *Claim, limit int) int {
 	queue := &waiter.lock.waiters
 	position := 1
@@ -58,7 +58,7 @@ func (t *Table) assignQueueNumber(waiter *Claim) {
 	}
 }
 
-// retireQueueNumber records that waiter has left its queue.
+// retireQueueNumber records that the waiter has left its queue.
 func (t *Table) retireQueueNumber(waiter *Claim) {
 	lock := waiter.lock
 	number := waiter.extra.queueNumber
@@ -85,7 +85,7 @@ func (t *Table) retireQueueNumber(waiter *Claim) {
 	}
 }
 
-// updateGaps updates the gaps of lock, and renumbers the queue if there are too many.
+// updateGaps updates the gaps of the lock, and renumbers the queue if there are too many.
 func (t *Table) updateGaps(lock *Lock, change func(queueGaps *gaps)) {
 	queueGaps := t.gaps[lock]
 	if queueGaps == nil {

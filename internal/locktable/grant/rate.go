@@ -64,7 +64,8 @@ func (t *Table) Rates(from string, visit func(name string, lock *Lock) bool) {
 	t.rates.Ascend(from, visit)
 }
 
-// setWindow sets the window of lock; 0 removes it. Permits that are in use move to the new window.
+// setWindow sets the window of the lock; 0 removes it. Permits that are in use move to the new
+// window.
 func (t *Table) setWindow(lock *Lock, per time.Duration) {
 	switch window := lock.window(); {
 	case window == nil && per > 0:
@@ -141,7 +142,7 @@ func (t *Table) ReportUsage(hold *Claim, count uint32) {
 	}
 }
 
-// CorrectUsage adds delta permits to a bucket of lock, for a lease that has already ended. It
+// CorrectUsage adds delta permits to a bucket of the lock, for a lease that has already ended. It
 // reports whether the bucket is still in the window. The caller must call ServePending.
 func (t *Table) CorrectUsage(lock *Lock, from Time, delta int64) bool {
 	t.markPending(lock)
@@ -162,8 +163,8 @@ func (t *Table) correctBucket(lock *Lock, from Time, delta int64) bool {
 	return known
 }
 
-// Reset empties the window of lock, if it has one, and with alsoDelay ends its lock delay. Current
-// leases can no longer correct their usage. The caller must call ServePending.
+// Reset empties the window of the lock, if it has one, and with alsoDelay ends its lock delay.
+// Current leases can no longer correct their usage. The caller must call ServePending.
 func (t *Table) Reset(lock *Lock, alsoDelay bool) {
 	t.observer.Changing(lock)
 	if window := lock.window(); window != nil {

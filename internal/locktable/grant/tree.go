@@ -51,7 +51,7 @@ func (t *Table) treesAbove(name string) iter.Seq[*Lock] {
 	}
 }
 
-// TreesAbove yields the trees that cover lock, shortest name first.
+// TreesAbove yields the trees that cover the lock, shortest name first.
 func (t *Table) TreesAbove(lock *Lock) iter.Seq[*Lock] { return t.treesAbove(lock.name) }
 
 // Covered reports whether a tree covers the lock name.
@@ -62,7 +62,7 @@ func (t *Table) Covered(name string) bool {
 	return false
 }
 
-// Related reports whether lock is a tree or is covered by one.
+// Related reports whether the lock is a tree or is covered by one.
 func (t *Table) Related(lock *Lock) bool {
 	return lock.IsTree() || (!lock.isTask && t.Covered(lock.name))
 }
@@ -286,7 +286,7 @@ func (t *Table) Blocks(blocker, waiter *Claim) bool {
 	return (above || below) && subject.conflicts(blocker) && blocker.Rank().Before(subject.rank)
 }
 
-// conflictingLease returns a lease on a related lock that conflicts with claim, or nil.
+// conflictingLease returns a lease on a related lock that conflicts with the claim, or nil.
 func (t *Table) conflictingLease(claim *Claim) *Claim {
 	if len(t.trees) == 0 || claim.lock.isTask {
 		return nil
@@ -296,8 +296,8 @@ func (t *Table) conflictingLease(claim *Claim) *Claim {
 	return t.firstBlocker(subject).Claim
 }
 
-// wakeRelated wakes the waiters on locks related to lock that may have been blocked by a claim on
-// lock that has ended. from is the rank of a waiter, and the zero Rank for a lease or delay.
+// wakeRelated wakes the waiters on locks related to the lock that may have been blocked by a claim
+// on the lock that has ended. from is the rank of a waiter, and the zero Rank for a lease or delay.
 func (t *Table) wakeRelated(lock *Lock, mode Mode, from Rank) {
 	if len(t.trees) == 0 || lock.isTask || lock.activeDelay() != nil {
 		return
@@ -344,7 +344,8 @@ func (t *Table) wakeBelow(tree *Lock, mode Mode, from Rank) {
 	}
 }
 
-// wake makes waiter a candidate for grantWoken if it is the head of its queue. waiter may be nil.
+// wake makes the waiter a candidate for grantWoken if it is the head of its queue. The waiter may
+// be nil.
 func (t *Table) wake(waiter *Claim) {
 	if waiter != nil && waiter == waiter.lock.waiters.head {
 		t.woken.Set(rankedWaiterOf(waiter))
