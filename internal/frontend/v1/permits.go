@@ -47,7 +47,7 @@ func permitsByName(set []*command.SetMember, all locktable.SetNumbers) map[strin
 		return nil // no lock has numbered permits
 	}
 	byName := make(map[string]locktable.Numbers)
-	for i, lock := range locktable.ByName(set) {
+	for i, lock := range locktable.SortedByName(set) {
 		byName[lock.GetName()] = each[i]
 	}
 	return byName
