@@ -95,3 +95,28 @@ func TestBrokenStderrIsNotAFailure(t *testing.T) {
 		}
 	}
 }
+
+// A secret cannot be retrieved again, so it goes to standard error if standard output is broken.
+func TestSecretThatCannotBePrinted(t *testing.T) {
+	url, _ := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			respondWith(200, jsonType, `{"tokens":[],"rights":["admin"]}`)(w, r)
+			return
+		}
+		respondWith(200, jsonType, `{"name":"ops","rights":["admin"],"secret":"`+aKey+`"}`)(w, r)
+	})
+
+	for _, command := range []string{"token create ops --allow admin", "token rotate ops", "token apply -"} {
+		for what, broken := range brokenOutputs(t) {
+			var stderr bytes.Buffer
+			cmd := doubledutch(t, append(strings.Fields(command), "--server", url)...).command(t.Context())
+			cmd.Stdin = strings.NewReader(`{"tokens": [{"name": "ops", "rights": ["admin"]}]}`)
+			cmd.Stdout = broken
+			cmd.Stderr = &stderr
+
+			if err := cmd.Run(); err == nil || !strings.Contains(stderr.String(), aKey) {
+				t.Errorf("%s, %s: got %v and stderr %q, want an error and the secret", command, what, err, &stderr)
+			}
+		}
+	}
+}
