@@ -35,3 +35,8 @@ func TestForeignResponses(t *testing.T) {
 		doubledutch(t, "ls", "--server", tt.server).check(tt.code, tt.want)
 	}
 }
+
+func TestForeignJSONIsNotAnEmptyTaskHistory(t *testing.T) {
+	proxy, _ := fakeServer(t, respondWith(200, jsonType, `{}`))
+	doubledutch(t, "task", "history", "nightly", "--server", proxy).check(exitcode.Unavailable, "DoubleDutch")
+}
