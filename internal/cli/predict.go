@@ -66,7 +66,8 @@ func serverArgs(args []string) []string {
 	for i, arg := range args {
 		name, _, hasValue := strings.Cut(arg, "=")
 		switch name {
-		case "--server", "--ca-cert", "--api-key", "--api-key-file", "--config":
+		case "--server", "--ca-cert", "--api-key", "--api-key-file", "--config",
+			"--tls-client-cert", "--tls-client-key", "--tls-server-cert":
 			kept = append(kept, arg)
 			if !hasValue && i+1 < len(args) {
 				kept = append(kept, args[i+1])
