@@ -40,12 +40,12 @@ func (h *Log) Check(now grant.Time, lastToken uint64, retention time.Duration, l
 			return fmt.Errorf("%q: its past leases are not linked", entry.Name)
 		}
 
-		n = n + 1
-		text = text + entry.textBytes()
+		n++
+		text += entry.textBytes()
 		lastEnded = entry.Ended
 		perLock.newest = entry
-		perLock.n = perLock.n + 1
-		perLock.micros = perLock.micros + entry.micros()
+		perLock.n++
+		perLock.micros += entry.micros()
 	}
 
 	for indexed, perLock := range recomputed {

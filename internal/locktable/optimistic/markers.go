@@ -56,7 +56,7 @@ func (s *Markers) Prune(now grant.Time, limit int) {
 			delete(s.newest, id)
 		}
 		s.queue = s.queue[1:]
-		s.first = s.first + 1
+		s.first++
 	}
 	if len(s.queue) == 0 {
 		*s = Markers{} // frees the memory of a burst
