@@ -23,7 +23,7 @@ func mWorst[T cmp.Ordered](c *mClaim, f func(*mClaim) T) T {
 	return all[len(all)-1]
 }
 
-// locksToGrantNow returns the locks that a can get immediately, sorted by name, or nil.
+// freeOf returns the locks that a can get immediately, sorted by name, or nil.
 func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 	needed := int(a.GetNeeded())
 	if needed == 0 {

@@ -123,7 +123,7 @@ func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 	return true
 }
 
-// bytesForNewSet returns the text bytes charged for a set's names: all names for its first claim, and the
+// setText returns the text bytes charged for a set's names: all names for its first claim, and the
 // first name for each other claim.
 func (m *model) setText(c *mClaim) int {
 	switch {
@@ -216,7 +216,7 @@ func (m *model) askOfHold(c *mClaim) *AskInfo {
 	return nil
 }
 
-// acquireSet handles a multi-lock acquire with a new key.
+// enterSet handles a multi-lock acquire with a new key.
 func (m *model) enterSet(a *command.Acquire) Outcome {
 	set, session := mSorted(a.GetSet()), a.GetSession()
 	var own *mClaim
