@@ -47,8 +47,8 @@ func (t *Table) handOverTo(hold *grant.Claim, to string) Outcome {
 	return Outcome{Code: Released, Released: 1}
 }
 
-// cannotHandOver explains why the lease cannot pass to the waiter, the first waiter with the owner
-// to, or returns "". waiter may be nil.
+// cannotHandOver explains why the lease cannot pass to waiter, or returns "". waiter is the first
+// one with the requested owner, or nil if there is none.
 func (t *Table) cannotHandOver(hold, waiter *grant.Claim, to string) string {
 	switch lock := hold.Lock(); {
 	case hold.SetSize() > 0:

@@ -18,8 +18,7 @@ func (r *reduction) related(lock *grant.Lock) bool {
 }
 
 // addTreeBlockers stores the claims on related locks that may block the waiter in r.blockers, and
-// adds their processes to those that the reduction must include. It does so only once for each the
-// waiter.
+// adds their processes to those that the reduction must include. It does so only once per waiter.
 func (r *reduction) addTreeBlockers(waiter *grant.Claim) {
 	if _, known := r.blockers[waiter]; known {
 		return

@@ -21,7 +21,7 @@ const (
 )
 
 // Position returns the position of the waiter, starting at 1 and capped at limit. It walks
-// only over waiters that share the number of the waiter, and over at most limit of them.
+// only over waiters with the same queue number, and over at most limit of them.
 func (t *Table) Position(waiter *Claim, limit int) int {
 	queue := &waiter.lock.waiters
 	position := 1

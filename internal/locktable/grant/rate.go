@@ -85,7 +85,7 @@ func (t *Table) addWindow(lock *Lock, per time.Duration, seq uint64) {
 	t.rates.Set(lock.name, lock)
 }
 
-// addToBucket adds delta permits to the bucket from.
+// addToBucket adds delta permits to the bucket with the given time.
 func (t *Table) addToBucket(window *rateWindow, from Time, delta int64) {
 	i, known := window.find(from)
 	if !known {

@@ -296,8 +296,8 @@ func (t *Table) conflictingLease(claim *Claim) *Claim {
 	return t.firstBlocker(subject).Claim
 }
 
-// wakeRelated wakes the waiters on locks related to the lock that may have been blocked by a claim
-// on the lock that has ended. from is the rank of a waiter, and the zero Rank for a lease or delay.
+// wakeRelated is called when a claim on lock has ended. It wakes the waiters on related locks that
+// the claim may have blocked. from is the rank of a waiter, and the zero Rank for a lease or delay.
 func (t *Table) wakeRelated(lock *Lock, mode Mode, from Rank) {
 	if len(t.trees) == 0 || lock.isTask || lock.activeDelay() != nil {
 		return

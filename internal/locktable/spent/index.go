@@ -52,7 +52,7 @@ func (x *index) add(key *grant.Key, seq uint32) {
 		x.seed = maphash.MakeSeed()
 	}
 
-	// The slack lets a full queue of 2^key keys add one before it drops one, without doubling.
+	// The slack lets a full queue of 2^k keys add one before it drops one, without doubling.
 	x.n++
 	if x.n > len(x.slots)/2+len(x.slots)/8 {
 		x.resize(max(minSlots, 2*len(x.slots)))
