@@ -22,8 +22,8 @@ type expiry struct {
 }
 
 // certMonitor reports when the certificates of the client port and the peer port, and the CAs,
-// expire. It asks their users, because after a failed reload the files have other contents. It is a
-// prometheus.Collector.
+// expire. It inspects the certificates in use, not their files, which differ after a failed reload.
+// It is a prometheus.Collector.
 type certMonitor struct {
 	expiry, validity *prometheus.Desc
 	server           *Server

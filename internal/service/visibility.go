@@ -14,29 +14,31 @@ func (s *Service) ReadLock(client Client, name string, read func(t *locktable.Ta
 	if err := s.Read(client, read); err != nil {
 		return err
 	}
-	return s.Require(client.Caller(), acl.Read, name) // see Read
+	// The read brings this node up to date, which may reveal that the permission was revoked.
+	return s.Require(client.Caller(), acl.Read, name)
 }
 
 // Page returns, in name order, up to limit items that the caller may read and whose names start
-// with prefix and sort after after. The read function returns such a page without regard to
+// with prefix and sort after cursor. The read function returns such a page without regard to
 // permissions.
 func Page[T any](
 	s *Service,
 	caller auth.Caller,
-	prefix, after string,
+	prefix, cursor string,
 	limit int,
-	name func(*T) string,
-	read func(prefix, after string, limit int) []T,
+	nameOf func(*T) string,
+	read func(prefix, cursor string, limit int) []T,
 ) []T {
-	permissions, _ := s.Permissions(caller)
+	permissions, _ := s.Permissions(caller) // a rejected caller has none, and gets an empty page
 	var page []T
+	// Each span is a range of readable names: all with a prefix or, if Alone, one exact name.
 	for _, span := range permissions.Spans(prefix) {
 		if !span.Alone {
-			page = append(page, read(span.Prefix, after, limit-len(page))...)
-		} else if span.Prefix > after {
+			page = append(page, read(span.Prefix, cursor, limit-len(page))...)
+		} else if span.Prefix > cursor {
 			// If the exact name exists, it is the first one with that prefix.
 			for _, item := range read(span.Prefix, "", 1) {
-				if name(&item) == span.Prefix {
+				if nameOf(&item) == span.Prefix {
 					page = append(page, item)
 				}
 			}

@@ -57,6 +57,7 @@ func WithoutSIGTTOU(f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
+	// A signal set is a bit mask in which signal n has bit n-1.
 	var block, before unix.Sigset_t
 	const wordBits = bits.UintSize
 	block.Val[(uint(unix.SIGTTOU)-1)/wordBits] |= 1 << ((uint(unix.SIGTTOU) - 1) % wordBits)
@@ -115,6 +116,7 @@ func (w *waker) await(at instant, timeout time.Duration, socket controlSocket) e
 	}
 	_, err := unix.Poll(fds, int(timeout/time.Millisecond))
 
+	// Reading resets both descriptors, so that the next poll blocks again.
 	var buf [8]byte
 	_, _ = unix.Read(w.children, buf[:])
 	_, _ = unix.Read(w.timer, buf[:])

@@ -19,18 +19,19 @@ func (s *Cmd) withOwner(err error) error {
 		return err
 	}
 
-	for at := pathErr.Path; ; at = filepath.Dir(at) {
-		owner, me, ok := owners(at)
+	// The file may be missing or out of reach, so walk up to the first path whose owner is known.
+	for path := pathErr.Path; ; path = filepath.Dir(path) {
+		owner, serverUser, ok := owners(path)
 		switch {
-		case ok && owner == me:
+		case ok && owner == serverUser:
 			return err
 		case ok && !exists(s.DataDir):
 			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; create the directory with: install -d -o %s %s",
-				err, at, userName(owner), userName(me), userArgument(me), cmdutil.ShellQuote(s.DataDir))
+				err, path, userName(owner), userName(serverUser), userArgument(serverUser), cmdutil.ShellQuote(s.DataDir))
 		case ok:
 			return fmt.Errorf("%w: %s belongs to %s, but the server runs as %s; fix the ownership with: chown -R %s %s",
-				err, at, userName(owner), userName(me), userArgument(me), cmdutil.ShellQuote(s.DataDir))
-		case at == filepath.Dir(at):
+				err, path, userName(owner), userName(serverUser), userArgument(serverUser), cmdutil.ShellQuote(s.DataDir))
+		case path == filepath.Dir(path):
 			return err
 		}
 	}

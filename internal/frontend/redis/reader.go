@@ -8,7 +8,7 @@ import (
 )
 
 // reader parses the commands of a connection. Its buffer grows while the client pipelines, so that
-// one read yields a full window, and shrinks again afterwards.
+// one read yields a full batch of commands (see window.go), and shrinks again afterwards.
 type reader struct {
 	src        io.Reader
 	buf        []byte
@@ -93,6 +93,8 @@ func (r *reader) readCommand() ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
+
+		// Each argument is followed by CRLF, hence size+2 below.
 		budget -= size + argOverhead
 		if budget < 0 {
 			if err := r.copyTo(io.Discard, size+2); err != nil {
@@ -186,7 +188,7 @@ const (
 // maxFastArgs arguments, are unsupported: readCommand deals with them.
 func peekCommand(input []byte, buf *[maxFastArgs][]byte) (args [][]byte, size int) {
 	numArgs, at := peekLength(input, 0, '*')
-	if at <= 0 {
+	if at <= 0 { // incomplete or unsupported
 		return nil, at
 	}
 	if numArgs == 0 || numArgs > maxFastArgs {
