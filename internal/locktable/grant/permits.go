@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Permits are the semaphore permits of a lease or waiter. They are zero for a read-write lock.
+// Permits are what a lease or waiter takes from a semaphore or rate limit. They are zero for a
+// read-write lock.
 type Permits struct {
 	// Take is the number of permits, which is at least 1 on a semaphore or rate limit.
 	Take uint32
@@ -42,7 +43,7 @@ func RestorePermits(lockSize, storedTake uint32, numbers []uint32) (Permits, err
 	return Permits{Take: max(1, storedTake), Numbers: ToNumbers(numbers)}, nil
 }
 
-// bytesPerNumber is the maximum size of a permit number in a snapshot.
+// bytesPerNumber is the maximum size of a permit number in a snapshot: a uint32 as a varint.
 const bytesPerNumber = 5
 
 // PermitBytes returns how many bytes a claim for take permits adds to the table's stored text,
