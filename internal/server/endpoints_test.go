@@ -1,8 +1,10 @@
 package server_test
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -31,6 +33,25 @@ func TestHealthAndReadiness(t *testing.T) {
 		}
 		srv.Server.MarkStopping()
 		srv.Want(503, "The server is shutting down.", "GET", "/readyz", "")
+	})
+}
+
+func TestOnlyAFailedReadinessProbeClosesItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const probe = "GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n"
+		srv := servertest.Start(t)
+		conn := srv.Dial()
+		servertest.RoundTrip(t, conn, probe)
+
+		srv.Backend.SetNotReady("no leader")
+		servertest.Send(t, conn, probe)
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if response.StatusCode != http.StatusServiceUnavailable || !response.Close {
+			t.Errorf("got status %d and close=%t, want 503 and true", response.StatusCode, response.Close)
+		}
 	})
 }
 

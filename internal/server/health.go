@@ -22,6 +22,10 @@ func (s *Server) readyz(call *call) error {
 		if status.Reason != "" {
 			reason = apierr.Sentence(status.Reason)
 		}
+
+		// A watch repeats this probe until it finds a ready node. A load balancer that forwards TCP
+		// can choose another node only for a new connection.
+		call.W.Header().Set("Connection", "close")
 		return apierr.New(apierr.CodeUnavailable, reason)
 	}
 	return call.Text("ok")
