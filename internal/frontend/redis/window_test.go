@@ -157,7 +157,7 @@ func TestScriptThatRenewsIsNotThrottled(t *testing.T) {
 	}
 	for name, renewOrTake := range scripts {
 		t.Run(name, func(t *testing.T) {
-			atEachLevel(t, func(_ *testing.T, s *testServer) {
+			atEachLevel(t, func(t *testing.T, s *testServer) {
 				c := s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*"}, MaxRequests: 1})
 				c.expect(":2", "EVAL", renewOrTake, "1", "held", "x", "1000") // uses up the quota
 
@@ -169,6 +169,10 @@ func TestScriptThatRenewsIsNotThrottled(t *testing.T) {
 
 				renew := []string{"EVAL", renewOrTake, "1", "held", "x", "60000"}
 				c.expectPipeline(":1 :1 :0", renew, []string{"DELIFEQ", "held", "x"}, []string{"EXISTS", "held"})
+
+				if got := s.svc.ThrottledRequests()["web"]; got != 1 {
+					t.Errorf("%d requests count as throttled, want only the one that was rejected", got)
+				}
 			})
 		})
 	}
