@@ -9,6 +9,8 @@ import (
 func TestTokenUsage(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("token", "show", "--usage").check(exitcode.OK, "your usage is not counted")
+
 	ann := s.client("token", "create", "ann", "--allow", "admin").check(exitcode.OK, "").printed()
 	web := s.client("token", "create", "web", "--allow", "lock:*", "--max-tasks", "8").as(ann).check(exitcode.OK, "").printed()
 	idleListing := s.client("token", "ls", "--json").as(ann).check(exitcode.OK, "web").out
