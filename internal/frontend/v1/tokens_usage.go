@@ -14,9 +14,9 @@ func readUsageQuery(call *call) (withUsage bool, err error) {
 	return withUsage, err
 }
 
-// appendUsage appends the field "usage" of an access token. This node's table is current enough,
-// because the caller has just read the access token from it with a linearizable read.
-func (s *Frontend) appendUsage(b []byte, token *command.AccessToken) []byte {
+// appendTokenUsage appends the field "usage" of an access token. This node's table is current
+// enough, because the caller has just read the access token from it with a linearizable read.
+func (s *Frontend) appendTokenUsage(b []byte, token *command.AccessToken) []byte {
 	var quotas []locktable.Capacity
 	s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) { quotas = table.Quotas(token) })
 
