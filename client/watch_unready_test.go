@@ -4,8 +4,10 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -66,5 +68,44 @@ func TestWatchLeavesAnUnreadyNodeOnlyForAReadyOne(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// A load balancer that forwards TCP keeps each connection on one node, and an HTTP/2 connection
+// outlives its stream.
+func TestWatchLeavesAnUnreadyNodeOnANewConnection(t *testing.T) {
+	var cutOff atomic.Value // the client's address on the connection that leads to the unready node
+	balancer := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			_, _ = io.WriteString(w, "ok\n")
+			return
+		}
+
+		w.Header().Set("Content-Type", "text/event-stream")
+		switch {
+		case cutOff.CompareAndSwap(nil, r.RemoteAddr):
+			_, _ = io.WriteString(w, ": unready\n\n")
+		case cutOff.Load() == r.RemoteAddr:
+			t.Error("the watch has returned to the unready node")
+		}
+	}))
+	balancer.EnableHTTP2 = true
+	balancer.StartTLS()
+	t.Cleanup(balancer.Close)
+
+	trust := balancer.Client().Transport.(*http.Transport).TLSClientConfig
+	c, err := New([]string{balancer.URL}, WithTLSConfig(trust))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+
+	for event, err := range c.Watch(t.Context()) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if event.Kind == EventMissed { // it has reconnected
+			break
+		}
 	}
 }
