@@ -76,7 +76,7 @@ func TestWatchLeavesAnUnreadyNodeOnlyForAReadyOne(t *testing.T) {
 func TestWatchLeavesAnUnreadyNodeOnANewConnection(t *testing.T) {
 	var cutOff atomic.Value // the client's address on the connection that leads to the unready node
 	balancer := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/readyz" {
+		if r.URL.Path == "/readyz" && cutOff.Load() != r.RemoteAddr {
 			_, _ = io.WriteString(w, "ok\n")
 			return
 		}
@@ -107,5 +107,48 @@ func TestWatchLeavesAnUnreadyNodeOnANewConnection(t *testing.T) {
 		if event.Kind == EventMissed { // it has reconnected
 			break
 		}
+	}
+}
+
+// A holder may be unable to open another connection, for example while DNS is down.
+func TestWatchSparesOtherConnectionsWhileNoNodeIsReady(t *testing.T) {
+	connections := make(chan string, 2) // the client's address in each ordinary request
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/readyz":
+			w.Header().Set("Connection", "close")
+			w.WriteHeader(http.StatusServiceUnavailable)
+		case "/v1/events":
+			w.Header().Set("Content-Type", "text/event-stream")
+			_, _ = io.WriteString(w, ": unready\n\n"+event(1, "granted"))
+		default:
+			connections <- r.RemoteAddr
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = io.WriteString(w, `{"name":"db","held":false}`)
+		}
+	}))
+	t.Cleanup(node.Close)
+
+	c, err := New([]string{node.URL}, WithTryTimeout(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+
+	// The first event comes before the probe, and the second after it.
+	for event, err := range c.Watch(t.Context()) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Get(t.Context(), "db"); err != nil {
+			t.Fatal(err)
+		}
+		if event.Kind == "granted" {
+			break
+		}
+	}
+
+	if before, after := <-connections, <-connections; before != after {
+		t.Errorf("the connection from %s was replaced by one from %s", before, after)
 	}
 }
