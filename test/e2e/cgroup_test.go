@@ -55,19 +55,18 @@ func TestServerTakesMemoryLimitFromCgroup(t *testing.T) {
 	}
 }
 
-func TestRestoreTakesMemoryLimitFromCgroup(t *testing.T) {
+// A restore has no metrics, so only its system calls show that it looks for a limit.
+func TestRestoreReadsMemoryLimitFromCgroup(t *testing.T) {
 	t.Parallel()
+	needStrace(t)
 	file := filepath.Join(t.TempDir(), "backup")
 	if code, text := runProgram(t, nil, "backup", file, "--server", start(t, options{}).base); code != 0 {
 		t.Fatalf("%d %s", code, text)
 	}
 
-	// With GOGC=off, only a memory limit starts the collector, which then reports its goal.
-	for memoryMax, wantCollection := range map[string]bool{"1000000": true, "nonsense": false} {
-		wrap := append(fakeCgroup(t, memoryMax), "env", "GOMEMLIMIT=", "GOGC=off", "GODEBUG=gctrace=1,gcstoptheworld=1")
-		code, text := runProgram(t, wrap, "restore", "--check", file)
-		if code != 0 || strings.Contains(text, "MB goal") != wantCollection {
-			t.Errorf("with a memory.max of %s, the restore ended with %d: %s", memoryMax, code, text)
-		}
+	wrap := []string{"strace", "-f", "-qq", "-e", "trace=openat", "-E", "GOMEMLIMIT"}
+	code, text := runProgram(t, append(wrap, fakeCgroup(t, "nonsense")...), "restore", "--check", file)
+	if code != 0 || !strings.Contains(text, "app/memory.max") {
+		t.Errorf("want a restore that reads memory.max and survives its content, got exit code %d: %s", code, text)
 	}
 }
