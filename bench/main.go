@@ -26,6 +26,8 @@ type options struct {
 	scale    bool
 	clients  bool
 	distance bool
+	memory   bool
+	waiters  int
 	most     int
 }
 
@@ -42,6 +44,8 @@ func main() {
 	flag.BoolVar(&o.scale, "scale", false, "measure one node with many locks, waiters and sessions")
 	flag.BoolVar(&o.clients, "clients", false, "compare the Python, TypeScript and Java clients with their languages' etcd and Redis libraries")
 	flag.BoolVar(&o.distance, "distance", false, "compare with etcd when the nodes are far apart")
+	flag.BoolVar(&o.memory, "memory", false, "find the server limits that fit 256MiB, 1GiB and 2GiB of memory; -only selects among these sizes")
+	flag.IntVar(&o.waiters, "waiters", 0, "used by -memory to start a subprocess with this many waiters")
 	flag.IntVar(&o.most, "most", 1_000_000, "with -scale, the largest size to measure")
 	flag.Parse()
 	if o.out == "" {
@@ -57,6 +61,10 @@ func main() {
 		mode = compareLanguages
 	case o.distance:
 		mode = compareDistances
+	case o.memory:
+		mode = fitMemory
+	case o.waiters > 0:
+		mode = keepWaiting
 	case o.beside != "":
 		mode = printBeside
 	}
