@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/loadgen"
 )
@@ -29,7 +30,9 @@ func (c *patientClient) connect(ctx context.Context) (err error) {
 
 	handshakes <- struct{}{}
 	defer func() { <-handshakes }()
-	c.conn, err = c.service.dialHTTP(ctx, c.node)
+	if c.conn, err = c.service.dialHTTP(ctx, c.node); err != nil {
+		pause(ctx, time.Second) // keeps the other clients from dialling a node that is down
+	}
 	return err
 }
 
