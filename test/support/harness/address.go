@@ -4,23 +4,58 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 )
 
 // FreeAddresses returns n unused loopback addresses. The ports are below the ephemeral range, so an
-// outgoing connection cannot take one before the server listens on it.
-func FreeAddresses(n int) []string { return unusedAddresses(n, 20_000, 32_000) }
+// outgoing connection cannot take one before the server listens on it. They are also reserved, so
+// that a concurrent test does not get one while its server is not listening.
+func FreeAddresses(n int) []string { return unusedAddresses(n, 20_000, 32_000, reserve) }
+
+// maxReservations bounds the open sockets of a test that is repeated many times.
+const maxReservations = 512
+
+var reservations struct {
+	sync.Mutex
+	sockets []net.PacketConn // the oldest first
+}
+
+// reserve binds the UDP port of address, and reports whether it was free. Test processes see each
+// other's reservations, and the TCP port remains available to a server.
+func reserve(address string) bool {
+	socket, err := net.ListenPacket("udp", address)
+	if err != nil {
+		return false
+	}
+
+	reservations.Lock()
+	defer reservations.Unlock()
+	reservations.sockets = append(reservations.sockets, socket)
+	if len(reservations.sockets) > maxReservations {
+		_ = reservations.sockets[0].Close()
+		reservations.sockets = reservations.sockets[1:]
+	}
+	return true
+}
 
 // ClosedAddresses returns n loopback addresses that refuse connections. Their ports have a range of
 // their own, so no server of a concurrent test takes one later.
-func ClosedAddresses(n int) []string { return unusedAddresses(n, 32_000, 32_768) }
+func ClosedAddresses(n int) []string {
+	return unusedAddresses(n, 32_000, 32_768, func(string) bool { return true })
+}
 
-func unusedAddresses(n, fromPort, toPort int) []string {
+func unusedAddresses(n, fromPort, toPort int, mayTry func(address string) bool) []string {
 	var addresses []string
 	for range 1000 + n {
 		if len(addresses) == n {
 			return addresses
 		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", fromPort+rand.IntN(toPort-fromPort)))
+
+		address := fmt.Sprintf("127.0.0.1:%d", fromPort+rand.IntN(toPort-fromPort))
+		if !mayTry(address) {
+			continue
+		}
+		l, err := net.Listen("tcp", address)
 		if err != nil {
 			continue
 		}
