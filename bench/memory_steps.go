@@ -161,7 +161,11 @@ func (c *memoryCluster) installSnapshot(ctx context.Context) error {
 	if err := c.awaitMetric(ctx, follower, appliedIndex, snapshot); err != nil {
 		return err
 	}
-	if !slices.Contains(c.snapshotIndexes(follower), snapshot) {
+
+	// The leader may have taken another snapshot before it sent one.
+	candidates := append(c.snapshotIndexes(leader), snapshot)
+	isFromLeader := func(index int) bool { return index >= snapshot && slices.Contains(candidates, index) }
+	if !slices.ContainsFunc(c.snapshotIndexes(follower), isFromLeader) {
 		return errors.New("the follower caught up without the leader's snapshot; repeat the run")
 	}
 	return nil
