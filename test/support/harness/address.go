@@ -62,5 +62,5 @@ func unusedAddresses(n, fromPort, toPort int, mayTry func(address string) bool) 
 		defer func() { _ = l.Close() }() // held until the end, to avoid duplicates
 		addresses = append(addresses, l.Addr().String())
 	}
-	panic("no free port found")
+	panic("no free port found, or the limit on open files (ulimit -n) is too low")
 }
