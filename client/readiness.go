@@ -5,7 +5,42 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 )
+
+// searchReuse is how long the result of a search for a ready node is reused. An outage reaches all
+// watches at once, and each would otherwise open a connection to every endpoint.
+const searchReuse = time.Second
+
+// readySearch is the result of a search for a ready node.
+type readySearch struct {
+	found      *endpoint // nil if no node was ready
+	started    instant
+	reuseUntil instant
+}
+
+// sharedSearch returns the result of a recent search, or of a new one. It finds nothing if ctx ends
+// first.
+func (c *Client) sharedSearch(ctx context.Context) readySearch {
+	select {
+	case c.searchTurn <- struct{}{}:
+		defer func() { <-c.searchTurn }()
+	case <-ctx.Done():
+		return readySearch{}
+	}
+
+	started := c.clock.now()
+	if started < c.lastSearch.reuseUntil {
+		return c.lastSearch
+	}
+
+	found := c.findReady(ctx)
+	if ctx.Err() != nil {
+		return readySearch{}
+	}
+	c.lastSearch = readySearch{found: found, started: started, reuseUntil: c.clock.now().add(searchReuse)}
+	return c.lastSearch
+}
 
 // findReady asks all endpoints for /readyz, and returns the first that is ready. It returns nil
 // if none says so within the try timeout.
@@ -21,7 +56,7 @@ func (c *Client) findReady(ctx context.Context) *endpoint {
 	for _, to := range c.balancer.endpoints {
 		probes.Go(func() {
 			// Only a new connection lets a load balancer choose another node. An unready node also
-			// closes the probe's connection, which must not be one that renewals rely on.
+			// closes the probe's connection, which should not be one that renewals rely on.
 			separate := &endpoint{base: to.base, conns: to.conns.Separate()}
 			defer separate.conns.Close()
 

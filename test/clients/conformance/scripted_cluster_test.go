@@ -19,8 +19,9 @@ type readiness int
 const (
 	nodeUnready readiness = iota
 	nodeReady
-	nodeSilent  // never responds
-	nodeForeign // a proxy's page with status 200
+	nodeRecovering // ready from the second request on
+	nodeSilent     // never responds
+	nodeForeign    // a proxy's page with status 200
 )
 
 // A scriptedStream is what one request for an event stream must look like, and its response.
@@ -34,8 +35,10 @@ type scriptedStream struct {
 
 // These stand for actions in the writes of a scriptedStream.
 const (
-	awaitProbe = "<wait for a request for /readyz>"
-	hangUp     = "<end the stream>"
+	awaitProbe  = "<wait for a request for /readyz>"
+	awaitAll    = "<wait until every watch has a stream>"
+	stayUnready = "<repeat the unready comment until the test ends>"
+	hangUp      = "<end the stream>"
 )
 
 // writePause makes it likely that the client reads each write by itself.
@@ -44,20 +47,33 @@ const writePause = 20 * time.Millisecond
 // A scriptedCluster serves event streams without the seconds that real nodes need to notice an
 // outage. Its nodes share one script, because a client may start at any of them.
 type scriptedCluster struct {
-	t          *testing.T
-	readyz     [scriptedNodes]readiness // starting with firstNode
-	streams    []scriptedStream
-	probed     chan struct{} // closed by the first request for /readyz
-	probedOnce sync.Once
+	t           *testing.T
+	readyz      [scriptedNodes]readiness // starting with firstNode
+	streams     []scriptedStream
+	probed      chan struct{} // closed by the first request for /readyz
+	probedOnce  sync.Once
+	watches     int
+	allWatching chan struct{} // closed when every watch has requested a stream
+	started     time.Time
 
-	mu        sync.Mutex // guards the fields below
-	served    int        // the number of requests for a stream
-	firstNode int        // the node that got the first of them
+	mu        sync.Mutex         // guards the fields below
+	served    int                // the number of requests for a stream
+	firstNode int                // the node that got the first of them
+	probes    [scriptedNodes]int // the number of requests for /readyz
 }
 
 // startScriptedCluster returns the URLs of the nodes.
-func startScriptedCluster(t *testing.T, readyz [scriptedNodes]readiness, streams []scriptedStream) (urls []string) {
-	cluster := &scriptedCluster{t: t, readyz: readyz, streams: streams, probed: make(chan struct{})}
+func startScriptedCluster(t *testing.T, readyz [scriptedNodes]readiness, streams []scriptedStream, watches int) (urls []string) {
+	cluster := &scriptedCluster{
+		t:           t,
+		readyz:      readyz,
+		streams:     streams,
+		probed:      make(chan struct{}),
+		watches:     watches,
+		allWatching: make(chan struct{}),
+		started:     time.Now(),
+	}
+
 	for node := range scriptedNodes {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch r.URL.Path {
@@ -81,11 +97,30 @@ func (c *scriptedCluster) readinessOf(node int) readiness {
 	return c.readyz[(node-c.firstNode+scriptedNodes)%scriptedNodes]
 }
 
+// countProbe returns how often the node has been asked for /readyz. However many watches a client
+// has, it may ask only about once a second.
+func (c *scriptedCluster) countProbe(node int) int {
+	const burst = 4 // threads may race to start a search
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.probes[node]++
+	if elapsed := time.Since(c.started); c.probes[node] > burst+int(elapsed.Seconds()) {
+		c.t.Errorf("a node got %d requests for /readyz in %v", c.probes[node], elapsed)
+	}
+	return c.probes[node]
+}
+
 func (c *scriptedCluster) serveReadyz(w http.ResponseWriter, node int) {
 	c.probedOnce.Do(func() { close(c.probed) })
 
-	switch c.readinessOf(node) {
-	case nodeUnready:
+	state := c.readinessOf(node)
+	if probes := c.countProbe(node); state == nodeRecovering && probes > 1 {
+		state = nodeReady
+	}
+
+	switch state {
+	case nodeUnready, nodeRecovering:
 		http.Error(w, "There is no leader.", http.StatusServiceUnavailable)
 	case nodeReady:
 		_, _ = io.WriteString(w, "ok\n")
@@ -105,6 +140,9 @@ func (c *scriptedCluster) nextStream(node int) scriptedStream {
 		c.firstNode = node
 	}
 	c.served++
+	if c.served == c.watches {
+		close(c.allWatching)
+	}
 	return c.streams[min(c.served, len(c.streams))-1]
 }
 
@@ -130,24 +168,32 @@ func (c *scriptedCluster) serveStream(w http.ResponseWriter, r *http.Request, no
 		case hangUp:
 			return
 		case awaitProbe:
-			select {
-			case <-c.probed:
-			case <-c.t.Context().Done():
-			}
+			c.await(c.probed)
+		case awaitAll:
+			c.await(c.allWatching)
+		case stayUnready:
+			c.repeat(w, unreadyComment, 200*time.Millisecond)
 		default:
 			writeAndFlush(w, text)
 			time.Sleep(writePause)
 		}
 	}
-	c.sendHeartbeats(w)
+	c.repeat(w, heartbeat, 15*time.Second) // so that no client leaves a node by its idle timeout
 }
 
-// sendHeartbeats runs until the test ends, so that no client leaves a node by its idle timeout.
-func (c *scriptedCluster) sendHeartbeats(w http.ResponseWriter) {
+func (c *scriptedCluster) await(event <-chan struct{}) {
+	select {
+	case <-event:
+	case <-c.t.Context().Done():
+	}
+}
+
+// repeat writes text after each interval, until the test ends.
+func (c *scriptedCluster) repeat(w http.ResponseWriter, text string, interval time.Duration) {
 	for {
 		select {
-		case <-time.After(15 * time.Second):
-			writeAndFlush(w, heartbeat)
+		case <-time.After(interval):
+			writeAndFlush(w, text)
 		case <-c.t.Context().Done():
 			return
 		}

@@ -18,6 +18,7 @@ type streamCase struct {
 	// connections are the responses to successive requests for the stream. The last one repeats.
 	connections []scriptedStream
 	tryTimeout  float64 // in seconds; 0 means more than a slow machine needs
+	watches     int     // how many the client runs at once; 0 means one
 
 	wantKinds    []string
 	wantMetadata string // of the last event
@@ -32,6 +33,8 @@ const (
 	releasedID    = "5-1"
 	releasedEvent = "id: " + releasedID + "\nevent: released\ndata: {\"name\":\"a\"}\n\n"
 )
+
+const manyWatches = 16
 
 // grantedEvent returns an event whose metadata is the given JSON string, without its quotes.
 func grantedEvent(metadata string) string {
@@ -94,6 +97,32 @@ var streamCases = []streamCase{
 		wantKinds:   []string{"granted"},
 	},
 	{
+		name:   "a node becomes ready later",
+		readyz: [...]readiness{nodeUnready, nodeRecovering, nodeUnready},
+		connections: []scriptedStream{
+			{writes: []string{newStream, releasedEvent, stayUnready}},
+			{wantLastID: releasedID, writes: []string{resumedStream, grantedEvent("")}},
+		},
+		wantKinds: []string{"released", "granted"},
+	},
+	{
+		name:        "many watches stay after one search",
+		watches:     manyWatches,
+		readyz:      [...]readiness{nodeUnready, nodeUnready, nodeUnready},
+		connections: []scriptedStream{{writes: []string{newStream, awaitAll, unreadyComment, awaitProbe, grantedEvent("")}}},
+		wantKinds:   []string{"granted"},
+	},
+	{
+		name:    "many watches move after one search",
+		watches: manyWatches,
+		readyz:  [...]readiness{nodeReady, nodeReady, nodeReady},
+		connections: append(
+			slices.Repeat([]scriptedStream{{writes: []string{newStream, releasedEvent, awaitAll, unreadyComment}}}, manyWatches),
+			scriptedStream{wantLastID: releasedID, writes: []string{resumedStream, grantedEvent("")}},
+		),
+		wantKinds: []string{"released", "granted"},
+	},
+	{
 		// The client must not resume from the stream's first ID, which a volatile server reuses.
 		name: "restart before the first event",
 		connections: []scriptedStream{
@@ -129,7 +158,8 @@ var streamCases = []streamCase{
 
 // runStreamCase checks guarantee L5 for one client.
 func runStreamCase(t *testing.T, test streamCase, send transport) {
-	urls := startScriptedCluster(t, test.readyz, test.connections)
+	watches := cmp.Or(test.watches, 1)
+	urls := startScriptedCluster(t, test.readyz, test.connections, watches)
 	r := &run{t: t, name: t.Name(), send: send}
 
 	connect := request{"op": "connect", "servers": urls, "try_timeout": cmp.Or(test.tryTimeout, 30)}
@@ -138,7 +168,16 @@ func runStreamCase(t *testing.T, test streamCase, send transport) {
 	}
 	defer r.cleanUp()
 
-	got := r.await(r.start(request{"op": "watch", "name": "a"}))
+	var pending []<-chan reply
+	for range watches {
+		pending = append(pending, r.start(request{"op": "watch", "name": "a"}))
+	}
+	for _, watch := range pending {
+		test.check(t, r.await(watch))
+	}
+}
+
+func (test streamCase) check(t *testing.T, got reply) {
 	if got["error"] != nil {
 		t.Fatalf("watch: %v", got)
 	}
