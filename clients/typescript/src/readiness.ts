@@ -10,7 +10,7 @@ import { either, onAbort } from "./signals.js";
 const SEARCH_REUSE = 1_000;
 
 interface Search {
-	readonly found: Promise<boolean>;
+	readonly found: Promise<Endpoint | undefined>;
 	/** `Infinity` while the search is running. */
 	reuseUntil: number;
 }
@@ -22,22 +22,23 @@ const lastSearches = new WeakMap<Core, Search>();
  * stream is then as good as any, and continues after the outage.
  */
 export async function preferReadyEndpoint(core: Core, signal: AbortSignal): Promise<boolean> {
-	const search = sharedSearch(core, signal);
-	const found = await new Promise<boolean>((resolve) => {
-		const dispose = onAbort(signal, () => resolve(false));
+	const search = sharedSearch(core);
+	const found = await new Promise<Endpoint | undefined>((resolve) => {
+		const dispose = onAbort(signal, () => resolve(undefined));
 		void search.found.then(resolve).finally(dispose);
 	});
 
 	signal.throwIfAborted();
-	return found;
+	if (found) core.pool.ok(found);
+	return found !== undefined;
 }
 
-/** Returns a running or recent search, or starts one, which finds nothing if `signal` aborts. */
-function sharedSearch(core: Core, signal: AbortSignal): Search {
+/** Returns a running or recent search, or starts one. */
+function sharedSearch(core: Core): Search {
 	const last = lastSearches.get(core);
 	if (last && core.platform.now() < last.reuseUntil) return last;
 
-	const search = { found: probeAll(core, signal), reuseUntil: Infinity };
+	const search = { found: findReady(core), reuseUntil: Infinity };
 	void search.found.then(() => {
 		search.reuseUntil = core.platform.now() + SEARCH_REUSE;
 	});
@@ -45,11 +46,11 @@ function sharedSearch(core: Core, signal: AbortSignal): Search {
 	return search;
 }
 
-/** Asks all endpoints for /readyz, and prefers the first that is ready. Never rejects. */
-async function probeAll(core: Core, signal: AbortSignal): Promise<boolean> {
+/** Asks all endpoints for /readyz, and returns the first that is ready. Never rejects. */
+async function findReady(core: Core): Promise<Endpoint | undefined> {
 	const over = new AbortController();
 	const timer = core.platform.after(core.tryTimeout, () => over.abort());
-	const both = either(signal, over.signal);
+	const both = either(core.closing, over.signal);
 
 	const probe = async (to: Endpoint): Promise<Endpoint> => {
 		const reply = await core.send(to, { method: "GET", path: "/readyz" }, both.signal);
@@ -58,10 +59,9 @@ async function probeAll(core: Core, signal: AbortSignal): Promise<boolean> {
 	};
 
 	try {
-		core.pool.ok(await Promise.any(core.pool.all().map(probe)));
-		return true;
+		return await Promise.any(core.pool.all().map(probe));
 	} catch {
-		return false;
+		return undefined;
 	} finally {
 		timer.cancel();
 		over.abort();

@@ -54,12 +54,12 @@ type scriptedCluster struct {
 	probedOnce  sync.Once
 	watches     int
 	allWatching chan struct{} // closed when every watch has requested a stream
-	started     time.Time
 
-	mu        sync.Mutex         // guards the fields below
-	served    int                // the number of requests for a stream
-	firstNode int                // the node that got the first of them
-	probes    [scriptedNodes]int // the number of requests for /readyz
+	mu            sync.Mutex         // guards the fields below
+	served        int                // the number of requests for a stream
+	firstNode     int                // the node that got the first of them
+	probes        [scriptedNodes]int // the number of requests for /readyz
+	allWatchingAt time.Time
 }
 
 // startScriptedCluster returns the URLs of the nodes.
@@ -71,7 +71,6 @@ func startScriptedCluster(t *testing.T, readyz [scriptedNodes]readiness, streams
 		probed:      make(chan struct{}),
 		watches:     watches,
 		allWatching: make(chan struct{}),
-		started:     time.Now(),
 	}
 
 	for node := range scriptedNodes {
@@ -105,7 +104,7 @@ func (c *scriptedCluster) countProbe(node int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.probes[node]++
-	if elapsed := time.Since(c.started); c.probes[node] > burst+int(elapsed.Seconds()) {
+	if elapsed := time.Since(c.allWatchingAt); c.probes[node] > burst+int(elapsed.Seconds()) {
 		c.t.Errorf("a node got %d requests for /readyz in %v", c.probes[node], elapsed)
 	}
 	return c.probes[node]
@@ -141,6 +140,7 @@ func (c *scriptedCluster) nextStream(node int) scriptedStream {
 	}
 	c.served++
 	if c.served == c.watches {
+		c.allWatchingAt = time.Now()
 		close(c.allWatching)
 	}
 	return c.streams[min(c.served, len(c.streams))-1]

@@ -108,7 +108,8 @@ var streamCases = []streamCase{
 	{
 		name:        "many watches stay after one search",
 		watches:     manyWatches,
-		readyz:      [...]readiness{nodeUnready, nodeUnready, nodeUnready},
+		readyz:      [...]readiness{nodeUnready, nodeSilent, nodeUnready},
+		tryTimeout:  1,
 		connections: []scriptedStream{{writes: []string{newStream, awaitAll, unreadyComment, awaitProbe, grantedEvent("")}}},
 		wantKinds:   []string{"granted"},
 	},

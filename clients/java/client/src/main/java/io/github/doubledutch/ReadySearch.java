@@ -1,6 +1,7 @@
 package io.github.doubledutch;
 
 import io.github.doubledutch.wire.Clock;
+import java.util.OptionalInt;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
@@ -12,25 +13,26 @@ final class ReadySearch {
 	private static final double REUSE = 1;
 
 	interface Probe {
-		boolean findsReadyServer() throws InterruptedException;
+		/** Returns the index of a server that is ready. */
+		OptionalInt findReady() throws InterruptedException;
 	}
 
 	private final Clock clock;
 	/** Guards the fields below. */
 	private final ReentrantLock turn = new ReentrantLock();
 	private double reuseUntil = Double.NEGATIVE_INFINITY;
-	private boolean found;
+	private OptionalInt found = OptionalInt.empty();
 
 	ReadySearch(Clock clock) {
 		this.clock = clock;
 	}
 
 	/** Returns the result of a running or recent search, or else runs the probe. */
-	boolean share(Probe probe) throws InterruptedException {
+	OptionalInt share(Probe probe) throws InterruptedException {
 		turn.lockInterruptibly();
 		try {
 			if (clock.now() >= reuseUntil) {
-				found = probe.findsReadyServer();
+				found = probe.findReady();
 				reuseUntil = clock.now() + REUSE;
 			}
 			return found;
