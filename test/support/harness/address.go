@@ -20,10 +20,14 @@ var reservations struct {
 	sockets []net.PacketConn // the oldest first
 }
 
-// reserve binds the UDP port of address, and reports whether it was free. Test processes see each
-// other's reservations, and the TCP port remains available to a server.
-func reserve(address string) bool {
-	socket, err := net.ListenPacket("udp", address)
+// reservationOffset keeps the reservations below the range of FreeAddresses, because a server of
+// HTTP/3 also listens on the UDP port of its address.
+const reservationOffset = 12_000
+
+// reserve binds a UDP port that stands for the given port, and reports whether it was free. Test
+// processes therefore see each other's reservations.
+func reserve(port int) bool {
+	socket, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", port-reservationOffset))
 	if err != nil {
 		return false
 	}
@@ -41,21 +45,21 @@ func reserve(address string) bool {
 // ClosedAddresses returns n loopback addresses that refuse connections. Their ports have a range of
 // their own, so no server of a concurrent test takes one later.
 func ClosedAddresses(n int) []string {
-	return unusedAddresses(n, 32_000, 32_768, func(string) bool { return true })
+	return unusedAddresses(n, 32_000, 32_768, func(int) bool { return true })
 }
 
-func unusedAddresses(n, fromPort, toPort int, mayTry func(address string) bool) []string {
+func unusedAddresses(n, fromPort, toPort int, mayTry func(port int) bool) []string {
 	var addresses []string
 	for range 1000 + n {
 		if len(addresses) == n {
 			return addresses
 		}
 
-		address := fmt.Sprintf("127.0.0.1:%d", fromPort+rand.IntN(toPort-fromPort))
-		if !mayTry(address) {
+		port := fromPort + rand.IntN(toPort-fromPort)
+		if !mayTry(port) {
 			continue
 		}
-		l, err := net.Listen("tcp", address)
+		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			continue
 		}
