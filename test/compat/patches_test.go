@@ -13,8 +13,6 @@ import (
 // expected-failures.txt, a patch keeps the test's other assertions in force. Never patch an
 // assertion about something that the compatibility promise covers.
 var patches = []struct{ file, old, new string }{
-	// A waiter that is killed just before its turn keeps the lock for its TTL.
-	{"test/run/exit_test.go", `"x", "echo never"`, `"x --ttl 3s", "echo never"`},
 	// Starting a server for every test at once makes requests time out.
 	{"clients/typescript/test/server.test.ts", "concurrency: true", "concurrency: 2"},
 	// These tests are about packaging, and would build the client again.

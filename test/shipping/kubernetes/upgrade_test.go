@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	previousRelease = "631bfcf4"
+	previousRelease = "5b8dd9b9"
 	// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
 	releaseWithoutMinMachines = "86c150c4"
 )
