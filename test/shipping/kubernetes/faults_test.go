@@ -52,6 +52,11 @@ func TestRecoveryFromSurvivor(t *testing.T) {
 	n.follow(t, "uninstall")
 	n.follow(t, "restore")
 	n.follow(t, "send-backup")
+
+	// Without podServices, the pod must serve although its own peer address does not resolve, and
+	// the other pods can join only once the headless Service is open again.
+	n.requireNoRouteForClients(t)
+	n.requireHolder(t, 0, "payroll", "alice")
 	n.follow(t, "finish-restore")
 	n.awaitMembers(t, 3)
 	n.requireHolder(t, 2, "payroll", "alice")

@@ -37,6 +37,7 @@ func TestManifests(t *testing.T) {
 		enable(t, "restore")
 		n.sh(t, `kubectl apply -k deploy/kubernetes`)
 		n.follow(t, "send-backup")
+		n.requireNoRouteForClients(t)
 		edit(t, `/components\/restore/d`, "kustomization.yaml")
 		n.follow(t, "apply")
 		n.awaitMembers(t, 3)

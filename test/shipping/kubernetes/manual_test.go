@@ -116,9 +116,7 @@ func (n *namespace) restore(t *testing.T) {
 	n.await(t, "true 1", initContainer)
 	n.follow(t, "send-backup")
 	n.requireHolder(t, 0, "web/deploy", "alice")
-	if out := n.sh(t, `kubectl get endpointslices -l 'kubernetes.io/service-name in (doubledutch,doubledutch-0)' -o jsonpath='{..addresses}'`); out != "" {
-		t.Errorf("clients can reach %s before the restore is finished", out)
-	}
+	n.requireNoRouteForClients(t)
 	n.follow(t, "finish-restore")
 	n.awaitMembers(t, 3)
 	n.requireHolder(t, 2, "web/deploy", "alice")

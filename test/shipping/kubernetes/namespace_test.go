@@ -119,6 +119,24 @@ func (n *namespace) requireHolder(t *testing.T, pod int, lock, owner string) {
 	}
 }
 
+// addressesOf is a script that prints the pod addresses of the Services that match a requirement
+// on their name, such as "in (doubledutch)".
+const addressesOf = `kubectl get endpointslices -l 'kubernetes.io/service-name %s' -o jsonpath='{..addresses}'`
+
+// requireNoRouteForClients checks that no Service leads to a client port of the restored pod.
+func (n *namespace) requireNoRouteForClients(t *testing.T) {
+	t.Helper()
+
+	// The Service for joining forwards only the peer port, and stays open. Once it has the pod, the
+	// controller has seen that pod, so the other Services are not merely late.
+	address := n.sh(t, `kubectl get pod doubledutch-0 -o jsonpath={.status.podIP}`)
+	n.await(t, address, addressesOf, "in (doubledutch-join)")
+
+	if out := n.sh(t, addressesOf, "notin (doubledutch-join)"); out != "" {
+		t.Errorf("clients can reach %s before the restore is finished", out)
+	}
+}
+
 // describe returns what an operator would look at first.
 func (n *namespace) describe() string {
 	out, _ := n.try(`kubectl get pods,pvc -o wide; kubectl get events --field-selector type=Warning | tail -n 20
