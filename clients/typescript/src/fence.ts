@@ -3,7 +3,12 @@ import { quote, shown } from "./values.js";
 /** A database that supports fencing. Use `"mysql"` for MariaDB. */
 export type Database = "postgresql" | "mysql" | "sqlite";
 
-/** Runs one parameterized statement in your transaction and returns its rows as objects. */
+/**
+ * Runs one parameterized statement in your transaction and returns its rows as objects.
+ *
+ * It must use the transaction's own connection. A pool may run each statement on another one, and
+ * the fence then protects nothing.
+ */
 export type Query = (sql: string, parameters: unknown[]) => Promise<readonly object[]> | readonly object[];
 
 /**

@@ -60,7 +60,8 @@ class FenceTest {
 				throw new IllegalStateException("half done");
 			}));
 			fence.write(db, "reports", 8, () -> execute(db, "INSERT INTO writes VALUES ('eight')"));
-			assertThrows(IllegalStateException.class, () -> fence.take(db, "reports", 9));
+			String advice = assertThrows(IllegalStateException.class, () -> fence.take(db, "reports", 9)).getMessage();
+			assertTrue(advice.contains("the connection of the transaction that writes"), advice);
 			assertThrows(IllegalArgumentException.class, () -> fence.take(db, "reports", 0));
 			assertTrue(db.getAutoCommit());
 			try (Statement statement = db.createStatement(); ResultSet all = statement.executeQuery("SELECT group_concat(word) FROM writes")) {
