@@ -2,6 +2,7 @@ package netutil
 
 import (
 	"bytes"
+	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
 	"os"
@@ -58,7 +59,7 @@ func TestCertificateIsReloaded(t *testing.T) {
 		}
 		expectServed := func(want, when string) {
 			t.Helper()
-			served, err := c.Config().GetCertificate(nil)
+			served, err := c.Config().GetCertificate(&tls.ClientHelloInfo{})
 			if err != nil {
 				t.Fatal(err)
 			}
