@@ -38,6 +38,12 @@ func TestCompare(t *testing.T) {
 	if *compareRounds == 0 {
 		t.Skip("SKIP: no -torture.compare")
 	}
+	compareVersions(t, *compareRounds, func(t *testing.T, c *contender, this string) { c.measure(t, this) })
+}
+
+// compareVersions measures this version and any other binary in alternating rounds, and prints the
+// figures. measure also gets the path of this version's binary.
+func compareVersions(t *testing.T, rounds int, measure func(t *testing.T, c *contender, this string)) {
 	this := filepath.Join(t.TempDir(), "doubledutch")
 	if err := harness.Build(this); err != nil {
 		t.Fatal(err)
@@ -46,9 +52,9 @@ func TestCompare(t *testing.T) {
 	if *compareWith != "" {
 		all = append(all, &contender{name: "other binary", program: *compareWith, figures: map[string][]float64{}})
 	}
-	for round := range *compareRounds {
+	for round := range rounds {
 		for _, c := range all {
-			t.Run(fmt.Sprint("round ", round+1, " of ", c.name), func(t *testing.T) { c.measure(t, this) })
+			t.Run(fmt.Sprint("round ", round+1, " of ", c.name), func(t *testing.T) { measure(t, c, this) })
 		}
 	}
 	fmt.Print(table(all))

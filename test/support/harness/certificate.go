@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -21,6 +22,11 @@ func Certificate(serial int64, name string) (cert, key []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	return CertificateFor(private, serial, name)
+}
+
+// CertificateFor is Certificate with the caller's private key.
+func CertificateFor(private crypto.Signer, serial int64, name string) (cert, key []byte, err error) {
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "doubledutch test"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
