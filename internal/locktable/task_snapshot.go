@@ -6,11 +6,23 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
+// This file writes tasks to a snapshot, and restores them. The table keeps changing while a
+// snapshot is written, but the snapshot must show each task as it was at the start:
+//
+//   - To collect a task is to add its record to the batch that Snapshot.Encode writes next.
+//   - The cursor is the name of the last task collected. Tasks are collected in order of name.
+//   - An image is a task's record as of the start. The snapshot saves it just before the first
+//     change of a task that it has yet to collect.
+//
+// Each task has a lock of its own. The claimant holds that lock and runs the current attempt. A
+// waiter's terms are the options of its claim, such as the retry delay.
+
 // settingsLevel returns the lowest format version that can represent settings.
 func settingsLevel(settings *command.Settings) uint32 {
 	return command.Current.Of(command.FromConfigure(&command.Configure{Settings: settings}))
 }
 
+// collectTasks collects the tasks after the cursor, until the batch has limit records.
 func (s *Snapshot) collectTasks(limit int) {
 	s.tasks.Ascend(s.cursor, func(name string, stored *task.Task) bool {
 		if name == s.cursor {
@@ -33,7 +45,8 @@ func (s *Snapshot) collectTasks(limit int) {
 	})
 }
 
-// keepTask saves the image of the task of the lock if it has not been written yet.
+// keepTask saves the image of the lock's task, which is about to change, unless the snapshot has
+// collected that task or has its image.
 func (s *Snapshot) keepTask(lock *grant.Lock) {
 	if s.part > partTasks || (s.part == partTasks && s.cursor != "" && lock.Name() <= s.cursor) {
 		return
@@ -44,6 +57,7 @@ func (s *Snapshot) keepTask(lock *grant.Lock) {
 	}
 }
 
+// taskRecord returns the record of a task with its claimant and its waiters.
 func (t *Table) taskRecord(stored *task.Task) *command.TaskRecord {
 	record := stored.Record()
 	if claimant := stored.Claimant(); claimant != nil {
@@ -57,6 +71,7 @@ func (t *Table) taskRecord(stored *task.Task) *command.TaskRecord {
 	return record
 }
 
+// restoreTask adds a task with its claims, and charges it to the quota of its newest claimant.
 func (r *restorer) restoreTask(record *command.TaskRecord) error {
 	stored, err := r.table.tasks.Restore(record)
 	if err != nil {
