@@ -15,17 +15,17 @@ func (m *model) okTTL(ttl int64, zero bool) bool {
 	return ttl >= 0 && ttl <= m.settings.GetMaxTtl() && (zero || ttl > 0)
 }
 
-func (m *model) okText(owner, meta string) bool {
-	return len(owner) <= int(m.settings.GetMaxOwner()) && len(meta) <= int(m.settings.GetMaxMetadata()) &&
-		utf8.ValidString(owner) && utf8.ValidString(meta)
+func (m *model) okText(owner, metadata string) bool {
+	return len(owner) <= int(m.settings.GetMaxOwner()) && len(metadata) <= int(m.settings.GetMaxMetadata()) &&
+		utf8.ValidString(owner) && utf8.ValidString(metadata)
 }
 
 func (m *model) okName(name string) bool {
 	if name == "" || name == "." || name == ".." || len(name) > int(m.settings.GetMaxName()) || !utf8.ValidString(name) {
 		return false
 	}
-	for _, r := range name {
-		if unicode.IsControl(r) {
+	for _, char := range name {
+		if unicode.IsControl(char) {
 			return false
 		}
 	}
@@ -35,397 +35,397 @@ func (m *model) okName(name string) bool {
 // mInvalid rejects a command. The tests do not compare the wording.
 var mInvalid = Outcome{Code: Invalid, Detail: "a rule was broken"}
 
-func okKey(s string) bool {
-	_, ok := ParseKey(s)
+func okKey(key string) bool {
+	_, ok := ParseKey(key)
 	return ok
 }
 
-func (m *model) okAcquire(a *command.Acquire) bool {
-	shared := a.GetSession() != ""
+func (m *model) okAcquire(cmd *command.Acquire) bool {
+	shared := cmd.GetSession() != ""
 	switch {
-	case !m.okLocks(a), !okKey(a.GetKey()), shared && !okKey(a.GetSession()), a.GetKey() == a.GetSession():
-	case shared && a.GetTtl() != 0, !shared && !m.okTTL(a.GetTtl(), false), !shared && a.GetRequest() != 0:
-	case a.GetWait() > m.settings.GetMaxWait(), a.GetPolledFor() != 0 && !m.okPolling(a):
-	case a.GetHeadStart() < 0, a.GetHeadStart() > int64(3660*24*time.Hour), (a.GetHeadStart() > 0 || a.GetTree()) && a.GetPolledFor() != 0:
-	case a.GetLockDelay() < 0, a.GetLockDelay() > m.settings.GetMaxLockDelay():
-	case !m.okText(a.GetOwner(), a.GetMetadata()):
+	case !m.okLocks(cmd), !okKey(cmd.GetKey()), shared && !okKey(cmd.GetSession()), cmd.GetKey() == cmd.GetSession():
+	case shared && cmd.GetTtl() != 0, !shared && !m.okTTL(cmd.GetTtl(), false), !shared && cmd.GetRequest() != 0:
+	case cmd.GetWait() > m.settings.GetMaxWait(), cmd.GetPolledFor() != 0 && !m.okPolling(cmd):
+	case cmd.GetHeadStart() < 0, cmd.GetHeadStart() > int64(3660*24*time.Hour), (cmd.GetHeadStart() > 0 || cmd.GetTree()) && cmd.GetPolledFor() != 0:
+	case cmd.GetLockDelay() < 0, cmd.GetLockDelay() > m.settings.GetMaxLockDelay():
+	case !m.okText(cmd.GetOwner(), cmd.GetMetadata()):
 	default:
 		return true
 	}
 	return false
 }
 
-func (m *model) okPolling(a *command.Acquire) bool {
-	alone := a.GetSession() == "" && a.GetSet() == nil && a.GetMode() == Exclusive && a.GetTake() < 2
-	return alone && a.GetPolledFor() > 0 && a.GetPolledFor() <= m.settings.GetMaxWait() && a.GetWait() > 0 && a.GetWait() <= int64(time.Second)
+func (m *model) okPolling(cmd *command.Acquire) bool {
+	alone := cmd.GetSession() == "" && cmd.GetSet() == nil && cmd.GetMode() == Exclusive && cmd.GetTake() < 2
+	return alone && cmd.GetPolledFor() > 0 && cmd.GetPolledFor() <= m.settings.GetMaxWait() && cmd.GetWait() > 0 && cmd.GetWait() <= int64(time.Second)
 }
 
-// numbered runs f at most once per sequence number of a shared session.
-func (m *model) numbered(session string, request uint64, op, key string, f func() Outcome) Outcome {
-	s := m.session(session)
+// numbered runs apply at most once per sequence number of a shared session.
+func (m *model) numbered(sessionID string, request uint64, op, key string, apply func() Outcome) Outcome {
+	session := m.session(sessionID)
 	if request == 0 {
-		return f()
+		return apply()
 	}
-	if s == nil {
-		return m.noSession(session)
+	if session == nil {
+		return m.noSession(sessionID)
 	}
-	if r, o := m.reply(s, request, op, key); o.Code != Done {
-		return o
-	} else if r == nil {
-		o := f()
-		m.remember(s, mReply{request, op, key, o.Code, o.Released})
-		return o
-	} else if r.code == Renewed {
-		return Outcome{Code: Renewed, TTL: s.ttl, Deadline: s.deadline}
+	if stored, outcome := m.reply(session, request, op, key); outcome.Code != Done {
+		return outcome
+	} else if stored == nil {
+		outcome := apply()
+		m.remember(session, mReply{request, op, key, outcome.Code, outcome.Released})
+		return outcome
+	} else if stored.code == Renewed {
+		return Outcome{Code: Renewed, TTL: session.ttl, Deadline: session.deadline}
 	} else {
-		o := m.unlessBroken(key, r.code)
-		if r.code != KeySpent && r.code != Broken {
-			o = Outcome{Code: r.code}
+		outcome := m.unlessBroken(key, stored.code)
+		if stored.code != KeySpent && stored.code != Broken {
+			outcome = Outcome{Code: stored.code}
 		}
-		o.Released = r.released
-		return o
+		outcome.Released = stored.released
+		return outcome
 	}
 }
 
 // reply looks up a stored reply. The outcome is Done if the request can proceed.
-func (m *model) reply(s *mSession, request uint64, op, key string) (*mReply, Outcome) {
-	for i, r := range s.replies {
-		if r.request != request {
+func (m *model) reply(session *mSession, request uint64, op, key string) (*mReply, Outcome) {
+	for i, reply := range session.replies {
+		if reply.request != request {
 			continue
 		}
-		if r.op != op || r.key != key {
+		if reply.op != op || reply.key != key {
 			return nil, Outcome{Code: RequestMismatch}
 		}
-		return &s.replies[i], Outcome{Code: Done}
+		return &session.replies[i], Outcome{Code: Done}
 	}
-	if request <= s.forgotten {
+	if request <= session.forgotten {
 		return nil, Outcome{Code: RequestTooOld}
 	}
 	return nil, Outcome{Code: Done}
 }
 
-func (m *model) remember(s *mSession, r mReply) {
-	s.replies = append(s.replies, r)
-	slices.SortFunc(s.replies, func(a, b mReply) int { return cmp.Compare(a.request, b.request) })
-	for len(s.replies) > int(m.settings.GetMaxRepliesPerSession()) {
-		s.forgotten = s.replies[0].request
-		s.replies = s.replies[1:]
+func (m *model) remember(session *mSession, reply mReply) {
+	session.replies = append(session.replies, reply)
+	slices.SortFunc(session.replies, func(a, b mReply) int { return cmp.Compare(a.request, b.request) })
+	for len(session.replies) > int(m.settings.GetMaxRepliesPerSession()) {
+		session.forgotten = session.replies[0].request
+		session.replies = session.replies[1:]
 	}
 }
 
-func (m *model) acquire(a *command.Acquire) Outcome {
-	if !m.okAcquire(a) {
+func (m *model) acquire(cmd *command.Acquire) Outcome {
+	if !m.okAcquire(cmd) {
 		return mInvalid
 	}
-	s := m.session(a.GetSession())
-	if a.GetRequest() == 0 {
-		return m.acquireKey(a)
+	session := m.session(cmd.GetSession())
+	if cmd.GetRequest() == 0 {
+		return m.acquireKey(cmd)
 	}
-	if s == nil {
-		return m.noSession(a.GetSession())
+	if session == nil {
+		return m.noSession(cmd.GetSession())
 	}
-	r, o := m.reply(s, a.GetRequest(), "acquire", a.GetKey())
-	if o.Code != Done {
-		return o
+	stored, outcome := m.reply(session, cmd.GetRequest(), "acquire", cmd.GetKey())
+	if outcome.Code != Done {
+		return outcome
 	}
-	if r == nil {
-		o := m.acquireKey(a)
-		m.remember(s, mReply{a.GetRequest(), "acquire", a.GetKey(), o.Code, 0})
-		return o
+	if stored == nil {
+		outcome := m.acquireKey(cmd)
+		m.remember(session, mReply{cmd.GetRequest(), "acquire", cmd.GetKey(), outcome.Code, 0})
+		return outcome
 	}
-	if r.code == Held {
-		return m.heldOnRetry(a)
+	if stored.code == Held {
+		return m.heldOnRetry(cmd)
 	}
-	if r.code == KeySpent || r.code == Broken {
-		return m.unlessBroken(a.GetKey(), r.code)
+	if stored.code == KeySpent || stored.code == Broken {
+		return m.unlessBroken(cmd.GetKey(), stored.code)
 	}
-	if r.code != Granted && r.code != Waiting {
-		return Outcome{Code: r.code}
+	if stored.code != Granted && stored.code != Waiting {
+		return Outcome{Code: stored.code}
 	}
 	// Either the key's state determines the outcome, or it was revoked without being spent. A
 	// mismatched duplicate changes nothing.
-	o = m.acquireKey(a)
-	if o.Code != KeyInUse {
-		r.code = o.Code
+	outcome = m.acquireKey(cmd)
+	if outcome.Code != KeyInUse {
+		stored.code = outcome.Code
 	}
-	return o
+	return outcome
 }
 
-func (m *model) acquireKey(a *command.Acquire) Outcome {
-	o := m.grantKey(a)
-	if a.GetNeeded() > 0 && o.Code == Granted {
-		o.Names = strings.Join(m.claim(a.GetKey()).locks(), "\n")
+func (m *model) acquireKey(cmd *command.Acquire) Outcome {
+	outcome := m.grantKey(cmd)
+	if cmd.GetNeeded() > 0 && outcome.Code == Granted {
+		outcome.Names = strings.Join(m.claim(cmd.GetKey()).locks(), "\n")
 	}
-	return o
+	return outcome
 }
 
-func (m *model) grantKey(a *command.Acquire) Outcome {
-	if c := m.claim(a.GetKey()); c != nil {
-		return m.retriedAcquire(c, a)
+func (m *model) grantKey(cmd *command.Acquire) Outcome {
+	if claim := m.claim(cmd.GetKey()); claim != nil {
+		return m.retriedAcquire(claim, cmd)
 	}
-	if m.isSpent(a.GetKey()) {
-		return m.unlessBroken(a.GetKey(), KeySpent)
+	if m.isSpent(cmd.GetKey()) {
+		return m.unlessBroken(cmd.GetKey(), KeySpent)
 	}
-	if m.session(a.GetKey()) != nil {
+	if m.session(cmd.GetKey()) != nil {
 		return Outcome{Code: KeyInUse}
 	}
-	if a.GetSession() != "" && m.session(a.GetSession()) == nil {
-		return m.noSession(a.GetSession())
+	if cmd.GetSession() != "" && m.session(cmd.GetSession()) == nil {
+		return m.noSession(cmd.GetSession())
 	}
-	return m.enter(a)
+	return m.enter(cmd)
 }
 
 func (m *model) noSession(id string) Outcome {
-	if c := m.claim(id); c != nil && c.session == "" {
+	if claim := m.claim(id); claim != nil && claim.session == "" {
 		return Outcome{Code: SessionPrivate}
 	}
 	return Outcome{Code: NoSession}
 }
 
 // retriedAcquire handles an acquire whose key is known.
-func (m *model) retriedAcquire(c *mClaim, a *command.Acquire) Outcome {
-	if !m.sameRequest(c, a) {
+func (m *model) retriedAcquire(claim *mClaim, cmd *command.Acquire) Outcome {
+	if !m.sameRequest(claim, cmd) {
 		return Outcome{Code: KeyInUse}
 	}
-	if c.held {
-		if c.requestID != a.GetRequestId() { // otherwise the client has not seen the grant yet
-			m.setRequestID(c, 0)
+	if claim.held {
+		if claim.requestID != cmd.GetRequestId() { // otherwise the client has not seen the grant yet
+			m.setRequestID(claim, 0)
 		}
-		return m.granted(c)
+		return m.granted(claim)
 	}
-	if a.GetWait() == 0 {
-		m.drop(c)
-		m.timedOut(c)
-		m.serve(c.locks()...)
-		return m.heldOnRetry(a)
+	if cmd.GetWait() == 0 {
+		m.drop(claim)
+		m.timedOut(claim)
+		m.serve(claim.locks()...)
+		return m.heldOnRetry(cmd)
 	}
-	if c.requestID != a.GetRequestId() {
-		m.event(EventSuperseded, c)
+	if claim.requestID != cmd.GetRequestId() {
+		m.event(EventSuperseded, claim)
 	}
-	m.attach(c, a)
-	return m.waiting(c)
+	m.attach(claim, cmd)
+	return m.waiting(claim)
 }
 
-func (m *model) attach(c *mClaim, a *command.Acquire) {
-	c.inSession = m.session(c.session)
-	m.setRequestID(c, a.GetRequestId())
-	for _, x := range c.all() {
-		x.awaitsDelivery = a.GetWait() != 0 || a.GetAwaitDelivery() || m.onTask(c)
-		x.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
-		x.waitUntil = Never
-		if a.GetWait() >= 0 {
-			x.waitUntil = m.now.Add(time.Duration(a.GetWait()))
+func (m *model) attach(claim *mClaim, cmd *command.Acquire) {
+	claim.inSession = m.session(claim.session)
+	m.setRequestID(claim, cmd.GetRequestId())
+	for _, member := range claim.all() {
+		member.awaitsDelivery = cmd.GetWait() != 0 || cmd.GetAwaitDelivery() || m.onTask(claim)
+		member.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
+		member.waitUntil = Never
+		if cmd.GetWait() >= 0 {
+			member.waitUntil = m.now.Add(time.Duration(cmd.GetWait()))
 		}
 	}
 }
 
-func (m *model) granted(c *mClaim) Outcome {
-	o := Outcome{Code: Granted, Permits: c.allPermits(), Members: c.members(), Token: c.token, Waited: c.waited}
-	o.Mode, o.Slots = c.shown()
-	o.TTL, o.Deadline = m.ttlAndDeadline(c)
-	return o
+func (m *model) granted(claim *mClaim) Outcome {
+	outcome := Outcome{Code: Granted, Permits: claim.allPermits(), Members: claim.members(), Token: claim.token, Waited: claim.waited}
+	outcome.Mode, outcome.Slots = claim.shown()
+	outcome.TTL, outcome.Deadline = m.ttlAndDeadline(claim)
+	return outcome
 }
 
-func (m *model) waiting(c *mClaim) Outcome {
-	o := Outcome{Code: Waiting, Position: m.worstPosition(c), Expected: m.expectedWaitOf(c), HeadStart: c.headStart, BlockedBy: m.blockedBy(c.all()...)}
-	o.Mode, o.Slots = c.shown()
-	return o
+func (m *model) waiting(claim *mClaim) Outcome {
+	outcome := Outcome{Code: Waiting, Position: m.worstPosition(claim), Expected: m.expectedWaitOf(claim), HeadStart: claim.headStart, BlockedBy: m.blockedBy(claim.all()...)}
+	outcome.Mode, outcome.Slots = claim.shown()
+	return outcome
 }
 
 // textWith returns the total text bytes, as if the lock existed.
 func (m *model) textWith(lock string) uint64 {
-	n := 0
+	size := 0
 	names := m.locks()
-	for _, b := range m.blocks {
-		if !slices.Contains(names, b.lock) {
-			names = append(names, b.lock)
+	for _, block := range m.blocks {
+		if !slices.Contains(names, block.lock) {
+			names = append(names, block.lock)
 		}
 	}
-	for _, l := range m.limits {
-		if !slices.Contains(names, l.lock) {
-			names = append(names, l.lock)
+	for _, limit := range m.limits {
+		if !slices.Contains(names, limit.lock) {
+			names = append(names, limit.lock)
 		}
 	}
-	for _, r := range m.rates {
-		if len(r.uses) > 0 && !slices.Contains(names, r.lock) {
-			names = append(names, r.lock)
+	for _, rate := range m.rates {
+		if len(rate.uses) > 0 && !slices.Contains(names, rate.lock) {
+			names = append(names, rate.lock)
 		}
-		n += 16 * len(r.uses)
+		size += 16 * len(rate.uses)
 	}
 	if lock != "" && !slices.Contains(names, lock) {
 		names = append(names, lock)
 	}
 	for _, name := range names {
-		n += len(name)
+		size += len(name)
 	}
-	for _, c := range m.claims {
-		n += len(c.owner) + len(c.meta) + m.setText(c) + mPermitText(c.take)
+	for _, claim := range m.claims {
+		size += len(claim.owner) + len(claim.meta) + m.setText(claim) + mPermitText(claim.take)
 	}
-	for _, x := range m.tasks {
-		n += x.taskText()
+	for _, task := range m.tasks {
+		size += task.taskText()
 	}
-	for _, s := range m.sessions {
-		n += len(s.owner) + len(s.meta)
+	for _, session := range m.sessions {
+		size += len(session.owner) + len(session.meta)
 	}
-	for _, a := range m.asks {
-		n += len(a.owner) + len(a.reason)
+	for _, ask := range m.asks {
+		size += len(ask.owner) + len(ask.reason)
 	}
-	return uint64(n)
+	return uint64(size)
 }
 
 // enter handles an acquire with a new key.
-func (m *model) enter(a *command.Acquire) Outcome {
-	listed := max(1, len(a.GetSet())) // including the members that a pool skips
-	a = m.limited(a)
-	m.arrive(a)
-	session := a.GetSession()
+func (m *model) enter(cmd *command.Acquire) Outcome {
+	listed := max(1, len(cmd.GetSet())) // including the members that a pool skips
+	cmd = m.limited(cmd)
+	m.arrive(cmd)
+	session := cmd.GetSession()
 	if session != "" && len(m.claimsOf(session))+listed > int(m.settings.GetMaxKeysPerSession()) {
 		return Outcome{Code: TooManyKeys}
 	}
-	if a.GetSet() != nil {
-		return m.enterSet(a)
+	if cmd.GetSet() != nil {
+		return m.enterSet(cmd)
 	}
-	lock := a.GetName()
+	lock := cmd.GetName()
 	holders, waiters := m.holders(lock), m.waiters(lock)
-	own := m.ownHold(a.GetSession(), lock)
-	free := own != nil || m.grantableNow(lock, a) || (m.level == 5 && m.mayPassInVersion5(a))
+	own := m.ownHold(cmd.GetSession(), lock)
+	free := own != nil || m.grantableNow(lock, cmd) || (m.level == command.VersionSubtreeLocks && m.mayPassInVersion5(cmd))
 	switch {
-	case m.checkFit(lock, a) != nil:
-		return *m.checkFit(lock, a)
-	case own != nil && own.mode != a.GetMode():
+	case m.checkFit(lock, cmd) != nil:
+		return *m.checkFit(lock, cmd)
+	case own != nil && own.mode != cmd.GetMode():
 		return Outcome{Code: ModeMismatch}
 	case !m.known(lock) && m.Stats().Locks >= int(m.settings.GetMaxLocks()):
 		return Outcome{Code: TooManyLocks}
-	case !free && a.GetWait() == 0:
-		return m.heldOutcome(a)
+	case !free && cmd.GetWait() == 0:
+		return m.heldOutcome(cmd)
 	case !free && len(waiters) >= int(m.settings.GetMaxWaitersPerLock()):
 		return Outcome{Code: TooManyWaiters}
 	case free && len(holders) >= int(m.settings.GetMaxHoldersPerLock()), m.claimLimitReached(lock):
 		return Outcome{Code: TooManyHolders}
 	case len(m.claims) >= int(m.settings.GetMaxClaims()):
 		return Outcome{Code: TooManyKeys}
-	case m.textWith(lock)+uint64(len(a.GetOwner())+len(a.GetMetadata())+mPermitText(a.GetTake())) > m.settings.GetMaxTextBytes():
+	case m.textWith(lock)+uint64(len(cmd.GetOwner())+len(cmd.GetMetadata())+mPermitText(cmd.GetTake())) > m.settings.GetMaxTextBytes():
 		return Outcome{Code: TooMuchText}
 	}
-	c := m.newClaim(a, lock, a)
-	if !free && m.level >= 2 && !m.overtakes([]*mClaim{c}) {
-		if cycle := m.deadlock(session, []*mClaim{c}); cycle != nil {
+	claim := m.newClaim(cmd, lock, cmd)
+	if !free && m.level >= command.VersionDeadlockDetection && !m.overtakes([]*mClaim{claim}) {
+		if cycle := m.deadlock(session, []*mClaim{claim}); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
-	m.fixKind(c)
-	c.seq = m.nextSeq()
-	m.enqueue(c)
-	m.claims = append(m.claims, c)
-	m.attach(c, a)
+	m.fixKind(claim)
+	claim.seq = m.nextSeq()
+	m.enqueue(claim)
+	m.claims = append(m.claims, claim)
+	m.attach(claim, cmd)
 	if free {
-		m.grant(c)
-		return m.granted(c)
+		m.grant(claim)
+		return m.granted(claim)
 	}
-	m.event(EventQueued, c)
-	return m.waiting(c)
+	m.event(EventQueued, claim)
+	return m.waiting(claim)
 }
 
-func (m *model) newClaim(a *command.Acquire, lock string, w mLockSpec) *mClaim {
-	c := &mClaim{
-		key: a.GetKey(), session: a.GetSession(), lock: lock, mode: w.GetMode(), slots: w.GetSlots(), take: mTake(w.GetTake()), owner: a.GetOwner(),
-		per: time.Duration(w.GetPer()), tree: w.GetTree(), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
-		meta: a.GetMetadata(), queued: max(0, m.now-Time(a.GetPolledFor())), ttl: time.Duration(a.GetTtl()), delay: time.Duration(a.GetLockDelay()),
+func (m *model) newClaim(cmd *command.Acquire, lock string, spec mLockSpec) *mClaim {
+	claim := &mClaim{
+		key: cmd.GetKey(), session: cmd.GetSession(), lock: lock, mode: spec.GetMode(), slots: spec.GetSlots(), take: mTake(spec.GetTake()), owner: cmd.GetOwner(),
+		per: time.Duration(spec.GetPer()), tree: spec.GetTree(), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
+		meta: cmd.GetMetadata(), queued: max(0, m.now-Time(cmd.GetPolledFor())), ttl: time.Duration(cmd.GetTtl()), delay: time.Duration(cmd.GetLockDelay()),
 	}
-	if s := m.session(c.session); s != nil {
-		c.sessionOwner = s.owner
+	if session := m.session(claim.session); session != nil {
+		claim.sessionOwner = session.owner
 	}
-	return c
+	return claim
 }
 
-func (m *model) releaseCommand(r *command.Release) Outcome {
-	c := m.claimOn(r.GetKey(), r.GetName())
-	used, ok := m.usage(r, c)
+func (m *model) releaseCommand(cmd *command.Release) Outcome {
+	claim := m.claimOn(cmd.GetKey(), cmd.GetName())
+	used, ok := m.usage(cmd, claim)
 	if !ok {
 		return mInvalid
 	}
 	recorded := 0
-	if c == nil && reportsUsage(r) {
-		recorded = m.redeem(r.GetKey(), used)
+	if claim == nil && reportsUsage(cmd) {
+		recorded = m.redeem(cmd.GetKey(), used)
 	}
-	o := m.numbered(r.GetSession(), r.GetRequest(), "release", r.GetKey(), func() Outcome {
-		if c == nil || r.GetRequest() > 0 && c.session != r.GetSession() {
-			return m.notHeld(r.GetKey())
+	outcome := m.numbered(cmd.GetSession(), cmd.GetRequest(), "release", cmd.GetKey(), func() Outcome {
+		if claim == nil || cmd.GetRequest() > 0 && claim.session != cmd.GetSession() {
+			return m.notHeld(cmd.GetKey())
 		}
-		for _, x := range c.all() {
-			if n, reported := used[x.lock]; reported {
-				m.applyUsage(x, n)
+		for _, member := range claim.all() {
+			if permits, reported := used[member.lock]; reported {
+				m.applyUsage(member, permits)
 			}
 		}
-		return Outcome{Code: Released, Released: m.endClaims([]*mClaim{c}, EventReleased, nil)}
+		return Outcome{Code: Released, Released: m.endClaims([]*mClaim{claim}, EventReleased, nil)}
 	})
-	o.Released = max(o.Released, recorded)
-	return o
+	outcome.Released = max(outcome.Released, recorded)
+	return outcome
 }
 
 // endSessions ends all shared sessions: the model has no access tokens.
 func (m *model) endSessions() Outcome {
 	all := slices.SortedFunc(slices.Values(m.sessions), func(a, b *mSession) int { return cmp.Compare(a.id, b.id) })
-	for _, s := range all {
-		m.endSession(s, EventExpired)
+	for _, session := range all {
+		m.endSession(session, EventExpired)
 	}
 	return Outcome{Code: Ended, Released: len(all)}
 }
 
 // claimLimitReached reports whether holders and waiters together have reached their limit.
 func (m *model) claimLimitReached(lock string) bool {
-	return m.level >= 5 && len(m.holders(lock))+len(m.waiters(lock)) >= int(m.settings.GetMaxHoldersPerLock()+m.settings.GetMaxWaitersPerLock())
+	return m.level >= command.VersionSharingLimits && len(m.holders(lock))+len(m.waiters(lock)) >= int(m.settings.GetMaxHoldersPerLock()+m.settings.GetMaxWaitersPerLock())
 }
 
-func (m *model) renew(r *command.Renew) Outcome {
-	c := m.claimOn(r.GetKey(), r.GetName())
-	if c == nil || !c.held || r.GetRequest() > 0 && c.session != r.GetSession() {
-		return m.notHeld(r.GetKey())
+func (m *model) renew(cmd *command.Renew) Outcome {
+	claim := m.claimOn(cmd.GetKey(), cmd.GetName())
+	if claim == nil || !claim.held || cmd.GetRequest() > 0 && claim.session != cmd.GetSession() {
+		return m.notHeld(cmd.GetKey())
 	}
-	return m.renewClaim(c, r.GetTtl())
+	return m.renewClaim(claim, cmd.GetTtl())
 }
 
-func (m *model) confirm(r *command.Renew) Outcome {
-	c := m.claimOn(r.GetKey(), r.GetName())
-	if c == nil || !c.held {
+func (m *model) confirm(cmd *command.Renew) Outcome {
+	claim := m.claimOn(cmd.GetKey(), cmd.GetName())
+	if claim == nil || !claim.held {
 		return Outcome{Code: NotHeld}
 	}
-	m.setRequestID(c, 0)
-	return Outcome{Code: Done, Token: c.token}
+	m.setRequestID(claim, 0)
+	return Outcome{Code: Done, Token: claim.token}
 }
 
 // replaceMetadata is the first step of a renewal. It returns the rejection, if there is one.
-func (m *model) replaceMetadata(r *command.Renew) *Outcome {
-	meta, c := r.GetMetadata(), m.claimOn(r.GetKey(), r.GetName())
+func (m *model) replaceMetadata(cmd *command.Renew) *Outcome {
+	metadata, claim := cmd.GetMetadata(), m.claimOn(cmd.GetKey(), cmd.GetName())
 	switch {
-	case !m.okText("", meta):
+	case !m.okText("", metadata):
 		return &mInvalid
-	case meta == "" || c == nil || !c.held:
-	case r.GetSession() != "" || c.session != "" || c.group != nil || m.onTask(c):
+	case metadata == "" || claim == nil || !claim.held:
+	case cmd.GetSession() != "" || claim.session != "" || claim.group != nil || m.onTask(claim):
 		return &mInvalid
-	case len(meta) > len(c.meta) && m.textWith("")+uint64(len(meta)-len(c.meta)) > m.settings.GetMaxTextBytes():
+	case len(metadata) > len(claim.meta) && m.textWith("")+uint64(len(metadata)-len(claim.meta)) > m.settings.GetMaxTextBytes():
 		return &Outcome{Code: TooMuchText}
 	default:
-		c.meta = meta
+		claim.meta = metadata
 	}
 	return nil
 }
 
-func (m *model) renewClaim(c *mClaim, ttl int64) Outcome {
-	m.setRequestID(c, 0) // the client knows about the lease
-	var o Outcome
-	if s := m.session(c.session); s != nil {
-		o = m.renewLease(&s.ttl, &s.deadline, ttl)
+func (m *model) renewClaim(claim *mClaim, ttl int64) Outcome {
+	m.setRequestID(claim, 0) // the client knows about the lease
+	var outcome Outcome
+	if session := m.session(claim.session); session != nil {
+		outcome = m.renewLease(&session.ttl, &session.deadline, ttl)
 	} else {
-		o = m.renewLease(&c.ttl, &c.deadline, ttl)
+		outcome = m.renewLease(&claim.ttl, &claim.deadline, ttl)
 	}
-	o.Token = c.token
-	o.Mode, o.Slots = c.shown()
-	o.Ask = m.askOfHold(c)
-	if m.onTask(c) {
-		o.Task = m.taskInfo(m.taskOf(c))
+	outcome.Token = claim.token
+	outcome.Mode, outcome.Slots = claim.shown()
+	outcome.Ask = m.askOfHold(claim)
+	if m.onTask(claim) {
+		outcome.Task = m.taskInfo(m.taskOf(claim))
 	}
-	return o
+	return outcome
 }
 
 func (m *model) renewLease(ttl *time.Duration, deadline *Time, asked int64) Outcome {
@@ -436,107 +436,107 @@ func (m *model) renewLease(ttl *time.Duration, deadline *Time, asked int64) Outc
 	return Outcome{Code: Renewed, TTL: *ttl, Deadline: *deadline}
 }
 
-func (m *model) renewSession(r *command.RenewSession) Outcome {
-	if s := m.session(r.GetId()); s != nil {
-		return m.renewLease(&s.ttl, &s.deadline, r.GetTtl())
+func (m *model) renewSession(cmd *command.RenewSession) Outcome {
+	if session := m.session(cmd.GetId()); session != nil {
+		return m.renewLease(&session.ttl, &session.deadline, cmd.GetTtl())
 	}
-	if c := m.claim(r.GetId()); c != nil && c.session == "" && c.held {
-		m.setRequestID(c, 0)
-		o := m.renewLease(&c.ttl, &c.deadline, r.GetTtl())
-		o.Ask = m.askOfHold(c)
-		return o
+	if claim := m.claim(cmd.GetId()); claim != nil && claim.session == "" && claim.held {
+		m.setRequestID(claim, 0)
+		outcome := m.renewLease(&claim.ttl, &claim.deadline, cmd.GetTtl())
+		outcome.Ask = m.askOfHold(claim)
+		return outcome
 	}
-	return m.unlessBroken(r.GetId(), NoSession)
+	return m.unlessBroken(cmd.GetId(), NoSession)
 }
 
-func (m *model) endSessionCommand(e *command.EndSession) Outcome {
-	if s := m.session(e.GetId()); s != nil {
-		return Outcome{Code: Ended, Released: m.endSession(s, EventReleased)}
+func (m *model) endSessionCommand(cmd *command.EndSession) Outcome {
+	if session := m.session(cmd.GetId()); session != nil {
+		return Outcome{Code: Ended, Released: m.endSession(session, EventReleased)}
 	}
-	if c := m.claim(e.GetId()); c != nil && c.session == "" {
-		return Outcome{Code: Ended, Released: m.endClaims([]*mClaim{c}, EventReleased, nil)}
+	if claim := m.claim(cmd.GetId()); claim != nil && claim.session == "" {
+		return Outcome{Code: Ended, Released: m.endClaims([]*mClaim{claim}, EventReleased, nil)}
 	}
 	return Outcome{Code: NoSession}
 }
 
-// firstDeadline returns when the private lease c, which is being granted, expires.
-func (m *model) firstDeadline(c *mClaim) Time {
-	if m.level >= 8 && c.awaitsDelivery && c.requestID != 0 {
-		return m.now.Add(min(c.ttl, time.Minute))
+// firstDeadline returns when the private lease claim, which is being granted, expires.
+func (m *model) firstDeadline(claim *mClaim) Time {
+	if m.level >= command.VersionDelivery && claim.awaitsDelivery && claim.requestID != 0 {
+		return m.now.Add(min(claim.ttl, time.Minute))
 	}
-	return m.now.Add(c.ttl)
+	return m.now.Add(claim.ttl)
 }
 
-func (m *model) deliver(d *command.Deliver) Outcome {
-	c := m.claim(d.GetKey())
-	if c == nil || !c.held {
+func (m *model) deliver(cmd *command.Deliver) Outcome {
+	claim := m.claim(cmd.GetKey())
+	if claim == nil || !claim.held {
 		return Outcome{Code: NotHeld}
 	}
-	if c.session == "" {
-		c.deadline = max(c.deadline, c.since.Add(c.ttl))
+	if claim.session == "" {
+		claim.deadline = max(claim.deadline, claim.since.Add(claim.ttl))
 	}
-	o := Outcome{Code: Done, Token: c.token, TTL: c.ttl, Deadline: c.deadline}
-	if s := m.session(c.session); s != nil {
-		o.TTL, o.Deadline = s.ttl, s.deadline
+	outcome := Outcome{Code: Done, Token: claim.token, TTL: claim.ttl, Deadline: claim.deadline}
+	if session := m.session(claim.session); session != nil {
+		outcome.TTL, outcome.Deadline = session.ttl, session.deadline
 	}
-	if m.onTask(c) {
-		x := m.taskOf(c)
-		if c.requestID = 0; !x.reserved {
-			x.replaced = nil
-			m.dismissAll(x, EventTaskOutdated, x.outdates)
+	if m.onTask(claim) {
+		task := m.taskOf(claim)
+		if claim.requestID = 0; !task.reserved {
+			task.replaced = nil
+			m.dismissAll(task, EventTaskOutdated, task.outdates)
 		}
-		o.Task = m.taskInfo(x)
+		outcome.Task = m.taskInfo(task)
 	}
-	return o
+	return outcome
 }
 
-// undelivered reports whether the task claim c, which may be nil, has not been sent to its client.
-func (m *model) undelivered(c *mClaim) bool {
-	if m.level < 8 || c == nil || c.requestID == 0 {
+// undelivered reports whether the task claim claim, which may be nil, has not been sent to its client.
+func (m *model) undelivered(claim *mClaim) bool {
+	if m.level < command.VersionDelivery || claim == nil || claim.requestID == 0 {
 		return false
 	}
-	return c.inSession == nil || c.inSession.deadline <= c.since.Add(c.inSession.ttl)
+	return claim.inSession == nil || claim.inSession.deadline <= claim.since.Add(claim.inSession.ttl)
 }
 
 func (m *model) rollBack(key string, requestID uint64, takesLease func(*mClaim) bool) Outcome {
-	c := m.claim(key)
-	if c == nil || requestID == 0 || c.requestID != requestID || (c.held && !takesLease(c)) {
+	claim := m.claim(key)
+	if claim == nil || requestID == 0 || claim.requestID != requestID || (claim.held && !takesLease(claim)) {
 		return Outcome{Code: Done}
 	}
-	m.drop(c)
-	if m.onTask(c) && c.held {
-		m.endAttempt(c, EventTaskTakenBack)
-	} else if m.onTask(c) {
-		m.taskEvent(EventTaskCancelled, c)
-	} else if c.held {
-		for _, x := range c.all() {
-			m.applyUsage(x, 0)
-			m.event(EventReleased, x)
-			m.rememberHold(x, EventReleased, false)
+	m.drop(claim)
+	if m.onTask(claim) && claim.held {
+		m.endAttempt(claim, EventTaskTakenBack)
+	} else if m.onTask(claim) {
+		m.taskEvent(EventTaskCancelled, claim)
+	} else if claim.held {
+		for _, member := range claim.all() {
+			m.applyUsage(member, 0)
+			m.event(EventReleased, member)
+			m.rememberHold(member, EventReleased, false)
 		}
 	} else {
-		m.emitEach(EventCancelled, c)
+		m.emitEach(EventCancelled, claim)
 	}
-	m.serve(c.locks()...)
+	m.serve(claim.locks()...)
 	return Outcome{Code: Done}
 }
 
-func (m *model) poll(p *command.Poll) Outcome {
-	for _, k := range p.GetKeys() {
-		if c := m.claim(k); c != nil && !c.held {
-			c.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
+func (m *model) poll(cmd *command.Poll) Outcome {
+	for _, key := range cmd.GetKeys() {
+		if claim := m.claim(key); claim != nil && !claim.held {
+			claim.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
 		}
 	}
 	return Outcome{Code: Done}
 }
 
-func (m *model) openSession(o *command.OpenSession) Outcome {
-	id := o.GetId()
-	if !okKey(id) || !m.okTTL(o.GetTtl(), false) || !m.okText(o.GetOwner(), o.GetMetadata()) {
+func (m *model) openSession(cmd *command.OpenSession) Outcome {
+	id := cmd.GetId()
+	if !okKey(id) || !m.okTTL(cmd.GetTtl(), false) || !m.okText(cmd.GetOwner(), cmd.GetMetadata()) {
 		return mInvalid
 	}
-	if s := m.session(id); s != nil {
-		return Outcome{Code: Opened, TTL: s.ttl, Deadline: s.deadline}
+	if session := m.session(id); session != nil {
+		return Outcome{Code: Opened, TTL: session.ttl, Deadline: session.deadline}
 	}
 	switch {
 	case m.claim(id) != nil:
@@ -545,33 +545,33 @@ func (m *model) openSession(o *command.OpenSession) Outcome {
 		return Outcome{Code: KeySpent}
 	case len(m.sessions) >= int(m.settings.GetMaxSessions()):
 		return Outcome{Code: TooManySessions}
-	case m.textWith("")+uint64(len(o.GetOwner())+len(o.GetMetadata())) > m.settings.GetMaxTextBytes():
+	case m.textWith("")+uint64(len(cmd.GetOwner())+len(cmd.GetMetadata())) > m.settings.GetMaxTextBytes():
 		return Outcome{Code: TooMuchText}
 	}
-	ttl := time.Duration(o.GetTtl())
-	s := &mSession{
-		id: id, seq: m.nextSeq(), ttl: ttl, deadline: m.now.Add(ttl), opened: m.now, owner: o.GetOwner(), meta: o.GetMetadata(),
+	ttl := time.Duration(cmd.GetTtl())
+	session := &mSession{
+		id: id, seq: m.nextSeq(), ttl: ttl, deadline: m.now.Add(ttl), opened: m.now, owner: cmd.GetOwner(), meta: cmd.GetMetadata(),
 	}
-	m.sessions = append(m.sessions, s)
-	return Outcome{Code: Opened, TTL: ttl, Deadline: s.deadline}
+	m.sessions = append(m.sessions, session)
+	return Outcome{Code: Opened, TTL: ttl, Deadline: session.deadline}
 }
 
-func (m *model) configure(c *command.Configure) Outcome {
-	s := c.GetSettings()
-	for _, v := range []int64{
-		s.GetMaxTtl(), s.GetMaxWait(), s.GetMaxLockDelay(), s.GetWaiterGrace(), s.GetSpentRetention(), int64(s.GetMaxSpent()),
-		int64(s.GetMaxLocks()), int64(s.GetMaxWaitersPerLock()), int64(s.GetMaxSessions()), int64(s.GetMaxKeysPerSession()),
-		int64(s.GetMaxRepliesPerSession()), int64(s.GetMaxName()), int64(s.GetMaxOwner()), int64(s.GetMaxMetadata()),
-		int64(s.GetMaxSlots()), int64(s.GetMaxHoldersPerLock()), int64(s.GetMaxClaims()), int64(s.GetMaxTextBytes()),
+func (m *model) configure(cmd *command.Configure) Outcome {
+	settings := cmd.GetSettings()
+	for _, value := range []int64{
+		settings.GetMaxTtl(), settings.GetMaxWait(), settings.GetMaxLockDelay(), settings.GetWaiterGrace(), settings.GetSpentRetention(), int64(settings.GetMaxSpent()),
+		int64(settings.GetMaxLocks()), int64(settings.GetMaxWaitersPerLock()), int64(settings.GetMaxSessions()), int64(settings.GetMaxKeysPerSession()),
+		int64(settings.GetMaxRepliesPerSession()), int64(settings.GetMaxName()), int64(settings.GetMaxOwner()), int64(settings.GetMaxMetadata()),
+		int64(settings.GetMaxSlots()), int64(settings.GetMaxHoldersPerLock()), int64(settings.GetMaxClaims()), int64(settings.GetMaxTextBytes()),
 	} {
-		if v <= 0 {
+		if value <= 0 {
 			return mInvalid
 		}
 	}
-	if s.GetHistoryRetention() < 0 {
+	if settings.GetHistoryRetention() < 0 {
 		return mInvalid
 	}
-	m.settings = s
+	m.settings = settings
 	m.pruneMarkers()
 	m.pruneReceipts()
 	m.forgetSpent()

@@ -4,65 +4,65 @@ import "slices"
 
 // Explain models Table.Explain.
 func (m *model) Explain(lock string, limit int) Explanation {
-	var e Explanation
+	var explanation Explanation
 	var visited []string // sessions
 	if len(m.holders(lock)) == 0 {
-		return e
+		return explanation
 	}
 	who := m.holders(lock)[0]
 	for {
-		w := m.waitingFor(who)
-		if w == nil {
-			return e
+		waiter := m.waitingFor(who)
+		if waiter == nil {
+			return explanation
 		}
 		if who.session != "" && slices.Contains(visited, who.session) {
-			e.Loop = true
-			return e
+			explanation.Loop = true
+			return explanation
 		}
-		if len(e.Waits) == limit {
-			e.More = true
-			return e
+		if len(explanation.Waits) == limit {
+			explanation.More = true
+			return explanation
 		}
 		visited = append(visited, who.session)
-		for _, x := range w.all() {
-			if m.waiters(x.lock)[0] != x || !m.eligible(x.lock, x.mode, x.slots, x.take) || m.blockers(x) != nil {
-				w = x
+		for _, member := range waiter.all() {
+			if m.waiters(member.lock)[0] != member || !m.eligible(member.lock, member.mode, member.slots, member.take) || m.blockers(member) != nil {
+				waiter = member
 				break
 			}
 		}
-		step := Wait{Owner: m.effectiveOwner(w), Lock: w.lock}
-		hs, head := m.holders(w.lock), m.waiters(w.lock)[0]
-		conflict := len(hs) > 0 && w.slots > 0 && w.per == 0 && m.taken(w.lock)+uint64(w.take) > uint64(w.slots) ||
-			w.slots == 0 && slices.ContainsFunc(hs, func(h *mClaim) bool { return w.mode == Exclusive || h.mode == Exclusive })
-		switch related := m.blockers(w); {
+		step := Wait{Owner: m.effectiveOwner(waiter), Lock: waiter.lock}
+		holders, head := m.holders(waiter.lock), m.waiters(waiter.lock)[0]
+		conflict := len(holders) > 0 && waiter.slots > 0 && waiter.per == 0 && m.taken(waiter.lock)+uint64(waiter.take) > uint64(waiter.slots) ||
+			waiter.slots == 0 && slices.ContainsFunc(holders, func(h *mClaim) bool { return waiter.mode == Exclusive || h.mode == Exclusive })
+		switch related := m.blockers(waiter); {
 		case conflict:
-			who = hs[0]
-		case head != w:
+			who = holders[0]
+		case head != waiter:
 			who = head
 			step.Queued = true
 		case related != nil && related[0].key != "":
 			who = related[0]
 			step.Queued, step.Via = !who.held, who.lock
 		default:
-			e.Waits = append(e.Waits, step)
-			return e
+			explanation.Waits = append(explanation.Waits, step)
+			return explanation
 		}
 		step.HeldBy = m.effectiveOwner(who)
 		if who.held {
 			step.Token = who.token
 		}
-		e.Waits = append(e.Waits, step)
+		explanation.Waits = append(explanation.Waits, step)
 	}
 }
 
-// waitingFor returns a waiter of c's session, or nil.
-func (m *model) waitingFor(c *mClaim) *mClaim {
-	if !c.held {
-		return c
+// waitingFor returns a waiter of claim's session, or nil.
+func (m *model) waitingFor(claim *mClaim) *mClaim {
+	if !claim.held {
+		return claim
 	}
-	for _, o := range m.claims {
-		if c.session != "" && o.session == c.session && !o.held && !m.onTask(o) {
-			return o
+	for _, other := range m.claims {
+		if claim.session != "" && other.session == claim.session && !other.held && !m.onTask(other) {
+			return other
 		}
 	}
 	return nil

@@ -23,82 +23,82 @@ func (m *model) paused(lock string) bool {
 }
 
 func (m *model) limit(lock string) uint32 {
-	for _, l := range m.limits {
-		if l.lock == lock {
-			return l.slots
+	for _, limit := range m.limits {
+		if limit.lock == lock {
+			return limit.slots
 		}
 	}
 	return 0
 }
 
-func (m *model) limitCommand(c *command.Command) *Outcome {
-	if p := c.GetPutLimit(); p != nil {
-		return m.putLimit(p)
+func (m *model) limitCommand(cmd *command.Command) *Outcome {
+	if put := cmd.GetPutLimit(); put != nil {
+		return m.putLimit(put)
 	}
-	if r := c.GetRemoveLimit(); r != nil {
-		n := len(m.limits)
-		m.limits = slices.DeleteFunc(m.limits, func(l mLimit) bool { return l.lock == r.GetName() })
-		if len(m.limits) == n {
+	if remove := cmd.GetRemoveLimit(); remove != nil {
+		before := len(m.limits)
+		m.limits = slices.DeleteFunc(m.limits, func(l mLimit) bool { return l.lock == remove.GetName() })
+		if len(m.limits) == before {
 			return &Outcome{Code: NotHeld}
 		}
-		m.events = append(m.events, Event{Kind: EventLimitRemoved, Lock: r.GetName()})
-		m.unlimit(r.GetName())
+		m.events = append(m.events, Event{Kind: EventLimitRemoved, Lock: remove.GetName()})
+		m.unlimit(remove.GetName())
 		return &Outcome{Code: Done}
 	}
 	return nil
 }
 
-func (m *model) putLimit(p *command.PutLimit) *Outcome {
-	l, ok := m.newLimit(p)
+func (m *model) putLimit(cmd *command.PutLimit) *Outcome {
+	limit, ok := m.newLimit(cmd)
 	if !ok {
 		return &mInvalid
 	}
-	users := append(m.holders(l.lock), m.waiters(l.lock)...)
-	fresh := !m.known(l.lock)
+	users := append(m.holders(limit.lock), m.waiters(limit.lock)...)
+	fresh := !m.known(limit.lock)
 	switch {
-	case m.isTree(l.lock), len(users) > 0 && (users[0].slots == 0 || (users[0].per > 0) != (l.per > 0)):
+	case m.isTree(limit.lock), len(users) > 0 && (users[0].slots == 0 || (users[0].per > 0) != (limit.per > 0)):
 		return &Outcome{Code: ModeMismatch}
 	case fresh && m.Stats().Locks >= int(m.settings.GetMaxLocks()):
 		return &Outcome{Code: TooManyLocks}
-	case fresh && m.textWith(l.lock) > m.settings.GetMaxTextBytes():
+	case fresh && m.textWith(limit.lock) > m.settings.GetMaxTextBytes():
 		return &Outcome{Code: TooMuchText}
 	}
-	e := Event{Kind: EventLimitSet, Lock: l.lock, Slots: l.slots, Permits: Permits{Per: l.per}}
-	if l.paused {
-		e.Slots = 0
+	event := Event{Kind: EventLimitSet, Lock: limit.lock, Slots: limit.slots, Permits: Permits{Per: limit.per}}
+	if limit.paused {
+		event.Slots = 0
 	}
-	m.events = append(m.events, e)
-	m.setRate(l.lock, l.slots, l.per)
-	m.limits = append(slices.DeleteFunc(m.limits, func(x mLimit) bool { return x.lock == l.lock }), l)
-	m.resize(l.lock, l.slots)
-	if m.level < 5 {
+	m.events = append(m.events, event)
+	m.setRate(limit.lock, limit.slots, limit.per)
+	m.limits = append(slices.DeleteFunc(m.limits, func(l mLimit) bool { return l.lock == limit.lock }), limit)
+	m.resize(limit.lock, limit.slots)
+	if m.level < command.VersionLimitUpdates {
 		return &Outcome{Code: Done}
 	}
-	return &Outcome{Code: Done, Slots: e.Slots, Permits: e.Permits}
+	return &Outcome{Code: Done, Slots: event.Slots, Permits: event.Permits}
 }
 
-// newLimit returns the limit that p sets, or false if p is invalid.
-func (m *model) newLimit(p *command.PutLimit) (mLimit, bool) {
-	l := mLimit{p.GetName(), p.GetSlots(), time.Duration(p.GetPer()), p.GetPause()}
-	slots, per, _ := m.kind(l.lock)
-	if p.GetKeepPer() {
-		l.per = per
+// newLimit returns the limit that cmd sets, or false if cmd is invalid.
+func (m *model) newLimit(cmd *command.PutLimit) (mLimit, bool) {
+	limit := mLimit{cmd.GetName(), cmd.GetSlots(), time.Duration(cmd.GetPer()), cmd.GetPause()}
+	slots, per, _ := m.kind(limit.lock)
+	if cmd.GetKeepPer() {
+		limit.per = per
 	}
 	switch {
-	case p.GetKeepPer() && p.GetPer() != 0, p.GetKeepSlots() && p.GetPause(), (p.GetKeepSlots() || p.GetPause()) && p.GetSlots() != 0:
-		return l, false
-	case p.GetKeepSlots():
-		l.slots, l.paused = slots, m.paused(l.lock)
-	case p.GetPause() && slots > 0 && (per > 0) == (l.per > 0):
-		l.slots = slots
-	case p.GetPause():
-		l.slots = 1
+	case cmd.GetKeepPer() && cmd.GetPer() != 0, cmd.GetKeepSlots() && cmd.GetPause(), (cmd.GetKeepSlots() || cmd.GetPause()) && cmd.GetSlots() != 0:
+		return limit, false
+	case cmd.GetKeepSlots():
+		limit.slots, limit.paused = slots, m.paused(limit.lock)
+	case cmd.GetPause() && slots > 0 && (per > 0) == (limit.per > 0):
+		limit.slots = slots
+	case cmd.GetPause():
+		limit.slots = 1
 	}
-	check := &command.SetMember{Slots: l.slots, Per: int64(l.per)}
-	if p.GetPause() {
+	check := &command.SetMember{Slots: limit.slots, Per: int64(limit.per)}
+	if cmd.GetPause() {
 		check.Slots = 1
 	}
-	return l, m.okName(l.lock) && l.slots > 0 && m.okKind(check)
+	return limit, m.okName(limit.lock) && limit.slots > 0 && m.okKind(check)
 }
 
 // unlimit leaves the lock enough permits for its leases and waiters.
@@ -107,11 +107,11 @@ func (m *model) unlimit(lock string) {
 	if per == 0 {
 		slots = max(slots, uint32(m.taken(lock)))
 	}
-	for _, c := range m.waiters(lock) {
-		slots = max(slots, c.take)
+	for _, claim := range m.waiters(lock) {
+		slots = max(slots, claim.take)
 	}
-	if r := m.rate(lock); r != nil {
-		r.slots = slots
+	if rate := m.rate(lock); rate != nil {
+		rate.slots = slots
 	}
 	m.resize(lock, slots)
 }
@@ -119,29 +119,29 @@ func (m *model) unlimit(lock string) {
 // resize changes the size of a lock, and removes the waiters that can no longer fit.
 func (m *model) resize(lock string, slots uint32) {
 	touched := []string{lock}
-	for _, c := range m.claims {
-		if c.lock == lock {
-			c.slots = slots
+	for _, claim := range m.claims {
+		if claim.lock == lock {
+			claim.slots = slots
 		}
 	}
-	for _, c := range m.waiters(lock) {
+	for _, claim := range m.waiters(lock) {
 		switch {
-		case c.take <= slots || m.paused(lock):
-		case m.level >= 5 && c.needed > 0 && c.needed < len(c.group):
-			m.claims = slices.DeleteFunc(m.claims, func(x *mClaim) bool { return x == c })
-			m.event(EventWithdrawn, c).Reason = mEvicted
-			rest := slices.DeleteFunc(slices.Clone(c.group), func(x *mClaim) bool { return x == c })
-			for _, x := range rest {
-				x.group, x.grace = rest, c.group[0].grace
+		case claim.take <= slots || m.paused(lock):
+		case m.level >= command.VersionPoolsSkipLocks && claim.needed > 0 && claim.needed < len(claim.group):
+			m.claims = slices.DeleteFunc(m.claims, func(c *mClaim) bool { return c == claim })
+			m.event(EventWithdrawn, claim).Reason = mEvicted
+			rest := slices.DeleteFunc(slices.Clone(claim.group), func(c *mClaim) bool { return c == claim })
+			for _, member := range rest {
+				member.group, member.grace = rest, claim.group[0].grace
 			}
 		default:
-			m.drop(c)
-			for _, x := range c.all() {
-				if e := m.event(EventCancelled, x); x == c && m.level >= 5 {
-					e.Reason = mEvicted
+			m.drop(claim)
+			for _, member := range claim.all() {
+				if event := m.event(EventCancelled, member); member == claim && m.level >= command.VersionRejectionDetails {
+					event.Reason = mEvicted
 				}
 			}
-			touched = append(touched, c.locks()...)
+			touched = append(touched, claim.locks()...)
 		}
 	}
 	m.serve(touched...)
@@ -150,41 +150,41 @@ func (m *model) resize(lock string, slots uint32) {
 // mEvicted stands for the table's explanation of an eviction.
 const mEvicted = "the limit is too low"
 
-// limited returns a with its slots replaced by the operator's limits.
-func (m *model) limited(a *command.Acquire) *command.Acquire {
-	a = proto.CloneOf(a)
-	for _, l := range m.limits {
-		if l.lock == a.GetName() && a.GetSet() == nil {
-			a.Slots, a.Per = l.slots, int64(l.per)
+// limited returns cmd with its slots replaced by the operator's limits.
+func (m *model) limited(cmd *command.Acquire) *command.Acquire {
+	cmd = proto.CloneOf(cmd)
+	for _, limit := range m.limits {
+		if limit.lock == cmd.GetName() && cmd.GetSet() == nil {
+			cmd.Slots, cmd.Per = limit.slots, int64(limit.per)
 		}
-		for _, x := range a.GetSet() {
-			if l.lock == x.GetName() {
-				x.Slots, x.Per = l.slots, int64(l.per)
+		for _, member := range cmd.GetSet() {
+			if limit.lock == member.GetName() {
+				member.Slots, member.Per = limit.slots, int64(limit.per)
 			}
 		}
 	}
-	usable := slices.DeleteFunc(slices.Clone(a.GetSet()), func(x *command.SetMember) bool {
-		return x.GetSlots() > 0 && x.GetTake() > x.GetSlots() && !m.paused(x.GetName())
+	usable := slices.DeleteFunc(slices.Clone(cmd.GetSet()), func(member *command.SetMember) bool {
+		return member.GetSlots() > 0 && member.GetTake() > member.GetSlots() && !m.paused(member.GetName())
 	})
-	if m.level >= 5 && a.GetNeeded() > 0 && len(usable) >= int(a.GetNeeded()) {
-		a.Set = usable
+	if m.level >= command.VersionPoolsSkipLocks && cmd.GetNeeded() > 0 && len(usable) >= int(cmd.GetNeeded()) {
+		cmd.Set = usable
 	}
-	return a
+	return cmd
 }
 
 // checkFit rejects a request that can never be granted.
-func (m *model) checkFit(lock string, w mLockSpec) *Outcome {
+func (m *model) checkFit(lock string, spec mLockSpec) *Outcome {
 	slots, per, fixed := m.kind(lock)
-	o := Outcome{}
+	outcome := Outcome{}
 	switch {
-	case m.known(lock) && m.isTree(lock) != w.GetTree(), fixed && (slots != w.GetSlots() || per != time.Duration(w.GetPer())), w.GetSlots() > 0 && w.GetMode() == Shared:
-		o = m.mismatch(lock)
-	case w.GetSlots() == 0 && w.GetTake() > 1:
-		o = mInvalid
-	case w.GetSlots() > 0 && w.GetTake() > w.GetSlots() && !m.paused(lock):
-		o = Outcome{Code: TooFewSlots, Slots: w.GetSlots()}
+	case m.known(lock) && m.isTree(lock) != spec.GetTree(), fixed && (slots != spec.GetSlots() || per != time.Duration(spec.GetPer())), spec.GetSlots() > 0 && spec.GetMode() == Shared:
+		outcome = m.mismatch(lock)
+	case spec.GetSlots() == 0 && spec.GetTake() > 1:
+		outcome = mInvalid
+	case spec.GetSlots() > 0 && spec.GetTake() > spec.GetSlots() && !m.paused(lock):
+		outcome = Outcome{Code: TooFewSlots, Slots: spec.GetSlots()}
 	default:
 		return nil
 	}
-	return &o
+	return &outcome
 }

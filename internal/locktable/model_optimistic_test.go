@@ -27,26 +27,26 @@ type mTicket struct {
 	until Time
 }
 
-func (m *model) txn(x *command.Txn) Outcome {
-	o := m.attemptTxn(x)
-	own := func(t *mTicket) bool { return t.txn.GetTicket() == x.GetTicket() }
+func (m *model) txn(txn *command.Txn) Outcome {
+	outcome := m.attemptTxn(txn)
+	own := func(t *mTicket) bool { return t.txn.GetTicket() == txn.GetTicket() }
 	until := m.now.Add(TicketTTL)
-	for _, l := range x.GetLocks() {
-		if mExtends(l) {
-			until = min(until, m.now/2+Time(l.GetDeadline())/2)
+	for _, item := range txn.GetLocks() {
+		if mExtends(item) {
+			until = min(until, m.now/2+Time(item.GetDeadline())/2)
 		}
 	}
 	switch i := slices.IndexFunc(m.tickets, own); {
-	case o.Code != Conflict || x.GetTicket() == 0:
+	case outcome.Code != Conflict || txn.GetTicket() == 0:
 		m.tickets = slices.DeleteFunc(m.tickets, own)
 	case i < 0:
-		m.tickets = append(m.tickets, &mTicket{x, until})
-	case o.Position > 0:
-		m.tickets[i] = &mTicket{x, until}
+		m.tickets = append(m.tickets, &mTicket{txn, until})
+	case outcome.Position > 0:
+		m.tickets[i] = &mTicket{txn, until}
 	default:
-		m.tickets[i] = &mTicket{x, min(until, m.tickets[i].until)}
+		m.tickets[i] = &mTicket{txn, min(until, m.tickets[i].until)}
 	}
-	return o
+	return outcome
 }
 
 func mExtends(l *command.TxnLock) bool { return l.GetRenewTtl() != 0 && l.Deadline != nil }
@@ -55,57 +55,57 @@ func (m *model) expireTickets() {
 	m.tickets = slices.DeleteFunc(m.tickets, func(t *mTicket) bool { return t.until <= m.now })
 }
 
-// ticketsAhead counts the earlier tickets that list a lock whose holders x changes, or that extend a
-// lease which x extends too.
-func (m *model) ticketsAhead(x *command.Txn) (n int) {
-	for _, t := range m.tickets {
-		if t.txn.GetTicket() == x.GetTicket() {
+// ticketsAhead counts the earlier tickets that list a lock whose holders txn changes, or that extend a
+// lease which txn extends too.
+func (m *model) ticketsAhead(txn *command.Txn) (count int) {
+	for _, ticket := range m.tickets {
+		if ticket.txn.GetTicket() == txn.GetTicket() {
 			break
 		}
 		breaks := false
-		for _, condition := range t.txn.GetLocks() {
-			for _, l := range x.GetLocks() {
-				changesHolders := l.GetAcquire() != nil || l.GetRelease() > 0 || l.GetTouch()
-				bothExtend := mExtends(l) && mExtends(condition)
-				breaks = breaks || (l.GetName() == condition.GetName() && (changesHolders || bothExtend))
+		for _, condition := range ticket.txn.GetLocks() {
+			for _, item := range txn.GetLocks() {
+				changesHolders := item.GetAcquire() != nil || item.GetRelease() > 0 || item.GetTouch()
+				bothExtend := mExtends(item) && mExtends(condition)
+				breaks = breaks || (item.GetName() == condition.GetName() && (changesHolders || bothExtend))
 			}
 		}
 		if breaks {
-			n++
+			count++
 		}
 	}
-	return n
+	return count
 }
 
-// matchMetadata returns the transaction that x amounts to, or nil for a conflict.
-func (m *model) matchMetadata(x *command.Txn) (resolved *command.Txn, matched []string) {
-	resolved = proto.CloneOf(x)
-	for i, l := range x.GetLocks() {
-		if l.IfMetadata == nil {
+// matchMetadata returns the transaction that txn amounts to, or nil for a conflict.
+func (m *model) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched []string) {
+	resolved = proto.CloneOf(txn)
+	for i, item := range txn.GetLocks() {
+		if item.IfMetadata == nil {
 			continue
 		}
-		holders, change := m.holders(l.GetName()), m.version(l.GetName()).Condition(l.GetName(), false, false)
-		if resolved.Locks[i] = change; len(holders) == 0 || holders[0].meta != l.GetIfMetadata() {
+		holders, change := m.holders(item.GetName()), m.version(item.GetName()).Condition(item.GetName(), false, false)
+		if resolved.Locks[i] = change; len(holders) == 0 || holders[0].meta != item.GetIfMetadata() {
 			continue
 		}
 		first := holders[0]
-		if mIdentity(m.effectiveOwner(first)) != mIdentity(x.GetOwner()) || first.group != nil {
+		if mIdentity(m.effectiveOwner(first)) != mIdentity(txn.GetOwner()) || first.group != nil {
 			return nil, nil
 		}
-		change.RenewTtl = l.GetRenewTtl()
-		for l.GetRelease() > 0 && int(change.Release) < len(holders) && holders[change.Release].token == first.token {
+		change.RenewTtl = item.GetRenewTtl()
+		for item.GetRelease() > 0 && int(change.Release) < len(holders) && holders[change.Release].token == first.token {
 			change.Release++
 		}
-		matched = append(matched, l.GetName())
+		matched = append(matched, item.GetName())
 	}
 	return resolved, matched
 }
 
 // marker returns the newest marker with an ID, unless it has expired.
 func (m *model) marker(id []byte) (found mMarker) {
-	for _, x := range m.markers {
-		if x.id == string(id) {
-			found = x
+	for _, marker := range m.markers {
+		if marker.id == string(id) {
+			found = marker
 		}
 	}
 	if found.until <= m.now {
@@ -114,13 +114,13 @@ func (m *model) marker(id []byte) (found mMarker) {
 	return found
 }
 
-func (m *model) okMarkers(x *command.Txn) bool {
+func (m *model) okMarkers(txn *command.Txn) bool {
 	changesLock := false
-	for _, l := range x.GetLocks() {
-		changesLock = changesLock || l.GetAcquire() != nil || l.GetRenewTtl() > 0 || l.GetRelease() > 0 || l.GetTouch()
+	for _, item := range txn.GetLocks() {
+		changesLock = changesLock || item.GetAcquire() != nil || item.GetRenewTtl() > 0 || item.GetRelease() > 0 || item.GetTouch()
 	}
-	return !slices.ContainsFunc(x.GetMarkers(), func(k *command.TxnMarker) bool {
-		return len(k.GetId()) != 16 || len(k.GetValue()) > 64 || k.GetTtl() < 0 || k.GetTtl() > int64(10*time.Minute) || k.GetTtl() > 0 && !changesLock
+	return !slices.ContainsFunc(txn.GetMarkers(), func(marker *command.TxnMarker) bool {
+		return len(marker.GetId()) != 16 || len(marker.GetValue()) > 64 || marker.GetTtl() < 0 || marker.GetTtl() > int64(10*time.Minute) || marker.GetTtl() > 0 && !changesLock
 	})
 }
 

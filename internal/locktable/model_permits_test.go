@@ -12,34 +12,34 @@ import (
 // mTake returns the number of permits for a requested take of n.
 func mTake(n uint32) uint32 { return max(1, n) }
 
-// freeNumbers returns the lowest free permit numbers, if c gets any.
-func (m *model) freeNumbers(c *mClaim) []uint32 {
-	if m.level < 4 || c.slots == 0 || c.per > 0 || c.take > 1000 {
+// freeNumbers returns the lowest free permit numbers, if claim gets any.
+func (m *model) freeNumbers(claim *mClaim) []uint32 {
+	if m.level < command.VersionNumberedPermits || claim.slots == 0 || claim.per > 0 || claim.take > 1000 {
 		return nil
 	}
-	var out []uint32
-	for n := uint32(1); len(out) < int(c.take); n++ {
-		if !slices.ContainsFunc(m.holders(c.lock), func(h *mClaim) bool { return slices.Contains(h.permits, n) }) {
-			out = append(out, n)
+	var numbers []uint32
+	for number := uint32(1); len(numbers) < int(claim.take); number++ {
+		if !slices.ContainsFunc(m.holders(claim.lock), func(h *mClaim) bool { return slices.Contains(h.permits, number) }) {
+			numbers = append(numbers, number)
 		}
 	}
-	return out
+	return numbers
 }
 
 func (m *model) taken(lock string) uint64 {
-	n := uint64(0)
-	if r := m.rate(lock); r != nil {
-		for _, u := range r.uses {
-			n += u.n
+	total := uint64(0)
+	if rate := m.rate(lock); rate != nil {
+		for _, use := range rate.uses {
+			total += use.n
 		}
-		return n
+		return total
 	}
-	for _, h := range m.holders(lock) {
-		if h.slots > 0 {
-			n += uint64(h.take)
+	for _, holder := range m.holders(lock) {
+		if holder.slots > 0 {
+			total += uint64(holder.take)
 		}
 	}
-	return n
+	return total
 }
 
 // permitsOf returns c's permits as shown to other clients.
@@ -56,12 +56,12 @@ func (c *mClaim) allPermits() Permits {
 		return c.permitsOf()
 	}
 	var list []uint32
-	any := false
-	for _, x := range c.group {
-		list = append(append(list, uint32(len(x.permits))), x.permits...)
-		any = any || x.permits != nil
+	hasNumbers := false
+	for _, member := range c.group {
+		list = append(append(list, uint32(len(member.permits))), member.permits...)
+		hasNumbers = hasNumbers || member.permits != nil
 	}
-	if !any {
+	if !hasNumbers {
 		return Permits{}
 	}
 	return Permits{Numbers: grant.ToNumbers(list)}
@@ -76,11 +76,11 @@ func mPermitText(take uint32) int {
 }
 
 func (m *model) mismatch(lock string) Outcome {
-	o := Outcome{Code: ModeMismatch}
-	if m.level >= 4 {
-		o.Slots, o.Permits.Per, _ = m.kind(lock)
+	outcome := Outcome{Code: ModeMismatch}
+	if m.level >= command.VersionLimits {
+		outcome.Slots, outcome.Permits.Per, _ = m.kind(lock)
 	}
-	return o
+	return outcome
 }
 
 // mLockSpec is the part of an acquire that concerns one lock.
@@ -92,16 +92,16 @@ type mLockSpec interface {
 	GetTree() bool
 }
 
-func (m *model) okKind(w mLockSpec) bool {
-	shared := w.GetMode() == Shared && w.GetSlots() == 0
+func (m *model) okKind(spec mLockSpec) bool {
+	shared := spec.GetMode() == Shared && spec.GetSlots() == 0
 	most := m.settings.GetMaxSlots()
-	if w.GetPer() != 0 {
+	if spec.GetPer() != 0 {
 		most = 1e9
-		if w.GetSlots() == 0 || w.GetPer() < 1e6 || w.GetPer() > 366*24*3600*1e9 {
+		if spec.GetSlots() == 0 || spec.GetPer() < 1e6 || spec.GetPer() > 366*24*3600*1e9 {
 			return false
 		}
 	}
-	return (w.GetMode() == Exclusive || shared) && w.GetSlots() <= most && (w.GetSlots() == 0 || w.GetTake() <= w.GetSlots())
+	return (spec.GetMode() == Exclusive || shared) && spec.GetSlots() <= most && (spec.GetSlots() == 0 || spec.GetTake() <= spec.GetSlots())
 }
 
 // takes returns the Take field of a retry of c.
@@ -112,9 +112,9 @@ func (c *mClaim) takes() uint32 {
 	return c.take
 }
 
-// sameSlots reports whether a retry of c may use this slot count.
-func (m *model) sameSlots(c *mClaim, slots uint32) bool {
-	return c.slots == slots || m.level >= 4 && c.slots > 0
+// sameSlots reports whether a retry of claim may use this slot count.
+func (m *model) sameSlots(claim *mClaim, slots uint32) bool {
+	return claim.slots == slots || m.level >= command.VersionLimits && claim.slots > 0
 }
 
 // members returns Outcome.Members for c.
@@ -122,9 +122,9 @@ func (c *mClaim) members() *Members {
 	if !slices.ContainsFunc(c.group, func(x *mClaim) bool { return x.slots > 0 || x.tree }) {
 		return nil
 	}
-	out := &Members{}
-	for _, x := range c.group {
-		out.Locks = append(out.Locks, Member{Name: x.lock, Slots: x.slots, Per: x.per, Tree: x.tree})
+	members := &Members{}
+	for _, member := range c.group {
+		members.Locks = append(members.Locks, Member{Name: member.lock, Slots: member.slots, Per: member.per, Tree: member.tree})
 	}
-	return out
+	return members
 }

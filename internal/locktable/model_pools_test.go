@@ -9,30 +9,30 @@ import (
 
 // This file models pools: sets that need only some of their locks.
 
-// mWorst returns the maximum of f over c's locks. For a pool, it considers only the best locks, as
-// many as c needs.
-func mWorst[T cmp.Ordered](c *mClaim, f func(*mClaim) T) T {
+// mWorst returns the maximum of measure over claim's locks. For a pool, it considers only the best locks, as
+// many as claim needs.
+func mWorst[T cmp.Ordered](claim *mClaim, measure func(*mClaim) T) T {
 	var all []T
-	for _, x := range c.all() {
-		all = append(all, f(x))
+	for _, member := range claim.all() {
+		all = append(all, measure(member))
 	}
 	slices.Sort(all)
-	if c.needed > 0 {
-		return all[c.needed-1]
+	if claim.needed > 0 {
+		return all[claim.needed-1]
 	}
 	return all[len(all)-1]
 }
 
-// freeOf returns the locks that a can get immediately, sorted by name, or nil.
-func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
-	needed := int(a.GetNeeded())
+// freeOf returns the locks that cmd can get immediately, sorted by name, or nil.
+func (m *model) freeOf(cmd *command.Acquire) []*command.SetMember {
+	needed := int(cmd.GetNeeded())
 	if needed == 0 {
-		needed = len(a.GetSet())
+		needed = len(cmd.GetSet())
 	}
 	var free []*command.SetMember
-	for _, x := range a.GetSet() {
-		if m.grantableNow(x.GetName(), x) {
-			free = append(free, x)
+	for _, member := range cmd.GetSet() {
+		if m.grantableNow(member.GetName(), member) {
+			free = append(free, member)
 		}
 	}
 	if len(free) < needed {
@@ -41,14 +41,14 @@ func (m *model) freeOf(a *command.Acquire) []*command.SetMember {
 	return mSorted(free[:needed])
 }
 
-// isValidPoolGrant reports whether c is a valid grant of the pool request a.
-func (m *model) isValidPoolGrant(c *mClaim, a *command.Acquire) bool {
-	if len(c.all()) != int(a.GetNeeded()) || a.GetNeeded() == 1 && c.group != nil {
+// isValidPoolGrant reports whether claim is a valid grant of the pool request cmd.
+func (m *model) isValidPoolGrant(claim *mClaim, cmd *command.Acquire) bool {
+	if len(claim.all()) != int(cmd.GetNeeded()) || cmd.GetNeeded() == 1 && claim.group != nil {
 		return false
 	}
-	for _, x := range c.all() {
-		if !slices.ContainsFunc(a.GetSet(), func(s *command.SetMember) bool {
-			return s.GetName() == x.lock && s.GetMode() == x.mode && s.GetTree() == x.tree && m.sameSlots(x, s.GetSlots()) && mTake(s.GetTake()) == x.take
+	for _, member := range claim.all() {
+		if !slices.ContainsFunc(cmd.GetSet(), func(wanted *command.SetMember) bool {
+			return wanted.GetName() == member.lock && wanted.GetMode() == member.mode && wanted.GetTree() == member.tree && m.sameSlots(member, wanted.GetSlots()) && mTake(wanted.GetTake()) == member.take
 		}) {
 			return false
 		}
@@ -57,41 +57,41 @@ func (m *model) isValidPoolGrant(c *mClaim, a *command.Acquire) bool {
 }
 
 // soonest returns the pool's lock with the shortest expected wait.
-func (m *model) soonest(a *command.Acquire) string {
-	set := mSorted(a.GetSet())
-	slices.SortStableFunc(set, func(x, y *command.SetMember) int {
-		return cmp.Compare(m.expectedForNewcomer(x.GetName(), mTake(x.GetTake())), m.expectedForNewcomer(y.GetName(), mTake(y.GetTake())))
+func (m *model) soonest(cmd *command.Acquire) string {
+	set := mSorted(cmd.GetSet())
+	slices.SortStableFunc(set, func(a, b *command.SetMember) int {
+		return cmp.Compare(m.expectedForNewcomer(a.GetName(), mTake(a.GetTake())), m.expectedForNewcomer(b.GetName(), mTake(b.GetTake())))
 	})
-	for _, x := range set {
-		if !m.grantableNow(x.GetName(), x) {
-			return x.GetName()
+	for _, member := range set {
+		if !m.grantableNow(member.GetName(), member) {
+			return member.GetName()
 		}
 	}
 	return set[0].GetName()
 }
 
-// settle removes c from the queues of the locks that it does not get, and returns its remaining
+// settle removes claim from the queues of the locks that it does not get, and returns its remaining
 // claim.
-func (m *model) settle(c *mClaim) *mClaim {
+func (m *model) settle(claim *mClaim) *mClaim {
 	var got []*mClaim
-	for _, x := range c.group {
-		if len(got) < c.needed && m.canHaveOne(x) {
-			got = append(got, x)
+	for _, member := range claim.group {
+		if len(got) < claim.needed && m.canHaveOne(member) {
+			got = append(got, member)
 		}
 	}
-	for _, x := range c.group {
-		if !slices.Contains(got, x) {
-			m.event(EventWithdrawn, x)
-			m.claims = slices.DeleteFunc(m.claims, func(y *mClaim) bool { return y == x })
+	for _, member := range claim.group {
+		if !slices.Contains(got, member) {
+			m.event(EventWithdrawn, member)
+			m.claims = slices.DeleteFunc(m.claims, func(c *mClaim) bool { return c == member })
 		}
 	}
-	for _, x := range got {
-		if x.needed, x.group = 0, got; len(got) == 1 {
-			x.group = nil
+	for _, member := range got {
+		if member.needed, member.group = 0, got; len(got) == 1 {
+			member.group = nil
 		}
 	}
-	if c.session != "" && slices.ContainsFunc(m.claimsOf(c.session), func(y *mClaim) bool { return !y.held && y.key != c.key }) {
-		m.loose[c.session] = true
+	if claim.session != "" && slices.ContainsFunc(m.claimsOf(claim.session), func(c *mClaim) bool { return !c.held && c.key != claim.key }) {
+		m.loose[claim.session] = true
 	}
 	return got[0]
 }

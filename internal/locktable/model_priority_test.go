@@ -11,7 +11,7 @@ import (
 
 // Head starts in the model.
 
-// mRank orders waiters. Those from below level 5 have the lowest.
+// mRank orders waiters. Those from below version 5 have the lowest.
 type mRank struct {
 	time Time
 	seq  uint64
@@ -22,24 +22,24 @@ var mUnranked = mRank{time: math.MinInt64}
 func (a mRank) before(b mRank) bool { return a.time < b.time || a.time == b.time && a.seq < b.seq }
 
 // arrive sets m.newcomer for an acquire, with the head start that it asks for or inherits.
-func (m *model) arrive(a *command.Acquire) {
-	m.newcomer, m.inherited = mClaim{session: a.GetSession()}, 0
+func (m *model) arrive(cmd *command.Acquire) {
+	m.newcomer, m.inherited = mClaim{session: cmd.GetSession()}, 0
 	switch {
-	case a.GetSession() != "" && m.waitsForLock(a.GetSession()):
+	case cmd.GetSession() != "" && m.waitsForLock(cmd.GetSession()):
 		m.setHeadStart(&m.newcomer, 0)
-	case a.GetSession() != "" && m.level >= 6:
-		m.inherited = m.inheritedHeadStart(a)
+	case cmd.GetSession() != "" && m.level >= command.VersionInheritedHeadStarts:
+		m.inherited = m.inheritedHeadStart(cmd)
 		fallthrough
 	default:
-		m.setHeadStart(&m.newcomer, max(time.Duration(a.GetHeadStart()), m.inherited))
+		m.setHeadStart(&m.newcomer, max(time.Duration(cmd.GetHeadStart()), m.inherited))
 	}
 }
 
-// setHeadStart ranks c, which is about to get the next sequence number.
-func (m *model) setHeadStart(c *mClaim, headStart time.Duration) {
-	c.headStart, c.rank = headStart, mRank{m.now - Time(headStart), m.seq + 1}
-	if m.level < 5 {
-		c.rank = mUnranked
+// setHeadStart ranks claim, which is about to get the next sequence number.
+func (m *model) setHeadStart(claim *mClaim, headStart time.Duration) {
+	claim.headStart, claim.rank = headStart, mRank{m.now - Time(headStart), m.seq + 1}
+	if m.level < command.VersionHeadStarts {
+		claim.rank = mUnranked
 	}
 }
 
@@ -61,39 +61,39 @@ func (m *model) overtakes(wants []*mClaim) bool {
 	if first.headStart > m.inherited {
 		rest = m.inherited
 	}
-	for _, c := range wants {
-		m.setHeadStart(c, rest)
+	for _, claim := range wants {
+		m.setHeadStart(claim, rest)
 	}
 	return m.overtakes(wants)
 }
 
-// passesWaiter reports whether c ranks before a waiter for the same lock or a related one.
-func (m *model) passesWaiter(c *mClaim) bool {
-	if m.level < 6 && (c.tree || mRelated(m.trees(), c.lock)) {
+// passesWaiter reports whether claim ranks before a waiter for the same lock or a related one.
+func (m *model) passesWaiter(claim *mClaim) bool {
+	if m.level < command.VersionInheritedHeadStarts && (claim.tree || mRelated(m.trees(), claim.lock)) {
 		return true
 	}
-	return slices.ContainsFunc(m.claims, func(w *mClaim) bool {
-		inReach := w.lock == c.lock || w.covers(c) || (c.covers(w) && m.holdsBackTrees(w))
-		return !w.held && inReach && c.rank.before(w.rank)
+	return slices.ContainsFunc(m.claims, func(waiter *mClaim) bool {
+		inReach := waiter.lock == claim.lock || waiter.covers(claim) || (claim.covers(waiter) && m.holdsBackTrees(waiter))
+		return !waiter.held && inReach && claim.rank.before(waiter.rank)
 	})
 }
 
-// amongPlainWaiters reports whether c and its queue cannot be part of any cycle.
-func (m *model) amongPlainWaiters(c *mClaim) bool {
+// amongPlainWaiters reports whether claim and its queue cannot be part of any cycle.
+func (m *model) amongPlainWaiters(claim *mClaim) bool {
 	linked := func(w *mClaim) bool { return w.session != "" || w.group != nil || w.take > 1 }
-	return c.session == "" && c.group == nil && !c.tree && !mRelated(m.trees(), c.lock) && !slices.ContainsFunc(m.waiters(c.lock), linked)
+	return claim.session == "" && claim.group == nil && !claim.tree && !mRelated(m.trees(), claim.lock) && !slices.ContainsFunc(m.waiters(claim.lock), linked)
 }
 
 // checkQueues checks that queues are sorted by rank, that sets have the same order in all queues,
 // and that no waiter could be granted.
 func (m *model) checkQueues() error {
 	for _, lock := range m.locks() {
-		q := m.waiters(lock)
-		if len(q) > 0 && m.canHave(q[0]) {
+		queue := m.waiters(lock)
+		if len(queue) > 0 && m.canHave(queue[0]) {
 			return fmt.Errorf("the head of the queue of %q could be granted", lock)
 		}
-		for i := 1; i < len(q); i++ {
-			if q[i].rank.before(q[i-1].rank) || q[i].rank != q[i].all()[0].rank {
+		for i := 1; i < len(queue); i++ {
+			if queue[i].rank.before(queue[i-1].rank) || queue[i].rank != queue[i].all()[0].rank {
 				return fmt.Errorf("the queue of %q is not sorted by rank at position %d", lock, i+1)
 			}
 		}

@@ -5,116 +5,116 @@ import (
 	"time"
 )
 
-func (m *model) drop(c *mClaim) {
-	m.claims = slices.DeleteFunc(m.claims, func(x *mClaim) bool { return x.key == c.key })
+func (m *model) drop(claim *mClaim) {
+	m.claims = slices.DeleteFunc(m.claims, func(c *mClaim) bool { return c.key == claim.key })
 }
 
-func (m *model) event(kind EventKind, c *mClaim) *Event {
-	key, _ := ParseKey(c.key)
-	e := Event{
-		Kind: kind, Tree: c.tree, Lock: c.lock, Key: key, Mode: c.mode, Slots: c.slots, Permits: c.permitsOf(), Token: c.token, Owner: m.reportedOwner(c), Metadata: c.meta,
-		RequestID: c.requestID, Set: len(c.group),
+func (m *model) event(kind EventKind, claim *mClaim) *Event {
+	key, _ := ParseKey(claim.key)
+	event := Event{
+		Kind: kind, Tree: claim.tree, Lock: claim.lock, Key: key, Mode: claim.mode, Slots: claim.slots, Permits: claim.permitsOf(), Token: claim.token, Owner: m.reportedOwner(claim), Metadata: claim.meta,
+		RequestID: claim.requestID, Set: len(claim.group),
 	}
 	switch kind {
 	case EventGranted:
-		e.Waited = c.waited
-		e.TTL, e.Deadline = m.ttlAndDeadline(c)
+		event.Waited = claim.waited
+		event.TTL, event.Deadline = m.ttlAndDeadline(claim)
 	case EventQueued, EventCancelled, EventTimedOut, EventWithdrawn:
-		if e.Waited = m.now.Sub(c.queued); kind == EventQueued {
-			e.HeadStart = c.headStart
+		if event.Waited = m.now.Sub(claim.queued); kind == EventQueued {
+			event.HeadStart = claim.headStart
 		}
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
-		m.touch(c.lock)
-		e.HeldFor = m.now.Sub(c.since)
-		e.By, e.Reason = m.cause.by, m.cause.reason
+		m.touch(claim.lock)
+		event.HeldFor = m.now.Sub(claim.since)
+		event.By, event.Reason = m.cause.by, m.cause.reason
 	}
-	m.events = append(m.events, e)
+	m.events = append(m.events, event)
 	return &m.events[len(m.events)-1]
 }
 
 // endSession ends a shared session.
-func (m *model) endSession(s *mSession, kind EventKind) int {
-	return m.endClaims(m.claimsOf(s.id), kind, s)
+func (m *model) endSession(session *mSession, kind EventKind) int {
+	return m.endClaims(m.claimsOf(session.id), kind, session)
 }
 
 // endClaims removes all claims of one session, and only then serves their queues.
-func (m *model) endClaims(claims []*mClaim, kind EventKind, s *mSession) int {
+func (m *model) endClaims(claims []*mClaim, kind EventKind, session *mSession) int {
 	released := 0
-	m.ending = s
+	m.ending = session
 	var touched []string
-	if s != nil {
-		m.sessions = slices.DeleteFunc(m.sessions, func(x *mSession) bool { return x == s })
+	if session != nil {
+		m.sessions = slices.DeleteFunc(m.sessions, func(s *mSession) bool { return s == session })
 	}
-	if s != nil && kind == EventExpired {
-		key, _ := ParseKey(s.id)
-		m.events = append(m.events, Event{Kind: EventSessionExpired, Key: key, Owner: s.owner, Metadata: s.meta})
+	if session != nil && kind == EventExpired {
+		key, _ := ParseKey(session.id)
+		m.events = append(m.events, Event{Kind: EventSessionExpired, Key: key, Owner: session.owner, Metadata: session.meta})
 	}
-	for _, c := range claims {
-		if c != c.all()[0] {
+	for _, claim := range claims {
+		if claim != claim.all()[0] {
 			continue
 		}
-		m.drop(c)
-		m.spend(mSpent{key: c.key, broken: kind == EventBroken, mCause: m.cause})
-		m.noteSpent(c)
-		if m.onTask(c) && c.held {
+		m.drop(claim)
+		m.spend(mSpent{key: claim.key, broken: kind == EventBroken, mCause: m.cause})
+		m.noteSpent(claim)
+		if m.onTask(claim) && claim.held {
 			released++
-			m.endAttempt(c, EventTaskLost)
-		} else if m.onTask(c) {
-			m.taskEvent(EventTaskCancelled, c)
-		} else if c.held {
+			m.endAttempt(claim, EventTaskLost)
+		} else if m.onTask(claim) {
+			m.taskEvent(EventTaskCancelled, claim)
+		} else if claim.held {
 			released++
-			for _, x := range c.all() {
-				m.event(kind, x)
+			for _, member := range claim.all() {
+				m.event(kind, member)
 				if kind == EventExpired || kind == EventBroken {
-					m.issueReceipt(x)
+					m.issueReceipt(member)
 				}
-				m.rememberHold(x, kind, true)
+				m.rememberHold(member, kind, true)
 			}
 		} else {
-			m.emitEach(EventCancelled, c)
+			m.emitEach(EventCancelled, claim)
 		}
-		touched = append(touched, c.locks()...)
-		for _, x := range c.all() {
-			if c.held && (kind == EventExpired || kind == EventBroken) && c.delay > 0 {
-				m.blockUntil(x.lock, m.now.Add(c.delay))
-				m.block(x.lock).tree = x.tree
+		touched = append(touched, claim.locks()...)
+		for _, member := range claim.all() {
+			if claim.held && (kind == EventExpired || kind == EventBroken) && claim.delay > 0 {
+				m.blockUntil(member.lock, m.now.Add(claim.delay))
+				m.block(member.lock).tree = member.tree
 			}
 		}
 	}
-	if s != nil {
-		m.spend(mSpent{key: s.id})
+	if session != nil {
+		m.spend(mSpent{key: session.id})
 	}
-	if w := m.successor; w != nil {
+	if successor := m.successor; successor != nil {
 		m.successor = nil
-		m.grantWithTwins(w)
+		m.grantWithTwins(successor)
 	}
 	m.serve(touched...)
 	return released
 }
 
-// noteSpent marks c's key as spent in its session's stored reply, if there is one.
-func (m *model) noteSpent(c *mClaim) {
-	if s := m.session(c.session); s != nil {
-		for i := range s.replies {
-			if (s.replies[i].op == "acquire" || s.replies[i].op == "claim") && s.replies[i].key == c.key {
-				s.replies[i].code = KeySpent
+// noteSpent marks claim's key as spent in its session's stored reply, if there is one.
+func (m *model) noteSpent(claim *mClaim) {
+	if session := m.session(claim.session); session != nil {
+		for i := range session.replies {
+			if (session.replies[i].op == "acquire" || session.replies[i].op == "claim") && session.replies[i].key == claim.key {
+				session.replies[i].code = KeySpent
 			}
 		}
 	}
 }
 
 func (m *model) blockUntil(lock string, until Time) {
-	b := m.block(lock)
-	if b == nil {
-		b = &mBlock{lock: lock, seq: m.nextSeq()}
-		m.blocks = append(m.blocks, b)
+	block := m.block(lock)
+	if block == nil {
+		block = &mBlock{lock: lock, seq: m.nextSeq()}
+		m.blocks = append(m.blocks, block)
 	}
-	b.until = max(b.until, until)
+	block.until = max(block.until, until)
 }
 
 // eligible reports whether such a claim is compatible with the lock's current holders.
 func (m *model) eligible(lock string, mode Mode, slots, take uint32) bool {
-	if r := m.rate(lock); r != nil && m.endless {
+	if rate := m.rate(lock); rate != nil && m.endless {
 		return true // permits always return
 	}
 	if m.block(lock) != nil || m.paused(lock) {
@@ -135,73 +135,73 @@ func (m *model) ownHold(session, lock string) *mClaim {
 	if session == "" {
 		return nil
 	}
-	for _, h := range m.holders(lock) {
-		if h.session == session && h.slots == 0 {
-			return h
+	for _, holder := range m.holders(lock) {
+		if holder.session == session && holder.slots == 0 {
+			return holder
 		}
 	}
 	return nil
 }
 
 // grantWithTwins grants a waiter, and then its session's other waiters in the same mode.
-func (m *model) grantWithTwins(c *mClaim) {
-	m.grant(c)
-	if c.session == "" || c.slots > 0 {
+func (m *model) grantWithTwins(claim *mClaim) {
+	m.grant(claim)
+	if claim.session == "" || claim.slots > 0 {
 		return
 	}
-	for _, w := range m.waiters(c.lock) {
-		if w.session == c.session && w.mode == c.mode && w.group == nil {
-			m.grant(w)
+	for _, waiter := range m.waiters(claim.lock) {
+		if waiter.session == claim.session && waiter.mode == claim.mode && waiter.group == nil {
+			m.grant(waiter)
 		}
 	}
 }
 
-func (m *model) grant(c *mClaim) {
-	if own := m.ownHold(c.session, c.lock); own != nil {
-		c.token = own.token
+func (m *model) grant(claim *mClaim) {
+	if own := m.ownHold(claim.session, claim.lock); own != nil {
+		claim.token = own.token
 	} else {
 		m.token++
-		c.token = m.token
+		claim.token = m.token
 	}
-	m.makeHolder(c, c.token)
+	m.makeHolder(claim, claim.token)
 }
 
-// makeHolder turns c into a lease.
-func (m *model) makeHolder(c *mClaim, token uint64) {
+// makeHolder turns claim into a lease.
+func (m *model) makeHolder(claim *mClaim, token uint64) {
 	m.grants++
-	c.permits = m.freeNumbers(c)
-	m.use(c)
-	c.held, c.nth, c.token = true, m.grants, token
-	c.since, c.waited = m.now, m.now.Sub(c.queued)
-	if c.session == "" {
-		c.deadline = m.firstDeadline(c)
+	claim.permits = m.freeNumbers(claim)
+	m.use(claim)
+	claim.held, claim.nth, claim.token = true, m.grants, token
+	claim.since, claim.waited = m.now, m.now.Sub(claim.queued)
+	if claim.session == "" {
+		claim.deadline = m.firstDeadline(claim)
 	}
-	m.event(EventGranted, c)
+	m.event(EventGranted, claim)
 }
 
 // holder describes the lock for a failed acquire.
 func (m *model) holder(lock string) *Holder {
-	hs := m.holders(lock)
-	h := &Holder{Holders: len(hs), Waiters: len(m.waiters(lock)), Taken: m.taken(lock), Paused: m.paused(lock)}
-	h.Slots, h.Per, _ = m.kind(lock)
-	if len(hs) == 0 {
-		if b := m.block(lock); b != nil {
-			h.Deadline = b.until
+	holders := m.holders(lock)
+	info := &Holder{Holders: len(holders), Waiters: len(m.waiters(lock)), Taken: m.taken(lock), Paused: m.paused(lock)}
+	info.Slots, info.Per, _ = m.kind(lock)
+	if len(holders) == 0 {
+		if block := m.block(lock); block != nil {
+			info.Deadline = block.until
 		}
-		return h
+		return info
 	}
-	f := hs[0]
-	h.Owner, h.Metadata, h.Mode, h.Token, h.Since = m.reportedOwner(f), f.meta, f.mode, f.token, f.since
-	_, h.Deadline = m.ttlAndDeadline(f)
-	return h
+	first := holders[0]
+	info.Owner, info.Metadata, info.Mode, info.Token, info.Since = m.reportedOwner(first), first.meta, first.mode, first.token, first.since
+	_, info.Deadline = m.ttlAndDeadline(first)
+	return info
 }
 
-func (m *model) spend(s mSpent) {
-	s.at = m.now
-	if !s.broken {
-		s.mCause = mCause{}
+func (m *model) spend(spent mSpent) {
+	spent.at = m.now
+	if !spent.broken {
+		spent.mCause = mCause{}
 	}
-	m.spent = append(m.spent, s)
+	m.spent = append(m.spent, spent)
 	m.forgetSpent()
 }
 

@@ -31,10 +31,10 @@ type mUse struct {
 
 // rate returns the lock's rate limit, or nil.
 func (m *model) rate(lock string) *mRate {
-	for _, r := range m.rates {
+	for _, rate := range m.rates {
 		users := len(m.holders(lock)) + len(m.waiters(lock))
-		if r.lock == lock && (m.endless || users > 0 || len(r.uses) > 0 || m.limit(lock) > 0) {
-			return r
+		if rate.lock == lock && (m.endless || users > 0 || len(rate.uses) > 0 || m.limit(lock) > 0) {
+			return rate
 		}
 	}
 	return nil
@@ -42,11 +42,11 @@ func (m *model) rate(lock string) *mRate {
 
 // kind returns a lock's slot count and window, and whether other values would be a mismatch.
 func (m *model) kind(lock string) (slots uint32, per time.Duration, fixed bool) {
-	if r := m.rate(lock); r != nil {
-		return r.slots, r.per, true
+	if rate := m.rate(lock); rate != nil {
+		return rate.slots, rate.per, true
 	}
-	for _, c := range append(m.holders(lock), m.waiters(lock)...) {
-		return c.slots, 0, true
+	for _, claim := range append(m.holders(lock), m.waiters(lock)...) {
+		return claim.slots, 0, true
 	}
 	return m.limit(lock), 0, m.limit(lock) > 0
 }
@@ -70,134 +70,134 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 	case i >= 0 && per == 0:
 		m.rates = slices.Delete(m.rates, i, i+1)
 	case i >= 0:
-		r := m.rates[i]
-		r.slots, r.per = slots, per
-		m.expireUses(r)
-		for _, c := range m.claims {
-			if c.lock == lock {
-				c.per = per
+		rate := m.rates[i]
+		rate.slots, rate.per = slots, per
+		m.expireUses(rate)
+		for _, claim := range m.claims {
+			if claim.lock == lock {
+				claim.per = per
 			}
 		}
 	}
 }
 
-// fixKind lets the new claim c determine its lock's kind, if that is still open.
-func (m *model) fixKind(c *mClaim) {
-	if _, _, fixed := m.kind(c.lock); !fixed {
-		m.setRate(c.lock, c.slots, c.per)
+// fixKind lets the new claim claim determine its lock's kind, if that is still open.
+func (m *model) fixKind(claim *mClaim) {
+	if _, _, fixed := m.kind(claim.lock); !fixed {
+		m.setRate(claim.lock, claim.slots, claim.per)
 	}
 }
 
 func (r *mRate) next() Time { return r.uses[0].from.Add(r.per) }
 
 // expireUses frees the permits whose window has passed.
-func (m *model) expireUses(r *mRate) {
-	r.uses = slices.DeleteFunc(r.uses, func(u mUse) bool { return u.from.Add(r.per) <= m.now })
+func (m *model) expireUses(rate *mRate) {
+	rate.uses = slices.DeleteFunc(rate.uses, func(u mUse) bool { return u.from.Add(rate.per) <= m.now })
 }
 
-func (m *model) returnPermits(r *mRate) {
-	m.expireUses(r)
-	m.serve(r.lock)
+func (m *model) returnPermits(rate *mRate) {
+	m.expireUses(rate)
+	m.serve(rate.lock)
 }
 
-// use charges c's permits to its rate limit. They count from the end of the current bucket, which
+// use charges claim's permits to its rate limit. They count from the end of the current bucket, which
 // is 1/1000 of the window.
-func (m *model) use(c *mClaim) {
-	if c.per == 0 || m.endless {
+func (m *model) use(claim *mClaim) {
+	if claim.per == 0 || m.endless {
 		return
 	}
-	part := Time(c.per / 1000)
-	c.from = m.now
-	for c.from%part != 0 {
-		c.from += part - c.from%part
+	part := Time(claim.per / 1000)
+	claim.from = m.now
+	for claim.from%part != 0 {
+		claim.from += part - claim.from%part
 	}
-	r := m.rate(c.lock)
-	i := slices.IndexFunc(r.uses, func(u mUse) bool { return u.from >= c.from })
+	rate := m.rate(claim.lock)
+	i := slices.IndexFunc(rate.uses, func(u mUse) bool { return u.from >= claim.from })
 	if i < 0 {
-		i = len(r.uses)
+		i = len(rate.uses)
 	}
-	if i == len(r.uses) || r.uses[i].from != c.from {
-		r.uses = slices.Insert(r.uses, i, mUse{from: c.from})
+	if i == len(rate.uses) || rate.uses[i].from != claim.from {
+		rate.uses = slices.Insert(rate.uses, i, mUse{from: claim.from})
 	}
-	r.uses[i].n += uint64(c.take)
+	rate.uses[i].n += uint64(claim.take)
 }
 
-// applyUsage corrects the usage of the lease c to n permits.
-func (m *model) applyUsage(c *mClaim, n uint32) {
-	r := m.rate(c.lock)
-	if r == nil || !c.held {
+// applyUsage corrects the usage of the lease claim to used permits.
+func (m *model) applyUsage(claim *mClaim, used uint32) {
+	rate := m.rate(claim.lock)
+	if rate == nil || !claim.held {
 		return
 	}
-	for i, u := range r.uses {
-		if u.from == c.from {
-			r.uses[i].n = u.n - uint64(c.take) + uint64(n)
+	for i, use := range rate.uses {
+		if use.from == claim.from {
+			rate.uses[i].n = use.n - uint64(claim.take) + uint64(used)
 		}
 	}
-	r.uses = slices.DeleteFunc(r.uses, func(u mUse) bool { return u.n == 0 })
+	rate.uses = slices.DeleteFunc(rate.uses, func(u mUse) bool { return u.n == 0 })
 }
 
 // expectRate estimates the wait until need permits have been available.
-func (m *model) expectRate(r *mRate, need int) time.Duration {
+func (m *model) expectRate(rate *mRate, need int) time.Duration {
 	var wait time.Duration
-	for need > int(r.slots) {
-		need -= int(r.slots)
-		wait += r.per
+	for need > int(rate.slots) {
+		need -= int(rate.slots)
+		wait += rate.per
 	}
-	left := slices.Clone(r.uses)
-	taken := int(m.taken(r.lock))
+	left := slices.Clone(rate.uses)
+	taken := int(m.taken(rate.lock))
 	var first time.Duration
-	for taken+need > int(r.slots) {
+	for taken+need > int(rate.slots) {
 		taken -= int(left[0].n)
-		first = left[0].from.Add(r.per).Sub(m.now)
+		first = left[0].from.Add(rate.per).Sub(m.now)
 		left = left[1:]
 	}
 	wait += first
-	if b := m.block(r.lock); b != nil {
-		wait = max(wait, b.until.Sub(m.now))
+	if block := m.block(rate.lock); block != nil {
+		wait = max(wait, block.until.Sub(m.now))
 	}
 	return wait
 }
 
-// usage returns the usage that r reports by lock name, or false if r is invalid. c is nil if the
+// usage returns the usage that cmd reports by lock name, or false if cmd is invalid. claim is nil if the
 // key has no claim.
-func (m *model) usage(r *command.Release, c *mClaim) (map[string]uint32, bool) {
+func (m *model) usage(cmd *command.Release, claim *mClaim) (map[string]uint32, bool) {
 	used := map[string]uint32{}
-	for _, u := range r.GetUsage() {
-		if _, twice := used[u.GetName()]; twice || len(r.GetUsage()) > int(mOr(m.settings.GetMaxSet(), 64)) ||
-			c != nil && c.held && !slices.Contains(c.locks(), u.GetName()) {
+	for _, usage := range cmd.GetUsage() {
+		if _, twice := used[usage.GetName()]; twice || len(cmd.GetUsage()) > int(mOr(m.settings.GetMaxSet(), 64)) ||
+			claim != nil && claim.held && !slices.Contains(claim.locks(), usage.GetName()) {
 			return nil, false
 		}
-		used[u.GetName()] = u.GetUsed()
+		used[usage.GetName()] = usage.GetUsed()
 	}
 	var rates []string
 	switch {
-	case r.Used == nil, c != nil && !c.held, c == nil && len(m.receipts) == 0:
+	case cmd.Used == nil, claim != nil && !claim.held, claim == nil && len(m.receipts) == 0:
 		return used, true
-	case c != nil:
-		for _, x := range c.all() {
-			if x.per > 0 {
-				rates = append(rates, x.lock)
+	case claim != nil:
+		for _, member := range claim.all() {
+			if member.per > 0 {
+				rates = append(rates, member.lock)
 			}
 		}
-	case r.GetName() != "" && (!m.known(r.GetName()) || slices.ContainsFunc(m.rates, func(x *mRate) bool { return x.lock == r.GetName() })):
-		rates = []string{r.GetName()}
+	case cmd.GetName() != "" && (!m.known(cmd.GetName()) || slices.ContainsFunc(m.rates, func(r *mRate) bool { return r.lock == cmd.GetName() })):
+		rates = []string{cmd.GetName()}
 	default:
-		for _, p := range m.receipts {
-			if p.key == r.GetKey() {
-				rates = append(rates, p.lock)
+		for _, receipt := range m.receipts {
+			if receipt.key == cmd.GetKey() {
+				rates = append(rates, receipt.lock)
 			}
 		}
 	}
-	if slices.Contains(rates, r.GetName()) || m.level < 5 && r.GetName() != "" {
-		rates = []string{r.GetName()}
+	if slices.Contains(rates, cmd.GetName()) || m.level < command.VersionNamedUsage && cmd.GetName() != "" {
+		rates = []string{cmd.GetName()}
 	}
 	for _, lock := range rates {
 		if _, twice := used[lock]; twice {
 			return nil, false
 		}
-		used[lock] = r.GetUsed()
+		used[lock] = cmd.GetUsed()
 	}
-	return used, len(rates) < 2 || m.level < 5
+	return used, len(rates) < 2 || m.level < command.VersionNamedUsage
 }
 
 // mReceipt is a lost lease on a rate limit.
@@ -207,18 +207,18 @@ type mReceipt struct {
 	until  Time
 }
 
-func (m *model) issueReceipt(c *mClaim) {
-	if m.level < 5 || c.per == 0 || c.from < 0 {
+func (m *model) issueReceipt(claim *mClaim) {
+	if m.level < command.VersionReceipts || claim.per == 0 || claim.from < 0 {
 		return
 	}
-	m.receipts = slices.DeleteFunc(m.receipts, func(p mReceipt) bool { return p.key == c.key && p.lock == c.lock })
-	window := m.rates[slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == c.lock })].seq
-	m.receipts = append(m.receipts, mReceipt{c, window, c.from.Add(c.per)})
+	m.receipts = slices.DeleteFunc(m.receipts, func(r mReceipt) bool { return r.key == claim.key && r.lock == claim.lock })
+	window := m.rates[slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == claim.lock })].seq
+	m.receipts = append(m.receipts, mReceipt{claim, window, claim.from.Add(claim.per)})
 	m.pruneReceipts()
 }
 
 func (m *model) pruneReceipts() {
-	m.receipts = slices.DeleteFunc(m.receipts, func(p mReceipt) bool { return p.until <= m.now })
+	m.receipts = slices.DeleteFunc(m.receipts, func(r mReceipt) bool { return r.until <= m.now })
 	slices.SortFunc(m.receipts, func(a, b mReceipt) int {
 		return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.key+a.lock, b.key+b.lock))
 	})
@@ -228,53 +228,53 @@ func (m *model) pruneReceipts() {
 // redeem applies late usage to the receipts of a key, and returns 1 if any of it counted.
 func (m *model) redeem(key string, used map[string]uint32) (recorded int) {
 	var touched []string
-	for _, p := range m.receipts {
-		n, reported := used[p.lock]
-		if r := m.rate(p.lock); p.key == key && reported && r != nil && r.seq == p.window {
-			if slices.ContainsFunc(r.uses, func(u mUse) bool { return u.from == p.from }) {
+	for _, receipt := range m.receipts {
+		permits, reported := used[receipt.lock]
+		if rate := m.rate(receipt.lock); receipt.key == key && reported && rate != nil && rate.seq == receipt.window {
+			if slices.ContainsFunc(rate.uses, func(u mUse) bool { return u.from == receipt.from }) {
 				recorded = 1
 			}
-			m.applyUsage(p.mClaim, n)
-			touched = append(touched, p.lock)
+			m.applyUsage(receipt.mClaim, permits)
+			touched = append(touched, receipt.lock)
 		}
 	}
-	m.receipts = slices.DeleteFunc(m.receipts, func(p mReceipt) bool { return p.key == key })
+	m.receipts = slices.DeleteFunc(m.receipts, func(r mReceipt) bool { return r.key == key })
 	slices.Sort(touched)
 	m.serve(touched...)
 	return recorded
 }
 
-func (m *model) resetLock(r *command.ResetLock) Outcome {
-	if !r.GetPrefix() && !m.okName(r.GetName()) {
+func (m *model) resetLock(cmd *command.ResetLock) Outcome {
+	if !cmd.GetPrefix() && !m.okName(cmd.GetName()) {
 		return mInvalid
 	}
 	var names []string
-	for _, x := range m.rates {
-		if m.rate(x.lock) != nil {
-			names = append(names, x.lock)
+	for _, rate := range m.rates {
+		if m.rate(rate.lock) != nil {
+			names = append(names, rate.lock)
 		}
 	}
-	for _, b := range m.blocks {
-		if r.GetLockDelay() {
-			names = append(names, b.lock)
+	for _, block := range m.blocks {
+		if cmd.GetLockDelay() {
+			names = append(names, block.lock)
 		}
 	}
 	slices.Sort(names)
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
-		return name != r.GetName() && !(r.GetPrefix() && strings.HasPrefix(name, r.GetName()))
+		return name != cmd.GetName() && !(cmd.GetPrefix() && strings.HasPrefix(name, cmd.GetName()))
 	})
-	if len(names) == 0 && !r.GetPrefix() {
+	if len(names) == 0 && !cmd.GetPrefix() {
 		return Outcome{Code: NotHeld}
 	}
 	for _, name := range names {
 		m.events = append(m.events, Event{Kind: EventReset, Lock: name})
-		if i := slices.IndexFunc(m.rates, func(x *mRate) bool { return x.lock == name }); i >= 0 {
+		if i := slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == name }); i >= 0 {
 			m.rates[i].uses, m.rates[i].seq = nil, m.nextSeq()
-			for _, c := range m.holders(name) {
-				c.from = -1
+			for _, claim := range m.holders(name) {
+				claim.from = -1
 			}
 		}
-		m.blocks = slices.DeleteFunc(m.blocks, func(b *mBlock) bool { return b.lock == name && r.GetLockDelay() })
+		m.blocks = slices.DeleteFunc(m.blocks, func(b *mBlock) bool { return b.lock == name && cmd.GetLockDelay() })
 	}
 	m.serve(names...)
 	return Outcome{Code: Done, Released: len(names)}

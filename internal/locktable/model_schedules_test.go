@@ -20,108 +20,108 @@ type mSchedule struct {
 	firstSeen, seenUntil int64
 }
 
-func (k *mSchedule) isNamedBy(a *command.ClaimTask) bool {
-	return k.every == a.GetSchedule().GetEvery() && k.cron == a.GetSchedule().GetCron() && k.zone == a.GetSchedule().GetZone()
+func (s *mSchedule) isNamedBy(cmd *command.ClaimTask) bool {
+	return s.every == cmd.GetSchedule().GetEvery() && s.cron == cmd.GetSchedule().GetCron() && s.zone == cmd.GetSchedule().GetZone()
 }
 
-func okSchedule(a *command.ClaimTask) bool {
-	s := a.GetSchedule()
-	return s == nil || (a.GetSlotEnd() != 0 && (s.GetEvery() > 0) != (s.GetCron() != ""))
+func okSchedule(cmd *command.ClaimTask) bool {
+	schedule := cmd.GetSchedule()
+	return schedule == nil || (cmd.GetSlotEnd() != 0 && (schedule.GetEvery() > 0) != (schedule.GetCron() != ""))
 }
 
-// scheduleOf returns the schedule that a names, unless x has not seen it or it has lapsed.
-func (x *mTask) scheduleOf(a *command.ClaimTask) *mSchedule {
-	if x == nil {
+// scheduleOf returns the schedule that cmd names, unless task has not seen it or it has lapsed.
+func (task *mTask) scheduleOf(cmd *command.ClaimTask) *mSchedule {
+	if task == nil {
 		return nil
 	}
-	for i, k := range x.schedules {
-		if lapsed := i > 0 && a.GetSlotStart() > k.seenUntil; k.isNamedBy(a) && !lapsed {
-			return k
+	for i, schedule := range task.schedules {
+		if lapsed := i > 0 && cmd.GetSlotStart() > schedule.seenUntil; schedule.isNamedBy(cmd) && !lapsed {
+			return schedule
 		}
 	}
 	return nil
 }
 
 // scheduleIn returns a schedule whose newest run has the given slot, or nil.
-func (x *mTask) scheduleIn(slot mSlot) *mSchedule {
-	for _, k := range x.schedules {
-		if k.slot == slot {
-			return k
+func (task *mTask) scheduleIn(slot mSlot) *mSchedule {
+	for _, schedule := range task.schedules {
+		if schedule.slot == slot {
+			return schedule
 		}
 	}
 	return nil
 }
 
-// noteSchedule remembers the schedule of a, if the task has a run for it.
-func (x *mTask) noteSchedule(a *command.ClaimTask) {
-	own, twin := x.scheduleOf(a), x.scheduleIn(slotOf(a))
-	upToDate := own != nil && a.GetSlotStart() <= own.slot.start
-	adopts := x.slot == slotOf(a) || (x.slot != mSlot{} && len(x.schedules) == 0)
+// noteSchedule remembers the schedule of cmd, if the task has a run for it.
+func (task *mTask) noteSchedule(cmd *command.ClaimTask) {
+	own, twin := task.scheduleOf(cmd), task.scheduleIn(slotOf(cmd))
+	upToDate := own != nil && cmd.GetSlotStart() <= own.slot.start
+	adopts := task.slot == slotOf(cmd) || (task.slot != mSlot{} && len(task.schedules) == 0)
 	switch {
-	case a.GetSchedule() == nil:
+	case cmd.GetSchedule() == nil:
 	case !upToDate && twin != nil:
-		x.rememberSchedule(a, twin.slot, twin.firstSeen)
+		task.rememberSchedule(cmd, twin.slot, twin.firstSeen)
 	case !upToDate && adopts:
-		x.rememberSchedule(a, x.slot, 0)
+		task.rememberSchedule(cmd, task.slot, 0)
 	case own != nil:
-		x.rememberSchedule(a, own.slot, own.firstSeen)
+		task.rememberSchedule(cmd, own.slot, own.firstSeen)
 	}
 }
 
-func (x *mTask) rememberSchedule(a *command.ClaimTask, slot mSlot, firstSeen int64) {
-	k := &mSchedule{a.GetSchedule().GetEvery(), a.GetSchedule().GetCron(), a.GetSchedule().GetZone(), slot, firstSeen, a.GetSlotEnd()}
-	others := slices.DeleteFunc(x.schedules, func(o *mSchedule) bool { return o.isNamedBy(a) })
-	x.schedules = append([]*mSchedule{k}, others[:min(len(others), 7)]...)
+func (task *mTask) rememberSchedule(cmd *command.ClaimTask, slot mSlot, firstSeen int64) {
+	schedule := &mSchedule{cmd.GetSchedule().GetEvery(), cmd.GetSchedule().GetCron(), cmd.GetSchedule().GetZone(), slot, firstSeen, cmd.GetSlotEnd()}
+	others := slices.DeleteFunc(task.schedules, func(s *mSchedule) bool { return s.isNamedBy(cmd) })
+	task.schedules = append([]*mSchedule{schedule}, others[:min(len(others), 7)]...)
 }
 
-// runOf returns the slot of the run that a claims, and whether that run has yet to start.
-func (x *mTask) runOf(a *command.ClaimTask) (slot mSlot, isNew bool) {
-	newest := x.slot // of the claim's schedule
-	if own := x.scheduleOf(a); own != nil {
+// runOf returns the slot of the run that cmd claims, and whether that run has yet to start.
+func (task *mTask) runOf(cmd *command.ClaimTask) (slot mSlot, isNew bool) {
+	newest := task.slot // of the claim's schedule
+	if own := task.scheduleOf(cmd); own != nil {
 		newest = own.slot
-	} else if a.GetSchedule() != nil {
+	} else if cmd.GetSchedule() != nil {
 		newest = mSlot{}
 	}
-	if a.GetSlotEnd() != 0 && (newest == mSlot{} || a.GetSlotStart() > newest.start) {
-		return slotOf(a), true
+	if cmd.GetSlotEnd() != 0 && (newest == mSlot{} || cmd.GetSlotStart() > newest.start) {
+		return slotOf(cmd), true
 	}
 	return newest, false
 }
 
-// isOtherSchedule reports whether a has a schedule to which the current run does not belong.
-func (x *mTask) isOtherSchedule(a *command.ClaimTask) bool {
-	own := x.scheduleOf(a)
-	return a.GetSchedule() != nil && (own == nil || own.slot != x.slot)
+// isOtherSchedule reports whether cmd has a schedule to which the current run does not belong.
+func (task *mTask) isOtherSchedule(cmd *command.ClaimTask) bool {
+	own := task.scheduleOf(cmd)
+	return cmd.GetSchedule() != nil && (own == nil || own.slot != task.slot)
 }
 
-// switchRun makes the run that a claims the current one.
-func (m *model) switchRun(x *mTask, a *command.ClaimTask) {
-	slot, isNew := x.runOf(a)
-	if slot == x.slot {
+// switchRun makes the run that cmd claims the current one.
+func (m *model) switchRun(task *mTask, cmd *command.ClaimTask) {
+	slot, isNew := task.runOf(cmd)
+	if slot == task.slot {
 		return
 	}
-	if own := x.scheduleOf(a); own != nil {
+	if own := task.scheduleOf(cmd); own != nil {
 		own.slot = slot
-	} else if a.GetSchedule() != nil {
-		x.rememberSchedule(a, slot, m.wall())
+	} else if cmd.GetSchedule() != nil {
+		task.rememberSchedule(cmd, slot, m.wall())
 	}
-	x.parked[x.slot] = x.mRun
-	x.slot, x.attempts, x.text = slot, 0, ""
+	task.parked[task.slot] = task.mRun
+	task.slot, task.attempts, task.text = slot, 0, ""
 	if !isNew {
-		x.attempts, x.text = x.parked[slot].attempts, x.parked[slot].text
+		task.attempts, task.text = task.parked[slot].attempts, task.parked[slot].text
 	}
 }
 
-// hadEarlierPeriod reports whether x was claimed with a schedule before its current run.
-func (x *mTask) hadEarlierPeriod() bool {
-	return slices.ContainsFunc(x.schedules, func(k *mSchedule) bool { return k.slot != x.slot || k.firstSeen < x.slot.start })
+// hadEarlierPeriod reports whether task was claimed with a schedule before its current run.
+func (task *mTask) hadEarlierPeriod() bool {
+	return slices.ContainsFunc(task.schedules, func(s *mSchedule) bool { return s.slot != task.slot || s.firstSeen < task.slot.start })
 }
 
-// lastSlotEnd returns when the last of the runs that x remembers ends, or 0.
-func (x *mTask) lastSlotEnd() int64 {
-	end := x.slot.end
-	for _, k := range x.schedules {
-		end = max(end, k.slot.end)
+// lastSlotEnd returns when the last of the runs that task remembers ends, or 0.
+func (task *mTask) lastSlotEnd() int64 {
+	end := task.slot.end
+	for _, schedule := range task.schedules {
+		end = max(end, schedule.slot.end)
 	}
 	return end
 }

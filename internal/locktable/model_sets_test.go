@@ -20,11 +20,11 @@ func (c *mClaim) all() []*mClaim {
 }
 
 func (c *mClaim) locks() []string {
-	var out []string
-	for _, x := range c.all() {
-		out = append(out, x.lock)
+	var names []string
+	for _, member := range c.all() {
+		names = append(names, member.lock)
 	}
-	return out
+	return names
 }
 
 // shown returns the mode and slots that outcomes report.
@@ -35,88 +35,90 @@ func (c *mClaim) shown() (Mode, uint32) {
 	return c.mode, c.slots
 }
 
-func (m *model) setRequestID(c *mClaim, n uint64) {
-	for _, x := range c.all() {
-		x.requestID = n
+func (m *model) setRequestID(claim *mClaim, requestID uint64) {
+	for _, member := range claim.all() {
+		member.requestID = requestID
 	}
 }
 
-// emitEach emits an event for each of c's locks.
-func (m *model) emitEach(kind EventKind, c *mClaim) {
-	for _, x := range c.all() {
-		m.event(kind, x)
+// emitEach emits an event for each of claim's locks.
+func (m *model) emitEach(kind EventKind, claim *mClaim) {
+	for _, member := range claim.all() {
+		m.event(kind, member)
 	}
 }
 
 // claimOn returns key's claim if it includes lock, or if lock is empty.
 func (m *model) claimOn(key, lock string) *mClaim {
-	c := m.claim(key)
-	if c == nil || lock != "" && !slices.Contains(c.locks(), lock) {
+	claim := m.claim(key)
+	if claim == nil || lock != "" && !slices.Contains(claim.locks(), lock) {
 		return nil
 	}
-	return c
+	return claim
 }
 
-func (m *model) worstPosition(c *mClaim) int {
-	return mWorst(c, m.position)
+func (m *model) worstPosition(claim *mClaim) int {
+	return mWorst(claim, m.position)
 }
 
 func mSorted(set []*command.SetMember) []*command.SetMember {
-	out := slices.Clone(set)
-	slices.SortFunc(out, func(a, b *command.SetMember) int { return cmp.Compare(a.GetName(), b.GetName()) })
-	return out
+	sorted := slices.Clone(set)
+	slices.SortFunc(sorted, func(a, b *command.SetMember) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	return sorted
 }
 
 // okLocks validates the locks of an acquire.
-func (m *model) okLocks(a *command.Acquire) bool {
-	if a.GetSet() == nil {
-		return m.okName(a.GetName()) && m.okKind(a) && mValidTree(a.GetName(), a) && a.GetNeeded() == 0
+func (m *model) okLocks(cmd *command.Acquire) bool {
+	if cmd.GetSet() == nil {
+		return m.okName(cmd.GetName()) && m.okKind(cmd) && mValidTree(cmd.GetName(), cmd) && cmd.GetNeeded() == 0
 	}
 	most := int(m.settings.GetMaxSet())
 	if most == 0 {
 		most = 64
 	}
-	if a.GetName() != "" || a.GetMode() != 0 || a.GetSlots() != 0 || a.GetTake() != 0 || a.GetPer() != 0 || a.GetTree() || len(a.GetSet()) > most ||
-		int(a.GetNeeded()) >= len(a.GetSet()) {
+	if cmd.GetName() != "" || cmd.GetMode() != 0 || cmd.GetSlots() != 0 || cmd.GetTake() != 0 || cmd.GetPer() != 0 || cmd.GetTree() || len(cmd.GetSet()) > most ||
+		int(cmd.GetNeeded()) >= len(cmd.GetSet()) {
 		return false
 	}
 	var names []string
-	for _, x := range a.GetSet() {
-		if !m.okName(x.GetName()) || !m.okKind(x) || slices.Contains(names, x.GetName()) || a.GetNeeded() > 0 && x.GetMode() == Shared {
+	for _, member := range cmd.GetSet() {
+		if !m.okName(member.GetName()) || !m.okKind(member) || slices.Contains(names, member.GetName()) || cmd.GetNeeded() > 0 && member.GetMode() == Shared {
 			return false
 		}
-		covered := slices.ContainsFunc(a.GetSet(), func(y *command.SetMember) bool { return y.GetTree() && mCovers(y.GetName(), x.GetName()) })
-		if covered || !mValidTree(x.GetName(), x) || a.GetNeeded() > 0 && x.GetTree() {
+		covered := slices.ContainsFunc(cmd.GetSet(), func(other *command.SetMember) bool {
+			return other.GetTree() && mCovers(other.GetName(), member.GetName())
+		})
+		if covered || !mValidTree(member.GetName(), member) || cmd.GetNeeded() > 0 && member.GetTree() {
 			return false
 		}
-		names = append(names, x.GetName())
+		names = append(names, member.GetName())
 	}
 	return true
 }
 
-// sameRequest reports whether a is a retry of c.
-func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
-	if a.GetNeeded() > 0 && c.held && c.session == a.GetSession() {
-		return m.isValidPoolGrant(c, a)
+// sameRequest reports whether cmd is a retry of claim.
+func (m *model) sameRequest(claim *mClaim, cmd *command.Acquire) bool {
+	if cmd.GetNeeded() > 0 && claim.held && claim.session == cmd.GetSession() {
+		return m.isValidPoolGrant(claim, cmd)
 	}
-	if c.needed != int(a.GetNeeded()) {
+	if claim.needed != int(cmd.GetNeeded()) {
 		return false
 	}
-	if c.session != a.GetSession() || (c.group != nil) != (a.GetSet() != nil) {
+	if claim.session != cmd.GetSession() || (claim.group != nil) != (cmd.GetSet() != nil) {
 		return false
 	}
-	if c.group == nil {
-		return c.lock == a.GetName() && c.mode == a.GetMode() && c.tree == a.GetTree() && m.sameSlots(c, a.GetSlots()) && c.take == mTake(a.GetTake())
+	if claim.group == nil {
+		return claim.lock == cmd.GetName() && claim.mode == cmd.GetMode() && claim.tree == cmd.GetTree() && m.sameSlots(claim, cmd.GetSlots()) && claim.take == mTake(cmd.GetTake())
 	}
-	set := mSorted(a.GetSet())
-	if c.needed > 0 && m.level >= 5 { // it may have skipped some locks
-		set = slices.DeleteFunc(set, func(x *command.SetMember) bool { return !slices.Contains(c.locks(), x.GetName()) })
+	set := mSorted(cmd.GetSet())
+	if claim.needed > 0 && m.level >= command.VersionPoolsSkipLocks { // it may have skipped some locks
+		set = slices.DeleteFunc(set, func(other *command.SetMember) bool { return !slices.Contains(claim.locks(), other.GetName()) })
 	}
-	if len(set) != len(c.group) {
+	if len(set) != len(claim.group) {
 		return false
 	}
-	for i, x := range c.group {
-		if x.lock != set[i].GetName() || x.mode != set[i].GetMode() || x.tree != set[i].GetTree() || !m.sameSlots(x, set[i].GetSlots()) || x.take != mTake(set[i].GetTake()) {
+	for i, member := range claim.group {
+		if member.lock != set[i].GetName() || member.mode != set[i].GetMode() || member.tree != set[i].GetTree() || !m.sameSlots(member, set[i].GetSlots()) || member.take != mTake(set[i].GetTake()) {
 			return false
 		}
 	}
@@ -125,132 +127,132 @@ func (m *model) sameRequest(c *mClaim, a *command.Acquire) bool {
 
 // setText returns the text bytes charged for a set's names: all names for its first claim, and the
 // first name for each other claim.
-func (m *model) setText(c *mClaim) int {
+func (m *model) setText(claim *mClaim) int {
 	switch {
-	case c.group == nil:
+	case claim.group == nil:
 		return 0
-	case c.group[0] != c:
-		return len(c.group[0].lock) + 4 - len(c.owner) - len(c.meta)
+	case claim.group[0] != claim:
+		return len(claim.group[0].lock) + 4 - len(claim.owner) - len(claim.meta)
 	}
-	n := 0
-	for _, x := range c.group {
-		n += len(x.lock) + 4
+	size := 0
+	for _, member := range claim.group {
+		size += len(member.lock) + 4
 	}
-	return n
+	return size
 }
 
 // grantableNow reports whether the newcomer would be granted the lock now.
-func (m *model) grantableNow(lock string, w mLockSpec) bool {
+func (m *model) grantableNow(lock string, spec mLockSpec) bool {
 	return !slices.ContainsFunc(m.waiters(lock), func(c *mClaim) bool { return !m.newcomer.rank.before(c.rank) }) &&
-		m.eligible(lock, w.GetMode(), w.GetSlots(), w.GetTake()) && m.blockers(m.asNewcomer(lock, w)) == nil
+		m.eligible(lock, spec.GetMode(), spec.GetSlots(), spec.GetTake()) && m.blockers(m.asNewcomer(lock, spec)) == nil
 }
 
 // ofSession returns the session's first lease on a lock, or else its first waiter.
 func (m *model) ofSession(session, lock string) *mClaim {
-	for _, cs := range [][]*mClaim{m.holders(lock), m.waiters(lock)} {
-		for _, c := range cs {
-			if session != "" && c.session == session {
-				return c
+	for _, claims := range [][]*mClaim{m.holders(lock), m.waiters(lock)} {
+		for _, claim := range claims {
+			if session != "" && claim.session == session {
+				return claim
 			}
 		}
 	}
 	return nil
 }
 
-// forEachBlocker returns the lock that prevents granting a immediately. For a pool, it is the one
+// forEachBlocker returns the lock that prevents granting cmd immediately. For a pool, it is the one
 // expected to be free first.
-func (m *model) forEachBlocker(a *command.Acquire) string {
-	if a.GetSet() == nil {
-		return a.GetName()
+func (m *model) forEachBlocker(cmd *command.Acquire) string {
+	if cmd.GetSet() == nil {
+		return cmd.GetName()
 	}
-	if a.GetNeeded() > 0 {
-		return m.soonest(a)
+	if cmd.GetNeeded() > 0 {
+		return m.soonest(cmd)
 	}
-	for _, x := range mSorted(a.GetSet()) {
-		if !m.grantableNow(x.GetName(), x) || m.ofSession(a.GetSession(), x.GetName()) != nil {
-			return x.GetName()
+	for _, member := range mSorted(cmd.GetSet()) {
+		if !m.grantableNow(member.GetName(), member) || m.ofSession(cmd.GetSession(), member.GetName()) != nil {
+			return member.GetName()
 		}
 	}
-	return mSorted(a.GetSet())[0].GetName()
+	return mSorted(cmd.GetSet())[0].GetName()
 }
 
-// specOf returns what a requests of one of its locks.
-func specOf(a *command.Acquire, lock string) mLockSpec {
-	for _, x := range a.GetSet() {
-		if x.GetName() == lock {
-			return x
+// specOf returns what cmd requests of one of its locks.
+func specOf(cmd *command.Acquire, lock string) mLockSpec {
+	for _, member := range cmd.GetSet() {
+		if member.GetName() == lock {
+			return member
 		}
 	}
-	return a
+	return cmd
 }
 
 // heldOnRetry returns the outcome Held for a retry.
-func (m *model) heldOnRetry(a *command.Acquire) Outcome {
-	m.newcomer = mClaim{session: a.GetSession()}
+func (m *model) heldOnRetry(cmd *command.Acquire) Outcome {
+	m.newcomer = mClaim{session: cmd.GetSession()}
 	m.setHeadStart(&m.newcomer, 0)
-	return m.heldOutcome(m.limited(a))
+	return m.heldOutcome(m.limited(cmd))
 }
 
-func (m *model) heldOutcome(a *command.Acquire) Outcome {
-	lock := m.forEachBlocker(a)
-	o := Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, mTake(specOf(a, lock).GetTake()))}
-	o.BlockedBy = m.blockedBy(m.asNewcomer(lock, specOf(a, lock)))
-	if a.GetSet() != nil && m.level >= 5 {
-		o.Names = lock
+func (m *model) heldOutcome(cmd *command.Acquire) Outcome {
+	lock := m.forEachBlocker(cmd)
+	outcome := Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, mTake(specOf(cmd, lock).GetTake()))}
+	outcome.BlockedBy = m.blockedBy(m.asNewcomer(lock, specOf(cmd, lock)))
+	if cmd.GetSet() != nil && m.level >= command.VersionRejectionDetails {
+		outcome.Names = lock
 	}
-	return o
+	return outcome
 }
 
-// expectedWaitOf estimates the wait of c, which is that of its slowest lock.
-func (m *model) expectedWaitOf(c *mClaim) time.Duration {
-	return mWorst(c, func(x *mClaim) time.Duration { return m.expect(x.lock, m.position(x), x.take) })
+// expectedWaitOf estimates the wait of claim, which is that of its slowest lock.
+func (m *model) expectedWaitOf(claim *mClaim) time.Duration {
+	return mWorst(claim, func(c *mClaim) time.Duration { return m.expect(c.lock, m.position(c), c.take) })
 }
 
-// askOfHold returns the first release request on any of c's locks.
-func (m *model) askOfHold(c *mClaim) *AskInfo {
-	for _, lock := range c.locks() {
-		if a := m.askInfo(lock); a != nil {
-			return a
+// askOfHold returns the first release request on any of claim's locks.
+func (m *model) askOfHold(claim *mClaim) *AskInfo {
+	for _, lock := range claim.locks() {
+		if ask := m.askInfo(lock); ask != nil {
+			return ask
 		}
 	}
 	return nil
 }
 
 // enterSet handles a multi-lock acquire with a new key.
-func (m *model) enterSet(a *command.Acquire) Outcome {
-	set, session := mSorted(a.GetSet()), a.GetSession()
+func (m *model) enterSet(cmd *command.Acquire) Outcome {
+	set, session := mSorted(cmd.GetSet()), cmd.GetSession()
 	var own *mClaim
-	for _, x := range set {
-		if own == nil && a.GetNeeded() == 0 {
-			own = m.ofSession(session, x.GetName())
+	for _, member := range set {
+		if own == nil && cmd.GetNeeded() == 0 {
+			own = m.ofSession(session, member.GetName())
 		}
 	}
-	now := m.freeOf(a)
-	free := now != nil && own == nil
-	if o, rejected := m.checkSetFits(set); rejected {
-		return o
+	grantable := m.freeOf(cmd)
+	free := grantable != nil && own == nil
+	if outcome, rejected := m.checkSetFits(set); rejected {
+		return outcome
 	}
-	if !free && a.GetWait() == 0 {
-		return m.heldOutcome(a)
+	if !free && cmd.GetWait() == 0 {
+		return m.heldOutcome(cmd)
 	}
 	if free {
-		set = now
+		set = grantable
 	}
-	group := m.newGroup(a, set)
-	if free && a.GetNeeded() == 1 {
+	group := m.newGroup(cmd, set)
+	if free && cmd.GetNeeded() == 1 {
 		group[0].group = nil
 	} else if !free {
-		for _, c := range group {
-			c.needed = int(a.GetNeeded())
+		for _, claim := range group {
+			claim.needed = int(cmd.GetNeeded())
 		}
 	}
 	if code, full := m.checkSetCapacity(set, group, free); full {
 		return Outcome{Code: code}
 	}
 	if own != nil {
-		w := Wait{Owner: m.effectiveOwner(group[0]), Lock: own.lock, HeldBy: m.effectiveOwner(own), Token: own.token, Queued: !own.held}
+		wait := Wait{Owner: m.effectiveOwner(group[0]), Lock: own.lock, HeldBy: m.effectiveOwner(own), Token: own.token, Queued: !own.held}
 		m.graphs = append(m.graphs, nil)
-		return Outcome{Code: Deadlock, Cycle: &Chain{Waits: []Wait{w}}}
+		return Outcome{Code: Deadlock, Cycle: &Chain{Waits: []Wait{wait}}}
 	}
 	if !free && !m.overtakes(group) {
 		if cycle := m.deadlock(session, group); cycle != nil {
@@ -258,15 +260,15 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 		}
 	}
 	seq := uint64(0)
-	for _, c := range group {
-		if m.fixKind(c); seq == 0 {
+	for _, claim := range group {
+		if m.fixKind(claim); seq == 0 {
 			seq = m.nextSeq()
 		}
-		c.seq = seq
-		m.enqueue(c)
-		m.claims = append(m.claims, c)
+		claim.seq = seq
+		m.enqueue(claim)
+		m.claims = append(m.claims, claim)
 	}
-	m.attach(group[0], a)
+	m.attach(group[0], cmd)
 	if free {
 		m.grantSet(group[0])
 		return m.granted(group[0])
@@ -275,24 +277,24 @@ func (m *model) enterSet(a *command.Acquire) Outcome {
 	return m.waiting(group[0])
 }
 
-func (m *model) newGroup(a *command.Acquire, set []*command.SetMember) []*mClaim {
+func (m *model) newGroup(cmd *command.Acquire, set []*command.SetMember) []*mClaim {
 	var group []*mClaim
-	for _, x := range set {
-		group = append(group, m.newClaim(a, x.GetName(), x))
+	for _, member := range set {
+		group = append(group, m.newClaim(cmd, member.GetName(), member))
 	}
-	for _, c := range group {
-		c.group = group
+	for _, claim := range group {
+		claim.group = group
 	}
 	return group
 }
 
 func (m *model) checkSetFits(set []*command.SetMember) (Outcome, bool) {
 	unknown := 0
-	for _, x := range set {
-		if o := m.checkFit(x.GetName(), x); o != nil {
-			return *o, true
+	for _, member := range set {
+		if outcome := m.checkFit(member.GetName(), member); outcome != nil {
+			return *outcome, true
 		}
-		if !m.known(x.GetName()) {
+		if !m.known(member.GetName()) {
 			unknown++
 		}
 	}
@@ -300,11 +302,11 @@ func (m *model) checkSetFits(set []*command.SetMember) (Outcome, bool) {
 }
 
 func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free bool) (Code, bool) {
-	for _, x := range set {
-		if !free && len(m.waiters(x.GetName())) >= int(m.settings.GetMaxWaitersPerLock()) {
+	for _, member := range set {
+		if !free && len(m.waiters(member.GetName())) >= int(m.settings.GetMaxWaitersPerLock()) {
 			return TooManyWaiters, true
 		}
-		if free && len(m.holders(x.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) || m.claimLimitReached(x.GetName()) {
+		if free && len(m.holders(member.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) || m.claimLimitReached(member.GetName()) {
 			return TooManyHolders, true
 		}
 	}
@@ -312,27 +314,27 @@ func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free
 		return TooManyKeys, true
 	}
 	text := m.textWith("")
-	for _, x := range set {
-		if !m.known(x.GetName()) {
-			text += uint64(len(x.GetName()))
+	for _, member := range set {
+		if !m.known(member.GetName()) {
+			text += uint64(len(member.GetName()))
 		}
 	}
-	for _, c := range group {
-		text += uint64(len(c.owner) + len(c.meta) + m.setText(c) + mPermitText(c.take))
+	for _, claim := range group {
+		text += uint64(len(claim.owner) + len(claim.meta) + m.setText(claim) + mPermitText(claim.take))
 	}
 	return TooMuchText, text > m.settings.GetMaxTextBytes()
 }
 
-// grantSet grants all of c's locks, and its session's waiters in the same mode.
-func (m *model) grantSet(c *mClaim) {
+// grantSet grants all of claim's locks, and its session's waiters in the same mode.
+func (m *model) grantSet(claim *mClaim) {
 	m.token++
-	for _, x := range c.all() {
-		m.makeHolder(x, m.token)
+	for _, member := range claim.all() {
+		m.makeHolder(member, m.token)
 	}
-	for _, x := range c.all() {
-		for _, w := range m.waiters(x.lock) {
-			if x.slots == 0 && c.session != "" && w.session == c.session && w.mode == x.mode && w.group == nil {
-				m.makeHolder(w, m.token)
+	for _, member := range claim.all() {
+		for _, waiter := range m.waiters(member.lock) {
+			if member.slots == 0 && claim.session != "" && waiter.session == claim.session && waiter.mode == member.mode && waiter.group == nil {
+				m.makeHolder(waiter, m.token)
 			}
 		}
 	}
@@ -343,94 +345,94 @@ func (m *model) grantSet(c *mClaim) {
 func (m *model) serve(locks ...string) {
 	var list []string
 	put := func(locks ...string) {
-		for _, l := range locks {
-			if !slices.Contains(list, l) {
-				list = append(list, l)
+		for _, lock := range locks {
+			if !slices.Contains(list, lock) {
+				list = append(list, lock)
 			}
 		}
 	}
 	for put(locks...); ; {
 		if len(list) == 0 {
-			c := m.firstUnblocked()
-			if c == nil {
+			claim := m.firstUnblocked()
+			if claim == nil {
 				return
 			}
-			put(c.locks()...)
-			m.grantWaiter(c)
+			put(claim.locks()...)
+			m.grantWaiter(claim)
 		}
-		l := list[0]
+		lock := list[0]
 		list = list[1:]
-		if name, ok := strings.CutPrefix(l, mTaskMark); ok {
+		if name, ok := strings.CutPrefix(lock, mTaskMark); ok {
 			m.serveTask(m.task(name))
 			continue
 		}
-		for c := m.head(l); c != nil && m.canHave(c); c = m.head(l) {
-			put(slices.DeleteFunc(c.locks(), func(other string) bool { return other == l })...)
-			m.grantWaiter(c)
+		for claim := m.head(lock); claim != nil && m.canHave(claim); claim = m.head(lock) {
+			put(slices.DeleteFunc(claim.locks(), func(other string) bool { return other == lock })...)
+			m.grantWaiter(claim)
 		}
 	}
 }
 
-func (m *model) grantWaiter(c *mClaim) {
+func (m *model) grantWaiter(claim *mClaim) {
 	switch {
-	case c.group == nil:
-		m.grantWithTwins(c)
-	case c.needed == 0:
-		m.grantSet(c)
+	case claim.group == nil:
+		m.grantWithTwins(claim)
+	case claim.needed == 0:
+		m.grantSet(claim)
 	case m.endless:
-		m.drop(c) // whichever locks it gets
+		m.drop(claim) // whichever locks it gets
 	default:
-		m.grantSet(m.settle(c))
+		m.grantSet(m.settle(claim))
 	}
 }
 
 // head returns the first waiter whose session is alive.
 func (m *model) head(lock string) *mClaim {
-	for _, c := range m.waiters(lock) {
-		if s := m.session(c.session); s == nil || s.deadline > m.now {
-			return c
+	for _, claim := range m.waiters(lock) {
+		if session := m.session(claim.session); session == nil || session.deadline > m.now {
+			return claim
 		}
 	}
 	return nil
 }
 
-// enqueue inserts c into its queue: before a later waiter if its client has been polling, behind
+// enqueue inserts claim into its queue: before a later waiter if its client has been polling, behind
 // its session's last waiter in the same mode or else its first pool, or else by rank.
-func (m *model) enqueue(c *mClaim) {
-	all := m.waiters(c.lock)
+func (m *model) enqueue(claim *mClaim) {
+	all := m.waiters(claim.lock)
 	at := len(all)
-	if i := slices.IndexFunc(all, func(x *mClaim) bool { return c.rank.before(x.rank) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(c *mClaim) bool { return claim.rank.before(c.rank) }); i >= 0 {
 		at = i
 	}
 	found := false
-	for i, x := range all {
-		since := m.now - 3*(m.now-c.queued)
-		later := x.queued-Time(x.headStart) > since && (m.level < 6 || x.rank.time > since)
-		if c.queued < m.now && later && x.group == nil && x.take == 1 {
-			at, c.rank = i, x.rank
+	for i, waiter := range all {
+		since := m.now - 3*(m.now-claim.queued)
+		later := waiter.queued-Time(waiter.headStart) > since && (m.level < command.VersionInheritedHeadStarts || waiter.rank.time > since)
+		if claim.queued < m.now && later && waiter.group == nil && waiter.take == 1 {
+			at, claim.rank = i, waiter.rank
 			break
 		}
-		twin := m.level >= 2 && c.session != "" && x.session == c.session && x.mode == c.mode && x.slots == 0 && c.group == nil
-		if twin && (x.needed == 0 || (m.level >= 6 && !found)) {
-			at, c.rank, found = i+1, x.rank, true
+		twin := m.level >= command.VersionSessionGrouping && claim.session != "" && waiter.session == claim.session && waiter.mode == claim.mode && waiter.slots == 0 && claim.group == nil
+		if twin && (waiter.needed == 0 || (m.level >= command.VersionInheritedHeadStarts && !found)) {
+			at, claim.rank, found = i+1, waiter.rank, true
 		}
 	}
-	for i, x := range slices.Insert(all, at, c) {
-		x.pos = i
+	for i, waiter := range slices.Insert(all, at, claim) {
+		waiter.pos = i
 	}
 }
 
-// canHave reports whether c is eligible and at the head of enough of its queues.
-func (m *model) canHave(c *mClaim) bool {
-	n := 0
-	for _, x := range c.all() {
-		if m.canHaveOne(x) {
-			n++
+// canHave reports whether claim is eligible and at the head of enough of its queues.
+func (m *model) canHave(claim *mClaim) bool {
+	available := 0
+	for _, member := range claim.all() {
+		if m.canHaveOne(member) {
+			available++
 		}
 	}
-	return n == len(c.all()) || c.needed > 0 && n >= c.needed
+	return available == len(claim.all()) || claim.needed > 0 && available >= claim.needed
 }
 
-func (m *model) canHaveOne(x *mClaim) bool {
-	return m.head(x.lock) == x && m.eligible(x.lock, x.mode, x.slots, x.take) && m.blockers(x) == nil
+func (m *model) canHaveOne(member *mClaim) bool {
+	return m.head(member.lock) == member && m.eligible(member.lock, member.mode, member.slots, member.take) && m.blockers(member) == nil
 }

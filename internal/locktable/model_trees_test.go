@@ -26,46 +26,46 @@ func mConflict(a, b *mClaim) bool {
 	return !bothShared && !sameSession
 }
 
-// holdsBackTrees reports whether the waiter w makes later requests for the trees above it wait.
-func (m *model) holdsBackTrees(w *mClaim) bool {
-	return m.level < 6 || !(w.paused || m.paused(w.lock))
+// holdsBackTrees reports whether the waiter waiter makes later requests for the trees above it wait.
+func (m *model) holdsBackTrees(waiter *mClaim) bool {
+	return m.level < command.VersionInheritedHeadStarts || !(waiter.paused || m.paused(waiter.lock))
 }
 
-// blocksThroughTree reports whether b, which may stand for a lock delay, keeps c from being
+// blocksThroughTree reports whether blocker, which may stand for a lock delay, keeps claim from being
 // granted.
-func (m *model) blocksThroughTree(b, c *mClaim) bool {
+func (m *model) blocksThroughTree(blocker, claim *mClaim) bool {
 	switch {
-	case !b.covers(c) && !c.covers(b):
+	case !blocker.covers(claim) && !claim.covers(blocker):
 		return false
-	case b.isDelay():
+	case blocker.isDelay():
 		return true
-	case !mConflict(b, c):
+	case !mConflict(blocker, claim):
 		return false
-	case b.paused, c.paused && b.wasWaiting && !b.rank.before(c.rank):
+	case blocker.paused, claim.paused && blocker.wasWaiting && !blocker.rank.before(claim.rank):
 		// Only in deadlock detection, which cannot know when the lock will be resumed. It assumes
 		// that a paused waiter and the trees that may pass it do not get in each other's way.
 		return false
-	case b.held:
+	case blocker.held:
 		return true
 	}
-	return b.rank.before(c.rank) && (b.covers(c) || m.holdsBackTrees(b))
+	return blocker.rank.before(claim.rank) && (blocker.covers(claim) || m.holdsBackTrees(blocker))
 }
 
-// blockers returns the claims and lock delays on related locks that block c, in the order in which
+// blockers returns the claims and lock delays on related locks that block claim, in the order in which
 // the table looks for them.
-func (m *model) blockers(c *mClaim) []*mClaim {
+func (m *model) blockers(claim *mClaim) []*mClaim {
 	var above, below []*mClaim
-	for _, b := range slices.Concat(m.delays(), m.claims) {
+	for _, blocker := range slices.Concat(m.delays(), m.claims) {
 		switch {
-		case !m.blocksThroughTree(b, c):
-		case b.covers(c):
-			above = append(above, b)
+		case !m.blocksThroughTree(blocker, claim):
+		case blocker.covers(claim):
+			above = append(above, blocker)
 		default:
-			below = append(below, b)
+			below = append(below, blocker)
 		}
 	}
 	slices.SortFunc(above, mByLock)
-	if isNew := c.key == "" && !m.isTree(c.lock); isNew && m.level >= 6 {
+	if isNew := claim.key == "" && !m.isTree(claim.lock); isNew && m.level >= command.VersionLateTreeIndex {
 		slices.SortFunc(below, mByLock) // a new tree has no index yet
 	} else {
 		slices.SortFunc(below, mByIndex)
@@ -75,8 +75,8 @@ func (m *model) blockers(c *mClaim) []*mClaim {
 
 // delays returns the lock delays, as claims without a key.
 func (m *model) delays() (all []*mClaim) {
-	for _, b := range m.blocks {
-		all = append(all, &mClaim{lock: b.lock, tree: b.tree, deadline: b.until})
+	for _, block := range m.blocks {
+		all = append(all, &mClaim{lock: block.lock, tree: block.tree, deadline: block.until})
 	}
 	return all
 }
@@ -120,18 +120,18 @@ func mByRank(a, b *mClaim) int {
 	return cmp.Or(cmp.Compare(a.rank.time, b.rank.time), cmp.Compare(a.rank.seq, b.rank.seq), cmp.Compare(a.seq, b.seq), cmp.Compare(a.lock, b.lock))
 }
 
-// inheritedHeadStart returns the head start that puts a before every waiter that one of its
+// inheritedHeadStart returns the head start that puts cmd before every waiter that one of its
 // session's leases entitles it to pass.
-func (m *model) inheritedHeadStart(a *command.Acquire) (headStart time.Duration) {
+func (m *model) inheritedHeadStart(cmd *command.Acquire) (headStart time.Duration) {
 	for _, tree := range m.trees() {
-		wanted := mWantedBelow(tree, a)
+		wanted := mWantedBelow(tree, cmd)
 		if wanted == nil {
 			continue
 		}
-		for _, lease := range m.claimsOf(a.GetSession()) {
-			for _, w := range m.claims {
-				if !w.held && w.rank != mUnranked && m.entitles(lease, w, tree, wanted) {
-					headStart = max(headStart, m.now.Sub(w.rank.time)+1)
+		for _, lease := range m.claimsOf(cmd.GetSession()) {
+			for _, waiter := range m.claims {
+				if !waiter.held && waiter.rank != mUnranked && m.entitles(lease, waiter, tree, wanted) {
+					headStart = max(headStart, m.now.Sub(waiter.rank.time)+1)
 				}
 			}
 		}
@@ -139,51 +139,51 @@ func (m *model) inheritedHeadStart(a *command.Acquire) (headStart time.Duration)
 	return headStart
 }
 
-// entitles reports whether a lease lets its session pass the waiter w, with a request for the locks
+// entitles reports whether a lease lets its session pass the waiter waiter, with a request for the locks
 // wanted below tree.
-func (m *model) entitles(lease, w *mClaim, tree string, wanted []string) bool {
+func (m *model) entitles(lease, waiter *mClaim, tree string, wanted []string) bool {
 	switch {
-	case !mConflict(lease, w):
+	case !mConflict(lease, waiter):
 		return false
 	case lease.lock != tree: // an item, for which a later request for the tree waits
-		return mCovers(tree, lease.lock) && w.lock == tree && lease.seq < w.seq
-	case lease.covers(w):
-		return m.holdsBackTrees(w) || slices.Contains(wanted, w.lock)
+		return mCovers(tree, lease.lock) && waiter.lock == tree && lease.seq < waiter.seq
+	case lease.covers(waiter):
+		return m.holdsBackTrees(waiter) || slices.Contains(wanted, waiter.lock)
 	}
-	return w.lock == tree || w.covers(lease)
+	return waiter.lock == tree || waiter.covers(lease)
 }
 
-// mWantedBelow returns the locks of a that tree covers. It returns none if a also wants a tree
+// mWantedBelow returns the locks of cmd that tree covers. It returns none if cmd also wants a tree
 // elsewhere.
-func mWantedBelow(tree string, a *command.Acquire) (names []string) {
-	members := a.GetSet()
+func mWantedBelow(tree string, cmd *command.Acquire) (names []string) {
+	members := cmd.GetSet()
 	if members == nil {
-		members = []*command.SetMember{{Name: a.GetName(), Tree: a.GetTree()}}
+		members = []*command.SetMember{{Name: cmd.GetName(), Tree: cmd.GetTree()}}
 	}
-	for _, x := range members {
-		if mCovers(tree, x.GetName()) {
-			names = append(names, x.GetName())
-		} else if x.GetTree() {
+	for _, member := range members {
+		if mCovers(tree, member.GetName()) {
+			names = append(names, member.GetName())
+		} else if member.GetTree() {
 			return nil
 		}
 	}
 	return names
 }
 
-// mayPassInVersion5 reports whether level 5 grants the newcomer a single lock ahead of all waiters.
-func (m *model) mayPassInVersion5(a *command.Acquire) bool {
-	c := m.asNewcomer(a.GetName(), a)
+// mayPassInVersion5 reports whether version 5 grants the newcomer a single lock ahead of all waiters.
+func (m *model) mayPassInVersion5(cmd *command.Acquire) bool {
+	claim := m.asNewcomer(cmd.GetName(), cmd)
 	notWaiter := func(b *mClaim) bool { return b.state() != mWaiter }
-	free := m.eligible(c.lock, c.mode, a.GetSlots(), a.GetTake()) && !slices.ContainsFunc(m.blockers(c), notWaiter)
-	if c.session == "" || m.waitsForLock(c.session) || !free {
+	free := m.eligible(claim.lock, claim.mode, cmd.GetSlots(), cmd.GetTake()) && !slices.ContainsFunc(m.blockers(claim), notWaiter)
+	if claim.session == "" || m.waitsForLock(claim.session) || !free {
 		return false
 	}
-	for _, lease := range m.claimsOf(c.session) {
-		if lease.covers(c) && (lease.mode == Exclusive || c.mode == Shared) {
+	for _, lease := range m.claimsOf(claim.session) {
+		if lease.covers(claim) && (lease.mode == Exclusive || claim.mode == Shared) {
 			return true
 		}
-		for _, w := range m.claims {
-			if !w.held && m.position(w) == 1 && w.covers(c) && w.covers(lease) && mConflict(lease, w) {
+		for _, waiter := range m.claims {
+			if !waiter.held && m.position(waiter) == 1 && waiter.covers(claim) && waiter.covers(lease) && mConflict(lease, waiter) {
 				return true
 			}
 		}
@@ -193,9 +193,9 @@ func (m *model) mayPassInVersion5(a *command.Acquire) bool {
 
 // trees returns the names of all subtree locks, sorted.
 func (m *model) trees() (names []string) {
-	for _, c := range slices.Concat(m.delays(), m.claims) {
-		if c.tree {
-			names = append(names, c.lock)
+	for _, claim := range slices.Concat(m.delays(), m.claims) {
+		if claim.tree {
+			names = append(names, claim.lock)
 		}
 	}
 	slices.Sort(names)
@@ -211,27 +211,27 @@ func mRelated(trees []string, lock string) bool {
 
 // blockedBy describes the first blocker of the first of claims that has one, or returns nil.
 func (m *model) blockedBy(claims ...*mClaim) *Blocker {
-	for _, c := range claims {
-		if blockers := m.blockers(c); len(blockers) > 0 {
-			b := blockers[0]
-			d := &Blocker{Name: b.lock, Owner: m.effectiveOwner(b), Token: b.token, Queued: b.state() == mWaiter}
-			if !d.Queued {
-				_, d.Deadline = m.ttlAndDeadline(b)
+	for _, claim := range claims {
+		if blockers := m.blockers(claim); len(blockers) > 0 {
+			blocker := blockers[0]
+			info := &Blocker{Name: blocker.lock, Owner: m.effectiveOwner(blocker), Token: blocker.token, Queued: blocker.state() == mWaiter}
+			if !info.Queued {
+				_, info.Deadline = m.ttlAndDeadline(blocker)
 			}
-			return d
+			return info
 		}
 	}
 	return nil
 }
 
 // asNewcomer returns the claim that m.newcomer would have on a lock.
-func (m *model) asNewcomer(lock string, w mLockSpec) *mClaim {
-	c := m.newcomer
-	c.lock, c.mode, c.tree = lock, w.GetMode(), w.GetTree()
+func (m *model) asNewcomer(lock string, spec mLockSpec) *mClaim {
+	claim := m.newcomer
+	claim.lock, claim.mode, claim.tree = lock, spec.GetMode(), spec.GetTree()
 	if m.known(lock) {
-		c.tree = m.isTree(lock)
+		claim.tree = m.isTree(lock)
 	}
-	return &c
+	return &claim
 }
 
 // blockerOfName is Table.BlockedBy.
@@ -241,38 +241,38 @@ func (m *model) blockerOfName(lock string) *Blocker {
 
 // firstUnblocked returns the waiter of lowest rank that can be granted, or nil.
 func (m *model) firstUnblocked() (first *mClaim) {
-	for _, c := range m.claims {
-		if !c.held && !m.onTask(c) && m.leadsEnoughQueues(c) && (first == nil || mByRank(c, first) < 0) {
-			first = c
+	for _, claim := range m.claims {
+		if !claim.held && !m.onTask(claim) && m.leadsEnoughQueues(claim) && (first == nil || mByRank(claim, first) < 0) {
+			first = claim
 		}
 	}
 	return first
 }
 
 // leadsEnoughQueues is like canHave, but the waiter of an expired session still counts as a head.
-func (m *model) leadsEnoughQueues(c *mClaim) bool {
-	n := 0
-	for _, x := range c.all() {
-		if m.position(x) == 1 && m.canHaveOne(x) {
-			n++
+func (m *model) leadsEnoughQueues(claim *mClaim) bool {
+	available := 0
+	for _, member := range claim.all() {
+		if m.position(member) == 1 && m.canHaveOne(member) {
+			available++
 		}
 	}
-	return n >= cmp.Or(c.needed, len(c.all()))
+	return available >= cmp.Or(claim.needed, len(claim.all()))
 }
 
-func mValidTree(name string, w mLockSpec) bool {
-	if !w.GetTree() {
+func mValidTree(name string, spec mLockSpec) bool {
+	if !spec.GetTree() {
 		return true
 	}
-	return strings.HasSuffix(name, "/") && strings.Count(name, "/") <= 32 && w.GetSlots() == 0 && w.GetTake() < 2
+	return strings.HasSuffix(name, "/") && strings.Count(name, "/") <= 32 && spec.GetSlots() == 0 && spec.GetTake() < 2
 }
 
 // checkTrees checks that no two leases on related locks conflict.
 func (m *model) checkTrees() error {
-	for _, a := range m.claims {
-		for _, b := range m.claims {
-			if a.held && b.held && a.covers(b) && mConflict(a, b) {
-				return fmt.Errorf("the tree %q and %q below it have conflicting leases", a.lock, b.lock)
+	for _, above := range m.claims {
+		for _, below := range m.claims {
+			if above.held && below.held && above.covers(below) && mConflict(above, below) {
+				return fmt.Errorf("the tree %q and %q below it have conflicting leases", above.lock, below.lock)
 			}
 		}
 	}

@@ -19,287 +19,287 @@ func mIdentity(owner string) string {
 	return ""
 }
 
-func (m *model) conditional(c *command.Conditional) Outcome {
-	a := c.GetIfFree()
-	if !m.okName(c.GetName()) || !m.okTTL(c.GetTtl(), a == nil) || a != nil && (a.GetName() != c.GetName() || a.GetWait() != 0) {
+func (m *model) conditional(cmd *command.Conditional) Outcome {
+	acquire := cmd.GetIfFree()
+	if !m.okName(cmd.GetName()) || !m.okTTL(cmd.GetTtl(), acquire == nil) || acquire != nil && (acquire.GetName() != cmd.GetName() || acquire.GetWait() != 0) {
 		return mInvalid
 	}
-	for _, h := range m.holders(c.GetName()) {
+	for _, holder := range m.holders(cmd.GetName()) {
 		switch {
-		case h.meta != c.GetMetadata() || h.session != "" || h.group != nil || mIdentity(h.owner) != c.GetIdentity():
-		case h.key == a.GetKey():
-			return m.acquire(a)
-		case c.GetTtl() > 0:
-			return m.renewClaim(h, c.GetTtl())
+		case holder.meta != cmd.GetMetadata() || holder.session != "" || holder.group != nil || mIdentity(holder.owner) != cmd.GetIdentity():
+		case holder.key == acquire.GetKey():
+			return m.acquire(acquire)
+		case cmd.GetTtl() > 0:
+			return m.renewClaim(holder, cmd.GetTtl())
 		default:
-			return m.releaseCommand(&command.Release{Key: h.key})
+			return m.releaseCommand(&command.Release{Key: holder.key})
 		}
 	}
-	if a != nil {
-		return m.acquire(a)
+	if acquire != nil {
+		return m.acquire(acquire)
 	}
-	if v := m.version(c.GetName()); v.Holders == 0 && !v.Blocked {
+	if version := m.version(cmd.GetName()); version.Holders == 0 && !version.Blocked {
 		return Outcome{Code: NotHeld}
 	}
-	return Outcome{Code: Held, Holder: m.holder(c.GetName()), BlockedBy: m.blockerOfName(c.GetName())}
+	return Outcome{Code: Held, Holder: m.holder(cmd.GetName()), BlockedBy: m.blockerOfName(cmd.GetName())}
 }
 
-func (m *model) version(name string) (v LockVersion) {
+func (m *model) version(name string) (version LockVersion) {
 	if past := m.History(name, 1); len(past) > 0 {
-		v.LastEnded = past[0].Token
+		version.LastEnded = past[0].Token
 	}
-	v.Stamp = m.stamps[name]
+	version.Stamp = m.stamps[name]
 	holders := m.holders(name)
-	if v.Holders = uint32(len(holders)); v.Holders == 0 {
-		v.Blocked = m.block(name) != nil || m.blockerOfName(name) != nil
-		return v
+	if version.Holders = uint32(len(holders)); version.Holders == 0 {
+		version.Blocked = m.block(name) != nil || m.blockerOfName(name) != nil
+		return version
 	}
-	v.Token = holders[0].token
-	_, v.Deadline = m.ttlAndDeadline(holders[0])
-	return v
+	version.Token = holders[0].token
+	_, version.Deadline = m.ttlAndDeadline(holders[0])
+	return version
 }
 
-func (m *model) okTxn(x *command.Txn) bool {
+func (m *model) okTxn(txn *command.Txn) bool {
 	seen := map[string]bool{}
-	for i, l := range x.GetLocks() {
+	for i, item := range txn.GetLocks() {
 		switch {
-		case i > 0 && l.GetName() <= x.GetLocks()[i-1].GetName():
+		case i > 0 && item.GetName() <= txn.GetLocks()[i-1].GetName():
 			return false
-		case !m.okTTL(l.GetRenewTtl(), true), !m.okCause(x.GetOwner(), l.GetForceReason()):
+		case !m.okTTL(item.GetRenewTtl(), true), !m.okCause(txn.GetOwner(), item.GetForceReason()):
 			return false
-		case x.GetTicket() != 0 && !m.okName(l.GetName()):
+		case txn.GetTicket() != 0 && !m.okName(item.GetName()):
 			return false
-		case l.IfMetadata != nil:
-			if l.GetAcquire() != nil || l.GetForceReason() != "" || (l.GetRenewTtl() > 0) == (l.GetRelease() > 0) {
+		case item.IfMetadata != nil:
+			if item.GetAcquire() != nil || item.GetForceReason() != "" || (item.GetRenewTtl() > 0) == (item.GetRelease() > 0) {
 				return false
 			}
 			continue
-		case l.GetRelease() > l.GetHolders(), l.GetRenewTtl() > 0 && l.GetRelease() == l.GetHolders():
+		case item.GetRelease() > item.GetHolders(), item.GetRenewTtl() > 0 && item.GetRelease() == item.GetHolders():
 			return false
-		case l.GetAcquire() == nil:
+		case item.GetAcquire() == nil:
 			continue
 		}
-		key, session := l.GetAcquire().GetKey(), l.GetAcquire().GetSession()
+		key, session := item.GetAcquire().GetKey(), item.GetAcquire().GetSession()
 		switch {
-		case !m.okAcquire(txnAcquire(x, l)), seen[key], session != "" && !okKey(session):
+		case !m.okAcquire(txnAcquire(txn, item)), seen[key], session != "" && !okKey(session):
 			return false
-		case l.GetRelease() > 0 && (l.GetHolders() > 1 || (session != "" && m.level < 6)), !startsLease(l) && session == "":
+		case item.GetRelease() > 0 && (item.GetHolders() > 1 || (session != "" && m.level < command.VersionTickets)), !startsLease(item) && session == "":
 			return false
 		}
-		if seen[key] = true; startsLease(l) && session != "" {
+		if seen[key] = true; startsLease(item) && session != "" {
 			if seen[session] {
 				return false
 			}
 			seen[session] = true
 		}
 	}
-	return m.okMarkers(x) && !slices.ContainsFunc(x.GetWatch(), func(name string) bool { return !m.okName(name) })
+	return m.okMarkers(txn) && !slices.ContainsFunc(txn.GetWatch(), func(name string) bool { return !m.okName(name) })
 }
 
-func (m *model) attemptTxn(x *command.Txn) Outcome {
-	if !m.okTxn(x) {
+func (m *model) attemptTxn(txn *command.Txn) Outcome {
+	if !m.okTxn(txn) {
 		return mInvalid
 	}
 	var acquires []*command.TxnLock // new leases first
 	for _, wantNew := range []bool{true, false} {
-		for _, l := range x.GetLocks() {
-			if l.GetAcquire() != nil && startsLease(l) == wantNew {
-				acquires = append(acquires, l)
+		for _, item := range txn.GetLocks() {
+			if item.GetAcquire() != nil && startsLease(item) == wantNew {
+				acquires = append(acquires, item)
 			}
 		}
 	}
 	if len(acquires) > 0 {
-		l := acquires[0]
-		switch c := m.claim(l.GetAcquire().GetKey()); {
-		case c == nil && m.isSpent(l.GetAcquire().GetKey()):
+		item := acquires[0]
+		switch claim := m.claim(item.GetAcquire().GetKey()); {
+		case claim == nil && m.isSpent(item.GetAcquire().GetKey()):
 			return Outcome{Code: KeySpent}
-		case c == nil:
-		case !c.held || c.group != nil || m.onTask(c) || c.lock != l.GetName():
+		case claim == nil:
+		case !claim.held || claim.group != nil || m.onTask(claim) || claim.lock != item.GetName():
 			return Outcome{Code: KeyInUse}
-		case startsLease(l):
-			return Outcome{Code: Done, Token: c.token}
+		case startsLease(item):
+			return Outcome{Code: Done, Token: claim.token}
 		default:
 			return Outcome{Code: Done}
 		}
 	}
-	x, matched := m.matchMetadata(x)
-	if x == nil {
+	txn, matched := m.matchMetadata(txn)
+	if txn == nil {
 		return Outcome{Code: Conflict}
 	}
-	if ahead := m.ticketsAhead(x); ahead > 0 {
+	if ahead := m.ticketsAhead(txn); ahead > 0 {
 		return Outcome{Code: Conflict, Position: ahead}
 	}
-	for _, l := range x.GetLocks() {
-		if !m.version(l.GetName()).Satisfies(l) {
+	for _, item := range txn.GetLocks() {
+		if !m.version(item.GetName()).Satisfies(item) {
 			return Outcome{Code: Conflict}
 		}
 	}
-	for _, k := range x.GetMarkers() {
-		if m.marker(k.GetId()).until != Time(k.GetDeadline()) {
+	for _, marker := range txn.GetMarkers() {
+		if m.marker(marker.GetId()).until != Time(marker.GetDeadline()) {
 			return Outcome{Code: Conflict}
 		}
 	}
-	for _, l := range x.GetLocks() {
-		if o := m.rejectTxnLock(x, l); o != nil {
-			return *o
+	for _, item := range txn.GetLocks() {
+		if outcome := m.rejectTxnLock(txn, item); outcome != nil {
+			return *outcome
 		}
 	}
-	if code := m.txnOverLimit(x, acquires); code != Done {
+	if code := m.txnOverLimit(txn, acquires); code != Done {
 		return Outcome{Code: code}
 	}
-	o := m.applyTxn(x)
-	o.Names = strings.Join(matched, "\n")
-	return o
+	outcome := m.applyTxn(txn)
+	outcome.Names = strings.Join(matched, "\n")
+	return outcome
 }
 
-func (m *model) rejectTxnLock(x *command.Txn, l *command.TxnLock) *Outcome {
-	name, holders := l.GetName(), m.holders(l.GetName())
-	changes := l.GetAcquire() != nil || l.GetRenewTtl() > 0 || l.GetRelease() > 0
-	if len(holders) > 0 && changes && l.GetForceReason() == "" && mIdentity(m.effectiveOwner(holders[0])) != mIdentity(x.GetOwner()) {
+func (m *model) rejectTxnLock(txn *command.Txn, item *command.TxnLock) *Outcome {
+	name, holders := item.GetName(), m.holders(item.GetName())
+	changes := item.GetAcquire() != nil || item.GetRenewTtl() > 0 || item.GetRelease() > 0
+	if len(holders) > 0 && changes && item.GetForceReason() == "" && mIdentity(m.effectiveOwner(holders[0])) != mIdentity(txn.GetOwner()) {
 		return &mInvalid
 	}
-	if l.GetAcquire() == nil {
+	if item.GetAcquire() == nil {
 		return nil
 	}
 	used := func(secret string) bool {
 		return m.claim(secret) != nil || m.session(secret) != nil || m.isSpent(secret)
 	}
-	a, session := m.limited(txnAcquire(x, l)), l.GetAcquire().GetSession()
+	acquire, session := m.limited(txnAcquire(txn, item)), item.GetAcquire().GetSession()
 	m.arrive(&command.Acquire{})
 	switch {
-	case used(a.GetKey()), startsLease(l) && session != "" && used(session):
+	case used(acquire.GetKey()), startsLease(item) && session != "" && used(session):
 		return &Outcome{Code: KeyInUse}
-	case m.checkFit(name, a) != nil:
-		return m.checkFit(name, a)
-	case len(holders) == 0 && !m.grantableNow(name, a):
-		return new(m.heldOnRetry(a))
+	case m.checkFit(name, acquire) != nil:
+		return m.checkFit(name, acquire)
+	case len(holders) == 0 && !m.grantableNow(name, acquire):
+		return new(m.heldOnRetry(acquire))
 	case len(holders) == 0:
 	case holders[0].mode != Exclusive:
 		return &Outcome{Code: ModeMismatch}
-	case startsLease(l):
-		if holders[0].group != nil || a.GetPer() > 0 || m.block(name) != nil || m.paused(name) || mRelated(m.trees(), name) {
+	case startsLease(item):
+		if holders[0].group != nil || acquire.GetPer() > 0 || m.block(name) != nil || m.paused(name) || mRelated(m.trees(), name) {
 			return &Outcome{Code: ModeMismatch}
 		}
-	case holders[0].session != session || a.GetSlots() > 0:
+	case holders[0].session != session || acquire.GetSlots() > 0:
 		return &Outcome{Code: ModeMismatch}
 	case len(holders) >= int(m.settings.GetMaxHoldersPerLock()):
 		return &Outcome{Code: TooManyHolders}
-	case len(m.claimsOf(session))+countInSession(x, session) > int(m.settings.GetMaxKeysPerSession()):
+	case len(m.claimsOf(session))+countInSession(txn, session) > int(m.settings.GetMaxKeysPerSession()):
 		return &Outcome{Code: TooManyKeys}
 	}
 	return nil
 }
 
 // txnOverLimit returns the first limit that the acquires exceed together, or Done.
-func (m *model) txnOverLimit(x *command.Txn, acquires []*command.TxnLock) Code {
+func (m *model) txnOverLimit(txn *command.Txn, acquires []*command.TxnLock) Code {
 	var locks, sessions, claims, text int
-	for _, l := range acquires {
-		text += len(x.GetOwner()) + len(l.GetAcquire().GetMetadata())
-		if !m.known(l.GetName()) {
+	for _, item := range acquires {
+		text += len(txn.GetOwner()) + len(item.GetAcquire().GetMetadata())
+		if !m.known(item.GetName()) {
 			locks++
-			text += len(l.GetName())
+			text += len(item.GetName())
 		}
-		if startsLease(l) && l.GetAcquire().GetSession() != "" {
+		if startsLease(item) && item.GetAcquire().GetSession() != "" {
 			sessions++
-			text += len(sessionOwner(x))
+			text += len(sessionOwner(txn))
 		}
-		if claims++; l.GetRelease() > 0 {
-			old := m.holders(l.GetName())[0]
+		if claims++; item.GetRelease() > 0 {
+			old := m.holders(item.GetName())[0]
 			claims--
 			text -= len(old.owner) + len(old.meta) + mPermitText(old.take)
 		}
 	}
-	switch s := m.settings; {
-	case locks > 0 && m.Stats().Locks+locks > int(s.GetMaxLocks()):
+	switch settings := m.settings; {
+	case locks > 0 && m.Stats().Locks+locks > int(settings.GetMaxLocks()):
 		return TooManyLocks
-	case sessions > 0 && len(m.sessions)+sessions > int(s.GetMaxSessions()):
+	case sessions > 0 && len(m.sessions)+sessions > int(settings.GetMaxSessions()):
 		return TooManySessions
-	case claims > 0 && len(m.claims)+claims > int(s.GetMaxClaims()):
+	case claims > 0 && len(m.claims)+claims > int(settings.GetMaxClaims()):
 		return TooManyKeys
-	case text > 0 && m.textWith("")+uint64(text) > s.GetMaxTextBytes():
+	case text > 0 && m.textWith("")+uint64(text) > settings.GetMaxTextBytes():
 		return TooMuchText
 	}
 	return Done
 }
 
-func (m *model) applyTxn(x *command.Txn) Outcome {
+func (m *model) applyTxn(txn *command.Txn) Outcome {
 	holders := map[string][]*mClaim{}
-	for _, l := range x.GetLocks() {
-		holders[l.GetName()] = m.holders(l.GetName())
+	for _, item := range txn.GetLocks() {
+		holders[item.GetName()] = m.holders(item.GetName())
 	}
-	o := Outcome{Code: Done}
-	for _, l := range x.GetLocks() {
-		if l.GetAcquire() != nil {
-			if m.acquireInTxn(x, l); startsLease(l) {
-				o.Token = cmp.Or(o.Token, m.claim(l.GetAcquire().GetKey()).token)
+	outcome := Outcome{Code: Done}
+	for _, item := range txn.GetLocks() {
+		if item.GetAcquire() != nil {
+			if m.acquireInTxn(txn, item); startsLease(item) {
+				outcome.Token = cmp.Or(outcome.Token, m.claim(item.GetAcquire().GetKey()).token)
 			}
 		}
 	}
-	for _, l := range x.GetLocks() {
-		if l.GetRenewTtl() > 0 {
-			m.renewClaim(holders[l.GetName()][0].all()[0], l.GetRenewTtl())
+	for _, item := range txn.GetLocks() {
+		if item.GetRenewTtl() > 0 {
+			m.renewClaim(holders[item.GetName()][0].all()[0], item.GetRenewTtl())
 		}
 	}
-	for _, l := range x.GetLocks() {
-		released, kind := holders[l.GetName()][:l.GetRelease()], EventReleased
+	for _, item := range txn.GetLocks() {
+		released, kind := holders[item.GetName()][:item.GetRelease()], EventReleased
 		var live []*mClaim
-		for _, c := range released {
-			if slices.Contains(m.claims, c) {
-				live = append(live, c.all()[0])
+		for _, claim := range released {
+			if slices.Contains(m.claims, claim) {
+				live = append(live, claim.all()[0])
 			}
 		}
-		if l.GetForceReason() != "" {
-			kind, m.cause = EventBroken, mCause{x.GetOwner(), l.GetForceReason()}
+		if item.GetForceReason() != "" {
+			kind, m.cause = EventBroken, mCause{txn.GetOwner(), item.GetForceReason()}
 		}
 		m.endClaims(live, kind, nil)
 		m.cause = mCause{}
-		for _, c := range released {
-			if s := m.session(c.session); s != nil && len(m.claimsOf(s.id)) == 0 {
-				m.endSession(s, EventReleased)
+		for _, claim := range released {
+			if session := m.session(claim.session); session != nil && len(m.claimsOf(session.id)) == 0 {
+				m.endSession(session, EventReleased)
 			}
 		}
-		if l.GetTouch() {
-			m.touch(l.GetName())
+		if item.GetTouch() {
+			m.touch(item.GetName())
 		}
 	}
-	for _, name := range x.GetWatch() {
+	for _, name := range txn.GetWatch() {
 		m.watch(name)
 	}
-	for _, k := range x.GetMarkers() {
-		if k.GetTtl() > 0 {
-			m.markers = append(m.markers, mMarker{string(k.GetId()), string(k.GetValue()), m.now + Time(k.GetTtl())})
+	for _, marker := range txn.GetMarkers() {
+		if marker.GetTtl() > 0 {
+			m.markers = append(m.markers, mMarker{string(marker.GetId()), string(marker.GetValue()), m.now + Time(marker.GetTtl())})
 			m.pruneMarkers()
 		}
 	}
-	return o
+	return outcome
 }
 
 // acquireInTxn applies an acquire whose limits have been checked.
-func (m *model) acquireInTxn(x *command.Txn, l *command.TxnLock) {
+func (m *model) acquireInTxn(txn *command.Txn, item *command.TxnLock) {
 	limits := m.settings
 	defer func() { m.settings = limits }()
 	m.settings = proto.CloneOf(limits)
 	m.settings.MaxClaims, m.settings.MaxWaitersPerLock, m.settings.MaxTextBytes = 1<<30, 1<<30, 1<<40
 
-	a := txnAcquire(x, l)
-	if session := l.GetAcquire().GetSession(); session != "" {
-		m.openSession(&command.OpenSession{Id: session, Ttl: a.GetTtl(), Owner: sessionOwner(x)})
-		a.Session, a.Ttl = session, 0
+	acquire := txnAcquire(txn, item)
+	if session := item.GetAcquire().GetSession(); session != "" {
+		m.openSession(&command.OpenSession{Id: session, Ttl: acquire.GetTtl(), Owner: sessionOwner(txn)})
+		acquire.Session, acquire.Ttl = session, 0
 	}
-	if l.GetRelease() == 0 {
-		m.acquire(a)
+	if item.GetRelease() == 0 {
+		m.acquire(acquire)
 		return
 	}
-	old, a := m.holders(l.GetName())[0], m.limited(a)
+	old, acquire := m.holders(item.GetName())[0], m.limited(acquire)
 	m.arrive(&command.Acquire{})
-	c := m.newClaim(a, l.GetName(), a)
-	m.fixKind(c)
-	c.seq = m.nextSeq()
-	m.enqueue(c)
-	m.claims = append(m.claims, c)
-	m.attach(c, a)
+	claim := m.newClaim(acquire, item.GetName(), acquire)
+	m.fixKind(claim)
+	claim.seq = m.nextSeq()
+	m.enqueue(claim)
+	m.claims = append(m.claims, claim)
+	m.attach(claim, acquire)
 	m.settings = limits
-	m.cause, m.successor = mCause{by: strings.TrimPrefix(x.GetOwner(), mIdentity(x.GetOwner())+"\x1f")}, c
+	m.cause, m.successor = mCause{by: strings.TrimPrefix(txn.GetOwner(), mIdentity(txn.GetOwner())+"\x1f")}, claim
 	m.endClaims([]*mClaim{old}, EventHandedOver, nil)
 	m.cause = mCause{}
 }
