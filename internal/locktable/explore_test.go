@@ -216,7 +216,7 @@ func walk(all []move, path []byte) (string, error) {
 func (m *model) canonical() string {
 	var seqs, tokens, grants []uint64
 	for _, c := range m.claims {
-		seqs, tokens, grants = append(seqs, c.seq), append(tokens, c.token), append(grants, uint64(c.nth))
+		seqs, tokens, grants = append(seqs, c.seq), append(tokens, c.token), append(grants, uint64(c.grantOrder))
 	}
 	for _, s := range m.sessions {
 		seqs = append(seqs, s.seq)
@@ -237,7 +237,7 @@ func (m *model) canonical() string {
 		token, _ := slices.BinarySearch(tokens, c.token)
 		fmt.Fprintf(&b, "%s %v %d %d %d %d ", c.key[:2], c.held, c.mode, seq, token, c.requestID)
 		if c.held {
-			nth, _ := slices.BinarySearch(grants, uint64(c.nth))
+			nth, _ := slices.BinarySearch(grants, uint64(c.grantOrder))
 			fmt.Fprintf(&b, "%d %d;", rel(c.deadline), nth)
 		} else {
 			fmt.Fprintf(&b, "%d %d %d;", m.position(c), rel(c.waitUntil), rel(c.grace))

@@ -11,17 +11,20 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-func (m *model) okTTL(ttl int64, zero bool) bool {
-	return ttl >= 0 && ttl <= m.settings.GetMaxTtl() && (zero || ttl > 0)
+func (m *model) okTTL(ttl int64, mayBeZero bool) bool {
+	return ttl >= 0 && ttl <= m.settings.GetMaxTtl() && (mayBeZero || ttl > 0)
 }
 
 func (m *model) okText(owner, metadata string) bool {
-	return len(owner) <= int(m.settings.GetMaxOwner()) && len(metadata) <= int(m.settings.GetMaxMetadata()) &&
+	return len(owner) <= int(m.settings.GetMaxOwner()) &&
+		len(metadata) <= int(m.settings.GetMaxMetadata()) &&
 		utf8.ValidString(owner) && utf8.ValidString(metadata)
 }
 
 func (m *model) okName(name string) bool {
-	if name == "" || name == "." || name == ".." || len(name) > int(m.settings.GetMaxName()) || !utf8.ValidString(name) {
+	if name == "" || name == "." || name == ".." ||
+		len(name) > int(m.settings.GetMaxName()) ||
+		!utf8.ValidString(name) {
 		return false
 	}
 	for _, char := range name {
@@ -43,10 +46,15 @@ func okKey(key string) bool {
 func (m *model) okAcquire(cmd *command.Acquire) bool {
 	shared := cmd.GetSession() != ""
 	switch {
-	case !m.okLocks(cmd), !okKey(cmd.GetKey()), shared && !okKey(cmd.GetSession()), cmd.GetKey() == cmd.GetSession():
-	case shared && cmd.GetTtl() != 0, !shared && !m.okTTL(cmd.GetTtl(), false), !shared && cmd.GetRequest() != 0:
+	case !m.okLocks(cmd), !okKey(cmd.GetKey()),
+		shared && !okKey(cmd.GetSession()), cmd.GetKey() == cmd.GetSession():
+	case shared && cmd.GetTtl() != 0,
+		!shared && !m.okTTL(cmd.GetTtl(), false),
+		!shared && cmd.GetRequest() != 0:
 	case cmd.GetWait() > m.settings.GetMaxWait(), cmd.GetPolledFor() != 0 && !m.okPolling(cmd):
-	case cmd.GetHeadStart() < 0, cmd.GetHeadStart() > int64(3660*24*time.Hour), (cmd.GetHeadStart() > 0 || cmd.GetTree()) && cmd.GetPolledFor() != 0:
+	case cmd.GetHeadStart() < 0,
+		cmd.GetHeadStart() > int64(3660*24*time.Hour),
+		(cmd.GetHeadStart() > 0 || cmd.GetTree()) && cmd.GetPolledFor() != 0:
 	case cmd.GetLockDelay() < 0, cmd.GetLockDelay() > m.settings.GetMaxLockDelay():
 	case !m.okText(cmd.GetOwner(), cmd.GetMetadata()):
 	default:
@@ -56,8 +64,13 @@ func (m *model) okAcquire(cmd *command.Acquire) bool {
 }
 
 func (m *model) okPolling(cmd *command.Acquire) bool {
-	alone := cmd.GetSession() == "" && cmd.GetSet() == nil && cmd.GetMode() == Exclusive && cmd.GetTake() < 2
-	return alone && cmd.GetPolledFor() > 0 && cmd.GetPolledFor() <= m.settings.GetMaxWait() && cmd.GetWait() > 0 && cmd.GetWait() <= int64(time.Second)
+	alone := cmd.GetSession() == "" && cmd.GetSet() == nil &&
+		cmd.GetMode() == Exclusive && cmd.GetTake() < 2
+	return alone &&
+		cmd.GetPolledFor() > 0 &&
+		cmd.GetPolledFor() <= m.settings.GetMaxWait() &&
+		cmd.GetWait() > 0 &&
+		cmd.GetWait() <= int64(time.Second)
 }
 
 // numbered runs apply at most once per sequence number of a shared session.
@@ -69,22 +82,27 @@ func (m *model) numbered(sessionID string, request uint64, op, key string, apply
 	if session == nil {
 		return m.noSession(sessionID)
 	}
-	if stored, outcome := m.reply(session, request, op, key); outcome.Code != Done {
-		return outcome
-	} else if stored == nil {
-		outcome := apply()
-		m.remember(session, mReply{request, op, key, outcome.Code, outcome.Released})
-		return outcome
-	} else if stored.code == Renewed {
-		return Outcome{Code: Renewed, TTL: session.ttl, Deadline: session.deadline}
-	} else {
-		outcome := m.unlessBroken(key, stored.code)
-		if stored.code != KeySpent && stored.code != Broken {
-			outcome = Outcome{Code: stored.code}
-		}
-		outcome.Released = stored.released
+
+	stored, outcome := m.reply(session, request, op, key)
+	if outcome.Code != Done {
 		return outcome
 	}
+	if stored == nil {
+		outcome = apply()
+		m.remember(session, mReply{request, op, key, outcome.Code, outcome.Released})
+		return outcome
+	}
+
+	switch stored.code {
+	case Renewed:
+		return Outcome{Code: Renewed, TTL: session.ttl, Deadline: session.deadline}
+	case KeySpent, Broken:
+		outcome = m.unlessBroken(key, stored.code)
+	default:
+		outcome = Outcome{Code: stored.code}
+	}
+	outcome.Released = stored.released
+	return outcome
 }
 
 // reply looks up a stored reply. The outcome is Done if the request can proceed.
@@ -98,6 +116,7 @@ func (m *model) reply(session *mSession, request uint64, op, key string) (*mRepl
 		}
 		return &session.replies[i], Outcome{Code: Done}
 	}
+
 	if request <= session.forgotten {
 		return nil, Outcome{Code: RequestTooOld}
 	}
@@ -117,6 +136,7 @@ func (m *model) acquire(cmd *command.Acquire) Outcome {
 	if !m.okAcquire(cmd) {
 		return mInvalid
 	}
+
 	session := m.session(cmd.GetSession())
 	if cmd.GetRequest() == 0 {
 		return m.acquireKey(cmd)
@@ -124,6 +144,7 @@ func (m *model) acquire(cmd *command.Acquire) Outcome {
 	if session == nil {
 		return m.noSession(cmd.GetSession())
 	}
+
 	stored, outcome := m.reply(session, cmd.GetRequest(), "acquire", cmd.GetKey())
 	if outcome.Code != Done {
 		return outcome
@@ -133,6 +154,7 @@ func (m *model) acquire(cmd *command.Acquire) Outcome {
 		m.remember(session, mReply{cmd.GetRequest(), "acquire", cmd.GetKey(), outcome.Code, 0})
 		return outcome
 	}
+
 	if stored.code == Held {
 		return m.heldOnRetry(cmd)
 	}
@@ -142,6 +164,7 @@ func (m *model) acquire(cmd *command.Acquire) Outcome {
 	if stored.code != Granted && stored.code != Waiting {
 		return Outcome{Code: stored.code}
 	}
+
 	// Either the key's state determines the outcome, or it was revoked without being spent. A
 	// mismatched duplicate changes nothing.
 	outcome = m.acquireKey(cmd)
@@ -169,6 +192,7 @@ func (m *model) grantKey(cmd *command.Acquire) Outcome {
 	if m.session(cmd.GetKey()) != nil {
 		return Outcome{Code: KeyInUse}
 	}
+
 	if cmd.GetSession() != "" && m.session(cmd.GetSession()) == nil {
 		return m.noSession(cmd.GetSession())
 	}
@@ -187,18 +211,21 @@ func (m *model) retriedAcquire(claim *mClaim, cmd *command.Acquire) Outcome {
 	if !m.sameRequest(claim, cmd) {
 		return Outcome{Code: KeyInUse}
 	}
+
 	if claim.held {
 		if claim.requestID != cmd.GetRequestId() { // otherwise the client has not seen the grant yet
 			m.setRequestID(claim, 0)
 		}
 		return m.granted(claim)
 	}
+
 	if cmd.GetWait() == 0 {
 		m.drop(claim)
 		m.timedOut(claim)
 		m.serve(claim.locks()...)
 		return m.heldOnRetry(cmd)
 	}
+
 	if claim.requestID != cmd.GetRequestId() {
 		m.event(EventSuperseded, claim)
 	}
@@ -209,6 +236,7 @@ func (m *model) retriedAcquire(claim *mClaim, cmd *command.Acquire) Outcome {
 func (m *model) attach(claim *mClaim, cmd *command.Acquire) {
 	claim.inSession = m.session(claim.session)
 	m.setRequestID(claim, cmd.GetRequestId())
+
 	for _, member := range claim.all() {
 		member.awaitsDelivery = cmd.GetWait() != 0 || cmd.GetAwaitDelivery() || m.onTask(claim)
 		member.grace = m.now.Add(time.Duration(m.settings.GetWaiterGrace()))
@@ -220,14 +248,26 @@ func (m *model) attach(claim *mClaim, cmd *command.Acquire) {
 }
 
 func (m *model) granted(claim *mClaim) Outcome {
-	outcome := Outcome{Code: Granted, Permits: claim.allPermits(), Members: claim.members(), Token: claim.token, Waited: claim.waited}
+	outcome := Outcome{
+		Code:    Granted,
+		Permits: claim.allPermits(),
+		Members: claim.members(),
+		Token:   claim.token,
+		Waited:  claim.waited,
+	}
 	outcome.Mode, outcome.Slots = claim.shown()
 	outcome.TTL, outcome.Deadline = m.ttlAndDeadline(claim)
 	return outcome
 }
 
 func (m *model) waiting(claim *mClaim) Outcome {
-	outcome := Outcome{Code: Waiting, Position: m.worstPosition(claim), Expected: m.expectedWaitOf(claim), HeadStart: claim.headStart, BlockedBy: m.blockedBy(claim.all()...)}
+	outcome := Outcome{
+		Code:      Waiting,
+		Position:  m.worstPosition(claim),
+		Expected:  m.expectedWaitOf(claim),
+		HeadStart: claim.headStart,
+		BlockedBy: m.blockedBy(claim.all()...),
+	}
 	outcome.Mode, outcome.Slots = claim.shown()
 	return outcome
 }
@@ -241,11 +281,13 @@ func (m *model) textWith(lock string) uint64 {
 			names = append(names, block.lock)
 		}
 	}
+
 	for _, limit := range m.limits {
 		if !slices.Contains(names, limit.lock) {
 			names = append(names, limit.lock)
 		}
 	}
+
 	for _, rate := range m.rates {
 		if len(rate.uses) > 0 && !slices.Contains(names, rate.lock) {
 			names = append(names, rate.lock)
@@ -255,17 +297,18 @@ func (m *model) textWith(lock string) uint64 {
 	if lock != "" && !slices.Contains(names, lock) {
 		names = append(names, lock)
 	}
+
 	for _, name := range names {
 		size += len(name)
 	}
 	for _, claim := range m.claims {
-		size += len(claim.owner) + len(claim.meta) + m.setText(claim) + mPermitText(claim.take)
+		size += len(claim.owner) + len(claim.metadata) + m.setText(claim) + mPermitText(claim.take)
 	}
 	for _, task := range m.tasks {
 		size += task.taskText()
 	}
 	for _, session := range m.sessions {
-		size += len(session.owner) + len(session.meta)
+		size += len(session.owner) + len(session.metadata)
 	}
 	for _, ask := range m.asks {
 		size += len(ask.owner) + len(ask.reason)
@@ -278,6 +321,7 @@ func (m *model) enter(cmd *command.Acquire) Outcome {
 	listed := max(1, len(cmd.GetSet())) // including the members that a pool skips
 	cmd = m.limited(cmd)
 	m.arrive(cmd)
+
 	session := cmd.GetSession()
 	if session != "" && len(m.claimsOf(session))+listed > int(m.settings.GetMaxKeysPerSession()) {
 		return Outcome{Code: TooManyKeys}
@@ -285,10 +329,16 @@ func (m *model) enter(cmd *command.Acquire) Outcome {
 	if cmd.GetSet() != nil {
 		return m.enterSet(cmd)
 	}
+
 	lock := cmd.GetName()
-	holders, waiters := m.holders(lock), m.waiters(lock)
+	holders := m.holders(lock)
+	waiters := m.waiters(lock)
 	own := m.ownHold(cmd.GetSession(), lock)
-	free := own != nil || m.grantableNow(lock, cmd) || (m.level == command.VersionSubtreeLocks && m.mayPassInVersion5(cmd))
+	free := own != nil ||
+		m.grantableNow(lock, cmd) ||
+		(m.level == command.VersionSubtreeLocks && m.mayPassInVersion5(cmd))
+	text := len(cmd.GetOwner()) + len(cmd.GetMetadata()) + mPermitText(cmd.GetTake())
+
 	switch {
 	case m.checkFit(lock, cmd) != nil:
 		return *m.checkFit(lock, cmd)
@@ -304,33 +354,49 @@ func (m *model) enter(cmd *command.Acquire) Outcome {
 		return Outcome{Code: TooManyHolders}
 	case len(m.claims) >= int(m.settings.GetMaxClaims()):
 		return Outcome{Code: TooManyKeys}
-	case m.textWith(lock)+uint64(len(cmd.GetOwner())+len(cmd.GetMetadata())+mPermitText(cmd.GetTake())) > m.settings.GetMaxTextBytes():
+	case m.textWith(lock)+uint64(text) > m.settings.GetMaxTextBytes():
 		return Outcome{Code: TooMuchText}
 	}
+
 	claim := m.newClaim(cmd, lock, cmd)
 	if !free && m.level >= command.VersionDeadlockDetection && !m.overtakes([]*mClaim{claim}) {
 		if cycle := m.deadlock(session, []*mClaim{claim}); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
+
 	m.fixKind(claim)
 	claim.seq = m.nextSeq()
 	m.enqueue(claim)
 	m.claims = append(m.claims, claim)
 	m.attach(claim, cmd)
+
 	if free {
 		m.grant(claim)
 		return m.granted(claim)
 	}
+
 	m.event(EventQueued, claim)
 	return m.waiting(claim)
 }
 
 func (m *model) newClaim(cmd *command.Acquire, lock string, spec mLockSpec) *mClaim {
 	claim := &mClaim{
-		key: cmd.GetKey(), session: cmd.GetSession(), lock: lock, mode: spec.GetMode(), slots: spec.GetSlots(), take: mTake(spec.GetTake()), owner: cmd.GetOwner(),
-		per: time.Duration(spec.GetPer()), tree: spec.GetTree(), rank: m.newcomer.rank, headStart: m.newcomer.headStart,
-		meta: cmd.GetMetadata(), queued: max(0, m.now-Time(cmd.GetPolledFor())), ttl: time.Duration(cmd.GetTtl()), delay: time.Duration(cmd.GetLockDelay()),
+		key:       cmd.GetKey(),
+		session:   cmd.GetSession(),
+		lock:      lock,
+		mode:      spec.GetMode(),
+		slots:     spec.GetSlots(),
+		take:      mTake(spec.GetTake()),
+		owner:     cmd.GetOwner(),
+		per:       time.Duration(spec.GetPer()),
+		tree:      spec.GetTree(),
+		rank:      m.newcomer.rank,
+		headStart: m.newcomer.headStart,
+		metadata:  cmd.GetMetadata(),
+		queued:    max(0, m.now-Time(cmd.GetPolledFor())),
+		ttl:       time.Duration(cmd.GetTtl()),
+		delay:     time.Duration(cmd.GetLockDelay()),
 	}
 	if session := m.session(claim.session); session != nil {
 		claim.sessionOwner = session.owner
@@ -344,10 +410,12 @@ func (m *model) releaseCommand(cmd *command.Release) Outcome {
 	if !ok {
 		return mInvalid
 	}
+
 	recorded := 0
 	if claim == nil && reportsUsage(cmd) {
 		recorded = m.redeem(cmd.GetKey(), used)
 	}
+
 	outcome := m.numbered(cmd.GetSession(), cmd.GetRequest(), "release", cmd.GetKey(), func() Outcome {
 		if claim == nil || cmd.GetRequest() > 0 && claim.session != cmd.GetSession() {
 			return m.notHeld(cmd.GetKey())
@@ -365,7 +433,9 @@ func (m *model) releaseCommand(cmd *command.Release) Outcome {
 
 // endSessions ends all shared sessions: the model has no access tokens.
 func (m *model) endSessions() Outcome {
-	all := slices.SortedFunc(slices.Values(m.sessions), func(a, b *mSession) int { return cmp.Compare(a.id, b.id) })
+	all := slices.SortedFunc(slices.Values(m.sessions), func(a, b *mSession) int {
+		return cmp.Compare(a.id, b.id)
+	})
 	for _, session := range all {
 		m.endSession(session, EventExpired)
 	}
@@ -374,7 +444,25 @@ func (m *model) endSessions() Outcome {
 
 // claimLimitReached reports whether holders and waiters together have reached their limit.
 func (m *model) claimLimitReached(lock string) bool {
-	return m.level >= command.VersionSharingLimits && len(m.holders(lock))+len(m.waiters(lock)) >= int(m.settings.GetMaxHoldersPerLock()+m.settings.GetMaxWaitersPerLock())
+	limit := int(m.settings.GetMaxHoldersPerLock() + m.settings.GetMaxWaitersPerLock())
+	return m.level >= command.VersionSharingLimits &&
+		len(m.holders(lock))+len(m.waiters(lock)) >= limit
+}
+
+func (m *model) renewCommand(cmd *command.Renew) Outcome {
+	if cmd.GetConfirmOnly() {
+		return m.confirm(cmd)
+	}
+
+	if !m.okTTL(cmd.GetTtl(), true) {
+		return mInvalid
+	}
+	if rejection := m.replaceMetadata(cmd); rejection != nil {
+		return *rejection
+	}
+
+	renew := func() Outcome { return m.renew(cmd) }
+	return m.numbered(cmd.GetSession(), cmd.GetRequest(), "renew", cmd.GetKey(), renew)
 }
 
 func (m *model) renew(cmd *command.Renew) Outcome {
@@ -396,29 +484,33 @@ func (m *model) confirm(cmd *command.Renew) Outcome {
 
 // replaceMetadata is the first step of a renewal. It returns the rejection, if there is one.
 func (m *model) replaceMetadata(cmd *command.Renew) *Outcome {
-	metadata, claim := cmd.GetMetadata(), m.claimOn(cmd.GetKey(), cmd.GetName())
+	metadata := cmd.GetMetadata()
+	claim := m.claimOn(cmd.GetKey(), cmd.GetName())
 	switch {
 	case !m.okText("", metadata):
 		return &mInvalid
 	case metadata == "" || claim == nil || !claim.held:
 	case cmd.GetSession() != "" || claim.session != "" || claim.group != nil || m.onTask(claim):
 		return &mInvalid
-	case len(metadata) > len(claim.meta) && m.textWith("")+uint64(len(metadata)-len(claim.meta)) > m.settings.GetMaxTextBytes():
+	case len(metadata) > len(claim.metadata) &&
+		m.textWith("")+uint64(len(metadata)-len(claim.metadata)) > m.settings.GetMaxTextBytes():
 		return &Outcome{Code: TooMuchText}
 	default:
-		claim.meta = metadata
+		claim.metadata = metadata
 	}
 	return nil
 }
 
 func (m *model) renewClaim(claim *mClaim, ttl int64) Outcome {
 	m.setRequestID(claim, 0) // the client knows about the lease
+
 	var outcome Outcome
 	if session := m.session(claim.session); session != nil {
 		outcome = m.renewLease(&session.ttl, &session.deadline, ttl)
 	} else {
 		outcome = m.renewLease(&claim.ttl, &claim.deadline, ttl)
 	}
+
 	outcome.Token = claim.token
 	outcome.Mode, outcome.Slots = claim.shown()
 	outcome.Ask = m.askOfHold(claim)
@@ -436,10 +528,23 @@ func (m *model) renewLease(ttl *time.Duration, deadline *Time, asked int64) Outc
 	return Outcome{Code: Renewed, TTL: *ttl, Deadline: *deadline}
 }
 
+func (m *model) renewSessionCommand(cmd *command.RenewSession) Outcome {
+	if !m.okTTL(cmd.GetTtl(), true) {
+		return mInvalid
+	}
+
+	renew := func() Outcome { return m.renewSession(cmd) }
+	if m.session(cmd.GetId()) == nil {
+		return renew() // only shared sessions store replies
+	}
+	return m.numbered(cmd.GetId(), cmd.GetRequest(), "renew session", cmd.GetId(), renew)
+}
+
 func (m *model) renewSession(cmd *command.RenewSession) Outcome {
 	if session := m.session(cmd.GetId()); session != nil {
 		return m.renewLease(&session.ttl, &session.deadline, cmd.GetTtl())
 	}
+
 	if claim := m.claim(cmd.GetId()); claim != nil && claim.session == "" && claim.held {
 		m.setRequestID(claim, 0)
 		outcome := m.renewLease(&claim.ttl, &claim.deadline, cmd.GetTtl())
@@ -459,7 +564,7 @@ func (m *model) endSessionCommand(cmd *command.EndSession) Outcome {
 	return Outcome{Code: NoSession}
 }
 
-// firstDeadline returns when the private lease claim, which is being granted, expires.
+// firstDeadline returns when a private lease that is being granted expires.
 func (m *model) firstDeadline(claim *mClaim) Time {
 	if m.level >= command.VersionDelivery && claim.awaitsDelivery && claim.requestID != 0 {
 		return m.now.Add(min(claim.ttl, time.Minute))
@@ -472,16 +577,21 @@ func (m *model) deliver(cmd *command.Deliver) Outcome {
 	if claim == nil || !claim.held {
 		return Outcome{Code: NotHeld}
 	}
+
 	if claim.session == "" {
 		claim.deadline = max(claim.deadline, claim.since.Add(claim.ttl))
 	}
+
 	outcome := Outcome{Code: Done, Token: claim.token, TTL: claim.ttl, Deadline: claim.deadline}
 	if session := m.session(claim.session); session != nil {
-		outcome.TTL, outcome.Deadline = session.ttl, session.deadline
+		outcome.TTL = session.ttl
+		outcome.Deadline = session.deadline
 	}
+
 	if m.onTask(claim) {
 		task := m.taskOf(claim)
-		if claim.requestID = 0; !task.reserved {
+		claim.requestID = 0
+		if !task.reserved {
 			task.replaced = nil
 			m.dismissAll(task, EventTaskOutdated, task.outdates)
 		}
@@ -490,7 +600,7 @@ func (m *model) deliver(cmd *command.Deliver) Outcome {
 	return outcome
 }
 
-// undelivered reports whether the task claim claim, which may be nil, has not been sent to its client.
+// undelivered reports whether the task claim, which may be nil, has not been sent to its client.
 func (m *model) undelivered(claim *mClaim) bool {
 	if m.level < command.VersionDelivery || claim == nil || claim.requestID == 0 {
 		return false
@@ -500,9 +610,11 @@ func (m *model) undelivered(claim *mClaim) bool {
 
 func (m *model) rollBack(key string, requestID uint64, takesLease func(*mClaim) bool) Outcome {
 	claim := m.claim(key)
-	if claim == nil || requestID == 0 || claim.requestID != requestID || (claim.held && !takesLease(claim)) {
+	if claim == nil || requestID == 0 ||
+		claim.requestID != requestID || (claim.held && !takesLease(claim)) {
 		return Outcome{Code: Done}
 	}
+
 	m.drop(claim)
 	if m.onTask(claim) && claim.held {
 		m.endAttempt(claim, EventTaskTakenBack)
@@ -538,6 +650,7 @@ func (m *model) openSession(cmd *command.OpenSession) Outcome {
 	if session := m.session(id); session != nil {
 		return Outcome{Code: Opened, TTL: session.ttl, Deadline: session.deadline}
 	}
+
 	switch {
 	case m.claim(id) != nil:
 		return Outcome{Code: KeyInUse}
@@ -548,9 +661,16 @@ func (m *model) openSession(cmd *command.OpenSession) Outcome {
 	case m.textWith("")+uint64(len(cmd.GetOwner())+len(cmd.GetMetadata())) > m.settings.GetMaxTextBytes():
 		return Outcome{Code: TooMuchText}
 	}
+
 	ttl := time.Duration(cmd.GetTtl())
 	session := &mSession{
-		id: id, seq: m.nextSeq(), ttl: ttl, deadline: m.now.Add(ttl), opened: m.now, owner: cmd.GetOwner(), meta: cmd.GetMetadata(),
+		id:       id,
+		seq:      m.nextSeq(),
+		ttl:      ttl,
+		deadline: m.now.Add(ttl),
+		opened:   m.now,
+		owner:    cmd.GetOwner(),
+		metadata: cmd.GetMetadata(),
 	}
 	m.sessions = append(m.sessions, session)
 	return Outcome{Code: Opened, TTL: ttl, Deadline: session.deadline}
@@ -559,18 +679,34 @@ func (m *model) openSession(cmd *command.OpenSession) Outcome {
 func (m *model) configure(cmd *command.Configure) Outcome {
 	settings := cmd.GetSettings()
 	for _, value := range []int64{
-		settings.GetMaxTtl(), settings.GetMaxWait(), settings.GetMaxLockDelay(), settings.GetWaiterGrace(), settings.GetSpentRetention(), int64(settings.GetMaxSpent()),
-		int64(settings.GetMaxLocks()), int64(settings.GetMaxWaitersPerLock()), int64(settings.GetMaxSessions()), int64(settings.GetMaxKeysPerSession()),
-		int64(settings.GetMaxRepliesPerSession()), int64(settings.GetMaxName()), int64(settings.GetMaxOwner()), int64(settings.GetMaxMetadata()),
-		int64(settings.GetMaxSlots()), int64(settings.GetMaxHoldersPerLock()), int64(settings.GetMaxClaims()), int64(settings.GetMaxTextBytes()),
+		settings.GetMaxTtl(),
+		settings.GetMaxWait(),
+		settings.GetMaxLockDelay(),
+		settings.GetWaiterGrace(),
+		settings.GetSpentRetention(),
+		int64(settings.GetMaxSpent()),
+		int64(settings.GetMaxLocks()),
+		int64(settings.GetMaxWaitersPerLock()),
+		int64(settings.GetMaxSessions()),
+		int64(settings.GetMaxKeysPerSession()),
+		int64(settings.GetMaxRepliesPerSession()),
+		int64(settings.GetMaxName()),
+		int64(settings.GetMaxOwner()),
+		int64(settings.GetMaxMetadata()),
+		int64(settings.GetMaxSlots()),
+		int64(settings.GetMaxHoldersPerLock()),
+		int64(settings.GetMaxClaims()),
+		int64(settings.GetMaxTextBytes()),
 	} {
 		if value <= 0 {
 			return mInvalid
 		}
 	}
+
 	if settings.GetHistoryRetention() < 0 {
 		return mInvalid
 	}
+
 	m.settings = settings
 	m.pruneMarkers()
 	m.pruneReceipts()

@@ -9,6 +9,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 	if len(m.holders(lock)) == 0 {
 		return explanation
 	}
+
 	who := m.holders(lock)[0]
 	for {
 		waiter := m.waitingFor(who)
@@ -23,30 +24,39 @@ func (m *model) Explain(lock string, limit int) Explanation {
 			explanation.More = true
 			return explanation
 		}
+
 		visited = append(visited, who.session)
 		for _, member := range waiter.all() {
-			if m.waiters(member.lock)[0] != member || !m.eligible(member.lock, member.mode, member.slots, member.take) || m.blockers(member) != nil {
+			if m.waiters(member.lock)[0] != member ||
+				!m.eligible(member.lock, member.mode, member.slots, member.take) ||
+				m.blockers(member) != nil {
 				waiter = member
 				break
 			}
 		}
+
 		step := Wait{Owner: m.effectiveOwner(waiter), Lock: waiter.lock}
-		holders, head := m.holders(waiter.lock), m.waiters(waiter.lock)[0]
-		conflict := len(holders) > 0 && waiter.slots > 0 && waiter.per == 0 && m.taken(waiter.lock)+uint64(waiter.take) > uint64(waiter.slots) ||
-			waiter.slots == 0 && slices.ContainsFunc(holders, func(h *mClaim) bool { return waiter.mode == Exclusive || h.mode == Exclusive })
+		holders := m.holders(waiter.lock)
+		head := m.waiters(waiter.lock)[0]
+		lacksPermits := len(holders) > 0 && waiter.slots > 0 && waiter.per == 0 &&
+			m.taken(waiter.lock)+uint64(waiter.take) > uint64(waiter.slots)
+		excludes := func(h *mClaim) bool { return waiter.mode == Exclusive || h.mode == Exclusive }
+
 		switch related := m.blockers(waiter); {
-		case conflict:
+		case lacksPermits, waiter.slots == 0 && slices.ContainsFunc(holders, excludes):
 			who = holders[0]
 		case head != waiter:
 			who = head
 			step.Queued = true
 		case related != nil && related[0].key != "":
 			who = related[0]
-			step.Queued, step.Via = !who.held, who.lock
+			step.Queued = !who.held
+			step.Via = who.lock
 		default:
 			explanation.Waits = append(explanation.Waits, step)
 			return explanation
 		}
+
 		step.HeldBy = m.effectiveOwner(who)
 		if who.held {
 			step.Token = who.token
@@ -55,7 +65,7 @@ func (m *model) Explain(lock string, limit int) Explanation {
 	}
 }
 
-// waitingFor returns a waiter of claim's session, or nil.
+// waitingFor returns a waiter of the claim's session, or nil.
 func (m *model) waitingFor(claim *mClaim) *mClaim {
 	if !claim.held {
 		return claim

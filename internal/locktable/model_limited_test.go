@@ -10,7 +10,6 @@ import (
 )
 
 // mLimit is a limit set by an operator.
-
 type mLimit struct {
 	lock   string
 	slots  uint32
@@ -35,6 +34,7 @@ func (m *model) limitCommand(cmd *command.Command) *Outcome {
 	if put := cmd.GetPutLimit(); put != nil {
 		return m.putLimit(put)
 	}
+
 	if remove := cmd.GetRemoveLimit(); remove != nil {
 		before := len(m.limits)
 		m.limits = slices.DeleteFunc(m.limits, func(l mLimit) bool { return l.lock == remove.GetName() })
@@ -53,24 +53,35 @@ func (m *model) putLimit(cmd *command.PutLimit) *Outcome {
 	if !ok {
 		return &mInvalid
 	}
+
 	users := append(m.holders(limit.lock), m.waiters(limit.lock)...)
 	fresh := !m.known(limit.lock)
 	switch {
-	case m.isTree(limit.lock), len(users) > 0 && (users[0].slots == 0 || (users[0].per > 0) != (limit.per > 0)):
+	case m.isTree(limit.lock),
+		len(users) > 0 && (users[0].slots == 0 || (users[0].per > 0) != (limit.per > 0)):
 		return &Outcome{Code: ModeMismatch}
 	case fresh && m.Stats().Locks >= int(m.settings.GetMaxLocks()):
 		return &Outcome{Code: TooManyLocks}
 	case fresh && m.textWith(limit.lock) > m.settings.GetMaxTextBytes():
 		return &Outcome{Code: TooMuchText}
 	}
-	event := Event{Kind: EventLimitSet, Lock: limit.lock, Slots: limit.slots, Permits: Permits{Per: limit.per}}
+
+	event := Event{
+		Kind:    EventLimitSet,
+		Lock:    limit.lock,
+		Slots:   limit.slots,
+		Permits: Permits{Per: limit.per},
+	}
 	if limit.paused {
 		event.Slots = 0
 	}
 	m.events = append(m.events, event)
+
 	m.setRate(limit.lock, limit.slots, limit.per)
-	m.limits = append(slices.DeleteFunc(m.limits, func(l mLimit) bool { return l.lock == limit.lock }), limit)
+	m.limits = slices.DeleteFunc(m.limits, func(l mLimit) bool { return l.lock == limit.lock })
+	m.limits = append(m.limits, limit)
 	m.resize(limit.lock, limit.slots)
+
 	if m.level < command.VersionLimitUpdates {
 		return &Outcome{Code: Done}
 	}
@@ -84,16 +95,21 @@ func (m *model) newLimit(cmd *command.PutLimit) (mLimit, bool) {
 	if cmd.GetKeepPer() {
 		limit.per = per
 	}
+
 	switch {
-	case cmd.GetKeepPer() && cmd.GetPer() != 0, cmd.GetKeepSlots() && cmd.GetPause(), (cmd.GetKeepSlots() || cmd.GetPause()) && cmd.GetSlots() != 0:
+	case cmd.GetKeepPer() && cmd.GetPer() != 0,
+		cmd.GetKeepSlots() && cmd.GetPause(),
+		(cmd.GetKeepSlots() || cmd.GetPause()) && cmd.GetSlots() != 0:
 		return limit, false
 	case cmd.GetKeepSlots():
-		limit.slots, limit.paused = slots, m.paused(limit.lock)
+		limit.slots = slots
+		limit.paused = m.paused(limit.lock)
 	case cmd.GetPause() && slots > 0 && (per > 0) == (limit.per > 0):
 		limit.slots = slots
 	case cmd.GetPause():
 		limit.slots = 1
 	}
+
 	check := &command.SetMember{Slots: limit.slots, Per: int64(limit.per)}
 	if cmd.GetPause() {
 		check.Slots = 1
@@ -110,6 +126,7 @@ func (m *model) unlimit(lock string) {
 	for _, claim := range m.waiters(lock) {
 		slots = max(slots, claim.take)
 	}
+
 	if rate := m.rate(lock); rate != nil {
 		rate.slots = slots
 	}
@@ -124,20 +141,28 @@ func (m *model) resize(lock string, slots uint32) {
 			claim.slots = slots
 		}
 	}
+
 	for _, claim := range m.waiters(lock) {
 		switch {
 		case claim.take <= slots || m.paused(lock):
-		case m.level >= command.VersionPoolsSkipLocks && claim.needed > 0 && claim.needed < len(claim.group):
+		case m.level >= command.VersionPoolsSkipLocks &&
+			claim.needed > 0 &&
+			claim.needed < len(claim.group):
 			m.claims = slices.DeleteFunc(m.claims, func(c *mClaim) bool { return c == claim })
 			m.event(EventWithdrawn, claim).Reason = mEvicted
-			rest := slices.DeleteFunc(slices.Clone(claim.group), func(c *mClaim) bool { return c == claim })
+
+			rest := slices.DeleteFunc(slices.Clone(claim.group), func(c *mClaim) bool {
+				return c == claim
+			})
 			for _, member := range rest {
-				member.group, member.grace = rest, claim.group[0].grace
+				member.group = rest
+				member.grace = claim.group[0].grace
 			}
 		default:
 			m.drop(claim)
 			for _, member := range claim.all() {
-				if event := m.event(EventCancelled, member); member == claim && m.level >= command.VersionRejectionDetails {
+				event := m.event(EventCancelled, member)
+				if member == claim && m.level >= command.VersionRejectionDetails {
 					event.Reason = mEvicted
 				}
 			}
@@ -155,18 +180,25 @@ func (m *model) limited(cmd *command.Acquire) *command.Acquire {
 	cmd = proto.CloneOf(cmd)
 	for _, limit := range m.limits {
 		if limit.lock == cmd.GetName() && cmd.GetSet() == nil {
-			cmd.Slots, cmd.Per = limit.slots, int64(limit.per)
+			cmd.Slots = limit.slots
+			cmd.Per = int64(limit.per)
 		}
 		for _, member := range cmd.GetSet() {
 			if limit.lock == member.GetName() {
-				member.Slots, member.Per = limit.slots, int64(limit.per)
+				member.Slots = limit.slots
+				member.Per = int64(limit.per)
 			}
 		}
 	}
+
 	usable := slices.DeleteFunc(slices.Clone(cmd.GetSet()), func(member *command.SetMember) bool {
-		return member.GetSlots() > 0 && member.GetTake() > member.GetSlots() && !m.paused(member.GetName())
+		return member.GetSlots() > 0 &&
+			member.GetTake() > member.GetSlots() &&
+			!m.paused(member.GetName())
 	})
-	if m.level >= command.VersionPoolsSkipLocks && cmd.GetNeeded() > 0 && len(usable) >= int(cmd.GetNeeded()) {
+	if m.level >= command.VersionPoolsSkipLocks &&
+		cmd.GetNeeded() > 0 &&
+		len(usable) >= int(cmd.GetNeeded()) {
 		cmd.Set = usable
 	}
 	return cmd
@@ -177,7 +209,9 @@ func (m *model) checkFit(lock string, spec mLockSpec) *Outcome {
 	slots, per, fixed := m.kind(lock)
 	outcome := Outcome{}
 	switch {
-	case m.known(lock) && m.isTree(lock) != spec.GetTree(), fixed && (slots != spec.GetSlots() || per != time.Duration(spec.GetPer())), spec.GetSlots() > 0 && spec.GetMode() == Shared:
+	case m.known(lock) && m.isTree(lock) != spec.GetTree(),
+		fixed && (slots != spec.GetSlots() || per != time.Duration(spec.GetPer())),
+		spec.GetSlots() > 0 && spec.GetMode() == Shared:
 		outcome = m.mismatch(lock)
 	case spec.GetSlots() == 0 && spec.GetTake() > 1:
 		outcome = mInvalid

@@ -9,7 +9,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// mOptimistic models the tickets and stamps of transactions, without their limits, and their markers.
+// mOptimistic models the tickets and stamps of transactions, without their limits, and their
+// markers.
 type mOptimistic struct {
 	tickets   []*mTicket
 	stamps    map[string]uint64
@@ -29,6 +30,7 @@ type mTicket struct {
 
 func (m *model) txn(txn *command.Txn) Outcome {
 	outcome := m.attemptTxn(txn)
+
 	own := func(t *mTicket) bool { return t.txn.GetTicket() == txn.GetTicket() }
 	until := m.now.Add(TicketTTL)
 	for _, item := range txn.GetLocks() {
@@ -36,6 +38,7 @@ func (m *model) txn(txn *command.Txn) Outcome {
 			until = min(until, m.now/2+Time(item.GetDeadline())/2)
 		}
 	}
+
 	switch i := slices.IndexFunc(m.tickets, own); {
 	case outcome.Code != Conflict || txn.GetTicket() == 0:
 		m.tickets = slices.DeleteFunc(m.tickets, own)
@@ -55,21 +58,24 @@ func (m *model) expireTickets() {
 	m.tickets = slices.DeleteFunc(m.tickets, func(t *mTicket) bool { return t.until <= m.now })
 }
 
-// ticketsAhead counts the earlier tickets that list a lock whose holders txn changes, or that extend a
-// lease which txn extends too.
+// ticketsAhead counts the earlier tickets that list a lock whose holders txn changes, or that
+// extend a lease which txn extends too.
 func (m *model) ticketsAhead(txn *command.Txn) (count int) {
 	for _, ticket := range m.tickets {
 		if ticket.txn.GetTicket() == txn.GetTicket() {
 			break
 		}
+
 		breaks := false
 		for _, condition := range ticket.txn.GetLocks() {
 			for _, item := range txn.GetLocks() {
 				changesHolders := item.GetAcquire() != nil || item.GetRelease() > 0 || item.GetTouch()
 				bothExtend := mExtends(item) && mExtends(condition)
-				breaks = breaks || (item.GetName() == condition.GetName() && (changesHolders || bothExtend))
+				breaks = breaks ||
+					(item.GetName() == condition.GetName() && (changesHolders || bothExtend))
 			}
 		}
+
 		if breaks {
 			count++
 		}
@@ -84,16 +90,23 @@ func (m *model) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched 
 		if item.IfMetadata == nil {
 			continue
 		}
-		holders, change := m.holders(item.GetName()), m.version(item.GetName()).Condition(item.GetName(), false, false)
-		if resolved.Locks[i] = change; len(holders) == 0 || holders[0].meta != item.GetIfMetadata() {
+
+		holders := m.holders(item.GetName())
+		change := m.version(item.GetName()).Condition(item.GetName(), false, false)
+		resolved.Locks[i] = change
+		if len(holders) == 0 || holders[0].metadata != item.GetIfMetadata() {
 			continue
 		}
+
 		first := holders[0]
 		if mIdentity(m.effectiveOwner(first)) != mIdentity(txn.GetOwner()) || first.group != nil {
 			return nil, nil
 		}
+
 		change.RenewTtl = item.GetRenewTtl()
-		for item.GetRelease() > 0 && int(change.Release) < len(holders) && holders[change.Release].token == first.token {
+		for item.GetRelease() > 0 &&
+			int(change.Release) < len(holders) &&
+			holders[change.Release].token == first.token {
 			change.Release++
 		}
 		matched = append(matched, item.GetName())
@@ -117,15 +130,22 @@ func (m *model) marker(id []byte) (found mMarker) {
 func (m *model) okMarkers(txn *command.Txn) bool {
 	changesLock := false
 	for _, item := range txn.GetLocks() {
-		changesLock = changesLock || item.GetAcquire() != nil || item.GetRenewTtl() > 0 || item.GetRelease() > 0 || item.GetTouch()
+		changesLock = changesLock || item.GetAcquire() != nil || item.GetRenewTtl() > 0 ||
+			item.GetRelease() > 0 || item.GetTouch()
 	}
+
 	return !slices.ContainsFunc(txn.GetMarkers(), func(marker *command.TxnMarker) bool {
-		return len(marker.GetId()) != 16 || len(marker.GetValue()) > 64 || marker.GetTtl() < 0 || marker.GetTtl() > int64(10*time.Minute) || marker.GetTtl() > 0 && !changesLock
+		return len(marker.GetId()) != 16 ||
+			len(marker.GetValue()) > 64 ||
+			marker.GetTtl() < 0 ||
+			marker.GetTtl() > int64(10*time.Minute) ||
+			marker.GetTtl() > 0 && !changesLock
 	})
 }
 
 func (m *model) pruneMarkers() {
-	for len(m.markers) > int(m.settings.GetMaxSpent()) || len(m.markers) > 0 && m.markers[0].until <= m.now {
+	for len(m.markers) > int(m.settings.GetMaxSpent()) ||
+		len(m.markers) > 0 && m.markers[0].until <= m.now {
 		m.markers = m.markers[1:]
 	}
 }

@@ -14,12 +14,17 @@ func mTake(n uint32) uint32 { return max(1, n) }
 
 // freeNumbers returns the lowest free permit numbers, if claim gets any.
 func (m *model) freeNumbers(claim *mClaim) []uint32 {
-	if m.level < command.VersionNumberedPermits || claim.slots == 0 || claim.per > 0 || claim.take > 1000 {
+	if m.level < command.VersionNumberedPermits ||
+		claim.slots == 0 ||
+		claim.per > 0 ||
+		claim.take > 1000 {
 		return nil
 	}
+
 	var numbers []uint32
 	for number := uint32(1); len(numbers) < int(claim.take); number++ {
-		if !slices.ContainsFunc(m.holders(claim.lock), func(h *mClaim) bool { return slices.Contains(h.permits, number) }) {
+		hasNumber := func(h *mClaim) bool { return slices.Contains(h.permits, number) }
+		if !slices.ContainsFunc(m.holders(claim.lock), hasNumber) {
 			numbers = append(numbers, number)
 		}
 	}
@@ -30,10 +35,11 @@ func (m *model) taken(lock string) uint64 {
 	total := uint64(0)
 	if rate := m.rate(lock); rate != nil {
 		for _, use := range rate.uses {
-			total += use.n
+			total += use.permits
 		}
 		return total
 	}
+
 	for _, holder := range m.holders(lock) {
 		if holder.slots > 0 {
 			total += uint64(holder.take)
@@ -55,6 +61,7 @@ func (c *mClaim) allPermits() Permits {
 	if c.group == nil {
 		return c.permitsOf()
 	}
+
 	var list []uint32
 	hasNumbers := false
 	for _, member := range c.group {
@@ -101,7 +108,10 @@ func (m *model) okKind(spec mLockSpec) bool {
 			return false
 		}
 	}
-	return (spec.GetMode() == Exclusive || shared) && spec.GetSlots() <= most && (spec.GetSlots() == 0 || spec.GetTake() <= spec.GetSlots())
+
+	return (spec.GetMode() == Exclusive || shared) &&
+		spec.GetSlots() <= most &&
+		(spec.GetSlots() == 0 || spec.GetTake() <= spec.GetSlots())
 }
 
 // takes returns the Take field of a retry of c.
@@ -122,9 +132,15 @@ func (c *mClaim) members() *Members {
 	if !slices.ContainsFunc(c.group, func(x *mClaim) bool { return x.slots > 0 || x.tree }) {
 		return nil
 	}
+
 	members := &Members{}
 	for _, member := range c.group {
-		members.Locks = append(members.Locks, Member{Name: member.lock, Slots: member.slots, Per: member.per, Tree: member.tree})
+		members.Locks = append(members.Locks, Member{
+			Name:  member.lock,
+			Slots: member.slots,
+			Per:   member.per,
+			Tree:  member.tree,
+		})
 	}
 	return members
 }

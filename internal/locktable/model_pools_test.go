@@ -3,14 +3,15 @@ package locktable
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // This file models pools: sets that need only some of their locks.
 
-// mWorst returns the maximum of measure over claim's locks. For a pool, it considers only the best locks, as
-// many as claim needs.
+// mWorst returns the maximum of measure over the claim's locks. For a pool, it considers only the
+// best locks, as many as claim needs.
 func mWorst[T cmp.Ordered](claim *mClaim, measure func(*mClaim) T) T {
 	var all []T
 	for _, member := range claim.all() {
@@ -29,6 +30,7 @@ func (m *model) freeOf(cmd *command.Acquire) []*command.SetMember {
 	if needed == 0 {
 		needed = len(cmd.GetSet())
 	}
+
 	var free []*command.SetMember
 	for _, member := range cmd.GetSet() {
 		if m.grantableNow(member.GetName(), member) {
@@ -46,9 +48,14 @@ func (m *model) isValidPoolGrant(claim *mClaim, cmd *command.Acquire) bool {
 	if len(claim.all()) != int(cmd.GetNeeded()) || cmd.GetNeeded() == 1 && claim.group != nil {
 		return false
 	}
+
 	for _, member := range claim.all() {
 		if !slices.ContainsFunc(cmd.GetSet(), func(wanted *command.SetMember) bool {
-			return wanted.GetName() == member.lock && wanted.GetMode() == member.mode && wanted.GetTree() == member.tree && m.sameSlots(member, wanted.GetSlots()) && mTake(wanted.GetTake()) == member.take
+			return wanted.GetName() == member.lock &&
+				wanted.GetMode() == member.mode &&
+				wanted.GetTree() == member.tree &&
+				m.sameSlots(member, wanted.GetSlots()) &&
+				mTake(wanted.GetTake()) == member.take
 		}) {
 			return false
 		}
@@ -58,10 +65,14 @@ func (m *model) isValidPoolGrant(claim *mClaim, cmd *command.Acquire) bool {
 
 // soonest returns the pool's lock with the shortest expected wait.
 func (m *model) soonest(cmd *command.Acquire) string {
+	expected := func(member *command.SetMember) time.Duration {
+		return m.expectedForNewcomer(member.GetName(), mTake(member.GetTake()))
+	}
 	set := mSorted(cmd.GetSet())
 	slices.SortStableFunc(set, func(a, b *command.SetMember) int {
-		return cmp.Compare(m.expectedForNewcomer(a.GetName(), mTake(a.GetTake())), m.expectedForNewcomer(b.GetName(), mTake(b.GetTake())))
+		return cmp.Compare(expected(a), expected(b))
 	})
+
 	for _, member := range set {
 		if !m.grantableNow(member.GetName(), member) {
 			return member.GetName()
@@ -79,18 +90,24 @@ func (m *model) settle(claim *mClaim) *mClaim {
 			got = append(got, member)
 		}
 	}
+
 	for _, member := range claim.group {
 		if !slices.Contains(got, member) {
 			m.event(EventWithdrawn, member)
 			m.claims = slices.DeleteFunc(m.claims, func(c *mClaim) bool { return c == member })
 		}
 	}
+
 	for _, member := range got {
-		if member.needed, member.group = 0, got; len(got) == 1 {
+		member.needed = 0
+		member.group = got
+		if len(got) == 1 {
 			member.group = nil
 		}
 	}
-	if claim.session != "" && slices.ContainsFunc(m.claimsOf(claim.session), func(c *mClaim) bool { return !c.held && c.key != claim.key }) {
+
+	isOtherWaiter := func(c *mClaim) bool { return !c.held && c.key != claim.key }
+	if claim.session != "" && slices.ContainsFunc(m.claimsOf(claim.session), isOtherWaiter) {
 		m.loose[claim.session] = true
 	}
 	return got[0]

@@ -23,7 +23,9 @@ func (a mRank) before(b mRank) bool { return a.time < b.time || a.time == b.time
 
 // arrive sets m.newcomer for an acquire, with the head start that it asks for or inherits.
 func (m *model) arrive(cmd *command.Acquire) {
-	m.newcomer, m.inherited = mClaim{session: cmd.GetSession()}, 0
+	m.newcomer = mClaim{session: cmd.GetSession()}
+	m.inherited = 0
+
 	switch {
 	case cmd.GetSession() != "" && m.waitsForLock(cmd.GetSession()):
 		m.setHeadStart(&m.newcomer, 0)
@@ -37,14 +39,17 @@ func (m *model) arrive(cmd *command.Acquire) {
 
 // setHeadStart ranks claim, which is about to get the next sequence number.
 func (m *model) setHeadStart(claim *mClaim, headStart time.Duration) {
-	claim.headStart, claim.rank = headStart, mRank{m.now - Time(headStart), m.seq + 1}
+	claim.headStart = headStart
+	claim.rank = mRank{m.now - Time(headStart), m.seq + 1}
 	if m.level < command.VersionHeadStarts {
 		claim.rank = mUnranked
 	}
 }
 
 func (m *model) waitsForLock(session string) bool {
-	return slices.ContainsFunc(m.claimsOf(session), func(c *mClaim) bool { return !c.held && !m.onTask(c) })
+	return slices.ContainsFunc(m.claimsOf(session), func(c *mClaim) bool {
+		return !c.held && !m.onTask(c)
+	})
 }
 
 // overtakes reports whether the claims of a request pass other waiters. If they would then wait for
@@ -57,6 +62,7 @@ func (m *model) overtakes(wants []*mClaim) bool {
 	if m.amongPlainWaiters(first) || !m.reducedWith(wants).waits(first.who()) {
 		return true
 	}
+
 	rest := time.Duration(0)
 	if first.headStart > m.inherited {
 		rest = m.inherited
@@ -73,7 +79,9 @@ func (m *model) passesWaiter(claim *mClaim) bool {
 		return true
 	}
 	return slices.ContainsFunc(m.claims, func(waiter *mClaim) bool {
-		inReach := waiter.lock == claim.lock || waiter.covers(claim) || (claim.covers(waiter) && m.holdsBackTrees(waiter))
+		inReach := waiter.lock == claim.lock ||
+			waiter.covers(claim) ||
+			(claim.covers(waiter) && m.holdsBackTrees(waiter))
 		return !waiter.held && inReach && claim.rank.before(waiter.rank)
 	})
 }
@@ -81,7 +89,11 @@ func (m *model) passesWaiter(claim *mClaim) bool {
 // amongPlainWaiters reports whether claim and its queue cannot be part of any cycle.
 func (m *model) amongPlainWaiters(claim *mClaim) bool {
 	linked := func(w *mClaim) bool { return w.session != "" || w.group != nil || w.take > 1 }
-	return claim.session == "" && claim.group == nil && !claim.tree && !mRelated(m.trees(), claim.lock) && !slices.ContainsFunc(m.waiters(claim.lock), linked)
+	return claim.session == "" &&
+		claim.group == nil &&
+		!claim.tree &&
+		!mRelated(m.trees(), claim.lock) &&
+		!slices.ContainsFunc(m.waiters(claim.lock), linked)
 }
 
 // checkQueues checks that queues are sorted by rank, that sets have the same order in all queues,

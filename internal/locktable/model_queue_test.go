@@ -12,22 +12,36 @@ func (m *model) drop(claim *mClaim) {
 func (m *model) event(kind EventKind, claim *mClaim) *Event {
 	key, _ := ParseKey(claim.key)
 	event := Event{
-		Kind: kind, Tree: claim.tree, Lock: claim.lock, Key: key, Mode: claim.mode, Slots: claim.slots, Permits: claim.permitsOf(), Token: claim.token, Owner: m.reportedOwner(claim), Metadata: claim.meta,
-		RequestID: claim.requestID, Set: len(claim.group),
+		Kind:      kind,
+		Tree:      claim.tree,
+		Lock:      claim.lock,
+		Key:       key,
+		Mode:      claim.mode,
+		Slots:     claim.slots,
+		Permits:   claim.permitsOf(),
+		Token:     claim.token,
+		Owner:     m.reportedOwner(claim),
+		Metadata:  claim.metadata,
+		RequestID: claim.requestID,
+		Set:       len(claim.group),
 	}
+
 	switch kind {
 	case EventGranted:
 		event.Waited = claim.waited
 		event.TTL, event.Deadline = m.ttlAndDeadline(claim)
 	case EventQueued, EventCancelled, EventTimedOut, EventWithdrawn:
-		if event.Waited = m.now.Sub(claim.queued); kind == EventQueued {
+		event.Waited = m.now.Sub(claim.queued)
+		if kind == EventQueued {
 			event.HeadStart = claim.headStart
 		}
 	case EventReleased, EventExpired, EventBroken, EventHandedOver:
 		m.touch(claim.lock)
 		event.HeldFor = m.now.Sub(claim.since)
-		event.By, event.Reason = m.cause.by, m.cause.reason
+		event.By = m.cause.by
+		event.Reason = m.cause.reason
 	}
+
 	m.events = append(m.events, event)
 	return &m.events[len(m.events)-1]
 }
@@ -39,23 +53,31 @@ func (m *model) endSession(session *mSession, kind EventKind) int {
 
 // endClaims removes all claims of one session, and only then serves their queues.
 func (m *model) endClaims(claims []*mClaim, kind EventKind, session *mSession) int {
-	released := 0
 	m.ending = session
-	var touched []string
 	if session != nil {
 		m.sessions = slices.DeleteFunc(m.sessions, func(s *mSession) bool { return s == session })
 	}
 	if session != nil && kind == EventExpired {
 		key, _ := ParseKey(session.id)
-		m.events = append(m.events, Event{Kind: EventSessionExpired, Key: key, Owner: session.owner, Metadata: session.meta})
+		m.events = append(m.events, Event{
+			Kind:     EventSessionExpired,
+			Key:      key,
+			Owner:    session.owner,
+			Metadata: session.metadata,
+		})
 	}
+
+	released := 0
+	var touched []string
 	for _, claim := range claims {
 		if claim != claim.all()[0] {
 			continue
 		}
+
 		m.drop(claim)
 		m.spend(mSpent{key: claim.key, broken: kind == EventBroken, mCause: m.cause})
 		m.noteSpent(claim)
+
 		if m.onTask(claim) && claim.held {
 			released++
 			m.endAttempt(claim, EventTaskLost)
@@ -73,6 +95,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, session *mSession) i
 		} else {
 			m.emitEach(EventCancelled, claim)
 		}
+
 		touched = append(touched, claim.locks()...)
 		for _, member := range claim.all() {
 			if claim.held && (kind == EventExpired || kind == EventBroken) && claim.delay > 0 {
@@ -81,6 +104,7 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, session *mSession) i
 			}
 		}
 	}
+
 	if session != nil {
 		m.spend(mSpent{key: session.id})
 	}
@@ -92,11 +116,12 @@ func (m *model) endClaims(claims []*mClaim, kind EventKind, session *mSession) i
 	return released
 }
 
-// noteSpent marks claim's key as spent in its session's stored reply, if there is one.
+// noteSpent marks the claim's key as spent in its session's stored reply, if there is one.
 func (m *model) noteSpent(claim *mClaim) {
 	if session := m.session(claim.session); session != nil {
 		for i := range session.replies {
-			if (session.replies[i].op == "acquire" || session.replies[i].op == "claim") && session.replies[i].key == claim.key {
+			if (session.replies[i].op == "acquire" || session.replies[i].op == "claim") &&
+				session.replies[i].key == claim.key {
 				session.replies[i].code = KeySpent
 			}
 		}
@@ -120,6 +145,7 @@ func (m *model) eligible(lock string, mode Mode, slots, take uint32) bool {
 	if m.block(lock) != nil || m.paused(lock) {
 		return false
 	}
+
 	holders := m.holders(lock)
 	if slots > 0 {
 		return m.taken(lock)+uint64(mTake(take)) <= uint64(slots) || m.endless && len(holders) == 0
@@ -171,27 +197,43 @@ func (m *model) makeHolder(claim *mClaim, token uint64) {
 	m.grants++
 	claim.permits = m.freeNumbers(claim)
 	m.use(claim)
-	claim.held, claim.nth, claim.token = true, m.grants, token
-	claim.since, claim.waited = m.now, m.now.Sub(claim.queued)
+
+	claim.held = true
+	claim.grantOrder = m.grants
+	claim.token = token
+	claim.since = m.now
+	claim.waited = m.now.Sub(claim.queued)
 	if claim.session == "" {
 		claim.deadline = m.firstDeadline(claim)
 	}
+
 	m.event(EventGranted, claim)
 }
 
 // holder describes the lock for a failed acquire.
 func (m *model) holder(lock string) *Holder {
 	holders := m.holders(lock)
-	info := &Holder{Holders: len(holders), Waiters: len(m.waiters(lock)), Taken: m.taken(lock), Paused: m.paused(lock)}
+	info := &Holder{
+		Holders: len(holders),
+		Waiters: len(m.waiters(lock)),
+		Taken:   m.taken(lock),
+		Paused:  m.paused(lock),
+	}
 	info.Slots, info.Per, _ = m.kind(lock)
+
 	if len(holders) == 0 {
 		if block := m.block(lock); block != nil {
 			info.Deadline = block.until
 		}
 		return info
 	}
+
 	first := holders[0]
-	info.Owner, info.Metadata, info.Mode, info.Token, info.Since = m.reportedOwner(first), first.meta, first.mode, first.token, first.since
+	info.Owner = m.reportedOwner(first)
+	info.Metadata = first.metadata
+	info.Mode = first.mode
+	info.Token = first.token
+	info.Since = first.since
 	_, info.Deadline = m.ttlAndDeadline(first)
 	return info
 }

@@ -10,7 +10,6 @@ import (
 )
 
 // mRates is the model's state for rate limits. Each permit counts until its window has passed.
-
 type mRates struct {
 	rates   []*mRate // of locks whose kind is fixed
 	endless bool     // treat all permits as returned, for deadlock detection
@@ -25,8 +24,8 @@ type mRate struct {
 }
 
 type mUse struct {
-	from Time
-	n    uint64
+	from    Time
+	permits uint64
 }
 
 // rate returns the lock's rate limit, or nil.
@@ -63,6 +62,7 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 		// left over from an earlier lock
 		m.rates = slices.DeleteFunc(m.rates, func(r *mRate) bool { return r.lock == lock })
 	}
+
 	i := slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == lock })
 	switch {
 	case i < 0 && per > 0:
@@ -71,7 +71,8 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 		m.rates = slices.Delete(m.rates, i, i+1)
 	case i >= 0:
 		rate := m.rates[i]
-		rate.slots, rate.per = slots, per
+		rate.slots = slots
+		rate.per = per
 		m.expireUses(rate)
 		for _, claim := range m.claims {
 			if claim.lock == lock {
@@ -81,7 +82,7 @@ func (m *model) setRate(lock string, slots uint32, per time.Duration) {
 	}
 }
 
-// fixKind lets the new claim claim determine its lock's kind, if that is still open.
+// fixKind lets the new claim determine its lock's kind, if that is still open.
 func (m *model) fixKind(claim *mClaim) {
 	if _, _, fixed := m.kind(claim.lock); !fixed {
 		m.setRate(claim.lock, claim.slots, claim.per)
@@ -100,17 +101,19 @@ func (m *model) returnPermits(rate *mRate) {
 	m.serve(rate.lock)
 }
 
-// use charges claim's permits to its rate limit. They count from the end of the current bucket, which
-// is 1/1000 of the window.
+// use charges the claim's permits to its rate limit. They count from the end of the current bucket,
+// which is 1/1000 of the window.
 func (m *model) use(claim *mClaim) {
 	if claim.per == 0 || m.endless {
 		return
 	}
+
 	part := Time(claim.per / 1000)
 	claim.from = m.now
 	for claim.from%part != 0 {
 		claim.from += part - claim.from%part
 	}
+
 	rate := m.rate(claim.lock)
 	i := slices.IndexFunc(rate.uses, func(u mUse) bool { return u.from >= claim.from })
 	if i < 0 {
@@ -119,21 +122,22 @@ func (m *model) use(claim *mClaim) {
 	if i == len(rate.uses) || rate.uses[i].from != claim.from {
 		rate.uses = slices.Insert(rate.uses, i, mUse{from: claim.from})
 	}
-	rate.uses[i].n += uint64(claim.take)
+	rate.uses[i].permits += uint64(claim.take)
 }
 
-// applyUsage corrects the usage of the lease claim to used permits.
+// applyUsage corrects the usage of a lease to the given number of permits.
 func (m *model) applyUsage(claim *mClaim, used uint32) {
 	rate := m.rate(claim.lock)
 	if rate == nil || !claim.held {
 		return
 	}
+
 	for i, use := range rate.uses {
 		if use.from == claim.from {
-			rate.uses[i].n = use.n - uint64(claim.take) + uint64(used)
+			rate.uses[i].permits = use.permits - uint64(claim.take) + uint64(used)
 		}
 	}
-	rate.uses = slices.DeleteFunc(rate.uses, func(u mUse) bool { return u.n == 0 })
+	rate.uses = slices.DeleteFunc(rate.uses, func(u mUse) bool { return u.permits == 0 })
 }
 
 // expectRate estimates the wait until need permits have been available.
@@ -143,14 +147,16 @@ func (m *model) expectRate(rate *mRate, need int) time.Duration {
 		need -= int(rate.slots)
 		wait += rate.per
 	}
+
 	left := slices.Clone(rate.uses)
 	taken := int(m.taken(rate.lock))
 	var first time.Duration
 	for taken+need > int(rate.slots) {
-		taken -= int(left[0].n)
+		taken -= int(left[0].permits)
 		first = left[0].from.Add(rate.per).Sub(m.now)
 		left = left[1:]
 	}
+
 	wait += first
 	if block := m.block(rate.lock); block != nil {
 		wait = max(wait, block.until.Sub(m.now))
@@ -158,17 +164,19 @@ func (m *model) expectRate(rate *mRate, need int) time.Duration {
 	return wait
 }
 
-// usage returns the usage that cmd reports by lock name, or false if cmd is invalid. claim is nil if the
-// key has no claim.
+// usage returns the usage that cmd reports by lock name, or false if cmd is invalid. claim is nil
+// if the key has no claim.
 func (m *model) usage(cmd *command.Release, claim *mClaim) (map[string]uint32, bool) {
 	used := map[string]uint32{}
 	for _, usage := range cmd.GetUsage() {
-		if _, twice := used[usage.GetName()]; twice || len(cmd.GetUsage()) > int(mOr(m.settings.GetMaxSet(), 64)) ||
+		if _, twice := used[usage.GetName()]; twice ||
+			len(cmd.GetUsage()) > int(mOr(m.settings.GetMaxSet(), 64)) ||
 			claim != nil && claim.held && !slices.Contains(claim.locks(), usage.GetName()) {
 			return nil, false
 		}
 		used[usage.GetName()] = usage.GetUsed()
 	}
+
 	var rates []string
 	switch {
 	case cmd.Used == nil, claim != nil && !claim.held, claim == nil && len(m.receipts) == 0:
@@ -179,7 +187,9 @@ func (m *model) usage(cmd *command.Release, claim *mClaim) (map[string]uint32, b
 				rates = append(rates, member.lock)
 			}
 		}
-	case cmd.GetName() != "" && (!m.known(cmd.GetName()) || slices.ContainsFunc(m.rates, func(r *mRate) bool { return r.lock == cmd.GetName() })):
+	case cmd.GetName() != "" &&
+		(!m.known(cmd.GetName()) ||
+			slices.ContainsFunc(m.rates, func(r *mRate) bool { return r.lock == cmd.GetName() })):
 		rates = []string{cmd.GetName()}
 	default:
 		for _, receipt := range m.receipts {
@@ -188,7 +198,9 @@ func (m *model) usage(cmd *command.Release, claim *mClaim) (map[string]uint32, b
 			}
 		}
 	}
-	if slices.Contains(rates, cmd.GetName()) || m.level < command.VersionNamedUsage && cmd.GetName() != "" {
+
+	if slices.Contains(rates, cmd.GetName()) ||
+		m.level < command.VersionNamedUsage && cmd.GetName() != "" {
 		rates = []string{cmd.GetName()}
 	}
 	for _, lock := range rates {
@@ -211,7 +223,10 @@ func (m *model) issueReceipt(claim *mClaim) {
 	if m.level < command.VersionReceipts || claim.per == 0 || claim.from < 0 {
 		return
 	}
-	m.receipts = slices.DeleteFunc(m.receipts, func(r mReceipt) bool { return r.key == claim.key && r.lock == claim.lock })
+
+	m.receipts = slices.DeleteFunc(m.receipts, func(r mReceipt) bool {
+		return r.key == claim.key && r.lock == claim.lock
+	})
 	window := m.rates[slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == claim.lock })].seq
 	m.receipts = append(m.receipts, mReceipt{claim, window, claim.from.Add(claim.per)})
 	m.pruneReceipts()
@@ -230,7 +245,8 @@ func (m *model) redeem(key string, used map[string]uint32) (recorded int) {
 	var touched []string
 	for _, receipt := range m.receipts {
 		permits, reported := used[receipt.lock]
-		if rate := m.rate(receipt.lock); receipt.key == key && reported && rate != nil && rate.seq == receipt.window {
+		rate := m.rate(receipt.lock)
+		if receipt.key == key && reported && rate != nil && rate.seq == receipt.window {
 			if slices.ContainsFunc(rate.uses, func(u mUse) bool { return u.from == receipt.from }) {
 				recorded = 1
 			}
@@ -238,6 +254,7 @@ func (m *model) redeem(key string, used map[string]uint32) (recorded int) {
 			touched = append(touched, receipt.lock)
 		}
 	}
+
 	m.receipts = slices.DeleteFunc(m.receipts, func(r mReceipt) bool { return r.key == key })
 	slices.Sort(touched)
 	m.serve(touched...)
@@ -248,33 +265,41 @@ func (m *model) resetLock(cmd *command.ResetLock) Outcome {
 	if !cmd.GetPrefix() && !m.okName(cmd.GetName()) {
 		return mInvalid
 	}
+
 	var names []string
 	for _, rate := range m.rates {
 		if m.rate(rate.lock) != nil {
 			names = append(names, rate.lock)
 		}
 	}
+
 	for _, block := range m.blocks {
 		if cmd.GetLockDelay() {
 			names = append(names, block.lock)
 		}
 	}
+
 	slices.Sort(names)
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
 		return name != cmd.GetName() && !(cmd.GetPrefix() && strings.HasPrefix(name, cmd.GetName()))
 	})
+
 	if len(names) == 0 && !cmd.GetPrefix() {
 		return Outcome{Code: NotHeld}
 	}
+
 	for _, name := range names {
 		m.events = append(m.events, Event{Kind: EventReset, Lock: name})
 		if i := slices.IndexFunc(m.rates, func(r *mRate) bool { return r.lock == name }); i >= 0 {
-			m.rates[i].uses, m.rates[i].seq = nil, m.nextSeq()
+			m.rates[i].uses = nil
+			m.rates[i].seq = m.nextSeq()
 			for _, claim := range m.holders(name) {
 				claim.from = -1
 			}
 		}
-		m.blocks = slices.DeleteFunc(m.blocks, func(b *mBlock) bool { return b.lock == name && cmd.GetLockDelay() })
+		m.blocks = slices.DeleteFunc(m.blocks, func(b *mBlock) bool {
+			return b.lock == name && cmd.GetLockDelay()
+		})
 	}
 	m.serve(names...)
 	return Outcome{Code: Done, Released: len(names)}

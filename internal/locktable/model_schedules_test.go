@@ -6,11 +6,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
-// This file models schedules as they are at level 6, and slots without a schedule at all levels.
+// This file models schedules as they are in version 6, and slots without a schedule in all
+// versions.
 
 type mSlot struct{ start, end int64 }
 
-func slotOf(a *command.ClaimTask) mSlot { return mSlot{a.GetSlotStart(), a.GetSlotEnd()} }
+func slotOf(cmd *command.ClaimTask) mSlot { return mSlot{cmd.GetSlotStart(), cmd.GetSlotEnd()} }
 
 // mSchedule is a schedule that a task remembers.
 type mSchedule struct {
@@ -21,12 +22,15 @@ type mSchedule struct {
 }
 
 func (s *mSchedule) isNamedBy(cmd *command.ClaimTask) bool {
-	return s.every == cmd.GetSchedule().GetEvery() && s.cron == cmd.GetSchedule().GetCron() && s.zone == cmd.GetSchedule().GetZone()
+	return s.every == cmd.GetSchedule().GetEvery() &&
+		s.cron == cmd.GetSchedule().GetCron() &&
+		s.zone == cmd.GetSchedule().GetZone()
 }
 
 func okSchedule(cmd *command.ClaimTask) bool {
 	schedule := cmd.GetSchedule()
-	return schedule == nil || (cmd.GetSlotEnd() != 0 && (schedule.GetEvery() > 0) != (schedule.GetCron() != ""))
+	return schedule == nil ||
+		(cmd.GetSlotEnd() != 0 && (schedule.GetEvery() > 0) != (schedule.GetCron() != ""))
 }
 
 // scheduleOf returns the schedule that cmd names, unless task has not seen it or it has lapsed.
@@ -35,7 +39,8 @@ func (task *mTask) scheduleOf(cmd *command.ClaimTask) *mSchedule {
 		return nil
 	}
 	for i, schedule := range task.schedules {
-		if lapsed := i > 0 && cmd.GetSlotStart() > schedule.seenUntil; schedule.isNamedBy(cmd) && !lapsed {
+		lapsed := i > 0 && cmd.GetSlotStart() > schedule.seenUntil
+		if schedule.isNamedBy(cmd) && !lapsed {
 			return schedule
 		}
 	}
@@ -54,9 +59,11 @@ func (task *mTask) scheduleIn(slot mSlot) *mSchedule {
 
 // noteSchedule remembers the schedule of cmd, if the task has a run for it.
 func (task *mTask) noteSchedule(cmd *command.ClaimTask) {
-	own, twin := task.scheduleOf(cmd), task.scheduleIn(slotOf(cmd))
+	own := task.scheduleOf(cmd)
+	twin := task.scheduleIn(slotOf(cmd))
 	upToDate := own != nil && cmd.GetSlotStart() <= own.slot.start
 	adopts := task.slot == slotOf(cmd) || (task.slot != mSlot{} && len(task.schedules) == 0)
+
 	switch {
 	case cmd.GetSchedule() == nil:
 	case !upToDate && twin != nil:
@@ -69,7 +76,15 @@ func (task *mTask) noteSchedule(cmd *command.ClaimTask) {
 }
 
 func (task *mTask) rememberSchedule(cmd *command.ClaimTask, slot mSlot, firstSeen int64) {
-	schedule := &mSchedule{cmd.GetSchedule().GetEvery(), cmd.GetSchedule().GetCron(), cmd.GetSchedule().GetZone(), slot, firstSeen, cmd.GetSlotEnd()}
+	schedule := &mSchedule{
+		every:     cmd.GetSchedule().GetEvery(),
+		cron:      cmd.GetSchedule().GetCron(),
+		zone:      cmd.GetSchedule().GetZone(),
+		slot:      slot,
+		firstSeen: firstSeen,
+		seenUntil: cmd.GetSlotEnd(),
+	}
+
 	others := slices.DeleteFunc(task.schedules, func(s *mSchedule) bool { return s.isNamedBy(cmd) })
 	task.schedules = append([]*mSchedule{schedule}, others[:min(len(others), 7)]...)
 }
@@ -82,6 +97,7 @@ func (task *mTask) runOf(cmd *command.ClaimTask) (slot mSlot, isNew bool) {
 	} else if cmd.GetSchedule() != nil {
 		newest = mSlot{}
 	}
+
 	if cmd.GetSlotEnd() != 0 && (newest == mSlot{} || cmd.GetSlotStart() > newest.start) {
 		return slotOf(cmd), true
 	}
@@ -100,21 +116,29 @@ func (m *model) switchRun(task *mTask, cmd *command.ClaimTask) {
 	if slot == task.slot {
 		return
 	}
+
 	if own := task.scheduleOf(cmd); own != nil {
 		own.slot = slot
 	} else if cmd.GetSchedule() != nil {
 		task.rememberSchedule(cmd, slot, m.wall())
 	}
+
 	task.parked[task.slot] = task.mRun
-	task.slot, task.attempts, task.text = slot, 0, ""
+	task.slot = slot
+	task.attempts = 0
+	task.text = ""
+
 	if !isNew {
-		task.attempts, task.text = task.parked[slot].attempts, task.parked[slot].text
+		task.attempts = task.parked[slot].attempts
+		task.text = task.parked[slot].text
 	}
 }
 
 // hadEarlierPeriod reports whether task was claimed with a schedule before its current run.
 func (task *mTask) hadEarlierPeriod() bool {
-	return slices.ContainsFunc(task.schedules, func(s *mSchedule) bool { return s.slot != task.slot || s.firstSeen < task.slot.start })
+	return slices.ContainsFunc(task.schedules, func(s *mSchedule) bool {
+		return s.slot != task.slot || s.firstSeen < task.slot.start
+	})
 }
 
 // lastSlotEnd returns when the last of the runs that task remembers ends, or 0.

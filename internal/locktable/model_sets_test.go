@@ -41,7 +41,7 @@ func (m *model) setRequestID(claim *mClaim, requestID uint64) {
 	}
 }
 
-// emitEach emits an event for each of claim's locks.
+// emitEach emits an event for each of the claim's locks.
 func (m *model) emitEach(kind EventKind, claim *mClaim) {
 	for _, member := range claim.all() {
 		m.event(kind, member)
@@ -63,34 +63,45 @@ func (m *model) worstPosition(claim *mClaim) int {
 
 func mSorted(set []*command.SetMember) []*command.SetMember {
 	sorted := slices.Clone(set)
-	slices.SortFunc(sorted, func(a, b *command.SetMember) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	slices.SortFunc(sorted, func(a, b *command.SetMember) int {
+		return cmp.Compare(a.GetName(), b.GetName())
+	})
 	return sorted
 }
 
 // okLocks validates the locks of an acquire.
 func (m *model) okLocks(cmd *command.Acquire) bool {
 	if cmd.GetSet() == nil {
-		return m.okName(cmd.GetName()) && m.okKind(cmd) && mValidTree(cmd.GetName(), cmd) && cmd.GetNeeded() == 0
+		return m.okName(cmd.GetName()) && m.okKind(cmd) &&
+			mValidTree(cmd.GetName(), cmd) && cmd.GetNeeded() == 0
 	}
+
 	most := int(m.settings.GetMaxSet())
 	if most == 0 {
 		most = 64
 	}
-	if cmd.GetName() != "" || cmd.GetMode() != 0 || cmd.GetSlots() != 0 || cmd.GetTake() != 0 || cmd.GetPer() != 0 || cmd.GetTree() || len(cmd.GetSet()) > most ||
+	if cmd.GetName() != "" || cmd.GetMode() != 0 || cmd.GetSlots() != 0 || cmd.GetTake() != 0 ||
+		cmd.GetPer() != 0 || cmd.GetTree() || len(cmd.GetSet()) > most ||
 		int(cmd.GetNeeded()) >= len(cmd.GetSet()) {
 		return false
 	}
+
 	var names []string
 	for _, member := range cmd.GetSet() {
-		if !m.okName(member.GetName()) || !m.okKind(member) || slices.Contains(names, member.GetName()) || cmd.GetNeeded() > 0 && member.GetMode() == Shared {
+		if !m.okName(member.GetName()) ||
+			!m.okKind(member) ||
+			slices.Contains(names, member.GetName()) ||
+			cmd.GetNeeded() > 0 && member.GetMode() == Shared {
 			return false
 		}
+
 		covered := slices.ContainsFunc(cmd.GetSet(), func(other *command.SetMember) bool {
 			return other.GetTree() && mCovers(other.GetName(), member.GetName())
 		})
 		if covered || !mValidTree(member.GetName(), member) || cmd.GetNeeded() > 0 && member.GetTree() {
 			return false
 		}
+
 		names = append(names, member.GetName())
 	}
 	return true
@@ -107,18 +118,29 @@ func (m *model) sameRequest(claim *mClaim, cmd *command.Acquire) bool {
 	if claim.session != cmd.GetSession() || (claim.group != nil) != (cmd.GetSet() != nil) {
 		return false
 	}
+
 	if claim.group == nil {
-		return claim.lock == cmd.GetName() && claim.mode == cmd.GetMode() && claim.tree == cmd.GetTree() && m.sameSlots(claim, cmd.GetSlots()) && claim.take == mTake(cmd.GetTake())
+		return claim.lock == cmd.GetName() && claim.mode == cmd.GetMode() &&
+			claim.tree == cmd.GetTree() &&
+			m.sameSlots(claim, cmd.GetSlots()) && claim.take == mTake(cmd.GetTake())
 	}
+
 	set := mSorted(cmd.GetSet())
 	if claim.needed > 0 && m.level >= command.VersionPoolsSkipLocks { // it may have skipped some locks
-		set = slices.DeleteFunc(set, func(other *command.SetMember) bool { return !slices.Contains(claim.locks(), other.GetName()) })
+		set = slices.DeleteFunc(set, func(other *command.SetMember) bool {
+			return !slices.Contains(claim.locks(), other.GetName())
+		})
 	}
 	if len(set) != len(claim.group) {
 		return false
 	}
+
 	for i, member := range claim.group {
-		if member.lock != set[i].GetName() || member.mode != set[i].GetMode() || member.tree != set[i].GetTree() || !m.sameSlots(member, set[i].GetSlots()) || member.take != mTake(set[i].GetTake()) {
+		if member.lock != set[i].GetName() ||
+			member.mode != set[i].GetMode() ||
+			member.tree != set[i].GetTree() ||
+			!m.sameSlots(member, set[i].GetSlots()) ||
+			member.take != mTake(set[i].GetTake()) {
 			return false
 		}
 	}
@@ -132,8 +154,9 @@ func (m *model) setText(claim *mClaim) int {
 	case claim.group == nil:
 		return 0
 	case claim.group[0] != claim:
-		return len(claim.group[0].lock) + 4 - len(claim.owner) - len(claim.meta)
+		return len(claim.group[0].lock) + 4 - len(claim.owner) - len(claim.metadata)
 	}
+
 	size := 0
 	for _, member := range claim.group {
 		size += len(member.lock) + 4
@@ -143,8 +166,10 @@ func (m *model) setText(claim *mClaim) int {
 
 // grantableNow reports whether the newcomer would be granted the lock now.
 func (m *model) grantableNow(lock string, spec mLockSpec) bool {
-	return !slices.ContainsFunc(m.waiters(lock), func(c *mClaim) bool { return !m.newcomer.rank.before(c.rank) }) &&
-		m.eligible(lock, spec.GetMode(), spec.GetSlots(), spec.GetTake()) && m.blockers(m.asNewcomer(lock, spec)) == nil
+	isAhead := func(c *mClaim) bool { return !m.newcomer.rank.before(c.rank) }
+	return !slices.ContainsFunc(m.waiters(lock), isAhead) &&
+		m.eligible(lock, spec.GetMode(), spec.GetSlots(), spec.GetTake()) &&
+		m.blockers(m.asNewcomer(lock, spec)) == nil
 }
 
 // ofSession returns the session's first lease on a lock, or else its first waiter.
@@ -159,17 +184,19 @@ func (m *model) ofSession(session, lock string) *mClaim {
 	return nil
 }
 
-// forEachBlocker returns the lock that prevents granting cmd immediately. For a pool, it is the one
+// blockingLock returns the lock that prevents granting cmd immediately. For a pool, it is the one
 // expected to be free first.
-func (m *model) forEachBlocker(cmd *command.Acquire) string {
+func (m *model) blockingLock(cmd *command.Acquire) string {
 	if cmd.GetSet() == nil {
 		return cmd.GetName()
 	}
 	if cmd.GetNeeded() > 0 {
 		return m.soonest(cmd)
 	}
+
 	for _, member := range mSorted(cmd.GetSet()) {
-		if !m.grantableNow(member.GetName(), member) || m.ofSession(cmd.GetSession(), member.GetName()) != nil {
+		if !m.grantableNow(member.GetName(), member) ||
+			m.ofSession(cmd.GetSession(), member.GetName()) != nil {
 			return member.GetName()
 		}
 	}
@@ -194,8 +221,12 @@ func (m *model) heldOnRetry(cmd *command.Acquire) Outcome {
 }
 
 func (m *model) heldOutcome(cmd *command.Acquire) Outcome {
-	lock := m.forEachBlocker(cmd)
-	outcome := Outcome{Code: Held, Holder: m.holder(lock), Expected: m.expectedForNewcomer(lock, mTake(specOf(cmd, lock).GetTake()))}
+	lock := m.blockingLock(cmd)
+	outcome := Outcome{
+		Code:     Held,
+		Holder:   m.holder(lock),
+		Expected: m.expectedForNewcomer(lock, mTake(specOf(cmd, lock).GetTake())),
+	}
 	outcome.BlockedBy = m.blockedBy(m.asNewcomer(lock, specOf(cmd, lock)))
 	if cmd.GetSet() != nil && m.level >= command.VersionRejectionDetails {
 		outcome.Names = lock
@@ -208,7 +239,7 @@ func (m *model) expectedWaitOf(claim *mClaim) time.Duration {
 	return mWorst(claim, func(c *mClaim) time.Duration { return m.expect(c.lock, m.position(c), c.take) })
 }
 
-// askOfHold returns the first release request on any of claim's locks.
+// askOfHold returns the first release request on any of the claim's locks.
 func (m *model) askOfHold(claim *mClaim) *AskInfo {
 	for _, lock := range claim.locks() {
 		if ask := m.askInfo(lock); ask != nil {
@@ -220,13 +251,15 @@ func (m *model) askOfHold(claim *mClaim) *AskInfo {
 
 // enterSet handles a multi-lock acquire with a new key.
 func (m *model) enterSet(cmd *command.Acquire) Outcome {
-	set, session := mSorted(cmd.GetSet()), cmd.GetSession()
+	set := mSorted(cmd.GetSet())
+	session := cmd.GetSession()
 	var own *mClaim
 	for _, member := range set {
 		if own == nil && cmd.GetNeeded() == 0 {
 			own = m.ofSession(session, member.GetName())
 		}
 	}
+
 	grantable := m.freeOf(cmd)
 	free := grantable != nil && own == nil
 	if outcome, rejected := m.checkSetFits(set); rejected {
@@ -235,9 +268,11 @@ func (m *model) enterSet(cmd *command.Acquire) Outcome {
 	if !free && cmd.GetWait() == 0 {
 		return m.heldOutcome(cmd)
 	}
+
 	if free {
 		set = grantable
 	}
+
 	group := m.newGroup(cmd, set)
 	if free && cmd.GetNeeded() == 1 {
 		group[0].group = nil
@@ -246,33 +281,45 @@ func (m *model) enterSet(cmd *command.Acquire) Outcome {
 			claim.needed = int(cmd.GetNeeded())
 		}
 	}
+
 	if code, full := m.checkSetCapacity(set, group, free); full {
 		return Outcome{Code: code}
 	}
 	if own != nil {
-		wait := Wait{Owner: m.effectiveOwner(group[0]), Lock: own.lock, HeldBy: m.effectiveOwner(own), Token: own.token, Queued: !own.held}
+		wait := Wait{
+			Owner:  m.effectiveOwner(group[0]),
+			Lock:   own.lock,
+			HeldBy: m.effectiveOwner(own),
+			Token:  own.token,
+			Queued: !own.held,
+		}
 		m.graphs = append(m.graphs, nil)
 		return Outcome{Code: Deadlock, Cycle: &Chain{Waits: []Wait{wait}}}
 	}
+
 	if !free && !m.overtakes(group) {
 		if cycle := m.deadlock(session, group); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
 	}
+
 	seq := uint64(0)
 	for _, claim := range group {
-		if m.fixKind(claim); seq == 0 {
+		m.fixKind(claim)
+		if seq == 0 {
 			seq = m.nextSeq()
 		}
 		claim.seq = seq
 		m.enqueue(claim)
 		m.claims = append(m.claims, claim)
 	}
+
 	m.attach(group[0], cmd)
 	if free {
 		m.grantSet(group[0])
 		return m.granted(group[0])
 	}
+
 	m.emitEach(EventQueued, group[0])
 	return m.waiting(group[0])
 }
@@ -298,7 +345,9 @@ func (m *model) checkSetFits(set []*command.SetMember) (Outcome, bool) {
 			unknown++
 		}
 	}
-	return Outcome{Code: TooManyLocks}, unknown > 0 && m.Stats().Locks+unknown > int(m.settings.GetMaxLocks())
+
+	tooMany := unknown > 0 && m.Stats().Locks+unknown > int(m.settings.GetMaxLocks())
+	return Outcome{Code: TooManyLocks}, tooMany
 }
 
 func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free bool) (Code, bool) {
@@ -306,13 +355,16 @@ func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free
 		if !free && len(m.waiters(member.GetName())) >= int(m.settings.GetMaxWaitersPerLock()) {
 			return TooManyWaiters, true
 		}
-		if free && len(m.holders(member.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) || m.claimLimitReached(member.GetName()) {
+		if free && len(m.holders(member.GetName())) >= int(m.settings.GetMaxHoldersPerLock()) ||
+			m.claimLimitReached(member.GetName()) {
 			return TooManyHolders, true
 		}
 	}
+
 	if len(m.claims)+len(set) > int(m.settings.GetMaxClaims()) {
 		return TooManyKeys, true
 	}
+
 	text := m.textWith("")
 	for _, member := range set {
 		if !m.known(member.GetName()) {
@@ -320,20 +372,22 @@ func (m *model) checkSetCapacity(set []*command.SetMember, group []*mClaim, free
 		}
 	}
 	for _, claim := range group {
-		text += uint64(len(claim.owner) + len(claim.meta) + m.setText(claim) + mPermitText(claim.take))
+		text += uint64(len(claim.owner) + len(claim.metadata) + m.setText(claim) + mPermitText(claim.take))
 	}
 	return TooMuchText, text > m.settings.GetMaxTextBytes()
 }
 
-// grantSet grants all of claim's locks, and its session's waiters in the same mode.
+// grantSet grants all of the claim's locks, and its session's waiters in the same mode.
 func (m *model) grantSet(claim *mClaim) {
 	m.token++
 	for _, member := range claim.all() {
 		m.makeHolder(member, m.token)
 	}
+
 	for _, member := range claim.all() {
 		for _, waiter := range m.waiters(member.lock) {
-			if member.slots == 0 && claim.session != "" && waiter.session == claim.session && waiter.mode == member.mode && waiter.group == nil {
+			if member.slots == 0 && claim.session != "" && waiter.session == claim.session &&
+				waiter.mode == member.mode && waiter.group == nil {
 				m.makeHolder(waiter, m.token)
 			}
 		}
@@ -351,6 +405,7 @@ func (m *model) serve(locks ...string) {
 			}
 		}
 	}
+
 	for put(locks...); ; {
 		if len(list) == 0 {
 			claim := m.firstUnblocked()
@@ -360,12 +415,14 @@ func (m *model) serve(locks ...string) {
 			put(claim.locks()...)
 			m.grantWaiter(claim)
 		}
+
 		lock := list[0]
 		list = list[1:]
 		if name, ok := strings.CutPrefix(lock, mTaskMark); ok {
 			m.serveTask(m.task(name))
 			continue
 		}
+
 		for claim := m.head(lock); claim != nil && m.canHave(claim); claim = m.head(lock) {
 			put(slices.DeleteFunc(claim.locks(), func(other string) bool { return other == lock })...)
 			m.grantWaiter(claim)
@@ -396,29 +453,41 @@ func (m *model) head(lock string) *mClaim {
 	return nil
 }
 
-// enqueue inserts claim into its queue: before a later waiter if its client has been polling, behind
-// its session's last waiter in the same mode or else its first pool, or else by rank.
+// enqueue inserts claim into its queue: before a later waiter if its client has been polling,
+// behind its session's last waiter in the same mode or else its first pool, or else by rank.
 func (m *model) enqueue(claim *mClaim) {
 	all := m.waiters(claim.lock)
 	at := len(all)
 	if i := slices.IndexFunc(all, func(c *mClaim) bool { return claim.rank.before(c.rank) }); i >= 0 {
 		at = i
 	}
+
 	found := false
 	for i, waiter := range all {
 		since := m.now - 3*(m.now-claim.queued)
-		later := waiter.queued-Time(waiter.headStart) > since && (m.level < command.VersionInheritedHeadStarts || waiter.rank.time > since)
+		later := waiter.queued-Time(waiter.headStart) > since &&
+			(m.level < command.VersionInheritedHeadStarts || waiter.rank.time > since)
 		if claim.queued < m.now && later && waiter.group == nil && waiter.take == 1 {
-			at, claim.rank = i, waiter.rank
+			at = i
+			claim.rank = waiter.rank
 			break
 		}
-		twin := m.level >= command.VersionSessionGrouping && claim.session != "" && waiter.session == claim.session && waiter.mode == claim.mode && waiter.slots == 0 && claim.group == nil
+
+		twin := m.level >= command.VersionSessionGrouping &&
+			claim.session != "" &&
+			waiter.session == claim.session &&
+			waiter.mode == claim.mode &&
+			waiter.slots == 0 &&
+			claim.group == nil
 		if twin && (waiter.needed == 0 || (m.level >= command.VersionInheritedHeadStarts && !found)) {
-			at, claim.rank, found = i+1, waiter.rank, true
+			at = i + 1
+			claim.rank = waiter.rank
+			found = true
 		}
 	}
+
 	for i, waiter := range slices.Insert(all, at, claim) {
-		waiter.pos = i
+		waiter.queueOrder = i
 	}
 }
 
@@ -434,5 +503,7 @@ func (m *model) canHave(claim *mClaim) bool {
 }
 
 func (m *model) canHaveOne(member *mClaim) bool {
-	return m.head(member.lock) == member && m.eligible(member.lock, member.mode, member.slots, member.take) && m.blockers(member) == nil
+	return m.head(member.lock) == member &&
+		m.eligible(member.lock, member.mode, member.slots, member.take) &&
+		m.blockers(member) == nil
 }

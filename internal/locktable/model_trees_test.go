@@ -26,13 +26,13 @@ func mConflict(a, b *mClaim) bool {
 	return !bothShared && !sameSession
 }
 
-// holdsBackTrees reports whether the waiter waiter makes later requests for the trees above it wait.
+// holdsBackTrees reports whether the waiter makes later requests for the trees above it wait.
 func (m *model) holdsBackTrees(waiter *mClaim) bool {
 	return m.level < command.VersionInheritedHeadStarts || !(waiter.paused || m.paused(waiter.lock))
 }
 
-// blocksThroughTree reports whether blocker, which may stand for a lock delay, keeps claim from being
-// granted.
+// blocksThroughTree reports whether blocker, which may stand for a lock delay, keeps claim from
+// being granted.
 func (m *model) blocksThroughTree(blocker, claim *mClaim) bool {
 	switch {
 	case !blocker.covers(claim) && !claim.covers(blocker):
@@ -51,8 +51,8 @@ func (m *model) blocksThroughTree(blocker, claim *mClaim) bool {
 	return blocker.rank.before(claim.rank) && (blocker.covers(claim) || m.holdsBackTrees(blocker))
 }
 
-// blockers returns the claims and lock delays on related locks that block claim, in the order in which
-// the table looks for them.
+// blockers returns the claims and lock delays on related locks that block claim, in the order in
+// which the table looks for them.
 func (m *model) blockers(claim *mClaim) []*mClaim {
 	var above, below []*mClaim
 	for _, blocker := range slices.Concat(m.delays(), m.claims) {
@@ -64,8 +64,10 @@ func (m *model) blockers(claim *mClaim) []*mClaim {
 			below = append(below, blocker)
 		}
 	}
+
 	slices.SortFunc(above, mByLock)
-	if isNew := claim.key == "" && !m.isTree(claim.lock); isNew && m.level >= command.VersionLateTreeIndex {
+	isNew := claim.key == "" && !m.isTree(claim.lock)
+	if isNew && m.level >= command.VersionLateTreeIndex {
 		slices.SortFunc(below, mByLock) // a new tree has no index yet
 	} else {
 		slices.SortFunc(below, mByIndex)
@@ -104,7 +106,12 @@ func (c *mClaim) state() mState {
 
 // mByLock orders by lock name, and within a lock: its delay, its holders, its queue.
 func mByLock(a, b *mClaim) int {
-	return cmp.Or(cmp.Compare(a.lock, b.lock), cmp.Compare(a.state(), b.state()), cmp.Compare(a.nth, b.nth), cmp.Compare(a.pos, b.pos))
+	return cmp.Or(
+		cmp.Compare(a.lock, b.lock),
+		cmp.Compare(a.state(), b.state()),
+		cmp.Compare(a.grantOrder, b.grantOrder),
+		cmp.Compare(a.queueOrder, b.queueOrder),
+	)
 }
 
 // mByIndex orders delays before leases before waiters, and exclusive claims before shared ones.
@@ -117,7 +124,12 @@ func mByIndex(a, b *mClaim) int {
 }
 
 func mByRank(a, b *mClaim) int {
-	return cmp.Or(cmp.Compare(a.rank.time, b.rank.time), cmp.Compare(a.rank.seq, b.rank.seq), cmp.Compare(a.seq, b.seq), cmp.Compare(a.lock, b.lock))
+	return cmp.Or(
+		cmp.Compare(a.rank.time, b.rank.time),
+		cmp.Compare(a.rank.seq, b.rank.seq),
+		cmp.Compare(a.seq, b.seq),
+		cmp.Compare(a.lock, b.lock),
+	)
 }
 
 // inheritedHeadStart returns the head start that puts cmd before every waiter that one of its
@@ -128,6 +140,7 @@ func (m *model) inheritedHeadStart(cmd *command.Acquire) (headStart time.Duratio
 		if wanted == nil {
 			continue
 		}
+
 		for _, lease := range m.claimsOf(cmd.GetSession()) {
 			for _, waiter := range m.claims {
 				if !waiter.held && waiter.rank != mUnranked && m.entitles(lease, waiter, tree, wanted) {
@@ -139,7 +152,7 @@ func (m *model) inheritedHeadStart(cmd *command.Acquire) (headStart time.Duratio
 	return headStart
 }
 
-// entitles reports whether a lease lets its session pass the waiter waiter, with a request for the locks
+// entitles reports whether a lease lets its session pass the waiter, with a request for the locks
 // wanted below tree.
 func (m *model) entitles(lease, waiter *mClaim, tree string, wanted []string) bool {
 	switch {
@@ -160,6 +173,7 @@ func mWantedBelow(tree string, cmd *command.Acquire) (names []string) {
 	if members == nil {
 		members = []*command.SetMember{{Name: cmd.GetName(), Tree: cmd.GetTree()}}
 	}
+
 	for _, member := range members {
 		if mCovers(tree, member.GetName()) {
 			names = append(names, member.GetName())
@@ -170,20 +184,24 @@ func mWantedBelow(tree string, cmd *command.Acquire) (names []string) {
 	return names
 }
 
-// mayPassInVersion5 reports whether version 5 grants the newcomer a single lock ahead of all waiters.
+// mayPassInVersion5 reports whether version 5 grants the newcomer a single lock ahead of all
+// waiters.
 func (m *model) mayPassInVersion5(cmd *command.Acquire) bool {
 	claim := m.asNewcomer(cmd.GetName(), cmd)
 	notWaiter := func(b *mClaim) bool { return b.state() != mWaiter }
-	free := m.eligible(claim.lock, claim.mode, cmd.GetSlots(), cmd.GetTake()) && !slices.ContainsFunc(m.blockers(claim), notWaiter)
+	free := m.eligible(claim.lock, claim.mode, cmd.GetSlots(), cmd.GetTake()) &&
+		!slices.ContainsFunc(m.blockers(claim), notWaiter)
 	if claim.session == "" || m.waitsForLock(claim.session) || !free {
 		return false
 	}
+
 	for _, lease := range m.claimsOf(claim.session) {
 		if lease.covers(claim) && (lease.mode == Exclusive || claim.mode == Shared) {
 			return true
 		}
 		for _, waiter := range m.claims {
-			if !waiter.held && m.position(waiter) == 1 && waiter.covers(claim) && waiter.covers(lease) && mConflict(lease, waiter) {
+			if !waiter.held && m.position(waiter) == 1 && waiter.covers(claim) &&
+				waiter.covers(lease) && mConflict(lease, waiter) {
 				return true
 			}
 		}
@@ -214,7 +232,12 @@ func (m *model) blockedBy(claims ...*mClaim) *Blocker {
 	for _, claim := range claims {
 		if blockers := m.blockers(claim); len(blockers) > 0 {
 			blocker := blockers[0]
-			info := &Blocker{Name: blocker.lock, Owner: m.effectiveOwner(blocker), Token: blocker.token, Queued: blocker.state() == mWaiter}
+			info := &Blocker{
+				Name:   blocker.lock,
+				Owner:  m.effectiveOwner(blocker),
+				Token:  blocker.token,
+				Queued: blocker.state() == mWaiter,
+			}
 			if !info.Queued {
 				_, info.Deadline = m.ttlAndDeadline(blocker)
 			}
@@ -227,7 +250,9 @@ func (m *model) blockedBy(claims ...*mClaim) *Blocker {
 // asNewcomer returns the claim that m.newcomer would have on a lock.
 func (m *model) asNewcomer(lock string, spec mLockSpec) *mClaim {
 	claim := m.newcomer
-	claim.lock, claim.mode, claim.tree = lock, spec.GetMode(), spec.GetTree()
+	claim.lock = lock
+	claim.mode = spec.GetMode()
+	claim.tree = spec.GetTree()
 	if m.known(lock) {
 		claim.tree = m.isTree(lock)
 	}
@@ -242,7 +267,10 @@ func (m *model) blockerOfName(lock string) *Blocker {
 // firstUnblocked returns the waiter of lowest rank that can be granted, or nil.
 func (m *model) firstUnblocked() (first *mClaim) {
 	for _, claim := range m.claims {
-		if !claim.held && !m.onTask(claim) && m.leadsEnoughQueues(claim) && (first == nil || mByRank(claim, first) < 0) {
+		if !claim.held &&
+			!m.onTask(claim) &&
+			m.leadsEnoughQueues(claim) &&
+			(first == nil || mByRank(claim, first) < 0) {
 			first = claim
 		}
 	}
@@ -264,7 +292,8 @@ func mValidTree(name string, spec mLockSpec) bool {
 	if !spec.GetTree() {
 		return true
 	}
-	return strings.HasSuffix(name, "/") && strings.Count(name, "/") <= 32 && spec.GetSlots() == 0 && spec.GetTake() < 2
+	return strings.HasSuffix(name, "/") && strings.Count(name, "/") <= 32 &&
+		spec.GetSlots() == 0 && spec.GetTake() < 2
 }
 
 // checkTrees checks that no two leases on related locks conflict.
@@ -272,7 +301,8 @@ func (m *model) checkTrees() error {
 	for _, above := range m.claims {
 		for _, below := range m.claims {
 			if above.held && below.held && above.covers(below) && mConflict(above, below) {
-				return fmt.Errorf("the tree %q and %q below it have conflicting leases", above.lock, below.lock)
+				return fmt.Errorf("the tree %q and %q below it have conflicting leases",
+					above.lock, below.lock)
 			}
 		}
 	}

@@ -21,12 +21,18 @@ func mIdentity(owner string) string {
 
 func (m *model) conditional(cmd *command.Conditional) Outcome {
 	acquire := cmd.GetIfFree()
-	if !m.okName(cmd.GetName()) || !m.okTTL(cmd.GetTtl(), acquire == nil) || acquire != nil && (acquire.GetName() != cmd.GetName() || acquire.GetWait() != 0) {
+	if !m.okName(cmd.GetName()) ||
+		!m.okTTL(cmd.GetTtl(), acquire == nil) ||
+		acquire != nil && (acquire.GetName() != cmd.GetName() || acquire.GetWait() != 0) {
 		return mInvalid
 	}
+
 	for _, holder := range m.holders(cmd.GetName()) {
 		switch {
-		case holder.meta != cmd.GetMetadata() || holder.session != "" || holder.group != nil || mIdentity(holder.owner) != cmd.GetIdentity():
+		case holder.metadata != cmd.GetMetadata() ||
+			holder.session != "" ||
+			holder.group != nil ||
+			mIdentity(holder.owner) != cmd.GetIdentity():
 		case holder.key == acquire.GetKey():
 			return m.acquire(acquire)
 		case cmd.GetTtl() > 0:
@@ -35,6 +41,7 @@ func (m *model) conditional(cmd *command.Conditional) Outcome {
 			return m.releaseCommand(&command.Release{Key: holder.key})
 		}
 	}
+
 	if acquire != nil {
 		return m.acquire(acquire)
 	}
@@ -49,11 +56,14 @@ func (m *model) version(name string) (version LockVersion) {
 		version.LastEnded = past[0].Token
 	}
 	version.Stamp = m.stamps[name]
+
 	holders := m.holders(name)
-	if version.Holders = uint32(len(holders)); version.Holders == 0 {
+	version.Holders = uint32(len(holders))
+	if version.Holders == 0 {
 		version.Blocked = m.block(name) != nil || m.blockerOfName(name) != nil
 		return version
 	}
+
 	version.Token = holders[0].token
 	_, version.Deadline = m.ttlAndDeadline(holders[0])
 	return version
@@ -70,36 +80,47 @@ func (m *model) okTxn(txn *command.Txn) bool {
 		case txn.GetTicket() != 0 && !m.okName(item.GetName()):
 			return false
 		case item.IfMetadata != nil:
-			if item.GetAcquire() != nil || item.GetForceReason() != "" || (item.GetRenewTtl() > 0) == (item.GetRelease() > 0) {
+			if item.GetAcquire() != nil ||
+				item.GetForceReason() != "" ||
+				(item.GetRenewTtl() > 0) == (item.GetRelease() > 0) {
 				return false
 			}
 			continue
-		case item.GetRelease() > item.GetHolders(), item.GetRenewTtl() > 0 && item.GetRelease() == item.GetHolders():
+		case item.GetRelease() > item.GetHolders(),
+			item.GetRenewTtl() > 0 && item.GetRelease() == item.GetHolders():
 			return false
 		case item.GetAcquire() == nil:
 			continue
 		}
-		key, session := item.GetAcquire().GetKey(), item.GetAcquire().GetSession()
+
+		key := item.GetAcquire().GetKey()
+		session := item.GetAcquire().GetSession()
 		switch {
 		case !m.okAcquire(txnAcquire(txn, item)), seen[key], session != "" && !okKey(session):
 			return false
-		case item.GetRelease() > 0 && (item.GetHolders() > 1 || (session != "" && m.level < command.VersionTickets)), !startsLease(item) && session == "":
+		case item.GetRelease() > 0 &&
+			(item.GetHolders() > 1 || (session != "" && m.level < command.VersionTickets)),
+			!startsLease(item) && session == "":
 			return false
 		}
-		if seen[key] = true; startsLease(item) && session != "" {
+
+		seen[key] = true
+		if startsLease(item) && session != "" {
 			if seen[session] {
 				return false
 			}
 			seen[session] = true
 		}
 	}
-	return m.okMarkers(txn) && !slices.ContainsFunc(txn.GetWatch(), func(name string) bool { return !m.okName(name) })
+	return m.okMarkers(txn) &&
+		!slices.ContainsFunc(txn.GetWatch(), func(name string) bool { return !m.okName(name) })
 }
 
 func (m *model) attemptTxn(txn *command.Txn) Outcome {
 	if !m.okTxn(txn) {
 		return mInvalid
 	}
+
 	var acquires []*command.TxnLock // new leases first
 	for _, wantNew := range []bool{true, false} {
 		for _, item := range txn.GetLocks() {
@@ -108,6 +129,7 @@ func (m *model) attemptTxn(txn *command.Txn) Outcome {
 			}
 		}
 	}
+
 	if len(acquires) > 0 {
 		item := acquires[0]
 		switch claim := m.claim(item.GetAcquire().GetKey()); {
@@ -122,6 +144,7 @@ func (m *model) attemptTxn(txn *command.Txn) Outcome {
 			return Outcome{Code: Done}
 		}
 	}
+
 	txn, matched := m.matchMetadata(txn)
 	if txn == nil {
 		return Outcome{Code: Conflict}
@@ -129,16 +152,19 @@ func (m *model) attemptTxn(txn *command.Txn) Outcome {
 	if ahead := m.ticketsAhead(txn); ahead > 0 {
 		return Outcome{Code: Conflict, Position: ahead}
 	}
+
 	for _, item := range txn.GetLocks() {
 		if !m.version(item.GetName()).Satisfies(item) {
 			return Outcome{Code: Conflict}
 		}
 	}
+
 	for _, marker := range txn.GetMarkers() {
 		if m.marker(marker.GetId()).until != Time(marker.GetDeadline()) {
 			return Outcome{Code: Conflict}
 		}
 	}
+
 	for _, item := range txn.GetLocks() {
 		if outcome := m.rejectTxnLock(txn, item); outcome != nil {
 			return *outcome
@@ -147,25 +173,33 @@ func (m *model) attemptTxn(txn *command.Txn) Outcome {
 	if code := m.txnOverLimit(txn, acquires); code != Done {
 		return Outcome{Code: code}
 	}
+
 	outcome := m.applyTxn(txn)
 	outcome.Names = strings.Join(matched, "\n")
 	return outcome
 }
 
 func (m *model) rejectTxnLock(txn *command.Txn, item *command.TxnLock) *Outcome {
-	name, holders := item.GetName(), m.holders(item.GetName())
+	name := item.GetName()
+	holders := m.holders(item.GetName())
 	changes := item.GetAcquire() != nil || item.GetRenewTtl() > 0 || item.GetRelease() > 0
-	if len(holders) > 0 && changes && item.GetForceReason() == "" && mIdentity(m.effectiveOwner(holders[0])) != mIdentity(txn.GetOwner()) {
+	if len(holders) > 0 &&
+		changes &&
+		item.GetForceReason() == "" &&
+		mIdentity(m.effectiveOwner(holders[0])) != mIdentity(txn.GetOwner()) {
 		return &mInvalid
 	}
 	if item.GetAcquire() == nil {
 		return nil
 	}
+
 	used := func(secret string) bool {
 		return m.claim(secret) != nil || m.session(secret) != nil || m.isSpent(secret)
 	}
-	acquire, session := m.limited(txnAcquire(txn, item)), item.GetAcquire().GetSession()
+	acquire := m.limited(txnAcquire(txn, item))
+	session := item.GetAcquire().GetSession()
 	m.arrive(&command.Acquire{})
+
 	switch {
 	case used(acquire.GetKey()), startsLease(item) && session != "" && used(session):
 		return &Outcome{Code: KeyInUse}
@@ -177,7 +211,8 @@ func (m *model) rejectTxnLock(txn *command.Txn, item *command.TxnLock) *Outcome 
 	case holders[0].mode != Exclusive:
 		return &Outcome{Code: ModeMismatch}
 	case startsLease(item):
-		if holders[0].group != nil || acquire.GetPer() > 0 || m.block(name) != nil || m.paused(name) || mRelated(m.trees(), name) {
+		if holders[0].group != nil || acquire.GetPer() > 0 || m.block(name) != nil ||
+			m.paused(name) || mRelated(m.trees(), name) {
 			return &Outcome{Code: ModeMismatch}
 		}
 	case holders[0].session != session || acquire.GetSlots() > 0:
@@ -203,12 +238,15 @@ func (m *model) txnOverLimit(txn *command.Txn, acquires []*command.TxnLock) Code
 			sessions++
 			text += len(sessionOwner(txn))
 		}
-		if claims++; item.GetRelease() > 0 {
+
+		claims++
+		if item.GetRelease() > 0 {
 			old := m.holders(item.GetName())[0]
 			claims--
-			text -= len(old.owner) + len(old.meta) + mPermitText(old.take)
+			text -= len(old.owner) + len(old.metadata) + mPermitText(old.take)
 		}
 	}
+
 	switch settings := m.settings; {
 	case locks > 0 && m.Stats().Locks+locks > int(settings.GetMaxLocks()):
 		return TooManyLocks
@@ -227,32 +265,40 @@ func (m *model) applyTxn(txn *command.Txn) Outcome {
 	for _, item := range txn.GetLocks() {
 		holders[item.GetName()] = m.holders(item.GetName())
 	}
+
 	outcome := Outcome{Code: Done}
 	for _, item := range txn.GetLocks() {
 		if item.GetAcquire() != nil {
-			if m.acquireInTxn(txn, item); startsLease(item) {
+			m.acquireInTxn(txn, item)
+			if startsLease(item) {
 				outcome.Token = cmp.Or(outcome.Token, m.claim(item.GetAcquire().GetKey()).token)
 			}
 		}
 	}
+
 	for _, item := range txn.GetLocks() {
 		if item.GetRenewTtl() > 0 {
 			m.renewClaim(holders[item.GetName()][0].all()[0], item.GetRenewTtl())
 		}
 	}
+
 	for _, item := range txn.GetLocks() {
-		released, kind := holders[item.GetName()][:item.GetRelease()], EventReleased
+		released := holders[item.GetName()][:item.GetRelease()]
+		kind := EventReleased
 		var live []*mClaim
 		for _, claim := range released {
 			if slices.Contains(m.claims, claim) {
 				live = append(live, claim.all()[0])
 			}
 		}
+
 		if item.GetForceReason() != "" {
-			kind, m.cause = EventBroken, mCause{txn.GetOwner(), item.GetForceReason()}
+			kind = EventBroken
+			m.cause = mCause{txn.GetOwner(), item.GetForceReason()}
 		}
 		m.endClaims(live, kind, nil)
 		m.cause = mCause{}
+
 		for _, claim := range released {
 			if session := m.session(claim.session); session != nil && len(m.claimsOf(session.id)) == 0 {
 				m.endSession(session, EventReleased)
@@ -262,12 +308,18 @@ func (m *model) applyTxn(txn *command.Txn) Outcome {
 			m.touch(item.GetName())
 		}
 	}
+
 	for _, name := range txn.GetWatch() {
 		m.watch(name)
 	}
+
 	for _, marker := range txn.GetMarkers() {
 		if marker.GetTtl() > 0 {
-			m.markers = append(m.markers, mMarker{string(marker.GetId()), string(marker.GetValue()), m.now + Time(marker.GetTtl())})
+			m.markers = append(m.markers, mMarker{
+				id:    string(marker.GetId()),
+				value: string(marker.GetValue()),
+				until: m.now + Time(marker.GetTtl()),
+			})
 			m.pruneMarkers()
 		}
 	}
@@ -279,27 +331,36 @@ func (m *model) acquireInTxn(txn *command.Txn, item *command.TxnLock) {
 	limits := m.settings
 	defer func() { m.settings = limits }()
 	m.settings = proto.CloneOf(limits)
-	m.settings.MaxClaims, m.settings.MaxWaitersPerLock, m.settings.MaxTextBytes = 1<<30, 1<<30, 1<<40
+	m.settings.MaxClaims = 1 << 30
+	m.settings.MaxWaitersPerLock = 1 << 30
+	m.settings.MaxTextBytes = 1 << 40
 
 	acquire := txnAcquire(txn, item)
 	if session := item.GetAcquire().GetSession(); session != "" {
 		m.openSession(&command.OpenSession{Id: session, Ttl: acquire.GetTtl(), Owner: sessionOwner(txn)})
-		acquire.Session, acquire.Ttl = session, 0
+		acquire.Session = session
+		acquire.Ttl = 0
 	}
+
 	if item.GetRelease() == 0 {
 		m.acquire(acquire)
 		return
 	}
-	old, acquire := m.holders(item.GetName())[0], m.limited(acquire)
+
+	old := m.holders(item.GetName())[0]
+	acquire = m.limited(acquire)
 	m.arrive(&command.Acquire{})
+
 	claim := m.newClaim(acquire, item.GetName(), acquire)
 	m.fixKind(claim)
 	claim.seq = m.nextSeq()
 	m.enqueue(claim)
 	m.claims = append(m.claims, claim)
 	m.attach(claim, acquire)
+
 	m.settings = limits
-	m.cause, m.successor = mCause{by: strings.TrimPrefix(txn.GetOwner(), mIdentity(txn.GetOwner())+"\x1f")}, claim
+	m.cause = mCause{by: strings.TrimPrefix(txn.GetOwner(), mIdentity(txn.GetOwner())+"\x1f")}
+	m.successor = claim
 	m.endClaims([]*mClaim{old}, EventHandedOver, nil)
 	m.cause = mCause{}
 }

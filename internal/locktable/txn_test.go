@@ -143,7 +143,7 @@ func (g *generator) extendTxn(x *command.Txn) {
 		case oneIn(5):
 			l = &command.TxnLock{Name: l.GetName(), IfMetadata: new(g.text()), RenewTtl: g.sometimes(g.duration(9, 30))}
 			if len(holders) > 0 && !oneIn(4) {
-				l.IfMetadata = new(holders[0].meta)
+				l.IfMetadata = new(holders[0].metadata)
 			}
 			if x.Locks[i] = l; l.RenewTtl == 0 {
 				l.Release = 1
@@ -156,7 +156,7 @@ func (g *generator) extendTxn(x *command.Txn) {
 func (g *generator) conditional() *command.Command {
 	c := &command.Conditional{Name: pick(g.c, g.locks()), Metadata: g.text(), Ttl: g.sometimes(g.duration(9, 30))}
 	if holders := g.m.holders(c.Name); len(holders) > 0 && g.c.Intn(4) > 0 {
-		c.Metadata = pick(g.c, holders).meta
+		c.Metadata = pick(g.c, holders).metadata
 	}
 	if c.Ttl > 0 && g.c.Intn(2) == 0 {
 		c.IfFree = &command.Acquire{Name: c.Name, Key: pick(g.c, testKeys), Ttl: c.Ttl, Metadata: c.Metadata}
