@@ -117,6 +117,23 @@ func BenchmarkWorstCase(b *testing.B) {
 	}
 }
 
+// BenchmarkMassExpiry measures how long the table is blocked when 100,000 leases expire in one
+// entry, as they can after a restore.
+func BenchmarkMassExpiry(b *testing.B) {
+	for range b.N {
+		b.StopTimer()
+		t := newTable(DefaultSettings())
+		fillFiles(b, t, 100_000, Granted)
+		runtime.GC()
+		b.StartTimer()
+
+		t.Apply(Time(2*time.Hour), nil)
+		if holders := t.Stats().Holders; holders != 0 {
+			b.Fatalf("%d leases have not expired", holders)
+		}
+	}
+}
+
 // BenchmarkTreeDrain reports the cost per lock of releasing all locks below a waiting tree.
 func BenchmarkTreeDrain(b *testing.B) {
 	for _, n := range []int{MaxLocksBelow / 10, MaxLocksBelow} {
