@@ -18,6 +18,6 @@ it("the sources have no import cycle", () => {
 		for (const imported of importsOf(file)) visit(imported, [...chain, file]);
 		checked.add(file);
 	};
-	for (const entry of ["src/node.ts", "src/browser.ts"]) visit(entry, []);
+	for (const entry of ["src/node.ts", "src/browser.ts", "src/testing.ts"]) visit(entry, []);
 	assert.ok(checked.size > 25, `found only ${checked.size} source files`);
 });
