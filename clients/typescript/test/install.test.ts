@@ -8,7 +8,7 @@ import { basename, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { promisify } from "node:util";
 
-import { needsServer, Server } from "./server.js";
+import { binary, needsServer, Server } from "./server.js";
 
 // The type declarations come from a newer compiler than some users have.
 const olderCompiler = createRequire(import.meta.url).resolve("typescript/bin/tsc");
@@ -38,7 +38,13 @@ describe("install", needsServer, () => {
 
 	/** Runs a command in a directory and returns its output. */
 	const run = async (cwd: string, command: string, ...argv: string[]): Promise<string> => {
-		const env = { ...process.env, DOUBLEDUTCH_SERVER: server.url, npm_config_prefer_offline: "true" };
+		const env = {
+			...process.env,
+			DOUBLEDUTCH_PROGRAM: binary,
+			DOUBLEDUTCH_SERVER: server.url,
+			NODE_TEST_CONTEXT: undefined, // a nested test run would report to this one
+			npm_config_prefer_offline: "true",
+		};
 		const { stdout } = await promisify(execFile)(command, argv, { cwd, env }).catch((error: unknown) => {
 			const { stdout: output, stderr } = error as { stdout: string; stderr: string };
 			throw new Error(`${basename(command)} ${argv.join(" ")}: ${output}${stderr}`);
@@ -68,6 +74,9 @@ describe("install", needsServer, () => {
 			writeFileSync(join(project, `${name}.ts`), code.replaceAll("127.0.0.1:7333", new URL(server.url).host));
 		}
 		writeFileSync(join(project, "common.cts"), `import { Client } from "@doubledutch-lock/client/node";\n${TAKE}`);
+		for (const file of ["helper.ts", "helper.cts"]) {
+			writeFileSync(join(project, file), 'export { startServer } from "@doubledutch-lock/client/testing";');
+		}
 		const compilerOptions = { module: "NodeNext", target: "ES2022", lib: ["ES2022", "DOM"], types: [], strict: true, outDir: "out" };
 		writeFileSync(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions, include: ["*.ts", "*.cts"] }));
 		await run(project, process.execPath, olderCompiler);
@@ -87,6 +96,17 @@ describe("install", needsServer, () => {
 			await run(project, esbuild, entry, "--bundle", "--platform=node", `--format=${format}`, `--outfile=${out}`, "--log-level=warning");
 			assert.equal(await run(project, process.execPath, out), "done\n", format);
 		}
+	});
+
+	it("with a test helper that passes the manual's tests", async () => {
+		const project = join(home, "tarball");
+		const page = readFileSync(join(ROOT, "docs/guides/testing-your-application.md"), "utf8");
+		for (const [, file = "", code = ""] of page.matchAll(/```js\n\/\/ (\S+)\n([^]*?)```/g)) {
+			writeFileSync(join(project, file), code);
+		}
+
+		const output = await run(project, process.execPath, "--test-reporter=tap", "report.test.mjs");
+		assert.match(output, /^# pass 3$/m);
 	});
 
 	it("from git", async () => {

@@ -45,7 +45,16 @@ func TestInlineBreakWorksWithoutATerminal(t *testing.T) {
 	if command == nil {
 		t.Fatal("the page has no break command")
 	}
-	code := []string{"doubledutch acquire NAME >/dev/null", string(command[1]) + " 2>/dev/null | tail -1 # → broke the lease on …"}
+
+	before, after, namesServer := strings.Cut(string(command[1]), "--server ADDRESS")
+	if !namesServer {
+		t.Fatalf("%s names no server, so it could break a lock on a shared one", command[1])
+	}
+
+	code := []string{
+		"doubledutch acquire NAME >/dev/null",
+		before + `--server "$DOUBLEDUTCH_SERVER"` + after + " 2>/dev/null | tail -1 # → broke the lease on …",
+	}
 	if err := startServer(t).Run(&document.Block{Line: 1, Language: "sh", Code: code}); err != nil {
 		t.Error(err)
 	}
