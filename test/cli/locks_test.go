@@ -229,6 +229,11 @@ func TestPing(t *testing.T) {
 func TestWaitSurvivesARestart(t *testing.T) {
 	var calls atomic.Int32
 	url, requests := fakeServer(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+
 		switch calls.Add(1) {
 		case 1:
 			respondWith(503, problemType, unavailable)(w, r)
@@ -240,9 +245,14 @@ func TestWaitSurvivesARestart(t *testing.T) {
 	})
 	doubledutch(t, "acquire", "db", "--wait", "1m", "--server", url).check(exitcode.OK, "acquired")
 	keys := map[string]bool{}
-	for range 3 {
+	for len(requests) > 0 {
+		request := <-requests
+		if request.uri == "/readyz" {
+			continue
+		}
+
 		var body struct{ Key string }
-		if err := json.Unmarshal([]byte((<-requests).body), &body); err != nil {
+		if err := json.Unmarshal([]byte(request.body), &body); err != nil {
 			t.Fatal(err)
 		}
 		keys[body.Key] = true
