@@ -14,7 +14,7 @@ import { holdBack } from "./selection.js";
  */
 export function h(tag, properties = {}, ...children) {
   const element = document.createElement(tag);
-  set(element, properties, children);
+  populate(element, properties, children);
   return element;
 }
 
@@ -27,17 +27,30 @@ export function h(tag, properties = {}, ...children) {
  */
 export function svg(tag, properties = {}, ...children) {
   const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  set(element, properties, children);
+  populate(element, properties, children);
   return element;
 }
 
-/** @param {Element} element @param {Record<string, any>} properties @param {(Child | Child[])[]} children */
-function set(element, properties, children) {
+/**
+ * @param {Element} element
+ * @param {Record<string, any>} properties
+ * @param {(Child | Child[])[]} children
+ */
+function populate(element, properties, children) {
   for (const [name, value] of Object.entries(properties)) {
-    if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
-    else if (value !== null && value !== undefined && value !== false) element.setAttribute(name, value === true ? "" : String(value));
+    if (name.startsWith("on")) {
+      element.addEventListener(name.slice(2), value);
+    } else if (value !== null && value !== undefined && value !== false) {
+      element.setAttribute(name, value === true ? "" : String(value));
+    }
   }
-  element.append(...children.flat().filter(isRendered).map((c) => (c instanceof Node ? c : String(c))));
+
+  element.append(
+    ...children
+      .flat()
+      .filter(isRendered)
+      .map((child) => (child instanceof Node ? child : String(child))),
+  );
 }
 
 /** @param {Child} child @returns {child is Node | string | number} */
@@ -47,8 +60,18 @@ function isRendered(child) {
 
 /** The link, button or row that is being clicked. @type {Element | null} */
 let pressed = null;
-addEventListener("pointerdown", (e) => { pressed = e.button === 0 && e.target instanceof Element ? e.target.closest("a, button, .finding") : null; });
-for (const end of ["pointerup", "pointercancel", "contextmenu", "blur"]) addEventListener(end, () => { pressed = null; });
+
+addEventListener("pointerdown", (event) => {
+  pressed =
+    event.button === 0 && event.target instanceof Element
+      ? event.target.closest("a, button, .finding")
+      : null;
+});
+for (const type of ["pointerup", "pointercancel", "contextmenu", "blur"]) {
+  addEventListener(type, () => {
+    pressed = null;
+  });
+}
 
 /**
  * Replaces the children of parent. Keyboard focus moves to the new element that has the same
@@ -61,26 +84,41 @@ export function replace(parent, ...children) {
   // Replacing a link or button between the press and the release would lose the click. The next
   // refresh catches up.
   if (pressed && parent.contains(pressed)) return;
-  if (holdBack(parent, () => { replace(parent, ...children); })) return;
+  if (
+    holdBack(parent, () => {
+      replace(parent, ...children);
+    })
+  )
+    return;
+
   const active = document.activeElement;
-  const focused = active && parent.contains(active) ? active.getAttribute("data-key") : null;
-  const index = withKey(parent, focused).findIndex((element) => element === active);
-  parent.replaceChildren(...children.filter(isRendered).map((c) => (c instanceof Node ? c : String(c))));
-  focusByKey(parent, focused, index);
+  const focusedKey = active && parent.contains(active) ? active.getAttribute("data-key") : null;
+  const index = withKey(parent, focusedKey).findIndex((element) => element === active);
+
+  parent.replaceChildren(
+    ...children.filter(isRendered).map((child) => (child instanceof Node ? child : String(child))),
+  );
+  focusByKey(parent, focusedKey, index);
 }
 
 /** @param {Element} parent @param {string | null} key */
 function withKey(parent, key) {
-  return key === null ? [] : [...parent.querySelectorAll("[data-key]")].filter((element) => element.getAttribute("data-key") === key);
+  return key === null
+    ? []
+    : [...parent.querySelectorAll("[data-key]")].filter(
+        (element) => element.getAttribute("data-key") === key,
+      );
 }
 
 /**
  * Focuses the element below parent that has this data-key, if there is one.
- * @param {Element} parent @param {string | null} key
+ * @param {Element} parent
+ * @param {string | null} key
  * @param {number} [index] chooses among several such elements
  */
 export function focusByKey(parent, key, index = 0) {
-  const matches = withKey(parent, key), element = matches[index] ?? matches.at(-1);
+  const matches = withKey(parent, key);
+  const element = matches[index] ?? matches.at(-1);
   if (element instanceof HTMLElement) element.focus({ preventScroll: true });
 }
 
@@ -91,10 +129,36 @@ export function focusByKey(parent, key, index = 0) {
  * @param {Child[][]} rows
  */
 export function table(caption, columns, rows) {
-  return h("div", { class: "scroll" },
-    h("table", { class: "stack", "aria-label": caption },
-      h("thead", {}, h("tr", {}, columns.map((c) => h("th", { scope: "col" }, c)))),
-      h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell, i) => h("td", { "data-label": columns[i] ?? "", class: cell === "–" && "none" }, cell)))))));
+  return h(
+    "div",
+    { class: "scroll" },
+    h(
+      "table",
+      { class: "stack", "aria-label": caption },
+      h(
+        "thead",
+        {},
+        h(
+          "tr",
+          {},
+          columns.map((column) => h("th", { scope: "col" }, column)),
+        ),
+      ),
+      h(
+        "tbody",
+        {},
+        rows.map((row) =>
+          h(
+            "tr",
+            {},
+            row.map((cell, i) =>
+              h("td", { "data-label": columns[i] ?? "", class: cell === "–" && "none" }, cell),
+            ),
+          ),
+        ),
+      ),
+    ),
+  );
 }
 
 /**
@@ -103,7 +167,11 @@ export function table(caption, columns, rows) {
  * @param {string} [key] distinguishes several links to the same lock
  */
 export function lockLink(name, key = "") {
-  return h("a", { href: "#/lock/" + encodeURIComponent(name), "data-key": key + name, class: "wrap" }, visible(name));
+  return h(
+    "a",
+    { href: "#/lock/" + encodeURIComponent(name), "data-key": key + name, class: "wrap" },
+    visible(name),
+  );
 }
 
 /**
@@ -112,7 +180,11 @@ export function lockLink(name, key = "") {
  * @param {string} [key]
  */
 export function taskLink(name, key = "") {
-  return h("a", { href: "#/task/" + encodeURIComponent(name), "data-key": key + name, class: "wrap" }, visible(name));
+  return h(
+    "a",
+    { href: "#/task/" + encodeURIComponent(name), "data-key": key + name, class: "wrap" },
+    visible(name),
+  );
 }
 
 /**
@@ -123,10 +195,18 @@ export function taskLink(name, key = "") {
  */
 export function withLinks(text) {
   // The odd-numbered parts are URLs: printable ASCII, without quotes, brackets or final punctuation.
-  return visible(text).split(/\b(https?:\/\/[\w!#$%&*+,./:;=?@~-]*[\w#&+/=~-])/).map((part, i) => {
-    const isLink = i % 2 === 1 && URL.canParse(part) && !/^[^/]*\/\/+[^/?#]*@/.test(part);
-    return isLink ? h("a", { href: part, target: "_blank", rel: "noopener noreferrer", "data-key": part }, part) : part;
-  });
+  return visible(text)
+    .split(/\b(https?:\/\/[\w!#$%&*+,./:;=?@~-]*[\w#&+/=~-])/)
+    .map((part, i) => {
+      const isLink = i % 2 === 1 && URL.canParse(part) && !/^[^/]*\/\/+[^/?#]*@/.test(part);
+      return isLink
+        ? h(
+            "a",
+            { href: part, target: "_blank", rel: "noopener noreferrer", "data-key": part },
+            part,
+          )
+        : part;
+    });
 }
 
 /**
@@ -135,7 +215,9 @@ export function withLinks(text) {
  * @param {string} text
  */
 export function visible(text) {
-  // eslint-disable-next-line no-control-regex
-  return text.replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202f\u2060-\u206f\ufeff]|^ | $/g,
-    (c) => "\\u" + (c.codePointAt(0) ?? 0).toString(16).padStart(4, "0"));
+  return text.replace(
+    // eslint-disable-next-line no-control-regex
+    /[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202f\u2060-\u206f\ufeff]|^ | $/g,
+    (character) => "\\u" + (character.codePointAt(0) ?? 0).toString(16).padStart(4, "0"),
+  );
 }

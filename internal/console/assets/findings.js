@@ -7,33 +7,48 @@ import { isSelected } from "./selection.js";
 /** @typedef {import("./types.js").Finding} Finding */
 /** @typedef {import("./types.js").FindingRow} FindingRow */
 
-// More rows would push the lock search off a laptop's screen: rows of one line, and of two.
-const shownRows = 10, roomyRows = 7;
+// More rows than these would push the lock search off a laptop's screen.
+const shownRows = 10; // with one line each
+const roomyRows = 7; // with two lines each
+
 const freshFor = 30; // seconds
 
 /** @param {AbortSignal} signal @returns {Promise<import("./types.js").Findings>} */
 export const loadFindings = (signal) => request("v1/findings", { signal });
 
 /**
- * Returns a function that says in root what a report covers and, once it is no longer fresh, its age.
- * A server with many locks caches its findings, and a silent one sends no new ones.
- * @param {HTMLElement} root @param {AbortSignal} signal
+ * Returns a function that renders a report's caption into root: what the report covers and, once it
+ * is no longer fresh, its age. A report can be old because a server with many locks caches its
+ * findings, and a silent one sends no new ones.
+ * @param {HTMLElement} root
+ * @param {AbortSignal} signal
  */
 export function reportCaption(root, signal) {
   let timer = 0;
+
   /** @param {import("./types.js").Findings} report */
   return function draw(report) {
     const age = secondsSince(report.looked_at);
-    replace(root, `Checked ${count(report.locks, "lock")}`, age > freshFor && h("strong", { class: "warn" }, ` ${duration(age)} ago`),
-      report.age > 5 && ` (${Math.round(report.age)} s behind the cluster)`, ".");
+    replace(
+      root,
+      `Checked ${count(report.locks, "lock")}`,
+      age > freshFor && h("strong", { class: "warn" }, ` ${duration(age)} ago`),
+      report.age > 5 && ` (${Math.round(report.age)} s behind the cluster)`,
+      ".",
+    );
+
+    // The age must keep growing even if no other report arrives.
     clearTimeout(timer);
     if (!signal.aborted) timer = setTimeout(draw, 1000, report);
   };
 }
 
-/** @param {Finding} f */
-const details = (f) => [h("p", { class: "wrap" }, withLocalTimes(f.text)),
-  f.last_output !== undefined && h("pre", { class: "output" }, visible(f.last_output)), h("p", { class: "dim" }, withLocalTimes(f.advice))];
+/** @param {Finding} finding */
+const details = (finding) => [
+  h("p", { class: "wrap" }, withLocalTimes(finding.text)),
+  finding.last_output !== undefined && h("pre", { class: "output" }, visible(finding.last_output)),
+  h("p", { class: "dim" }, withLocalTimes(finding.advice)),
+];
 
 /**
  * Renders the findings of one lock or task. If a lock is stuck, only the first reason is shown,
@@ -41,20 +56,43 @@ const details = (f) => [h("p", { class: "wrap" }, withLocalTimes(f.text)),
  * @param {Finding[]} findings most important first
  */
 export function findingCards(findings) {
-  const reasons = findings.filter((f) => ["probable_deadlock", "not_renewing", "long_hold"].includes(f.kind));
-  return h("ul", { class: "cards" }, findings.filter((f) => reasons.indexOf(f) <= 0).map((f) =>
-    h("li", { class: "card level-" + f.severity }, h("h2", {}, f.title), details(f))));
+  const reasons = findings.filter((finding) =>
+    ["probable_deadlock", "not_renewing", "long_hold"].includes(finding.kind),
+  );
+
+  return h(
+    "ul",
+    { class: "cards" },
+    findings
+      .filter((finding) => reasons.indexOf(finding) <= 0)
+      .map((finding) =>
+        h(
+          "li",
+          { class: "card level-" + finding.severity },
+          h("h2", {}, finding.title),
+          details(finding),
+        ),
+      ),
+  );
 }
 
 /**
- * Links to the first n locks, tasks or nodes of a row.
- * @param {FindingRow} row @param {number} n
+ * Links to the first locks, tasks or nodes of a row, and counts the rest.
+ * @param {FindingRow} row
+ * @param {number} shown the maximum number of links
  */
-function nameLinks(row, n) {
-  const key = row.id + n, names = row.names.slice(0, n);
-  const link = (/** @type {string} */ name) => row.subject === "node" ? h("a", { href: "#/cluster", "data-key": key }, visible(name))
-    : (row.subject === "task" ? taskLink : lockLink)(name, key);
-  return [...names.flatMap((name, i) => [i > 0 && ", ", link(name)]), row.count > names.length && ` and ${(row.count - names.length).toLocaleString()} more`];
+function nameLinks(row, shown) {
+  const key = row.id + shown;
+  const names = row.names.slice(0, shown);
+  const link = (/** @type {string} */ name) =>
+    row.subject === "node"
+      ? h("a", { href: "#/cluster", "data-key": key }, visible(name))
+      : (row.subject === "task" ? taskLink : lockLink)(name, key);
+
+  return [
+    ...names.flatMap((name, i) => [i > 0 && ", ", link(name)]),
+    row.count > names.length && ` and ${(row.count - names.length).toLocaleString()} more`,
+  ];
 }
 
 /**
@@ -70,32 +108,102 @@ export function findingTable(root) {
   /** @param {FindingRow} row @param {() => void} redraw */
   function tableRows(row, redraw) {
     const isOpen = expanded.has(row.id);
-    const toggle = (/** @type {Event} */ e) => {
-      if (e.target instanceof Element && e.target.closest("a")) return;
+    const toggle = (/** @type {Event} */ event) => {
+      if (event.target instanceof Element && event.target.closest("a")) return;
       if (isSelected(root)) return; // dragging across the row also ends in a click
+
       if (!expanded.delete(row.id)) expanded.add(row.id);
       redraw();
     };
+
     return [
-      h("tr", { class: "finding", onclick: toggle },
-        h("td", {}, h("span", { class: "tag " + (row.severity === "error" ? "bad" : "dim") }, row.severity)),
-        h("td", {}, h("button", { type: "button", "aria-expanded": String(isOpen), "data-key": row.id }, row.title)),
+      h(
+        "tr",
+        { class: "finding", onclick: toggle },
+        h(
+          "td",
+          {},
+          h("span", { class: "tag " + (row.severity === "error" ? "bad" : "dim") }, row.severity),
+        ),
+        h(
+          "td",
+          {},
+          h(
+            "button",
+            { type: "button", "aria-expanded": String(isOpen), "data-key": row.id },
+            row.title,
+          ),
+        ),
         h("td", {}, h("div", {}, nameLinks(row, row.count === 2 ? 2 : 1))),
-        h("td", {}, h("div", {}, withLocalTimes(row.summary)))),
-      isOpen && h("tr", { class: "details" }, h("td", { colspan: 4 }, details(row), row.count > 2 && h("p", {}, nameLinks(row, row.names.length)))),
+        h("td", {}, h("div", {}, withLocalTimes(row.summary))),
+      ),
+      isOpen &&
+        h(
+          "tr",
+          { class: "details" },
+          h(
+            "td",
+            { colspan: 4 },
+            details(row),
+            row.count > 2 && h("p", {}, nameLinks(row, row.names.length)),
+          ),
+        ),
     ];
   }
 
   /** @param {import("./types.js").Findings} report */
   return function draw(report) {
-    const rows = report.findings, redraw = () => { draw(report); };
-    if (rows.length === 0) return replace(root, h("p", { class: "card healthy" }, "No problems found."));
-    replace(root,
-      h("table", { class: rows.length > roomyRows ? "findings dense" : "findings", "aria-label": "Findings" },
-        h("thead", {}, h("tr", {}, ["Level", "Problem", "Name", "Cause"].map((c) => h("th", { scope: "col" }, c)))),
-        h("tbody", {}, (showAll ? rows : rows.slice(0, shownRows)).flatMap((row) => tableRows(row, redraw)))),
-      rows.length > shownRows && h("button", { type: "button", class: "more", "data-key": "all", onclick: () => { showAll = !showAll; redraw(); } },
-        showAll ? "Show fewer" : `Show ${count(rows.length - shownRows, "more finding")}`),
-      showAll && report.truncated && h("p", { class: "dim" }, "There are more errors than the server lists."));
+    const rows = report.findings;
+    const redraw = () => {
+      draw(report);
+    };
+
+    if (rows.length === 0) {
+      return replace(root, h("p", { class: "card healthy" }, "No problems found."));
+    }
+
+    replace(
+      root,
+      h(
+        "table",
+        {
+          class: rows.length > roomyRows ? "findings dense" : "findings",
+          "aria-label": "Findings",
+        },
+        h(
+          "thead",
+          {},
+          h(
+            "tr",
+            {},
+            ["Level", "Problem", "Name", "Cause"].map((column) =>
+              h("th", { scope: "col" }, column),
+            ),
+          ),
+        ),
+        h(
+          "tbody",
+          {},
+          (showAll ? rows : rows.slice(0, shownRows)).flatMap((row) => tableRows(row, redraw)),
+        ),
+      ),
+      rows.length > shownRows &&
+        h(
+          "button",
+          {
+            type: "button",
+            class: "more",
+            "data-key": "all",
+            onclick: () => {
+              showAll = !showAll;
+              redraw();
+            },
+          },
+          showAll ? "Show fewer" : `Show ${count(rows.length - shownRows, "more finding")}`,
+        ),
+      showAll &&
+        report.truncated &&
+        h("p", { class: "dim" }, "There are more errors than the server lists."),
+    );
   };
 }

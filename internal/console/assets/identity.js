@@ -5,19 +5,34 @@ import { h, replace, visible } from "./dom.js";
 /** The caller's permissions, or null while they are unknown. @type {string[] | null} */
 let rights = null;
 /** Counts the calls of loadIdentity, so that a slow response cannot replace a newer one. */
-let latest = 0;
+let latestCall = 0;
 
 /** Reloads the caller's identity and permissions. It never fails: the views report errors. */
 export async function loadIdentity() {
-  const call = ++latest;
+  const call = ++latestCall;
+
   /** @type {import("./types.js").Self | null} */
   let self = null;
-  try { self = await request("v1/tokens/self"); } catch { /* no leader, or no connection */ }
-  if (call !== latest) return;
+  try {
+    self = await request("v1/tokens/self");
+  } catch {
+    /* no leader, or no connection */
+  }
+  if (call !== latestCall) return;
+
   rights = self?.rights ?? null;
-  const who = self?.identity ? `Signed in as ${visible(self.identity)}` : hasCredential() && (self?.api_key ? "Signed in with the API key" : "Signed in");
+  const who = self?.identity
+    ? `Signed in as ${visible(self.identity)}`
+    : hasCredential() && (self?.api_key ? "Signed in with the API key" : "Signed in");
   const element = document.getElementById("identity");
-  if (element) replace(element, who && h("span", { class: "wrap" }, who), hasCredential() && h("button", { "data-key": "sign-out", onclick: signOut }, "Sign out"));
+  if (element) {
+    replace(
+      element,
+      who && h("span", { class: "wrap" }, who),
+      hasCredential() && h("button", { "data-key": "sign-out", onclick: signOut }, "Sign out"),
+    );
+  }
+
   dispatchEvent(new Event("identitychange"));
 }
 
@@ -28,8 +43,10 @@ export async function loadIdentity() {
  * @param {string} name
  */
 export function isAllowed(permission, name) {
-  return rights?.some((right) => {
-    if (right.endsWith("*")) return `${permission}:${name}`.startsWith(right.slice(0, -1));
-    return right === "admin" || right === `${permission}:${name}`;
-  }) ?? true;
+  return (
+    rights?.some((right) => {
+      if (right.endsWith("*")) return `${permission}:${name}`.startsWith(right.slice(0, -1));
+      return right === "admin" || right === `${permission}:${name}`;
+    }) ?? true
+  );
 }

@@ -5,14 +5,25 @@ import { count, duration, ownerCell, timestamp, timeText, withLocalTimes } from 
 /** @typedef {import("./types.js").Run} Run */
 
 const colors = /** @type {Record<string, string>} */ ({
-  succeeded: "good", failed: "bad", missed: "bad", skipped: "warn", unknown: "warn", open: "warn", outdated: "dim",
+  succeeded: "good",
+  failed: "bad",
+  missed: "bad",
+  skipped: "warn",
+  unknown: "warn",
+  open: "warn",
+  outdated: "dim",
 });
 
-/** Reports whether an attempt of a run has failed, and another can start. @param {Run} run */
+/**
+ * Reports whether an attempt of a run has failed, and another can start.
+ * @param {Run} run
+ */
 export const awaitsRetry = (run) => run.outcome === "open" && run.attempts > 0;
 
 /** @param {Run} run */
-function label(run) { return run.scheduled ? timeText(run.scheduled) : `Revision ${run.revision ?? ""}`; }
+function label(run) {
+  return run.scheduled ? timeText(run.scheduled) : `Revision ${run.revision ?? ""}`;
+}
 
 /**
  * Creates one box per run, the newest on the right. Outcomes differ in their fill as well as in
@@ -22,32 +33,65 @@ function label(run) { return run.scheduled ? timeText(run.scheduled) : `Revision
 export function runStrip(runs) {
   const succeeded = runs.filter((run) => run.outcome === "succeeded").length;
   const summary = `${succeeded} of ${count(runs.length, "run")} succeeded. Latest: ${runs[0]?.outcome ?? "none"}.`;
-  return h("span", { class: "runs", role: "img", "aria-label": summary }, [...runs].reverse().map((run) =>
-    h("span", { class: `${run.outcome} ${colors[run.outcome] ?? ""}`, title: `${label(run)}: ${run.outcome}` })));
+
+  return h(
+    "span",
+    { class: "runs", role: "img", "aria-label": summary },
+    [...runs].reverse().map((run) =>
+      h("span", {
+        class: `${run.outcome} ${colors[run.outcome] ?? ""}`,
+        title: `${label(run)}: ${run.outcome}`,
+      }),
+    ),
+  );
 }
 
 /** @param {Run[]} runs */
 export function runTable(runs) {
-  return table("Runs", ["Run", "Outcome", "Attempts", "Owner", "Started", "Duration", "Result or error"], runs.map((run) => {
-    const outcome = run.result ?? run.error ?? "";
-    const text = [
-      run.triggered_by && "manual run, triggered by " + visible(run.triggered_by),
-      run.triggered_by && run.token && run.attempts === 0 && "shares a scheduled run's attempt",
-      run.cannot_start && "could not start: " + visible(run.cannot_start), run.outcome === "skipped" ? withLocalTimes(outcome) : visible(outcome),
-      run.settled_by && "settled by " + visible(run.settled_by), run.earlier_error && "earlier error: " + visible(run.earlier_error),
-    ].filter(Boolean).join("; ");
-    return [
-      run.scheduled ? timestamp(run.scheduled) : label(run), h("span", { class: "tag " + (colors[run.outcome] ?? "") }, awaitsRetry(run) ? "awaiting retry" : run.outcome),
-      run.attempts || "–", run.started ? ownerCell(run) : "–", run.started ? timestamp(run.started) : "–",
-      run.duration === undefined ? "–" : duration(run.duration), text ? h("span", { class: "wrap" }, text) : "–",
-    ];
-  }));
+  return table(
+    "Runs",
+    ["Run", "Outcome", "Attempts", "Owner", "Started", "Duration", "Result or error"],
+    runs.map((run) => {
+      const message = run.result ?? run.error ?? "";
+      const text = [
+        run.triggered_by && "manual run, triggered by " + visible(run.triggered_by),
+        run.triggered_by && run.token && run.attempts === 0 && "shares a scheduled run's attempt",
+        run.cannot_start && "could not start: " + visible(run.cannot_start),
+        run.outcome === "skipped" ? withLocalTimes(message) : visible(message),
+        run.settled_by && "settled by " + visible(run.settled_by),
+        run.earlier_error && "earlier error: " + visible(run.earlier_error),
+      ]
+        .filter(Boolean)
+        .join("; ");
+
+      return [
+        run.scheduled ? timestamp(run.scheduled) : label(run),
+        h(
+          "span",
+          { class: "tag " + (colors[run.outcome] ?? "") },
+          awaitsRetry(run) ? "awaiting retry" : run.outcome,
+        ),
+        run.attempts || "–",
+        run.started ? ownerCell(run) : "–",
+        run.started ? timestamp(run.started) : "–",
+        run.duration === undefined ? "–" : duration(run.duration),
+        text ? h("span", { class: "wrap" }, text) : "–",
+      ];
+    }),
+  );
 }
 
 /** @param {import("./types.js").Pause[]} pauses */
 export function pauseTable(pauses) {
-  return table("Pauses", ["From", "Until", "Paused by", "Reason", "Resumed by"], pauses.map((p) => [
-    timestamp(p.since), p.until ? timestamp(p.until) : "it is resumed", visible(p.by),
-    p.reason ? h("span", { class: "wrap" }, visible(p.reason)) : "–", p.resumed_by ? visible(p.resumed_by) : "–",
-  ]));
+  return table(
+    "Pauses",
+    ["From", "Until", "Paused by", "Reason", "Resumed by"],
+    pauses.map((pause) => [
+      timestamp(pause.since),
+      pause.until ? timestamp(pause.until) : "it is resumed",
+      visible(pause.by),
+      pause.reason ? h("span", { class: "wrap" }, visible(pause.reason)) : "–",
+      pause.resumed_by ? visible(pause.resumed_by) : "–",
+    ]),
+  );
 }
