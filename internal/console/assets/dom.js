@@ -45,12 +45,14 @@ function populate(element, properties, children) {
     }
   }
 
-  element.append(
-    ...children
-      .flat()
-      .filter(isRendered)
-      .map((child) => (child instanceof Node ? child : String(child))),
-  );
+  element.append(...toContent(children.flat()));
+}
+
+/** @param {Child[]} children */
+function toContent(children) {
+  return children
+    .filter(isRendered)
+    .map((child) => (child instanceof Node ? child : String(child)));
 }
 
 /** @param {Child} child @returns {child is Node | string | number} */
@@ -84,30 +86,22 @@ export function replace(parent, ...children) {
   // Replacing a link or button between the press and the release would lose the click. The next
   // refresh catches up.
   if (pressed && parent.contains(pressed)) return;
-  if (
-    holdBack(parent, () => {
-      replace(parent, ...children);
-    })
-  )
-    return;
+  if (holdBack(parent, () => replace(parent, ...children))) return;
 
   const active = document.activeElement;
   const focusedKey = active && parent.contains(active) ? active.getAttribute("data-key") : null;
   const index = withKey(parent, focusedKey).findIndex((element) => element === active);
 
-  parent.replaceChildren(
-    ...children.filter(isRendered).map((child) => (child instanceof Node ? child : String(child))),
-  );
+  parent.replaceChildren(...toContent(children));
   focusByKey(parent, focusedKey, index);
 }
 
 /** @param {Element} parent @param {string | null} key */
 function withKey(parent, key) {
-  return key === null
-    ? []
-    : [...parent.querySelectorAll("[data-key]")].filter(
-        (element) => element.getAttribute("data-key") === key,
-      );
+  if (key === null) return [];
+  return [...parent.querySelectorAll("[data-key]")].filter(
+    (element) => element.getAttribute("data-key") === key,
+  );
 }
 
 /**
@@ -129,34 +123,23 @@ export function focusByKey(parent, key, index = 0) {
  * @param {Child[][]} rows
  */
 export function table(caption, columns, rows) {
+  const headings = columns.map((column) => h("th", { scope: "col" }, column));
+  const body = rows.map((row) => {
+    // A card has no headings, so the style sheet shows each cell's data-label.
+    const cells = row.map((cell, i) =>
+      h("td", { "data-label": columns[i] ?? "", class: cell === "–" && "none" }, cell),
+    );
+    return h("tr", {}, cells);
+  });
+
   return h(
     "div",
     { class: "scroll" },
     h(
       "table",
       { class: "stack", "aria-label": caption },
-      h(
-        "thead",
-        {},
-        h(
-          "tr",
-          {},
-          columns.map((column) => h("th", { scope: "col" }, column)),
-        ),
-      ),
-      h(
-        "tbody",
-        {},
-        rows.map((row) =>
-          h(
-            "tr",
-            {},
-            row.map((cell, i) =>
-              h("td", { "data-label": columns[i] ?? "", class: cell === "–" && "none" }, cell),
-            ),
-          ),
-        ),
-      ),
+      h("thead", {}, h("tr", {}, headings)),
+      h("tbody", {}, body),
     ),
   );
 }
@@ -195,18 +178,18 @@ export function taskLink(name, key = "") {
  */
 export function withLinks(text) {
   // The odd-numbered parts are URLs: printable ASCII, without quotes, brackets or final punctuation.
-  return visible(text)
-    .split(/\b(https?:\/\/[\w!#$%&*+,./:;=?@~-]*[\w#&+/=~-])/)
-    .map((part, i) => {
-      const isLink = i % 2 === 1 && URL.canParse(part) && !/^[^/]*\/\/+[^/?#]*@/.test(part);
-      return isLink
-        ? h(
-            "a",
-            { href: part, target: "_blank", rel: "noopener noreferrer", "data-key": part },
-            part,
-          )
-        : part;
-    });
+  const parts = visible(text).split(/\b(https?:\/\/[\w!#$%&*+,./:;=?@~-]*[\w#&+/=~-])/);
+  const withUserName = /^[^/]*\/\/+[^/?#]*@/;
+
+  return parts.map((part, i) => {
+    const isLink = i % 2 === 1 && URL.canParse(part) && !withUserName.test(part);
+    if (!isLink) return part;
+    return h(
+      "a",
+      { href: part, target: "_blank", rel: "noopener noreferrer", "data-key": part },
+      part,
+    );
+  });
 }
 
 /**

@@ -59,21 +59,19 @@ export function findingCards(findings) {
   const reasons = findings.filter((finding) =>
     ["probable_deadlock", "not_renewing", "long_hold"].includes(finding.kind),
   );
+  const laterReasons = reasons.slice(1);
 
-  return h(
-    "ul",
-    { class: "cards" },
-    findings
-      .filter((finding) => reasons.indexOf(finding) <= 0)
-      .map((finding) =>
-        h(
-          "li",
-          { class: "card level-" + finding.severity },
-          h("h2", {}, finding.title),
-          details(finding),
-        ),
+  const cards = findings
+    .filter((finding) => !laterReasons.includes(finding))
+    .map((finding) =>
+      h(
+        "li",
+        { class: "card level-" + finding.severity },
+        h("h2", {}, finding.title),
+        details(finding),
       ),
-  );
+    );
+  return h("ul", { class: "cards" }, cards);
 }
 
 /**
@@ -84,10 +82,12 @@ export function findingCards(findings) {
 function nameLinks(row, shown) {
   const key = row.id + shown;
   const names = row.names.slice(0, shown);
-  const link = (/** @type {string} */ name) =>
-    row.subject === "node"
-      ? h("a", { href: "#/cluster", "data-key": key }, visible(name))
-      : (row.subject === "task" ? taskLink : lockLink)(name, key);
+  const link = (/** @type {string} */ name) => {
+    if (row.subject === "node") {
+      return h("a", { href: "#/cluster", "data-key": key }, visible(name));
+    }
+    return row.subject === "task" ? taskLink(name, key) : lockLink(name, key);
+  };
 
   return [
     ...names.flatMap((name, i) => [i > 0 && ", ", link(name)]),
@@ -112,43 +112,30 @@ export function findingTable(root) {
       if (event.target instanceof Element && event.target.closest("a")) return;
       if (isSelected(root)) return; // dragging across the row also ends in a click
 
-      if (!expanded.delete(row.id)) expanded.add(row.id);
+      if (expanded.has(row.id)) expanded.delete(row.id);
+      else expanded.add(row.id);
       redraw();
     };
 
-    return [
-      h(
-        "tr",
-        { class: "finding", onclick: toggle },
-        h(
-          "td",
-          {},
-          h("span", { class: "tag " + (row.severity === "error" ? "bad" : "dim") }, row.severity),
-        ),
-        h(
-          "td",
-          {},
-          h(
-            "button",
-            { type: "button", "aria-expanded": String(isOpen), "data-key": row.id },
-            row.title,
-          ),
-        ),
-        h("td", {}, h("div", {}, nameLinks(row, row.count === 2 ? 2 : 1))),
-        h("td", {}, h("div", {}, withLocalTimes(row.summary))),
-      ),
-      isOpen &&
-        h(
-          "tr",
-          { class: "details" },
-          h(
-            "td",
-            { colspan: 4 },
-            details(row),
-            row.count > 2 && h("p", {}, nameLinks(row, row.names.length)),
-          ),
-        ),
-    ];
+    const color = row.severity === "error" ? "bad" : "dim";
+    const title = h(
+      "button",
+      { type: "button", "aria-expanded": String(isOpen), "data-key": row.id },
+      row.title,
+    );
+    const summaryRow = h(
+      "tr",
+      { class: "finding", onclick: toggle },
+      h("td", {}, h("span", { class: "tag " + color }, row.severity)),
+      h("td", {}, title),
+      h("td", {}, h("div", {}, nameLinks(row, row.count === 2 ? 2 : 1))),
+      h("td", {}, h("div", {}, withLocalTimes(row.summary))),
+    );
+    if (!isOpen) return [summaryRow];
+
+    const allNames = row.count > 2 && h("p", {}, nameLinks(row, row.names.length));
+    const detailsCell = h("td", { colspan: 4 }, details(row), allNames);
+    return [summaryRow, h("tr", { class: "details" }, detailsCell)];
   }
 
   /** @param {import("./types.js").Findings} report */
@@ -162,43 +149,32 @@ export function findingTable(root) {
       return replace(root, h("p", { class: "card healthy" }, "No problems found."));
     }
 
+    const headings = ["Level", "Problem", "Name", "Cause"].map((column) =>
+      h("th", { scope: "col" }, column),
+    );
+    const shown = showAll ? rows : rows.slice(0, shownRows);
+    const body = shown.flatMap((row) => tableRows(row, redraw));
+    const table = h(
+      "table",
+      {
+        class: rows.length > roomyRows ? "findings dense" : "findings",
+        "aria-label": "Findings",
+      },
+      h("thead", {}, h("tr", {}, headings)),
+      h("tbody", {}, body),
+    );
+
+    const toggleAll = () => {
+      showAll = !showAll;
+      redraw();
+    };
     replace(
       root,
-      h(
-        "table",
-        {
-          class: rows.length > roomyRows ? "findings dense" : "findings",
-          "aria-label": "Findings",
-        },
-        h(
-          "thead",
-          {},
-          h(
-            "tr",
-            {},
-            ["Level", "Problem", "Name", "Cause"].map((column) =>
-              h("th", { scope: "col" }, column),
-            ),
-          ),
-        ),
-        h(
-          "tbody",
-          {},
-          (showAll ? rows : rows.slice(0, shownRows)).flatMap((row) => tableRows(row, redraw)),
-        ),
-      ),
+      table,
       rows.length > shownRows &&
         h(
           "button",
-          {
-            type: "button",
-            class: "more",
-            "data-key": "all",
-            onclick: () => {
-              showAll = !showAll;
-              redraw();
-            },
-          },
+          { type: "button", class: "more", "data-key": "all", onclick: toggleAll },
           showAll ? "Show fewer" : `Show ${count(rows.length - shownRows, "more finding")}`,
         ),
       showAll &&

@@ -9,7 +9,8 @@ let latestCall = 0;
 
 /** Reloads the caller's identity and permissions. It never fails: the views report errors. */
 export async function loadIdentity() {
-  const call = ++latestCall;
+  latestCall++;
+  const call = latestCall;
 
   /** @type {import("./types.js").Self | null} */
   let self = null;
@@ -21,9 +22,7 @@ export async function loadIdentity() {
   if (call !== latestCall) return;
 
   rights = self?.rights ?? null;
-  const who = self?.identity
-    ? `Signed in as ${visible(self.identity)}`
-    : hasCredential() && (self?.api_key ? "Signed in with the API key" : "Signed in");
+  const who = describeCaller(self);
   const element = document.getElementById("identity");
   if (element) {
     replace(
@@ -36,6 +35,13 @@ export async function loadIdentity() {
   dispatchEvent(new Event("identitychange"));
 }
 
+/** @param {import("./types.js").Self | null} self */
+function describeCaller(self) {
+  if (self?.identity) return `Signed in as ${visible(self.identity)}`;
+  if (!hasCredential()) return false;
+  return self?.api_key ? "Signed in with the API key" : "Signed in";
+}
+
 /**
  * Reports whether the caller has a permission on a name. While that is unknown, it returns true and
  * leaves the decision to the server.
@@ -43,10 +49,10 @@ export async function loadIdentity() {
  * @param {string} name
  */
 export function isAllowed(permission, name) {
-  return (
-    rights?.some((right) => {
-      if (right.endsWith("*")) return `${permission}:${name}`.startsWith(right.slice(0, -1));
-      return right === "admin" || right === `${permission}:${name}`;
-    }) ?? true
-  );
+  if (!rights) return true;
+
+  return rights.some((right) => {
+    if (right.endsWith("*")) return `${permission}:${name}`.startsWith(right.slice(0, -1));
+    return right === "admin" || right === `${permission}:${name}`;
+  });
 }

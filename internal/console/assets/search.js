@@ -55,6 +55,11 @@ export function createSearch(filters, onChange) {
     saveSearch(values(), cursors);
   }
 
+  /** @param {string} key @param {string} label @param {string[]} newCursors */
+  function button(key, label, newCursors) {
+    return h("button", { "data-key": key, onclick: () => navigate(newCursors, "page") }, label);
+  }
+
   return {
     form: h(
       "div",
@@ -75,26 +80,10 @@ export function createSearch(filters, onChange) {
      * @param {string | undefined} next the cursor of the next page
      */
     buttons(found, next) {
-      const button = (
-        /** @type {string} */ key,
-        /** @type {string} */ label,
-        /** @type {string[]} */ newCursors,
-      ) =>
-        h(
-          "button",
-          {
-            "data-key": key,
-            onclick: () => {
-              navigate(newCursors, "page");
-            },
-          },
-          label,
-        );
-
+      const nextLabel = found < pageSize ? "Continue search" : "Next page";
       return [
         cursors.length > 0 && button("back", "Back", cursors.slice(0, -1)),
-        next &&
-          button("more", found < pageSize ? "Continue search" : "Next page", [...cursors, next]),
+        next && button("more", nextLabel, [...cursors, next]),
       ];
     },
   };

@@ -32,52 +32,55 @@ function label(run) {
  */
 export function runStrip(runs) {
   const succeeded = runs.filter((run) => run.outcome === "succeeded").length;
-  const summary = `${succeeded} of ${count(runs.length, "run")} succeeded. Latest: ${runs[0]?.outcome ?? "none"}.`;
+  const latest = runs[0]?.outcome ?? "none";
+  const summary = `${succeeded} of ${count(runs.length, "run")} succeeded. Latest: ${latest}.`;
 
-  return h(
-    "span",
-    { class: "runs", role: "img", "aria-label": summary },
-    [...runs].reverse().map((run) =>
-      h("span", {
-        class: `${run.outcome} ${colors[run.outcome] ?? ""}`,
-        title: `${label(run)}: ${run.outcome}`,
-      }),
-    ),
+  const boxes = [...runs].reverse().map((run) =>
+    h("span", {
+      class: `${run.outcome} ${colors[run.outcome] ?? ""}`,
+      title: `${label(run)}: ${run.outcome}`,
+    }),
   );
+  return h("span", { class: "runs", role: "img", "aria-label": summary }, boxes);
+}
+
+/** @param {Run} run */
+function resultCell(run) {
+  const message = run.result ?? run.error ?? "";
+  const text = [
+    run.triggered_by && "manual run, triggered by " + visible(run.triggered_by),
+    run.triggered_by && run.token && run.attempts === 0 && "shares a scheduled run's attempt",
+    run.cannot_start && "could not start: " + visible(run.cannot_start),
+    run.outcome === "skipped" ? withLocalTimes(message) : visible(message),
+    run.settled_by && "settled by " + visible(run.settled_by),
+    run.earlier_error && "earlier error: " + visible(run.earlier_error),
+  ]
+    .filter(Boolean)
+    .join("; ");
+
+  return text ? h("span", { class: "wrap" }, text) : "–";
 }
 
 /** @param {Run[]} runs */
 export function runTable(runs) {
+  const rows = runs.map((run) => [
+    run.scheduled ? timestamp(run.scheduled) : label(run),
+    h(
+      "span",
+      { class: "tag " + (colors[run.outcome] ?? "") },
+      awaitsRetry(run) ? "awaiting retry" : run.outcome,
+    ),
+    run.attempts || "–",
+    run.started ? ownerCell(run) : "–",
+    run.started ? timestamp(run.started) : "–",
+    run.duration === undefined ? "–" : duration(run.duration),
+    resultCell(run),
+  ]);
+
   return table(
     "Runs",
     ["Run", "Outcome", "Attempts", "Owner", "Started", "Duration", "Result or error"],
-    runs.map((run) => {
-      const message = run.result ?? run.error ?? "";
-      const text = [
-        run.triggered_by && "manual run, triggered by " + visible(run.triggered_by),
-        run.triggered_by && run.token && run.attempts === 0 && "shares a scheduled run's attempt",
-        run.cannot_start && "could not start: " + visible(run.cannot_start),
-        run.outcome === "skipped" ? withLocalTimes(message) : visible(message),
-        run.settled_by && "settled by " + visible(run.settled_by),
-        run.earlier_error && "earlier error: " + visible(run.earlier_error),
-      ]
-        .filter(Boolean)
-        .join("; ");
-
-      return [
-        run.scheduled ? timestamp(run.scheduled) : label(run),
-        h(
-          "span",
-          { class: "tag " + (colors[run.outcome] ?? "") },
-          awaitsRetry(run) ? "awaiting retry" : run.outcome,
-        ),
-        run.attempts || "–",
-        run.started ? ownerCell(run) : "–",
-        run.started ? timestamp(run.started) : "–",
-        run.duration === undefined ? "–" : duration(run.duration),
-        text ? h("span", { class: "wrap" }, text) : "–",
-      ];
-    }),
+    rows,
   );
 }
 
