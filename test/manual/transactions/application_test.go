@@ -1,0 +1,102 @@
+//go:build linux && clients
+
+package transactions
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/client"
+	"github.com/doubledutch-lock/doubledutch/test/support/document"
+	"github.com/doubledutch-lock/doubledutch/test/support/drivers"
+)
+
+// timeout is generous, so that only a hang exceeds it.
+const timeout = 3 * time.Minute
+
+// An application is a running stack, with its own lock server and new tables.
+type application struct {
+	db       *postgres
+	proxy    *proxy
+	operator *client.Client
+	call     func(drivers.Message) drivers.Message
+}
+
+func startApplication(t *testing.T, argv []string, serverProgram string, db *postgres) *application {
+	db.reset(t)
+	proxy := startProxy(t, db.socket())
+
+	server := "http://" + document.Start(t, serverProgram).Address
+	operator, err := client.New([]string{server})
+	must(t, err)
+	t.Cleanup(func() { _ = operator.Close() })
+
+	// A variable such as PGSERVICE would lead the application to the developer's own database.
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		return strings.HasPrefix(variable, "PG") || strings.HasPrefix(variable, "SPRING_")
+	})
+	call := drivers.Start(t, cmd, []string{
+		"DOUBLEDUTCH_SERVER=" + server,
+		"PGHOST=127.0.0.1", fmt.Sprint("PGPORT=", proxy.port), "PGUSER=postgres", "PGDATABASE=postgres",
+	})
+	return &application{db: db, proxy: proxy, operator: operator, call: call}
+}
+
+// An increment is a call of the example that runs in the background.
+type increment chan drivers.Message
+
+func (app *application) increment() increment {
+	reply := make(increment, 1)
+	go func() { reply <- app.call(drivers.Message{}) }()
+	return reply
+}
+
+// incrementUntil starts an increment, and pauses it before the first statement that matches pattern.
+func (app *application) incrementUntil(t *testing.T, pattern string) (paused increment, resume func()) {
+	t.Helper()
+	resume = app.proxy.pauseAt(t, pattern)
+	paused = app.increment()
+
+	await(t, "the example sends "+pattern, func() bool { return app.proxy.hasPaused() || paused.hasEnded() })
+	if paused.hasEnded() {
+		t.Fatalf("the example ended before it sent %s; its error: %v", pattern, paused.wait(t))
+	}
+	return paused, resume
+}
+
+func (app *application) breakLock(t *testing.T) {
+	t.Helper()
+	_, err := app.operator.Call(t.Context(), client.Request{
+		Method: http.MethodDelete,
+		Path:   "/v1/locks/counter/holders?reason=paused",
+	})
+	must(t, err)
+}
+
+func (i increment) hasEnded() bool { return len(i) > 0 }
+
+// wait returns the example's error. It may be called once.
+func (i increment) wait(t *testing.T) error {
+	t.Helper()
+	await(t, "the increment has ended", i.hasEnded)
+	if reply := <-i; reply["error"] != nil {
+		return fmt.Errorf("the increment failed: %v", reply)
+	}
+	return nil
+}
+
+func await(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(timeout); !done(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}

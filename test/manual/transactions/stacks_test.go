@@ -1,0 +1,120 @@
+//go:build linux && clients
+
+package transactions
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/document"
+	"github.com/doubledutch-lock/doubledutch/test/support/drivers"
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/prereq"
+)
+
+const guide = "docs/guides/transactions.md"
+
+// A stack is one of the guide's examples, with the application that calls it.
+type stack struct {
+	name    string // the mark before the example's code block
+	sources string // the application's directory in testdata
+	file    string // where the example goes in that directory
+	// build returns the command line of the application whose sources are in dir.
+	build func(t *testing.T, dir string) []string
+}
+
+var stacks = []stack{
+	{"django", "python", "with_django/example.py", pythonModule("with_django")},
+	{"sqlalchemy", "python", "with_sqlalchemy/example.py", pythonModule("with_sqlalchemy")},
+	{"spring", "spring", "CounterService.java", buildSpring},
+	{"pg", "node", "example.ts", buildNode},
+	{"go", "go", "example.go", buildGo},
+}
+
+// assemble builds a copy of the application around the example, and returns its command line.
+func (s stack) assemble(t *testing.T) []string {
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata", s.sources))))
+	must(t, os.WriteFile(filepath.Join(dir, s.file), []byte(printed(t, s.name)), 0o600))
+	return s.build(t, dir)
+}
+
+func pythonModule(name string) func(*testing.T, string) []string {
+	return func(t *testing.T, dir string) []string {
+		python := installed(t, "bin/frameworks/bin/python")
+		path := dir + ":" + harness.InRepository("clients/python")
+		return []string{"env", "PYTHONPATH=" + path, python, "-B", "-m", name}
+	}
+}
+
+func buildSpring(t *testing.T, dir string) []string {
+	javac := prereq.Tool(t, "javac")
+	jars, err := os.ReadFile(installed(t, "bin/frameworks/classpath"))
+	must(t, err)
+	classpath := dir + ":" + string(jars)
+
+	must(t, drivers.CompileJava(dir))
+	run(t, exec.Command(javac, "-cp", classpath, dir+"/Main.java", dir+"/CounterService.java"))
+	return []string{"java", "-cp", classpath, "Main"}
+}
+
+func buildNode(t *testing.T, dir string) []string {
+	installed(t, "test/manual/transactions/testdata/node/node_modules/pg")
+	esbuild := installed(t, "clients/typescript/node_modules/esbuild/bin/esbuild")
+	library := harness.InRepository("clients/typescript/src/node.ts")
+
+	bundle := dir + "/bundle.mjs"
+	run(t, exec.Command(esbuild, dir+"/main.mjs", "--bundle", "--outfile="+bundle,
+		"--platform=node", "--format=esm", "--target=node18",
+		"--external:pg", "--alias:@doubledutch-lock/client="+library))
+	return []string{prereq.Tool(t, "node"), bundle}
+}
+
+// buildGo builds in the module of the fencing tests, which has the client and a PostgreSQL driver.
+func buildGo(t *testing.T, dir string) []string {
+	program := dir + "/application"
+	run(t, exec.Command("go", "build", "-C", harness.InRepository("test/manual/fencing"),
+		"-o", program, dir+"/main.go", dir+"/example.go"))
+	return []string{program}
+}
+
+// printed returns the guide's code block that follows the comment <!-- mark -->.
+func printed(t *testing.T, mark string) string {
+	t.Helper()
+	blocks, err := document.Read(guide, "<!-- "+mark+" -->")
+	must(t, err)
+	if len(blocks) != 1 {
+		t.Fatalf("%s has %d blocks marked %q, want 1", guide, len(blocks), mark)
+	}
+	return strings.Join(blocks[0].Code, "\n") + "\n"
+}
+
+// installed returns the absolute path of a file that make installs in the repository.
+func installed(t *testing.T, file string) string {
+	t.Helper()
+	path := harness.InRepository(file)
+	if _, err := os.Stat(path); err != nil {
+		prereq.Missing(t, file+" (make frameworks npm-tools)")
+	}
+	return path
+}
+
+// run runs a command that must succeed, and returns its trimmed output.
+func run(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", cmd, err, output)
+	}
+	return strings.TrimSpace(string(output))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

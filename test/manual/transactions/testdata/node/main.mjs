@@ -1,0 +1,20 @@
+// Calls the example with a shared pool, by the line protocol that doc.go describes.
+import { createInterface } from "node:readline";
+import { Client } from "@doubledutch-lock/client";
+import pg from "pg";
+import { increment } from "./example.ts";
+
+const dd = new Client();
+const pool = new pg.Pool();
+const requests = createInterface({ input: process.stdin });
+
+requests.on("close", () => process.exit());
+requests.on("line", async (line) => {
+	const message = JSON.parse(line);
+	try {
+		await increment(dd, pool);
+	} catch (error) {
+		message.error = String(error);
+	}
+	console.log(JSON.stringify(message));
+});

@@ -1,0 +1,5 @@
+from django.urls import path
+
+from .example import increment
+
+urlpatterns = [path("", increment)]
