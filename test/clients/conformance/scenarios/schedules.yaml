@@ -37,7 +37,7 @@
   steps:
     - {op: claim, name: $t, key: "{key}", cron: "{late cron}"}
     - {op: fail, name: $t, key: "{key}"}
-    - {op: fault, kind: no_leader, times: 2}
+    - {op: fault, kind: no_leader, path: $t, times: 2}
     - {op: once, name: $t, cron: "{late cron}", want: {ran: true}}
 
 - name: job within its deadline runs without the second read

@@ -1,0 +1,117 @@
+//go:build linux
+
+package conformance
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+	"unicode"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/stall"
+)
+
+// A clusterStep is one acquire by a client with several addresses.
+type clusterStep struct {
+	// nodes has one character for each address:
+	//
+	//	A  belongs to the cluster a, and grants locks
+	//	a  belongs to the cluster a, and reports only its ID
+	//	?  grants locks, but reports no ID
+	//	-  is unavailable
+	nodes   string
+	accepts bool // the client must accept the grant, and otherwise report different clusters
+}
+
+// clusterCases check when a client forgets a cluster ID. Each case has one client.
+var clusterCases = map[string][]clusterStep{
+	"restore while a node is down":           {{"A-a", true}, {"bB-", true}, {"Bb-", true}},
+	"restore while two of five are down":     {{"Aa-aa", true}, {"bbB--", true}},
+	"forgotten node returns restored":        {{"A-a", true}, {"bB-", true}, {"bbB", true}},
+	"forgotten node returns with the old ID": {{"A-a", true}, {"bB-", true}, {"bbA", false}},
+	"old node responds until it is stopped":  {{"A-a", true}, {"bBa", false}, {"bB-", true}},
+	"old node grants without its ID":         {{"A-a", true}, {"bBa", false}, {"bb?", false}},
+
+	"server loses its data beside a silent one": {{"Ab", false}, {"C-", false}},
+	"server falls silent beside a cluster":      {{"A---", true}, {"-BBB", false}},
+	"old quorum is silent once":                 {{"Aaaa-", true}, {"b---B", false}, {"baaaB", false}},
+}
+
+// clusterCheckTimeout is how long the clients wait for the IDs. Some divide it among the addresses.
+const clusterCheckTimeout = time.Second
+
+// runClusterCase starts over after a failure only if a request for an ID can have timed out.
+func runClusterCase(t *testing.T, steps []clusterStep, server string, send transport) {
+	var nodes atomic.Value
+	var urls []string
+	for index := range steps[0].nodes {
+		state := func() rune { return rune(nodes.Load().(string)[index]) }
+		urls = append(urls, startClusterNode(t, server, state))
+	}
+	timeout := clusterCheckTimeout / time.Duration(len(urls))
+
+	stall.Repeat(t, timeout, func(time.Duration) error {
+		r := &run{t: t, name: harness.NewKey(), send: send}
+		connect := request{"op": "connect", "servers": urls, "try_timeout": 3600, "retry_timeout": 3600}
+		if got := r.await(r.start(connect)); got["error"] != nil {
+			t.Fatalf("connect: %v", got)
+		}
+		defer r.cleanUp()
+
+		wasSlow := false
+		for _, step := range steps {
+			nodes.Store(step.nodes)
+			started := time.Now()
+			got := r.await(r.start(request{"op": "acquire", "lock": harness.NewKey(), "ttl": 3600}))
+			wasSlow = wasSlow || time.Since(started) >= timeout
+
+			err := step.check(got)
+			if err != nil && wasSlow {
+				return err
+			}
+			check(t, err)
+		}
+		return nil
+	})
+}
+
+func (step clusterStep) check(got reply) error {
+	switch {
+	case step.accepts && got["error"] != nil:
+		return fmt.Errorf("%s: got %v, want a lease", step.nodes, got)
+	case !step.accepts && !strings.Contains(fmt.Sprint(got["message"]), "different clusters"):
+		return fmt.Errorf("%s: got %v, want an error about different clusters", step.nodes, got)
+	}
+	return nil
+}
+
+// startClusterNode returns the URL of an address whose state is a character of a [clusterStep].
+func startClusterNode(t *testing.T, server string, state func() rune) string {
+	upstream, err := url.Parse(server)
+	check(t, err)
+	forward := httputil.NewSingleHostReverseProxy(upstream)
+
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		current := state()
+		asksForID := r.URL.Path == "/v1/cluster/id"
+		grants := unicode.IsUpper(current) || current == '?'
+
+		switch {
+		case asksForID && unicode.IsLetter(current):
+			_, _ = fmt.Fprintf(w, `{"cluster_id":"%c"}`, unicode.ToLower(current))
+		case !asksForID && grants:
+			forward.ServeHTTP(w, r)
+		default:
+			cannedResponses["no_leader"].write(w)
+		}
+	}))
+	t.Cleanup(node.Close)
+	return node.URL
+}
