@@ -5,8 +5,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/auth"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
@@ -79,6 +81,49 @@ func TestMayOpen(t *testing.T) {
 		if err := s.MayOpen(c.known); (err == nil) != c.may {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+// A node that has an API key can revoke the last access token, which the other nodes rely on.
+func TestRevokingLastAccessTokenOpensOnlyNodesThatMayStartOpen(t *testing.T) {
+	for _, test := range []struct {
+		listen         string
+		insecure, open bool
+	}{
+		{listen: "0.0.0.0:0"},
+		{listen: "0.0.0.0:0", insecure: true, open: true},
+		{listen: "127.0.0.1:0", open: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			srv, _, _ := servertest.StartTLS(t, func(config *server.Config) {
+				config.Listen = test.listen
+				config.Insecure = test.insecure
+			})
+			srv.UseTLS(false)
+			srv.AddToken("ann", "admin")
+			srv.RemoveToken("ann")
+
+			_, secretErr := srv.Server.Service().Identify("wrong")
+			_, challengeErr := srv.Server.Service().IdentifyBy(func(*auth.KeyHashes) bool { return false })
+			for caller, admitted := range map[string]bool{
+				"an anonymous request": srv.Get("/getLock/a").Status != 401,
+				"a revoked secret":     srv.Get("/getLock/b", servertest.Bearer("ann")...).Status != 401,
+				"a Redis login":        secretErr == nil,
+				"a MySQL login":        challengeErr == nil,
+			} {
+				if admitted != test.open {
+					t.Errorf("%+v: %s is admitted: %v", test, caller, admitted)
+				}
+			}
+
+			time.Sleep(61 * time.Minute) // the warning is hourly
+			if warned := strings.Contains(srv.Logs.String(), "--insecure"); warned != test.insecure {
+				t.Errorf("%+v: the log is %s", test, srv.Logs)
+			}
+
+			srv.AddToken("bob", "admin")
+			srv.OK("POST", "/v1/locks/c", "", servertest.Bearer("bob")...)
+		})
 	}
 }
 
