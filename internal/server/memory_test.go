@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -41,6 +42,44 @@ func TestHeapNearTheMemoryLimitIsReportedButRejectsNothing(t *testing.T) {
 			body := srv.Want(200, "*", "GET", "/v1/findings", "", servertest.Bearer(caller)...).Body
 			if strings.Contains(body, `"kind":"near_memory_limit"`) != want {
 				t.Errorf("%s: got %s", caller, body)
+			}
+		}
+	})
+}
+
+// This test must not run in parallel with others either.
+func TestHalfOfTheMachineStandsInForAMissingMemoryLimit(t *testing.T) {
+	const none = math.MaxInt64
+	previous := debug.SetMemoryLimit(-1)
+	defer debug.SetMemoryLimit(previous)
+
+	synctest.Test(t, func(t *testing.T) {
+		var machine atomic.Uint64
+		srv := servertest.Start(t, func(config *server.Config) { config.MachineMemory = machine.Load })
+		runtime.GC()
+
+		for _, test := range []struct {
+			limit   int64
+			machine uint64
+			want    float64
+			notice  bool
+		}{
+			{limit: none, machine: 2000, want: 1000, notice: true},
+			{limit: none, machine: 2 << 40, want: 1 << 40},
+			{limit: none, machine: 0, want: none},
+			{limit: 1 << 40, machine: 2000, want: 1 << 40},
+		} {
+			debug.SetMemoryLimit(test.limit)
+			machine.Store(test.machine)
+
+			if got := srv.Metric("memory_limit_bytes"); got != test.want {
+				t.Errorf("%+v: the metric is %v", test, got)
+			}
+			body := srv.Get("/v1/findings").Body
+			for _, text := range []string{"near_memory_limit", "half of the machine"} {
+				if strings.Contains(body, text) != test.notice {
+					t.Errorf("%+v: the findings are %s", test, body)
+				}
 			}
 		}
 	})

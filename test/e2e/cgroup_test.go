@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/fstest"
 )
@@ -36,20 +37,29 @@ func fakeCgroup(t *testing.T, memoryMax string) []string {
 
 func TestServerTakesMemoryLimitFromCgroup(t *testing.T) {
 	t.Parallel()
+	var machine syscall.Sysinfo_t
+	if err := syscall.Sysinfo(&machine); err != nil {
+		t.Fatal(err)
+	}
+	halfOfMachine := float64(machine.Totalram) * float64(machine.Unit) / 2
+
 	const unlimited = math.MaxInt64
 	for _, test := range []struct {
 		memoryMax, goMemLimit string
-		want                  float64
+		collector, alert      float64 // the limits that each of them uses
 	}{
-		{"1000000000", "", 880_000_000},
-		{"1000000000", "2GiB", 2 << 30},
-		{"1000000000", "off", unlimited},
-		{"max", "", unlimited},
-		{"nonsense", "", unlimited},
+		{"1000000000", "", 880_000_000, 880_000_000},
+		{"1000000000", "2GiB", 2 << 30, 2 << 30},
+		{"1000000000", "off", unlimited, halfOfMachine},
+		{"max", "", unlimited, halfOfMachine},
+		{"nonsense", "", unlimited, halfOfMachine},
 	} {
 		s := start(t, options{volatile: true, wrap: fakeCgroup(t, test.memoryMax), env: []string{"GOMEMLIMIT=" + test.goMemLimit}})
-		if got := s.metric("go_gc_gomemlimit_bytes"); got != test.want {
-			t.Errorf("%+v: the limit is %v", test, got)
+		if got := s.metric("go_gc_gomemlimit_bytes"); got != test.collector {
+			t.Errorf("%+v: the collector's limit is %v", test, got)
+		}
+		if got := s.metric("doubledutch_memory_limit_bytes"); got != test.alert {
+			t.Errorf("%+v: the alert's limit is %v", test, got)
 		}
 		s.kill()
 	}
