@@ -60,6 +60,42 @@ func TestSIGHUPReloadsCertificateAndAPIKey(t *testing.T) {
 	}
 }
 
+func TestClientsGetThePeerCertificateOnlyIfThePortsShareItsFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	path := func(name string) string { return filepath.Join(dir, name) }
+	install := func(from, to string) {
+		t.Helper()
+		if err := os.Rename(path(from), path(to)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start := func(clientFiles string) *server {
+		t.Helper()
+		return startServer(t, doubledutch(t, "--volatile", "--name", "n1",
+			"--tls-cert", path(clientFiles+"/n1.pem"), "--tls-key", path(clientFiles+"/n1-key.pem"),
+			"--cluster-cert", path("node/n1.pem"), "--cluster-key", path("node/n1-key.pem"),
+			"--cluster-ca", path("node/ca.pem"), "--cluster-listen", "127.0.0.1:0"))
+	}
+	doubledutch(t, "cluster", "certs", path("node"), "n1").check(exitcode.OK, "")
+	doubledutch(t, "cluster", "certs", path("other"), "n1").check(exitcode.OK, "")
+
+	separate := start("other")
+	separate.client("ping", "--ca-cert", path("other/ca.pem")).check(exitcode.OK, "ready")
+
+	// A renewal comes from the wrong CA.
+	shared := start("node")
+	install("other/n1-key.pem", "node/n1-key.pem")
+	install("other/n1.pem", "node/n1.pem")
+	shared.sendSIGHUP("the old ones stay in use", 1)
+	shared.client("ping", "--ca-cert", path("node/ca.pem")).check(exitcode.OK, "ready")
+
+	// Once the node trusts that CA, clients get the new certificate.
+	install("other/ca.pem", "node/ca.pem")
+	shared.sendSIGHUP("reloaded certificates and keys after SIGHUP", 1)
+	shared.client("ping", "--ca-cert", path("node/ca.pem")).check(exitcode.OK, "ready")
+}
+
 // The documented rotation needs no signal, and both keys work in its middle.
 func TestAPIKeyRotation(t *testing.T) {
 	dir := t.TempDir()

@@ -55,6 +55,19 @@ func (s *Cmd) peerCertificates(nd *node.Node) func() (*tls.Certificate, []*x509.
 	}
 }
 
+// sharedCertificate returns the source of the peer port's certificate if the client ports use the
+// same file, and nil otherwise. Only the peer port knows the CA, so the client ports by themselves
+// would accept a renewal that it has rejected.
+func (s *Cmd) sharedCertificate(nd *node.Node) func() *tls.Certificate {
+	if absolute(s.TLSCert) != absolute(s.ClusterCert) {
+		return nil
+	}
+	return func() *tls.Certificate {
+		pair, _ := nd.Certificates()
+		return pair
+	}
+}
+
 // readCertificate returns the first certificate in a PEM file.
 func readCertificate(file string) (*x509.Certificate, error) {
 	certificates, err := values.ReadCertificates(file)
