@@ -86,6 +86,16 @@ func (db *postgres) reset(t *testing.T) {
 			FOR EACH ROW EXECUTE FUNCTION record_write()`)
 }
 
+// slowDownCommits makes each commit of a write take longer than a lock needs to reach its next holder.
+// A correct example passes at any speed, but a fast commit can hide a release that comes too early.
+func (db *postgres) slowDownCommits(t *testing.T) {
+	db.query(t, `
+		CREATE FUNCTION slow_down() RETURNS trigger LANGUAGE plpgsql
+			AS 'BEGIN PERFORM pg_sleep(0.05); RETURN NULL; END';
+		CREATE CONSTRAINT TRIGGER slow_down AFTER UPDATE ON counter INITIALLY DEFERRED
+			FOR EACH ROW EXECUTE FUNCTION slow_down()`)
+}
+
 // writes returns the counter's committed values in order, such as "1 2 3".
 func (db *postgres) writes(t *testing.T) string {
 	return db.query(t, "SELECT string_agg(value::text, ' ' ORDER BY id) FROM writes")

@@ -54,6 +54,7 @@ func TestExamples(t *testing.T) {
 
 func testConcurrentIncrements(t *testing.T, app *application) {
 	const callers = 50 // more than a default pool has connections, and fewer than PostgreSQL allows
+	app.db.slowDownCommits(t)
 
 	var increments []increment
 	for range callers {

@@ -5,7 +5,8 @@ import pg from "pg";
 import { increment } from "./example.ts";
 
 const dd = new Client();
-const pool = new pg.Pool();
+// An idle pool would hand out the same connection again, and so hide a statement sent to the pool.
+const pool = new pg.Pool({ maxUses: 1 });
 const requests = createInterface({ input: process.stdin });
 
 requests.on("close", () => process.exit());
