@@ -100,6 +100,12 @@ func TestRevokingLastAccessTokenOpensOnlyNodesThatMayStartOpen(t *testing.T) {
 				config.Insecure = test.insecure
 			})
 			srv.UseTLS(false)
+
+			synctest.Wait() // for the warning at start-up
+			if warned := strings.Contains(srv.Logs.String(), "--insecure"); warned != test.insecure {
+				t.Errorf("%+v: the log is %s", test, srv.Logs)
+			}
+
 			srv.AddToken("ann", "admin")
 			srv.RemoveToken("ann")
 
@@ -114,11 +120,6 @@ func TestRevokingLastAccessTokenOpensOnlyNodesThatMayStartOpen(t *testing.T) {
 				if admitted != test.open {
 					t.Errorf("%+v: %s is admitted: %v", test, caller, admitted)
 				}
-			}
-
-			time.Sleep(61 * time.Minute) // the warning is hourly
-			if warned := strings.Contains(srv.Logs.String(), "--insecure"); warned != test.insecure {
-				t.Errorf("%+v: the log is %s", test, srv.Logs)
 			}
 
 			srv.AddToken("bob", "admin")
