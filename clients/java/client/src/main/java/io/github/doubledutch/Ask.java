@@ -13,6 +13,7 @@ import java.time.Instant;
  */
 public record Ask(String owner, String reason, Instant since, Duration within) {
 	static Ask of(JsonObject json) {
-		return new Ask(json.text("owner"), json.text("reason"), json.time("since"), Seconds.duration(json, "within"));
+		return new Ask(json.text("owner"), json.text("reason"), json.time("since"),
+				Seconds.duration(json, "within"));
 	}
 }

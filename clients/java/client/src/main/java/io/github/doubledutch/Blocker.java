@@ -16,7 +16,8 @@ public record Blocker(String name, String owner, long token, boolean queued) {
 	/** Returns the blocker that a lock, a waiter or an error response names. */
 	static Optional<Blocker> in(JsonObject json) {
 		if (!json.has("blocked_by")) return Optional.empty();
-		JsonObject by = json.object("blocked_by");
-		return Optional.of(new Blocker(by.text("name"), by.text("owner"), by.integer("token"), by.flag("queued")));
+		JsonObject blocker = json.object("blocked_by");
+		return Optional.of(new Blocker(blocker.text("name"), blocker.text("owner"),
+				blocker.integer("token"), blocker.flag("queued")));
 	}
 }

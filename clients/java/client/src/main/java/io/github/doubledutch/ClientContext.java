@@ -3,7 +3,8 @@ package io.github.doubledutch;
 import io.github.doubledutch.wire.Clock;
 
 /** The state that a client shares with the requests, leases and sessions that it creates. */
-record ClientContext(Settings settings, ApiClient api, ClusterIdCheck clusterIdCheck, OpenLeases leases, Clock clock) {
+record ClientContext(Settings settings, ApiClient api, ClusterIdCheck clusterIdCheck,
+		OpenLeases leases, Clock clock) {
 	interface Blocking<T> {
 		T call() throws InterruptedException;
 	}

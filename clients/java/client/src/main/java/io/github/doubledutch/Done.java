@@ -14,7 +14,8 @@ import java.util.OptionalLong;
  * @param leftOut why this run was skipped (see {@link TaskRequest#startWithin} and
  *     {@link TaskRequest#revision}), or "" if it ran
  */
-public record Done(Object result, boolean mine, int attempt, String owner, long token, String leftOut) {
+public record Done(Object result, boolean mine, int attempt, String owner, long token,
+		String leftOut) {
 	// The revision is part of leftOut, because a new component would break record patterns.
 	private static final String OUTDATED_PREFIX = "outdated by revision ";
 

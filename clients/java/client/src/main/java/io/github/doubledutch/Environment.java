@@ -48,9 +48,12 @@ final class Environment {
 	Environment(Map<String, String> variables, List<Endpoint> named, Clock clock) {
 		this.variables = variables;
 		this.clock = clock;
+
 		String envServers = value(SERVER);
-		servers = named.isEmpty() ? read(SERVER, () -> Addresses.read(envServers.isEmpty() ? Addresses.DEFAULT : envServers))
+		servers = named.isEmpty()
+				? read(SERVER, () -> Addresses.read(envServers.isEmpty() ? Addresses.DEFAULT : envServers))
 				: named;
+
 		boolean appliesToAnyServer = envServers.isEmpty() || !value(FROM_RUN).isEmpty();
 		isLenient = !named.isEmpty() && appliesToAnyServer;
 		appliesToServers = named.isEmpty() || appliesToAnyServer || isSubset(named, envServers);
@@ -58,7 +61,8 @@ final class Environment {
 
 	private static boolean isSubset(List<Endpoint> named, String envServers) {
 		try {
-			List<Endpoint> allowed = Addresses.read(envServers).stream().map(Endpoint::canonical).toList();
+			List<Endpoint> allowed =
+					Addresses.read(envServers).stream().map(Endpoint::canonical).toList();
 			return named.stream().map(Endpoint::canonical).allMatch(allowed::contains);
 		} catch (IllegalArgumentException e) {
 			return false;
@@ -86,11 +90,13 @@ final class Environment {
 
 	private <T> T credential(Supplier<T> reader, T fallback) {
 		if (!appliesToServers) return fallback;
+
 		try {
 			return reader.get();
 		} catch (IllegalArgumentException e) {
 			if (!isLenient) throw e;
-			ApiClient.LOG.log(System.Logger.Level.WARNING, "ignoring invalid credentials in the environment: " + e.getMessage());
+			ApiClient.LOG.log(System.Logger.Level.WARNING,
+					"ignoring invalid credentials in the environment: " + e.getMessage());
 			return fallback;
 		}
 	}
@@ -101,11 +107,13 @@ final class Environment {
 			String key = value(API_KEY);
 			String file = value(API_KEY_FILE);
 			if (!key.isEmpty() && !file.isEmpty()) {
-				throw new IllegalArgumentException(API_KEY + " and " + API_KEY_FILE + " are both set; set only one");
+				throw new IllegalArgumentException(
+						API_KEY + " and " + API_KEY_FILE + " are both set; set only one");
 			}
 			if (!file.isEmpty()) return reloaded(API_KEY_FILE, Environment::keyOfFile);
-			String read = read(API_KEY, () -> Names.apiKey(key));
-			return () -> read;
+
+			String checkedKey = read(API_KEY, () -> Names.apiKey(key));
+			return () -> checkedKey;
 		}, () -> "");
 	}
 
@@ -118,7 +126,8 @@ final class Environment {
 	/** Returns a supplier of TLS contexts that trust the configured CA, or null if there is none. */
 	Supplier<SSLContext> sslContext() {
 		if (value(CA_CERT).isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return null;
-		return credential(() -> reloaded(CA_CERT, content -> context(Certificates.read(content))), null);
+		return credential(
+				() -> reloaded(CA_CERT, content -> context(Certificates.read(content))), null);
 	}
 
 	/** Reads the file that an environment variable names, now and whenever it changes. */
@@ -130,7 +139,9 @@ final class Environment {
 	/** Returns advice for a 401 response to a client whose API key comes from the environment. */
 	String apiKeyAdvice() {
 		String variable = value(API_KEY_FILE).isEmpty() ? API_KEY : API_KEY_FILE;
-		if (value(variable).isEmpty()) return "Pass an API key to Builder.apiKey, or set " + API_KEY + ".";
+		if (value(variable).isEmpty()) {
+			return "Pass an API key to Builder.apiKey, or set " + API_KEY + ".";
+		}
 		if (appliesToServers) return "Check the API key in " + variable + ".";
 		return variable + " was not sent, because " + SERVER
 				+ " names other servers. To send the key, pass it to Builder.apiKey.";
@@ -138,16 +149,26 @@ final class Environment {
 
 	/** Returns advice for a TLS failure if the configured CA was not used, and otherwise "". */
 	String certificateAdvice() {
-		if (appliesToServers || value(CA_CERT).isEmpty() || servers.stream().noneMatch(Endpoint::secure)) return "";
-		return CA_CERT + " was not used, because " + SERVER + " names other servers. To trust that CA, use Builder.sslContext.";
+		if (appliesToServers || value(CA_CERT).isEmpty()
+				|| servers.stream().noneMatch(Endpoint::secure)) {
+			return "";
+		}
+		return CA_CERT + " was not used, because " + SERVER + " names other servers."
+				+ " To trust that CA, use Builder.sslContext.";
 	}
 
-	private static SSLContext context(List<X509Certificate> certificates) throws IOException, GeneralSecurityException {
+	private static SSLContext context(List<X509Certificate> certificates)
+			throws IOException, GeneralSecurityException {
 		KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
 		store.load(null, null);
-		for (X509Certificate certificate : certificates) store.setCertificateEntry("ca" + store.size(), certificate);
-		TrustManagerFactory factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+		for (X509Certificate certificate : certificates) {
+			store.setCertificateEntry("ca" + store.size(), certificate);
+		}
+
+		TrustManagerFactory factory =
+				TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
 		factory.init(store);
+
 		SSLContext context = SSLContext.getInstance("TLS");
 		context.init(null, factory.getTrustManagers(), null);
 		return context;

@@ -19,7 +19,9 @@ public final class HeldException extends RefusedException {
 	 * only {@linkplain #blockedBy blocked}, or was free again by the time the server responded.
 	 */
 	public Optional<Holder> holder() {
-		return problem().map(problem -> problem.body().object("holder")).filter(holder -> !holder.all().isEmpty())
+		return problem()
+				.map(problem -> problem.body().object("holder"))
+				.filter(holder -> !holder.all().isEmpty())
 				.map(Holder::of);
 	}
 
@@ -30,9 +32,11 @@ public final class HeldException extends RefusedException {
 
 	private static String describe(JsonObject json, List<String> names) {
 		if (json.has("blocked_by")) return json.text("detail"); // the cause need not be a holder
+
 		List<String> contended = json.has("name") ? List.of(json.text("name")) : names;
 		String subject = (contended.size() > 1 ? "one of the locks " : "the lock ")
 				+ contended.stream().map(Names::quote).collect(Collectors.joining(", "));
+
 		if (json.has("holder")) {
 			JsonObject holder = json.object("holder");
 			String owner = holder.text("owner").isEmpty() ? "another client" : holder.text("owner");
@@ -40,10 +44,14 @@ public final class HeldException extends RefusedException {
 			return subject + " is held by " + owner + reason
 					+ (json.integer("holder_count") > 1 ? " and " + (json.integer("holder_count") - 1) + " more" : "");
 		}
+
 		if (json.has("blocked_for")) {
-			return subject + " is blocked for another " + json.number("blocked_for") + " s by the lock delay of its last holder";
+			return subject + " is blocked for another " + json.number("blocked_for")
+					+ " s by the lock delay of its last holder";
 		}
-		if (json.has("per")) return subject + " is rate limited for another " + json.number("expected_wait") + " s";
+		if (json.has("per")) {
+			return subject + " is rate limited for another " + json.number("expected_wait") + " s";
+		}
 		return subject + " has other waiters ahead in its queue";
 	}
 }

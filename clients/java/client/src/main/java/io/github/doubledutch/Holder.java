@@ -14,11 +14,12 @@ import java.util.List;
  * @param since when the lock was granted, by the cluster's wall clock
  * @param expiresIn the remaining TTL at the time of the response
  */
-public record Holder(String owner, String metadata, boolean shared, long token, List<Integer> permits, Instant since,
-		Duration expiresIn) {
+public record Holder(String owner, String metadata, boolean shared, long token,
+		List<Integer> permits, Instant since, Duration expiresIn) {
 	static Holder of(JsonObject json) {
-		return new Holder(json.text("owner"), json.text("metadata"), json.text("mode").equals("shared"), json.integer("token"),
-				permits(json), json.time("since"), Seconds.duration(json, "expires_in"));
+		return new Holder(json.text("owner"), json.text("metadata"),
+				json.text("mode").equals("shared"), json.integer("token"), permits(json),
+				json.time("since"), Seconds.duration(json, "expires_in"));
 	}
 
 	static List<Integer> permits(JsonObject json) {

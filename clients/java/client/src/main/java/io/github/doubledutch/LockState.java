@@ -11,8 +11,8 @@ import java.util.Optional;
  *
  * @param more all fields that the server sent
  */
-public record LockState(String name, boolean held, List<Holder> holders, long holderCount, List<Waiter> queue, long queueLength,
-		Map<String, Object> more) {
+public record LockState(String name, boolean held, List<Holder> holders, long holderCount,
+		List<Waiter> queue, long queueLength, Map<String, Object> more) {
 	/**
 	 * A client in the lock's queue.
 	 *
@@ -37,14 +37,18 @@ public record LockState(String name, boolean held, List<Holder> holders, long ho
 	public Duration headStart(Waiter waiter) {
 		int index = queue.indexOf(waiter);
 		List<JsonObject> waiters = new JsonObject(more).objects("queue");
-		return index >= 0 && index < waiters.size() ? Seconds.duration(waiters.get(index), "head_start") : Duration.ZERO;
+		return index >= 0 && index < waiters.size()
+				? Seconds.duration(waiters.get(index), "head_start")
+				: Duration.ZERO;
 	}
 
 	static LockState of(JsonObject json) {
 		List<Waiter> queue = json.objects("queue").stream()
-				.map(w -> new Waiter(w.text("owner"), w.text("metadata"), w.integer("position"))).toList();
-		return new LockState(json.text("name"), json.flag("held"), json.objects("holders").stream().map(Holder::of).toList(),
-				json.integer("holder_count"), queue,
-				json.integer("queue_length"), json.all());
+				.map(waiter ->
+						new Waiter(waiter.text("owner"), waiter.text("metadata"), waiter.integer("position")))
+				.toList();
+		return new LockState(json.text("name"), json.flag("held"),
+				json.objects("holders").stream().map(Holder::of).toList(), json.integer("holder_count"),
+				queue, json.integer("queue_length"), json.all());
 	}
 }

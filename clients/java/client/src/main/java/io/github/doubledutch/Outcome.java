@@ -24,9 +24,12 @@ enum Outcome {
 
 	/** @param problem the error in the reply, or null if it is not an error response */
 	static Outcome of(Request request, Reply reply, Problem problem) {
-		if (reply instanceof Reply.Failed failed && failed.certificateRejected()) return CERTIFICATE_REJECTED;
+		if (reply instanceof Reply.Failed failed && failed.certificateRejected()) {
+			return CERTIFICATE_REJECTED;
+		}
 		if (reply instanceof Reply.Failed failed) return failed.permanent() ? FOREIGN : TEMPORARY;
 		if (problem == null) return request.isProvenBy((Reply.Received) reply) ? SUCCESS : TEMPORARY;
+
 		int status = problem.status();
 		if (TEMPORARY_STATUSES.contains(status) || (status >= 500 && status != 501)) return TEMPORARY;
 		if (DENIED_CODES.contains(problem.code())) return DENIED;

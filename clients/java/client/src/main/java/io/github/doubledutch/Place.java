@@ -11,7 +11,7 @@ import java.time.Duration;
  */
 public record Place(long position, long queueLength, Duration waited, Duration expectedWait) {
 	static Place of(JsonObject json) {
-		return new Place(json.integer("position"), json.integer("queue_length"), Seconds.duration(json, "waited"),
-				Seconds.duration(json, "expected_wait"));
+		return new Place(json.integer("position"), json.integer("queue_length"),
+				Seconds.duration(json, "waited"), Seconds.duration(json, "expected_wait"));
 	}
 }

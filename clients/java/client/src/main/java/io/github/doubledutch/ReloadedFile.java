@@ -43,7 +43,9 @@ final class ReloadedFile<T> implements Supplier<T> {
 
 	private void read() throws IOException, GeneralSecurityException {
 		byte[] content = Files.read(file, variables);
-		if (current == null || !Arrays.equals(content, current.content)) current = new Version<>(content, parser.parse(content));
+		if (current == null || !Arrays.equals(content, current.content)) {
+			current = new Version<>(content, parser.parse(content));
+		}
 	}
 
 	/** Returns the value of the last valid content. It is the same object until that changes. */
@@ -56,9 +58,11 @@ final class ReloadedFile<T> implements Supplier<T> {
 	T reload() {
 		readAt = clock.now();
 		try {
-			if (Path.of(Files.path(file, variables)).toFile().isFile()) read(); // a pipe can be read only once
+			// A pipe can be read only once.
+			if (Path.of(Files.path(file, variables)).toFile().isFile()) read();
 		} catch (IOException | GeneralSecurityException | IllegalArgumentException e) {
-			ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to reload " + file + "; keeping its previous content: " + e.getMessage());
+			ApiClient.LOG.log(System.Logger.Level.DEBUG,
+					"failed to reload " + file + "; keeping its previous content: " + e.getMessage());
 		}
 		return current.value;
 	}

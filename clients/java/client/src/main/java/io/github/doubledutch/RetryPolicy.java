@@ -6,13 +6,14 @@ package io.github.doubledutch;
  * @param retryTimeout how long to keep retrying
  * @param tryTimeout how long one server may take before the next is tried
  * @param maxBackoff the longest delay between two rounds
- * @param poll how long the server may hold the first attempt as a long poll, on top of both timeouts
+ * @param poll how long the server may hold the first attempt as a long poll, on top of both
+ *     timeouts
  * @param window the caller's wait for the lock, which also limits retries; may be null
  * @param authRetryTimeout how long to retry a rejected credential, which may be in the middle of a
  *     rotation; 0 for an operation that the server has not accepted yet
  */
-record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, double poll, WaitWindow window,
-		double authRetryTimeout) {
+record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, double poll,
+		WaitWindow window, double authRetryTimeout) {
 	static final double MAX_BACKOFF = 2;
 
 	/** The clock times at which a wait started and ends. */

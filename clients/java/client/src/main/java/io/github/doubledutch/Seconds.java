@@ -9,7 +9,9 @@ final class Seconds {
 
 	/** Converts a duration that must not be negative. {@code name} labels it in the error. */
 	static double of(String name, Duration duration) {
-		if (duration.isNegative()) throw new IllegalArgumentException(name + " must not be negative, but is " + duration);
+		if (duration.isNegative()) {
+			throw new IllegalArgumentException(name + " must not be negative, but is " + duration);
+		}
 		return duration.getSeconds() + duration.getNano() / 1e9;
 	}
 

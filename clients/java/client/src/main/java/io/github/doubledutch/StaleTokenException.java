@@ -8,6 +8,7 @@ public final class StaleTokenException extends DoubleDutchException {
 	private static final long serialVersionUID = 1;
 
 	StaleTokenException(String resource, long token, long newest) {
-		super("fencing token " + token + " for " + resource + " is stale; the newest is " + newest, null);
+		super("fencing token " + token + " for " + resource + " is stale; the newest is " + newest,
+				null);
 	}
 }

@@ -9,6 +9,7 @@ public class UnavailableException extends DoubleDutchException {
 	}
 
 	static UnavailableException tooSlow(double ttl) {
-		return new UnavailableException("the servers respond too slowly for a TTL of " + ttl + " s; use a longer TTL", null);
+		return new UnavailableException(
+				"the servers respond too slowly for a TTL of " + ttl + " s; use a longer TTL", null);
 	}
 }

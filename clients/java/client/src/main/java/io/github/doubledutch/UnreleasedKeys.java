@@ -47,8 +47,10 @@ final class UnreleasedKeys {
 	 * @param mayArriveLate whether an acquire with the key may still reach a server
 	 */
 	Release add(String key, boolean mayArriveLate) {
-		Pending pending = new Pending(new Semaphore(0), clock.now() + (mayArriveLate ? MAX_REQUEST_DELAY : 0));
+		Pending pending =
+				new Pending(new Semaphore(0), clock.now() + (mayArriveLate ? MAX_REQUEST_DELAY : 0));
 		keys.put(key, pending);
+
 		return isConfirmed -> {
 			if (isConfirmed) keys.remove(key, pending);
 			pending.idle.release();
@@ -58,12 +60,13 @@ final class UnreleasedKeys {
 	/**
 	 * Stops releasing a key with which the application acquires again. The server would return the
 	 * old grant, and a later release would free it under its new holder. For the same reason, this
-	 * waits for a release that is in progress. If it is interrupted, the release stays pending, so that
-	 * the next acquire waits too.
+	 * waits for a release that is in progress. If it is interrupted, the release stays pending, so
+	 * that the next acquire waits too.
 	 */
 	void withdraw(String key) throws InterruptedException {
 		Pending pending = keys.get(key);
 		if (pending == null) return;
+
 		pending.idle.acquire();
 		keys.remove(key, pending);
 		pending.idle.release();
@@ -76,12 +79,16 @@ final class UnreleasedKeys {
 	/** Sends the failed releases again, one at a time and in the background. */
 	void retry() {
 		if (isEmpty()) return;
+
 		Background.tryRun(() -> {
 			if (!retrying.tryAcquire()) return;
 			try {
-				for (Map.Entry<String, Pending> entry : keys.entrySet()) retry(entry.getKey(), entry.getValue());
+				for (Map.Entry<String, Pending> entry : keys.entrySet()) {
+					retry(entry.getKey(), entry.getValue());
+				}
 			} catch (UnavailableException | InterruptedException e) {
-				ApiClient.LOG.log(System.Logger.Level.DEBUG, "failed to release a lock of the session; will retry after the next renewal", e);
+				ApiClient.LOG.log(System.Logger.Level.DEBUG,
+						"failed to release a lock of the session; will retry after the next renewal", e);
 			} finally {
 				retrying.release();
 			}
@@ -90,10 +97,15 @@ final class UnreleasedKeys {
 
 	private void retry(String key, Pending pending) throws InterruptedException {
 		if (!pending.idle.tryAcquire()) return;
+
 		try {
 			if (keys.get(key) != pending) return;
-			Problem problem = api.call(Routes.release(key), new RetryPolicy(RETRY_TIMEOUT, api.settings.tryTimeout())).problem();
-			if (problem == null || (problem.meansLost() && clock.now() >= pending.settled)) keys.remove(key, pending);
+
+			Problem problem = api.call(Routes.release(key),
+					new RetryPolicy(RETRY_TIMEOUT, api.settings.tryTimeout())).problem();
+			if (problem == null || (problem.meansLost() && clock.now() >= pending.settled)) {
+				keys.remove(key, pending);
+			}
 		} finally {
 			pending.idle.release();
 		}

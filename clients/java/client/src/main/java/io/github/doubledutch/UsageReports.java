@@ -28,27 +28,37 @@ final class UsageReports {
 	 * nothing.
 	 */
 	private static boolean isSemaphore(JsonObject lock) {
-		return lock.has("permits") || lock.has("slots") && !lock.has("per");
+		return lock.has("permits") || (lock.has("slots") && !lock.has("per"));
 	}
 
 	/** Returns the only lock that a report without a name can mean. */
 	String defaultName() {
 		if (locks.size() == 1) return locks.get(0).text("name");
-		List<JsonObject> candidates = locks.stream().filter(lock -> lock.integer("take") > 1 && !isSemaphore(lock)).toList();
+
+		List<JsonObject> candidates = locks.stream()
+				.filter(lock -> lock.integer("take") > 1 && !isSemaphore(lock))
+				.toList();
 		if (candidates.isEmpty()) candidates = locks.stream().filter(lock -> lock.has("per")).toList();
 		if (candidates.size() == 1) return candidates.get(0).text("name");
+
 		throw new IllegalArgumentException("cannot tell which of " + names()
 				+ " the usage applies to; pass its name: used(permits, name)");
 	}
 
 	synchronized void put(String name, int permits) {
 		String prefix = "cannot report usage of " + Names.quote(name) + ": ";
-		JsonObject lock = locks.stream().filter(granted -> granted.text("name").equals(name)).findFirst()
-				.orElseThrow(() -> new IllegalArgumentException(prefix + "the lease covers only " + names()));
-		if (isSemaphore(lock)) throw new IllegalArgumentException(prefix + "it is a semaphore, not a rate limit");
+		JsonObject lock = locks.stream()
+				.filter(granted -> granted.text("name").equals(name))
+				.findFirst()
+				.orElseThrow(() ->
+						new IllegalArgumentException(prefix + "the lease covers only " + names()));
+		if (isSemaphore(lock)) {
+			throw new IllegalArgumentException(prefix + "it is a semaphore, not a rate limit");
+		}
 		if (permits < 0 || permits > MAX_USED) {
 			throw new IllegalArgumentException(prefix + permits + " is not between 0 and " + MAX_USED);
 		}
+
 		reports.put(name, permits);
 	}
 
@@ -62,6 +72,8 @@ final class UsageReports {
 	}
 
 	private String names() {
-		return locks.stream().map(lock -> Names.quote(lock.text("name"))).collect(Collectors.joining(", "));
+		return locks.stream()
+				.map(lock -> Names.quote(lock.text("name")))
+				.collect(Collectors.joining(", "));
 	}
 }

@@ -11,7 +11,9 @@ package io.github.doubledutch.values;
 public record Endpoint(boolean secure, String host, int port, String path) {
 	/** Returns the endpoint with one spelling for the loopback host, for comparisons. */
 	public Endpoint canonical() {
-		return host.equals("localhost") || host.equals("[::1]") ? new Endpoint(secure, "127.0.0.1", port, path) : this;
+		return host.equals("localhost") || host.equals("[::1]")
+				? new Endpoint(secure, "127.0.0.1", port, path)
+				: this;
 	}
 
 	/** Returns the base URL, to which a request's path is appended. */

@@ -21,7 +21,8 @@ import java.util.regex.Pattern;
 
 /** Selects a proxy from HTTP_PROXY, HTTPS_PROXY and NO_PROXY, or else from the JVM's settings. */
 public final class Proxies extends ProxySelector {
-	private static final Pattern ADDRESS = Pattern.compile("(?s)(?<scheme>\\w+://)?(?:(?<user>.*)@)?(?<host>.*)");
+	private static final Pattern ADDRESS =
+			Pattern.compile("(?s)(?<scheme>\\w+://)?(?:(?<user>.*)@)?(?<host>.*)");
 	private static final Pattern ESCAPE = Pattern.compile("%(\\p{XDigit}{2})");
 
 	private final Map<String, String> environment;
@@ -34,8 +35,10 @@ public final class Proxies extends ProxySelector {
 	public List<Proxy> select(URI uri) {
 		Endpoint proxy = proxyFor(uri);
 		if (proxy != null) {
-			return List.of(new Proxy(Proxy.Type.HTTP, InetSocketAddress.createUnresolved(proxy.host(), proxy.port())));
+			return List.of(new Proxy(Proxy.Type.HTTP,
+					InetSocketAddress.createUnresolved(proxy.host(), proxy.port())));
 		}
+
 		boolean usesEnvironment = !value(variable(uri)).isEmpty() || getDefault() == null;
 		return usesEnvironment ? List.of(Proxy.NO_PROXY) : getDefault().select(uri);
 	}
@@ -51,6 +54,7 @@ public final class Proxies extends ProxySelector {
 	Endpoint proxyFor(URI server) {
 		String address = value(variable(server));
 		if (address.isEmpty() || isDirect(server)) return null;
+
 		try {
 			Matcher parts = parts(address);
 			Endpoint proxy = Addresses.read(Objects.requireNonNullElse(parts.group("scheme"), "http://") + parts.group("host")).get(0);
@@ -59,7 +63,8 @@ public final class Proxies extends ProxySelector {
 			throw new IllegalArgumentException(variable(server)
 					+ " is not a valid proxy address; to bypass the proxy, add the server to NO_PROXY", e);
 		}
-		throw new IllegalArgumentException(variable(server) + ": the Java client supports only http:// proxies");
+		throw new IllegalArgumentException(
+				variable(server) + ": the Java client supports only http:// proxies");
 	}
 
 	/**
@@ -72,10 +77,13 @@ public final class Proxies extends ProxySelector {
 		String address = value(variable(server));
 		String user = address.contains("@") ? parts(address).group("user") : "";
 		if (user.isEmpty() || isDirect(server)) return null;
+
 		// In ISO 8859-1, each character is one byte, as each percent escape is.
 		String bytes = new String((user.contains(":") ? user : user + ":").getBytes(StandardCharsets.UTF_8), StandardCharsets.ISO_8859_1);
-		String decoded = ESCAPE.matcher(bytes).replaceAll(hex -> Matcher.quoteReplacement(Character.toString(Integer.parseInt(hex.group(1), 16))));
-		return "Basic " + Base64.getEncoder().encodeToString(decoded.getBytes(StandardCharsets.ISO_8859_1));
+		String decoded = ESCAPE.matcher(bytes).replaceAll(hex ->
+				Matcher.quoteReplacement(Character.toString(Integer.parseInt(hex.group(1), 16))));
+		return "Basic "
+				+ Base64.getEncoder().encodeToString(decoded.getBytes(StandardCharsets.ISO_8859_1));
 	}
 
 	private static Matcher parts(String address) {
@@ -98,8 +106,10 @@ public final class Proxies extends ProxySelector {
 	private boolean isDirect(URI server) {
 		String host = server.getHost().replaceFirst("\\.$", "");
 		byte[] address = address(host);
-		if (host.equals("localhost") || address != null && isLoopback(address)) return true;
-		int port = server.getPort() > 0 ? server.getPort() : server.getScheme().equals("https") ? 443 : 80;
+		if (host.equals("localhost") || (address != null && isLoopback(address))) return true;
+
+		int port =
+				server.getPort() > 0 ? server.getPort() : server.getScheme().equals("https") ? 443 : 80;
 		for (String part : value("NO_PROXY").toLowerCase(Locale.ROOT).split("[\\s,]+")) {
 			String entry = part.endsWith(":" + port) && address(part) == null
 					? part.substring(0, part.length() - (":" + port).length()) : part;
@@ -120,9 +130,13 @@ public final class Proxies extends ProxySelector {
 	private static boolean matchesNoProxy(byte[] address, String network) {
 		String[] parts = network.split("/", 2);
 		byte[] base = address(parts[0]);
-		if (base == null || base.length != address.length || parts.length > 1 && !parts[1].matches("\\d{1,3}")) return false;
+		if (base == null || base.length != address.length || parts.length > 1 && !parts[1].matches("\\d{1,3}")) {
+			return false;
+		}
+
 		int bits = parts.length > 1 ? Integer.parseInt(parts[1]) : 8 * base.length;
 		if (bits > 8 * base.length) return false;
+
 		for (int bit = 0; bit < bits; bit++) {
 			if (((address[bit / 8] ^ base[bit / 8]) & 0x80 >> bit % 8) != 0) return false;
 		}
@@ -139,7 +153,8 @@ public final class Proxies extends ProxySelector {
 
 	/** Parses an IP address without a DNS lookup. Returns null if the text is not an address. */
 	private static byte[] address(String text) {
-		boolean isLiteral = text.matches("(\\d{1,3}\\.){3}\\d{1,3}") || text.matches("\\[?[0-9a-f:.]*:[0-9a-f:.]*:[0-9a-f:.]*]?");
+		boolean isLiteral = text.matches("(\\d{1,3}\\.){3}\\d{1,3}")
+				|| text.matches("\\[?[0-9a-f:.]*:[0-9a-f:.]*:[0-9a-f:.]*]?");
 		try {
 			return isLiteral ? InetAddress.getByName(text).getAddress() : null;
 		} catch (UnknownHostException e) {

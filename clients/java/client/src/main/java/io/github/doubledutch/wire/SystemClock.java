@@ -25,26 +25,32 @@ final class SystemClock implements Clock {
 	private record Reading(double wallOffset, double suspended) {}
 
 	private final double initialUptimeOffset = uptimeOffset();
-	private final AtomicReference<Reading> reading = new AtomicReference<>(new Reading(wallOffset(), 0));
+	private final AtomicReference<Reading> reading =
+			new AtomicReference<>(new Reading(wallOffset(), 0));
 
 	@Override
 	public void sleep(double seconds) throws InterruptedException {
 		// Sleep in steps, to notice a suspend.
 		double deadline = now() + seconds;
-		for (double left = seconds; left > 0; left = deadline - now()) Thread.sleep((long) Math.ceil(Math.min(left, 2) * 1000));
+		for (double remaining = seconds; remaining > 0; remaining = deadline - now()) {
+			Thread.sleep((long) Math.ceil(Math.min(remaining, 2) * 1000));
+		}
 	}
 
 	@Override
 	public double now() {
 		Reading current = reading.get();
-		if (Math.abs(wallOffset() - current.wallOffset) > SUSPEND_THRESHOLD) current = reading.updateAndGet(this::reread);
+		if (Math.abs(wallOffset() - current.wallOffset) > SUSPEND_THRESHOLD) {
+			current = reading.updateAndGet(this::reread);
+		}
 		return monotonic() + current.suspended;
 	}
 
 	private Reading reread(Reading old) {
 		double wallOffset = wallOffset();
 		double suspended = uptimeOffset() - initialUptimeOffset;
-		return new Reading(wallOffset, suspended > old.suspended + SUSPEND_THRESHOLD ? suspended : old.suspended);
+		return new Reading(wallOffset,
+				suspended > old.suspended + SUSPEND_THRESHOLD ? suspended : old.suspended);
 	}
 
 	private static double monotonic() {

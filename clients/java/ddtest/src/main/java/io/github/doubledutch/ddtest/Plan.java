@@ -113,7 +113,8 @@ public final class Plan {
 
 	/** Responds with an error, such as 503 {@code unavailable}, without forwarding the request. */
 	public Fault refuse(int status, String code) {
-		String problem = "{\"type\":\"urn:doubledutch:problem:%s\",\"title\":\"%s\",\"status\":%d,\"code\":\"%s\",\"detail\":\"Injected by ddtest.\"}";
+		String problem = "{\"type\":\"urn:doubledutch:problem:%s\",\"title\":\"%s\",\"status\":%d,"
+				+ "\"code\":\"%s\",\"detail\":\"Injected by ddtest.\"}";
 		return inject((exchange, triggered) -> {
 			triggered.run();
 			exchange.respond(status, String.format(problem, code, code, status, code));

@@ -56,7 +56,8 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 		dd.asLock(name(lockKey)).lease().renew(lockTtl);
 	}
 
-	private record Adapter(DoubleDutch dd, String name, ClusterLock delegate) implements DistributedLock {
+	private record Adapter(DoubleDutch dd, String name, ClusterLock delegate)
+			implements DistributedLock {
 		@Override
 		public void lock() {
 			delegate.lock();
@@ -84,7 +85,8 @@ public final class DoubleDutchLockRegistry implements RenewableLockRegistry<Dist
 
 		@Override
 		public boolean tryLock(Duration time, Duration lockTtl) throws InterruptedException {
-			return dd.asLock(name, lockTtl).tryLock(TimeUnit.NANOSECONDS.convert(time), TimeUnit.NANOSECONDS);
+			return dd.asLock(name, lockTtl)
+					.tryLock(TimeUnit.NANOSECONDS.convert(time), TimeUnit.NANOSECONDS);
 		}
 
 		@Override
