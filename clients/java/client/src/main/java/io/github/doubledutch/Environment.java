@@ -50,9 +50,8 @@ final class Environment {
 		this.clock = clock;
 
 		String envServers = value(SERVER);
-		servers = named.isEmpty()
-				? read(SERVER, () -> Addresses.read(envServers.isEmpty() ? Addresses.DEFAULT : envServers))
-				: named;
+		String addresses = envServers.isEmpty() ? Addresses.DEFAULT : envServers;
+		servers = named.isEmpty() ? read(SERVER, () -> Addresses.read(addresses)) : named;
 
 		boolean appliesToAnyServer = envServers.isEmpty() || !value(FROM_RUN).isEmpty();
 		isLenient = !named.isEmpty() && appliesToAnyServer;

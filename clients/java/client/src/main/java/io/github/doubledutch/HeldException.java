@@ -41,8 +41,9 @@ public final class HeldException extends RefusedException {
 			JsonObject holder = json.object("holder");
 			String owner = holder.text("owner").isEmpty() ? "another client" : holder.text("owner");
 			String reason = holder.text("metadata").isEmpty() ? "" : " (" + holder.text("metadata") + ")";
-			return subject + " is held by " + owner + reason
-					+ (json.integer("holder_count") > 1 ? " and " + (json.integer("holder_count") - 1) + " more" : "");
+			long holderCount = json.integer("holder_count");
+			String others = holderCount > 1 ? " and " + (holderCount - 1) + " more" : "";
+			return subject + " is held by " + owner + reason + others;
 		}
 
 		if (json.has("blocked_for")) {

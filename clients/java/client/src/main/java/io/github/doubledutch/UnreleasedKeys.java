@@ -101,8 +101,8 @@ final class UnreleasedKeys {
 		try {
 			if (keys.get(key) != pending) return;
 
-			Problem problem = api.call(Routes.release(key),
-					new RetryPolicy(RETRY_TIMEOUT, api.settings.tryTimeout())).problem();
+			RetryPolicy policy = new RetryPolicy(RETRY_TIMEOUT, api.settings.tryTimeout());
+			Problem problem = api.call(Routes.release(key), policy).problem();
 			if (problem == null || (problem.meansLost() && clock.now() >= pending.settled)) {
 				keys.remove(key, pending);
 			}
