@@ -57,7 +57,8 @@ public final class Proxies extends ProxySelector {
 
 		try {
 			Matcher parts = parts(address);
-			Endpoint proxy = Addresses.read(Objects.requireNonNullElse(parts.group("scheme"), "http://") + parts.group("host")).get(0);
+			String scheme = Objects.requireNonNullElse(parts.group("scheme"), "http://");
+			Endpoint proxy = Addresses.read(scheme + parts.group("host")).get(0);
 			if (!proxy.secure()) return proxy;
 		} catch (IllegalArgumentException e) {
 			throw new IllegalArgumentException(variable(server)
@@ -78,8 +79,9 @@ public final class Proxies extends ProxySelector {
 		String user = address.contains("@") ? parts(address).group("user") : "";
 		if (user.isEmpty() || isDirect(server)) return null;
 
+		String login = user.contains(":") ? user : user + ":";
 		// In ISO 8859-1, each character is one byte, as each percent escape is.
-		String bytes = new String((user.contains(":") ? user : user + ":").getBytes(StandardCharsets.UTF_8), StandardCharsets.ISO_8859_1);
+		String bytes = new String(login.getBytes(StandardCharsets.UTF_8), StandardCharsets.ISO_8859_1);
 		String decoded = ESCAPE.matcher(bytes).replaceAll(hex ->
 				Matcher.quoteReplacement(Character.toString(Integer.parseInt(hex.group(1), 16))));
 		return "Basic "
@@ -100,7 +102,8 @@ public final class Proxies extends ProxySelector {
 		// In a CGI program, any HTTP client can set HTTP_PROXY by sending a Proxy header.
 		boolean isHeader = name.equals("HTTP_PROXY") && environment.containsKey("REQUEST_METHOD");
 		String value = isHeader ? "" : environment.getOrDefault(name, "");
-		return (value.isEmpty() ? environment.getOrDefault(name.toLowerCase(Locale.ROOT), "") : value).strip();
+		if (value.isEmpty()) value = environment.getOrDefault(name.toLowerCase(Locale.ROOT), "");
+		return value.strip();
 	}
 
 	private boolean isDirect(URI server) {
@@ -108,14 +111,17 @@ public final class Proxies extends ProxySelector {
 		byte[] address = address(host);
 		if (host.equals("localhost") || (address != null && isLoopback(address))) return true;
 
-		int port =
-				server.getPort() > 0 ? server.getPort() : server.getScheme().equals("https") ? 443 : 80;
+		int schemePort = server.getScheme().equals("https") ? 443 : 80;
+		String portSuffix = ":" + (server.getPort() > 0 ? server.getPort() : schemePort);
 		for (String part : value("NO_PROXY").toLowerCase(Locale.ROOT).split("[\\s,]+")) {
-			String entry = part.endsWith(":" + port) && address(part) == null
-					? part.substring(0, part.length() - (":" + port).length()) : part;
-			if (entry.equals("*") || (address == null ? matchesNoProxy(host, entry) : matchesNoProxy(address, entry))) {
-				return true;
-			}
+			// The last group of an IPv6 address can look like a port.
+			boolean hasPort = part.endsWith(portSuffix) && address(part) == null;
+			String entry = hasPort ? part.substring(0, part.length() - portSuffix.length()) : part;
+			if (entry.equals("*")) return true;
+
+			boolean matches =
+					address == null ? matchesNoProxy(host, entry) : matchesNoProxy(address, entry);
+			if (matches) return true;
 		}
 		return false;
 	}
@@ -130,15 +136,15 @@ public final class Proxies extends ProxySelector {
 	private static boolean matchesNoProxy(byte[] address, String network) {
 		String[] parts = network.split("/", 2);
 		byte[] base = address(parts[0]);
-		if (base == null || base.length != address.length || parts.length > 1 && !parts[1].matches("\\d{1,3}")) {
-			return false;
-		}
+		if (base == null || base.length != address.length) return false;
+		if (parts.length > 1 && !parts[1].matches("\\d{1,3}")) return false;
 
 		int bits = parts.length > 1 ? Integer.parseInt(parts[1]) : 8 * base.length;
 		if (bits > 8 * base.length) return false;
 
 		for (int bit = 0; bit < bits; bit++) {
-			if (((address[bit / 8] ^ base[bit / 8]) & 0x80 >> bit % 8) != 0) return false;
+			int mask = 0x80 >> (bit % 8);
+			if ((address[bit / 8] & mask) != (base[bit / 8] & mask)) return false;
 		}
 		return true;
 	}

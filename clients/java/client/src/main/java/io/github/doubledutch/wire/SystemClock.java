@@ -64,7 +64,8 @@ final class SystemClock implements Clock {
 	/** Returns how far the uptime is ahead of the monotonic clock, or NaN if it is unknown. */
 	private static double uptimeOffset() {
 		try (InputStream file = new FileInputStream("/proc/uptime")) {
-			return Double.parseDouble(new String(file.readNBytes(32), StandardCharsets.US_ASCII).split(" ")[0]) - monotonic();
+			String uptime = new String(file.readNBytes(32), StandardCharsets.US_ASCII).split(" ")[0];
+			return Double.parseDouble(uptime) - monotonic();
 		} catch (IOException | NumberFormatException | SecurityException e) {
 			return Double.NaN;
 		}
