@@ -181,135 +181,142 @@ export interface Slot {
 	readonly end: Date | undefined;
 }
 
-function modeOf(m: Fields): "exclusive" | "shared" {
-	return m.text("mode") === "shared" ? "shared" : "exclusive";
+function modeOf(fields: Fields): "exclusive" | "shared" {
+	return fields.text("mode") === "shared" ? "shared" : "exclusive";
 }
 
-export function holderOf(m: Fields): Holder {
+export function holderOf(fields: Fields): Holder {
 	return {
-		owner: m.text("owner"),
-		metadata: m.text("metadata"),
-		mode: modeOf(m),
-		token: m.number("token"),
-		since: m.date("since"),
-		heldForMs: m.ms("held_for"),
-		ttlMs: m.ms("ttl"),
-		expiresInMs: m.ms("expires_in"),
-		take: m.number("take") || 1,
-		permits: m.numbers("permits"),
-		set: m.number("set"),
+		owner: fields.text("owner"),
+		metadata: fields.text("metadata"),
+		mode: modeOf(fields),
+		token: fields.number("token"),
+		since: fields.date("since"),
+		heldForMs: fields.ms("held_for"),
+		ttlMs: fields.ms("ttl"),
+		expiresInMs: fields.ms("expires_in"),
+		take: fields.number("take") || 1,
+		permits: fields.numbers("permits"),
+		set: fields.number("set"),
 	};
 }
 
 /** Returns the blocker that a lock, a waiter or an error response names, if any. */
-export function blockerOf(m: Fields): Blocker | undefined {
-	const by = m.object("blocked_by");
-	return by && { name: by.text("name"), owner: by.text("owner"), token: by.number("token"), queued: by.flag("queued") };
+export function blockerOf(fields: Fields): Blocker | undefined {
+	const by = fields.object("blocked_by");
+	return (
+		by && {
+			name: by.text("name"),
+			owner: by.text("owner"),
+			token: by.number("token"),
+			queued: by.flag("queued"),
+		}
+	);
 }
 
-function waiterOf(m: Fields): Waiter {
+function waiterOf(fields: Fields): Waiter {
 	return {
-		owner: m.text("owner"),
-		metadata: m.text("metadata"),
-		mode: modeOf(m),
-		take: m.number("take") || 1,
-		position: m.number("position"),
-		since: m.date("since"),
-		waitedMs: m.ms("waited"),
-		headStartMs: m.ms("head_start"),
-		blockedBy: blockerOf(m),
-		givesUpInMs: m.ms("gives_up_in"),
-		expectedWaitMs: m.ms("expected_wait"),
+		owner: fields.text("owner"),
+		metadata: fields.text("metadata"),
+		mode: modeOf(fields),
+		take: fields.number("take") || 1,
+		position: fields.number("position"),
+		since: fields.date("since"),
+		waitedMs: fields.ms("waited"),
+		headStartMs: fields.ms("head_start"),
+		blockedBy: blockerOf(fields),
+		givesUpInMs: fields.ms("gives_up_in"),
+		expectedWaitMs: fields.ms("expected_wait"),
 	};
 }
 
-export function waitStepOf(m: Fields): WaitStep {
+export function waitStepOf(fields: Fields): WaitStep {
 	return {
-		owner: m.text("owner"),
-		waitsFor: m.text("waits_for"),
-		heldBy: m.text("held_by"),
-		...(m.has("via") && { via: m.text("via") }),
-		token: m.number("token"),
-		queued: m.flag("queued"),
+		owner: fields.text("owner"),
+		waitsFor: fields.text("waits_for"),
+		heldBy: fields.text("held_by"),
+		...(fields.has("via") && { via: fields.text("via") }),
+		token: fields.number("token"),
+		queued: fields.flag("queued"),
 	};
 }
 
-export function askOf(m: Fields): Ask {
+export function askOf(fields: Fields): Ask {
 	return {
-		owner: m.text("owner"),
-		reason: m.text("reason"),
-		since: m.date("since"),
-		withinMs: m.ms("within"),
-		dueInMs: m.ms("due_in"),
+		owner: fields.text("owner"),
+		reason: fields.text("reason"),
+		since: fields.date("since"),
+		withinMs: fields.ms("within"),
+		dueInMs: fields.ms("due_in"),
 	};
 }
 
-export function lockInfoOf(m: Fields): LockInfo {
-	const asked = m.object("asked");
+export function lockInfoOf(fields: Fields): LockInfo {
+	const asked = fields.object("asked");
 	return {
-		name: m.text("name"),
-		held: m.flag("held"),
-		tree: m.flag("tree"),
-		slots: m.number("slots"),
-		taken: m.number("taken"),
-		perMs: m.ms("per"),
-		limited: m.flag("limited"),
-		holders: m.objects("holders").map(holderOf),
-		holderCount: m.number("holder_count"),
-		queue: m.objects("queue").map(waiterOf),
-		queueLength: m.number("queue_length"),
-		blockedForMs: m.ms("blocked_for"),
-		blockedBy: blockerOf(m),
-		expectedWaitMs: m.ms("expected_wait"),
+		name: fields.text("name"),
+		held: fields.flag("held"),
+		tree: fields.flag("tree"),
+		slots: fields.number("slots"),
+		taken: fields.number("taken"),
+		perMs: fields.ms("per"),
+		limited: fields.flag("limited"),
+		holders: fields.objects("holders").map(holderOf),
+		holderCount: fields.number("holder_count"),
+		queue: fields.objects("queue").map(waiterOf),
+		queueLength: fields.number("queue_length"),
+		blockedForMs: fields.ms("blocked_for"),
+		blockedBy: blockerOf(fields),
+		expectedWaitMs: fields.ms("expected_wait"),
 		asked: asked && askOf(asked),
-		waitsFor: m.objects("waits_for").map(waitStepOf),
-		waitsInCircle: m.flag("waits_in_circle"),
+		waitsFor: fields.objects("waits_for").map(waitStepOf),
+		waitsInCircle: fields.flag("waits_in_circle"),
 	};
 }
 
-export function historyOf(m: Fields): History {
+export function historyOf(fields: Fields): History {
 	return {
-		holders: m.objects("holders").map(holderOf),
-		holds: m.objects("holds").map((h) => ({
-			owner: h.text("owner"),
-			mode: modeOf(h),
-			token: h.number("token"),
-			since: h.date("since"),
-			ended: h.date("ended"),
-			heldForMs: h.ms("held_for"),
-			waitedMs: h.ms("waited"),
-			end: h.text("end"),
-			by: h.text("by"),
-			reason: h.text("reason"),
+		holders: fields.objects("holders").map(holderOf),
+		holds: fields.objects("holds").map((hold) => ({
+			owner: hold.text("owner"),
+			mode: modeOf(hold),
+			token: hold.number("token"),
+			since: hold.date("since"),
+			ended: hold.date("ended"),
+			heldForMs: hold.ms("held_for"),
+			waitedMs: hold.ms("waited"),
+			end: hold.text("end"),
+			by: hold.text("by"),
+			reason: hold.text("reason"),
 		})),
 	};
 }
 
-export function taskInfoOf(m: Fields): TaskInfo {
-	const slot = m.object("slot");
+export function taskInfoOf(fields: Fields): TaskInfo {
+	const slot = fields.object("slot");
 	return {
-		name: m.text("name"),
-		status: m.text("status") as TaskStatus,
-		attempt: m.number("attempt"),
-		revision: m.number("revision"),
-		maxAttempts: m.number("max_attempts"),
-		atMostOnce: m.flag("at_most_once"),
-		token: m.number("token"),
-		since: m.date("since"),
-		owner: m.text("owner"),
-		metadata: m.text("metadata"),
-		progress: m.text("progress"),
-		result: m.text("result"),
-		error: m.text("error"),
-		expiresInMs: m.ms("expires_in"),
-		ended: m.date("ended"),
-		claimableInMs: m.ms("claimable_in"),
-		forgottenInMs: m.ms("forgotten_in"),
+		name: fields.text("name"),
+		status: fields.text("status") as TaskStatus,
+		attempt: fields.number("attempt"),
+		revision: fields.number("revision"),
+		maxAttempts: fields.number("max_attempts"),
+		atMostOnce: fields.flag("at_most_once"),
+		token: fields.number("token"),
+		since: fields.date("since"),
+		owner: fields.text("owner"),
+		metadata: fields.text("metadata"),
+		progress: fields.text("progress"),
+		result: fields.text("result"),
+		error: fields.text("error"),
+		expiresInMs: fields.ms("expires_in"),
+		ended: fields.date("ended"),
+		claimableInMs: fields.ms("claimable_in"),
+		forgottenInMs: fields.ms("forgotten_in"),
 		slot: slot && slotOf(slot),
-		queueLength: m.number("queue_length"),
+		queueLength: fields.number("queue_length"),
 	};
 }
 
-export function slotOf(m: Fields): Slot {
-	return { start: m.date("start"), end: m.date("end") };
+export function slotOf(fields: Fields): Slot {
+	return { start: fields.date("start"), end: fields.date("end") };
 }

@@ -1,4 +1,11 @@
-import { type Blocker, blockerOf, type Holder, holderOf, type WaitStep, waitStepOf } from "./info.js";
+import {
+	type Blocker,
+	blockerOf,
+	type Holder,
+	holderOf,
+	type WaitStep,
+	waitStepOf,
+} from "./info.js";
 import { Fields } from "./fields.js";
 import type { WireReply } from "./platform.js";
 
@@ -43,50 +50,63 @@ const MAX_RETRY_AFTER = 30_000;
 export function describeBody({ status, contentType }: WireReply, body: string): string {
 	const [, title] = /<title[^<>]*>([^<]{1,200})/i.exec(body.slice(0, 4096)) ?? [];
 	if (title) return `a page titled ${JSON.stringify(title.trim().replace(/\s+/g, " "))}`;
+
 	const [type = ""] = contentType.split(";");
 	const [line] = body.trim().split("\n", 1);
 	// Other bodies are not quoted, because they could echo a lock key into the application's log.
-	if (status >= 300 && type === "text/plain" && line) return `the text ${JSON.stringify(line.slice(0, 200))}`;
+	if (status >= 300 && type === "text/plain" && line) {
+		return `the text ${JSON.stringify(line.slice(0, 200))}`;
+	}
 	return type ? `content of type ${type}` : "no content type";
 }
 
 /** Parses an error response. If it is not from DoubleDutch, `detail` describes what it is. */
 export function problemOf(reply: WireReply, body: string): Problem {
 	const { status, retryAfter } = reply;
-	const m = Fields.parse(body) ?? new Fields(undefined);
-	const holder = m.object("holder");
+	const fields = Fields.parse(body) ?? new Fields(undefined);
+	const holder = fields.object("holder");
+
 	return {
 		status,
-		code: m.text("code"),
-		title: m.text("title"),
-		detail: m.text("code") ? m.text("detail") : foreignDetail(reply, body),
-		field: m.text("field"),
-		lock: m.text("name"),
+		code: fields.text("code"),
+		title: fields.text("title"),
+		detail: fields.text("code") ? fields.text("detail") : foreignDetail(reply, body),
+		field: fields.text("field"),
+		lock: fields.text("name"),
 		holder: holder && holderOf(holder),
-		holderCount: m.number("holder_count"),
-		queueLength: m.number("queue_length"),
-		blockedForMs: m.ms("blocked_for"),
-		blockedBy: blockerOf(m),
-		expectedWaitMs: m.ms("expected_wait"),
-		cycle: m.objects("cycle").map(waitStepOf),
-		by: m.text("by"),
-		reason: m.text("reason"),
-		retryAfterMs: /^\d{1,5}$/.test(retryAfter ?? "") ? Math.min(Number(retryAfter) * 1000, MAX_RETRY_AFTER) : 0,
-		hasTask: m.has("task"),
+		holderCount: fields.number("holder_count"),
+		queueLength: fields.number("queue_length"),
+		blockedForMs: fields.ms("blocked_for"),
+		blockedBy: blockerOf(fields),
+		expectedWaitMs: fields.ms("expected_wait"),
+		cycle: fields.objects("cycle").map(waitStepOf),
+		by: fields.text("by"),
+		reason: fields.text("reason"),
+		retryAfterMs: /^\d{1,5}$/.test(retryAfter ?? "")
+			? Math.min(Number(retryAfter) * 1000, MAX_RETRY_AFTER)
+			: 0,
+		hasTask: fields.has("task"),
 	};
 }
 
 function foreignDetail(reply: WireReply, body: string): string {
 	// Browsers report a redirect as status 0.
 	if (reply.status === 0 || (reply.status >= 300 && reply.status < 400)) {
-		return "The address redirects elsewhere, and the client does not follow redirects. Use the server's own address.";
+		return (
+			"The address redirects elsewhere, and the client does not follow redirects. " +
+			"Use the server's own address."
+		);
 	}
 	return `The server responded with status ${reply.status} and ${describeBody(reply, body)}.`;
 }
 
 /** Returns a one-sentence error message for a problem. */
-export function messageOf(p: Problem): string {
-	return p.detail || p.title || `The server responded with status ${p.status} (${p.code}).`;
+export function messageOf(problem: Problem): string {
+	return (
+		problem.detail ||
+		problem.title ||
+		`The server responded with status ${problem.status} (${problem.code}).`
+	);
 }
 
 /** The class of an error response, as test/clients/conformance/RULES.md defines it. */
@@ -114,19 +134,26 @@ const NOT_DONE = new Set([
 	"cancelled", // the queue position is gone, or a later attempt has taken it over
 ]);
 
-export function dispositionOf(p: Problem): Disposition {
-	if (NOT_DONE.has(p.code) || p.code.startsWith("too_many_")) return "not done";
-	if (p.code === "unknown" || p.code === "internal") return "not known";
+export function dispositionOf(problem: Problem): Disposition {
+	if (NOT_DONE.has(problem.code) || problem.code.startsWith("too_many_")) return "not done";
+	if (problem.code === "unknown" || problem.code === "internal") return "not known";
+
 	// A proxy's response, or an error code that is newer than this client.
-	if ((p.status >= 500 && p.status !== 501) || [408, 425, 429].includes(p.status)) return "not known";
-	if (p.code === "unauthorized" || p.code === "forbidden") return "denied";
-	const isTooLarge = [413, 414, 431].includes(p.status);
-	return p.code !== "" || isTooLarge ? "decided" : "foreign";
+	if (
+		(problem.status >= 500 && problem.status !== 501) ||
+		[408, 425, 429].includes(problem.status)
+	) {
+		return "not known";
+	}
+
+	if (problem.code === "unauthorized" || problem.code === "forbidden") return "denied";
+	const isTooLarge = [413, 414, 431].includes(problem.status);
+	return problem.code !== "" || isTooLarge ? "decided" : "foreign";
 }
 
 const LOST = new Set(["not_held", "broken", "key_spent", "no_session", "not_claimant"]);
 
 /** Whether the problem means that the lease is no longer held. */
-export function meansLost(p: Problem): boolean {
-	return LOST.has(p.code);
+export function meansLost(problem: Problem): boolean {
+	return LOST.has(problem.code);
 }

@@ -13,7 +13,10 @@ export function confirmsRelease(result: Result): boolean {
 export class UnconfirmedReleases {
 	readonly #now: () => number;
 	/** The release of each lock key. */
-	readonly #releases = new Map<string, { readonly send: () => Promise<Result>; readonly until: number }>();
+	readonly #releases = new Map<
+		string,
+		{ readonly send: () => Promise<Result>; readonly until: number }
+	>();
 	#inFlight: { readonly key: string; readonly result: Promise<Result> } | undefined;
 
 	constructor(now: () => number) {
@@ -37,14 +40,18 @@ export class UnconfirmedReleases {
 	/** Sends the releases one after another, until one stays unconfirmed or the session has ended. */
 	async retry(session: AbortSignal): Promise<void> {
 		if (this.#inFlight) return;
+
 		for (const key of [...this.#releases.keys()]) {
 			if (session.aborted) return;
 			const release = this.#releases.get(key);
 			if (!release) continue; // withdrawn meanwhile
+
 			this.#inFlight = { key, result: release.send() };
 			const result = await this.#inFlight.result;
 			this.#inFlight = undefined;
-			const isOver = result.kind === "success" || (confirmsRelease(result) && this.#now() >= release.until);
+
+			const isOver =
+				result.kind === "success" || (confirmsRelease(result) && this.#now() >= release.until);
 			if (!this.#releases.delete(key) || isOver) continue;
 			this.#releases.set(key, release); // at the end, so that it cannot starve the others
 			if (!confirmsRelease(result)) return;

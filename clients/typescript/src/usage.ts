@@ -19,31 +19,60 @@ export class Usage {
 	/** Records the usage of one lock, replacing an earlier report. Throws if it is invalid. */
 	report(amount: number, name = this.#defaultLock()): void {
 		const lock = this.#locks.get(name);
-		if (!lock) throw invalid("invalid_name", `Cannot report usage of ${quote(name)}: the locks of this lease are ${this.#names()}.`);
-		if (!this.#mayBeRateLimit(lock)) throw invalid("invalid_field", `Cannot report usage of ${quote(name)}: it is not a rate limit.`);
-		if (!Number.isSafeInteger(amount) || amount < 0 || amount > MAX_USED) {
-			throw invalid("invalid_field", `The usage of ${quote(name)} must be an integer from 0 to ${MAX_USED}, got ${shown(amount)}.`);
+		if (!lock) {
+			throw invalid(
+				"invalid_name",
+				`Cannot report usage of ${quote(name)}: the locks of this lease are ${this.#names()}.`,
+			);
 		}
+		if (!this.#mayBeRateLimit(lock)) {
+			throw invalid(
+				"invalid_field",
+				`Cannot report usage of ${quote(name)}: it is not a rate limit.`,
+			);
+		}
+		if (!Number.isSafeInteger(amount) || amount < 0 || amount > MAX_USED) {
+			throw invalid(
+				"invalid_field",
+				`The usage of ${quote(name)} must be an integer from 0 to ${MAX_USED}, ` +
+					`got ${shown(amount)}.`,
+			);
+		}
+
 		this.#amounts.set(name, amount);
 	}
 
 	/** Returns the path of a release that carries the reports, or `undefined` if there are none. */
 	releasePath(): string | undefined {
-		const [first, ...others] = [...this.#amounts].map(([name, amount]) => ({ name: encodeURIComponent(name), amount }));
+		const [first, ...others] = [...this.#amounts].map(([name, amount]) => ({
+			name: encodeURIComponent(name),
+			amount,
+		}));
+
 		// Every server version understands `used`. Only further reports need `usage`.
-		return first && `/v1/locks/${first.name}?used=${first.amount}${others.map(({ name, amount }) => `&usage=${amount}:${name}`).join("")}`;
+		return (
+			first &&
+			`/v1/locks/${first.name}?used=${first.amount}${others.map(({ name, amount }) => `&usage=${amount}:${name}`).join("")}`
+		);
 	}
 
 	/** Returns the only lock that a report without a name can refer to. */
 	#defaultLock(): string {
 		let candidates = [...this.#locks];
 		if (candidates.length > 1) {
-			const weighted = candidates.filter(([, lock]) => lock.number("take") > 1 && this.#mayBeRateLimit(lock));
-			candidates = weighted.length > 0 ? weighted : candidates.filter(([, lock]) => lock.has("per"));
+			const weighted = candidates.filter(
+				([, lock]) => lock.number("take") > 1 && this.#mayBeRateLimit(lock),
+			);
+			candidates =
+				weighted.length > 0 ? weighted : candidates.filter(([, lock]) => lock.has("per"));
 		}
+
 		const [only, another] = candidates;
 		if (only && !another) return only[0];
-		throw invalid("invalid_field", `Pass the name of the rate limit to used(): the locks of this lease are ${this.#names()}.`);
+		throw invalid(
+			"invalid_field",
+			`Pass the name of the rate limit to used(): the locks of this lease are ${this.#names()}.`,
+		);
 	}
 
 	#mayBeRateLimit(lock: Fields): boolean {
