@@ -48,12 +48,11 @@ export class Usage {
 			name: encodeURIComponent(name),
 			amount,
 		}));
+		if (!first) return undefined;
 
 		// Every server version understands `used`. Only further reports need `usage`.
-		return (
-			first &&
-			`/v1/locks/${first.name}?used=${first.amount}${others.map(({ name, amount }) => `&usage=${amount}:${name}`).join("")}`
-		);
+		const further = others.map(({ name, amount }) => `&usage=${amount}:${name}`).join("");
+		return `/v1/locks/${first.name}?used=${first.amount}${further}`;
 	}
 
 	/** Returns the only lock that a report without a name can refer to. */
