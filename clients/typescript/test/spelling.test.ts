@@ -60,4 +60,11 @@ describe("spelling", needsServer, () => {
 
 		assert.deepEqual(warnings, ["doubledutch: the option api_key is ignored; use apiKey instead."]);
 	});
+
+	it("a client whose logger cannot warn uses the console", (t) => {
+		const warn = t.mock.method(console, "warn", () => undefined);
+		server.client(untyped({ log: { debug: log.debug }, try_timeout: "1s" }));
+
+		assert.equal(warn.mock.callCount(), 1);
+	});
 });
