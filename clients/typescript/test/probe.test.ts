@@ -1,6 +1,6 @@
 // The conformance suite has the probe's other tests. Its driver cannot show a delayed exit.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -28,4 +28,27 @@ it("an unanswered request for /readyz does not keep the process alive", async (t
 	const child = spawn(process.execPath, argv, { timeout: TIMEOUT, killSignal: "SIGKILL" });
 
 	assert.deepEqual(await once(child, "exit"), [0, null]);
+});
+
+// These are more probes than the listener's backlog holds, so the last ones never connect.
+const CONNECTING = `
+import { nodePlatform } from "./build/src/node/platform.js";
+const platform = nodePlatform(() => ({}));
+const request = { method: "GET", url: process.argv[1], headers: {}, onSend() {} };
+for (let count = 0; count < 8; count++) {
+	platform.sendSeparately(request, new AbortController().signal).catch(() => {});
+}
+`;
+
+it("a probe that cannot connect does not keep the process alive", async (t) => {
+	const server = createServer().listen({ port: 0, host: "127.0.0.1", backlog: 1 });
+	await once(server, "listening");
+	t.after(() => server.close());
+
+	// The server accepts no connection while spawnSync blocks this process.
+	const { port } = server.address() as AddressInfo;
+	const argv = ["--input-type=module", "--eval", CONNECTING, `http://127.0.0.1:${String(port)}`];
+	const child = spawnSync(process.execPath, argv, { timeout: TIMEOUT, killSignal: "SIGKILL" });
+
+	assert.equal(child.status, 0);
 });
