@@ -67,7 +67,9 @@ final class ReadinessProbe {
 
 	private void closeIdleIfReady(Endpoint server, Transport separate) {
 		try {
-			Request request = ApiClient.withApiKey(REQUEST, settings.apiKey().get());
+			// The header keeps the probe from using up a fault in an application's test; see ddtest.
+			Request marked = REQUEST.with("Readiness-Probe", "1");
+			Request request = ApiClient.withApiKey(marked, settings.apiKey().get());
 			Reply reply = separate.send(server, request, settings.tryTimeout());
 			if (saysReady(reply)) transport.closeIdleConnections(server);
 		} catch (InterruptedException e) {
