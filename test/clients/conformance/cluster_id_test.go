@@ -25,6 +25,7 @@ type clusterStep struct {
 	//	A  belongs to the cluster a, and grants locks
 	//	a  belongs to the cluster a, and reports only its ID
 	//	?  grants locks, but reports no ID
+	//	!  is ? until it has been asked for its ID once, and then A
 	//	-  is unavailable
 	nodes   string
 	accepts bool // the client must accept the grant, and otherwise report different clusters
@@ -36,11 +37,13 @@ var clusterCases = map[string][]clusterStep{
 	"restore while two of five are down":     {{"Aa-aa", true}, {"bbB--", true}},
 	"forgotten node returns restored":        {{"A-a", true}, {"bB-", true}, {"bbB", true}},
 	"forgotten node returns with the old ID": {{"A-a", true}, {"bB-", true}, {"bbA", false}},
+	"forgotten node grants without its ID":   {{"A-a", true}, {"bB-", true}, {"bb?", false}},
 	"old node responds until it is stopped":  {{"A-a", true}, {"bBa", false}, {"bB-", true}},
 	"old node grants without its ID":         {{"A-a", true}, {"bBa", false}, {"bb?", false}},
 
 	"server loses its data beside a silent one": {{"Ab", false}, {"C-", false}},
 	"server falls silent beside a cluster":      {{"A---", true}, {"-BBB", false}},
+	"granting node misses the first request":    {{"!-", true}, {"-B", false}},
 	"old quorum is silent once":                 {{"Aaaa-", true}, {"b---B", false}, {"baaaB", false}},
 }
 
@@ -49,11 +52,10 @@ const clusterCheckTimeout = time.Second
 
 // runClusterCase starts over after a failure only if a request for an ID can have timed out.
 func runClusterCase(t *testing.T, steps []clusterStep, server string, send transport) {
-	var nodes atomic.Value
+	nodes := make([]atomic.Int32, len(steps[0].nodes))
 	var urls []string
-	for index := range steps[0].nodes {
-		state := func() rune { return rune(nodes.Load().(string)[index]) }
-		urls = append(urls, startClusterNode(t, server, state))
+	for index := range nodes {
+		urls = append(urls, startClusterNode(t, server, &nodes[index]))
 	}
 	timeout := clusterCheckTimeout / time.Duration(len(urls))
 
@@ -67,7 +69,10 @@ func runClusterCase(t *testing.T, steps []clusterStep, server string, send trans
 
 		wasSlow := false
 		for _, step := range steps {
-			nodes.Store(step.nodes)
+			for index, state := range step.nodes {
+				nodes[index].Store(state)
+			}
+
 			started := time.Now()
 			got := r.await(r.start(request{"op": "acquire", "lock": harness.NewKey(), "ttl": 3600}))
 			wasSlow = wasSlow || time.Since(started) >= timeout
@@ -93,15 +98,18 @@ func (step clusterStep) check(got reply) error {
 }
 
 // startClusterNode returns the URL of an address whose state is a character of a [clusterStep].
-func startClusterNode(t *testing.T, server string, state func() rune) string {
+func startClusterNode(t *testing.T, server string, state *atomic.Int32) string {
 	upstream, err := url.Parse(server)
 	check(t, err)
 	forward := httputil.NewSingleHostReverseProxy(upstream)
 
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		current := state()
+		current := state.Load()
 		asksForID := r.URL.Path == "/v1/cluster/id"
-		grants := unicode.IsUpper(current) || current == '?'
+		grants := unicode.IsUpper(current) || current == '?' || current == '!'
+		if asksForID {
+			state.CompareAndSwap('!', 'A')
+		}
 
 		switch {
 		case asksForID && unicode.IsLetter(current):
