@@ -4,9 +4,9 @@ import io.github.doubledutch.wire.JsonObject;
 import java.util.Optional;
 
 /**
- * A lease, a waiter or a lock delay that blocks a request from another lock: a subtree lock above
- * the requested name, or a lock below a requested subtree. All components are empty if the client
- * has no permission to read that lock.
+ * Another lock's lease, waiter or lock delay that blocks a request. That lock is a subtree lock
+ * above the requested name, or a lock below a requested subtree. All components are empty if the
+ * client has no permission to read it.
  *
  * @param name the other lock
  * @param token the fencing token of a lease; 0 for a waiter or a lock delay
