@@ -86,3 +86,13 @@ func TestHandshakeOrder(t *testing.T) {
 		})
 	}
 }
+
+func TestQueueIsBehindWhileItSkipsHandshakes(t *testing.T) {
+	var queue HandshakeQueue
+	for _, abandoned := range []bool{true, false} {
+		queue.Wait(func() bool { return abandoned })
+		if got := queue.isBehind(); got != abandoned {
+			t.Errorf("abandoned: %v, but behind: %v", abandoned, got)
+		}
+	}
+}
