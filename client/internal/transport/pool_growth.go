@@ -6,10 +6,11 @@ import (
 )
 
 // After a handshake, the pool does not grow for growthPauseFactor times as long as the handshake
-// has exceeded quickHandshake, and for at most maxGrowthPause.
+// has exceeded quickHandshake, and for at most maxGrowthPause. A CPU quota alone can delay a
+// handshake by a period or two of 100 ms, and such a server gains most from pooled connections.
 const (
-	quickHandshake    = 50 * time.Millisecond
-	growthPauseFactor = 8
+	quickHandshake    = 200 * time.Millisecond
+	growthPauseFactor = 4
 	maxGrowthPause    = 5 * time.Second
 )
 
