@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -177,6 +178,41 @@ func TestWritesFollowTheLeader(t *testing.T) {
 			t.Errorf("stale reads have moved from node %d to node %d", follower, got)
 		}
 	})
+}
+
+// A search costs handshakes, which a cluster cannot spare when all its clients reconnect.
+func TestOnlyBusyHolderSearchesForTheLeader(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		leases     int
+		waits      bool
+		wantSearch bool
+	}{
+		{name: "one lease", leases: 1},
+		{name: "a waiter", waits: true},
+		{name: "many leases", leases: 200, wantSearch: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := startCluster(t)
+				// Without the leader's address, every response is a follower's.
+				c := dialTap(t, s, (s.Leader()+1)%3, (s.Leader()+2)%3)
+				for i := range test.leases {
+					must[*client.Lease](t)(c.Lock(within(t), strconv.Itoa(i)))
+				}
+				if test.waits {
+					must[*client.Lease](t)(newTap(t, s, s.Leader()).Lock(within(t), "held"))
+					go func() { _, _ = c.Lock(t.Context(), "held") }()
+				}
+				time.Sleep(afterInterval)
+
+				searches := c.record(isSearch, func() { time.Sleep(2 * afterInterval) })
+				if got := len(searches) > 0; got != test.wantSearch {
+					t.Errorf("searched for the leader: %v, want %v", got, test.wantSearch)
+				}
+			})
+		})
+	}
 }
 
 // A waiter returns to its own endpoint after a short poll, and keeps its queue position.
