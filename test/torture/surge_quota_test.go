@@ -3,53 +3,74 @@
 package torture
 
 import (
+	"flag"
+	"fmt"
+	"os"
 	"syscall"
+	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
-// quotaPeriod is the period of a container's CPU quota.
-const quotaPeriod = 100 * time.Millisecond
+const (
+	quotaPeriod = 100 * time.Millisecond // as for a container
+	quotaShare  = quotaPeriod / 4        // as the Helm chart requests
+)
 
-// limitCPU imitates a CPU quota, without a cgroup, until the process exits. Once the process has
-// used its share of a period, it is stopped until the next one. An overrun is carried over, and
-// unused time is not.
-func limitCPU(p *process, cores float64) {
-	share := time.Duration(cores * float64(quotaPeriod))
-	allowed := cpuClock(p)
+var quotaPid = flag.Int("torture.quota", 0, "internal: the process whose CPU time TestSurgeQuota limits")
 
-	// Signals fail only if the process has exited, which ends the loop.
-	for !p.IsGone() {
-		periodEnd := time.Now().Add(quotaPeriod)
-		allowed = min(allowed, cpuClock(p)) + share
+// limitCPU imitates a CPU quota for a node, without a cgroup. A separate process enforces it,
+// because among the goroutines of thousands of clients the signals would be late.
+func (s *surgeCluster) limitCPU(n *node) {
+	pid, err := n.running().Pid()
+	s.check(err)
 
-		if cpuClock(p) < allowed {
-			_ = p.Signal(syscall.SIGCONT)
+	argv := []string{os.Args[0], "-test.run=^TestSurgeQuota$", fmt.Sprint("-torture.quota=", pid)}
+	enforcer, err := harness.Start(harness.Command{Argv: argv})
+	s.check(err)
+	s.t.Cleanup(func() {
+		enforcer.KillAll()
+		_ = n.running().Signal(syscall.SIGCONT)
+	})
+}
+
+// TestSurgeQuota is the helper process of limitCPU. Once the node has used its share of a period,
+// it is stopped until the next one. An overrun is carried over, and unused time is not.
+func TestSurgeQuota(t *testing.T) {
+	if *quotaPid == 0 {
+		t.Skip("SKIP: only TestSurge runs this")
+	}
+	target, err := os.FindProcess(*quotaPid)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// The times in /proc advance in steps of 10 ms, which is too coarse for a quota.
+	clock := int32(^target.Pid<<3 | 2) // as from clock_getcpuclockid(3)
+	used := func() time.Duration {
+		var reading unix.Timespec
+		if err := unix.ClockGettime(clock, &reading); err != nil {
+			t.Fatal("the node has exited: ", err)
 		}
-		for cpuClock(p) < allowed && time.Now().Before(periodEnd) {
+		return time.Duration(reading.Nano())
+	}
+
+	allowed := used()
+	for periodEnd := time.Now().Add(quotaPeriod); ; periodEnd = periodEnd.Add(quotaPeriod) {
+		allowed = min(allowed, used()) + quotaShare
+		if used() < allowed {
+			_ = target.Signal(syscall.SIGCONT)
+		}
+		for used() < allowed && time.Now().Before(periodEnd) {
 			time.Sleep(2 * time.Millisecond)
 		}
 
-		if time.Now().Before(periodEnd) {
-			_ = p.Signal(syscall.SIGSTOP)
-			time.Sleep(time.Until(periodEnd))
+		if used() >= allowed {
+			_ = target.Signal(syscall.SIGSTOP)
 		}
+		time.Sleep(time.Until(periodEnd))
 	}
-}
-
-// cpuClock returns the CPU time of a process, or 0 if it has exited. The times in /proc advance in
-// steps of 10 ms, which is too coarse for a quota.
-func cpuClock(p *process) time.Duration {
-	pid, err := p.Pid()
-	if err != nil {
-		return 0
-	}
-
-	clock := int32(^pid<<3 | 2) // as from clock_getcpuclockid(3)
-	var used unix.Timespec
-	if unix.ClockGettime(clock, &used) != nil {
-		return 0
-	}
-	return time.Duration(used.Nano())
 }

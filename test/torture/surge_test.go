@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,7 +30,6 @@ var surgeRounds = flag.Int("torture.surge", 0, "number of rounds in which to res
 const (
 	surgeHolders = 1500
 	surgeWaiters = 500
-	surgeCores   = 0.25 // per node, as the Helm chart requests
 	// surgeWindow is how long the clients are watched after the restart. A lease that outlasts it has
 	// been renewed.
 	surgeWindow = client.DefaultTTL + 10*time.Second
@@ -60,6 +60,7 @@ func TestSurge(t *testing.T) {
 			}
 		}
 		c.note(fmt.Sprintf("leases lost, of %d", len(leases)), float64(lost))
+		c.note(fmt.Sprintf("waiters that gave up, of %d", surgeWaiters), float64(s.failedWaiters.Load()))
 	})
 }
 
@@ -70,6 +71,8 @@ type surgeCluster struct {
 	trust   *tls.Config
 	urls    []string
 	clients []*client.Client
+
+	failedWaiters atomic.Int32
 }
 
 // unproxied is a loopback network whose proxies are bypassed, because they would compete for the CPU.
@@ -148,8 +151,8 @@ func (s *surgeCluster) closeClients() {
 	all.Wait()
 }
 
-// connectClients starts the holders and the waiters, and returns the holders' leases. It takes one
-// renewal interval, so that the renewals are spread evenly.
+// connectClients starts the holders and the waiters, and returns the holders' leases. It takes at
+// least one renewal interval, so that the renewals are spread evenly.
 func (s *surgeCluster) connectClients() []*client.Lease {
 	pace := time.NewTicker(client.DefaultTTL / 3 / surgeHolders)
 	defer pace.Stop()
@@ -164,7 +167,11 @@ func (s *surgeCluster) connectClients() []*client.Lease {
 
 		if i%(surgeHolders/surgeWaiters) == 0 {
 			waiter := s.newClient()
-			go func() { _, _ = waiter.Lock(s.t.Context(), name) }() // only adds load
+			go func() {
+				if _, err := waiter.Lock(s.t.Context(), name); err != nil {
+					s.failedWaiters.Add(1)
+				}
+			}()
 		}
 	}
 	return leases
@@ -174,7 +181,7 @@ func (s *surgeCluster) restartWithQuota() {
 	s.end()
 	for _, n := range s.nodes {
 		s.check(n.start())
-		go limitCPU(n.running(), surgeCores)
+		s.limitCPU(n)
 	}
 }
 
