@@ -351,7 +351,11 @@ func TestLeaderOfAnotherClusterIsIgnored(t *testing.T) {
 		c.set(3-s.Leader()-follower, respond(200, `{"cluster_id":"other","leader":true}`))
 		got := c.record(ddtest.Renew, func() {
 			must[*client.Lease](t)(c.Lock(within(t), "a", client.TTL(24*time.Second)))
-			time.Sleep(25 * time.Second) // the second renewal starts a search
+			time.Sleep(afterInterval)
+			if searches := c.record(isSearch, func() { _, _ = c.TryLock(within(t), "a") }); len(searches) == 0 {
+				t.Error("the try-lock has started no search")
+			}
+			time.Sleep(25*time.Second - afterInterval)
 		})
 		if !slices.Equal(got, []int{follower, follower, follower}) {
 			t.Errorf("the renewals went to the nodes %v, want %d three times", got, follower)
