@@ -149,8 +149,13 @@ var nowAllowed = map[string]string{
 }
 
 // wallClockAllowed lists the files that may use the wall clock: the cluster's wall clock, which
-// only schedules and displayed times depend on, and the append time in Raft's metrics.
-var wallClockAllowed = map[string]bool{"replication/wall_clock.go": true, "raftutil/encoding.go": true}
+// only schedules and displayed times depend on, the displayed time of a backup's last change, and
+// the append time in Raft's metrics.
+var wallClockAllowed = map[string]bool{
+	"replication/wall_clock.go": true,
+	"fsm/image.go":              true,
+	"raftutil/encoding.go":      true,
+}
 
 func TestNodeUsesMonotonicTimeOnly(t *testing.T) {
 	t.Parallel()
