@@ -12,7 +12,7 @@ import (
 func TestProbeDoesNotUseUpAFault(t *testing.T) {
 	s := ddtest.Start(t)
 	c := must[*client.Client](t)(client.New([]string{s.URL()}, client.WithTryTimeout(hang)))
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 
 	s.Next(ddtest.Any).Refuse(http.StatusServiceUnavailable, "unavailable")
 	s.Next(ddtest.Any).Refuse(http.StatusBadRequest, "invalid_field")
