@@ -57,7 +57,9 @@ func TestSettledAccessChangeIsOnAllNodes(t *testing.T) {
 // Clients whose permissions do not change are not disturbed.
 func TestAccessChangesUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := OpenTrio(t)
+		// Commits must take virtual time, which passes only while all goroutines are blocked. Otherwise a
+		// whole change could overtake a preempted client, whose request would rightly be rejected.
+		c := OpenTrioWith(t, (&Disks{LogLatency: time.Millisecond}).Simulation())
 		name, leader := c.Leader()
 		addAccessToken(t, leader, "ann")
 		var clients sync.WaitGroup
