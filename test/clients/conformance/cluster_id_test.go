@@ -27,6 +27,9 @@ type clusterStep struct {
 	//	?  grants locks, but reports no ID
 	//	!  is ? until it has been asked for its ID once, and then A
 	//	-  is unavailable
+	//	#  is -, but a request for its ID gets the error overloaded
+	//	@  is -, but a request for its ID gets the error unauthorized
+	//	=  is -, but a request for its ID gets a proxy's page with status 200
 	nodes   string
 	accepts bool // the client must accept the grant, and otherwise report different clusters
 }
@@ -45,7 +48,17 @@ var clusterCases = map[string][]clusterStep{
 	"server falls silent beside a cluster":      {{"A---", true}, {"-BBB", false}},
 	"granting node misses the first request":    {{"!-", true}, {"-B", false}},
 	"old quorum is silent once":                 {{"Aaaa-", true}, {"b---B", false}, {"baaaB", false}},
+
+	"other server is overloaded at first": {{"A#", true}, {"-B", false}},
+	"other server shows a page at first":  {{"A=", true}, {"-B", false}},
+	"other server becomes overloaded":     {{"Ab", false}, {"A#", false}},
+	"other server starts to show a page":  {{"Ab", false}, {"A=", false}},
+	"other server rejects the credential": {{"Ab", false}, {"A@", false}},
+	"old node rejects a newer credential": {{"A-a", true}, {"bB@", true}},
 }
+
+// idFailures names the canned response that a request for the ID gets in some states.
+var idFailures = map[rune]string{'#': "overloaded", '@': "unauthorized", '=': "page_200"}
 
 // clusterCheckTimeout is how long the clients wait for the IDs. Some divide it among the addresses.
 const clusterCheckTimeout = time.Second
@@ -114,6 +127,8 @@ func startClusterNode(t *testing.T, server string, state *atomic.Int32) string {
 		switch {
 		case asksForID && unicode.IsLetter(current):
 			_, _ = fmt.Fprintf(w, `{"cluster_id":"%c"}`, unicode.ToLower(current))
+		case asksForID && idFailures[current] != "":
+			cannedResponses[idFailures[current]].write(w)
 		case !asksForID && grants:
 			forward.ServeHTTP(w, r)
 		default:
