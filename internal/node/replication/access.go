@@ -89,10 +89,24 @@ func (r *Replicator) HandleAccessChange(message []byte) bool {
 	return r.awaitAccess(ctx, index)
 }
 
-// awaitAccess returns when the change at index is applied here, and all commands that older access
+// awaitAccess returns when the change at index is applied here, and the commands that older access
 // tokens have authorized are out of the queue.
 func (r *Replicator) awaitAccess(ctx context.Context, index uint64) bool {
-	return r.fsm.AwaitApplied(ctx, index) == nil && (r.cluster.IsLeader() || r.barrier(ctx) == nil)
+	if r.fsm.AwaitApplied(ctx, index) != nil {
+		return false
+	}
+	if r.cluster.IsLeader() {
+		return true
+	}
+
+	// A command that was authorized just before the change can be queued behind the first barrier.
+	// If it even misses the second, the leader may reject its batch, and those clients must retry.
+	for range 2 {
+		if r.barrier(ctx) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // isAccessOutdated reports whether version predates the last confirmed change. It is 0 for commands

@@ -1,6 +1,7 @@
 package replication_test
 
 import (
+	"context"
 	"crypto/sha1"
 	"crypto/sha256"
 	"errors"
@@ -54,28 +55,44 @@ func TestSettledAccessChangeIsOnAllNodes(t *testing.T) {
 	})
 }
 
+// preemptingContext delays every lookup of a value. One occurs after a node has read the version of
+// the access tokens for a command, and before it queues that command.
+type preemptingContext struct {
+	context.Context
+	delay time.Duration
+}
+
+func (c preemptingContext) Value(key any) any {
+	time.Sleep(c.delay)
+	return c.Context.Value(key)
+}
+
 // Clients whose permissions do not change are not disturbed.
 func TestAccessChangesUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// Commits must take virtual time, which passes only while all goroutines are blocked. Otherwise a
 		// whole change could overtake a preempted client, whose request would rightly be rejected.
-		c := OpenTrioWith(t, (&Disks{LogLatency: time.Millisecond}).Simulation())
+		const writeLatency = time.Millisecond
+		c := OpenTrioWith(t, (&Disks{LogLatency: writeLatency}).Simulation())
+		ctx := preemptingContext{t.Context(), writeLatency * 9 / 10}
 		name, leader := c.Leader()
 		addAccessToken(t, leader, "ann")
 		var clients sync.WaitGroup
+		defer clients.Wait()
 		var over atomic.Bool
+		defer over.Store(true)
 		for through, n := range c.Nodes {
 			for i := range 5 {
 				clients.Go(func() {
 					for !over.Load() {
 						key := node.NewKey()
 						a := &command.Acquire{Name: key, Key: key, Ttl: int64(time.Minute)}
-						if out, err := n.Acquire(t.Context(), a, node.Policy{}); err != nil || out.Code != locktable.Granted {
+						if out, err := n.Acquire(ctx, a, node.Policy{}); err != nil || out.Code != locktable.Granted {
 							t.Errorf("through %s (%s leads): code %d, error %v", through, name, out.Code, err)
 							return
 						}
 						// otherwise virtual time would not advance
-						time.Sleep(time.Duration(i+1) * time.Millisecond)
+						time.Sleep(time.Duration(i+1) * 300 * time.Microsecond)
 					}
 				})
 			}
@@ -83,8 +100,6 @@ func TestAccessChangesUnderLoad(t *testing.T) {
 		for i, n := range slices.Repeat(slices.Collect(maps.Values(c.Nodes)), 5) {
 			addAccessToken(t, n, fmt.Sprintf("n%d", i))
 		}
-		over.Store(true)
-		clients.Wait()
 	})
 }
 
