@@ -3,6 +3,7 @@
 package conformance
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -30,11 +31,14 @@ type clusterStep struct {
 	//	#  is -, but a request for its ID gets the error overloaded
 	//	@  is -, but a request for its ID gets the error unauthorized
 	//	=  is -, but a request for its ID gets a proxy's page with status 200
+	//	/  is -, but a request for its ID gets a proxy's page with status 404
+	//	>  is -, but a request for its ID gets a redirect
+	//	~  is b, but slow; the client starts a second acquire meanwhile
 	nodes   string
 	accepts bool // the client must accept the grant, and otherwise report different clusters
 }
 
-// clusterCases check when a client forgets a cluster ID. Each case has one client.
+// clusterCases check when a client records and forgets a cluster ID. Each case has one client.
 var clusterCases = map[string][]clusterStep{
 	"restore while a node is down":           {{"A-a", true}, {"bB-", true}, {"Bb-", true}},
 	"restore while two of five are down":     {{"Aa-aa", true}, {"bbB--", true}},
@@ -50,15 +54,20 @@ var clusterCases = map[string][]clusterStep{
 	"old quorum is silent once":                 {{"Aaaa-", true}, {"b---B", false}, {"baaaB", false}},
 
 	"other server is overloaded at first": {{"A#", true}, {"-B", false}},
+	"other server denies access at first": {{"A@", true}, {"-B", false}},
 	"other server shows a page at first":  {{"A=", true}, {"-B", false}},
-	"other server becomes overloaded":     {{"Ab", false}, {"A#", false}},
-	"other server starts to show a page":  {{"Ab", false}, {"A=", false}},
-	"other server rejects the credential": {{"Ab", false}, {"A@", false}},
+	"other server has no route at first":  {{"A/", true}, {"-B", false}},
+	"errors do not erase a known ID":      {{"Ab", false}, {"A#", false}, {"A@", false}, {"A=", false}, {"A/", false}, {"A>", false}},
 	"old node rejects a newer credential": {{"A-a", true}, {"bB@", true}},
+	"old node has lost its route":         {{"A-a", true}, {"bB/", true}},
+	"second grant during the first check": {{"A~", false}},
 }
 
 // idFailures names the canned response that a request for the ID gets in some states.
-var idFailures = map[rune]string{'#': "overloaded", '@': "unauthorized", '=': "page_200"}
+var idFailures = map[rune]string{'#': "overloaded", '@': "unauthorized", '=': "page_200", '/': "page_404", '>': "page_302"}
+
+// slowIDDelay is how long a slow address takes to report its ID.
+const slowIDDelay = 150 * time.Millisecond
 
 // clusterCheckTimeout is how long the clients wait for the IDs. Some divide it among the addresses.
 const clusterCheckTimeout = time.Second
@@ -87,10 +96,8 @@ func runClusterCase(t *testing.T, steps []clusterStep, server string, send trans
 			}
 
 			started := time.Now()
-			got := r.await(r.start(request{"op": "acquire", "lock": harness.NewKey(), "ttl": 3600}))
+			err := step.acquire(r)
 			wasSlow = wasSlow || time.Since(started) >= timeout
-
-			err := step.check(got)
 			if err != nil && wasSlow {
 				return err
 			}
@@ -98,6 +105,19 @@ func runClusterCase(t *testing.T, steps []clusterStep, server string, send trans
 		}
 		return nil
 	})
+}
+
+// acquire returns an error if the client's verdict on a grant is not the expected one.
+func (step clusterStep) acquire(r *run) error {
+	start := func() chan reply { return r.start(request{"op": "acquire", "lock": harness.NewKey(), "ttl": 3600}) }
+	first := start()
+	if !strings.Contains(step.nodes, "~") {
+		return step.check(r.await(first))
+	}
+
+	time.Sleep(slowIDDelay / 2)
+	second := start()
+	return errors.Join(step.check(r.await(first)), step.check(r.await(second)))
 }
 
 func (step clusterStep) check(got reply) error {
@@ -122,6 +142,10 @@ func startClusterNode(t *testing.T, server string, state *atomic.Int32) string {
 		grants := unicode.IsUpper(current) || current == '?' || current == '!'
 		if asksForID {
 			state.CompareAndSwap('!', 'A')
+		}
+		if asksForID && current == '~' {
+			time.Sleep(slowIDDelay)
+			current = 'b'
 		}
 
 		switch {
