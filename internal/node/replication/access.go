@@ -89,8 +89,8 @@ func (r *Replicator) HandleAccessChange(message []byte) bool {
 	return r.awaitAccess(ctx, index)
 }
 
-// awaitAccess returns when the change at index is applied here, and the commands that older access
-// tokens have authorized are out of the queue.
+// awaitAccess waits until the change at index is applied here, and then drains the queue of the
+// commands that older access tokens have authorized.
 func (r *Replicator) awaitAccess(ctx context.Context, index uint64) bool {
 	if r.fsm.AwaitApplied(ctx, index) != nil {
 		return false
@@ -100,7 +100,7 @@ func (r *Replicator) awaitAccess(ctx context.Context, index uint64) bool {
 	}
 
 	// A command that was authorized just before the change can be queued behind the first barrier.
-	// If it even misses the second, the leader may reject its batch, and those clients must retry.
+	// If it misses the second too, the leader may reject its batch, and those clients must retry.
 	for range 2 {
 		if r.barrier(ctx) != nil {
 			return false
