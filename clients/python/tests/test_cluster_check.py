@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import unittest
 from typing import Any, Callable
 from unittest import mock
@@ -80,6 +81,35 @@ class ClusterTest(FakeCase):
             for _ in range(3):
                 dd.lock("x").release()
             self.assertEqual([server.paths().count("GET /v1/cluster/id") for server in servers], [1, 1])
+
+    def test_concurrent_first_grants_share_one_round(self) -> None:
+        _, servers = self.nodes("a", "a")
+
+        async def lock_many() -> None:
+            dd = AsyncClient([server.url for server in servers])
+            for lock in await asyncio.gather(*(dd.lock(f"x{index}") for index in range(5))):
+                await lock.release()
+
+        asyncio.run(lock_many())
+        self.assertEqual([server.paths().count("GET /v1/cluster/id") for server in servers], [1, 1])
+
+    def test_cancelled_round_is_not_repeated(self) -> None:
+        _, servers = self.nodes("a")
+        hung = socket.create_server(("127.0.0.1", 0))
+        self.addCleanup(hung.close)
+        hung.setblocking(False)
+
+        async def cancel_and_retry() -> None:
+            dd = AsyncClient([servers[0].url, f"127.0.0.1:{hung.getsockname()[1]}"])
+            first = asyncio.ensure_future(dd.lock("x"))
+            connection, _ = await asyncio.get_running_loop().sock_accept(hung)
+            self.addCleanup(connection.close)
+            first.cancel()
+            await (await dd.lock("y")).release()
+
+        with mock.patch("doubledutch.cluster_check.CHECK_TIMEOUT", 1):
+            asyncio.run(asyncio.wait_for(cancel_and_retry(), TIMEOUT))
+        self.assertRaises(BlockingIOError, hung.accept)
 
     def test_recreated_cluster_is_accepted(self) -> None:
         nodes, servers = self.nodes("a", "a")

@@ -33,6 +33,7 @@ type clusterStep struct {
 	//	=  is -, but a request for its ID gets a proxy's page with status 200
 	//	/  is -, but a request for its ID gets a proxy's page with status 404
 	//	>  is -, but a request for its ID gets a redirect
+	//	$  is -, but a request for its ID gets a gateway's error in JSON
 	//	~  is b, but slow; the client starts a second acquire meanwhile
 	nodes   string
 	accepts bool // the client must accept the grant, and otherwise report different clusters
@@ -57,14 +58,21 @@ var clusterCases = map[string][]clusterStep{
 	"other server denies access at first": {{"A@", true}, {"-B", false}},
 	"other server shows a page at first":  {{"A=", true}, {"-B", false}},
 	"other server has no route at first":  {{"A/", true}, {"-B", false}},
-	"errors do not erase a known ID":      {{"Ab", false}, {"A#", false}, {"A@", false}, {"A=", false}, {"A/", false}, {"A>", false}},
+	"errors do not erase a known ID":      {{"Ab", false}, {"A#", false}, {"A@", false}, {"A=", false}, {"A/", false}, {"A>", false}, {"A$", false}},
 	"old node rejects a newer credential": {{"A-a", true}, {"bB@", true}},
 	"old node has lost its route":         {{"A-a", true}, {"bB/", true}},
 	"second grant during the first check": {{"A~", false}},
 }
 
 // idFailures names the canned response that a request for the ID gets in some states.
-var idFailures = map[rune]string{'#': "overloaded", '@': "unauthorized", '=': "page_200", '/': "page_404", '>': "page_302"}
+var idFailures = map[rune]string{
+	'#': "overloaded",
+	'@': "unauthorized",
+	'=': "page_200",
+	'/': "page_404",
+	'>': "page_302",
+	'$': "json_403",
+}
 
 // slowIDDelay is how long a slow address takes to report its ID.
 const slowIDDelay = 150 * time.Millisecond
