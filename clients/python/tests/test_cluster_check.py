@@ -107,7 +107,7 @@ class ClusterTest(FakeCase):
             first.cancel()
             await (await dd.lock("y")).release()
 
-        with mock.patch("doubledutch.cluster_check.CHECK_TIMEOUT", 1):
+        with mock.patch("doubledutch.cluster_check.CHECK_TIMEOUT", 4 * TIMEOUT):
             asyncio.run(asyncio.wait_for(cancel_and_retry(), TIMEOUT))
         self.assertRaises(BlockingIOError, hung.accept)
 
