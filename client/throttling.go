@@ -14,8 +14,9 @@ import (
 // concurrent acquires.
 //
 // For five seconds after such a report, the client limits its new acquires in flight, holds the
-// others back, and retries later than usual. It never holds back renewals, releases, queued
-// waiters, candidates, task claims or acquires with a [HeadStart].
+// others back, and retries later than usual. If many acquires are in flight and the responses stop,
+// new acquires also wait for the next response, for at most a second. The client never holds back
+// renewals, releases, queued waiters, candidates, task claims or acquires with a [HeadStart].
 //
 // An acquire that is held back fails with [ErrUnavailable], without having been sent, once its time
 // limit or the deadline of its context leaves too little time for a response. Except in the Try
@@ -56,7 +57,7 @@ func (a *acquisition) admittedRequest(ctx context.Context) (*request, error) {
 		req = req.withRetryPoll() // a waiter for a held lock must soon make room for other acquires
 	}
 
-	permit.Poll = req.serverWait
+	permit.NoteSent(req.serverWait)
 	req.permit = permit
 	return req, nil
 }

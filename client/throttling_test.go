@@ -108,6 +108,39 @@ func TestThrottlingLimitsABurst(t *testing.T) {
 	}
 }
 
+func TestThrottlingPausesWhileResponsesAreOverdue(t *testing.T) {
+	for name, test := range map[string]struct {
+		options []Option
+		sent    int32
+	}{
+		"with the option":    {[]Option{WithAdaptiveThrottling()}, 10},
+		"without the option": {nil, 40},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *fixture) {
+				c := b.client(test.options...)
+				b.lock(c, "first")
+				sent := b.injectAt("/v1/locks/x", fault{latency: 500 * time.Millisecond})
+
+				var flood sync.WaitGroup
+				for i := range 40 {
+					flood.Go(func() {
+						if _, err := c.TryLock(t.Context(), fmt.Sprint("x", i)); err != nil {
+							t.Error(err)
+						}
+					})
+					time.Sleep(11 * time.Millisecond)
+				}
+
+				if got := sent.Load(); got != test.sent {
+					t.Errorf("%d acquires were sent before the first response, want %d", got, test.sent)
+				}
+				flood.Wait()
+			})
+		})
+	}
+}
+
 func TestThrottlingKeepsTimeLimits(t *testing.T) {
 	const ms = time.Millisecond
 	try := func(ctx context.Context, c *Client) (*Lease, error) { return c.TryLock(ctx, "x") }

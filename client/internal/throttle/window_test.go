@@ -82,7 +82,7 @@ func wantElapsed(t *testing.T, start time.Time, want time.Duration) {
 	}
 }
 
-func TestNothingWaitsWithoutARecentBusyResponse(t *testing.T) {
+func TestWindowNeedsARecentBusyResponse(t *testing.T) {
 	inBubble(t, func(_ *testing.T, w fixture) {
 		w.take(100)
 
@@ -197,7 +197,7 @@ func TestSizeFollowsTheDelay(t *testing.T) {
 				earlier.Release(true)
 
 				permit := w.congest()[0]
-				permit.Poll = test.poll
+				permit.NoteSent(test.poll)
 				if !test.noWaiter {
 					w.enqueue()
 				}
@@ -262,7 +262,7 @@ func TestWaiterGivesUp(t *testing.T) {
 				}
 				wantElapsed(t, start, 2*time.Second)
 
-				permit.Poll = time.Hour // so that the size does not change
+				permit.NoteSent(time.Hour) // so that the size does not change
 				permit.Release(false)
 				w.take(1) // the room has not gone to the former waiter
 			})
