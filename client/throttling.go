@@ -14,9 +14,9 @@ import (
 // concurrent acquires.
 //
 // For five seconds after such a report, the client limits its new acquires in flight, holds the
-// others back, and retries later than usual. If many acquires are in flight and the responses stop,
-// new acquires also wait for the next response, for at most a second. The client never holds back
-// renewals, releases, queued waiters, candidates, task claims or acquires with a [HeadStart].
+// others back, and retries later than usual. Even without a report, new acquires pause for up to a
+// second while many are in flight and none gets a response. The client never holds back renewals,
+// releases, queued waiters, candidates, task claims or acquires with a [HeadStart].
 //
 // An acquire that is held back fails with [ErrUnavailable], without having been sent, once its time
 // limit or the deadline of its context leaves too little time for a response. Except in the Try

@@ -20,12 +20,7 @@ func (d *stallDetector) noteSent(now, poll time.Duration) {
 }
 
 // noteEnded records the end of an acquire, which also ends a pause.
-func (d *stallDetector) noteEnded(took, poll time.Duration, responded bool) {
-	d.sent = 0
-	if responded {
-		d.responseTime = max(took-poll, 0)
-	}
-}
+func (d *stallDetector) noteEnded() { d.sent = 0 }
 
 // pauseLeft returns how much longer new acquires must pause, or 0 if they need not.
 func (d *stallDetector) pauseLeft(now time.Duration) time.Duration {

@@ -105,10 +105,44 @@ func TestPauseSparesAnAcquireWithLittleTime(t *testing.T) {
 		w.beginPause()
 
 		start := time.Now()
-		for _, limits := range [][2]time.Duration{{time.Second, unlimited}, {unlimited, time.Second}} {
+		for _, limits := range [][2]time.Duration{{time.Second, unlimited}, {unlimited, 2 * time.Second}} {
 			if _, err := w.Admit(t.Context(), limits[0], limits[1]); err != nil {
 				t.Errorf("with the limits %v: %v", limits, err)
 			}
+		}
+		wantElapsed(t, start, 0)
+	})
+}
+
+func TestPauseSparesAWaiterWhoseWindowStopsApplying(t *testing.T) {
+	inBubble(t, func(t *testing.T, w fixture) {
+		w.respondAfter(0)
+		w.NoteBusy()
+		time.Sleep(busyMemory - 500*time.Millisecond)
+		w.size = 20
+		w.send(20, 0)
+
+		start := time.Now()
+		if _, err := w.Admit(t.Context(), 700*time.Millisecond, unlimited); err != nil {
+			t.Fatal(err)
+		}
+		wantElapsed(t, start, 500*time.Millisecond)
+	})
+}
+
+func TestDistanceCausesNoPauseAfterAnUnusedPoll(t *testing.T) {
+	inBubble(t, func(t *testing.T, w fixture) {
+		const roundTrip = 300 * time.Millisecond
+		permit := w.send(1, time.Second)[0]
+		time.Sleep(roundTrip)
+		permit.Release(true)
+
+		w.send(20, 0)
+		time.Sleep(roundTrip)
+
+		start := time.Now()
+		if _, err := w.Admit(t.Context(), unlimited, unlimited); err != nil {
+			t.Fatal(err)
 		}
 		wantElapsed(t, start, 0)
 	})
