@@ -15,8 +15,9 @@ import (
 //
 // For five seconds after such a report, the client limits its new acquires in flight, holds the
 // others back, and retries later than usual. Even without a report, new acquires pause for up to a
-// second while many are in flight and none gets a response. The client never holds back renewals,
-// releases, queued waiters, candidates, task claims or acquires with a [HeadStart].
+// second while many are in flight and none gets a response, as in an outage. That includes the Try
+// methods, but an acquire with too little time for the pause is sent at once. The client never holds
+// back renewals, releases, queued waiters, candidates, task claims or acquires with a [HeadStart].
 //
 // An acquire that is held back fails with [ErrUnavailable], without having been sent, once its time
 // limit or the deadline of its context leaves too little time for a response. Except in the Try
