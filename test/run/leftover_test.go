@@ -5,7 +5,6 @@ package run
 import (
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -171,12 +170,7 @@ func TestFateOfEachProcessAtEachEnding(t *testing.T) {
 	for _, tool := range []string{"dash", "setsid", "timeout"} {
 		prereq.Tool(t, tool)
 	}
-	// Under nohup or "&", this process ignores some signals. So would run, unless they are caught here.
-	for _, sig := range terminationSignals {
-		if signal.Ignored(sig) {
-			signal.Notify(make(chan os.Signal, 1), sig)
-		}
-	}
+	catchIgnoredSignals()
 	_, address := serve(t, "127.0.0.1:0")
 	running, starting := make(chan struct{}, maxRunningCells), make(chan struct{}, maxStartingCells)
 	var all sync.WaitGroup

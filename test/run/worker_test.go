@@ -20,6 +20,16 @@ const workerArgument = "worker"
 // terminationSignals are the signals that ask a process to exit.
 var terminationSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT}
 
+// catchIgnoredSignals catches the termination signals that this process ignores, as it does under
+// nohup or "&". Otherwise run would inherit that, and ignore them too.
+func catchIgnoredSignals() {
+	for _, sig := range terminationSignals {
+		if signal.Ignored(sig) {
+			signal.Notify(make(chan os.Signal, 1), sig)
+		}
+	}
+}
+
 // work stands for a process that finishes its batch whatever happens, so only SIGKILL ends it early.
 // It answers each line from the test with the number of termination signals that it has received,
 // and exits when the test closes the connection or dies.
