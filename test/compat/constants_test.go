@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
 // tablePackages are the packages that decide what a log entry does.
@@ -35,7 +37,7 @@ func TestLockTableKeepsReleasedConstants(t *testing.T) {
 	before := tableConstants(t, previous)
 	after := tableConstants(t, current)
 	if len(before) < 300 {
-		t.Fatalf("found %d constants in %s, want at least 300", len(before), previousRelease)
+		t.Fatalf("found %d constants in %s, want at least 300", len(before), releases.Previous)
 	}
 
 	// A constant may be renamed or moved, so each new name can stand in for one that is gone.
@@ -60,7 +62,7 @@ func TestLockTableKeepsReleasedConstants(t *testing.T) {
 		t.Errorf("%s must stay %s, or this release and %s can apply the same log differently. "+
 			"Add a second constant, and gate it on a new cluster version; see "+
 			"internal/command/versions.go. If it cannot affect an outcome, event or snapshot, "+
-			"list it in notReplicated.", name, released, previousRelease)
+			"list it in notReplicated.", name, released, releases.Previous)
 	}
 }
 

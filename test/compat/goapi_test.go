@@ -5,6 +5,8 @@ package compat
 import (
 	"path/filepath"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
 func TestGoModulesHaveNoIncompatibleChanges(t *testing.T) {
@@ -16,7 +18,7 @@ func TestGoModulesHaveNoIncompatibleChanges(t *testing.T) {
 		t.Run(module, func(t *testing.T) {
 			before, after := exportAPI(t, apidiff, previous, module), exportAPI(t, apidiff, current, module)
 			if report := mustRun(t, current.root, apidiff, "-m", "-incompatible", before, after); report != "" {
-				t.Errorf("incompatible changes since %s:\n%s", previousRelease, report)
+				t.Errorf("incompatible changes since %s:\n%s", releases.Previous, report)
 			}
 		})
 	}

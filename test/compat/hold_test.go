@@ -10,18 +10,15 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
-// heldRelease is the last release of the previous cluster version. The previous release will not
-// do: if it has the current cluster version, a rollback to it works without a hold.
-const (
-	heldRelease = version10Release
-	heldVersion = command.Version - 1
-)
+// heldVersion is the cluster version of [releases.Held].
+const heldVersion = command.Version - 1
 
 func TestRollingUpgradeWithHeldVersionRollsBack(t *testing.T) {
 	requireUpgradeFlag(t)
-	old, err := buildRelease(heldRelease, t.TempDir())
+	old, err := buildRelease(releases.Held, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +56,7 @@ func testHeldUpgrade(t *testing.T, nodes group, old tree, steps []restart) {
 	nodes.awaitReady(t)
 	status := nodes[0].status(t)
 	if got := status.supportedBy(t, status.Members[0].Name); got != heldVersion {
-		t.Fatalf("%s has the cluster version %d; set heldRelease to the last release of %d", old.name, got, heldVersion)
+		t.Fatalf("%s has the cluster version %d; set releases.Held to the last release of %d", old.name, got, heldVersion)
 	}
 
 	load := startLoad(t, nodes)

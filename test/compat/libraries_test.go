@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
 // libraries are the git pathspecs of the client libraries. They include the few test files through
@@ -78,7 +80,7 @@ var librarySuites = []suite{
 // examples as applications whose authors have upgraded the client library.
 func TestPreviousSuitesPassWithCurrentLibraries(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "src")
-	if err := exportRelease(previousRelease, root); err != nil {
+	if err := exportRelease(releases.Previous, root); err != nil {
 		t.Fatal(err)
 	}
 	replaceLibraries(t, root)
@@ -93,7 +95,7 @@ func replaceLibraries(t *testing.T, root string) {
 	list := func(flags ...string) []string {
 		return strings.Fields(mustRun(t, current.root, slices.Concat([]string{"git", "ls-files"}, flags, []string{"--"}, libraries)...))
 	}
-	for _, file := range list("--with-tree=" + previousRelease) {
+	for _, file := range list("--with-tree=" + releases.Previous) {
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err == nil && !strings.Contains(string(text), "package client_test\n") {
 			mustRun(t, root, "rm", file)

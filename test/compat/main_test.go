@@ -13,10 +13,8 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
-
-// previousRelease is the git revision that the current tree must be compatible with.
-const previousRelease = "1de68581"
 
 // A tree is a version of the repository with its server binary.
 type tree struct {
@@ -37,7 +35,7 @@ func prepare(dir string) error {
 	}
 	current = tree{name: "current", root: root, binary: filepath.Join(dir, "current", "doubledutch")}
 
-	if previous, err = buildRelease(previousRelease, dir); err != nil {
+	if previous, err = buildRelease(releases.Previous, dir); err != nil {
 		return err
 	}
 
@@ -121,12 +119,12 @@ func requireSuperset(t *testing.T, atLeast int, extract func(*testing.T, tree) s
 	t.Helper()
 	before, after := extract(t, previous), extract(t, current)
 	if len(before) < atLeast {
-		t.Fatalf("extracted %d facts from %s, want at least %d", len(before), previousRelease, atLeast)
+		t.Fatalf("extracted %d facts from %s, want at least %d", len(before), releases.Previous, atLeast)
 	}
-	t.Logf("%d facts in %s, %d in the current tree", len(before), previousRelease, len(after))
+	t.Logf("%d facts in %s, %d in the current tree", len(before), releases.Previous, len(after))
 	for _, fact := range slices.Sorted(maps.Keys(before)) {
 		if !after[fact] {
-			t.Errorf("removed or changed since %s: %s", previousRelease, fact)
+			t.Errorf("removed or changed since %s: %s", releases.Previous, fact)
 		}
 	}
 }

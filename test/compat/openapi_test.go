@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
@@ -23,7 +24,7 @@ func TestOpenAPIRequiresNoNewInput(t *testing.T) {
 	before, after := loadAPI(t, previous), loadAPI(t, current)
 	for input, parent := range after.requiredInputs {
 		if _, was := before.requiredInputs[input]; !was && before.facts[parent] {
-			t.Errorf("%s is required, and was not in %s", input, previousRelease)
+			t.Errorf("%s is required, and was not in %s", input, releases.Previous)
 		}
 	}
 }
@@ -32,16 +33,16 @@ func TestOpenAPIRequiresNoNewInput(t *testing.T) {
 func TestOpenAPIKeepsBounds(t *testing.T) {
 	before, after := loadAPI(t, previous), loadAPI(t, current)
 	if len(before.bounds) < 100 {
-		t.Fatalf("extracted %d bounds from %s, want at least 100", len(before.bounds), previousRelease)
+		t.Fatalf("extracted %d bounds from %s, want at least 100", len(before.bounds), releases.Previous)
 	}
 	for b, now := range after.bounds {
 		if was := before.valueOf(b); b.input && before.facts[b.at] && b.isTighter(now, was) {
-			t.Errorf("%s accepts less than in %s: its %s went from %v to %v", b.at, previousRelease, b.keyword, was, now)
+			t.Errorf("%s accepts less than in %s: its %s went from %v to %v", b.at, releases.Previous, b.keyword, was, now)
 		}
 	}
 	for b, was := range before.bounds {
 		if now := after.valueOf(b); !b.input && b.isTighter(was, now) {
-			t.Errorf("%s may have values that it did not have in %s: its %s went from %v to %v", b.at, previousRelease, b.keyword, was, now)
+			t.Errorf("%s may have values that it did not have in %s: its %s went from %v to %v", b.at, releases.Previous, b.keyword, was, now)
 		}
 	}
 }

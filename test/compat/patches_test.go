@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
 // patches are text replacements in the previous release's tests. Unlike an entry in
@@ -30,7 +32,7 @@ func applyPatches(t *testing.T, root string) {
 			t.Fatal(err)
 		}
 		if !strings.Contains(string(text), p.old) {
-			t.Fatalf("%s of %s does not contain %q: remove the patch", p.file, previousRelease, p.old)
+			t.Fatalf("%s of %s does not contain %q: remove the patch", p.file, releases.Previous, p.old)
 		}
 		patched := strings.ReplaceAll(string(text), p.old, p.new)
 		if err := os.WriteFile(path, []byte(patched), 0o600); err != nil {

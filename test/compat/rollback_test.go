@@ -74,7 +74,7 @@ func TestSingleServerKeepsLeasesAcrossUpgradeAndRollback(t *testing.T) {
 		for i, release := range releases {
 			server.start(t, release)
 			if release == previous && version > supportedByPrevious {
-				t.Logf("the cluster version has risen to %d, so %s must refuse to start", version, previousRelease)
+				t.Logf("the cluster version has risen to %d, so %s must refuse to start", version, previous.name)
 				server[0].awaitExit(t, exitNewerData)
 				continue
 			}

@@ -9,19 +9,15 @@ import (
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/test/support/releases"
 )
 
-const (
-	previousRelease = "1de68581"
-	// The last release of the previous cluster version, to which only a hold allows a rollback.
-	heldRelease = "d4e3845d"
-	// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
-	releaseWithoutMinMachines = "86c150c4"
-)
+// The chart of this release has no minMachines, so an upgrade warns if its pods share a machine.
+const releaseWithoutMinMachines = "86c150c4"
 
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{previousRelease, releaseWithoutMinMachines} {
+	for _, release := range []string{releases.Previous, releaseWithoutMinMachines} {
 		t.Run(release, func(t *testing.T) { testUpgrade(t, release) })
 	}
 }
@@ -73,7 +69,7 @@ func testUpgrade(t *testing.T, release string) {
 func TestHeldUpgrade(t *testing.T) {
 	t.Parallel()
 	const oldVersion = command.Version - 1
-	n := installRelease(t, heldRelease)
+	n := installRelease(t, releases.Held)
 
 	n.unnoticed(t, "hold", func(t *testing.T) {
 		n.clusterVersion = oldVersion
@@ -88,7 +84,7 @@ func TestHeldUpgrade(t *testing.T) {
 	})
 	n.unnoticed(t, "rollback", func(t *testing.T) {
 		n.follow(t, "roll-back")
-		n.await(t, heldRelease, `kubectl get pod doubledutch-0 -o 'jsonpath={.spec.containers[0].image}'`)
+		n.await(t, releases.Held, `kubectl get pod doubledutch-0 -o 'jsonpath={.spec.containers[0].image}'`)
 		n.awaitClusterVersion(t, oldVersion)
 	})
 	n.unnoticed(t, "finish", func(t *testing.T) {
