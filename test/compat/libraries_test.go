@@ -22,16 +22,23 @@ var libraries = []string{
 	"clients/java/spring-integration", javaTests + "FakeNetwork.java",
 }
 
-const javaTests = "clients/java/tests/src/test/java/io/github/doubledutch/"
+const (
+	javaTests       = "clients/java/tests/src/test/java/io/github/doubledutch/"
+	typeScriptTests = "clients/typescript/test/"
+)
 
 // whiteBoxTests are the previous release's TypeScript and Java tests of library internals, which
 // need not compile any longer.
 var whiteBoxTests = []string{
-	"clients/typescript/test/exclusion.test.ts", "clients/typescript/test/faults.test.ts",
-	"clients/typescript/test/testing.test.ts",
-	"clients/typescript/test/trust.test.ts", "clients/typescript/test/values.test.ts", "clients/typescript/test/world.ts",
-	javaTests + "BackgroundTest.java", javaTests + "OpenAttemptsTest.java", javaTests + "RetryPolicyTest.java",
-	javaTests + "RenewalTest.java", javaTests + "RetryTest.java", javaTests + "values", javaTests + "wire",
+	typeScriptTests + "acquiring.test.ts", typeScriptTests + "clocks.test.ts", typeScriptTests + "deadlines.test.ts",
+	typeScriptTests + "exclusion.test.ts", typeScriptTests + "job.test.ts", typeScriptTests + "leases.test.ts",
+	typeScriptTests + "retries.test.ts", typeScriptTests + "sessions.test.ts", typeScriptTests + "tasks.test.ts",
+	typeScriptTests + "testing.test.ts", typeScriptTests + "trust.test.ts", typeScriptTests + "values.test.ts",
+	typeScriptTests + "world.ts",
+
+	javaTests + "BackgroundTest.java", javaTests + "DeadlinesTest.java", javaTests + "JobTest.java",
+	javaTests + "OpenAttemptsTest.java", javaTests + "RenewalTest.java", javaTests + "RetryPolicyTest.java",
+	javaTests + "RetryTest.java", javaTests + "SteppedClock.java", javaTests + "values", javaTests + "wire",
 }
 
 // librarySuites are the tests that use only the public API of a client library. They include the
