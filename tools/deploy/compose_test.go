@@ -41,16 +41,22 @@ func TestSingleServerCompose(t *testing.T) {
 	}
 }
 
-func TestComposePassesOnTheMaxClusterVersion(t *testing.T) {
-	const variable = "DOUBLEDUTCH_MAX_CLUSTER_VERSION"
-	for file, servers := range map[string][]string{
+func TestComposePassesOnOptionalSettings(t *testing.T) {
+	servers := map[string][]string{
 		"compose.single.yaml": {"doubledutch"},
 		"compose.yaml":        {"n1", "n2", "n3"},
+	}
+
+	for variable, want := range map[string]string{
+		"DOUBLEDUTCH_MAX_CLUSTER_VERSION": "10",
+		"DOUBLEDUTCH_METRICS_PREFIX":      "web/,billing:",
 	} {
-		project := mustLoad(t, file, variable+"=10")
-		for _, name := range servers {
-			if value := project.Services[name].Environment[variable]; value == nil || *value != "10" {
-				t.Errorf("%s: %s does not get %s", file, name, variable)
+		for file, names := range servers {
+			project := mustLoad(t, file, variable+"="+want)
+			for _, name := range names {
+				if value := project.Services[name].Environment[variable]; value == nil || *value != want {
+					t.Errorf("%s: %s does not get %s", file, name, variable)
+				}
 			}
 		}
 	}

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs compose.yaml with the built image, acquires a lock through one node and releases it through
-# another. The test runs it in its own namespaces, to isolate its bridges, firewall rules and
-# mounts. $1 is a scratch directory; the remaining arguments are podman and its flags.
+# Runs compose.yaml with the built image, acquires a lock through one node, replaces the nodes with
+# the manual's loop, and releases the lock through another node. The test runs it in its own
+# namespaces, to isolate its bridges, firewall rules and mounts. $1 is a scratch directory; the
+# remaining arguments are podman and its flags.
 set -euo pipefail
 dir=$1 podman=("${@:2}")
 export CONTAINERS_CONF=$dir/containers.conf DOCKER_HOST=unix://$dir/socket
@@ -45,6 +46,15 @@ for port in 7330 7331 7332; do
 	until_true curl -fs -o /dev/null "http://127.0.0.1:$port/readyz"
 done
 until_true all_there
-key=$(curl -fsS http://127.0.0.1:7330/getLock/x)
+key=$(curl -fsS http://127.0.0.1:7330/getLock/x/3600)
 [ "$(curl -fsS http://127.0.0.1:7331/getLock/x)" = false ]
+
+# The image is already built. A changed setting makes Compose replace the nodes, as a new image does.
+docker() { [ "$2" = build ] || compose "${@:2}"; }
+export DOUBLEDUTCH_METRICS_PREFIX=web/
+eval "$(sed -n '/^<!-- compose-upgrade -->$/,/^)$/p' docs/operate/upgrades.md | tail -n +3)"
+for port in 7331 7332 7333; do
+	[[ $(curl -fsS "http://127.0.0.1:$port/metrics") == *'prefix="web/"'* ]]
+done
+
 [ "$(curl -fsS "http://127.0.0.1:7332/releaseLock/x/$key")" = released ]

@@ -67,7 +67,8 @@ func (s *composeRunner) container(name string) *container {
 	}
 	words := append(slices.Clone(s.peers),
 		"0.0.0.0:80", clientAddr, "http://127.0.0.1:80", "http://"+clientAddr, "0.0.0.0:7334", own,
-		"${DOUBLEDUTCH_API_KEY:-}", theKey, "${DOUBLEDUTCH_MAX_CLUSTER_VERSION:-}", "")
+		"${DOUBLEDUTCH_API_KEY:-}", theKey, "${DOUBLEDUTCH_MAX_CLUSTER_VERSION:-}", "",
+		"${DOUBLEDUTCH_METRICS_PREFIX:-}", "")
 	for _, v := range service.Volumes {
 		parts := strings.Split(v, ":")
 		volume := filepath.Join(s.dir, parts[0])
