@@ -7,5 +7,6 @@
 // last hour. [Analyze] combines them with the current state of one lock. A [Survey] keeps the most
 // important findings across all locks, and a [WaitGraph] finds deadlocks among them. A [TaskClock]
 // derives overdue tasks and missed runs from their schedules, and a [Cluster] reports on the nodes.
-// A [Triage] reduces all these findings to one row per problem.
+// A [Roster] remembers which replicas are ready to run each job. A [Triage] reduces all these
+// findings to one row per problem.
 package diagnostics

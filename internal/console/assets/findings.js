@@ -179,7 +179,7 @@ export function findingTable(root) {
         ),
       showAll &&
         report.truncated &&
-        h("p", { class: "dim" }, "There are more errors than the server lists."),
+        h("p", { class: "dim" }, "There are more findings than the server lists."),
     );
   };
 }
