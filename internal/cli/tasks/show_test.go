@@ -1,0 +1,45 @@
+package tasks
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"testing/synctest"
+)
+
+// show returns what "task show" prints about a task with the given JSON fields, with single spaces.
+// The time is midnight UTC on 2000-01-01.
+func show(t *testing.T, fields string) (output string) {
+	t.Helper()
+	var task taskResponse
+	if err := json.Unmarshal([]byte(`{"name":"job",`+fields+`}`), &task); err != nil {
+		t.Fatal(err)
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		var printed strings.Builder
+		if err := printTask(&printed, &task); err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(printed.String()) {
+			output += strings.Join(strings.Fields(line), " ") + "\n"
+		}
+	})
+	return output
+}
+
+func TestShowEndsWithTheNextRunAndTheReplicas(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"status":"done"`:                   "WAITING 0\n",
+		`"next_run":"2000-01-01T02:30:00Z"`: " (in 2h30m)\n",
+		`"next_run":"1999-12-31T22:30:00Z"`: " (due for 1h30m)\n",
+		`"replicas":[]`:                     "WAITING 0\nREPLICAS none\n",
+		`"replicas":[{"owner":"a\nb"}]`:     "REPLICAS a\uFFFDb\n",
+
+		`"replicas":[{},{"owner":"web","identity":"shop"}]`: "REPLICAS an unnamed client\nweb (shop)\n",
+	} {
+		if got := show(t, fields); !strings.HasSuffix(got, want) {
+			t.Errorf("%s: got %q, want the end %q", fields, got, want)
+		}
+	}
+}
