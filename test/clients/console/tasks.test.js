@@ -172,3 +172,41 @@ test("on a phone, a failed job's values and output have the full width", async (
 	assert.ok(narrowest > 0.8 * width, `a value is only ${narrowest}px wide`);
 	assert.equal(pageWidth, width);
 });
+
+/** Returns the value of a row on a task's page. */
+const fact = (page, label) => page.locator(`dt:text-is("${label}") + dd`);
+
+test("a job's page lists its replicas as text, and a crontab's has no list", async (t) => {
+	const server = await serve(t), job = { every: year };
+	await runTask(server, "report", job, "complete");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
+	await fact(page, "Next run").waitFor();
+	assert.equal(await fact(page, "Replicas").count(), 0);
+
+	for (const owner of ["web-1", "<b>web-2</b>"]) await server.request("POST", "/v1/tasks/report/due", { ...job, owner });
+	await nextRefresh(page);
+	assert.equal(await fact(page, "Replicas").innerText(), "<b>web-2</b>\nweb-1");
+});
+
+test("a job whose replicas have gone says so", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "report", { every: year }, "complete");
+	const page = await open(t, server.url + "/#/task/report", { clock: Date.now() });
+	const task = await server.request("GET", "/v1/tasks/report");
+	await page.route("**/v1/tasks/report", (route) => route.fulfill({ json: { ...task, replicas: [] } }));
+	await nextRefresh(page);
+	assert.equal(await fact(page, "Replicas").innerText(), "none");
+});
+
+test("a job's next run is its retry or its next scheduled time, whichever is first", async (t) => {
+	const server = await serve(t), inTwoDays = new Date(Date.now() + 2 * 86400_000);
+	const job = { cron: `0 0 ${inTwoDays.getUTCDate()} ${inTwoDays.getUTCMonth() + 1} *`, start_within: 2 * year };
+	await runTask(server, "short-delay", { ...job, retry_delay: 3000 }, "fail");
+	await runTask(server, "long-delay", { ...job, retry_delay: 30 * 86400 }, "fail");
+	await server.request("POST", "/v1/tasks/running", { ...job, ttl: 3600 });
+
+	for (const [name, expected] of [["short-delay", /^in \d+m\d+s$/], ["long-delay", /^in ([12]d|23h)/], ["running", /^in ([12]d|23h)/]]) {
+		const page = await open(t, server.url + "/#/task/" + name);
+		assert.match(await fact(page, "Next run").innerText(), expected, name);
+	}
+});
