@@ -157,6 +157,30 @@ alerting: {alertmanagers: [{static_configs: [{targets: [%q]}]}]}
 	s.expect("resolved: DoubleDutchTaskOverdue", "nightly")
 }
 
+// A real notice takes five minutes, so a script plays the part of "doubledutch findings --watch".
+func TestScriptPostsAJobWithoutAReplicaButNotItsEnd(t *testing.T) {
+	t.Parallel()
+	prereq.Tool(t, "curl")
+	prereq.Tool(t, "jq")
+	s := newSite(t)
+	watcher := s.write("doubledutch", `#!/bin/sh
+echo '{"event":"new","severity":"notice","kind":"task_paused","title":"Task paused","names":["a"]}'
+echo '{"event":"cleared","severity":"notice","kind":"task_no_replica","title":"Task without replica","names":["b"]}'
+echo '{"event":"new","severity":"notice","kind":"task_no_replica","title":"Task without replica","names":["c"]}'
+`)
+	if err := os.Chmod(watcher, 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	s.env = []string{"PATH=" + s.dir + ":" + os.Getenv("PATH")}
+	s.background(filepath.Join(root, "deploy/monitoring/notify.sh"))
+
+	s.expect("new: Task without replica: c\n")
+	if len(s.unclaimed) > 0 {
+		t.Errorf("the script has also posted %q", s.unclaimed)
+	}
+}
+
 func TestNotificationsWithoutPrometheus(t *testing.T) {
 	t.Parallel()
 	prereq.Tool(t, "curl")
