@@ -363,6 +363,32 @@ func lateCron() string {
 	return fmt.Sprintf("0 %d * * *", time.Now().UTC().Add(-6*time.Hour).Hour())
 }
 
+func TestShowSaysThatANewJobIsWaitingForItsFirstRun(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	s.client("run", "--cron", lateCron(), "new", "--", "true").check(exitcode.OK, "")
+
+	s.client("task", "show", "new").check(exitcode.OK, "new: the job is waiting for its first run\n")
+	s.client("task", "show", "new", "--json").check(exitcode.OK, `"result": "not run: the run of `)
+	s.client("task", "show", "new", "--result").check(exitcode.TaskDone, "not run: the run of ")
+}
+
+func TestShowExplainsTheSkippedRunOfAJobThatIsNotNew(t *testing.T) {
+	t.Parallel()
+	for name, earlierRun := range map[string]struct {
+		command string
+		code    int
+	}{"after a success": {"true", exitcode.OK}, "after a failure": {"false", 1}} {
+		t.Run(name, func(t *testing.T) {
+			s := startServer(t, doubledutch(t, "--volatile"))
+			s.client("run", "--every", "3650d", "--overdue-after", "365d", "job", "--", earlierRun.command).check(earlierRun.code, "")
+			s.client("run", "--cron", lateCron(), "job", "--", "true").check(exitcode.OK, "")
+
+			s.client("task", "show", "job").check(exitcode.OK, "job: not run: the run of ")
+		})
+	}
+}
+
 func TestSkippedTaskHasTheFieldsOfAnAttempt(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))

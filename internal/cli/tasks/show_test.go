@@ -18,7 +18,7 @@ func show(t *testing.T, fields string) (output string) {
 
 	synctest.Test(t, func(t *testing.T) {
 		var printed strings.Builder
-		if err := printTask(&printed, &task); err != nil {
+		if err := printTask(&printed, &task, ""); err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(printed.String()) {
@@ -40,6 +40,18 @@ func TestShowEndsWithTheNextRunAndTheReplicas(t *testing.T) {
 	} {
 		if got := show(t, fields); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q, want the end %q", fields, got, want)
+		}
+	}
+}
+
+func TestSummaryOfAFailureHasAColonOnlyBeforeAnError(t *testing.T) {
+	for want, task := range map[string]taskResponse{
+		"the task has failed after 1 attempt":             {Status: "failed", Attempt: 1},
+		"the task has failed after 3 attempts":            {Status: "done", Outcome: "failed", Attempt: 3},
+		"the task has failed after 2 attempts: disk full": {Status: "failed", Attempt: 2, Error: "disk full"},
+	} {
+		if got := task.summary(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
