@@ -210,3 +210,21 @@ test("a job's next run is its retry or its next scheduled time, whichever is fir
 		assert.match(await fact(page, "Next run").innerText(), expected, name);
 	}
 });
+
+const lateCron = () => `0 ${new Date(Date.now() - 6 * 3600_000).getUTCHours()} * * *`;
+
+test("a new job's page does not show the run from before its deployment", async (t) => {
+	const server = await serve(t);
+	await server.command("run", "--cron", lateCron(), "new", "--", "true");
+	const page = await open(t, server.url + "/#/task/new");
+	assert.equal(await fact(page, "Status").innerText(), "waiting for its first run");
+	assert.doesNotMatch(await page.locator("main").innerText(), /not run|skipped/);
+});
+
+test("the page of a job that is not new explains a skipped run", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "report", { every: year }, "fail");
+	await server.command("run", "--cron", lateCron(), "report", "--", "true");
+	const page = await open(t, server.url + "/#/task/report");
+	assert.match(await fact(page, "Result").innerText(), /^not run: /);
+});
