@@ -44,5 +44,14 @@ func (e *Engine) Received() (requests uint64, receiving bool) {
 	return n / 2, n%2 == 1
 }
 
+// Handling returns a number that identifies the message that Raft is handling, or 0 if there is none.
+// Even a message without entries can take long, if it commits more than the FSM's queue can hold.
+func (e *Engine) Handling() uint64 {
+	if n := e.guard.exchanges.Load(); n%2 == 1 {
+		return n
+	}
+	return 0
+}
+
 // DispatchedIndex returns the index of the last entry that Raft has queued for the FSM or skipped.
 func (e *Engine) DispatchedIndex() uint64 { return e.Raft().AppliedIndex() }
