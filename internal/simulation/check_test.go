@@ -32,6 +32,7 @@ func (w *world) check() {
 		w.checkReads(reads[lock], cs)
 		w.checkQueues(reads[lock], cs)
 	}
+	w.copies.verify(w)
 	w.checkSessions()
 	w.checkTrees(byLock)
 	w.checkTasks(byLock)

@@ -114,6 +114,7 @@ func (w *world) slowApply() {
 
 // delayApply is called before l applies an entry.
 func (w *world) delayApply(l *process) {
+	time.Sleep(time.Duration(l.applyStall.Swap(0)))
 	if slow := time.Duration(l.applyDelay.Load()); slow > 0 {
 		time.Sleep(w.between(0, slow))
 	}

@@ -31,6 +31,8 @@ const (
 
 	proposal   eventKind = "a proposal" // the leader has built an entry, but not passed it to Raft
 	entryApply eventKind = "an apply"
+	// The leader has committed a follower's batch, unless it has failed.
+	forwardResponse eventKind = "a response to a forwarded batch"
 
 	noEvent eventKind = ""
 )

@@ -15,7 +15,7 @@ func (oc *oracle) checkEntry(i int, cmds []*command.Command, outs []locktable.Ou
 	for k, c := range cmds {
 		oc.log(i, c, outs[k])
 	}
-	oc.checkOrder(i, cmds)
+	oc.checkOrder(i, cmds, outs)
 	oc.handing = map[string]string{}
 	oc.overdue = map[string]bool{}
 	for _, e := range events {
@@ -56,7 +56,9 @@ func (oc *oracle) log(i int, c *command.Command, o locktable.Outcome) {
 		if o.Code == locktable.Deadlock {
 			oc.world.count.add("deadlocks rejected", 1)
 		}
-		if oc.acquires[a.GetRequestId()] = append(oc.acquires[a.GetRequestId()], l); len(oc.acquires[a.GetRequestId()]) > 1 {
+		id := a.GetRequestId()
+		oc.acquires[id] = append(oc.acquires[id], l)
+		if id != 0 && len(oc.acquires[id]) > 1 {
 			oc.world.count.add("acquires that came into the log again", 1)
 		}
 	case c.GetRenew() != nil:

@@ -149,6 +149,8 @@ func TestSlowFollowersKeepTheirLeader(t *testing.T) {
 	for name, slowDown := range map[string]func(l *process, d *disk, by time.Duration){
 		"disk":  func(_ *process, d *disk, by time.Duration) { d.change(func() { d.latency = by }) },
 		"apply": func(l *process, _ *disk, by time.Duration) { l.applyDelay.Store(int64(by)) },
+		// The FSM's queue fills up, and the message that blocks has no entries, but only the commit index.
+		"stalled apply": func(l *process, _ *disk, by time.Duration) { l.applyStall.Store(int64(by)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTrio(t, func(c trio) {

@@ -67,7 +67,9 @@ var (
 		{4, firstCommit},
 		{2, proposal},
 		{1, entryApply},
+		{2, forwardResponse},
 	}
+	openingEvents = []weighted[eventKind]{{3, proposal}, {1, forwardResponse}}
 	// Most episodes have none of these, so they get additional triggers, which otherwise cost nothing.
 	rareEvents    = []weighted[eventKind]{{2, configurationWrite}, {1, transferRequest}, {1, appendRejected}, {2, snapshotRequest}}
 	skippedEvents = []weighted[int]{{6, 0}, {2, 1}, {1, 2}}
@@ -80,7 +82,7 @@ func drawTriggers(r *rand.Rand, election time.Duration) []trigger {
 		return time.Duration(float64(least) * math.Pow(float64(most)/float64(least), r.Float64()))
 	}
 	triggers := []trigger{{
-		action: draw(r, openingActions), from: proposal, until: draw(r, triggerEvents), skipUntil: draw(r, skippedEvents),
+		action: draw(r, openingActions), from: draw(r, openingEvents), until: draw(r, triggerEvents), skipUntil: draw(r, skippedEvents),
 		longest: duration(3*election, 8*election),
 	}}
 	add := func(from eventKind) {

@@ -60,7 +60,11 @@ type process struct {
 	dead    chan struct{} // closed when the process has exited
 	// The longest delay before it applies an entry, in nanoseconds.
 	applyDelay atomic.Int64
+	// The delay before it applies the next entry only, in nanoseconds.
+	applyStall atomic.Int64
 	wallError  time.Duration // of its wall clock
+	// Its entries reach the other nodes without labels, like those of an older release.
+	omitsLabels bool
 	// The node, from the moment when it starts to open. Its Raft runs before it serves.
 	opening atomic.Pointer[node.Node]
 	// The last term in which it has committed an entry as the leader.
@@ -179,6 +183,7 @@ type world struct {
 	events    events
 	episodes  atomic.Uint64 // how many have begun
 	ordering  ordering
+	copies    copies
 	machines  []*machine
 	members   map[string]string
 	started   time.Time
@@ -288,6 +293,7 @@ func newWorld(t *testing.T, o options) *world {
 		t: t, opts: o, count: c, members: map[string]string{}, started: time.Now(),
 		rand: rand.New(rand.NewPCG(o.seed, 17)), replacing: make(bubbleLock, 1),
 		ordering: ordering{unanswered: map[string]int{}, abandoned: map[string]uint64{}},
+		copies:   copies{byID: map[string]*commandCopies{}},
 	}
 	w.net, w.oracle, w.rules = newNetwork(w), newOracle(w), newRules(w)
 	for i := range o.nodes {
