@@ -1,0 +1,91 @@
+package fsm_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
+	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+)
+
+var watched = fsm.Batch{Sender: 300, Sequence: 2}
+
+// watchEntry applies an entry with the given label, whose two commands are granted and rejected.
+func watchEntry(t *testing.T, label fsm.Label) *fsm.Watch {
+	machine := fsm.New(fsm.Options{Schema: command.Current, Fatal: func(err error) { t.Error(err) }})
+	data, err := command.Encode(command.NewEntry(1, 1, []*command.Command{
+		command.FromAcquire(AcquireCmd("db", "a", 0)),
+		command.FromAcquire(AcquireCmd("db", "b", 0)),
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	watch := machine.StartWatch(watched)
+	outcomes, _ := machine.Apply(&raft.Log{Index: 1, Term: 1, Data: data, Extensions: label}).([]locktable.Outcome)
+	if len(outcomes) != 2 || outcomes[0].Code != locktable.Granted {
+		t.Errorf("the label %x has changed the outcomes to %v", label, outcomes)
+	}
+	return watch
+}
+
+// Other releases read these bytes.
+func TestLabelEncoding(t *testing.T) {
+	label := fsm.NewLabel([]fsm.Run{{Batch: watched, Position: 3, Index: 4, Count: 5}})
+	if want := []byte{1, 0xac, 0x02, 2, 3, 4, 5}; !bytes.Equal(label, want) {
+		t.Errorf("got %x, want %x", label, want)
+	}
+}
+
+func TestWatchRecordsOnlyItsOwnBatch(t *testing.T) {
+	for name, other := range map[string]fsm.Batch{
+		"other sender":  {Sender: 301, Sequence: 2},
+		"earlier batch": {Sender: 300, Sequence: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			watch := watchEntry(t, fsm.NewLabel([]fsm.Run{
+				{Batch: other, Position: 0, Index: 0, Count: 1},
+				{Batch: watched, Position: 5, Index: 1, Count: 1},
+			}))
+
+			if _, applied := watch.Outcome(0); applied {
+				t.Error("the watch has the other batch's outcome")
+			}
+			if outcome, _ := watch.Outcome(5); outcome.Code != locktable.Held {
+				t.Errorf("got code %d, want that of the entry's second command", outcome.Code)
+			}
+		})
+	}
+}
+
+func TestWatchIsCompleteOnlyAfterValidLabels(t *testing.T) {
+	valid := fsm.NewLabel([]fsm.Run{{Batch: watched, Count: 2}})
+	for _, c := range []struct {
+		name     string
+		label    fsm.Label
+		complete bool
+	}{
+		{"own batch", valid, true},
+		{"nothing forwarded", fsm.NewLabel(nil), true},
+		{"older release", nil, false},
+		{"later format", fsm.Label{2}, false},
+		{"truncated", valid[:len(valid)-1], false},
+		{"beyond the entry", fsm.NewLabel([]fsm.Run{{Batch: watched, Index: 1, Count: 2}}), false},
+	} {
+		if got := watchEntry(t, c.label).Complete(); got != c.complete {
+			t.Errorf("%s: got complete %v, want %v", c.name, got, c.complete)
+		}
+	}
+}
+
+// watchEntry checks that no label affects the lock table.
+func FuzzLabel(f *testing.F) {
+	f.Add([]byte(fsm.NewLabel([]fsm.Run{{Batch: watched, Position: 1, Count: 2}})))
+	f.Add([]byte(fsm.NewLabel([]fsm.Run{{Batch: watched, Index: 1, Count: 1<<64 - 1}})))
+	f.Add(append([]byte{1}, bytes.Repeat([]byte{0xff}, 11)...))
+	f.Fuzz(func(t *testing.T, label []byte) { watchEntry(t, label) })
+}
