@@ -111,7 +111,8 @@ type localCluster struct {
 	argv      [][]string
 	processes []*harness.Process
 	urls      []string
-	outages   int // measured so far
+	redis     []string // the addresses of the Redis ports
+	outages   int      // measured so far
 }
 
 // A failoverPlan says how often a round makes the leader fail, and for how long.
@@ -143,7 +144,7 @@ func chosenPlan() failoverPlan {
 
 // measure runs one round on a new cluster. bench is the binary that generates the load.
 func (c *contender) measure(t *testing.T, bench string) {
-	p, plan := newLocalCluster(t, c.program), chosenPlan()
+	p, plan := newLocalCluster(t, c.program, *compareRTT), chosenPlan()
 	for _, f := range []struct {
 		row   string
 		times int
@@ -182,15 +183,17 @@ func (c *contender) measure(t *testing.T, bench string) {
 	c.note(rowHandOff, p.cost(bench, "handoff", "-c", "32", "--server", strings.Join(p.urls, ",")))
 }
 
-func newLocalCluster(t *testing.T, program string) *localCluster {
+// newLocalCluster starts three nodes, which are roundTrip apart.
+func newLocalCluster(t *testing.T, program string, roundTrip time.Duration) *localCluster {
 	p := &localCluster{t: t, dir: t.TempDir(), processes: make([]*harness.Process, nodeCount)}
 	at := harness.FreeAddresses(3 * nodeCount)
 	peers, addresses := at[:nodeCount], at[nodeCount:2*nodeCount]
 	advertised := peers
-	if *compareRTT > 0 {
+	if roundTrip > 0 {
 		advertised = at[2*nodeCount:]
-		p.startProxies(advertised, peers)
+		p.startProxies(advertised, peers, roundTrip)
 	}
+	p.redis = harness.FreeAddresses(nodeCount)
 	var members []string
 	for i := range nodeCount {
 		members = append(members, fmt.Sprintf("n%d=%s", i+1, advertised[i]))
@@ -201,6 +204,7 @@ func newLocalCluster(t *testing.T, program string) *localCluster {
 		p.argv = append(p.argv, []string{
 			program, "serve", "--name", fmt.Sprintf("n%d", i+1), "--listen", addr, "--cluster-listen", peers[i], "--cluster", strings.Join(members, ","),
 			"--data-dir", filepath.Join(p.dir, fmt.Sprintf("data%d", i+1)), "--log-format", "json", "--quiet", "--cluster-timing", chosenPlan().timing,
+			"--redis-listen", p.redis[i],
 		})
 	}
 	if *compareTLS {
@@ -223,14 +227,14 @@ func newLocalCluster(t *testing.T, program string) *localCluster {
 }
 
 // startProxies puts each peer port behind a delay, at its advertised address.
-func (p *localCluster) startProxies(advertised, peers []string) {
+func (p *localCluster) startProxies(advertised, peers []string, roundTrip time.Duration) {
 	for i, addr := range advertised {
 		l, err := net.Listen("tcp", addr)
 		if err != nil {
 			p.t.Fatal(err)
 		}
 		p.t.Cleanup(func() { _ = l.Close() })
-		go delay.Serve(l, peers[i], *compareRTT)
+		go delay.Serve(l, peers[i], roundTrip)
 	}
 }
 

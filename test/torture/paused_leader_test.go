@@ -20,7 +20,7 @@ const maxFailoverPause = 2 * time.Second
 // are random, and repeated split votes can take longer, so the limit applies to the median of five.
 func TestFailoverFromPausedLeader(t *testing.T) {
 	program := harness.Binary(t)
-	p := newLocalCluster(t, program)
+	p := newLocalCluster(t, program, 0)
 	locks := 0
 	awaitGrant := func(node int) {
 		err := eventually(startTimeout, func() error {
