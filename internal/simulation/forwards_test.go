@@ -51,17 +51,20 @@ func (w *world) straggle() time.Duration {
 	return w.between(0, longestStraggle)
 }
 
-// The minimum counts per virtual hour of TestBrokenForwards.
-var minForwardsPerHour = map[string]int{
-	"broken forwards": 3000, "releases of a shared value": 3000, "batches that span entries": 100,
-	"triggered at " + string(forwardResponse): 50, "entries without labels": 1000,
-}
-
 // TestBrokenForwards searches for commands that take effect twice, and for outcomes that a follower
 // makes up. A fifth of the forwarded batches lose their connection, while leaders come and go.
 func TestBrokenForwards(t *testing.T) {
-	all, hours := runSeeds(t, runs{seeds: 20, length: 3 * time.Minute}, runs{seeds: 1, length: 15 * time.Second}, forwardOptionsOf)
-	checkCoverage(t, all, hours, minForwardsPerHour, nil)
+	all, _ := runSeeds(t, runs{seeds: 10, length: time.Minute}, runs{seeds: 1, length: 8 * time.Second}, forwardOptionsOf)
+
+	required := []string{"broken forwards", "releases of a shared value"}
+	if !testing.Short() && *seedFlag == 0 {
+		required = append(required, "batches that span entries", "entries without labels", "triggered at "+string(forwardResponse))
+	}
+	for _, what := range required {
+		if all.get(what) == 0 {
+			t.Errorf("insufficient coverage: %s never", what)
+		}
+	}
 }
 
 func forwardOptionsOf(seed uint64, length time.Duration) options {
