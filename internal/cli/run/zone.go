@@ -1,0 +1,33 @@
+package run
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/schedule"
+)
+
+// warnOfHostZone explains a skipped run whose --cron seems to be meant in the host's time zone, as
+// it is if a crontab has the same expression. The warning is never suppressed, so cron mails it.
+func (j *job) warnOfHostZone() {
+	if j.cmd.Cron == "" || j.cmd.Timezone != "" {
+		return
+	}
+	plan, err := schedule.Cron(string(j.cmd.Cron), "")
+	if err != nil { // a newer server may accept more
+		return
+	}
+
+	zone, offset := j.start.Zone()
+	hostTimeAsUTC := j.start.Add(time.Duration(offset) * time.Second)
+	if isScheduledMinute(plan, hostTimeAsUTC) && !isScheduledMinute(plan, j.start) {
+		j.print(fmt.Sprintf("warning: task %q was skipped. --cron is in UTC, but this call came at its time in the host's zone (%s). "+
+			"Pass the host's zone with --timezone, or --timezone UTC to keep the schedule", j.cmd.task(), zone))
+	}
+}
+
+// isScheduledMinute reports whether plan has a run in the minute that contains at.
+func isScheduledMinute(plan *schedule.Schedule, at time.Time) bool {
+	start, _, err := plan.Slot(at)
+	return err == nil && at.Sub(start) < time.Minute
+}
