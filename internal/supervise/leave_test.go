@@ -108,6 +108,18 @@ func TestLeaveWaitsForStepsOnlyAfterATerminationSignal(t *testing.T) {
 	}
 }
 
+// A service manager signals the command directly, even if the wrapper holds its own signal back.
+func TestLeaveWaitsForStepsAfterASignalThatIsHeldBack(t *testing.T) {
+	t.Parallel()
+	w, pid := leave(t, inOwnGroup+"; trap 'exit 0' USR1", 1, "-stop-wait", "1h")
+
+	_ = w.cmd.Process.Signal(unix.SIGTERM)
+	eventually(t, "the wrapper holds the signal back", func() bool { return strings.Contains(w.stderr.String(), "to finish") })
+	_ = w.cmd.Process.Signal(unix.SIGUSR1)
+
+	w.wantWait(pid, 0)
+}
+
 // Like su, the command passes SIGTERM on to the leader of a session, but not to the leader's child.
 func TestLeaveTellsAStepFromADaemonByItsSessionLeader(t *testing.T) {
 	t.Parallel()

@@ -44,7 +44,8 @@ func TestMain(m *testing.M) {
 		os.Exit(logSignals(os.Args[1]))
 	case "":
 		prereq.ShortTests("TestExitCodesMatchAShell", "TestStreamsArePassedThrough", "TestSleepIsSubtractedUntilTheSecondRenewal",
-			"TestShellLine", "TestBatchLine", "TestBatchLineRejectsWhatCannotBeQuoted")
+			"TestShellLine", "TestBatchLine", "TestBatchLineRejectsWhatCannotBeQuoted",
+			"TestStopWaitHoldsOnlyTheFirstTerminationSignal", "TestHeldSignalIsDueAfterTheWait")
 		prereq.Parallel(8)
 		os.Exit(m.Run())
 	}
@@ -72,6 +73,7 @@ func wrapMain(args []string) int {
 	lost := flags.String("lost", "", "")
 	onLost := flags.String("on-lost", string(Kill), "")
 	leftover := flags.String("leftover", string(Wait), "")
+	stopWait := flags.Duration("stop-wait", 0, "")
 	_ = flags.Parse(args)
 	lease := &fileLease{ttl: *ttl, renewed: *renewed, gone: make(chan struct{})}
 	lease.until = now().add(*ttl)
@@ -96,7 +98,8 @@ func wrapMain(args []string) int {
 	out, err := Run(&Options{
 		Argv: flags.Args(), Env: env, Lease: lease, Grace: *grace, Reserve: *reserve, Poll: 10 * time.Millisecond,
 		OnLost: OnLost(*onLost), Leftover: Leftover(*leftover), Files: []File{{Variable: "KEY_FILE", Name: "key", Content: "secret"}},
-		Print: func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
+		StopWait: *stopWait,
+		Print:    func(line string) { fmt.Fprintln(os.Stderr, "wrap: "+line) },
 	}, signals)
 	fmt.Fprintf(os.Stderr, "gone by %v\n", now())
 	switch {

@@ -30,6 +30,8 @@ type Signals struct {
 	interrupted bool
 	// alone means that the SIGINT reached no other process of the shell's job.
 	alone bool
+	// held is the signal that Run has kept from the command.
+	held heldSignal
 }
 
 // Listen starts catching signals.
@@ -72,7 +74,8 @@ func (s *Signals) ReraiseInterrupt() {
 
 // Until calls onSignal at the first termination signal, for the time before the command starts.
 // SIGTSTP stops the process if a shell can continue it, and other signals are dropped. stop reports
-// whether onSignal was called. After stop, signals are queued for Run.
+// whether onSignal was called. After stop, signals are queued for Run. A signal that an earlier Run
+// has held back arrives when its time is up.
 func (s *Signals) Until(onSignal func()) (stop func() (called bool)) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	called := false
@@ -82,6 +85,9 @@ func (s *Signals) Until(onSignal func()) (stop func() (called bool)) {
 			select {
 			case <-done:
 				return
+			case <-s.held.due:
+				called = true
+				onSignal()
 			case sig := <-s.c:
 				switch sig {
 				case unix.SIGTSTP:

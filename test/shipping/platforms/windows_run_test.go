@@ -50,6 +50,7 @@ var commandLines = []struct {
 	{args: []string{"--", `.\ok.cmd`, "a&b", "&&", "type", "log"}, stdout: "ok\r\nok\r\nok"},
 
 	{args: []string{"--once", "streams", "--keep-output", "-c", "echo out& echo err 1>&2"}, stdout: "out", stderr: "err"},
+	{args: []string{"--stop-wait", "5s", "-c", "echo ran"}, code: exitcode.Usage, stderr: "not supported on Windows"},
 }
 
 func runCommandLines(t *testing.T, program, address string) {
