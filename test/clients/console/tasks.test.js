@@ -200,7 +200,7 @@ test("a job whose replicas have gone says so", async (t) => {
 
 test("a job's next run is its retry or its next scheduled time, whichever is first", async (t) => {
 	const server = await serve(t), inTwoDays = new Date(Date.now() + 2 * 86400_000);
-	const job = { cron: `0 0 ${inTwoDays.getUTCDate()} ${inTwoDays.getUTCMonth() + 1} *`, start_within: 2 * year };
+	const job = { cron: `0 0 ${inTwoDays.getUTCDate()} * *`, start_within: 2 * year };
 	await runTask(server, "short-delay", { ...job, retry_delay: 3000 }, "fail");
 	await runTask(server, "long-delay", { ...job, retry_delay: 30 * 86400 }, "fail");
 	await server.request("POST", "/v1/tasks/running", { ...job, ttl: 3600 });
