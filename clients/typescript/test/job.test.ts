@@ -130,6 +130,20 @@ describe("schedule", () => {
 		});
 	}
 
+	it("keeps a claim whose response has waited for a blocked event loop", async () => {
+		routes.claim = async (name, body) => {
+			world.block(20_000);
+			await world.sleep(0); // as in Node, the overdue timers come first
+			return grant(name, body);
+		};
+
+		await dd.schedule("a", doNothing, HOURLY);
+		await advance(1);
+
+		assert.equal(sentTo("fail").length, 0);
+		assert.notEqual(sentTo("complete").length, 0);
+	});
+
 	it("logs a lost claim while the function hangs, with or without a logger", async (t) => {
 		t.mock.method(console, "warn", (message: string) => void warnings.push(message));
 		const withoutLogger = new SimClient(world.platform(network));

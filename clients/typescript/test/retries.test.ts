@@ -298,3 +298,36 @@ describe("an outage that ends just before a deadline", () => {
 		assert.equal(holder(server), undefined);
 	});
 });
+
+describe("a call to a silent server, whose deadline passes while the event loop is blocked", () => {
+	const BLOCK = 20_000;
+
+	it("gives up a second later, without another attempt", async () => {
+		const world = new World();
+		let attempts = 0;
+		const network = scripted(() => {
+			attempts++;
+			return undefined;
+		});
+		world.after(1, () => world.block(BLOCK));
+
+		await assert.rejects(world.run(new SimClient(world.platform(network)).get("db")), UnavailableError);
+
+		assert.equal(world.now, 1 + BLOCK + 1_000);
+		assert.equal(attempts, 1);
+	});
+
+	it("gives up even if the loop is blocked again and again", async () => {
+		const world = new World();
+		const network = scripted(() => undefined);
+		const keepBlocking = () => {
+			world.block(BLOCK);
+			world.after(1, keepBlocking);
+		};
+		world.after(1, keepBlocking);
+
+		await assert.rejects(world.run(new SimClient(world.platform(network)).get("db")), UnavailableError);
+
+		assert.ok(world.now < 10 * BLOCK, `it took ${String(world.now)} ms`);
+	});
+});
