@@ -168,6 +168,19 @@ describe("schedule", () => {
 		assert.ok(sentTo("complete").length >= 2);
 	});
 
+	it("shares one try timeout among the addresses at first, and then gives each a whole one", async () => {
+		routes.due = hang;
+		dd = new SimClient(world.platform(network), { log: { debug: doNothing, warn: doNothing } }, ["http://a:1", "http://b:1"]);
+
+		await world.run(dd.schedule("a", doNothing, HOURLY));
+		assert.equal(world.now, 3_000);
+
+		requests = [];
+		await advance(10_000);
+		const [first = 0, second = 0] = sentTo("due").map(({ at }) => at);
+		assert.equal(Math.round(second - first), 3_000);
+	});
+
 	it("returns at once during a known outage, and logs a later rejection", async () => {
 		routes.due = hang;
 		await world.run(dd.schedule("a", doNothing, HOURLY));

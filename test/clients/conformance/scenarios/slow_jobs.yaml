@@ -151,3 +151,16 @@
     - {op: fault, kind: hold_response, method: POST, path: $t, times: 1}
     - {op: schedule, name: $t, every: 7776000, ttl: 3600, max_attempts: 1}
     - {op: task_state, name: $t, want: {status: done, attempt: 1}}
+
+# If the addresses shared one try timeout, each would have a second.
+- name: each address has a whole try timeout
+  each: [slow_response, silent]
+  idle: true
+  timed: true
+  servers: [healthy, healthy, healthy]
+  steps:
+    - {op: fault, server: 0, kind: "{each}", delay: 1.2}
+    - {op: fault, server: 1, kind: "{each}", delay: 1.2}
+    - {op: fault, server: 2, kind: slow_response, delay: 2.2}
+    - {op: schedule, name: $t, every: 7776000, ttl: 3600}
+    - {op: starts, at_least: 1}
