@@ -8,7 +8,11 @@ const REMINDER_INTERVAL = 3_600_000;
 
 /** Logs a job's warning. No caller receives it, so without a logger it goes to the console. */
 export function warn(core: Core, message: string): void {
-	(core.settings.log ?? console).warn(`doubledutch: ${message}`);
+	try {
+		(core.settings.log ?? console).warn(`doubledutch: ${message}`);
+	} catch {
+		// The job's loop must continue even if logging fails.
+	}
 }
 
 /** Logs a problem that keeps jobs from running: at its start, hourly, and at its end. */

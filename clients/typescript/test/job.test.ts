@@ -118,6 +118,15 @@ describe("schedule", () => {
 		assertWarnings(/job "a" has failed: Error: boom\n +at /, /boom/);
 	});
 
+	it("goes on if the logger throws", async () => {
+		dd = newClient({ log: { debug: doNothing, warn: () => assert.fail("the log is closed") } });
+
+		await dd.schedule("a", () => Promise.reject(new Error("boom")), HOURLY);
+		await advance(ASK_IN + 1);
+
+		assert.equal(sentTo("fail").length, 2);
+	});
+
 	for (const status of ["running", "open", "failed", "unknown", "done"]) {
 		it(`logs nothing if another replica has left the run ${status}`, async () => {
 			routes.claim = () => ok({ status });

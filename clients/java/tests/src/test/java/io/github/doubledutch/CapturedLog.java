@@ -10,6 +10,8 @@ import java.util.logging.Logger;
 final class CapturedLog extends Handler implements AutoCloseable {
 	private final Logger logger = Logger.getLogger("io.github.doubledutch");
 	private final List<String> messages = new CopyOnWriteArrayList<>();
+	/** If it is set, logging a message about a job throws it. */
+	volatile Error failure;
 
 	CapturedLog() {
 		logger.addHandler(this);
@@ -21,6 +23,8 @@ final class CapturedLog extends Handler implements AutoCloseable {
 
 	@Override
 	public void publish(LogRecord entry) {
+		if (failure != null && entry.getMessage().contains(" job")) throw failure;
+
 		messages.add(entry.getMessage() + (entry.getThrown() == null ? "" : ": " + entry.getThrown()));
 	}
 

@@ -131,6 +131,25 @@ class JobTest {
 		assertLogged("attempt 1 of job \"a\" has failed: java.lang.StackOverflowError: boom", ".*boom");
 	}
 
+	@Test
+	void outlastsAFullHeapThatAlsoBreaksLogging() throws Exception {
+		onDue = request -> NOT_DUE;
+		hourly("a").schedule(() -> {});
+
+		OutOfMemoryError fullHeap = new OutOfMemoryError("Java heap space");
+		log.failure = fullHeap;
+		onDue = request -> {
+			throw fullHeap;
+		};
+		clock.advance(ASK_IN, 1);
+
+		log.failure = null;
+		onDue = request -> DUE;
+		clock.advance(5, 1);
+
+		assertEquals(1, sentTo("a/complete").size());
+	}
+
 	@ParameterizedTest
 	@ValueSource(strings = {"running", "open", "failed", "unknown", "done"})
 	void logsNothingAboutAnotherReplicasRun(String status) throws Exception {
