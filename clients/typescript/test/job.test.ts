@@ -118,6 +118,15 @@ describe("schedule", () => {
 		assertWarnings(/job "a" has failed: Error: boom\n +at /, /boom/);
 	});
 
+	it("does not call a failed report a failed attempt", async () => {
+		routes.complete = () => problem(409, "not_claimant");
+
+		await dd.schedule("a", doNothing, HOURLY);
+		await advance(1);
+
+		assertWarnings(/attempt 1 of job "a": cannot report the job's success, so it may run again/);
+	});
+
 	it("goes on if the logger throws", async () => {
 		dd = newClient({ log: { debug: doNothing, warn: () => assert.fail("the log is closed") } });
 

@@ -42,6 +42,7 @@ class JobTest {
 
 	private volatile Function<Request, Reply> onDue = request -> DUE;
 	private volatile Function<Request, Reply> onClaim = JobTest::grant;
+	private volatile Function<Request, Reply> onReport = request -> ok(Map.of("status", "done"));
 
 	@BeforeEach
 	void serve() {
@@ -57,7 +58,7 @@ class JobTest {
 	private Reply respond(Endpoint server, Request request) {
 		if (request.path().endsWith("/due")) return onDue.apply(request);
 		if (request.path().matches("/v1/tasks/\\w+")) return onClaim.apply(request);
-		if (request.path().startsWith("/v1/tasks/")) return ok(Map.of("status", "done"));
+		if (request.path().startsWith("/v1/tasks/")) return onReport.apply(request);
 		return FakeNetwork.problem(404, "not_found", 0);
 	}
 
@@ -129,6 +130,16 @@ class JobTest {
 
 		assertEquals(2, sentTo("a/fail").size());
 		assertLogged("attempt 1 of job \"a\" has failed: java.lang.StackOverflowError: boom", ".*boom");
+	}
+
+	@Test
+	void doesNotCallAFailedReportAFailedAttempt() throws Exception {
+		onReport = request -> FakeNetwork.problem(409, "not_claimant", 0);
+
+		hourly("a").schedule(() -> {});
+		clock.advance(0, 1);
+
+		assertLogged("attempt 1 of job \"a\": cannot report the job's success, so it may run again: .*");
 	}
 
 	@Test
