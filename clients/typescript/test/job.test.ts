@@ -118,6 +118,68 @@ describe("schedule", () => {
 		assertWarnings(/job "a" has failed: Error: boom\n +at /, /boom/);
 	});
 
+	const refused = ["::1", "127.0.0.1"].map((address) => new Error(`refused ${address}`));
+	const circular = new Error("circular");
+	circular.cause = circular;
+
+	const failures: { what: string; thrown: unknown; logged: RegExp; stored: string }[] = [
+		{
+			what: "a chain of causes",
+			thrown: new Error("outer", { cause: new TypeError("inner", { cause: "innermost" }) }),
+			logged: /Error: outer\n.*\nCaused by: TypeError: inner\n.*\nCaused by: innermost$/s,
+			stored: "Error: outer",
+		},
+		{
+			what: "an AggregateError without a message",
+			thrown: new AggregateError(refused),
+			logged: /Caused by: Error: refused ::1\n.*Caused by: Error: refused 127/s,
+			stored: "AggregateError: Error: refused ::1; Error: refused 127.0.0.1",
+		},
+		{
+			what: "a SuppressedError",
+			thrown: Object.assign(new Error("both"), { name: "SuppressedError", error: "lost", suppressed: "boom" }),
+			logged: /Caused by: lost\nCaused by: boom$/,
+			stored: "SuppressedError: both",
+		},
+		{
+			what: "a plain object",
+			thrown: { code: 42, message: "no such table" },
+			logged: /has failed: {"code":42,"message":"no such table"}$/,
+			stored: "no such table",
+		},
+		{
+			what: "an object without a prototype",
+			thrown: Object.assign(Object.create(null), { code: 42 }),
+			logged: /has failed: {"code":42}$/,
+			stored: "a value that cannot be converted to text",
+		},
+		{
+			what: "an error that is its own cause",
+			thrown: circular,
+			logged: /has failed: Error: circular(\n +at .*)+$/,
+			stored: "Error: circular",
+		},
+	];
+	for (const { what, thrown, logged, stored } of failures) {
+		const fail = () => {
+			throw thrown;
+		};
+
+		it(`logs the details of ${what}`, async () => {
+			await dd.schedule("a", fail, HOURLY);
+			await advance(1);
+
+			assertWarnings(logged);
+		});
+
+		it(`reports the message of ${what}`, async () => {
+			await dd.schedule("a", fail, HOURLY);
+			await advance(1);
+
+			assert.equal(sentTo("fail")[0]?.body["error"], stored);
+		});
+	}
+
 	it("does not call a failed report a failed attempt", async () => {
 		routes.complete = () => problem(409, "not_claimant");
 
