@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { before, describe, it } from "node:test";
 
-import type { Client } from "../src/node.js";
+import type { Client, ScheduleOptions } from "../src/node.js";
 import { needsServer, Server } from "./server.js";
 
 /** Hides the fields from the compiler, as JavaScript does. */
@@ -20,8 +20,15 @@ describe("spelling", needsServer, () => {
 		dd = server.client({ log, tryTimeout: "60s" });
 	});
 
+	async function schedule(name: string, options: object): Promise<void> {
+		const job = await dd.schedule(name, work, options as ScheduleOptions);
+		await job.stop();
+	}
+
 	it("an application's own fields cause no warning", async () => {
 		await dd.once("own", work, untyped({ every: "1h", timezone: "UTC", mode: "shared", job_id: 1 }));
+		await dd.once("record", work, untyped({ tz: "UTC", timeZone: "UTC", attempts: 2 }));
+		await schedule("periodic", { every: "1h", tz: "UTC", timeZone: "UTC" });
 		await dd.once("both", work, untyped({ max_attempts: 2, maxAttempts: 2 }));
 		await dd.withLock("own", work, untyped({ mode: "full", max_attempts: 2 }));
 		await (await dd.campaign("own")).release();
@@ -34,6 +41,9 @@ describe("spelling", needsServer, () => {
 		["lock_delay", "lockDelay", () => dd.withLock("a", work, untyped({ lock_delay: "1s" }))],
 		["max_hold", "maxHold", async () => (await dd.session(untyped({ max_hold: "1s" }))).release()],
 		["timezone", "zone", () => dd.once("b", work, untyped({ cron: "0 2 * * *", timezone: "?" }))],
+		["tz", "zone", () => schedule("c", { cron: "0 2 * * *", tz: "Asia/Tokyo" })],
+		["timeZone", "zone", () => dd.once("d", work, untyped({ cron: "0 2 * * *", timeZone: "Asia/Tokyo" }))],
+		["attempts", "maxAttempts", () => schedule("e", { every: "1h", attempts: 1 })],
 		[
 			"mode",
 			"shared: true",
