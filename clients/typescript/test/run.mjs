@@ -43,6 +43,7 @@ run("node_modules/tsc/bin/tsc", "--project", "test/tsconfig.json");
 
 run(
 	"--enable-source-maps",
+	"--import=./test/watchdog.mjs",
 	"--test",
 	"--test-concurrency=4", // the tests spend most of their time waiting, so they can share a few cores
 	`--test-reporter=${options.lines ? "./test/lines.mjs" : "spec"}`,

@@ -25,6 +25,11 @@ after(async () => {
 	for (const server of servers) await server.clean();
 });
 
+// The watchdog ends a test that hangs without running the hook above.
+process.on("exit", () => {
+	for (const server of servers) server.signal("SIGKILL");
+});
+
 let addresses = 1;
 
 /** Returns a loopback address unique to this process, so its ports stay free during restarts. */
