@@ -15,6 +15,15 @@ export function warn(core: Core, message: string): void {
 	}
 }
 
+/** Logs a job's ordinary message, if the client has a logger. */
+export function debug(core: Core, message: string): void {
+	try {
+		core.debug(message);
+	} catch {
+		// In JavaScript, the logger may have only `warn`.
+	}
+}
+
 /** Logs a problem that keeps jobs from running: at its start, hourly, and at its end. */
 export class ProblemLog {
 	readonly #core: Core;

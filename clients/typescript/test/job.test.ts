@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { beforeEach, describe, it } from "node:test";
 
 import type { ClientOptions } from "../src/client.js";
+import type { Log } from "../src/core.js";
 import { ClosedError, RefusedError, type ScheduleOptions } from "../src/exports.js";
 import { TransportError } from "../src/platform.js";
 import {
@@ -108,6 +109,26 @@ describe("schedule", () => {
 		await advance(2 * ASK_IN + 1);
 
 		assert.deepEqual(sentTo("due").map(({ at }) => at), [0, ASK_IN, 2 * ASK_IN]);
+	});
+
+	it("prints only the warnings among the descriptions if it has no logger", async (t) => {
+		t.mock.method(console, "warn", (message: string) => void warnings.push(message));
+		const debug = t.mock.method(console, "debug", doNothing);
+		routes.due = (name) => ok({ due: false, ask_in: 4, description: "Soon.", warning: name === "odd" });
+		dd = new SimClient(world.platform(network));
+
+		await dd.schedule("plain", doNothing, HOURLY);
+		await dd.schedule("odd", doNothing, HOURLY);
+
+		assertWarnings(/^doubledutch: job "odd" is scheduled. Soon.$/);
+		assert.equal(debug.mock.callCount(), 0);
+	});
+
+	it("starts although its logger has no method for the description", async () => {
+		routes.due = () => ok({ due: false, ask_in: 4, description: "Soon.", warning: false });
+		dd = newClient({ log: { warn: doNothing } as unknown as Log });
+
+		await assert.doesNotReject(dd.schedule("a", doNothing, HOURLY));
 	});
 
 	it("logs each failed attempt, and goes on", async () => {

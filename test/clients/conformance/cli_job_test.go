@@ -30,8 +30,9 @@ func (d *cliDriver) schedule(r request) reply {
 	connection := cliHandle[cliClient](d, r["client"]).flags[1:] // run has no --json
 	argv = slices.Concat(argv, connection, []string{"--"}, convert[[]string](r["command"]))
 
-	var stderr harness.Output
-	loop, err := harness.Start(harness.Command{Argv: argv, Env: d.env, Stderr: &stderr})
+	stderr := new(harness.Output)
+	d.handles.Store(logOf{r["client"]}, stderr)
+	loop, err := harness.Start(harness.Command{Argv: argv, Env: d.env, Stderr: stderr})
 	if err != nil {
 		return reply{"error": "other", "message": err.Error()}
 	}
@@ -53,6 +54,21 @@ func (d *cliDriver) schedule(r request) reply {
 		return reply{"error": "rejected", "message": stderr.String()}
 	}
 	return commandResult{code: loop.Code(), stderr: stderr.String()}.reply(reply{})
+}
+
+// log returns what the latest loop of a client has printed.
+func (d *cliDriver) log(r request) reply {
+	var lines []logLine
+	for message := range strings.Lines(cliHandle[*harness.Output](d, logOf{r["client"]}).String()) {
+		switch {
+		case strings.HasSuffix(message, " is scheduled\n"): // a loop prints that even without a description
+		case strings.Contains(message, "warning: "):
+			lines = append(lines, logLine{Level: "warning", Message: message})
+		default:
+			lines = append(lines, logLine{Level: "ordinary", Message: message})
+		}
+	}
+	return reply{"lines": lines}
 }
 
 // killWithChildren kills a loop as the failure of its host would. The child that holds the claim is

@@ -69,6 +69,11 @@ func (r *run) performJobStep(step request, want any) reply {
 	case "claims":
 		isOther := func(sent string) bool { return sent != "POST "+task }
 		return r.checkCount(step, func() int { return len(slices.DeleteFunc(r.proxies[0].received(), isOther)) })
+	case "asks":
+		answered := response{Method: http.MethodPost, Path: task + "/due", Status: http.StatusOK}
+		return r.checkCount(step, func() int { return r.proxies[0].countSent(answered) })
+	case "logged":
+		return r.linesAbout(replica, step["name"].(string))
 	case "operator":
 		return r.http(http.MethodPost, task+"/"+step["action"].(string), request{})
 	case "each_time_once":
@@ -129,6 +134,25 @@ func (r *run) stopJobs() {
 func (r *run) awaitJob(replica string) reply {
 	defer delete(r.pending, replica)
 	return r.await(r.pending[replica])
+}
+
+// linesAbout returns the levels of the lines that a replica has logged about a job, and their text as
+// the message.
+func (r *run) linesAbout(replica, job string) reply {
+	got := r.jobs.replicas[replica](request{"op": "log", "client": replica})
+
+	levels := []any{}
+	var text strings.Builder
+	for _, line := range convert[[]logLine](pop(got, "lines")) {
+		if strings.Contains(line.Message, job) {
+			levels = append(levels, line.Level)
+			text.WriteString(line.Message + "\n")
+		}
+	}
+
+	got["levels"] = levels
+	got["message"] = cmp.Or(convert[string](got["message"]), text.String())
+	return got
 }
 
 func (r *run) workDir() string {

@@ -64,3 +64,23 @@
     - {op: responded, method: POST, path: /due, status: 200, at_most: 1}
     - {op: stop}
     - {op: starts, at_most: 0}
+
+- name: first description is logged once
+  client: {record_log: true}
+  steps:
+    - {op: fault, kind: never_due, path: /due}
+    - {op: schedule, name: $plain, cron: "0 9 * * *", replica: a}
+    - {op: asks, name: $plain, at_least: 3}
+    - {op: logged, name: $plain, replica: a, want: {levels: [ordinary]}, says: [is scheduled, "09:00 UTC"]}
+
+    - {op: schedule, name: $quartz, cron: "0 9 ? * 2-6", replica: b}
+    - {op: asks, name: $quartz, at_least: 3}
+    - {op: logged, name: $quartz, replica: b, want: {levels: [warning]}, says: [is scheduled, mon-fri, "09:00 UTC"]}
+
+    # An older server sends no description, and its upgrade does not bring a late line.
+    - {op: fault, kind: never_due_undescribed, path: /due}
+    - {op: schedule, name: $old, cron: "0 9 ? * 2-6", replica: c}
+    - {op: asks, name: $old, at_least: 3}
+    - {op: fault, kind: never_due, path: /due}
+    - {op: asks, name: $old, at_least: 3}
+    - {op: logged, name: $old, replica: c, want: {levels: []}}
