@@ -68,6 +68,40 @@ func TestBumpEpochFailsAtMaximum(t *testing.T) {
 	}
 }
 
+func TestSkipIntoEpochFollowsTheClock(t *testing.T) {
+	const almostHalf = 1<<39 - 1
+	origin := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+	for name, test := range map[string]struct {
+		now     time.Time
+		skipped uint64
+	}{
+		"no clock":              {time.Time{}, 0},
+		"a clock that is unset": {time.Unix(0, 0), 0},
+		"just before 2026":      {origin.Add(-time.Millisecond), 0},
+		"the start of 2026":     {origin, 0},
+		"a millisecond later":   {origin.Add(time.Millisecond), 1},
+		"a year later":          {origin.AddDate(1, 0, 0), 31_536_000_000},
+		"another time zone":     {origin.Add(time.Second).In(time.FixedZone("JST", 9*3600)), 1000},
+		"just before the limit": {origin.Add((almostHalf - 1) * time.Millisecond), almostHalf - 1},
+		"just after the limit":  {origin.Add((almostHalf + 1) * time.Millisecond), almostHalf},
+		"the year 9999":         {origin.AddDate(7973, 0, 0), almostHalf},
+	} {
+		for _, epoch := range []uint64{1, 7, MaxEpoch} {
+			table := newTable(testSettings())
+			if _, err := table.BumpEpoch(epoch); err != nil {
+				t.Fatal(err)
+			}
+
+			table.SkipIntoEpoch(test.now)
+
+			if got, want := grantOnce(t, table, 1), epoch<<40+test.skipped+1; got != want {
+				t.Errorf("%s, in epoch %d: the first fencing token is %d, want %d", name, epoch, got, want)
+			}
+		}
+	}
+}
+
 // Existing leases keep their fencing tokens, in retries too, and the epoch survives a snapshot.
 func TestBumpEpochKeepsLeases(t *testing.T) {
 	tb := newTable(testSettings())

@@ -52,13 +52,14 @@ export class Server {
 	readonly url: string;
 	readonly #listen: string;
 	readonly #dir = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
+	readonly dataDir = join(this.#dir, "data");
 	readonly #flags: readonly string[];
 	#process: ChildProcess | undefined;
 
 	constructor(flags: readonly string[] = ["--volatile"], scheme = "http") {
 		this.#listen = `${uniqueAddress()}:7333`;
 		this.url = `${scheme}://${this.#listen}`;
-		this.#flags = flags.includes("--volatile") ? flags : [...flags, "--data-dir", join(this.#dir, "data")];
+		this.#flags = flags.includes("--volatile") ? flags : [...flags, "--data-dir", this.dataDir];
 	}
 
 	start(): this {
