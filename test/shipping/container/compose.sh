@@ -58,3 +58,8 @@ for port in 7331 7332 7333; do
 done
 
 [ "$(curl -fsS "http://127.0.0.1:7332/releaseLock/x/$key")" = released ]
+# The server's warning about temporary storage must not fire for the named volumes. It is true if the
+# engine's own directory is temporary, and then has another reason.
+compose logs >"$dir/logs"
+grep -q '"msg":"serving"' "$dir/logs"
+if grep 'anonymous volume' "$dir/logs"; then exit 1; fi

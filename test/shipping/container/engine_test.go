@@ -165,6 +165,12 @@ var documentedRun = regexp.MustCompile("`podman (run .*) doubledutch:VERSION`")
 // until it is healthy.
 func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 	t.Helper()
+	return e.runWithoutVolume(t, append(flags, "--volume="+volume+":/data")...)
+}
+
+// runWithoutVolume is like run, but leaves the volume out of the documented command.
+func (e *engine) runWithoutVolume(t *testing.T, flags ...string) *container {
+	t.Helper()
 	page, err := os.ReadFile(filepath.Join(root, "docs/contribute/releasing.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -173,7 +179,7 @@ func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 	if command == nil {
 		t.Fatal("docs/contribute/releasing.md does not say how to run the image")
 	}
-	own := strings.NewReplacer("127.0.0.1:7333:80", "127.0.0.1::80", "doubledutch:/data", volume+":/data")
+	own := strings.NewReplacer("127.0.0.1:7333:80", "127.0.0.1::80", "-v doubledutch:/data", "")
 	args := append(strings.Fields(own.Replace(string(command[1]))), "--detach", "--network=slirp4netns", "--ulimit=nofile=4096", "--ulimit=nproc=4096")
 	c := &container{engine: e, t: t}
 	c.id = e.do(t, append(append(args, flags...), "doubledutch")...)
@@ -186,9 +192,8 @@ func (e *engine) run(t *testing.T, volume string, flags ...string) *container {
 		return nil
 	})
 	if err != nil {
-		log, _ := e.command(context.Background(), "logs", c.id).CombinedOutput()
 		output, _ := e.try("inspect", "--format={{json .State.Healthcheck}}", c.id)
-		t.Fatalf("not healthy with %v: %v\n%s\n%s", flags, err, output, log)
+		t.Fatalf("not healthy with %v: %v\n%s\n%s", flags, err, output, c.log())
 	}
 	return c
 }
@@ -201,6 +206,12 @@ func (c *container) stop() {
 		c.t.Errorf("exit code after stop: %s, want 0", code)
 	}
 	c.do(c.t, "rm", c.id)
+}
+
+// log returns the container's standard output and standard error, or podman's error.
+func (c *container) log() string {
+	out, _ := c.command(context.Background(), "logs", c.id).CombinedOutput()
+	return string(out)
 }
 
 func (c *container) url(path string) string { return "http://" + c.address + path }

@@ -33,6 +33,7 @@ func TestImage(t *testing.T) {
 	e.build(t, issuer.CA)
 	t.Run("contents", e.testContents)
 	t.Run("a volume outlives its container", e.testVolumeOutlivesContainer)
+	t.Run("temporary storage", e.testTemporaryStorage)
 	t.Run("TLS", e.testTLS)
 	t.Run("OIDC with a public CA", func(t *testing.T) { e.testOIDC(t, issuer) })
 	t.Run("time zones", e.testTimeZones)

@@ -14,13 +14,18 @@ import (
 	"strings"
 )
 
+// imageUser is the user and group ID in the Dockerfile.
+const imageUser = 65532
+
 // imageConfig is the part of an image's configuration that Kubernetes uses.
 type imageConfig struct {
 	User                 string
 	Env, Entrypoint, Cmd []string
+	Volumes              map[string]struct{}
 }
 
-// entry is a regular file in an archive, or a symbolic link if link is set.
+// entry is a regular file in an archive, or a symbolic link if link is set. If its name ends in a
+// slash, it is a directory of the image's user.
 type entry struct {
 	name, link string
 	data       []byte
@@ -37,7 +42,7 @@ func loadServerImage(tag, source, binary string) error {
 	if err != nil {
 		return err
 	}
-	return loadImage(tag, config, entry{name: "bin/doubledutch", data: data})
+	return loadImage(tag, config, entry{name: "bin/doubledutch", data: data}, entry{name: "data/"})
 }
 
 // loadAppImage loads an application's image, which has the CLI and the programs in ./app.
@@ -68,6 +73,8 @@ func readDockerfile(path string) (config imageConfig, err error) {
 			config.User = value
 		case "ENV":
 			config.Env = append(config.Env, strings.Fields(value)...)
+		case "VOLUME":
+			config.Volumes = map[string]struct{}{value: {}}
 		case "ENTRYPOINT":
 			err = json.Unmarshal([]byte(value), &config.Entrypoint)
 		case "CMD":
@@ -106,6 +113,9 @@ func archive(files ...entry) []byte {
 		header := &tar.Header{Name: f.name, Mode: 0o755, Size: int64(len(f.data)), Linkname: f.link}
 		if f.link != "" {
 			header.Typeflag = tar.TypeSymlink
+		}
+		if strings.HasSuffix(f.name, "/") {
+			header = &tar.Header{Name: f.name, Typeflag: tar.TypeDir, Mode: 0o700, Uid: imageUser, Gid: imageUser}
 		}
 		_ = w.WriteHeader(header)
 		_, _ = w.Write(f.data)

@@ -1,0 +1,18 @@
+package diagnostics
+
+import "fmt"
+
+// storageFindings reports a temporary data directory. That is only a notice, because test servers
+// have one.
+func (c *Cluster) storageFindings() []Finding {
+	if c.TemporaryStorage == "" {
+		return nil
+	}
+	return []Finding{{
+		Kind: TemporaryData, Lock: c.Self, Weight: 580, Summary: "its data directory is " + c.TemporaryStorage,
+		Text: fmt.Sprintf("The data directory of %s is %s. Without its data, a server grants locks that are held, repeats fencing tokens and finished tasks, and has no access tokens.",
+			c.Self, c.TemporaryStorage),
+		Advice: `Run "doubledutch backup FILE" before the server stops, and restore that backup to a persistent volume. ` +
+			"In a cluster, replace one node at a time instead. For a test server, pass --volatile.",
+	}}
+}
