@@ -95,7 +95,7 @@ func (s *Frontend) renewSession(call *call) error {
 		return err
 	}
 	if outcome.Code != locktable.Renewed {
-		return s.svc.KeyError(call, id, &outcome)
+		return s.renewalError(call, id, s.svc.KeyError(call, id, &outcome))
 	}
 
 	call.Buf = append(s.appendRenewed(appendString(call.Buf[:0], `{"id":`, id), &outcome), '}')
