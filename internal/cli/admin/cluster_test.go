@@ -62,3 +62,29 @@ func TestStatusExplainsTheMaxClusterVersion(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusWarnsOfTwoVoters(t *testing.T) {
+	voter := memberResponse{Voter: true, Reachable: true}
+	joining := memberResponse{Reachable: true}
+	down := memberResponse{Voter: true}
+
+	for name, test := range map[string]struct {
+		members []memberResponse
+		want    bool
+	}{
+		"two voters":               {[]memberResponse{voter, voter}, true},
+		"one of two nodes is down": {[]memberResponse{voter, down}, true},
+		"a single server":          {[]memberResponse{voter}, false},
+		"three voters":             {[]memberResponse{voter, voter, voter}, false},
+		"a second node is joining": {[]memberResponse{voter, joining}, false},
+		"a third node is joining":  {[]memberResponse{voter, voter, joining}, false},
+	} {
+		var out strings.Builder
+		if err := printCluster(&out, &ClusterResponse{Members: test.members}); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(out.String(), "two nodes tolerate no failure or restart; add a third") != test.want {
+			t.Errorf("%s: want the warning: %v; got\n%s", name, test.want, &out)
+		}
+	}
+}
