@@ -13,9 +13,8 @@ func TestLiveHeapIsANoticeFromSixtyPercentOfTheLimit(t *testing.T) {
 		{Live: 600, Limit: 1000}:              "60% of the memory limit is used",
 		{Live: 2000, Limit: 1000}:             "200% of the memory limit is used",
 	} {
-		view := Cluster{Self: "n1", Memory: memory}
 		got := ""
-		for _, finding := range view.memoryFindings() {
+		for _, finding := range memory.Findings("n1") {
 			got += finding.Summary
 			if finding.NeedsAction() || finding.Subject() != "node" {
 				t.Errorf("%+v: got %+v, want a notice about the node", memory, finding)

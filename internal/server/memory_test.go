@@ -85,6 +85,37 @@ func TestHalfOfTheMachineStandsInForAMissingMemoryLimit(t *testing.T) {
 	})
 }
 
+// This test must not run in parallel with others either.
+func TestHeapNearTheMemoryLimitIsLoggedOnceAnHour(t *testing.T) {
+	previous := debug.SetMemoryLimit(math.MaxInt64)
+	defer debug.SetMemoryLimit(previous)
+
+	synctest.Test(t, func(t *testing.T) {
+		var machine atomic.Uint64
+		machine.Store(1 << 40)
+		srv := servertest.Start(t, func(config *server.Config) { config.MachineMemory = machine.Load })
+		runtime.GC()
+
+		wantWarningsAfter := func(delay time.Duration, want int) {
+			t.Helper()
+			time.Sleep(delay)
+			synctest.Wait()
+
+			const warning = `level=WARN msg="running out of memory" cause="This node uses`
+			if got := strings.Count(srv.Logs.String(), warning); got != want {
+				t.Fatalf("got %d warnings, want %d:\n%s", got, want, srv.Logs)
+			}
+		}
+
+		wantWarningsAfter(time.Minute, 0)
+
+		machine.Store(2000)
+		wantWarningsAfter(5*time.Second, 1)
+		wantWarningsAfter(59*time.Minute, 1)
+		wantWarningsAfter(2*time.Minute, 2)
+	})
+}
+
 func TestTaskMemoryLimitRejectsOnlyNewTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const oneRecord = 600 + 2 + locktable.KeyLen // with a name and an owner of one letter each
