@@ -44,8 +44,7 @@ func TestMain(m *testing.M) {
 		os.Exit(logSignals(os.Args[1]))
 	case "":
 		prereq.ShortTests("TestExitCodesMatchAShell", "TestStreamsArePassedThrough", "TestSleepIsSubtractedUntilTheSecondRenewal",
-			"TestShellLine", "TestBatchLine", "TestBatchLineRejectsWhatCannotBeQuoted",
-			"TestStopWaitHoldsOnlyTheFirstTerminationSignal", "TestHeldSignalIsDueAfterTheWait")
+			"TestShellLine", "TestBatchLine", "TestBatchLineRejectsWhatCannotBeQuoted")
 		prereq.Parallel(8)
 		os.Exit(m.Run())
 	}
