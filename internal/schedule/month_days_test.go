@@ -129,6 +129,7 @@ func TestAmbiguousOrUnsupportedMonthDaysAreRejected(t *testing.T) {
 		"0 0 * * L":        forms,
 		"0 0 * * MON-FRIL": forms,
 		"H 0 * * THU":      forms,
+		"0 0 * * THURSDAY": `"thursday" is neither a number nor a valid name`,
 		"61 0 L * *":       "above maximum",
 	} {
 		_, err := Cron(expression, "")
