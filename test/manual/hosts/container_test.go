@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,7 +27,8 @@ const startLastNightsRun = "DOUBLEDUTCH_START_WITHIN=24h"
 
 // containerCommand returns the CMD of the cron guide's Dockerfile, as the first process of a PID
 // namespace. Its private /usr/local/bin has the binary, and the job with the given script.
-func containerCommand(t *testing.T, script string) harness.Command {
+// stopWait replaces the value of --stop-wait, so that no test depends on the machine's speed.
+func containerCommand(t *testing.T, script, stopWait string) harness.Command {
 	prereq.Tool(t, "curl")
 	unshare := []string{prereq.Tool(t, "unshare"), "--map-root-user", "--pid", "--mount-proc", "--kill-child"}
 	if output, err := exec.Command(unshare[0], append(unshare[1:], "true")...).CombinedOutput(); err != nil {
@@ -44,6 +46,12 @@ func containerCommand(t *testing.T, script string) harness.Command {
 	var argv []string
 	must(t, json.Unmarshal([]byte(list), &argv))
 
+	flag := slices.Index(argv, "--stop-wait")
+	if flag < 0 {
+		t.Fatalf("the guide's command has no --stop-wait: %q", argv)
+	}
+	argv[flag+1] = stopWait
+
 	return harness.Command{
 		Wrap: append(unshare, "sh", "-c", `mount --bind "$0" /usr/local/bin && exec "$@"`, dir),
 		Argv: argv,
@@ -51,16 +59,16 @@ func containerCommand(t *testing.T, script string) harness.Command {
 	}
 }
 
-func TestContainerFinishesARunThatIgnoresSIGTERM(t *testing.T) {
+func TestContainerFinishesItsRunWhenItIsStopped(t *testing.T) {
 	t.Parallel()
-	testReplacement(t, "nightly", containerCommand(t, "trap '' TERM\n"+requestWork))
+	testReplacement(t, "nightly", containerCommand(t, requestWork, "1h"))
 }
 
 func TestContainersSuccessorRetriesAnInterruptedRun(t *testing.T) {
 	t.Parallel()
 	server := startServer(t)
 
-	command := containerCommand(t, requestWork)
+	command := containerCommand(t, requestWork, "1ms")
 	command.Env = append(command.Env, startLastNightsRun, "DOUBLEDUTCH_RETRY_DELAY=1s")
 
 	old := startReplica(t, server, command)
@@ -83,7 +91,7 @@ func TestContainersSuccessorRetriesAnInterruptedRun(t *testing.T) {
 
 func TestContainerReapsOrphans(t *testing.T) {
 	t.Parallel()
-	command := containerCommand(t, "setsid "+requestWork+" &\necho daemon $!")
+	command := containerCommand(t, "setsid "+requestWork+" &\necho daemon $!", "1ms")
 	command.Env = append(command.Env, startLastNightsRun, "DOUBLEDUTCH_LEFTOVER=leave")
 
 	container := startReplica(t, startServer(t), command)

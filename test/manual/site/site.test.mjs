@@ -70,6 +70,7 @@ for (const [query, want] of [
 	["exactly once", "guides/tasks.html"],
 	["graceful shutdown", "operate/server.html"],
 	["cron", "guides/cron.html"],
+	["pause a job", "guides/operating-jobs.html"],
 	["rotate certificates", "operate/tls.html"],
 	["choose TTL", "concepts/locks.html#choosing-a-ttl"],
 	["how much memory", "operate/capacity.html#how-much-memory"],
