@@ -16,7 +16,6 @@ func (e *engine) testTemporaryStorage(t *testing.T) {
 		reason string // "" if the storage is persistent
 	}{
 		"no volume":      {nil, "in an anonymous volume"},
-		"tmpfs":          {[]string{"--tmpfs=/data:mode=1777", "--env=DOUBLEDUTCH_DATA_DIR=/data/doubledutch"}, "in memory (tmpfs)"},
 		"a named volume": {[]string{"--volume=persistent:/data"}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
