@@ -45,7 +45,8 @@ func (e *Engine) Received() (requests uint64, receiving bool) {
 }
 
 // Handling returns a number that identifies the message that Raft is handling, or 0 if there is none.
-// Even a message without entries can take long, if it commits more than the FSM's queue can hold.
+// Even a message without entries can take long, if it commits more than the FSM's queue can hold. A
+// snapshot does not count, because it may be waiting for the network.
 func (e *Engine) Handling() uint64 {
 	if n := e.guard.exchanges.Load(); n%2 == 1 {
 		return n
