@@ -39,7 +39,7 @@ func (w *world) nemesis() {
 		}
 		time.Sleep(w.between(time.Second, 15*time.Second)) // a period without faults
 		if w.intN(4) == 0 {
-			w.outlast(partialFaults[w.intN(len(partialFaults))], w.victim)
+			w.outlast(partialFaults[w.intN(len(partialFaults))], w.victim, slowestPartialRecovery)
 			w.settle()
 		}
 	}

@@ -19,6 +19,9 @@ const (
 	mtu = 1400
 	// How soon after such a fault has begun all other nodes must serve again, although it lasts.
 	partialRecovery = 10 * time.Second
+	// The same if a follower has a small request in flight. Its large ones wait until that has timed
+	// out, and only then does the follower start to miss the leader's responses.
+	slowestPartialRecovery = 13 * time.Second
 	// How long earlier faults can delay that: Raft backs off from a follower that has failed, and
 	// nodes remember a slow disk.
 	afterEffects = 15 * time.Second
@@ -66,8 +69,8 @@ func (w *world) partialConnectivity() {
 }
 
 // outlast impairs one machine of a healthy cluster, and checks that the others serve in spite of it
-// (L2). That may take one election if the machine is the leader, and none otherwise.
-func (w *world) outlast(f partialFault, choose func() *machine) {
+// after the given time (L2). That may take one election if the machine is the leader, and none otherwise.
+func (w *world) outlast(f partialFault, choose func() *machine, recovery time.Duration) {
 	w.net.awaitDelayed()
 	time.Sleep(afterEffects)
 	m, leader := choose(), w.leader()
@@ -82,12 +85,12 @@ func (w *world) outlast(f partialFault, choose func() *machine) {
 	}
 	firstTerm, start := term(), time.Now()
 	// Every node has clients with large requests, the impaired one too.
-	ctx, cancel := within(2 * partialRecovery)
+	ctx, cancel := within(recovery + partialRecovery)
 	defer cancel()
 	for _, o := range w.machines {
 		go w.keepWritingLarge(ctx, o)
 	}
-	time.Sleep(partialRecovery)
+	time.Sleep(recovery)
 	laterTerm := term()
 	for ctx.Err() == nil {
 		for _, o := range others {
@@ -141,6 +144,24 @@ func writeBytes(ctx context.Context, n *node.Node, size int) error {
 	return err
 }
 
+// One follower has a small request in flight when the leader stops committing.
+func TestSmallRequestInFlightDelaysRecovery(t *testing.T) {
+	runTrio(t, func(c trio) {
+		c.impair(c.leader, partialFault{in: link{mtu: mtu}, out: link{mtu: mtu}})
+		ctx, cancel := within(slowestPartialRecovery)
+		defer cancel()
+		go c.keepWritingLarge(ctx, c.leader)
+		time.Sleep(5 * time.Millisecond)
+		go c.canWrite(c.serving(c.first))
+		time.Sleep(5 * time.Millisecond)
+		go c.keepWritingLarge(ctx, c.first)
+		go c.keepWritingLarge(ctx, c.second)
+
+		<-ctx.Done()
+		c.expectService(c.first, c.second)
+	})
+}
+
 // Each fault hits a leader and a follower, in clusters of three and of five. With -short, it hits
 // only the leader of three.
 func TestQuorumOutlastsPartialConnectivity(t *testing.T) {
@@ -152,10 +173,10 @@ func TestQuorumOutlastsPartialConnectivity(t *testing.T) {
 					continue
 				}
 				violations := scenarioOf(t, uint64(i), nodes, func(w *world) {
-					w.outlast(f, w.leader)
+					w.outlast(f, w.leader, partialRecovery)
 					if !testing.Short() {
 						w.settle()
-						w.outlast(f, func() *machine { return w.other(w.leader()) })
+						w.outlast(f, func() *machine { return w.other(w.leader()) }, partialRecovery)
 					}
 				})
 				if len(violations) > 0 {
