@@ -48,7 +48,8 @@ func mustNotRepeat(c *command.Command) bool {
 		return op.Conditional.GetTtl() == 0
 	case *command.Command_Txn:
 		return !op.Txn.Idempotent()
-	case *command.Command_Break, *command.Command_EndSession, *command.Command_SettleTask, *command.Command_RemoveLimit:
+	case *command.Command_Break, *command.Command_EndSession, *command.Command_SettleTask,
+		*command.Command_PutLimit, *command.Command_RemoveLimit:
 		return true
 	}
 	return false

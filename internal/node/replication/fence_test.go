@@ -1,6 +1,7 @@
 package replication_test
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -180,6 +181,71 @@ func TestFenceGivesUpAtOnceAfterPartition(t *testing.T) {
 		Receive(t, released)
 		if took := time.Since(start); took > cluster.RetryInterval {
 			t.Errorf("the follower has waited for %v after it found its leader", took)
+		}
+	})
+}
+
+// leaveBatchQueued has the leader commit the first command of the next forwarded batch after 200 ms,
+// while the follower gets the given failures at once.
+func (c trio) leaveBatchQueued(failures ...command.WireOutcome_Failure) {
+	c.beforePropose.once(func() { time.Sleep(200 * time.Millisecond) })
+	c.AnswerNextForward(func(req *command.PeerRequest) *command.PeerResponse {
+		forward := req.GetForward()
+		forward.Commands = forward.GetCommands()[:1]
+		go c.leader.Replicator.HandleForward(context.Background(), req.GetTerm(), forward)
+		time.Sleep(time.Millisecond)
+		return failedResponse(failures...)
+	})
+}
+
+func failedResponse(failures ...command.WireOutcome_Failure) *command.PeerResponse {
+	forwarded := &command.Forwarded{}
+	for _, failure := range failures {
+		forwarded.Outcomes = append(forwarded.Outcomes, &command.WireOutcome{Failure: failure})
+	}
+	return &command.PeerResponse{Op: &command.PeerResponse_Forwarded{Forwarded: forwarded}}
+}
+
+// The leader gives up on a release that it still commits, and rejects the acquire behind it.
+func TestUnknownOutcomeInSameTermIsFenced(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		MustPropose(t, c.leader, setValue("db", "a"), locktable.Granted)
+		c.leaveBatchQueued(command.WireOutcome_OUTCOME_UNKNOWN, command.WireOutcome_STOPPING)
+
+		batch := proposeAll(t, c.follower, releaseValue("db"), setValue("db", "b"))
+
+		assertCode(t, batch[0], locktable.Released)
+		assertCode(t, batch[1], locktable.Granted)
+	})
+}
+
+// The leader has neither committed a release nor accepted the acquire behind it.
+func TestResentEndOfBatchKeepsItsOrder(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		MustPropose(t, c.leader, setValue("db", "a"), locktable.Granted)
+		c.AnswerNextForward(func(*command.PeerRequest) *command.PeerResponse {
+			return failedResponse(command.WireOutcome_OUTCOME_UNKNOWN, command.WireOutcome_STOPPING)
+		})
+
+		batch := proposeAll(t, c.follower, releaseValue("db"), setValue("db", "b"))
+
+		assertCode(t, batch[0], locktable.Released)
+		assertCode(t, batch[1], locktable.Granted)
+	})
+}
+
+// The batch that is to overtake a release fails, so that release may still be in the leader's queue.
+func TestFailedBatchIsNoFence(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		MustPropose(t, c.leader, setValue("db", "a"), locktable.Granted)
+		c.leaveBatchQueued(command.WireOutcome_OUTCOME_UNKNOWN)
+		released := startProposal(t, c.follower, releaseValue("db"))
+		c.AnswerNextForward(func(*command.PeerRequest) *command.PeerResponse {
+			return failedResponse(command.WireOutcome_OVERLOADED)
+		})
+
+		if r := Receive(t, released); r.Out.Code != locktable.Released {
+			t.Errorf("got code %d, error %v; want the outcome of the first copy", r.Out.Code, r.Err)
 		}
 	})
 }
