@@ -28,6 +28,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 class JobTest {
 	private static final Duration HOUR = Duration.ofHours(1);
 	private static final int ASK_IN = 4;
+	/** Longer than a claim is retried, in seconds. */
+	private static final int LONG_PAUSE = 20;
 	private static final Reply DUE =
 			ok(Map.of("due", true, "ask_in", ASK_IN, "retry_delay", 60, "max_attempts", 3));
 	private static final Reply NOT_DUE = ok(Map.of("due", false, "ask_in", ASK_IN));
@@ -130,6 +132,35 @@ class JobTest {
 
 		assertEquals(2, sentTo("a/fail").size());
 		assertLogged("attempt 1 of job \"a\" has failed: java.lang.StackOverflowError: boom", ".*boom");
+	}
+
+	@Test
+	void retriesAClaimThatAPauseOfTheJvmHasTimedOut() throws Exception {
+		network.server = (server, request) -> {
+			boolean isFirstClaim = request.path().equals("/v1/tasks/a") && sentTo("a").size() == 1;
+			return isFirstClaim ? timeOutAfterPause() : respond(server, request);
+		};
+
+		hourly("a").schedule(() -> {});
+		clock.advance(LONG_PAUSE + 1, 1);
+
+		assertEquals(sentTo("a").get(0).body().get("key"), sentTo("a/complete").get(0).body().get("key"));
+	}
+
+	@Test
+	void givesUpAClaimAfterASecondPause() throws Exception {
+		network.server = (server, request) ->
+				request.path().equals("/v1/tasks/a") ? timeOutAfterPause() : respond(server, request);
+
+		hourly("a").schedule(() -> {});
+		clock.advance(2 * LONG_PAUSE + 1, 1);
+
+		assertLogged("cannot schedule job \"a\".*");
+	}
+
+	private Reply timeOutAfterPause() throws InterruptedException {
+		clock.sleep(LONG_PAUSE);
+		return new Reply.Failed("no response in time", true, false);
 	}
 
 	@Test
