@@ -67,15 +67,9 @@ type loopCommand struct {
 }
 
 func (c *loopCommand) ask(ctx context.Context) (advice, error) {
-	supervise.ReapOrphans() // here, because the loop asks regularly, and never while a child runs
+	supervise.ReapOrphans() // here, because the loop calls this regularly, and never while a child runs
 
-	body := c.cmd.scheduleFields()
-	body["ttl"] = c.cmd.TTL.Seconds()
-	body["retry_delay"] = c.cmd.RetryDelay.Value().Seconds()
-	body["at_most_once"] = c.cmd.AtMostOnce
-
-	path := cmdutil.Name(c.cmd.task()).Path("tasks") + "/due"
-	response, err := c.server.Do(ctx, cmdutil.Request{Method: "POST", Path: path, Body: body})
+	response, err := c.server.Do(ctx, c.dueRequest())
 	if problem, ok := errors.AsType[*dd.Problem](err); ok && problem.Code == "not_found" {
 		err = cmdutil.Reword(err, "the server is too old for --loop; upgrade all nodes")
 	}
@@ -93,6 +87,16 @@ func (c *loopCommand) ask(ctx context.Context) (advice, error) {
 	var decoded advice
 	err = cmdutil.Decode(response, &decoded)
 	return decoded, err
+}
+
+func (c *loopCommand) showPresence(ctx context.Context) { _, _ = c.server.Do(ctx, c.dueRequest()) }
+
+func (c *loopCommand) dueRequest() cmdutil.Request {
+	body := c.cmd.scheduleFields()
+	body["ttl"] = c.cmd.TTL.Seconds()
+	body["retry_delay"] = c.cmd.RetryDelay.Value().Seconds()
+	body["at_most_once"] = c.cmd.AtMostOnce
+	return cmdutil.Request{Method: "POST", Path: cmdutil.Name(c.cmd.task()).Path("tasks") + "/due", Body: body}
 }
 
 // checkLockPermission finds at the start what would otherwise show only at the scheduled time.
@@ -113,6 +117,10 @@ func (c *loopCommand) checkLockPermission(ctx context.Context) error {
 }
 
 func (c *loopCommand) runChild(advice advice) (code int, stop bool, err error) {
+	return supervise.RunSelf(c.childArgs(advice), c.signals)
+}
+
+func (c *loopCommand) childArgs(advice advice) []string {
 	// These flags come last, so they override the user's from every source.
 	args := slices.Concat(c.cmd.args, []string{
 		"--loop=false",
@@ -120,10 +128,14 @@ func (c *loopCommand) runChild(advice advice) (code int, stop bool, err error) {
 		"--skipped-exit-code=0",
 		fmt.Sprintf("--retry-delay=%.3fs", advice.RetryDelay),
 		fmt.Sprintf("--max-attempts=%d", advice.MaxAttempts),
-		"--",
 	})
+	if c.cmd.Cron != "" && c.cmd.Timezone == "" {
+		args = append(args, "--timezone=UTC") // no crontab starts the child, so its time says nothing about the zone
+	}
+
+	args = append(args, "--")
 	if !c.cmd.lineGiven {
 		args = append(args, c.command...)
 	}
-	return supervise.RunSelf(args, c.signals)
+	return args
 }

@@ -23,7 +23,10 @@ type scriptedJob struct {
 
 	began  time.Time
 	starts []int // the seconds at which children have started
+	shown  []int // the seconds at which the loop has shown its presence
 }
+
+func (j *scriptedJob) showPresence(context.Context) { j.shown = append(j.shown, j.second()) }
 
 func (j *scriptedJob) second() int { return int(time.Since(j.began).Seconds()) }
 
@@ -109,6 +112,22 @@ func TestLoopPacesItsChildren(t *testing.T) {
 				t.Errorf("children started at the seconds %v, want %v", test.job.starts, test.wantStarts)
 			}
 		})
+	}
+}
+
+func TestLoopShowsItsPresenceOnlyWhileAChildRuns(t *testing.T) {
+	job := scriptedJob{
+		isDue:      func(second int) (bool, error) { return second == 0, nil },
+		child:      func(int) (int, error) { return 0, nil },
+		childTakes: 50 * time.Second,
+	}
+
+	if _, err := job.loopFor(t, 2*time.Minute); err != nil {
+		t.Fatal(err)
+	}
+
+	if want := []int{15, 30, 45}; !slices.Equal(job.shown, want) {
+		t.Errorf("the loop showed its presence at the seconds %v, want %v", job.shown, want)
 	}
 }
 

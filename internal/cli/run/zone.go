@@ -2,15 +2,20 @@ package run
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/schedule"
 )
 
+// lateStart is part of the result of a run that was too late to start, as opposed to a paused one. That
+// wording is replicated state, and so is fixed.
+const lateStart = " would start "
+
 // warnOfHostZone explains a skipped run whose --cron seems to be meant in the host's time zone, as
 // it is if a crontab has the same expression. The warning is never suppressed, so cron mails it.
-func (j *job) warnOfHostZone() {
-	if j.cmd.Cron == "" || j.cmd.Timezone != "" {
+func (j *job) warnOfHostZone(skipReason string) {
+	if j.cmd.Cron == "" || j.cmd.Timezone != "" || !strings.Contains(skipReason, lateStart) {
 		return
 	}
 	plan, err := schedule.Cron(string(j.cmd.Cron), "")

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +17,9 @@ func TestSkippedRunWarnsOnlyIfCronSeemsMeantInTheHostsZone(t *testing.T) {
 	tokyo := time.FixedZone("JST", 9*60*60)
 	onTime := time.Date(2027, time.January, 4, 2, 30, 1, 0, tokyo) // a Monday, but a Sunday in UTC
 	nightly := tasks.Flags{Cron: "30 2 * * *"}
-	skipped, done := dd.Done{LeftOut: true}, dd.Done{}
+	skipped := dd.Done{LeftOut: true, Result: "not run: the run of 2027-01-03 02:30 UTC would start 54001 s late"}
+	paused := dd.Done{LeftOut: true, Result: "not run: the run of 2027-01-03 02:30 UTC falls into a pause"}
+	done := dd.Done{}
 
 	for name, test := range map[string]struct {
 		flags  tasks.Flags
@@ -34,6 +37,7 @@ func TestSkippedRunWarnsOnlyIfCronSeemsMeantInTheHostsZone(t *testing.T) {
 		"host in UTC":                 {nightly, onTime.Add(9 * time.Hour).UTC(), skipped, ""},
 		"scheduled in both zones":     {tasks.Flags{Cron: "30 * * * *"}, onTime, skipped, ""},
 		"interval":                    {tasks.Flags{Every: cmdutil.PositiveDuration(time.Hour)}, onTime, skipped, ""},
+		"paused":                      {nightly, onTime, paused, ""},
 		"another host has run it":     {nightly, onTime, done, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -52,5 +56,22 @@ func TestSkippedRunWarnsOnlyIfCronSeemsMeantInTheHostsZone(t *testing.T) {
 				t.Errorf("got %q, want %q", got, test.want)
 			}
 		})
+	}
+}
+
+// A loop starts its child at any time, such as that of a deployment.
+func TestChildOfALoopIsGivenItsZone(t *testing.T) {
+	for name, test := range map[string]struct {
+		flags tasks.Flags
+		want  bool
+	}{
+		"no zone":  {tasks.Flags{Cron: "30 2 * * *"}, true},
+		"own zone": {tasks.Flags{Cron: "30 2 * * *", Timezone: "Asia/Tokyo"}, false},
+		"interval": {tasks.Flags{Every: cmdutil.PositiveDuration(time.Hour)}, false},
+	} {
+		args := (&loopCommand{cmd: &Cmd{Flags: test.flags}}).childArgs(advice{})
+		if got := slices.Contains(args, "--timezone=UTC"); got != test.want {
+			t.Errorf("%s: the child has the arguments %q", name, args)
+		}
 	}
 }
