@@ -109,6 +109,22 @@ func TestOwnersOfReplicas(t *testing.T) {
 	}
 }
 
+func TestNamesWithoutATaskLeaveRoomForOtherJobs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("SKIP: it sends as many requests as the roster has entries")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		j := newNightlyJob(t)
+		for i := range 20_000 {
+			j.srv.OK("POST", fmt.Sprintf("/v1/tasks/unclaimed-%d/due", i), `{"every":3600}`)
+		}
+
+		j.ask(nightly+`,"owner":"web"`, "")
+
+		j.wantReplicas("/web")
+	})
+}
+
 func TestReplicasHaveTheirVerifiedIdentities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newNightlyJob(t)
