@@ -373,6 +373,20 @@ func TestShowSaysThatANewJobIsWaitingForItsFirstRun(t *testing.T) {
 	s.client("task", "show", "new", "--result").check(exitcode.TaskDone, "not run: the run of ")
 }
 
+func TestShowDescribesANewJobThatAnOperatorHasChanged(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, doubledutch(t, "--volatile"))
+	for action, want := range map[string]string{
+		"pause":   "the job is paused, and has not run yet",
+		"trigger": "the job is waiting for its first run",
+	} {
+		s.client("run", "--cron", lateCron(), action, "--", "true").check(exitcode.OK, "")
+		s.client("task", action, action).check(exitcode.OK, "")
+
+		s.client("task", "show", action).check(exitcode.OK, action+": "+want+"\n")
+	}
+}
+
 func TestShowExplainsTheSkippedRunOfAJobThatIsNotNew(t *testing.T) {
 	t.Parallel()
 	for name, earlierRun := range map[string]struct {
