@@ -19,6 +19,8 @@ var (
 	weekdayNumber = regexp.MustCompile(`(^|[,-])\d`)
 	// sundayToSunday matches a range that can be one day or seven, because SUN is 0 here and 7 in Spring.
 	sundayToSunday = regexp.MustCompile(`(?i)0-sun|sun-7`)
+	// extraField matches the start of a weekday or a year, which the sixth field can be.
+	extraField = regexp.MustCompile(`(?i)^([\d*?]|l$|sun|mon|tue|wed|thu|fri|sat)`)
 	// stepAfterName matches a step such as the one in JAN/3.
 	stepAfterName = regexp.MustCompile(`(?i)[a-z]/`)
 )
@@ -38,6 +40,8 @@ func adviseOnExtraFields(fields []string) string {
 	}
 
 	switch {
+	case isCrontabLine(fields):
+		return "If the schedule is followed by a command, remove that"
 	case len(fields) > 7:
 		return fieldOrder
 	case len(fields) == 7:
@@ -57,6 +61,12 @@ func adviseOnExtraFields(fields []string) string {
 		second: fields[0], fields: fields[1:], year: "*",
 		assumption: "the first field is the seconds",
 	}.advice()
+}
+
+// isCrontabLine reports whether five valid fields are followed by a path or a word that no field has.
+func isCrontabLine(fields []string) bool {
+	_, err := parse(strings.Join(fields[:5], " "))
+	return err == nil && !extraField.MatchString(fields[5])
 }
 
 // advice names a line to copy only if that has the same days here as in each scheduler that the

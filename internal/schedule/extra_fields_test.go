@@ -60,9 +60,10 @@ func TestExtraFieldsGetNoLineThatCouldHaveOtherDays(t *testing.T) {
 		"0 ,30 2 * * *":        spaces,
 		"0 2 * * 1, 3, 5, 6":   spaces,
 		"0 0 9 ? * 6L":         "6L is SATL in Spring",
+		"0 0 2 * * * * *":      fieldOrder,
 		"0 0 0 30 2 *":         "never matches",
-		"0 2 * * * /bin/true":  `In "2 * * * /bin/true"`,
-		"0 2 * * * root ls -l": fieldOrder,
+		"0 2 * * * /bin/true":  "followed by a command",
+		"0 2 * * * root ls -l": "followed by a command",
 	} {
 		t.Run(expression, func(t *testing.T) {
 			got := adviceFor(t, expression)
