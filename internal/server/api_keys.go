@@ -20,6 +20,9 @@ type apiKeys struct {
 	primary, secondary string
 	// tokensAtStart stands in for the backend's access tokens until the node has finished opening.
 	tokensAtStart *locktable.AccessTokens
+	// ignored maps each ignored key to the name of its access token. An entry lasts for as long as
+	// the key is the primary or the secondary one, even if the access token is revoked or rotated.
+	ignored map[string]string
 }
 
 // ScreenAPIKeys withdraws each API key that is one of the access tokens. Call it once those are
@@ -59,22 +62,45 @@ func (s *Server) HasAPIKey() bool { return s.svc.HasAPIKey() }
 
 // applyAPIKeys passes the usable keys to the service. The caller holds s.keys.mu.
 func (s *Server) applyAPIKeys(known *locktable.AccessTokens) {
+	ignored := make(map[string]string)
+	for _, key := range []string{s.keys.primary, s.keys.secondary} {
+		if name, isToken := s.keys.accessTokenName(key, known); isToken {
+			ignored[key] = name
+		}
+	}
+	s.keys.ignored = ignored
+
 	s.svc.SetAPIKey(s.screen(s.keys.primary, known), s.screen(s.keys.secondary, known))
 }
 
-// screen returns key, or "" if it is an access token. known is nil while the node starts.
-func (s *Server) screen(key string, known *locktable.AccessTokens) string {
+// accessTokenName returns the name of the access token whose secret is key, or was when the server
+// started to ignore it. The caller holds k.mu.
+func (k *apiKeys) accessTokenName(key string, known *locktable.AccessTokens) (name string, isToken bool) {
 	if key == "" || known == nil {
-		return key
+		return "", false
 	}
 
 	hash := auth.HashKey(key).SHA256
 	for _, token := range known.All {
 		if bytes.Equal(token.GetSha256(), hash[:]) {
-			s.log.Error("ignoring the API key, because it is an access token; give the server its own key in DOUBLEDUTCH_API_KEY or --api-key-file",
-				"token", token.GetName())
-			return ""
+			return token.GetName(), true
 		}
+	}
+
+	name, isToken = k.ignored[key]
+	return name, isToken
+}
+
+// screen returns key, or "" if it is ignored. known is nil while the node starts.
+func (s *Server) screen(key string, known *locktable.AccessTokens) string {
+	if key == "" || known == nil {
+		return key
+	}
+
+	if name, isIgnored := s.keys.ignored[key]; isIgnored {
+		s.log.Error("ignoring the API key, because it is an access token; give the server its own key in DOUBLEDUTCH_API_KEY or --api-key-file",
+			"token", name)
+		return ""
 	}
 
 	// The prefix proves nothing: an operator may have copied the secret from another cluster.

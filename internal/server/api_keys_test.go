@@ -147,3 +147,36 @@ func TestKeyThatIsReloadedWhileTheNodeOpensIsScreened(t *testing.T) {
 		})
 	}
 }
+
+func TestIgnoredAPIKeyStaysIgnoredAfterItsRevocation(t *testing.T) {
+	const own = servertest.CanaryAPIKey
+	for name, reloaded := range map[string]struct{ primary, secondary string }{
+		"it stays the primary key":     {primary: inheritedSecret, secondary: own},
+		"it becomes the secondary key": {primary: own, secondary: inheritedSecret},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				srv := startWithKeys(t, inheritedSecret, "", "lock:web")
+				srv.RemoveToken("web")
+
+				changeKeys(t, srv, inheritedSecret, "earlier")
+				changeKeys(t, srv, reloaded.primary, reloaded.secondary)
+
+				wantAdminStatus(srv, inheritedSecret, 401)
+				wantAdminStatus(srv, own, 200)
+			})
+		})
+	}
+}
+
+func TestIgnoredAPIKeyIsForgottenOnceItIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := startWithKeys(t, inheritedSecret, "", "lock:web")
+		srv.RemoveToken("web")
+
+		changeKeys(t, srv, servertest.CanaryAPIKey, "")
+		changeKeys(t, srv, inheritedSecret, "")
+
+		wantAdminStatus(srv, inheritedSecret, 200)
+	})
+}
