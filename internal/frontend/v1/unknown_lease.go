@@ -34,17 +34,17 @@ func (s *Frontend) renewalError(call *call, key string, err error) error {
 	}
 
 	s.unknownLeases.Do(func() {
-		s.config.Log.Warn("a client renewed a lease that this new server never granted; the data directory was lost, or unrelated servers share an address",
+		s.config.Log.Warn("a client renewed a lease that this new server never granted; unless the key is wrong, the data directory was lost, or unrelated servers share an address",
 			"from", call.R.RemoteAddr, "age", age.String())
 	})
-	rejection.Detail = fmt.Sprintf("This server has never granted this lease, and has run for only %s in all. "+
+	rejection.Detail = fmt.Sprintf("This server has never granted this lease, and has recorded only %s of uptime. "+
 		"Unless the key is wrong, the server has lost its data, or several unrelated servers share its address. "+
 		"Another client may hold the lock.", age)
 	return &rejection
 }
 
 // neverGranted reports whether the cluster is sure that the key has never had a lease, and if so,
-// for how long the cluster has run.
+// the cluster's recorded uptime. A restart loses the idle time since the last log entry.
 func (s *Frontend) neverGranted(call *call, key string) (age time.Duration, isUnknown bool) {
 	// The local table rules out nearly all failed renewals, without asking a quorum.
 	s.backend.ReadStale(func(table *locktable.Table, _ uint64, _ time.Duration) {

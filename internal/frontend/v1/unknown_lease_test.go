@@ -1,21 +1,24 @@
 package v1_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
 	"github.com/doubledutch-lock/doubledutch/internal/server"
 	"github.com/doubledutch-lock/doubledutch/internal/server/servertest"
 )
 
 const (
 	neverGrantedDetail  = "This server has never granted this lease"
-	neverGrantedWarning = "a client renewed a lease that this new server never granted"
+	neverGrantedWarning = "a client renewed a lease that this new server never granted; unless the key is wrong,"
 )
 
 // leaseKind has the requests for one kind of lease. Its secret is the canary lock key, which
@@ -106,7 +109,7 @@ func TestNewServerSaysThatItNeverGrantedTheLease(t *testing.T) {
 
 		body := kind.renew.send(srv, false)
 
-		if !strings.Contains(body, neverGrantedDetail+", and has run for only 5s in all.") {
+		if !strings.Contains(body, neverGrantedDetail+", and has recorded only 5s of uptime.") {
 			t.Errorf("got %s", body)
 		}
 		if !strings.Contains(body, fmt.Sprintf(`"code":%q`, kind.code)) {
@@ -213,5 +216,66 @@ func TestLaggingFollowerReportsNoUnknownLease(t *testing.T) {
 		srv.UseBackend(emptyFollower{srv.Backend})
 
 		wantOrdinaryFailure(srv, kind.renew)
+	})
+}
+
+// quorumReads counts the reads that need a quorum, and fails the first few.
+type quorumReads struct {
+	server.Backend
+	failures int64
+	count    atomic.Int64
+}
+
+func (b *quorumReads) Read(ctx context.Context, read func(*locktable.Table, locktable.Time)) error {
+	if b.count.Add(1) <= b.failures {
+		return node.ErrUnavailable
+	}
+	return b.Backend.Read(ctx, read)
+}
+
+func watchQuorumReads(srv *servertest.Server, failures int64) *quorumReads {
+	synctest.Wait()
+	reads := &quorumReads{Backend: srv.Backend, failures: failures}
+	srv.UseBackend(reads)
+	return reads
+}
+
+func TestRenewalOfAnEndedLeaseNeedsNoQuorumRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		lock := leaseKinds["lock"]
+		lock.start.send(srv, true)
+		lock.end.send(srv, true)
+		reads := watchQuorumReads(srv, 0)
+
+		lock.renew.send(srv, false)
+
+		if got := reads.count.Load(); got != 0 {
+			t.Errorf("got %d quorum reads, want none", got)
+		}
+	})
+}
+
+func TestFailedQuorumReadReportsNoUnknownLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Acquire("other") // the first command reads the server limits, which must succeed
+		reads := watchQuorumReads(srv, 1)
+
+		wantOrdinaryFailure(srv, leaseKinds["lock"].renew)
+
+		if got := reads.count.Load(); got != 1 {
+			t.Errorf("got %d quorum reads, want 1", got)
+		}
+	})
+}
+
+// The renewal of a multi-lock starts with a read of its own. Only that read fails here.
+func TestUnrelatedErrorOfARenewalReportsNoUnknownLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		watchQuorumReads(srv, 1)
+
+		wantOrdinaryFailure(srv, leaseKinds["multi-lock"].renew)
 	})
 }
