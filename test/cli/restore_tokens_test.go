@@ -85,7 +85,7 @@ func (r *lateReader) Read(p []byte) (int, error) {
 func TestRestoreNamesTheCaseOfALowerEpoch(t *testing.T) {
 	t.Parallel()
 	doubledutch(t, "restore", emptyBackup(t), "--token-epoch", "3", "--data-dir", filepath.Join(t.TempDir(), "restored")).
-		check(exitcode.OK, "If an earlier restore printed an epoch above 3, do not start it")
+		check(exitcode.OK, "If an earlier restore printed an epoch above 3, do not start this node")
 }
 
 // Many JSON parsers read every number as a float64, as acquire does.
