@@ -299,14 +299,26 @@ describe("an outage that ends just before a deadline", () => {
 	});
 });
 
+describe("a call whose connection dies during a system suspend", () => {
+	it("succeeds on a new connection", async () => {
+		const world = new World();
+		const working = perfect(new SimServer(world));
+		let attempts = 0;
+		const network: Network = (request, signal) => (attempts++ === 0 ? untilAborted(signal) : working(request, signal));
+		world.after(1, () => world.suspend(600_000));
+
+		await assert.doesNotReject(world.run(new SimClient(world.platform(network)).lock("db")));
+	});
+});
+
 describe("a call to a silent server, whose deadline passes while the event loop is blocked", () => {
 	const BLOCK = 20_000;
 
-	it("gives up a second later, without another attempt", async () => {
+	it("gives up a second later, and starts no attempt during that second", async () => {
 		const world = new World();
-		let attempts = 0;
+		let lastAttemptAt = 0;
 		const network = scripted(() => {
-			attempts++;
+			lastAttemptAt = world.now;
 			return undefined;
 		});
 		world.after(1, () => world.block(BLOCK));
@@ -314,7 +326,7 @@ describe("a call to a silent server, whose deadline passes while the event loop 
 		await assert.rejects(world.run(new SimClient(world.platform(network)).get("db")), UnavailableError);
 
 		assert.equal(world.now, 1 + BLOCK + 1_000);
-		assert.equal(attempts, 1);
+		assert.ok(lastAttemptAt <= 1 + BLOCK, `the last attempt was at ${String(lastAttemptAt)} ms`);
 	});
 
 	it("gives up even if the loop is blocked again and again", async () => {
