@@ -3,23 +3,27 @@
 
 /** How many errors one description covers, including the thrown one. */
 const MAX_ERRORS = 10;
-/** How many characters of an object's JSON a description has. */
-const MAX_JSON = 2_000;
+/** How many characters describe one cause, or one object. */
+const MAX_LENGTH = 4_000;
+/** The fields whose values may be shown. Any other can hold a secret, such as a request's headers. */
+const SHOWN_FIELDS = ["name", "code", "status", "message"];
 
 const UNPRINTABLE = "a value that cannot be converted to text";
 
 /**
  * Returns the message that the server stores for a failed attempt. Other users can read it, so it
- * has no other fields of the error. It never throws.
+ * has neither a stack nor the `cause`. It never throws.
  */
 export function summaryOf(thrown: unknown): string {
 	try {
 		const message = fieldOf(thrown, "message");
-		if (textOf(thrown) === undefined && typeof message === "string") return message;
+		const text = textOf(thrown);
+		if (message && typeof message === "string") return text ?? message;
 
 		// Node's error for a host with several addresses has no message of its own.
-		const parts = message ? [] : partsOf(thrown).slice(0, MAX_ERRORS);
-		return parts.length > 0 ? `${String(thrown)}: ${parts.join("; ")}` : String(thrown);
+		const parts = partsOf(thrown).map((part) => (stackOf(part) ? String(part) : outlineOf(part)));
+		const head = text ?? outlineOf(thrown);
+		return parts.length > 0 ? `${head}: ${parts.join("; ")}` : head;
 	} catch {
 		return UNPRINTABLE;
 	}
@@ -34,7 +38,10 @@ export function detailsOf(thrown: unknown): string {
 			for (const cause of causesOf(error)) if (errors.size < MAX_ERRORS) errors.add(cause);
 		}
 
-		return [...errors].map(describe).join("\nCaused by: ");
+		// A cause's own text is not used, because that of a URL, array or buffer is its content.
+		const causes = [...errors].slice(1).map((cause) => clip(stackOf(cause) ?? outlineOf(cause)));
+		const head = stackOf(thrown) ?? textOf(thrown) ?? outlineOf(thrown);
+		return [head, ...causes].join("\nCaused by: ");
 	} catch {
 		return summaryOf(thrown);
 	}
@@ -48,21 +55,21 @@ function causesOf(error: unknown): unknown[] {
 	return [...causes, ...partsOf(error)].filter((cause) => cause !== undefined && cause !== null);
 }
 
-/** Returns the errors of an `AggregateError`. */
+/** Returns the first errors of an `AggregateError`. */
 function partsOf(error: unknown): unknown[] {
 	const parts = fieldOf(error, "errors");
-	return Array.isArray(parts) ? parts : [];
+	return Array.isArray(parts) ? parts.slice(0, MAX_ERRORS) : [];
 }
 
-/** Describes one error, without its causes. */
-function describe(error: unknown): string {
+/** Returns an error's message and stack, or `undefined` if it has no stack. */
+function stackOf(error: unknown): string | undefined {
 	const stack = fieldOf(error, "stack");
-	if (typeof stack !== "string" || !stack) return textOf(error) ?? jsonOf(error);
+	if (typeof stack !== "string" || !stack) return undefined;
 
 	// Some browsers and libraries leave the message out of the stack.
 	const message = fieldOf(error, "message");
 	const lacksMessage = typeof message === "string" && !stack.includes(message);
-	return lacksMessage ? `${summaryOf(error)}\n${stack}` : stack;
+	return lacksMessage ? `${textOf(error) ?? message}\n${stack}` : stack;
 }
 
 /** Returns a value's own text, or `undefined` for an object that has none. */
@@ -74,15 +81,27 @@ function textOf(value: unknown): string | undefined {
 	return text === "[object Object]" ? undefined : text;
 }
 
-function jsonOf(value: unknown): string {
-	try {
-		return JSON.stringify(value).slice(0, MAX_JSON);
-	} catch {
-		return summaryOf(value); // it has a cycle or a BigInt
-	}
+/** Describes an object by its {@link SHOWN_FIELDS} or, if it has none, by the names of its keys. */
+function outlineOf(value: unknown): string {
+	if (typeof value !== "object" || value === null) return String(value);
+
+	const shown = SHOWN_FIELDS.map((name) => [name, fieldOf(value, name)] as const).filter(
+		([, field]) => typeof field === "number" || (typeof field === "string" && field !== ""),
+	);
+	if (shown.length > 0) return clip(JSON.stringify(Object.fromEntries(shown)));
+
+	return clip(`an object with the keys [${Object.keys(value).join(", ")}]`);
+}
+
+function clip(text: string): string {
+	return text.length > MAX_LENGTH ? `${text.slice(0, MAX_LENGTH)}…` : text;
 }
 
 /** Reads a field without `instanceof`, which fails for an error from another realm, as in Jest. */
 function fieldOf(value: unknown, name: string): unknown {
-	return typeof value === "object" && value !== null ? Reflect.get(value, name) : undefined;
+	try {
+		return typeof value === "object" && value !== null ? Reflect.get(value, name) : undefined;
+	} catch {
+		return undefined; // its getter has thrown
+	}
 }
