@@ -324,6 +324,20 @@ describe("schedule", () => {
 		assert.equal(Math.round(second - first), 3_000);
 	});
 
+	it("logs an outage after one attempt at each address, if none accepts a connection", async () => {
+		const log = { debug: doNothing, warn: (message: string) => void warnings.push(message) };
+		dd = new SimClient(world.platform(network), { log }, ["http://a:1", "http://b:1"]);
+		routes.due = notDue;
+		await dd.schedule("a", doNothing, HOURLY);
+
+		routes.due = unreachable;
+		requests = [];
+		await advance(ASK_IN + 1);
+
+		assert.equal(sentTo("due").length, 2);
+		assertWarnings(/cannot schedule/);
+	});
+
 	it("returns at once during a known outage, and logs a later rejection", async () => {
 		routes.due = hang;
 		await world.run(dd.schedule("a", doNothing, HOURLY));
