@@ -16,7 +16,8 @@ from typing import Any, Callable, ClassVar
 from unittest import mock
 
 import doubledutch
-from doubledutch import Client, cleanup
+from doubledutch import Client, cleanup, scheduling
+from doubledutch.flow import log
 from doubledutch.interruptions import is_interruption, start_thread
 
 from .common import TIMEOUT, FakeCase, eventually
@@ -88,6 +89,13 @@ class TimeLimitTest(FakeCase):
             with self.subTest(handler=handler), self.assertRaises(TimeoutError) as caught:
                 Client(server.url, try_timeout=TIMEOUT).lock("a")
             self.assertIs(caught.exception, error)
+
+    def test_exception_while_a_job_logs_a_problem_propagates(self) -> None:
+        self.limited(TimeoutError("too long"), lock_server)
+
+        with mock.patch.object(log, "error", lambda *_: signal.raise_signal(signal.SIGALRM)):
+            with self.assertRaisesRegex(TimeoutError, "too long"):
+                scheduling.ProblemLog("jobs").report(OSError("refused"), 0.0)
 
     def test_exception_inside_a_callback_propagates(self) -> None:
         error = TimeoutError("too long")
