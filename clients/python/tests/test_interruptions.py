@@ -97,6 +97,13 @@ class TimeLimitTest(FakeCase):
             with self.assertRaisesRegex(TimeoutError, "too long"):
                 scheduling.ProblemLog("jobs").report(OSError("refused"), 0.0)
 
+    def test_lack_of_memory_while_a_job_logs_a_problem_is_not_examined(self) -> None:
+        with mock.patch.object(log, "error", side_effect=MemoryError):
+            with mock.patch.object(scheduling, "is_interruption", side_effect=MemoryError) as examine:
+                scheduling.ProblemLog("jobs").report(OSError("refused"), 0.0)
+
+        examine.assert_not_called()
+
     def test_exception_inside_a_callback_propagates(self) -> None:
         error = TimeoutError("too long")
 
