@@ -13,7 +13,9 @@ import java.io.InputStreamReader;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
@@ -68,6 +70,30 @@ class HttpTransportTest {
 			transport.closeIdleConnections();
 			respond(connection, reply);
 			assertEquals(-1, connection.getInputStream().read());
+		}
+	}
+
+	/** An OutOfMemoryError ends that thread for good, as the interrupt does here. */
+	@Test
+	void poolWhoseSelectorThreadHasDiedIsReplaced() throws Exception {
+		Set<Thread> earlier = Thread.getAllStackTraces().keySet();
+		Future<Reply> first = send();
+		try (Socket connection = acceptRequest()) {
+			// With an idle connection, any failure would replace the pool.
+			connection.getOutputStream().write("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n".getBytes(UTF_8));
+			assertInstanceOf(Reply.Received.class, first.get());
+		}
+
+		List<Thread> selectors = Thread.getAllStackTraces().keySet().stream()
+				.filter(thread -> thread.getName().endsWith("-SelectorManager") && !earlier.contains(thread))
+				.toList();
+		assertEquals(1, selectors.size());
+		selectors.get(0).interrupt();
+		selectors.get(0).join();
+
+		Future<Reply> next = send();
+		try (Socket connection = acceptRequest()) {
+			respond(connection, next);
 		}
 	}
 
