@@ -63,7 +63,7 @@ type process struct {
 	// The delay before it applies the next entry only, in nanoseconds.
 	applyStall atomic.Int64
 	wallError  time.Duration // of its wall clock
-	// Its entries reach the other nodes without labels, like those of an older release.
+	// Its entries reach the other nodes without labels, as if it ran an older release.
 	omitsLabels bool
 	// The node, from the moment when it starts to open. Its Raft runs before it serves.
 	opening atomic.Pointer[node.Node]

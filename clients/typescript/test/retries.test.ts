@@ -329,7 +329,7 @@ describe("a call to a silent server, whose deadline passes while the event loop 
 		assert.ok(lastAttemptAt <= 1 + BLOCK, `the last attempt was at ${String(lastAttemptAt)} ms`);
 	});
 
-	it("gives up even if the loop is blocked again and again", async () => {
+	it("gives up even if the loop is blocked repeatedly", async () => {
 		const world = new World();
 		const network = scripted(() => undefined);
 		const keepBlocking = () => {

@@ -59,7 +59,7 @@ func TestSkippedRunWarnsOnlyIfCronSeemsMeantInTheHostsZone(t *testing.T) {
 	}
 }
 
-// A loop starts its child at any time, such as that of a deployment.
+// A loop starts its child at any time, for example at a deployment.
 func TestChildOfALoopIsGivenItsZone(t *testing.T) {
 	for name, test := range map[string]struct {
 		flags tasks.Flags

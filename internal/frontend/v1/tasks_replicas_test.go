@@ -166,7 +166,7 @@ func TestReplicasNeedTheReadPermission(t *testing.T) {
 		j := newNightlyJob(t)
 		j.loop("t")
 		j.srv.AddToken("reader", "read:t")
-		j.srv.AddToken("stranger", "read:other/*")
+		j.srv.AddToken("other-team", "read:other/*")
 
 		wantVisibleToReaderOnly := func(paths ...string) {
 			t.Helper()
@@ -174,8 +174,8 @@ func TestReplicasNeedTheReadPermission(t *testing.T) {
 				if body := j.srv.Get(path, servertest.Bearer("reader")...).Body; !strings.Contains(body, "host") {
 					t.Errorf("%s does not show the replica to a reader: %s", path, body)
 				}
-				if body := j.srv.Get(path, servertest.Bearer("stranger")...).Body; strings.Contains(body, "host") {
-					t.Errorf("%s shows the replica to a stranger: %s", path, body)
+				if body := j.srv.Get(path, servertest.Bearer("other-team")...).Body; strings.Contains(body, "host") {
+					t.Errorf("%s shows the replica to another team: %s", path, body)
 				}
 			}
 		}

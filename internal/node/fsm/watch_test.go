@@ -56,7 +56,7 @@ func TestWatchRecordsOnlyItsOwnBatch(t *testing.T) {
 				t.Error("the watch has the other batch's outcome")
 			}
 			if outcome, _ := watch.Outcome(5); outcome.Code != locktable.Held {
-				t.Errorf("got code %d, want that of the entry's second command", outcome.Code)
+				t.Errorf("got code %d, want the second command's code", outcome.Code)
 			}
 		})
 	}
