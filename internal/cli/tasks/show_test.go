@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // show returns what "task show" prints about a task with the given JSON fields, with single spaces.
@@ -28,11 +29,9 @@ func show(t *testing.T, fields string) (output string) {
 	return output
 }
 
-func TestShowEndsWithTheNextRunAndTheReplicas(t *testing.T) {
+func TestShowEndsWithTheReplicas(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"status":"done"`:                   "WAITING 0\n",
-		`"next_run":"2000-01-01T02:30:00Z"`: " (in 2h30m)\n",
-		`"next_run":"1999-12-31T22:30:00Z"`: " (due for 1h30m)\n",
 		`"replicas":[]`:                     "WAITING 0\nREPLICAS none\n",
 		`"replicas":[{"owner":"a\nb"}]`:     "REPLICAS a\uFFFDb\n",
 
@@ -40,6 +39,26 @@ func TestShowEndsWithTheNextRunAndTheReplicas(t *testing.T) {
 	} {
 		if got := show(t, fields); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: got %q, want the end %q", fields, got, want)
+		}
+	}
+}
+
+func TestShowNamesTheZoneOfTheNextRun(t *testing.T) {
+	hostZone := time.Local
+	t.Cleanup(func() { time.Local = hostZone })
+
+	for _, c := range []struct {
+		zone          *time.Location
+		nextRun, want string
+	}{
+		{time.UTC, "2000-01-01T02:30:00+01:00", "2000-01-01 01:30:00 (in 1h30m), shown in UTC"},
+		{time.FixedZone("IST", 330*60), "2000-01-01T02:30:00Z", "2000-01-01 08:00:00 (in 2h30m), shown in UTC+05:30"},
+		{time.FixedZone("EST", -300*60), "1999-12-31T22:30:00Z", "1999-12-31 17:30:00 (due for 1h30m), shown in UTC-05:00"},
+	} {
+		time.Local = c.zone
+		want := "NEXT RUN " + c.want + "\n"
+		if got := show(t, `"next_run":"`+c.nextRun+`"`); !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want the end %q", got, want)
 		}
 	}
 }
