@@ -47,5 +47,5 @@ func TestCrontabLineInTheHostsZoneWarnsWhenItIsSkipped(t *testing.T) {
 
 	job := start(t, nil, []string{"TZ=Asia/Tokyo"}, "run", "nightly", "--server", address, "--cron", cron, "--", "false")
 
-	job.wantExit(exitcode.OK, "this call came at its time in the host's zone (JST)")
+	job.wantExit(exitcode.OK, "this call came at its time in the host's zone")
 }

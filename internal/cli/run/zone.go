@@ -23,11 +23,11 @@ func (j *job) warnOfHostZone(skipReason string) {
 		return
 	}
 
-	zone, offset := j.start.Zone()
+	_, offset := j.start.Zone()
 	hostTimeAsUTC := j.start.Add(time.Duration(offset) * time.Second)
 	if isScheduledMinute(plan, hostTimeAsUTC) && !isScheduledMinute(plan, j.start) {
-		j.print(fmt.Sprintf("warning: task %q was skipped. --cron is in UTC, but this call came at its time in the host's zone (%s). "+
-			"Pass the host's zone with --timezone, or --timezone UTC to keep the schedule", j.cmd.task(), zone))
+		j.print(fmt.Sprintf("warning: task %q was skipped. --cron is in UTC, but this call came at its time in the host's zone. "+
+			"Pass that zone's name, as in --timezone America/New_York, or --timezone UTC to keep the schedule", j.cmd.task()))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 func TestSkippedRunWarnsOnlyIfCronSeemsMeantInTheHostsZone(t *testing.T) {
 	const warning = `doubledutch: warning: task "nightly" was skipped. --cron is in UTC, but this call came at its time in the ` +
-		"host's zone (JST). Pass the host's zone with --timezone, or --timezone UTC to keep the schedule\n"
+		"host's zone. Pass that zone's name, as in --timezone America/New_York, or --timezone UTC to keep the schedule\n"
 	tokyo := time.FixedZone("JST", 9*60*60)
 	onTime := time.Date(2027, time.January, 4, 2, 30, 1, 0, tokyo) // a Monday, but a Sunday in UTC
 	nightly := tasks.Flags{Cron: "30 2 * * *"}
