@@ -198,6 +198,26 @@ test("a job whose replicas have gone says so", async (t) => {
 	assert.equal(await fact(page, "Replicas").innerText(), "none");
 });
 
+test("the task list does not show a job without replicas as done", async (t) => {
+	const server = await serve(t);
+	const replicas = { abandoned: [], attended: [{ owner: "web-1" }], crontab: undefined };
+	for (const name of Object.keys(replicas)) await runTask(server, name, { every: year }, "complete");
+	const page = await open(t, server.url + "/#/tasks", { clock: Date.now() });
+	await page.getByRole("row", { name: "abandoned" }).waitFor();
+	const listed = await server.request("GET", "/v1/tasks?runs=true");
+	const tasks = listed.tasks.map((task) => ({ ...task, replicas: replicas[task.name] }));
+	await page.route((url) => url.pathname === "/v1/tasks" && !url.searchParams.has("only"), (route) => route.fulfill({ json: { tasks } }));
+	await nextRefresh(page);
+	assert.deepEqual(await page.locator("tbody .tag").allInnerTexts(), ["no replica", "done", "done"]);
+});
+
+test("the task list shows a failed job's next run beside its button", async (t) => {
+	const server = await serve(t);
+	await runTask(server, "report", { every: year, max_attempts: 1 }, "fail");
+	const page = await open(t, server.url + "/#/tasks");
+	assert.match(await page.getByRole("row", { name: "report" }).getByRole("cell").last().innerText(), /^in \d\S+\s+Settle…$/);
+});
+
 test("a job's next run is its retry or its next scheduled time, whichever is first", async (t) => {
 	const server = await serve(t), inTwoDays = new Date(Date.now() + 2 * 86400_000);
 	const job = { cron: `0 0 ${inTwoDays.getUTCDate()} * *`, start_within: 2 * year };
