@@ -1,7 +1,7 @@
 """Derives the site's navigation from docs/README.md, which is the only list of the manual's pages.
 
-Each "##" heading of that index is a section, and each link in a list below it is a page. A link
-outside a list is not published, and leads to the repository.
+Each "##" heading of that index is a section, each "###" heading is a group within its section, and
+each link in a list is a page. A link outside a list adds no page to the site.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ class Page:
     title: str
     path: str
     keywords: str
+    group: str = ""
 
 
 def read_sections(root: Path) -> dict[str, list[Page]]:
@@ -33,12 +34,24 @@ def read_sections(root: Path) -> dict[str, list[Page]]:
     sections = {}
     for section in (root / INDEX).read_text(encoding="utf-8").split("\n## ")[1:]:
         title, _, body = section.partition("\n")
-        if pages := _new_pages(body, seen):
+        ungrouped, *groups = body.split("\n### ")
+        pages = _new_pages(ungrouped, "", seen)
+        for group in groups:
+            heading, _, lists = group.partition("\n")
+            pages += _new_pages(lists, heading, seen)
+        if pages:
             sections[title] = pages
     return sections
 
 
-def _new_pages(markdown: str, seen: set[str]) -> list[Page]:
+def reading_paths(root: Path) -> str:
+    """Returns the index's section "Reading paths", with links that are relative to the index."""
+    sections = (root / INDEX).read_text(encoding="utf-8").split("\n## ")
+    [section] = [section for section in sections if section.startswith("Reading paths\n")]
+    return "## " + section
+
+
+def _new_pages(markdown: str, group: str, seen: set[str]) -> list[Page]:
     """Returns the pages that the lists in markdown link to, and adds their paths to seen."""
     pages = []
     for item in _LIST_ITEM.findall(markdown):
@@ -46,5 +59,5 @@ def _new_pages(markdown: str, seen: set[str]) -> list[Page]:
             path = posixpath.normpath(posixpath.join("docs", target))
             if path not in seen:
                 seen.add(path)
-                pages.append(Page(text[0].upper() + text[1:], path, keywords))
+                pages.append(Page(text[0].upper() + text[1:], path, keywords, group))
     return pages
