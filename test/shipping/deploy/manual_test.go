@@ -98,7 +98,7 @@ tests:
 
 func TestManualFindsTheEpochOfALostCluster(t *testing.T) {
 	t.Parallel()
-	query := printedQuery(t, "docs/reference/metrics.md", "doubledutch_fencing_epoch")
+	query := printedQuery(t, "docs/operate/recovery.md", "doubledutch_fencing_epoch")
 
 	path := filepath.Join(t.TempDir(), "epoch.yaml")
 	if err := os.WriteFile(path, fmt.Appendf(nil, lostClusterTest, query), 0o600); err != nil {
