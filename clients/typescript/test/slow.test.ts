@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
+import { UnknownOutcomeError } from "../src/errors.js";
 import { type Network, perfect, problem, replyOf, SimClient, SimServer, untilAborted, World } from "./world.js";
 
 describe("a handover without a successor", () => {
@@ -28,6 +29,48 @@ describe("a handover without a successor", () => {
 			const lease = await world.run(new SimClient(world.platform(network)).lock("db"));
 
 			await assert.rejects(world.run(lease.handOver("next")), { code });
+		});
+	}
+});
+
+describe("a cron task", () => {
+	const CRON = "* * * * *";
+
+	/** Returns a client whose read of the task, and whose claim, take the given times. */
+	function slowClient(world: World, readMs: number, claimMs: number, isNew = false): SimClient {
+		const network: Network = async (request) => {
+			const isRead = request.method === "GET";
+			request.onSend();
+			await world.sleep(isRead ? readMs : claimMs);
+
+			if (isRead && isNew) return replyOf(problem(404, "no_task"));
+			return replyOf({ status: 200, body: { status: "done", result: "7" } });
+		};
+		return new SimClient(world.platform(network));
+	}
+
+	for (const isNew of [true, false]) {
+		it(`that does not wait has a whole try timeout for its claim, if it ${isNew ? "is new" : "exists"}`, async () => {
+			const world = new World();
+			const client = slowClient(world, 2_500, 2_500, isNew);
+
+			const done = await world.run(client.once("report", () => 0, { cron: CRON, wait: "0s" }));
+
+			assert.equal(done.result, 7);
+		});
+	}
+
+	for (const { what, wait, readMs, endsAt } of [
+		{ what: "its read has had no response", wait: "0s", readMs: Infinity, endsAt: 4_000 },
+		{ what: "it waits", wait: "5s", readMs: 2_500, endsAt: 6_000 },
+	] as const) {
+		it(`gets no more time if ${what}`, async () => {
+			const world = new World();
+			const client = slowClient(world, readMs, Infinity);
+
+			await assert.rejects(world.run(client.once("report", () => 0, { cron: CRON, wait })), UnknownOutcomeError);
+
+			assert.equal(world.now, endsAt);
 		});
 	}
 });
