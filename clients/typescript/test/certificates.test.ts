@@ -1,0 +1,77 @@
+// Tests how often the Node transport parses CA certificates, and what a change of them affects.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { rootCertificates } from "node:tls";
+
+import { Client } from "../src/node.js";
+import { binary, needsServer, Server, TIMEOUT } from "./server.js";
+
+/** A script that prints a line whenever its thread parses CA certificates. */
+const PRINT_PARSES = `{
+	const tls = require("node:tls"), { createSecureContext } = tls;
+	tls.createSecureContext = (options) => {
+		if (options?.ca) require("node:fs").writeSync(1, "parsed\\n");
+		return createSecureContext(options);
+	};
+}`;
+
+describe("CA certificates", needsServer, () => {
+	let directory: string;
+	let url: string;
+	let ca: string;
+
+	before(async () => {
+		directory = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
+		const server = new Server(["--volatile", "--tls-cert", join(directory, "n1.pem"), "--tls-key", join(directory, "n1-key.pem")], "https");
+		url = server.url;
+
+		execFileSync(binary, ["cluster", "certs", directory, "n1", "--host", new URL(url).hostname]);
+		ca = readFileSync(join(directory, "ca.pem"), "utf8");
+		await server.start().ready();
+	});
+
+	after(() => rmSync(directory, { recursive: true }));
+
+	/** Runs `setUp` in a process that then acquires five locks at once and exits. Returns its output. */
+	function lockAndExit(prefix: string, setUp: string): string {
+		const script = `${setUp}
+			const client = new (require("./dist/cjs/node.js").Client)("${url}");
+			const leases = [1, 2, 3, 4, 5].map((i) => client.lock("${prefix}" + i, { ttl: "1h" }));
+			Promise.all(leases).then(() => process.exit());`;
+		const env = { DOUBLEDUTCH_CA_CERT: join(directory, "ca.pem") };
+		return execFileSync(process.execPath, ["--eval", script], { env, encoding: "utf8" });
+	}
+
+	it("are parsed once for all connections", () => {
+		assert.equal(lockAndExit("burst/", PRINT_PARSES), "parsed\n");
+	});
+
+	it("are parsed once for all releases at exit", async () => {
+		// The exit waits however slow the releases are.
+		const setUp = `const threads = require("node:worker_threads"), { Worker } = threads, { wait } = Atomics;
+			threads.Worker = function (source, options) { return new Worker(${JSON.stringify(PRINT_PARSES)} + source, options); };
+			Atomics.wait = (array, index, value) => wait(array, index, value, ${TIMEOUT});`;
+
+		assert.equal(lockAndExit("exit/", setUp), "parsed\n");
+
+		for await (const lock of new Client(url, { ca }).list("exit/")) assert.fail(`${lock.name} is still held`);
+	});
+
+	it("apply to the next request when they change, and leave an open request alone", async () => {
+		const trusted = [ca];
+		await using client = new Client(url, { ca: trusted });
+		const events = client.watch({ lock: "changed" });
+		await events.next();
+		await client.get("changed"); // leaves an idle connection
+
+		trusted[0] = rootCertificates[0] ?? "";
+		await assert.rejects(client.tryLock("changed"), /certificate/);
+
+		await new Client(url, { ca }).withLock("changed", () => undefined);
+		assert.equal((await events.next()).value?.kind, "granted");
+	});
+});
