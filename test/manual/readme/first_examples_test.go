@@ -45,3 +45,29 @@ func TestFirstRequestsReportAMissingServer(t *testing.T) {
 		}
 	}
 }
+
+// The quick start's first two blocks run at the same time. Instead of sleeping, Alice's command ends
+// when Bob is in the queue.
+func TestQuickStartTerminalsTakeTurns(t *testing.T) {
+	t.Parallel()
+	blocks, err := document.Read("docs/getting-started/quickstart.md", "<!-- run in a terminal -->")
+	if err != nil || len(blocks) != 2 {
+		t.Fatalf("the page has %d blocks for terminals, want 2: %v", len(blocks), err)
+	}
+
+	const untilBobWaits = `sh -c 'touch held; until doubledutch show report | grep -q "1 waiting"; do sleep 0.05; done'`
+	alice := strings.Replace(blocks[0].Code[0], "-- sleep 30", "--reason sleep -- "+untilBobWaits, 1)
+	code := []string{alice + " & ALICE=$!", "until [ -e held ]; do kill -0 $ALICE; sleep 0.05; done"}
+
+	// The page pads each wildcard to the width of its column, and has no space after the arrow of
+	// an empty line.
+	padding := regexp.MustCompile(`… +`)
+	for _, line := range blocks[1].Code {
+		code = append(code, padding.ReplaceAllString(line, "… ")+" ")
+	}
+	code = append(code, "wait $ALICE")
+
+	if err := startServer(t).Run(&document.Block{Line: 1, Language: "sh", Code: code}); err != nil {
+		t.Error(err)
+	}
+}
