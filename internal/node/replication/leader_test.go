@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"errors"
 	"reflect"
 	"sync/atomic"
 	"testing"
@@ -64,19 +63,88 @@ func TestTransferWatchdogResetsBetweenTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := OpenTrio(t)
 		_, leader := c.Leader()
-		state := reflect.ValueOf(leader.Raft()).Elem().FieldByName("leaderState")
-		handing := (*int32)(state.FieldByName("leadershipTransferInProgress").Addr().UnsafePointer())
 		for range 2 {
-			atomic.StoreInt32(handing, 1)
-			if _, err := leader.Propose(t.Context(), command.FromPoll(&command.Poll{})); !errors.Is(err, node.ErrUnavailable) {
-				t.Errorf("got error %v", err)
+			ended := imitateTransfer(leader)
+
+			if _, err := leader.Propose(t.Context(), command.FromPoll(&command.Poll{})); err != nil {
+				t.Errorf("got error %v, want the command to wait for the end of the transfer", err)
 			}
-			time.Sleep(node.LAN.Election)
-			atomic.StoreInt32(handing, 0)
+			if !ended() {
+				t.Error("the command has finished during the transfer")
+			}
+
 			time.Sleep(2 * replication.MaxTransferDuration)
 			if !leader.Leads() {
 				t.Error("the node has stopped leading")
 			}
 		}
+	})
+}
+
+// imitateTransfer makes Raft reject entries, as in a leadership transfer that fails after an election
+// timeout.
+func imitateTransfer(leader *Node) (ended func() bool) {
+	state := reflect.ValueOf(leader.Raft()).Elem().FieldByName("leaderState")
+	inProgress := (*int32)(state.FieldByName("leadershipTransferInProgress").Addr().UnsafePointer())
+
+	atomic.StoreInt32(inProgress, 1)
+	time.AfterFunc(node.LAN.Election, func() { atomic.StoreInt32(inProgress, 0) })
+	return func() bool { return atomic.LoadInt32(inProgress) == 0 }
+}
+
+// A forwarded batch must not wait at a leader that is leaving, because its follower would give up on
+// the response.
+func TestTransferRejectsForwardedCommandsAtOnce(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		ended := imitateTransfer(c.leader)
+		msg := &command.Forward{Sender: 1, Sequence: 1, Commands: []*command.Command{setValue("db", "a")}}
+
+		resp := c.leader.Replicator.HandleForward(t.Context(), c.leader.Engine.Term(), msg)
+
+		outcomes := resp.GetForwarded().GetOutcomes()
+		if len(outcomes) != 1 || outcomes[0].GetFailure() != command.WireOutcome_UNAVAILABLE {
+			t.Errorf("got %v, want a rejection", outcomes)
+		}
+		if ended() {
+			t.Error("the command has waited for the end of the transfer")
+		}
+		MustPropose(t, c.leader, setValue("db", "b"), locktable.Granted)
+	})
+}
+
+// An acquire is in the entry that Raft rejects, and its release is already in the queue.
+func TestOwnCommandsReachTheNextLeaderInOrder(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		transferred := make(chan struct{})
+		c.beforePropose.once(func() { <-transferred })
+		acquire := startProposal(t, c.leader, setValue("db", "a"))
+		release := startProposal(t, c.leader, releaseValue("db"))
+
+		if err := c.leader.Raft().LeadershipTransfer().Error(); err != nil {
+			t.Error(err)
+		}
+		close(transferred)
+
+		if got := <-acquire; got.Err != nil || got.Out.Code != locktable.Granted {
+			t.Errorf("the acquire got code %d, error %v", got.Out.Code, got.Err)
+		}
+		if got := <-release; got.Err != nil || got.Out.Code != locktable.Released {
+			t.Errorf("the release got code %d, error %v", got.Out.Code, got.Err)
+		}
+	})
+}
+
+// A leader that is deposed with an entry in its log cannot know whether its successor commits that.
+func TestOwnCommandWithUnknownOutcomeIsNotRepeated(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		MustPropose(t, c.leader, setValue("db", "a"), locktable.Granted)
+		c.beforePropose.once(func() { c.replaceLeader(c.follower) })
+
+		_, err := c.leader.Propose(t.Context(), releaseValue("db"))
+
+		assertUnknown(t, err)
+		c.Isolate(c.leader.Addr(), false)
+		time.Sleep(3 * time.Second)
+		MustPropose(t, c.leader, renewCmd("a", 0), locktable.Renewed)
 	})
 }
