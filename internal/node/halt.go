@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// A cluster member opens its client port first, and may then look for the other members for any
-// length of time.
+// A cluster member may look for the other members for any length of time. Its client ports are open
+// meanwhile, except for the first few seconds after a restart.
 var errStarting = errors.New("this node is starting and has not found a leader yet")
 
 // The full explanation names nodes and files, so it is only in the server log.
