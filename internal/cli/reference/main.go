@@ -1,5 +1,5 @@
 // Command reference rewrites the generated parts of docs/reference/cli.md: the exit codes, and the
-// commands with their flags. Run it with "go generate ./internal/cli/reference".
+// commands with their help and flags. Run it with "go generate ./internal/cli/reference".
 package main
 
 //go:generate go run .
@@ -7,6 +7,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"go/doc/comment"
 	"log"
 	"os"
 	"regexp"
@@ -59,10 +60,10 @@ func exitCodes() string {
 	return table
 }
 
-// commands lists the commands, and then describes each. The connection flags, which most commands
-// share, are listed once.
+// commands lists the commands, and then describes each. The connection flags and --json, which most
+// commands share, are listed once.
 func commands(app *kong.Node) string {
-	var connection []*kong.Flag
+	shared := findSharedFlags(app)
 	var index, sections strings.Builder
 	index.WriteString("| Command | Purpose |\n|---|---|\n")
 
@@ -70,38 +71,85 @@ func commands(app *kong.Node) string {
 		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n",
 			command.Path(), strings.ReplaceAll(command.Path(), " ", "-"), inline(command.Help))
 
-		fmt.Fprintf(&sections, "### `%s`\n\n%s\n\n", command.Path(), inline(command.Help))
-		fmt.Fprintf(&sections, "```text\ndoubledutch %s\n```\n\n", command.Summary())
-		for _, arg := range command.Positional {
-			fmt.Fprintf(&sections, "- `%s`: %s\n", arg.Summary(), inline(arg.Help))
+		// A parent such as bench explains what its subcommands have in common.
+		if parent := command.Parent; parent != app && parent.Detail != "" && parent.Children[0] == command {
+			sections.WriteString(description(parent))
 		}
-		if len(command.Positional) > 0 {
-			sections.WriteString("\n")
-		}
-
-		for _, group := range flagGroups(command) {
-			if connection == nil && groupKey(group[0]) == "connection" {
-				connection = group
-			}
-			if flagTable(group) == flagTable(connection) {
-				sections.WriteString("It has the [connection flags](#common-flags).\n\n")
-				continue
-			}
-			if heading := group[0].Group; heading != nil {
-				fmt.Fprintf(&sections, "#### %s\n\n", strings.TrimSuffix(heading.Title, ":"))
-			}
-			sections.WriteString(flagTable(group))
-		}
+		sections.WriteString(description(command) + flagSections(command, shared))
 	}
 
 	return index.String() + "\n### Common flags\n\nEvery command has these flags:\n\n" + flagTable(app.Flags) +
-		"The commands that call a server have these connection flags:\n\n" + flagTable(connection) + sections.String()
+		"The commands that call a server have these connection flags:\n\n" + flagTable(shared.connection) +
+		"Most commands can print JSON:\n\n" + flagTable([]*kong.Flag{shared.json}) + sections.String()
 }
 
-// flagGroups returns the flags of a command by group, with those that have no group first.
-func flagGroups(command *kong.Node) (groups [][]*kong.Flag) {
+// description returns a command's heading, usage, arguments and long help.
+func description(command *kong.Node) string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "### `%s`\n\n%s\n\n", command.Path(), inline(command.Help))
+	fmt.Fprintf(&text, "```text\ndoubledutch %s\n```\n\n", command.Summary())
+
+	for _, arg := range command.Positional {
+		names := append([]string{arg.Summary()}, arg.Tag.Envs...)
+		fmt.Fprintf(&text, "- `%s`: %s\n", strings.Join(names, "` or `"), inline(arg.Help))
+	}
+	if len(command.Positional) > 0 {
+		text.WriteString("\n")
+	}
+	return text.String() + longHelp(command.Detail)
+}
+
+// sharedFlags are the flags that the page lists only once.
+type sharedFlags struct {
+	connection []*kong.Flag
+	json       *kong.Flag
+}
+
+// findSharedFlags takes each shared flag from the first command that has it.
+func findSharedFlags(app *kong.Node) (shared sharedFlags) {
+	for _, command := range app.Leaves(true) {
+		for _, group := range flagGroups(command.Flags) {
+			if shared.connection == nil && groupKey(group[0]) == "connection" {
+				shared.connection = group
+			}
+		}
+		if i := slices.IndexFunc(command.Flags, isJSON); shared.json == nil && i >= 0 {
+			shared.json = command.Flags[i]
+		}
+	}
+	return shared
+}
+
+func isJSON(flag *kong.Flag) bool { return flag.Name == "json" }
+
+// flagSections returns links to the shared flags that a command has, and tables of its other flags.
+func flagSections(command *kong.Node, shared sharedFlags) string {
+	var links []string
+	var tables strings.Builder
+	for _, group := range flagGroups(slices.DeleteFunc(slices.Clone(command.Flags), isJSON)) {
+		if flagTable(group) == flagTable(shared.connection) {
+			links = append(links, "the [connection flags](#common-flags)")
+			continue
+		}
+		if heading := group[0].Group; heading != nil {
+			fmt.Fprintf(&tables, "#### %s\n\n", strings.TrimSuffix(heading.Title, ":"))
+		}
+		tables.WriteString(flagTable(group))
+	}
+
+	if slices.ContainsFunc(command.Flags, isJSON) {
+		links = append(links, "[`--json`](#common-flags)")
+	}
+	if len(links) == 0 {
+		return tables.String()
+	}
+	return "This command accepts " + strings.Join(links, " and ") + ".\n\n" + tables.String()
+}
+
+// flagGroups returns flags by group, with those that have no group first.
+func flagGroups(flags []*kong.Flag) (groups [][]*kong.Flag) {
 	keys, byKey := []string{""}, map[string][]*kong.Flag{}
-	for _, flag := range command.Flags {
+	for _, flag := range flags {
 		if !slices.Contains(keys, groupKey(flag)) {
 			keys = append(keys, groupKey(flag))
 		}
@@ -169,4 +217,24 @@ var (
 // inline converts a sentence of the help to Markdown.
 func inline(text string) string {
 	return codeInHelp.ReplaceAllString(punctuation.Replace(text), "`$0`")
+}
+
+// longHelp converts a command's long help to Markdown. Like kong, it reads the help as a Go doc
+// comment, so that an indented block is shown verbatim.
+func longHelp(help string) string {
+	var text strings.Builder
+	for _, block := range new(comment.Parser).Parse(help).Content {
+		if code, ok := block.(*comment.Code); ok {
+			text.WriteString("```text\n" + code.Text + "```\n\n")
+			continue
+		}
+
+		// Without wrapping, a paragraph or an item of a list is one line.
+		printer := comment.Printer{TextWidth: -1}
+		for line := range strings.Lines(string(printer.Text(&comment.Doc{Content: []comment.Block{block}}))) {
+			text.WriteString(inline(strings.TrimSpace(line)) + "\n")
+		}
+		text.WriteString("\n")
+	}
+	return text.String()
 }

@@ -23,7 +23,7 @@ func TestPageIsCurrent(t *testing.T) {
 }
 
 func TestOnlyTheMarkedPartsAreReplaced(t *testing.T) {
-	const codes, list = "<!-- generated: exit codes -->\nstale\n<!-- end -->\n", "<!-- generated: commands -->\nstale\n<!-- end -->\n"
+	const codes, list = "<!-- generated: exit codes -->\nOLD TEXT\n<!-- end -->\n", "<!-- generated: commands -->\nOLD TEXT\n<!-- end -->\n"
 	got, err := regenerate("first\n" + codes + "second\n" + list + "third\n")
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func TestOnlyTheMarkedPartsAreReplaced(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
-	if strings.Contains(got, "stale") {
+	if strings.Contains(got, "OLD TEXT") {
 		t.Error("the page still has the previous text")
 	}
 	if _, err := regenerate(codes); err == nil {
@@ -90,6 +90,36 @@ func TestRowsShowDefaultsAndEnvironmentVariables(t *testing.T) {
 func TestHelpTextIsNotTakenForMarkdown(t *testing.T) {
 	got := inline("Use lock:* or <name> | --json.")
 	if want := "Use lock:\\* or &lt;name> \\| `--json`."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSectionsHaveTheLongHelp(t *testing.T) {
+	page := commands(cli.Grammar())
+	for command, want := range map[string]string{
+		"ping":    "```text\nuntil doubledutch ping; do sleep 1; done\n```",
+		"serve":   "Exit codes:",
+		"bench":   "Each phase has these fields:", // the help of a parent
+		"release": "- `[<key>]` or `DOUBLEDUTCH_KEY`: ",
+	} {
+		_, section, _ := strings.Cut(page, "### `"+command+"`\n")
+		section, _, _ = strings.Cut(section, "\n### ")
+		if !strings.Contains(section, want) {
+			t.Errorf("the section of %s lacks %q", command, want)
+		}
+	}
+}
+
+func TestJSONFlagHasOneRow(t *testing.T) {
+	if rows := strings.Count(commands(cli.Grammar()), "| `--json`"); rows != 1 {
+		t.Errorf("--json has %d rows, want 1", rows)
+	}
+}
+
+func TestLongHelpEscapesProseButNotExamples(t *testing.T) {
+	got := longHelp("Use lock:* with\n--allow:\n\n    create --allow 'lock:*' \\\n        <file\n\nThen:\n  - one\n  - two")
+	want := "Use lock:\\* with `--allow`:\n\n```text\ncreate --allow 'lock:*' \\\n    <file\n```\n\nThen:\n\n- one\n- two\n\n"
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
