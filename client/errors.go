@@ -60,7 +60,7 @@ var (
 	// ErrNoLeader means that the election has no leader.
 	ErrNoLeader = errors.New("the election has no leader")
 
-	// ErrNoSuccessor means that no eligible waiter has the given owner. You still hold the lock.
+	// ErrNoSuccessor means that no eligible waiter has the given owner. See [Lease.HandOver].
 	ErrNoSuccessor = errors.New("no eligible waiter has that owner")
 )
 
