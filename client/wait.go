@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"encoding/json"
 	"time"
 )
@@ -31,6 +32,16 @@ func (c *Client) newWait(ttl, wait time.Duration) waitState {
 
 // isQueued reports whether the server has accepted the waiter.
 func (w *waitState) isQueued() bool { return w.polls > 0 }
+
+// failure returns the error of a wait whose last poll has failed. isConfirmed means that a server
+// has since released the lock key. If ctx has interrupted that poll, its outcome is then known, and
+// there is no outage. A try has no holder to wait for, so only a slow server makes it outlast ctx.
+func (w *waitState) failure(ctx context.Context, last *result, isConfirmed bool) error {
+	if isConfirmed && last.contextDone && w.timeout != 0 {
+		return contextError(ctx)
+	}
+	return last.asError()
+}
 
 // Polls are short relative to the TTL, so that a lease granted at the end of a poll still has most
 // of its TTL left. The first polls are shorter still, to detect an unresponsive endpoint early.
