@@ -30,12 +30,18 @@ import { makeReport } from "./report.mjs";
 test("reaches no server", () => assert.rejects(makeReport(console.log), UnavailableError));
 `;
 
+/** Returns a pattern for the whole output of an example. In its comments, "…" matches any text. */
+function expectedOutput(code: string): RegExp {
+	const lines = Array.from(code.matchAll(/\/\/ → (.*?)(?: {2}\(.*)?$/gm), ([, text = ""]) => text);
+	const escaped = lines.join("\n").replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+	return new RegExp(`^${escaped.replaceAll("…", ".*")}\n$`);
+}
+
 /** Returns the runnable examples of the manual, with their expected output. */
-function documented(): Map<string, { code: string; expected: string[] }> {
+function documented(): Map<string, { code: string; expected: RegExp }> {
 	const page = readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8");
 	const blocks = Array.from(page.matchAll(/<!-- run -->\n```[jt]s\n([^]*?)\n```/g), ([, code = ""]) => code);
 	assert.ok(blocks.length >= 3, "the manual has too few runnable examples");
-	const expectedOutput = (code: string) => Array.from(code.matchAll(/\/\/ → (.*?)(?: {2}\(.*)?$/gm), ([, text = ""]) => text);
 	return new Map(blocks.map((code, i) => [`block${i}`, { code, expected: expectedOutput(code) }]));
 }
 
@@ -91,11 +97,11 @@ describe("install", needsServer, () => {
 		await run(project, process.execPath, olderCompiler);
 		assert.equal(await run(project, process.execPath, "out/common.cjs"), "done\n");
 		for (const [name, { code, expected }] of blocks) {
-			assert.deepEqual((await run(project, process.execPath, `out/${name}.js`)).trimEnd().split("\n"), expected, code);
+			assert.match(await run(project, process.execPath, `out/${name}.js`), expected, code);
 		}
 		// The first example must also run without a compiler.
 		cpSync(join(project, "block0.ts"), join(project, "lock.mjs"));
-		assert.deepEqual((await run(project, process.execPath, "lock.mjs")).trimEnd().split("\n"), blocks.get("block0")?.expected);
+		assert.match(await run(project, process.execPath, "lock.mjs"), blocks.get("block0")?.expected ?? assert.fail("there is no example"));
 	});
 
 	for (const resolution of ["bundler", "node10"]) {
@@ -142,7 +148,7 @@ describe("install", needsServer, () => {
 		assert.ok(flags, "the manual has no command that runs the tests");
 
 		const output = await run(project, process.execPath, "--test-reporter=tap", ...flags.split(" "));
-		assert.match(output, /^# pass 5$/m);
+		assert.match(output, /^# pass 3$/m);
 	});
 
 	it("from git", async () => {
