@@ -82,7 +82,7 @@ for (const [query, want] of [
 	[".NET", "clients/other-languages.html"],
 	["Lambda", "clients/other-languages.html"],
 	["refresh token", "guides/tasks.html#refresh-an-oauth-token-exactly-once"],
-	["my job did not run", "operate/troubleshooting.html#my-job-did-not-run"],
+	["my job did not run", "guides/operating-jobs.html#my-job-did-not-run"],
 	["two nodes down", "operate/troubleshooting.html#no-quorum"],
 	["who is holding the lock", "operate/troubleshooting.html#who-is-holding-the-lock"],
 	["how do I downgrade, please", "operate/upgrades.html"], // a word that no page has
@@ -103,8 +103,74 @@ test("search works from disk, offline, on a phone", async (t) => {
 test("the front page shows the console, and leads to the quick start", async (t) => {
 	const page = await visit(t, served, "index.html");
 	assert.ok(await page.locator("article img").evaluate((img) => img.naturalWidth > 0), "the picture is not loaded");
-	await page.locator("article").getByRole("link", { name: "Quick start" }).click();
+	await page.locator("article").getByRole("link", { name: "Quick start" }).first().click();
 	await page.waitForURL(`${served}getting-started/quickstart.html`);
+});
+
+test("the front page has both reading paths, and the five sections", async (t) => {
+	const page = await visit(t, served, "index.html", { viewport: { width: 1280, height: 800 } });
+	const tabs = await page.locator(".md-tabs__link").allInnerTexts();
+	assert.deepEqual(tabs, ["Home", "Get started", "Clients", "Guides", "Operate", "Reference", "Contents"]);
+
+	const step = (path, name) => page.getByRole("row", { name: path }).getByRole("link", { name }).evaluate((a) => a.href);
+	assert.equal(await step("Writing an application", "The rule of fencing"), `${served}concepts/fencing.html#the-rule`);
+	assert.equal(await step("Running the service", "Production checklist"), `${served}operate/checklist.html`);
+});
+
+test("the upgrade notes are published, and leave early builds to the repository", () => {
+	assert.match(pages.get("UPGRADING.html"), /href="https:[^"]*\/docs\/operate\/older-versions\.md/);
+	assert.ok(!pages.has("operate/older-versions.html"));
+});
+
+// TypeDoc and Javadoc are sites of their own, which have a link that leads in and one that leads back.
+for (const { language, method, enter, back } of [
+	{ language: "go", method: "client.Client.TryLock" },
+	{ language: "python", method: "doubledutch.Client.try_lock" },
+	{ language: "typescript", method: "trylock", enter: "Client", back: "Manual" },
+	{ language: "java", method: "tryLock(java.lang.String)", enter: "DoubleDutch", back: "DoubleDutch manual" },
+]) {
+	test(`the page on ${language} leads to its generated reference`, async (t) => {
+		const page = await visit(t, served, `clients/${language}.html`);
+		await page.locator("article").getByRole("link", { name: "API reference" }).first().click();
+		await page.waitForURL(`${served}reference/${language}.html`);
+
+		if (enter) await page.locator("article").getByRole("link", { name: enter, exact: true }).click();
+		await page.locator(`[id="${method}"]`).waitFor();
+
+		if (back) await page.getByRole("link", { name: back, exact: true }).first().click();
+		await page.waitForURL(`${served}reference/${language}.html`);
+	});
+}
+
+test("Go's reference covers all three packages", () => {
+	for (const name of ["client.New", "client.Lease.Unlock", "fence.Advance", "ddtest.Server.Expire"]) {
+		assert.ok(pages.get("reference/go.html").includes(`id="${name}"`), `${name} has no heading`);
+	}
+});
+
+test("Python's reference starts with Client, and omits the helpers", () => {
+	const names = [...pages.get("reference/python.html").matchAll(/<h\d id="doubledutch\.([\w.]+)"/g)].map((match) => match[1]);
+	assert.equal(names[0], "Client");
+	assert.ok(names.includes("Want.name"));
+	assert.deepEqual(names.filter((name) => /(Want\.members|Claim\.target)$/.test(name)), []);
+});
+
+test("TypeScript's reference has the options that unexported interfaces declare", async (t) => {
+	const page = await visit(t, served, "reference/typescript/types/node.CampaignOptions.html");
+	await page.locator(".tsd-signature").getByRole("link", { name: "WaitOptions" }).click();
+	await page.locator("#wait").waitFor();
+});
+
+// The build checks only the links between Markdown pages.
+test("every link to a page of the site has a target", () => {
+	const broken = [];
+	for (const [path, html] of pages) {
+		for (const [, link] of html.matchAll(/<a [^>]*href="([^"#:/][^"#:]*\.html)["#]/g)) {
+			const target = decodeURI(new URL(link, served + path).href.slice(served.length));
+			if (!pages.has(target)) broken.push(`${path}: ${link}`);
+		}
+	}
+	assert.deepEqual(broken, []);
 });
 
 test("the command-line reference has the flags with their defaults, and the exit codes", async (t) => {

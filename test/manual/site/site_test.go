@@ -5,6 +5,9 @@ package site
 import (
 	"context"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/external"
@@ -27,4 +30,25 @@ func TestSite(t *testing.T) {
 		"--test-reporter=../../clients/console/report.js", "--test-reporter-destination=stdout", "site.test.mjs")
 	cmd.Env = append(os.Environ(), "CHROMIUM="+chromium)
 	external.Run(t, cmd, 10)
+}
+
+func TestMakeSiteNamesMissingTools(t *testing.T) {
+	path := t.TempDir()
+	for _, tool := range []string{"bash", "echo", "sed", "sort", "xargs"} {
+		if err := os.Symlink(prereq.Tool(t, tool), filepath.Join(path, tool)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	cmd := exec.CommandContext(t.Context(), prereq.Tool(t, "make"), "-C", "../../..", "site")
+	cmd.Env = []string{"PATH=" + path}
+	output, err := cmd.CombinedOutput()
+	if err == nil {
+		t.Fatalf("make site succeeded without its tools:\n%s", output)
+	}
+	for _, want := range []string{"default-jdk-headless", "maven", "npm", "python3-venv", "install site"} {
+		if !strings.Contains(string(output), want) {
+			t.Errorf("the output lacks %q:\n%s", want, output)
+		}
+	}
 }
