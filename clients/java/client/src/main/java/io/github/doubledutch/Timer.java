@@ -1,0 +1,144 @@
+package io.github.doubledutch;
+
+import java.util.NavigableSet;
+import java.util.concurrent.ConcurrentSkipListSet;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.LockSupport;
+
+/**
+ * Runs delayed tasks in one thread, which survives a full heap and exits when it is idle. Safe for
+ * concurrent use. Times are in nanoseconds.
+ *
+ * <p>A {@code ScheduledThreadPoolExecutor} needs memory even to wait, and to replace the thread that
+ * has died of that. It also drops a task that has failed. This timer waits without allocating, and
+ * keeps a task in its queue until the task has had enough memory to finish.
+ */
+final class Timer {
+	/** The pause after a full heap. Each failed allocation costs a full garbage collection. */
+	static final long FULL_HEAP_PAUSE = 100_000_000;
+
+	private final ThreadFactory threads;
+	private final long idleTimeout;
+	private final long origin = System.nanoTime();
+	private final AtomicLong nextId = new AtomicLong();
+	private final NavigableSet<Task> queue = new ConcurrentSkipListSet<>();
+	/** Sorts before all tasks. Asking an empty queue for its first task would throw. */
+	private final Task beforeAll = new Task(Long.MIN_VALUE, null);
+
+	/** The thread that serves the queue, or null. */
+	private volatile Thread thread;
+	/** A new task that is due before this time must wake the thread. */
+	private volatile long wakeAt = Long.MAX_VALUE;
+
+	Timer(ThreadFactory threads, long idleTimeout) {
+		this.threads = threads;
+		this.idleTimeout = idleTimeout;
+	}
+
+	/** Scheduled work. */
+	final class Task implements Comparable<Task> {
+		private final long id = nextId.getAndIncrement();
+		private final long due;
+		private final Runnable work;
+
+		private Task(long due, Runnable work) {
+			this.due = due;
+			this.work = work;
+		}
+
+		/** Removes the task from the queue. If it is already due, it may still run. */
+		void cancel() {
+			queue.remove(this);
+		}
+
+		@Override
+		public int compareTo(Task other) {
+			return due == other.due ? Long.compare(id, other.id) : Long.compare(due, other.due);
+		}
+	}
+
+	/** Schedules work that does not block. If it runs out of memory, it is run again. */
+	Task schedule(long delay, Runnable work) {
+		Task task = new Task(now() + delay, work);
+		queue.add(task);
+
+		try {
+			if (thread == null) startThread();
+		} catch (VirtualMachineError e) {
+			task.cancel();
+			throw e;
+		}
+
+		if (task.due < wakeAt) LockSupport.unpark(thread);
+		return task;
+	}
+
+	/** Synchronized, so that no caller relies on a thread whose start then fails. */
+	private synchronized void startThread() {
+		if (thread != null) return;
+
+		Thread started = threads.newThread(this::serve);
+		started.start();
+		thread = started;
+	}
+
+	/** Returns whether the thread may exit, which it may not if a task has just arrived. */
+	private synchronized boolean retireThread() {
+		thread = null;
+		if (queue.isEmpty()) return true;
+
+		thread = Thread.currentThread();
+		return false;
+	}
+
+	private void serve() {
+		for (;;) {
+			try {
+				runUntilIdle();
+				if (retireThread()) return;
+			} catch (VirtualMachineError e) { // the JDK wraps some OutOfMemoryErrors in an InternalError
+				LockSupport.parkNanos(FULL_HEAP_PAUSE);
+			}
+		}
+	}
+
+	private void runUntilIdle() {
+		long idleAt = now() + idleTimeout;
+		for (;;) {
+			wakeAt = Long.MAX_VALUE; // a task may arrive just after the next line
+			Task first = queue.higher(beforeAll);
+			if (first == null) {
+				if (now() >= idleAt) return;
+				sleepUntil(idleAt);
+				continue;
+			}
+
+			if (first.due <= now()) run(first);
+			else sleepUntil(first.due);
+			idleAt = now() + idleTimeout;
+		}
+	}
+
+	private void run(Task task) {
+		try {
+			task.work.run();
+		} catch (VirtualMachineError e) {
+			throw e; // the task stays in the queue
+		} catch (RuntimeException | Error e) {
+			// A repetition would fail in the same way, and hold up all other tasks.
+		}
+		queue.remove(task);
+	}
+
+	/** May return early. */
+	private void sleepUntil(long time) {
+		wakeAt = time;
+		Thread.interrupted(); // an interrupted thread would never park
+		LockSupport.parkNanos(time - now());
+	}
+
+	private long now() {
+		return System.nanoTime() - origin;
+	}
+}

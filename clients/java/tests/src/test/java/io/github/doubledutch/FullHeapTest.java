@@ -1,0 +1,89 @@
+package io.github.doubledutch;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.concurrent.CountDownLatch;
+import org.junit.jupiter.api.Test;
+
+/** After a full heap, a lease is either renewed or reported as lost. */
+class FullHeapTest extends SharedServer {
+	/** Lets a lease and a session expire while its heap is full, and waits for their listeners. */
+	static final class Application {
+		private static Object[] rows;
+
+		private Application() {}
+
+		public static void main(String[] arguments) throws Exception {
+			SkippingClock clock = new SkippingClock();
+			DoubleDutch dd = DoubleDutch.builder(arguments[0]).clock(clock).ttl(SkippingClock.TTL).build();
+			CountDownLatch losses = new CountDownLatch(2);
+			dd.lock("alone").onLost(e -> losses.countDown());
+			dd.session().lock("in a session").onLost(e -> losses.countDown());
+
+			// The first call of a method can need memory.
+			clock.skip(Duration.ZERO);
+			Thread.sleep(0);
+
+			fillHeap();
+			clock.skip(SkippingClock.TTL);
+			for (int i = 0; i < 4; i++) { // outlasts the interval between two ticks
+				fillHeap();
+				Thread.sleep(300);
+			}
+			rows = null;
+
+			await(losses);
+		}
+
+		private static void fillHeap() {
+			for (int size = 4096; size > 0; size /= 64) {
+				try {
+					for (;;) {
+						Object[] row = new Object[size];
+						row[0] = rows;
+						rows = row;
+					}
+				} catch (OutOfMemoryError e) {
+					// A smaller row may still fit.
+				}
+			}
+		}
+	}
+
+	@Test
+	void lossDuringAFullHeapIsReported() throws Exception {
+		String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
+		ProcessBuilder command = new ProcessBuilder(java, "-XX:+UseG1GC", "-Xmx16m", "-XX:TieredStopAtLevel=1",
+				"-cp", System.getProperty("java.class.path"), Application.class.getName(), server.url());
+		// The Makefile selects the serial collector, which leaves room for small objects.
+		command.environment().remove("JAVA_TOOL_OPTIONS");
+
+		Process process = command.redirectErrorStream(true).start();
+		String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+		assertEquals(0, process.waitFor(), output);
+	}
+
+	@Test
+	void renewalThatRanOutOfMemoryIsRetried() throws Exception {
+		FakeNetwork network = new FakeNetwork();
+		SkippingClock clock = new SkippingClock();
+		DoubleDutch dd = network.client("a").clock(clock).ttl(SkippingClock.TTL).build();
+		network.server = (to, request) -> {
+			if (network.requests.size() == 2) throw new OutOfMemoryError("Java heap space");
+			return FakeNetwork.success(request);
+		};
+
+		// Without a permit, the attempt runs in the renewal's own thread.
+		int permits = OpenAttempts.RENEWALS.drainPermits();
+		try (Lease lease = dd.lock("x")) {
+			clock.skipToRenewal();
+			await("the renewal is retried", () -> network.requests.size() > 2);
+			lease.check();
+		} finally {
+			OpenAttempts.RENEWALS.release(permits);
+		}
+	}
+}
