@@ -16,8 +16,16 @@ record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, do
 		WaitWindow window, double authRetryTimeout) {
 	static final double MAX_BACKOFF = 2;
 
-	/** The clock times at which a wait started and ends. */
-	record WaitWindow(double start, double deadline) {}
+	/**
+	 * The clock times at which a wait started and ends.
+	 *
+	 * @param isTry whether the caller does not wait, and would have no window with a retry timeout
+	 */
+	record WaitWindow(double start, double deadline, boolean isTry) {
+		WaitWindow(double start, double deadline) {
+			this(start, deadline, false);
+		}
+	}
 
 	RetryPolicy(double retryTimeout, double tryTimeout) {
 		this(retryTimeout, tryTimeout, MAX_BACKOFF, 0, null, 0);
