@@ -16,11 +16,7 @@ const runsInReplacement = 3
 // testReplacement replaces an application in the middle of a run of its job, as a deployment does.
 // The old replica must finish that run and exit, and the new one must take the next runs.
 func testReplacement(t *testing.T, job string, command harness.Command) {
-	server := startServer(t)
-
-	// Only an existing job can be triggered. Doing so first gives one run at any time of day.
-	run(t, exec.Command(program, "run", job, "--server", server.URL, "--every", "1s", "--", "true"))
-	trigger(t, server, job)
+	server := startServerWithDueRun(t, job)
 
 	old := startReplica(t, server, command)
 	finish := old.awaitWork(t)
@@ -47,6 +43,16 @@ func testReplacement(t *testing.T, job string, command harness.Command) {
 
 	must(t, successor.Signal(syscall.SIGTERM))
 	harness.Eventually(t, "the idle replica exits", successor.IsGone)
+}
+
+// startServerWithDueRun starts a server on which one run of the job is due, at any time of day.
+func startServerWithDueRun(t *testing.T, job string) *harness.Server {
+	server := startServer(t)
+
+	// Only an existing job can be triggered.
+	run(t, exec.Command(program, "run", job, "--server", server.URL, "--every", "1s", "--", "true"))
+	trigger(t, server, job)
+	return server
 }
 
 func trigger(t *testing.T, server *harness.Server, job string) {

@@ -5,6 +5,8 @@ package hosts
 import (
 	"os"
 	"os/exec"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
@@ -22,9 +24,37 @@ func TestSpringBootIsReplacedDuringARun(t *testing.T) {
 	classpath := dir + ":" + packJar(t) + ":" + string(springJars)
 	run(t, exec.Command(javac, "-cp", classpath, dir+"/Main.java"))
 
-	testReplacement(t, "report", harness.Command{
-		Argv: []string{prereq.Tool(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", classpath, "Main"},
+	application := func(settings ...string) harness.Command {
+		argv := []string{prereq.Tool(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", classpath, "Main"}
+		return harness.Command{Argv: append(argv, settings...)}
+	}
+
+	// Here, only the job's thread keeps the JVM alive.
+	t.Run("without a web server", func(t *testing.T) {
+		testReplacement(t, "report", application("--spring.main.web-application-type=none"))
 	})
+	t.Run("with a web server", func(t *testing.T) {
+		testTomcatDrainsDuringARun(t, application("--server.address=127.0.0.1", "--server.port=0"))
+	})
+}
+
+// testTomcatDrainsDuringARun checks that the web server's shutdown does not wait for the job, which
+// may last until SIGKILL.
+func testTomcatDrainsDuringARun(t *testing.T, command harness.Command) {
+	web := startReplica(t, startServerWithDueRun(t, "report"), command)
+	hasLogged := func(text string) func() bool {
+		return func() bool { return strings.Contains(web.output.String(), text) }
+	}
+
+	finish := web.awaitWork(t)
+	web.await(t, "the application has started", hasLogged("Started Main"))
+
+	must(t, web.Signal(syscall.SIGTERM))
+	web.await(t, "Tomcat has drained", hasLogged("Graceful shutdown complete"))
+
+	finish()
+	web.await(t, "the replica completes its run", func() bool { return web.count("complete") == 1 })
+	harness.Eventually(t, "the replica exits", web.IsGone)
 }
 
 // packJar builds the Java client's jar, and returns its path.

@@ -1,9 +1,12 @@
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.SpringBootConfiguration;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration;
 import org.springframework.context.annotation.Import;
 
-/** The application around the Spring example. Only the job's thread keeps its JVM alive. */
+/** The web application around the Spring example. */
 @SpringBootConfiguration
+@EnableAutoConfiguration(exclude = DataSourceAutoConfiguration.class)
 @Import({Jobs.class, Reports.class, Connections.class, Listener.class})
 public class Main {
 	public static void main(String[] arguments) {

@@ -18,6 +18,7 @@ public class Main {
 	public static void main(String[] args) {
 		PrintStream replies = System.out;
 		System.setOut(System.err); // for Spring's log
+		System.setProperty("spring.main.web-application-type", "none");
 		CounterService service = SpringApplication.run(Main.class).getBean(CounterService.class);
 
 		Scanner requests = new Scanner(System.in);

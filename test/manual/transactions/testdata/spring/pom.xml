@@ -10,11 +10,15 @@
 	<groupId>transactions</groupId>
 	<artifactId>transactions</artifactId>
 	<version>1</version>
-	<description>The libraries that test/manual/transactions compiles the Spring example with</description>
+	<description>The libraries that test/manual/transactions and hosts compile the Spring examples with</description>
 	<dependencies>
 		<dependency>
 			<groupId>org.springframework.boot</groupId>
 			<artifactId>spring-boot-starter-jdbc</artifactId>
+		</dependency>
+		<dependency>
+			<groupId>org.springframework.boot</groupId>
+			<artifactId>spring-boot-starter-webmvc</artifactId>
 		</dependency>
 		<dependency>
 			<groupId>org.postgresql</groupId>
