@@ -66,6 +66,9 @@
 // The TTL is how long other clients wait if this process dies. A lease with a TTL much below three
 // seconds does not survive a leader failover; the application then loses it, safely.
 //
+// A DNS outage can cost a lease, because a renewal may need a new connection. The client does not
+// remember IP addresses, since their next owner would receive its credential.
+//
 // # Contexts
 //
 // The context passed to Lock bounds the acquire, not the lease: [Lease.Context] inherits its values
