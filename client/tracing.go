@@ -29,7 +29,8 @@ var validTraceParent = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16
 //		propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(header))
 //	})
 //
-// Background renewals, watches and [Session.End] belong to no trace.
+// Background renewals, watches and [Session.End] belong to no trace. Do not use [WithHTTPClient] for
+// tracing, because the client then cannot leave a partitioned node behind a TCP load balancer.
 func WithTraceContext(inject func(ctx context.Context, header map[string]string)) Option {
 	return func(cfg *config) error {
 		cfg.injectTrace = inject
