@@ -21,7 +21,7 @@ func TestNodeServiceIsReplacedDuringARun(t *testing.T) {
 	saveExample(t, frameworksPage, "node", dir+"/server.mjs")
 	run(t, exec.Command(npm, "install", "--prefix", dir, "--offline", "--no-audit", packTarball(t, npm)))
 
-	testReplacement(t, "report", harness.Command{
+	testReplacement(t, "shop/report", harness.Command{
 		Argv: []string{node, dir + "/server.mjs"},
 		Env:  []string{"PORT=0"},
 	})

@@ -31,7 +31,7 @@ func TestSpringBootIsReplacedDuringARun(t *testing.T) {
 
 	// Here, only the job's thread keeps the JVM alive.
 	t.Run("without a web server", func(t *testing.T) {
-		testReplacement(t, "report", application("--spring.main.web-application-type=none"))
+		testReplacement(t, "shop/report", application("--spring.main.web-application-type=none"))
 	})
 	t.Run("with a web server", func(t *testing.T) {
 		testTomcatDrainsDuringARun(t, application("--server.address=127.0.0.1", "--server.port=0"))
@@ -41,7 +41,7 @@ func TestSpringBootIsReplacedDuringARun(t *testing.T) {
 // testTomcatDrainsDuringARun checks that the web server's shutdown does not wait for the job, which
 // may last until SIGKILL.
 func testTomcatDrainsDuringARun(t *testing.T, command harness.Command) {
-	web := startReplica(t, startServerWithDueRun(t, "report"), command)
+	web := startReplica(t, startServerWithDueRun(t, "shop/report"), command)
 	hasLogged := func(text string) func() bool {
 		return func() bool { return strings.Contains(web.output.String(), text) }
 	}

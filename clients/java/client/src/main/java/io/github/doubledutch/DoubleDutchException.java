@@ -2,7 +2,10 @@ package io.github.doubledutch;
 
 import java.util.Optional;
 
-/** The base class of the client's exceptions, all of which are unchecked. */
+/**
+ * The base class of the client's exceptions, all of which are unchecked. Most applications handle
+ * {@link HeldException}, {@link LeaseLostException} and {@link UnavailableException}.
+ */
 public abstract class DoubleDutchException extends RuntimeException {
 	private static final long serialVersionUID = 1;
 

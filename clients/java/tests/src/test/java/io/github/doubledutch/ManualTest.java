@@ -54,7 +54,10 @@ class ManualTest extends SharedServer {
 		return blocks.stream().map(block -> DynamicTest.dynamicTest(block.lines().findFirst().orElseThrow(), () -> {
 			String expected = EXPECTED_OUTPUT.matcher(block).results().map((MatchResult found) -> found.group(1))
 					.collect(Collectors.joining("\n"));
-			assertEquals(expected, run(block.contains("class ") ? block : String.format(WRAPPER, block)));
+			String output = run(block.contains("class ") ? block : String.format(WRAPPER, block));
+
+			String pattern = Stream.of(expected.split("…", -1)).map(Pattern::quote).collect(Collectors.joining(".+"));
+			assertTrue(output.matches(pattern), "printed:\n" + output + "\nbut the page says:\n" + expected);
 		}));
 	}
 

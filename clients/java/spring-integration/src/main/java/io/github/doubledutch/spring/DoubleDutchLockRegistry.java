@@ -9,9 +9,13 @@ import org.springframework.integration.support.locks.DistributedLock;
 import org.springframework.integration.support.locks.RenewableLockRegistry;
 
 /**
- * A Spring Integration {@code LockRegistry} backed by DoubleDutch, for aggregators, leader
- * initiators and other components. Locks are reentrant. They are renewed for as long as they are
- * held, without a {@code TaskScheduler}.
+ * A Spring Integration {@code LockRegistry} backed by DoubleDutch, for aggregators and other
+ * components. Locks are reentrant. They are renewed for as long as they are held, without a
+ * {@code TaskScheduler}.
+ *
+ * <p>For leader election, use {@link DoubleDutch#campaign(String, String)}. Spring's
+ * {@code LockRegistryLeaderInitiator} takes an ordinary lock, so the server's findings report a
+ * healthy leader with the error "Held too long".
  *
  * <p>{@code unlock} throws a {@link io.github.doubledutch.LeaseLostException} if the lock was lost.
  */
