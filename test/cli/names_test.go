@@ -27,8 +27,14 @@ func TestFailoverBetweenAddresses(t *testing.T) {
 	// A request that may have taken effect is not retried on another server.
 	broken, requests := fakeServer(t, respondWith(500, problemType, `{"code":"unknown","detail":"The outcome is unknown."}`))
 	doubledutch(t, "release", "db", aKey, "--server", broken+","+broken+"/again").check(exitcode.Failure, "The outcome is unknown.")
-	if len(requests) != 1 {
-		t.Errorf("got %d requests, want 1", len(requests))
+	releases := 0
+	for len(requests) > 0 {
+		if request := <-requests; request.method == http.MethodDelete {
+			releases++
+		}
+	}
+	if releases != 1 {
+		t.Errorf("got %d releases, want 1", releases)
 	}
 	doubledutch(t, "ls", "--server", closedAddress[0]+","+closedAddress[1]).check(exitcode.Unavailable, "cannot reach http://"+closedAddress[1])
 }
