@@ -5,6 +5,7 @@ after it with a period of one second. So no check has to finish before a period 
 """
 
 import sys
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -63,8 +64,26 @@ def succeeds_once_per_period() -> None:
     evaluate(page_call, work=work)
     expect.assertEqual(work.call_count, 1, "the work ran again within the period")
 
-    evaluate(short_call)
-    wait_until("the work runs in the next period", lambda: evaluate(short_call).mine)
+    short_keep = short_call.replace(f"max_hold={SHORT_PERIOD}", f"max_hold={PAGE_PERIOD}")
+    evaluate(short_keep)
+    wait_until("the work runs in the next period", lambda: evaluate(short_keep).mine)
+
+    ends_a_hung_attempt()
+
+
+def ends_a_hung_attempt() -> None:
+    started = threading.Event()
+
+    def hang() -> None:
+        started.set()
+        threading.Event().wait()
+
+    call = short_call.replace("short/digest", "hung")
+    client = Client("http://127.0.0.1:7333", ttl=SHORT_TTL)
+    threading.Thread(target=evaluate, args=(call, client, hang), daemon=True).start()
+    expect.assertTrue(started.wait(TIMEOUT), "the work did not start")
+
+    expect.assertEqual(dd.once("hung", wait=TIMEOUT).run(lambda: None).attempt, 2)
 
 
 def starts_once_per_period() -> None:
