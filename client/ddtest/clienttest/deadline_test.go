@@ -1,4 +1,4 @@
-package ddtest_test
+package clienttest
 
 import (
 	"context"
@@ -10,17 +10,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/client/ddtest"
 )
-
-// connectInMemory returns a client of s, which is closed with the test.
-func connectInMemory(t *testing.T, s *ddtest.Server) *client.Client {
-	t.Helper()
-	c, err := client.New(s.Endpoints(), client.WithHTTPClient(s.HTTPClient()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	return c
-}
 
 // waitingCalls wait for the lock or the task "a".
 var waitingCalls = map[string]func(context.Context, *client.Client) error{
@@ -87,9 +76,11 @@ func TestDeadlineOfWaitIsOutageOnlyIfReleaseIsUnconfirmed(t *testing.T) {
 		for caseName, test := range cases {
 			t.Run(callName+"/"+caseName, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					s := ddtest.Start(t, ddtest.InMemory())
+					s := serve(t)
 					s.Take("a")
-					want(t, must(t, s, "POST", "/v1/tasks/a", `{"ttl":3600}`), 200, "")
+					if _, _, err := dial(t, s).Claim(t.Context(), "a", client.TTL(time.Hour)); err != nil {
+						t.Fatal(err)
+					}
 					if test.inject != nil {
 						test.inject(s)
 					}
@@ -97,7 +88,7 @@ func TestDeadlineOfWaitIsOutageOnlyIfReleaseIsUnconfirmed(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), test.limit)
 					defer cancel()
 					began := time.Now()
-					err := wait(ctx, connectInMemory(t, s))
+					err := wait(ctx, dial(t, s))
 
 					if !errors.Is(err, context.DeadlineExceeded) {
 						t.Errorf("got %v, want the context's error", err)
@@ -118,12 +109,12 @@ func TestDeadlineOfWaitIsOutageOnlyIfReleaseIsUnconfirmed(t *testing.T) {
 // A try has no holder to wait for, so only a slow server can make it reach its deadline.
 func TestDeadlineOfTryIsOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := ddtest.Start(t, ddtest.InMemory())
+		s := serve(t)
 		s.Next(ddtest.Acquire).SwallowAnswer()
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := connectInMemory(t, s).TryLock(ctx, "a"); !errors.Is(err, client.ErrUnknown) {
+		if _, err := dial(t, s).TryLock(ctx, "a"); !errors.Is(err, client.ErrUnknown) {
 			t.Errorf("got %v, want ErrUnknown", err)
 		}
 	})
