@@ -31,6 +31,7 @@ type site struct {
 	addresses []string // of the nodes
 	redis     []string // of the nodes
 	mysql     []string // of the nodes
+	peers     []string // of the nodes
 	listen    string   // of the proxy
 	url       string   // of the proxy
 	http      *http.Client
@@ -41,17 +42,13 @@ func startSite(t *testing.T) *site {
 	free := harness.FreeAddresses(13)
 	s := &site{dir: t.TempDir(), addresses: free[:3], listen: free[3], redis: free[7:10], mysql: free[10:]}
 	s.url = "https://" + host + s.port()
-	peers := free[4:7]
+	s.peers = free[4:7]
 	s.writeCertificates(t)
-	for i, address := range s.addresses {
-		name := fmt.Sprint("n", i+1)
-		s.nodes = append(s.nodes, start(t, []string{"DOUBLEDUTCH_API_KEY=" + apiKey}, program, "serve", "--terraform",
-			"--name", name, "--data-dir", s.path(name), "--listen", address, "--redis-listen", s.redis[i], "--mysql-listen", s.mysql[i],
-			"--tls-cert", s.path("proxy.pem"), "--tls-key", s.path("proxy.pem.key"),
-			"--cluster-listen", peers[i], "--cluster", fmt.Sprintf("n1=%s,n2=%s,n3=%s", peers[0], peers[1], peers[2])))
+	for i := range s.addresses {
+		s.nodes = append(s.nodes, s.startNode(t, i))
 	}
-	for _, n := range s.nodes {
-		harness.Eventually(t, "a node is ready", func() bool { return strings.Contains(n.log.String(), "serves on") })
+	for i := range s.nodes {
+		s.awaitNode(t, i)
 	}
 
 	roots, err := values.ReadCertPool(s.path("ca.pem"))
@@ -68,13 +65,28 @@ func startSite(t *testing.T) *site {
 	return s
 }
 
+// startNode starts the node with index i, and does not wait for it.
+func (s *site) startNode(t *testing.T, i int) process {
+	t.Helper()
+	name := fmt.Sprint("n", i+1)
+	return start(t, []string{"DOUBLEDUTCH_API_KEY=" + apiKey}, program, "serve", "--terraform",
+		"--name", name, "--data-dir", s.path(name), "--listen", s.addresses[i], "--redis-listen", s.redis[i], "--mysql-listen", s.mysql[i],
+		"--tls-cert", s.path("proxy.pem"), "--tls-key", s.path("proxy.pem.key"),
+		"--cluster-listen", s.peers[i], "--cluster", fmt.Sprintf("n1=%s,n2=%s,n3=%s", s.peers[0], s.peers[1], s.peers[2]))
+}
+
+func (s *site) awaitNode(t *testing.T, i int) {
+	t.Helper()
+	harness.Eventually(t, "a node is ready", func() bool { return strings.Contains(s.nodes[i].log.String(), "serves on") })
+}
+
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
 
 // port returns the proxy's port, with its colon.
 func (s *site) port() string { return s.listen[strings.LastIndex(s.listen, ":"):] }
 
 // startProxy starts a proxy with the site's addresses and paths.
-func (s *site) startProxy(t *testing.T, p Proxy) process {
+func (s *site) startProxy(t *testing.T, p Proxy, moreEdits ...string) process {
 	t.Helper()
 	edits := map[Proxy][]string{
 		HAProxy: {"bind :443", "bind " + s.listen},
@@ -82,7 +94,7 @@ func (s *site) startProxy(t *testing.T, p Proxy) process {
 		Nginx:   {"listen 443", "listen " + s.listen},
 	}[p]
 	edits = append(edits, "/etc/doubledutch", s.dir, "10.0.0.1:7333", s.addresses[0], "10.0.0.2:7333", s.addresses[1], "10.0.0.3:7333", s.addresses[2])
-	c := p.Command(t, s.dir, s.listen, edits...)
+	c := p.Command(t, s.dir, s.listen, append(edits, moreEdits...)...)
 	return start(t, c.Env, c.Argv...)
 }
 

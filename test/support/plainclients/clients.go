@@ -2,6 +2,8 @@ package plainclients
 
 import (
 	"bufio"
+	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -25,13 +27,21 @@ type client interface {
 	close()
 }
 
-type textClient struct {
-	address string
-	http    *http.Client
+// dial connects to one of the node's addresses.
+func (n Node) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if n.TLS != nil {
+		return (&tls.Dialer{Config: n.TLS}).DialContext(ctx, network, address)
+	}
+	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
 
-func newTextClient(address string) *textClient {
-	return &textClient{address: address, http: &http.Client{Timeout: hangTimeout, Transport: &http.Transport{}}}
+type textClient struct {
+	node Node
+	http *http.Client
+}
+
+func newTextClient(node Node) *textClient {
+	return &textClient{node: node, http: &http.Client{Timeout: hangTimeout, Transport: &http.Transport{DialContext: node.dial}}}
 }
 
 func (c *textClient) acquire(lock string) (string, error) {
@@ -50,7 +60,15 @@ func (c *textClient) release(lock, key string) (bool, error) {
 func (c *textClient) close() { c.http.CloseIdleConnections() }
 
 func (c *textClient) get(path string) (string, error) {
-	resp, err := c.http.Get("http://" + c.address + path)
+	req, err := http.NewRequest(http.MethodGet, "http://"+c.node.HTTP+path, nil) // dial adds TLS
+	if err != nil {
+		return "", err
+	}
+	if c.node.APIKey != "" {
+		req.Header.Set("Authorization", "Bearer "+c.node.APIKey)
+	}
+
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return "", err
 	}
@@ -70,7 +88,7 @@ const (
 
 // redisClient connects at its first command.
 type redisClient struct {
-	address string
+	node    Node
 	conn    net.Conn
 	replies *bufio.Reader
 }
@@ -94,14 +112,26 @@ func (c *redisClient) close() {
 	}
 }
 
+func (c *redisClient) connect() error {
+	conn, err := c.node.dial(context.Background(), "tcp", c.node.Redis)
+	if err != nil {
+		return err
+	}
+	c.conn = conn
+	c.replies = bufio.NewReader(conn)
+
+	if c.node.APIKey != "" {
+		_, err = c.call("AUTH", c.node.APIKey)
+	}
+	return err
+}
+
 // call sends a command whose reply is a single line.
 func (c *redisClient) call(args ...string) (string, error) {
 	if c.conn == nil {
-		conn, err := net.Dial("tcp", c.address)
-		if err != nil {
+		if err := c.connect(); err != nil {
 			return "", err
 		}
-		c.conn, c.replies = conn, bufio.NewReader(conn)
 	}
 
 	request := fmt.Appendf(nil, "*%d\r\n", len(args))

@@ -4,6 +4,7 @@
 package plainclients
 
 import (
+	"crypto/tls"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -14,8 +15,13 @@ import (
 // lock with the other nodes' first ones.
 const clientsPerProtocol = 3
 
-// Node has the addresses of one node, as host and port.
-type Node struct{ HTTP, Redis string }
+// Node says how to reach one node, or a proxy.
+type Node struct {
+	HTTP   string      // host and port
+	Redis  string      // host and port, or "" for no Redis clients
+	TLS    *tls.Config // nil for plain text
+	APIKey string      // optional
+}
 
 // Report is what the clients have seen.
 type Report struct {
@@ -51,8 +57,10 @@ func Start(prefix string, nodes ...Node) *Load {
 			if i > 0 {
 				suffix = fmt.Sprintf("%d-%d", n, i)
 			}
-			load.start(newTextClient(node.HTTP), prefix+"-text-"+suffix, i == 0)
-			load.start(&redisClient{address: node.Redis}, prefix+"-redis-"+suffix, i == 0)
+			load.start(newTextClient(node), prefix+"-text-"+suffix, i == 0)
+			if node.Redis != "" {
+				load.start(&redisClient{node: node}, prefix+"-redis-"+suffix, i == 0)
+			}
 		}
 	}
 	return load
@@ -131,7 +139,7 @@ func (l *Load) Stop() Report {
 	l.stopping.Store(true)
 	l.running.Wait()
 
-	probe := newTextClient(l.nodes[0].HTTP)
+	probe := newTextClient(l.nodes[0])
 	defer probe.close()
 	for lock := range l.holders {
 		if key, err := probe.acquire(lock); err != nil {
