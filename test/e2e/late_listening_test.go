@@ -129,6 +129,13 @@ func TestRestartedNodeServesTheFirstReleaseThatItAccepts(t *testing.T) {
 	t.Parallel()
 	stall.RepeatIfStalled(t, maxListenDelay, func(time.Duration) error {
 		first, second, key := stoppedPair(t)
+
+		// The peer starts first, so that its start-up takes none of the node's delay.
+		peer := second.launch(t)
+		defer peer.kill()
+		peer.awaitLogged(delayMessage)
+		peer.signal(syscall.SIGSTOP)
+
 		node := first.launch(t)
 		defer node.kill()
 		node.awaitLogged(delayMessage)
@@ -140,8 +147,7 @@ func TestRestartedNodeServesTheFirstReleaseThatItAccepts(t *testing.T) {
 			}
 		}
 
-		peer := second.launch(t)
-		defer peer.kill()
+		peer.signal(syscall.SIGCONT)
 		var released reply
 		harness.Eventually(t, "the node accepts a connection", func() bool {
 			released = node.tryRelease(canaryName, key)
