@@ -31,9 +31,9 @@ func show(t *testing.T, fields string) (output string) {
 
 func TestShowEndsWithTheReplicas(t *testing.T) {
 	for fields, want := range map[string]string{
-		`"status":"done"`:                   "WAITING 0\n",
-		`"replicas":[]`:                     "WAITING 0\nREPLICAS none\n",
-		`"replicas":[{"owner":"a\nb"}]`:     "REPLICAS a\uFFFDb\n",
+		`"status":"done"`:               "WAITING 0\n",
+		`"replicas":[]`:                 "WAITING 0\nREPLICAS none\n",
+		`"replicas":[{"owner":"a\nb"}]`: "REPLICAS a\uFFFDb\n",
 
 		`"replicas":[{},{"owner":"web","identity":"shop"}]`: "REPLICAS an unnamed client\nweb (shop)\n",
 	} {
