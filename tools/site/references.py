@@ -55,7 +55,13 @@ def write_javadoc(destination: Path, scratch: Path) -> None:
     _run(scratch, "mvn", "--batch-mode", "--quiet", *settings, "package", "javadoc:jar")
 
     for jar in scratch.glob("*/target/*-javadoc.jar"):
-        shutil.unpack_archive(jar, destination / jar.parent.parent.name, "zip")
+        folder = destination / jar.parent.parent.name
+        shutil.unpack_archive(jar, folder, "zip")
+
+        # The style sheet of JDK 17 imports this file, which Javadoc does not write.
+        fonts = folder / "resources/fonts/dejavu.css"
+        fonts.parent.mkdir(parents=True, exist_ok=True)
+        fonts.touch()
 
 
 def _go_package(folder: str) -> str:
