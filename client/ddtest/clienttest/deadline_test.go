@@ -119,3 +119,21 @@ func TestDeadlineOfTryIsOutage(t *testing.T) {
 		}
 	})
 }
+
+// Nobody else was running the task, and the abandoned claim has used an attempt.
+func TestDeadlineOfGrantedClaimIsOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		s.Next(ddtest.Claim).SwallowAnswer()
+		c := dial(t, s)
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, _, err := c.Claim(ctx, "a", client.MaxAttempts(1)); !errors.Is(err, client.ErrUnknown) {
+			t.Errorf("got %v, want ErrUnknown", err)
+		}
+		if _, _, err := c.Claim(t.Context(), "a", client.MaxAttempts(1)); !errors.Is(err, client.ErrFailed) {
+			t.Errorf("the next claim got %v, want ErrFailed", err)
+		}
+	})
+}
