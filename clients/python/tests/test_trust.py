@@ -31,6 +31,7 @@ class SystemCertificatesTest(unittest.TestCase):
             self.may_finish.wait(TIMEOUT)
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
+    @mock.patch("doubledutch.environment.MAX_WAIT_FOR_PARSE", TIMEOUT)
     def test_concurrent_connections_share_one_context(self) -> None:
         first = Background(self.source)
         self.parsing.wait(TIMEOUT)
@@ -41,6 +42,17 @@ class SystemCertificatesTest(unittest.TestCase):
 
         self.assertIs(first.result(), second.result())
 
+    @mock.patch("doubledutch.environment.MAX_WAIT_FOR_PARSE", 0)
+    def test_does_not_wait_for_a_thread_that_is_stuck_in_a_signal_handler(self) -> None:
+        stuck = Background(self.source)
+        self.parsing.wait(TIMEOUT)
+
+        own = self.source()
+        self.may_finish.set()
+
+        self.assertIsNot(own, stuck.result())
+
+    @mock.patch("doubledutch.environment.MAX_WAIT_FOR_PARSE", 2 * TIMEOUT)
     def test_forked_child_does_not_wait_for_its_parents_thread(self) -> None:
         parent = Background(self.source)
         self.parsing.wait(TIMEOUT)
