@@ -6,6 +6,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.CountDownLatch;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** After a full heap, a lease is either renewed or reported as lost. */
@@ -54,6 +55,7 @@ class FullHeapTest extends SharedServer {
 	}
 
 	@Test
+	@Tag("slow")
 	void lossDuringAFullHeapIsReported() throws Exception {
 		String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
 		ProcessBuilder command = new ProcessBuilder(java, "-XX:+UseG1GC", "-Xmx16m", "-XX:TieredStopAtLevel=1",
