@@ -213,7 +213,7 @@ func TestTokenBodies(t *testing.T) {
 		"create a --allow Look:* --expires 90d":                                                `{"expires_in":7776000,"rights":["look:*"]}`,
 		"create a --allow admin --certificate box":                                             `{"certificate":"box","rights":["admin"]}`,
 		"change a --expires never --max-locks 0":                                               `{"expires":"never","max_locks":0}`,
-		"change a --expires 2027-01-31 --audience x":                                           `{"audience":"x","expires":"2027-01-31T00:00:00Z"}`,
+		"change a --expires 2099-12-31 --audience x":                                           `{"audience":"x","expires":"2099-12-31T00:00:00Z"}`,
 		"create a --allow lock:a,lock:b --issuer i --claim r=x --claim r=y=z --max-requests 5": `{"claims":{"r":["x","y=z"]},"issuer":"i","max_requests":5,"rights":["lock:a","lock:b"]}`,
 	} {
 		doubledutch(t, append([]string{"token"}, append(strings.Fields(args), "--server", url)...)...).check(exitcode.OK, `"a": read:*`)
