@@ -63,6 +63,20 @@ func TestServeCheck(t *testing.T) {
 	}
 }
 
+// A script may check the configuration before it restores a backup that has the access tokens.
+func TestServeCheckAcceptsANewFileSystemWithoutAnAPIKey(t *testing.T) {
+	t.Parallel()
+	dir, certs := t.TempDir(), t.TempDir()
+	doubledutch(t, "cluster", "certs", certs, "n1").check(exitcode.OK, "created")
+	if err := os.Mkdir(filepath.Join(dir, "lost+found"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	doubledutch(t, "serve", "--check", "--data-dir", dir, "--listen", "0.0.0.0:0",
+		"--tls-cert", filepath.Join(certs, "n1.pem"), "--tls-key", filepath.Join(certs, "n1-key.pem"),
+	).check(exitcode.OK, "provided that the cluster has an access token")
+}
+
 // "check" was a valid top-level key before serve had the flag.
 func TestCheckInTheConfigurationFileDoesNotStopTheServer(t *testing.T) {
 	t.Parallel()
