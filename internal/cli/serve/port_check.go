@@ -11,6 +11,7 @@ import (
 )
 
 // canListen reports whether netutil.Listen would succeed for all of addrs together. It skips empty ones.
+// It returns false for a few usable addresses, such as one with a numeric IPv6 zone.
 //
 // It never listens. A client that connected in that instant would be reset instead of refused, and
 // could not tell whether its request had been applied.
@@ -26,7 +27,7 @@ func canListen(addrs []string) bool {
 			return false
 		}
 		if host, _, _ := net.SplitHostPort(hostport); netutil.IsLoopback(host) && !addr.IP.IsLoopback() {
-			return false
+			return false // netutil.Listen rejects this
 		}
 
 		// Linux lets two sockets bind one port as long as neither listens.

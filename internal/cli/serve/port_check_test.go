@@ -5,6 +5,7 @@ package serve
 import (
 	"errors"
 	"net"
+	"reflect"
 	"sync"
 	"syscall"
 	"testing"
@@ -87,5 +88,32 @@ func TestPortCheckIgnoresConnectionsOfThePreviousProcess(t *testing.T) {
 
 	if !canListen(addrs) {
 		t.Error("a closed connection counts as a conflict")
+	}
+}
+
+func TestTwoHostsCanShareAPort(t *testing.T) {
+	first := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 80}
+	second := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2), Port: 80}
+
+	if overlap(first, second) {
+		t.Errorf("%v and %v count as a conflict", first, second)
+	}
+}
+
+func TestSockaddr(t *testing.T) {
+	for _, tt := range []struct {
+		network, host string
+		want          syscall.Sockaddr
+	}{
+		{"tcp4", "", &syscall.SockaddrInet4{Port: 80}},
+		{"tcp4", "192.0.2.1", &syscall.SockaddrInet4{Port: 80, Addr: [4]byte{192, 0, 2, 1}}},
+		{"tcp6", "", &syscall.SockaddrInet6{Port: 80}},
+		{"tcp6", "0.0.0.0", &syscall.SockaddrInet6{Port: 80}},
+		{"tcp6", "::1", &syscall.SockaddrInet6{Port: 80, Addr: [16]byte{15: 1}}},
+	} {
+		got := sockaddr(tt.network, &net.TCPAddr{IP: net.ParseIP(tt.host), Port: 80})
+		if !reflect.DeepEqual(got, tt.want) {
+			t.Errorf("%s %q: got %+v, want %+v", tt.network, tt.host, got, tt.want)
+		}
 	}
 }
