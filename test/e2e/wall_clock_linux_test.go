@@ -25,7 +25,11 @@ func TestWallClockJumps(t *testing.T) {
 	if out, err := probe.CombinedOutput(); err != nil {
 		t.Skipf("SKIP: processes cannot be traced here: %v: %s", err, out)
 	}
-	s := start(t, options{wrap: []string{os.Args[0]}, env: env})
+
+	// Preallocating the log takes so many system calls that tracing them is too slow on a busy machine.
+	untraced := start(t, options{})
+	untraced.stop()
+	s := start(t, options{dir: untraced.dir, wrap: []string{os.Args[0]}, env: env})
 
 	const ttl, jumps = 4 * time.Second, 4
 	started := time.Now()
