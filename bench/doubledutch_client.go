@@ -29,7 +29,7 @@ func connectGoClient(s *service, _ int) dialFunc {
 }
 
 // sharedGoClient runs cycles with this many goroutines that share one client. Its warm-up is twice as
-// long as the measurement, so that the connection pool has grown.
+// long as the measurement, so that the connection pool can grow. A pool for manyCallers needs longer.
 func sharedGoClient(callers int) workload {
 	return workload{sharedGoName(callers), func(ctx context.Context, b *bench) (*cycleRun, error) {
 		c, err := connectGoClient(b.service, 0)(ctx, 0)

@@ -9,7 +9,7 @@ import (
 
 const (
 	compared    = 64  // the number of concurrent clients
-	manyCallers = 512 // goroutines that share one client, to show that it does not slow down
+	manyCallers = 512 // goroutines that share one client
 )
 
 // comparePeers measures all systems and updates the performance page. A system that is missing or
