@@ -26,7 +26,7 @@ func TestWallClockJumps(t *testing.T) {
 		t.Skipf("SKIP: processes cannot be traced here: %v: %s", err, out)
 	}
 
-	// Preallocating the log takes so many system calls that tracing them is too slow on a busy machine.
+	// Preallocating the WAL needs so many system calls that tracing them is too slow under load.
 	untraced := start(t, options{})
 	untraced.stop()
 	s := start(t, options{dir: untraced.dir, wrap: []string{os.Args[0]}, env: env})
