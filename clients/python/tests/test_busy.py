@@ -247,6 +247,15 @@ class CancelledByLossTest(ServerCase):
         self.assertFalse(self.dd.show("sibling").held)
 
 
+def interrupted_command(signal_name: str) -> str:
+    """Returns code that waits for an endless shell command, which sends the signal to its caller.
+
+    The output keeps waking the caller. If a signal arrives just before a blocking call, or in another
+    thread, Python runs its handler only after that call has returned.
+    """
+    return f"subprocess.run('kill -{signal_name} $PPID; while echo; do sleep 0.1; done', shell=True, capture_output=True)"
+
+
 @needs_server
 class UnfinishedWorkTest(ServerCase):
     def assert_released_only_after(self, finish: Any) -> None:
@@ -439,7 +448,7 @@ except KeyboardInterrupt:
 
     def test_sigterm_during_a_shell_command_lets_the_lease_expire(self) -> None:
         """subprocess.run kills the shell, so only the traceback shows that work may remain."""
-        command = "subprocess.run('kill $PPID; exec cat', shell=True, stdin=os.pipe()[0])"
+        command = interrupted_command("TERM")
         for form, text in {
             "block": f"with dd.lock(name):\n    {command}",
             "no block": f"lease = dd.lock(name)\n{command}",
@@ -454,7 +463,7 @@ except KeyboardInterrupt:
 import signal, subprocess, sys
 signal.signal(signal.SIGINT, signal.default_int_handler)
 def work(caller):
-    subprocess.run('kill -INT $PPID; exec cat', shell=True, stdin=os.pipe()[0])
+    {interrupted_command("INT")}
 with dd.lock({self.name!r}):
     work(sys._getframe())
 """
