@@ -23,6 +23,27 @@ func certificateName(file, host string) string {
 	}
 }
 
+// browserHost is like certificateName, but for a browser, which must resolve the name. It therefore
+// invents no name for a wildcard, and returns localhost only if that leads to host. If the
+// certificate has no suitable name, it returns host.
+func browserHost(file, host string) string {
+	leaf, err := readCertificate(file)
+	if err != nil || leaf.VerifyHostname(host) == nil {
+		return host
+	}
+
+	isLocalhost := host == "127.0.0.1" || host == "::1"
+	if isLocalhost && leaf.VerifyHostname("localhost") == nil {
+		return "localhost"
+	}
+	for _, name := range leaf.DNSNames {
+		if name != "localhost" && !strings.Contains(name, "*") {
+			return name
+		}
+	}
+	return host
+}
+
 // certificateHosts returns the DNS names of the certificate in file, with "www" for a wildcard.
 // They need no --allowed-host, because a browser rejects the certificate under any other name,
 // which prevents DNS rebinding.
