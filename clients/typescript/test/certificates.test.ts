@@ -1,11 +1,15 @@
-// Tests how often the Node transport parses CA certificates, and what a change of them affects.
+// Tests how often the Node transport parses CA certificates, and what a change of certificates affects.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { rootCertificates } from "node:tls";
+import { rootCertificates, type TLSSocket } from "node:tls";
 
 import { Client } from "../src/node.js";
 import { binary, needsServer, Server, TIMEOUT } from "./server.js";
@@ -74,4 +78,49 @@ describe("CA certificates", needsServer, () => {
 		await new Client(url, { ca }).withLock("changed", () => undefined);
 		assert.equal((await events.next()).value?.kind, "granted");
 	});
+});
+
+/** Returns a certificate for the same key, with another serial number and so an invalid signature. */
+function withNewSerialNumber(certificate: X509Certificate): X509Certificate {
+	const der = Buffer.from(certificate.raw);
+	const serialNumber = Buffer.from(certificate.serialNumber, "hex");
+	const lastByte = der.indexOf(serialNumber) + serialNumber.length - 1;
+	der.writeUInt8(der.readUInt8(lastByte) ^ 1, lastByte);
+	return new X509Certificate(der);
+}
+
+it("a client certificate that is renewed with the same key reaches the server", needsServer, async (t) => {
+	const directory = mkdtempSync(join(tmpdir(), "doubledutch-typescript"));
+	t.after(() => rmSync(directory, { recursive: true }));
+	execFileSync(binary, ["cluster", "certs", directory, "n1", "worker"]);
+	const read = (name: string) => readFileSync(join(directory, name), "utf8");
+
+	const seen: string[] = [];
+	const options = { cert: read("n1.pem"), key: read("n1-key.pem"), requestCert: true, rejectUnauthorized: false };
+	const server = createServer(options, (request, response) => {
+		seen.push((request.socket as TLSSocket).getPeerCertificate().serialNumber);
+		response.writeHead(200, { "Content-Type": "application/json" }).end('{"held": false}');
+	});
+	t.after(() => server.close());
+	await once(server.listen(0, "127.0.0.1"), "listening");
+
+	const certFile = join(directory, "worker.pem");
+	await using client = new Client(`https://127.0.0.1:${(server.address() as AddressInfo).port}`, {
+		ca: read("ca.pem"), // with which the agent keeps the parsed certificates
+		certFile,
+		keyFile: join(directory, "worker-key.pem"),
+		tryTimeout: "60s",
+	});
+	await client.get("db");
+
+	const original = new X509Certificate(read("worker.pem"));
+	const renewed = withNewSerialNumber(original);
+	writeFileSync(certFile, renewed.toString());
+
+	// The client reads the files at most once a second.
+	const now = performance.now.bind(performance);
+	t.mock.method(performance, "now", () => now() + 1_000);
+	await client.get("db");
+
+	assert.deepEqual(seen, [original.serialNumber, renewed.serialNumber]);
 });
