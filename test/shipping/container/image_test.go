@@ -97,7 +97,7 @@ func (e *engine) testContents(t *testing.T) {
 			t.Errorf("the image has no licence of %s", m.Path)
 		}
 	}
-	if len(info.Deps) == 0 || !licensed["licenses"] || !licensed["licenses/go"] {
+	if len(info.Deps) == 0 || files["licenses/LICENSE"] == nil || files["licenses/SOURCES"] == nil || !licensed["licenses/go"] {
 		t.Error("licences are missing")
 	}
 }
