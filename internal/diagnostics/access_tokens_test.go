@@ -55,6 +55,23 @@ func TestWhichAccessTokensAreNearTheirQuota(t *testing.T) {
 	}
 }
 
+func TestOpenAccessTokenIsReportedUntilItExpires(t *testing.T) {
+	now := time.Now()
+	for name, test := range map[string]struct {
+		token AccessToken
+		want  bool
+	}{
+		"restricted":  {AccessToken{}, false},
+		"open":        {AccessToken{IsOpen: true}, true},
+		"still valid": {AccessToken{IsOpen: true, Expires: now.Add(time.Second)}, true},
+		"expired":     {AccessToken{IsOpen: true, Expires: now}, false},
+	} {
+		if got := test.token.Notices(now); slices.Contains(got, TokenOpen) != test.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
 func TestManyAccessTokensShareOneNotice(t *testing.T) {
 	now := time.Now()
 	var view Cluster
