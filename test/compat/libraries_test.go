@@ -32,13 +32,14 @@ const (
 var whiteBoxTests = []string{
 	typeScriptTests + "acquiring.test.ts", typeScriptTests + "clocks.test.ts", typeScriptTests + "deadlines.test.ts",
 	typeScriptTests + "exclusion.test.ts", typeScriptTests + "job.test.ts", typeScriptTests + "leases.test.ts",
-	typeScriptTests + "retries.test.ts", typeScriptTests + "sessions.test.ts", typeScriptTests + "tasks.test.ts",
-	typeScriptTests + "testing.test.ts", typeScriptTests + "trust.test.ts", typeScriptTests + "values.test.ts",
-	typeScriptTests + "world.ts",
+	typeScriptTests + "retries.test.ts", typeScriptTests + "sessions.test.ts", typeScriptTests + "signals.test.ts",
+	typeScriptTests + "slow.test.ts", typeScriptTests + "tasks.test.ts", typeScriptTests + "testing.test.ts",
+	typeScriptTests + "trust.test.ts", typeScriptTests + "values.test.ts", typeScriptTests + "world.ts",
 
 	javaTests + "BackgroundTest.java", javaTests + "DeadlinesTest.java", javaTests + "JobTest.java",
 	javaTests + "OpenAttemptsTest.java", javaTests + "RenewalTest.java", javaTests + "RetryPolicyTest.java",
-	javaTests + "RetryTest.java", javaTests + "SteppedClock.java", javaTests + "values", javaTests + "wire",
+	javaTests + "RetryTest.java", javaTests + "SlowResponseTest.java", javaTests + "SteppedClock.java",
+	javaTests + "TimerTest.java", javaTests + "values", javaTests + "wire",
 }
 
 // librarySuites are the tests that use only the public API of a client library. They include the

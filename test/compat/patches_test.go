@@ -20,8 +20,6 @@ var patches = []struct{ file, old, new string }{
 	// These tests are about packaging, and would build the client again.
 	{"clients/typescript/test/install.test.ts", `it("into esbuild`, `it.skip("into esbuild`},
 	{"clients/typescript/test/install.test.ts", `it("from git`, `it.skip("from git`},
-	// The warning no longer names an abbreviation.
-	{"test/run/schedule_warnings_test.go", "the host's zone (JST)", "the host's zone"},
 }
 
 // applyPatches edits root, an export of the previous release.
