@@ -32,10 +32,12 @@ func TestLinkedSpareDoesNotOverwriteTheLog(t *testing.T) {
 func TestOpenPoolUnlinksOnlyTheLinkedSpare(t *testing.T) {
 	dir := t.TempDir()
 	linked, sound := filepath.Join(dir, "spare-1"), filepath.Join(dir, "spare-2")
-	for _, path := range []string{linked, sound} {
+	linkedLast := filepath.Join(dir, "spare-3")
+	for _, path := range []string{linked, sound, linkedLast} {
 		must(t, os.WriteFile(path, make([]byte, allocatedSize(minSegmentSize)), fileMode))
 	}
 	must(t, os.Link(linked, filepath.Join(t.TempDir(), "segment")))
+	must(t, os.Link(linkedLast, filepath.Join(t.TempDir(), "segment")))
 
 	opened, err := openPool(dir, minSegmentSize, reserveSegments)
 	must(t, err)
@@ -43,8 +45,8 @@ func TestOpenPoolUnlinksOnlyTheLinkedSpare(t *testing.T) {
 	if want := []string{sound}; !slices.Equal(opened.ready, want) {
 		t.Errorf("got the spares %q, want %q", opened.ready, want)
 	}
-	if !isMissing(linked) {
-		t.Error("the linked spare is still in the reserve")
+	if !isMissing(linked) || !isMissing(linkedLast) {
+		t.Error("a linked spare is still in the reserve")
 	}
 }
 
