@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { rootCertificates, type TLSSocket } from "node:tls";
+import { rootCertificates, TLSSocket } from "node:tls";
 
 import { Client } from "../src/node.js";
 import { binary, needsServer, Server, TIMEOUT } from "./server.js";
@@ -98,7 +98,8 @@ it("a client certificate that is renewed with the same key reaches the server", 
 	const seen: string[] = [];
 	const options = { cert: read("n1.pem"), key: read("n1-key.pem"), requestCert: true, rejectUnauthorized: false };
 	const server = createServer(options, (request, response) => {
-		seen.push((request.socket as TLSSocket).getPeerCertificate().serialNumber);
+		assert.ok(request.socket instanceof TLSSocket);
+		seen.push(request.socket.getPeerCertificate().serialNumber);
 		response.writeHead(200, { "Content-Type": "application/json" }).end('{"held": false}');
 	});
 	t.after(() => server.close());
