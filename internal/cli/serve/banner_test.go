@@ -24,6 +24,7 @@ func TestBannerNamesTheConsole(t *testing.T) {
 		{"[::1]:7333", "", "http://[::1]:7333/"},
 		{"0.0.0.0:7333", "locks.example", "https://locks.example:7333/"},
 		{"0.0.0.0:7333", "locks.example localhost", "https://localhost:7333/"},
+		{"[::1]:7333", "locks.example localhost", "https://localhost:7333/"},
 		{"192.0.2.1:7333", "locks.example 192.0.2.1", "https://192.0.2.1:7333/"},
 		{"192.0.2.1:7333", "localhost locks.example", "https://locks.example:7333/"},
 		{"192.0.2.1:7333", "localhost *.locks.example", "https://192.0.2.1:7333/"},
