@@ -248,7 +248,7 @@ func TestRestoredNodeIsToldHowToKeepItsData(t *testing.T) {
 	c.members[0].dir = restored(t, file, "--name", "n1")
 	n1 := startServer(t, c.program(0, "--join", c.members[1].addr))
 	n1.awaitLog("ignores --join")
-	const advice = "keep this node's data, for example after a restore, stop the nodes of the other cluster, and start them with empty data directories and --join"
+	const advice = "as after a restore of the whole cluster, stop the other cluster's nodes, and start them with empty data directories and --join"
 	n1.awaitLog(advice)
 	n1.client("findings", "--json").check(exitcode.NeedsAction, advice)
 	kill(t, c.nodes[1:])

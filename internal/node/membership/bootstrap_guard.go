@@ -293,7 +293,7 @@ func (m *Manager) logNewHazards(before, now *command.Hazards) {
 	}
 	if before.GetIgnoredJoin() == "" && now.GetIgnoredJoin() != "" {
 		m.logger.Error("this node is a cluster of its own and ignores --join", "join", now.GetIgnoredJoin(), "advice",
-			"to keep this node's data, for example after a restore, stop the nodes of the other cluster, and start them with empty data directories and --join; "+
+			"to replace the other cluster's data with this node's, as after a restore of the whole cluster, stop the other cluster's nodes, and start them with empty data directories and --join; "+
 				"to keep the other cluster's data, move this node's data directory aside and restart it")
 	}
 }
