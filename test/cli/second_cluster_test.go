@@ -108,11 +108,6 @@ func refusesToStart(p *program, code int, contains string) string {
 	return p.check(code, contains).stderr
 }
 
-func (r *server) awaitLog(text string) {
-	r.t.Helper()
-	harness.Eventually(r.t, "the log says "+text, func() bool { return strings.Contains(r.log.String(), text) })
-}
-
 func (r *server) probe(path string) (status int, body string) {
 	r.t.Helper()
 	resp, err := http.Get(r.url + path)
