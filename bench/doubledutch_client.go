@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	ddclient "github.com/doubledutch-lock/doubledutch/client"
 )
@@ -28,9 +29,9 @@ func connectGoClient(s *service, _ int) dialFunc {
 	}
 }
 
-// sharedGoClient runs cycles with this many goroutines that share one client. Its warm-up is twice as
-// long as the measurement, so that the connection pool can grow. A pool for manyCallers needs longer.
-func sharedGoClient(callers int) workload {
+// sharedGoClient runs cycles with this many goroutines that share one client. Its warm-up lasts as long
+// as warmUp measurements, so that the connection pool can grow.
+func sharedGoClient(callers, warmUp int) workload {
 	return workload{sharedGoName(callers), func(ctx context.Context, b *bench) (*cycleRun, error) {
 		c, err := connectGoClient(b.service, 0)(ctx, 0)
 		if err != nil {
@@ -38,7 +39,7 @@ func sharedGoClient(callers int) workload {
 		}
 		defer c.close()
 		b = b.through(func(context.Context, int) (client, error) { return borrowed{c}, nil })
-		b.warmUp = 2 * b.time
+		b.warmUp = time.Duration(warmUp) * b.time
 		return b.cycles(ctx, callers)
 	}}
 }

@@ -23,12 +23,19 @@ const (
 	jvmWarmUp = 30
 )
 
+// The warm-ups of a shared Go client, in the same unit. It opens one TLS connection at a time, so a
+// pool for manyCallers grows for up to half a minute on two cores.
+const (
+	smallPoolWarmUp = 2
+	largePoolWarmUp = 15
+)
+
 // librarySetup returns the production configuration with a workload for each way to use it.
 func librarySetup(o *options) setup {
 	all := []workload{
 		overAllNodes("Go, a client of all nodes for each worker", connectGoClient),
-		sharedGoClient(compared),
-		sharedGoClient(manyCallers),
+		sharedGoClient(compared, smallPoolWarmUp),
+		sharedGoClient(manyCallers, largePoolWarmUp),
 		driverWorkload(pythonName, o, scriptWarmUp, preparePython("cycles.py")),
 		driverWorkload(asyncioName, o, scriptWarmUp, preparePython("cycles_asyncio.py")),
 		driverWorkload("TypeScript, one client of a follower", o, nodeWarmUp, prepareTypeScript),
