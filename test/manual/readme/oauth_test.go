@@ -41,7 +41,7 @@ func TestOAuthRecipe(t *testing.T) {
 		t.Fatalf("the guide has %d recipes: %v", len(blocks), err)
 	}
 	recipe := strings.Join(blocks[0].Code, "\n")
-	atMostOnce := strings.Replace(recipe, "max_attempts=3", "at_most_once=True", 1)
+	atMostOnce := strings.Replace(recipe, "max_attempts=3, retry_delay=2", "at_most_once=True", 1)
 
 	// Not t.Parallel, which runs only one test per processor: these mostly wait for a TTL.
 	var tests sync.WaitGroup
