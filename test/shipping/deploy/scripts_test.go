@@ -41,3 +41,44 @@ func TestMavenSigningLeavesStandardInputToGPG(t *testing.T) {
 		t.Errorf("gpg has read %q (%v), want one typed line for each file", out, err)
 	}
 }
+
+// spyOnCurl puts a curl into dir that records its arguments, which other users of a machine can
+// see, and then runs the real curl. It returns the path of the record.
+func spyOnCurl(t *testing.T, dir string) (record string) {
+	record = filepath.Join(dir, "curl-arguments")
+	writePrograms(t, dir, map[string]string{
+		"curl": fmt.Sprintf(`echo "$@" >>%q; exec %q "$@"`, record, prereq.Tool(t, "curl")),
+	})
+	return record
+}
+
+func TestNotifierKeepsTheWebhookOutOfArguments(t *testing.T) {
+	t.Parallel()
+	prereq.Tool(t, "jq")
+	s := newSite(t)
+	record := spyOnCurl(t, s.dir)
+	writePrograms(t, s.dir, map[string]string{
+		"doubledutch": `echo '{"event":"new","severity":"error","title":"Task failed","names":["a"]}'`,
+	})
+
+	s.env = []string{"PATH=" + s.dir + ":" + os.Getenv("PATH")}
+	s.background(filepath.Join(root, "deploy/monitoring/notify.sh"))
+	s.expect("new: Task failed: a\n")
+
+	if arguments := mustRead(t, record); strings.Contains(arguments, "://") {
+		t.Errorf("curl's arguments have the URL: %s", arguments)
+	}
+}
+
+func TestActionKeepsTheRequestTokenOutOfArguments(t *testing.T) {
+	s := startCIServer(t)
+	record := spyOnCurl(t, s.dir)
+
+	job, output := s.start(gitHub, nil)
+	if code, err := job.Exit(hangTimeout); err != nil || code != 0 {
+		t.Fatalf("got exit code %d (%v):\n%s", code, err, output)
+	}
+	if arguments := mustRead(t, record); strings.Contains(arguments, "Bearer") {
+		t.Errorf("curl's arguments have the request token: %s", arguments)
+	}
+}
