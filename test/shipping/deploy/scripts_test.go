@@ -82,3 +82,22 @@ func TestActionKeepsTheRequestTokenOutOfArguments(t *testing.T) {
 		t.Errorf("curl's arguments have the request token: %s", arguments)
 	}
 }
+
+func TestFuzzRunsInAPathWithASpace(t *testing.T) {
+	t.Parallel()
+	const target = "package p\n\nimport \"testing\"\n\nfunc FuzzFails(f *testing.F) { f.Fatal(\"it has run\") }\n"
+	dir := filepath.Join(t.TempDir(), "my projects")
+	err := errors.Join(
+		os.Mkdir(dir, 0o700),
+		os.WriteFile(filepath.Join(dir, "Makefile"), []byte(mustRead(t, root+"/Makefile")), 0o600),
+		os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module p\n"), 0o600),
+		os.WriteFile(filepath.Join(dir, "p_test.go"), []byte(target), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	out, err := exec.CommandContext(t.Context(), prereq.Tool(t, "make"), "-C", dir, "fuzz", "PKGS=.").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "it has run") {
+		t.Errorf("got %v, want the target's failure:\n%s", err, out)
+	}
+}
