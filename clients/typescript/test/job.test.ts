@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { beforeEach, describe, it } from "node:test";
 
 import type { ClientOptions } from "../src/client.js";
-import type { Log } from "../src/core.js";
 import { ClosedError, RefusedError, type ScheduleOptions } from "../src/exports.js";
+import type { Log } from "../src/log.js";
 import { TransportError } from "../src/platform.js";
 import {
 	type Network,
