@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
 import { LeaseLostError, RefusedError } from "../src/errors.js";
-import { type Network, holder, perfect, problem, replyOf, scripted, SimClient, SimServer, untilAborted, World } from "./world.js";
+import type { Lease } from "../src/lease.js";
+import { type Network, holder, perfect, problem, replyOf, scripted, SimClient, type SimResponse, SimServer, untilAborted, World } from "./world.js";
 
 describe("the end of a lease", () => {
 	it("the signal shows an expiry before any timer has run", async () => {
@@ -172,4 +173,32 @@ describe("usage reports", () => {
 		await assert.rejects(world.run(lease.release()), LeaseLostError);
 		assert.deepEqual(releases, ["http://a:1/v1/locks/b?used=4&usage=5:a%261"]);
 	});
+});
+
+describe("a retry after a lost response", () => {
+	const operations = {
+		release: (lease: Lease) => lease.release(),
+		handover: (lease: Lease) => lease.handOver("next"),
+	};
+
+	for (const [what, operation] of Object.entries(operations)) {
+		/** Runs the operation. Its first attempt gets no response, and its retry this rejection. */
+		async function retried(rejection: SimResponse): Promise<void> {
+			const world = new World();
+			const server = perfect(new SimServer(world));
+			const ending = scripted((_method, _path, count) => (count === 1 ? undefined : rejection));
+			const network: Network = (request, signal) => (request.method === "DELETE" || request.url.endsWith("/handover") ? ending : server)(request, signal);
+
+			const lease = await world.run(new SimClient(world.platform(network)).lock("db"));
+			await world.run(operation(lease));
+		}
+
+		it(`completes a ${what} if it finds no lease`, async () => {
+			await assert.doesNotReject(retried(problem(404, "not_held")));
+		});
+
+		it(`fails a ${what} if it finds a force-release`, async () => {
+			await assert.rejects(retried(problem(409, "broken")), { name: "LeaseLostError", code: "broken" });
+		});
+	}
 });
