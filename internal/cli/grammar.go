@@ -99,7 +99,7 @@ func newParser(target any, console *cmdutil.Console) *kong.Kong {
 	return kong.Must(target, slices.Concat(
 		cmdutil.ParserOptions(),
 		helpOptions(),
-		[]kong.Option{kong.Name("doubledutch"), kong.Writers(console.Out, console.Err), serve.Vars()},
+		[]kong.Option{kong.Name("doubledutch"), kong.Writers(console.Out, console.Err), kong.Bind(console), serve.Vars()},
 	)...)
 }
 

@@ -12,6 +12,8 @@ type Console struct {
 	In       io.Reader
 	Out, Err io.Writer
 	Command  []string // for "run", the command to execute
+	// EmptyVariables are the DOUBLEDUTCH_ variables that were set but empty, and are now unset.
+	EmptyVariables []string
 }
 
 // PrintLine returns a function that prints the result of line on standard output.
