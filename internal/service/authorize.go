@@ -8,9 +8,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// authorize checks that the caller has the required permission. If owner is not nil, the command
-// creates state: authorize then also throttles the caller, and prefixes the owner with the caller's
-// verified identity.
+// authorize checks that the caller has the required permission. owner is the command's owner field,
+// or nil if it has none. Commands that have an owner are throttled, and authorize prefixes the
+// owner with the caller's verified identity.
 func (s *Service) authorize(caller auth.Caller, owner *string, required func() (acl.Permission, []string)) error {
 	permissions, err := s.Permissions(caller)
 	if err != nil {

@@ -9,9 +9,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 )
 
-// WatchReleases calls notify with the lock's name for every lease that ends after WatchReleases
-// returns, until stop is called. An empty name means that events may have been missed, so any lock
-// may be free; it is sent every second while events are unavailable. notify must not block.
+// WatchReleases calls notify with the lock's name for every lease that is released, expires or is
+// broken after WatchReleases returns, until stop is called. It omits handovers. An empty name means
+// that events may have been missed, so any lock may be free; it is sent every second while events
+// are unavailable. notify must not block.
 func (s *Service) WatchReleases(notify func(name string)) (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	events, err := s.backend.Events(ctx, nil, isRelease) // subscribe before returning, so no release is missed
