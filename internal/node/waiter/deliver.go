@@ -12,15 +12,27 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
 
-// A client may die before its grant, and so may its node. The lock table therefore gives the lease at
-// most locktable.MaxFirstTTL, and does not count a task claim as an attempt, until a node to which
-// the client is connected says that it is about to send the grant.
+// A client may die while it waits, and so may its node. If its grant had the full TTL, perhaps an
+// hour, the lock would be blocked for that long. The lock table therefore treats a grant as
+// provisional until it is delivered, which means that the client's node has said, in a Deliver
+// command, that the client is still connected and is about to get the response. Until then, a lease
+// ends after at most locktable.MaxFirstTTL, and a task claim does not count as an attempt.
+//
+// For example, a waiter that has asked for a TTL of an hour is granted the lock at 12:00. Its first
+// deadline is 12:01. If the client is still there, its node commits a Deliver, which moves the
+// deadline to 13:00, and only then responds. A lease with a TTL of 30 s needs no such command.
 
 var errLeaseEnded = errors.New("its lease has ended")
 
-// deliver commits the delivery of the grant in outcome, if it needs one, and updates outcome. If
-// that fails, the error wraps ErrUnknown unless ctx is done, and a retry tells the client what
-// became of its lock key. err is the request's error so far.
+// deliver is the last step of every request, and returns the request's error. err is the error so
+// far. Unless that is nil and outcome is a grant, there is nothing to do.
+//
+// If the grant needs a delivery, deliver commits it, and puts the new deadline into outcome. If
+// that fails, it clears outcome. The error then wraps ErrUnknown unless ctx is done, and a retry
+// tells the client what became of its lock key.
+//
+// If the client may no longer receive its grant, deliver leaves the grant undelivered and returns
+// nil. The caller knows that from its own [Client], and must not send the grant.
 func (m *Manager) deliver(
 	ctx context.Context,
 	req replication.Queued,
