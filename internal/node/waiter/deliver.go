@@ -21,6 +21,8 @@ import (
 // For example, a waiter that has asked for a TTL of an hour is granted the lock at 12:00. Its first
 // deadline is 12:01. If the client is still there, its node commits a Deliver, which moves the
 // deadline to 13:00, and only then responds. A lease with a TTL of 30 s needs no such command.
+//
+// Cluster versions before 8 have no Deliver, and use a renewal instead (version7.go).
 
 var errLeaseEnded = errors.New("its lease has ended")
 
@@ -52,11 +54,12 @@ func (m *Manager) deliver(
 	if err == nil && delivered.Code != locktable.Done && delivered.Code != locktable.Renewed {
 		err = errLeaseEnded
 	}
-	// The cause may promise that nothing has changed, but the grant was committed.
-	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("%w: the grant could not be delivered: %s", nodeerr.ErrUnknown, err.Error())
-	}
 	if err != nil {
+		if ctx.Err() == nil {
+			// The cause is not wrapped: it may promise that nothing has changed, but the grant was
+			// committed.
+			err = fmt.Errorf("%w: the grant could not be delivered: %s", nodeerr.ErrUnknown, err.Error())
+		}
 		if !policy.MayResume() {
 			m.Abandon(req, *policy)
 		}
@@ -64,8 +67,10 @@ func (m *Manager) deliver(
 		return err
 	}
 
-	outcome.TTL, outcome.Deadline = delivered.TTL, delivered.Deadline
-	if delivered.Code == locktable.Renewed { // the TTL counts from the renewal instead of the grant
+	outcome.TTL = delivered.TTL
+	outcome.Deadline = delivered.Deadline
+	if delivered.Code == locktable.Renewed {
+		// The delivery was a renewal (version7.go), so the TTL counts from that, not the grant.
 		outcome.Now = delivered.Now
 	}
 	return nil
@@ -74,23 +79,18 @@ func (m *Manager) deliver(
 // deliveryOf returns the command that must precede the response to a grant, or nil. ttl is the TTL
 // that the client asked for.
 func (m *Manager) deliveryOf(req replication.Queued, ttl time.Duration, outcome *locktable.Outcome) *command.Command {
-	claim, isTask := req.(*command.ClaimTask)
-	hasDelivery := m.fsm.Level() >= command.VersionDelivery
-	mayHaveWaited := req.GetWait() != 0 || outcome.Waited > 0
-	hasShortenedTTL := outcome.TTL == locktable.MaxFirstTTL && ttl > outcome.TTL && mayHaveWaited // see prepare
+	// The cluster version can rise while a request waits. One whose TTL was shortened under the old
+	// rule still needs the old rule's renewal.
+	if m.fsm.Level() < command.VersionDelivery || hasShortenedTTL(req, ttl, outcome) {
+		return m.deliveryBeforeVersion8(req, ttl, outcome)
+	}
+
+	// The outcome does not say whether its deadline is a first one. A long lease that is merely
+	// near its end looks the same, and a Deliver does it no harm.
 	mayHaveFirstDeadline := outcome.TTL > locktable.MaxFirstTTL &&
 		outcome.Deadline.Sub(outcome.Now) <= locktable.MaxFirstTTL
-
-	switch {
-	case isTask && (hasShortenedTTL || !hasDelivery):
-		return command.FromRenewTask(&command.RenewTask{Name: claim.GetName(), Key: req.GetKey(), Ttl: int64(ttl)})
-	case hasShortenedTTL:
-		renew := &command.Renew{Key: req.GetKey(), Ttl: int64(ttl)}
-		if m.fsm.Level() >= command.VersionRenewRequestID {
-			renew.RequestId = req.GetRequestId()
-		}
-		return command.FromRenew(renew)
-	case hasDelivery && (isTask || mayHaveFirstDeadline):
+	_, isTask := req.(*command.ClaimTask)
+	if isTask || mayHaveFirstDeadline {
 		return command.FromDeliver(&command.Deliver{Key: req.GetKey()})
 	}
 	return nil
