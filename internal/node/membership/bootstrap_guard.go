@@ -17,92 +17,106 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
-// A node that bootstraps a cluster cannot tell its first start from a start after all founders have
-// lost their disks. In the second case it would grant the locks of its former cluster again. There
-// are three defences (docs/adr/0009):
+// A node that bootstraps a cluster cannot tell its first start from a start after it has lost its
+// disk. For example, n1 is started without --join, and n2 and n3 join it. Later n1 loses its disk,
+// and its supervisor restarts it with the same flags. It would bootstrap a second cluster, and
+// grant the locks that n2 and n3 are granting too (docs/adr/0009).
 //
-//  1. Once its cluster has members besides the founders, the node asks to be given --join.
-//  2. Before it bootstraps with fewer than three founders, it waits for its former cluster to call.
-//  3. If that call comes later, the node stops serving, provided that it is still provisional.
+// What gives the mistake away is that n2 and n3 still have a member at n1's address, and try to
+// connect to it. Such an attempt, by an authenticated node of another cluster, is a "contact". Its
+// effect depends on this node's state:
 //
-// A call is a Raft connection from an authenticated node of another cluster. Raft dials only the
-// members in its configuration, so that cluster has a member at this node's address. Before the
-// node has bootstrapped, a status request counts too: a member without a leader sends one every
-// second, while its elections may have backed off for longer than the node waits.
+//	State        Recorded in                   A contact from another cluster
+//	listening    guard.listening               keeps the node from bootstrapping
+//	provisional  the note storage.Provisional  makes the node stop serving
+//	established  neither                       is only reported
 //
-// A node is provisional from when it bootstraps a cluster until that cluster has three voters. No
-// other node is ever stopped: not one that was restored from a backup, not one that joined, and
-// not one whose cluster would continue without it.
+// A node that is about to bootstrap a cluster of one or two first listens for a few seconds. It is
+// then provisional, even across restarts, until its cluster has three voters. All other nodes are
+// established, and are never stopped: one that has joined, one that was restored from a backup, and
+// one whose cluster would continue without it.
 //
-// The third defence also covers a first node whose data directory is rolled back to before its
-// cluster grew, and which would lead itself for good. Its former cluster has its own cluster ID,
-// which no other node can have if this node has never had another member.
+// A provisional node that has never had another member is also "alone" (guard.alone). No other node
+// can know its cluster ID. If one does, this node's data directory has been rolled back to before
+// its cluster grew, and it would lead itself for good. It then stops serving too.
 //
-// The second and third defence leave a conflict note in the data directory. The calls end when the
-// operator removes the lost member, and a supervisor may restart the node with its old flags then.
+// A node that does not bootstrap, or stops serving, for one of these reasons writes the note
+// storage.Conflict, which keeps it from starting again until an operator has acted.
 
 const (
 	// A cluster that can do without one member cannot be stopped by stopping its first node.
 	establishedVoters = 3
-	// How long a call from another cluster is reported.
-	foreignCallMemory = time.Minute
-	// A conflict note has the caller's name, and then this if the data directory was rolled back.
+	// How long a contact from another cluster is remembered.
+	foreignContactMemory = time.Minute
+	// A conflict note has the other node's name, and then this if the data directory was rolled back.
 	rolledBackSuffix = " (same cluster ID)"
 )
 
-// bootstrapGuard is the state of the defences.
+// bootstrapGuard passes contacts from the transport's callbacks, which must not block, to the
+// goroutine that acts on them: first listenForCluster, and later WatchBootstrap.
 type bootstrapGuard struct {
-	lastCall    atomic.Pointer[foreignCall] // nil if there was none
-	called      chan struct{}               // signals a new lastCall or lostMember
-	listening   atomic.Bool                 // listenForCluster is waiting
-	joinIgnored atomic.Bool                 // the node at Config.Join is in another cluster
-	alone       atomic.Bool                 // the node is provisional, and has never had another member
-	lostMember  atomic.Pointer[string]      // the name of a node that has called it with its cluster ID, or nil
+	lastContact     atomic.Pointer[foreignContact] // nil if there was none
+	contacted       chan struct{}                  // signals a new lastContact or forgottenMember
+	listening       atomic.Bool                    // listenForCluster is waiting
+	joinIgnored     atomic.Bool                    // the node at Config.Join is in another cluster
+	alone           atomic.Bool                    // the node is provisional, and has never had another member
+	forgottenMember atomic.Pointer[string]         // a node that has connected with this cluster ID while alone was set, or nil
 }
 
-// wake signals a new call. It does not block.
+// wake signals a new contact. It does not block.
 func (g *bootstrapGuard) wake() {
 	select {
-	case g.called <- struct{}{}:
+	case g.contacted <- struct{}{}:
 	default:
 	}
 }
 
-type foreignCall struct {
+// foreignContact is an attempt to connect by a node of another cluster.
+type foreignContact struct {
 	from cluster.Peer
 	at   time.Time
 }
 
-// HandleForeignCall records that a node of another cluster has tried to connect. It does not block.
-func (m *Manager) HandleForeignCall(from cluster.Peer, forRaft bool) {
+// HandleForeignContact records that a node of another cluster has tried to connect. It does not
+// block.
+//
+// A connection for Raft always counts. Raft dials only the members in its configuration, so the
+// other cluster has a member at this address. Any other connection proves less, because the address
+// may only be left over in the other node's flags, and it counts only while this node is listening.
+// It is needed then, because a member without a leader asks for this node's status every second,
+// while its elections may have backed off for longer than this node listens.
+func (m *Manager) HandleForeignContact(from cluster.Peer, forRaft bool) {
 	if !forRaft && !m.guard.listening.Load() {
-		return // the address may only be left over in the caller's flags
+		return
 	}
-	m.guard.lastCall.Store(&foreignCall{from, time.Now()})
+	m.guard.lastContact.Store(&foreignContact{from, time.Now()})
 	m.guard.wake()
 }
 
-// CheckPeer returns an error if a node with this node's cluster ID proves that the data directory was
-// rolled back. Being told that it is not a member would make that node exit. It does not block.
+// CheckPeer is called for each connection with a node that has this node's cluster ID. If this node
+// is alone, that proves a rollback, which CheckPeer records and returns as an error. The usual
+// rejection, "not a member", would make the other node exit, although it is the one with the
+// current data. CheckPeer does not block.
 func (m *Manager) CheckPeer(other cluster.Peer) error {
 	if !m.guard.alone.Load() || other.ServerID() == m.cluster.ID() {
 		return nil
 	}
 
-	m.guard.lostMember.Store(&other.Name)
+	m.guard.forgottenMember.Store(&other.Name)
 	m.guard.wake()
 	return fmt.Errorf("the data directory of node %s is from before its cluster grew; see the server log of that node",
 		m.opts.Store.Name())
 }
 
-// foreignCaller returns the name of a node of another cluster that has called recently, or "".
+// foreignCaller returns the name of the node that has made the last contact, or "" if there has
+// been none within foreignContactMemory.
 func (m *Manager) foreignCaller() string {
-	call := m.guard.lastCall.Load()
-	// A node that is joining gets calls from its new cluster before it knows the cluster ID.
-	if call == nil || call.from.ClusterID == m.opts.Store.ClusterID() || time.Since(call.at) > foreignCallMemory {
+	contact := m.guard.lastContact.Load()
+	// A node that is joining is contacted by its new cluster before it knows the cluster ID.
+	if contact == nil || contact.from.ClusterID == m.opts.Store.ClusterID() || time.Since(contact.at) > foreignContactMemory {
 		return ""
 	}
-	return call.from.Name
+	return contact.from.Name
 }
 
 // founders returns the names of the nodes with which this node would bootstrap a cluster if none of
@@ -122,12 +136,13 @@ func (m *Manager) founders() []string {
 	return nil
 }
 
-// listenTime is how long a running cluster may need to call a member that has come back: 3 s on a
-// LAN. A connection attempt from before the node started takes up to 2 s to fail, and the caller
-// tries again within a second, or within an election timeout.
+// listenTime is how long a running cluster may need to contact a member that has come back: 3 s on
+// a LAN. A connection attempt from before the node started takes up to 2 s to fail, and the other
+// node tries again within a second, or within an election timeout.
 func (m *Manager) listenTime() time.Duration { return 2*time.Second + m.electionTimeout*5/2 }
 
-// listenForCluster returns nil if no cluster calls this node, which is provisional from then on.
+// listenForCluster waits for a contact before this node bootstraps a cluster. If there is none, it
+// makes the node provisional and returns nil.
 func (m *Manager) listenForCluster(ctx context.Context) error {
 	if caller, ok := m.opts.Store.Note(storage.Conflict); ok {
 		return m.conflictError(caller, false)
@@ -140,8 +155,8 @@ func (m *Manager) listenForCluster(ctx context.Context) error {
 	select {
 	case <-time.After(m.listenTime()):
 		return m.opts.Store.SetNote(storage.Provisional, "")
-	case <-m.guard.called:
-		return m.recordConflict(m.guard.lastCall.Load().from.Name, false)
+	case <-m.guard.contacted:
+		return m.recordConflict(m.guard.lastContact.Load().from.Name, false)
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-m.opts.Stop:
@@ -149,8 +164,8 @@ func (m *Manager) listenForCluster(ctx context.Context) error {
 	}
 }
 
-// Resume is the counterpart of Enter for a node that has a log. It returns an error if that is the
-// log of a second cluster.
+// Resume is the counterpart of Enter for a node that has a log. It returns an error if there is a
+// conflict note, and otherwise finds out whether the node is alone.
 func (m *Manager) Resume() error {
 	if note, ok := m.opts.Store.Note(storage.Conflict); ok {
 		return m.conflictError(note, true)
@@ -199,8 +214,9 @@ func (m *Manager) conflictError(note string, bootstrapped bool) error {
 		name, problem, caller, name, prepare, caller, keep, reset)
 }
 
-// WatchBootstrap runs the first and the third defence. It returns nil when the node shuts down, and
-// an error if the node must stop serving. The engine must be started.
+// WatchBootstrap acts on contacts while the node serves, ends its provisional state, and logs its
+// hazards. It returns nil when the node shuts down, and an error if the node must stop serving. The
+// engine must be started.
 func (m *Manager) WatchBootstrap() error {
 	if m.cluster.IsSingleServer() {
 		return nil
@@ -218,7 +234,7 @@ func (m *Manager) WatchBootstrap() error {
 		if caller := m.foreignCaller(); caller != "" && provisional {
 			return m.recordConflict(caller, true)
 		}
-		if caller := m.guard.lostMember.Load(); caller != nil {
+		if caller := m.guard.forgottenMember.Load(); caller != nil {
 			return m.recordConflict(*caller+rolledBackSuffix, true)
 		}
 
@@ -229,7 +245,7 @@ func (m *Manager) WatchBootstrap() error {
 
 		select {
 		case <-ticker.C:
-		case <-m.guard.called:
+		case <-m.guard.contacted:
 		case <-m.opts.Stop:
 			return nil
 		}

@@ -30,9 +30,9 @@ const (
 
 // Limits on decoded input.
 const (
-	maxDataLen  = 64 << 20 // the same as in package storage
-	maxLabelLen = 4 << 10  // for an ID, an address or an error message
-	maxEntries  = 1 << 16
+	maxDataLen       = 64 << 20 // the same as in package storage
+	maxShortFieldLen = 4 << 10  // for an ID, an address or an error message
+	maxEntries       = 1 << 16
 )
 
 var errMalformedEntries = errors.New("malformed AppendEntries message")
@@ -77,7 +77,7 @@ func appendResponse(buf []byte, resp *raft.AppendEntriesResponse, failure error)
 	}
 
 	buf = appendNumbers(buf, uint64(resp.ProtocolVersion), resp.Term, resp.LastLog, flags)
-	return appendBytes(buf, []byte(message[:min(len(message), maxLabelLen)]))
+	return appendBytes(buf, []byte(message[:min(len(message), maxShortFieldLen)]))
 }
 
 // decoder reads the wire format. After the first error it returns zero values.
@@ -111,7 +111,7 @@ func (r *decoder) field(maxLen uint64) []byte {
 func (r *decoder) request() (*raft.AppendEntriesRequest, error) {
 	req := &raft.AppendEntriesRequest{}
 	req.ProtocolVersion = raft.ProtocolVersion(r.number())
-	req.ID, req.Addr = r.field(maxLabelLen), r.field(maxLabelLen)
+	req.ID, req.Addr = r.field(maxShortFieldLen), r.field(maxShortFieldLen)
 	req.Term, req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = r.number(), r.number(), r.number(), r.number()
 
 	n := r.number()
@@ -146,7 +146,7 @@ func (r *decoder) response(resp *raft.AppendEntriesResponse) error {
 	flags := r.number()
 	resp.Success, resp.NoRetryBackoff = flags&flagSuccess != 0, flags&flagNoBackoff != 0
 
-	failure := r.field(maxLabelLen)
+	failure := r.field(maxShortFieldLen)
 	if r.err == nil && len(failure) > 0 {
 		return &peer.RemoteError{Text: string(failure)}
 	}

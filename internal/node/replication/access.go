@@ -109,8 +109,8 @@ func (r *Replicator) awaitAccess(ctx context.Context, index uint64) bool {
 	return true
 }
 
-// isAccessOutdated reports whether version predates the last confirmed change. It is 0 for commands
-// that need no permissions, and from nodes that do not send it.
+// isAccessOutdated reports whether version predates the last confirmed change. It is 0 for
+// background commands and fences, and from nodes that do not send it.
 func (r *Replicator) isAccessOutdated(version uint64) bool {
 	return version != 0 && version < r.confirmedAccess.Load()
 }

@@ -32,6 +32,7 @@ func (r *Replicator) awaitFence(term uint64, queuedAt time.Duration) bool {
 	wasLeaderless := false
 	for ; r.mayWaitForFence(ctx); time.Sleep(cluster.RetryInterval) {
 		if r.engine.IsLeader() {
+			// This node leads a later term.
 			if r.engine.Term() > term && r.engine.Barrier(0) == nil {
 				return true
 			}
@@ -41,12 +42,14 @@ func (r *Replicator) awaitFence(term uint64, queuedAt time.Duration) bool {
 		wasLeaderless = wasLeaderless || r.engine.LeaderlessFor() > 0
 		readIndex, err := r.tryReadIndex(ctx)
 		if err == nil && readIndex.GetTerm() > term {
-			return r.catchUp(ctx, readIndex)
+			return r.catchUp(ctx, readIndex) // another node leads a later term
 		}
 		if err == nil && wasLeaderless && r.engine.LastIndex() < readIndex.GetIndex() {
 			return false // after a partition, Raft backs off for seconds before it sends the missing entries
 		}
-		// Even without a read index, the leader may commit commands, such as the renewals that wait.
+
+		// Perhaps only the connection has broken. Try this even without a read index, because the
+		// leader may still commit commands, such as the renewals that wait.
 		if r.overtake(ctx) {
 			return r.catchUp(ctx, nil)
 		}
