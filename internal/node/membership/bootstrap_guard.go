@@ -58,7 +58,6 @@ type bootstrapGuard struct {
 	lastContact     atomic.Pointer[foreignContact] // nil if there was none
 	contacted       chan struct{}                  // signals a new lastContact or forgottenMember
 	listening       atomic.Bool                    // listenForCluster is waiting
-	joinIgnored     atomic.Bool                    // the node at Config.Join is in another cluster
 	alone           atomic.Bool                    // the node is provisional, and has never had another member
 	forgottenMember atomic.Pointer[string]         // a node that has connected with this cluster ID while alone was set, or nil
 }
@@ -112,8 +111,12 @@ func (m *Manager) CheckPeer(other cluster.Peer) error {
 // been none within foreignContactMemory.
 func (m *Manager) foreignCaller() string {
 	contact := m.guard.lastContact.Load()
+	if contact == nil {
+		return ""
+	}
 	// A node that is joining is contacted by its new cluster before it knows the cluster ID.
-	if contact == nil || contact.from.ClusterID == m.opts.Store.ClusterID() || time.Since(contact.at) > foreignContactMemory {
+	hasJoinedSince := contact.from.ClusterID == m.opts.Store.ClusterID()
+	if hasJoinedSince || time.Since(contact.at) > foreignContactMemory {
 		return ""
 	}
 	return contact.from.Name
@@ -184,35 +187,50 @@ func (m *Manager) recordConflict(note string, bootstrapped bool) error {
 	return errors.Join(m.conflictError(note, bootstrapped), m.opts.Store.SetNote(storage.Conflict, note))
 }
 
-// conflictError says how to resolve the conflict that note describes.
+// conflictError says how to resolve the conflict that note describes. bootstrapped says whether
+// this node has a log.
 func (m *Manager) conflictError(note string, bootstrapped bool) error {
-	name := m.opts.Store.Name()
-	reset := "restart this node"
+	self := m.opts.Store.Name()
+	restart := "restart this node"
 	if path := m.opts.Store.NotePath(storage.Conflict); path != "" {
-		reset = "delete " + path + " and " + reset
+		restart = "delete " + path + " and " + restart
 	}
 
-	caller, rolledBack := strings.CutSuffix(note, rolledBackSuffix)
-	if rolledBack {
-		return fmt.Errorf("node %s no longer serves, because its data directory is an old copy: it is from before node %s joined the cluster; "+
-			"remove this node through %s (doubledutch cluster remove %s), move this data directory aside, "+
-			"and start this node with --join and the peer address of %s, without --cluster; "+
-			"or, to discard everything since the copy was made, stop all other nodes; then %s",
-			name, caller, caller, name, caller, reset)
+	other, rolledBack := strings.CutSuffix(note, rolledBackSuffix)
+	switch {
+	case rolledBack:
+		return fmt.Errorf(rolledBackMessage, self, other, restart)
+	case bootstrapped:
+		return fmt.Errorf(secondClusterMessage, self, other, restart)
 	}
-
-	problem, prepare, keep :=
-		"has an empty data directory and will not bootstrap a second cluster", "", "bootstrap anyway"
-	if bootstrapped {
-		problem, prepare, keep =
-			"has bootstrapped a second cluster and no longer serves", ", move this data directory aside,", "keep this node's data"
-	}
-	return fmt.Errorf("node %s %s: node %s of another cluster has a member at this address; "+
-		"if that member's data directory still exists, mount it or pass it with --data-dir; "+
-		"otherwise remove the member from that cluster (doubledutch cluster remove %s)%s and start this node with --join and the peer address of %s, without --cluster; "+
-		"or, to %s, stop all nodes of the other cluster if it is obsolete, or remove its member at this address; then %s",
-		name, problem, caller, name, prepare, caller, keep, reset)
+	return fmt.Errorf(emptyDirectoryMessage, self, other, restart)
 }
+
+// The messages about a conflict. Their arguments are this node's name, the other node's name, and
+// how to restart this node.
+const (
+	emptyDirectoryMessage = "node %[1]s has an empty data directory and will not bootstrap a second cluster: " +
+		"node %[2]s of another cluster has a member at this address; " +
+		"if that member's data directory still exists, mount it or pass it with --data-dir; " +
+		"otherwise remove the member from that cluster (doubledutch cluster remove %[1]s) " +
+		"and start this node with --join and the peer address of %[2]s, without --cluster; " +
+		"or, to bootstrap anyway, stop all nodes of the other cluster if it is obsolete, " +
+		"or remove its member at this address; then %[3]s"
+
+	secondClusterMessage = "node %[1]s has bootstrapped a second cluster and no longer serves: " +
+		"node %[2]s of another cluster has a member at this address; " +
+		"if that member's data directory still exists, mount it or pass it with --data-dir; " +
+		"otherwise remove the member from that cluster (doubledutch cluster remove %[1]s), move this data directory aside, " +
+		"and start this node with --join and the peer address of %[2]s, without --cluster; " +
+		"or, to keep this node's data, stop all nodes of the other cluster if it is obsolete, " +
+		"or remove its member at this address; then %[3]s"
+
+	rolledBackMessage = "node %[1]s no longer serves, because its data directory is an old copy: " +
+		"it is from before node %[2]s joined the cluster; " +
+		"remove this node through %[2]s (doubledutch cluster remove %[1]s), move this data directory aside, " +
+		"and start this node with --join and the peer address of %[2]s, without --cluster; " +
+		"or, to discard everything since the copy was made, stop all other nodes; then %[3]s"
+)
 
 // WatchBootstrap acts on contacts while the node serves, ends its provisional state, and logs its
 // hazards. It returns nil when the node shuts down, and an error if the node must stop serving. The
@@ -229,19 +247,10 @@ func (m *Manager) WatchBootstrap() error {
 		if len(m.votersExcept("")) >= establishedVoters {
 			_ = m.opts.Store.RemoveNote(storage.Provisional) // the store reports its own failures
 		}
-
-		_, provisional := m.opts.Store.Note(storage.Provisional)
-		if caller := m.foreignCaller(); caller != "" && provisional {
-			return m.recordConflict(caller, true)
+		if err := m.checkContacts(); err != nil {
+			return err
 		}
-		if caller := m.guard.forgottenMember.Load(); caller != nil {
-			return m.recordConflict(*caller+rolledBackSuffix, true)
-		}
-
-		m.guard.joinIgnored.Store(m.isJoinIgnored())
-		current := m.hazards()
-		m.logNewHazards(logged, current)
-		logged = current
+		logged = m.refreshHazards(logged)
 
 		select {
 		case <-ticker.C:
@@ -250,6 +259,26 @@ func (m *Manager) WatchBootstrap() error {
 			return nil
 		}
 	}
+}
+
+// checkContacts records a conflict and returns its error if this node must stop serving.
+func (m *Manager) checkContacts() error {
+	_, provisional := m.opts.Store.Note(storage.Provisional)
+	if other := m.foreignCaller(); other != "" && provisional {
+		return m.recordConflict(other, true)
+	}
+	if other := m.guard.forgottenMember.Load(); other != nil {
+		return m.recordConflict(*other+rolledBackSuffix, true)
+	}
+	return nil
+}
+
+// refreshHazards logs the hazards that are not among the earlier ones, and returns all current ones.
+func (m *Manager) refreshHazards(earlier *command.Hazards) *command.Hazards {
+	m.joinIgnored.Store(m.isJoinIgnored())
+	current := m.hazards()
+	m.logNewHazards(earlier, current)
+	return current
 }
 
 // isJoinIgnored reports whether this node is a cluster of its own, although it was told to join
@@ -270,7 +299,7 @@ func (m *Manager) hazards() *command.Hazards {
 		LostPath:       m.opts.Store.LostPath(),
 		ShrunkFollower: m.engine.ShrunkFollower(),
 	}
-	if m.guard.joinIgnored.Load() {
+	if m.joinIgnored.Load() {
 		hazards.IgnoredJoin = m.opts.Config.Join
 	}
 	hazards.MissingFlags = m.missingFlags()
