@@ -2,18 +2,13 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	"github.com/doubledutch-lock/doubledutch/internal/node/nodeerr"
-	"github.com/doubledutch-lock/doubledutch/internal/node/raftutil"
 	"github.com/doubledutch-lock/doubledutch/internal/storage"
 )
 
@@ -29,7 +24,7 @@ import (
 //	State        Recorded in                   A contact from another cluster
 //	listening    guard.listening               keeps the node from bootstrapping
 //	provisional  the note storage.Provisional  makes the node stop serving
-//	established  neither                       is only reported
+//	established  neither                       is only reported (hazards.go)
 //
 // A node that is about to bootstrap a cluster of one or two first listens for a few seconds. It is
 // then provisional, even across restarts, until its cluster has three voters. All other nodes are
@@ -41,15 +36,14 @@ import (
 // its cluster grew, and it would lead itself for good. It then stops serving too.
 //
 // A node that does not bootstrap, or stops serving, for one of these reasons writes the note
-// storage.Conflict, which keeps it from starting again until an operator has acted.
+// storage.Conflict, which keeps it from starting again until an operator has acted
+// (bootstrap_conflict.go).
 
 const (
 	// A cluster that can do without one member cannot be stopped by stopping its first node.
 	establishedVoters = 3
 	// How long a contact from another cluster is remembered.
 	foreignContactMemory = time.Minute
-	// A conflict note has the other node's name, and then this if the data directory was rolled back.
-	rolledBackSuffix = " (same cluster ID)"
 )
 
 // bootstrapGuard passes contacts from the transport's callbacks, which must not block, to the
@@ -122,23 +116,6 @@ func (m *Manager) foreignCaller() string {
 	return contact.from.Name
 }
 
-// founders returns the names of the nodes with which this node would bootstrap a cluster if none of
-// them had a log. It returns nil if this node would join a cluster, or wait for another founder.
-func (m *Manager) founders() []string {
-	cfg, self := m.opts.Config, m.opts.Store.Name()
-	if cfg == nil || cfg.Join != "" || cfg.Await {
-		return nil
-	}
-
-	if len(cfg.Members) == 0 {
-		return []string{self}
-	}
-	if names := slices.Sorted(maps.Keys(cfg.Members)); names[0] == self {
-		return names
-	}
-	return nil
-}
-
 // listenTime is how long a running cluster may need to contact a member that has come back: 3 s on
 // a LAN. A connection attempt from before the node started takes up to 2 s to fail, and the other
 // node tries again within a second, or within an election timeout.
@@ -182,56 +159,6 @@ func (m *Manager) Resume() error {
 	return err
 }
 
-// recordConflict writes the conflict note, and returns the error that explains it.
-func (m *Manager) recordConflict(note string, bootstrapped bool) error {
-	return errors.Join(m.conflictError(note, bootstrapped), m.opts.Store.SetNote(storage.Conflict, note))
-}
-
-// conflictError says how to resolve the conflict that note describes. bootstrapped says whether
-// this node has a log.
-func (m *Manager) conflictError(note string, bootstrapped bool) error {
-	self := m.opts.Store.Name()
-	restart := "restart this node"
-	if path := m.opts.Store.NotePath(storage.Conflict); path != "" {
-		restart = "delete " + path + " and " + restart
-	}
-
-	other, rolledBack := strings.CutSuffix(note, rolledBackSuffix)
-	switch {
-	case rolledBack:
-		return fmt.Errorf(rolledBackMessage, self, other, restart)
-	case bootstrapped:
-		return fmt.Errorf(secondClusterMessage, self, other, restart)
-	}
-	return fmt.Errorf(emptyDirectoryMessage, self, other, restart)
-}
-
-// The messages about a conflict. Their arguments are this node's name, the other node's name, and
-// how to restart this node.
-const (
-	emptyDirectoryMessage = "node %[1]s has an empty data directory and will not bootstrap a second cluster: " +
-		"node %[2]s of another cluster has a member at this address; " +
-		"if that member's data directory still exists, mount it or pass it with --data-dir; " +
-		"otherwise remove the member from that cluster (doubledutch cluster remove %[1]s) " +
-		"and start this node with --join and the peer address of %[2]s, without --cluster; " +
-		"or, to bootstrap anyway, stop all nodes of the other cluster if it is obsolete, " +
-		"or remove its member at this address; then %[3]s"
-
-	secondClusterMessage = "node %[1]s has bootstrapped a second cluster and no longer serves: " +
-		"node %[2]s of another cluster has a member at this address; " +
-		"if that member's data directory still exists, mount it or pass it with --data-dir; " +
-		"otherwise remove the member from that cluster (doubledutch cluster remove %[1]s), move this data directory aside, " +
-		"and start this node with --join and the peer address of %[2]s, without --cluster; " +
-		"or, to keep this node's data, stop all nodes of the other cluster if it is obsolete, " +
-		"or remove its member at this address; then %[3]s"
-
-	rolledBackMessage = "node %[1]s no longer serves, because its data directory is an old copy: " +
-		"it is from before node %[2]s joined the cluster; " +
-		"remove this node through %[2]s (doubledutch cluster remove %[1]s), move this data directory aside, " +
-		"and start this node with --join and the peer address of %[2]s, without --cluster; " +
-		"or, to discard everything since the copy was made, stop all other nodes; then %[3]s"
-)
-
 // WatchBootstrap acts on contacts while the node serves, ends its provisional state, and logs its
 // hazards. It returns nil when the node shuts down, and an error if the node must stop serving. The
 // engine must be started.
@@ -271,74 +198,4 @@ func (m *Manager) checkContacts() error {
 		return m.recordConflict(*other+rolledBackSuffix, true)
 	}
 	return nil
-}
-
-// refreshHazards logs the hazards that are not among the earlier ones, and returns all current ones.
-func (m *Manager) refreshHazards(earlier *command.Hazards) *command.Hazards {
-	m.joinIgnored.Store(m.isJoinIgnored())
-	current := m.hazards()
-	m.logNewHazards(earlier, current)
-	return current
-}
-
-// isJoinIgnored reports whether this node is a cluster of its own, although it was told to join
-// another. That happens if it was once started without --join.
-func (m *Manager) isJoinIgnored() bool {
-	addr := m.opts.Config.Join
-	if addr == "" || len(m.engine.Servers()) != 1 {
-		return false
-	}
-	_, err := m.probe(raftutil.Address(addr), probeTimeout)
-	return cluster.IsOtherCluster(err)
-}
-
-// hazards returns the problems that this node reports about itself.
-func (m *Manager) hazards() *command.Hazards {
-	hazards := &command.Hazards{
-		ForeignCaller:  m.foreignCaller(),
-		LostPath:       m.opts.Store.LostPath(),
-		ShrunkFollower: m.engine.ShrunkFollower(),
-	}
-	if m.joinIgnored.Load() {
-		hazards.IgnoredJoin = m.opts.Config.Join
-	}
-	hazards.MissingFlags = m.missingFlags()
-	return hazards
-}
-
-// missingFlags returns the flags that this node needs if the founders could bootstrap a second
-// cluster beside the other members, and otherwise "".
-func (m *Manager) missingFlags() string {
-	founders := m.founders()
-	if founders == nil {
-		return ""
-	}
-	for _, name := range founders {
-		if _, isMember := m.cluster.Member(name); !isMember {
-			return "" // a bootstrap would wait for this founder in vain
-		}
-	}
-
-	for _, server := range m.engine.Servers() {
-		if !slices.Contains(founders, raftutil.NodeName(server.ID)) {
-			return fmt.Sprintf("--join %s --cluster-advertise %s", server.Address, m.cluster.Address())
-		}
-	}
-	return ""
-}
-
-func (m *Manager) logNewHazards(before, now *command.Hazards) {
-	if before.GetMissingFlags() == "" && now.GetMissingFlags() != "" {
-		m.logger.Warn("this node would bootstrap a second cluster if it lost its data directory; add the flags, and remove --cluster",
-			"flags", now.GetMissingFlags())
-	}
-	if before.GetForeignCaller() == "" && now.GetForeignCaller() != "" {
-		m.logger.Error("another cluster has a member at this node's address; stop the nodes of the obsolete cluster",
-			"caller", now.GetForeignCaller())
-	}
-	if before.GetIgnoredJoin() == "" && now.GetIgnoredJoin() != "" {
-		m.logger.Error("this node is a cluster of its own and ignores --join", "join", now.GetIgnoredJoin(), "advice",
-			"to replace the other cluster's data with this node's, as after a restore of the whole cluster, stop the other cluster's nodes, and start them with empty data directories and --join; "+
-				"to keep the other cluster's data, move this node's data directory aside and restart it")
-	}
 }
