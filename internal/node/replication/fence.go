@@ -26,7 +26,8 @@ func (r *Replicator) catchUpTimeout() time.Duration {
 // awaitFence reports whether this node has applied all that will ever be committed of the batches that
 // it has sent up to term. It waits for a leader as long as a request that was queued at queuedAt may.
 func (r *Replicator) awaitFence(term uint64, queuedAt time.Duration) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), queuedAt+cluster.LeaderWait-r.queue.now())
+	waited := r.queue.now() - queuedAt
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.LeaderWait-waited)
 	defer cancel()
 
 	wasLeaderless := false
