@@ -83,7 +83,8 @@ func control(raw syscall.RawConn, f func(fd int) error) error {
 func (w *watcher) open() {
 	w.watched = make(map[uint64]callbacks)
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
-	if w.fd = fd; err != nil {
+	w.fd = fd
+	if err != nil {
 		return
 	}
 
