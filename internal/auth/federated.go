@@ -52,9 +52,10 @@ func (a *Authenticator) identifyByIssuer(index *principalIndex, secret string) (
 	return Caller{}, apierr.New(apierr.CodeUnauthorized, "The OIDC token was rejected: "+err.Error()+".")
 }
 
-// inFlightGrace is the minimum time for which a wait, or a Redis or MySQL connection, stays
-// authenticated by an OIDC token. The OIDC tokens of CI jobs expire within minutes, and a client
-// cannot present a new one in the middle of a wait.
+// inFlightGrace is how long after an OIDC token's first use on this node a wait, or a Redis or
+// MySQL connection, stays authenticated by it, even if it expires sooner. Later uses get the cached
+// result, and so only the rest of that time. The OIDC tokens of CI jobs expire within minutes, and
+// a client cannot present a new one in the middle of a wait.
 const inFlightGrace = time.Hour
 
 // verifiedToken is the result of verifying an OIDC token. New requests are accepted until expires;

@@ -72,7 +72,7 @@ func (p *Peer) sweepLocked() {
 
 // connect returns a live session, dialing if necessary. The session may fail at any time.
 func (l *link) connect(ctx context.Context) (*session, error) {
-	dialing, current, err := l.lookup()
+	dialing, current, err := l.sessionOrDial()
 	if dialing == nil {
 		return current, err
 	}
@@ -85,14 +85,16 @@ func (l *link) connect(ctx context.Context) (*session, error) {
 	}
 }
 
-func (l *link) lookup() (*attempt, *session, error) {
+// sessionOrDial returns the dial to wait for, which it starts if necessary, or a live session, or
+// the last dial's error while its backoff lasts. Exactly one of the results is set.
+func (l *link) sessionOrDial() (*attempt, *session, error) {
 	kind := Call
 	if l.p.config.Self().ClusterID == "" {
 		kind = Join
 	}
 
 	l.mu.Lock()
-	dialing, current, err := l.lookupLocked(kind)
+	dialing, current, err := l.sessionOrDialLocked(kind)
 	started := dialing != nil && l.attempt == nil
 	if started {
 		l.attempt = dialing
@@ -106,7 +108,8 @@ func (l *link) lookup() (*attempt, *session, error) {
 	return dialing, current, err
 }
 
-func (l *link) lookupLocked(kind Kind) (*attempt, *session, error) {
+// sessionOrDialLocked is like sessionOrDial, but the caller must record and start a new dial.
+func (l *link) sessionOrDialLocked(kind Kind) (*attempt, *session, error) {
 	if current := l.session; current != nil && !current.failed() {
 		if current.kind == kind {
 			return nil, current, nil

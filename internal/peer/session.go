@@ -36,7 +36,7 @@ type outcome struct {
 func newSession(addr string, conn *conn, kind Kind) *session {
 	if tcpConn, ok := conn.raw.(*net.TCPConn); ok {
 		// Discard unsent data on close. After the session fails, its calls may be retried on a new
-		// connection, and the original requests must not arrive after the retries.
+		// connection, and this makes it less likely that the original requests arrive after them.
 		_ = tcpConn.SetLinger(0)
 	}
 
