@@ -33,23 +33,29 @@ func (a *Authenticator) identifyByIssuer(index *principalIndex, secret string) (
 	}
 
 	token, err := a.issuers.Verify(secret, func(issuer string) bool { return index.byIssuer[issuer] != nil })
-	if err == nil {
-		var matched *principal
-		if matched, err = matchPrincipal(index.byIssuer[token.Issuer], token); err == nil {
-			verified := newVerifiedToken(matched, token)
-			index.verified.add(strings.Clone(secret), verified)
-			return Caller{credential: &verified.credential}, nil
-		}
+	if err != nil {
+		return Caller{}, oidcError(err)
+	}
+	matched, err := matchPrincipal(index.byIssuer[token.Issuer], token)
+	if err != nil {
+		return Caller{}, oidcError(err)
 	}
 
+	verified := newVerifiedToken(matched, token)
+	index.verified.add(strings.Clone(secret), verified)
+	return Caller{credential: &verified.credential}, nil
+}
+
+// oidcError returns the client's error for an OIDC token that could not be verified or matched.
+func oidcError(err error) error {
 	switch {
 	case errors.Is(err, oidc.ErrNoToken):
-		return Caller{}, errUnknownSecret
+		return errUnknownSecret
 	case errors.Is(err, oidc.ErrUnreachable):
-		return Caller{}, apierr.New(apierr.CodeUnavailable,
+		return apierr.New(apierr.CodeUnavailable,
 			"The server cannot verify the OIDC token right now: "+err.Error()+". Retry shortly.")
 	}
-	return Caller{}, apierr.New(apierr.CodeUnauthorized, "The OIDC token was rejected: "+err.Error()+".")
+	return apierr.New(apierr.CodeUnauthorized, "The OIDC token was rejected: "+err.Error()+".")
 }
 
 // inFlightGrace is how long after an OIDC token's first use on this node a wait, or a Redis or
@@ -81,9 +87,9 @@ func newVerifiedToken(matched *principal, token *oidc.Token) *verifiedToken {
 // told about its branch, and not that other access tokens are for other repositories.
 func matchPrincipal(principals []*principal, token *oidc.Token) (*principal, error) {
 	var missed []string
-	closest := []int{-1}
+	closest := closeness{matches: -1} // further than any principal
 	for _, candidate := range principals {
-		if candidate.expired(time.Time{}) {
+		if candidate.hasExpired() {
 			continue
 		}
 		wrong, claims, audience := mismatches(candidate, token)
@@ -91,12 +97,12 @@ func matchPrincipal(principals []*principal, token *oidc.Token) (*principal, err
 			return candidate, nil
 		}
 
-		// Most matches, then fewest mismatches; a JWT claim outranks the audience.
-		closeness := []int{claims + audience, -len(wrong), claims}
-		if slices.Compare(closeness, closest) > 0 {
-			closest, missed = closeness, nil
+		current := closeness{matches: claims + audience, mismatches: len(wrong), matchingClaims: claims}
+		if current.compare(closest) > 0 {
+			closest = current
+			missed = nil
 		}
-		if slices.Equal(closeness, closest) {
+		if current == closest {
 			missed = append(missed, wrong...)
 		}
 	}
@@ -112,6 +118,22 @@ func matchPrincipal(principals []*principal, token *oidc.Token) (*principal, err
 		return nil, errors.New(missed[0] + ", which no access token accepts")
 	}
 	return nil, fmt.Errorf("%s; no access token accepts that combination", strings.Join(missed, ", and "))
+}
+
+// closeness says how nearly a principal accepts an OIDC token.
+type closeness struct {
+	matches, mismatches int // among the JWT claims and the audience
+	matchingClaims      int // matches without the audience
+}
+
+// compare returns a positive number if c is closer than other. Most matches win, then fewest
+// mismatches, and then a JWT claim outranks the audience.
+func (c closeness) compare(other closeness) int {
+	return cmp.Or(
+		cmp.Compare(c.matches, other.matches),
+		cmp.Compare(other.mismatches, c.mismatches),
+		cmp.Compare(c.matchingClaims, other.matchingClaims),
+	)
 }
 
 // mismatches compares the OIDC token with what the principal requires. It returns the differences,
@@ -155,7 +177,10 @@ func (a *Authenticator) IdentifyByCertificate(cert *x509.Certificate) (Caller, e
 	var first *principal
 	for _, name := range names {
 		for _, candidate := range index.byCertName[name] {
-			if !candidate.expired(cert.NotAfter) && (first == nil || candidate.token.GetName() < first.token.GetName()) {
+			if candidate.hasExpired() || hasPassed(cert.NotAfter) {
+				continue
+			}
+			if first == nil || candidate.token.GetName() < first.token.GetName() {
 				first = candidate
 			}
 		}
@@ -184,7 +209,7 @@ func (idx *principalIndex) cached(secret string) (Caller, bool) {
 		return Caller{}, false
 	}
 	verified := idx.verified.get(secret)
-	if verified == nil || verified.principal.expired(verified.expires) || !verified.KeyIsCurrent() {
+	if verified == nil || verified.principal.hasExpired() || hasPassed(verified.expires) || !verified.KeyIsCurrent() {
 		return Caller{}, false
 	}
 	return Caller{credential: &verified.credential}, true
