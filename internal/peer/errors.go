@@ -61,13 +61,8 @@ func sanitize(text string) string {
 		return r
 	}, strings.ToValidUTF8(text, " "))
 
-	for len(text) > maxReason {
-		cut := maxReason
-		// Do not cut before a continuation byte of UTF-8.
-		for cut > 0 && text[cut]&0xC0 == 0x80 {
-			cut--
-		}
-		text = text[:cut]
+	if len(text) > maxReason {
+		text = strings.ToValidUTF8(text[:maxReason], "") // drops a character that was cut in two
 	}
 	return text
 }

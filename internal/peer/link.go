@@ -87,14 +87,14 @@ func (l *link) connect(ctx context.Context) (*session, error) {
 
 // sessionOrDial returns the dial to wait for, which it starts if necessary, or a live session, or
 // the last dial's error while its backoff lasts. Exactly one of the results is set.
-func (l *link) sessionOrDial() (*attempt, *session, error) {
+func (l *link) sessionOrDial() (dialing *attempt, current *session, err error) {
 	kind := Call
 	if l.p.config.Self().ClusterID == "" {
 		kind = Join
 	}
 
 	l.mu.Lock()
-	dialing, current, err := l.sessionOrDialLocked(kind)
+	dialing, current, err = l.sessionOrDialLocked(kind)
 	started := dialing != nil && l.attempt == nil
 	if started {
 		l.attempt = dialing
@@ -109,8 +109,9 @@ func (l *link) sessionOrDial() (*attempt, *session, error) {
 }
 
 // sessionOrDialLocked is like sessionOrDial, but the caller must record and start a new dial.
-func (l *link) sessionOrDialLocked(kind Kind) (*attempt, *session, error) {
-	if current := l.session; current != nil && !current.failed() {
+func (l *link) sessionOrDialLocked(kind Kind) (dialing *attempt, current *session, err error) {
+	current = l.session
+	if current != nil && !current.failed() {
 		if current.kind == kind {
 			return nil, current, nil
 		}
@@ -128,19 +129,8 @@ func (l *link) sessionOrDialLocked(kind Kind) (*attempt, *session, error) {
 }
 
 func (l *link) dial(dialing *attempt, kind Kind) {
-	conn, err := l.p.dialCounted(l.p.ctx, l.addr, kind)
-	if err != nil {
-		l.finish(dialing, nil, err)
-		return
-	}
-
-	session := newSession(l.addr, conn, kind)
-	if !l.p.spawn(session.write) || !l.p.spawn(session.read) {
-		session.end(net.ErrClosed)
-		l.finish(dialing, nil, unreachable(l.addr, net.ErrClosed))
-		return
-	}
-	l.finish(dialing, session, nil)
+	session, err := l.p.openSession(l.p.ctx, l.addr, kind)
+	l.finish(dialing, session, err)
 }
 
 func (l *link) finish(dialing *attempt, session *session, err error) {
@@ -163,6 +153,21 @@ func (l *link) finish(dialing *attempt, session *session, err error) {
 func backoff(failures int) time.Duration {
 	delay := min(minBackoff<<min(failures-1, 10), maxBackoff)
 	return delay - delay/8 + rand.N(delay/4)
+}
+
+// openSession dials addr, and starts a session on the new connection.
+func (p *Peer) openSession(ctx context.Context, addr string, kind Kind) (*session, error) {
+	conn, err := p.dialCounted(ctx, addr, kind)
+	if err != nil {
+		return nil, err
+	}
+
+	session := newSession(addr, conn, kind)
+	if !p.spawn(session.write) || !p.spawn(session.read) {
+		session.end(net.ErrClosed)
+		return nil, unreachable(addr, net.ErrClosed)
+	}
+	return session, nil
 }
 
 func (p *Peer) dialCounted(ctx context.Context, addr string, kind Kind) (*conn, error) {
@@ -215,15 +220,9 @@ func (p *Peer) Call(ctx context.Context, addr string, request []byte) ([]byte, e
 // CallForJoin is like Call, but uses a dedicated connection of kind Join, so it can reach a node
 // that has not joined a cluster yet.
 func (p *Peer) CallForJoin(ctx context.Context, addr string, request []byte) ([]byte, error) {
-	conn, err := p.dialCounted(ctx, addr, Join)
+	session, err := p.openSession(ctx, addr, Join)
 	if err != nil {
 		return nil, err
-	}
-
-	session := newSession(addr, conn, Join)
-	if !p.spawn(session.write) || !p.spawn(session.read) {
-		session.end(net.ErrClosed)
-		return nil, unreachable(addr, net.ErrClosed)
 	}
 	defer session.retire()
 
