@@ -1,4 +1,0 @@
-package server
-
-// defaultMaxConnections is the default limit on open connections.
-const defaultMaxConnections = 20_000
