@@ -26,6 +26,9 @@ import (
 //
 // A secret gets no timer, not even for a rotation or revocation. The client learns its new secret
 // only afterwards, and may then log in again on the same connection.
+//
+// Whatever the credential, a [Session] that holds locks closes the connection at the first renewal
+// that finds it rejected.
 
 // SetCaller records the client's identity after it has logged in. If its credential is a
 // certificate or an OIDC token, the connection may be closed when that expires.

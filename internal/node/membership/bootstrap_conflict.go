@@ -13,8 +13,8 @@ import (
 // when the operator removes the lost member, and a supervisor may then restart the node with its
 // old flags.
 //
-// With the note, a node starts only if it has no log and would not have to listen, as with --join.
-// Enter then removes the note.
+// With the note, a node starts only if it has no log, and either joins a cluster or bootstraps one
+// of three or more. Enter then removes the note.
 
 // A conflict note has the other node's name, and then this if the data directory was rolled back.
 const rolledBackSuffix = " (same cluster ID)"
