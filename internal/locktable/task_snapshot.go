@@ -17,11 +17,6 @@ import (
 // Each task has a lock of its own. The claimant holds that lock and runs the current attempt. A
 // waiter's terms are the options of its claim, such as the retry delay.
 
-// settingsLevel returns the lowest format version that can represent settings.
-func settingsLevel(settings *command.Settings) uint32 {
-	return command.Current.Of(command.FromConfigure(&command.Configure{Settings: settings}))
-}
-
 // collectTasks collects the tasks after the cursor, until the batch has limit records.
 func (s *Snapshot) collectTasks(limit int) {
 	s.tasks.Ascend(s.cursor, func(name string, stored *task.Task) bool {

@@ -23,49 +23,6 @@ type reduction struct {
 // gaveUp reports whether the reduction has exceeded MaxVisits and may be incomplete.
 func (r *reduction) gaveUp() bool { return r.visits > MaxVisits }
 
-// process is a shared session or a private claim that waits, and that holds or will hold an
-// included lock.
-type process struct {
-	session  *grant.Session // nil for a private claim
-	private  *grant.Claim   // the primary claim, or nil for a shared session
-	draft    *grant.Claim   // the requester's new claim
-	waitsFor int            // waiters not yet granted
-	ended    bool
-	included bool // the locks that it waits for have been included
-	granted  map[*grant.Claim]bool
-	blocks   []*lockState // locks whose first waiter it blocks through a tree
-
-	// State of the cycle search.
-	found bool
-	from  *process
-	step  Step
-}
-
-// lockState is the simulated state of an included lock.
-type lockState struct {
-	lock    *grant.Lock
-	head    *grant.Claim // the first waiter that has not been granted
-	draft   *grant.Claim // the requester's new claim
-	holders int
-	taken   uint64     // permits of the remaining holders
-	mode    grant.Mode // mode of the remaining holders
-	wanted  int        // waiters that belong to included processes
-	pending bool
-	related bool // it is a tree, or covered by one
-
-	// searched is the progress of the cycle search, separately for exclusive and shared waiters.
-	searched [2]search
-}
-
-// search is how far the cycle search has walked the holders and the queue of one lock.
-type search struct {
-	begun   bool
-	take    uint32 // the smallest request that was searched for
-	next    *grant.Claim
-	waiting bool                  // next is at or behind head
-	seen    map[*grant.Claim]bool // waiters that the search has passed
-}
-
 // reduce ends processes and grants their locks until done returns true or nothing changes.
 func (r *reduction) reduce(done func() bool) {
 	for !done() && !r.gaveUp() {
@@ -91,61 +48,6 @@ func (r *reduction) markPending(state *lockState) {
 	if !state.pending {
 		state.pending = true
 		r.pending = append(r.pending, state)
-	}
-}
-
-// sessionProcess returns the process of the session, creating it if necessary. A new process waits
-// for all waiters of the session, so a session with several must get its process before the first
-// one is granted.
-func (r *reduction) sessionProcess(session *grant.Session) *process {
-	proc := r.sessions[session]
-	if proc == nil {
-		proc = &process{session: session, waitsFor: session.NumWaiting()}
-		r.sessions[session] = proc
-	}
-	return proc
-}
-
-// privateProcess returns the process of the private primary claim.
-func (r *reduction) privateProcess(primary *grant.Claim) *process {
-	proc := r.private[primary]
-	if proc == nil {
-		proc = &process{private: primary}
-		if primary.Waiting() {
-			proc.waitsFor = numLocks(primary)
-		}
-		r.private[primary] = proc
-	}
-	return proc
-}
-
-// processOf returns the process of the claim.
-func (r *reduction) processOf(claim *grant.Claim) *process {
-	if claim.Session() != nil {
-		return r.sessionProcess(claim.Session())
-	}
-	return r.privateProcess(claim.Primary())
-}
-
-// forEachWaiter calls visit for each waiter of p, oldest first.
-func (p *process) forEachWaiter(visit func(*grant.Claim)) {
-	switch {
-	case p.private != nil:
-		for claim := range p.private.Members() {
-			visit(claim)
-		}
-	default:
-		for claim := p.session.First(); claim != nil; claim = claim.NextInSession() {
-			if claim.WaitsForLock() {
-				visit(claim)
-			}
-		}
-	}
-
-	if p.draft != nil {
-		for claim := range p.draft.Members() {
-			visit(claim)
-		}
 	}
 }
 
@@ -193,20 +95,6 @@ func (r *reduction) includeLock(lock *grant.Lock) *lockState {
 	return state
 }
 
-// waitingProcessOf returns the process of the lease, or nil if it waits for nothing or has ended.
-func (r *reduction) waitingProcessOf(hold *grant.Claim) *process {
-	if hold.Session() == nil || (hold.Session().NumWaiting() == 0 && hold.Session() != r.draft.Session()) {
-		return nil
-	}
-	if r.gone[hold.Session()] {
-		return nil
-	}
-	if proc := r.sessionProcess(hold.Session()); !proc.ended {
-		return proc
-	}
-	return nil
-}
-
 // grantWaiters grants a lock to the eligible waiters at the head of its queue.
 func (r *reduction) grantWaiters(state *lockState) {
 	for state.wanted > 0 {
@@ -227,34 +115,6 @@ func (r *reduction) grantWaiters(state *lockState) {
 		default:
 			r.grant(state, waiter)
 		}
-	}
-}
-
-// skipPlain skips a queue that consists of private single-lock claims, each of which ends as soon
-// as it is granted.
-func (l *lockState) skipPlain() {
-	if !l.related && l.lock.Waiters().NumComplex() == 0 &&
-		(l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Size())) {
-		l.head = nil
-		if l.draft != nil {
-			l.head = l.draft.Next()
-		}
-	}
-}
-
-// first returns the first waiter that has not been granted.
-func (l *lockState) first() *grant.Claim {
-	if l.draft != nil && l.head == l.draft.Next() {
-		return l.draft
-	}
-	return l.head
-}
-
-func (l *lockState) dequeue(waiter *grant.Claim) {
-	if waiter == l.draft {
-		l.draft = nil
-	} else {
-		l.head = waiter.Next()
 	}
 }
 
@@ -298,18 +158,6 @@ func (r *reduction) eligible(state *lockState, waiter *grant.Claim) bool {
 		}
 	}
 	return true
-}
-
-// compatible reports whether the claim fits beside the remaining holders. A rate limit always fits,
-// because its permits return over time.
-func (l *lockState) compatible(claim *grant.Claim) bool {
-	switch {
-	case l.holders == 0 || l.lock.Per() > 0:
-		return true
-	case l.lock.Size() > 0:
-		return l.taken+uint64(claim.Take()) <= uint64(l.lock.Size())
-	}
-	return claim.Mode() == grant.Shared && l.mode == grant.Shared
 }
 
 // grant grants the waiter on all its locks. A process that has nothing more to wait for ends.

@@ -1,0 +1,116 @@
+package deadlock
+
+import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+
+// search is how far the cycle search has walked the holders and the queue of one lock.
+type search struct {
+	begun   bool
+	take    uint32 // the smallest request that was searched for
+	next    *grant.Claim
+	waiting bool                  // next is at or behind head
+	seen    map[*grant.Claim]bool // waiters that the search has passed
+}
+
+// forEachBlocker calls yield for each claim that blocks waiter on its own lock, holders
+// first, until yield returns false. It skips claims that an earlier call for the same lock has
+// reported.
+func (r *reduction) forEachBlocker(waiter *grant.Claim, yield func(blocker *grant.Claim) bool) {
+	state := r.locks[waiter.Lock()]
+	progress := state.searchFor(waiter)
+
+	// A holder that did not block a smaller request may block this one.
+	if !progress.begun || (waiter.Take() > progress.take && !state.compatible(waiter)) {
+		*progress = search{
+			begun: true,
+			take:  waiter.Take(),
+			next:  r.withDraft(state, state.lock.Waiters().First()),
+			seen:  make(map[*grant.Claim]bool),
+		}
+		if !r.forEachBlockingHolder(state, waiter, yield) {
+			return
+		}
+	}
+	progress.take = min(progress.take, waiter.Take())
+
+	r.forEachBlockingWaiter(state, progress, waiter, yield)
+}
+
+// searchFor returns the search that waiter continues. The waiters of one mode share a search,
+// because they conflict with the same claims. On a semaphore, all waiters do.
+func (l *lockState) searchFor(waiter *grant.Claim) *search {
+	if l.lock.Size() > 0 {
+		return &l.searched[grant.Exclusive]
+	}
+	return &l.searched[waiter.Mode()]
+}
+
+// forEachBlockingHolder calls yield for each lease that blocks waiter, and whose process still
+// waits. It returns false as soon as yield does.
+func (r *reduction) forEachBlockingHolder(
+	state *lockState, waiter *grant.Claim, yield func(blocker *grant.Claim) bool,
+) bool {
+	for hold := state.lock.Holders().First(); hold != nil && !state.compatible(waiter); hold = hold.Next() {
+		r.visits++
+		if r.waitingProcessOf(hold) != nil && conflicts(hold, waiter) && !yield(hold) {
+			return false
+		}
+	}
+	return true
+}
+
+// forEachBlockingWaiter advances progress through the queue up to waiter. It calls yield for each
+// claim on the way that blocks waiter, until yield returns false.
+func (r *reduction) forEachBlockingWaiter(
+	state *lockState, progress *search, waiter *grant.Claim, yield func(blocker *grant.Claim) bool,
+) {
+	if progress.seen[waiter] {
+		return // an earlier search has covered the queue up to waiter
+	}
+
+	for progress.next != nil && progress.next != waiter {
+		earlier := progress.next
+		r.visits++
+		if earlier.Needed() > 0 { // a pool may get another lock instead
+			r.include(r.processOf(earlier))
+			r.reduce(func() bool { return false })
+		}
+
+		progress.waiting = progress.waiting || earlier == state.first()
+		progress.seen[earlier] = true
+		if r.blocksInQueue(state, earlier, waiter, progress.waiting) && !yield(earlier) {
+			return
+		}
+		progress.next = r.behind(state, earlier)
+	}
+}
+
+// blocksInQueue reports whether earlier, which is ahead of the waiter in the lock's queue, blocks
+// the waiter. waiting says whether the reduction has left earlier in the queue.
+func (r *reduction) blocksInQueue(state *lockState, earlier, waiter *grant.Claim, waiting bool) bool {
+	if proc := r.existingProcess(earlier); proc != nil && proc.granted[earlier] {
+		return !proc.ended && earlier.Needed() == 0 && conflicts(earlier, waiter) && !state.compatible(waiter)
+	}
+	return waiting && (conflicts(earlier, waiter) || earlier.SetSize() > 0 || state.related)
+}
+
+// conflicts reports whether two claims on the same lock can exclude each other.
+func conflicts(a, b *grant.Claim) bool {
+	return a.Lock().Size() > 0 || a.Mode() == grant.Exclusive || b.Mode() == grant.Exclusive
+}
+
+// behind returns the next waiter in the queue of a lock, counting the draft as queued.
+func (r *reduction) behind(state *lockState, waiter *grant.Claim) *grant.Claim {
+	if waiter == r.draft {
+		return waiter.Next()
+	}
+	return r.withDraft(state, waiter.Next())
+}
+
+// withDraft returns the draft if it goes directly before next in the lock's queue, and otherwise
+// next, which is nil at the end of the queue.
+func (r *reduction) withDraft(state *lockState, next *grant.Claim) *grant.Claim {
+	if r.draft.Lock() == state.lock && r.draft.Next() == next {
+		return r.draft
+	}
+	return next
+}

@@ -1,0 +1,98 @@
+package deadlock
+
+import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+
+// process is a shared session or a private claim that waits, and that holds or will hold an
+// included lock.
+type process struct {
+	session  *grant.Session // nil for a private claim
+	private  *grant.Claim   // the primary claim, or nil for a shared session
+	draft    *grant.Claim   // the requester's new claim
+	waitsFor int            // waiters not yet granted
+	ended    bool
+	included bool // the locks that it waits for have been included
+	granted  map[*grant.Claim]bool
+	blocks   []*lockState // locks whose first waiter it blocks through a tree
+
+	// State of the cycle search.
+	found bool
+	from  *process
+	step  Step
+}
+
+// processOf returns the process of the claim.
+func (r *reduction) processOf(claim *grant.Claim) *process {
+	if claim.Session() != nil {
+		return r.sessionProcess(claim.Session())
+	}
+	return r.privateProcess(claim.Primary())
+}
+
+// sessionProcess returns the process of the session, creating it if necessary. A new process waits
+// for all waiters of the session, so a session with several must get its process before the first
+// one is granted.
+func (r *reduction) sessionProcess(session *grant.Session) *process {
+	proc := r.sessions[session]
+	if proc == nil {
+		proc = &process{session: session, waitsFor: session.NumWaiting()}
+		r.sessions[session] = proc
+	}
+	return proc
+}
+
+// privateProcess returns the process of the private primary claim.
+func (r *reduction) privateProcess(primary *grant.Claim) *process {
+	proc := r.private[primary]
+	if proc == nil {
+		proc = &process{private: primary}
+		if primary.Waiting() {
+			proc.waitsFor = numLocks(primary)
+		}
+		r.private[primary] = proc
+	}
+	return proc
+}
+
+// existingProcess returns the process of the claim, or nil if the reduction has not created it.
+func (r *reduction) existingProcess(claim *grant.Claim) *process {
+	if claim.Session() != nil {
+		return r.sessions[claim.Session()]
+	}
+	return r.private[claim.Primary()]
+}
+
+// waitingProcessOf returns the process of the lease, or nil if it waits for nothing or has ended.
+func (r *reduction) waitingProcessOf(hold *grant.Claim) *process {
+	if hold.Session() == nil || (hold.Session().NumWaiting() == 0 && hold.Session() != r.draft.Session()) {
+		return nil
+	}
+	if r.gone[hold.Session()] {
+		return nil
+	}
+	if proc := r.sessionProcess(hold.Session()); !proc.ended {
+		return proc
+	}
+	return nil
+}
+
+// forEachWaiter calls visit for each waiter of p, oldest first.
+func (p *process) forEachWaiter(visit func(*grant.Claim)) {
+	switch {
+	case p.private != nil:
+		for claim := range p.private.Members() {
+			visit(claim)
+		}
+	default:
+		for claim := p.session.First(); claim != nil; claim = claim.NextInSession() {
+			if claim.WaitsForLock() {
+				visit(claim)
+			}
+		}
+	}
+
+	if p.draft != nil {
+		for claim := range p.draft.Members() {
+			visit(claim)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package task
+
+import (
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+const (
+	// FirstRunDeadline is how long after a scheduled time a cron schedule may appear and still get
+	// that run.
+	FirstRunDeadline = 15 * time.Minute
+	// startAllowance is how long a reserved claim may take to start its work even if its window
+	// ends meanwhile. An ordinary claim needs some time for that too.
+	startAllowance = 5 * time.Second
+)
+
+// longAgo is the end of a window that has passed, whatever the time is.
+const longAgo = -1
+
+// isLate reports whether a window that ends at startBy forbids an attempt of the run of a period.
+func (s *Store) isLate(task *Task, p period, startBy int64) bool {
+	return startBy != 0 && s.wallNow() > startBy && !task.isRequested(p)
+}
+
+// MayStartWork reports whether the claimant of the task, whose claim is reserved, is still in time.
+func (s *Store) MayStartWork(task *Task) bool {
+	if task.series == nil || s.now().Sub(task.started) <= startAllowance {
+		return true
+	}
+	return !s.isLate(task, task.period, task.series.startBy) && !s.isPaused(task, task.period)
+}
+
+// windowEnd returns the last wall-clock time at which the scheduled claim cmd may start run.
+func (s *Store) windowEnd(task *Task, cmd *command.ClaimTask, run targetRun) int64 {
+	scheduled := cmd.GetSlotStart()
+	limit := cmd.GetSchedule().GetStartWithin()
+	if run.mayHaveRun || run.predatesEdit {
+		return longAgo // only an operator's request admits it
+	}
+	if !run.isNew && run.period.end < task.claimedSchedule().FirstSeen {
+		return run.period.end // an edit does not reopen a run whose period had ended
+	}
+
+	if limit == 0 && run.attempts == 0 && s.appearedTooLate(task, cmd) {
+		limit = int64(FirstRunDeadline)
+	}
+	if limit > 0 && limit < cmd.GetSlotEnd()-scheduled {
+		return scheduled + limit
+	}
+	return cmd.GetSlotEnd() - 1
+}
+
+// appearedTooLate reports whether the cron schedule of cmd was deployed long after its latest
+// scheduled time, so that nobody expects that run.
+//
+// The HTTP API lets a task's very first claim start, and the clients report the skip themselves. A
+// record that can expire says nothing about when the job was deployed.
+func (s *Store) appearedTooLate(task *Task, cmd *command.ClaimTask) bool {
+	firstSeen := s.wallNow()
+	isEdit := false
+	if known := task.schedules(); len(known) > 0 {
+		firstSeen = known[0].FirstSeen
+		isEdit = len(known) > 1
+	}
+
+	applies := cmd.GetSchedule().GetCron() != "" && cmd.GetKeep() < 0 && (isEdit || cmd.GetCannotStart() != "")
+	return applies && firstSeen-cmd.GetSlotStart() > int64(FirstRunDeadline)
+}
