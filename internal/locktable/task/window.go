@@ -51,19 +51,29 @@ func (s *Store) windowEnd(task *Task, cmd *command.ClaimTask, run targetRun) int
 	return cmd.GetSlotEnd() - 1
 }
 
-// appearedTooLate reports whether the cron schedule of cmd was deployed long after its latest
-// scheduled time, so that nobody expects that run.
-//
-// The HTTP API lets a task's very first claim start, and the clients report the skip themselves. A
-// record that can expire says nothing about when the job was deployed.
+// appearedTooLate reports whether the cron schedule of cmd was deployed more than FirstRunDeadline
+// after its latest scheduled time, so that nobody expects that run. For example, a job for 02:00
+// that is deployed at 15:00 should first run in the next night.
 func (s *Store) appearedTooLate(task *Task, cmd *command.ClaimTask) bool {
-	firstSeen := s.wallNow()
-	isEdit := false
-	if known := task.schedules(); len(known) > 0 {
-		firstSeen = known[0].FirstSeen
-		isEdit = len(known) > 1
+	// A record that can expire says nothing about when the job was deployed.
+	isKeptForever := cmd.GetKeep() < 0
+	if cmd.GetSchedule().GetCron() == "" || !isKeptForever {
+		return false
 	}
 
-	applies := cmd.GetSchedule().GetCron() != "" && cmd.GetKeep() < 0 && (isEdit || cmd.GetCannotStart() != "")
-	return applies && firstSeen-cmd.GetSlotStart() > int64(FirstRunDeadline)
+	// The first schedule of a task gets its run however late, unless the client wants it skipped.
+	// Such a client reports the skip itself, or asks the server for it, in which case skipIfNew in
+	// frontend/v1 sends a claim with CannotStart.
+	known := task.schedules()
+	isEdit := len(known) > 1
+	asksForSkip := cmd.GetCannotStart() != ""
+	if !isEdit && !asksForSkip {
+		return false
+	}
+
+	firstSeen := s.wallNow() // for a task without a record
+	if len(known) > 0 {
+		firstSeen = task.claimedSchedule().FirstSeen
+	}
+	return firstSeen-cmd.GetSlotStart() > int64(FirstRunDeadline)
 }
