@@ -18,8 +18,8 @@ func (r *reduction) forEachBlocker(waiter *grant.Claim, yield func(blocker *gran
 	state := r.locks[waiter.Lock()]
 	progress := state.searchFor(waiter)
 
-	// A holder that did not block a smaller request may block this one.
-	if !progress.begun || (waiter.Take() > progress.take && !state.compatible(waiter)) {
+	mayHaveMissedBlockers := waiter.Take() > progress.take && !state.compatible(waiter)
+	if !progress.begun || mayHaveMissedBlockers {
 		*progress = search{
 			begun: true,
 			take:  waiter.Take(),
@@ -72,7 +72,7 @@ func (r *reduction) forEachBlockingWaiter(
 		r.visits++
 		if earlier.Needed() > 0 { // a pool may get another lock instead
 			r.include(r.processOf(earlier))
-			r.reduce(func() bool { return false })
+			r.reduceFully()
 		}
 
 		progress.waiting = progress.waiting || earlier == state.first()
@@ -88,9 +88,17 @@ func (r *reduction) forEachBlockingWaiter(
 // the waiter. waiting says whether the reduction has left earlier in the queue.
 func (r *reduction) blocksInQueue(state *lockState, earlier, waiter *grant.Claim, waiting bool) bool {
 	if proc := r.existingProcess(earlier); proc != nil && proc.granted[earlier] {
-		return !proc.ended && earlier.Needed() == 0 && conflicts(earlier, waiter) && !state.compatible(waiter)
+		// The reduction has granted it, so it blocks like a holder. A pool keeps none of its locks.
+		stillHolds := !proc.ended && earlier.Needed() == 0
+		return stillHolds && conflicts(earlier, waiter) && !state.compatible(waiter)
 	}
-	return waiting && (conflicts(earlier, waiter) || earlier.SetSize() > 0 || state.related)
+	if !waiting {
+		return false // it was granted without a process, and has ended
+	}
+
+	// A compatible waiter would be granted together with this one. But a set, or a waiter on or
+	// below a tree, may be held up by another lock, and nobody passes it meanwhile.
+	return conflicts(earlier, waiter) || earlier.SetSize() > 0 || state.related
 }
 
 // conflicts reports whether two claims on the same lock can exclude each other.

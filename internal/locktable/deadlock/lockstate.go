@@ -46,14 +46,20 @@ func (l *lockState) compatible(claim *grant.Claim) bool {
 	return claim.Mode() == grant.Shared && l.mode == grant.Shared
 }
 
-// skipPlain skips a queue that consists of private single-lock claims, each of which ends as soon
-// as it is granted.
+// skipPlain grants all waiters ahead of the draft in one step, if the queue has no complex claim.
+// Each such waiter needs one permit, or the whole of a read-write lock, and returns it at once. So
+// if one of them fits, all of them pass, one after the other.
 func (l *lockState) skipPlain() {
-	if !l.related && l.lock.Waiters().NumComplex() == 0 &&
-		(l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Size())) {
-		l.head = nil
-		if l.draft != nil {
-			l.head = l.draft.Next()
-		}
+	if l.related || l.lock.Waiters().NumComplex() > 0 {
+		return
+	}
+	hasRoomForOne := l.holders == 0 || l.lock.Per() > 0 || l.taken < uint64(l.lock.Size())
+	if !hasRoomForOne {
+		return
+	}
+
+	l.head = nil
+	if l.draft != nil {
+		l.head = l.draft.Next() // the draft is first now
 	}
 }

@@ -75,24 +75,28 @@ func (r *reduction) waitingProcessOf(hold *grant.Claim) *process {
 	return nil
 }
 
-// forEachWaiter calls visit for each waiter of p, oldest first.
-func (p *process) forEachWaiter(visit func(*grant.Claim)) {
-	switch {
-	case p.private != nil:
+// waiters yields the waiters of p, oldest first and the draft last. It includes those that the
+// reduction has granted.
+func (p *process) waiters(yield func(*grant.Claim) bool) {
+	if p.private != nil {
 		for claim := range p.private.Members() {
-			visit(claim)
-		}
-	default:
-		for claim := p.session.First(); claim != nil; claim = claim.NextInSession() {
-			if claim.WaitsForLock() {
-				visit(claim)
+			if !yield(claim) {
+				return
 			}
 		}
+		return
 	}
 
+	for claim := p.session.First(); claim != nil; claim = claim.NextInSession() {
+		if claim.WaitsForLock() && !yield(claim) {
+			return
+		}
+	}
 	if p.draft != nil {
 		for claim := range p.draft.Members() {
-			visit(claim)
+			if !yield(claim) {
+				return
+			}
 		}
 	}
 }

@@ -44,6 +44,9 @@ func (r *reduction) reduce(done func() bool) {
 	}
 }
 
+// reduceFully continues the reduction until nothing changes, or it gives up.
+func (r *reduction) reduceFully() { r.reduce(func() bool { return false }) }
+
 func (r *reduction) markPending(state *lockState) {
 	if !state.pending {
 		state.pending = true
@@ -61,14 +64,14 @@ func (r *reduction) include(proc *process) {
 		r.visits += proc.session.Len()
 	}
 
-	proc.forEachWaiter(func(waiter *grant.Claim) {
+	for waiter := range proc.waiters {
 		if r.gaveUp() {
 			return
 		}
 		state := r.includeLock(waiter.Lock())
 		state.wanted++
 		r.markPending(state)
-	})
+	}
 }
 
 // includeLock returns the state of the lock, creating it if necessary.
@@ -84,7 +87,10 @@ func (r *reduction) includeLock(lock *grant.Lock) *lockState {
 		state.mode = hold.Mode()
 	}
 
-	for hold := lock.Holders().First(); hold != nil && lock.Holders().NumComplex() > 0 && !r.gaveUp(); hold = hold.Next() {
+	if lock.Holders().NumComplex() == 0 {
+		return state // no holder has a shared session, so none of them waits
+	}
+	for hold := lock.Holders().First(); hold != nil && !r.gaveUp(); hold = hold.Next() {
 		r.visits++
 		if proc := r.waitingProcessOf(hold); proc != nil {
 			state.holders++
@@ -125,54 +131,66 @@ func (r *reduction) alreadyGranted(waiter *grant.Claim) bool {
 	return proc != nil && proc.granted[waiter]
 }
 
-// eligible reports whether the waiter, the head of the lock's queue, can be granted. It includes
-// the other locks of a set.
+// eligible reports whether the waiter, the head of the lock's queue, can be granted. To find out,
+// it may have to add more locks and processes to the reduction.
 func (r *reduction) eligible(state *lockState, waiter *grant.Claim) bool {
-	if waiter.Needed() == 0 && !state.compatible(waiter) {
+	isPool := waiter.Needed() > 0 // a pool may do without this lock
+	if !isPool && !state.compatible(waiter) {
 		return false
 	}
 	if waiter.SetSize() == 0 {
 		return r.unblocked(state, waiter)
 	}
+	return r.setEligible(waiter)
+}
 
-	spare := 0 // how many of its locks may be unavailable
-	if waiter.Needed() > 0 {
-		spare = waiter.SetSize() - waiter.Needed()
-	}
+// setEligible reports whether the set or pool of the waiter can be granted. A set must be able to
+// get all its locks, and a pool as many as it needs.
+func (r *reduction) setEligible(waiter *grant.Claim) bool {
 	r.visits += waiter.SetSize()
 	r.include(r.processOf(waiter))
 	if r.gaveUp() {
 		return false
 	}
 
+	spare := 0 // how many of its locks may be unavailable
+	if waiter.Needed() > 0 {
+		spare = waiter.SetSize() - waiter.Needed()
+	}
 	for member := range waiter.Members() {
-		other := r.locks[member.Lock()]
-		for first := other.first(); first != member && first != nil && r.alreadyGranted(first); first = other.first() {
-			other.dequeue(first)
+		state := r.locks[member.Lock()]
+		r.dequeueGranted(state, member)
+		if state.first() == member && state.compatible(member) && r.unblocked(state, member) {
+			continue
 		}
-		if other.first() != member || !other.compatible(member) || !r.unblocked(other, member) {
-			spare--
-			if spare < 0 {
-				return false
-			}
+
+		spare--
+		if spare < 0 {
+			return false
 		}
 	}
 	return true
 }
 
+// dequeueGranted removes the waiters that were already granted from the head of the lock's queue.
+// It stops at the waiter until.
+func (r *reduction) dequeueGranted(state *lockState, until *grant.Claim) {
+	for {
+		first := state.first()
+		if first == nil || first == until || !r.alreadyGranted(first) {
+			return
+		}
+		state.dequeue(first)
+	}
+}
+
 // grant grants the waiter on all its locks. A process that has nothing more to wait for ends.
 func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
-	independent := waiter.SetSize() == 0 && !state.related // its grant matters to no other lock
-	if independent && waiter.Session() != nil && waiter.Session().NumWaiting() == 1 &&
-		waiter.Session() != r.draft.Session() && r.sessions[waiter.Session()] == nil {
-		if waiter.Session().Len() > 1 {
-			r.gone[waiter.Session()] = true
+	if r.endsWithoutProcess(state, waiter) {
+		if session := waiter.Session(); session != nil && session.Len() > 1 {
+			r.gone[session] = true // its leases must not count if their locks are included later
 		}
 		state.dequeue(waiter)
-		return
-	}
-	if independent && waiter.Session() == nil && waiter != r.draft {
-		state.dequeue(waiter) // it involves no other lock and ends at once
 		return
 	}
 
@@ -201,6 +219,23 @@ func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
 		r.markPending(other)
 	}
 	proc.blocks = nil
+}
+
+// endsWithoutProcess reports whether the waiter can simply leave its queue when it is granted. That
+// is so if its client waits for nothing else, so that it would return the lock at once, and if no
+// other included lock depends on that client. The shortcut saves a process, and the visits to the
+// session's claims, for most waiters of a long queue.
+func (r *reduction) endsWithoutProcess(state *lockState, waiter *grant.Claim) bool {
+	if waiter.SetSize() > 0 || state.related {
+		return false // its grant matters to other locks
+	}
+
+	session := waiter.Session()
+	if session == nil {
+		return waiter != r.draft
+	}
+	// If an included lock counted a lease of the session, the session would have a process.
+	return session.NumWaiting() == 1 && session != r.draft.Session() && r.sessions[session] == nil
 }
 
 // take makes the claim a holder of the lock. A pool is assumed to hold none of its locks, because

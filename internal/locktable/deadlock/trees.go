@@ -82,7 +82,7 @@ func (r *reduction) forEachTreeBlocker(waiter *grant.Claim, yield func(blocker *
 
 	r.addTreeBlockers(waiter)
 	blockers := r.blockers[waiter]
-	r.reduce(func() bool { return false })
+	r.reduceFully()
 	for _, blocker := range blockers {
 		if !r.gaveUp() && r.stillBlocks(blocker) && !yield(blocker) {
 			return
