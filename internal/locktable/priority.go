@@ -49,42 +49,65 @@ func (a *arrival) draft(grants *grant.Table) *grant.Claim {
 // at the head of a queue, it can block a waiter that one of the holders needs. Such a request loses
 // the head start that it asked for, then the one that it inherited, and is handled like any other.
 func (a *arrival) checkDeadlock(grants *grant.Table, level uint32) *Chain {
+	// Sets are not reentrant, so the session would wait for itself. A pool may get other locks.
 	own := firstOwnClaim(a.Session, a.locks)
-	// Sets are not reentrant, so the session would wait for itself.
-	if own != nil && a.isSet && a.needed == 0 { // a pool may have enough other locks
-		return &Chain{Waits: []Wait{waitFor(grants.Draft(grant.LockRequest{Lock: own.Lock()}, a.Request), own)}}
+	isPool := a.needed > 0
+	if own != nil && a.isSet && !isPool {
+		waiter := grants.Draft(grant.LockRequest{Lock: own.Lock()}, a.Request)
+		return &Chain{Waits: []Wait{waitFor(waiter, own)}}
+	}
+	if level < command.VersionDeadlockDetection {
+		return nil
 	}
 
-	// Without a head start, a cycle needs a client that waits for this session.
+	// At the end of its queues, the request closes a cycle only if a client waits for its session.
 	mayBeAwaited := own != nil || deadlock.Possible(grants, a.Session)
-	if level < command.VersionDeadlockDetection || (!mayBeAwaited && a.HeadStart == 0) {
+	if !mayBeAwaited && a.HeadStart == 0 {
 		return nil
 	}
 
+	// From level 6, counters can rule out a cycle. Older levels must search all the same, because a
+	// search that gives up drops the head start, and their results must not change.
 	draft := a.draft(grants)
-	// Older levels must search nevertheless, because a search that gives up drops the head start.
-	if level >= command.VersionInheritedHeadStarts &&
-		((!mayBeAwaited && !grants.HoldAndWait()) || deadlock.Independent(grants, draft)) {
-		return nil
-	}
-
-	for ; a.HeadStart > 0 && overtakes(grants, draft, level); draft = a.draft(grants) {
-		// Without its inherited head start the request would wait for its own session, so it keeps
-		// that head start when in doubt.
-		if amongPlainWaiters(grants, draft) || deadlock.Completes(grants, draft, a.HeadStart == a.inherited) {
+	if level >= command.VersionInheritedHeadStarts {
+		nobodyHoldsAndWaits := !mayBeAwaited && !grants.HoldAndWait()
+		if nobodyHoldsAndWaits || deadlock.Independent(grants, draft) {
 			return nil
 		}
+	}
+
+	draft, mayOvertake := a.dropHarmfulHeadStart(grants, draft, level)
+	if mayOvertake || !mayBeAwaited {
+		return nil
+	}
+	return chainOf(deadlock.Cycle(grants, draft))
+}
+
+// dropHarmfulHeadStart lowers a.HeadStart until the request either overtakes safely or no longer
+// uses a head start to overtake. It first drops the head start that the request asked for, and then
+// the inherited one.
+//
+// It returns the draft for the final head start. mayOvertake means that this draft overtakes a
+// waiter and is accepted so. Otherwise the caller must still look for a cycle.
+func (a *arrival) dropHarmfulHeadStart(
+	grants *grant.Table, draft *grant.Claim, level uint32,
+) (final *grant.Claim, mayOvertake bool) {
+	for a.HeadStart > 0 && overtakes(grants, draft, level) {
+		// If the search gives up, only an inherited head start is kept. Without it, the request
+		// would certainly wait for its own session.
+		isInherited := a.HeadStart == a.inherited
+		if amongPlainWaiters(grants, draft) || deadlock.Completes(grants, draft, isInherited) {
+			return draft, true
+		}
+
 		if a.HeadStart > a.inherited {
 			a.HeadStart = a.inherited
 		} else {
 			a.HeadStart = 0
 		}
+		draft = a.draft(grants)
 	}
-
-	if !mayBeAwaited {
-		return nil
-	}
-	return chainOf(deadlock.Cycle(grants, draft))
+	return draft, false
 }
 
 // overtakes reports whether the draft passes a waiter. Level 5 assumes so on and below a
