@@ -47,9 +47,26 @@ const TicketTTL = optimistic.TicketTTL
 // Tickets returns the current queue, which is nil if it is empty.
 func (t *Table) Tickets() *Tickets { return t.tickets }
 
+// isNewLease reports whether item acquires a lock that has no holder.
+func isNewLease(item *command.TxnLock) bool {
+	return item.GetAcquire() != nil && item.GetHolders() == 0
+}
+
+// isReentry reports whether item acquires a lock again in the session that holds it.
+func isReentry(item *command.TxnLock) bool { return item.GetAcquire() != nil && !startsLease(item) }
+
+// isReplacement reports whether item releases a lease and acquires the lock in its place.
+func isReplacement(item *command.TxnLock) bool {
+	return item.GetAcquire() != nil && item.GetRelease() > 0
+}
+
 // startsLease reports whether item acquires a lease with a new fencing token.
-func startsLease(item *command.TxnLock) bool {
-	return item.GetAcquire() != nil && (item.GetHolders() == 0 || item.GetRelease() > 0)
+func startsLease(item *command.TxnLock) bool { return isNewLease(item) || isReplacement(item) }
+
+// opensSession reports whether item opens a shared session for its lease. A reentry names a session
+// that exists.
+func opensSession(item *command.TxnLock) bool {
+	return startsLease(item) && item.GetAcquire().GetSession() != ""
 }
 
 // txnAcquire returns the acquire of item, with only the fields that a Txn supports.
@@ -101,8 +118,8 @@ func (t *Table) attemptTxn(txn *command.Txn) Outcome {
 
 	var usage txnUsage
 	for _, item := range txn.GetLocks() {
-		if outcome, rejected := t.admitTxnLock(txn, item, &usage); rejected {
-			return outcome
+		if rejection := t.admitTxnLock(txn, item, &usage); rejection != nil {
+			return *rejection
 		}
 	}
 	if rejection := t.checkTxnCapacity(txn.GetOwner(), usage); rejection != nil {
@@ -164,15 +181,20 @@ func (t *Table) retriedTxn(txn *command.Txn) (outcome Outcome, retry bool) {
 
 	item := txn.GetLocks()[i]
 	key, _ := ParseKey(item.GetAcquire().GetKey())
-	switch claim := t.grants.Find(key); {
+	claim := t.grants.Find(key)
+	switch {
+	case claim == nil && t.spent.Has(key):
+		return Outcome{Code: KeySpent}, true
 	case claim == nil:
-		return Outcome{Code: KeySpent}, t.spent.Has(key)
+		return outcome, false
 	case claim.Waiting() || claim.SetSize() > 0 || claim.Lock().IsTask() || claim.Lock().Name() != item.GetName():
-		return Outcome{Code: KeyInUse}, true
-	case startsLease(item):
+		return Outcome{Code: KeyInUse}, true // this Txn cannot have made that claim
+	}
+
+	outcome.Code = Done
+	if startsLease(item) {
 		outcome.Token = claim.Token()
 	}
-	outcome.Code = Done
 	return outcome, true
 }
 

@@ -14,71 +14,87 @@ type txnUsage struct {
 	quota                              []grant.LockRequest // the acquires that count against the quota
 }
 
-// admitTxnLock rejects a change that is impossible, and otherwise adds it to usage.
-func (t *Table) admitTxnLock(
-	txn *command.Txn,
-	item *command.TxnLock,
-	usage *txnUsage,
-) (outcome Outcome, rejected bool) {
+// add adds the acquire of item, which requests want. holder is the lock's first holder, or nil.
+func (u *txnUsage) add(txn *command.Txn, item *command.TxnLock, want grant.LockRequest, holder *grant.Claim) {
+	u.textBytes += len(txn.GetOwner()) + len(item.GetAcquire().GetMetadata())
+	if want.Lock == nil {
+		u.locks++
+		u.textBytes += len(item.GetName())
+	}
+	if opensSession(item) {
+		u.sessions++
+		u.textBytes += len(sessionOwner(txn))
+	}
+
+	if !isReplacement(item) {
+		u.claims++
+		u.quota = append(u.quota, want)
+		return
+	}
+
+	// A replaced lease makes room in the table, but frees only its own access token's quota.
+	u.textBytes -= int(bytesOfClaim(holder))
+	if accessTokenOf(holder.Owner()) != accessTokenOf(txn.GetOwner()) {
+		u.quota = append(u.quota, want)
+	}
+}
+
+// admitTxnLock rejects a change that is impossible, and otherwise adds it to usage. The lock must
+// satisfy the condition of item.
+func (t *Table) admitTxnLock(txn *command.Txn, item *command.TxnLock, usage *txnUsage) *Outcome {
 	var holder *grant.Claim
 	if item.GetHolders() > 0 {
 		holder = t.grants.Lock(item.GetName()).Holders().First()
-		changes := item.GetAcquire() != nil || item.GetRenewTtl() != 0 || item.GetRelease() > 0
-		if changes && item.GetForceReason() == "" &&
-			identityOf(ownerName(holder)) != identityOf(txn.GetOwner()) {
-			return invalid(errors.New("the transaction changes the lease of another identity without force")), true
+		changesLease := item.GetAcquire() != nil || item.GetRenewTtl() != 0 || item.GetRelease() > 0
+		isForced := item.GetForceReason() != ""
+		if changesLease && !isForced && identityOf(ownerName(holder)) != identityOf(txn.GetOwner()) {
+			return new(invalid(errors.New("the transaction changes the lease of another identity without force")))
 		}
 	}
-	if item.GetAcquire() == nil {
-		return outcome, false
-	}
 
-	acquire := txnAcquire(txn, item)
-	sessionID := item.GetAcquire().GetSession()
-	if !t.isUnused(acquire.GetKey()) || (sessionID != "" && startsLease(item) && !t.isUnused(sessionID)) {
-		return Outcome{Code: KeyInUse}, true
+	acquire := item.GetAcquire()
+	if acquire == nil {
+		return nil // renewals and releases are always possible, and need no space
 	}
-	want := t.lockRequest(acquire)
+	if !t.isUnused(acquire.GetKey()) || (opensSession(item) && !t.isUnused(acquire.GetSession())) {
+		return &Outcome{Code: KeyInUse}
+	}
+	want := t.lockRequest(txnAcquire(txn, item))
 	if rejection := t.checkFit(want); rejection != nil {
-		return *rejection, true
+		return rejection
 	}
 
-	usage.claims++
-	usage.quota = append(usage.quota, want)
-	usage.textBytes += len(acquire.GetOwner()) + len(acquire.GetMetadata())
-	if sessionID != "" && startsLease(item) {
-		usage.sessions++
-		usage.textBytes += len(sessionOwner(txn))
+	switch {
+	case isNewLease(item):
+		if !t.grants.IsFree(want, &grant.Request{}) {
+			return new(t.heldOutcome(want, &grant.Request{}))
+		}
+	case isReplacement(item):
+		if Mode(holder.Mode()) != Exclusive || !t.Replaceable(item.GetName()) {
+			return &Outcome{Code: ModeMismatch}
+		}
+	case isReentry(item):
+		if rejection := t.checkReentry(txn, acquire.GetSession(), holder); rejection != nil {
+			return rejection
+		}
 	}
 
-	switch lock := want.Lock; {
-	case holder == nil && !t.grants.IsFree(want, &grant.Request{}):
-		return t.heldOutcome(want, &grant.Request{}), true
-	case holder == nil:
-		if lock == nil {
-			usage.locks++
-			usage.textBytes += len(acquire.GetName())
-		}
-	case Mode(holder.Mode()) != Exclusive:
-		return Outcome{Code: ModeMismatch}, true
-	case startsLease(item): // a replacement
-		if !t.Replaceable(item.GetName()) {
-			return Outcome{Code: ModeMismatch}, true
-		}
-		usage.claims--
-		usage.textBytes -= int(bytesOfClaim(holder))
-		if accessTokenOf(holder.Owner()) == accessTokenOf(acquire.GetOwner()) {
-			usage.quota = usage.quota[:len(usage.quota)-1]
-		}
-		// The remaining cases concern a reentrant acquire.
-	case sharedSessionID(holder) != sessionID || lock.Size() > 0:
-		return Outcome{Code: ModeMismatch}, true
+	usage.add(txn, item, want, holder)
+	return nil
+}
+
+// checkReentry checks that txn can acquire the lock of holder again, in the given session.
+func (t *Table) checkReentry(txn *command.Txn, sessionID string, holder *grant.Claim) *Outcome {
+	lock := holder.Lock()
+	switch {
+	case Mode(holder.Mode()) != Exclusive || sharedSessionID(holder) != sessionID || lock.Size() > 0:
+		return &Outcome{Code: ModeMismatch}
 	case lock.Holders().Len() >= int(t.settings.GetMaxHoldersPerLock()):
-		return Outcome{Code: TooManyHolders}, true
+		return &Outcome{Code: TooManyHolders}
 	case holder.Session().Len()+countInSession(txn, sessionID) > int(t.settings.GetMaxKeysPerSession()):
-		return Outcome{Code: TooManyKeys}, true
+		return &Outcome{Code: TooManyKeys}
 	}
-	return outcome, false
+	return nil
 }
 
 // Replaceable reports whether a lock is held, and a Txn could replace its lease if it is exclusive.

@@ -13,14 +13,7 @@ func (t *Table) applyTxn(txn *command.Txn) Outcome {
 	// Find the affected leases first: once a lock has changed, its first holder may be another.
 	affected := make([][]*grant.Claim, len(txn.GetLocks()))
 	for i, item := range txn.GetLocks() {
-		if item.GetHolders() == 0 {
-			continue
-		}
-		hold := t.grants.Lock(item.GetName()).Holders().First()
-		for range max(1, item.GetRelease()) {
-			affected[i] = append(affected[i], hold)
-			hold = hold.Next()
-		}
+		affected[i] = t.affectedLeases(item)
 	}
 
 	outcome := Outcome{Code: Done}
@@ -28,7 +21,8 @@ func (t *Table) applyTxn(txn *command.Txn) Outcome {
 		if item.GetAcquire() == nil {
 			continue
 		}
-		if hold := t.acquireInTxn(txn, item, affected[i]); outcome.Token == 0 && startsLease(item) {
+		hold := t.acquireInTxn(txn, item, affected[i])
+		if outcome.Token == 0 && startsLease(item) {
 			outcome.Token = hold.Token()
 		}
 	}
@@ -55,6 +49,21 @@ func (t *Table) applyTxn(txn *command.Txn) Outcome {
 	return outcome
 }
 
+// affectedLeases returns the leases that item releases, or else the first lease of its lock, or nil
+// if the lock has no holder.
+func (t *Table) affectedLeases(item *command.TxnLock) (holds []*grant.Claim) {
+	if item.GetHolders() == 0 {
+		return nil
+	}
+
+	hold := t.grants.Lock(item.GetName()).Holders().First()
+	for range max(1, item.GetRelease()) {
+		holds = append(holds, hold)
+		hold = hold.Next()
+	}
+	return holds
+}
+
 func (t *Table) acquireInTxn(txn *command.Txn, item *command.TxnLock, holders []*grant.Claim) *grant.Claim {
 	acquire := txnAcquire(txn, item)
 	sessionID := item.GetAcquire().GetSession()
@@ -78,9 +87,9 @@ func (t *Table) acquireInTxn(txn *command.Txn, item *command.TxnLock, holders []
 	}
 
 	switch {
-	case len(holders) == 0:
+	case isNewLease(item):
 		return t.track(t.grants.Grant(t.lockRequest(acquire), &req))
-	case !startsLease(item):
+	case isReentry(item):
 		return t.track(t.grants.Reenter(holders[0], &req))
 	}
 
