@@ -74,12 +74,16 @@ func (t *Table) cannotHandOver(hold, waiter *grant.Claim, to string) string {
 // waitsHereOnly reports whether the session of the waiter has nothing else to wait for once the
 // waiter is granted.
 func waitsHereOnly(waiter *grant.Claim) bool {
+	if waiter.SetSize() > 0 {
+		return false
+	}
 	session := waiter.Session()
-	lock := waiter.Lock()
-	if waiter.SetSize() > 0 || session == nil || session.NumWaiting() == 1 {
-		return waiter.SetSize() == 0
+	if session == nil || session.NumWaiting() == 1 {
+		return true
 	}
 
+	// Count the session's waiters that are granted together with this one, including itself.
+	lock := waiter.Lock()
 	together := 0
 	for _, other := range session.WaitersOn(lock) {
 		if other.Mode() == waiter.Mode() && lock.Size() == 0 && other.SetSize() == 0 {
