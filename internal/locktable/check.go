@@ -102,8 +102,8 @@ func CheckAcquire(settings *command.Settings, cmd *command.Acquire) error {
 		return err
 	}
 
-	if cmd.GetWait() > 0 && cmd.GetWait() > settings.GetMaxWait() {
-		return errors.New("the wait must be at most " + seconds(time.Duration(settings.GetMaxWait())) + " seconds")
+	if err := checkWait(settings, cmd.GetWait()); err != nil {
+		return err
 	}
 	if err := checkPolling(settings, cmd); err != nil {
 		return err
@@ -113,6 +113,14 @@ func CheckAcquire(settings *command.Settings, cmd *command.Acquire) error {
 		return err
 	}
 	return checkOwner(settings, cmd.GetOwner(), cmd.GetMetadata())
+}
+
+// checkWait validates the wait of an acquire or a task claim. A negative wait has no timeout.
+func checkWait(settings *command.Settings, wait int64) error {
+	if wait > settings.GetMaxWait() {
+		return errors.New("the wait must be at most " + seconds(time.Duration(settings.GetMaxWait())) + " seconds")
+	}
+	return nil
 }
 
 // checkPolling restricts the acquires of polling clients, because they can overtake waiters.

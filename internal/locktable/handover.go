@@ -9,9 +9,6 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// opHandOver identifies HandOver in stored replies; see requests.go.
-const opHandOver uint32 = 16
-
 func (t *Table) handOver(cmd *command.HandOver) Outcome {
 	if err := CheckHandOver(t.settings, cmd); err != nil {
 		return invalid(err)
