@@ -122,17 +122,20 @@ func (s *Schema) decodeUsual(data []byte) *Entry {
 	for raw := in.bytes(entryCommands); raw != nil; raw = in.bytes(entryCommands) {
 		cmd := s.decodeFrequent(raw, entry.Version)
 		if cmd == nil {
-			if cmd = new(Command); proto.Unmarshal(raw, cmd) != nil || s.checkCommand(cmd, entry.Version) != nil {
+			cmd = new(Command)
+			if proto.Unmarshal(raw, cmd) != nil || s.checkCommand(cmd, entry.Version) != nil {
 				return nil
 			}
 		}
-		if entry.Commands = append(entry.Commands, cmd); len(entry.Commands) > MaxCommandsPerEntry {
+
+		entry.Commands = append(entry.Commands, cmd)
+		if len(entry.Commands) > MaxCommandsPerEntry {
 			return nil
 		}
 	}
 
-	if entry.Term = in.varint(entryTerm); len(in.b) > 0 || in.malformed ||
-		s.CheckVersion(entry.Version) != nil {
+	entry.Term = in.varint(entryTerm)
+	if len(in.b) > 0 || in.malformed || s.CheckVersion(entry.Version) != nil {
 		return nil
 	}
 	return entry
@@ -145,8 +148,10 @@ func (s *Schema) decodeFrequent(raw []byte, version uint32) *Command {
 		return nil
 	}
 	body, bodySize := protowire.ConsumeBytes(raw[tagSize:])
-	if required, ok := s.versionOfEncoded(number, body); !ok || required > version ||
-		bodySize < 0 || tagSize+bodySize != len(raw) {
+	if bodySize < 0 || tagSize+bodySize != len(raw) {
+		return nil
+	}
+	if required, ok := s.versionOfEncoded(number, body); !ok || required > version {
 		return nil
 	}
 
@@ -182,25 +187,31 @@ func (s *Schema) versionOfEncoded(op protowire.Number, body []byte) (version uin
 	}
 
 	since := s.frequent()[op]
-	for version = since[0]; len(body) > 0; {
+	version = since[ofOperation]
+	for len(body) > 0 {
 		number, _, size := protowire.ConsumeField(body)
 		if size < 0 || int(number) >= len(since) || since[number] == 0 {
 			return 0, false
 		}
-		version, body = max(version, since[number]), body[size:]
+		version = max(version, since[number])
+		body = body[size:]
 	}
 	return version, true
 }
 
-// frequentVersions has the version of each frequent operation at index 0, and the version of each of
-// its fields at that field's number. It has 0 for fields whose version depends on their value.
+// frequentVersions has a list for each frequent operation, with the version of each field at that
+// field's number. It has 0 for fields whose version depends on their value.
 type frequentVersions [opRenew + 1][]uint32
+
+// ofOperation is the index of the operation's own version in such a list. No field has the number 0.
+const ofOperation = 0
 
 func newFrequentVersions(since sinceFunc) *frequentVersions {
 	var all frequentVersions
 	for _, number := range []protoreflect.FieldNumber{opAcquire, opRelease, opRenew} {
 		op := (&Command{}).ProtoReflect().Descriptor().Fields().ByNumber(number)
-		versions, fields := []uint32{max(1, since(op))}, op.Message().Fields()
+		versions := []uint32{ofOperation: max(1, since(op))}
+		fields := op.Message().Fields()
 		for i := range fields.Len() {
 			field := fields.Get(i)
 			for len(versions) <= int(field.Number()) {
