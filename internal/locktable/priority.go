@@ -43,12 +43,12 @@ func (a *arrival) draft(grants *grant.Table) *grant.Claim {
 	return grants.Draft(a.locks[0], a.Request)
 }
 
-// checkDeadlock returns the cycle that queueing the request would close, or nil.
+// avoidDeadlock returns the cycle that queueing the request would close, or nil.
 //
 // Overtaking can close a cycle even if the requester holds nothing: by waiting for several permits
 // at the head of a queue, it can block a waiter that one of the holders needs. Such a request loses
 // the head start that it asked for, then the one that it inherited, and is handled like any other.
-func (a *arrival) checkDeadlock(grants *grant.Table, level uint32) *Chain {
+func (a *arrival) avoidDeadlock(grants *grant.Table, level uint32) *Chain {
 	// Sets are not reentrant, so the session would wait for itself. A pool may get other locks.
 	own := firstOwnClaim(a.Session, a.locks)
 	isPool := a.needed > 0

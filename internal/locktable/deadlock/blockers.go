@@ -4,11 +4,11 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
 // search is how far the cycle search has walked the holders and the queue of one lock.
 type search struct {
-	begun   bool
-	take    uint32 // the smallest request that was searched for
-	next    *grant.Claim
-	waiting bool                  // next is at or behind head
-	seen    map[*grant.Claim]bool // waiters that the search has passed
+	begun       bool
+	take        uint32 // the smallest request that was searched for
+	next        *grant.Claim
+	reachedHead bool                  // next is at or behind head
+	seen        map[*grant.Claim]bool // waiters that the search has passed
 }
 
 // forEachBlocker calls yield for each claim that blocks waiter on its own lock, holders
@@ -75,9 +75,9 @@ func (r *reduction) forEachBlockingWaiter(
 			r.reduceFully()
 		}
 
-		progress.waiting = progress.waiting || earlier == state.first()
+		progress.reachedHead = progress.reachedHead || earlier == state.first()
 		progress.seen[earlier] = true
-		if r.blocksInQueue(state, earlier, waiter, progress.waiting) && !yield(earlier) {
+		if r.blocksInQueue(state, earlier, waiter, progress.reachedHead) && !yield(earlier) {
 			return
 		}
 		progress.next = r.behind(state, earlier)
@@ -85,14 +85,14 @@ func (r *reduction) forEachBlockingWaiter(
 }
 
 // blocksInQueue reports whether earlier, which is ahead of the waiter in the lock's queue, blocks
-// the waiter. waiting says whether the reduction has left earlier in the queue.
-func (r *reduction) blocksInQueue(state *lockState, earlier, waiter *grant.Claim, waiting bool) bool {
+// the waiter. isQueued says whether the reduction has left earlier in the queue.
+func (r *reduction) blocksInQueue(state *lockState, earlier, waiter *grant.Claim, isQueued bool) bool {
 	if proc := r.existingProcess(earlier); proc != nil && proc.granted[earlier] {
 		// The reduction has granted it, so it blocks like a holder. A pool keeps none of its locks.
 		stillHolds := !proc.ended && earlier.Needed() == 0
 		return stillHolds && conflicts(earlier, waiter) && !state.compatible(waiter)
 	}
-	if !waiting {
+	if !isQueued {
 		return false // it was granted without a process, and has ended
 	}
 

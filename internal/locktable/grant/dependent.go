@@ -37,8 +37,8 @@ func (c *Claim) dependent() bool {
 	return !c.lock.isTask && (c.set() != nil || (c.session != nil && c.session.numWaiting > 1))
 }
 
-// countDependent records that the waiter, which is not on a task lock, has started to wait.
-func (t *Table) countDependent(waiter *Claim) {
+// countWaiter records that the waiter, which is not on a task lock, has started to wait.
+func (t *Table) countWaiter(waiter *Claim) {
 	if session := waiter.session; session != nil {
 		session.numWaiting++
 		switch {
@@ -55,9 +55,9 @@ func (t *Table) countDependent(waiter *Claim) {
 	}
 }
 
-// uncountDependent is the inverse of countDependent. The search for the session's next oldest
+// uncountWaiter is the inverse of countWaiter. The search for the session's next oldest
 // waiter passes each claim only once in the life of the session.
-func (t *Table) uncountDependent(waiter *Claim) {
+func (t *Table) uncountWaiter(waiter *Claim) {
 	if waiter.dependent() {
 		waiter.lock.extra.dependent--
 	}

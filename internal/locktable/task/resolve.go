@@ -37,7 +37,7 @@ func (s *Store) ownRun(task *Task, cmd *command.ClaimTask) (targetRun, Call) {
 // requestedRun returns the run that an operator has asked for, and a call that only this request
 // admits.
 func (s *Store) requestedRun(task *Task, cmd *command.ClaimTask) (targetRun, Call) {
-	return s.runAt(task, task.series.requested), Call{Terms: newTerms(cmd), startBy: longAgo}
+	return s.runAt(task, task.series.requested), Call{Terms: newTerms(cmd), startBy: closedWindow}
 }
 
 // requestsOtherThan reports whether an operator has asked for a run whose period is not p.

@@ -15,8 +15,8 @@ const (
 	startAllowance = 5 * time.Second
 )
 
-// longAgo is the end of a window that has passed, whatever the time is.
-const longAgo = -1
+// closedWindow is the end of a window that has passed, whatever the time is.
+const closedWindow = -1
 
 // isLate reports whether a window that ends at startBy forbids an attempt of the run of a period.
 func (s *Store) isLate(task *Task, p period, startBy int64) bool {
@@ -36,7 +36,7 @@ func (s *Store) windowEnd(task *Task, cmd *command.ClaimTask, run targetRun) int
 	scheduled := cmd.GetSlotStart()
 	limit := cmd.GetSchedule().GetStartWithin()
 	if run.mayHaveRun || run.predatesEdit {
-		return longAgo // only an operator's request admits it
+		return closedWindow // only an operator's request admits it
 	}
 	if !run.isNew && run.period.end < task.claimedSchedule().FirstSeen {
 		return run.period.end // an edit does not reopen a run whose period had ended
