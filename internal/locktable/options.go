@@ -8,8 +8,9 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
-// This file is the only place in this package that knows the fields of Options. To add an acquire
-// option, add it to grant.Options and to the Acquire and Claim messages, and handle it here.
+// This file is the only place in this package that encodes, decodes and validates Options. To add
+// an acquire option, add it to grant.Options and to the Acquire and Claim messages, and handle it
+// here.
 
 // Options are the options of an acquire that stay with its claim.
 type Options = grant.Options

@@ -8,6 +8,22 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
+// This file decides a new request's head start, and whether the request may wait without causing a
+// deadlock. A request with a head start is queued as if it had arrived that much earlier: with 10
+// seconds, it passes the waiters that arrived without one in the last 10 seconds.
+//
+// The two questions belong together, because overtaking can close a cycle even if the requester
+// holds nothing. For example, A and C each hold one of a semaphore's 2 permits. B holds the lock x
+// and waits for one permit, and A waits for x. All is well, since B will get C's permit. But if a
+// request for 2 permits passes B, it waits for A, which waits for B, which is now behind it. Such a
+// request is not rejected. It loses its head start, and queues behind B.
+//
+// The head start is therefore set in two steps:
+//
+//  1. decideHeadStart, for every request. It takes the head start that the request asks for, or the
+//     one that its session inherits (grant/inherit.go) if that is longer.
+//  2. avoidDeadlock, only for a request that has to wait. It may lower the head start again.
+
 // MaxHeadStart is the longest head start that a request may ask for.
 const MaxHeadStart = 10 * 366 * day
 
@@ -18,15 +34,14 @@ type arrival struct {
 	isSet  bool                // the locks were named as a set or pool
 	needed int                 // how many locks a pool needs; otherwise 0
 
-	inherited time.Duration // the part of the head start that the request did not ask for
+	inherited time.Duration // the head start that the session inherits, or 0
 }
 
-// decideHeadStart decides which waiters the request may pass, by setting its head start. This is
-// the only exception to the order of arrival, for every kind of request and whether it waits or
-// not.
+// decideHeadStart decides which waiters the request may pass, by setting a.HeadStart. It applies to
+// single locks, sets and pools alike, and whether the request waits or not.
 func (a *arrival) decideHeadStart(grants *grant.Table, level uint32) {
 	switch session := a.Session; {
-	case session == nil:
+	case session == nil: // it holds nothing, and so keeps what it asked for
 	case session.NumWaiting() > 0:
 		a.HeadStart = 0 // an immediate grant to a waiting session could close a cycle
 	case level >= command.VersionInheritedHeadStarts:
@@ -43,11 +58,11 @@ func (a *arrival) draft(grants *grant.Table) *grant.Claim {
 	return grants.Draft(a.locks[0], a.Request)
 }
 
-// avoidDeadlock returns the cycle that queueing the request would close, or nil.
+// avoidDeadlock prepares a request that has to wait. It lowers a.HeadStart if overtaking would keep
+// the request from ever being granted, and the caller must queue the request with that new value.
+// It returns the cycle that the request would close even so, or nil if the request may wait.
 //
-// Overtaking can close a cycle even if the requester holds nothing: by waiting for several permits
-// at the head of a queue, it can block a waiter that one of the holders needs. Such a request loses
-// the head start that it asked for, then the one that it inherited, and is handled like any other.
+// The search is expensive, so cheaper tests come first. Their order is replicated behaviour.
 func (a *arrival) avoidDeadlock(grants *grant.Table, level uint32) *Chain {
 	// Sets are not reentrant, so the session would wait for itself. A pool may get other locks.
 	own := firstOwnClaim(a.Session, a.locks)
@@ -94,9 +109,9 @@ func (a *arrival) dropHarmfulHeadStart(
 ) (final *grant.Claim, mayOvertake bool) {
 	for a.HeadStart > 0 && overtakes(grants, draft, level) {
 		// If the search gives up, only an inherited head start is kept. Without it, the request
-		// would certainly wait for its own session.
-		isInherited := a.HeadStart == a.inherited
-		if amongPlainWaiters(grants, draft) || deadlock.Completes(grants, draft, isInherited) {
+		// would wait for its own session.
+		keepInDoubt := a.HeadStart == a.inherited
+		if amongPlainWaiters(grants, draft) || deadlock.Completes(grants, draft, keepInDoubt) {
 			return draft, true
 		}
 

@@ -45,7 +45,9 @@ const (
 	// maxDuration bounds durations in settings, so that adding one to the clock cannot overflow.
 	maxDuration = 100 * 366 * day
 	// A lock with all its claims is one snapshot record, whose size is limited. The record must
-	// have space for all strings and for up to 3<<16 claims of less than 220 bytes each.
+	// have space for all strings and for up to 3<<16 claims of less than 220 bytes each. The
+	// formula allows only for 200, but cannot be lowered, because clusters may have stored this
+	// value. The 1<<24 in maxRecordBytes pays for the other 20 bytes.
 	maxTextBytes = 1<<30 - 3<<16*200
 	// maxMaxSet bounds Settings.MaxSet, because examining one lock of a set examines all of them.
 	maxMaxSet = 1024

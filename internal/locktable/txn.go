@@ -11,26 +11,40 @@ import (
 // atomically. It runs the script against the state that it has read, and then proposes the writes
 // as a Txn, whose conditions are those reads (docs/adr/0026).
 //
-// A Txn changes several locks atomically, if all locks that it lists are still as its proposer read
-// them. It is checked completely before anything changes:
+// For example, a script extends the lock "a" if it has a certain value. The frontend reads that "a"
+// has one holder, with fencing token 7 and that value. It proposes a Txn whose only item says: if
+// "a" still has one holder with fencing token 7, renew it for 30 seconds. If the lock has changed
+// hands meanwhile, the outcome is Conflict, and the frontend runs the script again.
 //
-//  1. A malformed command is Invalid.
+// Each item, a command.TxnLock, has a condition (txn_version.go) and may have a change. Holders is
+// part of the condition, and together with Acquire and Release it selects the kind of change:
+//
+//	Acquire  Holders    Release       change
+//	set      0          0             a new lease (isNewLease)
+//	set      1 or more  0             a reentry in the holder's session (isReentry)
+//	set      1          1             a replacement, ahead of all waiters (isReplacement)
+//	nil      any        0             none
+//	nil      1 or more  1 to Holders  a release of that many leases
+//
+// RenewTtl adds a renewal of the first lease, and is allowed if Release is less than Holders.
+//
+// A Txn makes all its changes or none, so it is checked completely before anything changes:
+//
+//  1. A malformed command is Invalid (txn_check.go).
 //  2. If its first acquire has been applied before, it is a retry: Done, or KeySpent if that lease
 //     has ended.
 //  3. A lock with IfMetadata gets its current state as the condition, and keeps its change only if
-//     its first holder has that metadata. Outcome.MatchedLocks lists those that match. A match under another
-//     identity is a Conflict.
+//     its first holder has that metadata. Outcome.MatchedLocks lists those that match. A match
+//     under another identity, or in a set, is a Conflict.
 //  4. If a lock or a marker does not satisfy its condition, or the tickets of other transactions
 //     block a change, the outcome is Conflict. Outcome.Position counts those tickets.
 //  5. Each change must be possible, and all acquires together must fit the limits. A replaced lease
-//     makes room for its replacement; other releases do not.
+//     makes room for its replacement; other releases do not (txn_admit.go).
 //
-// Then the acquires are applied in the order of names, so that new leases get consecutive fencing
-// tokens, followed by the renewals and finally the releases. A waiter is therefore never granted a
-// lock in the middle of the acquires. A shared session ends when the Txn leaves it without keys.
+// Only then are the changes applied, which cannot fail (txn_apply.go).
 //
-// A Txn with a ticket keeps it in the queue after a Conflict, and removes it after any other
-// outcome.
+// A ticket keeps a transaction from conflicting forever; see optimistic.Tickets. A Txn with a
+// ticket keeps it in the queue after a Conflict, and removes it after any other outcome.
 
 const (
 	// MaxTxnLocks is the most locks and markers that a Txn may list. It bounds the size of the log
@@ -82,6 +96,7 @@ func txnAcquire(txn *command.Txn, item *command.TxnLock) *command.Acquire {
 	}
 }
 
+// txn executes a Txn, and updates its ticket.
 func (t *Table) txn(txn *command.Txn) Outcome {
 	outcome := t.attemptTxn(txn)
 	if txn.GetTicket() != 0 && outcome.Code == Conflict {
@@ -92,6 +107,7 @@ func (t *Table) txn(txn *command.Txn) Outcome {
 	return outcome
 }
 
+// attemptTxn takes the steps that the top of this file lists.
 func (t *Table) attemptTxn(txn *command.Txn) Outcome {
 	if err := t.checkTxn(txn); err != nil {
 		return invalid(err)
@@ -132,7 +148,11 @@ func (t *Table) attemptTxn(txn *command.Txn) Outcome {
 }
 
 // matchMetadata returns a copy of txn in which no lock has IfMetadata, and the names of those that
-// matched. ok is false if a matching lease belongs to another identity.
+// matched. An item that matches becomes an ordinary one, with the lock's present state as its
+// condition, and one that does not is left out. A release by metadata ends all reentrant leases of
+// the first holder.
+//
+// ok is false if a matching lease belongs to another identity or to a set.
 func (t *Table) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched []string, ok bool) {
 	if !slices.ContainsFunc(txn.GetLocks(), func(item *command.TxnLock) bool { return item.IfMetadata != nil }) {
 		return txn, nil, true
@@ -169,7 +189,9 @@ func (t *Table) matchMetadata(txn *command.Txn) (resolved *command.Txn, matched 
 	return resolved, matched, true
 }
 
-// retriedTxn returns the outcome of txn if it has been applied before.
+// retriedTxn returns the outcome of txn if it has been applied before. A Txn is atomic, so the lock
+// key of any one acquire shows that. It prefers the first acquire that starts a lease, because the
+// outcome has that lease's fencing token. A Txn without an acquire is never recognised as a retry.
 func (t *Table) retriedTxn(txn *command.Txn) (outcome Outcome, retry bool) {
 	i := slices.IndexFunc(txn.GetLocks(), startsLease)
 	if i < 0 {

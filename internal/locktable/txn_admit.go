@@ -8,6 +8,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
+// This file checks that the changes of a Txn are possible, once its conditions are known to hold. A
+// Txn must not fail halfway, so nothing may be left for applyTxn to check. admitTxnLock checks each
+// item on its own and adds up what it needs, and checkTxnCapacity then checks the sum. For example,
+// if the table has room for 2 more locks, a Txn that acquires 3 idle ones gets none of them.
+
 // txnUsage is what the acquires of a Txn add to the table.
 type txnUsage struct {
 	locks, sessions, claims, textBytes int
@@ -120,6 +125,7 @@ func (t *Table) isUnused(secret string) bool {
 	return t.grants.Find(key) == nil && t.grants.Session(secret) == nil && !t.spent.Has(key)
 }
 
+// checkTxnCapacity checks usage against the server's limits and the quotas of owner.
 func (t *Table) checkTxnCapacity(owner string, usage txnUsage) *Outcome {
 	rejection := cmp.Or(
 		t.checkNewLocks(usage.locks),

@@ -8,6 +8,11 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 )
 
+// This file applies a Txn that has passed all checks. The acquires come first, in the order of
+// names, so that new leases get consecutive fencing tokens. The renewals follow, and finally the
+// releases. A waiter is therefore never granted a lock in the middle of the acquires. A shared
+// session ends when the Txn leaves it without keys.
+
 // applyTxn applies a Txn that has passed all checks.
 func (t *Table) applyTxn(txn *command.Txn) Outcome {
 	// Find the affected leases first: once a lock has changed, its first holder may be another.
@@ -64,6 +69,8 @@ func (t *Table) affectedLeases(item *command.TxnLock) (holds []*grant.Claim) {
 	return holds
 }
 
+// acquireInTxn applies the acquire of item, and returns its lease. holders is the result of
+// affectedLeases.
 func (t *Table) acquireInTxn(txn *command.Txn, item *command.TxnLock, holders []*grant.Claim) *grant.Claim {
 	acquire := txnAcquire(txn, item)
 	sessionID := item.GetAcquire().GetSession()
@@ -83,7 +90,7 @@ func (t *Table) acquireInTxn(txn *command.Txn, item *command.TxnLock, holders []
 			})
 			t.countSession(req.Session, 1)
 		}
-		req.TTL = 0
+		req.TTL = 0 // the lease expires with its session
 	}
 
 	switch {

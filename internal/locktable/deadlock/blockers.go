@@ -2,13 +2,29 @@ package deadlock
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
+// This file tells the cycle search which claims block a stuck waiter on its own lock: the holders
+// that it conflicts with, and the waiters ahead of it that it cannot be granted with.
+//
+// Walking the queue anew for each waiter would take quadratic time. But the cycle search needs to
+// hear of each claim only once, so the waiters of a lock share one walk, which resumes where it
+// stopped. For example, H holds a lock, and the exclusive waiters W1 to W4 are stuck behind it:
+//
+//	asked about  reported    why
+//	W3           H, W1, W2   the walk begins, and stops at W3
+//	W2           nothing     the walk has passed W2, so its blockers have been reported
+//	W4           W3          the walk resumes
+//
+// On a semaphore, the walk may have to start again. If a stuck holder has 2 of 3 permits, it does
+// not block a waiter for 1 permit, and is not reported. It does block a waiter for 2. So a waiter
+// that does not fit restarts the walk, if that walk has served a smaller request.
+
 // search is how far the cycle search has walked the holders and the queue of one lock.
 type search struct {
 	begun       bool
-	take        uint32 // the smallest request that was searched for
-	next        *grant.Claim
-	reachedHead bool                  // next is at or behind head
-	seen        map[*grant.Claim]bool // waiters that the search has passed
+	take        uint32                // the fewest permits that a waiter served by this walk needs
+	next        *grant.Claim          // where the walk resumes in the real queue, or at the draft
+	reachedHead bool                  // the walk has passed the waiters that the reduction dequeued
+	seen        map[*grant.Claim]bool // the waiters that the walk has passed
 }
 
 // forEachBlocker calls yield for each claim that blocks waiter on its own lock, holders
@@ -70,7 +86,9 @@ func (r *reduction) forEachBlockingWaiter(
 	for progress.next != nil && progress.next != waiter {
 		earlier := progress.next
 		r.visits++
-		if earlier.Needed() > 0 { // a pool may get another lock instead
+		if earlier.Needed() > 0 {
+			// A pool may get another lock instead, and then blocks nobody here. The reduction may
+			// not have looked at its other locks yet, so it must continue first.
 			r.include(r.processOf(earlier))
 			r.reduceFully()
 		}

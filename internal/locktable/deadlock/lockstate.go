@@ -2,23 +2,30 @@ package deadlock
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
-// lockState is the simulated state of an included lock.
+// lockState is the simulated state of an included lock. The real lock never changes.
+//
+// The simulated queue is the real one from head on, with the draft inserted before draft.Next().
+//
+// The simulated holders are only those that could keep the lock for good: the leases, real or
+// granted by the reduction, whose processes still wait. All other leases count as released. For
+// example, if 5 clients hold one permit of a semaphore each, and 2 of them wait for other locks,
+// holders and taken are both 2.
 type lockState struct {
 	lock    *grant.Lock
-	head    *grant.Claim // the first waiter that has not been granted
-	draft   *grant.Claim // the requester's new claim
-	holders int
-	taken   uint64     // permits of the remaining holders
-	mode    grant.Mode // mode of the remaining holders
-	wanted  int        // waiters that belong to included processes
-	pending bool
-	related bool // it is a tree, or covered by one
+	head    *grant.Claim // the first real waiter that has not left the simulated queue
+	draft   *grant.Claim // the requester's new claim on this lock, until it leaves that queue
+	holders int          // the number of simulated holders
+	taken   uint64       // their permits
+	mode    grant.Mode   // their mode, if there are any
+	wanted  int          // the waiters of included processes that have yet to be granted
+	pending bool         // it is in reduction.pending
+	related bool         // it is a tree, or covered by one
 
 	// searched is the progress of the cycle search, separately for exclusive and shared waiters.
 	searched [2]search
 }
 
-// first returns the first waiter that has not been granted.
+// first returns the first waiter in the simulated queue, or nil.
 func (l *lockState) first() *grant.Claim {
 	if l.draft != nil && l.head == l.draft.Next() {
 		return l.draft
@@ -26,6 +33,7 @@ func (l *lockState) first() *grant.Claim {
 	return l.head
 }
 
+// dequeue removes the waiter, which must be the first, from the simulated queue.
 func (l *lockState) dequeue(waiter *grant.Claim) {
 	if waiter == l.draft {
 		l.draft = nil
@@ -34,7 +42,7 @@ func (l *lockState) dequeue(waiter *grant.Claim) {
 	}
 }
 
-// compatible reports whether the claim fits beside the remaining holders. A rate limit always fits,
+// compatible reports whether the claim fits beside the simulated holders. A rate limit always fits,
 // because its permits return over time.
 func (l *lockState) compatible(claim *grant.Claim) bool {
 	switch {

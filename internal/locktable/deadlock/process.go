@@ -2,19 +2,22 @@ package deadlock
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
+// This file maps claims to the processes of a reduction. Processes are created on demand, so most
+// clients of a large table never get one. A process is stuck until waitsFor is 0, and then ends.
+
 // process is a shared session or a private claim that waits, and that holds or will hold an
 // included lock.
 type process struct {
 	session  *grant.Session // nil for a private claim
 	private  *grant.Claim   // the primary claim, or nil for a shared session
-	draft    *grant.Claim   // the requester's new claim
+	draft    *grant.Claim   // the new claim, if this is the requester and it has a shared session
 	waitsFor int            // waiters not yet granted
 	ended    bool
-	included bool // the locks that it waits for have been included
-	granted  map[*grant.Claim]bool
-	blocks   []*lockState // locks whose first waiter it blocks through a tree
+	included bool                  // the locks that it waits for have been included
+	granted  map[*grant.Claim]bool // its waiters that the reduction has granted
+	blocks   []*lockState          // locks whose first waiter it blocks through a tree
 
-	// State of the cycle search.
+	// The cycle search has found the process, coming from another one by this step.
 	found bool
 	from  *process
 	step  Step
@@ -61,7 +64,9 @@ func (r *reduction) existingProcess(claim *grant.Claim) *process {
 	return r.private[claim.Primary()]
 }
 
-// waitingProcessOf returns the process of the lease, or nil if it waits for nothing or has ended.
+// waitingProcessOf returns the process of the lease, creating it if necessary. It returns nil if
+// the lease counts as released, because its client waits for nothing or has ended. The requester
+// always counts as waiting, although the table does not have its draft.
 func (r *reduction) waitingProcessOf(hold *grant.Claim) *process {
 	if hold.Session() == nil || (hold.Session().NumWaiting() == 0 && hold.Session() != r.draft.Session()) {
 		return nil

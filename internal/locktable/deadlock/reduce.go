@@ -2,6 +2,30 @@ package deadlock
 
 import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 
+// This file finds out whether the requester would ever get its locks. It plays the future through
+// on a simulated copy of the locks, and assumes the best: a client that waits for nothing finishes
+// and releases all it holds.
+//
+// For example, session A holds y and now requests x. B holds x and waits for z. C holds z.
+//
+//  1. A is included, and with it the lock x. Its holder B waits, so B's lease counts.
+//  2. B is included, and with it z. Its holder C waits for nothing, so z counts as free.
+//  3. z is granted to B. B now waits for nothing, so it ends and releases x.
+//  4. x is granted to A, which ends. There is no deadlock.
+//
+// If B waited for y instead of z, step 2 would find y held by A, which waits. No lock could be
+// granted, and cycle.go would report the cycle A, B.
+//
+// The reduction alternates between two kinds of work, and keeps a stack for each:
+//
+//   - To include a process (toInclude) is to add the locks that it waits for. Their waiting holders
+//     must then be included too.
+//   - To examine a lock (pending) is to grant it to the waiters at the head of its queue. A grant
+//     can end a process, and the locks that it releases must then be examined again.
+//
+// The order and the number of visits are replicated behaviour, because they decide where a search
+// reaches MaxVisits. Adding or removing even a shortcut needs a new cluster version.
+
 // reduction is the state of one graph reduction. Its maps are never iterated, so it is
 // deterministic.
 type reduction struct {
@@ -23,7 +47,8 @@ type reduction struct {
 // gaveUp reports whether the reduction has exceeded MaxVisits and may be incomplete.
 func (r *reduction) gaveUp() bool { return r.visits > MaxVisits }
 
-// reduce ends processes and grants their locks until done returns true or nothing changes.
+// reduce ends processes and grants their locks until done returns true, nothing changes, or it
+// gives up. It can be called again, and then continues where it stopped.
 func (r *reduction) reduce(done func() bool) {
 	for !done() && !r.gaveUp() {
 		if n := len(r.toInclude); n > 0 {
@@ -47,6 +72,7 @@ func (r *reduction) reduce(done func() bool) {
 // reduceFully continues the reduction until nothing changes, or it gives up.
 func (r *reduction) reduceFully() { r.reduce(func() bool { return false }) }
 
+// markPending notes that the queue of a lock must be examined.
 func (r *reduction) markPending(state *lockState) {
 	if !state.pending {
 		state.pending = true
@@ -74,7 +100,8 @@ func (r *reduction) include(proc *process) {
 	}
 }
 
-// includeLock returns the state of the lock, creating it if necessary.
+// includeLock returns the state of the lock, creating it if necessary. A new state counts only the
+// leases whose processes still wait, and those processes must be included in turn.
 func (r *reduction) includeLock(lock *grant.Lock) *lockState {
 	state := r.locks[lock]
 	if state != nil {
@@ -101,7 +128,8 @@ func (r *reduction) includeLock(lock *grant.Lock) *lockState {
 	return state
 }
 
-// grantWaiters grants a lock to the eligible waiters at the head of its queue.
+// grantWaiters grants a lock to the eligible waiters at the head of its queue. It stops after the
+// last waiter of an included process, because the rest of the queue cannot affect the requester.
 func (r *reduction) grantWaiters(state *lockState) {
 	for state.wanted > 0 {
 		r.visits++
@@ -184,7 +212,8 @@ func (r *reduction) dequeueGranted(state *lockState, until *grant.Claim) {
 	}
 }
 
-// grant grants the waiter on all its locks. A process that has nothing more to wait for ends.
+// grant grants the waiter, which must be eligible, on all its locks. A process that has nothing
+// more to wait for ends.
 func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
 	if r.endsWithoutProcess(state, waiter) {
 		if session := waiter.Session(); session != nil && session.Len() > 1 {
@@ -215,6 +244,8 @@ func (r *reduction) grant(state *lockState, waiter *grant.Claim) {
 	if proc.waitsFor == 0 {
 		r.end(proc)
 	}
+
+	// The process may no longer be in the way of the waiters that it has blocked through a tree.
 	for _, other := range proc.blocks {
 		r.markPending(other)
 	}
@@ -256,7 +287,9 @@ func (r *reduction) take(proc *process, state *lockState, claim *grant.Claim) {
 	state.mode = claim.Mode()
 }
 
-// grantSameSession grants the session's other waiters for the lock in the same mode.
+// grantSameSession grants the session's other waiters for a read-write lock in the same mode as
+// claim, wherever they are in the queue. Package grant does the same, because the lock is
+// reentrant. They stay in the simulated queue until they reach its head; see alreadyGranted.
 func (r *reduction) grantSameSession(proc *process, state *lockState, claim *grant.Claim) {
 	if proc.session == nil || state.lock.Size() > 0 || claim.Needed() > 0 {
 		return
@@ -275,7 +308,8 @@ func (r *reduction) grantSameSession(proc *process, state *lockState, claim *gra
 	}
 }
 
-// end releases everything that proc holds on the included locks.
+// end releases everything that proc holds on the included locks. All its waiters have been granted,
+// so each of its claims on such a lock counts as a holder there, except for those of a pool.
 func (r *reduction) end(proc *process) {
 	proc.ended = true
 	release := func(claim *grant.Claim) {
@@ -287,7 +321,7 @@ func (r *reduction) end(proc *process) {
 	}
 
 	switch {
-	case proc == r.requester: // the check is complete
+	case proc == r.requester: // the answer is known, so its locks no longer matter
 	case proc.private != nil:
 		for claim := range proc.private.Members() {
 			release(claim)

@@ -1,7 +1,8 @@
 package grant
 
 // This file counts the waiters through which a deadlock can run, so that package deadlock can rule
-// one out without walking a queue.
+// one out without walking a queue. It also maintains each session's number of waiters, and its
+// oldest waiter.
 
 // HoldAndWait reports whether any session waits for a lock while it has another lock key. Without
 // such a session there is no deadlock, because the waiter of lowest rank waits only for holders
@@ -37,7 +38,8 @@ func (c *Claim) dependent() bool {
 	return !c.lock.isTask && (c.set() != nil || (c.session != nil && c.session.numWaiting > 1))
 }
 
-// countWaiter records that the waiter, which is not on a task lock, has started to wait.
+// countWaiter records that the waiter, which is not on a task lock, has started to wait. It updates
+// numWaiting and oldestWaiter of the session, and the counts that depend on them.
 func (t *Table) countWaiter(waiter *Claim) {
 	if session := waiter.session; session != nil {
 		session.numWaiting++
@@ -55,8 +57,8 @@ func (t *Table) countWaiter(waiter *Claim) {
 	}
 }
 
-// uncountWaiter is the inverse of countWaiter. The search for the session's next oldest
-// waiter passes each claim only once in the life of the session.
+// uncountWaiter is the inverse of countWaiter. The search for the session's next oldest waiter
+// passes each claim only once in the life of the session.
 func (t *Table) uncountWaiter(waiter *Claim) {
 	if waiter.dependent() {
 		waiter.lock.extra.dependent--

@@ -5,6 +5,9 @@ import "slices"
 // Each waiter has a number, so that its position can be computed without walking the queue. Numbers
 // ascend from head to tail. Removals and insertions in the middle are recorded as gaps, and the
 // position is the distance from the head's number, corrected by the gaps.
+//
+// For example, a queue has the numbers 10, 11, 12 and 13. Waiter 11 leaves, and X is inserted after
+// 12, so that X is 12 too. The position of 13 is then 1 + (13 - 10) - 1 removed + 1 inserted = 4.
 
 // gaps lists, in ascending order, the numbers at which waiters were removed or inserted.
 type gaps struct{ removed, inserted []uint64 }

@@ -2,11 +2,20 @@ package task
 
 import "github.com/doubledutch-lock/doubledutch/internal/command"
 
+// This file chooses the run that a claim is for. Usually that is the claim's own run, the one of
+// the period that it names. But the server starts no job, so if an operator requests a retry or a
+// manual run, some host's ordinary claim must carry it out.
+//
+// For example, Monday's run of a daily job has failed, and Tuesday's has succeeded. On Tuesday at
+// 10:00 an operator asks for a retry of Monday's. The next claim names Tuesday's period, but has
+// nothing to do there, so it gets Monday's run.
+
 // resolve returns the run that cmd claims, and its call.
 //
-// A call that cannot start its own run gets the one that an operator has asked for. Its own goes
-// first, because released clients refuse a late run, and would otherwise never run the job again.
-// But a manual run precedes a retry, which could otherwise hold it back for the whole window.
+// If an operator has requested another run, the claim gets that run unless it can start its own.
+// Its own goes first, because the clients of earlier releases refuse a late run, and would
+// otherwise never run the job again. The exception is that a manual run precedes a retry of the
+// claim's own run, since such retries could hold it back for the whole window.
 func (s *Store) resolve(task *Task, cmd *command.ClaimTask) (targetRun, Call) {
 	if s.before(command.VersionTaskControls) {
 		return s.resolveOfVersion7(task, cmd)
@@ -34,8 +43,8 @@ func (s *Store) ownRun(task *Task, cmd *command.ClaimTask) (targetRun, Call) {
 	return run, call
 }
 
-// requestedRun returns the run that an operator has asked for, and a call that only this request
-// admits.
+// requestedRun returns the run that an operator has asked for. The window of the call is closed, so
+// that it can start the run only for as long as the request stands.
 func (s *Store) requestedRun(task *Task, cmd *command.ClaimTask) (targetRun, Call) {
 	return s.runAt(task, task.series.requested), Call{Terms: newTerms(cmd), startBy: closedWindow}
 }
