@@ -15,7 +15,7 @@ import (
 // in its status, from which they become findings. Those that concern a second cluster are also
 // logged when they appear.
 
-// refreshHazards logs the hazards that are not among the earlier ones, and returns all current ones.
+// refreshHazards logs the hazards that are not in earlier, and returns all current ones.
 func (m *Manager) refreshHazards(earlier *command.Hazards) *command.Hazards {
 	m.joinIgnored.Store(m.isJoinIgnored())
 	current := m.hazards()
