@@ -109,20 +109,23 @@ export function messageOf(problem: Problem): string {
 	);
 }
 
-/** The class of an error response, as test/clients/conformance/RULES.md defines it. */
+/**
+ * The class of an error response, as test/clients/conformance/RULES.md defines it. Here the
+ * temporary ones are divided by whether the request may have taken effect.
+ */
 export type Disposition =
 	/** The request had no effect and may be retried. */
-	| "not done"
+	| "temporary, no effect"
 	/** The request may have taken effect and may be retried. */
-	| "not known"
+	| "temporary, may have applied"
 	/** The server rejected the credential, which may be in the middle of a rotation. */
 	| "denied"
 	/** Something else responded: the address is wrong, or a proxy has no route for the moment. */
 	| "foreign"
 	/** The rejection is definitive, so a retry would get the same response. */
-	| "decided";
+	| "final";
 
-const NOT_DONE = new Set([
+const WITHOUT_EFFECT = new Set([
 	"unavailable",
 	"overloaded",
 	"disk_full",
@@ -135,20 +138,24 @@ const NOT_DONE = new Set([
 ]);
 
 export function dispositionOf(problem: Problem): Disposition {
-	if (NOT_DONE.has(problem.code) || problem.code.startsWith("too_many_")) return "not done";
-	if (problem.code === "unknown" || problem.code === "internal") return "not known";
+	if (WITHOUT_EFFECT.has(problem.code) || problem.code.startsWith("too_many_")) {
+		return "temporary, no effect";
+	}
+	if (problem.code === "unknown" || problem.code === "internal") {
+		return "temporary, may have applied";
+	}
 
 	// A proxy's response, or an error code that is newer than this client.
 	if (
 		(problem.status >= 500 && problem.status !== 501) ||
 		[408, 425, 429].includes(problem.status)
 	) {
-		return "not known";
+		return "temporary, may have applied";
 	}
 
 	if (problem.code === "unauthorized" || problem.code === "forbidden") return "denied";
 	const isTooLarge = [413, 414, 431].includes(problem.status);
-	return problem.code !== "" || isTooLarge ? "decided" : "foreign";
+	return problem.code !== "" || isTooLarge ? "final" : "foreign";
 }
 
 const LOST = new Set(["not_held", "broken", "key_spent", "no_session", "not_claimant"]);

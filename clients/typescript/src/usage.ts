@@ -75,7 +75,8 @@ export class Usage {
 	}
 
 	#mayBeRateLimit(lock: Fields): boolean {
-		// In a multi-lock grant, older servers omit the settings of a limit that an operator set.
+		// In a multi-lock grant, older servers omit the settings of a limit that an operator set. Such
+		// a limit looks like a mutex, so a report for a mutex among several locks is accepted too.
 		return lock.has("per") || (this.#isMultiLock && !lock.has("slots") && !lock.has("permits"));
 	}
 
