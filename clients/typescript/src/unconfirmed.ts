@@ -1,5 +1,5 @@
-import type { Result } from "./call.js";
 import { meansLost } from "./problem.js";
+import type { Result } from "./result.js";
 
 /** Whether the server has responded that the lock key is released or holds nothing. */
 export function confirmsRelease(result: Result): boolean {
