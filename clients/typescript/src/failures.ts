@@ -35,9 +35,9 @@ export class Failures {
 	}
 
 	/**
-	 * Returns whether every endpoint has a permanent error, such as an untrusted certificate. Once the
-	 * client has made contact, such errors are retried like any other, except that a new operation
-	 * fails if the servers reject the client's certificate.
+	 * Returns whether every endpoint has a permanent error, such as an untrusted certificate. Once
+	 * the client has made contact, such errors are retried like any other, except that a new
+	 * operation fails if the servers reject the client's certificate.
 	 */
 	allPermanent(isEstablished: boolean): boolean {
 		const errors = this.#pool.all().map((endpoint) => this.#errors.get(endpoint));
