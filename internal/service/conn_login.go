@@ -20,6 +20,9 @@ import (
 //	one OIDC token after another    stays open
 //	an API key or another secret    stays open
 //
+// For a connection, an OIDC token lasts until [auth.Caller.Expiry], which is at least an hour after
+// the token's first use on this node, even if the token itself expires sooner.
+//
 // A client that has replaced one OIDC token by another evidently logs in again by itself. Closing
 // its connection would do harm, because its library may know only the first OIDC token, and could
 // not reconnect with that.
