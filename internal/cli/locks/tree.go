@@ -2,7 +2,6 @@ package locks
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -55,45 +54,4 @@ func (l *lockResponse) notHeldError() error {
 		return errors.New("the lock is not held")
 	}
 	return fmt.Errorf("the lock is not held, but is blocked by %s; check that lock instead", blockerText(l.BlockedBy))
-}
-
-// relatedConflict returns a lock that one of the lock keys holds, and that blocks the named lock
-// because one of the two is a subtree lock that covers the other. It returns "" if there is none.
-func (r *Request) relatedConflict(ctx context.Context, name string, keys []string) string {
-	if !strings.Contains(name, "/") {
-		return ""
-	}
-
-	for _, key := range keys {
-		for _, other := range r.locksOfKey(ctx, key) {
-			above, below := covers(other, name), r.Options.isTree(name) && covers(name, other)
-			if !above && !below {
-				continue
-			}
-			lock := r.outerLock(ctx, other, key)
-			if lock != nil && (below || lock.Tree) && !(r.Options.isShared(name) && lock.heldShared()) {
-				return other
-			}
-		}
-	}
-	return ""
-}
-
-// locksOfKey returns the names of the locks that a lock key holds or waits for. It returns nil if
-// the server does not report any.
-func (r *Request) locksOfKey(ctx context.Context, key string) []string {
-	var holds struct {
-		Locks []struct {
-			Name  string
-			Names []string
-		}
-	}
-	if !r.readOuter(ctx, "/v1/holds", key, &holds) || len(holds.Locks) == 0 {
-		return nil
-	}
-
-	if lease := holds.Locks[0]; len(lease.Names) > 0 {
-		return lease.Names
-	}
-	return []string{holds.Locks[0].Name}
 }

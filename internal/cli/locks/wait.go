@@ -56,47 +56,6 @@ func (r *Request) send(ctx context.Context, options []dd.LockOption) (*dd.Lease,
 	}
 }
 
-// blockedByOuterRun detects a request that can never be granted because the runs that enclose this
-// process hold what it needs. It returns the name of such a lock, or "".
-func (r *Request) blockedByOuterRun(ctx context.Context, keys []string) string {
-	spare := len(r.Options.names) - r.Options.needed()
-	for _, name := range r.Options.names {
-		held := name
-		if !r.conflicts(ctx, name, keys) {
-			held = r.relatedConflict(ctx, name, keys)
-		}
-		if held != "" {
-			if spare--; spare < 0 {
-				return held
-			}
-		}
-	}
-	return ""
-}
-
-// conflicts reports whether the leases with the given lock keys are enough to keep the request from
-// getting the named lock.
-func (r *Request) conflicts(ctx context.Context, name string, keys []string) bool {
-	permits := uint64(max(1, r.Options.Take.get(name)))
-	for _, key := range keys {
-		switch lock := r.outerLock(ctx, name, key); {
-		case lock == nil:
-		case lock.Per > 0 || lock.paused(): // time or an operator ends this wait, not a release
-		case lock.Slots > 0:
-			weight, _ := lock.ownWeight()
-			if permits += weight; permits > uint64(lock.Slots) {
-				return true
-			}
-		case !r.Options.isShared(name) || !lock.heldShared():
-			return true
-		}
-	}
-	return false
-}
-
-// heldShared reports whether the lock is held in shared mode.
-func (l *lockResponse) heldShared() bool { return len(l.Holders) > 0 && l.Holders[0].Mode == "shared" }
-
 // status describes the first requested lock that is not available.
 func (r *Request) status(ctx context.Context) WaitStatus {
 	var status WaitStatus
