@@ -13,7 +13,8 @@ import (
 // to a group also reaches a child that is just being forked, but Linux omits SIGCONT if the parent
 // does not catch it. Other programs clean up before they stop themselves, and so stop after the
 // SIGCONT. No shell would continue such a process, so the guardian scans for them after each
-// SIGCONT.
+// SIGCONT. The scans find nothing on macOS, where the process list does not mark stopped processes
+// (fromKernel).
 
 const (
 	firstScanDelay = 5 * time.Millisecond // the interval doubles after each scan

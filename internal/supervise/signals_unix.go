@@ -72,10 +72,10 @@ func (s *Signals) ReraiseInterrupt() {
 	time.Sleep(time.Second) // another thread may receive the signal
 }
 
-// Until calls onSignal at the first termination signal, for the time before the command starts.
-// SIGTSTP stops the process if a shell can continue it, and other signals are dropped. stop reports
-// whether onSignal was called. After stop, signals are queued for Run. A signal that an earlier Run
-// has held back arrives when its time is up.
+// Until calls onSignal at the first termination signal. It is for the times when no command is
+// running. SIGTSTP stops the process if a shell can continue it, and other signals are dropped.
+// stop reports whether onSignal was called. After stop, signals are queued for Run. A signal that
+// an earlier Run has held back arrives when its time is up.
 func (s *Signals) Until(onSignal func()) (stop func() (called bool)) {
 	done, ended := make(chan struct{}), make(chan struct{})
 	called := false

@@ -19,7 +19,7 @@ func TestInterruptibleWriter(t *testing.T) {
 // Many JSON libraries write characters outside the BMP as escaped surrogate pairs.
 func TestTokenFileWithSurrogatePairs(t *testing.T) {
 	got, err := parseTokens(`{"tokens": [{"name": "\ud83d\udc69", "rights": ["lock:\\ud83d\u00fc\/\ud83d\udc69*"]}]}`)
-	if err != nil || got[0].Name != "\U0001f469" || got[0].Allow[0] != "lock:\\ud83d\u00fc/\U0001f469*" {
+	if err != nil || got[0].Name != "\U0001f469" || got[0].RightsText[0] != "lock:\\ud83d\u00fc/\U0001f469*" {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

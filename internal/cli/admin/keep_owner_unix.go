@@ -23,14 +23,16 @@ func keepOwner(dir string) (chown func(restored bool) error) {
 		return nothing
 	}
 
-	before := map[string]bool{}
-	_ = walkRootOwned(dir, func(_ *os.Root, name string) error { before[name] = true; return nil })
+	wasRootOwned := map[string]bool{}
+	_ = walkRootOwned(dir, func(_ *os.Root, name string) error { wasRootOwned[name] = true; return nil })
 
 	return func(restored bool) error {
-		repeated := restored && before[storage.RestoreMarker]
+		// Files that root owned beforehand stay root's. But the marker exists only after an
+		// interrupted restore, whose files must go to the owner too. Even then, lost+found is root's.
+		followsInterruptedRestore := restored && wasRootOwned[storage.RestoreMarker]
 		return walkRootOwned(dir, func(root *os.Root, name string) error {
-			isLeftover := repeated && !strings.Contains(name, "lost+found")
-			if before[name] && !isLeftover {
+			isLeftover := followsInterruptedRestore && !strings.Contains(name, "lost+found")
+			if wasRootOwned[name] && !isLeftover {
 				return nil
 			}
 			return root.Lchown(name, uid, gid)

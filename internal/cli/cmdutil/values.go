@@ -191,7 +191,7 @@ func decodePath(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// notInHeader reports whether r is invalid in a bearer token.
+// notInHeader reports whether r cannot be part of a lock key in an HTTP header.
 func notInHeader(r rune) bool { return r <= ' ' || r > '~' }
 
 // ParserOptions returns the parser options that all commands rely on: an environment variable for

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// outerItem is a lock of the enclosing runs, together with a queue whose waiters may both wait for
+// outerHold is a lock of the enclosing runs, together with a queue whose waiters may both wait for
 // that lock and block this request.
-type outerItem struct {
+type outerHold struct {
 	name         string
 	tree, shared bool
 	permits      uint64 // of all enclosing runs together
@@ -16,8 +16,8 @@ type outerItem struct {
 	onlyTree bool // the queue blocks the request only if its lock is a subtree lock
 }
 
-// outerItems returns the ways in which a waiter could come between the enclosing runs and r.
-func (r *Request) outerItems(ctx context.Context, keys []string) (items []outerItem) {
+// outerHolds returns the ways in which a waiter could come between the enclosing runs and r.
+func (r *Request) outerHolds(ctx context.Context, keys []string) (holds []outerHold) {
 	permits := map[string]uint64{}
 	for _, key := range keys {
 		for _, name := range r.locksOfKey(ctx, key) {
@@ -35,7 +35,7 @@ func (r *Request) outerItems(ctx context.Context, keys []string) (items []outerI
 			slices.Sort(queues)
 			for _, queue := range slices.Compact(queues) {
 				if lock.Tree || !covers(name, queue) {
-					items = append(items, outerItem{
+					holds = append(holds, outerHold{
 						name:     name,
 						tree:     lock.Tree,
 						shared:   lock.heldShared(),
@@ -47,7 +47,7 @@ func (r *Request) outerItems(ctx context.Context, keys []string) (items []outerI
 			}
 		}
 	}
-	return items
+	return holds
 }
 
 // commonTrees returns the prefixes of outer that, as trees, would keep r from being granted.
@@ -95,17 +95,17 @@ func (r *Request) includes(name string) bool {
 	})
 }
 
-// firstHeldUp returns the first waiter in the item's queue that waits for the item, or nil.
-func (r *Request) firstHeldUp(ctx context.Context, item outerItem) *waiterResponse {
-	lock, err := getLock(ctx, r.Server, item.queue, "")
-	if err != nil || (item.onlyTree && !lock.Tree) { // after an error, the next poll checks again
+// firstWaiterFor returns the first waiter in the hold's queue that waits for the hold, or nil.
+func (r *Request) firstWaiterFor(ctx context.Context, hold outerHold) *waiterResponse {
+	lock, err := getLock(ctx, r.Server, hold.queue, "")
+	if err != nil || (hold.onlyTree && !lock.Tree) { // after an error, the next poll checks again
 		return nil
 	}
 
-	conflicts := func(waiter waiterResponse) bool { return !item.shared || waiter.Mode != "shared" }
-	if item.queue == item.name && lock.hasPermits() {
+	conflicts := func(waiter waiterResponse) bool { return !hold.shared || waiter.Mode != "shared" }
+	if hold.queue == hold.name && lock.hasPermits() {
 		conflicts = func(waiter waiterResponse) bool {
-			return lock.Per == 0 && !lock.paused() && uint64(max(1, waiter.Take))+item.permits > uint64(lock.Slots)
+			return lock.Per == 0 && !lock.paused() && uint64(max(1, waiter.Take))+hold.permits > uint64(lock.Slots)
 		}
 	}
 	if i := slices.IndexFunc(lock.Queue, conflicts); i >= 0 {

@@ -28,16 +28,16 @@ func (w *waiterResponse) priority() time.Duration {
 // sendNested is like send for a request inside the runs with the given lock keys. It fails instead
 // of waiting for one of those runs, directly or behind another waiter.
 func (r *Request) sendNested(ctx context.Context, keys []string, options []dd.LockOption) (*dd.Lease, error) {
-	items, err := r.checkOuterRuns(ctx, keys)
+	holds, err := r.checkOuterRuns(ctx, keys)
 	if err != nil {
 		return nil, err
 	}
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	headStart := max(r.headStartPast(ctx, items), r.Options.HeadStart.Value())
+	headStart := max(r.headStartPast(ctx, holds), r.Options.HeadStart.Value())
 	arrivals := make(chan time.Time, 1) // OnPlace must not block, so a goroutine does the checks
-	go func() { cancel(r.checkWhileQueued(ctx, keys, items, arrivals)) }()
+	go func() { cancel(r.checkWhileQueued(ctx, keys, holds, arrivals)) }()
 
 	send := func(headStart time.Duration) (*dd.Lease, error) {
 		arrival := time.Now().Add(-headStart)
@@ -61,14 +61,14 @@ func (r *Request) sendNested(ctx context.Context, keys []string, options []dd.Lo
 	return lease, err
 }
 
-// checkOuterRuns returns an error if the enclosing runs hold what r needs, and otherwise their items.
-func (r *Request) checkOuterRuns(ctx context.Context, keys []string) ([]outerItem, error) {
+// checkOuterRuns returns an error if the enclosing runs hold what r needs, and otherwise their holds.
+func (r *Request) checkOuterRuns(ctx context.Context, keys []string) ([]outerHold, error) {
 	r.outerReadFailed = false
 	if name := r.blockedByOuterRun(ctx, keys); name != "" {
 		text := fmt.Sprintf("%q is held by the run that started this command, so it would wait for itself", name)
 		return nil, &dd.Problem{Status: http.StatusConflict, Code: "held", Detail: text}
 	}
-	return r.outerItems(ctx, keys), nil
+	return r.outerHolds(ctx, keys), nil
 }
 
 // checkWhileQueued returns an error as soon as r turns out to wait for an enclosing run, and nil when
@@ -76,7 +76,7 @@ func (r *Request) checkOuterRuns(ctx context.Context, keys []string) ([]outerIte
 func (r *Request) checkWhileQueued(
 	ctx context.Context,
 	keys []string,
-	items []outerItem,
+	holds []outerHold,
 	arrivals <-chan time.Time,
 ) (err error) {
 	for err == nil {
@@ -85,11 +85,11 @@ func (r *Request) checkWhileQueued(
 			return nil
 		case arrival := <-arrivals:
 			if r.outerReadFailed { // the acquire has outlasted an outage that the check did not
-				if items, err = r.checkOuterRuns(ctx, keys); err != nil {
+				if holds, err = r.checkOuterRuns(ctx, keys); err != nil {
 					return err
 				}
 			}
-			err = r.checkBlockers(ctx, items, r.position.Load(), arrival)
+			err = r.checkBlockers(ctx, holds, r.position.Load(), arrival)
 		}
 	}
 	return err
@@ -102,50 +102,50 @@ func mayRejectHeadStart(err error) bool {
 	return errors.As(err, &problem) && (problem.Code == "forbidden" || problem.Code == "invalid_request")
 }
 
-// headStartPast returns the head start that passes the waiters that items hold up, or 0.
-func (r *Request) headStartPast(ctx context.Context, items []outerItem) (headStart time.Duration) {
-	for _, item := range items {
-		if waiter := r.firstHeldUp(ctx, item); waiter != nil {
+// headStartPast returns the head start that passes the waiters that holds hold up, or 0.
+func (r *Request) headStartPast(ctx context.Context, holds []outerHold) (headStart time.Duration) {
+	for _, hold := range holds {
+		if waiter := r.firstWaiterFor(ctx, hold); waiter != nil {
 			headStart = max(headStart, waiter.priority()+headStartMargin)
 		}
 	}
 	return headStart
 }
 
-// checkBlockers returns an error if r is queued behind a waiter that one of items holds up.
-func (r *Request) checkBlockers(ctx context.Context, items []outerItem, place *dd.Place, arrival time.Time) error {
-	for _, item := range items {
-		if blockedBy := r.blocker(ctx, item, place, arrival); blockedBy != nil {
+// checkBlockers returns an error if r is queued behind a waiter that one of holds holds up.
+func (r *Request) checkBlockers(ctx context.Context, holds []outerHold, place *dd.Place, arrival time.Time) error {
+	for _, hold := range holds {
+		if blockedBy := r.blocker(ctx, hold, place, arrival); blockedBy != nil {
 			text := fmt.Sprintf("the request would cause a deadlock: it is blocked by %s, which waits for %q, held by the run that started this command; "+
-				"acquire both locks with one run", blockerText(blockedBy), item.name)
+				"acquire both locks with one run", blockerText(blockedBy), hold.name)
 			return &dd.Problem{Status: http.StatusConflict, Code: "deadlock", Detail: text} // as for a session
 		}
 	}
 	return nil
 }
 
-// blocker returns the waiter that the item holds up if it blocks r, and otherwise nil.
-func (r *Request) blocker(ctx context.Context, item outerItem, place *dd.Place, arrival time.Time) *dd.Blocker {
+// blocker returns the waiter that the hold holds up if it blocks r, and otherwise nil.
+func (r *Request) blocker(ctx context.Context, hold outerHold, place *dd.Place, arrival time.Time) *dd.Blocker {
 	names := r.Options.names
 	switch blockedBy := place.BlockedBy; {
-	case blockedBy != nil && blockedBy.Queued && blockedBy.Name == item.queue:
+	case blockedBy != nil && blockedBy.Queued && blockedBy.Name == hold.queue:
 		// A shared request is blocked only by an exclusive waiter, and an exclusive request by the
 		// first waiter.
-		waiter := r.firstHeldUp(ctx, item)
+		waiter := r.firstWaiterFor(ctx, hold)
 		if waiter != nil && (waiter.Position == 1 ||
 			!slices.ContainsFunc(names, func(name string) bool { return !r.Options.isShared(name) })) {
 			return blockedBy
 		}
 	// A request for a tree cannot read all the queues below it beforehand.
-	case blockedBy != nil && blockedBy.Queued && item.tree &&
-		covers(item.name, blockedBy.Name) && !r.Options.IsPool():
+	case blockedBy != nil && blockedBy.Queued && hold.tree &&
+		covers(hold.name, blockedBy.Name) && !r.Options.IsPool():
 		return blockedBy
-	case place.Position > 1 && !r.Options.IsPool() && slices.Contains(names, item.queue):
+	case place.Position > 1 && !r.Options.IsPool() && slices.Contains(names, hold.queue):
 		// The position of a multi-lock request is its worst one, which may be in another queue.
-		waiter := r.firstHeldUp(ctx, item)
+		waiter := r.firstWaiterFor(ctx, hold)
 		if waiter != nil && waiter.Position < place.Position &&
 			(len(names) == 1 || waiter.priority() > time.Since(arrival)) {
-			return &dd.Blocker{Name: item.queue, Queued: true, Owner: waiter.Owner, Identity: waiter.Identity}
+			return &dd.Blocker{Name: hold.queue, Queued: true, Owner: waiter.Owner, Identity: waiter.Identity}
 		}
 	}
 	return nil
