@@ -61,12 +61,9 @@ func (c *Client) Call(ctx context.Context, req Request) ([]byte, error) {
 }
 
 func (r *Request) build() (*request, error) {
-	built := &request{method: r.Method, path: r.Path, oncePerEndpoint: true}
+	built := &request{method: r.Method, path: r.Path, key: r.Key, oncePerEndpoint: true}
 	if built.method == "" {
 		built.method = http.MethodGet
-	}
-	if r.Key != "" {
-		built.header = map[string]string{"Lock-Key": r.Key}
 	}
 
 	var err error
