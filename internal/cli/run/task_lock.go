@@ -1,7 +1,6 @@
 package run
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +91,8 @@ const peeksBeforeYield = 3
 //   - One that is ready, which means that it would start its work at once. It may be ready because
 //     it already holds the lock that this job is waiting for.
 func (j *job) yieldClaim(ctx context.Context, ownRevision uint64, cancel context.CancelCauseFunc) {
-	for timesReady := 0; cmdutil.Sleep(ctx, peekInterval) == nil; {
+	timesReady := 0
+	for cmdutil.Sleep(ctx, peekInterval) == nil {
 		newest, ready := tasks.Waiters(ctx, j.server, cmdutil.Name(j.cmd.task()))
 		if ready {
 			timesReady++
@@ -119,7 +119,12 @@ var errDeadlock = errors.New("deadlock")
 // waiting for db, neither can go on. The inner job cannot release a lock of the outer run, so it
 // has to fail.
 func (j *job) abortOnDeadlock(ctx context.Context, abort context.CancelCauseFunc) {
-	task, revision := cmdutil.Name(j.cmd.task()), *cmp.Or(j.cmd.Revision, new(uint64))
+	task := cmdutil.Name(j.cmd.task())
+	var revision uint64
+	if j.cmd.Revision != nil {
+		revision = *j.cmd.Revision
+	}
+
 	for cmdutil.Sleep(ctx, peekInterval) == nil {
 		if lock := tasks.OuterLockBlockingClaimant(ctx, j.server, task, revision); lock != "" {
 			abort(fmt.Errorf("%w: the claimant of task %q waits for %q, which the run that started this command holds; name the lock and the task in one run",
