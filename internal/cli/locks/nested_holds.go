@@ -5,25 +5,37 @@ import (
 	"slices"
 )
 
-// outerHold is a lock of the enclosing runs, together with a queue whose waiters may both wait for
-// that lock and block this request.
-type outerHold struct {
-	name         string
-	tree, shared bool
-	permits      uint64 // of all enclosing runs together
+// This file finds the queues in which a waiter could come between a nested request and its
+// enclosing runs; see nested_queue.go. A tree is a subtree lock. A name that ends with a slash may
+// be a tree or an ordinary lock, which only its state on the server shows.
 
-	queue    string
-	onlyTree bool // the queue blocks the request only if its lock is a subtree lock
+// outerHold is a lock that an enclosing run holds, together with one queue whose waiters may both
+// wait for that lock and block this request. For example, inside a run of a/x, a request for a/y
+// has one outerHold, with the name a/x and the queue a/. A waiter for the tree a/ would wait for
+// a/x, and the request would wait for that waiter.
+type outerHold struct {
+	name   string
+	tree   bool // the lock is a tree
+	shared bool // it is held in shared mode
+	// permits is how many of its permits the enclosing runs hold. If several runs hold the lock,
+	// each has its own outerHold, and the last has the total.
+	permits uint64
+
+	queue string // the name of the lock whose queue it is
+	// onlyTree means that the request neither names nor covers the queue's lock, so its waiters
+	// block the request only if that lock is a tree.
+	onlyTree bool
 }
 
-// outerHolds returns the ways in which a waiter could come between the enclosing runs and r.
+// outerHolds returns an outerHold for each lock of the enclosing runs and each queue in which a
+// waiter could come between that lock and r. keys are the lock keys of those runs.
 func (r *Request) outerHolds(ctx context.Context, keys []string) (holds []outerHold) {
 	permits := map[string]uint64{}
 	for _, key := range keys {
 		for _, name := range r.locksOfKey(ctx, key) {
 			queues := append(r.commonTrees(name), r.overlaps(name)...)
 			if queues == nil {
-				continue
+				continue // the usual case: the lock has nothing to do with r
 			}
 			lock := r.outerLock(ctx, name, key)
 			if lock == nil {
@@ -32,41 +44,64 @@ func (r *Request) outerHolds(ctx context.Context, keys []string) (holds []outerH
 
 			weight, _ := lock.ownWeight()
 			permits[name] += weight
+
 			slices.Sort(queues)
 			for _, queue := range slices.Compact(queues) {
-				if lock.Tree || !covers(name, queue) {
-					holds = append(holds, outerHold{
-						name:     name,
-						tree:     lock.Tree,
-						shared:   lock.heldShared(),
-						permits:  permits[name],
-						queue:    queue,
-						onlyTree: !r.includes(queue),
-					})
+				if covers(name, queue) && !lock.Tree {
+					continue // overlaps had to assume that the lock is a tree
 				}
+				holds = append(holds, outerHold{
+					name:     name,
+					tree:     lock.Tree,
+					shared:   lock.heldShared(),
+					permits:  permits[name],
+					queue:    queue,
+					onlyTree: !r.includes(queue),
+				})
 			}
 		}
 	}
 	return holds
 }
 
-// commonTrees returns the prefixes of outer that, as trees, would keep r from being granted.
+// commonTrees returns the prefixes of the lock outer that, as trees, would keep r from being
+// granted. For example, inside a run of a/b/x, a request for a/b/y has the common trees a/ and a/b/.
+// A request for either of a/b/y and a/z has only a/, because it can do without the locks below a/b/.
 func (r *Request) commonTrees(outer string) (trees []string) {
-	for i := range len(outer) {
-		if outer[i] != '/' {
-			continue
+	for _, tree := range treeNames(outer) {
+		uncovered := 0
+		for _, name := range r.Options.names {
+			if !covers(tree, name) {
+				uncovered++
+			}
 		}
-		tree := outer[:i+1]
-		outside := slices.DeleteFunc(slices.Clone(r.Options.names), func(name string) bool { return covers(tree, name) })
-		if len(outside) < r.Options.needed() {
+		if uncovered < r.Options.needed() {
 			trees = append(trees, tree)
 		}
 	}
 	return trees
 }
 
-// overlaps returns the locks that r and a holder of outer would both hold or cover, if outer is a
-// tree where its name allows that. A pool has none, because it may be granted other locks.
+// treeNames returns the prefixes of name that end with a slash, such as a/ and a/b/ for a/b/c.
+func treeNames(name string) (trees []string) {
+	for i := range len(name) {
+		if name[i] == '/' {
+			trees = append(trees, name[:i+1])
+		}
+	}
+	return trees
+}
+
+// overlaps returns the locks whose waiters can conflict both with r and with the holder of outer,
+// because r asks for outer itself, for a tree above it, or for a lock below it. It assumes that
+// outer is a tree if its name allows that. The result may have duplicates.
+//
+//	Inside a run of   A request for   Overlaps
+//	db                db              db
+//	a/x               the tree a/     a/ and a/x
+//	a/                a/b/c           a/b/ and a/b/c
+//
+// A pool has no overlaps, because it may be granted other locks.
 func (r *Request) overlaps(outer string) (names []string) {
 	if r.Options.IsPool() {
 		return nil
@@ -77,9 +112,9 @@ func (r *Request) overlaps(outer string) (names []string) {
 		case name == outer, r.Options.isTree(name) && covers(name, outer):
 			names = append(names, name, outer)
 		case covers(outer, name):
-			for i := len(outer); i < len(name); i++ {
-				if name[i] == '/' {
-					names = append(names, name[:i+1])
+			for _, tree := range treeNames(name) {
+				if covers(outer, tree) {
+					names = append(names, tree)
 				}
 			}
 			names = append(names, name)
@@ -95,21 +130,33 @@ func (r *Request) includes(name string) bool {
 	})
 }
 
-// firstWaiterFor returns the first waiter in the hold's queue that waits for the hold, or nil.
+// firstWaiterFor reads the hold's queue, and returns its first waiter that cannot be served until
+// the enclosing runs have ended. It returns nil if there is none, or if the queue cannot block r.
 func (r *Request) firstWaiterFor(ctx context.Context, hold outerHold) *waiterResponse {
 	lock, err := getLock(ctx, r.Server, hold.queue, "")
 	if err != nil || (hold.onlyTree && !lock.Tree) { // after an error, the next poll checks again
 		return nil
 	}
 
-	conflicts := func(waiter waiterResponse) bool { return !hold.shared || waiter.Mode != "shared" }
-	if hold.queue == hold.name && lock.hasPermits() {
-		conflicts = func(waiter waiterResponse) bool {
-			return lock.Per == 0 && !lock.paused() && uint64(max(1, waiter.Take))+hold.permits > uint64(lock.Slots)
+	for i := range lock.Queue {
+		if waiter := &lock.Queue[i]; hold.blocks(waiter, lock) {
+			return waiter
 		}
 	}
-	if i := slices.IndexFunc(lock.Queue, conflicts); i >= 0 {
-		return &lock.Queue[i]
-	}
 	return nil
+}
+
+// blocks reports whether a waiter has to wait for the end of the enclosing runs. lock is the state
+// of the lock that the waiter has queued for, which is h.queue.
+func (h *outerHold) blocks(waiter *waiterResponse, lock *lockResponse) bool {
+	wantsSamePermits := h.queue == h.name && lock.hasPermits()
+	switch {
+	case !wantsSamePermits:
+		return !h.shared || waiter.Mode != "shared"
+	case lock.Per != 0 || lock.paused():
+		return false // time or an operator ends this wait, not a release
+	}
+
+	// For example, if the runs hold 2 of 4 permits, a request for 3 cannot be served before they end.
+	return uint64(max(1, waiter.Take))+h.permits > uint64(lock.Slots)
 }

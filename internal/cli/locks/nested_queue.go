@@ -11,16 +11,27 @@ import (
 	dd "github.com/doubledutch-lock/doubledutch/client"
 )
 
-// A nested run must not queue behind a waiter that waits for the enclosing run: a tree above the
-// locks of both, a writer between two readers, or a request for more permits than the enclosing run
-// leaves. The server solves that for a session, but it does not know that two runs belong together.
-// So the nested run asks for a head start past such a waiter, and fails if it ends up behind the
-// waiter all the same.
+// This file keeps a nested request (nested.go) from queueing behind a waiter that itself waits for
+// the enclosing run. For example:
+//
+//  1. A run holds db in shared mode.
+//  2. A writer starts to wait for db.
+//  3. 10 s later, the run's command requests db in shared mode too.
+//
+// Queues are fair, so the request would wait for the writer, the writer for the run, and the run for
+// its command. The same happens behind a subtree lock above the locks of both, and behind a request
+// for more permits than the enclosing run leaves. The server solves that for a session, but it does
+// not know that two runs belong together. So the request takes two steps:
+//
+//   - Before it queues, it reads the queues that may have such a waiter (nested_holds.go), and asks
+//     for a head start that passes the waiter. In the example, that is 11 s.
+//   - After each poll, it checks whether it is behind such a waiter all the same, and then fails
+//     with a deadlock. The server may have rejected the head start, or the waiter may be new.
 
 // headStartMargin covers the time between reading a queue and joining it.
 const headStartMargin = time.Second
 
-// priority returns how long ago the waiter counts as having arrived.
+// priority returns how long ago the waiter counts as having arrived, given its head start.
 func (w *waiterResponse) priority() time.Duration {
 	return time.Duration((w.Waited + w.HeadStart) * float64(time.Second))
 }
@@ -35,33 +46,48 @@ func (r *Request) sendNested(ctx context.Context, keys []string, options []dd.Lo
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	headStart := max(r.headStartPast(ctx, holds), r.Options.HeadStart.Value())
-	arrivals := make(chan time.Time, 1) // OnPlace must not block, so a goroutine does the checks
-	go func() { cancel(r.checkWhileQueued(ctx, keys, holds, arrivals)) }()
+	ownHeadStart := r.Options.HeadStart.Value()
+	headStart := max(r.headStartPast(ctx, holds), ownHeadStart)
 
-	send := func(headStart time.Duration) (*dd.Lease, error) {
-		arrival := time.Now().Add(-headStart)
-		return r.send(ctx, append(slices.Clone(options), dd.HeadStart(headStart), dd.OnPlace(func(place dd.Place) {
-			r.position.Store(&place)
-			select {
-			case arrivals <- arrival:
-			default:
-			}
-		})))
+	// OnPlace must not block, so a goroutine does the checks. If one fails, it cancels the wait.
+	polls := make(chan time.Time, 1)
+	go func() { cancel(r.checkWhileQueued(ctx, keys, holds, polls)) }()
+
+	lease, err := r.sendWithHeadStart(ctx, options, headStart, polls)
+	if headStart > ownHeadStart && mayRejectHeadStart(err) {
+		lease, err = r.sendWithHeadStart(ctx, options, ownHeadStart, polls)
 	}
 
-	lease, err := send(headStart)
-	if headStart > r.Options.HeadStart.Value() && mayRejectHeadStart(err) {
-		lease, err = send(r.Options.HeadStart.Value())
-	}
-
-	if cause := context.Cause(ctx); err != nil && (errors.Is(cause, dd.ErrDeadlock) || errors.Is(cause, dd.ErrHeld)) {
+	cause := context.Cause(ctx)
+	checkHasFailed := errors.Is(cause, dd.ErrDeadlock) || errors.Is(cause, dd.ErrHeld)
+	if err != nil && checkHasFailed {
 		return nil, cause
 	}
 	return lease, err
 }
 
-// checkOuterRuns returns an error if the enclosing runs hold what r needs, and otherwise their holds.
+// sendWithHeadStart is like send. After each poll that leaves r in the queue, it updates r.position,
+// and sends on polls when r counts as having arrived.
+func (r *Request) sendWithHeadStart(
+	ctx context.Context,
+	options []dd.LockOption,
+	headStart time.Duration,
+	polls chan<- time.Time,
+) (*dd.Lease, error) {
+	arrival := time.Now().Add(-headStart)
+	onPlace := func(place dd.Place) {
+		r.position.Store(&place)
+		select {
+		case polls <- arrival:
+		default: // a check is already due, and will see the new position
+		}
+	}
+	return r.send(ctx, append(slices.Clone(options), dd.HeadStart(headStart), dd.OnPlace(onPlace)))
+}
+
+// checkOuterRuns returns an error if the enclosing runs hold what r needs. Otherwise it returns the
+// ways in which a waiter could come between them and r. If a read fails, the result is incomplete,
+// and r.outerReadFailed is set.
 func (r *Request) checkOuterRuns(ctx context.Context, keys []string) ([]outerHold, error) {
 	r.outerReadFailed = false
 	if name := r.blockedByOuterRun(ctx, keys); name != "" {
@@ -71,28 +97,27 @@ func (r *Request) checkOuterRuns(ctx context.Context, keys []string) ([]outerHol
 	return r.outerHolds(ctx, keys), nil
 }
 
-// checkWhileQueued returns an error as soon as r turns out to wait for an enclosing run, and nil when
-// ctx is done. After each poll, arrivals delivers when r counts as having arrived.
-func (r *Request) checkWhileQueued(
-	ctx context.Context,
-	keys []string,
-	holds []outerHold,
-	arrivals <-chan time.Time,
-) (err error) {
-	for err == nil {
+// checkWhileQueued checks r's position after each poll. It returns an error as soon as r turns out
+// to wait for an enclosing run, and nil when ctx is done.
+func (r *Request) checkWhileQueued(ctx context.Context, keys []string, holds []outerHold, polls <-chan time.Time) error {
+	for {
+		var arrival time.Time
 		select {
 		case <-ctx.Done():
 			return nil
-		case arrival := <-arrivals:
-			if r.outerReadFailed { // the acquire has outlasted an outage that the check did not
-				if holds, err = r.checkOuterRuns(ctx, keys); err != nil {
-					return err
-				}
+		case arrival = <-polls:
+		}
+
+		if r.outerReadFailed { // the acquire has outlasted an outage that the check did not
+			var err error
+			if holds, err = r.checkOuterRuns(ctx, keys); err != nil {
+				return err
 			}
-			err = r.checkBlockers(ctx, holds, r.position.Load(), arrival)
+		}
+		if err := r.checkBlockers(ctx, holds, r.position.Load(), arrival); err != nil {
+			return err
 		}
 	}
-	return err
 }
 
 // mayRejectHeadStart reports whether err is how a server rejects a head start that is too long,
@@ -102,7 +127,7 @@ func mayRejectHeadStart(err error) bool {
 	return errors.As(err, &problem) && (problem.Code == "forbidden" || problem.Code == "invalid_request")
 }
 
-// headStartPast returns the head start that passes the waiters that holds hold up, or 0.
+// headStartPast returns the head start that passes all waiters for the enclosing runs, or 0.
 func (r *Request) headStartPast(ctx context.Context, holds []outerHold) (headStart time.Duration) {
 	for _, hold := range holds {
 		if waiter := r.firstWaiterFor(ctx, hold); waiter != nil {
@@ -112,7 +137,7 @@ func (r *Request) headStartPast(ctx context.Context, holds []outerHold) (headSta
 	return headStart
 }
 
-// checkBlockers returns an error if r is queued behind a waiter that one of holds holds up.
+// checkBlockers returns an error if r is queued behind a waiter for one of the holds.
 func (r *Request) checkBlockers(ctx context.Context, holds []outerHold, place *dd.Place, arrival time.Time) error {
 	for _, hold := range holds {
 		if blockedBy := r.blocker(ctx, hold, place, arrival); blockedBy != nil {
@@ -124,29 +149,63 @@ func (r *Request) checkBlockers(ctx context.Context, holds []outerHold, place *d
 	return nil
 }
 
-// blocker returns the waiter that the hold holds up if it blocks r, and otherwise nil.
+// blocker returns a waiter that waits for the hold and blocks r, or nil if there is none.
+//
+// The server reports two things about r's place. Position is its position in the queues of its own
+// locks. BlockedBy is set if r also waits for a related lock, which is a subtree lock above one of
+// its locks, or a lock below a subtree that it requests. There are three ways to be blocked:
+//
+//	Inside a run of   A request for           Is behind a waiter
+//	a/x               a/y                     in the related queue of the tree a/
+//	a/, shared        the tree a/, shared     below the outer tree, such as a writer of a/z
+//	db, shared        db, shared              in its own queue, such as a writer of db
+//
+// A pool can still be granted another lock, so only the first way applies to it.
 func (r *Request) blocker(ctx context.Context, hold outerHold, place *dd.Place, arrival time.Time) *dd.Blocker {
-	names := r.Options.names
-	switch blockedBy := place.BlockedBy; {
-	case blockedBy != nil && blockedBy.Queued && blockedBy.Name == hold.queue:
-		// A shared request is blocked only by an exclusive waiter, and an exclusive request by the
-		// first waiter.
-		waiter := r.firstWaiterFor(ctx, hold)
-		if waiter != nil && (waiter.Position == 1 ||
-			!slices.ContainsFunc(names, func(name string) bool { return !r.Options.isShared(name) })) {
-			return blockedBy
-		}
-	// A request for a tree cannot read all the queues below it beforehand.
-	case blockedBy != nil && blockedBy.Queued && hold.tree &&
-		covers(hold.name, blockedBy.Name) && !r.Options.IsPool():
-		return blockedBy
-	case place.Position > 1 && !r.Options.IsPool() && slices.Contains(names, hold.queue):
-		// The position of a multi-lock request is its worst one, which may be in another queue.
-		waiter := r.firstWaiterFor(ctx, hold)
-		if waiter != nil && waiter.Position < place.Position &&
-			(len(names) == 1 || waiter.priority() > time.Since(arrival)) {
-			return &dd.Blocker{Name: hold.queue, Queued: true, Owner: waiter.Owner, Identity: waiter.Identity}
-		}
+	related := place.BlockedBy
+	isBehindRelatedWaiter := related != nil && related.Queued
+
+	switch {
+	case isBehindRelatedWaiter && related.Name == hold.queue:
+		return r.blockerInRelatedQueue(ctx, hold, related)
+	case r.Options.IsPool():
+		return nil
+	case isBehindRelatedWaiter && hold.tree && covers(hold.name, related.Name):
+		// No outerHold has this queue, because r cannot read all the queues below a tree beforehand.
+		return related
+	case place.Position > 1 && slices.Contains(r.Options.names, hold.queue):
+		return r.blockerInOwnQueue(ctx, hold, place.Position, arrival)
 	}
 	return nil
+}
+
+// blockerInRelatedQueue returns related if that waiter, which is in the hold's queue and blocks r,
+// waits for the hold. The server does not give its position, but that follows from the modes: an
+// exclusive request is blocked by the first waiter, and a shared one by the first exclusive waiter.
+func (r *Request) blockerInRelatedQueue(ctx context.Context, hold outerHold, related *dd.Blocker) *dd.Blocker {
+	waiter := r.firstWaiterFor(ctx, hold)
+	if waiter == nil {
+		return nil
+	}
+
+	isExclusive := slices.ContainsFunc(r.Options.names, func(name string) bool { return !r.Options.isShared(name) })
+	if isExclusive && waiter.Position != 1 {
+		return nil // r is blocked by an earlier waiter, which can still be served
+	}
+	return related
+}
+
+// blockerInOwnQueue returns a waiter for the hold that is ahead of r in the hold's queue, or nil.
+func (r *Request) blockerInOwnQueue(ctx context.Context, hold outerHold, position int, arrival time.Time) *dd.Blocker {
+	waiter := r.firstWaiterFor(ctx, hold)
+	if waiter == nil || waiter.Position >= position {
+		return nil
+	}
+
+	// The position of a multi-lock request is its worst one, which may be in another queue. So its
+	// time of arrival must also be later than the waiter's.
+	if len(r.Options.names) > 1 && waiter.priority() <= time.Since(arrival) {
+		return nil
+	}
+	return &dd.Blocker{Name: hold.queue, Queued: true, Owner: waiter.Owner, Identity: waiter.Identity}
 }
