@@ -20,3 +20,18 @@ func (t *processTree) kill(spare ...process) (found, protected []process) {
 	}
 	return found, protected
 }
+
+// reapAll reaps the children that have exited, and reports whether none is left. A subreaper
+// without children has no descendants either.
+func reapAll() (childless bool) {
+	for {
+		pid, err := unix.Wait4(-1, nil, unix.WNOHANG|waitFlags, nil)
+		switch {
+		case errors.Is(err, unix.ECHILD):
+			return true
+		case errors.Is(err, unix.EINTR) || pid > 0:
+		default:
+			return false
+		}
+	}
+}
