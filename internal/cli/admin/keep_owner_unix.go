@@ -48,8 +48,9 @@ func ownerOf(dir string) (uid, gid int, err error) {
 	}
 
 	info, err := os.Stat(dir)
-	for ; errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir); info, err = os.Stat(dir) {
+	for errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir) {
 		dir = filepath.Dir(dir)
+		info, err = os.Stat(dir)
 	}
 	if err != nil {
 		return 0, 0, err

@@ -111,3 +111,6 @@ func LockKeyArgument(arg Secret, in io.Reader) (string, error) {
 	}
 	return key, err
 }
+
+// notInHeader reports whether r cannot be part of a lock key in an HTTP header.
+func notInHeader(r rune) bool { return r <= ' ' || r > '~' }

@@ -191,9 +191,6 @@ func decodePath(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// notInHeader reports whether r cannot be part of a lock key in an HTTP header.
-func notInHeader(r rune) bool { return r <= ' ' || r > '~' }
-
 // ParserOptions returns the parser options that all commands rely on: an environment variable for
 // each flag, and the decoders for strings, numbers and file names.
 func ParserOptions() []kong.Option {

@@ -50,7 +50,7 @@ func ReportProgress(
 	go func() {
 		defer close(done)
 		lastFingerprint, printedAt := "", start
-		for wait := firstReportDelay; cmdutil.Sleep(ctx, wait) == nil; wait = min(max(2*wait, minPollInterval), maxPollInterval) {
+		for wait := firstReportDelay; cmdutil.Sleep(ctx, wait) == nil; wait = nextInterval(wait) {
 			status := pollOnce(ctx, poll)
 			due := status.Fingerprint != lastFingerprint || (verbose && time.Since(printedAt) >= repeatInterval)
 			wanted := visible || (status.unreachable && !reportedUnreachable)
@@ -58,8 +58,9 @@ func ReportProgress(
 				continue
 			}
 
-			lastFingerprint, printedAt, reportedUnreachable = status.Fingerprint, time.Now(),
-				reportedUnreachable || status.unreachable
+			lastFingerprint = status.Fingerprint
+			printedAt = time.Now()
+			reportedUnreachable = reportedUnreachable || status.unreachable
 			console.PrintMessage(append([]string{status.Text}, status.details...))
 		}
 	}()
@@ -75,6 +76,11 @@ func ReportProgress(
 		}
 		return cmdutil.Explain(err)
 	}
+}
+
+// nextInterval returns the pause between polls that follows a pause of wait.
+func nextInterval(wait time.Duration) time.Duration {
+	return min(max(2*wait, minPollInterval), maxPollInterval)
 }
 
 // reasonForGivingUp describes the error of a request that was retried in vain. It gives the response
