@@ -84,7 +84,7 @@ func grammarFor(args []string) any {
 	variableNeedsAll := func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		return name == cmdutil.EnvPrefix+"_CONFIG" ||
-			args[0] == "serve" && strings.HasPrefix(name, cmdutil.EnvPrefix+"_")
+			(args[0] == "serve" && strings.HasPrefix(name, cmdutil.EnvPrefix+"_"))
 	}
 	if !found || slices.ContainsFunc(args, argNeedsAll) || slices.ContainsFunc(os.Environ(), variableNeedsAll) {
 		return &grammar{}

@@ -60,7 +60,8 @@ func helpOptions() []kong.Option {
 // "task claim" to the page of their parent.
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	if command := ctx.Selected(); command == nil {
-		options.NoExpandSubcommands, options.FlagsLast = true, true
+		options.NoExpandSubcommands = true
+		options.FlagsLast = true
 	} else {
 		command.Group = nil // its subcommands would inherit the heading of the first page
 	}

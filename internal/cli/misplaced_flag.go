@@ -17,10 +17,12 @@ func flagFormHint(root *kong.Node, args []string) string {
 		args = args[:end]
 	}
 
-	command, commandAt := root, -1
+	command := root
+	commandAt := -1
 	for i, arg := range args {
 		if child := cmdutil.FindCommand(command, arg); child != nil && child != command {
-			command, commandAt = child, i
+			command = child
+			commandAt = i
 		}
 	}
 

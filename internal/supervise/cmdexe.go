@@ -65,7 +65,8 @@ func batchLine(path string, argv []string) (string, error) {
 				i+1, argv[0])
 		case !operator.MatchString(arg) && strings.ContainsAny(arg, metacharacters):
 			if !strings.Contains(text, `"`) {
-				text, needsQuotes = quote(text), true
+				text = quote(text)
+				needsQuotes = true
 			}
 			if exposesMetacharacter(line, text) {
 				return "", fmt.Errorf(

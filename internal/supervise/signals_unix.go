@@ -97,7 +97,8 @@ func (s *Signals) Until(onSignal func()) (stop func() (called bool)) {
 					}
 					tty.close()
 				case unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT:
-					called, s.interrupted = true, sig == unix.SIGINT
+					called = true
+					s.interrupted = sig == unix.SIGINT
 					onSignal()
 				}
 			}

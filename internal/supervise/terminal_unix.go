@@ -88,7 +88,8 @@ func isAlone() bool {
 		return false
 	}
 
-	self, group := os.Getpid(), unix.Getpgrp()
+	self := os.Getpid()
+	group := unix.Getpgrp()
 	for _, proc := range all {
 		if proc.group == group && proc.pid != self {
 			return false

@@ -85,7 +85,9 @@ Examples:
 
 func (b *pairsCmd) Run(console *cmdutil.Console) error {
 	plan := b.plan(loadgen.Pairs)
-	plan.Names, plan.Slots, plan.Rate = b.Names, b.Slots, b.Rate
+	plan.Names = b.Names
+	plan.Slots = b.Slots
+	plan.Rate = b.Rate
 	b.warm(&plan)
 	return b.measure(console, plan)
 }
@@ -130,7 +132,8 @@ Examples:
 
 func (b *holdCmd) Run(console *cmdutil.Console) error {
 	plan := b.plan(loadgen.Hold)
-	plan.Locks, plan.Rate = b.Locks, b.Rate
+	plan.Locks = b.Locks
+	plan.Rate = b.Rate
 	return b.measure(console, plan)
 }
 

@@ -33,7 +33,8 @@ type cycleFlags struct {
 }
 
 func (b *cycleFlags) warm(plan *loadgen.Plan) {
-	plan.WarmUp, plan.Interface = b.WarmUp.Value(), b.Interface
+	plan.WarmUp = b.WarmUp.Value()
+	plan.Interface = b.Interface
 }
 
 // plan returns a plan with the settings that all workloads share.

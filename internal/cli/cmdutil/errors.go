@@ -127,7 +127,8 @@ func TrimProgramName(err error) string { return strings.TrimPrefix(err.Error(), 
 // start a server.
 func outageCauses(err error) []string {
 	const question = "is the server running?"
-	all, advice := causes(err), "connection refused"
+	all := causes(err)
+	advice := "connection refused"
 	if len(all) == 1 {
 		advice = question + ` Start one with "doubledutch serve", or pass its address with --server`
 	}
@@ -246,7 +247,7 @@ func limitReached(problem *dd.Problem) bool {
 		Per   float64
 	}
 	return problem.Code == "held" && json.Unmarshal(problem.Document, &lock) == nil &&
-		(lock.Per > 0 || lock.Slots != nil && *lock.Slots == 0)
+		(lock.Per > 0 || (lock.Slots != nil && *lock.Slots == 0))
 }
 
 // heldText explains why a lock is not available.

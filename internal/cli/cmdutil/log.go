@@ -17,7 +17,7 @@ func NewLogger(w io.Writer, level, format string) *slog.Logger {
 	_ = minLevel.UnmarshalText([]byte(level)) // validated by the flag
 	options := &slog.HandlerOptions{Level: minLevel, ReplaceAttr: readableDuration}
 
-	inJSON := format == "json" || format == "auto" && !IsTerminal(w)
+	inJSON := format == "json" || (format == "auto" && !IsTerminal(w))
 	loggerTo := func(w io.Writer) *slog.Logger {
 		if inJSON {
 			return slog.New(slog.NewJSONHandler(w, options))

@@ -138,7 +138,8 @@ func fit(rows [][]string, width int) [][]string {
 		return rows
 	}
 
-	last, room := len(rows[0])-1, width
+	last := len(rows[0]) - 1
+	room := width
 	for _, w := range columnWidths(rows)[:last] {
 		room -= w + columnGap
 	}

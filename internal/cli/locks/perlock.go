@@ -70,7 +70,7 @@ func (p *perLock[T, P]) add(text string) error {
 	}
 	for _, pair := range pairs {
 		at := strings.LastIndexByte(pair, '=')
-		if at < 0 && len(pairs) > 1 || at == 0 {
+		if (at < 0 && len(pairs) > 1) || at == 0 {
 			return fmt.Errorf("%.100q has a value without a lock name; write NAME=VALUE,NAME=VALUE", text)
 		}
 

@@ -45,11 +45,14 @@ func ReportProgress(
 ) (stop func(error) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	start, visible, reportedUnreachable := time.Now(), verbose || cmdutil.IsTerminal(console.Err), false
+	start := time.Now()
+	visible := verbose || cmdutil.IsTerminal(console.Err)
+	reportedUnreachable := false
 
 	go func() {
 		defer close(done)
-		lastFingerprint, printedAt := "", start
+		lastFingerprint := ""
+		printedAt := start
 		for wait := firstReportDelay; cmdutil.Sleep(ctx, wait) == nil; wait = nextInterval(wait) {
 			status := pollOnce(ctx, poll)
 			due := status.Fingerprint != lastFingerprint || (verbose && time.Since(printedAt) >= repeatInterval)

@@ -148,7 +148,8 @@ func flagSections(command *kong.Node, shared sharedFlags) string {
 
 // flagGroups returns flags by group, with those that have no group first.
 func flagGroups(flags []*kong.Flag) (groups [][]*kong.Flag) {
-	keys, byKey := []string{""}, map[string][]*kong.Flag{}
+	keys := []string{""}
+	byKey := map[string][]*kong.Flag{}
 	for _, flag := range flags {
 		if !slices.Contains(keys, groupKey(flag)) {
 			keys = append(keys, groupKey(flag))

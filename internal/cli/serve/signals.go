@@ -38,7 +38,8 @@ func handleSignals(ctx context.Context, signals <-chan os.Signal, log *slog.Logg
 	for received := range signals {
 		switch {
 		case ctx.Err() == nil:
-			first, firstAt = received, time.Now()
+			first = received
+			firstAt = time.Now()
 			log.Info("stopping", "signal", received.String())
 			stop()
 		case received == first && time.Since(firstAt) < duplicateSignalWindow:
@@ -65,7 +66,7 @@ func exitAfter(ctx context.Context, limit time.Duration, log *slog.Logger) {
 // sent only after alive has returned.
 func feedWatchdog(alive func()) {
 	micros, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
-	if pid := os.Getenv("WATCHDOG_PID"); err != nil || micros <= 0 || pid != "" && pid != strconv.Itoa(os.Getpid()) {
+	if pid := os.Getenv("WATCHDOG_PID"); err != nil || micros <= 0 || (pid != "" && pid != strconv.Itoa(os.Getpid())) {
 		return
 	}
 

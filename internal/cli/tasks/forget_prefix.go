@@ -33,7 +33,8 @@ func (t *forgetCmd) forgetByPrefix(console *cmdutil.Console) error {
 		}
 		summary := console.Out
 		if t.DryRun && !t.JSON {
-			s.names, summary = console.Out, console.Err
+			s.names = console.Out
+			summary = console.Err
 		}
 		if cmdutil.IsTerminal(console.Err) && !cmdutil.IsTerminal(s.names) {
 			s.progress = console.Err

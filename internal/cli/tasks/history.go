@@ -71,7 +71,9 @@ func (t *historyCmd) Run(console *cmdutil.Console) error {
 }
 
 func (r *runResponse) cells() []string {
-	run, started, duration := timeText(r.Scheduled), timeText(r.Started), ""
+	run := timeText(r.Scheduled)
+	started := timeText(r.Started)
+	duration := ""
 	if r.Revision > 0 {
 		run = "revision " + cmdutil.FormatRevision(r.Revision)
 	}
