@@ -28,7 +28,8 @@ func keepOwner(dir string) (chown func(restored bool) error) {
 
 	return func(restored bool) error {
 		// Files that root owned beforehand stay root's. But the marker exists only after an
-		// interrupted restore, whose files must go to the owner too. Even then, lost+found is root's.
+		// interrupted restore, whose files must go to the owner too. Even then, lost+found is
+		// root's.
 		followsInterruptedRestore := restored && wasRootOwned[storage.RestoreMarker]
 		return walkRootOwned(dir, func(root *os.Root, name string) error {
 			isLeftover := followsInterruptedRestore && !strings.Contains(name, "lost+found")

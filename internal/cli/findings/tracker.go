@@ -8,9 +8,9 @@ import (
 // tracker turns a series of reports into the changes that "findings --watch" prints. A finding can
 // come and go between two reports, and should then alert nobody, so a change must last for a while.
 //
-// For example, with a delay of 30 s, a finding that is listed from 0 s to 100 s is "new" at 30 s and
-// "cleared" at 130 s. If it is listed again at 110 s, it is neither cleared nor new a second time.
-// One that is listed for only 20 s is never printed.
+// For example, with a delay of 30 s, a finding that is listed from 0 s to 100 s is "new" at 30 s
+// and "cleared" at 130 s. If it is listed again at 110 s, it is neither cleared nor new a second
+// time. One that is listed for only 20 s is never printed.
 type tracker struct {
 	delay   time.Duration // how long a change must last
 	repeat  time.Duration // the interval between reminders of an error; 0 for none

@@ -65,8 +65,9 @@ func (r *Request) outerHolds(ctx context.Context, keys []string) (holds []outerH
 }
 
 // commonTrees returns the prefixes of the lock outer that, as trees, would keep r from being
-// granted. For example, inside a run of a/b/x, a request for a/b/y has the common trees a/ and a/b/.
-// A request for either of a/b/y and a/z has only a/, because it can do without the locks below a/b/.
+// granted. For example, inside a run of a/b/x, a request for a/b/y has the common trees a/ and
+// a/b/. A request for either of a/b/y and a/z has only a/, because it can do without the locks
+// below a/b/.
 func (r *Request) commonTrees(outer string) (trees []string) {
 	for _, tree := range treeNames(outer) {
 		uncovered := 0
@@ -157,6 +158,7 @@ func (h *outerHold) blocks(waiter *waiterResponse, lock *lockResponse) bool {
 		return false // time or an operator ends this wait, not a release
 	}
 
-	// For example, if the runs hold 2 of 4 permits, a request for 3 cannot be served before they end.
+	// For example, if the runs hold 2 of 4 permits, a request for 3 cannot be served before they
+	// end.
 	return uint64(max(1, waiter.Take))+h.permits > uint64(lock.Slots)
 }

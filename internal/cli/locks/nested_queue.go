@@ -18,10 +18,10 @@ import (
 //  2. A writer starts to wait for db.
 //  3. 10 s later, the run's command requests db in shared mode too.
 //
-// Queues are fair, so the request would wait for the writer, the writer for the run, and the run for
-// its command. The same happens behind a subtree lock above the locks of both, and behind a request
-// for more permits than the enclosing run leaves. The server solves that for a session, but it does
-// not know that two runs belong together. So the request takes two steps:
+// Queues are fair, so the request would wait for the writer, the writer for the run, and the run
+// for its command. The same happens behind a subtree lock above the locks of both, and behind a
+// request for more permits than the enclosing run leaves. The server solves that for a session, but
+// it does not know that two runs belong together. So the request takes two steps:
 //
 //   - Before it queues, it reads the queues that may have such a waiter (nested_holds.go), and asks
 //     for a head start that passes the waiter. In the example, that is 11 s.
@@ -66,8 +66,8 @@ func (r *Request) sendNested(ctx context.Context, keys []string, options []dd.Lo
 	return lease, err
 }
 
-// sendWithHeadStart is like send. After each poll that leaves r in the queue, it updates r.position,
-// and sends on polls when r counts as having arrived.
+// sendWithHeadStart is like send. After each poll that leaves r in the queue, it updates
+// r.position, and sends on polls when r counts as having arrived.
 func (r *Request) sendWithHeadStart(
 	ctx context.Context,
 	options []dd.LockOption,
@@ -171,7 +171,8 @@ func (r *Request) blocker(ctx context.Context, hold outerHold, place *dd.Place, 
 	case r.Options.IsPool():
 		return nil
 	case isBehindRelatedWaiter && hold.tree && covers(hold.name, related.Name):
-		// No outerHold has this queue, because r cannot read all the queues below a tree beforehand.
+		// No outerHold has this queue, because r cannot read all the queues below a tree
+		// beforehand.
 		return related
 	case place.Position > 1 && slices.Contains(r.Options.names, hold.queue):
 		return r.blockerInOwnQueue(ctx, hold, place.Position, arrival)
