@@ -267,8 +267,8 @@ func (hc *historyChecker) mayWaitForEver() bool {
 	return false
 }
 
-// avoidDeadlock checks that a reported deadlock is real.
-func (hc *historyChecker) avoidDeadlock(a *command.Acquire, o Outcome) error {
+// checkDeadlock checks that a reported deadlock is real.
+func (hc *historyChecker) checkDeadlock(a *command.Acquire, o Outcome) error {
 	hc.deadlocks++
 	if o.Cycle == nil || len(o.Cycle.Waits) == 0 {
 		if a.GetRequest() > 0 {
