@@ -203,8 +203,7 @@ func (s *Schema) versionOfEncoded(op protowire.Number, body []byte) (version uin
 // field's number. It has 0 for fields whose version depends on their value.
 type frequentVersions [opRenew + 1][]uint32
 
-// ofOperation is the index of the operation's own version in such a list. No field has the number
-// 0.
+// ofOperation is the index of the operation's own version in such a list. Field numbers start at 1.
 const ofOperation = 0
 
 func newFrequentVersions(since sinceFunc) *frequentVersions {

@@ -21,7 +21,8 @@ import (
 // The head start is therefore set in two steps:
 //
 //  1. decideHeadStart, for every request. It takes the head start that the request asks for, or the
-//     one that its session inherits (grant/inherit.go) if that is longer.
+//     one that its session inherits (grant/inherit.go) if that is longer. A session that is already
+//     waiting gets neither.
 //  2. avoidDeadlock, only for a request that has to wait. It may lower the head start again.
 
 // MaxHeadStart is the longest head start that a request may ask for.

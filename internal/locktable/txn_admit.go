@@ -11,7 +11,7 @@ import (
 // This file checks that the changes of a Txn are possible, once its conditions are known to hold. A
 // Txn must not fail halfway, so nothing may be left for applyTxn to check. admitTxnLock checks each
 // item on its own and adds up what it needs, and checkTxnCapacity then checks the sum. For example,
-// if the table has room for 2 more locks, a Txn that acquires 3 idle ones gets none of them.
+// if the table has room for 2 more locks, a Txn that would add 3 gets none of them.
 
 // txnUsage is what the acquires of a Txn add to the table.
 type txnUsage struct {

@@ -54,9 +54,10 @@ func (l *lockState) compatible(claim *grant.Claim) bool {
 	return claim.Mode() == grant.Shared && l.mode == grant.Shared
 }
 
-// skipPlain grants all waiters ahead of the draft in one step, if the queue has no complex claim.
-// Each such waiter needs one permit, or the whole of a read-write lock, and returns it at once. So
-// if one of them fits, all of them pass, one after the other.
+// skipPlain grants the waiters in one step, up to the draft if it is in this queue. It applies if
+// the queue has no complex claim. Each waiter then needs one permit, or a read-write lock in either
+// mode, and returns it at once. So if a permit is free, or the read-write lock has no simulated
+// holder, all of them pass, one after the other.
 func (l *lockState) skipPlain() {
 	if l.related || l.lock.Waiters().NumComplex() > 0 {
 		return
