@@ -2,6 +2,7 @@ package io.github.doubledutch;
 
 import io.github.doubledutch.values.Endpoint;
 import io.github.doubledutch.wire.Clock;
+import io.github.doubledutch.wire.Lane;
 import io.github.doubledutch.wire.Reply;
 import io.github.doubledutch.wire.Request;
 import io.github.doubledutch.wire.Transport;
@@ -18,7 +19,7 @@ import java.util.concurrent.FutureTask;
  * of quorum the old ones are the first to work again.
  */
 final class ReadinessProbe {
-	static final Request REQUEST = Request.get("/readyz", body -> true);
+	static final Request REQUEST = Request.get("/readyz", body -> true).inLane(Lane.IMMEDIATE);
 
 	/** The least time between two probes, in seconds. Each costs a handshake. */
 	private static final double INTERVAL = 5;

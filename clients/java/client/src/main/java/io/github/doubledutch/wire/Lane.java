@@ -1,0 +1,21 @@
+package io.github.doubledutch.wire;
+
+/**
+ * How urgently a request needs a connection when it has to wait in a {@link ConnectionQueue}.
+ * Renewals go first, and then releases. The last three lanes take turns, so that hundreds of
+ * waiters cannot starve a try-lock, or the other way round.
+ */
+public enum Lane {
+	/** Never queues. This is for plain HTTP, and for checks of one server with a short timeout. */
+	IMMEDIATE,
+	/** A renewal, whose delay could cost a lease. */
+	RENEWAL,
+	/** A release, a handover or a task's final report, for which other clients may be waiting. */
+	RELEASE,
+	/** A further request of an operation that the server has accepted, such as a waiter's poll. */
+	ESTABLISHED,
+	/** The first poll of an acquire whose wait is longer than one try timeout. */
+	NEW_WAITER,
+	/** Any other request, such as a try-lock. */
+	OTHER
+}
