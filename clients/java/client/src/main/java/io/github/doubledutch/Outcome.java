@@ -28,7 +28,7 @@ enum Outcome {
 			return CERTIFICATE_REJECTED;
 		}
 		if (reply instanceof Reply.Failed failed) return failed.permanent() ? FOREIGN : TEMPORARY;
-		if (problem == null) return request.isProvenBy((Reply.Received) reply) ? SUCCESS : TEMPORARY;
+		if (problem == null) return request.accepts((Reply.Received) reply) ? SUCCESS : TEMPORARY;
 
 		int status = problem.status();
 		if (TEMPORARY_STATUSES.contains(status) || (status >= 500 && status != 501)) return TEMPORARY;

@@ -14,7 +14,7 @@ final class UnreleasedKeys {
 	/** For how many seconds one release is retried after a renewal. */
 	private static final double RETRY_TIMEOUT = 5;
 	/** How many seconds late an acquire may arrive, from a paused node or by TCP retransmission. */
-	private static final double MAX_REQUEST_DELAY = 120;
+	private static final double LATE_ACQUIRE_WINDOW = 120;
 
 	/** A release in progress. */
 	interface Release {
@@ -48,7 +48,7 @@ final class UnreleasedKeys {
 	 */
 	Release add(String key, boolean mayArriveLate) {
 		Pending pending =
-				new Pending(new Semaphore(0), clock.now() + (mayArriveLate ? MAX_REQUEST_DELAY : 0));
+				new Pending(new Semaphore(0), clock.now() + (mayArriveLate ? LATE_ACQUIRE_WINDOW : 0));
 		keys.put(key, pending);
 
 		return isConfirmed -> {
@@ -103,7 +103,7 @@ final class UnreleasedKeys {
 
 			RetryPolicy policy = new RetryPolicy(RETRY_TIMEOUT, api.settings.tryTimeout());
 			Problem problem = api.call(Routes.release(key), policy).problem();
-			if (problem == null || (problem.meansLost() && clock.now() >= pending.settled)) {
+			if (problem == null || (problem.isVerdictOnKey() && clock.now() >= pending.settled)) {
 				keys.remove(key, pending);
 			}
 		} finally {
