@@ -21,18 +21,21 @@ record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, do
 	 *
 	 * @param isTry whether the caller does not wait, and would have no window with a retry timeout
 	 */
-	record WaitWindow(double start, double deadline, boolean isTry) {
-		WaitWindow(double start, double deadline) {
-			this(start, deadline, false);
-		}
-	}
+	record WaitWindow(double start, double deadline, boolean isTry) {}
 
 	RetryPolicy(double retryTimeout, double tryTimeout) {
 		this(retryTimeout, tryTimeout, MAX_BACKOFF, 0, null, 0);
 	}
 
-	RetryPolicy polling(double seconds, WaitWindow within) {
-		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, seconds, within, authRetryTimeout);
+	/** Returns the policy for a call that fails fast: all addresses share one try timeout. */
+	RetryPolicy sharingOneTimeout(double now) {
+		WaitWindow noWait = new WaitWindow(now, now, false);
+		return new RetryPolicy(retryTimeout, tryTimeout, maxBackoff, 0, noWait, authRetryTimeout);
+	}
+
+	/** Returns whether the server has accepted the operation, as it has a lease or a queued waiter. */
+	boolean isEstablished() {
+		return authRetryTimeout > 0;
 	}
 
 	/** Returns the policy for an operation that the server has accepted, and that has this TTL. */
