@@ -15,8 +15,8 @@ import java.util.Set;
 record Failure(Outcome outcome, String reason, Problem problem, boolean mayHaveApplied,
 		double retryAfter, boolean clusterWide, boolean reachable) {
 	/**
-	 * The length of a long poll, in seconds. A proxy may ask for a delay that would cost a waiter
-	 * its position.
+	 * Caps Retry-After, in seconds, at the length of a long poll. A proxy may ask for a delay that
+	 * would cost a waiter its position.
 	 */
 	private static final double MAX_RETRY_AFTER = 5;
 

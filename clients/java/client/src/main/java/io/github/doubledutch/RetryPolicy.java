@@ -10,7 +10,7 @@ package io.github.doubledutch;
  *     timeouts
  * @param window the caller's wait for the lock, which also limits retries; may be null
  * @param authRetryTimeout how long to retry a rejected credential, which may be in the middle of a
- *     rotation; 0 for an operation that the server has not accepted yet
+ *     rotation. It is positive exactly if the operation {@linkplain #isEstablished is established}
  */
 record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, double poll,
 		WaitWindow window, double authRetryTimeout) {
@@ -19,7 +19,7 @@ record RetryPolicy(double retryTimeout, double tryTimeout, double maxBackoff, do
 	/**
 	 * The clock times at which a wait started and ends.
 	 *
-	 * @param isTry whether the caller does not wait, and would have no window with a retry timeout
+	 * @param isTry whether it is a try-lock of a client without an explicit retry timeout
 	 */
 	record WaitWindow(double start, double deadline, boolean isTry) {}
 

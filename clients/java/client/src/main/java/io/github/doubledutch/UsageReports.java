@@ -24,8 +24,8 @@ final class UsageReports {
 	}
 
 	/**
-	 * A grant may omit {@code per} for a rate limit that an operator set, so that alone proves
-	 * nothing.
+	 * A missing {@code per} alone does not count, because an older server omits it for a rate limit
+	 * that an operator set. So a report for a mutex is accepted too.
 	 */
 	private static boolean isSemaphore(JsonObject lock) {
 		return lock.has("permits") || (lock.has("slots") && !lock.has("per"));
