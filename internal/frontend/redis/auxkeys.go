@@ -20,11 +20,18 @@ type auxKeys struct {
 	byName map[string]auxKey
 }
 
-// auxKey is a key's value. If the value does not exist, it hides the replicated marker instead.
+// auxKey is this node's record of a key. It has one of these states:
+//
+//	exists  version  meaning
+//	false   0        There is no record.
+//	true    0        The key exists only on this node: a signal list, or a marker in a cluster
+//	                 whose version does not replicate markers.
+//	true    set      This node has set the replicated marker with that version.
+//	false   set      That marker has been deleted here. The record hides it for the rest of its TTL.
 type auxKey struct {
 	value
 	until   time.Time
-	version locktable.Time // of the replicated marker, or 0 if the key exists only on this node
+	version locktable.Time // the deadline of the replicated marker, which identifies it
 }
 
 func (n *auxKeys) read(name string) auxKey {

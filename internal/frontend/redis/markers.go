@@ -37,6 +37,8 @@ func (c *client) markerID(name string) []byte {
 	return sum[:len(locktable.MarkerID{})]
 }
 
+// readMarker returns the replicated marker unless this node hides it, or else a marker that exists
+// only on this node. See auxKey for the states of the node's record.
 func (c *client) readMarker(table *locktable.Table, name string, now locktable.Time) *key {
 	marker := &key{markerID: c.markerID(name)}
 	replicated := table.Marker(locktable.MarkerID(marker.markerID), now)
@@ -61,6 +63,7 @@ func (c *client) hideMarker(name string) int64 {
 	if !local.exists {
 		return 0
 	}
+	// This hides a replicated marker, and deletes one that exists only on this node.
 	markers.write(id, value{ttl: local.ttl}, local.version)
 	return 1
 }

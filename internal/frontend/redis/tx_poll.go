@@ -34,8 +34,8 @@ type trial struct {
 	wanted []string // the taken keys that it has set, sorted
 }
 
-// wantedKeys returns the trial of a command that t has run, or nil if it is not polling.
-func (t *tx) wantedKeys(cmd spec, args []string) *trial {
+// runTrial returns the trial of a command that t has run, or nil if it is not polling.
+func (t *tx) runTrial(cmd spec, args []string) *trial {
 	anyTaken := false
 	for _, key := range t.keys {
 		anyTaken = anyTaken || key.isTaken()

@@ -82,6 +82,9 @@ func PerKey(chunk []ast.Stmt) *PerKeyScript {
 	return &analysis.script
 }
 
+// perKeyAnalysis walks a script once. A method that "accepts" a piece of syntax reports whether the
+// piece is allowed, and also records it here: it may add to size and writes, set the flags, and fill
+// in script. So each piece must be passed to such a method only once.
 type perKeyAnalysis struct {
 	script          PerKeyScript
 	counters, lists []string // the local variables that accumulate the reply
@@ -230,7 +233,7 @@ func (a *perKeyAnalysis) statement(stmt ast.Stmt, mayWrite bool) bool {
 	case *ast.FuncCallStmt:
 		if call, ok := stmt.Expr.(*ast.FuncCallExpr); ok && isMember(call.Func, "table", "insert") && len(call.Args) == 2 {
 			a.usesLength = true
-			return isOneOf(call.Args[0], a.lists) && a.isScalar(call.Args[1], mayWrite)
+			return isOneOf(call.Args[0], a.lists) && a.scalar(call.Args[1], mayWrite)
 		}
 		return mayWrite && a.write(stmt.Expr)
 	case *ast.AssignStmt:
@@ -238,17 +241,17 @@ func (a *perKeyAnalysis) statement(stmt ast.Stmt, mayWrite bool) bool {
 			return false
 		}
 		if element, ok := stmt.Lhs[0].(*ast.AttrGetExpr); ok {
-			return a.isElement(element) && a.isScalar(stmt.Rhs[0], mayWrite)
+			return a.element(element) && a.scalar(stmt.Rhs[0], mayWrite)
 		}
-		return isOneOf(stmt.Lhs[0], a.counters) && a.isNumber(stmt.Rhs[0], mayWrite)
+		return isOneOf(stmt.Lhs[0], a.counters) && a.number(stmt.Rhs[0], mayWrite)
 	case *ast.ReturnStmt:
-		return a.index == "" && len(stmt.Exprs) == 1 && (isOneOf(stmt.Exprs[0], a.lists) || a.isScalar(stmt.Exprs[0], false))
+		return a.index == "" && len(stmt.Exprs) == 1 && (isOneOf(stmt.Exprs[0], a.lists) || a.scalar(stmt.Exprs[0], false))
 	}
 	return false
 }
 
-// isElement accepts list[i] and list[#list + 1].
-func (a *perKeyAnalysis) isElement(expr *ast.AttrGetExpr) bool {
+// element accepts list[i] and list[#list + 1].
+func (a *perKeyAnalysis) element(expr *ast.AttrGetExpr) bool {
 	list, ok := expr.Object.(*ast.IdentExpr)
 	if !ok || !isOneOf(list, a.lists) {
 		return false
@@ -267,21 +270,21 @@ func (a *perKeyAnalysis) isElement(expr *ast.AttrGetExpr) bool {
 	return ok && isIdent(length.Expr, list.Value)
 }
 
-// isScalar accepts a constant, the loop's key, a number, or a comparison of numbers.
-func (a *perKeyAnalysis) isScalar(expr ast.Expr, mayWrite bool) bool {
+// scalar accepts a constant, the loop's key, a number, or a comparison of numbers.
+func (a *perKeyAnalysis) scalar(expr ast.Expr, mayWrite bool) bool {
 	switch expr := expr.(type) {
 	case *ast.TrueExpr, *ast.FalseExpr:
 		return true
 	case *ast.StringExpr:
 		return len(expr.Value) <= maxPerKeyString
 	case *ast.RelationalOpExpr:
-		return a.isNumber(expr.Lhs, mayWrite) && a.isNumber(expr.Rhs, mayWrite)
+		return a.number(expr.Lhs, mayWrite) && a.number(expr.Rhs, mayWrite)
 	}
-	return a.isKey(expr) || a.isNumber(expr, mayWrite)
+	return a.isKey(expr) || a.number(expr, mayWrite)
 }
 
-// isNumber accepts arithmetic on constants, counters, lengths, the loop's index and the write.
-func (a *perKeyAnalysis) isNumber(expr ast.Expr, mayWrite bool) bool {
+// number accepts arithmetic on constants, counters, lengths, the loop's index and the write.
+func (a *perKeyAnalysis) number(expr ast.Expr, mayWrite bool) bool {
 	a.size++
 	switch expr := expr.(type) {
 	case *ast.NumberExpr:
@@ -290,7 +293,7 @@ func (a *perKeyAnalysis) isNumber(expr ast.Expr, mayWrite bool) bool {
 		a.usesLength = a.usesLength || !isKeyCount(expr)
 		return isKeyCount(expr) || isOneOf(expr.Expr, a.lists)
 	case *ast.ArithmeticOpExpr:
-		return a.isNumber(expr.Lhs, mayWrite) && a.isNumber(expr.Rhs, mayWrite)
+		return a.number(expr.Lhs, mayWrite) && a.number(expr.Rhs, mayWrite)
 	case *ast.FuncCallExpr:
 		return mayWrite && a.write(expr)
 	}
