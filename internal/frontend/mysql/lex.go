@@ -154,8 +154,8 @@ func (l *lexer) next() (token, error) {
 		l.at++
 		tok.kind = parameterToken
 	case c >= '0' && c <= '9' || c == '.' && len(rest) > 1 && rest[1] >= '0' && rest[1] <= '9':
-		tok, err = l.intValue()
-	case letter(rest):
+		tok, err = l.number()
+	case startsWithWordChar(rest):
 		tok.kind = wordToken
 		tok.text = l.word("")
 		err = l.prefixedString(&tok)
@@ -176,7 +176,8 @@ func (l *lexer) next() (token, error) {
 	return tok, err
 }
 
-func letter(s string) bool {
+// startsWithWordChar reports whether s starts with a letter, a digit, _ or $.
+func startsWithWordChar(s string) bool {
 	r, _ := utf8.DecodeRuneInString(s)
 	return r == '_' || r == '$' || unicode.IsLetter(r) || unicode.IsDigit(r)
 }
@@ -184,7 +185,7 @@ func letter(s string) bool {
 // word reads letters, digits and any of the characters in more.
 func (l *lexer) word(more string) string {
 	start := l.at
-	for l.at < len(l.s) && (letter(l.rest()) || strings.IndexByte(more, l.s[l.at]) >= 0) {
+	for l.at < len(l.s) && (startsWithWordChar(l.rest()) || strings.IndexByte(more, l.s[l.at]) >= 0) {
 		_, size := utf8.DecodeRuneInString(l.rest())
 		l.at += size
 	}
@@ -253,7 +254,8 @@ func (t *token) digits(s, base string) error {
 	return nil
 }
 
-func (l *lexer) intValue() (token, error) {
+// number reads a number of any kind, or a string of bytes such as 0x41 or 0b1000001.
+func (l *lexer) number() (token, error) {
 	tok := token{kind: numberToken, start: l.at}
 	if rest := l.rest(); len(rest) > 2 && (rest[:2] == "0x" || rest[:2] == "0b") {
 		l.at += 2

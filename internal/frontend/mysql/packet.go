@@ -5,7 +5,8 @@ import (
 	"io"
 )
 
-// readPacket reads one packet of at most limit bytes.
+// readPacket reads one packet of at most limit bytes. If the packet is larger, it sends error 1153
+// and returns an empty packet, usually without an error. The oversized payload stays unread.
 func (c *client) readPacket(limit int) ([]byte, error) {
 	var header [4]byte
 	if _, err := io.ReadFull(c.reader, header[:]); err != nil {

@@ -35,7 +35,15 @@ type value struct {
 	transcoded bool
 	// boolean marks the 1 or 0 that a predicate such as a = b returns.
 	boolean bool
-	// ambiguous means that MariaDB gives the value a different type, which can affect arithmetic.
+	// ambiguous means that MariaDB gives the value a different type. It prints the same, but an
+	// operation on it may give other digits, and then fails with errAmbiguous. By kind:
+	//
+	//   - Text from CAST(… AS CHAR) may be rounded to an integer in arithmetic (toText).
+	//   - A decimal from a user variable has 38 fractional digits (fromVariable).
+	//   - An unsigned value of 2^63 or more from a user variable may be negative.
+	//   - NULL from a user variable is typed as a string.
+	//   - A number inherits the flag from an operand (calculate), or from an alternative of IF, CASE
+	//     or COALESCE (oneOf).
 	ambiguous bool
 	// viaZero marks a decimal with an intermediate result of 0. MariaDB keeps fewer of its digits
 	// when it is stored in a variable.

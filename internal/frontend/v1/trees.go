@@ -20,7 +20,7 @@ func appendBlocker(b []byte, blocker *locktable.Blocker, now locktable.Time) []b
 		return append(b, `,"blocked_by":{}`...)
 	}
 
-	b = appendOwner(append(b, `,"blocked_by":{`...), blocker.Owner, "")
+	b = appendOwnerThenComma(append(b, `,"blocked_by":{`...), blocker.Owner, "")
 	b = appendString(b, `"name":`, blocker.Name)
 	switch {
 	case blocker.Queued:
