@@ -30,7 +30,7 @@ const (
 )
 
 // idle is the time after which an unused connection is replaced. Servers close idle connections
-// after about a minute.
+// after two minutes, or sooner while connections are scarce.
 const idle = 30 * time.Second
 
 // newKey returns the number of an unused lock key.
