@@ -224,7 +224,10 @@ func (t *tx) script(prog *program, keys, argv []string, readOnly bool) (any, err
 		t.scriptStart = time.Now()
 	}
 
-	if prog.perKey != nil && !readOnly && !t.c.multi.open && !t.retried && t.trialOf == nil {
+	// The per-key path commits before the script runs. So it cannot serve a read-only script, nor
+	// a MULTI block or a trial, whose writes must stay buffered. A retry has already left that path.
+	mayCommitAtOnce := !readOnly && !t.c.multi.open && t.trialOf == nil && !t.retried
+	if prog.perKey != nil && mayCommitAtOnce {
 		if matched, err := t.applyPerKey(prog.perKey, keys, argv); err != errGeneralPath {
 			if err != nil {
 				return nil, err

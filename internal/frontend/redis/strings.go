@@ -231,7 +231,7 @@ func msetNX(tx *tx, args []string) (any, error) {
 }
 
 func del(tx *tx, args []string) (any, error) {
-	if len(args) == 1 && isMarker(args[0]) && tx.undo == nil {
+	if len(args) == 1 && isMarker(args[0]) && !tx.inScriptOrMulti() {
 		return tx.c.hideMarker(args[0]), nil
 	}
 

@@ -98,9 +98,12 @@ func (t *tx) runAtomically(cmd spec, args []string) (any, error) {
 	return reply, err
 }
 
+// inScriptOrMulti reports whether the current command is part of a script or a MULTI block.
+func (t *tx) inScriptOrMulti() bool { return t.undo != nil }
+
 // saveUndo records the state of a key before the current command first changes it.
 func (t *tx) saveUndo(name string, key *key) {
-	if _, saved := t.undo[name]; t.undo != nil && !saved {
+	if _, saved := t.undo[name]; t.inScriptOrMulti() && !saved {
 		t.undo[name] = *key
 	}
 }
