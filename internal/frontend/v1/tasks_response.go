@@ -50,7 +50,7 @@ func appendTask(b []byte, info *locktable.TaskInfo, clock *wallClock, withTexts 
 		b = appendNumber(b, `,"token":`, info.Token)
 	}
 	if info.Token > 0 || info.Skipped() {
-		b = appendSince(append(b, ','), info.Since, clock)
+		b = appendWallTime(b, `,"since":`, info.Since, clock)
 	}
 
 	identity, owner := locktable.SplitOwner(info.Owner)
