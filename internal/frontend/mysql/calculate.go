@@ -122,7 +122,7 @@ func compare(a, b value) (int, error) {
 	case xExact && yExact:
 		scale := max(xScale, yScale)
 		return scaleUp(x, scale-xScale).Cmp(scaleUp(y, scale-yScale)), nil
-	case a.kind >= text && b.kind >= text:
+	case a.kind.isString() && b.kind.isString():
 		return compareTexts(a, b)
 	}
 

@@ -50,7 +50,7 @@ func (c *client) prepare(sql string) error {
 	if len(stmt.columns) > 0 {
 		for _, col := range stmt.columns {
 			columnKind := col.kind
-			if columnKind == null {
+			if columnKind == unknownKind {
 				columnKind = text
 			}
 			c.sendColumn(col.name, columnKind)

@@ -13,7 +13,7 @@ type result struct {
 
 type column struct {
 	name string
-	kind kind // the static type, or null if it depends on the value
+	kind kind // the static type, or unknownKind if it depends on the value
 }
 
 // Column types, collation IDs and column flags.

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// kind is the type of a value. On an expression, null means that the type is not known until
-// evaluation.
+// kind is the type of a value. The order of the kinds matters: the strings come last (isString), and
+// unsigned comes after integer (parser.chain).
 type kind uint8
 
 const (
@@ -22,6 +22,16 @@ const (
 	octets // a binary string
 	date   // a date or time, stored as a string
 )
+
+// unknownKind is the kind of an expression whose type is not known until it is evaluated, such as a
+// user variable. The constant NULL is such an expression too.
+const unknownKind = null
+
+// isInteger reports whether k is a signed or unsigned integer type.
+func (k kind) isInteger() bool { return k == integer || k == unsigned }
+
+// isString reports whether k is text, a binary string or a date.
+func (k kind) isString() bool { return k >= text }
 
 // A value is the result of an expression. Values become lock names, so every digit matters: an
 // operation fails if its result might differ from MariaDB's.
