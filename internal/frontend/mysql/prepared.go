@@ -169,8 +169,8 @@ var errMalformed = newError(1835, "HY000", "Malformed communication packet.")
 func (f *decoder) parameter(typ byte, isUnsigned bool, from charset) (v value, err error) {
 	switch typ {
 	case typeNull:
-	case 1, 2, 3, 8, 9, 13: // integer types
-		size := map[byte]int{1: 1, 2: 2, 13: 2, 3: 4, 9: 4, 8: 8}[typ]
+	case typeTiny, typeShort, typeYear, typeInt24, typeLong, typeLongLong:
+		size := map[byte]int{typeTiny: 1, typeShort: 2, typeYear: 2, typeInt24: 4, typeLong: 4, typeLongLong: 8}[typ]
 		var wide [8]byte
 		copy(wide[:], f.take(uint64(size)))
 		shift := 64 - 8*size
@@ -179,16 +179,16 @@ func (f *decoder) parameter(typ byte, isUnsigned bool, from charset) (v value, e
 		if isUnsigned {
 			v = uintValue(raw)
 		}
-	case 4: // FLOAT
+	case typeFloat:
 		single := math.Float32frombits(f.uint32())
 		v = floatValue(float64(single))
 		// MySQL and MariaDB widen a FLOAT, which can add digits that the application never wrote.
 		if v.String() != strconv.FormatFloat(float64(single), 'f', -1, 32) {
 			return v, unsupported("inexact FLOAT parameters")
 		}
-	case 5: // DOUBLE
+	case typeDouble:
 		v = floatValue(math.Float64frombits(binary.LittleEndian.Uint64(f.take(8))))
-	case 0, typeNewDecimal:
+	case typeDecimal, typeNewDecimal:
 		number := string(f.take(f.length()))
 		digits, negative := strings.CutPrefix(number, "-")
 		var ok bool
@@ -198,9 +198,9 @@ func (f *decoder) parameter(typ byte, isUnsigned bool, from charset) (v value, e
 		if negative && err == nil {
 			v, err = negate(v)
 		}
-	case typeVarString, 15, 245, 254: // also VARCHAR, JSON and CHAR
+	case typeVarString, typeVarChar, typeJSON, typeString:
 		v, err = from.decodeValue(string(f.take(f.length())))
-	case 249, 250, 251, 252: // BLOB types
+	case typeTinyBlob, typeMediumBlob, typeLongBlob, typeBlob:
 		v = value{kind: octets, s: string(f.take(f.length()))}
 	default:
 		return v, unsupported("parameters of other types than numbers and strings")

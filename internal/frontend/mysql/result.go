@@ -18,11 +18,25 @@ type column struct {
 
 // Column types, collation IDs and column flags.
 const (
+	typeDecimal    = 0
+	typeTiny       = 1
+	typeShort      = 2
+	typeLong       = 3
+	typeFloat      = 4
 	typeDouble     = 5
 	typeNull       = 6
 	typeLongLong   = 8
+	typeInt24      = 9
+	typeYear       = 13
+	typeVarChar    = 15
+	typeJSON       = 245
 	typeNewDecimal = 246
+	typeTinyBlob   = 249
+	typeMediumBlob = 250
+	typeLongBlob   = 251
+	typeBlob       = 252
 	typeVarString  = 253
+	typeString     = 254
 
 	utf8mb4       = 255 // collation utf8mb4_0900_ai_ci
 	latin1Swedish = 8
