@@ -4,26 +4,27 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"sync/atomic"
-	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // loggingListener logs Accept errors, which usually mean that the process has run out of file
 // descriptors. net/http retries them silently.
 type loggingListener struct {
 	net.Listener
-	log        *slog.Logger
-	lastLogged atomic.Int64 // Unix time in seconds
+	log      *slog.Logger
+	warnings rate.Sometimes
+}
+
+func newLoggingListener(ln net.Listener, log *slog.Logger) *loggingListener {
+	return &loggingListener{Listener: ln, log: log, warnings: rate.Sometimes{Interval: logInterval}}
 }
 
 // Accept implements net.Listener.
 func (l *loggingListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil && !errors.Is(err, net.ErrClosed) {
-		now := time.Now().Unix()
-		if last := l.lastLogged.Load(); now-last >= logInterval && l.lastLogged.CompareAndSwap(last, now) {
-			l.log.Warn("failed to accept connection", "door", "http", "error", err)
-		}
+		l.warnings.Do(func() { l.log.Warn("failed to accept connection", "door", "http", "error", err) })
 	}
 	return conn, err
 }

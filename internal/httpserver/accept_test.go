@@ -19,14 +19,14 @@ func (exhausted) Accept() (net.Conn, error) { return nil, syscall.EMFILE }
 func TestAcceptErrorsAreLoggedOncePerInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		l := &loggingListener{Listener: exhausted{}, log: slog.New(slog.NewTextHandler(&log, nil))}
+		l := newLoggingListener(exhausted{}, slog.New(slog.NewTextHandler(&log, nil)))
 		for range 2 {
 			for range 100 {
 				if _, err := l.Accept(); err == nil {
 					t.Fatal("got a connection, want an error")
 				}
 			}
-			time.Sleep(logInterval * time.Second)
+			time.Sleep(logInterval)
 		}
 		if n := strings.Count(log.String(), "failed to accept connection"); n != 2 {
 			t.Errorf("got %d log lines in two minutes, want 2", n)

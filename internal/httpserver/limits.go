@@ -6,8 +6,8 @@ import "time"
 const (
 	// MaxHeader and MaxBody limit the size of a request, in bytes.
 	MaxHeader, MaxBody = 16 << 10, 64 << 10
-	// logInterval is the minimum number of seconds between two logged Accept errors.
-	logInterval = 60
+	// logInterval is the minimum time between two logged Accept errors.
+	logInterval = time.Minute
 	// maxStreams limits the concurrent HTTP/2 streams of a connection.
 	maxStreams = 128
 
