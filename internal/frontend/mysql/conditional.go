@@ -1,12 +1,12 @@
 package mysql
 
-// In SQL, the type of IF, CASE or COALESCE depends on all the alternatives, not only on the one that
-// is chosen. IF(1, 1, 1.5) is 1.0 in MariaDB, because 1.5 makes the result a decimal, and "1.0" is
-// another lock name than "1". This file converts the chosen value where the result is sure to be
-// MariaDB's, and fails where it is not.
+// In SQL, the type of IF, CASE or COALESCE depends on all the alternatives, not only on the one
+// that is chosen. IF(1, 1, 1.5) is 1.0 in MariaDB, because 1.5 makes the result a decimal, and
+// "1.0" is another lock name than "1". This file converts the chosen value where the result is sure
+// to be MariaDB's, and fails where it is not.
 //
-// The alternatives that are not chosen must not run, because one may be GET_LOCK. So their kinds are
-// not always known.
+// The alternatives that are not chosen must not run, because one may be GET_LOCK. So their kinds
+// are not always known.
 
 // oneOf returns an expression whose value is the one that choose selects from the alternatives.
 func oneOf(alternatives []expression, choose func(c *client) (value, error)) expression {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// kind is the type of a value. The order of the kinds matters: the strings come last (isString), and
-// unsigned comes after integer (parser.chain).
+// kind is the type of a value. The order of the kinds matters: the strings come last (isString),
+// and unsigned comes after integer (parser.chain).
 type kind uint8
 
 const (
@@ -52,8 +52,8 @@ type value struct {
 	//   - A decimal from a user variable has 38 fractional digits (fromVariable).
 	//   - An unsigned value of 2^63 or more from a user variable may be negative.
 	//   - NULL from a user variable is typed as a string.
-	//   - A number inherits the flag from an operand (calculate), or from an alternative of IF, CASE
-	//     or COALESCE (oneOf).
+	//   - A number inherits the flag from an operand (calculate), or from an alternative of IF,
+	//     CASE or COALESCE (oneOf).
 	ambiguous bool
 	// viaZero marks a decimal with an intermediate result of 0. MariaDB keeps fewer of its digits
 	// when it is stored in a variable.

@@ -225,7 +225,8 @@ func (t *tx) script(prog *program, keys, argv []string, readOnly bool) (any, err
 	}
 
 	// The per-key path commits before the script runs. So it cannot serve a read-only script, nor
-	// a MULTI block or a trial, whose writes must stay buffered. A retry has already left that path.
+	// a MULTI block or a trial, whose writes must stay buffered. A retry has already left that
+	// path.
 	mayCommitAtOnce := !readOnly && !t.c.multi.open && t.trialOf == nil && !t.retried
 	if prog.perKey != nil && mayCommitAtOnce {
 		if matched, err := t.applyPerKey(prog.perKey, keys, argv); err != errGeneralPath {

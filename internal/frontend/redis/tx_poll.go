@@ -25,8 +25,8 @@ import (
 // isTaken reports whether the key is contended, and held by a lease that the command has not changed.
 func (k *key) isTaken() bool { return k.contended && k.before.exists && !k.written }
 
-// forTrial returns a copy of the key as a trial finds it: absent if it is taken, and otherwise as it
-// was read.
+// forTrial returns a copy of the key as a trial finds it: absent if it is taken, and otherwise as
+// it was read.
 func (k *key) forTrial() *key {
 	if k.isTaken() {
 		return &key{wasTaken: true, replaceable: k.replaceable}
@@ -144,8 +144,9 @@ func (t *tx) reserveWanted(tried *trial) (granted []*command.Acquire) {
 		case reservation != nil:
 			granted = append(granted, reservation)
 		case t.c.isBusy():
-			// This attempt has failed. Continue anyway: queueFor does not wait on a busy connection,
-			// but gives each key a reservation in the background, for the client's next poll.
+			// This attempt has failed. Continue anyway: queueFor does not wait on a busy
+			// connection, but gives each key a reservation in the background, for the client's next
+			// poll.
 		default:
 			return granted
 		}

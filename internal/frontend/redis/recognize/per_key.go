@@ -83,8 +83,8 @@ func PerKey(chunk []ast.Stmt) *PerKeyScript {
 }
 
 // perKeyAnalysis walks a script once. A method that "accepts" a piece of syntax reports whether the
-// piece is allowed, and also records it here: it may add to size and writes, set the flags, and fill
-// in script. So each piece must be passed to such a method only once.
+// piece is allowed, and also records it here: it may add to size and writes, set the flags, and
+// fill in script. So each piece must be passed to such a method only once.
 type perKeyAnalysis struct {
 	script          PerKeyScript
 	counters, lists []string // the local variables that accumulate the reply
