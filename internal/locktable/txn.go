@@ -26,13 +26,17 @@ import (
 //	nil      any        0             none
 //	nil      1 or more  1 to Holders  a release of that many leases
 //
-// RenewTtl adds a renewal of the first lease, and is allowed if Release is less than Holders.
+// RenewTtl adds a renewal of the first lease, and is allowed if Release is less than Holders. A
+// release starts with that same lease, so the two make sense together only for reentrant leases.
+// These share a session, and the renewal extends it for those that remain. For example, Redisson
+// lowers a hold count from 2 to 1 and resets the TTL in one script.
 //
 // A Txn makes all its changes or none, so it is checked completely before anything changes:
 //
 //  1. A malformed command is Invalid (txn_check.go).
-//  2. If its first acquire has been applied before, it is a retry: Done, or KeySpent if that lease
-//     has ended.
+//  2. If the lock key of its acquire is known (retriedTxn picks one of several), it is a retry:
+//     Done, or KeySpent if that lease has ended. If the key belongs to a claim that this Txn cannot
+//     have made, the outcome is KeyInUse.
 //  3. A lock with IfMetadata gets its current state as the condition, and keeps its change only if
 //     its first holder has that metadata. Outcome.MatchedLocks lists those that match. A match
 //     under another identity, or in a set, is a Conflict.
@@ -47,8 +51,8 @@ import (
 // ticket keeps it in the queue after a Conflict, and removes it after any other outcome.
 
 const (
-	// MaxTxnLocks is the most locks and markers that a Txn may list. It bounds the size of the log
-	// entry.
+	// MaxTxnLocks is the most locks, watched names and markers that a Txn may list in total. It
+	// bounds the size of the log entry.
 	MaxTxnLocks = 4096
 )
 

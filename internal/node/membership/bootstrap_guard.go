@@ -33,7 +33,9 @@ import (
 //
 // A provisional node that has never had another member is also "alone" (guard.alone). No other node
 // can know its cluster ID. If one does, this node's data directory has been rolled back to before
-// its cluster grew, and it would lead itself for good. It then stops serving too.
+// its cluster grew, and it would lead itself for good. It then stops serving too. Enter sets the
+// flag when it bootstraps a cluster of one, and Resume derives it again after a restart. The node
+// clears it just before it adds its first other member (change.go).
 //
 // A node that does not bootstrap, or stops serving, for one of these reasons writes the note
 // storage.Conflict, which keeps it from starting again until an operator has acted
