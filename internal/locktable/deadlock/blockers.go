@@ -87,10 +87,7 @@ func (r *reduction) forEachBlockingWaiter(
 		earlier := progress.next
 		r.visits++
 		if earlier.Needed() > 0 {
-			// A pool may get another lock instead, and then blocks nobody here. The reduction may
-			// not have looked at its other locks yet, so it must continue first.
-			r.include(r.processOf(earlier))
-			r.reduceFully()
+			r.decidePool(earlier)
 		}
 
 		progress.reachedHead = progress.reachedHead || earlier == state.first()
@@ -100,6 +97,13 @@ func (r *reduction) forEachBlockingWaiter(
 		}
 		progress.next = r.behind(state, earlier)
 	}
+}
+
+// decidePool finds out whether a pool can get enough of its other locks, and then blocks nobody on
+// this one. The reduction may not have looked at those locks yet.
+func (r *reduction) decidePool(member *grant.Claim) {
+	r.include(r.processOf(member))
+	r.reduceFully()
 }
 
 // blocksInQueue reports whether earlier, which is ahead of the waiter in the lock's queue, blocks
