@@ -17,47 +17,65 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // On a semaphore, the walk may have to start again. If a stuck holder has 2 of 3 permits, it does
 // not block a waiter for 1 permit, and is not reported. It does block a waiter for 2. So a waiter
 // that does not fit restarts the walk, if that walk has served a smaller request.
+//
+// The walk follows the real queue from its start, so it also meets the waiters that the reduction
+// has granted. The head of the simulated queue, lockState.first, divides it in two:
+//
+//	real queue   W1  W2 | W3  P  W4
+//	                      ^ the head
+//
+//   - W1 and W2 have been granted. Such a waiter blocks like a holder if its process is stuck on
+//     another lock. One that has no process has ended (endsWithoutProcess, skipPlain).
+//   - The waiters from W3 on are stuck, because W3 is. The exceptions have been granted out of
+//     turn: a pool, such as P, that has got other locks, or a waiter that was granted together
+//     with an earlier one of its session. Both have a process, which records the grant.
+//
+// The reduction continues during the search, whenever that meets a process that is not included
+// yet. This never frees a process that was included and stuck, because all that such a process
+// depends on has been included and reduced already. It only decides the fate of the newcomers. So
+// on a lock with a stuck waiter, neither the head nor the simulated holders change any more: the
+// waiter stays stuck, and a claim that has been reported still blocks it.
 
-// search is how far the cycle search has walked the holders and the queue of one lock.
-type search struct {
+// queueWalk is how far the cycle search has walked the holders and the queue of one lock.
+type queueWalk struct {
 	begun       bool
 	take        uint32                // the fewest permits that a waiter served by this walk needs
 	next        *grant.Claim          // where the walk resumes in the real queue, or at the draft
-	reachedHead bool                  // the walk has passed the waiters that the reduction dequeued
-	seen        map[*grant.Claim]bool // the waiters that the walk has passed
+	reachedHead bool                  // the walk has met the head of the simulated queue
+	passed      map[*grant.Claim]bool // the waiters before next, blockers or not
 }
 
 // forEachBlocker calls yield for each claim that blocks waiter on its own lock, holders
 // first, until yield returns false. It skips claims that an earlier call for the same lock has
-// reported.
+// reported. waiter must be stuck: its process is included, and reduceFully has not granted it.
 func (r *reduction) forEachBlocker(waiter *grant.Claim, yield func(blocker *grant.Claim) bool) {
 	state := r.locks[waiter.Lock()]
-	progress := state.searchFor(waiter)
+	walk := state.walkFor(waiter)
 
-	mayHaveMissedBlockers := waiter.Take() > progress.take && !state.compatible(waiter)
-	if !progress.begun || mayHaveMissedBlockers {
-		*progress = search{
-			begun: true,
-			take:  waiter.Take(),
-			next:  r.withDraft(state, state.lock.Waiters().First()),
-			seen:  make(map[*grant.Claim]bool),
+	mayHaveMissedBlockers := waiter.Take() > walk.take && !state.compatible(waiter)
+	if !walk.begun || mayHaveMissedBlockers {
+		*walk = queueWalk{
+			begun:  true,
+			take:   waiter.Take(),
+			next:   r.withDraft(state, state.lock.Waiters().First()),
+			passed: make(map[*grant.Claim]bool),
 		}
 		if !r.forEachBlockingHolder(state, waiter, yield) {
 			return
 		}
 	}
-	progress.take = min(progress.take, waiter.Take())
+	walk.take = min(walk.take, waiter.Take())
 
-	r.forEachBlockingWaiter(state, progress, waiter, yield)
+	r.forEachBlockingWaiter(state, walk, waiter, yield)
 }
 
-// searchFor returns the search that waiter continues. The waiters of one mode share a search,
-// because they conflict with the same claims. On a semaphore, all waiters do.
-func (l *lockState) searchFor(waiter *grant.Claim) *search {
+// walkFor returns the walk that waiter continues. The waiters of one mode share a walk, because
+// they conflict with the same claims. On a semaphore, all waiters do.
+func (l *lockState) walkFor(waiter *grant.Claim) *queueWalk {
 	if l.lock.Size() > 0 {
-		return &l.searched[grant.Exclusive]
+		return &l.walks[grant.Exclusive]
 	}
-	return &l.searched[waiter.Mode()]
+	return &l.walks[waiter.Mode()]
 }
 
 // forEachBlockingHolder calls yield for each lease that blocks waiter, and whose process still
@@ -74,40 +92,45 @@ func (r *reduction) forEachBlockingHolder(
 	return true
 }
 
-// forEachBlockingWaiter advances progress through the queue up to waiter. It calls yield for each
-// claim on the way that blocks waiter, until yield returns false.
+// forEachBlockingWaiter advances walk through the queue up to waiter. It calls yield for each
+// claim on the way that blocks waiter, until yield returns false. If waiter is a member of a draft
+// set, the walk may run to the end of the queue without meeting it; see withDraft.
 func (r *reduction) forEachBlockingWaiter(
-	state *lockState, progress *search, waiter *grant.Claim, yield func(blocker *grant.Claim) bool,
+	state *lockState, walk *queueWalk, waiter *grant.Claim, yield func(blocker *grant.Claim) bool,
 ) {
-	if progress.seen[waiter] {
-		return // an earlier search has covered the queue up to waiter
+	if walk.passed[waiter] {
+		return // an earlier call has covered the queue up to waiter
 	}
 
-	for progress.next != nil && progress.next != waiter {
-		earlier := progress.next
+	for walk.next != nil && walk.next != waiter {
+		earlier := walk.next
 		r.visits++
 		if earlier.Needed() > 0 {
 			r.decidePool(earlier)
 		}
 
-		progress.reachedHead = progress.reachedHead || earlier == state.first()
-		progress.seen[earlier] = true
-		if r.blocksInQueue(state, earlier, waiter, progress.reachedHead) && !yield(earlier) {
+		walk.reachedHead = walk.reachedHead || earlier == state.first()
+		walk.passed[earlier] = true
+		if r.blocksInQueue(state, earlier, waiter, walk.reachedHead) && !yield(earlier) {
 			return
 		}
-		progress.next = r.behind(state, earlier)
+		walk.next = r.behind(state, earlier)
 	}
 }
 
 // decidePool finds out whether a pool can get enough of its other locks, and then blocks nobody on
 // this one. The reduction may not have looked at those locks yet.
+//
+// It cannot move the head of the queue that is being walked. If the pool were the head, the
+// reduction would have decided it already. Further back, a granted pool stays in the simulated
+// queue, and only its process records the grant.
 func (r *reduction) decidePool(member *grant.Claim) {
 	r.include(r.processOf(member))
 	r.reduceFully()
 }
 
 // blocksInQueue reports whether earlier, which is ahead of the waiter in the lock's queue, blocks
-// the waiter. isQueued says whether the reduction has left earlier in the queue.
+// the waiter. isQueued says whether earlier is still in the simulated queue.
 func (r *reduction) blocksInQueue(state *lockState, earlier, waiter *grant.Claim, isQueued bool) bool {
 	if proc := r.existingProcess(earlier); proc != nil && proc.granted[earlier] {
 		// The reduction has granted it, so it blocks like a holder. A pool keeps none of its locks.
@@ -137,7 +160,13 @@ func (r *reduction) behind(state *lockState, waiter *grant.Claim) *grant.Claim {
 }
 
 // withDraft returns the draft if it goes directly before next in the lock's queue, and otherwise
-// next, which is nil at the end of the queue.
+// next, which is nil at the end of the queue. It cannot use lockState.draft, which is cleared when
+// the draft is granted: the walk must meet granted waiters too.
+//
+// If the draft is a set, r.draft is only its first member, and the walk never meets the others.
+// That is correct because Cycle allows no head start to overtake, so each member is last in its
+// queue. It is ahead of nobody, and the walk for it covers the whole queue, as it should. Only a
+// draft for a single lock can be further ahead, directly behind another waiter of its session.
 func (r *reduction) withDraft(state *lockState, next *grant.Claim) *grant.Claim {
 	if r.draft.Lock() == state.lock && r.draft.Next() == next {
 		return r.draft

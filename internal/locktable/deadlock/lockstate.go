@@ -21,8 +21,8 @@ type lockState struct {
 	pending bool         // it is in reduction.pending
 	related bool         // it is a tree, or covered by one
 
-	// searched is the progress of the cycle search, separately for exclusive and shared waiters.
-	searched [2]search
+	// walks is the progress of the cycle search, separately for exclusive and shared waiters.
+	walks [2]queueWalk
 }
 
 // first returns the first waiter in the simulated queue, or nil.
