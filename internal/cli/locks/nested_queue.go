@@ -67,7 +67,7 @@ func (r *Request) sendNested(ctx context.Context, keys []string, options []dd.Lo
 }
 
 // sendWithHeadStart is like send. After each poll that leaves r in the queue, it updates
-// r.position, and sends on polls when r counts as having arrived.
+// r.position, and sends r's time of arrival on polls. That time is backdated by the head start.
 func (r *Request) sendWithHeadStart(
 	ctx context.Context,
 	options []dd.LockOption,
