@@ -12,6 +12,13 @@ func TestEmptyVariableCountsAsUnset(t *testing.T) {
 	doubledutch(t, "serve", "--tls-key", "x").withEnv("DOUBLEDUTCH_MAX_TTL=soon").check(2, "DOUBLEDUTCH_MAX_TTL")
 }
 
+func TestEmptyScheduleKeepsAHostsDefaultFromBeingIgnored(t *testing.T) {
+	for _, line := range []string{"run db -- true", "task claim job"} {
+		doubledutch(t, strings.Fields(line)...).withEnv("DOUBLEDUTCH_CRON=", "DOUBLEDUTCH_TIMEZONE=Asia/Tokyo").
+			check(2, "--timezone (--zone) needs --cron")
+	}
+}
+
 // Commands and flags of similar tools either work or produce a hint.
 func TestHintsForUsersOfOtherTools(t *testing.T) {
 	t.Parallel()
