@@ -193,6 +193,16 @@ describe("a retry after a lost response", () => {
 			await world.run(operation(lease));
 		}
 
+		it(`differs from a first attempt at a ${what}, which fails if it finds no lease`, async () => {
+			const world = new World();
+			const server = perfect(new SimServer(world));
+			const gone = scripted(() => problem(404, "not_held"));
+			const network: Network = (request, signal) => (request.method === "DELETE" || request.url.endsWith("/handover") ? gone : server)(request, signal);
+
+			const lease = await world.run(new SimClient(world.platform(network)).lock("db"));
+			await assert.rejects(world.run(operation(lease)), { name: "LeaseLostError", code: "not_held" });
+		});
+
 		it(`completes a ${what} if it finds no lease`, async () => {
 			await assert.doesNotReject(retried(problem(404, "not_held")));
 		});
