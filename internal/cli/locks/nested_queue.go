@@ -161,6 +161,15 @@ func (r *Request) checkBlockers(ctx context.Context, holds []outerHold, place *d
 //	db, shared        db, shared              in its own queue, such as a writer of db
 //
 // A pool can still be granted another lock, so only the first way applies to it.
+//
+// The first and the third way read the hold's queue, to see whether the waiter waits for the hold.
+// The second needs no such check, because the modes prove it:
+//
+//  1. The waiter's lock is below the outer tree, so the lock of r that it blocks overlaps that
+//     tree.
+//  2. r wants that lock in shared mode, or checkOuterRuns would have rejected r.
+//  3. Only an exclusive waiter blocks a shared request.
+//  4. An exclusive waiter below a tree waits for every holder of that tree.
 func (r *Request) blocker(ctx context.Context, hold outerHold, place *dd.Place, arrival time.Time) *dd.Blocker {
 	related := place.BlockedBy
 	isBehindRelatedWaiter := related != nil && related.Queued
@@ -171,8 +180,8 @@ func (r *Request) blocker(ctx context.Context, hold outerHold, place *dd.Place, 
 	case r.Options.IsPool():
 		return nil
 	case isBehindRelatedWaiter && hold.tree && covers(hold.name, related.Name):
-		// No outerHold has this queue, because r cannot read all the queues below a tree
-		// beforehand.
+		// Any queue below the outer tree counts, whether or not an outerHold has it. A request for
+		// a tree cannot list the queues below it beforehand.
 		return related
 	case place.Position > 1 && slices.Contains(r.Options.names, hold.queue):
 		return r.blockerInOwnQueue(ctx, hold, place.Position, arrival)
@@ -189,6 +198,9 @@ func (r *Request) blockerInRelatedQueue(ctx context.Context, hold outerHold, rel
 		return nil
 	}
 
+	// The server does not say which of r's locks is blocked, so r counts as exclusive if any of
+	// them is, even one that has nothing to do with this queue. That can only postpone the error:
+	// once the earlier waiters have left, waiter is the first, and the next poll reports it.
 	isExclusive := slices.ContainsFunc(r.Options.names, func(name string) bool { return !r.Options.isShared(name) })
 	if isExclusive && waiter.Position != 1 {
 		return nil // r is blocked by an earlier waiter, which can still be served

@@ -2,7 +2,8 @@ package fastpath
 
 import "sync"
 
-// buffer is a pooled read buffer. A connection without TLS has none between requests.
+// buffer is a pooled read buffer. On Unix, a connection with a raw socket (conn.raw) has none while
+// it waits between requests. Any other connection needs one for its blocking read.
 type buffer [bufferSize]byte
 
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
