@@ -28,7 +28,7 @@
 import { AsyncResource } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
 
-import type { Lane, Platform, Ticket, Timer } from "../platform.js";
+import type { Lane, Platform, Ticket } from "../platform.js";
 import { nextTurn } from "./event-loop.js";
 import { Lanes } from "./lanes.js";
 
@@ -37,6 +37,20 @@ import { Lanes } from "./lanes.js";
  * number. A lower one would slow a burst to a distant server, whose handshakes mostly wait.
  */
 const MAX_HANDSHAKES = 32;
+
+/**
+ * For how many ms the handshakes in progress may have occupied the event loop with their start.
+ * This lowers their number in a process that is short of CPU, where the rest of a handshake takes
+ * several times as long again. With a quarter of a slow core, 32 of them take over a second, which
+ * is all that a try-lock gives each of three addresses. It would fail over, and add yet more.
+ */
+const MAX_START_TIME = 50;
+
+/**
+ * How many handshakes may be in progress, however long their start took. A single start can be slow
+ * for another reason: the first one parses the CA certificates.
+ */
+const MIN_HANDSHAKES = 8;
 
 /**
  * For how many ms a handshake counts. One that takes longer is distant or hung, and uses no CPU
@@ -75,8 +89,8 @@ interface QueuedRequest {
 export class ConnectionQueue {
 	readonly #clock: Pick<Platform, "now" | "after">;
 	readonly #lanes = new Lanes<QueuedRequest>();
-	/** The handshakes that count, each as the timer that ends its counting. */
-	readonly #handshakes = new Set<Timer>();
+	/** The handshakes that count, each with the ms that its start took. */
+	readonly #handshakes = new Map<EventEmitter, number>();
 	/** Asks the agent that opened the newest connection. A reloaded certificate gets a new agent. */
 	#hasIdleConnection = () => false;
 	/** A request has been queued at some time. */
@@ -122,19 +136,27 @@ export class ConnectionQueue {
 	}
 
 	#hasRoomForHandshake(): boolean {
-		return this.#handshakes.size < MAX_HANDSHAKES;
+		const count = this.#handshakes.size;
+		if (count < MIN_HANDSHAKES) return true;
+		if (count >= MAX_HANDSHAKES) return false;
+
+		const startTime = [...this.#handshakes.values()].reduce((sum, ms) => sum + ms);
+		return startTime < MAX_START_TIME;
 	}
 
-	/** Counts the handshake of a new connection, and notices whenever the connection becomes idle. */
-	trackConnection(socket: EventEmitter, hasIdleConnection: () => boolean): void {
+	/**
+	 * Counts the handshake of a new connection, which took `startTime` ms to start, and notices
+	 * whenever the connection becomes idle.
+	 */
+	trackConnection(socket: EventEmitter, startTime: number, hasIdleConnection: () => boolean): void {
 		this.#hasIdleConnection = hasIdleConnection;
 
 		const stopCounting = () => {
 			timer.cancel();
-			if (this.#handshakes.delete(timer)) this.#scheduleEndOfTurn();
+			if (this.#handshakes.delete(socket)) this.#scheduleEndOfTurn();
 		};
 		const timer = this.#clock.after(HANDSHAKE_COUNTS_FOR, stopCounting, true);
-		this.#handshakes.add(timer);
+		this.#handshakes.set(socket, startTime);
 
 		socket.once("secureConnect", () => {
 			this.#lastHandshake = this.#clock.now();
