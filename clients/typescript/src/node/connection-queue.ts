@@ -42,9 +42,10 @@ const MAX_HANDSHAKES = 32;
  * For how many ms the handshakes in progress may have occupied the event loop with their start.
  * This lowers their number in a process that is short of CPU, where the rest of a handshake takes
  * several times as long again. With a quarter of a slow core, 32 of them take over a second, which
- * is all that a try-lock gives each of three addresses. It would fail over, and add yet more.
+ * is all that a try-lock gives each of three addresses. It would fail over, and add yet more. A
+ * lower value would slow a burst in a blocked event loop, which starts only this much per turn.
  */
-const MAX_START_TIME = 50;
+const MAX_START_TIME = 100;
 
 /**
  * How many handshakes may be in progress, however long their start took. A single start can be slow
