@@ -159,6 +159,16 @@
     - {op: responded, method: POST, path: /fail, status: 409}
     - {op: complete, name: $t, key: "{key}"}
 
+# The function ignores the report's error, and the next renewal is twenty minutes away.
+- name: progress that finds the claim gone ends it at once
+  steps:
+    - {op: fault, kind: hold, path: /renew, times: 1}
+    - {op: once, name: $t, ttl: 3600, progress: half, hang: true, result: a, lease: l, background: true}
+    - {op: fault_over}
+    - {op: forget, name: $t}
+    - {op: resume}
+    - {op: await, lease: l, want: lost}
+
 - name: progress is cleaned, and cut after the last character that fits
   steps:
     - {op: fault, kind: hold, path: /complete, times: 1}
