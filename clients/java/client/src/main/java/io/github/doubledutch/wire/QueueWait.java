@@ -66,6 +66,11 @@ public final class QueueWait {
 		return ticket != null && !mayBeSent;
 	}
 
+	/** Returns whether the request has got a connection. */
+	public boolean hasConnected() {
+		return ticket != null && ticket.hasConnected();
+	}
+
 	/** Returns whether the attempt has failed because a moving queue was too long. */
 	public boolean hasExpired() {
 		return hasExpired;
