@@ -27,7 +27,7 @@ export class Failures {
 		return this.#errors.has(endpoint);
 	}
 
-	/** Returns whether any failed attempt may have reached its server. */
+	/** Returns whether, at any endpoint, the latest failed attempt may have reached the server. */
 	anyReachable(): boolean {
 		return [...this.#errors.values()].some(
 			(error) => !(error instanceof TransportError && error.unsent),

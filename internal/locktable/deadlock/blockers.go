@@ -6,8 +6,9 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // that it conflicts with, and the waiters ahead of it that it cannot be granted with.
 //
 // Walking the queue anew for each waiter would take quadratic time. But the cycle search needs to
-// hear of each claim only once, so the waiters of a lock share one walk, which resumes where it
-// stopped. For example, H holds a lock, and the exclusive waiters W1 to W4 are stuck behind it:
+// hear of each claim only once, so a lock's waiters of the same mode share one walk, which resumes
+// where it stopped. For example, H holds a lock, and the exclusive waiters W1 to W4 are stuck
+// behind it:
 //
 //	asked about  reported    why
 //	W3           H, W1, W2   the walk begins, and stops at W3
@@ -35,6 +36,9 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // depends on has been included and reduced already. It only decides the fate of the newcomers. So
 // on a lock with a stuck waiter, neither the head nor the simulated holders change any more: the
 // waiter stays stuck, and a claim that has been reported still blocks it.
+//
+// Each r.visits++ here is replicated behaviour, as in reduce.go: it decides where the search
+// reaches MaxVisits. So a change to what a walk skips or repeats needs a new cluster version.
 
 // queueWalk is how far the cycle search has walked the holders and the queue of one lock.
 type queueWalk struct {
@@ -46,8 +50,9 @@ type queueWalk struct {
 }
 
 // forEachBlocker calls yield for each claim that blocks waiter on its own lock, holders
-// first, until yield returns false. It skips claims that an earlier call for the same lock has
-// reported. waiter must be stuck: its process is included, and reduceFully has not granted it.
+// first, until yield returns false. It skips the claims that its walk has already passed. A
+// restarted walk, or that of the other mode, may report a claim again. waiter must be stuck: its
+// process is included, and reduceFully has not granted it.
 func (r *reduction) forEachBlocker(waiter *grant.Claim, yield func(blocker *grant.Claim) bool) {
 	state := r.locks[waiter.Lock()]
 	walk := state.walkFor(waiter)

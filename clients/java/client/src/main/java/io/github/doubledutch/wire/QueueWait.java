@@ -51,7 +51,13 @@ public final class QueueWait {
 		return new QueueWait(timeout, () -> {});
 	}
 
-	/** Returns by how much the timeout has been extended so far. */
+	/**
+	 * Returns the queue delay so far, which extends the timeout. It does not include the time that
+	 * the thread takes to wake up after its admission, which extends the timeout too.
+	 *
+	 * <p>While the attempt changes tickets, another thread may count the old one twice. That can only
+	 * postpone a retry or a timeout, because a lease's validity counts from {@link #unsentFor}.
+	 */
 	public double queueDelay() {
 		return earlierDelay + (ticket == null ? 0 : ticket.queueDelay());
 	}
