@@ -135,6 +135,15 @@ describe("a queue that stops", () => {
 		assert.deepEqual([queued.size, sent.map(lineOf)], [0, ["POST https://b:1/v1/locks/x"]]);
 	});
 
+	it("fails a release five seconds later", async () => {
+		fullLanes = ["release"];
+		progressEnds = 20_000;
+		const lease = await world.run(client().lock("x"));
+
+		await assert.rejects(world.run(lease.release()), { code: "unknown", message: /timed out/ });
+		assert.deepEqual([world.now, queued.size, atExit], [25_000, 0, undefined]);
+	});
+
 	for (const [what, call] of Object.entries({ lock: () => client().lock("x"), task: () => client().once("x", () => 1) })) {
 		it(`ends an unlimited wait for a ${what}, however long it has moved`, async () => {
 			progressEnds = 100_000;
@@ -158,14 +167,6 @@ describe("the queue deadline", () => {
 			assert.deepEqual([world.now, queued.size, sent, closed], [ms, 0, [], []]);
 		});
 	}
-
-	it("of a release is at 8000 ms", async () => {
-		fullLanes = ["release"];
-		const lease = await world.run(client().lock("x"));
-
-		await assert.rejects(world.run(lease.release()), { code: "unknown", message: /connection queue/ });
-		assert.deepEqual([world.now, queued.size, atExit], [8_000, 0, undefined]);
-	});
 
 	it("gives the queue another chance after a blocked event loop", async () => {
 		const lease = client().tryLock("x");
@@ -233,6 +234,15 @@ for (const { what, line, run } of [
 	describe(`a queued ${what}`, () => {
 		beforeEach(() => void (fullLanes = ["release"]));
 
+		it("stays for as long as the queue moves", async () => {
+			const done = run(client({ retryTimeout: "2s" }));
+			await pass(20_000);
+
+			startAll();
+			await world.run<unknown>(done);
+			assert.equal(lineOf(sent.at(-1)), line);
+		});
+
 		it("stays when its caller's signal aborts", async () => {
 			const controller = new AbortController();
 			const done = run(client(), { signal: controller.signal });
@@ -270,7 +280,7 @@ for (const { what, line, run } of [
 			const done = Promise.allSettled([run(dd)]);
 			await pass(1);
 
-			world.after(100, startAll);
+			world.after(20_000, startAll);
 			await world.run(dd.close());
 			assert.deepEqual(sent.slice(1).map(lineOf), [line]);
 			await done;

@@ -11,7 +11,7 @@
 // 3. Renewals go first, then releases and reports. The other requests take turns (lanes.ts).
 // 4. Time in a moving queue is not the server's silence, and counts against no timeout. The queue
 //    reports its last progress, and the call's clock does the rest (call-clock.ts).
-// 5. A call stays in the queue only until its queue deadline (queue-wait.ts).
+// 5. A call stays only until its queue deadline, except a release or report (queue-wait.ts).
 // 6. Nothing is lost in the queue. An acquire leaves it when its call ends, and an exit or a close
 //    sends the queued releases and reports (core.ts).
 //
