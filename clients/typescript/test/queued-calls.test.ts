@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, it } from "node:test";
 
 import type { ClientOptions } from "../src/client.js";
-import { ClosedError } from "../src/errors.js";
+import { ClosedError, LeaseLostError } from "../src/errors.js";
 import type { Lane, Platform, WireRequest } from "../src/platform.js";
 import { replyOf, SimClient, World } from "./world.js";
 
@@ -21,6 +21,8 @@ let lanes: Lane[];
 /** How many acquires get a queue position before one is granted. */
 let polls: number;
 let responseTime: number;
+/** The error code with which releases are rejected, if they are. */
+let releaseError: string;
 let sent: WireRequest[];
 let closed: string[];
 let atExit: Parameters<Platform["onAbruptExit"]>[0] | undefined;
@@ -33,6 +35,7 @@ beforeEach(() => {
 	lanes = [];
 	polls = 0;
 	responseTime = 0;
+	releaseError = "";
 	sent = [];
 	closed = [];
 	atExit = undefined;
@@ -47,6 +50,7 @@ function client(options: ClientOptions = {}): SimClient {
 		const waiting = wait !== undefined && polls-- > 0;
 		const body = { key, waiting, token: 1, ttl: 30, expires_in: 30, released: true, status: "claimed" };
 		if (responseTime > 0) await world.sleep(responseTime);
+		if (releaseError && request.method === "DELETE") return replyOf({ status: 409, body: { code: releaseError } });
 		return replyOf({ status: 200, body });
 	});
 
@@ -216,6 +220,47 @@ describe("a queued acquire", () => {
 		startAll();
 		await world.run(second);
 		assert.deepEqual(sent.slice(1).map(({ headers }) => headers["Idempotency-Key"]), ["1", "2", "3"]);
+	});
+});
+
+describe("a release that finds no lease", () => {
+	/** Releases after `ms` in the queue, and gets this error code. The TTL is 30 s. */
+	function release(held: { release(): Promise<void> }, ms: number, code: string): Promise<void> {
+		fullLanes = ["release"];
+		releaseError = code;
+		world.after(ms, startAll);
+		return world.run(held.release());
+	}
+
+	beforeEach(() => void (fullLanes = []));
+
+	it("succeeds if the lease has expired while the release was queued", async () => {
+		await release(await world.run(client().lock("x")), 31_000, "not_held");
+		assert.equal(lineOf(sent.at(-1)), "DELETE https://a:1/v1/locks/x");
+	});
+
+	it("reports a loss if the lease cannot have expired yet", async () => {
+		const lease = await world.run(client().lock("x"));
+		await assert.rejects(release(lease, 10_000, "not_held"), LeaseLostError);
+	});
+
+	it("reports a loss if an operator has broken the lease", async () => {
+		const lease = await world.run(client().lock("x"));
+		await assert.rejects(release(lease, 31_000, "broken"), LeaseLostError);
+	});
+
+	it("reports a loss if a session was still renewing the lease", async () => {
+		const session = await world.run(client().session());
+		const lease = await world.run(session.lock("x"));
+		await assert.rejects(release(lease, 31_000, "not_held"), LeaseLostError);
+	});
+
+	it("reports a loss if the release was not queued", async () => {
+		const lease = await world.run(client().lock("x"));
+		releaseError = "not_held";
+		const released = lease.release();
+		world.block(31_000);
+		await assert.rejects(world.run(released), LeaseLostError);
 	});
 });
 
