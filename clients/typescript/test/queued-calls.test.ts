@@ -128,6 +128,13 @@ describe("a queue that stops", () => {
 		});
 	}
 
+	it("gives a call no credit for its progress before that call", async () => {
+		await pass(10_000);
+		progressEnds = 5_000;
+		await assert.rejects(world.run(client().tryLock("x")), { message: /no server is available: timed out/ });
+		assert.equal(world.now, 13_000);
+	});
+
 	it("makes the call try another address too, until there is a response", async () => {
 		progressEnds = 0;
 		const lease = client().tryLock("x");
@@ -181,6 +188,18 @@ describe("the queue deadline", () => {
 		assert.ok(await world.run(lease));
 	});
 
+	it("still applies at one address after the call has left the queue of another", async () => {
+		progressEnds = 0;
+		const lease = client().tryLock("x");
+		await pass(1_600);
+
+		progressEnds = Infinity;
+		responseTime = 60_000;
+		[...queued.keys()][1]?.();
+		await assert.rejects(world.run(lease), { message: /connection queue/ });
+		assert.equal(world.now, 18_000);
+	});
+
 	it("does not end a call that has left the queue", async () => {
 		const lease = client().tryLock("x");
 		await pass(17_900);
@@ -221,6 +240,16 @@ describe("a queued acquire", () => {
 		await world.run(second);
 		assert.deepEqual(sent.slice(1).map(({ headers }) => headers["Idempotency-Key"]), ["1", "2", "3"]);
 	});
+
+	it("keeps its sequence number at another address", async () => {
+		fullLanes = [];
+		const session = await world.run(client().session());
+
+		responseTime = 5_000;
+		await world.run(session.lock("x"));
+		const acquires = sent.filter(({ url }) => url.endsWith("/locks/x"));
+		assert.deepEqual(acquires.map(({ headers }) => headers["Idempotency-Key"]), ["1", "1"]);
+	});
 });
 
 describe("a release that finds no lease", () => {
@@ -252,6 +281,13 @@ describe("a release that finds no lease", () => {
 	it("reports a loss if a session was still renewing the lease", async () => {
 		const session = await world.run(client().session());
 		const lease = await world.run(session.lock("x"));
+		await assert.rejects(release(lease, 31_000, "not_held"), LeaseLostError);
+	});
+
+	it("reports a loss if the lease had ended before its release", async () => {
+		const dd = client();
+		const lease = await world.run(dd.lock("x"));
+		await world.run(dd.close());
 		await assert.rejects(release(lease, 31_000, "not_held"), LeaseLostError);
 	});
 
@@ -316,8 +352,17 @@ for (const { what, line, run } of [
 			await world.run<unknown>(done);
 			assert.equal(atExit, undefined);
 
+			fullLanes = [];
 			await world.run(dd.close());
 			assert.equal(sent.length, 2);
+		});
+
+		it("is sent only once at an exit, although it has queued for two addresses", async () => {
+			progressEnds = 0;
+			void run(client());
+			await pass(3_100);
+			assert.ok(queued.size > 1);
+			assert.equal(exitRequests()?.length, 1);
 		});
 
 		it("is sent before a close ends", async () => {
