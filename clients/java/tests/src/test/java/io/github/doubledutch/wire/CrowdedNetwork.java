@@ -46,6 +46,11 @@ public final class CrowdedNetwork implements Clock, Transport {
 		while (!burst.isEmpty()) burst.remove().close();
 	}
 
+	/** Lets the burst run to its end, for a request that waits in a background thread. */
+	public void runBurst() throws InterruptedException {
+		while (!burst.isEmpty()) await(null, STEP);
+	}
+
 	@Override
 	public double now() {
 		return clock.now();
