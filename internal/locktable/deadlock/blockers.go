@@ -5,7 +5,7 @@ import "github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
 // This file tells the cycle search which claims block a stuck waiter on its own lock: the holders
 // that it conflicts with, and the waiters ahead of it that it cannot be granted with.
 //
-// Walking the queue anew for each waiter would take quadratic time. But the cycle search needs to
+// Walking the queue again for each waiter would take quadratic time. But the cycle search needs to
 // hear of each claim only once, so a lock's waiters of the same mode share one walk, which resumes
 // where it stopped. For example, H holds a lock, and the exclusive waiters W1 to W4 are stuck
 // behind it:
@@ -51,7 +51,7 @@ type queueWalk struct {
 
 // forEachBlocker calls yield for each claim that blocks waiter on its own lock, holders
 // first, until yield returns false. It skips the claims that its walk has already passed. A
-// restarted walk, or that of the other mode, may report a claim again. waiter must be stuck: its
+// restarted walk, or the other mode's walk, may report a claim again. waiter must be stuck: its
 // process is included, and reduceFully has not granted it.
 func (r *reduction) forEachBlocker(waiter *grant.Claim, yield func(blocker *grant.Claim) bool) {
 	state := r.locks[waiter.Lock()]
