@@ -72,7 +72,11 @@ func (d *driver) stop() error {
 }
 
 // driverCycles measures a driver after the short warm-up that precedes every measurement.
-func (b *bench) driverCycles(d *driver) (*cycleRun, error) {
+func (b *bench) driverCycles(ctx context.Context, d *driver) (*cycleRun, error) {
+	return monitored(ctx, b.monitor, func() (*cycleRun, error) { return b.driverCyclesOnce(d) })
+}
+
+func (b *bench) driverCyclesOnce(d *driver) (*cycleRun, error) {
 	var before counts
 	for cycles := int64(0); cycles < 2*compared; cycles += before.cycles { // until the workers have connected
 		var err error

@@ -50,6 +50,7 @@ func compareLanguages(ctx context.Context, o *options) error {
 		}
 		run := newResults(ctx, o, nil, shared)
 		r = &languageResults{Date: run.Date, Version: run.Version, Machine: run.Machine, Seconds: run.Seconds, Rounds: run.Rounds}
+		r.Monitor = startMonitor(ctx, func() probe { return probeMachine(shared) })
 		return r.measure(ctx, o, shared)
 	})
 	if err != nil {
@@ -77,7 +78,7 @@ func (r *languageResults) measure(ctx context.Context, o *options, shared string
 		if err != nil {
 			return err
 		}
-		system.target.bench = &bench{host: h, service: s, warmUp: o.time / 6, time: o.time}
+		system.target.bench = &bench{host: h, service: s, warmUp: o.time / 6, time: o.time, monitor: r.Monitor}
 	}
 	r.Etcd, r.Redis = t.etcd.service.version, t.redis.service.version
 	for _, l := range languages() {
@@ -97,7 +98,7 @@ func (r *languageResults) measure(ctx context.Context, o *options, shared string
 // their turns, so that each is warmed up only once.
 func (l language) measure(ctx context.Context, o *options, t targets) (_ *languageResult, err error) {
 	// If a library hangs, this ends its driver.
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Minute+time.Duration(4*(o.rounds+l.warmUp))*o.time)
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Minute+time.Duration(4*(o.rounds+l.warmUp))*o.time)
 	defer cancel()
 	r := &languageResult{l.name, libraryResult{Library: ourLibrary}, libraryResult{Library: l.etcd}, libraryResult{Library: l.redis}}
 	type library struct {
@@ -135,7 +136,7 @@ func (l language) measure(ctx context.Context, o *options, t targets) (_ *langua
 	for round := range o.rounds {
 		progress("%s: round %d", l.name, round+1)
 		for _, e := range all {
-			run, err := e.driverCycles(e.driver)
+			run, err := e.driverCycles(ctx, e.driver)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", e.result.Library, err)
 			}

@@ -18,6 +18,7 @@ type languageResults struct {
 	Date      string            `json:"date"`
 	Version   string            `json:"version"`
 	Machine   machine           `json:"machine"`
+	Monitor   *monitor          `json:"monitor,omitempty"`
 	Seconds   float64           `json:"seconds"` // of each measurement
 	Rounds    int               `json:"rounds"`
 	Etcd      string            `json:"etcd_version"`
@@ -52,6 +53,7 @@ func (r *languageResults) summary() string {
 	p("Each client is compared with its language's lock libraries for etcd and Redis, with %d workers that share one client. All use TLS. DoubleDutch has three", compared)
 	p("nodes and is used at a follower. etcd %s has three nodes and is used at its leader. Redis %s has only one node, with `appendfsync always`.\n", r.Etcd, r.Redis)
 	r.Machine.describe(p, r.Version, r.Date)
+	r.Monitor.describe(p)
 	p("Each figure is DoubleDutch's divided by the other library's: the median of %d alternating rounds of %g s, with the lowest and the highest in parentheses.\n", r.Rounds, r.Seconds)
 	p("| Client | Relative to | Cycles/s (higher is better) | Client CPU per cycle (lower is better) |\n|---|---|---|---|")
 	for _, l := range r.Languages {

@@ -85,7 +85,7 @@ func driverWorkload(name string, o *options, warmUp int, prepare prepareFunc) wo
 			}
 			pause(ctx, b.time/2) // a JIT compiler falls behind while the workers keep all cores busy
 		}
-		return b.driverCycles(d)
+		return b.driverCycles(ctx, d)
 	}}
 }
 

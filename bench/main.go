@@ -128,8 +128,8 @@ func build(ctx context.Context, dir, pkg, binary string) error {
 // withSystem starts a system, runs work against it, and stops it.
 func withSystem(ctx context.Context, o *options, shared string, start startFunc, work func(context.Context, *bench) error) error {
 	// If a client fails while it holds a lock, the others would wait forever. The limit leaves room
-	// for the warm-ups of all libraries.
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute+100*o.time)
+	// for the warm-ups of all libraries, and for repetitions.
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute+100*o.time)
 	defer cancel()
 	h, err := newHost(shared)
 	if err != nil {

@@ -21,6 +21,8 @@ type cycleRun struct {
 	P50       float64 `json:"p50_ms"`        // of the acquire
 	P99       float64 `json:"p99_ms"`
 	Threads   float64 `json:"threads,omitempty"` // started per 1,000 cycles, if the driver reports them
+
+	Conditions conditions `json:"conditions,omitzero"`
 }
 
 // handoffRun is one measurement of a lock that passes among many waiters.
@@ -31,6 +33,8 @@ type handoffRun struct {
 	P99       float64 `json:"p99_ms"`
 	Most      int64   `json:"most_served"`
 	Least     int64   `json:"least_served"`
+
+	Conditions conditions `json:"conditions,omitzero"`
 }
 
 // bench is a running system, with the duration of its measurements.
@@ -39,6 +43,7 @@ type bench struct {
 	service *service
 	warmUp  time.Duration
 	time    time.Duration
+	monitor *monitor // nil if no measurement is to be repeated
 }
 
 // through returns a copy of b that creates its clients with dial.
@@ -151,8 +156,12 @@ func per(d time.Duration, n int64) float64 {
 // namesPerClient is small because ZooKeeper keeps a node for every lock name forever.
 const namesPerClient = 100
 
-// cycles runs acquire/release cycles with n clients on uncontended locks.
+// cycles measures acquire/release cycles with n clients on uncontended locks.
 func (b *bench) cycles(ctx context.Context, n int) (*cycleRun, error) {
+	return monitored(ctx, b.monitor, func() (*cycleRun, error) { return b.cyclesOnce(ctx, n) })
+}
+
+func (b *bench) cyclesOnce(ctx context.Context, n int) (*cycleRun, error) {
 	clients, closeAll, err := b.dial(ctx, n)
 	if err != nil {
 		return nil, err
@@ -196,6 +205,10 @@ func runCycles(ctx context.Context, c client, id int, w *window, r *record) erro
 // until another client has the lock. If the same client acquires it again, that counts as a grant
 // but not as a hand-off.
 func (b *bench) handoff(ctx context.Context, n int) (*handoffRun, error) {
+	return monitored(ctx, b.monitor, func() (*handoffRun, error) { return b.handoffOnce(ctx, n) })
+}
+
+func (b *bench) handoffOnce(ctx context.Context, n int) (*handoffRun, error) {
 	clients, closeAll, err := b.dial(ctx, n)
 	if err != nil {
 		return nil, err

@@ -83,6 +83,7 @@ func (r *results) summary() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, format+"\n", args...) }
 	r.Machine.describe(p, r.Version, r.Date)
+	r.Monitor.describe(p)
 	p("Each figure is the median of %d measurements of %g s, with the lowest and the highest in parentheses.\n", r.Rounds, r.Seconds)
 	r.ratiosTable(p)
 	r.cyclesTable(p)

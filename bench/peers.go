@@ -30,6 +30,7 @@ func comparePeers(ctx context.Context, o *options) error {
 			}
 		}
 		r = newResults(ctx, o, chosen, shared)
+		r.Monitor = startMonitor(ctx, func() probe { return probeMachine(shared) })
 		for _, failure := range missing {
 			r.fail(failure)
 		}
@@ -87,7 +88,10 @@ func (r *results) measurePeers(ctx context.Context, o *options, shared string) {
 				return true
 			}
 			progress("round %d: %s", round+1, s.Name)
-			err := withSystem(ctx, o, shared, s.start, s.measure)
+			err := withSystem(ctx, o, shared, s.start, func(ctx context.Context, b *bench) error {
+				b.monitor = r.Monitor
+				return s.measure(ctx, b)
+			})
 			if err != nil {
 				r.fail(fmt.Errorf("%s: %w", s.Name, err))
 			}
@@ -105,7 +109,7 @@ func (s *systemResult) measure(ctx context.Context, b *bench) error {
 	}
 	if s.jit {
 		for range jvmWarmUp {
-			if _, err := b.cycles(ctx, compared); err != nil {
+			if _, err := b.cyclesOnce(ctx, compared); err != nil {
 				return fmt.Errorf("warm-up: %w", err)
 			}
 		}

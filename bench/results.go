@@ -5,7 +5,6 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -21,7 +20,8 @@ type results struct {
 	Seconds float64 `json:"seconds"` // of each measurement
 	Rounds  int     `json:"rounds"`
 	// HandoffClients is the number of clients that competed for one lock.
-	HandoffClients int `json:"handoff_clients"`
+	HandoffClients int      `json:"handoff_clients"`
+	Monitor        *monitor `json:"monitor,omitempty"`
 
 	Systems   []*systemResult   `json:"systems"`
 	Workloads []*workloadResult `json:"workloads,omitempty"`
@@ -76,7 +76,7 @@ func sourceVersion(root string) string {
 // thisMachine describes the machine, once it has recovered from the builds and from an earlier run.
 func thisMachine(ctx context.Context, dir string) machine {
 	m := machine{Cores: runtime.NumCPU(), Go: runtime.Version(), CPU: "unknown", Load: settledLoad(ctx, loadAverage)}
-	m.SyncUS = syncTime(dir)
+	m.SyncUS = syncTime(dir, 300)
 	text, _ := os.ReadFile("/proc/cpuinfo")
 	for line := range strings.Lines(string(text)) {
 		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
@@ -112,29 +112,6 @@ func loadAverage() float64 {
 	first, _, _ := strings.Cut(string(text), " ")
 	load, _ := strconv.ParseFloat(first, 64)
 	return load
-}
-
-// syncTime returns the median time to append and sync 4 KiB, in microseconds. It is the lower bound
-// on the latency of a durable write.
-func syncTime(dir string) float64 {
-	f, err := os.Create(filepath.Join(dir, "sync"))
-	if err != nil {
-		return 0
-	}
-	defer func() { _ = f.Close() }()
-	block := make([]byte, 4096)
-	var times []float64
-	for range 300 {
-		begun := time.Now()
-		if _, err := f.Write(block); err != nil {
-			return 0
-		}
-		if err := f.Sync(); err != nil {
-			return 0
-		}
-		times = append(times, float64(time.Since(begun).Microseconds()))
-	}
-	return median(times)
 }
 
 // system returns the results of the named system, which are empty if it was not measured.

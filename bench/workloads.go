@@ -56,6 +56,7 @@ func (r *results) measureWorkloads(ctx context.Context, o *options, shared strin
 				continue
 			}
 			err := withSystem(ctx, o, shared, s.start, func(ctx context.Context, b *bench) error {
+				b.monitor = r.Monitor
 				workloads := slices.Clone(s.workloads)
 				if round%2 == 1 {
 					slices.Reverse(workloads)
