@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hashicorp/raft"
 )
 
 // entryOffset returns the segment file in dir that has the entry at index, and the offset of its
@@ -136,5 +138,56 @@ func TestFlippedBitInUnusedSpace(t *testing.T) {
 			flip(t, segments(t, dir)[c.segment], c.off, 5)
 			checkSurvives(t, dir, 0, 120)
 		}
+	}
+}
+
+// The first segment of an empty log need not start at entry 1.
+func TestFlippedBitInEmptyLogAfterCleanShutdown(t *testing.T) {
+	var recorder logRecorder
+	w := newWorkload(t, 1, t.TempDir(), unsynced{})
+	w.o.Logger = recorder.logger()
+	w.run(start, appendSome, compactAll, restart)
+	mustClose(t, w.s)
+	flip(t, segments(t, w.o.Dir)[0], 5000, 0)
+
+	w.run(start)
+	defer mustClose(t, w.s)
+
+	must(t, w.acknowledged.compare(w.s))
+	if ignored, torn := recorder.count("ignored corruption"), recorder.count("torn batch"); ignored != 1 || torn != 0 {
+		t.Errorf("three starts warned %d times of corruption and %d times of a torn batch, want 1 and 0", ignored, torn)
+	}
+}
+
+// A corrupt batch is not skipped if a needed entry shares it, whatever follows that batch.
+func TestCorruptBatchWithNeededEntryIsNotSkipped(t *testing.T) {
+	const entryData = segmentHeader + frameHeader + entryHeader
+	for name, c := range map[string]struct {
+		batches [][]*raft.Log
+		at      int // the byte that is overwritten with the type of an entry frame
+	}{
+		"another batch follows":         {[][]*raft.Log{batchOf(1, 2), batchOf(3, 4)}, entryData},
+		"only the index follows":        {[][]*raft.Log{batchOf(1, 2), nil}, entryData},
+		"nothing follows":               {[][]*raft.Log{batchOf(1, 2)}, entryData},
+		"the header resembles an entry": {[][]*raft.Log{batchOf(1, 2)}, 0},
+	} {
+		data, seg := segmentWithBatches(c.batches...)
+		seg.MinIndex = 2
+		data[c.at] = frameEntry
+		if s := scanSegment(data, seg.segmentRecord); s.corruption == "" {
+			t.Errorf("%s: accepted, with intact entries from %d on", name, s.intactFrom)
+		}
+	}
+}
+
+// The header belongs to the first batch. Once that is skipped, it says nothing about a later tear.
+func TestTornBatchAfterSkippedHeader(t *testing.T) {
+	data, seg := segmentWithBatches(batchOf(1, 2), batchOf(3, 4), batchOf(5, 6))
+	seg.MinIndex = 3
+	data[0] ^= 1
+	clear(data[seg.end-frameHeader:])
+
+	if s := scanSegment(data, seg.segmentRecord); s.corruption != "" || len(s.offsets) != 4 || s.tornEntries != 2 {
+		t.Errorf("got %d entries and %d torn ones, want 4 and 2; %s", len(s.offsets), s.tornEntries, s.corruption)
 	}
 }
