@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -47,6 +49,44 @@ func TestOpenPoolUnlinksOnlyTheLinkedSpare(t *testing.T) {
 	}
 	if !isMissing(linked) || !isMissing(linkedLast) {
 		t.Error("a linked spare is still in the reserve")
+	}
+}
+
+// The zeros of an unfinished spare may exist only in the page cache. After a power loss, the entries of
+// the recycled segment would be back.
+func TestOpenPoolDeletesUnfinishedSpare(t *testing.T) {
+	dir := t.TempDir()
+	unfinished := filepath.Join(dir, "spare-1.tmp")
+	must(t, os.WriteFile(unfinished, make([]byte, allocatedSize(minSegmentSize)), fileMode))
+
+	opened, err := openPool(dir, minSegmentSize, reserveSegments)
+	must(t, err)
+
+	if len(opened.ready) != 0 || !isMissing(unfinished) {
+		t.Errorf("the unfinished spare was kept; the spares are %q", opened.ready)
+	}
+}
+
+// A spare that a start has found and one that it has added each serve a rotation on a full disk.
+func TestRotationsNeedNoSpaceWhileTheReserveLasts(t *testing.T) {
+	fs := new(failingFS)
+	w := newWorkload(t, 1, t.TempDir(), fs)
+	w.run(start)
+	must(t, os.Remove(filepath.Join(w.s.dir.reserve(), "spare-2")))
+	w.run(restart)
+	defer w.abandon()
+	fs.fail = func(call, name string) error {
+		if isNewFile := strings.HasSuffix(name, tmpSuffix); call == "write" && isNewFile {
+			return syscall.ENOSPC
+		}
+		return nil
+	}
+
+	w.run(fillSegment, fillSegment)
+
+	must(t, w.acknowledged.compare(w.s))
+	if n := len(segments(t, w.o.Dir)); n != 3 {
+		t.Errorf("the log has %d segments, want 3", n)
 	}
 }
 
