@@ -110,6 +110,18 @@ func TestRestoreCanBeRepeatedAfterCrashAtEachStep(t *testing.T) {
 	})
 }
 
+func TestRestoreCanBeRepeatedIfOnlyItsMarkerExists(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.WriteFile(layout(dir).restoreMarker(), newIdentity("first").encode(), fileMode))
+
+	_, err := Bootstrap(options(t, dir), seedOf([]byte("second")))
+	must(t, err)
+
+	if state, err := restoredState(dir); state != "second" {
+		t.Errorf("the directory has %q, %v", state, err)
+	}
+}
+
 func TestRepeatedRestoreSparesRealData(t *testing.T) {
 	write := func(path string, content []byte) { must(t, os.WriteFile(path, content, fileMode)) }
 	for name, change := range map[string]func(dir layout){

@@ -48,3 +48,12 @@ func TestVolatileLogFreesDeletedEntries(t *testing.T) {
 		t.Error("an empty log keeps its backing array")
 	}
 }
+
+func TestVolatileLogRejectsGap(t *testing.T) {
+	s := OpenVolatile(Options{Fatal: func(error) {}})
+	fill(t, s, 1, 10, 5)
+	if err := s.Log().StoreLog(entry(12)); err == nil {
+		t.Error("entry 12 was appended after entry 10")
+	}
+	checkLog(t, s, 1, 10)
+}

@@ -1,8 +1,11 @@
 package storage
 
 import (
+	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -56,8 +59,9 @@ func TestMemoryOutlivesItsProcesses(t *testing.T) {
 	if err := snap(first, "late"); err == nil {
 		t.Error("an exited process took a snapshot")
 	}
-	_ = first.Stable().Set([]byte("k"), []byte("late"))
-	_ = first.Stable().SetUint64([]byte("n"), 9)
+	// Raft would panic if these returned an error.
+	must(t, first.Stable().Set([]byte("k"), []byte("late")))
+	must(t, first.Stable().SetUint64([]byte("n"), 9))
 
 	second := open(func() bool { return false })
 	if second.NodeID() != first.NodeID() || second.Name() != "n1" {
@@ -90,5 +94,32 @@ func TestMemoryOutlivesItsProcesses(t *testing.T) {
 	}
 	if text, _ := io.ReadAll(r); string(text) != "state" {
 		t.Errorf("snapshot contains %q, want state", text)
+	}
+}
+
+// faultyMedia is a simulated disk whose log and stable store are faulty.
+type faultyMedia struct {
+	Media
+	faulty *faulty
+}
+
+func (m faultyMedia) Log() raft.LogStore       { return m.faulty }
+func (m faultyMedia) Stable() raft.StableStore { return m.faulty }
+
+// A simulation must see a hung write fail, as it does on a real disk.
+func TestHangingMedia(t *testing.T) {
+	for name := range writes(OpenVolatile(Options{})) {
+		synctest.Test(t, func(t *testing.T) {
+			f := &faulty{InmemStore: raft.NewInmemStore(), block: make(chan struct{})}
+			media := faultyMedia{NewMemory().Attach(func() bool { return false }), f}
+			s, err := OpenOn(Options{Fatal: func(error) {}}, media)
+			must(t, err)
+			defer mustClose(t, s)
+			time.AfterFunc(11*time.Second, func() { close(f.block) })
+
+			if err := writes(s)[name](); !errors.Is(err, ErrHung) {
+				t.Errorf("%s: got %v, want ErrHung", name, err)
+			}
+		})
 	}
 }

@@ -38,6 +38,9 @@ func TestNodeNameIsValidatedAndPersisted(t *testing.T) {
 			t.Errorf("%q: Open created the directory anyway", name)
 		}
 	}
+	if CheckName("") == nil {
+		t.Error("the empty name is valid")
+	}
 	if v := OpenVolatile(Options{Name: "east"}); v.Name() != "east" {
 		t.Errorf("volatile, the name is %q", v.Name())
 	}

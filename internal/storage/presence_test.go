@@ -13,7 +13,10 @@ import (
 
 func TestLostPathNamesWhatTheNextStartNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := mustOpen(t, options(t, filepath.Join(t.TempDir(), "data")))
+		var recorder logRecorder
+		o := options(t, filepath.Join(t.TempDir(), "data"))
+		o.Logger = recorder.logger()
+		s := mustOpen(t, o)
 		fill(t, s, 1, 120, 40)
 		id := snapshot(t, s, 50, []byte("state"))
 		aside := filepath.Join(t.TempDir(), "aside")
@@ -38,7 +41,27 @@ func TestLostPathNamesWhatTheNextStartNeeds(t *testing.T) {
 		if got := s.LostPath(); got != "" {
 			t.Errorf("got %s, which is not needed", got)
 		}
+		for _, message := range []string{"was removed", "is complete again"} {
+			if n := recorder.count(message); n != len(needed) {
+				t.Errorf("logged %q %d times, want once for each of %d paths", message, n, len(needed))
+			}
+		}
 	})
+}
+
+func TestLostPathNamesSnapshotFromBeforeTheStart(t *testing.T) {
+	w := newWorkload(t, 1, t.TempDir(), unsynced{})
+	w.run(start)
+	path := filepath.Join(w.s.dir.snapshots(), snapshot(t, w.s, 50, []byte("state")))
+	w.run(restart)
+	defer w.abandon()
+
+	must(t, os.RemoveAll(path))
+	w.s.checkPresence()
+
+	if got := w.s.LostPath(); got != path {
+		t.Errorf("got %q, want %s", got, path)
+	}
 }
 
 // The operator has moved a running server's directory, and put another one in its place.
