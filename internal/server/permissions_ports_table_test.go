@@ -26,6 +26,10 @@ var redisScripts = map[string]string{
 		if value == ARGV[1] then redis.call('pexpire', KEYS[1], ARGV[2]) return true end
 		if not value then redis.call('set', KEYS[1], ARGV[1], 'PX', ARGV[2]) return true end
 		return false`,
+	"$renewEach": `for _, key in ipairs(KEYS) do
+		if redis.call('get', key) == ARGV[1] then redis.call('pexpire', key, ARGV[2]) end end`,
+	"$releaseEach": `for _, key in ipairs(KEYS) do
+		if redis.call('get', key) == ARGV[1] then redis.call('del', key) end end`,
 	"$call": `return redis.call(unpack(ARGV))`,
 }
 
@@ -103,6 +107,10 @@ var portPermissions = map[string][]portRule{
 		{"MSETNX own1 new lock:free new own2 new", "lock", "lock", ""},
 		{"DEL own1 lock:a own2", "lock", "break", ""},
 		{"UNLINK own1 lock:a own2", "lock", "break", ""},
+
+		// Scripts that treat each key alike, and run without reading the lock table first.
+		{"EVAL $renewEach 3 own1 lock:a own2 mine 60000", "lock", "break", ""},
+		{"EVAL $releaseEach 3 own1 lock:a own2 mine", "lock", "break", ""},
 
 		// Other scripts, with declared and undeclared keys, and transactions.
 		{"EVAL_RO $call 3 own1 lock:a own2 MGET own1 lock:a", "read", "read", ""},

@@ -150,6 +150,10 @@ func TestWhichConnectionsTheEndOfACredentialCloses(t *testing.T) {
 		repeatsLogin := clientState{name: "repeats its login", atStart: logIn(secrets[oidcToken]), afterwards: logInAsOther}
 		replacesLogin := clientState{name: "replaces its login", atStart: logIn(secondOIDCToken), afterwards: logInAsOther}
 		replacesAccessToken := clientState{name: "replaces an access token", atStart: logIn("other", secondOIDCToken)}
+		returnsToCertificate := clientState{name: "resets its login", atStart: func(c *portClient) {
+			c.logIn(secondOIDCToken)
+			c.expect(request{redis: "RESET"}, succeeded)
+		}}
 
 		var clients sync.WaitGroup
 		for _, row := range []struct {
@@ -160,6 +164,7 @@ func TestWhichConnectionsTheEndOfACredentialCloses(t *testing.T) {
 			{certificate, idle, closed, closed},
 			{certificate, waiting, closed, closed},
 			{certificate, loggedInAgain, silence, silence},
+			{certificate, returnsToCertificate, closed, notApplicable},
 			{oidcToken, idle, closed, notApplicable},
 			{oidcToken, waiting, silence, notApplicable},
 			{oidcToken, midRequest, silence, notApplicable},
