@@ -1,11 +1,14 @@
 package service_test
 
 import (
+	"errors"
 	"io"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/service"
 )
 
@@ -79,4 +82,96 @@ func TestDrainStopsAConnectionWithoutASession(t *testing.T) {
 			t.Error("Drain waits for the connection")
 		}
 	})
+}
+
+// As after KILL QUERY, the connection stays usable.
+func TestInterruptEndsOnlyTheCurrentWait(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *testServer) {
+		c := s.client().(*service.Conn)
+		current, end := c.Wait()
+		c.Interrupt()
+		if current.Err() == nil {
+			t.Error("the wait continues")
+		}
+		end()
+
+		next, end := c.Wait()
+		defer end()
+		if next.Err() != nil {
+			t.Error("the next wait was interrupted too")
+		}
+	})
+}
+
+// The kernel does not report a socket that the server itself has closed, as it does for KILL.
+func TestAbortEndsAWait(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *testServer) {
+		c := s.client().(*service.Conn)
+		wait, end := c.Wait()
+		defer end()
+
+		c.Abort()
+		if wait.Err() == nil {
+			t.Error("the wait continues")
+		}
+	})
+}
+
+// Where the socket cannot be watched, nothing else notices the disconnect.
+func TestFailedReadMarksTheClientAsDisconnected(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		client, server := s.connect()
+		c := service.NewConn(server)
+		defer func() { _ = c.Close() }()
+		_ = client.Close()
+
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) || !c.Disconnected() {
+			t.Errorf("got the error %v; the client is disconnected: %t", err, c.Disconnected())
+		}
+	})
+}
+
+// A frontend may continue after a timeout, so the error must be a different one.
+func TestStopFailsABlockedRead(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		c := s.client().(*service.Conn)
+		time.AfterFunc(time.Second, c.Stop)
+
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("got the error %v, want net.ErrClosed", err)
+		}
+	})
+}
+
+func TestStopFailsAReadOfInputThatHasAlreadyArrived(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		client, server := s.connect()
+		c := service.NewConn(server)
+		defer func() { _ = c.Close() }()
+		_, end := c.Wait()
+		if _, err := io.WriteString(client, "a"); err != nil { // the wait reads it ahead
+			t.Fatal(err)
+		}
+		end()
+
+		c.Stop()
+		if n, err := c.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("got %d bytes and the error %v, want net.ErrClosed", n, err)
+		}
+	})
+}
+
+func TestObserveNamesTheOutcome(t *testing.T) {
+	for want, err := range map[string]error{
+		"ok":   nil,
+		"gone": apierr.ErrGone,
+		"held": apierr.New(apierr.CodeHeld, "The lock is held."),
+	} {
+		var got string
+		c := &service.Conn{Count: func(_, outcome string, _ time.Duration) { got = outcome }}
+		c.Observe("lock", time.Now(), err)
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

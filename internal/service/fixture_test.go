@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/apierr"
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
@@ -35,6 +36,10 @@ type partitionable struct {
 	lag         atomic.Bool           // releases take a second
 	renewalLag  atomic.Bool           // renewals of sessions take a second
 	releaseErr  atomic.Pointer[error] // fails releases
+	readsFail   atomic.Bool
+
+	// afterAcquire, if not nil, is called before an acquire returns. Its error replaces the result.
+	afterAcquire func() error
 }
 
 func (b *partitionable) Acquire(ctx context.Context, a node.Queued, p node.Policy) (locktable.Outcome, error) {
@@ -42,7 +47,19 @@ func (b *partitionable) Acquire(ctx context.Context, a node.Queued, p node.Polic
 	for b.slow.Load() {
 		time.Sleep(time.Millisecond)
 	}
+	if b.afterAcquire != nil {
+		if err := b.afterAcquire(); err != nil {
+			return locktable.Outcome{}, err
+		}
+	}
 	return out, err
+}
+
+func (b *partitionable) Read(ctx context.Context, f func(*locktable.Table, locktable.Time)) error {
+	if b.readsFail.Load() {
+		return node.ErrUnavailable
+	}
+	return b.Node.Read(ctx, f)
 }
 
 func (b *partitionable) Propose(ctx context.Context, c *command.Command) (locktable.Outcome, error) {
@@ -67,6 +84,8 @@ type testServer struct {
 	t    *testing.T
 	node *partitionable
 	pipe bool // use pipes, where a disconnect cannot be watched
+
+	undelivered atomic.Int64 // how many grants the service has reported as revoked
 }
 
 func startServer(t *testing.T, pipe bool) *testServer {
@@ -81,7 +100,9 @@ func startServer(t *testing.T, pipe bool) *testServer {
 			t.Error(err)
 		}
 	})
-	return &testServer{lineFrontend: lineFrontend{service.New(b, func() {})}, t: t, node: b, pipe: pipe}
+	s := &testServer{t: t, node: b, pipe: pipe}
+	s.svc = service.New(b, func() { s.undelivered.Add(1) })
+	return s
 }
 
 // testClient is one connection to a testServer.
@@ -162,6 +183,15 @@ func (s *testServer) lock(name string) (l locktable.LockInfo) {
 	return l
 }
 
+// stats returns the counts of the lock table.
+func (s *testServer) stats() (stats locktable.Stats) {
+	s.t.Helper()
+	if err := s.node.Read(s.t.Context(), func(t *locktable.Table, _ locktable.Time) { stats = t.Stats() }); err != nil {
+		s.t.Fatal(err)
+	}
+	return stats
+}
+
 func (s *testServer) until(what string, ok func() bool) {
 	s.t.Helper()
 	deadline := time.After(promptly)
@@ -204,4 +234,12 @@ func (s *testServer) client() service.Client {
 	client, server := s.connect()
 	s.t.Cleanup(func() { _ = errors.Join(client.Close(), server.Close()) })
 	return service.NewConn(server)
+}
+
+// codeOf returns the code of an error, or "" for nil.
+func codeOf(err error) apierr.Code {
+	if err == nil {
+		return ""
+	}
+	return apierr.From(err).Code
 }

@@ -32,3 +32,41 @@ func TestWatcherIsToldThatReleasesMayHaveBeenMissed(t *testing.T) {
 		}
 	})
 }
+
+// withMissedEvents is a backend whose readers start by having fallen behind.
+type withMissedEvents struct{ service.Backend }
+
+func (b withMissedEvents) Events(ctx context.Context, after *node.EventID, want func(*locktable.Event) bool) (*node.Events, error) {
+	events, err := b.Backend.Events(ctx, after, want)
+	if err == nil {
+		events.MarkMissed()
+	}
+	return events, err
+}
+
+func TestWatcherIsToldAtOnceThatItHasFallenBehind(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		names := make(chan string, 10)
+		stop := service.New(withMissedEvents{s.node}, func() {}).WatchReleases(func(name string) { names <- name })
+		defer stop()
+
+		synctest.Wait()
+		if len(names) != 1 || <-names != "" {
+			t.Error("the watcher did not get one empty name")
+		}
+	})
+}
+
+func TestWatcherIsToldOfAnExpiry(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		names := make(chan string, 10)
+		stop := s.svc.WatchReleases(func(name string) { names <- name })
+		defer stop()
+
+		s.dial().expect("take db 1", "ok")
+		time.Sleep(2 * time.Second)
+		if len(names) != 1 || <-names != "db" {
+			t.Error("the watcher did not get the name of the lock once")
+		}
+	})
+}

@@ -25,3 +25,10 @@ func TestParseSecondsRejectsOverflow(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+// The time until a deadline is negative once that has passed.
+func TestNegativeDurationIsWrittenAsZero(t *testing.T) {
+	if got := SecondsText(-1500 * time.Millisecond); got != "0" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -3,6 +3,7 @@ package service_test
 import (
 	"context"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,6 +56,29 @@ func TestDefaultTTLNeedsAQuorumOnlyIfTheOwnTableIsOld(t *testing.T) {
 				t.Errorf("%s: got %v, %v, want the error of the quorum read", step.what, ttl, err)
 			}
 			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}
+
+// A stale read checks its name too, and must work without a quorum.
+func TestNameCheckNeedsAQuorumOnlyToRejectByOldSettings(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *testServer) {
+		c := s.client()
+		if err := s.svc.CheckName(c, "db"); err != nil {
+			t.Fatal(err)
+		}
+		s.node.readsFail.Store(true)
+		tooLong := strings.Repeat("x", 600)
+
+		if err := s.svc.CheckName(c, tooLong); codeOf(err) != apierr.CodeInvalidName {
+			t.Errorf("a long name with fresh settings: got %v, want invalid_name", err)
+		}
+		time.Sleep(2 * time.Second)
+		if err := s.svc.CheckName(c, "db"); err != nil {
+			t.Errorf("a valid name with old settings: %v", err)
+		}
+		if err := s.svc.CheckName(c, tooLong); codeOf(err) != apierr.CodeUnavailable {
+			t.Errorf("a long name with old settings: got %v, want unavailable", err)
 		}
 	})
 }
