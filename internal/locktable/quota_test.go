@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -219,4 +220,111 @@ func TestTxnSessionsCountAgainstTheQuota(t *testing.T) {
 
 	table.Apply(0, []*command.Command{command.FromEndSessions(&command.EndSessions{AccessToken: "web"})})
 	expect("session renew s3", NoSession)
+}
+
+// setQuotas replaces all quotas of the access token "web".
+func setQuotas(t *testing.T, table *Table, quotas *command.AccessToken) {
+	t.Helper()
+	put := putAccess("web", "lock:*")
+	proto.Merge(put.GetPutAccessToken().GetAccessToken(), quotas)
+	if outs, _ := table.Apply(table.Now(), []*command.Command{put}); outs[0].Code != Done {
+		t.Fatalf("setting the quotas: %+v", outs[0])
+	}
+}
+
+func TestWaiterQuotaRejectsOnlyWaiters(t *testing.T) {
+	table, expect := quotaTable(t)
+	setQuotas(t, table, &command.AccessToken{MaxWaiting: 1})
+	expect("acquire h db ttl=9; acquire a db ttl=9 wait=9 @web", Waiting)
+	expect("acquire b db ttl=9 wait=9 @web", ShareUsed)
+	expect("acquire b free ttl=9 wait=9 @web", Granted)
+	expect("release h; acquire c db ttl=9 wait=9 @web", Waiting)
+}
+
+// An access token that is above a lowered quota can still do whatever does not add to it.
+func TestLoweredQuotaRejectsOnlyGrowth(t *testing.T) {
+	t.Run("locks and sessions", func(t *testing.T) {
+		table, expect := quotaTable(t)
+		expect("txn a b identity=web a.acquire=k1 a.session=s1 b.acquire=k2 b.session=s2", Done)
+		setQuotas(t, table, &command.AccessToken{MaxLocks: 1, MaxSessions: 1})
+		expect("txn a identity=web a.token=1 a.renew=9", Done)
+		expect("txn a identity=web a.token=1 a.release=1", Done)
+	})
+
+	const rate = " slots=5 per=100 ttl=1 @web"
+	const twoRateLimits = "acquire a r1" + rate + "; release a; acquire b r2" + rate + "; release b"
+	t.Run("rate limits", func(t *testing.T) {
+		table, expect := quotaTable(t)
+		expect(twoRateLimits, Released)
+		setQuotas(t, table, &command.AccessToken{MaxRateLimits: 1})
+		expect("acquire c r1"+rate, Granted)
+	})
+	t.Run("idle locks at level 5", func(t *testing.T) {
+		table, expect := quotaTableAt(t, 5)
+		expect(twoRateLimits, Released)
+		setQuotas(t, table, &command.AccessToken{MaxLocks: 1})
+		expect("acquire c r1"+rate, Granted)
+		expect("acquire theirs db shared ttl=1; acquire d db shared ttl=1 @web", ShareUsed)
+	})
+}
+
+// Each case runs its first script, lets the leases with a TTL of one second expire, and runs its
+// second script.
+func TestWhoIsChargedForALock(t *testing.T) {
+	const (
+		rate    = " r slots=5 per=100"
+		delayed = "acquire a r ttl=1 lock-delay=100 @web"
+	)
+	for name, c := range map[string]struct {
+		level          uint32
+		before, after  string
+		wantRateLimits uint64 // of web
+		wantChargedTo  string
+	}{
+		"idle rate limit":                  {11, "acquire a" + rate + " ttl=1 @web", "", 1, "web"},
+		"rate limit in use":                {11, "acquire a" + rate + " ttl=9 @web", "", 1, ""},
+		"rate limit that an operator sets": {11, "acquire a" + rate + " ttl=1 @web", "limit r 5 keep", 0, ""},
+		"lock delay on another's rate limit": {
+			11, "acquire a" + rate + " ttl=1 @web; acquire b" + rate + " ttl=1 lock-delay=50 @db", "", 1, "web",
+		},
+		"lock delay":                      {11, delayed, "", 0, "web"},
+		"lock delay with a waiter":        {11, delayed, "acquire b r ttl=9 wait=9", 0, ""},
+		"lock delay and a later expiry":   {11, "acquire a r shared ttl=1 lock-delay=100 @web; acquire b r shared ttl=1 @db", "", 0, "web"},
+		"rate limit during a lock delay":  {11, "acquire a r ttl=1 lock-delay=100 @db", "acquire b" + rate + " ttl=9 wait=9 @web", 1, ""},
+		"level 4 charges nobody":          {4, "acquire a" + rate + " ttl=1 @web", "", 0, ""},
+		"level 5 charges the first grant": {5, "acquire a" + rate + " ttl=1 @web; acquire b" + rate + " ttl=1 @db", "", 1, "web"},
+		"level 5 charges no waiter":       {5, "", "acquire t t/ tree=1 ttl=9; acquire a t/r slots=5 per=100 ttl=9 wait=9 @web", 0, ""},
+		"level 5 charges no grant under a limit": {
+			5, "limit r 5 per=100; acquire a r ttl=1 @web", "limit r", 0, "",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			table := New(testSettings())
+			table.raiseLevel(c.level)
+			owners := strings.NewReplacer("@web", "owner="+Verified("web", ""), "@db", "owner="+Verified("db", ""))
+			apply(t, table, owners.Replace(c.before))
+			table.Apply(2e9, nil)
+			apply(t, table, owners.Replace(c.after))
+
+			for _, table := range []*Table{table, restored(t, table)} {
+				want := Capacity{Resource: ResourceRateLimits, Used: c.wantRateLimits}
+				if got := table.Quotas(&command.AccessToken{Name: "web"}); !slices.Contains(got, want) {
+					t.Errorf("got the quotas %+v, want %+v", got, want)
+				}
+				if lock, _ := table.Lock("r", 0); lock.ChargedTo != c.wantChargedTo {
+					t.Errorf("got ChargedTo %q, want %q", lock.ChargedTo, c.wantChargedTo)
+				}
+			}
+		})
+	}
+}
+
+// A skipped run starts no attempt, but its caller becomes the owner of the record.
+func TestSkippedRunCountsAgainstItsCaller(t *testing.T) {
+	_, expect := quotaTable(t)
+	const late = " ttl=1 every=100 from=100 to=200 start-within=10"
+	expect("calendar at=150; task claim a t1"+late+" @web; task claim b t2"+late+" @web", NotClaimable)
+	expect("task claim c t3 ttl=1 @web", ShareUsed)
+	expect("calendar at=250; task claim d t1 ttl=1 every=100 from=200 to=300 start-within=10", NotClaimable)
+	expect("task claim c t3 ttl=1 @web", Granted)
 }

@@ -253,6 +253,9 @@ func TestTxnIdentityAndQuota(t *testing.T) {
 		{"txn b identity=web b.token=2 b.release=1 b.acquire=k3", Done}, // a replacement needs no spare quota
 		{"txn a identity=db a.token=1 a.release=1", Invalid},
 		{"txn a identity=db a.token=1 a.renew=5", Invalid},
+		{"txn a identity=db a.token=1", Done}, // a condition changes nothing
+		{"txn c identity=ci c.acquire=k4 c.session=s", Done},
+		{"txn c identity=db c.token=4 c.acquire=k5 c.session=s", Invalid},
 		{"txn a identity=db a.if-metadata=x a.renew=5", Conflict},
 		{"txn a identity=web a.if-metadata=x a.renew=5", Done},
 		{"conditional a metadata=x identity=db", Held},
@@ -290,6 +293,34 @@ func TestLeaseIsNotReplaceableWhileItsLockGrantsNothing(t *testing.T) {
 		table.Apply(Time(2*time.Second), nil)
 		if got := table.Replaceable("db"); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// A transaction cannot have acquired a set, so the lock key of one does not make it a retry.
+func TestTxnWithTheKeyOfASetIsRejected(t *testing.T) {
+	if o, _ := apply(t, newTable(testSettings()), "acquire k set=a,b ttl=9; txn a a.acquire=k"); o.Code != KeyInUse {
+		t.Errorf("got %s, want KeyInUse", showOutcome(o))
+	}
+}
+
+func TestTxnListsNoLockIfNoneMatches(t *testing.T) {
+	o, _ := apply(t, newTable(testSettings()), "txn a a.if-metadata=m a.release=1")
+	if matched := o.MatchedLocks(); o.Code != Done || len(matched) != 0 {
+		t.Errorf("got code %d and the locks %q, want Done and none", o.Code, matched)
+	}
+}
+
+// Another client's WATCH must not make a transaction conflict.
+func TestOnlyAConditionOnTheHistoryNoticesALeaseThatCameAndWent(t *testing.T) {
+	table := newTable(testSettings())
+	apply(t, table, "txn watch=db")
+	before := table.Version("db", 0)
+	apply(t, table, "acquire k db ttl=9; release k")
+
+	for history, want := range map[bool]bool{false: true, true: false} {
+		if got := table.Version("db", 0).Satisfies(before.Condition("db", false, history)); got != want {
+			t.Errorf("with history = %v: the condition holds: %v, want %v", history, got, want)
 		}
 	}
 }
