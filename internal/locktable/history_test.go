@@ -182,7 +182,13 @@ func TestExpectedWaitDoesNotOverflow(t *testing.T) {
 
 // A zero in a version 2 setting is equivalent to its default.
 func TestSettingsOfVersion2(t *testing.T) {
-	plain, full := DefaultSettings(), withDefaults(DefaultSettings())
+	plain, full := DefaultSettings(), DefaultSettings()
+	full.MaxSet = 64
+	full.MaxTasks = 1_000_000
+	full.MaxResult = 16 << 10
+	full.MaxHistory = 100_000
+	full.MaxHistoryPerLock = 32
+	full.HistoryRetention = int64(7 * day)
 	if !SameSettings(plain, full) || !SameSettings(full, plain) {
 		t.Error("0 is not equivalent to the default")
 	}

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -29,5 +30,48 @@ func TestTimeoutNamesTheLockThatBlocked(t *testing.T) {
 		if o.Code != Held || o.Names != c.want || o.Holder.Holders != c.holders || (o.BlockedBy != nil) != c.blockedBy {
 			t.Errorf("%s: got %+v with %+v, want Held on %q", name, o, o.Holder, c.want)
 		}
+	}
+}
+
+// A client must get the same response whether it has waited for its grant, or retries afterwards.
+func TestGrantAfterAWaitMatchesItsRetry(t *testing.T) {
+	for name, request := range map[string]string{
+		"lock":    "db",
+		"permits": "sem slots=3 take=2",
+		"set":     "set=db,sem:2of3",
+	} {
+		t.Run(name, func(t *testing.T) {
+			table := newTable(testSettings())
+			request = "acquire k " + request + " ttl=9 wait=9"
+			apply(t, table, "acquire h set=db,sem:3of3 ttl=1", request)
+			_, events := table.Apply(Time(time.Second), nil)
+			first := slices.IndexFunc(events, func(e Event) bool { return e.Kind == EventGranted })
+			got := WaitOutcome(table.Now(), events[first:])
+
+			want, _ := apply(t, table, request)
+			want.Names = got.Names // only a pool's retry lists its locks
+			if want.Code != Granted || !reflect.DeepEqual(got, want) {
+				t.Errorf("after the wait: %+v\nafter the retry: %+v", got, want)
+			}
+		})
+	}
+}
+
+func TestTimeoutHasTheExpectedWait(t *testing.T) {
+	table := newTable(testSettings())
+	apply(t, table, "acquire h api slots=1 per=60 ttl=9; acquire k api slots=1 per=60 ttl=9 wait=1")
+	_, events := table.Apply(Time(time.Second), nil)
+	if o := WaitOutcome(table.Now(), events); o.Code != Held || o.Expected != 59*time.Second {
+		t.Errorf("got %s, want Held with an expected wait of 59s", showOutcome(o))
+	}
+}
+
+// A superseded set has one event, and the next one is about another client.
+func TestWaitOutcomeIgnoresTheEventsOfOtherKeys(t *testing.T) {
+	table := newTable(testSettings())
+	apply(t, table, "acquire h a ttl=9; acquire other x ttl=9; acquire k set=a,b ttl=9 wait=9 request-id=1")
+	_, events := table.Apply(0, parseEntry(table, "acquire k set=a,b ttl=9 wait=9 request-id=2; break x token=2 reason=private"))
+	if o := WaitOutcome(0, events); len(events) != 2 || o.Code != Cancelled || o.Detail != "" {
+		t.Errorf("got code %d (%s) from %d events, want Cancelled from 2", o.Code, o.Detail, len(events))
 	}
 }
