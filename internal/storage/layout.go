@@ -155,6 +155,10 @@ func (l layout) initialize(g *guard, name string) (identity, error) {
 
 // createContents creates everything in a fresh directory except the format file.
 func (l layout) createContents(g *guard, id identity) error {
+	// If the directory already existed, its entry may not be durable yet. Errors are ignored, because
+	// the parent of a volume can be unreadable, or on a file system that cannot sync.
+	_ = syncDir(g, filepath.Dir(filepath.Clean(string(l))))
+
 	for _, dir := range []string{l.log(), l.reserve(), l.snapshots()} {
 		if err := makeDir(dir); err != nil {
 			return err

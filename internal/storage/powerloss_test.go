@@ -83,6 +83,21 @@ func TestNewParentsOfDataDirectorySurvivePowerLoss(t *testing.T) {
 	must(t, w.acknowledged.compare(w.s))
 }
 
+// An operator may have created the directory, or a first start that was then killed.
+func TestExistingEmptyDataDirectorySurvivesPowerLoss(t *testing.T) {
+	d := newFakeDisk(t)
+	must(t, os.Mkdir(d.dir+"/data", dirMode))
+	w := newWorkload(t, 1, d.dir+"/data", d)
+	w.run(start, appendSome)
+	w.abandon()
+
+	d = d.afterPowerLoss(nothing)
+	w.o.Dir, w.o.fs = d.dir+"/data", d
+	w.run(start)
+	defer w.abandon()
+	must(t, w.acknowledged.compare(w.s))
+}
+
 // The only valid slot of the meta file is durable before the other one is overwritten.
 func TestMetaRepairSyncsValidSlotFirst(t *testing.T) {
 	for _, bad := range []int{0, metaSlot} {
