@@ -96,6 +96,21 @@ var workloads = []workload{
 		},
 	},
 	{
+		"head starts of sets while no session holds and waits", defaultMaxWaiters / 5,
+		func(tb testing.TB, t *Table, _ int) {
+			apply(tb, t, "session open holder ttl=1h; acquire h1 a session=holder; acquire h2 b session=holder")
+			apply(tb, t, "session open waiter ttl=1h; acquire w a session=waiter wait=-1")
+		},
+		func(tb testing.TB, t *Table, n int) {
+			single := randomHeadStarts("")
+			fill(tb, t, n, Waiting, func(i int) *command.Acquire {
+				cmd := single(i)
+				cmd.Set = []*command.SetMember{{Name: "a"}, {Name: "b"}}
+				return cmd
+			})
+		},
+	},
+	{
 		"shared requests among shared waiters for a tree", MaxTreeWaiters,
 		func(tb testing.TB, t *Table, _ int) { apply(tb, t, "acquire x t/x ttl=9") },
 		func(tb testing.TB, t *Table, n int) {
