@@ -336,7 +336,8 @@ func (t *Table) wakeBelow(tree *Lock, mode Mode, from Rank) {
 		return
 	}
 
-	// The waiters of the barrier's own session may be eligible, whatever their rank.
+	// The waiters of the barrier's own session may be eligible, whatever their rank. Its waiters for
+	// tasks must not be woken: grantWoken would grant them regardless of the task's own rules.
 	for claim := barrier.session.oldestWaiter; claim != nil; claim = claim.extra.sessionNext {
 		if claim.WaitsForLock() && Covers(tree.name, claim.lock.name) {
 			t.wake(claim)
