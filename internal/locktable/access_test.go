@@ -86,6 +86,9 @@ func TestAccess(t *testing.T) {
 	if out[0].Code != Invalid || len(table.AccessTokens().All) != MaxAccessTokens {
 		t.Errorf("got %v with %d access tokens", out[0].Code, len(table.AccessTokens().All))
 	}
+	if out, _ = table.Apply(4, []*command.Command{putAccess("0", "look:*")}); out[0].Code != Done {
+		t.Errorf("changing an access token at the limit: got %v", out[0].Code)
+	}
 }
 
 func TestCheckAccess(t *testing.T) {
@@ -103,11 +106,13 @@ func TestCheckAccess(t *testing.T) {
 		change func(a *command.AccessToken)
 		want   string
 	}{
-		"long name":            {func(a *command.AccessToken) { a.Name = strings.Repeat("x", 101) }, "1 to 100 bytes"},
-		"slash in the name":    {func(a *command.AccessToken) { a.Name = "a/b" }, "a space"},
-		"no permissions":       {func(a *command.AccessToken) { a.Rights = nil }, "1 to 100 permissions"},
-		"too many permissions": {func(a *command.AccessToken) { a.Rights = slices.Repeat(a.Rights, 101) }, "1 to 100 permissions"},
-		"secret and issuer":    {func(a *command.AccessToken) { a.Issuer = "https://issuer.example" }, "exactly one of a secret"},
+		"long name":              {func(a *command.AccessToken) { a.Name = strings.Repeat("x", 101) }, "1 to 100 bytes"},
+		"slash in the name":      {func(a *command.AccessToken) { a.Name = "a/b" }, "a space"},
+		"no permissions":         {func(a *command.AccessToken) { a.Rights = nil }, "1 to 100 permissions"},
+		"too many permissions":   {func(a *command.AccessToken) { a.Rights = slices.Repeat(a.Rights, 101) }, "1 to 100 permissions"},
+		"secret and issuer":      {func(a *command.AccessToken) { a.Issuer = "https://issuer.example" }, "exactly one of a secret"},
+		"secret and certificate": {func(a *command.AccessToken) { a.Certificate = "host" }, "exactly one of a secret"},
+		"no credential":          {func(a *command.AccessToken) { a.Sha256 = nil }, "exactly one of a secret"},
 		"issuer and certificate": {func(a *command.AccessToken) {
 			oidc(a, subject)
 			a.Certificate = "host"
@@ -120,6 +125,7 @@ func TestCheckAccess(t *testing.T) {
 			oidc(a, &command.Claimed{Name: "sub", Values: slices.Repeat(subject.Values, 101)})
 		}, "1 to 100 values"},
 		"short hash":        {func(a *command.AccessToken) { a.Sha256 = a.Sha256[1:] }, "malformed"},
+		"short SHA-1 hash":  {func(a *command.AccessToken) { a.Sha1Twice = a.Sha1Twice[1:] }, "malformed"},
 		"control character": {func(a *command.AccessToken) { a.By = "\x1f" }, "control character"},
 		"long field":        {func(a *command.AccessToken) { a.By = strings.Repeat("x", 1101) }, "longer than"},
 	} {
