@@ -88,3 +88,20 @@ func TestExpiryDoesNotReorderRenewedTimers(t *testing.T) {
 		t.Errorf("got %v due after reading %d deadlines", due, asked)
 	}
 }
+
+// The heap frees its chunks when a burst of deadlines has passed, and must grow again for the next.
+func TestTimersGrowAgainAfterShrinking(t *testing.T) {
+	const n = 3 * timerChunkLen
+	var ts timers
+	for burst := range 2 {
+		all := armed(&ts, n, new(int), func(i int) Time { return Time(i) })
+		for _, want := range all {
+			if got := ts.pop(n); got != want {
+				t.Fatalf("burst %d: got %v due, want %v", burst, got, want)
+			}
+		}
+		if chunks := len(ts.items.chunks); chunks > 1 {
+			t.Errorf("burst %d: the empty heap keeps %d chunks, want at most 1", burst, chunks)
+		}
+	}
+}
