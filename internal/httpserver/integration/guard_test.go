@@ -192,6 +192,9 @@ func TestAPIKeyOrTLSAllowsAnyHost(t *testing.T) {
 	for what, change := range map[string]func(*server.Config){
 		"API key":     func(c *server.Config) { c.APIKey, c.AllowedHosts = servertest.CanaryAPIKey, []string{"a.example"} },
 		"certificate": func(c *server.Config) { c.TLSCert, c.TLSKey, c.AllowedHosts = cert, key, []string{"a.example"} },
+
+		// As behind a reverse proxy on the same machine.
+		"API key on loopback": func(c *server.Config) { c.APIKey, c.Listen = servertest.CanaryAPIKey, "127.0.0.1:7333" },
 	} {
 		ask := asker(t, change)
 		if got := ask("GET", "locks.example", textPath, browsers["Chrome"], header{"Referer", "http://locks.example/", "Authorization", "Bearer " + servertest.CanaryAPIKey}); got != 200 {
