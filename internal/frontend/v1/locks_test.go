@@ -124,6 +124,19 @@ func TestV1QueueIsShown(t *testing.T) {
 	})
 }
 
+func TestUnlimitedWaitIsShownWithoutAnEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.OK("POST", "/v1/locks/q", "")
+		srv.Want(202, "*", "POST", "/v1/locks/q", `{"wait":-1,"poll":0.01,"key":"`+key(2)+`"}`)
+
+		queue := parts(t, srv.OK("GET", "/v1/locks/q", ""), "queue")
+		if len(queue) != 1 || queue[0]["gives_up_in"] != nil {
+			t.Errorf("got the queue %v, want one waiter without gives_up_in", queue)
+		}
+	})
+}
+
 func TestReleaseCancelsAWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := servertest.Start(t)
