@@ -58,6 +58,8 @@ class ShutdownTest extends SharedServer {
 					process.destroy();
 				}
 				assertEquals(exitCodes.get(exitMode), process.waitFor());
+				// Only this shutdown outlasts every poll that began before it.
+				if (exitMode.equals("signal")) assertNoUnlimitedWait("wanted");
 				assertTrue(dd.show("held " + exitMode).held(), "the lock must not be released while threads can still run");
 				try (Lease next = dd.tryLock("held " + exitMode, Duration.ofMinutes(1)).orElseThrow()) {
 					next.check();
@@ -67,6 +69,12 @@ class ShutdownTest extends SharedServer {
 			wanted.check();
 		}
 		assertFalse(dd.show("wanted").held());
+	}
+
+	/** A queue that becomes empty would not show this: the server also drops a waiter that has disconnected. */
+	private static void assertNoUnlimitedWait(String name) {
+		String lock = RawHttp.get(server.url() + "/v1/locks/" + name);
+		assertTrue(lock.contains("\"gives_up_in\"") || lock.contains("\"queue_length\":0"), lock);
 	}
 
 	/** Waits for a lock in a thread for which the shutdown waits, as a graceful one does. */
