@@ -106,32 +106,56 @@ func TestAccessChangesUnderLoad(t *testing.T) {
 // After a partition, commands that a node authorized with outdated access tokens are rejected, and
 // later ones succeed.
 func TestLeaderRejectsOutdatedAuthorization(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := OpenTrio(t)
-		_, leader := c.Leader()
-		f := c.Followers()[0]
-		addAccessToken(t, f, "bob")
-		MustAcquire(t, f, AcquireCmd("before", "a", 0), locktable.Granted)
-		addr := f.Addr()
-		c.Isolate(addr, true)
-		start := time.Now()
-		addAccessToken(t, leader, "ann")
-		if took := time.Since(start); took > replication.AccessTimeout {
-			t.Errorf("the change took %v", took)
+	for name, confirmerIn := range map[string]func(trio) *Node{
+		"change through the leader": func(c trio) *Node { return c.leader },
+		"change through a follower": func(c trio) *Node { return c.third },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTrio(t, func(t *testing.T, c trio) {
+				f := c.follower
+				addAccessToken(t, f, "bob")
+				MustAcquire(t, f, AcquireCmd("before", "a", 0), locktable.Granted)
+				c.Isolate(f.Addr(), true)
+				start := time.Now()
+				addAccessToken(t, confirmerIn(c), "ann")
+				if took := time.Since(start); took > replication.AccessTimeout {
+					t.Errorf("the change took %v", took)
+				}
+				if len(f.AccessTokens().All) != 1 {
+					t.Fatal("the isolated node has learned of the new access token")
+				}
+
+				got := StartWaiter(t.Context(), f, "b")
+				c.Isolate(f.Addr(), false)
+				start = time.Now()
+				if a := Receive(t, got); !errors.Is(a.Err, node.ErrUnavailable) {
+					t.Errorf("got code %d, error %v", a.Out.Code, a.Err)
+				}
+				if took := time.Since(start); took > time.Second {
+					t.Errorf("the node has resent the rejected command for %v", took)
+				}
+				if len(f.AccessTokens().All) != 2 {
+					t.Error("the node does not have the new access token yet")
+				}
+				MustAcquire(t, f, AcquireCmd("db", "c", 0), locktable.Granted)
+			})
+		})
+	}
+}
+
+// The follower that confirms a change has a command in its queue that was authorized before it.
+func TestConfirmationWaitsForQueuedCommands(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		addAccessToken(t, c.leader, "bob")
+		c.changeOutcomes(func([]*command.WireOutcome) { time.Sleep(100 * time.Millisecond) })
+		startProposal(t, c.follower, TryLockCmd("sent"))
+		queued := startProposal(t, c.follower, TryLockCmd("queued"))
+
+		MustPropose(t, c.leader, command.FromRemoveAccessToken(&command.RemoveAccessToken{Name: "bob"}), locktable.Done)
+		c.follower.SyncAccessTokens(t.Context())
+		if got := Receive(t, queued); got.Out.Code != locktable.Granted {
+			t.Errorf("got code %d, error %v", got.Out.Code, got.Err)
 		}
-		if len(f.AccessTokens().All) != 1 {
-			t.Fatal("the isolated node has learned of the new access token")
-		}
-		got := StartWaiter(t.Context(), f, "b")
-		synctest.Wait()
-		c.Isolate(addr, false)
-		if a := Receive(t, got); !errors.Is(a.Err, node.ErrUnavailable) {
-			t.Errorf("got code %d, error %v", a.Out.Code, a.Err)
-		}
-		if len(f.AccessTokens().All) != 2 {
-			t.Error("the node does not have the new access token yet")
-		}
-		MustAcquire(t, f, AcquireCmd("db", "c", 0), locktable.Granted)
 	})
 }
 

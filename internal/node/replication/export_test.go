@@ -7,6 +7,7 @@ import "sync"
 const (
 	AccessTimeout        = accessTimeout
 	StalenessInterval    = stalenessInterval
+	StallCheckInterval   = stallCheckInterval
 	MaxWallClockLag      = maxWallClockLag
 	MaxTransferDuration  = maxTransferDuration
 	DefaultSnapshotBytes = defaultSnapshotBytes

@@ -267,3 +267,13 @@ func TestFailedBatchIsNoFence(t *testing.T) {
 		}
 	})
 }
+
+// The new leader accepts no batch, so only its term can be the fence.
+func TestLaterTermIsAFence(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		MustPropose(t, c.leader, setValue("db", "a"), locktable.Granted)
+		c.third.Replicator.CloseQueue()
+		c.loseResponse(func() { c.replaceLeader(c.third) })
+		MustPropose(t, c.follower, releaseValue("db"), locktable.Released)
+	})
+}

@@ -2,7 +2,9 @@ package replication
 
 import (
 	"errors"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -51,4 +53,32 @@ func TestQueueIsBusyUntilBackgroundCommandFinishes(t *testing.T) {
 	if err := q.putBackground(command.FromAbandon(&command.Abandon{}), time.Hour); err == nil || !q.isIdle() {
 		t.Errorf("after one completed and one rejected command (%v), idle: %v", err, q.isIdle())
 	}
+}
+
+// The storage has room for an entry of about 256 KiB even when the disk is full.
+func TestLargeCommandsMakeSmallerBatches(t *testing.T) {
+	q := newQueue()
+	large := command.FromFinishTask(&command.FinishTask{Text: strings.Repeat("x", 60<<10)})
+	for range 10 {
+		if err := q.put(awaited(large)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := len(q.take(nil)); got != 5 {
+		t.Errorf("got a batch of %d commands of 60 KiB, want 5", got)
+	}
+}
+
+func TestBackgroundCommandIsDroppedAfterItsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueue()
+		if err := q.putBackground(noop, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		finishAll(q.take(nil), nodeerr.ErrUnavailable)
+		if !q.isIdle() {
+			t.Error("the command is retried")
+		}
+	})
 }

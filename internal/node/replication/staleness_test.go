@@ -10,6 +10,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
@@ -125,4 +126,34 @@ func heartbeat(r *raft.Raft) {
 	lock.Lock()
 	defer lock.Unlock()
 	*(*time.Time)(RaftField(r, "lastContact")) = time.Now()
+}
+
+// A node that has been deposed, or has not applied the earlier terms yet, does not know what is
+// committed. Its followers still have its address.
+func TestAgeGrowsUnlessLeaderActsAsOne(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if status := resp.GetHello(); status != nil {
+				status.LastContact = int64(time.Millisecond)
+			}
+			return nil
+		})
+		time.Sleep(500 * time.Millisecond)
+		if _, age := stale(c.follower); age < 500*time.Millisecond {
+			t.Errorf("500 ms after its leader has stopped leading, the data is %v old", age)
+		}
+	})
+}
+
+// With an unknown age, the node would reject the first stale reads that have an access token.
+func TestAgeIsKnownOnceNodeIsOpen(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		joined, err := c.Start("n4", nil, &node.Cluster{Join: c.leader.Addr()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, age := stale(joined); age > replication.StalenessInterval {
+			t.Errorf("the data is %v old", age)
+		}
+	})
 }

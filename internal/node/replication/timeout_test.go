@@ -1,14 +1,18 @@
 package replication_test
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
+	"github.com/doubledutch-lock/doubledutch/internal/node/replication"
 )
 
 // Time in the queue counts towards the timeout of 5 s, even if each batch completes in time (L1).
@@ -57,4 +61,49 @@ func TestStallIncludesQueueTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A follower's call hangs until its client has been given up. The call then fails, and the stall
+// detector runs while the follower pauses before its next attempt.
+func TestFollowerRecoversFromStalledCall(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		broken := make(chan struct{})
+		c.loseResponse(func() { <-broken })
+		_, err := c.follower.Propose(t.Context(), TryLockCmd("sent"))
+		assertUnknown(t, err)
+
+		_, err = c.follower.Propose(t.Context(), TryLockCmd("stalled"))
+		if !errors.Is(err, node.ErrUnavailable) || errors.Is(err, node.ErrUnknown) {
+			t.Errorf("an acquire during the stall got error %v, want a rejection", err)
+		}
+
+		time.Sleep(replication.StallCheckInterval - cluster.RetryInterval/2)
+		close(broken)
+		time.Sleep(replication.StallCheckInterval)
+		MustPropose(t, c.follower, TryLockCmd("later"), locktable.Granted)
+	})
+}
+
+// The follower is elected, so its fence is a barrier, which waits until it has applied its log.
+func TestWaitForFenceTimesOut(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		resume := make(chan struct{})
+		defer close(resume)
+		c.beforeApply.once(func() { <-resume })
+		c.loseResponse(func() { c.replaceLeader(c.follower) })
+		assertUnknown(t, ReceiveWithin(t, 6*time.Second, startProposal(t, c.follower, releaseValue("db"))).Err)
+	})
+}
+
+// Any other error would reach the client as an internal error.
+func TestReadThatCannotCatchUpIsUnavailable(t *testing.T) {
+	withTrio(t, func(t *testing.T, c trio) {
+		resume := make(chan struct{})
+		defer close(resume)
+		c.beforeApply.once(func() { <-resume })
+		MustPropose(t, c.leader, releaseValue("db"), locktable.NotHeld)
+		if err := c.follower.Read(t.Context(), func(*locktable.Table, locktable.Time) {}); !errors.Is(err, node.ErrUnavailable) {
+			t.Errorf("got error %v, want ErrUnavailable", err)
+		}
+	})
 }
