@@ -50,6 +50,13 @@ func TestResponseRoundTrip(t *testing.T) {
 	}
 }
 
+func TestOversizedFieldIsRejected(t *testing.T) {
+	req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: make([]byte, 4<<10+1)}}
+	if _, err := readerOf(appendRequest(nil, req)).request(); !errors.Is(err, errMalformedEntries) {
+		t.Errorf("got error %v", err)
+	}
+}
+
 // FuzzEntries checks that arbitrary input stays within the decoder's limits, and that accepted
 // input round-trips.
 func FuzzEntries(f *testing.F) {

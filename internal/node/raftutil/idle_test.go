@@ -93,3 +93,25 @@ func TestTransferDoesNotWaitForAnIdleRequest(t *testing.T) {
 		})
 	}
 }
+
+// While the leader's disk is busy, its requests name the entry but do not commit it. They must not make
+// the follower count as idle.
+func TestCommitAfterSlowWriteIsNotHeldBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disks Disks
+		c := OpenTrioWith(t, disks.Simulation())
+		name, leader := c.Leader()
+		gate := disks.Log(name).Gate
+		gate.Lock()
+		time.AfterFunc(10*node.LAN.Commit, gate.Unlock)
+		MustPropose(t, leader, TryLockCmd("db"), locktable.Granted)
+
+		index := leader.FSM.AppliedIndex()
+		time.Sleep(3 * node.LAN.Commit)
+		for _, f := range c.Followers() {
+			if f.FSM.AppliedIndex() < index {
+				t.Errorf("%s has not applied the write after three commit timeouts", f.Store.Name())
+			}
+		}
+	})
+}

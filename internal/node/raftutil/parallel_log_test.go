@@ -179,3 +179,28 @@ func TestEntryNotAppliedUntilLeaderHasSynced(t *testing.T) {
 		}
 	})
 }
+
+// Raft stores, reads and applies the entry while it handles one request. It would skip the placeholder,
+// and the node would lack those commands (S14).
+func TestStoredEntryReplacesPhantom(t *testing.T) {
+	l := raftutil.NewParallelLog(NewLog(), func() bool { return false })
+	l.SetPhantom(5)
+	if err := l.StoreLogs(entries(raft.LogCommand, 5, 5)); err != nil {
+		t.Fatal(err)
+	}
+	var entry raft.Log
+	if err := l.GetLog(5, &entry); err != nil || entry.Type != raft.LogCommand {
+		t.Errorf("got the entry %+v, error %v", entry, err)
+	}
+}
+
+// GetLog sees without a lock that an entry is pending, so the write can finish before it looks it up.
+func TestWrittenEntryIsNoLongerPending(t *testing.T) {
+	l := raftutil.NewParallelLog(NewLog(), func() bool { return true })
+	if err := errors.Join(l.StoreLogs(entries(raft.LogCommand, 1, 1)), l.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	if entry := l.PendingEntry(1); entry != nil {
+		t.Errorf("got the pending entry %+v", entry)
+	}
+}

@@ -137,3 +137,33 @@ func TestDropSupersededLog(t *testing.T) {
 		}
 	}
 }
+
+// The log before the snapshot has been compacted, so only the snapshot can tell.
+func TestHasAlwaysBeenAloneAfterCompaction(t *testing.T) {
+	for _, row := range []struct {
+		name               string
+		servers            []raft.Server
+		configurationIndex uint64
+		want               bool
+	}{
+		{"bootstrapped alone", []raft.Server{{ID: "n1"}}, 1, true},
+		{"bootstrapped with another node", []raft.Server{{ID: "n1"}, {ID: "n2"}}, 1, false},
+		{"alone again", []raft.Server{{ID: "n1"}}, 4, false},
+	} {
+		store := storage.OpenVolatile(storage.Options{})
+		_, transport := raft.NewInmemTransport("")
+		members := raft.Configuration{Servers: row.servers}
+		sink, err := store.Snapshots().Create(raft.SnapshotVersionMax, 5, 1, members, row.configurationIndex, transport)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := sink.Close(); err != nil {
+			t.Fatal(err)
+		}
+		storeEntry(t, store, 6)
+
+		if alone, err := raftutil.New(raftutil.Options{Store: store}).HasAlwaysBeenAlone(); alone != row.want || err != nil {
+			t.Errorf("%s: got %v, error %v; want %v", row.name, alone, err, row.want)
+		}
+	}
+}

@@ -205,3 +205,25 @@ func TestMessageDuringStartupIsGuarded(t *testing.T) {
 		}
 	})
 }
+
+// installSnapshot has n2, the leader of term 1, send a snapshot that ends at index.
+func (s *scripted) installSnapshot(index uint64) {
+	s.t.Helper()
+	Receive(s.t, s.deliver(&raft.InstallSnapshotRequest{
+		RPCHeader: from("n2"), SnapshotVersion: 1, Term: 1, LastLogIndex: index, LastLogTerm: 1,
+		Configuration: raft.EncodeConfiguration(s.voters(3)), ConfigurationIndex: 1, Size: 1,
+	}, strings.NewReader("x")))
+}
+
+// The leader's first request to a new follower arrives after a snapshot and later entries.
+func TestDelayedFirstRequestDoesNotTruncateLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScripted(t)
+		s.installSnapshot(9)
+		s.call(&raft.AppendEntriesRequest{RPCHeader: from("n2"), Term: 1, PrevLogEntry: 9, PrevLogTerm: 1, Entries: commandAt(10, 1)})
+		s.call(&raft.AppendEntriesRequest{RPCHeader: from("n2"), Term: 1, Entries: entries(raft.LogCommand, 1, 3)})
+		if last, err := s.store.Log().LastIndex(); last != 10 || err != nil {
+			t.Errorf("the log ends at %d (%v), although entry 10 was acknowledged", last, err)
+		}
+	})
+}

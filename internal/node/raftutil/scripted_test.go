@@ -36,6 +36,12 @@ type scripted struct {
 // openScripted starts the engine. The early messages are already waiting when it does.
 func openScripted(t *testing.T, early ...raft.RPC) *scripted {
 	t.Helper()
+	return openScriptedWith(t, scriptedTimeout, early...)
+}
+
+// openScriptedWith is like openScripted, with another election timeout.
+func openScriptedWith(t *testing.T, timeout time.Duration, early ...raft.RPC) *scripted {
+	t.Helper()
 	fatal := func(err error) { t.Errorf("fatal error: %v", err) }
 	disks := &Disks{VoteLatency: writeLatency}
 	store, err := disks.Simulation().Open(storage.Options{Name: "n1", Fatal: fatal})
@@ -50,7 +56,7 @@ func openScripted(t *testing.T, early ...raft.RPC) *scripted {
 		s.transport.in <- rpc
 	}
 	s.Engine = raftutil.New(raftutil.Options{
-		Store: store, Durable: true, ElectionTimeout: scriptedTimeout, CommitTimeout: time.Second,
+		Store: store, Durable: true, ElectionTimeout: timeout, CommitTimeout: time.Second,
 		Logger: slog.New(slog.DiscardHandler), Fatal: fatal,
 	})
 	members := s.voters(3)
@@ -112,6 +118,15 @@ func awaitSent[R any](s *scripted) (R, sent) {
 		}
 		m.response <- nil
 	}
+}
+
+// grantsPreVote reports whether the engine would vote for a candidate with the newest log.
+func (s *scripted) grantsPreVote(candidate string) bool {
+	s.t.Helper()
+	term := s.Term()
+	req := &raft.RequestPreVoteRequest{RPCHeader: from(candidate), Term: term + 1, LastLogIndex: s.LastIndex(), LastLogTerm: term}
+	resp, ok := s.call(req).Response.(*raft.RequestPreVoteResponse)
+	return ok && resp.Granted
 }
 
 // grantVote responds to the next vote request in the name of voter or, if that is empty, of the

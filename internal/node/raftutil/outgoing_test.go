@@ -1,0 +1,90 @@
+package raftutil_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// send passes entries of the current term to the guard, as a replication goroutine does. It returns the
+// request that has reached the network, or nil if none has yet.
+func (s *scripted) send(to raft.ServerID, addr raft.ServerAddress, entries ...*raft.Log) *sent {
+	req := &raft.AppendEntriesRequest{Term: s.Term(), Entries: entries}
+	go func() { _ = s.Guard().AppendEntries(to, addr, req, &raft.AppendEntriesResponse{}) }()
+	synctest.Wait()
+	select {
+	case m := <-s.transport.sent:
+		return &m
+	default:
+		return nil
+	}
+}
+
+// This node has taken over a member's address. A leader steps down when it gets its own request.
+func TestNodeSendsNothingToItsOwnAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if m := openScripted(t).send("n2", "n1"); m != nil {
+			t.Errorf("the node has sent itself %+v", m.request)
+		}
+	})
+}
+
+func TestRequestSizeIsLimitedOnlyBeyond64Entries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScripted(t)
+		for _, row := range []struct {
+			name              string
+			count, size, want int
+		}{
+			{"one large entry", 1, 256 << 10, 1},
+			{"many large entries", 100, 256 << 10, 64},
+			{"many small entries", 200, 512, 128},
+		} {
+			m := s.send("n2", "n2", slices.Repeat([]*raft.Log{{Data: make([]byte, row.size)}}, row.count)...)
+			if got := len(m.request.(*raft.AppendEntriesRequest).Entries); got != row.want {
+				t.Errorf("%s: the request has %d, want %d", row.name, got, row.want)
+			}
+		}
+	})
+}
+
+// Raft dispatches a configuration before it counts acknowledgements by it, in one step of its main loop.
+func TestConfigurationIsNotSentBeforeMainLoopHasFinishedItsStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScripted(t)
+		s.deliver(&raft.RequestVoteRequest{RPCHeader: from("n2"), Term: 1, LastLogIndex: 1, LastLogTerm: 1}, nil)
+		if s.send("n2", "n2", &raft.Log{Index: 2, Term: 1, Type: raft.LogConfiguration}) != nil {
+			t.Error("the entry was sent while the main loop was busy")
+		}
+		time.Sleep(5 * writeLatency)
+		if len(s.transport.sent) != 1 {
+			t.Error("the entry was not sent afterwards")
+		}
+	})
+}
+
+// A removed server must learn of its removal. But once it is gone, a new node at its address would take
+// further requests for calls from a former cluster.
+func TestRemovedServerIsCalledUntilItFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScripted(t)
+		s.send("n3", "n3").response <- nil
+		synctest.Wait()
+		s.send("n3", "n3").response <- &raft.AppendEntriesResponse{Term: 1, Success: true}
+		removal := &raft.Log{Index: 2, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(s.voters(2))}
+		s.call(&raft.AppendEntriesRequest{RPCHeader: from("n2"), Term: 1, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{removal}})
+
+		m := s.send("n3", "n3")
+		if m == nil {
+			t.Fatal("a removed server that responds is not called")
+		}
+		m.response <- nil
+		synctest.Wait()
+		if s.send("n3", "n3") != nil {
+			t.Error("a removed server is called after it has failed")
+		}
+	})
+}
