@@ -227,3 +227,16 @@ func TestDelayedFirstRequestDoesNotTruncateLog(t *testing.T) {
 		}
 	})
 }
+
+// The same request arrives right after the snapshot. Its entries would leave a gap in the log, which
+// the store rejects when the next entry comes.
+func TestDelayedFirstRequestStoresNothingBeforeSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScripted(t)
+		s.installSnapshot(9)
+		s.call(&raft.AppendEntriesRequest{RPCHeader: from("n2"), Term: 1, Entries: entries(raft.LogCommand, 1, 3)})
+		if last, err := s.store.Log().LastIndex(); last != 0 || err != nil {
+			t.Errorf("the log ends at %d (%v), before the snapshot at 9", last, err)
+		}
+	})
+}
