@@ -104,7 +104,8 @@ func writeThrough(ctx context.Context, n *node.Node) bool {
 	return err == nil && o.Code == locktable.NoSession
 }
 
-// finish compares the final state of every node with the oracle's (S14).
+// finish compares the final state of every node with the oracle's (S14), and checks that the node is
+// idle and healthy.
 func (w *world) finish() {
 	time.Sleep(30 * time.Second) // until the last leases and waits have ended
 	w.settle()
@@ -124,5 +125,7 @@ func (w *world) finish() {
 		if have != want {
 			w.violated("S14", "%s ends with a different state than the oracle: it has applied entry %d, the last is %d", m.name, applied, last)
 		}
+		w.checkIdle(m, n)
+		w.checkHealthy(m, n)
 	}
 }
