@@ -324,3 +324,26 @@ func TestOnlyAConditionOnTheHistoryNoticesALeaseThatCameAndWent(t *testing.T) {
 		}
 	}
 }
+
+// The limit of the search decides outcomes, so nodes of all releases must agree on it.
+func TestConditionalSearchesTheFirstThousandHolders(t *testing.T) {
+	settings := benchSettings()
+	settings.MaxHoldersPerLock = 1001
+	table := newTable(settings)
+	var holders []*command.Command
+	for i := 1; i <= 1001; i++ {
+		holders = append(holders, command.FromAcquire(&command.Acquire{
+			Name: "db", Key: benchKey(i), Mode: Shared, Ttl: int64(time.Hour), Metadata: fmt.Sprint(i),
+		}))
+	}
+	if outcomes, _ := table.Apply(0, holders); outcomes[1000].Code != Granted {
+		t.Fatalf("the last holder got %s", showOutcome(outcomes[1000]))
+	}
+
+	if o, _ := apply(t, table, "conditional db metadata=1000 ttl=60"); o.Code != Renewed {
+		t.Errorf("holder 1000: got %s, want Renewed", showOutcome(o))
+	}
+	if o, _ := apply(t, table, "conditional db metadata=1001 ttl=60"); o.Code != Held {
+		t.Errorf("holder 1001: got %s, want Held", showOutcome(o))
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // The outcome of a set that timed out describes the lock that blocked it, and nothing of the others.
@@ -73,5 +75,23 @@ func TestWaitOutcomeIgnoresTheEventsOfOtherKeys(t *testing.T) {
 	_, events := table.Apply(0, parseEntry(table, "acquire k set=a,b ttl=9 wait=9 request-id=2; break x token=2 reason=private"))
 	if o := WaitOutcome(0, events); len(events) != 2 || o.Code != Cancelled || o.Detail != "" {
 		t.Errorf("got code %d (%s) from %d events, want Cancelled from 2", o.Code, o.Detail, len(events))
+	}
+}
+
+// The estimate for a new waiter counts all earlier waiters, even beyond CountedPositions.
+func TestExpectedWaitAtTheEndOfALongQueue(t *testing.T) {
+	table := newTable(benchSettings())
+	apply(t, table, "acquire past db ttl=1")
+	table.Apply(Time(time.Second), nil)
+	apply(t, table, "acquire holder db ttl=60")
+
+	var waiters []*command.Command
+	for i := range 1200 {
+		waiters = append(waiters, acquireCommand("db", benchKey(i), time.Hour))
+	}
+	outcomes, _ := table.Apply(table.Now(), waiters)
+
+	if last := outcomes[1199]; last.Code != Waiting || last.Expected != 1200*time.Second {
+		t.Errorf("got %s, want Waiting with an expected wait of 1200s", showOutcome(last))
 	}
 }
