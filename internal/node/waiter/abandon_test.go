@@ -109,3 +109,110 @@ func TestAbandonRevokesOnlyIfTheServerAloneKnowsTheKey(t *testing.T) {
 		})
 	}
 }
+
+// The log stalls, and commits the grant after the client has got an error. Only a client that knows
+// its lock key can still use or release the lease.
+func TestGrantWithUnknownOutcome(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		newKey     bool
+		atDelivery bool // the log stalls after the grant, instead of before it
+		want       locktable.Code
+	}{
+		{name: "try-lock with a generated key", newKey: true, want: locktable.Granted},
+		{name: "try-lock with its own key", want: locktable.Held},
+		{name: "delivery with a generated key", newKey: true, atDelivery: true, want: locktable.Granted},
+		{name: "delivery with its own key", atDelivery: true, want: locktable.Held},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n, pause, resume := OpenPausable(t)
+				acquire, policy := forAnHour("a", 0), node.Policy{NewKey: c.newKey}
+				if c.atDelivery {
+					acquire = forAnHour("a", time.Minute)
+					policy.Client = beforeDelivery(pause)
+				} else {
+					pause()
+				}
+
+				_, err := n.Acquire(t.Context(), acquire, policy)
+				resume()
+				if !errors.Is(err, node.ErrUnknown) {
+					t.Fatalf("got error %v, want an unknown outcome", err)
+				}
+
+				time.Sleep(time.Second)
+				MustAcquire(t, n, AcquireCmd("db", "b", 0), c.want)
+			})
+		})
+	}
+}
+
+// The grant arrives just as the client leaves. The node revokes it, and so must not return it (S9).
+// Either event may be noticed first, hence the repetition.
+func TestRevokedGrantIsNotReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, "")
+		for i := range 30 {
+			holder := fmt.Sprint(i, "holder")
+			MustAcquire(t, n, AcquireCmd("db", holder, 0), locktable.Granted)
+
+			ctx, leave := context.WithCancel(t.Context())
+			policy := node.Policy{NewKey: true, Placed: func() {
+				MustRelease(t, n, "db", holder)
+				leave()
+			}}
+			out, err := n.Acquire(ctx, AcquireCmd("db", fmt.Sprint(i, "waiter"), time.Minute), policy)
+			if !errors.Is(err, context.Canceled) {
+				t.Fatalf("got code %d, error %v; want a cancellation", out.Code, err)
+			}
+			synctest.Wait()
+		}
+	})
+}
+
+// While the log stands still, a client cannot return, so that time does not count against it (S8).
+func TestDisconnectedClientOutlastsAStalledLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, pause, resume := OpenPausable(t)
+		holdLong(t, n)
+		ctx, leave := context.WithCancel(t.Context())
+		first := StartAcquire(ctx, n, AcquireCmd("db", "k", -1), longPoll(pollTimeout))
+		later := StartWaiter(t.Context(), n, "x")
+		leave()
+		Receive(t, first)
+
+		pause()
+		time.Sleep(4750 * time.Millisecond) // longer than a client has to return
+		again := StartAcquire(t.Context(), n, AcquireCmd("db", "k", -1), longPoll(pollTimeout))
+		resume()
+
+		MustRelease(t, n, "db", "h")
+		AssertPending(t, later)
+		if got := Receive(t, again); got.Err != nil || got.Out.Code != locktable.Granted {
+			t.Errorf("got code %d, error %v", got.Out.Code, got.Err)
+		}
+	})
+}
+
+// Two nodes that have just started must not give their requests the same ID. The node that the
+// client has left would abandon the retry's queue position (S8).
+func TestRetryThroughAnotherNodeOutlivesOldConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		followers := c.Followers()
+		holdLong(t, leader)
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		StartWaiter(ctx, followers[0], "k")
+		retry := StartWaiter(t.Context(), followers[1], "k")
+
+		leave()
+		time.Sleep(100 * time.Millisecond)
+		MustRelease(t, leader, "db", "h")
+		if got := Receive(t, retry); got.Err != nil || got.Out.Code != locktable.Granted {
+			t.Errorf("got code %d, error %v", got.Out.Code, got.Err)
+		}
+	})
+}

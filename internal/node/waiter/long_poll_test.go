@@ -328,6 +328,11 @@ func TestPollWithUnknownOutcome(t *testing.T) {
 				if got := QueueLen(t, n, "db"); got != c.waiters {
 					t.Errorf("got %d waiters, want %d", got, c.waiters)
 				}
+
+				time.Sleep(15 * time.Second)
+				if got := QueueLen(t, n, "db"); got != 0 {
+					t.Errorf("got %d waiters after the grace period", got)
+				}
 			})
 		})
 	}
@@ -443,6 +448,7 @@ func TestShutdownDuringPoll(t *testing.T) {
 		if got := QueueLen(t, n, "db"); got != 1 {
 			t.Errorf("got %d queue positions", got)
 		}
+		MustAcquire(t, n, AcquireCmd("free", "f", 0), locktable.Granted) // a try-lock is still served
 	})
 }
 
@@ -462,7 +468,8 @@ func TestLongPollForTask(t *testing.T) {
 		claim("a", 0, locktable.Granted)
 		progress := "half"
 		for range 2 {
-			MustPropose(t, n, command.FromRenewTask(&command.RenewTask{Name: "t", Key: Key("a"), Progress: &progress}), locktable.Renewed)
+			report := command.FromRenewTask(&command.RenewTask{Name: "t", Key: Key("a"), Progress: new(progress)})
+			time.AfterFunc(pollTimeout/2, func() { _, _ = n.Propose(t.Context(), report) })
 			o := claim("b", time.Minute, locktable.Waiting)
 			if o.Task == nil || o.Task.Status != locktable.TaskRunning || o.Task.Progress != progress || o.Position != 1 || keptFor(&o) < pollTimeout {
 				t.Errorf("got task %+v, position %d, kept for %v", o.Task, o.Position, keptFor(&o))

@@ -80,3 +80,18 @@ func TestTaskClaimAndWaitersSurviveFailover(t *testing.T) {
 		c.Nodes[name] = old
 	})
 }
+
+// The leader rejects the delayed first copy as a whole, so its commands have no outcomes.
+func TestLeaderRejectsDelayedCopyOfAForwardedWaiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		follower := c.Followers()[0]
+		deliver := c.Withhold(func(req *command.PeerRequest) bool { return req.GetForward() != nil })
+		MustAcquire(t, follower, AcquireCmd("db", "a", time.Minute), locktable.Granted)
+		MustRelease(t, follower, "db", "a")
+
+		deliver()
+		MustAcquire(t, leader, AcquireCmd("db", "b", 0), locktable.Granted)
+	})
+}
