@@ -209,6 +209,29 @@ func TestBackupIsPointInTime(t *testing.T) {
 	mustReadBackup(t, mustBackUp(t, n)) // allowed now that the first is closed
 }
 
+func TestClosingABackupAgainDoesNotEndTheNext(t *testing.T) {
+	n := Open(t, "")
+	first, err := n.Backup(t.Context(), "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	next, err := n.Backup(t.Context(), "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = next.Close() }()
+
+	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.Backup(t.Context(), "v"); !errors.Is(err, node.ErrOverloaded) {
+		t.Errorf("a backup beside the open one got error %v", err)
+	}
+}
+
 // A follower can receive a snapshot, which replaces its table, while a backup is being read.
 func TestBackupSurvivesSnapshotInstall(t *testing.T) {
 	n := Open(t, "")

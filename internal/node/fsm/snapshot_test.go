@@ -98,11 +98,21 @@ func TestSnapshotIsConsistentDuringApply(t *testing.T) {
 
 // Raft would silently fall back to an older snapshot.
 func TestInvalidSnapshotIsFatal(t *testing.T) {
-	var fatalErr error
-	f := New(Options{Schema: command.Current, Fatal: func(err error) { fatalErr = err }})
-	bad := io.NopCloser(strings.NewReader(snapshotMagic + "12345678 and no table"))
-	if err := f.Restore(bad); !errors.Is(err, locktable.ErrBadSnapshot) || !errors.Is(fatalErr, locktable.ErrBadSnapshot) {
-		t.Errorf("got error %v and fatal error %v", err, fatalErr)
+	var table strings.Builder
+	if err := writeTable(&table, locktable.New(locktable.DefaultSettings())); err != nil {
+		t.Fatal(err)
+	}
+
+	for name, content := range map[string]string{
+		"no table":       snapshotMagic + "12345678 and no table",
+		"another format": "DDS2" + "12345678" + table.String(),
+	} {
+		var fatalErr error
+		f := New(Options{Schema: command.Current, Fatal: func(err error) { fatalErr = err }})
+		err := f.Restore(io.NopCloser(strings.NewReader(content)))
+		if !errors.Is(err, locktable.ErrBadSnapshot) || !errors.Is(fatalErr, locktable.ErrBadSnapshot) {
+			t.Errorf("%s: got error %v and fatal error %v", name, err, fatalErr)
+		}
 	}
 }
 

@@ -75,10 +75,28 @@ func TestWatchIsCompleteOnlyAfterValidLabels(t *testing.T) {
 		{"later format", fsm.Label{2}, false},
 		{"truncated", valid[:len(valid)-1], false},
 		{"beyond the entry", fsm.NewLabel([]fsm.Run{{Batch: watched, Index: 1, Count: 2}}), false},
+		{"starts after the entry", fsm.NewLabel([]fsm.Run{{Batch: watched, Index: 3, Count: 1}}), false},
 	} {
 		if got := watchEntry(t, c.label).Complete(); got != c.complete {
 			t.Errorf("%s: got complete %v, want %v", c.name, got, c.complete)
 		}
+	}
+}
+
+// The commands of a void entry have certainly had no effect, so the follower may resend them.
+func TestWatchStaysCompleteAfterAVoidEntry(t *testing.T) {
+	machine := fsm.New(fsm.Options{Schema: command.Current, Fatal: func(err error) { t.Error(err) }})
+	machine.ApplyUnlogged(1, []*command.Command{command.FromRaise(&command.Raise{Version: command.VersionVoidEntries})})
+	data, err := command.Encode(command.NewEntry(1, 1, []*command.Command{TryLockCmd("db")}))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	watch := machine.StartWatch(watched)
+	machine.Apply(&raft.Log{Index: 2, Term: 2, Data: data, Extensions: fsm.NewLabel([]fsm.Run{{Batch: watched, Count: 1}})})
+
+	if _, applied := watch.Outcome(0); applied || !watch.Complete() {
+		t.Errorf("got applied %t and complete %t, want false and true", applied, watch.Complete())
 	}
 }
 
