@@ -128,6 +128,14 @@ func TestNonVoterThatMovesIsNotPromoted(t *testing.T) {
 		if got, _ := leader.Cluster.Member("n4"); got.Address != "new-addr-of-n4" || got.Suffrage != raftutil.Nonvoter {
 			t.Errorf("got member %+v, want a non-voter at the new address", got)
 		}
+
+		// The same holds if the leader finds it at an address from its own flags.
+		moved, _ := leader.Cluster.Member("n4")
+		leader.Engine.OverrideAddress(moved, "third-addr-of-n4")
+		time.Sleep(time.Second)
+		if got, _ := leader.Cluster.Member("n4"); got.Suffrage != raftutil.Nonvoter {
+			t.Errorf("got member %+v, want a non-voter", got)
+		}
 	})
 }
 

@@ -2,11 +2,13 @@ package membership_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
@@ -65,10 +67,69 @@ func TestSingleServerIgnoresLeftoverNonVoter(t *testing.T) {
 		if m := n.Members(t.Context()); len(m) != 2 || !m[0].Reachable || m[1].Reachable {
 			t.Errorf("got members %+v", m)
 		}
+		time.Sleep(2 * time.Second)
+		if got := n.Engine.ConfiguredServers()[0].Address; got != "addr1" {
+			t.Errorf("Raft has written the address %s to a log that the server appends to by itself", got)
+		}
 		for _, err := range []error{n.Promote("n1"), n.Promote("n2"), n.Remove("n2"), n.Transfer("")} {
 			AssertRefused(t, err, "--cluster-listen")
 		}
 		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
+
+// All founders find each other empty at the same moment. If more than one wrote a configuration, they
+// would have different cluster IDs, and reject each other.
+func TestSimultaneousFoundersFormOneCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenCluster(t)
+		members := map[string]string{"n1": "addr-of-n1", "n2": "addr-of-n2"}
+		c.Isolate("addr-of-n1", true)
+		results := make(chan opened, len(members))
+		for name := range members {
+			go func() {
+				n, err := c.Start(name, nil, &node.Cluster{Members: members})
+				results <- opened{n, err}
+			}()
+		}
+		synctest.Wait()
+
+		c.Intercept(func(*command.PeerResponse) error {
+			time.Sleep(time.Millisecond)
+			return nil
+		})
+		c.Isolate("addr-of-n1", false)
+		for range members {
+			if result := ReceiveWithin(t, 2*time.Minute, results); result.err != nil {
+				t.Error(result.err)
+			}
+		}
+	})
+}
+
+func TestNodeThatIsNoFounderFailsToStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, err := OpenCluster(t).Start("n2", nil, &node.Cluster{Members: map[string]string{"n1": "addr1"}})
+		if err == nil || !strings.Contains(err.Error(), "node n2 is not among the members") {
+			t.Errorf("got error %v", err)
+		}
+	})
+}
+
+// Behind a NAT or a Kubernetes service, a node may be unable to reach the address that others use.
+func TestFounderNeedNotReachItsOwnAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenCluster(t)
+		c.Isolate("addr-of-n1", true)
+		n, err := c.Start("n1", nil, &node.Cluster{Members: map[string]string{"n1": "addr-of-n1"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		// It also counts itself towards the quorum that a change needs.
+		if err := errors.Join(n.Engine.AddNonvoter("n2.0123abcd", "addr2", time.Second), n.Remove("n2")); err != nil {
+			t.Error(err)
+		}
 	})
 }
 
@@ -110,8 +171,9 @@ func TestWipedNodeIsRejected(t *testing.T) {
 			t.Errorf("got error %v", err)
 		}
 		_, err = c.Start(victim, nil, &node.Cluster{Join: c.Addrs[name]})
-		if err == nil || !strings.Contains(err.Error(), "remove it first") {
-			t.Errorf("got error %v", err)
+		AssertRefused(t, err, "remove it first")
+		if errors.Is(err, context.DeadlineExceeded) {
+			t.Error("the node has retried a final rejection")
 		}
 		if err := c.Nodes[name].Remove(victim); err != nil {
 			t.Fatal(err)

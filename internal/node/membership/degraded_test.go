@@ -87,5 +87,16 @@ func TestLeaderStaysWhileAllDisksAreSlow(t *testing.T) {
 		if now := leader.Raft().CurrentTerm(); now != term {
 			t.Errorf("the term has risen from %d to %d", term, now)
 		}
+		if testing.Short() {
+			return
+		}
+
+		// A minute later, the followers' disks count as healthy again.
+		time.Sleep(time.Minute)
+		disks.Log(leader.Store.Name()).Full.Store(true)
+		time.Sleep(time.Second)
+		if leader.Leads() {
+			t.Error("the leader has found no successor")
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package membership_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
@@ -68,6 +70,81 @@ func TestCandidateWaitsForOtherVotersToSuspect(t *testing.T) {
 		f[0].Membership.Suspect(leader.Cluster.ID(), leader.Raft().CurrentTerm())
 		if !f[0].Membership.IsBestCandidate() || f[1].Membership.IsBestCandidate() {
 			t.Error("the first node is not the only best candidate")
+		}
+	})
+}
+
+// A connection can close while the leader is well, for example in a proxy that restarts.
+func TestClosedConnectionsAloneCauseNoElection(t *testing.T) {
+	for name, respond := range map[string]func() error{
+		"the leader responds":          func() error { return nil },
+		"the next connection is reset": func() error { return errors.New("connection reset") },
+		"the next dial times out": func() error {
+			time.Sleep(node.LAN.Election / 2)
+			return node.ErrNotDelivered
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := OpenTrio(t)
+				leaderName, leader := c.Leader()
+				term := leader.Engine.Term()
+				c.Intercept(func(resp *command.PeerResponse) error {
+					if resp.GetHello().GetName() == leaderName {
+						return respond()
+					}
+					return nil
+				})
+
+				for _, n := range c.Followers() {
+					n.Hooks.Ended(leader.Cluster.Self())
+				}
+				time.Sleep(time.Second)
+				requireTerm(t, leader, term)
+			})
+		})
+	}
+}
+
+// The other follower's suspicion is no quorum, unless this follower shares it.
+func TestFollowerThatHearsItsLeaderStartsNoElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		term, followers := leader.Engine.Term(), c.Followers()
+		slices.SortFunc(followers, func(a, b *Node) int { return strings.Compare(a.Store.Name(), b.Store.Name()) })
+		followers[1].Membership.Suspect(leader.Cluster.ID(), term)
+
+		time.Sleep(2 * time.Second)
+		requireTerm(t, leader, term)
+	})
+}
+
+// The non-voter's name sorts first, so it outranks every voter.
+func TestNonVoterStartsNoElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenTrio(t)
+		_, leader := c.Leader()
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if status := resp.GetHello(); status.GetName() == "n0" {
+				status.AppliedIndex = 0 // so that it is not promoted
+			}
+			return nil
+		})
+		nonVoter, err := c.Start("n0", nil, &node.Cluster{Join: leader.Addr()})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		// The voters suspect the leader, but only the non-voter is woken to act on that.
+		c.Isolate(leader.Addr(), true)
+		for _, n := range c.Nodes {
+			n.Membership.Suspect("", n.Engine.Term())
+		}
+		nonVoter.Hooks.Ended(leader.Cluster.Self())
+		time.Sleep(time.Second)
+		if got := nonVoter.ClusterStats(); got.NonVoters != 1 || got.Candidacies != 0 {
+			t.Errorf("got %d non-voters and %d candidacies, want 1 and 0", got.NonVoters, got.Candidacies)
 		}
 	})
 }

@@ -63,6 +63,11 @@ func TestMemberHoldsClusterVersionUntilItIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := openHeldCluster(t, 1)
 		requireLevelStays(t, cluster, 1)
+		last := cluster.Nodes["n1"].Engine.LastIndex()
+		time.Sleep(time.Second)
+		if now := cluster.Nodes["n1"].Engine.LastIndex(); now != last {
+			t.Errorf("the idle leader has written %d entries", now-last)
+		}
 		for name, n := range cluster.Nodes {
 			why := mustBeTooNew(t, n, newCommand("a"))
 			if why != "node n3 holds the cluster version with --max-cluster-version 1" {

@@ -324,3 +324,45 @@ func TestStartingNodeWaitsForLostLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestStartIsCancelledWhileItWaitsForLostLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := OpenCluster(t, nil)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		c.Intercept(func(resp *command.PeerResponse) error {
+			if resp.GetForwarded() == nil {
+				return nil
+			}
+			cancel()
+			c.Intercept(nil)
+			c.Isolate("addr2", true)
+			time.AfterFunc(15*time.Second, func() { c.Isolate("addr2", false) })
+			return errors.New("connection reset")
+		})
+
+		settings := locktable.DefaultSettings()
+		settings.MaxLocks++
+		n, err := TryOpen(ctx, node.Config{Settings: settings, Cluster: &node.Cluster{Name: "n2", Join: "addr1", Listen: c.Listen("addr2")}})
+		if err == nil {
+			_ = n.Close()
+		}
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("got error %v, want a cancellation", err)
+		}
+	})
+}
+
+func TestNodeWithInvalidLimitsFailsToStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		settings := locktable.DefaultSettings()
+		settings.WaiterGrace = -1
+		n, err := TryOpen(t.Context(), node.Config{Settings: settings})
+		if err == nil {
+			_ = n.Close()
+		}
+		if err == nil || !strings.Contains(err.Error(), "set the server limits") {
+			t.Errorf("got error %v", err)
+		}
+	})
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
+	"github.com/doubledutch-lock/doubledutch/internal/node/cluster"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 	"github.com/doubledutch-lock/doubledutch/internal/peer"
 )
@@ -71,6 +72,22 @@ func TestFirstNodeStopsAfterRollbackToBeforeItsClusterGrew(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A snapshot of a virtual machine rolls back the process too, so there is no restart.
+func TestRunningFirstNodeStopsAfterRollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := OpenCluster(t, nil).Nodes["n1"]
+
+		err := n.Hooks.Admit(cluster.Peer{ClusterID: n.Store.ClusterID(), Name: "n2", Instance: "0123abcd"}, false)
+		if err == nil || !strings.Contains(err.Error(), "is from before its cluster grew") {
+			t.Errorf("the forgotten member got error %v", err)
+		}
+		synctest.Wait()
+		if out, err := n.Acquire(t.Context(), AcquireCmd("db", "a", 0), node.Policy{}); err == nil {
+			t.Errorf("n1 still serves: got code %d", out.Code)
+		}
+	})
 }
 
 // The first node is provisional and alone again, and the caller has its cluster ID.

@@ -40,6 +40,9 @@ func TestNodeAtAnotherMembersAddressIsNotTakenForIt(t *testing.T) {
 				if m.Reachable == (m.Name == gone) {
 					t.Errorf("%s says that %s is reachable: %v", name, m.Name, m.Reachable)
 				}
+				if m.RecordedAddress != "" {
+					t.Errorf("%s says that %s has moved from %s", name, m.Name, m.RecordedAddress)
+				}
 			}
 		}
 		if err := leader.Transfer(gone); err == nil || !strings.Contains(err.Error(), "does not respond") {
