@@ -20,7 +20,7 @@ const (
 // cluster version, records changed addresses, and promotes non-voters that have caught up.
 func (m *Manager) Reconcile() {
 	if m.cluster.IsSingleServer() {
-		return
+		return // Raft must not write to the log of a single server
 	}
 
 	streaks := make(map[raftutil.ID]int) // consecutive checks in which a non-voter had caught up

@@ -42,7 +42,8 @@ func (m *Manager) TrackForwarded(node string, cmds []*command.Command) {
 	}
 }
 
-// UntrackFinished forgets the forwarded commands whose outcome is missing or is not Waiting.
+// UntrackFinished forgets the forwarded commands whose outcome is missing or is not Waiting. A batch
+// that was rejected as a whole has no outcomes.
 func (m *Manager) UntrackFinished(cmds []*command.Command, outcomes []*command.WireOutcome) {
 	remote := &m.remote
 	remote.mu.Lock()
