@@ -175,6 +175,9 @@ func (d *fakeDisk) WriteAt(f *os.File, p []byte, off int64) error {
 func (d *fakeDisk) SyncData(f *os.File) error { return d.Sync(f) }
 
 func (d *fakeDisk) Sync(f *os.File) error {
+	if f.Name() == filepath.Dir(d.dir) {
+		return nil // the disk is mounted in a directory that other tests share
+	}
 	err := d.announce("sync", f.Name())
 	n := d.load(f.Name())
 	switch {
