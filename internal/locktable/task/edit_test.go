@@ -157,7 +157,8 @@ func TestCallIsToldWhyItsRunIsSkipped(t *testing.T) {
 			"not run: the run of 2030-01-07 01:00 UTC is from before the schedule was edited", false,
 		},
 		"after its window": {
-			command.Version, job{cron: nightly, startWithin: time.Hour},
+			command.Version,
+			job{cron: nightly, startWithin: time.Hour},
 			"not run: the run of 2030-01-07 00:00 UTC would start 5400 s late (1h30m0s), and the limit is 1h0m0s; " +
 				"the previous attempt failed: exit code 1", false,
 		},
