@@ -105,3 +105,19 @@ func TestUpgradeAndEditDoNotHideAMissedRun(t *testing.T) {
 	s.upgrade()
 	s.wantOverdue(true)
 }
+
+// The history of version 6 has no fencing tokens, and nor has a run without an attempt. That must
+// not make a verdict on the one count for the other (T8).
+func TestVerdictAfterUpgradeLeavesAnEarlierUnknownRunAlone(t *testing.T) {
+	s, j := newStory(t, 6), job{cron: nightly, atMostOnce: true}
+	s.release(s.begin(j))
+	s.elapsed = day
+	s.call(j, success, day)
+	s.upgrade()
+	s.wantOutcome(0, task.RunUnknown)
+
+	s.elapsed = 2 * day
+	s.settle(done, 0, locktable.Done)
+	s.wantOutcome(2*day, task.RunSucceeded)
+	s.wantOutcome(0, task.RunUnknown)
+}
