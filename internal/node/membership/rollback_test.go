@@ -133,3 +133,27 @@ func TestFirstNodeIsNotStoppedByItsOwnCall(t *testing.T) {
 		MustAcquire(t, n, AcquireCmd("db", "a", 0), locktable.Granted)
 	})
 }
+
+// A node that stops while it copies the log may have only the entries from before the cluster grew.
+// That is no rollback, so the leader's call must not stop it.
+func TestJoinedNodeResumesWithOnlyTheStartOfTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, dir, joining := newSite(t), t.TempDir(), node.Cluster{Join: siteAddress("n1")}
+		s.dirs = map[string]string{"n2": dir}
+		s.start("n1", node.Cluster{})
+		n2 := s.start("n2", joining)
+		mustClose(t, n2) // before it becomes a voter, so that n1 keeps its quorum
+
+		store := OpenStore(t, dir)
+		last, err := store.Log().LastIndex()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(store.Log().DeleteRange(2, last), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+
+		n2 = s.start("n2", joining)
+		MustAcquire(t, n2, AcquireCmd("db", "a", 0), locktable.Granted)
+	})
+}
