@@ -216,3 +216,32 @@ func TestRetryThroughAnotherNodeOutlivesOldConnection(t *testing.T) {
 		}
 	})
 }
+
+// Otherwise every client that has ever disconnected would add to the log for as long as the node runs.
+func TestDisconnectedClientIsAbandonedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := Open(t, t.TempDir())
+		entriesIn10Seconds := func() uint64 {
+			before := n.FSM.AppliedIndex()
+			time.Sleep(10 * time.Second)
+			return n.FSM.AppliedIndex() - before
+		}
+		holdLong(t, n)
+		idle := entriesIn10Seconds()
+
+		ctx, leave := context.WithCancel(t.Context())
+		poll := StartAcquire(ctx, n, AcquireCmd("db", "k", -1), longPoll(pollTimeout))
+		synctest.Wait()
+		leave()
+		Receive(t, poll)
+		time.Sleep(6 * time.Second)
+		if got := QueueLen(t, n, "db"); got != 0 {
+			t.Fatalf("got %d waiters, want none", got)
+		}
+
+		// The interval may contain one more tick than the first.
+		if got := entriesIn10Seconds(); got > idle+1 {
+			t.Errorf("the log grows by %d entries in 10 s, but by %d before the client left", got, idle)
+		}
+	})
+}

@@ -95,3 +95,19 @@ func TestLeaderRejectsDelayedCopyOfAForwardedWaiter(t *testing.T) {
 		MustAcquire(t, leader, AcquireCmd("db", "b", 0), locktable.Granted)
 	})
 }
+
+// Raft goes on applying entries while the engine shuts down, and one of them may end a wait.
+func TestWaitThatEndsDuringShutdownDoesNotCrashTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := OpenCluster(t, nil).Nodes["n1"]
+		forwarded := AcquireCmd("db", "a", time.Minute)
+		forwarded.RequestId = 7
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+
+		n.Waiters.TrackForwarded("n2", []*command.Command{command.FromAcquire(forwarded)})
+		n.Waiters.Deliver(1, []locktable.Event{{Kind: locktable.EventGranted, RequestID: 7}})
+		synctest.Wait() // a push would end a call that has not begun, and so panic
+	})
+}
