@@ -240,3 +240,17 @@ func TestDelayedFirstRequestStoresNothingBeforeSnapshot(t *testing.T) {
 		}
 	})
 }
+
+// A compaction can remove a stored entry while Raft handles a request that repeats it. If Raft then
+// found a phantom in its place, it would see a conflict, and truncate the log from there.
+func TestStoredEntryIsNoPhantom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openScripted(t)
+		s.installSnapshot(9)
+		req := &raft.AppendEntriesRequest{RPCHeader: from("n2"), Term: 1, PrevLogEntry: 9, PrevLogTerm: 1, Entries: commandAt(10, 1)}
+		s.call(req)
+		if index := s.Guard().PhantomEntry(req); index != 0 {
+			t.Errorf("entry %d is a phantom, although the log has it", index)
+		}
+	})
+}
