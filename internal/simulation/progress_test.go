@@ -181,6 +181,9 @@ func TestSlowFollowersKeepTheirLeader(t *testing.T) {
 // The followers' clients keep the links to the leader busy. With 8 clients, a forwarded batch takes
 // longer than a request may.
 func TestSaturatedLinksCauseNoElection(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates a minute of heavy traffic")
+	}
 	const bandwidth = 12_000
 	for _, clients := range []int{1, 8} {
 		runTrio(t, func(c trio) {
