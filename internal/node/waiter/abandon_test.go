@@ -171,7 +171,7 @@ func TestRevokedGrantIsNotReturned(t *testing.T) {
 	})
 }
 
-// While the log stands still, a client cannot return, so that time does not count against it (S8).
+// While the log is stalled, a client cannot return, so that time does not count against it (S8).
 func TestDisconnectedClientOutlastsAStalledLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, pause, resume := OpenPausable(t)
