@@ -114,7 +114,7 @@ func TestInputParsingMatchesSharedCases(t *testing.T) {
 
 	t.Run("API keys", func(t *testing.T) {
 		try := func(key string) (*http.Request, error) {
-			return sentByTryLock(t, []string{"a"}, "x", client.WithAPIKey(key))
+			return sentByTryLock(t, []string{"http://a"}, "x", client.WithAPIKey(key))
 		}
 		eachSharedCase(t, "keys.json", try, func(c sharedCase, sent *http.Request) {
 			if got := strings.TrimPrefix(sent.Header.Get("Authorization"), "Bearer "); got != c.Want {
@@ -124,7 +124,7 @@ func TestInputParsingMatchesSharedCases(t *testing.T) {
 	})
 
 	t.Run("names", func(t *testing.T) {
-		try := func(name string) (*http.Request, error) { return sentByTryLock(t, []string{"a"}, name) }
+		try := func(name string) (*http.Request, error) { return sentByTryLock(t, []string{"http://a"}, name) }
 		eachSharedCase(t, "names.json", try, func(c sharedCase, sent *http.Request) {
 			if got := strings.TrimPrefix(sent.URL.Path, "/v1/locks/"); got != c.Want {
 				t.Errorf("%.80q was sent as %.80q", c.Input, got)
@@ -148,7 +148,7 @@ func TestCredentialsFromEnvironment(t *testing.T) {
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	look := func(endpoints []string, options ...client.Option) error {
-		c, err := client.New(endpoints, append([]client.Option{client.WithPatience(time.Minute)}, options...)...)
+		c, err := client.New(endpoints, append([]client.Option{client.WithRetryTimeout(time.Minute)}, options...)...)
 		if err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func TestCredentialsFromEnvironment(t *testing.T) {
 		return err
 	}
 	t.Setenv("DOUBLEDUTCH_SERVER", s.URL)
-	if err := look(nil, client.WithPatience(time.Second)); !errors.Is(err, client.ErrUnavailable) {
+	if err := look(nil, client.WithRetryTimeout(time.Second)); !errors.Is(err, client.ErrUnavailable) {
 		t.Errorf("untrusted certificate: got %v, want ErrUnavailable", err)
 	}
 	dir := t.TempDir()
@@ -204,13 +204,13 @@ func TestAPIKeyIsWithheldFromOtherServers(t *testing.T) {
 	}{
 		{nil, named, "s3cret", "", "Bearer s3cret"},
 		{[]string{named}, named, "s3cret", "", "Bearer s3cret"},
-		{[]string{named}, "127.0.0.1:24011,127.0.0.1:24012", "s3cret", "", "Bearer s3cret"},
+		{[]string{named}, "http://127.0.0.1:24011,http://127.0.0.1:24012", "s3cret", "", "Bearer s3cret"},
 		{[]string{named}, "", "s3cret", "", "Bearer s3cret"},
-		{[]string{named}, "localhost:24011", "s3cret", "", "Bearer s3cret"},
-		{[]string{named}, "[::1]:24011", "s3cret", "", "Bearer s3cret"},
-		{[]string{named}, "localhost:24012", "s3cret", "", ""},
+		{[]string{named}, "http://localhost:24011", "s3cret", "", "Bearer s3cret"},
+		{[]string{named}, "http://[::1]:24011", "s3cret", "", "Bearer s3cret"},
+		{[]string{named}, "http://localhost:24012", "s3cret", "", ""},
 		{[]string{named}, "https://localhost:24011", "s3cret", "", ""},
-		{[]string{"http://127.0.0.1.example:24011"}, "localhost.example:24011", "s3cret", "", ""},
+		{[]string{"http://127.0.0.1.example:24011"}, "http://localhost.example:24011", "s3cret", "", ""},
 		{[]string{named}, "https://locks.example", "s3cret", "", ""},
 		{[]string{named}, "https://locks.example", "", "/no/such/file", ""},
 		{[]string{named}, "nonsense:", "s3cret", "", ""},
@@ -237,6 +237,28 @@ func TestAPIKeyIsWithheldFromOtherServers(t *testing.T) {
 		}
 		if sent != tt.want {
 			t.Errorf("%+v: sent %q, %v", tt, sent, err)
+		}
+	}
+}
+
+func TestPathInTheEnvironmentIsUnquotedButNotExpanded(t *testing.T) {
+	home := t.TempDir()
+	if err := os.WriteFile(filepath.Join(home, "key"), []byte("s3cret"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("HOME", home)
+
+	t.Setenv("DOUBLEDUTCH_API_KEY_FILE", `"`+filepath.Join(home, "key")+`"`)
+	c, err := client.New(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = c.Close()
+
+	for _, path := range []string{"~/key", "$HOME/key"} {
+		t.Setenv("DOUBLEDUTCH_API_KEY_FILE", path)
+		if _, err := client.New(nil); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), path) {
+			t.Errorf("%s: got %v, want an error that the file does not exist", path, err)
 		}
 	}
 }

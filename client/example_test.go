@@ -26,7 +26,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("held:", lease.Err() == nil, "with token", lease.Token())
+	fmt.Println("held:", lease.Err() == nil)
 	// Do the work under lease.Context(), and send lease.Token() to the protected resource.
 
 	if err := lease.Unlock(ctx); err != nil {
@@ -34,7 +34,7 @@ func Example() {
 	}
 	fmt.Println("ended:", errors.Is(context.Cause(lease.Context()), client.ErrReleased))
 	// Output:
-	// held: true with token 1
+	// held: true
 	// ended: true
 }
 

@@ -85,7 +85,7 @@ func TestQueuePositionSurvivesSilentEndpoint(t *testing.T) {
 func TestOutageIsBoundedByWaitOrRetryTimeout(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *fixture) {
 		b.net.set(func(string, *http.Request) fault { return fault{refused: true} })
-		c := b.client(WithPatience(5 * time.Second))
+		c := b.client(WithRetryTimeout(5 * time.Second))
 		for _, tt := range []struct {
 			least, most time.Duration
 			options     []LockOption
@@ -331,7 +331,7 @@ func overlaps(t *testing.T, b *fixture, seed uint64) {
 	j := &checker{t: t, server: b.server, clients: newGroup()}
 	until := time.Now().Add(5 * time.Minute)
 	for _, pause := range pauses {
-		c := b.client(WithPatience(30 * time.Second))
+		c := b.client(WithRetryTimeout(30 * time.Second))
 		j.clients.spawn(func() {
 			for time.Now().Before(until) {
 				j.work(c, pause)

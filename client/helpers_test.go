@@ -64,7 +64,7 @@ func (b *fixture) clientOf(hosts []string, options ...Option) *Client {
 	}
 	c.balancer.preferred = 0
 	// skip the cluster ID requests, which would disturb the counts
-	c.balancer.all(func(e *endpoint) bool { e.clusterID = noClusterID; return true })
+	c.balancer.all(func(e *endpoint) bool { e.clusterID = "test"; return true })
 	b.t.Cleanup(func() {
 		if err := c.Close(); err != nil {
 			b.t.Error(err)

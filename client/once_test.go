@@ -9,43 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/client"
 )
-
-// Two machines claim a new task at the same time, and the first one fails. The second must not skip
-// the run as too late.
-func TestRetryOfFirstCronRunIsNotSkipped(t *testing.T) {
-	begun := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
-	claim := `{"name":"n","key":"k","status":"claimed","attempt":2,"token":2,"ttl":30,"expires_in":30,"waited":0,"slot":{"start":"` + begun + `","end":"2126-11-24T00:00:00Z"}}`
-	bodies := map[string]string{
-		"GET /v1/tasks/n":           `{"code":"no_task","status":404}`,
-		"POST /v1/tasks/n":          claim,
-		"POST /v1/tasks/n/complete": `{"status":"done"}`,
-	}
-	c := dial(t, "http://locks.example", client.WithHTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
-		asked := r.Method + " " + r.URL.Path
-		reply := bodies[asked]
-		if r.Body != nil {
-			var body struct{ Key string }
-			if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
-				t.Error(err)
-			}
-			reply = strings.Replace(reply, `"key":"k"`, `"key":"`+body.Key+`"`, 1)
-		}
-		status := http.StatusOK
-		if strings.Contains(reply, "no_task") {
-			status = http.StatusNotFound
-			bodies[asked] = `{"name":"n","status":"running","attempt":2,"since":"` + time.Now().UTC().Format(time.RFC3339) + `"}`
-		}
-		return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(reply)), Request: r}, nil
-	})}))
-	done, err := c.Once(t.Context(), "n", func(context.Context, *client.Claim) (string, error) { return "it ran", nil }, client.Cron("30 2 * * *", ""))
-	if err != nil || !done.Mine || done.Result != "it ran" {
-		t.Errorf("%+v, %v", done, err)
-	}
-}
 
 // Goroutines of the function must be told to stop before another client can claim the task.
 func TestOnceCancelsTheWorkBeforeItReports(t *testing.T) {
@@ -68,51 +34,6 @@ func TestOnceCancelsTheWorkBeforeItReports(t *testing.T) {
 	})
 	if wantErr(t, err, io.ErrUnexpectedEOF); !reported {
 		t.Error("the failure was not reported after the cancellation")
-	}
-}
-
-// stubServer returns a client of a server that gives each method and path the same response, and the
-// requests that it has received. "KEY" in a response stands for the request's lock key.
-func stubServer(t *testing.T, responses map[string]string) (*client.Client, *[]string) {
-	var asked []string
-	return dial(t, "http://locks.example", client.WithHTTPClient(&http.Client{Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
-		var body struct{ Key string }
-		if r.Body != nil {
-			_ = json.NewDecoder(r.Body).Decode(&body) // some requests have an empty body
-		}
-		asked = append(asked, r.Method+" "+r.URL.Path)
-		reply, status := strings.ReplaceAll(responses[asked[len(asked)-1]], "KEY", body.Key), http.StatusOK
-		if strings.Contains(reply, "invalid_field") {
-			status = http.StatusBadRequest
-		}
-		return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(reply)), Request: r}, nil
-	})})), &asked
-}
-
-const lateClaim = `{"name":"n","key":"KEY","status":"claimed","attempt":1,"token":2,"ttl":30,"expires_in":30,"waited":0,` +
-	`"slot":{"start":"2000-01-01T00:00:00Z","end":"2126-11-24T00:00:00Z"}`
-
-func TestRunThatAnOperatorRequestedIsNotSkipped(t *testing.T) {
-	c, _ := stubServer(t, map[string]string{
-		"POST /v1/tasks/n":          lateClaim + `,"requested":true}`,
-		"GET /v1/tasks/n":           `{"name":"n","status":"running","attempt":1,"since":"2000-01-01T12:00:00Z"}`,
-		"POST /v1/tasks/n/complete": `{"status":"done"}`,
-	})
-	work := func(context.Context, *client.Claim) (string, error) { return "it ran", nil }
-	if done, err := c.Once(t.Context(), "n", work, client.Cron("0 0 * * *", ""), client.StartWithin(time.Minute)); err != nil || !done.Mine {
-		t.Errorf("%+v, %v", done, err)
-	}
-}
-
-func TestAtMostOnceClaimIsGivenUpIfAnOlderServerRejectsItsError(t *testing.T) {
-	c, asked := stubServer(t, map[string]string{
-		"POST /v1/tasks/n":      lateClaim + "}",
-		"POST /v1/tasks/n/fail": `{"code":"invalid_field","status":400,"field":"unknown"}`,
-		"DELETE /v1/holds":      `{"released":true}`,
-	})
-	_, err := c.Once(t.Context(), "n", func(context.Context, *client.Claim) (string, error) { return "", io.EOF }, client.AtMostOnce())
-	if errors.Is(err, client.ErrRefused) || !errors.Is(err, io.EOF) || !slices.Contains(*asked, "DELETE /v1/holds") {
-		t.Errorf("got the error %v after the requests %q", err, *asked)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 // A cron task reads its record before claiming, and that read is bounded by the wait too.
 func TestScheduledTaskDoesNotWaitForAServer(t *testing.T) {
 	t.Parallel()
-	c, err := client.New([]string{"127.0.0.1:1"}, client.WithPatience(time.Hour))
+	c, err := client.New([]string{"http://127.0.0.1:1"}, client.WithRetryTimeout(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}

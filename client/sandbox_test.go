@@ -27,7 +27,7 @@ func TestSandboxFailsWithoutRetries(t *testing.T) {
 			forbid := func(context.Context, string, string) (net.Conn, error) {
 				return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: &net.TCPAddr{IP: net.ParseIP(c.ip)}, Err: os.NewSyscallError(c.call, syscall.EPERM)}
 			}
-			dd, err := client.New([]string{c.ip + ":7333"}, client.WithHTTPClient(&http.Client{Transport: &http.Transport{DialContext: forbid}}))
+			dd, err := client.New([]string{"http://" + c.ip + ":7333"}, client.WithHTTPClient(&http.Client{Transport: &http.Transport{DialContext: forbid}}))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,8 +1,6 @@
 package client
 
 import (
-	"log/slog"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,16 +29,4 @@ func TestLastingProblemIsLoggedAtItsStartHourlyAndAtItsEnd(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestJobLogsNoDescriptionIfAnOlderServerSendsNone(t *testing.T) {
-	var log strings.Builder
-	verbose := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	j := &job{client: &Client{log: verbose}, name: "job"}
-
-	j.logDescription(dueResponse{Due: true})
-
-	if log.Len() > 0 {
-		t.Errorf("got the log %q, want none", log.String())
-	}
 }

@@ -81,7 +81,7 @@ type usageReport struct {
 	used int
 }
 
-// addTo adds the reports to a release. The first one uses the form that all server versions accept.
+// addTo adds the reports to a release. The first one is about the lock in the request's path.
 func (u *usage) addTo(req *request) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -25,6 +25,22 @@ func TestLeaseExpiresInVirtualTime(t *testing.T) {
 	})
 }
 
+// Realistic fencing tokens expose a column that is too narrow. They come from the clock, which a bubble
+// starts in 2000.
+func TestFencingTokensFollowTheClock(t *testing.T) {
+	for year, hasManyDigits := range map[int]bool{2000: false, 2027: true} {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC)))
+			s := ddtest.Start(t, ddtest.InMemory())
+			want(t, acquire(t, s, "a", `{"key":"`+keyA+`"}`), 200, "")
+
+			if token := s.Holders("a")[0].Token; (token > 1<<32) != hasManyDigits {
+				t.Errorf("in %d, the first fencing token is %d", year, token)
+			}
+		})
+	}
+}
+
 func TestBubbleDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ddtest.Start(t, ddtest.InMemory())

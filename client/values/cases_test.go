@@ -12,10 +12,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
-	"unicode/utf8"
 )
 
 // testCase is one case of a table in test/cases.
@@ -100,6 +100,13 @@ func TestServers(t *testing.T) {
 	}
 }
 
+func TestAddressWithoutSchemeGetsTheRemedy(t *testing.T) {
+	const want = "it must start with https://, or with http:// for a server without TLS"
+	if _, err := Servers("locks.example:7333"); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error that says %q", err, want)
+	}
+}
+
 func TestAPIKey(t *testing.T) {
 	for _, c := range table(t, "keys.json", &struct{}{}) {
 		got, err := APIKey(c.Input)
@@ -122,34 +129,6 @@ func TestAPIKey(t *testing.T) {
 func TestNames(t *testing.T) {
 	for _, c := range table(t, "names.json", &struct{}{}) {
 		check(t, c, c.Input, CheckName(c.Input))
-	}
-	for _, c := range table(t, "lists.json", &struct{}{}) {
-		got, err := Names(c.Input)
-		check(t, c, got, err)
-	}
-}
-
-func TestDuration(t *testing.T) {
-	for _, c := range table(t, "durations.json", &struct{}{}) {
-		got, err := Duration(c.Input)
-		check(t, c, got.Seconds(), err)
-	}
-}
-
-func TestPath(t *testing.T) {
-	cases := table(t, "paths.json", &struct{}{})
-	t.Chdir(t.TempDir())
-	t.Setenv("HOME", "/home/me")
-	for _, c := range cases {
-		got, err := Path(c.Input)
-		check(t, c, got, err)
-	}
-	// A path that exists as written is not expanded.
-	if err := os.Mkdir("$HOME", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := Path("$HOME"); got != "$HOME" || err != nil {
-		t.Error(got, err)
 	}
 }
 
@@ -188,8 +167,9 @@ func TestText(t *testing.T) {
 
 func TestCertificates(t *testing.T) {
 	var more struct {
-		One, Two string
-		SHA256   map[string]string `json:"sha256"`
+		One, Two  string
+		Irregular []string
+		SHA256    map[string]string `json:"sha256"`
 	}
 	cases := table(t, "certificates.json", &more)
 	var fill []string
@@ -200,10 +180,8 @@ func TestCertificates(t *testing.T) {
 			"{"+name+":bare}", bare, "{"+name+":indented}", "  "+strings.ReplaceAll(bare, "\n", "\n  ")+"\n",
 			"{"+name+":flat}", strings.ReplaceAll(bare, "\n", " "), "{"+name+":cut}", pem[:len(pem)-100])
 	}
-	for _, c := range cases {
-		c.File = strings.NewReplacer(fill...).Replace(c.File)
-		certificates, err := Certificates(encode(t, c.File, c.Encoding))
-		var got []string
+	read := func(file, encoding string) (got []string, _ error) {
+		certificates, err := Certificates(encode(t, strings.NewReplacer(fill...).Replace(file), encoding))
 		for _, certificate := range certificates {
 			sum := sha256.Sum256(certificate.Raw)
 			for name, want := range more.SHA256 {
@@ -212,7 +190,17 @@ func TestCertificates(t *testing.T) {
 				}
 			}
 		}
+		return got, err
+	}
+
+	for _, c := range cases {
+		got, err := read(c.File, c.Encoding)
 		check(t, c, got, err)
+	}
+	for _, file := range more.Irregular {
+		if got, err := read(file, ""); err == nil && !slices.Equal(got, []string{"one", "two"}) {
+			t.Errorf("%q: got %q, want both certificates or an error", file, got)
+		}
 	}
 }
 
@@ -264,20 +252,6 @@ func FuzzServers(f *testing.F) {
 			if _, err := http.NewRequest(http.MethodGet, server+"/v1/locks", http.NoBody); err != nil {
 				t.Errorf("%q: %v", text, err)
 			}
-		}
-	})
-}
-
-func FuzzPEM(f *testing.F) {
-	f.Add([]byte("-----BEGIN X-----\nYQ==\n-----END X----------BEGIN X-----"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		blocks, err := PEM(data)
-		text, textErr := Text(data)
-		if textErr == nil && !utf8.ValidString(text) {
-			t.Errorf("%q is not valid UTF-8", text)
-		}
-		if err == nil && len(blocks) != len(pemBoundary.FindAllString(text, -1))/2 {
-			t.Errorf("%q: got %d blocks, which does not match its boundaries", text, len(blocks))
 		}
 	})
 }

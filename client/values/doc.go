@@ -1,5 +1,5 @@
-// Package values parses user input: server addresses, API keys, lock names, durations, paths, and
-// text or PEM files. The command line, the server and the Go client all use it, so that the same
+// Package values parses user input: server addresses, API keys, lock names, and text or PEM
+// files. The command line, the server and the Go client all use it, so that the same
 // input means the same everywhere. The tables in test/cases specify what is accepted and rejected,
 // and the clients in other languages are tested against the same tables. A [Reloader] keeps a
 // value from a file up to date.

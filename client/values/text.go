@@ -2,13 +2,11 @@ package values
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -38,67 +36,14 @@ func Unquote(text string) string {
 	return text
 }
 
-// Text decodes the content of a text file in UTF-8 or UTF-16, and removes any byte-order mark. Line
-// endings are preserved. Any other encoding is an error that names the problem.
+// Text decodes the content of a text file in UTF-8, and removes any byte-order mark. Line endings
+// are preserved.
 func Text(data []byte) (string, error) {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(data, []byte{0, 0, 0xfe, 0xff}):
-		return "", errors.New("the file is UTF-32; save it as UTF-8")
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		data = data[2:]
-		order = binary.LittleEndian
-	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		data = data[2:]
-		order = binary.BigEndian
-	case len(data) >= 2 && data[0] != 0 && data[1] == 0:
-		order = binary.LittleEndian // no byte-order mark, but UTF-8 text never contains a NUL byte
-	case len(data) >= 2 && data[0] == 0 && data[1] != 0:
-		order = binary.BigEndian
+	// ASCII text that was saved as UTF-16 is valid UTF-8, in which every other byte is NUL.
+	if !utf8.Valid(data) || bytes.Contains(data, []byte{0}) {
+		return "", errors.New("the file is not UTF-8 text; save it as UTF-8")
 	}
-	if order != nil {
-		return fromUTF16(data, order)
-	}
-
-	data = bytes.TrimPrefix(data, []byte(bom))
-	if offset := indexInvalidUTF8(data); offset >= 0 {
-		return "", fmt.Errorf("line %d is not UTF-8; save the file as UTF-8",
-			1+bytes.Count(data[:offset], []byte("\n")))
-	}
-	if bytes.IndexByte(data, 0) >= 0 {
-		return "", errors.New("the file is not text: it contains NUL bytes")
-	}
-	return string(data), nil
-}
-
-// indexInvalidUTF8 returns the offset of the first invalid UTF-8 sequence, or -1.
-func indexInvalidUTF8(data []byte) int {
-	for offset := 0; offset < len(data); {
-		r, size := utf8.DecodeRune(data[offset:])
-		if r == utf8.RuneError && size <= 1 {
-			return offset
-		}
-		offset += size
-	}
-	return -1
-}
-
-func fromUTF16(data []byte, order binary.ByteOrder) (string, error) {
-	errCorrupt := errors.New("the file looks like UTF-16 but is corrupt; save it as UTF-8")
-	if len(data)%2 != 0 {
-		return "", errCorrupt
-	}
-
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-
-	text := string(utf16.Decode(units))
-	if strings.ContainsRune(text, utf8.RuneError) || strings.ContainsRune(text, 0) {
-		return "", errCorrupt
-	}
-	return text, nil
+	return strings.TrimPrefix(string(data), bom), nil
 }
 
 // ReadText applies [Text] to a file. Errors include the path.

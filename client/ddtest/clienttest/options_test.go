@@ -102,10 +102,10 @@ func TestAtMostOnceAfterLostClaim(t *testing.T) {
 			<-ctx.Done()
 			wantErr(t, context.Cause(ctx), client.ErrLost)
 			wantErr(t, claim.Err(), client.ErrLost)
-			network.cut.Store(false)
 			waitFor(t, func() bool {
 				return must[*client.TaskInfo](t)(other.Task(t.Context(), "payout")).Status == client.TaskUnknown
 			})
+			network.cut.Store(false)
 			return "paid", nil
 		}
 		_, err := c.Once(ctx, "payout", pays, client.AtMostOnce(), client.TTL(3*time.Second))

@@ -18,7 +18,7 @@ func TestCallAndStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const apiKey = "an-api-key-for-the-backup"
 		server := ddtest.Start(t, ddtest.InMemory(), ddtest.APIKey(apiKey))
-		c, ctx := dial(t, server, client.WithAPIKey(apiKey), client.WithPatience(-1)), within(t)
+		c, ctx := dial(t, server, client.WithAPIKey(apiKey), client.WithRetryTimeout(-1)), within(t)
 		l := must[*client.Lease](t)(c.Lock(ctx, "a/b"))
 		defer unlock(t, l)
 		var lock struct{ Hold struct{ Token uint64 } }
