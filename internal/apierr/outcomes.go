@@ -12,8 +12,7 @@ import (
 )
 
 // outcomes maps each rejection by the lock table to its error code and a generic message. The
-// message is used only if the outcome has no Detail, as for a replayed request or while the cluster
-// still runs an older version.
+// message is used only if the outcome has no Detail, as for a replayed request.
 var outcomes = map[locktable.Code]Error{
 	locktable.Held:     {Code: CodeHeld},     // see HeldDetail
 	locktable.Deadlock: {Code: CodeDeadlock}, // see deadlockDetail

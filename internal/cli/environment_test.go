@@ -32,7 +32,7 @@ func TestUnknownVariables(t *testing.T) {
 	}
 }
 
-func TestMaxClusterVersionAcceptsVersionsFrom10(t *testing.T) {
+func TestMaxClusterVersionAcceptsNumbers(t *testing.T) {
 	for value, want := range map[string]uint32{"0": 0, "10": 10, "010": 10, "999": 999} {
 		t.Setenv("DOUBLEDUTCH_MAX_CLUSTER_VERSION", value)
 
@@ -44,8 +44,7 @@ func TestMaxClusterVersionAcceptsVersionsFrom10(t *testing.T) {
 }
 
 func TestMaxClusterVersionRejectsOtherValues(t *testing.T) {
-	const tooLow = "a cluster below version 10 cannot be held, because setting 10 would raise it"
-	for value, want := range map[string]string{"1": tooLow, "9": tooLow, "-1": "-1", "true": "true", "v10": "v10"} {
+	for value, want := range map[string]string{"-1": "-1", "true": "true", "v10": "v10"} {
 		t.Setenv("DOUBLEDUTCH_MAX_CLUSTER_VERSION", value)
 
 		if _, err := parse(t, "serve"); err == nil || !strings.Contains(err.Error(), want) {

@@ -118,7 +118,7 @@ func (c printedCommand) check() error {
 
 func TestCommandsInTheManualAndTheHelpParse(t *testing.T) {
 	pages := map[string]string{}
-	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md", "UPGRADING.md", "SECURITY.md"} {
+	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md", "SECURITY.md"} {
 		paths, err := filepath.Glob("../../" + pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -113,11 +113,3 @@ func FromRevoke(op *Revoke) *Command { return &Command{Op: &Command_Revoke{Revok
 
 // FromDeliver wraps op in a command.
 func FromDeliver(op *Deliver) *Command { return &Command{Op: &Command_Deliver{Deliver: op}} }
-
-// RevokeOf returns the command that revokes the grant of a request at the given cluster version.
-func RevokeOf(key string, requestID uint64, level uint32) *Command {
-	if level < VersionFinalGrants {
-		return FromAbandon(&Abandon{Key: key, RequestId: requestID})
-	}
-	return FromRevoke(&Revoke{Key: key, RequestId: requestID})
-}

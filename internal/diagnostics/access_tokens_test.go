@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
@@ -69,25 +68,6 @@ func TestOpenAccessTokenIsReportedUntilItExpires(t *testing.T) {
 	} {
 		if got := test.token.Notices(now); slices.Contains(got, TokenOpen) != test.want {
 			t.Errorf("%s: got %v", name, got)
-		}
-	}
-}
-
-func TestAnyValueOfAClaimCanOpenAnAccessToken(t *testing.T) {
-	for _, test := range []struct {
-		values []string
-		want   bool
-	}{
-		{[]string{"acme/web", "acme/app"}, false},
-		{[]string{"acme/web", "*"}, true},
-		{[]string{"*", "acme/web"}, true},
-	} {
-		token := &command.AccessToken{
-			Issuer: "https://gitlab.com",
-			Claims: []*command.Claimed{{Name: "project_path", Values: test.values}},
-		}
-		if got := IsOpen(token); got != test.want {
-			t.Errorf("%q: got %v, want %v", test.values, got, test.want)
 		}
 	}
 }

@@ -34,9 +34,8 @@ const (
 type Peers interface {
 	// HandleTopic registers the handler for the messages of other nodes.
 	HandleTopic(topic string, handle func(message []byte) bool)
-	// Broadcast sends messages to all other members, and reports whether one has responded without
-	// handling them.
-	Broadcast(ctx context.Context, topic string, messages [][]byte) (ignored bool)
+	// Broadcast sends messages to all other members.
+	Broadcast(ctx context.Context, topic string, messages [][]byte)
 	// Leads reports whether this node acts as the leader.
 	Leads() bool
 }
@@ -50,23 +49,13 @@ type rosterNews struct {
 	EmptyRounds int `json:"empty_rounds,omitempty"`
 }
 
-// gossip sends the news of a round. If a member ignores them, replicas may be asking that member
-// unnoticed, so no list can be trusted.
+// gossip sends the news of a round.
 func (r *Roster) gossip(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, gossipTimeout)
 	defer cancel()
 
 	news := append(r.takeRequests(r.peers.Leads()), r.emptyLists()...)
-	ignored := r.peers.Broadcast(ctx, rosterTopic, encodeNews(news))
-
-	r.mu.Lock()
-	defer r.mu.Unlock()
-
-	r.hasOldMember = ignored
-	if ignored {
-		clear(r.jobs)
-		r.size = 0
-	}
+	r.peers.Broadcast(ctx, rosterTopic, encodeNews(news))
 }
 
 // HandOver tells the other members which lists are empty. A node calls it when it stops, because a
@@ -113,12 +102,8 @@ func (r *Roster) emptyLists() (news []rosterNews) {
 	return news
 }
 
-// encodeNews returns at least one message, so that a round without news finds an old member too.
+// encodeNews divides news into messages.
 func encodeNews(news []rosterNews) (messages [][]byte) {
-	if len(news) == 0 {
-		return [][]byte{[]byte("[]")}
-	}
-
 	for chunk := range slices.Chunk(news, newsPerMessage) {
 		message, _ := json.Marshal(chunk) // strings and integers always encode
 		messages = append(messages, message)
@@ -126,8 +111,8 @@ func encodeNews(news []rosterNews) (messages [][]byte) {
 	return messages
 }
 
-// receive handles a message of another node. Even a damaged message counts as handled, or its sender
-// would take this node for one of an earlier release.
+// receive handles a message of another node. Even a damaged message counts as handled, because a sender
+// of cluster version 11 forgets its lists otherwise.
 func (r *Roster) receive(message []byte) (handled bool) {
 	var news []rosterNews
 	if json.Unmarshal(message, &news) != nil {

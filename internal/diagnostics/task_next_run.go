@@ -25,10 +25,15 @@ func (c *TaskClock) NextRun(report *task.Report) (next time.Time, found bool) {
 	run := task.Run{SlotStart: start.UnixNano(), SlotEnd: end.UnixNano()}
 	isTooLate := earliestStart >= windowEnd(sched, &run)
 	fallsIntoPause := run.SlotStart < report.PausedUntil()
-	if isTooLate || fallsIntoPause || hasStartedOrEnded(report, run.SlotStart) {
-		return end, true
+	if !isTooLate && !fallsIntoPause && !hasStartedOrEnded(report, run.SlotStart) {
+		return start, true
 	}
-	return start, true
+
+	next = end
+	for found && hasStartedOrEnded(report, next.UnixNano()) { // a wrong clock has brought it forward
+		_, next, found = c.slot(sched.Spec, next)
+	}
+	return next, found
 }
 
 // hasStartedOrEnded reports whether the run of a scheduled time has had an attempt, or has been

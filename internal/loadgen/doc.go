@@ -4,5 +4,6 @@
 //
 // The generator often shares a machine with the server, so it is built to be cheap. It has one
 // goroutine per connection, writes requests directly into a buffer, and parses no more of a
-// response than necessary. The net/http client would use more CPU than the server does.
+// response than necessary. The net/http client would use more CPU than the server does. Even
+// http.ReadResponse costs the generator a fifth more, which lowers the rate that it reports.
 package loadgen

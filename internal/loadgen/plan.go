@@ -16,11 +16,10 @@ const (
 )
 
 // The APIs that the load can use. Text (/getLock) supports only Pairs and Handoff, without owner or
-// metadata. A report names the API as its plan does.
+// metadata.
 const (
 	V1   = "v1"
 	Text = "text"
-	Seed = "seed" // an older name of Text
 )
 
 // Plan describes the load to generate.
@@ -61,7 +60,7 @@ const (
 	minTTL         = time.Second
 )
 
-func (p *Plan) usesTextAPI() bool { return p.Interface == Text || p.Interface == Seed }
+func (p *Plan) usesTextAPI() bool { return p.Interface == Text }
 
 // Check returns an error that describes the first invalid setting, if any.
 func (p *Plan) Check() error {

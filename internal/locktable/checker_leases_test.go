@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file checks the start and the end of a lease, with one function for each guarantee.
@@ -224,7 +225,7 @@ func isReleasedByHolder(cmds []*command.Command, k Key, h *chkLease) bool {
 func (hc *historyChecker) mayTakeBack(cmds []*command.Command, k Key, h *chkLease) bool {
 	return slices.ContainsFunc(cmds, func(c *command.Command) bool {
 		if abandon := c.GetAbandon(); abandon.GetKey() == k.Reveal() {
-			return abandon.GetRequestId() != 0 && hc.level < command.VersionFinalGrants
+			return abandon.GetRequestId() != 0 && hc.level < legacy.VersionFinalGrants
 		}
 		revoke := c.GetRevoke()
 		return revoke.GetKey() == k.Reveal() && revoke.GetRequestId() != 0 && h.session == ""

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file checks sets and deadlocks, using only the observed history.
@@ -38,7 +39,7 @@ func (hc *historyChecker) queued(e Event) Time {
 // positionByRank returns the usual position of a new waiter: its arrival less its head start.
 func (hc *historyChecker) positionByRank(e Event, waiters []*chkWaiter) (at int, rank Time) {
 	rank = hc.now - Time(e.HeadStart)
-	if hc.level < command.VersionHeadStarts {
+	if hc.level < legacy.VersionHeadStarts {
 		rank = math.MinInt64 // no later head start overtakes it
 	}
 	at = slices.IndexFunc(waiters, func(w *chkWaiter) bool { return w.rank > rank })
@@ -55,7 +56,7 @@ func (hc *historyChecker) passedByPoller(e Event, waiters []*chkWaiter) int {
 		return -1
 	}
 	arrival := hc.now - 3*Time(e.Waited)
-	ignoresRanks := hc.level < command.VersionInheritedHeadStarts
+	ignoresRanks := hc.level < legacy.VersionInheritedHeadStarts
 	return slices.IndexFunc(waiters, func(w *chkWaiter) bool {
 		isLater := w.since > arrival && (ignoresRanks || w.rank > arrival)
 		return isLater && w.set == 0 && w.weight < 2
@@ -66,11 +67,11 @@ func (hc *historyChecker) passedByPoller(e Event, waiters []*chkWaiter) int {
 // read-write lock goes, or -1. That is the last one that is not a pool, or else the first pool.
 func (hc *historyChecker) companion(e Event, waiters []*chkWaiter) int {
 	session := hc.sessionOf[e.Key]
-	if hc.level < command.VersionSessionGrouping || session == "" || e.Slots > 0 || e.Set > 0 {
+	if hc.level < legacy.VersionSessionGrouping || session == "" || e.Slots > 0 || e.Set > 0 {
 		return -1
 	}
 
-	followsPools := hc.level >= command.VersionInheritedHeadStarts
+	followsPools := hc.level >= legacy.VersionInheritedHeadStarts
 	found := -1
 	for i, w := range waiters {
 		if w.session != session || w.mode != e.Mode {
@@ -278,7 +279,7 @@ func grantAll(cs []*chkClaim, c *chkClaim) {
 
 // progress checks that no waiter is stuck.
 func (hc *historyChecker) progress() error {
-	if hc.level < command.VersionDeadlockDetection || hc.late || !hc.mayWaitForEver() || hc.mayDeadlock() {
+	if hc.level < legacy.VersionDeadlockDetection || hc.late || !hc.mayWaitForEver() || hc.mayDeadlock() {
 		return nil
 	}
 	hc.checkedProgress++
@@ -378,7 +379,7 @@ func (hc *historyChecker) positionAmong(claims []*chkClaim, waiter *chkClaim) in
 	companion := slices.IndexFunc(claims, func(c *chkClaim) bool {
 		return !c.held && c.who == waiter.who && c.lock == waiter.lock && c.mode == waiter.mode
 	})
-	if hc.level >= command.VersionInheritedHeadStarts && companion >= 0 && waiter.set == 0 && waiter.slots == 0 {
+	if hc.level >= legacy.VersionInheritedHeadStarts && companion >= 0 && waiter.set == 0 && waiter.slots == 0 {
 		return companion + 1
 	}
 	return len(claims)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file checks tasks: S12, and S8 to S11 for their waiters. The checker treats a task as a lock
@@ -343,7 +344,7 @@ func (hc *historyChecker) countAttempt(x *chkTask, e Event) {
 // undoAttempt records a claim that was taken back. If it was the first of its revision, the task may
 // return to the previous one.
 func (hc *historyChecker) undoAttempt(x *chkTask, e Event) error {
-	if x.reserved || hc.level >= command.VersionDelivery {
+	if x.reserved || hc.level >= legacy.VersionDelivery {
 		hc.spendUnknownKey() // such a claim is also taken back if it expires or is released, which spends its key
 	}
 
@@ -381,7 +382,7 @@ func (hc *historyChecker) endReason(x *chkTask, h *chkLease, e Event, cmds []*co
 			return hc.checkExpiry(hc.termOf(h))
 		}
 	case EventTaskTakenBack:
-		undelivered := hc.level >= command.VersionDelivery && e.RequestID != 0
+		undelivered := hc.level >= legacy.VersionDelivery && e.RequestID != 0
 		if !hc.mayTakeBack(cmds, e.Key, h) && !x.reserved && !undelivered {
 			return violation("S9", "revoked without an Abandon")
 		}

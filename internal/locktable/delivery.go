@@ -5,6 +5,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file handles the time between a grant and its response, in which the client may have gone.
@@ -23,7 +24,7 @@ func (t *Table) claimOfRequest(key string, requestID uint64) *grant.Claim {
 
 func (t *Table) abandon(cmd *command.Abandon) Outcome {
 	claim := t.claimOfRequest(cmd.GetKey(), cmd.GetRequestId())
-	if claim != nil && (claim.Waiting() || t.level < command.VersionFinalGrants) {
+	if claim != nil && (claim.Waiting() || t.level < legacy.VersionFinalGrants) {
 		t.rollBack(claim)
 	}
 	return Outcome{Code: Done}
@@ -68,7 +69,7 @@ func (t *Table) deliver(cmd *command.Deliver) Outcome {
 // isUndelivered reports whether the claim, which may be nil, is a task claim that has not been sent
 // to its client, and whose client has given no sign of life since.
 func (t *Table) isUndelivered(claim *grant.Claim) bool {
-	if t.level < command.VersionDelivery || claim == nil || claim.RequestID() == 0 {
+	if t.level < legacy.VersionDelivery || claim == nil || claim.RequestID() == 0 {
 		return false
 	}
 	// A client that has renewed its session since the grant may have found the claim in it.
@@ -76,7 +77,7 @@ func (t *Table) isUndelivered(claim *grant.Claim) bool {
 	return session == nil || session.Deadline() <= claim.Since().Add(session.TTL())
 }
 
-// enableDelivery switches to command.VersionDelivery. The nodes have sent the running task claims
+// enableDelivery switches to legacy.VersionDelivery. The nodes have sent the running task claims
 // without a Deliver, so those count as delivered.
 func (t *Table) enableDelivery() {
 	t.grants.LimitFirstDeadlines(MaxFirstTTL)

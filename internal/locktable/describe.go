@@ -6,6 +6,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file builds the descriptions of locks and waiters in outcomes.
@@ -39,7 +40,7 @@ func (t *Table) heldOutcomeOfSet(req *grant.Request, locks []grant.LockRequest, 
 	want := locks[max(0, slices.IndexFunc(locks, blocks))]
 
 	outcome := t.heldOutcome(want, req)
-	if t.level >= command.VersionRejectionDetails {
+	if t.level >= legacy.VersionRejectionDetails {
 		outcome.Names = want.Name
 	}
 	return outcome
@@ -52,7 +53,7 @@ func (t *Table) heldOutcomeOfRetry(cmd *command.Acquire) Outcome {
 	if len(locks) == 0 {
 		locks = append(locks, t.lockRequest(cmd))
 	}
-	if t.level < command.VersionLateTreeIndex {
+	if t.level < legacy.VersionLateTreeIndex {
 		t.grants.IndexTrees(locks) // level 5 names the first blocker in the order of the index
 	}
 
@@ -149,7 +150,7 @@ func ownerName(claim *grant.Claim) string {
 
 // displayOwner returns the owner of the claim for listings and events. Level 1 ignores the session.
 func (t *Table) displayOwner(claim *grant.Claim) string {
-	if t.level < command.VersionSessionOwner {
+	if t.level < legacy.VersionSessionOwner {
 		return claim.Owner()
 	}
 	return ownerName(claim)

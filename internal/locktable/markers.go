@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/optimistic"
 )
 
@@ -78,7 +79,7 @@ func (s *Snapshot) collectMarkers(limit int) {
 }
 
 func (r *restorer) restoreMarker(record *command.MarkerRecord) error {
-	if r.table.level < command.VersionMarkers ||
+	if r.table.level < legacy.VersionMarkers ||
 		len(record.GetId()) != len(MarkerID{}) || len(record.GetValue()) > MaxMarkerValue ||
 		record.GetDeadline() <= 0 {
 		return badSnapshot("a marker is malformed, or newer than the snapshot's version")

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 func (m *model) okTTL(ttl int64, mayBeZero bool) bool {
@@ -336,7 +337,7 @@ func (m *model) enter(cmd *command.Acquire) Outcome {
 	own := m.ownHold(cmd.GetSession(), lock)
 	free := own != nil ||
 		m.grantableNow(lock, cmd) ||
-		(m.level == command.VersionSubtreeLocks && m.mayPassInVersion5(cmd))
+		(m.level == legacy.VersionSubtreeLocks && m.mayPassInVersion5(cmd))
 	text := len(cmd.GetOwner()) + len(cmd.GetMetadata()) + mPermitText(cmd.GetTake())
 
 	switch {
@@ -359,7 +360,7 @@ func (m *model) enter(cmd *command.Acquire) Outcome {
 	}
 
 	claim := m.newClaim(cmd, lock, cmd)
-	if !free && m.level >= command.VersionDeadlockDetection && !m.overtakes([]*mClaim{claim}) {
+	if !free && m.level >= legacy.VersionDeadlockDetection && !m.overtakes([]*mClaim{claim}) {
 		if cycle := m.deadlock(session, []*mClaim{claim}); cycle != nil {
 			return Outcome{Code: Deadlock, Cycle: cycle}
 		}
@@ -445,7 +446,7 @@ func (m *model) endSessions() Outcome {
 // claimLimitReached reports whether holders and waiters together have reached their limit.
 func (m *model) claimLimitReached(lock string) bool {
 	limit := int(m.settings.GetMaxHoldersPerLock() + m.settings.GetMaxWaitersPerLock())
-	return m.level >= command.VersionSharingLimits &&
+	return m.level >= legacy.VersionSharingLimits &&
 		len(m.holders(lock))+len(m.waiters(lock)) >= limit
 }
 
@@ -566,7 +567,7 @@ func (m *model) endSessionCommand(cmd *command.EndSession) Outcome {
 
 // firstDeadline returns when a private lease that is being granted expires.
 func (m *model) firstDeadline(claim *mClaim) Time {
-	if m.level >= command.VersionDelivery && claim.awaitsDelivery && claim.requestID != 0 {
+	if m.level >= legacy.VersionDelivery && claim.awaitsDelivery && claim.requestID != 0 {
 		return m.now.Add(min(claim.ttl, time.Minute))
 	}
 	return m.now.Add(claim.ttl)
@@ -602,7 +603,7 @@ func (m *model) deliver(cmd *command.Deliver) Outcome {
 
 // undelivered reports whether the task claim, which may be nil, has not been sent to its client.
 func (m *model) undelivered(claim *mClaim) bool {
-	if m.level < command.VersionDelivery || claim == nil || claim.requestID == 0 {
+	if m.level < legacy.VersionDelivery || claim == nil || claim.requestID == 0 {
 		return false
 	}
 	return claim.inSession == nil || claim.inSession.deadline <= claim.since.Add(claim.inSession.ttl)

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // mLimit is a limit set by an operator.
@@ -82,7 +83,7 @@ func (m *model) putLimit(cmd *command.PutLimit) *Outcome {
 	m.limits = append(m.limits, limit)
 	m.resize(limit.lock, limit.slots)
 
-	if m.level < command.VersionLimitUpdates {
+	if m.level < legacy.VersionLimitUpdates {
 		return &Outcome{Code: Done}
 	}
 	return &Outcome{Code: Done, Slots: event.Slots, Permits: event.Permits}
@@ -145,7 +146,7 @@ func (m *model) resize(lock string, slots uint32) {
 	for _, claim := range m.waiters(lock) {
 		switch {
 		case claim.take <= slots || m.paused(lock):
-		case m.level >= command.VersionPoolsSkipLocks &&
+		case m.level >= legacy.VersionPoolsSkipLocks &&
 			claim.needed > 0 &&
 			claim.needed < len(claim.group):
 			m.claims = slices.DeleteFunc(m.claims, func(c *mClaim) bool { return c == claim })
@@ -162,7 +163,7 @@ func (m *model) resize(lock string, slots uint32) {
 			m.drop(claim)
 			for _, member := range claim.all() {
 				event := m.event(EventCancelled, member)
-				if member == claim && m.level >= command.VersionRejectionDetails {
+				if member == claim && m.level >= legacy.VersionRejectionDetails {
 					event.Reason = mEvicted
 				}
 			}
@@ -196,7 +197,7 @@ func (m *model) limited(cmd *command.Acquire) *command.Acquire {
 			member.GetTake() > member.GetSlots() &&
 			!m.paused(member.GetName())
 	})
-	if m.level >= command.VersionPoolsSkipLocks &&
+	if m.level >= legacy.VersionPoolsSkipLocks &&
 		cmd.GetNeeded() > 0 &&
 		len(usable) >= int(cmd.GetNeeded()) {
 		cmd.Set = usable

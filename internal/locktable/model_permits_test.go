@@ -5,6 +5,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file models weighted and numbered permits.
@@ -14,7 +15,7 @@ func mTake(n uint32) uint32 { return max(1, n) }
 
 // freeNumbers returns the lowest free permit numbers, if claim gets any.
 func (m *model) freeNumbers(claim *mClaim) []uint32 {
-	if m.level < command.VersionNumberedPermits ||
+	if m.level < legacy.VersionNumberedPermits ||
 		claim.slots == 0 ||
 		claim.per > 0 ||
 		claim.take > 1000 {
@@ -84,7 +85,7 @@ func mPermitText(take uint32) int {
 
 func (m *model) mismatch(lock string) Outcome {
 	outcome := Outcome{Code: ModeMismatch}
-	if m.level >= command.VersionLimits {
+	if m.level >= legacy.VersionLimits {
 		outcome.Slots, outcome.Permits.Per, _ = m.kind(lock)
 	}
 	return outcome
@@ -124,7 +125,7 @@ func (c *mClaim) takes() uint32 {
 
 // sameSlots reports whether a retry of claim may use this slot count.
 func (m *model) sameSlots(claim *mClaim, slots uint32) bool {
-	return claim.slots == slots || m.level >= command.VersionLimits && claim.slots > 0
+	return claim.slots == slots || m.level >= legacy.VersionLimits && claim.slots > 0
 }
 
 // members returns Outcome.Members for c.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // Head starts in the model.
@@ -29,7 +30,7 @@ func (m *model) arrive(cmd *command.Acquire) {
 	switch {
 	case cmd.GetSession() != "" && m.waitsForLock(cmd.GetSession()):
 		m.setHeadStart(&m.newcomer, 0)
-	case cmd.GetSession() != "" && m.level >= command.VersionInheritedHeadStarts:
+	case cmd.GetSession() != "" && m.level >= legacy.VersionInheritedHeadStarts:
 		m.inherited = m.inheritedHeadStart(cmd)
 		fallthrough
 	default:
@@ -41,7 +42,7 @@ func (m *model) arrive(cmd *command.Acquire) {
 func (m *model) setHeadStart(claim *mClaim, headStart time.Duration) {
 	claim.headStart = headStart
 	claim.rank = mRank{m.now - Time(headStart), m.seq + 1}
-	if m.level < command.VersionHeadStarts {
+	if m.level < legacy.VersionHeadStarts {
 		claim.rank = mUnranked
 	}
 }
@@ -75,7 +76,7 @@ func (m *model) overtakes(wants []*mClaim) bool {
 
 // passesWaiter reports whether claim ranks before a waiter for the same lock or a related one.
 func (m *model) passesWaiter(claim *mClaim) bool {
-	if m.level < command.VersionInheritedHeadStarts && (claim.tree || mRelated(m.trees(), claim.lock)) {
+	if m.level < legacy.VersionInheritedHeadStarts && (claim.tree || mRelated(m.trees(), claim.lock)) {
 		return true
 	}
 	return slices.ContainsFunc(m.claims, func(waiter *mClaim) bool {

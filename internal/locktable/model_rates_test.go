@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // mRates is the model's state for rate limits. Each permit counts until its window has passed.
@@ -200,7 +201,7 @@ func (m *model) usage(cmd *command.Release, claim *mClaim) (map[string]uint32, b
 	}
 
 	if slices.Contains(rates, cmd.GetName()) ||
-		m.level < command.VersionNamedUsage && cmd.GetName() != "" {
+		m.level < legacy.VersionNamedUsage && cmd.GetName() != "" {
 		rates = []string{cmd.GetName()}
 	}
 	for _, lock := range rates {
@@ -209,7 +210,7 @@ func (m *model) usage(cmd *command.Release, claim *mClaim) (map[string]uint32, b
 		}
 		used[lock] = cmd.GetUsed()
 	}
-	return used, len(rates) < 2 || m.level < command.VersionNamedUsage
+	return used, len(rates) < 2 || m.level < legacy.VersionNamedUsage
 }
 
 // mReceipt is a lost lease on a rate limit.
@@ -220,7 +221,7 @@ type mReceipt struct {
 }
 
 func (m *model) issueReceipt(claim *mClaim) {
-	if m.level < command.VersionReceipts || claim.per == 0 || claim.from < 0 {
+	if m.level < legacy.VersionReceipts || claim.per == 0 || claim.from < 0 {
 		return
 	}
 

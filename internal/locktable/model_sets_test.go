@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file models sets as one claim per lock. The claims share a key and refer to each other.
@@ -126,7 +127,7 @@ func (m *model) sameRequest(claim *mClaim, cmd *command.Acquire) bool {
 	}
 
 	set := mSorted(cmd.GetSet())
-	if claim.needed > 0 && m.level >= command.VersionPoolsSkipLocks { // it may have skipped some locks
+	if claim.needed > 0 && m.level >= legacy.VersionPoolsSkipLocks { // it may have skipped some locks
 		set = slices.DeleteFunc(set, func(other *command.SetMember) bool {
 			return !slices.Contains(claim.locks(), other.GetName())
 		})
@@ -228,7 +229,7 @@ func (m *model) heldOutcome(cmd *command.Acquire) Outcome {
 		Expected: m.expectedForNewcomer(lock, mTake(specOf(cmd, lock).GetTake())),
 	}
 	outcome.BlockedBy = m.blockedBy(m.asNewcomer(lock, specOf(cmd, lock)))
-	if cmd.GetSet() != nil && m.level >= command.VersionRejectionDetails {
+	if cmd.GetSet() != nil && m.level >= legacy.VersionRejectionDetails {
 		outcome.Names = lock
 	}
 	return outcome
@@ -466,20 +467,20 @@ func (m *model) enqueue(claim *mClaim) {
 	for i, waiter := range all {
 		since := m.now - 3*(m.now-claim.queued)
 		later := waiter.queued-Time(waiter.headStart) > since &&
-			(m.level < command.VersionInheritedHeadStarts || waiter.rank.time > since)
+			(m.level < legacy.VersionInheritedHeadStarts || waiter.rank.time > since)
 		if claim.queued < m.now && later && waiter.group == nil && waiter.take == 1 {
 			at = i
 			claim.rank = waiter.rank
 			break
 		}
 
-		twin := m.level >= command.VersionSessionGrouping &&
+		twin := m.level >= legacy.VersionSessionGrouping &&
 			claim.session != "" &&
 			waiter.session == claim.session &&
 			waiter.mode == claim.mode &&
 			waiter.slots == 0 &&
 			claim.group == nil
-		if twin && (waiter.needed == 0 || (m.level >= command.VersionInheritedHeadStarts && !found)) {
+		if twin && (waiter.needed == 0 || (m.level >= legacy.VersionInheritedHeadStarts && !found)) {
 			at = i + 1
 			claim.rank = waiter.rank
 			found = true

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // Subtree locks in the model. Each rule is a predicate on two claims, and the model applies it to
@@ -28,7 +29,7 @@ func mConflict(a, b *mClaim) bool {
 
 // holdsBackTrees reports whether the waiter makes later requests for the trees above it wait.
 func (m *model) holdsBackTrees(waiter *mClaim) bool {
-	return m.level < command.VersionInheritedHeadStarts || !(waiter.paused || m.paused(waiter.lock))
+	return m.level < legacy.VersionInheritedHeadStarts || !(waiter.paused || m.paused(waiter.lock))
 }
 
 // blocksThroughTree reports whether blocker, which may stand for a lock delay, keeps claim from
@@ -67,7 +68,7 @@ func (m *model) blockers(claim *mClaim) []*mClaim {
 
 	slices.SortFunc(above, mByLock)
 	isNew := claim.key == "" && !m.isTree(claim.lock)
-	if isNew && m.level >= command.VersionLateTreeIndex {
+	if isNew && m.level >= legacy.VersionLateTreeIndex {
 		slices.SortFunc(below, mByLock) // a new tree has no index yet
 	} else {
 		slices.SortFunc(below, mByIndex)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // The model of Conditional and Txn. It builds them from the model's other commands.
@@ -145,7 +146,7 @@ func (m *model) okTxn(txn *command.Txn) bool {
 		case !m.okAcquire(mTxnAcquire(txn, item)), seen[key], session != "" && !okKey(session):
 			return false
 		case item.GetRelease() > 0 &&
-			(item.GetHolders() > 1 || (session != "" && m.level < command.VersionTickets)),
+			(item.GetHolders() > 1 || (session != "" && m.level < legacy.VersionTickets)),
 			!mStartsLease(item) && session == "":
 			return false
 		}

@@ -3,9 +3,9 @@ package locktable
 import (
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/deadlock"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // This file decides a new request's head start, and whether the request may wait without causing a
@@ -45,7 +45,7 @@ func (a *arrival) decideHeadStart(grants *grant.Table, level uint32) {
 	case session == nil: // it holds nothing, and so keeps what it asked for
 	case session.NumWaiting() > 0:
 		a.HeadStart = 0 // an immediate grant to a waiting session could close a cycle
-	case level >= command.VersionInheritedHeadStarts:
+	case level >= legacy.VersionInheritedHeadStarts:
 		a.inherited = grants.InheritedHeadStart(session, a.locks)
 		a.HeadStart = max(a.HeadStart, a.inherited)
 	}
@@ -72,7 +72,7 @@ func (a *arrival) avoidDeadlock(grants *grant.Table, level uint32) *Chain {
 		waiter := grants.Draft(grant.LockRequest{Lock: own.Lock()}, a.Request)
 		return &Chain{Waits: []Wait{waitFor(waiter, own)}}
 	}
-	if level < command.VersionDeadlockDetection {
+	if level < legacy.VersionDeadlockDetection {
 		return nil
 	}
 
@@ -85,7 +85,7 @@ func (a *arrival) avoidDeadlock(grants *grant.Table, level uint32) *Chain {
 	// From level 6, counters can rule out a cycle. Older levels must search all the same, because a
 	// search that gives up drops the head start, and their results must not change.
 	draft := a.draft(grants)
-	if level >= command.VersionInheritedHeadStarts {
+	if level >= legacy.VersionInheritedHeadStarts {
 		nobodyHoldsAndWaits := !mayBeAwaited && !grants.HoldAndWait()
 		if nobodyHoldsAndWaits || deadlock.Independent(grants, draft) {
 			return nil
@@ -130,7 +130,7 @@ func (a *arrival) dropHarmfulHeadStart(
 // tree.
 func overtakes(grants *grant.Table, draft *grant.Claim, level uint32) bool {
 	for member := range draft.Members() {
-		if level < command.VersionInheritedHeadStarts && grants.Related(member.Lock()) {
+		if level < legacy.VersionInheritedHeadStarts && grants.Related(member.Lock()) {
 			return true
 		}
 	}

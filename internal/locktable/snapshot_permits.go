@@ -5,12 +5,13 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/grant"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // storesRanges reports whether a snapshot stores the numbers of a claim as ranges, which keeps the
 // image of a lock small.
 func (t *Table) storesRanges(take uint32) bool {
-	return t.level >= command.VersionPermitRanges && take > 2
+	return t.level >= legacy.VersionPermitRanges && take > 2
 }
 
 // keepPermitEncoding must be called before the result of storesRanges changes. The open snapshots

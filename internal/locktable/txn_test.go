@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 )
 
 // txnCommand parses these steps of a golden script, or returns nil:
@@ -111,10 +112,10 @@ func (g *generator) txn() *command.Command {
 			l.Acquire.Session = pick(g.c, testSessions)
 		}
 	}
-	if g.m.level >= command.VersionTickets {
+	if g.m.level >= legacy.VersionTickets {
 		g.extendTxn(x)
 	}
-	for g.m.level >= command.VersionMarkers && oneIn(2) {
+	for g.m.level >= legacy.VersionMarkers && oneIn(2) {
 		id := markerID(pick(g.c, testMarkers))
 		k := &command.TxnMarker{Id: id, Deadline: int64(g.m.marker(id).until), Ttl: int64(g.c.Intn(4)) * int64(20*time.Second), Value: []byte(g.text())}
 		if x.Markers = append(x.Markers, k); oneIn(10) {
@@ -124,7 +125,7 @@ func (g *generator) txn() *command.Command {
 	return command.FromTxn(x)
 }
 
-// extendTxn adds what a transaction can do from command.VersionTickets on.
+// extendTxn adds what a transaction can do from legacy.VersionTickets on.
 func (g *generator) extendTxn(x *command.Txn) {
 	oneIn := func(n int) bool { return g.c.Intn(n) == 0 }
 	if oneIn(4) {

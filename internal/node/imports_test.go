@@ -14,7 +14,7 @@ var layers = map[string]struct{ allowed, why string }{
 	"raftutil": {"node/nodeerr peer storage", "to Raft, entries and snapshots are opaque bytes"},
 	"journal":  {"node/nodeerr locktable", "it buffers events, wherever they come from"},
 	"fsm": {
-		"node/nodeerr node/journal node/raftutil backup command locktable storage",
+		"node/nodeerr node/journal node/raftutil backup command locktable locktable/task schedule storage",
 		"applying an entry must not depend on the node's role or on the network",
 	},
 	"cluster": {

@@ -12,16 +12,12 @@ import (
 
 func TestBroadcast(t *testing.T) {
 	for name, test := range map[string]struct {
-		disturb     func(cluster *nodetest.Cluster)
-		wantAtN3    string
-		wantIgnored bool
+		disturb  func(cluster *nodetest.Cluster)
+		wantAtN3 string
 	}{
-		"all members handle it": {func(*nodetest.Cluster) {}, "a b", false},
-		"a member is down":      {func(cluster *nodetest.Cluster) { cluster.Isolate("addr3", true) }, "", false},
-		"a member hangs":        {func(cluster *nodetest.Cluster) { cluster.Pause("addr3", true) }, "", false},
-		"a member ignores it": {func(cluster *nodetest.Cluster) {
-			cluster.Nodes["n3"].HandleTopic("news", func([]byte) bool { return false })
-		}, "", true},
+		"all members handle it": {func(*nodetest.Cluster) {}, "a b"},
+		"a member is down":      {func(cluster *nodetest.Cluster) { cluster.Isolate("addr3", true) }, ""},
+		"a member hangs":        {func(cluster *nodetest.Cluster) { cluster.Pause("addr3", true) }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -39,11 +35,8 @@ func TestBroadcast(t *testing.T) {
 
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				defer cancel()
-				ignored := cluster.Nodes["n1"].Broadcast(ctx, "news", [][]byte{[]byte("a"), []byte("b")})
+				cluster.Nodes["n1"].Broadcast(ctx, "news", [][]byte{[]byte("a"), []byte("b")})
 
-				if ignored != test.wantIgnored {
-					t.Errorf("ignored is %v", ignored)
-				}
 				for name, want := range map[string]string{"n1": "", "n2": "a b", "n3": test.wantAtN3} {
 					if got := strings.Join(*received[name], " "); got != want {
 						t.Errorf("%s has received %q, want %q", name, got, want)

@@ -1,16 +1,7 @@
 package node_test
 
 import (
-	"archive/tar"
-	"bytes"
-	"compress/gzip"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -41,7 +32,7 @@ func TestReleasedDataDirectories(t *testing.T) {
 	for _, v := range golden.Versions(t) {
 		t.Run(fmt.Sprint("v", v), func(t *testing.T) {
 			dir := t.TempDir()
-			unpack(t, dir, golden.Read(t, v, releasedDir))
+			golden.Unpack(t, dir, golden.Read(t, v, releasedDir))
 			n := OpenConfig(t, node.Config{Dir: dir, Simulation: stockStorage})
 			if got, want := describe(t, n), string(golden.Read(t, v, releasedState)); got != want {
 				t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -58,7 +49,8 @@ func TestReleasedDataDirectories(t *testing.T) {
 }
 
 // stockStorage opens a data directory as the server does, with log segments of the usual size.
-var stockStorage = &node.Simulation{Open: storage.Open}
+// Its clock is from before 2026, and so leaves the fencing tokens as they are.
+var stockStorage = &node.Simulation{Open: storage.Open, Wall: func() time.Time { return time.Now().AddDate(-50, 0, 0) }}
 
 func longAcquire(name, key string) *command.Acquire {
 	a := AcquireCmd(name, key, 0)
@@ -135,83 +127,5 @@ func writeReleased(t *testing.T) {
 		t.Fatal(err)
 	}
 	golden.Write(t, command.Version, releasedState, []byte(state))
-	golden.Write(t, command.Version, releasedDir, pack(t, dir))
-}
-
-// sizeRecord holds a file's real size. The log's preallocated zeros are not packed.
-const sizeRecord = "DOUBLEDUTCH.size"
-
-func pack(t *testing.T, dir string) []byte {
-	t.Helper()
-	var out bytes.Buffer
-	z, err := gzip.NewWriterLevel(&out, gzip.BestCompression)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := tar.NewWriter(z)
-	add := func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		name, err := filepath.Rel(dir, path)
-		if err != nil || name == "." {
-			return err
-		}
-		if d.IsDir() {
-			return w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: 0o700})
-		}
-		data, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		size := strconv.Itoa(len(data))
-		data = bytes.TrimRight(data, "\x00")
-		h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(data)), PAXRecords: map[string]string{sizeRecord: size}}
-		if err := w.WriteHeader(h); err != nil {
-			return err
-		}
-		_, err = w.Write(data)
-		return err
-	}
-	if err := errors.Join(filepath.WalkDir(dir, add), w.Close(), z.Close()); err != nil {
-		t.Fatal(err)
-	}
-	return out.Bytes()
-}
-
-func unpack(t *testing.T, dir string, data []byte) {
-	t.Helper()
-	z, err := gzip.NewReader(bytes.NewReader(data))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for r := tar.NewReader(z); ; {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if err == nil && h.Typeflag == tar.TypeDir {
-			err = os.Mkdir(filepath.Join(dir, h.Name), 0o700)
-		} else if err == nil {
-			err = unpackFile(filepath.Join(dir, h.Name), r, h.PAXRecords[sizeRecord])
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func unpackFile(path string, r io.Reader, size string) error {
-	n, err := strconv.ParseInt(size, 10, 64)
-	if err != nil {
-		return err
-	}
-	data, err := io.ReadAll(r)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		return err
-	}
-	return os.Truncate(path, n)
+	golden.Write(t, command.Version, releasedDir, golden.Pack(t, dir))
 }

@@ -46,8 +46,8 @@ func FuzzCallStream(f *testing.F) {
 		}
 		<-done
 		p.cancel()
-		if p.handling.calls != totalCalls || p.handling.bytes != totalBytes || len(p.conns) != 0 {
-			t.Errorf("left: %d calls, %d bytes, %d connections", p.handling.calls, p.handling.bytes, len(p.conns))
+		if !p.handling.isFree(totalCalls, totalBytes) || len(p.conns) != 0 {
+			t.Errorf("capacity or connections have leaked; %d connections are left", len(p.conns))
 		}
 	})
 }

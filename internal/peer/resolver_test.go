@@ -139,7 +139,7 @@ func TestDialUsesKnownAddressesUnlessTheNameIsGone(t *testing.T) {
 func TestResolvedAddressIsCheckedBeforeConnecting(t *testing.T) {
 	dns := &nameServer{ip: "192.0.2.1"}
 	network := tcp{resolver: newResolver(dns.lookupIP), beforeConnect: func() error { return errWouldDial }}
-	if _, err := network.Dial(t.Context(), "n2.test:7334"); !strings.Contains(err.Error(), "only loopback") {
+	if _, err := network.Dial(t.Context(), "n2.test:7334"); !strings.Contains(err.Error(), "is not a loopback address") {
 		t.Error(err)
 	}
 }

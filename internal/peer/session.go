@@ -11,7 +11,7 @@ type session struct {
 	*wire
 	addr     string
 	kind     Kind
-	inFlight *semaphore
+	inFlight *capacity
 
 	// Guarded by wire.mu:
 	calls   map[uint64]*call
@@ -44,7 +44,7 @@ func newSession(addr string, conn *conn, kind Kind) *session {
 		wire:     newWire(conn),
 		addr:     addr,
 		kind:     kind,
-		inFlight: newSemaphore(connCalls, connBytes),
+		inFlight: newCapacity(connCalls, connBytes),
 		calls:    map[uint64]*call{},
 		used:     time.Now(),
 	}

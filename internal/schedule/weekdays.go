@@ -10,7 +10,7 @@ import (
 
 const daysPerWeek = 7
 
-// weekdayNames starts with Sunday. The names are in small letters, because older nodes reject THU.
+// weekdayNames starts with Sunday.
 var weekdayNames = strings.Fields("sun mon tue wed thu fri sat")
 
 // weekdays is a set of weekdays. Bit 0 is Sunday.

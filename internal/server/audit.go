@@ -148,8 +148,6 @@ func (a *auditor) log(line *audit.Line, now time.Time) {
 		log.Info("access token changed", about...)
 	case service.ActionKill:
 		log.Info("connection killed", about...)
-	case service.ActionSetCalendar:
-		log.Warn("cluster wall clock set", about...)
 	case service.ActionTakeBackup:
 		log.Info("backup requested", about...)
 	case service.ActionAddMember, service.ActionPromoteMember, service.ActionRemoveMember,

@@ -37,20 +37,17 @@ type jobMember struct {
 	node   *node.Node
 	server *server.Server
 	served chan error
-	// isOld makes the server behave like a release that does not know about replicas: it sends no
-	// messages about them, and has no handler for them.
-	isOld bool
 }
 
 var memberNames = []string{"n1", "n2", "n3"}
 
-// withJobCluster runs test in virtual time. The node named old, if any, has an earlier release.
-func withJobCluster(t *testing.T, old string, test func(cluster *jobCluster)) {
+// withJobCluster runs test in virtual time.
+func withJobCluster(t *testing.T, test func(cluster *jobCluster)) {
 	prereq.RealTime(t)
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &jobCluster{t: t, network: nodetest.NewNetwork(), disks: nodetest.DirsInMemory(), members: map[string]*jobMember{}}
 		for _, name := range memberNames {
-			cluster.members[name] = &jobMember{isOld: name == old}
+			cluster.members[name] = &jobMember{}
 		}
 		cluster.start(memberNames...)
 		defer cluster.stop(memberNames...)
@@ -90,10 +87,7 @@ func (c *jobCluster) open(name string) (err error) {
 		},
 	})
 
-	config := server.Config{Backend: member.node, Logger: logger, Listen: "127.0.0.1:0", ListenFunc: new(memnet.Network).Listen}
-	if !member.isOld {
-		config.Peers = member.node
-	}
+	config := server.Config{Backend: member.node, Peers: member.node, Logger: logger, Listen: "127.0.0.1:0", ListenFunc: new(memnet.Network).Listen}
 	if member.server, err = server.New(config); err != nil {
 		return err
 	}
@@ -188,7 +182,7 @@ func (c *jobCluster) awaitNotice() {
 }
 
 func TestNodesShareReplicasWithoutALogEntry(t *testing.T) {
-	withJobCluster(t, "", func(cluster *jobCluster) {
+	withJobCluster(t, func(cluster *jobCluster) {
 		time.Sleep(time.Minute) // for the entries of a new cluster
 		before := cluster.members["n1"].node.ClusterStats().LastIndex
 
@@ -206,7 +200,7 @@ func TestNodesShareReplicasWithoutALogEntry(t *testing.T) {
 func TestRollingRestartKeepsTheNotice(t *testing.T) {
 	for name, pause := range map[string]time.Duration{"slow": 15 * time.Second, "within one round": 0} {
 		t.Run(name, func(t *testing.T) {
-			withJobCluster(t, "", func(cluster *jobCluster) {
+			withJobCluster(t, func(cluster *jobCluster) {
 				cluster.awaitNotice()
 				for _, name := range memberNames {
 					cluster.restart(name)
@@ -221,7 +215,7 @@ func TestRollingRestartKeepsTheNotice(t *testing.T) {
 }
 
 func TestJobIsUnknownAfterARestartOfAllNodes(t *testing.T) {
-	withJobCluster(t, "", func(cluster *jobCluster) {
+	withJobCluster(t, func(cluster *jobCluster) {
 		cluster.awaitNotice()
 		cluster.restart(memberNames...)
 
@@ -231,7 +225,7 @@ func TestJobIsUnknownAfterARestartOfAllNodes(t *testing.T) {
 }
 
 func TestPartitionedNodeBringsNoReplicaBack(t *testing.T) {
-	withJobCluster(t, "", func(cluster *jobCluster) {
+	withJobCluster(t, func(cluster *jobCluster) {
 		cluster.loop("n3", "v1")
 		cluster.network.Isolate("n3", true)
 		time.Sleep(10 * time.Second)
@@ -247,7 +241,7 @@ func TestPartitionedNodeBringsNoReplicaBack(t *testing.T) {
 }
 
 func TestOutageDoesNotCountTowardsTheNotice(t *testing.T) {
-	withJobCluster(t, "", func(cluster *jobCluster) {
+	withJobCluster(t, func(cluster *jobCluster) {
 		cluster.loop("n1", "web")
 		time.Sleep(time.Minute)
 
@@ -259,27 +253,5 @@ func TestOutageDoesNotCountTowardsTheNotice(t *testing.T) {
 
 		time.Sleep(30 * time.Second)
 		cluster.want("empty", memberNames...)
-	})
-}
-
-func TestReplicaThatMovesToAnOldMemberCausesNoNotice(t *testing.T) {
-	withJobCluster(t, "n3", func(cluster *jobCluster) {
-		cluster.loop("n1", "web")
-		for range 20 {
-			cluster.loop("n3", "web")
-		}
-		cluster.want("unknown", "n1", "n2")
-	})
-}
-
-func TestListsAppearOnceTheLastMemberIsUpgraded(t *testing.T) {
-	withJobCluster(t, "n3", func(cluster *jobCluster) {
-		cluster.loop("n1", "web")
-		cluster.want("unknown", "n1", "n2")
-
-		cluster.members["n3"].isOld = false
-		cluster.restart("n3")
-		cluster.loop("n1", "web")
-		cluster.want("web", memberNames...)
 	})
 }

@@ -69,6 +69,7 @@ func TestPermissionsAreRecheckedAfterTheBody(t *testing.T) {
 			late := &lateBody{strings.NewReader(body), func() { srv.PutToken(servertest.NewToken("ann", servertest.OpsSecret, "admin")) }}
 			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, late)
 			r.Host = "localhost"
+			r.RemoteAddr = "127.0.0.1:5000"
 			r.Header.Set("Content-Type", "application/json")
 			w := httptest.NewRecorder()
 			srv.Server.ServeHTTP(w, r)

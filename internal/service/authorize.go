@@ -112,9 +112,7 @@ func ownerIn(cmd *command.Command) *string {
 	case *command.Command_ClaimTask:
 		return &op.ClaimTask.Owner
 	case *command.Command_SettleTask:
-		if op.SettleTask.GetOwner() != "" { // older cluster versions have no such field
-			return &op.SettleTask.Owner
-		}
+		return &op.SettleTask.Owner
 	case *command.Command_ControlTask:
 		return &op.ControlTask.Owner
 	case *command.Command_Ask:

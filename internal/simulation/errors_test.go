@@ -65,6 +65,8 @@ func (w *world) checkLogLine(m *machine, line string) {
 		w.violated("S14", "%s: %s", m.name, line)
 	case isError && !isSymptom:
 		w.violated("the rules for errors", "%s has logged an internal error: %s", m.name, line)
+	case strings.Contains(line, "wall clock back") && w.opts.drift > 0:
+		w.count.add("steps back of the wall clock", 1) // a fast leader's cluster time has put it ahead
 	case (isError || isWarning) && w.undisturbed.Load():
 		w.violated("the rules for findings", "%s has logged a problem in a healthy cluster: %s", m.name, line)
 	}

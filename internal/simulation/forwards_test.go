@@ -58,7 +58,7 @@ func TestBrokenForwards(t *testing.T) {
 
 	required := []string{"broken forwards", "releases of a shared value"}
 	if !testing.Short() && *seedFlag == 0 {
-		required = append(required, "batches that span entries", "entries without labels", "triggered at "+string(forwardResponse))
+		required = append(required, "batches that span entries", "triggered at "+string(forwardResponse))
 	}
 	for _, what := range required {
 		if all.get(what) == 0 {

@@ -79,6 +79,7 @@ var allFaults = []fault{
 	{"partial connectivity", 8, (*world).partialConnectivity},
 	{"distant node", 6, (*world).distantNode},
 	{"all disks slow", 4, (*world).slowDisks},
+	{"wrong clocks", 8, (*world).wrongClocks},
 }
 
 // choose returns one of the run's faults, by weight.
@@ -307,7 +308,7 @@ func (w *world) pausedLeader() {
 	l.freeze()
 	defer l.unfreeze()
 	w.judged("L2", "paused leaders")
-	bound := w.opts.timing.Election*9/2 + 200*time.Millisecond
+	bound := w.opts.timing.Election*9/2 + 200*time.Millisecond + w.waitForClockOf(m)
 	for begin := time.Now(); time.Since(begin) < 8*time.Second; time.Sleep(w.between(time.Millisecond, 100*time.Millisecond)) {
 		o, asked := w.other(m), time.Now()
 		if n := w.serving(o); n == nil || !w.canWrite(n) || time.Since(asked) > bound {

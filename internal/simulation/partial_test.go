@@ -83,6 +83,9 @@ func (w *world) outlast(f partialFault, choose func() *machine, recovery time.Du
 		w.violated("L2", "%s does not run", others[0].name)
 		return
 	}
+	if m == leader {
+		recovery += w.waitForClockOf(m)
+	}
 	firstTerm, start := term(), time.Now()
 	// Every node has clients with large requests, the impaired one too.
 	ctx, cancel := within(recovery + partialRecovery)
@@ -149,7 +152,7 @@ func writeBytes(ctx context.Context, n *node.Node, size int) error {
 func TestSmallRequestInFlightDelaysRecovery(t *testing.T) {
 	runTrio(t, func(c trio) {
 		c.impair(c.leader, partialFault{in: link{mtu: mtu}, out: link{mtu: mtu}})
-		ctx, cancel := within(slowestPartialRecovery)
+		ctx, cancel := within(slowestPartialRecovery + c.waitForClockOf(c.leader))
 		defer cancel()
 		go c.keepWritingLarge(ctx, c.leader)
 		time.Sleep(5 * time.Millisecond)

@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -20,7 +22,7 @@ const (
 var schedulePeriods = []time.Duration{7 * time.Second, 11 * time.Second}
 
 // schedules is a workload of hosts that run a scheduled task. A task has one claimant at a time, and
-// a scheduled run that has succeeded is not claimed again (S12).
+// a scheduled run that has succeeded is not claimed again (S12, T2).
 type schedules struct {
 	holdLog
 
@@ -49,7 +51,12 @@ func (s *schedules) begin(w *world, users *sync.WaitGroup) {
 // run claims the current run of a schedule, works, and reports the result or disappears.
 func (s *schedules) run(c *client, period time.Duration) {
 	m, every, ttl := c.pick(), int64(period), c.duration(time.Second, 3*time.Second)
-	start := c.wallClockOf(m) / every * every
+	wall, ok := c.wallClockOf(m)
+	if !ok {
+		return
+	}
+
+	start := wall.UnixNano() / every * every
 	a := &command.ClaimTask{
 		Name: scheduledTask, Key: c.key(), Ttl: int64(ttl), Keep: -1, MaxAttempts: 3, Wait: int64(c.duration(0, 3*time.Second)),
 		SlotStart: start, SlotEnd: start + every, Schedule: &command.TaskSchedule{Every: every},
@@ -90,25 +97,26 @@ func (s *schedules) run(c *client, period time.Duration) {
 	}
 }
 
-// wallClockOf returns the time from which a frontend on m would compute the current run: the later
-// of the cluster's wall clock and its own.
-func (c *client) wallClockOf(m *machine) int64 {
-	l, _ := m.current()
-	wall := l.wallClock().UnixNano()
-	if n := l.running(); n != nil {
-		n.ReadStale(func(t *locktable.Table, _ uint64, _ time.Duration) {
-			cluster, _ := t.Calendar(t.Now())
-			wall = max(wall, cluster)
-		})
-	}
-	return wall
+// wallClockOf reads the cluster's wall clock through m, as a frontend does to compute the current run.
+func (w *world) wallClockOf(m *machine) (wall time.Time, ok bool) {
+	ctx, cancel := within(clientTimeout)
+	defer cancel()
+
+	var read atomic.Int64 // the call can outlast its client
+	got, _ := w.call(ctx, m, func(ctx context.Context, n *node.Node) response {
+		return response{err: n.Read(ctx, func(table *locktable.Table, now locktable.Time) {
+			at, _ := table.Calendar(now)
+			read.Store(at)
+		})}
+	})
+	return time.Unix(0, read.Load()), got.err == nil && read.Load() != 0
 }
 
 func (s *schedules) verify(w *world) {
 	s.holdLog.verify(w)
 	for run, tokens := range s.succeeded {
 		if len(tokens) > 1 || tokens[0] != s.newest[run] {
-			w.violated("S12", "the run scheduled for %v succeeded with the tokens %v, and was claimed with token %d",
+			w.violated("T2", "the run scheduled for %v succeeded with the tokens %v, and was claimed with token %d",
 				time.Unix(0, run.start), tokens, s.newest[run])
 		}
 	}

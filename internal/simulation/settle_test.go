@@ -111,21 +111,35 @@ func (w *world) finish() {
 	w.settle()
 	time.Sleep(2 * time.Second)
 	w.checkInstallations()
-	last, want := w.oracle.final()
 	for _, m := range w.machines {
 		n := w.serving(m)
 		if n == nil {
 			w.violated("L2", "%s does not run at the end", m.name)
 			continue
 		}
+		w.checkFinalState(m, n)
+		w.checkIdle(m, n)
+		w.checkHealthy(m, n)
+		w.checkClockHasConverged(m, n, 0)
+	}
+}
+
+// checkFinalState compares the state of n with the oracle's. A leader whose monotonic clock drifts
+// keeps writing readings, so n may need a moment to apply the last entry.
+func (w *world) checkFinalState(m *machine, n *node.Node) {
+	w.judged("S14", "states")
+	for start := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		last, want := w.oracle.final()
 		var have [32]byte
 		var applied uint64
 		n.ReadStale(func(t *locktable.Table, index uint64, _ time.Duration) { have, applied = t.Hash(), index })
-		w.judged("S14", "states")
-		if have != want {
+
+		switch {
+		case have == want:
+			return
+		case applied == last || time.Since(start) > 2*time.Second:
 			w.violated("S14", "%s ends with a different state than the oracle: it has applied entry %d, the last is %d", m.name, applied, last)
+			return
 		}
-		w.checkIdle(m, n)
-		w.checkHealthy(m, n)
 	}
 }

@@ -21,6 +21,13 @@ const (
 // RestoreMarker is the name of the file that a data directory has until [Bootstrap] has finished.
 const RestoreMarker = "restoring"
 
+// HasData reports whether a server or a restore has initialized dir. It also returns true if it
+// cannot tell, and leaves the error to Open.
+func HasData(dir string) bool {
+	_, err := os.Lstat(layout(dir).format())
+	return !errors.Is(err, os.ErrNotExist)
+}
+
 func (l layout) path(name string) string { return filepath.Join(string(l), name) }
 
 func (l layout) lock() string          { return l.path("LOCK") }

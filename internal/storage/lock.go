@@ -13,7 +13,7 @@ import (
 //
 // It locks the directory itself, because an operator may delete a lock file that looks stale. It
 // locks log/ and snapshots/, because a copy of a directory shares them with the original if they
-// are symbolic links. And it locks the file LOCK, which is all that earlier releases check.
+// are symbolic links. And it locks the file LOCK, because some file systems can lock only files.
 type dirLock struct {
 	dirs []*os.File // the data directory comes first
 	file *os.File   // nil for a shared lock on a directory without the file

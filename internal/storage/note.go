@@ -7,8 +7,7 @@ import (
 )
 
 // A Note is a small text file in the data directory, which records a fact about this node that is
-// not part of the replicated state. Earlier releases ignore these files. A Store without a
-// directory keeps its notes in memory.
+// not part of the replicated state. A Store without a directory keeps its notes in memory.
 type Note string
 
 // The notes, by file name. Package membership defines what they mean.

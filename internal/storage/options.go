@@ -15,7 +15,7 @@ const (
 	smallestDefault    = 1 << 20 // lower bound when the default is scaled down
 
 	maxSegmentFile = 2 << 30  // including a last batch of any size; offsets are 32 bits
-	maxEntrySize   = 64 << 20 // earlier releases cannot read a larger entry
+	maxEntrySize   = 64 << 20 // part of the segment format
 	maxKeptBuffer  = 1 << 20  // a larger batch is encoded in a buffer that is not reused
 
 	reserveSegments   = 2  // one for the next rotation, and a spare

@@ -11,6 +11,9 @@ func Listen() *Signals { return &Signals{} }
 // Until never calls f on this system.
 func (*Signals) Until(f func()) (stop func() (called bool)) { return func() bool { return false } }
 
+// AskedToStop is always false on this system.
+func (*Signals) AskedToStop() bool { return false }
+
 // ReraiseInterrupt does nothing on this system.
 func (*Signals) ReraiseInterrupt() {}
 

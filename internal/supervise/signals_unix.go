@@ -30,6 +30,8 @@ type Signals struct {
 	interrupted bool
 	// alone means that the SIGINT reached no other process of the shell's job.
 	alone bool
+	// askedToStop means that a termination signal has arrived, whatever its effect was.
+	askedToStop bool
 	// held is the signal that Run has kept from the command.
 	held heldSignal
 }
@@ -51,6 +53,10 @@ func notIgnored(signals []os.Signal) []os.Signal {
 	}
 	return caught
 }
+
+// AskedToStop reports whether Run or Until has received a termination signal. It must not be called
+// while either is active.
+func (s *Signals) AskedToStop() bool { return s.askedToStop }
 
 // ReraiseInterrupt ends this process with SIGINT if Ctrl-C appears to have ended the command or the
 // wait before it. Otherwise it returns. Call it last.
@@ -89,15 +95,16 @@ func (s *Signals) Until(onSignal func()) (stop func() (called bool)) {
 				called = true
 				onSignal()
 			case sig := <-s.c:
-				switch sig {
-				case unix.SIGTSTP:
+				switch {
+				case sig == unix.SIGTSTP:
 					tty := openTerminal()
 					if !tty.lacksJobControl() {
 						stopSelf()
 					}
 					tty.close()
-				case unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT:
+				case isStopSignal(sig):
 					called = true
+					s.askedToStop = true
 					s.interrupted = sig == unix.SIGINT
 					onSignal()
 				}

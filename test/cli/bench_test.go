@@ -48,7 +48,7 @@ func TestBenchPrintsATable(t *testing.T) {
 func TestBenchJSON(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile"))
-	args := []string{"bench", "handoff", "--json", "--interface", "seed", "--warm-up", "0", "--server-pid", strconv.Itoa(r.cmd.Process.Pid)}
+	args := []string{"bench", "handoff", "--json", "--interface", "text", "--warm-up", "0", "--server-pid", strconv.Itoa(r.cmd.Process.Pid)}
 	out := r.client(append(args, benchFor...)...).check(exitcode.OK, `"phases": [`).out
 	var report loadgen.Report
 	d := json.NewDecoder(strings.NewReader(out))
@@ -68,15 +68,6 @@ func TestBenchJSON(t *testing.T) {
 	}
 }
 
-func TestBenchReportsTheTextAPIUnderTheRequestedName(t *testing.T) {
-	t.Parallel()
-	r := startServer(t, doubledutch(t, "--volatile"))
-	for _, name := range []string{"text", "seed"} {
-		args := []string{"bench", "pairs", "--json", "--interface", name, "--warm-up", "0"}
-		r.client(append(args, benchFor...)...).check(exitcode.OK, `"interface": "`+name+`"`)
-	}
-}
-
 func TestBenchRejectsInvalidSettings(t *testing.T) {
 	t.Parallel()
 	a, b := startServer(t, doubledutch(t, "--volatile")), startServer(t, doubledutch(t, "--volatile", "--api-key", "open"))
@@ -85,8 +76,8 @@ func TestBenchRejectsInvalidSettings(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"pairs", "--server", closedAddress[0]}, exitcode.Unavailable, "cannot reach http://" + closedAddress[0] + ": is the server running?"},
-		{[]string{"pairs", "--server", a.url + "," + closedAddress[0]}, exitcode.Unavailable, "cannot reach http://" + closedAddress[0]},
+		{[]string{"pairs", "--server", closedAddress[0]}, exitcode.Unavailable, "cannot reach " + closedAddress[0] + ": is the server running?"},
+		{[]string{"pairs", "--server", a.url + "," + closedAddress[0]}, exitcode.Unavailable, "cannot reach " + closedAddress[0]},
 		{[]string{"pairs", "--server", b.url}, exitcode.Failure, "API key"},
 		{[]string{"pairs", "--api-key", "open", "--server", a.url + ", " + b.url}, exitcode.Usage, "belong to different clusters"},
 		{[]string{"pairs", "--server", ","}, exitcode.Usage, "no server address"},
@@ -95,7 +86,6 @@ func TestBenchRejectsInvalidSettings(t *testing.T) {
 		{[]string{"hold", "--rate", "0.1"}, exitcode.Usage, "too seldom"},
 		{[]string{"wait", "--ttl", "1ms"}, exitcode.Usage, "at least 1s"},
 		{[]string{"handoff", "--interface", "text", "--owner-size", "3"}, exitcode.Usage, "neither owner nor metadata"},
-		{[]string{"handoff", "--interface", "seed", "--owner-size", "3"}, exitcode.Usage, "neither owner nor metadata"},
 		{[]string{"pairs", "--ca-cert", "/nowhere/ca"}, exitcode.Usage, "--ca-cert: open /nowhere/ca"},
 		{[]string{"pairs", "--server", a.url, "--server-pid", "999999999"}, exitcode.Usage, "cannot read the usage of process 999999999"},
 		{[]string{"wait", "--rate", "3"}, exitcode.Usage, "--rate"},
@@ -107,7 +97,7 @@ func TestBenchRejectsInvalidSettings(t *testing.T) {
 func TestBenchFailsIfNoOperationSucceeds(t *testing.T) {
 	t.Parallel()
 	r := startServer(t, doubledutch(t, "--volatile", "--max-locks", "1"))
-	r.client("acquire", "the-only-one", "--ttl", "1h").check(exitcode.OK, "token 1")
+	r.client("acquire", "the-only-one", "--ttl", "1h").acquired()
 	r.client(append([]string{"bench", "pairs", "--warm-up", "0"}, benchFor...)...).check(exitcode.Failure, "too_many_locks")
 }
 

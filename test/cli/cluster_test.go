@@ -26,9 +26,26 @@ func TestClusterFlagErrorIsAUsageError(t *testing.T) {
 	doubledutch(t, "serve", "--join", "host1:7334").check(exitcode.Usage, "--join needs --cluster-listen")
 }
 
+// The image sets --insecure, which must not let strangers join.
 func TestClusterNeedsTLSBeyondLoopback(t *testing.T) {
-	doubledutch(t, "serve", "--volatile", "--listen", "127.0.0.1:0", "--cluster-listen", "0.0.0.0:0", "--cluster-advertise", "host1:7334").
-		check(exitcode.Failure, "--insecure")
+	for name, flags := range map[string]string{
+		"to listen":    "--cluster-listen 0.0.0.0:0 --cluster-advertise 127.0.0.1:7334",
+		"to join":      "--cluster-listen 127.0.0.1:0 --join 192.0.2.1:7334",
+		"to bootstrap": "--cluster-listen 127.0.0.1:0 --cluster n1=127.0.0.1:7334,n2=192.0.2.1:7334",
+		"to advertise": "--cluster-listen 127.0.0.1:0 --cluster-advertise 192.0.2.1:7334",
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "data")
+			args := append([]string{"serve", "--insecure", "--name", "n1", "--data-dir", dir, "--listen", "127.0.0.1:0"}, strings.Fields(flags)...)
+
+			doubledutch(t, append(args, "--check")...).check(exitcode.Usage, "set --cluster-cert")
+			if t.Failed() {
+				return // the real start might dial
+			}
+			doubledutch(t, args...).check(exitcode.Usage, "set --cluster-cert")
+			wantAbsent(t, dir)
+		})
+	}
 }
 
 const aCluster = `{"cluster_id":"c1","name":"n1","leader":"n2","volatile":true,"applied_index":9,"level":1,"members":[` +
@@ -155,7 +172,7 @@ func TestClusterOfThree(t *testing.T) {
 	if !strings.Contains(nodes[0].banner, "  cluster  n1 of n1, n2, n3 (leader n") {
 		t.Errorf("unexpected banner:\n%s", nodes[0].banner)
 	}
-	key := strings.TrimSpace(nodes[0].client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1").out)
+	key, first := nodes[0].client("acquire", "db", "--ttl", "1h").acquired()
 	for _, n := range nodes {
 		n.client("acquire", "db").check(exitcode.Held, "is held")
 		n.client("cluster", "status").check(exitcode.OK, "leader n")
@@ -178,7 +195,9 @@ func TestClusterOfThree(t *testing.T) {
 		r := nodes[1].client("cluster", "wait", "--within", "1s").check(exitcode.Unavailable, "")
 		return strings.Contains(r.stderr, "n1 is unreachable")
 	})
-	nodes[1].client("acquire", "db").check(exitcode.OK, "token 2")
+	if _, second := nodes[1].client("acquire", "db").acquired(); second <= first {
+		t.Errorf("got the fencing token %d after %d", second, first)
+	}
 }
 
 // "cluster add" fails until a node with that name is waiting at the address.
@@ -186,7 +205,7 @@ func TestClusterAdd(t *testing.T) {
 	t.Parallel()
 	at := harness.FreeAddresses(3)
 	first := startServer(t, doubledutch(t, "--volatile", "--name", "n1", "--cluster-listen", at[0]))
-	first.client("acquire", "db", "--ttl", "1h").check(exitcode.OK, "token 1")
+	first.client("acquire", "db", "--ttl", "1h").acquired()
 	first.client("cluster", "add", "n2", at[1]).check(exitcode.Failure, "responds at "+at[1])
 	var second *server
 	var wg sync.WaitGroup

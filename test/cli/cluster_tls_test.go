@@ -15,7 +15,7 @@ func TestClusterStatusWarnsAboutNeitherTrustedNorStoppedNodes(t *testing.T) {
 	running := startServer(t, doubledutch(t, "--volatile",
 		"--tls-cert", filepath.Join(dir, "n1.pem"), "--tls-key", filepath.Join(dir, "n1-key.pem")))
 
-	servers := running.url + ",https://" + closedAddress[0]
+	servers := running.url + "," + strings.Replace(closedAddress[0], "http:", "https:", 1)
 	status := doubledutch(t, "cluster", "status", "--server", servers, "--ca-cert", filepath.Join(dir, "ca.pem"))
 	if got := status.check(exitcode.OK, "").stderr; strings.Contains(got, "warning") {
 		t.Errorf("got %s", got)

@@ -63,6 +63,35 @@ func TestDiskFaultsAtStartup(t *testing.T) {
 	}
 }
 
+func TestHarmlessSystemCallErrorsDoNotStopTheServer(t *testing.T) {
+	t.Parallel()
+	if reason := harness.CannotTrace(); reason != "" {
+		prereq.Missing(t, reason)
+	}
+	for name, inject := range map[string]string{
+		"interrupted fallocate": "fallocate:error=EINTR",
+		"unsupported fallocate": "fallocate:error=ENOSYS",
+		"interrupted flock":     "flock:error=EINTR:when=1..20",
+		"interrupted statfs":    "statfs:error=EINTR:when=1..20",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			strace := []string{
+				prereq.Tool(t, "strace"), "-D", "-f", "-qq", "-o", os.DevNull,
+				"-e", "trace=fallocate,flock,statfs", "-e", "signal=none", "-e", "inject=" + inject,
+			}
+			server := harness.StartServer(t, harness.Command{
+				Argv: append(strace, os.Args[0], "serve", "--listen", "127.0.0.1:0", "--data-dir", t.TempDir()),
+				Env:  []string{runMainVariable + "=1"},
+			})
+
+			if response := send(t.Context(), "GET", server.URL+"/getLock/a"); response.status != 200 {
+				t.Errorf("got %+v, want a lock key", response)
+			}
+		})
+	}
+}
+
 func TestHungDiskAtStartup(t *testing.T) {
 	t.Parallel()
 	if reason := harness.CannotTrace(); reason != "" {

@@ -9,6 +9,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
+var previousVersion = fmt.Sprint(command.PreviousVersion)
+
 // startWithMaxVersion starts a single server with the given value of the variable.
 func startWithMaxVersion(t *testing.T, value string, args ...string) *server {
 	t.Helper()
@@ -16,19 +18,16 @@ func startWithMaxVersion(t *testing.T, value string, args ...string) *server {
 }
 
 func TestHeldVersionIsVisibleButHealthy(t *testing.T) {
+	if command.Version == command.PreviousVersion {
+		t.Skip("this release has no new cluster version to hold back")
+	}
 	t.Parallel()
-	s := startWithMaxVersion(t, "10", "--volatile", "--name", "n1", "--cluster-listen", "127.0.0.1:0")
+	s := startWithMaxVersion(t, previousVersion, "--volatile", "--name", "n1", "--cluster-listen", "127.0.0.1:0")
 
-	s.client("cluster", "status", "--check").check(exitcode.OK, "you can roll back to a release of cluster version 10")
-	s.client("cluster", "status", "--json").check(exitcode.OK, `"max_level": 10`)
+	s.client("cluster", "status", "--check").check(exitcode.OK, "you can roll back to a release of cluster version "+previousVersion)
+	s.client("cluster", "status", "--json").check(exitcode.OK, `"max_level": `+previousVersion)
 	s.client("findings", "--json").check(exitcode.OK, "version_held")
 	s.requireMetric(`doubledutch_member_holds_version{member="n1"} 1`)
-
-	token := s.acquire("db", testKey("a"), `,"ttl":3600`)
-	_, problem := s.rest("DELETE", fmt.Sprint("/v1/locks/db/holders?reason=test&only_token=", token), "")
-	if detail := fmt.Sprint(problem["detail"]); !strings.Contains(detail, "n1 holds the cluster version with --max-cluster-version 10") {
-		t.Errorf("a newer feature gets %v", problem)
-	}
 }
 
 func TestFinishedUpgradeLeavesNoNotice(t *testing.T) {
@@ -43,9 +42,9 @@ func TestFinishedUpgradeLeavesNoNotice(t *testing.T) {
 
 func TestBackupCarriesTheClusterVersionButNotTheHold(t *testing.T) {
 	t.Parallel()
-	file, _ := startWithMaxVersion(t, "10", "--volatile").backUp()
+	file, _ := startWithMaxVersion(t, previousVersion, "--volatile").backUp()
 
-	for value, want := range map[string]int{"10": 10, "": command.Version} {
+	for value, want := range map[string]int{previousVersion: command.PreviousVersion, "": command.Version} {
 		s := startWithMaxVersion(t, value, "--data-dir", restored(t, file))
 
 		out := s.client("cluster", "status", "--json").check(exitcode.OK, fmt.Sprint(`"level": `, want)).out
@@ -53,4 +52,11 @@ func TestBackupCarriesTheClusterVersionButNotTheHold(t *testing.T) {
 			t.Errorf("with the maximum %q, got the status %s", value, out)
 		}
 	}
+}
+
+// A 1 that was meant as "true" must not start a server at cluster version 1.
+func TestNewServerRefusesAHoldBelowThePreviousVersion(t *testing.T) {
+	t.Parallel()
+	doubledutch(t, "serve", "--volatile", "--listen", "127.0.0.1:0").withEnv("DOUBLEDUTCH_MAX_CLUSTER_VERSION=1").
+		check(exitcode.Failure, "raise or remove DOUBLEDUTCH_MAX_CLUSTER_VERSION")
 }

@@ -203,9 +203,9 @@ func TestNotHeld(t *testing.T) {
 
 func TestNoServer(t *testing.T) {
 	t.Parallel()
-	doubledutch(t, "ls", "--server", closedAddress[0]).check(exitcode.Unavailable, "cannot reach http://"+closedAddress[0]+": is the server running?")
-	doubledutch(t, "acquire", "db", "--wait", "1h").withEnv("DOUBLEDUTCH_SERVER=http://"+closedAddress[0]).
-		check(exitcode.Unavailable, "cannot reach http://"+closedAddress[0]+": is the server running?")
+	doubledutch(t, "ls", "--server", closedAddress[0]).check(exitcode.Unavailable, "cannot reach "+closedAddress[0]+": is the server running?")
+	doubledutch(t, "acquire", "db", "--wait", "1h").withEnv("DOUBLEDUTCH_SERVER="+closedAddress[0]).
+		check(exitcode.Unavailable, "cannot reach "+closedAddress[0]+": is the server running?")
 }
 
 func TestSilentServer(t *testing.T) {
@@ -322,7 +322,7 @@ func TestInterruptedWaitLeavesTheQueue(t *testing.T) {
 func TestShowTable(t *testing.T) {
 	url, requests := fakeServer(t, respondWith(200, jsonType, `{"name":"db","held":true,"holder_count":3,"holders":[
 		{"owner":"alice@a","metadata":"backup","mode":"shared","token":6,"since":"2026-01-02T03:04:00.000Z","held_for":5,"ttl":30,"expires_in":12.5,"renewed":false,"renewed_ago":5},
-		{"mode":"shared","token":12345,"since":"2026-01-01T00:00:00.000Z","held_for":97445,"ttl":30,"expires_in":0.25}],
+		{"mode":"shared","token":12345,"since":"2026-01-01T00:00:00.000Z","held_for":97445,"ttl":30,"expires_in":0.25,"renewed":true,"renewed_ago":29}],
 		"queue_length":1,"queue":[{"owner":"bob\tb","mode":"exclusive","position":1,"since":"2026-01-02T03:02:00.000Z","waited":125,"gives_up_in":3}]}`))
 	r := doubledutch(t, "show", "db", "--server", url).withEnv("TZ=UTC").run()
 	golden(t, r.out, `
@@ -330,7 +330,7 @@ db: held, 1 waiting
 
 HOLDER   MODE    TOKEN  SINCE                HELD FOR  RENEWED  EXPIRES IN  METADATA
 alice@a  shared  6      03:04:00             5s        not yet  12s         backup
--        shared  12345  2026-01-01 00:00:00  27h04m    -        250ms       -
+-        shared  12345  2026-01-01 00:00:00  27h04m    29s ago  250ms       -
 ... and 1 more
 
 WAITER  MODE       POSITION  WAITING FOR  EXPECTED  METADATA

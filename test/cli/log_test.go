@@ -8,6 +8,12 @@ import (
 	"github.com/doubledutch-lock/doubledutch/test/support/harness"
 )
 
+func TestServerLogsTheLimitsThatItDerivesFromItsMemory(t *testing.T) {
+	t.Parallel()
+	r := startServer(t, doubledutch(t, "--volatile").withEnv("GOMEMLIMIT=100MiB", "DOUBLEDUTCH_MAX_CONNECTIONS=99"))
+	r.awaitLog(`"max_task_memory":20971520,"max_locks":10000,"max_connections":99`)
+}
+
 // A server that fails to start does not log the lowered connection limit.
 func TestLoweredConnectionLimitIsLogged(t *testing.T) {
 	t.Parallel()

@@ -82,11 +82,10 @@ func TestServeChecksMetricsPrefixes(t *testing.T) {
 func TestFencingEpochIsExportedBeforeTheFirstGrant(t *testing.T) {
 	t.Parallel()
 	original := startServer(t, doubledutch(t, "--volatile"))
-	original.requireMetric("doubledutch_fencing_epoch 0")
 	file, _ := original.backUp()
 
-	for epoch, flags := range map[uint64][]string{1: nil, 7: {"--token-epoch", "7"}} {
-		s := startServer(t, doubledutch(t, "--data-dir", restored(t, file, flags...)))
+	for _, epoch := range []uint64{7000, 7001} {
+		s := startServer(t, doubledutch(t, "--data-dir", restored(t, file, "--token-epoch", fmt.Sprint(epoch))))
 		s.requireMetric(fmt.Sprint("doubledutch_fencing_epoch ", epoch))
 
 		if token := s.acquire("db", testKey("a"), ""); token>>40 != epoch {

@@ -65,7 +65,7 @@ func TestClusterThatIsDownGetsOneLinePerAddress(t *testing.T) {
 	want := "doubledutch: no server is available\n"
 	r := doubledutch(t, "ls", "--server", strings.Join(closedAddress, ",")).check(exitcode.Unavailable, want)
 	for _, address := range closedAddress {
-		if line := "\n  cannot reach http://" + address + ": connection refused\n"; !strings.Contains(r.stderr, line) {
+		if line := "\n  cannot reach " + address + ": connection refused\n"; !strings.Contains(r.stderr, line) {
 			t.Errorf("got %q, want the line %q", r.stderr, line)
 		}
 	}

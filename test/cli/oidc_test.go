@@ -95,7 +95,7 @@ func TestOIDCAndClientCertificates(t *testing.T) {
 	job := issuer.Sign(t, map[string]any{"repository": "acme/web", "sub": "repo:acme/web:ref:refs/heads/main"})
 	other := issuer.Sign(t, map[string]any{"repository": "acme/other"})
 
-	r.client("acquire", "web/first").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+job).check(exitcode.OK, "token 1")
+	r.client("acquire", "web/first").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY=" + job).acquired()
 	r.client("acquire", "app/deploy").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+job).check(exitcode.Failure, "lacks the permission")
 	r.client("acquire", "web/deploy").withEnv(address...).withEnv("DOUBLEDUTCH_API_KEY="+other).check(exitcode.Failure, `its claim repository is "acme/other"`)
 	if got := r.overRedis(plain, "AUTH "+job, "SET web/redis x NX PX 30000", "SET app/redis x NX PX 30000"); !strings.HasPrefix(got, "+OK|+OK|-") {

@@ -90,7 +90,7 @@ func TestClusterFromABackup(t *testing.T) {
 	}
 	harness.Eventually(t, "a node reports the different cluster", func() bool { return strings.Contains(n1.log.String()+log.String(), "belongs to a different cluster") })
 	token := n1.acquire("lost", testKey("c"), `,"ttl":3600`)
-	if token <= lost || token>>40 != 1 {
+	if token <= lost {
 		t.Errorf("got fencing token %d, want one above %d", token, lost)
 	}
 	cancel()

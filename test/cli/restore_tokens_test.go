@@ -30,7 +30,7 @@ func TestSecondRestoreRepeatsNoFencingToken(t *testing.T) {
 	t.Parallel()
 	file := emptyBackup(t)
 
-	for _, flags := range [][]string{nil, {"--token-epoch", "2"}} {
+	for _, flags := range [][]string{nil, {"--token-epoch", "7000"}} {
 		first := startServer(t, doubledutch(t, "--data-dir", restored(t, file, flags...)))
 		first.acquire("a", testKey("a"), "")
 		last := first.acquire("b", testKey("b"), "")
@@ -43,25 +43,54 @@ func TestSecondRestoreRepeatsNoFencingToken(t *testing.T) {
 	}
 }
 
+func TestRestoreOutranksALostServerThatComesBack(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	lost := startServer(t, doubledutch(t, "--data-dir", dir))
+	file, _ := lost.backUp()
+	lost.stop(os.Interrupt)
+	successor := startServer(t, doubledutch(t, "--data-dir", restored(t, file)))
+
+	stale := startServer(t, doubledutch(t, "--data-dir", dir)).acquire("a", testKey("a"), "")
+
+	if next := successor.acquire("a", testKey("a"), ""); next <= stale {
+		t.Errorf("the fencing token %d follows %d", next, stale)
+	}
+}
+
+func TestFencingTokensRiseAfterAVolatileRestart(t *testing.T) {
+	t.Parallel()
+	first := startServer(t, doubledutch(t, "--volatile"))
+	last := first.acquire("a", testKey("a"), "")
+	first.stop(os.Interrupt)
+
+	if next := startServer(t, doubledutch(t, "--volatile")).acquire("a", testKey("a"), ""); next <= last {
+		t.Errorf("the fencing token %d follows %d", next, last)
+	}
+}
+
 // In Kubernetes, restore starts long before the operator sends the backup.
 func TestRestoreReadsTheClockAfterTheBackup(t *testing.T) {
 	t.Parallel()
-	backup, err := os.ReadFile(emptyBackup(t))
+	// At this cluster version, only the restore reads the clock for the fencing tokens.
+	const held = "--max-cluster-version=11"
+	file, _ := startServer(t, doubledutch(t, "--volatile", held)).backUp()
+	backup, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "restored")
 	input := &lateReader{Reader: strings.NewReader(string(backup))}
-	cmd := doubledutch(t, "restore", "-", "--data-dir", dir).command(t.Context())
+	cmd := doubledutch(t, "restore", "-", "--data-dir", dir, "--token-epoch", "7000").command(t.Context())
 	cmd.Stdin = input
 
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	lowest := firstTokenAt(1, input.ended)
-	highest := firstTokenAt(1, time.Now())
+	lowest := firstTokenAt(7000, input.ended)
+	highest := firstTokenAt(7000, time.Now())
 
-	token := startServer(t, doubledutch(t, "--data-dir", dir)).acquire("a", testKey("a"), "")
+	token := startServer(t, doubledutch(t, "--data-dir", dir, held)).acquire("a", testKey("a"), "")
 	if token < lowest || token > highest {
 		t.Errorf("the first fencing token is %d, want %d to %d", token, lowest, highest)
 	}
@@ -80,12 +109,6 @@ func (r *lateReader) Read(p []byte) (int, error) {
 		r.ended = time.Now()
 	}
 	return n, err
-}
-
-func TestRestoreNamesTheCaseOfALowerEpoch(t *testing.T) {
-	t.Parallel()
-	doubledutch(t, "restore", emptyBackup(t), "--token-epoch", "3", "--data-dir", filepath.Join(t.TempDir(), "restored")).
-		check(exitcode.OK, "If an earlier restore printed an epoch above 3, do not start this node")
 }
 
 // Many JSON parsers read every number as a float64, as acquire does.
@@ -108,8 +131,8 @@ func TestFencingTokensOfTheLastEpochAreExactInJSON(t *testing.T) {
 func TestNodesOfARestoredClusterAgreeOnFencingTokens(t *testing.T) {
 	t.Parallel()
 	members := threeMembers(t)
-	lowest := firstTokenAt(1, time.Now())
-	members[0].dir = restored(t, emptyBackup(t), "--name", "n1")
+	lowest := firstTokenAt(7000, time.Now())
+	members[0].dir = restored(t, emptyBackup(t), "--name", "n1", "--token-epoch", "7000")
 	nodes := []*server{startServer(t, members[0].program(t))}
 	for _, m := range members[1:] {
 		nodes = append(nodes, startServer(t, m.program(t, "--join", members[0].addr)))

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -67,9 +68,6 @@ func TestTaskCommands(t *testing.T) {
 	s.client("run", "--verbose", "--cron", cron, "backup-job", "--", "false").check(exitcode.OK, "not run: the run of ")
 	s.client("task", "claim", "yearly", "--cron", "0 0 1 1 *", "--start-within", "366d").check(exitcode.OK, "claimed")
 	s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms").check(exitcode.TaskDone, "not run: the run of ")
-	for _, field := range []string{`"schedule": {`, `"since": "`} {
-		s.client("task", "claim", "late", "--every", "365d", "--start-within", "1ms", "--json").check(exitcode.TaskDone, field)
-	}
 	s.client("task", "claim", "job", "--start-within", "1h").check(exitcode.Usage, "--start-within needs a schedule")
 	s.client("task", "claim", "..").check(exitcode.Usage, `".." is not a valid name`)
 }
@@ -221,7 +219,7 @@ func (r *server) elect(ttl time.Duration, flags ...string) (*campaign, error) {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() { cancel(); c.code(); _ = output.Close() })
-	if line := c.readLine(); line != "1\n" {
+	if line := c.readLine(); !regexp.MustCompile(`^\d+\n$`).MatchString(line) {
 		return nil, fmt.Errorf("elect printed %q, want the fencing token", line)
 	}
 	return c, nil
@@ -403,15 +401,17 @@ func TestShowExplainsTheSkippedRunOfAJobThatIsNotNew(t *testing.T) {
 	}
 }
 
-func TestSkippedTaskHasTheFieldsOfAnAttempt(t *testing.T) {
+func TestSkippedTaskIsPrintedAsTheServerReportsIt(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, doubledutch(t, "--volatile"))
 
-	claim := s.client("task", "claim", "new", "--cron", lateCron(), "--max-attempts", "3", "--at-most-once", "--json")
-	for _, field := range []string{`"token": 0`, `"attempt": 0`, `"outcome": "skipped"`, `"max_attempts": 3`, `"at_most_once": true`} {
-		claim.check(exitcode.TaskDone, field)
+	for _, out := range []string{
+		s.client("task", "claim", "new", "--cron", lateCron(), "--json").check(exitcode.TaskDone, `"skipped": true`).out,
+		s.client("task", "show", "new", "--json").check(exitcode.OK, `"skipped": true`).out,
+		s.client("task", "ls", "--json").check(exitcode.OK, `"skipped": true`).out,
+	} {
+		if strings.Contains(out, `"token"`) {
+			t.Errorf("a run without an attempt has a fencing token:\n%s", out)
+		}
 	}
-
-	s.client("task", "show", "new", "--json").check(exitcode.OK, `"token": 0`)
-	s.client("task", "ls", "--json").check(exitcode.OK, `"token": 0`)
 }

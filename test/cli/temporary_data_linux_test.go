@@ -92,3 +92,55 @@ func TestOtherDataDirsAreNotReported(t *testing.T) {
 		})
 	}
 }
+
+const inAPod = "KUBERNETES_SERVICE_HOST=127.0.0.1"
+
+func TestPodRefusesToCreateTemporaryData(t *testing.T) {
+	t.Parallel()
+	volume := dirInMemory(t)
+	serve := append([]string{"serve"}, onTheNetwork...)
+
+	nested := filepath.Join(volume, "a", "b")
+	doubledutch(t, append(serve, "--data-dir", nested)...).withEnv(inAPod).check(exitcode.Usage, "mount a persistent volume")
+	wantAbsent(t, filepath.Dir(nested))
+
+	// The first start leaves the audit log behind, which is no reason to accept the second.
+	for range 2 {
+		doubledutch(t, append(serve, "--data-dir", volume, "--audit-log", filepath.Join(volume, "audit"))...).
+			withEnv(inAPod).check(exitcode.Usage, "DOUBLEDUTCH_VOLATILE=true")
+	}
+}
+
+func TestOtherPodsStart(t *testing.T) {
+	t.Parallel()
+	for name, command := range map[string]func(*testing.T) *program{
+		"with existing data": func(t *testing.T) *program {
+			dir := dirInMemory(t)
+			findingsAndLog(t, doubledutch(t, "--data-dir", dir))
+			return doubledutch(t, append(onTheNetwork, "--data-dir", dir)...)
+		},
+		"on loopback": func(t *testing.T) *program {
+			return doubledutch(t, "--data-dir", dirInMemory(t))
+		},
+		"in in-memory mode": func(t *testing.T) *program {
+			return doubledutch(t, onTheNetwork...).withEnv("DOUBLEDUTCH_DATA_DIR="+dirInMemory(t), "DOUBLEDUTCH_VOLATILE=true")
+		},
+		"on a disk": func(t *testing.T) *program {
+			prereq.TempDirOnDisk(t)
+			return doubledutch(t, append(onTheNetwork, "--data-dir", filepath.Join(t.TempDir(), "data"))...)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if _, log := findingsAndLog(t, command(t).withEnv(inAPod)); !strings.Contains(log, `"msg":"serving"`) {
+				t.Errorf("the server did not serve:\n%s", log)
+			}
+		})
+	}
+}
+
+// A CI pod checks a configuration that is meant for another machine.
+func TestCheckIgnoresTheVolumeOfAPod(t *testing.T) {
+	t.Parallel()
+	args := append([]string{"serve", "--check", "--data-dir", dirInMemory(t)}, onTheNetwork...)
+	doubledutch(t, args...).withEnv(inAPod).check(exitcode.OK, "the configuration is valid")
+}

@@ -33,6 +33,11 @@ type reply struct {
 // ok reports whether the request succeeded.
 func (r reply) ok() bool { return r.err == nil && r.status == http.StatusOK }
 
+// isGetLockError reports whether the response has the body and the header of an error of /getLock.
+func (r reply) isGetLockError() bool {
+	return r.body == "false" && strings.HasSuffix(r.header.Get("Lock-Error"), `."`)
+}
+
 func (r reply) String() string {
 	if r.err != nil {
 		return r.err.Error()

@@ -124,6 +124,7 @@ var nowAllowed = map[string]string{
 	"membership/bootstrap_guard.go":  "how long a call from another cluster is reported",
 	"membership/degraded.go":         "how long a disk counts as slow",
 	"membership/failure_detector.go": "leader and election timeouts",
+	"membership/level_start.go":      "log rate limiting",
 	"membership/monitor.go":          "how long members have been missing",
 	"membership/progress.go":         "how long a leader's last messages are disregarded",
 	"membership/transfer.go":         "backoff after a failed leadership transfer",
@@ -148,13 +149,14 @@ var nowAllowed = map[string]string{
 	"waiter/abandon.go":              "grace periods of disconnected waiters",
 }
 
-// wallClockAllowed lists the files that may use the wall clock: the cluster's wall clock, which
-// only schedules and displayed times depend on, the displayed time of a backup's last change, and
-// the append time in Raft's metrics.
+// wallClockAllowed lists the files that may use the wall clock: the cluster's wall clock, on which
+// no lease depends, the restore of a backup, and the append time in Raft's metrics.
 var wallClockAllowed = map[string]bool{
-	"replication/wall_clock.go": true,
-	"fsm/image.go":              true,
-	"raftutil/encoding.go":      true,
+	"replication/wall_clock.go":    true,
+	"replication/clock_samples.go": true,
+	"fsm/image.go":                 true,
+	"fsm/unrecorded.go":            true,
+	"raftutil/encoding.go":         true,
 }
 
 func TestNodeUsesMonotonicTimeOnly(t *testing.T) {

@@ -167,7 +167,7 @@ func TestFullDisk(t *testing.T) {
 	if p := problemOf(t, rejected, http.StatusInsufficientStorage); p.Code != "disk_full" || rejected.header.Get("Retry-After") == "" {
 		t.Errorf("a new lock on a full disk: %v", rejected)
 	}
-	if r := s.get("/getLock/" + canaryName + "New2"); r.status != http.StatusInsufficientStorage || !strings.HasSuffix(r.body, ".") {
+	if r := s.get("/getLock/" + canaryName + "New2"); r.status != http.StatusInsufficientStorage || !r.isGetLockError() {
 		t.Errorf("a text API acquire on a full disk: %v", r)
 	}
 	if p := problemOf(t, s.post("/v1/sessions", map[string]any{}), http.StatusInsufficientStorage); p.Code != "disk_full" {

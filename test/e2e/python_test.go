@@ -80,7 +80,7 @@ assert len(responses[0]) == 32, responses
 
 for wrong in ["0", "-1", "inf", "abc", "1e3"]:
     r = requests.get(f"{server}/getLock/{name}Other/{wrong}")
-    assert r.status_code == 400 and r.text.endswith("."), r.text
+    assert r.status_code == 400 and r.text == "false" and "lifetime" in r.headers["Lock-Error"], r.text
 assert requests.head(f"{server}/getLock/{name}Other").status_code == 405
 last = requests.get(f"{server}/getLock/{name}Other").text
 print(last)

@@ -61,7 +61,7 @@ func TestGracefulStopDropsTextAPIWaiters(t *testing.T) {
 	s.awaitQueue(name, 1, soon)
 	s.stop()
 	r := <-response
-	if r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") == "" || !strings.HasSuffix(r.body, ".") {
+	if r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") == "" || !r.isGetLockError() {
 		t.Errorf("a waiter got %v", r)
 	}
 	s = s.restart()

@@ -45,7 +45,7 @@ func needCurl(t *testing.T) {
 type textStep struct {
 	path   string
 	status int
-	body   string // the exact body, or "KEY" for any lock key, or "SENTENCE" for an error message
+	body   string // the exact body, or "KEY" for any lock key
 }
 
 func TestTextAPIWithCurl(t *testing.T) {
@@ -64,16 +64,16 @@ func TestTextAPIWithCurl(t *testing.T) {
 		{"/releaseLock/" + n + "2/LAST", 200, "false"},
 		{"/releaseLock/" + n + "/LAST", 200, "released"},
 		{"/releaseLock/" + n + "/LAST", 200, "false"},
-		{"/getLock/" + n + "/0", 400, "SENTENCE"},
-		{"/getLock/" + n + "/-1", 400, "SENTENCE"},
-		{"/getLock/" + n + "/inf", 400, "SENTENCE"},
-		{"/getLock/" + n + "/NaN", 400, "SENTENCE"},
-		{"/getLock/" + n + "/1e3", 400, "SENTENCE"},
-		{"/getLock/" + n + "/99999999999", 400, "SENTENCE"},
-		{"/getLock/" + n + "/abc?timeout=1", 400, "SENTENCE"},
-		{"/getLock/" + n + "?timeout=abc", 400, "SENTENCE"},
-		{"/getLock/%01", 400, "SENTENCE"},
-		{"/getLock/" + strings.Repeat("x", 513), 400, "SENTENCE"},
+		{"/getLock/" + n + "/0", 400, "false"},
+		{"/getLock/" + n + "/-1", 400, "false"},
+		{"/getLock/" + n + "/inf", 400, "false"},
+		{"/getLock/" + n + "/NaN", 400, "false"},
+		{"/getLock/" + n + "/1e3", 400, "false"},
+		{"/getLock/" + n + "/99999999999", 400, "false"},
+		{"/getLock/" + n + "/abc?timeout=1", 400, "false"},
+		{"/getLock/" + n + "?timeout=abc", 400, "false"},
+		{"/getLock/%01", 400, "false"},
+		{"/getLock/" + strings.Repeat("x", 513), 400, "false"},
 		{"/getLock/" + n + "/3600.5", 200, "KEY"}, // so none of the above acquired it
 		{"/releaseLock/" + n + "/LAST", 200, "released"},
 		{"/getLock/a%2Fb%20" + n, 200, "KEY"},
@@ -92,11 +92,8 @@ func TestTextAPIWithCurl(t *testing.T) {
 }
 
 func bodyMatches(want, got string) bool {
-	switch want {
-	case "KEY":
+	if want == "KEY" {
 		return len(got) == harness.KeyLength && strings.Trim(got, harness.KeyAlphabet) == ""
-	case "SENTENCE":
-		return strings.HasSuffix(got, ".") && len(got) > 20 && !strings.Contains(got, "\n")
 	}
 	return got == want
 }

@@ -77,7 +77,7 @@ func (j *cronJob) dueAgo(d time.Duration) *cronJob {
 
 // start passes the line to the shell, as cron does.
 func (j *cronJob) start() *process {
-	return start(j.T, []string{"sh", "-c", `cd "$0" && exec "$1" ` + j.line + " sh job", j.dir}, []string{"DOUBLEDUTCH_SERVER=" + j.address})
+	return start(j.T, []string{"sh", "-c", `cd "$0" && exec "$1" ` + j.line + " sh job", j.dir}, []string{"DOUBLEDUTCH_SERVER=http://" + j.address})
 }
 
 // call runs the line, and requires an exit code and a total number of starts. It returns what cron would mail.

@@ -109,7 +109,7 @@ func workerCommand(t *testing.T, w *worker) string {
 // Many programs take a second SIGTERM for a request to skip their clean-up.
 func testHiddenProcessesGetOneSIGTERM(t *testing.T, address string) {
 	step, daemon := newWorker(t), newWorker(t)
-	p := start(t, nil, []string{"DOUBLEDUTCH_SERVER=" + address}, "run", "once", "--ttl=1h", "--", "sh", "-c",
+	p := start(t, nil, []string{"DOUBLEDUTCH_SERVER=http://" + address}, "run", "once", "--ttl=1h", "--", "sh", "-c",
 		fmt.Sprintf("setsid -f %s; exec %s", workerCommand(t, daemon), workerCommand(t, step)))
 	harness.Eventually(t, "the workers have started", func() bool { return step.hasStarted() && daemon.hasStarted() })
 	p.signal(syscall.SIGKILL)
@@ -131,7 +131,7 @@ func testUnkillableHiddenStepKeepsTheLock(t *testing.T, address string) {
 	p := startBeforeTimeLimit(t, func(limit time.Duration) *process {
 		step, lock = newWorker(t), fmt.Sprint("unkillable-", limit)
 		defer t.Cleanup(step.finish) // last, so that it runs before the test waits for run to exit
-		return start(t, nil, []string{"DOUBLEDUTCH_SERVER=" + address}, "run", lock, "--ttl=1h", "--max-runtime", limit.String(), "--grace=100ms", "--leftover=leave",
+		return start(t, nil, []string{"DOUBLEDUTCH_SERVER=http://" + address}, "run", lock, "--ttl=1h", "--max-runtime", limit.String(), "--grace=100ms", "--leftover=leave",
 			"--", "sh", "-c", "setpriv --reuid 65533 "+workerCommand(t, step)+"; :")
 	}, func() bool { return step.hasStarted() })
 	harness.Eventually(t, "run has tried to kill the step", func() bool { return p.IsGone() || strings.Contains(p.stderr.String(), "no permission to kill") })
@@ -150,7 +150,7 @@ func testUnkillableHiddenStepKeepsTheLock(t *testing.T, address string) {
 func testInheritedHiddenChildIsSpared(t *testing.T, address string) {
 	agent, daemon, started := newWorker(t), newWorker(t), filepath.Join(t.TempDir(), "started")
 	p := start(t, []string{"sh", "-c", workerCommand(t, agent) + ` & until [ -e "$0" ]; do sleep 0.01; done; exec "$@"`, started},
-		[]string{"DOUBLEDUTCH_SERVER=" + address}, "run", "inherited", "--ttl=1h", "--", "sh", "-c",
+		[]string{"DOUBLEDUTCH_SERVER=http://" + address}, "run", "inherited", "--ttl=1h", "--", "sh", "-c",
 		"setsid -f "+workerCommand(t, daemon)+`; while [ -e "$0" ]; do sleep 0.01; done; kill -KILL $PPID`, started)
 	harness.Eventually(t, "the agent has started", agent.hasStarted)
 	if err := os.WriteFile(started, nil, 0o600); err != nil {

@@ -302,7 +302,7 @@ func (r *trial) startRun(lock string) {
 	}
 	line := strings.Replace(strings.TrimSuffix(job.line, " --"), "nightly", lock, 1) + flags + command
 	r.run = start(r.T, []string{"setsid", "-w", "sh", "-c", `cd "$0" && echo $$ >run && exec "$1" ` + line, r.dir},
-		[]string{"DOUBLEDUTCH_SERVER=" + r.proxy.address, fmt.Sprintf("TEST_BINARY=/proc/%d/exe", os.Getpid())})
+		[]string{"DOUBLEDUTCH_SERVER=http://" + r.proxy.address, fmt.Sprintf("TEST_BINARY=/proc/%d/exe", os.Getpid())})
 	r.Cleanup(func() { // first, so that run exits
 		r.worker.finish()
 		_, _ = fmt.Fprintln(r.exitCode, 0)

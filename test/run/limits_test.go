@@ -22,7 +22,7 @@ import (
 // command runs the binary against a server, and requires an exit code.
 func command(t *testing.T, address string, code int, args ...string) (stdout, stderr string) {
 	t.Helper()
-	p := start(t, nil, []string{"DOUBLEDUTCH_SERVER=" + address}, args...)
+	p := start(t, nil, []string{"DOUBLEDUTCH_SERVER=http://" + address}, args...)
 	if got := p.code(); got != code {
 		t.Fatalf("%v: got exit code %d, want %d", args, got, code)
 	}
@@ -101,7 +101,7 @@ func TestKeepOutput(t *testing.T) {
 func TestLostOutputFailsTheAttempt(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
-	p := start(t, []string{"sh", "-c", `"$@" >/dev/full`, "sh"}, []string{"DOUBLEDUTCH_SERVER=" + address},
+	p := start(t, []string{"sh", "-c", `"$@" >/dev/full`, "sh"}, []string{"DOUBLEDUTCH_SERVER=http://" + address},
 		"run", "--once", "dump", "--keep-output", "--", "echo", "rows")
 	if code := p.code(); code != exitcode.RunFailed {
 		t.Errorf("got exit code %d, want %d", code, exitcode.RunFailed)
@@ -130,7 +130,7 @@ func TestUnreadOutputDoesNotKeepTheLock(t *testing.T) {
 			if err := syscall.Mkfifo(fifo, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			p := start(t, []string{"sh", "-c", `"$@" 1<>"$0"`, fifo}, []string{"DOUBLEDUTCH_SERVER=" + address},
+			p := start(t, []string{"sh", "-c", `"$@" 1<>"$0"`, fifo}, []string{"DOUBLEDUTCH_SERVER=http://" + address},
 				"run", "db", "--once", "job", "--keep-output", "--max-runtime", c.maxRuntime, "--", "sh", "-c", c.script)
 			// On a slow machine, any of the commands can reach its time limit.
 			if code := p.code(); code != c.code && code != exitcode.RunTimedOut {

@@ -18,7 +18,7 @@ func serveWithAccessToken(t *testing.T, permissions ...string) (address, secret 
 	t.Helper()
 	apiKey := rand.Text()
 	_, address = serve(t, "127.0.0.1:0", "--api-key", apiKey)
-	admin, err := client.New([]string{address}, client.WithAPIKey(apiKey))
+	admin, err := client.New([]string{"http://" + address}, client.WithAPIKey(apiKey))
 	if err != nil {
 		t.Fatal(err)
 	}

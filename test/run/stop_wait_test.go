@@ -144,7 +144,7 @@ func TestUnreadOutputDoesNotOutlastTheStopWait(t *testing.T) {
 	}
 	// The output is more than one pipe holds, and less than two.
 	const script = `head -c 100000 /dev/zero; exec >&2; ` + workUntilUSR1
-	job := start(t, []string{"sh", "-c", `"$@" 1<>"$0"; exit`, fifo}, []string{"DOUBLEDUTCH_SERVER=" + address},
+	job := start(t, []string{"sh", "-c", `"$@" 1<>"$0"; exit`, fifo}, []string{"DOUBLEDUTCH_SERVER=http://" + address},
 		"run", "--once", "job", "--keep-output", "--stop-wait=2s", "--", "sh", "-c", script)
 	harness.Eventually(t, "the command has started", func() bool { return strings.Contains(job.stderr.String(), "started") })
 
@@ -161,7 +161,7 @@ func TestUnreadOutputDoesNotOutlastTheStopWait(t *testing.T) {
 func TestCommandDoesNotInheritTheStopWait(t *testing.T) {
 	t.Parallel()
 	_, address := serve(t, "127.0.0.1:0")
-	env := []string{"DOUBLEDUTCH_SERVER=" + address, "DOUBLEDUTCH_STOP_WAIT=forever"}
+	env := []string{"DOUBLEDUTCH_SERVER=http://" + address, "DOUBLEDUTCH_STOP_WAIT=forever"}
 	script := `echo "wait=[$DOUBLEDUTCH_STOP_WAIT]"; ` + workUntilUSR1
 	loop := start(t, nil, env, append(strings.Fields(yearlyLoop), "sh", "-c", script)...)
 

@@ -73,7 +73,7 @@ func TestTimeLimitNamesLeftoverProcesses(t *testing.T) {
 			var task string
 			p := startBeforeTimeLimit(t, func(limit time.Duration) *process {
 				job, task = &cronJob{T: t, dir: t.TempDir()}, fmt.Sprint(strings.ReplaceAll(name, " ", "-"), limit)
-				return start(t, []string{"env", "-C", job.dir}, []string{"DOUBLEDUTCH_SERVER=" + address},
+				return start(t, []string{"env", "-C", job.dir}, []string{"DOUBLEDUTCH_SERVER=http://" + address},
 					"run", "--once", task, "--ttl=1h", "--max-runtime", limit.String(), "--leftover=leave", "--", "sh", "-c", script)
 			}, func() bool { return job.daemon() != 0 && syscall.Kill(job.daemon(), 0) != nil })
 

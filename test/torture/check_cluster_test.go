@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -137,7 +138,14 @@ func (r *testRun) checkDisks() {
 		r.t.Error(err)
 		return
 	}
-	for _, n := range r.c.nodes {
+
+	// The leader stops last, because a successor would change the state with its first reading.
+	isLeader := func(n *node) bool { return n.name == v.Leader }
+	stopOrder := slices.DeleteFunc(slices.Clone(r.c.nodes), isLeader)
+	if leader := slices.IndexFunc(r.c.nodes, isLeader); leader >= 0 {
+		stopOrder = append(stopOrder, r.c.nodes[leader])
+	}
+	for _, n := range stopOrder {
 		if err := n.stop(startTimeout); err != nil {
 			r.t.Error(err)
 		}

@@ -3,6 +3,7 @@
 package torture
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,6 +46,7 @@ type node struct {
 	mu      sync.Mutex // guards the fields below and process.expected
 	process *process
 	joins   string // the value of --join; if empty, the node uses --cluster
+	program string // if set, it replaces the cluster's
 }
 
 // process is one incarnation of a node.
@@ -170,7 +172,7 @@ func (n *node) argvLocked() []string {
 	peer, advertise := n.c.net.peerAddr(n.index)
 	certs := filepath.Join(n.c.dir, "certs", n.name)
 	argv := []string{
-		n.c.program, "serve", "--listen", listen, "--data-dir", filepath.Join(n.data, "data"), "--name", n.name,
+		cmp.Or(n.program, n.c.program), "serve", "--listen", listen, "--data-dir", filepath.Join(n.data, "data"), "--name", n.name,
 		"--cluster-listen", peer, "--cluster-cert", certs + ".pem", "--cluster-key", certs + "-key.pem",
 		"--cluster-ca", filepath.Join(n.c.dir, "certs", "ca.pem"), "--log-format", "json", "--quiet",
 		"--redis-listen", redis,

@@ -117,7 +117,7 @@ func TestManualHasTheFatesThatAreTested(t *testing.T) {
 	for _, tb := range tables {
 		got := measuredTime.ReplaceAllString(tb.onPage().FindString(page), "")
 		if want := (silentResults{}).markdown(tb, ""); got != want {
-			t.Errorf("run \"make silent-failures-report\"; without its times, the page's table should be:\n%s", want)
+			t.Errorf("run \"make silent-failures SILENT_FLAGS=-torture.publish\"; without its times, the page's table should be:\n%s", want)
 		}
 	}
 }

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 )
 
 // The Redis workload has three kinds of client:
@@ -55,14 +53,10 @@ type redisWorkload struct {
 	over    atomic.Bool
 	group   sync.WaitGroup
 	serial  atomic.Int64 // for unique values and keys
-	// isolated is set once the cluster version guarantees that transactions are isolated.
-	isolated atomic.Bool
 
 	pipelined, grants, denials, renewals, failures atomic.Int64
-	// The races in which both racers got a definite reply, by kind, since isolated was set.
+	// The races in which both racers got a definite reply, by kind.
 	scriptRaces, watchRaces atomic.Int64
-	// earlyDoubleWins counts the races that both racers won before isolated was set.
-	earlyDoubleWins atomic.Int64
 }
 
 // startRedis starts the workload, and returns once the long holders have their leases.
@@ -244,7 +238,7 @@ func (w *redisWorkload) holdThroughout(c *redisClient, l *redisLease) {
 // race runs two transactions that exclude each other at the same time. A winner keeps its key until
 // both have finished, so two winners always have overlapping leases.
 func (w *redisWorkload) race(racers [2]*redisClient) {
-	name, isolated := "redis-race-"+w.unique(), w.checkIsolated()
+	name := "redis-race-" + w.unique()
 	keys := [2]string{name + "-a", name + "-b"}
 	var (
 		leases          [2]*redisLease
@@ -259,9 +253,7 @@ func (w *redisWorkload) race(racers [2]*redisClient) {
 		}
 		group.Go(func() {
 			l, sent := newRedisLease(keys[i], w.unique(), taskTTL), w.history.now()
-			if isolated {
-				l.Race = name
-			}
+			l.Race = name
 			reply := take(c, l, keys[1-i])
 			leases[i], definite[i] = w.record(l, sent, reply == "+OK" || reply == "[+OK]"), !reply.failed()
 		})
@@ -269,30 +261,16 @@ func (w *redisWorkload) race(racers [2]*redisClient) {
 	group.Wait()
 	switch {
 	case !definite[0] || !definite[1]:
-	case isolated && (watch[0] || watch[1]):
+	case watch[0] || watch[1]:
 		w.watchRaces.Add(1)
-	case isolated:
+	default:
 		w.scriptRaces.Add(1)
-	case leases[0] != nil && leases[1] != nil:
-		w.earlyDoubleWins.Add(1)
 	}
 	for i, l := range leases {
 		if l != nil {
 			w.release(racers[i], l)
 		}
 	}
-}
-
-// checkIsolated reports whether the cluster version has reached the one that isolates transactions.
-// Asking one node is enough: a transaction starts with a linearizable read, so whichever node runs
-// it will have applied the same version change.
-func (w *redisWorkload) checkIsolated() bool {
-	if !w.isolated.Load() {
-		if v, err := w.c.nodes[w.rand.IntN(nodeCount)].view(""); err == nil && v.Level >= command.VersionTxn {
-			w.isolated.Store(true)
-		}
-	}
-	return w.isolated.Load()
 }
 
 // takeByScript acquires l if the key other does not exist, with a script.
@@ -332,12 +310,8 @@ func (w *redisWorkload) shortfalls(minutes float64) []string {
 }
 
 func (w *redisWorkload) String() string {
-	s := fmt.Sprintf("Redis: %d pipelined commands, %d grants, %d acquires of held keys, %d renewals, %d errors\n"+
+	return fmt.Sprintf("Redis: %d pipelined commands, %d grants, %d acquires of held keys, %d renewals, %d errors\n"+
 		"Redis: %d races between mutually exclusive scripts, %d with WATCH",
 		w.pipelined.Load(), w.grants.Load(), w.denials.Load(), w.renewals.Load(), w.failures.Load(),
 		w.scriptRaces.Load(), w.watchRaces.Load())
-	if n := w.earlyDoubleWins.Load(); n > 0 {
-		s += fmt.Sprintf("; %d races had two winners before cluster version %d", n, command.VersionTxn)
-	}
-	return s
 }

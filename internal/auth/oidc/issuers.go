@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/doubledutch-lock/doubledutch/client/values"
 )
 
@@ -89,7 +91,7 @@ func (s *Issuers) of(url string) *issuer {
 	defer s.mu.Unlock()
 	state := s.known[url]
 	if state == nil {
-		state = &issuer{all: s, url: url}
+		state = &issuer{all: s, url: url, background: rate.Sometimes{Interval: minFetchInterval}}
 		s.known[url] = state
 	}
 	return state

@@ -12,7 +12,8 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
 )
 
-// outputFile is either standard output or a file that is created atomically.
+// outputFile is either standard output or a file that is created atomically. Package atomicwriter
+// cannot do that here: closing its writer publishes the file, even if the download has broken off.
 type outputFile struct {
 	io.Writer
 	path  string

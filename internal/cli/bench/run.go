@@ -29,7 +29,7 @@ type commonFlags struct {
 // cycleFlags are the flags of the workloads that repeat a cycle.
 type cycleFlags struct {
 	WarmUp    cmdutil.Duration `default:"1s" placeholder:"DURATION" help:"Initial period to exclude from the results (default ${default})."`
-	Interface string           `enum:"v1,text,seed" default:"v1" help:"API to use: v1, or text for the text API with /getLock and /releaseLock (default ${default}). An older name of text is seed."`
+	Interface string           `enum:"v1,text" default:"v1" help:"API to use: v1, or text for the text API with /getLock and /releaseLock (default ${default})."`
 }
 
 func (b *cycleFlags) warm(plan *loadgen.Plan) {

@@ -7,6 +7,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/input"
 )
 
 // APIKeyFlags are the two ways to pass an API key.
@@ -18,7 +19,7 @@ type APIKeyFlags struct {
 // LoadAPIKey returns the API key, or "" if none is set.
 func (a *APIKeyFlags) LoadAPIKey() (Secret, error) {
 	if a.APIKeyFile != "" {
-		key, err := values.ReadAPIKey(a.APIKeyFile)
+		key, err := readAPIKey(a.APIKeyFile)
 		if err != nil {
 			return "", fmt.Errorf("--api-key-file: %w", err)
 		}
@@ -26,6 +27,23 @@ func (a *APIKeyFlags) LoadAPIKey() (Secret, error) {
 	}
 	key, err := values.APIKey(a.APIKey.Reveal())
 	return Secret(key), err
+}
+
+// readAPIKey reads an API key from a file. An empty file is an error.
+func readAPIKey(path string) (string, error) {
+	text, err := input.ReadText(path)
+	if err != nil {
+		return "", err
+	}
+
+	key, err := values.APIKey(text)
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("%s: %w", path, err)
+	case key == "":
+		return "", fmt.Errorf("%s contains no API key", path)
+	}
+	return key, nil
 }
 
 // KeyIsPath reports whether --api-key or its variable names a file, which belongs in --api-key-file.

@@ -2,7 +2,6 @@ package cmdutil
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
+	"github.com/doubledutch-lock/doubledutch/internal/input"
 )
 
 // LockKeyFlags are for commands that take a lock key, but not as an argument.
@@ -75,19 +75,12 @@ func ReadLockKey(name string, in io.Reader) (string, error) {
 	}
 
 	// Do not wait for EOF: the key may be typed.
-	line, err := bufio.NewReader(io.LimitReader(in, 4096)).ReadBytes('\n')
+	line, err := bufio.NewReader(input.Decode(io.LimitReader(in, 4096))).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
-		return "", err
-	}
-	if len(line)%2 != 0 && bytes.IndexByte(line, 0) >= 0 {
-		line = append(line, 0) // ReadBytes has split a UTF-16 line ending
-	}
-
-	text, err := values.Text(line)
-	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
-	key, err := ParseLockKey(text)
+
+	key, err := ParseLockKey(line)
 	if err == nil && key == "" {
 		err = exitcode.With(exitcode.Usage, fmt.Errorf("%s contains no lock key", name))
 	}

@@ -13,7 +13,7 @@ import (
 func TestReadLockKey(t *testing.T) {
 	for name, content := range map[string]string{
 		"plain": aKey, "Windows": aKey + "\r\n", "with a mark": "\ufeff" + aKey + "\r\nmore", "quoted": `"` + aKey + `"`,
-		"UTF-16": "\xff\xfe" + utf16le(aKey+"\r\n"), "UTF-16 without a mark": utf16le(aKey + "\n"),
+		"UTF-16": "\xff\xfe" + utf16le(aKey+"\r\n"),
 	} {
 		path := filepath.Join(t.TempDir(), "key")
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {

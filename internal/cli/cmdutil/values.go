@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/doubledutch-lock/doubledutch/client/values"
+	"github.com/doubledutch-lock/doubledutch/internal/input"
 )
 
 // Duration is a non-negative duration, written as 30s, 1.5m or a number of seconds.
@@ -21,7 +22,7 @@ type Duration time.Duration
 
 // UnmarshalText parses a duration.
 func (s *Duration) UnmarshalText(text []byte) error {
-	d, err := values.Duration(string(text))
+	d, err := input.Duration(string(text))
 	if err != nil {
 		return err
 	}
@@ -39,7 +40,7 @@ type PositiveDuration time.Duration
 
 // UnmarshalText parses a duration.
 func (l *PositiveDuration) UnmarshalText(text []byte) error {
-	d, err := values.Duration(string(text))
+	d, err := input.Duration(string(text))
 	if err == nil && d == 0 {
 		err = fmt.Errorf("%q must be greater than zero; use a duration such as 30s or 5m", text)
 	}
@@ -90,7 +91,7 @@ func (r Name) Path(collection string) string {
 
 // Split returns the parts of the name if acquire would read it as a list, and otherwise nil.
 func (r Name) Split() []string {
-	if names, err := values.Names(string(r)); err == nil && len(names) > 1 {
+	if names, err := input.Names(string(r)); err == nil && len(names) > 1 {
 		return names
 	}
 	return nil
@@ -126,7 +127,7 @@ func (w *WaitDuration) UnmarshalText(text []byte) error {
 		*w = -1
 		return nil
 	}
-	d, err := values.Duration(string(text))
+	d, err := input.Duration(string(text))
 	if err != nil {
 		return fmt.Errorf("%w, or forever", err)
 	}
@@ -186,7 +187,7 @@ func decodePath(ctx *kong.DecodeContext, target reflect.Value) error {
 	if err != nil {
 		return err
 	}
-	path, err := values.Path(text)
+	path, err := input.Path(text)
 	target.SetString(path)
 	return err
 }

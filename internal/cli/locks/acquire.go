@@ -20,7 +20,7 @@ type AcquireCmd struct {
 	Mode     string                   `enum:"exclusive,shared" default:"exclusive" help:"Lock mode: exclusive (one holder) or shared (many readers)."`
 	Key      cmdutil.Secret           `env:"DOUBLEDUTCH_ACQUIRE_KEY" placeholder:"KEY" help:"Lock key to use, 32 letters and digits (default: random). A retry with the same key gets the same lease, or fails if that has ended."`
 	Session  cmdutil.Secret           `placeholder:"ID" help:"ID of the session to acquire the lock in."`
-	Metadata string                   `aliases:"reason,value" placeholder:"TEXT" help:"Free-form text that other clients can see."`
+	Metadata string                   `placeholder:"TEXT" help:"Free-form text that other clients can see."`
 	Options
 	cmdutil.ClientFlags
 }

@@ -16,9 +16,8 @@ doubledutch: job "report" is scheduled
 		advice advice
 		want   string
 	}{
-		"ordinary":     {advice{Description: "Next times: soon."}, `job "report" is scheduled. Next times: soon.`},
-		"warning":      {advice{Description: "Odd days.", Warning: true}, `warning: job "report" is scheduled. Odd days.`},
-		"older server": {advice{}, `job "report" is scheduled`},
+		"ordinary": {advice{Description: "Next times: soon."}, `job "report" is scheduled. Next times: soon.`},
+		"warning":  {advice{Description: "Odd days.", Warning: true}, `warning: job "report" is scheduled. Odd days.`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var stderr strings.Builder

@@ -32,7 +32,7 @@ func (j *scriptedJob) second() int { return int(time.Since(j.began).Seconds()) }
 
 func (j *scriptedJob) ask(context.Context) (advice, error) {
 	due, err := j.isDue(j.second())
-	return advice{Due: due, AskIn: 5}, err
+	return advice{Due: due, AskIn: 5, Description: "Next times: soon."}, err
 }
 
 func (j *scriptedJob) runChild(advice) (code int, stop bool, err error) {
@@ -147,7 +147,7 @@ func TestLoopPrintsAProblemAtItsStartHourlyAndAtItsEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	want := `doubledutch: job "report" is scheduled
+	want := `doubledutch: job "report" is scheduled. Next times: soon.
 doubledutch: cannot schedule job "report"; still trying: no server is available
 doubledutch: cannot schedule job "report"; still trying: no server is available
 doubledutch: cannot schedule job "report"; still trying: the request was rejected

@@ -10,7 +10,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
+
+func TestBannerOfANewServer(t *testing.T) {
+	b := &banner{stats: locktable.Stats{LastToken: 3_192_033_520_631}}
+	if got, want := b.state(), "no locks, sessions or tasks"; got != want {
+		t.Errorf("got the state %q, want %q", got, want)
+	}
+}
 
 func TestBannerNamesTheConsole(t *testing.T) {
 	for _, test := range []struct {

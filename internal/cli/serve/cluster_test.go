@@ -45,7 +45,7 @@ func TestClusterFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := g.Serve.cluster(false, nil)
+	c := g.Serve.cluster(nil)
 	if c.Name != "n2" || len(c.Members) != 2 || c.Members["n2"] != "host2:7334" || c.Timing != node.WAN || c.Join != "" {
 		t.Errorf("%+v", c)
 	}
@@ -66,11 +66,11 @@ func TestClusterFlags(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := g.Serve.advertise(g.Serve.cluster(false, nil).Members); got != tt.want {
+		if got := g.Serve.advertise(g.Serve.cluster(nil).Members); got != tt.want {
 			t.Errorf("%s advertises %q, want %q", tt.args, got, tt.want)
 		}
 	}
-	if g, err := parse(t, "serve"); err != nil || g.Serve.cluster(false, nil) != nil {
+	if g, err := parse(t, "serve"); err != nil || g.Serve.cluster(nil) != nil {
 		t.Errorf("a single server: %v", err)
 	}
 }
@@ -79,7 +79,7 @@ func TestClusterFlags(t *testing.T) {
 func parse(t *testing.T, args ...string) (*commandLine, error) {
 	t.Helper()
 	g := &commandLine{}
-	_, err := kong.Must(g, append(cmdutil.ParserOptions(), Vars())...).Parse(args)
+	_, err := kong.Must(g, append(cmdutil.ParserOptions(), Vars(), kong.Bind(&cmdutil.Console{}))...).Parse(args)
 	return g, err
 }
 

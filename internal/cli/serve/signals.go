@@ -3,12 +3,12 @@ package serve
 import (
 	"context"
 	"log/slog"
-	"net"
 	"os"
 	"os/signal"
-	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/doubledutch-lock/doubledutch/cmd/doubledutch/exitcode"
 )
@@ -65,30 +65,13 @@ func exitAfter(ctx context.Context, limit time.Duration, log *slog.Logger) {
 // feedWatchdog sends keep-alive messages to systemd, if the unit sets WatchdogSec=. Each message is
 // sent only after alive has returned.
 func feedWatchdog(alive func()) {
-	micros, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
-	if pid := os.Getenv("WATCHDOG_PID"); err != nil || micros <= 0 || (pid != "" && pid != strconv.Itoa(os.Getpid())) {
+	timeout, err := daemon.SdWatchdogEnabled(false)
+	if err != nil || timeout == 0 {
 		return
 	}
 
-	for range time.Tick(time.Duration(micros) * time.Microsecond / 3) {
+	for range time.Tick(timeout / 3) {
 		alive()
-		_ = notifyManager("WATCHDOG=1") // if it is lost, systemd restarts the server
+		_, _ = daemon.SdNotify(false, daemon.SdNotifyWatchdog) // if it is lost, systemd restarts the server
 	}
-}
-
-// notifyManager sends a state to systemd, if the unit has Type=notify. The protocol is one datagram
-// to NOTIFY_SOCKET; see sd_notify(3).
-func notifyManager(state string) error {
-	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" {
-		return nil
-	}
-
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }()
-	_, err = conn.Write([]byte(state))
-	return err
 }

@@ -1,16 +1,15 @@
 package serve
 
 import (
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
 
-// describeMount looks up a mount among others, as the server does.
 func describeMount(fileSystem, root string) string {
-	mountinfo := "4 1 0:30 / / rw - overlay overlay rw\n" +
-		"421 42 0:31 / /dev/shm rw shared:2 - tmpfs shm rw\n" +
-		"42 4 8:1 " + root + ` /my\040data rw,relatime shared:1 master:7 - ` + fileSystem + " /dev/sda1 rw\n"
-	return findMount(mountinfo, "42").describeTemporary()
+	return mount{fileSystem: fileSystem, root: root, point: "/"}.describeTemporary()
 }
 
 var hexID = strings.Repeat("0123456789abcdef", 4)
@@ -48,10 +47,23 @@ func TestOtherMountsAreNotReported(t *testing.T) {
 	}
 }
 
-func TestIncompleteMountinfoHasNoMount(t *testing.T) {
-	for _, mountinfo := range []string{"", "\n", "42", "42 - tmpfs", "42 4 0:31 / /data rw -", "43 42 0:31 / /data rw - tmpfs shm rw"} {
-		if got := findMount(mountinfo, "42"); got != (mount{}) {
-			t.Errorf("%q: got %+v", mountinfo, got)
-		}
+func TestOverlayIsTemporaryOnlyAsTheRoot(t *testing.T) {
+	volume := mount{fileSystem: "overlay", root: "/", point: "/data"}
+	if got := volume.describeTemporary(); got != "" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestFindMountFollowsSymbolicLinks(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has /proc/self/mountinfo")
+	}
+	link := filepath.Join(t.TempDir(), "data")
+	if err := os.Symlink("/proc", link); err != nil {
+		t.Fatal(err)
+	}
+
+	if got := findMount(link); got.fileSystem != "proc" || got.point != "/proc" {
+		t.Errorf("got %+v, want the mount of /proc", got)
 	}
 }

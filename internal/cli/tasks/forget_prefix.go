@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	dd "github.com/doubledutch-lock/doubledutch/client"
 	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
@@ -115,25 +117,26 @@ func (s *sweep) forget(ctx context.Context, task *taskResponse) error {
 }
 
 // flush sends the batch. A record that has gone or changed is no error.
-func (s *sweep) flush(ctx context.Context) (failure error) {
-	errs := make([]error, len(s.batch))
-	var requests sync.WaitGroup
-	for i, req := range s.batch {
-		requests.Go(func() { _, errs[i] = s.server.Do(ctx, req) })
+func (s *sweep) flush(ctx context.Context) error {
+	var forgotten atomic.Int64
+	var requests errgroup.Group
+	for _, req := range s.batch {
+		requests.Go(func() error {
+			_, err := s.server.Do(ctx, req)
+			switch problem, rejected := errors.AsType[*dd.Problem](err); {
+			case err == nil:
+				forgotten.Add(1)
+			case rejected && (problem.Code == "no_task" || problem.Code == "task_changed"):
+				return nil
+			}
+			return err
+		})
 	}
-	requests.Wait()
-	s.batch = s.batch[:0]
 
-	for _, err := range errs {
-		switch problem, rejected := errors.AsType[*dd.Problem](err); {
-		case err == nil:
-			s.count++
-		case rejected && (problem.Code == "no_task" || problem.Code == "task_changed"):
-		default:
-			failure = err
-		}
-	}
-	return failure
+	err := requests.Wait()
+	s.count += int(forgotten.Load())
+	s.batch = s.batch[:0]
+	return err
 }
 
 func (s *sweep) summary() string {

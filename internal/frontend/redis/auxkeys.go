@@ -24,8 +24,7 @@ type auxKeys struct {
 //
 //	exists  version  meaning
 //	false   0        There is no record.
-//	true    0        The key exists only on this node: a signal list, or a marker in a cluster
-//	                 whose version does not replicate markers.
+//	true    0        The key exists only on this node: a signal list.
 //	true    set      This node has set the replicated marker with that version.
 //	false   set      That marker has been deleted here. The record hides it for the rest of its TTL.
 type auxKey struct {

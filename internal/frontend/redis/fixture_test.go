@@ -35,7 +35,6 @@ type testServer struct {
 	svc      *service.Service
 	frontend *Frontend
 
-	level        uint32            // if not 0, the cluster version that the frontend sees
 	beforeWrite  func(lock string) // runs before an acquire of the lock, or before another batch ("")
 	afterRead    func()
 	noQuorum     atomic.Bool
@@ -61,25 +60,9 @@ func newServerWith(t testing.TB, config node.Config) *testServer {
 	return s
 }
 
-// atEachLevel runs a test in a bubble, at the current cluster version and as during an upgrade from
-// older ones.
-func atEachLevel(t *testing.T, test func(t *testing.T, s *testServer)) {
-	for _, level := range []uint32{command.VersionMarkers, command.VersionTickets, command.VersionTxn, command.VersionTxn - 1} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newServer(t)
-				s.level = level
-				test(t, s)
-			})
-		})
-	}
-}
-
-func (s *testServer) Level() uint32 {
-	if s.level != 0 {
-		return s.level
-	}
-	return s.Node.Level()
+// withServer runs a test in a bubble.
+func withServer(t *testing.T, test func(t *testing.T, s *testServer)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newServer(t)) })
 }
 
 func (s *testServer) Status() node.Status {

@@ -162,7 +162,7 @@ func TestManyKeys(t *testing.T) {
 
 // Nobody holds the key, but a multi-lock request waits for it together with another lock.
 func TestFreeKeyWithWaitingMultiLock(t *testing.T) {
-	atEachLevel(t, func(_ *testing.T, s *testServer) {
+	withServer(t, func(_ *testing.T, s *testServer) {
 		s.hold("other", "")
 		both := &command.Acquire{Key: service.NewKey(), Ttl: int64(time.Minute), Wait: int64(time.Minute), Set: []*command.SetMember{{Name: "free"}, {Name: "other"}}}
 		s.apply(command.FromAcquire(both), locktable.Waiting)
@@ -184,7 +184,7 @@ func TestListingsSeeUncommittedWrites(t *testing.T) {
 
 // Returning the previous holder's fencing token would let that holder's late writes through.
 func TestFencingTokenOfKeySetInSameTransaction(t *testing.T) {
-	atEachLevel(t, func(_ *testing.T, s *testServer) {
+	withServer(t, func(_ *testing.T, s *testServer) {
 		s.hold("job", "")
 		c := s.connect()
 		c.expect(":1", "LOCK.TOKEN", "job", "x")
@@ -203,7 +203,7 @@ func TestRedissonFencedLockReturnsFencingToken(t *testing.T) {
 		redis.call('hincrby', KEYS[1], ARGV[1], 1)
 		redis.call('pexpire', KEYS[1], 60000)
 		return {-1, token}`
-	atEachLevel(t, func(_ *testing.T, s *testServer) {
+	withServer(t, func(_ *testing.T, s *testServer) {
 		s.hold("unrelated", "")
 		c, counter := s.connect(), tokenKeyPrefix+"{a}"
 		c.expect("$-1", "GET", counter)

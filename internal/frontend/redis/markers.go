@@ -18,7 +18,6 @@ import (
 //   - Redisson deletes the marker after each unlock. That DEL only hides the marker on its own node,
 //     and so costs neither a read nor a log entry. On other nodes the marker lasts for its TTL, where
 //     it can only stop a late copy of the same request.
-//   - Below command.VersionMarkers, a marker exists only on the node that has set it.
 const markerPrefix = "redisson_unlock_latch:"
 
 var (
@@ -37,19 +36,17 @@ func (c *client) markerID(name string) []byte {
 	return sum[:len(locktable.MarkerID{})]
 }
 
-// readMarker returns the replicated marker unless this node hides it, or else a marker that exists
-// only on this node. See auxKey for the states of the node's record.
+// readMarker returns the replicated marker, unless this node hides it. See auxKey for the states of
+// the node's record.
 func (c *client) readMarker(table *locktable.Table, name string, now locktable.Time) *key {
 	marker := &key{markerID: c.markerID(name)}
 	replicated := table.Marker(locktable.MarkerID(marker.markerID), now)
 	local := c.frontend.markers.read(string(marker.markerID))
 	marker.version.Deadline = replicated.Deadline
 
-	switch hidden := !local.exists && local.version == replicated.Deadline; {
-	case replicated.Deadline != 0 && !hidden:
+	hidden := !local.exists && local.version == replicated.Deadline
+	if replicated.Deadline != 0 && !hidden {
 		marker.before = value{exists: true, text: replicated.Value, ttl: replicated.Deadline.Sub(now)}
-	case local.version == 0:
-		marker.before = local.value
 	}
 	marker.now = marker.before
 	return marker
@@ -63,7 +60,6 @@ func (c *client) hideMarker(name string) int64 {
 	if !local.exists {
 		return 0
 	}
-	// This hides a replicated marker, and deletes one that exists only on this node.
 	markers.write(id, value{ttl: local.ttl}, local.version)
 	return 1
 }

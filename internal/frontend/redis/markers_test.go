@@ -64,7 +64,7 @@ func TestLateCopyOfUnlockChangesNothing(t *testing.T) {
 }
 
 func TestMarkerBehavesAsAKeyOnItsOwnNode(t *testing.T) {
-	atEachLevel(t, func(_ *testing.T, s *testServer) {
+	withServer(t, func(_ *testing.T, s *testServer) {
 		c, marker := s.connect(), markerPrefix+"1"
 		for _, n := range []string{":1", ":2", ":3"} {
 			c.expect(n, enterCommand...)
@@ -79,18 +79,6 @@ func TestMarkerBehavesAsAKeyOnItsOwnNode(t *testing.T) {
 		c.expectMulti("[:1 :0]", "DEL "+marker, "EXISTS "+marker)
 		c.expect("released", leaveCommand("1")...)
 		c.expect("released", "GET", marker)
-	})
-}
-
-func TestMarkerSurvivesRiseOfClusterVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newServer(t)
-		s.level = command.VersionMarkers - 1
-		c := s.connect()
-		c.expect(":1", enterCommand...)
-		c.expect("released", leaveCommand("1")...)
-		s.level = command.VersionMarkers
-		c.expect("released", leaveCommand("1")...)
 	})
 }
 

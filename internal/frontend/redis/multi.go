@@ -119,7 +119,7 @@ func watchKeys(tx *tx, args []string) (any, error) {
 	}
 
 	conditions, unstamped, err := tx.c.readForWatch(args)
-	if err == nil && len(unstamped) > 0 && tx.c.svc.Level() >= command.VersionTickets {
+	if err == nil && len(unstamped) > 0 {
 		err = tx.c.callCluster(func() error {
 			outcome, err := tx.c.svc.DoTxn(tx.c.conn, &command.Txn{Watch: unstamped}, nil)
 			return outcomeError(&outcome, err, locktable.Done)

@@ -36,7 +36,7 @@ func (s *testServer) expectKept() {
 func TestKeyIsKeptAfterUnknownOutcome(t *testing.T) {
 	for name, acquire := range acquireShapes {
 		t.Run(name, func(t *testing.T) {
-			atEachLevel(t, func(_ *testing.T, s *testServer) {
+			withServer(t, func(_ *testing.T, s *testServer) {
 				c := s.connect()
 				s.loseOutcomes.Store(true)
 				c.expect(unknownOutcome, acquire...)
@@ -49,7 +49,7 @@ func TestKeyIsKeptAfterUnknownOutcome(t *testing.T) {
 func TestKeyIsKeptAfterUndeliveredReply(t *testing.T) {
 	for name, acquire := range acquireShapes {
 		t.Run(name, func(t *testing.T) {
-			atEachLevel(t, func(_ *testing.T, s *testServer) {
+			withServer(t, func(_ *testing.T, s *testServer) {
 				c := s.connect()
 				c.send(acquire)
 				synctest.Wait()
@@ -183,23 +183,5 @@ func TestClaimOfReservationIsToldOfUnknownOutcome(t *testing.T) {
 		}
 		c.expect(unknownOutcome, setNXCommand("a", "mine")...)
 		s.expectKept()
-	})
-}
-
-// Until a renewal can set the value, only reservations wait for a poller.
-func TestPollerGetsATurnDuringUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newServer(t)
-		s.level = command.VersionRenewMetadata - 1
-		c := s.connect()
-		_, stop := s.keepQueued(20*time.Millisecond, "a")
-		defer stop()
-		for attempts := 0; c.do(setNXCommand("a", "mine")...) != "+OK"; attempts++ {
-			if attempts == 10 {
-				t.Fatal("the poller starves")
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
-		c.expect(":1", "DELEX", "a", "IFEQ", "mine")
 	})
 }

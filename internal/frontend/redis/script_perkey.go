@@ -24,7 +24,7 @@ type matches map[string]string
 // applyPerKey makes the script's changes.
 func (t *tx) applyPerKey(script *recognize.PerKeyScript, keys, argv []string) (matches, error) {
 	c := t.c
-	if c.svc.Level() < command.VersionTickets || len(keys) == 0 {
+	if len(keys) == 0 {
 		return nil, errGeneralPath
 	}
 

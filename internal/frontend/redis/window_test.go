@@ -107,7 +107,7 @@ func TestFastPathMatchesGeneralPath(t *testing.T) {
 }
 
 func TestWindowKeepsOrder(t *testing.T) {
-	atEachLevel(t, func(_ *testing.T, s *testServer) {
+	withServer(t, func(_ *testing.T, s *testServer) {
 		c := s.connect()
 		release, renew := []string{"EVAL", releaseScript, "1", "a", "1"}, []string{"EVAL", renewScript, "1", "a", "1", "90000"}
 		for range 2 { // the second time, the scripts are cached
@@ -157,7 +157,7 @@ func TestScriptThatRenewsIsNotThrottled(t *testing.T) {
 	}
 	for name, renewOrTake := range scripts {
 		t.Run(name, func(t *testing.T) {
-			atEachLevel(t, func(t *testing.T, s *testServer) {
+			withServer(t, func(t *testing.T, s *testServer) {
 				c := s.connectAs(&command.AccessToken{Name: "web", Rights: []string{"lock:*"}, MaxRequests: 1})
 				c.expect(":2", "EVAL", renewOrTake, "1", "held", "x", "1000") // uses up the quota
 

@@ -70,8 +70,8 @@ func TestInvalidInputIsRejected(t *testing.T) {
 			"/releaseLock//" + servertest.CanaryKey, "/releaseLock/../" + servertest.CanaryKey,
 		} {
 			a := srv.Want(400, "*", "GET", path, "")
-			if !strings.HasSuffix(a.Body, ".") || strings.Contains(a.Body, "\n") {
-				t.Errorf("%s: %q is not one sentence", path, a.Body)
+			if !strings.HasSuffix(a.Message(), ".") || strings.Contains(a.Message(), "\n") {
+				t.Errorf("%s: %q is not one sentence", path, a.Message())
 			}
 		}
 		if n := len(srv.Backend.Acquires()); n != 0 {
@@ -127,8 +127,8 @@ func TestSlashesAreNotFolded(t *testing.T) {
 				t.Errorf("%s redirects", path)
 			}
 			isOfALock := strings.HasPrefix(path, "/getLock/a/") || strings.HasPrefix(path, "/v1/locks/")
-			if says := strings.Contains(a.Body, "encode it as %2F"); isOfALock && !says || says && strings.HasPrefix(path, "/debug") {
-				t.Errorf("%s: %s", path, a.Body)
+			if says := strings.Contains(a.Message(), "encode it as %2F"); isOfALock && !says || says && strings.HasPrefix(path, "/debug") {
+				t.Errorf("%s: %s", path, a.Message())
 			}
 		}
 		if n := len(srv.Backend.Acquires()); n != 0 {
@@ -227,9 +227,9 @@ func TestLimitsAndFailures(t *testing.T) {
 		srv := servertest.Start(t)
 		for _, c := range servertest.Failures {
 			c.Inject(srv.Backend)
-			a := srv.Want(c.Status, "*", "GET", "/getLock/a", "")
-			if !strings.HasSuffix(a.Body, ".") {
-				t.Errorf("%q is not a sentence", a.Body)
+			a := srv.Want(c.Status, "false", "GET", "/getLock/a", "")
+			if !strings.HasSuffix(a.Message(), ".") {
+				t.Errorf("%q is not a sentence", a.Message())
 			}
 			if c.Status != http.StatusInternalServerError && a.Header.Get("Retry-After") == "" {
 				t.Errorf("%d without Retry-After", c.Status)
@@ -240,6 +240,39 @@ func TestLimitsAndFailures(t *testing.T) {
 			}
 			srv.Backend.Reset()
 		}
+	})
+}
+
+// A loop that compares the body with "false" takes any other body for a lock key.
+func TestErrorsOfGetLockHaveTheBodyFalse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.StartAudited(t)
+		for _, c := range []struct {
+			name, method, path, secret string
+			status                     int
+			header                     string // a part of Lock-Error
+		}{
+			{"wrong secret", "GET", "/getLock/a", "wrong", 401, `API key`},
+			{"missing permission", "GET", "/getLock/%C3%A9%22", servertest.WebSecret, 403, `\u00e9\`},
+			{"invalid TTL", "GET", "/getLock/a/0", servertest.OpsSecret, 400, `"The lifetime must be`},
+			{"wrong path", "GET", "/getLock/a/b/c", servertest.OpsSecret, 404, `encode it as %2F."`},
+			{"very long path", "GET", "/getLock/a/b/c/d/e/f/g", servertest.OpsSecret, 404, `encode it as %2F."`},
+			{"wrong method", "POST", "/getLock/a", servertest.OpsSecret, 405, `"This path supports only GET."`},
+		} {
+			response := srv.Want(c.status, "false", c.method, c.path, "", servertest.Bearer(c.secret)...)
+			if got := response.Header.Get("Lock-Error"); !strings.Contains(got, c.header) {
+				t.Errorf("%s: Lock-Error is %s, want %s in it", c.name, got, c.header)
+			}
+		}
+	})
+}
+
+// A client must be able to tell a failed release, which it should retry, from a lock that it did not
+// hold.
+func TestErrorsOfReleaseLockHaveTheMessageAsTheirBody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.Want(405, "This path supports only GET.", "POST", "/releaseLock/a/"+servertest.Key(1), "")
 	})
 }
 
@@ -275,7 +308,9 @@ func TestParameterNamesOfOtherAPIs(t *testing.T) {
 			"/getLock/z?ttl=long": "The lifetime must be a number of seconds greater than 0, such as 30 or 0.5.",
 			"/getLock/z?wait=":    "The timeout must be a single number of seconds, such as 10 or 0.5. A negative value waits as long as the connection stays open.",
 		} {
-			srv.Want(400, want, "GET", path, "")
+			if got := srv.Want(400, "false", "GET", path, "").Message(); got != want {
+				t.Errorf("%s: got %q, want %q", path, got, want)
+			}
 		}
 		for _, word := range []string{"token", "key", "sessiontoken"} {
 			srv.Want(200, "*", "DELETE", "/releaselock?name=r&"+word+"="+srv.Acquire("r"), "")

@@ -255,25 +255,6 @@ func TestStaleReads(t *testing.T) {
 	})
 }
 
-// An operator can undo the effect of a clock that was ahead.
-func TestSetCalendar(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		srv := servertest.Start(t)
-		ahead := time.Now().AddDate(10, 0, 0)
-		if _, err := srv.Backend.Propose(t.Context(), command.FromCalendar(&command.Calendar{At: ahead.UnixNano()})); err != nil {
-			t.Fatal(err)
-		}
-		before := time.Now()
-		got, err := time.Parse(time.RFC3339, srv.OK("POST", "/v1/cluster/calendar", "")["calendar"].(string))
-		if err != nil || got.Before(before.Add(-time.Second)) || got.After(time.Now().Add(time.Second)) {
-			t.Errorf("unexpected result: %v, %v", got, err)
-		}
-		if !strings.Contains(srv.Logs.String(), "cluster wall clock set") {
-			t.Error("the change was not logged")
-		}
-	})
-}
-
 // early is a Backend whose node has not joined its cluster yet.
 type early struct{ server.Backend }
 

@@ -128,11 +128,14 @@ func TestFailedOneTimeTasksDoNotCrowdOutAScheduledJob(t *testing.T) {
 		}
 		wantFields(t, srv.OK("GET", "/v1/findings", ""), "truncated_groups=[task_failed/unscheduled]")
 
-		// After a day they are one notice. Setting the cluster's clock back makes them that old.
-		setCalendar(srv, time.Now().Add(-25*time.Hour))
+		// After a day they are one notice.
+		srv.Advance(25 * time.Hour)
+		srv.Apply(command.FromPoll(&command.Poll{})) // findings use the time of the last entry
 		var rows []string
 		for _, row := range parts(t, srv.OK("GET", "/v1/findings", ""), "findings") {
-			rows = append(rows, fmt.Sprint(row["id"], " ", row["severity"]))
+			if row["kind"] != "clock_ahead" { // Advance has left this node's clock behind
+				rows = append(rows, fmt.Sprint(row["id"], " ", row["severity"]))
+			}
 		}
 		if len(rows) > 3 || rows[len(rows)-1] != "task_failed notice" || srv.Metric("task_finding", "task_failed") > 1 {
 			t.Errorf("got the rows %.200q", rows)
@@ -147,9 +150,9 @@ func TestWallClockThatIsAheadIsAFinding(t *testing.T) {
 		if got := findingIDs(srv); !strings.HasPrefix(got, "clock_ahead:") {
 			t.Errorf("got %q", got)
 		}
-		srv.OK("POST", "/v1/cluster/calendar", "")
+		setCalendar(srv, time.Now())
 		if got := findingIDs(srv); got != "" {
-			t.Errorf("after the reset: got %q", got)
+			t.Errorf("after a step back: got %q", got)
 		}
 	})
 }

@@ -6,13 +6,10 @@ import (
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 )
 
-// markSeen tells the lock table that a read is about to show a client the lease of its lock key. That
-// matters in two cases: a task claim then counts as an attempt, and during a rolling upgrade from
-// cluster version 7, an old node can then no longer revoke the lease.
+// markSeen tells the lock table that a read is about to show a client the task claim of its lock key.
+// The claim then counts as an attempt.
 func (s *Frontend) markSeen(call *call, key string, info *locktable.KeyInfo) error {
-	level := s.svc.Level()
-	matters := level >= command.VersionConfirmOnly && (info.Task || level < command.VersionFinalGrants)
-	if !info.Held || info.RequestID == 0 || !matters {
+	if !info.Held || !info.Task || info.RequestID == 0 {
 		return nil
 	}
 

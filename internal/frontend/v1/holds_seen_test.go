@@ -66,27 +66,15 @@ func (b beforePropose) Propose(ctx context.Context, c *command.Command) (locktab
 	return b.Backend.Propose(ctx, c)
 }
 
-func (beforePropose) Level() uint32 { return command.VersionFinalGrants - 1 }
+// The claim expires between the read and the command that makes it count.
+func TestReadFailsIfTheClaimEndsMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := servertest.Start(t)
+		srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(1)+`"}`)
+		srv.OK("POST", "/v1/tasks/t", `{"key":"`+key(2)+`","ttl":10,`+shortPoll+`}`)
+		srv.OK("POST", "/v1/tasks/t/fail", `{"key":"`+key(1)+`"}`)
+		srv.UseBackend(beforePropose{srv.Backend, func() { time.Sleep(11 * time.Second) }})
 
-// Until all nodes are upgraded, an old node revokes a grant that has not been collected.
-func TestReadDuringUpgradeProtectsTheGrantOrFails(t *testing.T) {
-	for _, revokedFirst := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			srv := startWithUncollectedGrant(t)
-			revoke := func() {
-				srv.Apply(command.FromRevoke(&command.Revoke{Key: key(2), RequestId: srv.Backend.LastAcquire().GetRequestId()}))
-			}
-			if revokedFirst {
-				srv.UseBackend(beforePropose{srv.Backend, revoke})
-				srv.Problem(503, apierr.CodeUnavailable, "GET", "/v1/locks/q", "", "Lock-Key", key(2))
-				return
-			}
-			srv.UseBackend(beforePropose{srv.Backend, func() {}})
-			srv.OK("GET", "/v1/locks/q", "", "Lock-Key", key(2))
-			revoke()
-			if got := srv.OK("GET", "/v1/locks/q", ""); got["held"] != true {
-				t.Errorf("got %v, want the lease that the read has shown", got)
-			}
-		})
-	}
+		srv.Problem(503, apierr.CodeUnavailable, "GET", "/v1/holds", "", "Lock-Key", key(2))
+	})
 }

@@ -61,7 +61,7 @@ func TestDueWarnsOfAJobThatMayNotRunAsIntended(t *testing.T) {
 	}
 }
 
-func TestThursdayIsStoredAsOlderNodesReadIt(t *testing.T) {
+func TestThursdayIsStoredInItsReleasedForm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newJob(t)
 		j.succeed(`"cron":"30 2 * * MON-THU"`)

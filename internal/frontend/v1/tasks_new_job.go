@@ -23,7 +23,7 @@ import (
 //     nor one whose schedule it has seen in time. So it does not matter if another host's claim
 //     overtakes the extra one, or if an election delays it.
 
-// headerSkipIfNew asks for the skip. It is a header because older servers reject unknown fields.
+// headerSkipIfNew asks for the skip.
 const headerSkipIfNew = "Task-Skip-If-New"
 
 // wantsSkipIfNew reports whether the client has asked for the skip, and the claim's options allow it.

@@ -15,7 +15,7 @@ func overtakenRetry(t *testing.T) (j *job, token any) {
 	j = newJob(t)
 	j.at("09-01 02:30").fail(nightly)
 	token = j.show()["token"]
-	j.settle(fmt.Sprintf(`"verdict":"retry","token":%v`, token))
+	j.settle(fmt.Sprintf(`"verdict":"retry","token":%.0f`, token))
 	j.wantFindings("task_attempt_failed")
 	j.at("09-02 02:30").succeed(nightly)
 	j.wantFindings("task_retry_pending")
@@ -38,10 +38,10 @@ func TestOvertakenRetryIsANoticeUntilItStarts(t *testing.T) {
 func TestAdvisedVerdictCancelsAnOvertakenRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j, token := overtakenRetry(t)
-		if advice := fmt.Sprint(parts(t, j.show(), "attention")[0]["advice"]); !strings.Contains(advice, fmt.Sprintf(`settle t done --token %v"`, token)) {
+		if advice := fmt.Sprint(parts(t, j.show(), "attention")[0]["advice"]); !strings.Contains(advice, fmt.Sprintf(`settle t done --token %.0f"`, token)) {
 			t.Fatalf("the advice is %q", advice)
 		}
-		j.settle(fmt.Sprintf(`"verdict":"done","token":%v`, token))
+		j.settle(fmt.Sprintf(`"verdict":"done","token":%.0f`, token))
 		j.claim(nightly, "status=done").wantFindings("")
 	})
 }

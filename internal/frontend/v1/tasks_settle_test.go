@@ -24,7 +24,7 @@ func TestRetryRunsAMissedRunOnce(t *testing.T) {
 		j.claim(withinAnHour, "status=done skipped=true").wantOverdue("disk full")
 
 		j.srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/settle", `{"verdict":"retry"}`)
-		j.settle(fmt.Sprint(`"verdict":"retry","token":`, j.pastRun(0)["token"]))
+		j.settle(fmt.Sprintf(`"verdict":"retry","token":%.0f`, j.pastRun(0)["token"]))
 		j.succeed(withinAnHour)
 		j.wantOverdue("")
 		if run := j.pastRun(0); run["earlier_error"] != "disk full" || run["attempts"] != 2.0 || run["settled_by"] != "ada" {
@@ -83,7 +83,7 @@ func TestVerdictDoneAfterAFailedManualRunCancelsNoScheduledRun(t *testing.T) {
 		for _, at := range []string{"11-04 23:30", "11-05 02:31"} {
 			j.at(at).srv.Problem(409, apierr.CodeTaskChanged, "POST", "/v1/tasks/t/settle", `{"verdict":"done"}`)
 		}
-		j.settle(fmt.Sprint(`"verdict":"done","token":`, j.show()["token"]))
+		j.settle(fmt.Sprintf(`"verdict":"done","token":%.0f`, j.show()["token"]))
 		j.wantFindings("")
 		j.succeed(nightly)
 	})
@@ -99,7 +99,7 @@ func TestUnknownRunCanBeSettledAfterTheNextRun(t *testing.T) {
 		j.at("11-05 02:30").succeed(fields)
 		wantFields(t, j.pastRun(1), "outcome=unknown error=exit-code-3")
 		j.wantFindings("task_failed")
-		j.settle(fmt.Sprint(`"verdict":"retry","token":`, j.pastRun(1)["token"]))
+		j.settle(fmt.Sprintf(`"verdict":"retry","token":%.0f`, j.pastRun(1)["token"]))
 		j.succeed(fields)
 		j.claim(fields, "status=done").wantHistory("succeeded succeeded")
 		wantFields(t, j.pastRun(1), "attempts=2 earlier_error=exit-code-3")

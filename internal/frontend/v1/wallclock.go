@@ -9,8 +9,7 @@ import (
 // wallClock converts cluster time to wall-clock time. It uses the cluster's wall clock if there is
 // one, and this node's clock otherwise.
 //
-// Most results only appear in responses, but not all: nameRun chooses the run to settle by them,
-// and skipIfLate decides whether to skip a run.
+// Most results only appear in responses, but not all: nameRun chooses the run to settle by them.
 type wallClock struct {
 	now      locktable.Time
 	wall     time.Time // this node's clock at the cluster time now

@@ -217,8 +217,8 @@ func TestTaskIsNotIdleWithoutAWallClock(t *testing.T) {
 
 func TestHistoryOmitsAnAttemptWhoseTimeAClockResetHasUndone(t *testing.T) {
 	s := newStory(t, command.Version)
-	s.stepClock(day)
+	s.stepClock(2 * day)
 	s.begin(job{cron: nightly})
-	s.stepClock(-day)
+	s.stepClock(-2 * day)
 	equal(s, "the number of runs", len(s.report().Runs()), 0)
 }

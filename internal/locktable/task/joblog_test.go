@@ -7,6 +7,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
 )
 
@@ -104,9 +105,9 @@ func (l *jobLog) next() (locktable.Outcome, []locktable.Event) {
 		return l.apply(l.end())
 	case l.uses("verdicts") && l.intN(2) == 0:
 		return l.apply(l.verdict(info.Token))
-	case l.has(command.VersionTaskControls) && l.uses("triggers") && l.intN(2) == 0:
+	case l.has(legacy.VersionTaskControls) && l.uses("triggers") && l.intN(2) == 0:
 		return l.apply(l.control(command.TaskControl_CONTROL_TRIGGER))
-	case l.has(command.VersionTaskControls) && l.uses("pauses") && l.intN(4) == 0:
+	case l.has(legacy.VersionTaskControls) && l.uses("pauses") && l.intN(4) == 0:
 		return l.apply(l.control(oneOf(l, command.TaskControl_CONTROL_PAUSE, command.TaskControl_CONTROL_RESUME)))
 	case l.uses("clock resets") && l.intN(8) == 0:
 		step := l.minutes(-150, -30, 150)
@@ -179,7 +180,7 @@ func (l *jobLog) addSchedule(a *command.ClaimTask) {
 
 	// The table does not parse the expression.
 	a.Schedule = &command.TaskSchedule{Cron: fmt.Sprint(line.every, line.offset, line.spelling), StartWithin: int64(line.startWithin)}
-	if l.has(command.VersionTaskGate) && a.Wait == 0 && l.uses("busy locks") {
+	if l.has(legacy.VersionTaskGate) && a.Wait == 0 && l.uses("busy locks") {
 		a.CannotStart = "the lock is held"
 	}
 }
@@ -201,7 +202,7 @@ func (l *jobLog) end() *command.Command {
 // verdict settles the run of a recent attempt, or one that a period names.
 func (l *jobLog) verdict(newestToken uint64) *command.Command {
 	v := &command.SettleTask{Name: "job", Verdict: command.TaskVerdict(1 + l.intN(3)), Text: oneOf(l, "", "", "c")}
-	if !l.has(command.VersionTaskGate) {
+	if !l.has(legacy.VersionTaskGate) {
 		v.Token = newestToken
 		return command.FromSettleTask(v)
 	}
@@ -211,7 +212,7 @@ func (l *jobLog) verdict(newestToken uint64) *command.Command {
 	switch n := l.intN(5); {
 	case n < 3:
 		v.Token = newestToken - min(newestToken, uint64(n))
-	case n == 3 && l.has(command.VersionTaskControls):
+	case n == 3 && l.has(legacy.VersionTaskControls):
 		v.Earlier = true
 		v.SlotStart, v.SlotEnd = line.period(l.wall() - int64(line.every))
 	default:

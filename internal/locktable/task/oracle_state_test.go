@@ -1,6 +1,11 @@
 package task_test
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/task"
+)
 
 // This file has the parts of the oracle's state. Where the manual leaves room, a part has two bounds:
 // one for what must happen, and one for what may.
@@ -14,6 +19,7 @@ type callLog struct {
 	lastChange time.Duration // when, by oracle.elapsed, a call last differed from the one before it
 
 	crons    map[string]time.Time // for each schedule, the end of the period of its latest call
+	appeared map[string]time.Time // for each schedule, its first call since it last missed a whole period
 	foreseen map[int64]bool       // the scheduled times of the periods of all calls, and those that follow them
 }
 
@@ -43,15 +49,18 @@ func corrected(t, now time.Time, step time.Duration) time.Time {
 }
 
 // pause is the latest pause. A time before its end has no window (T3) and no deadline (T5, T6).
-type pause struct{ since, until time.Time }
+type pause struct {
+	since, until time.Time
+	resumed      bool // an operator has ended it
+}
 
 // covers reports whether t is before the end of the pause.
 func (p *pause) covers(t time.Time) bool { return t.Before(p.until) }
 
-// setBack keeps the end of a pause that began before the corrected time and is still in force. Any
-// other end that is now in the future moves with the clock.
+// setBack keeps the end of a pause that began before the corrected time, unless an operator has ended
+// it. Any other end that is now in the future moves with the clock.
 func (p *pause) setBack(now time.Time, step time.Duration) {
-	if hadEnded := !p.covers(now.Add(-step)); hadEnded || p.since.After(now) {
+	if p.resumed || p.since.After(now) {
 		p.until = corrected(p.until, now, step)
 	}
 	p.since = corrected(p.since, now, step)
@@ -67,6 +76,16 @@ type latestAttempt struct {
 	sharedWith       *run // the manual run that shares it, or nil
 	job              job
 	claimed, started time.Time // they differ if the claim was reserved
+}
+
+// setBack keeps claimed the earliest time at which the table can have the attempt, and started the latest
+// at which it can have any. The table corrects only the times that are in the future, and dates a running
+// attempt when it ends, by which time the clock may have stepped forward.
+func (a *latestAttempt) setBack(now time.Time, step time.Duration) {
+	a.claimed = corrected(a.claimed, now, step)
+	if a.run == nil && a.started.After(now) {
+		a.started = now
+	}
 }
 
 // interval is when, by oracle.elapsed, at_least stops holding back the next run.
@@ -92,10 +111,47 @@ type alarm struct {
 	required bool // a needed run has certainly missed its deadline (T5)
 	allowed  bool // one may have (T6)
 	raised   bool // it was reported, and nothing has happened that may clear it (T7)
+
+	since     time.Time     // when it was first seen to be required or raised
+	laterUses []scheduleUse // those since the schedule in use last had a missed deadline
+}
+
+// scheduleUse is one of the schedules that a task remembers. A schedule counts again with other
+// deadlines, and when it comes back after a whole period without a call.
+type scheduleUse struct {
+	job      job
+	appeared time.Time
+}
+
+// require records that the schedule in use has missed a deadline.
+func (a *alarm) require() {
+	a.required = true
+	a.laterUses = nil
+}
+
+func (a *alarm) noteEdit(use scheduleUse) {
+	if !slices.Contains(a.laterUses, use) {
+		a.laterUses = append(a.laterUses, use)
+	}
+}
+
+// forgetOldSchedules applies the limit of T5 and T7: a missed deadline is forgotten with its schedule.
+func (a *alarm) forgetOldSchedules() {
+	if len(a.laterUses) >= task.MaxSchedules {
+		a.required = false
+		a.raised = false
+	}
+}
+
+// setBack records a small step back, which can return to before the deadline.
+func (a *alarm) setBack(now time.Time) {
+	if a.since.IsZero() || a.since.After(now) {
+		a.mayClear()
+	}
 }
 
 // mayClear records an event after which the job need no longer be overdue.
-func (a *alarm) mayClear() { a.required, a.raised = false, false }
+func (a *alarm) mayClear() { *a = alarm{allowed: a.allowed} }
 
 // mustClear records an event after which the job is not overdue.
 func (a *alarm) mustClear() { *a = alarm{} }

@@ -62,12 +62,15 @@ func newTable(wall time.Time) *locktable.Table {
 
 // TestScheduledJobsKeepTheirPromises checks T1 to T8, with each feature alone and with all together.
 func TestScheduledJobsKeepTheirPromises(t *testing.T) {
-	all := []feature{waiters, reservations, longRuns, atLeast, edits, operators, pauses, triggers, clockResets, busyLocks, oldClients}
+	all := []feature{waiters, reservations, longRuns, atLeast, edits, operators, pauses, triggers, clockSteps, busyLocks, oldClients}
 	mixes := map[string][]feature{"plain": nil, "all": all, "edits and operators": {edits, operators, longRuns}}
 	mixes["queues"] = []feature{waiters, longRuns}
 	mixes["pauses and triggers"] = []feature{pauses, triggers, waiters, reservations, operators}
 	mixes[string(lateCalls)] = []feature{lateCalls}
 	mixes[string(interruptions)] = []feature{interruptions, reservations, waiters}
+	mixes[string(smallSteps)] = []feature{smallSteps}
+	mixes["all with steps of one second"] = []feature{smallSteps, waiters, reservations, longRuns, atLeast, edits, operators, pauses, triggers}
+	mixes["clock steps and operators"] = []feature{clockSteps, operators, pauses, triggers, longRuns}
 	mixes["loops"] = []feature{loops}
 	mixes["all with loops"] = append([]feature{loops}, all...)
 	for _, f := range all {
@@ -87,6 +90,16 @@ func TestScheduledJobsKeepTheirPromises(t *testing.T) {
 			})
 			requireCases(t, 50, judged)
 		})
+	}
+}
+
+// In these seeds, an overdue job is edited so often that the task drops the schedule whose deadline was
+// missed. T5 and T7 hold until that edit, and again from the next missed deadline.
+func TestMissedDeadlineLastsAsLongAsItsSchedule(t *testing.T) {
+	for _, seed := range []uint64{496, 527, 963} {
+		if err := newWorld(seed, []feature{lateCalls}).simulate(); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
 	}
 }
 

@@ -97,11 +97,11 @@ func TestBuildOutdatesAWaitingBuildOnlyWhenItStarts(t *testing.T) {
 
 func TestClockResetDropsTheRunThatAReservedBuildHasReplaced(t *testing.T) {
 	s, j := newStory(t, command.Version), job{cron: nightly}
-	s.stepClock(day)
-	s.call(j, failure, day)
+	s.stepClock(2 * day)
+	s.call(j, failure, 2*day)
 	reserved := s.reserve(s.build(1))
 
-	s.stepClock(-day)
+	s.stepClock(-2 * day)
 	s.release(reserved)
 	equal(s, "the scheduled time", s.report().SlotStart, 0)
 }
@@ -159,10 +159,10 @@ func TestRenewalInASessionUpdatesTheTask(t *testing.T) {
 
 func TestClockResetMakesAWaiterWithoutAScheduleClaimAgain(t *testing.T) {
 	s := newStory(t, command.Version)
-	s.stepClock(day)
-	s.call(job{cron: nightly, retryDelay: time.Hour}, failure, day)
+	s.stepClock(2 * day)
+	s.call(job{cron: nightly, retryDelay: time.Hour}, failure, 2*day)
 	waiter := s.queue(s.claim(job{}))
-	s.stepClock(-day)
+	s.stepClock(-2 * day)
 	s.wantEvent(waiter, locktable.EventTaskOutdated)
 }
 

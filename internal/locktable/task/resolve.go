@@ -1,6 +1,9 @@
 package task
 
-import "github.com/doubledutch-lock/doubledutch/internal/command"
+import (
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
+)
 
 // This file chooses the run that a claim is for. Usually that is the claim's own run, the one of
 // the period that it names. But the server starts no job, so if an operator requests a retry or a
@@ -17,7 +20,7 @@ import "github.com/doubledutch-lock/doubledutch/internal/command"
 // otherwise never run the job again. The exception is that a manual run precedes a retry of the
 // claim's own run, since such retries could hold it back for the whole window.
 func (s *Store) resolve(task *Task, cmd *command.ClaimTask) (targetRun, Call) {
-	if s.before(command.VersionTaskControls) {
+	if s.before(legacy.VersionTaskControls) {
 		return s.resolveOfVersion7(task, cmd)
 	}
 

@@ -59,7 +59,7 @@ func populate(t *testing.T, n *Node) {
 
 // A restored cluster has all the state of the backup, and issues higher fencing tokens than the
 // lost cluster ever did.
-func TestRestoreKeepsStateAndStartsNewEpoch(t *testing.T) {
+func TestRestoreKeepsStateAndRaisesFencingTokens(t *testing.T) {
 	lost := Open(t, "")
 	populate(t, lost)
 	held := MustAcquire(t, lost, AcquireCmd("db", "a", 0), locktable.Granted)
@@ -72,12 +72,12 @@ func TestRestoreKeepsStateAndStartsNewEpoch(t *testing.T) {
 	i := mustReadBackup(t, data)
 	h := i.Header()
 	if h.ClusterID != lost.Store.ClusterID() || h.Node != lost.Store.Name() || h.Server != "1.2.3" || h.Index == 0 ||
-		h.Epoch != 0 || h.LastToken != 3 || h.Locks != 2 || h.Holds != 2 || h.Waiters != 2 || h.Sessions != 1 {
+		h.Epoch != h.LastToken>>40 || h.LastToken <= held.Token || h.Locks != 2 || h.Holds != 2 || h.Waiters != 2 || h.Sessions != 1 {
 		t.Errorf("got header %+v", h)
 	}
 	dir := filepath.Join(t.TempDir(), "data")
-	p, err := i.Bootstrap(node.BootstrapOptions{Dir: dir, Name: "n1"})
-	if err != nil || p.Epoch != 1 || p.Name != "n1" || p.ClusterID == h.ClusterID {
+	p, err := i.Bootstrap(node.BootstrapOptions{Dir: dir, Name: "n1", Now: time.Now()})
+	if err != nil || p.Epoch < h.Epoch || p.Name != "n1" || p.ClusterID == h.ClusterID {
 		t.Fatalf("got %+v, %v", p, err)
 	}
 
@@ -86,13 +86,13 @@ func TestRestoreKeepsStateAndStartsNewEpoch(t *testing.T) {
 		t.Errorf("the lease came back with token %d, had %d", again.Token, held.Token)
 	}
 	next := MustAcquire(t, n, AcquireCmd("new", "x", 0), locktable.Granted)
-	if next.Token <= newest.Token || locktable.EpochOf(next.Token) != 1 {
+	if next.Token < held.Token+1<<38 || next.Token <= newest.Token { // the lead is 2^39
 		t.Errorf("got token %d after the restore, %d before", next.Token, newest.Token)
 	}
 	MustPropose(t, n, command.FromRenewSession(&command.RenewSession{Id: Key("s")}), locktable.Renewed)
 	MustAcquire(t, n, AcquireCmd("old", "e", 0), locktable.KeySpent)
 	MustRelease(t, n, "db", "a")
-	if again := MustAcquire(t, n, AcquireCmd("db", "b", 0), locktable.Granted); again.Token != next.Token+1 {
+	if again := MustAcquire(t, n, AcquireCmd("db", "b", 0), locktable.Granted); again.Token <= next.Token {
 		t.Errorf("the first in the queue got token %d", again.Token)
 	}
 	MustRelease(t, n, "db", "b")
@@ -105,10 +105,6 @@ func TestRestoreKeepsStateAndStartsNewEpoch(t *testing.T) {
 	// Nodes of the two clusters reject each other because of their cluster IDs.
 	if n.Store.ClusterID() == lost.Store.ClusterID() {
 		t.Error("the restored cluster has the ID of the lost one")
-	}
-	// Restoring again starts the next epoch.
-	if again, err := mustReadBackup(t, mustBackUp(t, n)).Bootstrap(node.BootstrapOptions{Dir: filepath.Join(t.TempDir(), "x")}); err != nil || again.Epoch != 2 {
-		t.Errorf("got epoch %d after the next restore, %v", again.Epoch, err)
 	}
 }
 
@@ -135,7 +131,7 @@ func TestRestoreRestartsTTLs(t *testing.T) {
 
 func TestRestoreWithAnEpoch(t *testing.T) {
 	data := mustBackUp(t, Open(t, ""))
-	if p, err := mustReadBackup(t, data).Bootstrap(node.BootstrapOptions{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 77}); err != nil || p.Epoch != 77 {
+	if p, err := mustReadBackup(t, data).Bootstrap(node.BootstrapOptions{Dir: filepath.Join(t.TempDir(), "a"), Epoch: 7000}); err != nil || p.Epoch != 7000 {
 		t.Errorf("got epoch %d, %v", p.Epoch, err)
 	}
 	dir := filepath.Join(t.TempDir(), "b")

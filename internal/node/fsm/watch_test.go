@@ -8,6 +8,7 @@ import (
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
+	"github.com/doubledutch-lock/doubledutch/internal/locktable/legacy"
 	"github.com/doubledutch-lock/doubledutch/internal/node/fsm"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
 )
@@ -71,7 +72,7 @@ func TestWatchIsCompleteOnlyAfterValidLabels(t *testing.T) {
 	}{
 		{"own batch", valid, true},
 		{"nothing forwarded", fsm.NewLabel(nil), true},
-		{"older release", nil, false},
+		{"no label", nil, false},
 		{"later format", fsm.Label{2}, false},
 		{"truncated", valid[:len(valid)-1], false},
 		{"beyond the entry", fsm.NewLabel([]fsm.Run{{Batch: watched, Index: 1, Count: 2}}), false},
@@ -86,7 +87,7 @@ func TestWatchIsCompleteOnlyAfterValidLabels(t *testing.T) {
 // The commands of a void entry have certainly had no effect, so the follower may resend them.
 func TestWatchStaysCompleteAfterAVoidEntry(t *testing.T) {
 	machine := fsm.New(fsm.Options{Schema: command.Current, Fatal: func(err error) { t.Error(err) }})
-	machine.ApplyUnlogged(1, []*command.Command{command.FromRaise(&command.Raise{Version: command.VersionVoidEntries})})
+	machine.ApplyUnlogged(1, []*command.Command{command.FromRaise(&command.Raise{Version: legacy.VersionVoidEntries})})
 	data, err := command.Encode(command.NewEntry(1, 1, []*command.Command{TryLockCmd("db")}))
 	if err != nil {
 		t.Fatal(err)

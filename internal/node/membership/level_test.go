@@ -259,44 +259,6 @@ func TestSingleServerRaisesClusterVersionAtStartup(t *testing.T) {
 	}
 }
 
-// Waiters from before cluster version 5 keep their order and cannot be overtaken. Later waiters
-// can.
-func TestWaitersKeepTheirOrderAcrossVersion5(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := OpenCluster(t, AtVersion(5), AtVersion(5), AtVersion(4))
-		m.AwaitLevel(4)
-		holder := AcquireCmd("db", "holder", 0)
-		holder.Ttl = int64(time.Hour)
-		MustAcquire(t, m.Nodes["n1"], holder, locktable.Granted)
-		results := map[string]<-chan Result{}
-		wait := func(via, key string, headStart time.Duration) {
-			a := AcquireCmd("db", key, time.Hour)
-			a.HeadStart = int64(headStart)
-			results[key] = StartAcquire(t.Context(), m.Nodes[via], a, node.Policy{})
-			time.Sleep(time.Second)
-		}
-		wait("n1", "first", 0)
-		wait("n2", "second", 0)
-		wait("n1", "early", time.Hour)
-		if r := Receive(t, results["early"]); !errors.Is(r.Err, node.ErrNotYetSupported) {
-			t.Fatalf("before the upgrade: got code %d, error %v; want ErrNotYetSupported", r.Out.Code, r.Err)
-		}
-
-		replaceNode(t, m, "n3", AtVersion(5))
-		m.AwaitLevel(5)
-		wait("n3", "routine", 0)
-		wait("n2", "urgent", time.Hour)
-		last := "holder"
-		for _, next := range []string{"first", "second", "urgent", "routine"} {
-			MustRelease(t, m.Nodes["n1"], "db", last)
-			if r := Receive(t, results[next]); r.Err != nil || r.Out.Code != locktable.Granted {
-				t.Fatalf("%s: got code %d, error %v; want the grant after %s", next, r.Out.Code, r.Err, last)
-			}
-			last = next
-		}
-	})
-}
-
 // A starting node has caught up, and is about to replicate its server limits when it loses its
 // leader.
 func TestStartingNodeWaitsForLostLeader(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
 	"github.com/doubledutch-lock/doubledutch/internal/node"
 	. "github.com/doubledutch-lock/doubledutch/internal/node/nodetest"
@@ -52,23 +51,6 @@ func TestFollowerReadCompletesWhenEntryArrives(t *testing.T) {
 		start := time.Now()
 		if QueueLen(t, f, "db"); time.Since(start) != stall {
 			t.Errorf("read took %v, want %v", time.Since(start), stall)
-		}
-	})
-}
-
-// An older leader sends no commit hint. The read may have to wait for the leader's next message,
-// which comes within two commit timeouts.
-func TestFollowerReadFromOlderLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := OpenTrio(t)
-		c.Intercept(func(resp *command.PeerResponse) error {
-			if at := resp.GetReadIndex(); at != nil {
-				at.Term, at.LeaderId, at.LeaderAddress = 0, "", ""
-			}
-			return nil
-		})
-		if took := slowestReadAfterWrite(t, c.Followers()[0]); took > 2*node.LAN.Commit {
-			t.Errorf("read took %v, want at most twice the commit timeout of %v", took, node.LAN.Commit)
 		}
 	})
 }

@@ -15,14 +15,14 @@ import (
 
 const instance = "0123456789abcdef0123456789abcdef"
 
-// entryLink is a leader's and a follower's transport that have agreed on the compact encoding.
+// entryLink is a leader's and a follower's transport.
 type entryLink struct {
 	leader, follower raftutil.ClosableTransport
 	addr             raft.ServerAddress // of the follower
 	connections      atomic.Int32       // how many the follower has accepted
 }
 
-// openEntryLink connects the transports. The follower passes the requests in that encoding to handle.
+// openEntryLink connects the transports. The follower passes the requests in the compact encoding to handle.
 func openEntryLink(t *testing.T, handle func(raft.RPC)) *entryLink {
 	link := &entryLink{}
 	listen := func(name string) (*peer.Peer, raftutil.ClosableTransport) {
@@ -44,12 +44,9 @@ func openEntryLink(t *testing.T, handle func(raft.RPC)) *entryLink {
 		t.Cleanup(func() { _, _ = transport.Close(), p.Close() })
 		return p, transport
 	}
-	leader, sender := listen("n1")
+	_, sender := listen("n1")
 	follower, receiver := listen("n2")
 	go raftutil.ServeEntries(receiver, handle)
-	if _, err := leader.Call(t.Context(), follower.Addr(), nil); err != nil || !leader.TakesEntries(follower.Addr()) {
-		t.Fatalf("the nodes have not agreed on the compact encoding: %v", err)
-	}
 
 	link.leader = sender
 	link.follower = receiver

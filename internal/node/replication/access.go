@@ -102,7 +102,7 @@ func (r *Replicator) awaitAccess(ctx context.Context, index uint64) bool {
 	// A command that was authorized just before the change can be queued behind the first barrier.
 	// If it misses the second too, the leader may reject its batch, and those clients must retry.
 	for range 2 {
-		if r.barrier(ctx) != nil {
+		if r.Barrier(ctx) != nil {
 			return false
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
@@ -86,18 +85,6 @@ func TestOutcomeStaysUnknownWithoutQuorum(t *testing.T) {
 		if took := time.Since(start); took > cluster.LeaderWait+2*cluster.RetryInterval {
 			t.Errorf("the release took %v", took)
 		}
-	})
-}
-
-// Nodes of cluster version 5 accept a batch that has been overtaken, so nothing fences it.
-func TestOutcomeStaysUnknownBeforeVoidEntries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := OpenTrioWith(t, AtVersion(command.VersionVoidEntries-1))
-		c.Withhold(isForward)
-
-		_, err := c.Followers()[0].Propose(t.Context(), command.FromRelease(&command.Release{Name: "db", Key: Key("a")}))
-
-		assertUnknown(t, err)
 	})
 }
 

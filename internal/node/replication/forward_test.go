@@ -27,7 +27,7 @@ func TestDeposedLeaderDoesNotReforward(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		responses := make(chan *command.PeerResponse, 1)
 		go func() {
-			responses <- old.Handle(t, other.Cluster.Self(), &command.PeerRequest{Op: &command.PeerRequest_Forward{
+			responses <- old.Handle(t, other.Cluster.Self(), &command.PeerRequest{Term: old.Engine.Term(), Op: &command.PeerRequest_Forward{
 				Forward: &command.Forward{Commands: []*command.Command{TryLockCmd("second")}},
 			}})
 		}()

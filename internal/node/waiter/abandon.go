@@ -32,7 +32,7 @@ const (
 func (m *Manager) Abandon(req replication.Queued, policy Policy) {
 	switch {
 	case policy.MayRevoke(req):
-		m.proposeCleanup(command.RevokeOf(req.GetKey(), req.GetRequestId(), m.fsm.Level()))
+		m.proposeCleanup(command.FromRevoke(&command.Revoke{Key: req.GetKey(), RequestId: req.GetRequestId()}))
 	case policy.MayResume():
 		grace := min(m.fsm.WaiterGrace(), disconnectGrace)
 		m.disconnected.add(req.GetKey(), departure{

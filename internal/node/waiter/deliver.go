@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/doubledutch-lock/doubledutch/internal/command"
 	"github.com/doubledutch-lock/doubledutch/internal/locktable"
@@ -21,8 +20,6 @@ import (
 // For example, a waiter that has asked for a TTL of an hour is granted the lock at 12:00. Its first
 // deadline is 12:01. If the client is still there, its node commits a Deliver, which moves the
 // deadline to 13:00, and only then responds. A lease with a TTL of 30 s needs no such command.
-//
-// Cluster versions before 8 have no Deliver, and use a renewal instead (version7.go).
 
 var errLeaseEnded = errors.New("its lease has ended")
 
@@ -45,13 +42,13 @@ func (m *Manager) deliver(
 	if err != nil || outcome.Code != locktable.Granted {
 		return err
 	}
-	cmd := m.deliveryOf(req, policy.ttl, outcome)
+	cmd := deliveryOf(req, outcome)
 	if cmd == nil || (policy.Client != nil && !policy.Client.MayReceiveGrant()) {
 		return nil
 	}
 
 	delivered, err := m.replicator.Propose(ctx, cmd)
-	if err == nil && delivered.Code != locktable.Done && delivered.Code != locktable.Renewed {
+	if err == nil && delivered.Code != locktable.Done {
 		err = errLeaseEnded
 	}
 	if err != nil {
@@ -69,22 +66,11 @@ func (m *Manager) deliver(
 
 	outcome.TTL = delivered.TTL
 	outcome.Deadline = delivered.Deadline
-	if delivered.Code == locktable.Renewed {
-		// The delivery was a renewal (version7.go), so the TTL counts from that, not the grant.
-		outcome.Now = delivered.Now
-	}
 	return nil
 }
 
-// deliveryOf returns the command that must precede the response to a grant, or nil. ttl is the TTL
-// that the client asked for.
-func (m *Manager) deliveryOf(req replication.Queued, ttl time.Duration, outcome *locktable.Outcome) *command.Command {
-	// The cluster version can rise while a request waits. One whose TTL was shortened under the old
-	// rule still needs the old rule's renewal.
-	if m.fsm.Level() < command.VersionDelivery || hasShortenedTTL(req, ttl, outcome) {
-		return m.deliveryBeforeVersion8(req, ttl, outcome)
-	}
-
+// deliveryOf returns the command that must precede the response to a grant, or nil.
+func deliveryOf(req replication.Queued, outcome *locktable.Outcome) *command.Command {
 	// The outcome does not say whether its deadline is a first one. A long lease that is merely
 	// near its end looks the same, and a Deliver does it no harm.
 	mayHaveFirstDeadline := outcome.TTL > locktable.MaxFirstTTL &&

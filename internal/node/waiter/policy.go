@@ -27,8 +27,6 @@ type Policy struct {
 	Placed func()
 	// Client may be nil. The service layer sets it.
 	Client Client
-
-	ttl time.Duration // the TTL that the client asked for; set by prepare
 }
 
 // Client is the sender of a request.

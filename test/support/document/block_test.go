@@ -34,6 +34,8 @@ func TestMatches(t *testing.T) {
 		"an extra line":                      {[]string{"a"}, []string{"a", "b"}, false},
 		"extra text at the start":            {[]string{"true"}, []string{"untrue"}, false},
 		"extra text at the end":              {[]string{"1"}, []string{"10"}, false},
+		"a wider column":                     {[]string{"TOKEN   SINCE"}, []string{"TOKEN          SINCE"}, true},
+		"one column instead of two":          {[]string{"HELD  FOR"}, []string{"HELD FOR"}, false},
 		"a wildcard":                         {[]string{"token … granted"}, []string{"token 17 granted"}, true},
 		"wrong text after a wildcard":        {[]string{"token … granted"}, []string{"token 17 lost"}, false},
 		"a wildcard for two lines":           {[]string{"…"}, []string{"a", "b"}, false},

@@ -13,7 +13,8 @@
 //
 //	curl -s http://127.0.0.1:7333/getLock/a     # → false  (the lock is held)
 //
-// Text in parentheses after two spaces is ignored, and "…" matches any text within a line. All
-// output must be declared. In a shell block, each expectation covers the output since the previous
-// one. In a Python or Go block, the whole output is compared with all expectations, line by line.
+// Text in parentheses after two spaces is ignored, and "…" matches any text within a line. A gap of
+// two or more spaces matches any such gap. All output must be declared. In a shell block, each
+// expectation covers the output since the previous one. In a Python or Go block, the whole output is
+// compared with all expectations, line by line.
 package document

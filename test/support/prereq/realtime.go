@@ -7,7 +7,7 @@ import (
 )
 
 // RealTime skips a test under -short because it sleeps or polls outside a synctest bubble, or takes
-// seconds. "make test-long" or "make test-long-full" runs it.
+// seconds. "make long" or "make long FULL=1" runs it.
 func RealTime(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

@@ -12,6 +12,7 @@ import (
 //
 //   - the developer's own server and clients;
 //   - systemd's notifications, which a test's server would send in the name of the enclosing service;
+//   - Kubernetes, where a server refuses to create its data in a temporary directory;
 //   - git. In a hook, they make any git command act on the enclosing repository.
 //
 // It keeps the proxies, which downloads may need, but exempts the loopback addresses from them.
@@ -28,7 +29,7 @@ func isSetting(name string) bool {
 	if name == "GIT_EXEC_PATH" || strings.HasPrefix(name, "GIT_SSL_") {
 		return false // git may not work without them
 	}
-	prefixes := []string{"DOUBLEDUTCH_", "OTEL_", "NOTIFY_SOCKET", "WATCHDOG_", "GIT_"}
+	prefixes := []string{"DOUBLEDUTCH_", "OTEL_", "NOTIFY_SOCKET", "WATCHDOG_", "KUBERNETES_SERVICE_", "GIT_"}
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 

@@ -1,0 +1,54 @@
+package serve
+
+import (
+	"math"
+
+	"github.com/doubledutch-lock/doubledutch/internal/cli/cmdutil"
+)
+
+// The default server limits follow from the memory limit, so that a full node rejects requests instead
+// of crashing. All nodes hold the same state, and would crash together.
+//
+// A node must survive all three limits at once, and is largest while it installs a snapshot, when it
+// holds two lock tables. The memory benchmark checks that; run it after any change of these figures.
+const (
+	// reservedMemory is for two copies of the history of a server that has seen many lock names, and
+	// for the buffers of the Raft log.
+	reservedMemory = 200 << 20
+
+	// Each limit may fill only a part of the memory, so these are several times the real sizes.
+	memoryPerLock       = 8 << 10
+	memoryPerConnection = 256 << 10
+	taskMemoryDivisor   = 5
+
+	minDefaultLocks       = 10_000
+	minDefaultConnections = 250
+)
+
+// fitMemory derives the server limits that the operator has not set from the memory limit, in bytes,
+// which is math.MaxInt64 if it is unknown. The defaults in the flags' tags are the upper bounds.
+// The bound on task memory leaves a quarter of the fixed limit on text to locks, which share that limit.
+func (s *Cmd) fitMemory(limit uint64) {
+	if limit == math.MaxInt64 {
+		return
+	}
+	isDefault := func(flag string) bool { return s.sources.From[flag] == cmdutil.FromDefault }
+	spare := limit - min(limit, reservedMemory)
+
+	if isDefault("max-task-memory") {
+		s.MaxTaskMemory = cmdutil.ByteSize(min(limit/taskMemoryDivisor, uint64(s.MaxTaskMemory)))
+	}
+	if isDefault("max-locks") {
+		locks := max(spare/memoryPerLock, minDefaultLocks)
+		s.MaxLocks = uint32(min(locks, uint64(s.MaxLocks)))
+	}
+	if isDefault("max-connections") {
+		connections := max(spare/memoryPerConnection, minDefaultConnections)
+		s.MaxConnections = int(min(connections, uint64(s.MaxConnections)))
+	}
+}
+
+// limitAttrs returns the log attributes of the server limits that can depend on the machine.
+func (s *Cmd) limitAttrs() []any {
+	return []any{"max_task_memory", uint64(s.MaxTaskMemory), "max_locks", s.MaxLocks, "max_connections", s.MaxConnections}
+}

@@ -1,0 +1,146 @@
+package locktable
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/doubledutch-lock/doubledutch/internal/command"
+)
+
+// backupTime is 365 days after the start of 2026.
+var backupTime = time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+const (
+	oneDay        = 24 * time.Hour
+	backupTicks   = 3_153_600_000_000
+	backupMillis  = 31_536_000_000
+	leadOfBackup  = backupTicks + 1<<39 // in epoch 3, before its middle
+	millisPerHour = 3_600_000
+)
+
+// readClock gives the table a reading, as a leader does with its first entry.
+func readClock(table *Table, wall time.Time) {
+	table.Apply(table.Now(), []*command.Command{command.FromCalendar(&command.Calendar{At: wall.UnixNano()})})
+}
+
+func TestRestoreStartsAnEpochOnlyIfTheClockIsNotEnough(t *testing.T) {
+	anHourLater := backupTime.Add(time.Hour)
+	const anHourIntoEpoch = backupMillis + millisPerHour
+
+	for name, test := range map[string]struct {
+		level      uint32
+		wall       time.Time // of the backup; zero if it has none
+		last       uint64    // the last fencing token, if it is beyond the clock
+		now        time.Time
+		leastEpoch uint64
+		want       uint64
+	}{
+		"an ordinary restore":       {12, backupTime, 0, anHourLater, 0, leadOfBackup},
+		"a backup with a lead":      {12, backupTime, leadOfBackup, anHourLater, 0, leadOfBackup},
+		"a machine centuries ahead": {12, backupTime, 0, backupTime.AddDate(500, 0, 0), 0, leadOfBackup},
+		"the epoch reached":         {12, backupTime, 0, anHourLater, 3, leadOfBackup},
+
+		"a higher epoch":           {12, backupTime, 0, anHourLater, 4, 4<<40 + anHourIntoEpoch},
+		"a much higher epoch":      {12, backupTime, 0, anHourLater, 100, 100<<40 + anHourIntoEpoch},
+		"a backup beyond the lead": {12, backupTime, leadOfBackup + 1, anHourLater, 0, 4<<40 + anHourIntoEpoch},
+		"a backup of version 11":   {11, backupTime, 0, anHourLater, 0, 4<<40 + anHourIntoEpoch},
+		"a backup without a clock": {12, time.Time{}, 0, anHourLater, 0, 2<<40 + anHourIntoEpoch},
+		"the time of the backup":   {12, backupTime, 0, backupTime, 0, 4<<40 + backupMillis},
+		"a machine in 1970":        {12, backupTime, 0, time.Unix(60, 0), 0, 4 << 40},
+		"two clocks before 2026":   {12, time.Unix(60, 0), 0, time.Unix(120, 0), 0, 2 << 40},
+	} {
+		t.Run(name, func(t *testing.T) {
+			table := New(testSettings())
+			table.raiseLevel(test.level)
+			if !test.wall.IsZero() {
+				readClock(table, test.wall)
+			}
+			table.grants.SkipTokens(test.last)
+
+			epoch, err := table.RaiseTokensAfterRestore(test.now, test.leastEpoch)
+
+			if got := table.Stats().LastToken; err != nil || got != test.want || epoch != test.want>>40 {
+				t.Errorf("got the last fencing token %d, the epoch %d and the error %v; want %d", got, epoch, err, test.want)
+			}
+		})
+	}
+}
+
+func TestRestoreFailsAfterTheLastEpoch(t *testing.T) {
+	table := newTable(testSettings())
+	table.grants.SkipTokens(MaxEpoch << epochBits)
+
+	if _, err := table.RaiseTokensAfterRestore(backupTime, 0); !errors.Is(err, ErrNoEpoch) {
+		t.Errorf("got the error %v, want %v", err, ErrNoEpoch)
+	}
+}
+
+// startFromBackup restores a backup of the table, and starts the new cluster, both some time after
+// backupTime.
+func startFromBackup(t *testing.T, table *Table, after time.Duration, leastEpoch uint64) *Table {
+	t.Helper()
+	restored, err := snapshotRestore(table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := restored.RaiseTokensAfterRestore(backupTime.Add(after), leastEpoch); err != nil {
+		t.Fatal(err)
+	}
+	readClock(restored, backupTime.Add(after))
+	return restored
+}
+
+// startFromCopy starts a copy of the table some time after backupTime.
+func startFromCopy(t *testing.T, table *Table, after time.Duration) *Table {
+	t.Helper()
+	copied, err := snapshotRestore(table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	readClock(copied, backupTime.Add(after))
+	return copied
+}
+
+// Each row has a cluster that is lost, and its successor. The rows in which the fencing tokens fall are
+// the limits of S3 in docs/concepts/guarantees.md.
+func TestFencingTokensAfterALossOfState(t *testing.T) {
+	const hour = time.Hour
+	empty := newTable(testSettings())
+	original := startFromCopy(t, empty, 0)
+	restored := startFromBackup(t, original, hour, 0)
+	inEpoch100 := startFromBackup(t, original, hour, 100)
+
+	for name, test := range map[string]struct {
+		lost, successor *Table
+		rises           bool
+	}{
+		"an empty server":               {startFromCopy(t, original, hour), startFromCopy(t, empty, 2*hour), true},
+		"an old copy":                   {startFromCopy(t, original, hour), startFromCopy(t, original, 2*hour), true},
+		"an old copy with a lead":       {startFromCopy(t, restored, 2*hour), startFromCopy(t, restored, 3*hour), true},
+		"an old copy with an epoch":     {startFromCopy(t, inEpoch100, 2*hour), startFromCopy(t, inEpoch100, 3*hour), true},
+		"a restore":                     {startFromCopy(t, original, hour), startFromBackup(t, original, 2*hour, 0), true},
+		"a restore after a fast clock":  {startFromCopy(t, original, 63*oneDay), startFromBackup(t, original, hour, 0), true},
+		"a restore with a slow clock":   {startFromCopy(t, original, hour), startFromBackup(t, original, -oneDay, 0), true},
+		"one backup restored twice":     {startFromBackup(t, original, hour, 0), startFromBackup(t, original, 2*hour, 0), true},
+		"an older backup after a newer": {startFromBackup(t, restored, 2*hour, 0), startFromBackup(t, original, 3*hour, 0), true},
+		"a backup with an epoch":        {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, inEpoch100, hour, 0), true},
+		"an empty server after a lead":  {startFromCopy(t, restored, 2*hour), startFromCopy(t, empty, 64*oneDay), true},
+
+		"an empty server with a slow clock":  {startFromCopy(t, original, 2*hour), startFromCopy(t, empty, hour), false},
+		"an empty server during a lead":      {startFromCopy(t, restored, 2*hour), startFromCopy(t, empty, 63*oneDay), false},
+		"a restore after a very fast clock":  {startFromCopy(t, original, 65*oneDay), startFromBackup(t, original, hour, 0), false},
+		"a second restore with a slow clock": {startFromBackup(t, original, 2*hour, 0), startFromBackup(t, original, hour, 0), false},
+		"a backup that lacks an epoch":       {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, original, 3*hour, 0), false},
+		"the remedy for all of these":        {startFromCopy(t, inEpoch100, 2*hour), startFromBackup(t, original, -oneDay, 101), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			last := grantOnce(t, test.lost, 1)
+			next := grantOnce(t, test.successor, 1)
+
+			if rises := next > last; rises != test.rises {
+				t.Errorf("the fencing token %d follows %d; want a rise: %v", next, last, test.rises)
+			}
+		})
+	}
+}
