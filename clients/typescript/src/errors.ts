@@ -40,7 +40,8 @@ export class HeldError extends DoubleDutchError {
 /**
  * The lease has ended or can no longer be confirmed: it was not renewed in time (code
  * `lease_expired`), it reached its maximum holding time (`max_hold`), an operator broke it
- * (`broken`), or its session ended. Stop using the protected resource.
+ * (`broken`), a failed handover may have taken effect (`handover_unconfirmed`), or its session
+ * ended. Stop using the protected resource.
  */
 export class LeaseLostError extends DoubleDutchError {
 	override readonly name = "LeaseLostError";

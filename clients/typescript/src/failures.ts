@@ -36,12 +36,12 @@ export class Failures {
 
 	/**
 	 * Returns whether every endpoint has a permanent error, such as an untrusted certificate. Once
-	 * the client has made contact, such errors are retried like any other, except that a new
-	 * operation fails if the servers reject the client's certificate.
+	 * the client has made contact, such errors are retried like any other, except that a rejected
+	 * client certificate is retried only with `awaitsRotation`.
 	 */
-	allPermanent(isEstablished: boolean): boolean {
+	allPermanent(awaitsRotation: boolean): boolean {
 		const errors = this.#pool.all().map((endpoint) => this.#errors.get(endpoint));
-		if (this.#pool.hasMadeContact) return !isEstablished && errors.every(isCertificateRejection);
+		if (this.#pool.hasMadeContact) return !awaitsRotation && errors.every(isCertificateRejection);
 		return errors.every((error) => error !== undefined && isPermanent(error));
 	}
 

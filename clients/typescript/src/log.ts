@@ -7,6 +7,9 @@ export interface Log {
 	warn(message: string): void;
 }
 
+/** The start of every message. */
+export const LOG_PREFIX = "doubledutch: ";
+
 /**
  * Logs a message, and never fails. The logger is the application's code, and runs in the middle of
  * a retry or of a lease's end. It may throw, reject or, in JavaScript, lack the method.
@@ -17,7 +20,7 @@ export function logSafely(
 	message: string,
 ): void {
 	try {
-		const logged = log?.[level](`doubledutch: ${message}`);
+		const logged = log?.[level](LOG_PREFIX + message);
 		// If the logger is asynchronous, its unhandled rejection would end the process.
 		Promise.resolve(logged).catch(() => undefined);
 	} catch {

@@ -7,13 +7,11 @@ const MAX_USED = 1_000_000_000;
 /** The actual usage of a lease's rate limits, which is reported with its release. */
 export class Usage {
 	readonly #locks: ReadonlyMap<string, Fields>;
-	readonly #isMultiLock: boolean;
 	readonly #amounts = new Map<string, number>();
 
 	/** `locks` has the grant's fields for each lock. */
-	constructor(locks: ReadonlyMap<string, Fields>, isMultiLock: boolean) {
+	constructor(locks: ReadonlyMap<string, Fields>) {
 		this.#locks = locks;
-		this.#isMultiLock = isMultiLock;
 	}
 
 	/** Records the usage of one lock, replacing an earlier report. Throws if it is invalid. */
@@ -25,7 +23,7 @@ export class Usage {
 				`Cannot report usage of ${quote(name)}: the locks of this lease are ${this.#names()}.`,
 			);
 		}
-		if (!this.#mayBeRateLimit(lock)) {
+		if (!lock.has("per")) {
 			throw invalid(
 				"invalid_field",
 				`Cannot report usage of ${quote(name)}: it is not a rate limit.`,
@@ -50,7 +48,7 @@ export class Usage {
 		}));
 		if (!first) return undefined;
 
-		// Every server version understands `used`. Only further reports need `usage`.
+		// `used` is for the lock in the path, and `usage` for each further lock.
 		const further = others.map(({ name, amount }) => `&usage=${amount}:${name}`).join("");
 		return `/v1/locks/${first.name}?used=${first.amount}${further}`;
 	}
@@ -59,11 +57,9 @@ export class Usage {
 	#defaultLock(): string {
 		let candidates = [...this.#locks];
 		if (candidates.length > 1) {
-			const weighted = candidates.filter(
-				([, lock]) => lock.number("take") > 1 && this.#mayBeRateLimit(lock),
-			);
-			candidates =
-				weighted.length > 0 ? weighted : candidates.filter(([, lock]) => lock.has("per"));
+			const rateLimits = candidates.filter(([, lock]) => lock.has("per"));
+			const weighted = rateLimits.filter(([, lock]) => lock.number("take") > 1);
+			candidates = weighted.length > 0 ? weighted : rateLimits;
 		}
 
 		const [only, another] = candidates;
@@ -72,12 +68,6 @@ export class Usage {
 			"invalid_field",
 			`Pass the name of the rate limit to used(): the locks of this lease are ${this.#names()}.`,
 		);
-	}
-
-	#mayBeRateLimit(lock: Fields): boolean {
-		// In a multi-lock grant, older servers omit the settings of a limit that an operator set. Such
-		// a limit looks like a mutex, so a report for a mutex among several locks is accepted too.
-		return lock.has("per") || (this.#isMultiLock && !lock.has("slots") && !lock.has("permits"));
 	}
 
 	#names(): string {

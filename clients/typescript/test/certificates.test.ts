@@ -31,29 +31,39 @@ describe("CA certificates", needsServer, () => {
 		[{ url }, { ca, caFile }] = await startSecureServer();
 	});
 
-	/** Runs `setUp` in a process that then acquires five locks at once and exits. Returns its output. */
-	function lockAndExit(prefix: string, setUp: string): string {
+	/**
+	 * Runs `setUp` in a process that then runs five tasks at once, and exits before it has sent their
+	 * reports. Returns its output.
+	 */
+	function runAndExit(prefix: string, setUp: string): string {
 		const script = `${setUp}
 			const client = new (require("./dist/cjs/node.js").Client)("${url}");
-			const leases = [1, 2, 3, 4, 5].map((i) => client.lock("${prefix}" + i, { ttl: "1h" }));
-			Promise.all(leases).then(() => process.exit());`;
+			const running = [];
+			const work = () => new Promise((finish) => {
+				if (running.push(finish) < 5) return;
+				for (const finish of running) finish();
+				process.nextTick(process.exit);
+			});
+			for (const i of [1, 2, 3, 4, 5]) client.once("${prefix}" + i, work, { ttl: "1h" });`;
 		const env = { DOUBLEDUTCH_CA_CERT: caFile };
 		return execFileSync(process.execPath, ["--eval", script], { env, encoding: "utf8" });
 	}
 
 	it("are parsed once for all connections", () => {
-		assert.equal(lockAndExit("burst/", PRINT_PARSES), "parsed\n");
+		assert.equal(runAndExit("burst/", PRINT_PARSES), "parsed\n");
 	});
 
-	it("are parsed once for all releases at exit", async () => {
-		// The exit waits however slow the releases are.
+	it("are parsed once for all reports at exit", async () => {
+		// The exit waits however slow the reports are.
 		const setUp = `const threads = require("node:worker_threads"), { Worker } = threads, { wait } = Atomics;
 			threads.Worker = function (source, options) { return new Worker(${JSON.stringify(PRINT_PARSES)} + source, options); };
 			Atomics.wait = (array, index, value) => wait(array, index, value, ${TIMEOUT});`;
 
-		assert.equal(lockAndExit("exit/", setUp), "parsed\n");
+		assert.equal(runAndExit("exit/", setUp), "parsed\n");
 
-		for await (const lock of new Client(url, { ca }).list("exit/")) assert.fail(`${lock.name} is still held`);
+		const statuses: string[] = [];
+		for await (const task of new Client(url, { ca }).tasks("exit/")) statuses.push(task.status);
+		assert.deepEqual(statuses, Array(5).fill("done"));
 	});
 
 	it("apply to the next request when they change, and leave an open request alone", async () => {

@@ -1,11 +1,12 @@
 // Tests each way of exiting while holding a lock, a session, a task claim and a queue position.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { before, describe, it } from "node:test";
+import { promisify } from "node:util";
 
 import { eventually, needsServer, Server, TIMEOUT } from "./server.js";
 
@@ -20,14 +21,17 @@ const NOT_ALONE = 9;
 const SURVIVED = 99;
 
 const HOLD = `
+import { writeSync } from "node:fs";
 import { Client } from "./build/src/node.js";
-const dd = new Client(process.argv[1]);
-await dd.lock("lock", { ttl: "1h" });
+const [, url, prefix] = process.argv;
+const dd = new Client(url);
+const lease = await dd.lock(prefix + "lock", { ttl: "1h" });
+lease.signal.addEventListener("abort", () => writeSync(1, "aborted"));
 const session = await dd.session({ ttl: "1h" });
-await session.lock("in a session");
-void dd.once("task", () => new Promise(() => {}), { ttl: "1h" });
+await session.lock(prefix + "in a session");
+void dd.once(prefix + "task", () => new Promise(() => {}), { ttl: "1h" });
 void dd.lock("taken", { ttl: "1h" }).catch(() => {});
-while ((await dd.task("task"))?.status !== "running" || (await dd.get("taken")).queueLength === 0) await new Promise((resolve) => setTimeout(resolve, 5));
+while ((await dd.task(prefix + "task"))?.status !== "running" || (await dd.get("taken")).queueLength === 0) await new Promise((resolve) => setTimeout(resolve, 5));
 console.log("ready");
 `;
 
@@ -101,8 +105,6 @@ const EXITS: readonly Exit[] = [
 	{ end: "SIGTERM beside signal-exit", script: `${SIGNAL_EXIT}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: "SIGTERM" },
 	{ end: "SIGTERM to the first process of a container", script: `${AS_PID_1}setInterval(() => {}, 1e6);`, signal: "SIGTERM", want: 143 },
 	{ end: "a closed console on Windows", script: `${AS_WINDOWS}setInterval(() => {}, 1e6);`, signal: "SIGHUP", want: 129 },
-	{ end: "the exit event of a child process", script: '(await import("node:child_process")).spawn("true").on("exit", () => process.exit(5));', want: 5 },
-	{ end: "the exit event of a worker thread", script: 'new (await import("node:worker_threads")).Worker("", { eval: true, execArgv: [] }).on("exit", () => process.exit(6));', want: 6 },
 	{ end: "the application's own signal listener", script: 'process.on("SIGTERM", () => process.exit(4));', signal: "SIGTERM", want: 4 },
 	{ end: "a listener that raises the signal again", script: 'process.once("SIGTERM", () => process.kill(process.pid));', signal: "SIGTERM", want: "SIGTERM" },
 	{ end: "SIGTERM after a listener was removed", script: 'const f = () => {}; process.on("SIGTERM", f); setImmediate(() => process.off("SIGTERM", f).kill(process.pid));', want: "SIGTERM" },
@@ -232,7 +234,6 @@ describe("a signal has the effect that it would have without the client", needsS
 			await new (await import("./dist/node.mjs")).Client(url).withLock(name, () => {}); ${KILL}`,
 		"after a task": `await dd.once(name, () => {}); ${KILL}`,
 		"after a try that failed": `await dd.lock(name); await dd.close(); await new Client(url).tryLock(name); ${KILL}`,
-		"after a release, with releaseOnExit: false": `await new Client(url, { releaseOnExit: false }).withLock(name, () => {}); ${KILL}`,
 		"under a lock, at the latest when it is released": `await dd.withLock(name, () => process.kill(process.pid)); process.reallyExit(${SURVIVED});`,
 	})) {
 		it(`in synchronous work ${name}`, async () => {
@@ -243,7 +244,7 @@ describe("a signal has the effect that it would have without the client", needsS
 	}
 });
 
-describe("everything is released at exit", { ...needsServer, concurrency: false }, () => {
+describe("an exit stops the work and gives up queue positions, but releases no lease", { ...needsServer, concurrency: false }, () => {
 	let server: Server;
 	before(async () => (server = await new Server().start().ready()));
 
@@ -251,10 +252,10 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 		it(end, async () => {
 			await using dd = server.client();
 			const taken = await dd.lock("taken");
-			const child = spawn(process.execPath, ["--input-type=module", "--eval", HOLD + script, server.url], { stdio: ["ignore", "pipe", "pipe"] });
+			const child = spawn(process.execPath, ["--input-type=module", "--eval", HOLD + script, server.url, `${end}/`], { stdio: ["ignore", "pipe", "pipe"] });
 			let output = "";
 			for (const stream of [child.stdout, child.stderr]) stream.setEncoding("utf8").on("data", (text: string) => (output += text));
-			const ended = once(child, "exit") as Promise<[number | null, NodeJS.Signals | null]>;
+			const ended = once(child, "close") as Promise<[number | null, NodeJS.Signals | null]>;
 			if (signal) {
 				await eventually("the process is ready", () => output.includes("ready") || child.exitCode !== null);
 				child.kill(signal);
@@ -262,12 +263,10 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 			const [code, by] = await ended;
 			assert.equal(code ?? by, want, output);
 
-			for (const name of ["lock", "in a session"]) {
-				const lease = await dd.tryLock(name);
-				assert.ok(lease, `${name} was not released`);
-				await lease.release();
-			}
-			assert.notEqual((await dd.task("task"))?.status, "running");
+			assert.match(output, /aborted/);
+			assert.equal(output.match(/exiting without releasing lock ".*lock", token \d+, and 1 more\./g)?.length, 1, output);
+			for (const name of ["lock", "in a session"]) assert.ok((await dd.get(`${end}/${name}`)).held, `${name} was released`);
+			assert.equal((await dd.task(`${end}/task`))?.status, "running");
 			assert.equal((await dd.get("taken")).queueLength, 0, "the waiter is still queued");
 			await taken.release();
 		});
@@ -283,88 +282,57 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 		child.stdout.once("data", () => child.kill("SIGTERM"));
 
 		assert.deepEqual(await once(child, "exit"), [143, null]);
-		assert.equal((await dd.get("inspected")).held, false);
+		assert.equal((await dd.get("inspected")).held, true);
 	});
 
-	it("except a lease with the application's own lock key", async () => {
-		await using dd = server.client();
-		const key = dd.newKey();
-		const script = `import { Client } from "./build/src/node.js";
-			await new Client(process.argv[1]).lock("kept", { ttl: "1h", key: "${key}" });
-			process.exit();`;
-		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
-		assert.equal(await dd.tryLock("kept"), undefined);
-		await (await dd.lock("kept", { key })).release();
-	});
-
-	it("except with releaseOnExit: false", async () => {
-		await using dd = server.client();
-		for (const end of ["undefined", "process.exit()", "process.kill(process.pid); setInterval(() => {}, 1e6)"]) {
-			const script = `import { Client } from "./build/src/node.js";
-				await new Client(process.argv[1], { releaseOnExit: false }).withLock("${end}", (_, signal) => new Promise((_, reject) => {
-					signal.addEventListener("abort", reject); // unwinding must not release either
-					${end};
-				}), { ttl: "1h" });`;
-			await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
-			assert.equal(await dd.tryLock(end), undefined, end);
-		}
-	});
-
-	it("except with releaseOnExit: false on SIGTERM, which still stops the work", async () => {
-		await using dd = server.client();
-		const script = `import { Client } from "./build/src/node.js";
-			import { spawn } from "node:child_process";
-			await new Client(process.argv[1], { releaseOnExit: false }).withLock("opted out", (_, signal) => new Promise((_, reject) => {
-				signal.addEventListener("abort", () => console.log("aborted"));
-				spawn("cat", { signal }).on("error", reject);
-				process.kill(process.pid);
-			}), { ttl: "1h" });`;
-		const child = spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]);
-		let output = "";
-		child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
-		assert.deepEqual(await once(child, "close"), [null, "SIGTERM"]);
-		assert.equal(output, "aborted\n");
-		assert.equal(await dd.tryLock("opted out"), undefined);
-	});
-
-	for (const [work, start] of [
-		["a child process", 'spawn("cat", { signal }).on("error", () => {})'],
-		["a worker thread", 'new Worker("setInterval(() => {}, 1e6)", { eval: true, execArgv: [] })'],
+	for (const [end, script] of [
+		["the end of the event loop", ""],
+		["process.exit", "process.exit()"],
+		["SIGTERM", "process.kill(process.pid); setInterval(() => {}, 1e6)"],
+		["SIGTERM beside signal-exit", `${SIGNAL_EXIT} process.kill(process.pid); setInterval(() => {}, 1e6)`],
+		["an uncaught error", 'setTimeout(() => { throw new Error("as planned"); })'],
 	] as const) {
-		it(`except while ${work} is running, whose signal aborts`, async () => {
+		it(`even if its block unwinds at ${end}`, async () => {
 			await using dd = server.client();
-			const script = `import { Client } from "./build/src/node.js";
-				import { spawn } from "node:child_process";
-				import { Worker } from "node:worker_threads";
-				const { signal } = await new Client(process.argv[1]).lock("${work}", { ttl: "1h" });
-				signal.addEventListener("abort", () => (process.exitCode = ${LEASE_ENDED}));
-				${start};
-				setImmediate(() => process.exit());`;
-			const [code] = (await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit")) as [number];
-			assert.equal(code, LEASE_ENDED, "the signal did not abort");
-			assert.equal(await dd.tryLock(work), undefined);
+			const program = `import { Client } from "./build/src/node.js";
+				await new Client(process.argv[1]).withLock("${end}", (_, signal) => new Promise((_, reject) => {
+					signal.addEventListener("abort", reject);
+					${script};
+				}), { ttl: "1h" });`;
+
+			await once(spawn(process.execPath, ["--input-type=module", "--eval", program, server.url]), "exit");
+
+			assert.equal((await dd.get(end)).held, true);
 		});
 	}
 
-	for (const [end, script] of [
-		["SIGTERM beside signal-exit", "process.kill(process.pid)"],
-		["an uncaught error", 'setTimeout(() => { throw new Error("as planned"); })'],
-	] as const) {
-		it(`except by a block that unwinds on ${end}, while its child process is running`, async () => {
-			await using dd = server.client();
-			const program = `import { Client } from "./build/src/node.js";
-				import { spawn } from "node:child_process";
-				${SIGNAL_EXIT}
-				await new Client(process.argv[1]).withLock("${end}", (_, signal) => new Promise((_, reject) => {
-					spawn("cat", { signal }).on("error", reject);
-					${script};
-				}), { ttl: "1h" });`;
-			await once(spawn(process.execPath, ["--input-type=module", "--eval", program, server.url]), "exit");
-			assert.equal(await dd.tryLock(end), undefined);
+	it("and sends the report of a task that has finished", async () => {
+		await using dd = server.client();
+		const script = `import { Client } from "./build/src/node.js";
+			${WITHOUT_TIME_LIMITS}
+			await new Client(process.argv[1]).once("finished", () => process.nextTick(process.exit), { ttl: "1h" });`;
+
+		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, server.url]), "exit");
+
+		assert.equal((await dd.task("finished"))?.status, "done");
+	});
+
+	for (const [what, steps] of Object.entries({
+		"a lease whose lock key was supplied": "await dd.lock(name, { key: dd.newKey() });",
+		"a lease whose lock key was read": "(await dd.lock(name)).key;",
+		"a session whose ID was supplied": "await (await dd.session({ key: dd.newKey() })).lock(name);",
+		"a session whose ID was read": "(await dd.session()).id;",
+		"a task claim": "await dd.once(name, () => process.exit());",
+	})) {
+		it(`without a warning for ${what}`, async () => {
+			const script = `import { Client } from "./build/src/node.js"; const [, url, name] = process.argv; const dd = new Client(url); ${steps}`;
+			const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", script, server.url, what]);
+			assert.equal(stderr, "");
 		});
 	}
 
 	it("over a few connections, past a server that is down", async () => {
+		const queued = new Set<unknown>();
 		const released = new Set<unknown>();
 		const connections = new Set<unknown>();
 		const fake = createServer((request, response) => {
@@ -374,13 +342,16 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 					released.add(request.headers["lock-key"]);
 					connections.add(request.socket);
 				}
-				response.end(JSON.stringify({ ...(body as object), token: 1, expires_in: 3600 }));
+				const isQueued = request.method === "POST" && !queued.has(request.url);
+				if (isQueued) queued.add(request.url);
+				// Each waiter gets its queue position, and no response to its next poll.
+				if (isQueued || request.method !== "POST") response.end(JSON.stringify({ ...(body as object), waiting: true }));
 			});
 		});
 		await once(fake.listen(0, "127.0.0.1"), "listening");
 		const script = `import { Client } from "./build/src/node.js";
 			const dd = new Client([process.argv[1] + "/down", process.argv[1]]);
-			for (let i = 0; i < 100; i++) await dd.lock(String(i), { ttl: "1h" });
+			for (let i = 0; i < 100; i++) await new Promise((onPlace) => void dd.lock(String(i), { onPlace }));
 			${WITHOUT_TIME_LIMITS}
 			process.exit();`;
 		await once(spawn(process.execPath, ["--input-type=module", "--eval", script, `http://127.0.0.1:${String((fake.address() as AddressInfo).port)}`]), "exit");
@@ -392,7 +363,9 @@ describe("everything is released at exit", { ...needsServer, concurrency: false 
 	it("and an unresponsive server does not block the exit", async () => {
 		const silent = await new Server().start().ready();
 		const script = `import { Client } from "./build/src/node.js";
-			await new Client(process.argv[1], { retryTimeout: "1h", tryTimeout: "1h" }).lock("lock", { ttl: "1h" });
+			const dd = new Client(process.argv[1], { retryTimeout: "1h", tryTimeout: "1h" });
+			await dd.lock("lock", { ttl: "1h" });
+			void dd.lock("lock");
 			process.kill(Number(process.argv[2]), "SIGSTOP");
 			process.exit(4);`;
 		const child = spawn(process.execPath, ["--input-type=module", "--eval", script, silent.url, String(silent.pid)], { timeout: TIMEOUT, killSignal: "SIGKILL" });

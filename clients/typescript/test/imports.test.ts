@@ -10,7 +10,8 @@ function importsOf(file: string): string[] {
 	return Array.from(paths, ([, path = ""]) => join(dirname(file), `${path}.ts`));
 }
 
-it("the sources have no import cycle", () => {
+/** Returns the files that the entries import, directly or not. Fails if there is a cycle. */
+function reachableFrom(...entries: string[]): Set<string> {
 	const checked = new Set<string>();
 	const visit = (file: string, chain: readonly string[]) => {
 		assert.ok(!chain.includes(file), `import cycle: ${[...chain.slice(chain.indexOf(file)), file].join(" → ")}`);
@@ -18,6 +19,16 @@ it("the sources have no import cycle", () => {
 		for (const imported of importsOf(file)) visit(imported, [...chain, file]);
 		checked.add(file);
 	};
-	for (const entry of ["src/node.ts", "src/browser.ts", "src/testing.ts"]) visit(entry, []);
-	assert.ok(checked.size > 25, `found only ${checked.size} source files`);
+	for (const entry of entries) visit(entry, []);
+	return checked;
+}
+
+it("the sources have no import cycle", () => {
+	const { size } = reachableFrom("src/node.ts", "src/browser.ts", "src/testing.ts");
+	assert.ok(size > 25, `found only ${size} source files`);
+});
+
+it("the renewal thread does not contain its own source", () => {
+	const files = reachableFrom("src/node/renewal-worker.ts");
+	assert.deepEqual([files.has("src/renewer.ts"), files.has("src/node/renewal-source.ts")], [true, false]);
 });

@@ -21,6 +21,11 @@ dd.lock("installed")
 	.then(() => console.log("done"));
 `;
 
+/** Blocks the event loop for longer than the TTL. */
+const BLOCK = `const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 9_000);
+new Client().withLock(String(process.pid), block, { ttl: "6s" }).then(() => console.log("done"));
+`;
+
 /** A test file that reaches the server in DOUBLEDUTCH_SERVER, unless the runner loads the helper. */
 const TEST_WITHOUT_HELPER = `import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -96,6 +101,8 @@ describe("install", needsServer, () => {
 		for (const [name, { code }] of blocks) {
 			writeFileSync(join(project, `${name}.ts`), code.replaceAll("127.0.0.1:7333", new URL(server.url).host));
 		}
+		// The package's types must not need Node's, so the examples get only what they use of them.
+		writeFileSync(join(project, "process.d.ts"), "declare const process: { once(signal: string, listener: () => void): void };");
 		writeFileSync(join(project, "common.cts"), `import { Client } from "@doubledutch-lock/client/node";\n${TAKE}`);
 		for (const file of ["helper.ts", "helper.cts"]) {
 			writeFileSync(join(project, file), 'export { startServer } from "@doubledutch-lock/client/testing";');
@@ -133,12 +140,17 @@ describe("install", needsServer, () => {
 		});
 	}
 
-	it("into esbuild bundles for Node", async () => {
+	it("into minified esbuild bundles for Node, whose renewal thread runs", async () => {
 		const esbuild = createRequire(import.meta.url).resolve("esbuild/bin/esbuild");
-		for (const [format, entry, out] of [["esm", "module.mjs", "bundle.mjs"], ["cjs", "common.cjs", "bundle.cjs"]] as const) {
-			await run(project, esbuild, entry, "--bundle", "--platform=node", `--format=${format}`, `--outfile=${out}`, "--log-level=warning");
-			assert.equal(await run(project, process.execPath, out), "done\n", format);
-		}
+		writeFileSync(join(project, "blocked.mjs"), `import { Client } from "@doubledutch-lock/client";\n${BLOCK}`);
+		writeFileSync(join(project, "blocked.cjs"), `const { Client } = require("@doubledutch-lock/client");\n${BLOCK}`);
+
+		await Promise.all(Object.entries({ esm: "blocked.mjs", cjs: "blocked.cjs" }).map(async ([format, entry]) => {
+			const bundle = join(home, `bundle-${entry}`); // outside the project, so that it cannot load the package
+			const flags = ["--bundle", "--minify", "--keep-names", "--platform=node", `--format=${format}`, "--log-level=warning"];
+			await run(project, esbuild, entry, ...flags, `--outfile=${bundle}`);
+			assert.equal(await run(home, process.execPath, bundle), "done\n", format);
+		}));
 	});
 
 	it("with a test helper that passes the manual's tests", async () => {
@@ -158,7 +170,7 @@ describe("install", needsServer, () => {
 
 	it("from git", async () => {
 		const repository = join(home, "repository");
-		const filter = (source: string) => !["node_modules", "dist", "build"].includes(basename(source));
+		const filter = (source: string) => !["node_modules", "dist", "build", "renewal-source.ts"].includes(basename(source));
 		for (const part of ["package.json", "clients/typescript"]) cpSync(join(ROOT, part), join(repository, part), { recursive: true, filter });
 		await run(repository, "git", "init", "--quiet", "--initial-branch=main");
 		await run(repository, "git", "add", ".");

@@ -40,7 +40,7 @@ let dd: SimClient;
 
 const network: Network = async (request, signal) => {
 	const [, name, route = "claim"] = /\/v1\/tasks\/(\w+)(?:\/(\w+))?$/.exec(request.url) ?? [];
-	if (!name) return replyOf(problem(404, "not_found"));
+	if (!name) return replyOf(ok({ cluster_id: "sim" }));
 
 	const body = JSON.parse(request.body ?? "{}") as Body;
 	requests.push({ route, at: world.now, body, headers: request.headers });
@@ -441,8 +441,8 @@ describe("schedule", () => {
 		routes.due = () => problem(400, "invalid_field");
 		await assert.rejects(dd.schedule("a", doNothing, HOURLY), { code: "invalid_field" });
 
-		routes.due = () => problem(404, "not_found");
-		await assert.rejects(dd.schedule("a", doNothing, HOURLY), /RefusedError.*too old/);
+		routes.due = notDue;
+		await dd.schedule("a", doNothing, HOURLY);
 	});
 
 	it("rejects a name until its job is stopped", async () => {

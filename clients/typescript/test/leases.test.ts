@@ -148,7 +148,7 @@ describe("usage reports", () => {
 			if (request.method === "DELETE") releases.push(request.url);
 			if (!request.url.endsWith("/v1/locks")) return Promise.resolve(replyOf(problem(404, "not_held")));
 			const { key } = JSON.parse(request.body ?? "") as { key: string };
-			return Promise.resolve(replyOf({ status: 200, body: { key, token: 7, ttl: 30, expires_in: 30, names: [{ name: "a&1" }, { name: "b" }] } }));
+			return Promise.resolve(replyOf({ status: 200, body: { key, token: 7, ttl: 30, expires_in: 30, names: [{ name: "a&1", per: 60 }, { name: "b", per: 60 }] } }));
 		};
 		const lease = await world.run(new SimClient(world.platform(network)).lockAll(["a&1", "b"]));
 		await world.run(lease.over());

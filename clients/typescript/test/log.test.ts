@@ -1,23 +1,22 @@
-// Tests that the application's logger changes no outcome, in virtual time.
+// Tests what is logged, and that the application's logger changes no outcome, in virtual time.
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 
 import { LeaseLostError } from "../src/errors.js";
 import type { Log } from "../src/log.js";
 import { TransportError } from "../src/platform.js";
-import { type Network, perfect, problem, scripted, SimClient, SimServer, World } from "./world.js";
+import { type Network, perfect, problem, replyOf, scripted, SimClient, SimServer, World } from "./world.js";
 
 const throws = () => assert.fail("the logger is broken");
 const rejects = (): unknown => Promise.reject(new Error("the logger is broken"));
 
-// Each misspelled option is reported once per process, so each logger needs its own.
-const LOGGERS: [fault: string, log: Partial<Log>, misspelled: object][] = [
-	["throws", { debug: throws, warn: throws }, { max_hold: "1h" }],
-	["rejects", { debug: rejects, warn: rejects }, { lock_delay: "1s" }],
-	["lacks debug", { warn: () => undefined }, { head_start: "1s" }],
+const LOGGERS: [fault: string, log: Partial<Log>][] = [
+	["throws", { debug: throws, warn: throws }],
+	["rejects", { debug: rejects, warn: rejects }],
+	["lacks debug", { warn: () => undefined }],
 ];
 
-for (const [fault, log, misspelled] of LOGGERS) {
+for (const [fault, log] of LOGGERS) {
 	describe(`a logger that ${fault}`, () => {
 		const client = (world: World, network: Network) => new SimClient(world.platform(network), { log: log as Log });
 
@@ -39,12 +38,35 @@ for (const [fault, log, misspelled] of LOGGERS) {
 			const lease = await world.run(dd.lock("x"));
 			assert.ok((await world.run(lease.over())) instanceof LeaseLostError);
 		});
-
-		it("fails no call with a misspelled option", async () => {
-			const world = new World();
-			const dd = client(world, perfect(new SimServer(world)));
-
-			assert.equal((await world.run(dd.lock("x", misspelled))).token, 1);
-		});
 	});
 }
+
+describe("without a logger, the console gets one warning", () => {
+	/** Grants everything, and rejects every renewal. */
+	const network: Network = (request) => {
+		const { key } = JSON.parse(request.body ?? "{}") as { key?: string };
+		const granted = { status: 200, body: { key, token: 7, ttl: 30, expires_in: 30 } };
+		return Promise.resolve(replyOf(request.url.endsWith("/renew") ? problem(409, "broken") : granted));
+	};
+
+	it("for a lost lease", async (t) => {
+		const warn = t.mock.method(console, "warn", () => undefined);
+		const world = new World();
+		const lease = await world.run(new SimClient(world.platform(network)).lock("x"));
+
+		await world.run(lease.over());
+
+		assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [['doubledutch: lock "x", token 7 is lost: broken']]);
+	});
+
+	it("for a lost session with several locks", async (t) => {
+		const warn = t.mock.method(console, "warn", () => undefined);
+		const world = new World();
+		const session = await world.run(new SimClient(world.platform(network)).session());
+		for (const name of ["x", "y"]) await world.run(session.lock(name));
+
+		await world.run(session.over());
+
+		assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [["doubledutch: the session is lost: broken"]]);
+	});
+});

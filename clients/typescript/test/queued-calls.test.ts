@@ -63,8 +63,8 @@ function client(options: ClientOptions = {}): SimClient {
 		queued.set(start, base);
 		return { lastProgress: () => Math.min(world.now, progressEnds), cancel: () => void queued.delete(start) };
 	};
-	platform.onAbruptExit = (releases) => {
-		atExit = releases;
+	platform.onAbruptExit = (cleanup) => {
+		atExit = cleanup;
 		return () => (atExit = undefined);
 	};
 	return new SimClient(platform, options, ["https://a:1", "https://b:1"]);
@@ -72,7 +72,7 @@ function client(options: ClientOptions = {}): SimClient {
 
 const pass = (ms: number) => world.run(world.sleep(ms));
 const lineOf = (request?: WireRequest) => `${request?.method ?? ""} ${request?.url ?? ""}`;
-const exitRequests = () => atExit?.({ workMayContinue: false }).map(([first]) => lineOf(first));
+const exitRequests = () => atExit?.requests().map(([first]) => lineOf(first));
 
 function startAll(): void {
 	for (const start of [...queued.keys()]) start();
@@ -336,13 +336,11 @@ for (const { what, line, run } of [
 			assert.equal(lineOf(sent.at(-1)), line);
 		});
 
-		for (const releaseOnExit of [true, false]) {
-			it(`is all that an exit sends, with releaseOnExit ${String(releaseOnExit)}`, async () => {
-				void run(client({ releaseOnExit }));
-				await pass(1);
-				assert.deepEqual(exitRequests(), [line]);
-			});
-		}
+		it("is all that an exit sends", async () => {
+			void run(client());
+			await pass(1);
+			assert.deepEqual(exitRequests(), [line]);
+		});
 
 		it("leaves nothing for an exit or a close once it has a response", async () => {
 			const dd = client();

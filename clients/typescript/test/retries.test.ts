@@ -246,7 +246,6 @@ describe("outages end on time", () => {
 		{ what: "a closed port fails a try at once", network: down, wait: "0s", atLeast: 0, atMost: 0 },
 		{ what: "a closed port is retried during a wait", network: down, wait: "2s", atLeast: 1_000, atMost: 2_000 },
 		{ what: "retryTimeout extends a try", network: down, wait: "0s", options: { retryTimeout: "20s" }, atLeast: 20_000, atMost: 20_000 },
-		{ what: "patience extends a try", network: down, wait: "0s", options: { patience: "20s" }, atLeast: 20_000, atMost: 20_000 },
 		{ what: "retryTimeout does not extend a wait", network: down, wait: "2s", options: { retryTimeout: "20s" }, atLeast: 1_000, atMost: 2_000 },
 		{ what: "silence fails a try after tryTimeout", network: silent, wait: "0s", thrown: "UnknownOutcomeError", atLeast: 1_000, atMost: 1_000 },
 		{ what: "silence extends a wait by at most tryTimeout", network: silent, wait: "2s", thrown: "UnknownOutcomeError", atLeast: 2_000, atMost: 3_000 },

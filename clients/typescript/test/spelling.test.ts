@@ -1,23 +1,21 @@
-// Tests the warnings about misspelled options. Each is given once per process, so the order matters.
+// Tests that misspelled options are rejected, in virtual time.
 import assert from "node:assert/strict";
-import { before, describe, it } from "node:test";
+import { beforeEach, describe, it } from "node:test";
 
-import type { Client, ScheduleOptions } from "../src/node.js";
-import { needsServer, Server } from "./server.js";
+import type { ScheduleOptions } from "../src/node.js";
+import { grantingAll, SimClient, World } from "./world.js";
 
 /** Hides the fields from the compiler, as JavaScript does. */
 const untyped = (options: object): object => options;
 const work = () => 1;
 
-describe("spelling", needsServer, () => {
-	const warnings: string[] = [];
-	const log = { debug: () => undefined, warn: (message: string) => warnings.push(message) };
-	let server: Server;
-	let dd: Client;
+describe("spelling", () => {
+	let requests: string[];
+	let dd: SimClient;
 
-	before(async () => {
-		server = await new Server().start().ready();
-		dd = server.client({ log, tryTimeout: "60s" });
+	beforeEach(() => {
+		requests = [];
+		dd = new SimClient(new World().platform(grantingAll(requests)));
 	});
 
 	async function schedule(name: string, options: object): Promise<void> {
@@ -25,56 +23,39 @@ describe("spelling", needsServer, () => {
 		await job.stop();
 	}
 
-	it("an application's own fields cause no warning", async () => {
-		await dd.once("own", work, untyped({ every: "1h", timezone: "UTC", mode: "shared", job_id: 1 }));
-		await dd.once("record", work, untyped({ tz: "UTC", timeZone: "UTC", attempts: 2 }));
-		await schedule("periodic", { every: "1h", tz: "UTC", timeZone: "UTC" });
-		await dd.once("both", work, untyped({ max_attempts: 2, maxAttempts: 2 }));
-		await dd.withLock("own", work, untyped({ mode: "full", max_attempts: 2 }));
-		await (await dd.campaign("own")).release();
-
-		assert.deepEqual(warnings, []);
-	});
+	const ownFields: Record<string, () => Promise<unknown>> = {
+		"a time zone without cron": () => dd.once("a", work, untyped({ every: "1h", timezone: "UTC", mode: "shared", job_id: 1 })),
+		"a queue's record": () => dd.once("a", work, untyped({ tz: "UTC", timeZone: "UTC", attempts: 2 })),
+		"a job's time zone without cron": () => schedule("a", { every: "1h", tz: "UTC", timeZone: "UTC" }),
+		"both spellings": () => dd.once("a", work, untyped({ max_attempts: 2, maxAttempts: 2 })),
+		"another mode, and a task's option for a lock": () => dd.withLock("a", work, untyped({ mode: "full", max_attempts: 2 })),
+	};
+	for (const [what, call] of Object.entries(ownFields)) {
+		it(`allows ${what}`, () => assert.doesNotReject(call));
+	}
 
 	const cases: [wrong: string, right: string, call: () => Promise<unknown>][] = [
 		["at_most_once", "atMostOnce", () => dd.once("a", work, untyped({ at_most_once: true }))],
 		["lock_delay", "lockDelay", () => dd.withLock("a", work, untyped({ lock_delay: "1s" }))],
-		["max_hold", "maxHold", async () => (await dd.session(untyped({ max_hold: "1s" }))).release()],
-		["timezone", "zone", () => dd.once("b", work, untyped({ cron: "0 2 * * *", timezone: "?" }))],
-		["tz", "zone", () => schedule("c", { cron: "0 2 * * *", tz: "Asia/Tokyo" })],
-		["timeZone", "zone", () => dd.once("d", work, untyped({ cron: "0 2 * * *", timeZone: "Asia/Tokyo" }))],
-		["attempts", "maxAttempts", () => schedule("e", { every: "1h", attempts: 1 })],
-		[
-			"mode",
-			"shared: true",
-			async () => {
-				const want = { name: "a", mode: "shared" };
-				await using lease = await dd.lockAll([want]);
-				assert.equal(await dd.tryLock(lease.name, { shared: true }), undefined);
-			},
-		],
+		["head_start", "headStart", () => dd.campaign("a", untyped({ head_start: "1s" }))],
+		["max_hold", "maxHold", () => dd.session(untyped({ max_hold: "1s" }))],
+		["timezone", "zone", () => dd.once("a", work, untyped({ cron: "0 2 * * *", timezone: "?" }))],
+		["tz", "zone", () => schedule("a", { cron: "0 2 * * *", tz: "Asia/Tokyo" })],
+		["timeZone", "zone", () => dd.once("a", work, untyped({ cron: "0 2 * * *", timeZone: "Asia/Tokyo" }))],
+		["attempts", "maxAttempts", () => schedule("a", { every: "1h", attempts: 1 })],
+		["mode", "shared: true", () => dd.lockAll([{ name: "a", ...untyped({ mode: "shared" }) }])],
 	];
 	for (const [wrong, right, call] of cases) {
-		it(`${wrong} is ignored, with one warning`, async () => {
-			await call();
-			await call();
-
-			const expected = `doubledutch: the option ${wrong} is ignored; use ${right} instead.`;
-			assert.deepEqual(warnings.splice(0), [expected]);
+		it(`rejects ${wrong} each time, before any request`, async () => {
+			const want = { name: "RefusedError", code: "invalid_field", message: `There is no option ${wrong}. Use ${right} instead.` };
+			await assert.rejects(call, want);
+			await assert.rejects(call, want);
+			assert.deepEqual(requests, []);
 		});
 	}
 
-	it("a client without a logger warns on the console", (t) => {
-		t.mock.method(console, "warn", log.warn);
-		server.client(untyped({ api_key: "s3cret" }));
-
-		assert.deepEqual(warnings, ["doubledutch: the option api_key is ignored; use apiKey instead."]);
-	});
-
-	it("a client whose logger cannot warn uses the console", (t) => {
-		const warn = t.mock.method(console, "warn", () => undefined);
-		server.client(untyped({ log: { debug: log.debug }, try_timeout: "1s" }));
-
-		assert.equal(warn.mock.callCount(), 1);
+	it("rejects a client's api_key", () => {
+		const platform = new World().platform(grantingAll(requests));
+		assert.throws(() => new SimClient(platform, untyped({ api_key: "s3cret" })), { message: "There is no option api_key. Use apiKey instead." });
 	});
 });

@@ -19,8 +19,8 @@ describe("credentials from the environment", () => {
 		assert.equal(key(undefined, env), "secret");
 		assert.equal(key("http://b:1/", env), "secret");
 		assert.equal(key("http://c:1", env), "");
-		const loopback = { ...env, DOUBLEDUTCH_SERVER: "127.0.0.1:1" };
-		assert.deepEqual(["localhost:1", "[::1]:1", "localhost:2", "localhost.example:1"].map((server) => key(server, loopback)), ["secret", "secret", "", ""]);
+		const loopback = { ...env, DOUBLEDUTCH_SERVER: "http://127.0.0.1:1" };
+		assert.deepEqual(["http://localhost:1", "http://[::1]:1", "http://localhost:2", "http://localhost.example:1"].map((server) => key(server, loopback)), ["secret", "secret", "", ""]);
 		assert.equal(key("http://a:1,http://c:1", env), "");
 		assert.equal(key("http://c:1", { DOUBLEDUTCH_API_KEY: "secret" }), "secret", "DOUBLEDUTCH_SERVER is unset");
 		assert.equal(key("http://c:1", { ...env, DOUBLEDUTCH_SERVER_FROM_RUN: "1" }), "secret", "DOUBLEDUTCH_SERVER was set by run");

@@ -6,7 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 
-import { certificatesOf, keyFile, pathOf, textOf } from "../src/node/files.js";
+import { credentialsFor } from "../src/node/environment.js";
+import { certificatesOf, keyFile, textOf } from "../src/node/files.js";
 import { proxyFor } from "../src/node/proxy.js";
 import { Client } from "../src/node.js";
 import { addressesOf, apiKeyOf, checkKey, checkName, type Duration, makeKey, milliseconds } from "../src/values.js";
@@ -24,6 +25,7 @@ interface Case {
 
 interface Table {
 	readonly cases: readonly Case[];
+	readonly irregular: readonly string[];
 	readonly one: string;
 	readonly two: string;
 	readonly sha256: Record<string, string>;
@@ -105,16 +107,20 @@ describe("values", () => {
 		checkCases(table("files").cases, ({ file = "", encoding }) => textOf(encoded(file, encoding)));
 	});
 
-	it("paths", () => {
-		checkCases(table("paths").cases, ({ input = "" }) => pathOf(input, { HOME: "/home/me" }));
-		const here = join(tmpdir(), `$HOME-${process.pid}`);
-		writeFileSync(here, "");
-		assert.equal(pathOf(here, { HOME: "/home/me" }), here, "an existing file takes precedence over expansion");
-		rmSync(here);
+	it("a path in the environment is unquoted, but not expanded", (t) => {
+		const name = `quoted-key-${process.pid}`;
+		const file = join(tmpdir(), name);
+		writeFileSync(file, "s3cret");
+		t.after(() => rmSync(file));
+		const read = (path: string) => credentialsFor(undefined, { apiKey: false, ca: false }, { HOME: tmpdir(), DOUBLEDUTCH_API_KEY_FILE: path }).apiKey();
+
+		assert.equal(read(`"${file}"`), "s3cret");
+		assert.throws(() => read(`~/${name}`), /~\/quoted-key.*no such file/);
+		assert.throws(() => read(`$HOME/${name}`), /\$HOME\/quoted-key.*no such file/);
 	});
 
 	it("certificates", () => {
-		const { cases, sha256, ...pems } = table("certificates");
+		const { cases, irregular, sha256, ...pems } = table("certificates");
 		const forms: Record<string, (pem: string) => string> = {
 			"": (pem) => pem,
 			":crlf": (pem) => pem.replaceAll("\n", "\r\n"),
@@ -125,10 +131,21 @@ describe("values", () => {
 			":cut": (pem) => pem.slice(0, -100),
 		};
 		const names = Object.fromEntries(Object.entries(sha256).map(([name, sum]) => [sum, name]));
-		checkCases(cases, ({ file = "", encoding }) => {
+		const read = ({ file = "", encoding }: Case) => {
 			const text = file.replace(/\{(one|two)(:\w+)?\}/g, (_, name: "one" | "two", form = "") => forms[form as string]?.(pems[name]) ?? "");
 			return certificatesOf(encoded(text, encoding)).map((pem) => names[createHash("sha256").update(new X509Certificate(pem).raw).digest("hex")]);
-		});
+		};
+
+		checkCases(cases, read);
+		for (const file of irregular) {
+			let found;
+			try {
+				found = read({ file });
+			} catch {
+				continue;
+			}
+			assert.deepEqual(found, ["one", "two"], file);
+		}
 	});
 
 	it("proxies", () => {
